@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
@@ -39,7 +40,7 @@ func TestALaterLeaderKeepsTheRecordedCheckpointChoice(t *testing.T) {
 		s.Close()
 		next := suiteWith(t, func(c *Config) { c.State, c.Log = s.cfg.State, s.cfg.Log }, checkpointKey, later)
 		wait.Until(t, "a subscription", func() bool { return next.Status().Subscribed })
-		wantEqual(t, "Checkpoint", next.mesos.Framework.Checkpoint, first == "true")
+		assert.Equal(t, "Checkpoint", next.mesos.Framework.Checkpoint, first == "true")
 	}
 }
 
@@ -50,7 +51,7 @@ func TestAnOldMemberOnlyRefusesAnExplicitCheckpoint(t *testing.T) {
 		c.Log, c.RequestWait = log, time.Millisecond
 	}
 	s := suiteWith(t, old)
-	wantEqual(t, "Checkpoint", s.mesos.Framework.Checkpoint, false)
+	assert.Equal(t, "Checkpoint", s.mesos.Framework.Checkpoint, false)
 	app, err := New(s.config(old, []string{checkpointKey, "true"}))
 	s.do(err)
 	defer app.Close()

@@ -13,6 +13,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -24,7 +25,7 @@ import (
 func TestPlansReachMesos(t *testing.T) {
 	s := newSuite(t, "spark.executor.cores", "4", "spark.cores.max", "8", "spark.mesos.gpus.max", "1")
 	s.offer(offerOf("1", execMem, 3))
-	wantEqual(t, "refusal", s.refused("o1"), unset)
+	assert.Equal(t, "refusal", s.refused("o1"), unset)
 	s.offer(offerOf("2", 2*execMem, 8))
 	tasks := s.launched("o2")
 	if len(tasks) != 2 {
@@ -37,8 +38,8 @@ func TestPlansReachMesos(t *testing.T) {
 		t.Errorf("the second task has %v cpus, want 4", sum(tasks[1], "cpus"))
 	}
 	s.offer(offerOf("3", execMem, 4))
-	wantEqual(t, "refusal at the maximum", s.refused("o3"), 2*time.Minute)
-	wantEqual(t, "capability", s.mesos.Framework.GPUs, true)
+	assert.Equal(t, "refusal at the maximum", s.refused("o3"), 2*time.Minute)
+	assert.Equal(t, "capability", s.mesos.Framework.GPUs, true)
 }
 
 func TestFrameworkInfoMatchesSpark(t *testing.T) {
@@ -49,7 +50,7 @@ func TestFrameworkInfoMatchesSpark(t *testing.T) {
 	if f.ID != "preset" || f.Roles[0] != "eng" {
 		t.Errorf("ID and roles = %q, %q, want preset, eng", f.ID, f.Roles)
 	}
-	wantEqual(t, "GPUs", f.GPUs, false)
+	assert.Equal(t, "GPUs", f.GPUs, false)
 	if f.WebUIURL != "http://webui" {
 		t.Errorf("web UI URL = %q, want http://webui", f.WebUIURL)
 	}
@@ -57,7 +58,7 @@ func TestFrameworkInfoMatchesSpark(t *testing.T) {
 		t.Errorf("failover timeout = %v, want 1h", f.FailoverTimeout)
 	}
 	f = newSuite(t, "spark.mesos.driver.webui.url", "http://other").mesos.Framework
-	wantEqual(t, "URL", f.WebUIURL, "http://other")
+	assert.Equal(t, "URL", f.WebUIURL, "http://other")
 }
 
 func TestMesosSupportsKillingAndLimitingExecutors(t *testing.T) {
@@ -67,9 +68,9 @@ func TestMesosSupportsKillingAndLimitingExecutors(t *testing.T) {
 	s.do(s.RequestTotalExecutors(t.Context(), Totals{Executors: 0}))
 	s.do(s.KillExecutors(t.Context(), "0"))
 	s.called("KILL", 1)
-	wantEqual(t, "the executor", s.mesos.Calls("KILL")[0].IDs[0], "0")
+	assert.Equal(t, "the executor", s.mesos.Calls("KILL")[0].IDs[0], "0")
 	s.offer(offerOf("2", execMem, 4))
-	wantEqual(t, "refusal", s.refused("o2"), unset)
+	assert.Equal(t, "refusal", s.refused("o2"), unset)
 	s.do(s.RequestTotalExecutors(t.Context(), Totals{Executors: 2}))
 	s.offer(offerOf("3", execMem, 4))
 	s.launched("o3")
@@ -91,9 +92,9 @@ func TestSupportsSparkSchedulerMinRegisteredResourcesRatio(t *testing.T) {
 	s := newSuite(t, "spark.cores.max", "1", "spark.scheduler.minRegisteredResourcesRatio", "1.0")
 	s.offer(offerOf("1", execMem, 1))
 	s.launched("o1")
-	wantEqual(t, "ready before", s.SufficientResourcesRegistered(), false)
+	assert.Equal(t, "ready before", s.SufficientResourcesRegistered(), false)
 	s.do(s.ExecutorRegistered("0", 1))
-	wantEqual(t, "ready after", s.SufficientResourcesRegistered(), true)
+	assert.Equal(t, "ready after", s.SufficientResourcesRegistered(), true)
 	s.mesos.Update("0", "s1", mesos.TASK_FAILED)
 	wait.Until(t, "not ready again", func() bool { return !s.SufficientResourcesRegistered() })
 }
@@ -146,9 +147,9 @@ func TestAnAgentWithTwoFailuresGetsNoMoreExecutors(t *testing.T) {
 	}
 	s.offer(offerOf("1", execMem, 4), offerOf("2", execMem, 4))
 	s.launched("o2")
-	wantEqual(t, "refusal", s.refused("o1"), unset)
+	assert.Equal(t, "refusal", s.refused("o1"), unset)
 	st := s.Status()
-	wantEqual(t, "count", st.HeldBack[ReasonExcluded], 1)
+	assert.Equal(t, "count", st.HeldBack[ReasonExcluded], 1)
 	if len(st.Exclusions) != 1 || st.Exclusions[0].AgentId != "s1" || st.Exclusions[0].Failures != 2 {
 		t.Errorf("exclusions = %v, want only agent s1, with 2 failures", st.Exclusions)
 	}
@@ -315,7 +316,7 @@ func TestProfilesHaveResourcesOfTheirOwn(t *testing.T) {
 	s.do(s.RequestTotalExecutors(t.Context(), Totals{Profiles: []Profile{{ID: 2, Total: 1, Cores: 3, HeapMiB: 2048, GPUs: 1}}}))
 	s.offer(offerOf("1", 8192, 8))
 	s.refused("o1")
-	wantEqual(t, "count", s.Status().HeldBack[ReasonGPUs], 1)
+	assert.Equal(t, "count", s.Status().HeldBack[ReasonGPUs], 1)
 	s.offer(offerOf("2", 8192, 8, gpusOf(2)))
 	tasks := s.launched("o2")
 	if len(tasks) != 1 || sum(tasks[0], "cpus") != 3 || sum(tasks[0], "mem") != 2432 || sum(tasks[0], "gpus") != 1 {
@@ -365,7 +366,7 @@ func TestARaisedTotalRevivesOffersAndAnIdleApplicationSuppressesThem(t *testing.
 	s.offer(offerOf("1", execMem, 4))
 	s.refused("o1")
 	s.called("SUPPRESS", 1)
-	wantEqual(t, "revivals", len(s.mesos.Calls("REVIVE")), 0)
+	assert.Equal(t, "revivals", len(s.mesos.Calls("REVIVE")), 0)
 	s.do(s.RequestTotalExecutors(t.Context(), Totals{Executors: 1}))
 	s.called("REVIVE", 1)
 }

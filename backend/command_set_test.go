@@ -11,6 +11,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
@@ -44,9 +45,9 @@ func TestResourcesAndTasksPerHostBeginWithCommandSet6(t *testing.T) {
 			s := suiteWith(t, atCommandSet(set))
 			s.do(s.RequestTotalExecutors(t.Context(), Totals{Executors: 1, Hosts: map[string]int{"h": 2}, ExcludedHosts: []string{"x"}}))
 			a, _ := s.cfg.State.App(s.cfg.AppID)
-			wantEqual(t, fmt.Sprint("tasks per host at command set ", set), len(a.Totals[0].Hosts) > 0, want)
+			assert.Equal(t, fmt.Sprint("tasks per host at command set ", set), len(a.Totals[0].Hosts) > 0, want)
 			err := s.RequestTotalExecutors(t.Context(), Totals{Profiles: []Profile{{ID: 1, Total: 1, Resources: "fpga:1"}}})
-			wantEqual(t, fmt.Sprint("resources at command set ", set), !errors.Is(err, ErrOldMember), want)
+			assert.Equal(t, fmt.Sprint("resources at command set ", set), !errors.Is(err, ErrOldMember), want)
 		})
 	}
 }
@@ -63,7 +64,7 @@ func TestAMaintenanceIsRecordedOnlyIfAllMembersKnowTheCommand(t *testing.T) {
 			}}}
 			time.Sleep(time.Second)
 			e, _ := s.cfg.State.Executor(s.cfg.AppID, "0")
-			wantEqual(t, fmt.Sprint("recorded at command set ", set), e.MaintenanceMs != 0, want)
+			assert.Equal(t, fmt.Sprint("recorded at command set ", set), e.MaintenanceMs != 0, want)
 		})
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/dockerfixture"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
@@ -57,9 +58,9 @@ func TestRealDockerCreatesTheContainersOfExecutors(t *testing.T) {
 		if err != nil {
 			t.Fatalf("creating the container in %s mode: %v", mode, err)
 		}
-		wantEqual(t, mode+": network", c.HostConfig.NetworkMode, "overlay1")
-		wantEqual(t, mode+": ports", fmt.Sprint(c.HostConfig.PortBindings), "map[4040/tcp:[{31005}] 53/udp:[{31005}] 80/tcp:[{}]]")
-		wantEqual(t, mode+": anonymous volumes", fmt.Sprint(c.Volumes), "map[/scratch:{}]")
+		assert.Equal(t, mode+": network", c.HostConfig.NetworkMode, "overlay1")
+		assert.Equal(t, mode+": ports", fmt.Sprint(c.HostConfig.PortBindings), "map[4040/tcp:[{31005}] 53/udp:[{31005}] 80/tcp:[{}]]")
+		assert.Equal(t, mode+": anonymous volumes", fmt.Sprint(c.Volumes), "map[/scratch:{}]")
 		if binds := fmt.Sprint(c.HostConfig.Binds); !strings.Contains(binds, "/.volume-1:/empty:ro") || !strings.Contains(binds, "/srv:/data:ro") {
 			t.Errorf("%s: volumes = %s, want /.volume-1:/empty:ro and /srv:/data:ro among them", mode, binds)
 		}
@@ -72,8 +73,8 @@ func TestRealDockerCreatesTheContainersOfExecutors(t *testing.T) {
 		if err != nil {
 			t.Fatalf("creating a container with the parameter %s: %v", parameter, err)
 		}
-		wantEqual(t, parameter, c.HostConfig.NetworkMode, network)
-		wantEqual(t, parameter+": binds to the agent's address", strings.Contains(c.Cmd[1], "--hostname"), network == "host")
+		assert.Equal(t, parameter, c.HostConfig.NetworkMode, network)
+		assert.Equal(t, parameter+": binds to the agent's address", strings.Contains(c.Cmd[1], "--hostname"), network == "host")
 	}
 }
 
@@ -81,7 +82,7 @@ func TestExecutorsWaitForThePortsThatTheyPublish(t *testing.T) {
 	s := newSuite(t, published...)
 	s.offer(offerOf("1", 2000, 1, portsOf(31006, 31999)))
 	s.refused("o1")
-	wantEqual(t, "agents without the ports", s.Shortage().Agents[ReasonPorts], 1)
+	assert.Equal(t, "agents without the ports", s.Shortage().Agents[ReasonPorts], 1)
 
 	set := fineSettings(t, Context{SparkHome: "/p"}, append(slices.Clone(published), "spark.blockManager.port", "7000")...)
 	running := &fsm.App{AgentExecutors: []*fsm.AgentExecutor{{AgentId: "s2"}}} // its executor has the port
@@ -126,9 +127,9 @@ func TestAnExecutorInAnImageFindsDirectoriesToWriteTo(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				wantEqual(t, "output", image.Run(command), "read")
+				assert.Equal(t, "output", image.Run(command), "read")
 				_, err = os.Stat(filepath.Join(image.Sandbox, "block"))
-				wantEqual(t, "data in the sandbox", err == nil, writable)
+				assert.Equal(t, "data in the sandbox", err == nil, writable)
 			})
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/board"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
 
@@ -36,7 +37,7 @@ func TestAnUnusedOfferTakesNoAllocation(t *testing.T) {
 			return len(p.usable)
 		},
 	} {
-		if n := testing.AllocsPerRun(3, func() { wantEqual(t, name, round(), agents) }); n > agents/5 {
+		if n := testing.AllocsPerRun(3, func() { assert.Equal(t, name, round(), agents) }); n > agents/5 {
 			t.Errorf("%s: %g allocations for %d offers", name, n, agents)
 		}
 	}
@@ -68,14 +69,14 @@ func TestHostedApplicationsRememberABoundedNumberOfAgents(t *testing.T) {
 		apps[i].remember(&plan)
 		total += len(apps[i].agents)
 	}
-	wantEqual(t, "agents in total", total, 100_000+len(apps)*maxAgentsWhenIdle)
+	assert.Equal(t, "agents in total", total, 100_000+len(apps)*maxAgentsWhenIdle)
 	first, last := &apps[0], &apps[len(apps)-1]
 	knows := func(c *application, agents int) {
 		t.Helper()
 		s := Shortage{Agents: make(map[Reason]int)}
 		c.countAgents(&s, new(fsm.App), time.UnixMilli(1))
-		wantEqual(t, "agents", s.Agents[ReasonCores], agents)
-		wantEqual(t, "partial", s.Partial, agents < maxAgents)
+		assert.Equal(t, "agents", s.Agents[ReasonCores], agents)
+		assert.Equal(t, "partial", s.Partial, agents < maxAgents)
 	}
 	knows(first, maxAgents)
 	knows(last, maxAgentsWhenIdle)
@@ -93,7 +94,7 @@ func TestAnIdleFineGrainedApplicationForgetsUnusedAgents(t *testing.T) {
 		p := sortOffers(new(fsm.App), s.settings, manyOffers(agents, execMem, 4), time.UnixMilli(1), func(string) bool { return false })
 		policy.noteChoice(&p, true)
 		policy.trimAgents()
-		wantEqual(t, "unused agents", len(policy.unused), kept)
+		assert.Equal(t, "unused agents", len(policy.unused), kept)
 	}
 }
 

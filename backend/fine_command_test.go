@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // Spark's script starts a class that it does not know.
@@ -39,14 +41,14 @@ func TestFineGrainedExecutorStartsWithoutLibmesos(t *testing.T) {
 	if err != nil || len(lines) != 4 {
 		t.Fatalf("the executor's command ended with %v, want success and 4 lines of output:\n%s", err, out)
 	}
-	wantEqual(t, "the class for the script", lines[0], executorClass)
+	assert.Equal(t, "the class for the script", lines[0], executorClass)
 	if !strings.HasSuffix(lines[1], " -XX:MaxHeapSize=700m "+TaskExecutorClass) {
 		t.Errorf("options = %s, want them to end in -XX:MaxHeapSize=700m %s", lines[1], TaskExecutorClass)
 	}
 	if !strings.HasSuffix(lines[2], "/ha-dispatcher-executor.jar:/my.jar") {
 		t.Errorf("class path %s", lines[2])
 	}
-	wantEqual(t, "the jar", lines[3], "the jar")
+	assert.Equal(t, "the jar", lines[3], "the jar")
 	if len(info.Data) > 0 { // it would be part of each task
 		t.Errorf("executor data = %q, want none", info.Data)
 	}

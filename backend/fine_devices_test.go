@@ -9,6 +9,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -29,5 +30,5 @@ func TestTasksOfOneRoundShareAnAgentsPortsButNotItsGPUs(t *testing.T) {
 	if len(refused) != 1 || !strings.Contains(refused[0].err.Error(), "only one task on an agent") {
 		t.Fatalf("refused %v, want only the second task with GPUs", refused)
 	}
-	wantEqual(t, "ports", fmt.Sprint(g.tasks[0].ports, g.tasks[1].ports), "[31001] [31000]")
+	assert.Equal(t, "ports", fmt.Sprint(g.tasks[0].ports, g.tasks[1].ports), "[31001] [31000]")
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
@@ -40,7 +41,7 @@ func TestAWorkingExecutorIsNotGivenUp(t *testing.T) {
 		withTask(t, name, func(s *fineSuite) {
 			event(s)
 			pass(time.Minute)
-			wantEqual(s.t, "the number of live tasks", s.Fine.Status().Live, 1)
+			assert.Equal(s.t, "the number of live tasks", s.Fine.Status().Live, 1)
 		})
 	}
 }
@@ -96,7 +97,7 @@ func TestNoTaskStartsWhereItMayNotRun(t *testing.T) {
 			s.give(TaskDescription{ID: 2, ExecutorID: "s2"})
 			s.offer(o)
 			s.refused("o2")
-			wantEqual(s.t, "how often the task was lost", len(s.tasks.ends()[2]), 0)
+			assert.Equal(s.t, "how often the task was lost", len(s.tasks.ends()[2]), 0)
 		})
 	}
 }

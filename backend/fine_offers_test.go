@@ -11,6 +11,7 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -27,19 +28,19 @@ func TestMesosResourceOffersResultInLaunchingTasks(t *testing.T) {
 		t.Errorf("worker offers %v", s.tasks.offers[0])
 	}
 	s.tasks.mu.Unlock()
-	wantEqual(t, "name", task.Name, "n1")
-	wantEqual(t, "task id", task.TaskID.Value, "1")
-	wantEqual(t, "agent", task.AgentID.Value, "s1")
-	wantEqual(t, "data", string(task.Data), "\x01")
-	wantEqual(t, "first resource", task.Resources[0].Name, "cpus")
-	wantEqual(t, "its amount", task.Resources[0].Scalar.Value, 2.0)
-	wantEqual(t, "kinds of resources", len(task.Resources), 1)
-	wantEqual(t, "refusal of the rest", s.answer("o1").Refuse, time.Second)
-	wantEqual(t, "refusal", s.refused("o2"), unset)
-	wantEqual(t, "refusal", s.refused("o3"), unset)
+	assert.Equal(t, "name", task.Name, "n1")
+	assert.Equal(t, "task id", task.TaskID.Value, "1")
+	assert.Equal(t, "agent", task.AgentID.Value, "s1")
+	assert.Equal(t, "data", string(task.Data), "\x01")
+	assert.Equal(t, "first resource", task.Resources[0].Name, "cpus")
+	assert.Equal(t, "its amount", task.Resources[0].Scalar.Value, 2.0)
+	assert.Equal(t, "kinds of resources", len(task.Resources), 1)
+	assert.Equal(t, "refusal of the rest", s.answer("o1").Refuse, time.Second)
+	assert.Equal(t, "refusal", s.refused("o2"), unset)
+	assert.Equal(t, "refusal", s.refused("o3"), unset)
 	s.status(1, "1", mesos.TASK_RUNNING)
 	s.offer(s.offerAgain("1", "o4"))
-	wantEqual(t, "refusal", s.refused("o4"), unset)
+	assert.Equal(t, "refusal", s.refused("o4"), unset)
 	s.tasks.mu.Lock()
 	defer s.tasks.mu.Unlock()
 	if want := []WorkerOffer{{"s1", "hosts1", 8, execMem + 1024, "", 8, 0, ""}}; !slices.Equal(s.tasks.offers[1], want) {
@@ -58,8 +59,8 @@ func TestCanHandleMultipleRoles(t *testing.T) {
 	}
 	s.offer(o)
 	task := s.launched("o1")[0]
-	wantEqual(t, "the task", fmt.Sprint(mesos.Resources(task.Resources)), "cpus(reservations: [(STATIC,dev)]):1")
-	wantEqual(t, "its executor", fmt.Sprint(mesos.Resources(task.Executor.Resources)),
+	assert.Equal(t, "the task", fmt.Sprint(mesos.Resources(task.Resources)), "cpus(reservations: [(STATIC,dev)]):1")
+	assert.Equal(t, "its executor", fmt.Sprint(mesos.Resources(task.Executor.Resources)),
 		"cpus(reservations: [(STATIC,prod)]):0.5;mem(reservations: [(STATIC,prod)]):484")
 }
 
@@ -85,8 +86,8 @@ func TestOffersOfOneAgentAreTakenTogether(t *testing.T) {
 	second.ID.Value = "o1b"
 	s.offer(first, second)
 	tasks := s.launched("o1")
-	wantEqual(t, "tasks", len(tasks), 2)
-	wantEqual(t, "tasks on the other offer", len(s.launched("o1b")), 2)
+	assert.Equal(t, "tasks", len(tasks), 2)
+	assert.Equal(t, "tasks on the other offer", len(s.launched("o1b")), 2)
 	s.tasks.mu.Lock()
 	defer s.tasks.mu.Unlock()
 	if want := []WorkerOffer{{"s1", "hosts1", 2, 0, "", 2, 0, ""}}; !slices.Equal(s.tasks.offers[0], want) {
@@ -125,7 +126,7 @@ func TestATaskThatCannotBeLaunchedIsRefused(t *testing.T) {
 		s.tasks.give = append(s.tasks.give, TaskDescription{ID: 5}, TaskDescription{ID: 8, ExecutorID: "s1"}, TaskDescription{ID: 8, ExecutorID: "s1"})
 	})
 	s.offer(offerOf("1", execMem, 8))
-	wantEqual(t, "launched", len(s.launched("o1")), 1)
+	assert.Equal(t, "launched", len(s.launched("o1")), 1)
 	s.tasks.mu.Lock()
 	defer s.tasks.mu.Unlock()
 	var why *TaskError
@@ -141,9 +142,9 @@ func TestOffersThatNoTaskCanUseAreDeclined(t *testing.T) {
 		return o
 	}
 	s.offer(offerOf("1", execMem, 4), text(offerOf("2", execMem, 1.5)), text(offerOf("3", execMem-1, 4)), text(offerOf("4", execMem, 2)))
-	wantEqual(t, "refusal", s.refused("o1"), 77*time.Second)
+	assert.Equal(t, "refusal", s.refused("o1"), 77*time.Second)
 	for _, o := range []string{"o2", "o3", "o4"} {
-		wantEqual(t, "refusal of "+o, s.refused(o), unset)
+		assert.Equal(t, "refusal of "+o, s.refused(o), unset)
 	}
 	for reason, want := range map[Reason]uint64{ReasonConstraints: 1, ReasonCores: 1, ReasonMemory: 1, ReasonNoTask: 1} {
 		wait.Until(t, string(reason), func() bool { return s.Status().HeldBack[reason] == want })
@@ -154,9 +155,9 @@ func TestNothingIsLaunchedThatAMemberWouldNotUnderstand(t *testing.T) {
 	s := newFineSuite(t, func(c *Config) { c.Log.(*fake.Log).Version.Store(1) })
 	s.give(TaskDescription{ID: 1, ExecutorID: "s1"})
 	s.offer(offerOf("1", execMem, 4))
-	wantEqual(t, "refusal", s.refused("o1"), unset)
+	assert.Equal(t, "refusal", s.refused("o1"), unset)
 	wait.Until(t, "the problem", func() bool { return errors.Is(s.Status().Problem, ErrOldMember) })
-	wantEqual(t, "held back", s.Status().HeldBack[ReasonVersion], 1)
+	assert.Equal(t, "held back", s.Status().HeldBack[ReasonVersion], 1)
 }
 
 // TestOffersRevealWhichExecutorsAreRunning: the end of an executor is told once, to
@@ -171,7 +172,7 @@ func TestOffersRevealWhichExecutorsAreRunning(t *testing.T) {
 	o := offerOf("2", execMem, 4)
 	o.ExecutorIDs = []mesos.ExecutorID{{Value: "s2"}, {Value: "another"}}
 	s.offer(o)
-	wantEqual(t, "refusal", s.refused("o2"), unset)
+	assert.Equal(t, "refusal", s.refused("o2"), unset)
 	s.called("SHUTDOWN", 1)
-	wantEqual(t, "held back", s.Status().HeldBack[ReasonUnknown], 1)
+	assert.Equal(t, "held back", s.Status().HeldBack[ReasonUnknown], 1)
 }

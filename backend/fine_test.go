@@ -15,6 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -54,8 +55,8 @@ func TestAStatusIsReportedBeforeItIsAcknowledged(t *testing.T) {
 	s.status(1, "1", mesos.TASK_RUNNING)
 	st := s.status(1, "1", mesos.TASK_FINISHED, withData("result"))
 	up := s.ended(1, mesosutil.TaskFinished)
-	wantEqual(t, "data", string(up.Data), "result")
-	wantEqual(t, "agent", up.ExecutorID, "s1")
+	assert.Equal(t, "data", string(up.Data), "result")
+	assert.Equal(t, "agent", up.ExecutorID, "s1")
 	s.mesos.Stream <- scheduler.EventUpdate{Status: st} // its acknowledgement got lost
 	s.called("ACKNOWLEDGE", 3)
 	if got := s.tasks.ends()[1]; len(got) != 1 {
@@ -63,7 +64,7 @@ func TestAStatusIsReportedBeforeItIsAcknowledged(t *testing.T) {
 	}
 	s.tasks.mu.Lock()
 	defer s.tasks.mu.Unlock()
-	wantEqual(t, "first update", s.tasks.updates[0].State, mesosutil.TaskRunning)
+	assert.Equal(t, "first update", s.tasks.updates[0].State, mesosutil.TaskRunning)
 }
 
 func TestMesosStatesAreReportedAsSparkStates(t *testing.T) {
@@ -113,7 +114,7 @@ func TestTasksOfAnExecutorThatIsGoneAreLost(t *testing.T) {
 	if len(s.tasks.ends()[3]) != 0 {
 		t.Error("a task elsewhere is lost with it")
 	}
-	wantEqual(t, "executor", s.run(4, "1").Executor.ExecutorID.Value, "s1")
+	assert.Equal(t, "executor", s.run(4, "1").Executor.ExecutorID.Value, "s1")
 	s.told("executors added", addedTo, "s1 hosts1 7", "s2 hosts2 7", "s1 hosts1 7")
 	t.Run("and of an agent", func(t *testing.T) {
 		s.mesos.Stream <- scheduler.EventFailure{AgentID: "s2"}
@@ -132,11 +133,11 @@ func TestAResultThatIsOnItsWayIsNotLostWithTheExecutor(t *testing.T) {
 	s.status(1, "1", mesos.TASK_RUNNING)
 	s.mesos.Stream <- scheduler.EventFailure{AgentID: "s1", ExecutorID: "s1", Status: new(9)}
 	s.offer(s.offerAgain("1", "o9"))
-	wantEqual(t, "refusal", s.refused("o9"), unset)
+	assert.Equal(t, "refusal", s.refused("o9"), unset)
 	s.status(1, "1", mesos.TASK_FINISHED, withData("result"))
-	wantEqual(t, "data", string(s.ended(1, mesosutil.TaskFinished).Data), "result")
+	assert.Equal(t, "data", string(s.ended(1, mesosutil.TaskFinished).Data), "result")
 	s.told("executors lost", lostTo, "s1: executor terminated with signal 9")
-	wantEqual(t, "held back", s.Status().HeldBack[ReasonLost], 1)
+	assert.Equal(t, "held back", s.Status().HeldBack[ReasonLost], 1)
 }
 
 func TestAnExecutorEndsWhenATaskStatusReportsItTerminated(t *testing.T) {
@@ -174,7 +175,7 @@ func TestTheExecutorOfADrainedAgentIsShutDown(t *testing.T) {
 		for task := range 2 {
 			s.status(int64(task), "1", mesos.TASK_KILLED, because(mesos.REASON_AGENT_DRAINING))
 			synctest.Wait()
-			wantEqual(t, "SHUTDOWNs", len(s.mesos.Calls("SHUTDOWN")), task)
+			assert.Equal(t, "SHUTDOWNs", len(s.mesos.Calls("SHUTDOWN")), task)
 		}
 		s.told("executors lost", lostTo, "s1: its agent is drained")
 	})
@@ -196,18 +197,18 @@ func TestBeforeAMaintenanceExecutorsFinishTheirTasksAndEnd(t *testing.T) {
 			announce("s" + agent)
 		}
 		time.Sleep(10 * time.Minute)
-		wantEqual(t, "agreed", len(s.mesos.Calls("ACCEPT_INVERSE")), 2)
-		wantEqual(t, "SHUTDOWNs", len(s.mesos.Calls("SHUTDOWN")), 0)
+		assert.Equal(t, "agreed", len(s.mesos.Calls("ACCEPT_INVERSE")), 2)
+		assert.Equal(t, "SHUTDOWNs", len(s.mesos.Calls("SHUTDOWN")), 0)
 		s.status(0, "1", mesos.TASK_FINISHED)
 		s.ended(0, mesosutil.TaskFinished)
 		time.Sleep(time.Second)
-		wantEqual(t, "SHUTDOWNs while the result may be fetched", len(s.mesos.Calls("SHUTDOWN")), 0)
+		assert.Equal(t, "SHUTDOWNs while the result may be fetched", len(s.mesos.Calls("SHUTDOWN")), 0)
 		time.Sleep(time.Minute)
-		wantEqual(t, "SHUTDOWNs after that", len(s.mesos.Calls("SHUTDOWN")), 1)
+		assert.Equal(t, "SHUTDOWNs after that", len(s.mesos.Calls("SHUTDOWN")), 1)
 
 		s.mesos.Stream <- scheduler.EventFailure{AgentID: "s2"} // nothing is left to wait for
 		time.Sleep(time.Minute)
-		wantEqual(t, "ends", len(s.tasks.ends()[1]), 1)
+		assert.Equal(t, "ends", len(s.tasks.ends()[1]), 1)
 	})
 }
 
@@ -216,19 +217,19 @@ func TestTheTaskShortageReflectsTheLatestOffers(t *testing.T) {
 		s := newFineSuite(t, nil)
 		s.offer(offerOf("1", execMem, 2))
 		synctest.Wait()
-		wantEqual(t, "agents with room", s.Shortage().Agents[""], 1)
-		wantEqual(t, "cores for a task and its executor", s.Shortage().Needs.Cores, 2)
+		assert.Equal(t, "agents with room", s.Shortage().Agents[""], 1)
+		assert.Equal(t, "cores for a task and its executor", s.Shortage().Needs.Cores, 2)
 		s.give(TaskDescription{ID: 0, ExecutorID: "s1", CPUs: 7})
 		s.offer(s.offerAgain("1", "all"))
 		synctest.Wait()
-		wantEqual(t, "full agents", s.Shortage().Agents[ReasonCores], 1)
-		wantEqual(t, "cores for a task", s.Shortage().Needs.Cores, 1)
+		assert.Equal(t, "full agents", s.Shortage().Agents[ReasonCores], 1)
+		assert.Equal(t, "cores for a task", s.Shortage().Needs.Cores, 1)
 	})
 }
 
 func TestTasksCanHaveFractionsOfCores(t *testing.T) {
 	s := newFineSuite(t, nil, "spark.task.cpus", "0.5")
-	wantEqual(t, "cpus", mesosutil.ScalarSum(s.run(1, "1").Resources, "cpus"), 0.5)
+	assert.Equal(t, "cpus", mesosutil.ScalarSum(s.run(1, "1").Resources, "cpus"), 0.5)
 }
 
 func TestALostExecutorIsReportedEvenIfItsEventWasMissed(t *testing.T) {
@@ -259,8 +260,8 @@ func TestALaunchThatIsDroppedStartsNoExecutor(t *testing.T) {
 		s.ended(1, mesosutil.TaskLost)
 		s.told("executors lost", lostTo, "s1: its first task never reached it")
 		s.offer(s.offerAgain("1", "o2"))
-		wantEqual(t, "refusal", s.refused("o2"), unset) // for a moment
-		wantEqual(t, "held back", s.Status().HeldBack[ReasonDropped], 1)
+		assert.Equal(t, "refusal", s.refused("o2"), unset) // for a moment
+		assert.Equal(t, "held back", s.Status().HeldBack[ReasonDropped], 1)
 		s.called("REVIVE", 1)
 	})
 }
@@ -287,7 +288,7 @@ func TestOffersAreRevivedOnRequest(t *testing.T) {
 	revived := func() int { return len(s.mesos.Calls("REVIVE")) }
 	wait.Until(t, "the first REVIVE of the subscription", func() bool { return revived() == 1 })
 	s.offer(offerOf("1", execMem, 4))
-	wantEqual(t, "refusal", s.refused("o1"), unset)
+	assert.Equal(t, "refusal", s.refused("o1"), unset)
 	if revived() != 1 {
 		t.Error("revived though nobody asked")
 	}
@@ -300,28 +301,28 @@ func TestAgentsThatDoNotMeetTheConstraintsStayRefused(t *testing.T) {
 	s := newFineSuite(t, nil, "spark.mesos.constraints", "rack:a")
 	wait.Until(t, "the first REVIVE of the subscription", func() bool { return len(s.mesos.Calls("REVIVE")) == 1 })
 	s.offer(offerOf("1", execMem, 4))
-	wantEqual(t, "refusal", s.refused("o1"), 2*time.Minute)
+	assert.Equal(t, "refusal", s.refused("o1"), 2*time.Minute)
 	s.ReviveOffers()
 	s.offer(offerOf("3", execMem, 4))
 	s.refused("o3") // by now, ReviveOffers has been handled
 	fits := offerOf("2", execMem, 0)
 	fits.Attributes = []mesos.Attribute{{Name: "rack", Type: mesos.TEXT, Text: &mesos.Value_Text{Value: "a"}}}
 	s.offer(fits)
-	wantEqual(t, "refusal", s.refused("o2"), unset)
-	wantEqual(t, "REVIVEs", len(s.mesos.Calls("REVIVE")), 1)
+	assert.Equal(t, "refusal", s.refused("o2"), unset)
+	assert.Equal(t, "REVIVEs", len(s.mesos.Calls("REVIVE")), 1)
 	s.ReviveOffers()
 	wait.Until(t, "REVIVE", func() bool { return len(s.mesos.Calls("REVIVE")) == 2 })
 }
 
 func TestFineGrainedSettingsAreValidated(t *testing.T) {
 	s := newFineSuite(t, nil)
-	wantEqual(t, "parallelism", s.DefaultParallelism(), 8)
-	wantEqual(t, "concurrent tasks", s.MaxNumConcurrentTasks(), 0)
-	wantEqual(t, "sufficient", s.SufficientResourcesRegistered(), true)
-	wantEqual(t, "application", s.ApplicationID(), s.mesos.Framework.ID)
+	assert.Equal(t, "parallelism", s.DefaultParallelism(), 8)
+	assert.Equal(t, "concurrent tasks", s.MaxNumConcurrentTasks(), 0)
+	assert.Equal(t, "sufficient", s.SufficientResourcesRegistered(), true)
+	assert.Equal(t, "application", s.ApplicationID(), s.mesos.Framework.ID)
 	set := fineSettings(t, Context{SparkHome: "/path"}, "spark.default.parallelism", "3", "spark.mesos.mesosExecutor.cores", "0.25")
-	wantEqual(t, "parallelism", set.DefaultParallelism, 3)
-	wantEqual(t, "cores", set.AgentExecutorCores, 0.25)
+	assert.Equal(t, "parallelism", set.DefaultParallelism, 3)
+	assert.Equal(t, "cores", set.AgentExecutorCores, 0.25)
 	for key, value := range map[string]string{
 		"spark.task.cpus": "0", "spark.default.parallelism": "many", "spark.mesos.mesosExecutor.cores": "-1",
 		"spark.executor.uri": "/-rf", "spark.mesos.executor.home": "/opt/my spark",
@@ -349,17 +350,17 @@ func TestAnExecutorWithDifferentSettingsIsReplaced(t *testing.T) {
 	s.run(1, "1")
 	s.restarted(func() { word = "new" })
 	s.offer(s.offerAgain("1", "o8"))
-	wantEqual(t, "refusal", s.refused("o8"), unset)
+	assert.Equal(t, "refusal", s.refused("o8"), unset)
 	if err := s.Status().Problem; err == nil || !strings.Contains(err.Error(), "other settings") {
 		t.Errorf(`problem = %v, want one that mentions "other settings"`, err)
 	}
 	s.status(1, "1", mesos.TASK_FINISHED)
 	s.ended(1, mesosutil.TaskFinished)
 	s.offer(s.offerAgain("1", "o9"))
-	wantEqual(t, "refusal", s.refused("o9"), unset)
+	assert.Equal(t, "refusal", s.refused("o9"), unset)
 	s.told("executors lost", lostTo, "s1: it was started with other settings")
 	s.called("SHUTDOWN", 1)
-	wantEqual(t, "command", s.run(2, "1").Executor.Command.GetValue(), "new")
+	assert.Equal(t, "command", s.run(2, "1").Executor.Command.GetValue(), "new")
 }
 
 // restarted is the application in another process, after a change.
@@ -427,7 +428,7 @@ func TestAResultSurvivesAStatusThatOvertakesIt(t *testing.T) {
 		s.run(id, "1")
 		s.status(id, "1", state, func(st *mesos.TaskStatus) { st.UUID = nil })
 		s.status(id, "1", state, withData("result or error"))
-		wantEqual(t, "data", string(s.ended(id, mesosutil.SparkState(state)).Data), "result or error")
+		assert.Equal(t, "data", string(s.ended(id, mesosutil.SparkState(state)).Data), "result or error")
 	}
 }
 

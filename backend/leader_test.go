@@ -12,6 +12,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -65,8 +66,8 @@ func TestNothingIsLaunchedWithoutItsIntent(t *testing.T) {
 		log.RefuseNext()
 		s.offer(offerOf("2", execMem, 1))
 		pass(time.Second)
-		wantEqual(s.t, "the number of launches", len(first.Calls("ACCEPT")), 1)
-		wantEqual(s.t, "whether it has subscribed again", s.mesos != first, true)
+		assert.Equal(s.t, "the number of launches", len(first.Calls("ACCEPT")), 1)
+		assert.Equal(s.t, "whether it has subscribed again", s.mesos != first, true)
 	})
 	withTask(t, "a task is not committed", func(s *fineSuite) {
 		first := s.mesos
@@ -74,8 +75,8 @@ func TestNothingIsLaunchedWithoutItsIntent(t *testing.T) {
 		s.give(TaskDescription{ID: 2, ExecutorID: "s1"})
 		s.offer(s.offerAgain("1", "o2"))
 		s.wantUpdates("[2:LOST()]")
-		wantEqual(s.t, "the number of launches", len(first.Calls("ACCEPT")), 1)
-		wantEqual(s.t, "the number of adoptions", s.tasks.adoptions(), 1)
+		assert.Equal(s.t, "the number of launches", len(first.Calls("ACCEPT")), 1)
+		assert.Equal(s.t, "the number of adoptions", s.tasks.adoptions(), 1)
 	})
 }
 
@@ -83,7 +84,7 @@ func TestAnExecutorWhoseLaunchMesosHasLostIsReconciled(t *testing.T) {
 	withExecutor(t, "after ten seconds", nil, func(s *suite, _ *fake.Log) {
 		pass(10 * time.Second)
 		calls := s.mesos.Calls("RECONCILE")
-		wantEqual(s.t, "the latest question", fmt.Sprint(calls[len(calls)-1].IDs), "[0]")
+		assert.Equal(s.t, "the latest question", fmt.Sprint(calls[len(calls)-1].IDs), "[0]")
 	})
 }
 
@@ -103,7 +104,7 @@ func TestDeclinedOffersAreRevivedWhenAnExecutorCouldUseThem(t *testing.T) {
 			before := len(s.mesos.Calls("REVIVE"))
 			change(s, log)
 			pass(time.Second)
-			wantEqual(s.t, "the number of new REVIVE calls", len(s.mesos.Calls("REVIVE"))-before, 1)
+			assert.Equal(s.t, "the number of new REVIVE calls", len(s.mesos.Calls("REVIVE"))-before, 1)
 		})
 	}
 }
@@ -122,8 +123,8 @@ func TestAnApplicationIgnoresTheOthersInItsLog(t *testing.T) {
 		synctest.Wait()
 		s.commitState("other", 0, fsm.TaskKilled)
 		synctest.Wait()
-		wantEqual(s.t, "the number of kills", len(s.mesos.Calls("KILL")), 0)
-		wantEqual(s.t, "the number of shuffle registrations", len(services), 0)
+		assert.Equal(s.t, "the number of kills", len(s.mesos.Calls("KILL")), 0)
+		assert.Equal(s.t, "the number of shuffle registrations", len(services), 0)
 		tasks.wantTold(s.t, "executors lost", lostTo)
 	})
 }
@@ -156,17 +157,17 @@ func TestAnApplicationIsVacantOnlyIfNothingOfItCanRun(t *testing.T) {
 			s.Close()
 			log.Clocked.Store(true)
 			s.commitState("app", 0, fsm.TaskFinished)
-			wantEqual(s.t, "vacant before", s.vacant(), true)
+			assert.Equal(s.t, "vacant before", s.vacant(), true)
 			change(s)
-			wantEqual(s.t, "vacant", s.vacant(), false)
+			assert.Equal(s.t, "vacant", s.vacant(), false)
 		})
 	}
 	withTask(t, "idle in fine-grained mode", func(s *fineSuite) {
 		s.commitStatus(1, mesos.TASK_FINISHED)
-		wantEqual(s.t, "vacant", s.vacant(), false)
+		assert.Equal(s.t, "vacant", s.vacant(), false)
 		s.executorExits()
 		pass(time.Minute)
-		wantEqual(s.t, "vacant without its executor, although no task had the number 0", s.vacant(), true)
+		assert.Equal(s.t, "vacant without its executor, although no task had the number 0", s.vacant(), true)
 	})
 }
 
@@ -182,7 +183,7 @@ func TestStartAndStopReportAFailedWrite(t *testing.T) {
 			s.t.Errorf("Start = %v, want ErrClosed", err)
 		}
 		pass(time.Second)
-		wantEqual(s.t, "whether it has subscribed", next.engine.Status().Subscribed, false)
+		assert.Equal(s.t, "whether it has subscribed", next.engine.Status().Subscribed, false)
 	})
 	withExecutor(t, "Stop", nil, func(s *suite, log *fake.Log) {
 		log.BeforeNext(closed)
@@ -190,7 +191,7 @@ func TestStartAndStopReportAFailedWrite(t *testing.T) {
 			s.t.Errorf("Stop = %v, want ErrClosed", err)
 		}
 		s.do(s.Stop(s.t.Context()))
-		wantEqual(s.t, "the number of teardowns after a second Stop", len(s.mesos.Calls("TEARDOWN")), 1)
+		assert.Equal(s.t, "the number of teardowns after a second Stop", len(s.mesos.Calls("TEARDOWN")), 1)
 	})
 }
 
@@ -200,7 +201,7 @@ func TestTheRemovalOfAFrameworkIsNotMissed(t *testing.T) {
 	withExecutor(t, "in a gap of the feed", overrun, func(s *suite, _ *fake.Log) {
 		s.mesos.End <- scheduler.ErrFrameworkRemoved
 		synctest.Wait()
-		wantEqual(s.t, "the number of errors", len(tasks.errors), 1)
+		assert.Equal(s.t, "the number of errors", len(tasks.errors), 1)
 	})
 	withExecutor(t, "on a node that lags", nil, func(s *suite, log *fake.Log) {
 		cfg, follower := s.config(nil, nil), log.Follow()

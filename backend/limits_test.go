@@ -13,6 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -91,7 +92,7 @@ func TestAnExecutorOfUnspecifiedSizeShrinksToItsLimit(t *testing.T) {
 	} {
 		s := Situation{Settings: settingsOf(t, nil, "spark.task.cpus", "2"), Offers: free(8), App: &fsm.App{Totals: []*fsm.ProfileTotal{{Total: 1}}}}
 		s.allowed.Limits = []planner.Wait{{Quota: &fsm.Quota{TotalCores: limit}, Used: fsm.UsageOf(1, 0)}}
-		wantEqual(t, fmt.Sprint("the plan under a limit of ", limit), outcome(Decide(s)), want)
+		assert.Equal(t, fmt.Sprint("the plan under a limit of ", limit), outcome(Decide(s)), want)
 	}
 }
 

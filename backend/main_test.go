@@ -173,13 +173,6 @@ func (s *suite) in(task string, state fsm.ExecutorState) {
 	})
 }
 
-func wantEqual[T comparable](t testing.TB, what string, got, want T) {
-	t.Helper()
-	if got != want {
-		t.Errorf("%s is %v, want %v", what, got, want)
-	}
-}
-
 func (s *suite) do(err error) {
 	s.t.Helper()
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -35,7 +36,7 @@ func withIdleProgram(t *testing.T, test func(*testing.T, *storetest.Cluster[idle
 		c.Leader()
 		time.Sleep(time.Second)
 		_, err := c.Others(c.Leader())[0].Inside().log.Propose(c.Ctx(), encodeCommand(t, fsm.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "app"}))
-		wantEqual(t, "the registration", err, nil)
+		assert.Equal(t, "the registration", err, nil)
 		c.Applied()
 		test(t, c)
 	})
@@ -58,14 +59,14 @@ func TestAProgramForwardsNoDecisionOfADeposedLeader(t *testing.T) {
 func TestAProgramsBackendHasTheTimeAndTheCommandSetOfItsLog(t *testing.T) {
 	withIdleProgram(t, func(t *testing.T, c *storetest.Cluster[idleFramework]) {
 		f := c.Leader().Inside()
-		wantEqual(t, "the log time is ahead by", time.Until(f.app.cfg.LogTime()).Round(time.Minute), time.Hour)
-		wantEqual(t, "that of the state by", time.Until(time.UnixMilli(f.app.cfg.State.ClockMs())).Round(time.Minute), time.Hour)
-		wantEqual(t, "the state's command set", f.app.cfg.State.CommandSet(), fsm.CommandVersion)
+		assert.Equal(t, "the log time is ahead by", time.Until(f.app.cfg.LogTime()).Round(time.Minute), time.Hour)
+		assert.Equal(t, "that of the state by", time.Until(time.UnixMilli(f.app.cfg.State.ClockMs())).Round(time.Minute), time.Hour)
+		assert.Equal(t, "the state's command set", f.app.cfg.State.CommandSet(), fsm.CommandVersion)
 		for members, want := range map[uint32]uint32{0: 8, 8: 8, 9: 9} {
 			log := f.log
 			log.host.Version = func() uint32 { return members }
-			wantEqual(t, "MinVersion", log.MinVersion(), want)
-			wantEqual(t, "MinVersion in the status", log.Status().MinVersion, want)
+			assert.Equal(t, "MinVersion", log.MinVersion(), want)
+			assert.Equal(t, "MinVersion in the status", log.Status().MinVersion, want)
 		}
 	})
 }
@@ -90,7 +91,7 @@ func TestARecoveredProgramSkipsTheNumbersThatItMayHaveMissed(t *testing.T) {
 		time.Sleep(24 * time.Hour)
 		n := c.Nodes[0]
 		cfg := n.Config()
-		wantEqual(t, "the recovery", raftstore.RecoverPeers(cfg.DataDir, "", idleProgram.MachineFor(cfg), cfg.Peers[:1]), nil)
+		assert.Equal(t, "the recovery", raftstore.RecoverPeers(cfg.DataDir, "", idleProgram.MachineFor(cfg), cfg.Peers[:1]), nil)
 		n.Start()
 		c.Applied()
 		if a, _ := n.Inside().app.app(); a.NextNumber < 5_000_000 {

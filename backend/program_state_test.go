@@ -12,6 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/propose"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/embedded"
 )
@@ -31,7 +32,7 @@ func asCommand(e TaskEvent) TaskEvent { return e }
 func encodeCommand(t *testing.T, n fsm.Number, body proto.Message) []byte {
 	t.Helper()
 	data, err := fsm.Encode(n, propose.Stamp(time.Now(), "", ""), body)
-	wantEqual(t, "encoding", err, nil)
+	assert.Equal(t, "encoding", err, nil)
 	return data
 }
 
@@ -51,8 +52,8 @@ func (g *embeddedRig) commit(n fsm.Number, body proto.Message) {
 		g.events = append(g.events, *command.(*TaskEvent))
 		return nil
 	})
-	wantEqual(g.t, n.Name(), err, nil)
-	wantEqual(g.t, "index", g.state.Index(), e.Index)
+	assert.Equal(g.t, n.Name(), err, nil)
+	assert.Equal(g.t, "index", g.state.Index(), e.Index)
 }
 
 // launch launches the first task.
@@ -68,7 +69,7 @@ func (g *embeddedRig) launch() {
 func (g *embeddedRig) restore(archive []byte, at time.Time) uint64 {
 	g.t.Helper()
 	prepared, err := g.PrepareRestore(archive, at)
-	wantEqual(g.t, "the restore", errors.Join(err, g.Restore(prepared)), nil)
+	assert.Equal(g.t, "the restore", errors.Join(err, g.Restore(prepared)), nil)
 	return g.nextNumber()
 }
 
@@ -87,35 +88,35 @@ func TestAProgramsEntriesAreAppliedWithTheTimeAndTheRulesOfTheLog(t *testing.T) 
 		if e := g.events; len(e) != 2 || e[0].Key != "k" || (len(e[0].Ports) > 0) != (want > 8) || e[1].Refused != (want > 8) {
 			t.Errorf("command set %d: got %+v, want the key, and ports and a refusal only from set 9 on", set, e)
 		}
-		wantEqual(t, "command set", g.state.CommandSet(), want)
-		wantEqual(t, "log time", g.state.ClockMs(), embeddedLogMs)
+		assert.Equal(t, "command set", g.state.CommandSet(), want)
+		assert.Equal(t, "log time", g.state.ClockMs(), embeddedLogMs)
 	}
 }
 
 func TestAProgramReportsWhatItsBackendCannotRead(t *testing.T) {
 	g := newEmbeddedRig(t, fsm.CommandVersion)
 	before := string(g.Snapshot())
-	wantEqual(t, "the announced command set", g.Version(), fsm.CommandVersion)
+	assert.Equal(t, "the announced command set", g.Version(), fsm.CommandVersion)
 	if _, err := g.Apply(embedded.Entry{Index: 9, Command: encodeCommand(t, 9999, &fsmpb.Policy{})}, nil); err == nil {
 		t.Error("a command of a later release was skipped")
 	}
 	_, err := g.PrepareRestore([]byte("damaged"), time.Now())
-	wantEqual(t, "a damaged archive is refused", errors.Is(err, fsm.ErrSnapshot), true)
+	assert.Equal(t, "a damaged archive is refused", errors.Is(err, fsm.ErrSnapshot), true)
 	_, err = g.PrepareRestore(nil, time.Now())
-	wantEqual(t, "an archive without a backend is refused", errors.Is(err, raftstore.ErrWrongCluster), true)
-	wantEqual(t, "a damaged snapshot is refused", errors.Is(g.Restore([]byte("damaged")), fsm.ErrSnapshot), true)
-	wantEqual(t, "the state is as before", string(g.Snapshot()) == before, true)
+	assert.Equal(t, "an archive without a backend is refused", errors.Is(err, raftstore.ErrWrongCluster), true)
+	assert.Equal(t, "a damaged snapshot is refused", errors.Is(g.Restore([]byte("damaged")), fsm.ErrSnapshot), true)
+	assert.Equal(t, "the state is as before", string(g.Snapshot()) == before, true)
 }
 
 func TestACopyOfAProgramHasItsOwnBackend(t *testing.T) {
 	g := newEmbeddedRig(t, fsm.CommandVersion)
 	second, before := g.Empty(), string(g.Snapshot())
 	empty := string(second.Snapshot())
-	wantEqual(t, "a restore", second.Restore(g.Snapshot()), nil)
-	wantEqual(t, "the copy is as before", string(second.Snapshot()) == before, true)
-	wantEqual(t, "a restore of nothing", second.Restore(nil), nil)
-	wantEqual(t, "the copy is empty", string(second.Snapshot()) == empty, true)
-	wantEqual(t, "the original is as before", string(g.Snapshot()) == before, true)
+	assert.Equal(t, "a restore", second.Restore(g.Snapshot()), nil)
+	assert.Equal(t, "the copy is as before", string(second.Snapshot()) == before, true)
+	assert.Equal(t, "a restore of nothing", second.Restore(nil), nil)
+	assert.Equal(t, "the copy is empty", string(second.Snapshot()) == empty, true)
+	assert.Equal(t, "the original is as before", string(g.Snapshot()) == before, true)
 }
 
 func TestAProgramUsesNoTaskNumberAgainAfterGoingBack(t *testing.T) {
@@ -130,9 +131,9 @@ func TestAProgramUsesNoTaskNumberAgainAfterGoingBack(t *testing.T) {
 	}
 	wantNew("a restore", g.restore(archive, now))
 	wantNew("another one", g.restore(archive, now))
-	wantEqual(t, "emptying the state", g.Restore(nil), nil)
+	assert.Equal(t, "emptying the state", g.Restore(nil), nil)
 	wantNew("a later one into a new cluster", g.restore(archive, now.Add(time.Hour)))
-	wantEqual(t, "loading the old state", g.Restore(archive), nil)
+	assert.Equal(t, "loading the old state", g.Restore(archive), nil)
 	g.Recover(now.Add(2 * time.Hour))
 	wantNew("a later recovery", g.nextNumber())
 }
@@ -143,7 +144,7 @@ func TestARestoreOfAnIdleProgramSkipsNumbersOnlyIfAllMembersCan(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			g := newEmbeddedRig(t, 8)
 			g.Attach(embedded.Host{Version: func() uint32 { return set }})
-			wantEqual(t, "numbers are skipped", g.restore(g.Snapshot(), time.Now()) > 0, want)
+			assert.Equal(t, "numbers are skipped", g.restore(g.Snapshot(), time.Now()) > 0, want)
 		})
 	}
 }

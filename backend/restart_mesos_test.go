@@ -15,6 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/replica"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/agent"
@@ -39,17 +40,10 @@ func onEachRestartable(t *testing.T, test func(*testing.T, restartable)) {
 		m := realmesos.Require(t, realmesos.Options{Separate: true, Env: []string{"MESOS_ALLOCATION_INTERVAL=50ms"}})
 		test(t, restartable{
 			addr:          m.Addr(),
-			restartAgent:  func() { noError(t, m.KillAgent(0)); noError(t, m.RestartAgent(t.Context(), 0)) },
-			restartMaster: func() { m.KillMaster(); noError(t, m.RestartMaster(t.Context())) },
+			restartAgent:  func() { assert.NoError(t, m.KillAgent(0)); assert.NoError(t, m.RestartAgent(t.Context(), 0)) },
+			restartMaster: func() { m.KillMaster(); assert.NoError(t, m.RestartMaster(t.Context())) },
 		})
 	})
-}
-
-func noError(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // config returns the configuration of a backend on a new log with one node.
@@ -58,7 +52,7 @@ func (m restartable) config(t *testing.T, conf map[string]string) backend.Config
 	store, err := raftstore.Open(t.Context(), raftstore.Config{
 		NodeID: "n1", DataDir: t.TempDir(), Peers: []raftstore.Peer{{ID: "n1", Addr: "n1"}}, Transport: &raftstore.MemNetwork{}, Logger: quiet,
 	}, replica.Machine{State: state})
-	noError(t, err)
+	assert.NoError(t, err)
 	t.Cleanup(store.Crash)
 	conf["spark.executor.memory"], conf["spark.executor.cores"], conf["spark.executor.instances"] = "64m", "1", "2"
 	return backend.Config{
@@ -72,9 +66,9 @@ func (m restartable) config(t *testing.T, conf map[string]string) backend.Config
 // pool starts an application with two executors.
 func pool(t *testing.T, cfg backend.Config) *backend.Coarse {
 	app, err := backend.New(cfg)
-	noError(t, err)
+	assert.NoError(t, err)
 	t.Cleanup(app.Close)
-	noError(t, app.Start(t.Context()))
+	assert.NoError(t, app.Start(t.Context()))
 	wait.Until(t, "two executors", func() bool { return app.Status().Running == 2 })
 	return app
 }
@@ -85,7 +79,7 @@ func TestExecutorsSurviveRestartsOnEachMesos(t *testing.T) {
 		for i, restart := range []func(){m.restartAgent, m.restartMaster} {
 			restart()
 			total := 3 + i // another executor proves that Mesos is back
-			noError(t, app.RequestTotalExecutors(t.Context(), backend.Totals{Executors: total}))
+			assert.NoError(t, app.RequestTotalExecutors(t.Context(), backend.Totals{Executors: total}))
 			wait.Until(t, "another executor", func() bool { return app.Status().Running == total })
 			for _, e := range app.Executors()[:2] {
 				if e.State != fsm.ExecutorRunning {
@@ -93,7 +87,7 @@ func TestExecutorsSurviveRestartsOnEachMesos(t *testing.T) {
 				}
 			}
 		}
-		noError(t, app.Stop(t.Context()))
+		assert.NoError(t, app.Stop(t.Context()))
 	})
 }
 
@@ -114,7 +108,7 @@ func TestARestartedAgentIsNotExcludedOnEachMesos(t *testing.T) {
 		m.restartAgent()
 		app = pool(t, cfg)
 		replaced(6)
-		noError(t, app.Stop(t.Context()))
+		assert.NoError(t, app.Stop(t.Context()))
 	})
 }
 
@@ -147,7 +141,7 @@ func init() {
 
 func TestAFineGrainedTaskSurvivesRestartsOnEachMesos(t *testing.T) {
 	program, err := os.Executable()
-	noError(t, err)
+	assert.NoError(t, err)
 	onEachRestartable(t, func(t *testing.T, m restartable) {
 		file := filepath.Join(t.TempDir(), "finish")
 		tasks := &threeTasks{todo: []string{file}, results: make(chan string, 100)}
@@ -157,17 +151,17 @@ func TestAFineGrainedTaskSurvivesRestartsOnEachMesos(t *testing.T) {
 			return &mesos.ExecutorInfo{Command: &mesos.CommandInfo{Value: new("AWAIT_FILE_EXECUTOR=1 exec '" + program + "'")}}, nil
 		}
 		app, err := backend.NewFine(cfg)
-		noError(t, err)
+		assert.NoError(t, err)
 		defer app.Close()
-		noError(t, app.Start(t.Context()))
+		assert.NoError(t, app.Start(t.Context()))
 		wait.Until(t, "a running task", func() bool { return app.Status().Running == 1 })
 		m.restartMaster()
 		m.restartAgent()
-		noError(t, os.WriteFile(file, nil, 0o600))
+		assert.NoError(t, os.WriteFile(file, nil, 0o600))
 		wait.Until(t, "the result", func() bool { return len(tasks.results) > 0 })
 		if got := <-tasks.results; got != "found" {
 			t.Errorf("result = %q, want found", got)
 		}
-		noError(t, app.Stop(t.Context()))
+		assert.NoError(t, app.Stop(t.Context()))
 	})
 }

@@ -11,6 +11,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 )
 
@@ -45,15 +46,15 @@ func TestTheShuffleServiceOfAnAgentKnowsTheApplication(t *testing.T) {
 			time.Sleep(time.Minute)
 		}
 		everyExecutor(mesos.TASK_RUNNING, fsm.ExecutorRunning)
-		wantEqual(t, "registrations, of which the first one failed", len(services), 2)
+		assert.Equal(t, "registrations, of which the first one failed", len(services), 2)
 		everyExecutor(mesos.TASK_FINISHED, fsm.ExecutorFinished)
 		s.mesos.End <- nil
 		time.Sleep(time.Minute)
-		wantEqual(t, "registrations, with that by the next leader", len(services), 3)
+		assert.Equal(t, "registrations, with that by the next leader", len(services), 3)
 		s.Close()
 		close(services)
 		for call := range services {
-			wantEqual(t, "call", call, "hosts1:7447 "+s.ApplicationID()+" 2m0s 10s")
+			assert.Equal(t, "call", call, "hosts1:7447 "+s.ApplicationID()+" 2m0s 10s")
 		}
 	})
 }

@@ -8,6 +8,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/mesossize"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -25,12 +26,12 @@ func TestLargeExecutorsAreSpreadOverSeveralOffers(t *testing.T) {
 	for _, offer := range []string{"o1", "o2"} {
 		tasks := s.launched(offer)
 		wantWithin(t, tasks, mesossize.Batch)
-		wantEqual(t, "refusal of the rest", s.answer(offer).Refuse, 0)
+		assert.Equal(t, "refusal of the rest", s.answer(offer).Refuse, 0)
 		launched += len(tasks)
 	}
-	wantEqual(t, "intents", len(liveOf(s.cfg.State.View(), "app")), launched)
+	assert.Equal(t, "intents", len(liveOf(s.cfg.State.View(), "app")), launched)
 	s.offer(offerOf("3", 100*execMem, 100))
-	wantEqual(t, "all executors", launched+len(s.launched("o3")), 200)
+	assert.Equal(t, "all executors", launched+len(s.launched("o3")), 200)
 }
 
 func TestExecutorsThatCannotStartAreNotLaunched(t *testing.T) {
@@ -50,10 +51,10 @@ func TestLargeTasksAreSpreadOverSeveralOffers(t *testing.T) {
 	data := make([]byte, MaxTaskData)
 	s.give(TaskDescription{ID: 0, ExecutorID: "s1", Data: data}, TaskDescription{ID: 1, ExecutorID: "s1", Data: data})
 	s.offer(s.offerAgain("1", "first"))
-	wantEqual(t, "tasks", len(s.launched("first")), 1)
-	wantEqual(t, "refusal of the rest", s.answer("first").Refuse, 0)
+	assert.Equal(t, "tasks", len(s.launched("first")), 1)
+	assert.Equal(t, "refusal of the rest", s.answer("first").Refuse, 0)
 	s.ended(1, mesosutil.TaskLost)
-	wantEqual(t, "intents", len(liveOf(s.state.View(), "app")), 1)
+	assert.Equal(t, "intents", len(liveOf(s.state.View(), "app")), 1)
 
 	// One such task fills a batch; after a small one, the whole agent is shown again.
 	s.run(2, "1")

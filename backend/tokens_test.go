@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // tokenMint makes numbered tokens, and notes in which minute each of them was shared.
@@ -54,7 +56,7 @@ func TestDelegationTokensAreRenewedBeforeTheyExpire(t *testing.T) {
 				}, "spark.security.credentials.retryWait", "60s")
 				time.Sleep(7 * time.Minute)
 				s.Close()
-				wantEqual(t, "shared", strings.Join(c.mint.shared, ", "), c.want)
+				assert.Equal(t, "shared", strings.Join(c.mint.shared, ", "), c.want)
 			})
 		})
 	}

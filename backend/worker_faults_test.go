@@ -12,6 +12,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -59,7 +60,7 @@ func TestAReconciliationDoesNotHideAReboot(t *testing.T) {
 	rebooted := saying(mesos.REASON_EXECUTOR_TERMINATED, "Abnormal executor termination: unknown container")
 	s.mesos.Update(task, "s1", mesos.TASK_FAILED, rebooted)
 	wait.Until(t, "the end", func() bool { return s.Status().Live == 0 })
-	wantEqual(t, "state", s.Executors()[0].State, fsm.ExecutorLost)
+	assert.Equal(t, "state", s.Executors()[0].State, fsm.ExecutorLost)
 }
 
 func TestABackOffIsRefusedBesideAnOldMember(t *testing.T) {

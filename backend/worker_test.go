@@ -10,6 +10,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -33,19 +34,19 @@ func TestACustomCommandNeedsNoSparkHome(t *testing.T) {
 		c.Command = func(ExecutorSpec) (*mesos.CommandInfo, error) { return &mesos.CommandInfo{Value: new("work")}, nil }
 	})
 	s.offer(offerOf("1", execMem, 1))
-	wantEqual(t, "command", commandOf(s.launched("o1")[0]), "work")
+	assert.Equal(t, "command", commandOf(s.launched("o1")[0]), "work")
 }
 
 func TestAPoolRunsAWorkerAndExplainsItsFailures(t *testing.T) {
 	s := suiteWith(t, withWorker(Worker{Args: []string{"/worker", "a $b"}, MemoryMiB: 64}))
-	wantEqual(t, "initial total", s.Status().Totals[0].Total, 0)
+	assert.Equal(t, "initial total", s.Status().Totals[0].Total, 0)
 	s.do(s.RequestTotalExecutors(t.Context(), Totals{Executors: 2}))
 	s.offer(offerOf("1", 1000, 8))
 	for _, task := range s.launched("o1") {
-		wantEqual(t, "size", roomIn(task.Resources), Room{Cores: 1, MemMiB: 64})
-		wantEqual(t, "arguments", strings.Join(task.Command.Arguments, "|"), "/worker|a $b")
+		assert.Equal(t, "size", roomIn(task.Resources), Room{Cores: 1, MemMiB: 64})
+		assert.Equal(t, "arguments", strings.Join(task.Command.Arguments, "|"), "/worker|a $b")
 		id, _ := variable(task.Command, "EXECUTOR_ID")
-		wantEqual(t, "EXECUTOR_ID", id, task.TaskID.Value)
+		assert.Equal(t, "EXECUTOR_ID", id, task.TaskID.Value)
 		s.mesos.Update(id, "s1", mesos.TASK_FAILED, func(st *mesos.TaskStatus) { st.Message = new("not found") })
 	}
 	s.called("ACKNOWLEDGE", 2)
@@ -83,15 +84,15 @@ func TestTasksTakeTheMemoryThatTheExecutorLeaves(t *testing.T) {
 	}
 	s.offer(o)
 	tasks := s.launched("o1")
-	wantEqual(t, "executor", roomIn(tasks[0].Executor.Resources), Room{Cores: 0.1, MemMiB: 128})
-	wantEqual(t, "memory of the first task", sum(tasks[0], "mem"), 600)
-	wantEqual(t, "memory of the last task", sum(tasks[len(tasks)-1], "mem"), 400)
+	assert.Equal(t, "executor", roomIn(tasks[0].Executor.Resources), Room{Cores: 0.1, MemMiB: 128})
+	assert.Equal(t, "memory of the first task", sum(tasks[0], "mem"), 600)
+	assert.Equal(t, "memory of the last task", sum(tasks[len(tasks)-1], "mem"), 400)
 	s.tasks.note(func() {
-		wantEqual(t, "refused tasks", len(s.tasks.refused), 2)
+		assert.Equal(t, "refused tasks", len(s.tasks.refused), 2)
 		shown := s.tasks.offers[0][0]
-		wantEqual(t, "offered memory", shown.MemoryMiB, 1000)
+		assert.Equal(t, "offered memory", shown.MemoryMiB, 1000)
 		for name, want := range map[string]string{"rack": "a:1", "disks": "2", "disk": ""} {
-			wantEqual(t, name, shown.Attribute(name), want)
+			assert.Equal(t, name, shown.Attribute(name), want)
 		}
 	})
 }
@@ -99,8 +100,8 @@ func TestTasksTakeTheMemoryThatTheExecutorLeaves(t *testing.T) {
 func TestTaskMemoryIsRefusedUntilAllMembersKnowIt(t *testing.T) {
 	s := newFineSuite(t, func(c *Config) { c.Log.(*fake.Log).Version.Store(commandset.TaskMemorySince - 1) })
 	s.give(TaskDescription{ID: 0, ExecutorID: "s1", MemoryMiB: 1})
-	wantEqual(t, "first launched task", s.run(1, "1").TaskID.Value, "1")
-	s.tasks.note(func() { wantEqual(t, "refused tasks", len(s.tasks.refused), 1) })
+	assert.Equal(t, "first launched task", s.run(1, "1").TaskID.Value, "1")
+	s.tasks.note(func() { assert.Equal(t, "refused tasks", len(s.tasks.refused), 1) })
 }
 
 func TestAnExecutorThatCannotStartIsAProblemUntilOneDoes(t *testing.T) {
@@ -117,6 +118,6 @@ func TestAnExecutorThatCannotStartIsAProblemUntilOneDoes(t *testing.T) {
 		s.status(1, "1", mesos.TASK_FAILED, because(mesos.REASON_EXECUTOR_TERMINATED))
 		s.ended(1, mesosutil.TaskFailed)
 		synctest.Wait()
-		wantEqual(t, "problem", s.Status().Problem, nil)
+		assert.Equal(t, "problem", s.Status().Problem, nil)
 	})
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/internal/bootstrap"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
 )
@@ -49,7 +50,7 @@ func (s *stage) members(ids ...string) {
 // announce says that a node serves a plug-in with this hash.
 func (s *stage) announce(id, hash string) {
 	s.t.Helper()
-	must(s.t, s.svc.Announce(s.t.Context(), &fsm.Node{Id: id, RestUrl: "http://" + id, PluginSha256: []byte(hash)}))
+	assert.NoError(s.t, s.svc.Announce(s.t.Context(), &fsm.Node{Id: id, RestUrl: "http://" + id, PluginSha256: []byte(hash)}))
 }
 
 // start lets a queued driver run, and returns its task.

@@ -8,6 +8,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -25,7 +26,7 @@ func TestTheClusterReportsEachKindOfTrouble(t *testing.T) {
 		s.members("n1")
 		report := func(st raftstore.Status) api.Cluster {
 			c, err := serviceOn(troubledLog{s.log, st}, s.state).Cluster(t.Context())
-			must(t, err)
+			assert.NoError(t, err)
 			return c
 		}
 		if c := report(raftstore.Status{LeaderID: "n1", Waiting: "it was removed"}); c.Leader != "" || c.Problem != "it was removed" {
@@ -40,7 +41,7 @@ func TestTheClusterReportsEachKindOfTrouble(t *testing.T) {
 		}
 
 		expired := []*fsmpb.Certificate{{File: "n1.pem", RenewMs: 1, ExpiresMs: 2}}
-		must(t, s.svc.Announce(t.Context(), &fsm.Node{Id: "n1", Certificates: expired}))
+		assert.NoError(t, s.svc.Announce(t.Context(), &fsm.Node{Id: "n1", Certificates: expired}))
 		c := report(raftstore.Status{Members: []raftstore.Member{{ID: "n1", Problem: "disk full", ClockAhead: -time.Minute}}})
 		if n := c.Nodes[0]; n.Healthy || n.Voter || n.Problem != "disk full" || !strings.Contains(n.Warning, "1m0s behind") {
 			t.Errorf("a non-voter with a full disk and a wrong clock is reported as %+v", n)

@@ -17,6 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
@@ -32,9 +33,9 @@ func errorOf[T any](_ T, err error) error { return err }
 // runOf creates the schedule "s", and returns a run of it.
 func (s *stage) runOf(sub launch.Submission) string {
 	s.t.Helper()
-	must(s.t, errorOf(s.svc.SetSchedule(s.t.Context(), "s", daily, sub, 0, dispatcher.Request{})))
+	assert.NoError(s.t, errorOf(s.svc.SetSchedule(s.t.Context(), "s", daily, sub, 0, dispatcher.Request{})))
 	id, err := s.svc.RunSchedule(s.t.Context(), "s", nil, dispatcher.Request{})
-	must(s.t, err)
+	assert.NoError(s.t, err)
 	return id
 }
 
@@ -110,8 +111,8 @@ func TestRequestsTakeTheirOldFormBesideAnOldMember(t *testing.T) {
 	onStage(t, withExecutors, func(t *testing.T, s *stage, _ *fake.Mesos) {
 		ctx, r := t.Context(), dispatcher.Request{}
 		s.log.Version.Store(6)
-		must(t, s.svc.SetQuota(ctx, api.QuotaChange{Queue: "q", Cores: new(2.0)}, r))
-		must(t, s.svc.SetQuota(ctx, api.QuotaChange{Queue: "q", Paused: new(true)}, r))
+		assert.NoError(t, s.svc.SetQuota(ctx, api.QuotaChange{Queue: "q", Cores: new(2.0)}, r))
+		assert.NoError(t, s.svc.SetQuota(ctx, api.QuotaChange{Queue: "q", Paused: new(true)}, r))
 		if q := s.state.View().Quota("q", ""); q.Cores != 2 {
 			t.Errorf("the pause has lifted the limit: %v", q)
 		}
@@ -119,7 +120,7 @@ func TestRequestsTakeTheirOldFormBesideAnOldMember(t *testing.T) {
 			t.Error("a quota has a note that the old member may be unable to restore")
 		}
 		s.runOf(command)
-		must(t, s.svc.PauseSchedule(ctx, "s", strings.Repeat("x", 4096), r))
+		assert.NoError(t, s.svc.PauseSchedule(ctx, "s", strings.Repeat("x", 4096), r))
 		if paused, _ := s.state.View().Schedule("s"); len(paused.Note) != 2500 {
 			t.Errorf("a schedule has a note of %d bytes, which the old member could not restore", len(paused.Note))
 		}
@@ -180,7 +181,7 @@ func TestARecoveryIsSettledOnlyWithCommandsThatAllMembersKnow(t *testing.T) {
 		id := before.submit(nil)
 		before.start(m, id)
 		run := before.runOf(command)
-		must(t, errorOf(before.svc.SetSchedule(t.Context(), "idle", daily, command, 0, dispatcher.Request{})))
+		assert.NoError(t, errorOf(before.svc.SetSchedule(t.Context(), "idle", daily, command, 0, dispatcher.Request{})))
 		time.Sleep(time.Minute)
 		before.depose()
 		due, _ := before.state.View().Schedule("idle")

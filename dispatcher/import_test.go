@@ -9,6 +9,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -48,7 +49,7 @@ func TestALargeImportIsSplitAndFailsWithAnyOfItsEntries(t *testing.T) {
 func TestAnImportFromAnotherFrameworkIsRefused(t *testing.T) {
 	log := &fake.Log{State: fsm.New()}
 	svc, drivers := serviceOn(log, log.State), toImport(2, command)
-	must(t, errorOnly(svc.Import(t.Context(), "fw", drivers[:1], false)))
+	assert.NoError(t, errorOnly(svc.Import(t.Context(), "fw", drivers[:1], false)))
 	if svc.AwaitsImport() == nil {
 		t.Error("the leader may subscribe before all drivers are imported")
 	}
@@ -57,7 +58,7 @@ func TestAnImportFromAnotherFrameworkIsRefused(t *testing.T) {
 			t.Errorf("dry run: %t, got %+v and %v, want the driver refused", dryRun, out, err)
 		}
 	}
-	must(t, svc.CompleteImport(t.Context(), "fw"))
+	assert.NoError(t, svc.CompleteImport(t.Context(), "fw"))
 	if svc.CompleteImport(t.Context(), "other") == nil {
 		t.Error("the import of the other framework was completed")
 	}
@@ -67,7 +68,7 @@ func TestAnImportFromAnotherFrameworkIsRefused(t *testing.T) {
 func TestAnImportedDriverStaysKnownIfItIsNoLongerValid(t *testing.T) {
 	log := &fake.Log{State: fsm.New()}
 	svc := serviceOn(log, log.State)
-	must(t, errorOnly(svc.Import(t.Context(), "fw", toImport(1, command), false)))
+	assert.NoError(t, errorOnly(svc.Import(t.Context(), "fw", toImport(1, command), false)))
 	out, err := svc.Import(t.Context(), "fw", toImport(2, launch.Submission{}), false)
 	if err != nil || !out[0].Known || out[0].Err != nil || out[1].Err == nil {
 		t.Errorf("got %+v and %v, want the first known and the second refused", out, err)

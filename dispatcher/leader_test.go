@@ -18,6 +18,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/secret"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -424,7 +425,7 @@ func TestALeaderSubscribesOnlyAsALiveAndCommittedFramework(t *testing.T) {
 			s.log.RefuseNext()
 			return nil
 		})
-		must(t, s.svc.ResetFramework(t.Context()))
+		assert.NoError(t, s.svc.ResetFramework(t.Context()))
 		if id := s.session().Framework.ID; id == "" || id != s.state.Framework().ID {
 			t.Errorf("it subscribes as %q, but the state has %q", id, s.state.Framework().ID)
 		}
@@ -475,12 +476,12 @@ func TestALeaderActsOnChangesThatItsFeedHasLost(t *testing.T) {
 
 func TestResumingAQueueRevivesOffers(t *testing.T) {
 	onStage(t, nil, func(t *testing.T, s *stage, m *fake.Mesos) {
-		must(t, s.svc.SetQuota(t.Context(), api.QuotaChange{Queue: "default", Paused: new(true)}, dispatcher.Request{}))
+		assert.NoError(t, s.svc.SetQuota(t.Context(), api.QuotaChange{Queue: "default", Paused: new(true)}, dispatcher.Request{}))
 		s.submit(nil)
 		s.quiet(m, "ACCEPT")
 		offers(m, "o")
 		s.quiet(m, "ACCEPT")
-		must(t, s.svc.SetQuota(t.Context(), api.QuotaChange{Queue: "default", Paused: new(false)}, dispatcher.Request{}))
+		assert.NoError(t, s.svc.SetQuota(t.Context(), api.QuotaChange{Queue: "default", Paused: new(false)}, dispatcher.Request{}))
 		s.want(m, "REVIVE")
 	})
 }
@@ -490,7 +491,7 @@ func TestARejectedDriverKeepsItsSecretsAndReturnsItsOffer(t *testing.T) {
 		Name: "d", Command: "true", Cores: 1, MemoryMiB: 100, Queue: "default",
 		Properties: []launch.KV{{Key: launch.KeyLabels, Value: "hush-hush-42"}, {Key: "spark.password", Value: "hush-hush-42"}},
 	})
-	must(t, err)
+	assert.NoError(t, err)
 	onStage(t, configured(t, nil), func(t *testing.T, s *stage, m *fake.Mesos) {
 		id := s.apply(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "bad-", Cores: 1, MemMib: 100, Spec: spec}).DriverId
 		s.submit(props{"spark.driver.cores": "100"})

@@ -12,6 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 )
 
@@ -41,10 +42,10 @@ func TestARepeatedChangeOfAQuotaDoesNotUndoALaterOne(t *testing.T) {
 	onStage(t, nil, func(t *testing.T, s *stage, _ *fake.Mesos) {
 		s.log.Clocked.Store(true)
 		for _, key := range []string{"resume", "pause", "resume"} {
-			must(t, s.svc.SetQuota(t.Context(), api.QuotaChange{Queue: "default", Paused: new(key == "pause")}, dispatcher.Request{Key: key}))
+			assert.NoError(t, s.svc.SetQuota(t.Context(), api.QuotaChange{Queue: "default", Paused: new(key == "pause")}, dispatcher.Request{Key: key}))
 		}
 		v, err := s.svc.View(t.Context(), dispatcher.Linearizable)
-		if must(t, err); !v.Quota("default", "").GetPaused() {
+		if assert.NoError(t, err); !v.Quota("default", "").GetPaused() {
 			t.Error("the queue runs, want it paused")
 		}
 	})

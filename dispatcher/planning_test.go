@@ -14,6 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
@@ -116,7 +117,7 @@ func TestEventsAreHandledWhileAPlanIsComputed(t *testing.T) {
 		},
 		"a limit is set": func(t *testing.T, p slowPlan) {
 			p.members("n1")
-			must(t, p.svc.SetQuota(t.Context(), api.QuotaChange{Queue: "default", Cores: new(1.0)}, dispatcher.Request{}))
+			assert.NoError(t, p.svc.SetQuota(t.Context(), api.QuotaChange{Queue: "default", Cores: new(1.0)}, dispatcher.Request{}))
 			p.finish()
 			p.declines("first")
 			p.in(p.waiting, fsm.DriverQueued)

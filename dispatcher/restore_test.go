@@ -10,6 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/scheduleoutcome"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 )
 
@@ -93,9 +94,9 @@ func TestTheFrameworkThatABackupReplacesIsTornDown(t *testing.T) {
 func TestARestoredScheduleGoesOnBesideAnOldMember(t *testing.T) {
 	onStage(t, declaringETL, func(t *testing.T, s *stage, _ *fake.Mesos) {
 		_, err := s.svc.SetSchedule(t.Context(), "other", daily, command, 0, dispatcher.Request{})
-		must(t, err)
+		assert.NoError(t, err)
 		adopted, err := s.svc.RunSchedule(t.Context(), "other", nil, dispatcher.Request{})
-		must(t, err)
+		assert.NoError(t, err)
 		schedule := s.everyMinute()
 		first := schedule().Runs[0]
 		s.depose()

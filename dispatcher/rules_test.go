@@ -20,6 +20,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
@@ -85,7 +86,7 @@ func TestADriverWhoseTaskCannotBeBuiltFailsWithoutAffectingOthers(t *testing.T) 
 		Name: "d", Command: "true", Cores: 1, MemoryMiB: 100, Queue: "default",
 		Properties: []launch.KV{{Key: launch.KeyLabels, Value: "nocolon"}},
 	})
-	must(t, err)
+	assert.NoError(t, err)
 	for name, c := range map[string]struct {
 		spec   []byte
 		reason string
@@ -216,7 +217,7 @@ func TestSparksThreeGaugesCountDrivers(t *testing.T) {
 			t.Helper()
 			wait.Until(s.t, fmt.Sprint(want), func() bool {
 				families, err := reg.Gather()
-				must(t, err)
+				assert.NoError(t, err)
 				equal := 0
 				for _, f := range families {
 					if v, known := want[f.GetName()]; known && f.Metric[0].GetGauge().GetValue() == v {
@@ -254,7 +255,7 @@ func TestDriversLearnTheAddressesOfAllMembers(t *testing.T) {
 		}
 		s.log.SetMembers("n0", "n1", "silent", "new")
 		_, err := s.svc.Submit(t.Context(), launch.Submission{AppResource: "http://h/app.jar", MainClass: "Main", Properties: props{"spark.app.name": "d"}}, dispatcher.Request{})
-		must(t, err)
+		assert.NoError(t, err)
 		offers(m, "o")
 		if line := s.want(m, "ACCEPT").Tasks[0].Command.GetValue(); !strings.Contains(line, " --master spark+mesos://n1:7077,n0:7077 ") {
 			t.Errorf("command line = %s, want --master spark+mesos://n1:7077,n0:7077", line)
@@ -273,7 +274,7 @@ func TestKeysReachThePolicyAndTheLeader(t *testing.T) {
 		"spark.mesos.dispatcher.holdAfter": "0", "spark.mesos.dispatcher.holdFor": "2m",
 	})
 	c, err := dispatcher.ConfigOf(conf)
-	must(t, err)
+	assert.NoError(t, err)
 	want := &fsm.Policy{
 		MaxDrivers: 7, RetainedDrivers: 8, RetryWaitMaxS: 9, MaxDriversCountsLaunched: true, MaxRetries: 3,
 		BackoffResetMs: 600_000, RetryOn: 1<<fsm.TaskFailed | 1<<fsm.TaskLost | 1<<fsm.TaskGone, WaitForUnreachable: true, DedupWindow: 11,

@@ -11,6 +11,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
@@ -21,7 +22,7 @@ func (s *stage) everyMinute() func() *fsm.Schedule {
 	_, err := s.svc.SetSchedule(s.t.Context(), "s", dispatcher.ScheduleTimes{Cron: "@every 1m"}, launch.Submission{Properties: map[string]string{
 		"spark.app.name": "job", "spark.mesos.dispatcher.command": "true", "spark.mesos.dispatcher.queue": "etl",
 	}}, 0, dispatcher.Request{})
-	must(s.t, err)
+	assert.NoError(s.t, err)
 	time.Sleep(time.Minute + time.Second)
 	return func() *fsm.Schedule {
 		now, _ := s.state.View().Schedule("s")
@@ -92,8 +93,8 @@ func TestTheNoteOfAPauseIsStoredWithoutTheSchedulesSecrets(t *testing.T) {
 		s.members("n1")
 		sub := launch.Submission{Properties: maps.Clone(command.Properties)}
 		sub.Properties["spark.password"] = "hush-hush-42"
-		must(t, errorOnly(s.svc.SetSchedule(t.Context(), "s", dispatcher.ScheduleTimes{Cron: "@daily"}, sub, 0, dispatcher.Request{})))
-		must(t, s.svc.PauseSchedule(t.Context(), "s", "hush-hush-42 has leaked", dispatcher.Request{}))
+		assert.NoError(t, errorOnly(s.svc.SetSchedule(t.Context(), "s", dispatcher.ScheduleTimes{Cron: "@daily"}, sub, 0, dispatcher.Request{})))
+		assert.NoError(t, s.svc.PauseSchedule(t.Context(), "s", "hush-hush-42 has leaked", dispatcher.Request{}))
 		if got, _ := s.state.View().Schedule("s"); strings.Contains(got.Note, "hush") {
 			t.Errorf("the note is %q", got.Note)
 		}

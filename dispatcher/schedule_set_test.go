@@ -15,6 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 )
 
@@ -126,7 +127,7 @@ func TestADiffTellsThatTheOwnerMayNotUseTheQueue(t *testing.T) {
 	onStage(t, nil, func(t *testing.T, s *stage, _ *fake.Mesos) {
 		s.members("n1")
 		s.runOf(command)
-		must(t, s.svc.SetQuota(t.Context(), api.QuotaChange{Queue: "default", AllowedUsers: &[]string{"ann"}}, dispatcher.Request{}))
+		assert.NoError(t, s.svc.SetQuota(t.Context(), api.QuotaChange{Queue: "default", AllowedUsers: &[]string{"ann"}}, dispatcher.Request{}))
 		_, err := s.svc.DiffSchedule(t.Context(), "s", daily, commandWith("spark.app.name", "new"))
 		if refusal, ok := errors.AsType[*fsm.RefusedError](err); !ok || refusal.Code != fsm.CodeForbidden {
 			t.Errorf("got %v, want it to be forbidden", err)
@@ -138,8 +139,8 @@ func TestADiffAcceptsAndRefusesWhatAChangeWould(t *testing.T) {
 	onStage(t, nil, func(t *testing.T, s *stage, _ *fake.Mesos) {
 		s.members("n1")
 		ctx, sub := t.Context(), commandWith("spark.day", "day={{HA_DISPATCHER_SCHEDULED_DATE}}")
-		must(t, errorOf(s.svc.SetSchedule(ctx, "s", daily, sub, 0, dispatcher.Request{User: "ann"})))
-		must(t, s.svc.SetQuota(ctx, api.QuotaChange{Queue: "default", AllowedUsers: &[]string{"ann"}}, dispatcher.Request{}))
+		assert.NoError(t, errorOf(s.svc.SetSchedule(ctx, "s", daily, sub, 0, dispatcher.Request{User: "ann"})))
+		assert.NoError(t, s.svc.SetQuota(ctx, api.QuotaChange{Queue: "default", AllowedUsers: &[]string{"ann"}}, dispatcher.Request{}))
 		for _, when := range []dispatcher.ScheduleTimes{{Cron: "never"}, {Cron: "@daily", Overlap: "sometimes"}} {
 			if errorOf(s.svc.DiffSchedule(ctx, "s", when, sub)) == nil {
 				t.Errorf("%+v was accepted", when)
@@ -166,7 +167,7 @@ func TestAChangeOfAScheduleShowsNoSecretThatItRepeatsElsewhere(t *testing.T) {
 			"invalid": also("spark.driver.memory", secret),
 			"warning": also("spark.plain", "{{HA_DISPATCHER_"+secret+"}}"),
 		} {
-			must(t, errorOf(s.svc.SetSchedule(t.Context(), name, daily, also("spark.plain", "x"), 0, dispatcher.Request{})))
+			assert.NoError(t, errorOf(s.svc.SetSchedule(t.Context(), name, daily, also("spark.plain", "x"), 0, dispatcher.Request{})))
 			old, _ := s.state.View().Schedule(name)
 			diff, _ := s.svc.DiffSchedule(t.Context(), name, daily, sub)
 			shown, _ := json.Marshal(diff)
@@ -183,7 +184,7 @@ func TestAMisspeltPlaceholderIsBlamedOnTheCommandThatNamesTheRun(t *testing.T) {
 	const text = "echo {{HA_DISPATCHER_DATE}}"
 	sub := launch.Submission{Properties: map[string]string{launch.KeyAppName: text, launch.KeyCommand: text}}
 	got, err := newStage(t, nil).svc.SetSchedule(t.Context(), "s", daily, sub, 0, dispatcher.Request{})
-	must(t, err)
+	assert.NoError(t, err)
 	if len(got) != 1 || got[0].Key != launch.KeyCommand {
 		t.Errorf("got %v, want one warning about the command", got)
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -82,7 +83,7 @@ func TestADriverNameHidesURLSignatures(t *testing.T) {
 		r, err := s.svc.Submit(t.Context(), launch.Submission{
 			AppResource: "https://bucket/pi.py?X-Amz-Signature=hush", Properties: map[string]string{"spark.app.name": "pi.py?X-Amz-Signature=hush"},
 		}, dispatcher.Request{})
-		must(t, err)
+		assert.NoError(t, err)
 		if d, _ := s.state.Driver(r.DriverID); strings.Contains(d.Name, "hush") {
 			t.Errorf("driver name = %q, want the signature hidden", d.Name)
 		}
@@ -148,7 +149,7 @@ func TestTheClusterSaysWhetherItAcceptsDrivers(t *testing.T) {
 				s.apply(fsm.NumberFrameworkEvent, e)
 			}
 			c, err := s.svc.Cluster(t.Context())
-			must(t, err)
+			assert.NoError(t, err)
 			if _, err := s.svc.Submit(t.Context(), command, dispatcher.Request{}); c.Framework.RefusesDrivers != step.refuses || (err != nil) != step.refuses {
 				t.Errorf("%s: RefusesDrivers = %t and Submit = %v, want a refusal from both: %t", step.what, c.Framework.RefusesDrivers, err, step.refuses)
 			}
@@ -204,7 +205,7 @@ func TestAnIdempotencyKeyIdentifiesOneSubmission(t *testing.T) {
 	onStage(t, nil, func(t *testing.T, s *stage, _ *fake.Mesos) {
 		key := dispatcher.Request{Key: "k"}
 		a, err := s.svc.Submit(t.Context(), command, key)
-		must(t, err)
+		assert.NoError(t, err)
 		b, err := s.svc.Submit(t.Context(), command, key)
 		if err != nil || b.DriverID != a.DriverID || !b.Repeated {
 			t.Errorf("second Submit = %+v, %v, want the driver of %+v with Repeated set", b, err, a)
@@ -241,7 +242,7 @@ func TestResubmissionsAreRememberedOnceAllMembersCan(t *testing.T) {
 		first := s.submit(nil)
 		once := func() dispatcher.Receipt {
 			out, err := s.svc.ResubmitOnce(t.Context(), first, dispatcher.Request{})
-			must(t, err)
+			assert.NoError(t, err)
 			return out
 		}
 		s.log.Version.Store(6)
@@ -283,11 +284,11 @@ func TestAStoredDriverMatchesItsSubmission(t *testing.T) {
 				"spark.app.name": "n", "spark.driver.memory": "2000M", "spark.driver.cores": "1.5", "spark.driver.supervise": "TRUE",
 			},
 		}, dispatcher.Request{User: "ann"})
-		must(t, err)
+		assert.NoError(t, err)
 		d, err := s.svc.Driver(t.Context(), r.DriverID, dispatcher.Linearizable)
-		must(t, err)
+		assert.NoError(t, err)
 		got, err := s.svc.Description(d)
-		must(t, err)
+		assert.NoError(t, err)
 		if d.Name != "n" || d.MainClass != "Main" {
 			t.Errorf("name and main class = %q, %q, want n, Main", d.Name, d.MainClass)
 		}
@@ -326,7 +327,7 @@ func TestAKilledDriverSaysWhoKilledIt(t *testing.T) {
 		} {
 			id := s.submit(nil)
 			_, err := s.svc.Kill(t.Context(), id, by)
-			must(t, err)
+			assert.NoError(t, err)
 			if d := s.in(id, fsm.DriverKilled); d.Reason != want {
 				t.Errorf("reason = %q, want %q", d.Reason, want)
 			}

@@ -9,6 +9,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 )
 
@@ -19,7 +20,7 @@ func TestAStoredDriverThatIsTooLargeIsNeitherLaunchedNorSubmittedAgain(t *testin
 			Name: "d", Command: "true", Queue: launch.DefaultQueue, Cores: 1, MemoryMiB: 1024,
 			Environment: []launch.KV{{Key: "BIG", Value: strings.Repeat("x", 70_000)}},
 		})
-		must(t, err)
+		assert.NoError(t, err)
 		id := s.apply(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "driver-", Name: "d", Queue: launch.DefaultQueue, Cores: 1, MemMib: 1024, Spec: spec}).DriverId
 		offers(m, "o")
 		s.in(id, fsm.DriverError)

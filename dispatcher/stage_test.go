@@ -210,10 +210,3 @@ func (s *stage) in(id string, want fsm.DriverState) *fsm.Driver {
 }
 
 var errBroken = errors.New("broken")
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}

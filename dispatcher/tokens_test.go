@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 )
 
@@ -18,7 +19,7 @@ func TestATokenExpiresInLogTime(t *testing.T) {
 	onStage(t, wrongClock, func(t *testing.T, s *stage, _ *fake.Mesos) {
 		s.members("n1")
 		text, err := s.svc.CreateToken(t.Context(), &fsm.Token{Name: "ci", Role: "read"}, time.Minute.Milliseconds())
-		must(t, err)
+		assert.NoError(t, err)
 		for _, want := range []bool{true, false} {
 			time.Sleep(30 * time.Second)
 			if got := s.svc.Token(text) != nil; got != want {

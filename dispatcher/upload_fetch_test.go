@@ -11,6 +11,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/propose"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 )
 
@@ -21,7 +22,7 @@ func TestAFailedFetchIsRepeatedFiveTimesWithOtherNodes(t *testing.T) {
 		s.announce("n2", "A")
 		sum := strings.Repeat("a", 64)
 		_, err := propose.Until(t.Context(), s.log, fsm.NumberAddFile, propose.Stamp(time.Now(), "", ""), &fsmpb.AddFile{File: &fsmpb.File{Sha256: sum}})
-		must(t, err)
+		assert.NoError(t, err)
 		id, previous := s.submit(props{"spark.files": "upload://" + sum + "/run"}), ""
 		reasons := []mesos.TaskStatus_Reason{mesos.REASON_CONTAINER_LAUNCH_FAILED, mesos.REASON_EXECUTOR_REGISTRATION_TIMEOUT}
 		for n := range 6 {

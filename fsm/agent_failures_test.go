@@ -6,6 +6,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // rebooted makes a status the one that an agent sends after its host has rebooted.
@@ -52,7 +53,7 @@ func TestADriverIsLostWhenItsHostReboots(t *testing.T) {
 		task := n.launch(id)
 		n.status(task, TaskRunning)
 		n.status(task, TaskFailed, rebooted)
-		wantEqual(t, "state", n.driver(id).State, want)
+		assert.Equal(t, "state", n.driver(id).State, want)
 	}
 }
 
@@ -84,7 +85,7 @@ func TestRefusedLaunchesAreRepeatedMoreAndMoreSlowly(t *testing.T) {
 	for range 8 {
 		delays = append(delays, n.delayAfter(app, 0, TaskError))
 	}
-	wantEqual(t, "delays", fmt.Sprint(delays), "[1000 2000 4000 8000 16000 32000 60000 60000]")
+	assert.Equal(t, "delays", fmt.Sprint(delays), "[1000 2000 4000 8000 16000 32000 60000 60000]")
 }
 
 func TestAPoolBacksOffInsteadOfExcludingAnAgent(t *testing.T) {
@@ -97,7 +98,7 @@ func TestAPoolBacksOffInsteadOfExcludingAnAgent(t *testing.T) {
 		delays = append(delays, n.delayAfter(app, 10, state))
 	}
 	delays = append(delays, n.delayAfter(app, 5000, TaskFailed))
-	wantEqual(t, "delays", fmt.Sprint(delays), "[1000 2000 4000 5000 5000 1000]")
+	assert.Equal(t, "delays", fmt.Sprint(delays), "[1000 2000 4000 5000 5000 1000]")
 	checkInvariants(t, n.s)
 }
 
@@ -140,7 +141,7 @@ func TestADroppedLaunchDoesNotShortenADelay(t *testing.T) {
 	n.execStatus(app, refused, TaskError)
 	n.execStatus(app, dropped, TaskDropped)
 	a, _ := n.s.App(app)
-	wantEqual(t, "delay", a.NotBeforeMs("a1")-n.logMs(), backoffMs)
+	assert.Equal(t, "delay", a.NotBeforeMs("a1")-n.logMs(), backoffMs)
 }
 
 func TestAFailedFetchOfUploadsIsNoFailure(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // A driver excludes hosts beside the exclusions of others. A request names all of its own
@@ -52,10 +53,10 @@ func TestMaintenanceIsAnnouncedToEachExecutorOfTheAgentOnce(t *testing.T) {
 	}
 	for _, startMs := range []int64{n.now + 5, n.now + 7} {
 		code, changes := announce(startMs)
-		wantEqual(t, "outcome", code, CodeOK)
-		wantEqual(t, "len(changes)", len(changes), 1)
-		wantEqual(t, "changes[0].Event", changes[0].Event, EventMaintenance)
-		wantEqual(t, "changes[0].Executor.MaintenanceMs", changes[0].Executor.MaintenanceMs, startMs)
+		assert.Equal(t, "outcome", code, CodeOK)
+		assert.Equal(t, "len(changes)", len(changes), 1)
+		assert.Equal(t, "changes[0].Event", changes[0].Event, EventMaintenance)
+		assert.Equal(t, "changes[0].Executor.MaintenanceMs", changes[0].Executor.MaintenanceMs, startMs)
 		if code, changes = announce(startMs); code != CodeUnchanged || len(changes) != 0 {
 			t.Errorf("again: %v, %+v; want CodeUnchanged and no changes", code, changes)
 		}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestOnlyValidApplicationsAreRegistered(t *testing.T) {
@@ -35,11 +36,11 @@ func TestOnlyValidApplicationsAreRegistered(t *testing.T) {
 		}
 	}
 	a, _ := n.s.App("app")
-	wantEqual(t, "Total(0)", a.Total(0), 3)
-	wantEqual(t, "Total(1)", a.Total(1), 2)
-	wantEqual(t, "Total(2)", a.Total(2), 0)
-	wantEqual(t, "len(Spec)", len(a.Spec), 1)
-	wantEqual(t, "Totals[0].Profile", a.Totals[0].Profile, 0)
+	assert.Equal(t, "Total(0)", a.Total(0), 3)
+	assert.Equal(t, "Total(1)", a.Total(1), 2)
+	assert.Equal(t, "Total(2)", a.Total(2), 0)
+	assert.Equal(t, "len(Spec)", len(a.Spec), 1)
+	assert.Equal(t, "Totals[0].Profile", a.Totals[0].Profile, 0)
 	n.appEvent("app", FrameworkSubscribe, "fw")
 	wantCode(t, register(&fsmpb.RegisterApp{AppId: "app", FrameworkId: "other"}).Code, CodeFrameworkID)
 	wantCode(t, register(&fsmpb.RegisterApp{AppId: "app", FrameworkId: "fw"}).Code, CodeOK)
@@ -68,15 +69,15 @@ func TestExecutorTotalsAreValidatedAndSorted(t *testing.T) {
 		t.Errorf("got %v, want %s", got, want)
 	}
 	a, _ := n.s.App("app")
-	wantEqual(t, "Total(0)", a.Total(0), 4)
-	wantEqual(t, "Hosts", fmt.Sprint(a.Hosts), "[a b]")
-	wantEqual(t, "TotalsMs", a.TotalsMs, n.now)
-	wantEqual(t, "TotalsClockMs", a.TotalsClockMs, 0)
+	assert.Equal(t, "Total(0)", a.Total(0), 4)
+	assert.Equal(t, "Hosts", fmt.Sprint(a.Hosts), "[a b]")
+	assert.Equal(t, "TotalsMs", a.TotalsMs, n.now)
+	assert.Equal(t, "TotalsClockMs", a.TotalsClockMs, 0)
 	got = []Code{set(&fsmpb.SetTotals{AppId: "app", Totals: []*ProfileTotal{{Hosts: []*HostTasks{{Host: "b", Tasks: 1}, {Host: "a", Tasks: 2}}}}})}
 	a, _ = n.s.App("app")
-	wantEqual(t, "outcome", got[0], CodeOK)
-	wantEqual(t, "Totals[0].Hosts[0].Host", a.Totals[0].Hosts[0].Host, "a")
-	wantEqual(t, "TotalsClockMs", a.TotalsClockMs, n.logMs())
+	assert.Equal(t, "outcome", got[0], CodeOK)
+	assert.Equal(t, "Totals[0].Hosts[0].Host", a.Totals[0].Hosts[0].Host, "a")
+	assert.Equal(t, "TotalsClockMs", a.TotalsClockMs, n.logMs())
 }
 
 func TestLaunchesThatNeverReachAnAgentAreNotRepeatedAtOnce(t *testing.T) {
@@ -93,7 +94,7 @@ func TestLaunchesThatNeverReachAnAgentAreNotRepeatedAtOnce(t *testing.T) {
 		}
 	}
 	got := fmt.Sprint(waits)
-	wantEqual(t, "delays", got, "[50 100 200 400 800 1600 3200 6400 10000 10000]")
+	assert.Equal(t, "delays", got, "[50 100 200 400 800 1600 3200 6400 10000 10000]")
 	n.execStatus("app", n.executor("app", "a1"), TaskRunning)
 	if a, _ := n.s.App("app"); len(a.Exclusions) != 0 {
 		t.Errorf("exclusions after an executor has started: %v, want none", a.Exclusions)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // host registers a hosted application and subscribes its framework.
@@ -94,13 +95,13 @@ func TestHostingAnApplicationStoresItOrRefusesAConflict(t *testing.T) {
 		check()
 	}
 	a := n.hostedAs("app")
-	wantEqual(t, "Hosted()", a.Hosted(), true)
-	wantEqual(t, "User", a.User, "u")
-	wantEqual(t, "FailoverTimeoutMs", a.FailoverTimeoutMs, 60_000)
-	wantEqual(t, "Heard", a.Heard, 4)
-	wantEqual(t, "HeardMs", a.HeardMs, n.now)
-	wantEqual(t, "SecretHash", string(a.SecretHash), "hash")
-	wantEqual(t, "RegisteredBy", a.RegisteredBy, "ann")
+	assert.Equal(t, "Hosted()", a.Hosted(), true)
+	assert.Equal(t, "User", a.User, "u")
+	assert.Equal(t, "FailoverTimeoutMs", a.FailoverTimeoutMs, 60_000)
+	assert.Equal(t, "Heard", a.Heard, 4)
+	assert.Equal(t, "HeardMs", a.HeardMs, n.now)
+	assert.Equal(t, "SecretHash", string(a.SecretHash), "hash")
+	assert.Equal(t, "RegisteredBy", a.RegisteredBy, "ann")
 	checkInvariants(t, n.s)
 }
 
@@ -110,10 +111,10 @@ func TestGeneratedApplicationIDsAreUnique(t *testing.T) {
 	s := n.stamp()
 	first := n.stamped(NumberHostApp, s, hostedApp(""))
 	again := n.stamped(NumberHostApp, s, hostedApp(""))
-	wantEqual(t, "first.AppId", first.AppId, "app-0003")
-	wantEqual(t, "again.AppId", again.AppId, first.AppId)
-	wantEqual(t, "again.RepeatedRequest", again.RepeatedRequest, true)
-	wantEqual(t, "again.DriverId", again.DriverId, "")
+	assert.Equal(t, "first.AppId", first.AppId, "app-0003")
+	assert.Equal(t, "again.AppId", again.AppId, first.AppId)
+	assert.Equal(t, "again.RepeatedRequest", again.RepeatedRequest, true)
+	assert.Equal(t, "again.DriverId", again.DriverId, "")
 	if r := n.ok(NumberHostApp, hostedApp("")); r.AppId != "app-0004" && r.AppId != "app-0003" || r.AppId == first.AppId {
 		t.Errorf("got %v, want app-0003 or app-0004, but not %s again", r, first.AppId)
 	}
@@ -128,16 +129,16 @@ func TestAHeartbeatCancelsAPendingExpiry(t *testing.T) {
 	feed := n.s.Feed().Next()
 	n.ok(NumberKeepApp, &fsmpb.KeepApp{AppId: "app"})
 	b := n.hostedAs("app")
-	wantEqual(t, "Heard", b.Heard, a.Heard+1)
-	wantEqual(t, "HeardMs", b.HeardMs, a.HeardMs)
-	wantEqual(t, "Feed().Next()", n.s.Feed().Next(), feed)
+	assert.Equal(t, "Heard", b.Heard, a.Heard+1)
+	assert.Equal(t, "HeardMs", b.HeardMs, a.HeardMs)
+	assert.Equal(t, "Feed().Next()", n.s.Feed().Next(), feed)
 	n.wantUnchanged(func() { wantCode(t, n.do(NumberExpireApp, expire).Code, CodeConflict) })
 	n.wantExecutor("app", task, ExecutorLaunching)
 	expire.Heard++
 	n.ok(NumberExpireApp, expire)
 	b = n.hostedAs("app")
-	wantEqual(t, "Stopped", b.Stopped, true)
-	wantEqual(t, "StopReason", b.StopReason, "away")
+	assert.Equal(t, "Stopped", b.Stopped, true)
+	assert.Equal(t, "StopReason", b.StopReason, "away")
 	n.wantExecutor("app", task, ExecutorDraining)
 	n.wantUnchanged(func() {
 		wantCode(t, n.do(NumberKeepApp, &fsmpb.KeepApp{AppId: "app"}).Code, CodeTerminated)

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestARetiredClusterChangesNothingUntilItIsReinstated(t *testing.T) {
@@ -17,7 +18,7 @@ func TestARetiredClusterChangesNothingUntilItIsReinstated(t *testing.T) {
 	subscribe := &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: n.s.Framework().ID}
 	wantCode(t, n.do(NumberFrameworkEvent, subscribe).Code, CodeNotReady)
 	wantCode(t, n.kill(id).Code, CodeNotReady)
-	wantEqual(t, "retired after a restart", restored(t, snapshot(t, n.s)).Framework().Retired, true)
+	assert.Equal(t, "retired after a restart", restored(t, snapshot(t, n.s)).Framework().Retired, true)
 
 	n.restoreAt(earlier, Present{State: n.s.View()})
 	if fw := n.s.Framework(); !fw.Retired || fw.State == FrameworkSubscribed {

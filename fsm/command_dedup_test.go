@@ -9,6 +9,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestARepeatedRequestGetsTheFirstOutcome(t *testing.T) {
@@ -280,6 +281,6 @@ func TestTheRequestOfAForgottenApplicationDoesNotRegisterItAgain(t *testing.T) {
 		id = n.ok(NumberHostApp, hostedApp("")).AppId
 	}
 	_, kept := n.s.App(first.AppId)
-	wantEqual(t, "the application is kept", kept, false)
-	wantEqual(t, "the request is recognized", n.deduplicates(NumberHostApp, stamp, hostedApp(""), first), true)
+	assert.Equal(t, "the application is kept", kept, false)
+	assert.Equal(t, "the request is recognized", n.deduplicates(NumberHostApp, stamp, hostedApp(""), first), true)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // padded is a tree that counts as larger than it is, which saves filling it.
@@ -59,8 +60,8 @@ func TestRecordsBeyondTheirLimitAreRefused(t *testing.T) {
 	} {
 		n := subscribed(t)
 		c.leaveRoomForOne(n, &n.s.records)
-		wantEqual(t, name+": the last one", c.add(n, "a"), CodeOK)
-		wantEqual(t, name+": one more is refused", c.add(n, "b").Refused(), true)
+		assert.Equal(t, name+": the last one", c.add(n, "a"), CodeOK)
+		assert.Equal(t, name+": one more is refused", c.add(n, "b").Refused(), true)
 	}
 }
 
@@ -70,7 +71,7 @@ func TestFailuresOnFurtherAgentsAreNotRecordedBeyondTheLimit(t *testing.T) {
 	for _, end := range []TaskState{TaskFailed, TaskDropped} {
 		n.execStatus("app", n.executor("app", "a"), end)
 	}
-	wantEqual(t, "exclusions", len(n.hostedAs("app").Exclusions), maxExclusions)
+	assert.Equal(t, "exclusions", len(n.hostedAs("app").Exclusions), maxExclusions)
 }
 
 func TestDriversWithTheirOwnRetentionAreLimited(t *testing.T) {
@@ -82,8 +83,8 @@ func TestDriversWithTheirOwnRetentionAreLimited(t *testing.T) {
 		n.kill(n.submit(func(c *fsmpb.SubmitDriver) { c.TimeLimits = &TimeLimits{KeepMs: dayMs} }))
 	}
 	n.ok(NumberDeleteSchedule, &fsmpb.DeleteSchedule{Name: "s"})
-	wantEqual(t, "finished drivers", n.s.Counts().Finished, maxKept)
-	wantEqual(t, "real ones among them", n.s.records.bySeq.Len(), 1)
+	assert.Equal(t, "finished drivers", n.s.Counts().Finished, maxKept)
+	assert.Equal(t, "real ones among them", n.s.records.bySeq.Len(), 1)
 }
 
 func TestTheUnfinishedRunsOfAScheduleAreLimited(t *testing.T) {
@@ -94,7 +95,7 @@ func TestTheUnfinishedRunsOfAScheduleAreLimited(t *testing.T) {
 		n.scheduled("s", OverlapAllow)
 		fill(n.schedule("s"))
 		n.advance("s")
-		wantEqual(t, "pending runs", len(n.schedule("s").PendingMs()), MaxRuns)
+		assert.Equal(t, "pending runs", len(n.schedule("s").PendingMs()), MaxRuns)
 	}
 	n := subscribed(t)
 	n.scheduled("s", OverlapAllow)
@@ -116,7 +117,7 @@ func TestOversizedValuesStayOutOfTheState(t *testing.T) {
 	wantCode(t, n.do(NumberImportDrivers, left).Code, CodeMalformed)
 
 	n.execStatus("app", n.executor("app", "a"), TaskRunning, func(st *Status) { st.Message = strings.Repeat("x", 2*maxText) })
-	wantEqual(t, "length of a message", len(n.wantExecutor("app", "0", ExecutorRunning).Last.Message), maxText)
+	assert.Equal(t, "length of a message", len(n.wantExecutor("app", "0", ExecutorRunning).Last.Message), maxText)
 
 	n.task(n.tasksApp("fine"), "a", 0)
 	ports := make([]uint32, commandset.MaxTaskPorts+1)

@@ -1,6 +1,10 @@
 package fsm
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+)
 
 // Released nodes have these rows. They stop at a command that is written too early, and their snapshots have the remembered requests.
 func TestReleasedCommandsNeverChange(t *testing.T) {
@@ -55,13 +59,13 @@ func TestReleasedCommandsNeverChange(t *testing.T) {
 		NumberLaunchTasks:            {80, 2, idempotent},
 		NumberEndAgentExecutor:       {81, 2, idempotent},
 	} {
-		wantEqual(t, n.Name(), row{n, n.Since(), commands[n].remembered}, want)
+		assert.Equal(t, n.Name(), row{n, n.Since(), commands[n].remembered}, want)
 	}
 }
 
 func TestTheExportedCommandSetsNeverChange(t *testing.T) {
-	wantEqual(t, "set 4", [...]int{SecretsSince, ExcludedHostsSince}, [...]int{4, 4})
-	wantEqual(t, "set 6", [...]int{AwaySince, TimeLimitsSince, HostTasksSince, ProfileResourcesSince, RegisteredBySince},
+	assert.Equal(t, "set 4", [...]int{SecretsSince, ExcludedHostsSince}, [...]int{4, 4})
+	assert.Equal(t, "set 6", [...]int{AwaySince, TimeLimitsSince, HostTasksSince, ProfileResourcesSince, RegisteredBySince},
 		[...]int{6, 6, 6, 6, 6})
-	wantEqual(t, "set 7", BootstrapSince, 7)
+	assert.Equal(t, "set 7", BootstrapSince, 7)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestSubmitQueuesValidDriversUnderUniqueIDs(t *testing.T) {
@@ -29,16 +30,16 @@ func TestSubmitQueuesValidDriversUnderUniqueIDs(t *testing.T) {
 			c.MainClass, c.Queue, c.Priority, c.Supervise, c.MaxRetries = "Main", "q", 2.5, true, 7
 			c.Spec, c.User, c.SubmittedMs = []byte{1, 2}, "u", 42
 		}))
-		wantEqual(t, "MainClass", d.MainClass, "Main")
-		wantEqual(t, "Queue", d.Queue, "q")
-		wantEqual(t, "Priority", d.Priority, 2.5)
-		wantEqual(t, "Supervise", d.Supervise, true)
-		wantEqual(t, "MaxRetries", d.MaxRetries, 7)
-		wantEqual(t, "Spec", string(d.Spec), "\x01\x02")
-		wantEqual(t, "User", d.User, "u")
-		wantEqual(t, "SubmittedMs", d.SubmittedMs, 42)
-		wantEqual(t, "ChangedMs", d.ChangedMs, n.now)
-		wantEqual(t, "Name", d.Name, "job")
+		assert.Equal(t, "MainClass", d.MainClass, "Main")
+		assert.Equal(t, "Queue", d.Queue, "q")
+		assert.Equal(t, "Priority", d.Priority, 2.5)
+		assert.Equal(t, "Supervise", d.Supervise, true)
+		assert.Equal(t, "MaxRetries", d.MaxRetries, 7)
+		assert.Equal(t, "Spec", string(d.Spec), "\x01\x02")
+		assert.Equal(t, "User", d.User, "u")
+		assert.Equal(t, "SubmittedMs", d.SubmittedMs, 42)
+		assert.Equal(t, "ChangedMs", d.ChangedMs, n.now)
+		assert.Equal(t, "Name", d.Name, "job")
 		wantState(t, d, DriverQueued)
 	})
 	t.Run("an id that is taken is skipped permanently", func(t *testing.T) {
@@ -100,7 +101,7 @@ func TestTheQueueHasALimit(t *testing.T) {
 		n.submit(nil)
 		r := n.do(NumberSubmitDriver, submit)
 		wantCode(t, r.Code, CodeQueueFull)
-		wantEqual(t, "Message", r.Message, "Already reached maximum submission size")
+		assert.Equal(t, "Message", r.Message, "Already reached maximum submission size")
 		n.launch(id)
 		wantCode(t, n.do(NumberSubmitDriver, submit).Code, CodeOK)
 		wantCode(t, n.do(NumberSubmitDriver, submit).Code, CodeQueueFull)
@@ -141,8 +142,8 @@ func TestTheOutcomeOfAKillDependsOnTheDriversState(t *testing.T) {
 			id := n.in(c.before, c.before == DriverRetrying)
 			r := n.kill(id)
 			wantCode(t, r.Code, c.code)
-			wantEqual(t, "Message", r.Message, c.message)
-			wantEqual(t, "DriverId", r.DriverId, id)
+			assert.Equal(t, "Message", r.Message, c.message)
+			assert.Equal(t, "DriverId", r.DriverId, id)
 			wantState(t, n.driver(id), c.after)
 			if c.code != CodeTerminated && n.driver(id).Reason != "asked" {
 				t.Errorf("reason %q, want \"asked\"", n.driver(id).Reason)
@@ -154,8 +155,8 @@ func TestTheOutcomeOfAKillDependsOnTheDriversState(t *testing.T) {
 		n := subscribed(t)
 		r := n.kill("nobody")
 		wantCode(t, r.Code, CodeNotFound)
-		wantEqual(t, "Message", r.Message, "Cannot find driver")
-		wantEqual(t, "DriverId", r.DriverId, "nobody")
+		assert.Equal(t, "Message", r.Message, "Cannot find driver")
+		assert.Equal(t, "DriverId", r.DriverId, "nobody")
 	})
 	t.Run("the first kill gives the reason", func(t *testing.T) {
 		n := subscribed(t)
@@ -166,8 +167,8 @@ func TestTheOutcomeOfAKillDependsOnTheDriversState(t *testing.T) {
 		n.now += 1000
 		n.do(NumberKillDriver, &fsmpb.KillDriver{DriverId: id})
 		d := n.driver(id)
-		wantEqual(t, "Reason", d.Reason, "asked")
-		wantEqual(t, "ChangedMs", d.ChangedMs, changed)
+		assert.Equal(t, "Reason", d.Reason, "asked")
+		assert.Equal(t, "ChangedMs", d.ChangedMs, changed)
 	})
 }
 
@@ -190,10 +191,10 @@ func TestOnlyTheNextAttemptOfAWaitingDriverIsLaunched(t *testing.T) {
 	wantCode(t, try(0, id).Code, CodeConflict)
 	wantCode(t, try(1, id+"-retry-1").Code, CodeOK)
 	a := n.driver(id).Current()
-	wantEqual(t, "Number", a.Number, 1)
-	wantEqual(t, "TaskID", a.TaskID, id+"-retry-1")
-	wantEqual(t, "LaunchedMs", a.LaunchedMs, n.now)
-	wantEqual(t, "AgentID", a.AgentID, "a")
+	assert.Equal(t, "Number", a.Number, 1)
+	assert.Equal(t, "TaskID", a.TaskID, id+"-retry-1")
+	assert.Equal(t, "LaunchedMs", a.LaunchedMs, n.now)
+	assert.Equal(t, "AgentID", a.AgentID, "a")
 	t.Run("a batch has one answer each", func(t *testing.T) {
 		a, b := n.submit(nil), n.submit(nil)
 		r := n.ok(NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{
@@ -228,9 +229,9 @@ func TestOnlyAWaitingDriverCanBeRejected(t *testing.T) {
 		return Code(n.do(NumberRejectDriver, &fsmpb.RejectDriver{DriverId: id, Reason: "no home"}).Code)
 	}
 	c := reject(id)
-	wantEqual(t, "outcome", c, CodeOK)
-	wantEqual(t, "State", n.driver(id).State, DriverError)
-	wantEqual(t, "Reason", n.driver(id).Reason, "no home")
+	assert.Equal(t, "outcome", c, CodeOK)
+	assert.Equal(t, "State", n.driver(id).State, DriverError)
+	assert.Equal(t, "Reason", n.driver(id).Reason, "no home")
 	if c := reject(id); c != CodeIllegal {
 		t.Errorf("second time: %s, want %v", c, CodeIllegal)
 	}
@@ -265,6 +266,6 @@ func TestALaunchRecordsTheAgentForItsFirstExecutorFromSet10(t *testing.T) {
 		n.ok(NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: id, TaskId: id, AgentId: "a", ExecutorAgentId: "b"}}})
 
 		d, _ := restored(t, snapshot(t, n.s)).Driver(id)
-		wantEqual(t, fmt.Sprint("the restored agent at set ", set), d.Current().ExecutorAgentID, want)
+		assert.Equal(t, fmt.Sprint("the restored agent at set ", set), d.Current().ExecutorAgentID, want)
 	}
 }

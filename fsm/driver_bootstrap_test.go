@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestARunningDriverIsRequeuedOnlyIfTheLeaderReportsAFailedBootstrap(t *testing.T) {
@@ -25,8 +26,8 @@ func TestARunningDriverIsRequeuedOnlyIfTheLeaderReportsAFailedBootstrap(t *testi
 			d := n.driver(id)
 			wantState(t, d, tc.want)
 			dropped := tc.want == DriverQueued
-			wantEqual(t, "Current().Dropped", d.Current().Dropped, dropped)
-			wantEqual(t, "Retries", d.Retries, 0)
+			assert.Equal(t, "Current().Dropped", d.Current().Dropped, dropped)
+			assert.Equal(t, "Retries", d.Retries, 0)
 		})
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func (n *node) expire(ids ...string) {
@@ -96,9 +97,9 @@ func TestADriverIsKeptForItsOwnRetentionTime(t *testing.T) {
 	var last *Driver
 	n.s.View().Finished(func(d *Driver) bool { last = d; return true })
 	c := n.s.Counts()
-	wantEqual(t, "last.ID", last.ID, kept)
-	wantEqual(t, "Finished", c.Finished, 3)
-	wantEqual(t, "Retained()", n.s.View().Retained(), 2)
+	assert.Equal(t, "last.ID", last.ID, kept)
+	assert.Equal(t, "Finished", c.Finished, 3)
+	assert.Equal(t, "Retained()", n.s.View().Retained(), 2)
 	n.s = restored(t, snapshot(t, n.s))
 	n.now++
 	n.expire(kept)

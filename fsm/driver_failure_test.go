@@ -6,6 +6,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func (n *node) failure(task, reason string) {
@@ -34,9 +35,9 @@ func TestAFailureIsAddedToItsAttempt(t *testing.T) {
 		}
 	}
 	f := d.Current().Failure
-	wantEqual(t, "len(Reason)", len(f.Reason), maxFailure)
-	wantEqual(t, "len(Stderr)", len(f.Stderr), maxFailure)
-	wantEqual(t, "State", d.State, DriverRetrying)
+	assert.Equal(t, "len(Reason)", len(f.Reason), maxFailure)
+	assert.Equal(t, "len(Stderr)", len(f.Stderr), maxFailure)
+	assert.Equal(t, "State", d.State, DriverRetrying)
 }
 
 func TestAFailureIsRecordedOnlyForAnEndedAttempt(t *testing.T) {
@@ -80,6 +81,6 @@ func TestEveryFailedAttemptKeepsItsReason(t *testing.T) {
 				got++
 			}
 		}
-		wantEqual(t, "attempts with their reason", got, want)
+		assert.Equal(t, "attempts with their reason", got, want)
 	}
 }

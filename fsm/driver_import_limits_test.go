@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func importWithLimits(id string, state DriverState) *fsmpb.ImportDriver {
@@ -44,8 +45,8 @@ func TestImportsOfCommandSet6HaveNoTimeLimits(t *testing.T) {
 	n.ok(NumberImportDriver, importWithLimits("queued", DriverQueued))
 	n.ok(NumberImportDriver, importWithLimits("running", DriverRunning))
 	queued, running := n.driver("queued"), n.driver("running")
-	wantEqual(t, "queued.TimeLimits", queued.TimeLimits, nil)
-	wantEqual(t, "queued.WaitingMs", queued.WaitingMs, 0)
-	wantEqual(t, "running.TimeLimits", running.TimeLimits, nil)
-	wantEqual(t, "running.Current().StartedClockMs", running.Current().StartedClockMs, 0)
+	assert.Equal(t, "queued.TimeLimits", queued.TimeLimits, nil)
+	assert.Equal(t, "queued.WaitingMs", queued.WaitingMs, 0)
+	assert.Equal(t, "running.TimeLimits", running.TimeLimits, nil)
+	assert.Equal(t, "running.Current().StartedClockMs", running.Current().StartedClockMs, 0)
 }

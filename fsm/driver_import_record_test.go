@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func leaveOut(framework string, ids ...string) *fsmpb.ImportDrivers {
@@ -31,10 +32,10 @@ func TestTheRecordOfAnImportOutlastsItsDriversAndASnapshot(t *testing.T) {
 	n.ok(NumberImportDrivers, leaveOut("fw", "b"))
 	for _, id := range []string{"a", "b"} {
 		n.ok(NumberImportDriver, importOf(id, DriverQueued, 0))
-		wantEqual(t, "RetainsAllDrivers", n.s.View().RetainsAllDrivers(), true)
+		assert.Equal(t, "RetainsAllDrivers", n.s.View().RetainsAllDrivers(), true)
 		n.ok(NumberKillDriver, &fsmpb.KillDriver{DriverId: id})
 	}
-	wantEqual(t, "RetainsAllDrivers", n.s.View().RetainsAllDrivers(), false)
+	assert.Equal(t, "RetainsAllDrivers", n.s.View().RetainsAllDrivers(), false)
 	wantCode(t, n.do(NumberImportDriver, importOf("a", DriverRunning, 0)).Code, CodeUnchanged)
 	wantCode(t, n.do(NumberImportDrivers, leaveOut("other", "x")).Code, CodeFrameworkID)
 	wantCode(t, n.do(NumberImportDrivers, leaveOut("fw", "x", strings.Repeat("x", maxDriverID+1))).Code, CodeMalformed)
@@ -50,7 +51,7 @@ func TestTheRecordOfAnImportOutlastsItsDriversAndASnapshot(t *testing.T) {
 	if err := restored.Restore(&snapshot); err != nil {
 		t.Fatal(err)
 	}
-	wantEqual(t, "record", importRecordOf(restored), "a:QUEUED b:QUEUED c:left true")
+	assert.Equal(t, "record", importRecordOf(restored), "a:QUEUED b:QUEUED c:left true")
 }
 
 func TestAnImportIsOnlyRecordedFromCommandSet8(t *testing.T) {
@@ -59,7 +60,7 @@ func TestAnImportIsOnlyRecordedFromCommandSet8(t *testing.T) {
 		n.set = uint32(7 + i)
 		n.do(NumberImportDriver, importOf("a", DriverQueued, 0))
 		n.ok(NumberImportDrivers, leaveOut("fw", "b"))
-		wantEqual(t, "record", importRecordOf(n.s), want)
+		assert.Equal(t, "record", importRecordOf(n.s), want)
 	}
 }
 

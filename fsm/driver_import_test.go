@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func importOf(id string, state DriverState, attempt uint32) *fsmpb.ImportDriver {
@@ -33,8 +34,8 @@ func TestAnImportedDriverKeepsItsStateAndAttempts(t *testing.T) {
 	retry.Last = &Status{State: int32(TaskFailed), Message: "exit 1"}
 	n.ok(NumberImportDriver, retry)
 	fw := n.s.Framework()
-	wantEqual(t, "State", fw.State, FrameworkNew)
-	wantEqual(t, "ID", fw.ID, "fw")
+	assert.Equal(t, "State", fw.State, FrameworkNew)
+	assert.Equal(t, "ID", fw.ID, "fw")
 	wantCode(t, n.framework(FrameworkSubscribe, "other").Code, CodeFrameworkID)
 	wantCode(t, n.framework(FrameworkSubscribe, "fw").Code, CodeOK)
 	checkInvariants(t, n.s)
@@ -48,19 +49,19 @@ func TestAnImportedDriverKeepsItsStateAndAttempts(t *testing.T) {
 		t.Errorf("task %s, want q-1", task)
 	}
 	d := n.driver("retry")
-	wantEqual(t, "State", d.State, DriverRetrying)
-	wantEqual(t, "Retries", d.Retries, 2)
-	wantEqual(t, "WaitSeconds", d.WaitSeconds, 2)
-	wantEqual(t, "NotBeforeMs", d.NotBeforeMs, startMs+5000)
-	wantEqual(t, "LastStatus().Message", d.LastStatus().Message, "exit 1")
+	assert.Equal(t, "State", d.State, DriverRetrying)
+	assert.Equal(t, "Retries", d.Retries, 2)
+	assert.Equal(t, "WaitSeconds", d.WaitSeconds, 2)
+	assert.Equal(t, "NotBeforeMs", d.NotBeforeMs, startMs+5000)
+	assert.Equal(t, "LastStatus().Message", d.LastStatus().Message, "exit 1")
 	if task := n.launch("retry"); task != "retry-retry-2" {
 		t.Errorf("next task of a driver with two failures is %s, want retry-retry-2", task)
 	}
 	n.status("rerun-retry-5", TaskRunning)
 	n.status("rerun-retry-5", TaskFinished)
 	d = n.driver("rerun")
-	wantEqual(t, "State", d.State, DriverFinished)
-	wantEqual(t, "AttemptsForgotten", d.AttemptsForgotten, 4)
+	assert.Equal(t, "State", d.State, DriverFinished)
+	assert.Equal(t, "AttemptsForgotten", d.AttemptsForgotten, 4)
 	checkInvariants(t, n.s)
 }
 
@@ -109,7 +110,7 @@ func TestAClusterThatHadDriversImportsNone(t *testing.T) {
 	n.framework(FrameworkReset, "")
 	wantCode(t, n.do(NumberImportDriver, importOf("a", DriverQueued, 0)).Code, CodeConflict)
 	fw := n.s.Framework()
-	wantEqual(t, "ID", fw.ID, "")
+	assert.Equal(t, "ID", fw.ID, "")
 }
 
 func TestAnInvalidImportIsRefused(t *testing.T) {

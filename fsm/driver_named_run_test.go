@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func namedRun(name string, generation uint64) *fsmpb.SubmitDriver {
@@ -56,12 +57,12 @@ func TestNamedRunsFollowTheirModel(t *testing.T) {
 			n.status(m.id, []TaskState{TaskFinished, TaskFailed, TaskLost}[step%3])
 			m.state = n.driver(m.id).State
 		case m.state == DriverKilling:
-			wantEqual(t, "the driver to wait for", n.wantRun(name, generation, CodeKillingRunning), m.id)
+			assert.Equal(t, "the driver to wait for", n.wantRun(name, generation, CodeKillingRunning), m.id)
 		case m.state.Active():
-			wantEqual(t, "the live driver", n.wantRun(name, generation, CodeAttached), m.id)
+			assert.Equal(t, "the live driver", n.wantRun(name, generation, CodeAttached), m.id)
 			m.counts[generation] = true
 		case m.state == DriverFinished && m.counts[generation]:
-			wantEqual(t, "the successful driver", n.wantRun(name, generation, CodeSucceeded), m.id)
+			assert.Equal(t, "the successful driver", n.wantRun(name, generation, CodeSucceeded), m.id)
 		default:
 			*m = model{id: n.launch(n.wantRun(name, generation, CodeOK)), state: DriverLaunching}
 			m.counts[generation] = true
@@ -83,12 +84,12 @@ func TestResubmissionsAndRetriesShareARun(t *testing.T) {
 	again := &fsmpb.SubmitDriver{IdPrefix: "d-", Repeats: first}
 	n.status(first, TaskFailed)
 	second := n.launch(n.wantRun("a", 1, CodeOK))
-	wantEqual(t, "what a selection finds", n.resubmitOnce(first).DriverId, second)
-	wantEqual(t, "beside a live driver", Code(n.do(NumberSubmitDriver, again).Code), CodeConflict)
+	assert.Equal(t, "what a selection finds", n.resubmitOnce(first).DriverId, second)
+	assert.Equal(t, "beside a live driver", Code(n.do(NumberSubmitDriver, again).Code), CodeConflict)
 	n.status(second, TaskFailed)
 	third := n.launch(n.ok(NumberSubmitDriver, again).DriverId)
 	n.status(third, TaskFinished)
-	wantEqual(t, "what a retry finds", n.wantRun("a", 1, CodeSucceeded), third)
+	assert.Equal(t, "what a retry finds", n.wantRun("a", 1, CodeSucceeded), third)
 }
 
 func TestADriverCountsForALimitedNumberOfGenerations(t *testing.T) {
@@ -109,9 +110,9 @@ func TestEarlierCommandSetsKeepNoRunsOutcomesOrAnswers(t *testing.T) {
 	n.wantRun("a", 0, CodeOK)
 	stamp := n.stamp()
 	stamp.Answer = &fsmpb.Answer{Id: []byte("id")}
-	wantEqual(t, "code", Code(n.stamped(NumberSubmitDriver, stamp, namedRun("a", 0)).Code), CodeOK)
+	assert.Equal(t, "code", Code(n.stamped(NumberSubmitDriver, stamp, namedRun("a", 0)).Code), CodeOK)
 	n.finish(3)
-	wantEqual(t, "new records", n.s.records.memoRecords()+n.s.records.namedRuns.Len(), 0)
+	assert.Equal(t, "new records", n.s.records.memoRecords()+n.s.records.namedRuns.Len(), 0)
 }
 
 func TestARetryLeavesTheFailedTryInAFullHistory(t *testing.T) {

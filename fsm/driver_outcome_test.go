@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func (n *node) hasOutcome(id string) bool {
@@ -23,11 +24,11 @@ func TestOutcomesAndRunsAreKeptForAWeek(t *testing.T) {
 	n.now += 7 * dayMs
 	n.submit(nil)
 	n.wantRun("a", 0, CodeSucceeded)
-	wantEqual(t, "kept after a week", n.hasOutcome(plain), true)
+	assert.Equal(t, "kept after a week", n.hasOutcome(plain), true)
 	n.now++
 	n.submit(nil)
-	wantEqual(t, "kept later", n.hasOutcome(plain), false)
-	wantEqual(t, "indexed runs", n.s.records.namedRuns.Len(), 0)
+	assert.Equal(t, "kept later", n.hasOutcome(plain), false)
+	assert.Equal(t, "indexed runs", n.s.records.namedRuns.Len(), 0)
 	n.wantRun("a", 0, CodeOK)
 }
 
@@ -42,8 +43,8 @@ func TestOtherDriversDoNotPushOutANamedRun(t *testing.T) {
 		tx.keepOutcome(&Driver{ID: fmt.Sprint(i), Reason: strings.Repeat("x", 1<<20)})
 	}
 	newest := n.finish(2)[0]
-	wantEqual(t, "the oldest outcome is kept", n.hasOutcome(oldest), false)
-	wantEqual(t, "the newest outcome is kept", n.hasOutcome(newest), true)
+	assert.Equal(t, "the oldest outcome is kept", n.hasOutcome(oldest), false)
+	assert.Equal(t, "the newest outcome is kept", n.hasOutcome(newest), true)
 	n.wantRun("a", 0, CodeSucceeded)
 }
 

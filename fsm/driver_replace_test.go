@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func stream(replace bool) *fsmpb.SubmitDriver {
@@ -30,13 +31,13 @@ func TestTheLastOfSeveralReplacementsWaitsForTheFirstDriver(t *testing.T) {
 	c.TimeLimits = &TimeLimits{QueueMs: 1000}
 	last := n.ok(NumberSubmitDriver, c).DriverId
 	wantState(t, n.driver(second), DriverKilled)
-	wantEqual(t, "reason", n.driver(old).Reason, "replaced by "+second)
-	wantEqual(t, "deadline while held", n.driver(last).Deadline(), 0)
+	assert.Equal(t, "reason", n.driver(old).Reason, "replaced by "+second)
+	assert.Equal(t, "deadline while held", n.driver(last).Deadline(), 0)
 	r := n.do(NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: last, TaskId: last}}})
-	wantEqual(t, "refusal", r.Launches[0].Message, "driver "+last+" is waiting for those that it replaces")
+	assert.Equal(t, "refusal", r.Launches[0].Message, "driver "+last+" is waiting for those that it replaces")
 	n.status(old, TaskFailed)
 	wantState(t, n.driver(old), DriverKilled)
-	wantEqual(t, "deadline", n.driver(last).Deadline(), n.logMs()+1000)
+	assert.Equal(t, "deadline", n.driver(last).Deadline(), n.logMs()+1000)
 	n.launch(last)
 }
 
@@ -81,7 +82,7 @@ func TestARefusedReplacementStopsNothing(t *testing.T) {
 			before := n.s.Counts()
 			wantCode(t, n.do(NumberSubmitDriver, stream(true)).Code, c.want)
 			wantState(t, n.driver(old), DriverRunning)
-			wantEqual(t, "counts", n.s.Counts(), before)
+			assert.Equal(t, "counts", n.s.Counts(), before)
 		})
 	}
 }
@@ -108,8 +109,8 @@ func TestAReplacementWaitsAfterARestoreUnlessItHasStartedSince(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.s = restored(t, snapshotOf(v))
-	wantSlice(t, "predecessors", n.s.View().Predecessors(n.driver(next)), []*Driver{n.driver(old)})
+	assert.Elements(t, "predecessors", n.s.View().Predecessors(n.driver(next)), []*Driver{n.driver(old)})
 	n.ok(NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*Status{{TaskId: next, State: int32(TaskRunning)}, {TaskId: old, State: int32(TaskLost)}}})
 	wantState(t, n.driver(next), DriverRunning)
-	wantEqual(t, "held", n.driver(next).Held(), false)
+	assert.Equal(t, "held", n.driver(next).Held(), false)
 }

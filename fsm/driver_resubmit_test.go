@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func (n *node) resubmitOnce(id string) *fsmpb.Result {
@@ -86,5 +87,5 @@ func TestASkippedResubmissionDoesNotDisplaceTheRequestOfTheFirst(t *testing.T) {
 	first := n.stamped(NumberSubmitDriver, stamp, body)
 	wantCode(t, n.resubmitOnce(id).Code, CodeUnchanged)
 	n.overflowWindow()
-	wantEqual(t, "the first request is recognized", n.deduplicates(NumberSubmitDriver, stamp, body, first), true)
+	assert.Equal(t, "the first request is recognized", n.deduplicates(NumberSubmitDriver, stamp, body, first), true)
 }

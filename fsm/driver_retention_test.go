@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func (n *node) finish(count int) (ids []string) {
@@ -106,11 +107,11 @@ func TestAttemptsAreKeptUpToTheLimit(t *testing.T) {
 		n.status(n.launch(id), TaskFailed)
 	}
 	d := n.driver(id)
-	wantEqual(t, "len(Attempts)", len(d.Attempts), maxAttempts)
-	wantEqual(t, "AttemptsForgotten", d.AttemptsForgotten, more)
-	wantEqual(t, "Attempts[0].Number", d.Attempts[0].Number, 0)
-	wantEqual(t, "Attempts[1].Number", d.Attempts[1].Number, more+1)
-	wantEqual(t, "Current().Number", d.Current().Number, maxAttempts+more-1)
+	assert.Equal(t, "len(Attempts)", len(d.Attempts), maxAttempts)
+	assert.Equal(t, "AttemptsForgotten", d.AttemptsForgotten, more)
+	assert.Equal(t, "Attempts[0].Number", d.Attempts[0].Number, 0)
+	assert.Equal(t, "Attempts[1].Number", d.Attempts[1].Number, more+1)
+	assert.Equal(t, "Current().Number", d.Current().Number, maxAttempts+more-1)
 	if r := n.status(TaskID(id, 5), TaskRunning); Code(r.Code) != CodeStale || !r.Kill {
 		t.Errorf("a forgotten attempt that runs: %v, want CodeStale with Kill", r)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 var taskStates = map[string]TaskState{
@@ -64,9 +65,9 @@ func TestAStatusOfTheCurrentAttemptMovesItsDriver(t *testing.T) {
 				state, super, _ := strings.Cut(column, "+")
 				id := n.in(DriverState(state), super == "s")
 				r := n.status(id, taskStates[name], variantReason(variant))
-				wantEqual(t, "Code", r.Code, 0)
-				wantEqual(t, "Kill", r.Kill, false)
-				wantEqual(t, "DriverId", r.DriverId, id)
+				assert.Equal(t, "Code", r.Code, 0)
+				assert.Equal(t, "Kill", r.Kill, false)
+				assert.Equal(t, "DriverId", r.DriverId, id)
 				d := n.driver(id)
 				wantState(t, d, DriverState(want[[2]string{row, column}]))
 				checkEnded(t, d, taskStates[name])
@@ -140,9 +141,9 @@ func TestAStatusOfAnotherAttemptIsRecordedAndNeverActedOn(t *testing.T) {
 					t.Errorf("result %v, want CodeStale for %s with Kill %t", r, id, state.Alive() && !overtaken)
 				}
 				after := n.driver(id)
-				wantEqual(t, "after.State", after.State, before.State)
-				wantEqual(t, "after.Retries", after.Retries, before.Retries)
-				wantEqual(t, "after.NotBeforeMs", after.NotBeforeMs, before.NotBeforeMs)
+				assert.Equal(t, "after.State", after.State, before.State)
+				assert.Equal(t, "after.Retries", after.Retries, before.Retries)
+				assert.Equal(t, "after.NotBeforeMs", after.NotBeforeMs, before.NotBeforeMs)
 				want := state
 				if overtaken {
 					want = c.end
@@ -166,7 +167,7 @@ func TestATaskThatRunsAlthoughItsLaunchWasRejectedIsKilled(t *testing.T) {
 		n.set = set
 		task := n.launch(n.submit(nil))
 		n.status(task, TaskError)
-		wantEqual(t, fmt.Sprint("Kill with command set ", set), n.status(task, TaskRunning).Kill, want)
+		assert.Equal(t, fmt.Sprint("Kill with command set ", set), n.status(task, TaskRunning).Kill, want)
 	}
 }
 

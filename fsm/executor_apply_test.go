@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 const executorTable = `
@@ -420,8 +421,8 @@ func TestStopDrainsExecutorsAndTearDownEndsThem(t *testing.T) {
 	wantCode(t, n.appEvent(app, FrameworkTearDown, "").Code, CodeOK)
 	n.wantExecutor(app, b, ExecutorKilled)
 	s, _ := n.s.App(app)
-	wantEqual(t, "Over()", s.Over(), true)
-	wantEqual(t, "StopReason", s.StopReason, "done")
+	assert.Equal(t, "Over()", s.Over(), true)
+	assert.Equal(t, "StopReason", s.StopReason, "done")
 	checkInvariants(t, n.s)
 }
 
@@ -445,8 +446,8 @@ func TestRemovingAnApplicationsFrameworkLosesItsExecutorsAndAllowsAReset(t *test
 	}
 	wantCode(t, n.appEvent(app, FrameworkReset, "").Code, CodeOK)
 	a, _ := n.s.App(app)
-	wantEqual(t, "Framework.ID", a.Framework.ID, "")
-	wantEqual(t, "Framework.State", a.Framework.State, FrameworkNew)
-	wantEqual(t, "NextNumber", a.NextNumber, 1)
+	assert.Equal(t, "Framework.ID", a.Framework.ID, "")
+	assert.Equal(t, "Framework.State", a.Framework.State, FrameworkNew)
+	assert.Equal(t, "NextNumber", a.NextNumber, 1)
 	checkInvariants(t, n.s)
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func byDrain(st *Status) { st.HasReason, st.Reason = true, reasonAgentDraining }
@@ -27,8 +28,8 @@ func TestALeavingExecutorMakesRoomForExactlyOneReplacement(t *testing.T) {
 			n.execStatus("app", n.executor("app", "a1"), TaskRunning)
 			notify(n)
 			r := n.ok(NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: "app", Launches: []*fsmpb.ExecutorLaunch{{Number: 1}, {Number: 2}}})
-			wantEqual(t, name+": first launch", Code(r.Launches[0].Code), want)
-			wantEqual(t, name+": second launch", Code(r.Launches[1].Code), CodeConflict)
+			assert.Equal(t, name+": first launch", Code(r.Launches[0].Code), want)
+			assert.Equal(t, name+": second launch", Code(r.Launches[1].Code), CodeConflict)
 		}
 	}
 }
@@ -40,7 +41,7 @@ func TestADrainOverridesMaintenanceAndIsNamedAsTheCause(t *testing.T) {
 	id := n.executor("app", "a1")
 	n.execStatus("app", id, TaskRunning)
 	n.maintain("a1", 5000)
-	wantEqual(t, "deadline", n.wantExecutor("app", id, ExecutorRunning).LeaveByMs, 5000)
+	assert.Equal(t, "deadline", n.wantExecutor("app", id, ExecutorRunning).LeaveByMs, 5000)
 
 	next := n.s.Feed().Next()
 	n.execStatus("app", id, TaskKilling, byDrain)
@@ -49,7 +50,7 @@ func TestADrainOverridesMaintenanceAndIsNamedAsTheCause(t *testing.T) {
 		t.Errorf("changes = %+v, want one %s event", changes, EventLeave)
 	}
 	n.maintain("a1", 6000)
-	wantEqual(t, "reason", n.wantExecutor("app", id, ExecutorRunning).LeaveReason, leaveForDrain)
+	assert.Equal(t, "reason", n.wantExecutor("app", id, ExecutorRunning).LeaveReason, leaveForDrain)
 
 	n.execStatus("app", id, TaskKilled, byDrain)
 	if got := n.wantExecutor("app", id, ExecutorKilled).Reason; !strings.Contains(got, "DRAIN_AGENT") {

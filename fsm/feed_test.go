@@ -5,6 +5,8 @@ import (
 	"math"
 	"sync"
 	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestFeedReturnsTheRequestedRange(t *testing.T) {
@@ -49,10 +51,10 @@ func TestFeedReportsEvictedChangesAsLost(t *testing.T) {
 		t.Error("change 2 is reported as kept, want lost")
 	}
 	changes, lost, _ := f.Since(3, 0)
-	wantEqual(t, "lost", lost, false)
-	wantEqual(t, "len(changes)", len(changes), feedLength)
-	wantEqual(t, "changes[0].Number", changes[0].Number, 3)
-	wantEqual(t, "changes[feedLength-1].Number", changes[feedLength-1].Number, feedLength+2)
+	assert.Equal(t, "lost", lost, false)
+	assert.Equal(t, "len(changes)", len(changes), feedLength)
+	assert.Equal(t, "changes[0].Number", changes[0].Number, 3)
+	assert.Equal(t, "changes[feedLength-1].Number", changes[feedLength-1].Number, feedLength+2)
 }
 
 func TestFeedStartsAgainAfterARestore(t *testing.T) {
@@ -74,9 +76,9 @@ func TestFeedStartsAgainAfterARestore(t *testing.T) {
 	}
 	n.submit(nil)
 	changes, lost, _ := n.s.Feed().Since(n.s.View().NextChange()-1, 0)
-	wantEqual(t, "lost", lost, false)
-	wantEqual(t, "len(changes)", len(changes), 1)
-	wantEqual(t, "changes[0].Number", changes[0].Number, 2)
+	assert.Equal(t, "lost", lost, false)
+	assert.Equal(t, "len(changes)", len(changes), 1)
+	assert.Equal(t, "changes[0].Number", changes[0].Number, 2)
 }
 
 // A View is never ahead of the feed: readers that continue from its NextChange

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // recordedLogs returns more than a thousand short logs of the command sets up to 9. They are the logs of this package's tests,
@@ -77,7 +78,7 @@ func describeLog(steps [][]byte) string {
 // rewrite them. If this test fails after a deliberate change, gate that change on the command set.
 func TestRecordedLogsGiveTheSameResultsAndStatesAsInTheirRelease(t *testing.T) {
 	logs, want := recordedLogs(t), unframe(t, fixture(t, 9, "recorded-checksums.bin"))
-	wantEqual(t, "logs", len(logs), len(want))
+	assert.Equal(t, "logs", len(logs), len(want))
 	for i, steps := range logs {
 		if !bytes.Equal(checksumOfLog(t, steps), want[i]) {
 			t.Fatalf("a node of release 0.6.0 would differ from this one after log %d:\n%s", i, describeLog(steps))

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // underSet returns a recorded log in which every entry has the given command set.
@@ -54,6 +55,6 @@ func TestAnOldRequestThatLeavesTheWindowStaysWithItsDriverFromCommandSet6On(t *t
 		n.set = set
 		n.do(NumberKillDriver, &fsmpb.KillDriver{DriverId: "another"})
 		d, _ := n.s.Driver(first)
-		wantEqual(t, "the driver has its origin", d.Origin != Origin{}, want)
+		assert.Equal(t, "the driver has its origin", d.Origin != Origin{}, want)
 	}
 }

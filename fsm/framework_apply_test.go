@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func (n *node) framework(event, id string) *fsmpb.Result {
@@ -29,14 +30,14 @@ func TestTheFrameworkIDIsNeverReplacedSilently(t *testing.T) {
 	wantCode(t, n.framework(FrameworkSubscribe, "fw-2").Code, CodeFrameworkID)
 	wantCode(t, n.framework(FrameworkSubscribe, "fw-1").Code, CodeIllegal)
 	fw := n.s.Framework()
-	wantEqual(t, "ID", fw.ID, "fw-1")
-	wantEqual(t, "State", fw.State, FrameworkRemoved)
-	wantEqual(t, "Message", fw.Message, "why")
+	assert.Equal(t, "ID", fw.ID, "fw-1")
+	assert.Equal(t, "State", fw.State, FrameworkRemoved)
+	assert.Equal(t, "Message", fw.Message, "why")
 	wantCode(t, n.framework(FrameworkReset, "").Code, CodeOK)
 	fw = n.s.View().Framework()
-	wantEqual(t, "ID", fw.ID, "")
-	wantEqual(t, "State", fw.State, FrameworkNew)
-	wantEqual(t, "SinceMs", fw.SinceMs, n.now)
+	assert.Equal(t, "ID", fw.ID, "")
+	assert.Equal(t, "State", fw.State, FrameworkNew)
+	assert.Equal(t, "SinceMs", fw.SinceMs, n.now)
 	wantCode(t, n.framework(FrameworkSubscribe, "fw-2").Code, CodeOK)
 	wantCode(t, n.framework("no such event", "").Code, CodeIllegal)
 }
@@ -55,7 +56,7 @@ func TestAnEndedFrameworkRefusesSubmissionsAndSuggestsAReset(t *testing.T) {
 			}
 			n.framework(FrameworkReset, "")
 			r = n.do(NumberSubmitDriver, &fsmpb.SubmitDriver{IdPrefix: "d-"})
-			wantEqual(t, "Message", r.Message, "Scheduler is not ready to take requests")
+			assert.Equal(t, "Message", r.Message, "Scheduler is not ready to take requests")
 			n.framework(FrameworkSubscribe, "fw-2")
 			n.submit(nil)
 		})
@@ -100,8 +101,8 @@ func TestAFrameworkResetEndsActiveAttempts(t *testing.T) {
 		t.Errorf("reason %q, ended at %d, finished at %d, want the removal of fw, both at %d", d.Reason, d.Current().EndedMs, d.FinishedMs, n.now)
 	}
 	d := n.driver(again)
-	wantEqual(t, "Retries", d.Retries, 1)
-	wantEqual(t, "NotBeforeMs", d.NotBeforeMs, n.now+1000)
+	assert.Equal(t, "Retries", d.Retries, 1)
+	assert.Equal(t, "NotBeforeMs", d.NotBeforeMs, n.now+1000)
 	checkInvariants(t, n.s)
 	n.framework(FrameworkSubscribe, "fw-2")
 	if task := n.launch(again); task != again+"-retry-1" {
@@ -116,10 +117,10 @@ func TestASubscriptionRecordsTheNewMaster(t *testing.T) {
 	r := n.do(NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: FrameworkSubscribe, FrameworkId: "fw", Master: "other:5050"})
 	wantCode(t, r.Code, CodeOK)
 	fw := n.s.Framework()
-	wantEqual(t, "Master", fw.Master, "other:5050")
-	wantEqual(t, "SinceMs", fw.SinceMs, n.now)
+	assert.Equal(t, "Master", fw.Master, "other:5050")
+	assert.Equal(t, "SinceMs", fw.SinceMs, n.now)
 	changes, _, _ := n.s.Feed().Since(next, 0)
-	wantEqual(t, "len(changes)", len(changes), 1)
-	wantEqual(t, "changes[0].Kind", changes[0].Kind, ChangeFramework)
-	wantEqual(t, "changes[0].ID", changes[0].ID, "fw")
+	assert.Equal(t, "len(changes)", len(changes), 1)
+	assert.Equal(t, "changes[0].Kind", changes[0].Kind, ChangeFramework)
+	assert.Equal(t, "changes[0].ID", changes[0].ID, "fw")
 }

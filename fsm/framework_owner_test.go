@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func (n *node) yield(app, framework string) *fsmpb.Result {
@@ -42,16 +43,16 @@ func TestAYieldedFrameworkIsTakenBackOnlyByAReinstatement(t *testing.T) {
 
 		heir := newNode(t)
 		heir.restoreAt(snapshot(t, n.s), Present{})
-		wantEqual(t, "a new cluster's ownership", framework(heir).Owner, Ownership{Generation: 4, Pending: true})
-		wantEqual(t, "a new cluster is retired", heir.s.Framework().Retired, false)
+		assert.Equal(t, "a new cluster's ownership", framework(heir).Owner, Ownership{Generation: 4, Pending: true})
+		assert.Equal(t, "a new cluster is retired", heir.s.Framework().Retired, false)
 
 		next := n.s.Feed().Next()
 		n.ok(NumberSetRetired, &fsmpb.SetRetired{})
-		wantEqual(t, "the leader is woken", n.s.Feed().Next() > next, true)
+		assert.Equal(t, "the leader is woken", n.s.Feed().Next() > next, true)
 		n.s = restored(t, snapshot(t, n.s))
-		wantEqual(t, "ownership", framework(n).Owner, Ownership{Generation: 4, Pending: true, Replaces: "B"})
+		assert.Equal(t, "ownership", framework(n).Owner, Ownership{Generation: 4, Pending: true, Replaces: "B"})
 		n.restoreAt(snapshot(t, n.s), Present{})
-		wantEqual(t, "a copy's ownership", framework(n).Owner, Ownership{Generation: 4, Pending: true})
+		assert.Equal(t, "a copy's ownership", framework(n).Owner, Ownership{Generation: 4, Pending: true})
 	}
 }
 
@@ -60,7 +61,7 @@ func TestAYieldedFrameworkIsNotTornDownByARestore(t *testing.T) {
 	other.framework(FrameworkSubscribe, "other")
 	n.yield("", "fw")
 	n.restoreAt(snapshot(t, other.s), Present{State: n.s.View()})
-	wantEqual(t, "Former", n.s.Framework().Former, "")
+	assert.Equal(t, "Former", n.s.Framework().Former, "")
 }
 
 func TestAReinstatedClusterReclaimsItsApplications(t *testing.T) {
@@ -69,17 +70,17 @@ func TestAReinstatedClusterReclaimsItsApplications(t *testing.T) {
 	n.yield("", "fw")
 	n.do(NumberSetRetired, &fsmpb.SetRetired{Retired: true})
 	a, _ := n.s.App("app")
-	wantEqual(t, "ownership after a retirement", a.Framework.Owner, Ownership{})
+	assert.Equal(t, "ownership after a retirement", a.Framework.Owner, Ownership{})
 	n.ok(NumberSetRetired, &fsmpb.SetRetired{})
 	a, _ = n.s.App("app")
-	wantEqual(t, "ownership after a reinstatement", a.Framework.Owner, Ownership{Pending: true, Replaces: "B"})
+	assert.Equal(t, "ownership after a reinstatement", a.Framework.Owner, Ownership{Pending: true, Replaces: "B"})
 }
 
 func TestTheGenerationNeverFalls(t *testing.T) {
 	n := subscribed(t)
 	for _, generation := range []uint64{4, 3} {
 		n.ok(NumberSetOwner, &fsmpb.SetOwner{FrameworkId: "fw", Generation: generation})
-		wantEqual(t, "generation", n.s.Framework().Owner.Generation, 4)
+		assert.Equal(t, "generation", n.s.Framework().Owner.Generation, 4)
 	}
 }
 
@@ -89,8 +90,8 @@ func TestAFrameworkThatHasEndedHasNoOwner(t *testing.T) {
 	before := n.s.Framework()
 	wantCode(t, n.yield("", before.ID).Code, CodeFrameworkID)
 	n.s.Recover(time.Time{})
-	wantEqual(t, "ownership", n.s.Framework().Owner, Ownership{})
-	wantEqual(t, "message", n.s.Framework().Message, before.Message)
+	assert.Equal(t, "ownership", n.s.Framework().Owner, Ownership{})
+	assert.Equal(t, "message", n.s.Framework().Message, before.Message)
 }
 
 func TestARestoredApplicationDoesNotInheritTheRivalOfAnotherFramework(t *testing.T) {
@@ -100,7 +101,7 @@ func TestARestoredApplicationDoesNotInheritTheRivalOfAnotherFramework(t *testing
 	wantCode(t, n.yield("app", "yielded").Code, CodeOK)
 	n.restoreAt(snapshot(t, other.s), Present{State: n.s.View()})
 	a, _ := n.s.App("app")
-	wantEqual(t, "ownership", a.Framework.Owner, Ownership{Pending: true})
+	assert.Equal(t, "ownership", a.Framework.Owner, Ownership{Pending: true})
 }
 
 func TestAClusterThatIsInUseIsNotRetiredAsASpare(t *testing.T) {
@@ -120,10 +121,10 @@ func TestADrillForgetsTheMasterOfTheBackup(t *testing.T) {
 		spare.ok(NumberSetRetired, &fsmpb.SetRetired{Retired: true})
 		spare.restoreAt(snapshot(t, production.s), Present{State: spare.s.View()})
 		fw := spare.s.Framework()
-		wantEqual(t, "master and reason", [2]string{fw.Master, spare.s.View().WhyRetired()}, want)
-		wantEqual(t, "Pending", fw.Owner.Pending, set == 10)
+		assert.Equal(t, "master and reason", [2]string{fw.Master, spare.s.View().WhyRetired()}, want)
+		assert.Equal(t, "Pending", fw.Owner.Pending, set == 10)
 		production.restoreAt(snapshot(t, spare.s), Present{})
-		wantEqual(t, "the spare's backup retires a cluster", production.s.Framework().Retired, set == 9)
+		assert.Equal(t, "the spare's backup retires a cluster", production.s.Framework().Retired, set == 9)
 	}
 }
 

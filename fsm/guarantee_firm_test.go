@@ -7,6 +7,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // checkFirm checks that only guarantees are firm, and only once all members know the option.
@@ -51,7 +52,7 @@ func TestAGuaranteeStaysFirmUntilItIsToldOtherwiseOrRemoved(t *testing.T) {
 			t.Errorf("step %d: the journal has %v, want it to end with %q", i, journal[len(journal)-1], step.journal)
 		}
 	}
-	wantEqual(t, "for a user", n.quota(&Quota{User: "ann", Running: 1, Firm: true}), CodeMalformed)
+	assert.Equal(t, "for a user", n.quota(&Quota{User: "ann", Running: 1, Firm: true}), CodeMalformed)
 }
 
 func TestEarlierEntriesIgnoreFirm(t *testing.T) {
@@ -74,7 +75,7 @@ func TestTheLongestFirmQuotaIsRestored(t *testing.T) {
 	for n.quota(&Quota{Queue: "q", GuaranteedCores: 1, Firm: true, Paused: true, Note: strings.Repeat("x", longest)}) != CodeOK {
 		longest--
 	}
-	wantEqual(t, "Firm", restored(t, snapshot(t, n.s)).View().Quota("q", "").GetFirm(), true)
+	assert.Equal(t, "Firm", restored(t, snapshot(t, n.s)).View().Quota("q", "").GetFirm(), true)
 }
 
 func TestAFirmGuaranteeComesBeforeAnOrdinaryOne(t *testing.T) {
@@ -92,7 +93,7 @@ func TestAFirmGuaranteeComesBeforeAnOrdinaryOne(t *testing.T) {
 			n.execStatus("notebook", "0", TaskFinished)
 		}
 		n.ok(NumberEnforceGuarantees, enforce)
-		wantEqual(t, name, n.wantExecutor("notebook", "2", ExecutorRunning).PreemptedBy == "etl", c.taken)
+		assert.Equal(t, name, n.wantExecutor("notebook", "2", ExecutorRunning).PreemptedBy == "etl", c.taken)
 	}
 }
 
@@ -100,5 +101,5 @@ func TestAFirmQueueLosesWhatItBorrows(t *testing.T) {
 	n, enforce := borrowing(t)
 	n.quota(&Quota{Queue: "adhoc", GuaranteedCores: 2, Firm: true})
 	n.ok(NumberEnforceGuarantees, enforce)
-	wantEqual(t, "PreemptedBy", n.wantExecutor("notebook", "2", ExecutorRunning).PreemptedBy, "etl")
+	assert.Equal(t, "PreemptedBy", n.wantExecutor("notebook", "2", ExecutorRunning).PreemptedBy, "etl")
 }

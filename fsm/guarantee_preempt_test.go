@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // borrowing returns a state in which a notebook has three executors, and a command that preempts two of them.
@@ -29,7 +30,7 @@ func TestAPreemptedExecutorIsKilledAtItsFirstDeadline(t *testing.T) {
 	n, c := borrowing(t)
 	n.ok(NumberEnforceGuarantees, c)
 	n.s = restored(t, snapshot(t, n.s))
-	wantEqual(t, "claims", len(n.s.View().Claims()), 1)
+	assert.Equal(t, "claims", len(n.s.View().Claims()), 1)
 	c.Overdue = []*fsmpb.ExecutorRef{{AppId: "notebook", Number: 0}, {AppId: "notebook", Number: 2}, {AppId: "unknown"}}
 	n.now += 20_000
 	n.ok(NumberEnforceGuarantees, c)
@@ -37,10 +38,10 @@ func TestAPreemptedExecutorIsKilledAtItsFirstDeadline(t *testing.T) {
 	n.now += 10_000
 	n.ok(NumberEnforceGuarantees, c)
 	n.wantExecutor("notebook", "0", ExecutorRunning)
-	wantEqual(t, "reason", n.wantExecutor("notebook", "2", ExecutorDraining).Reason, "preempted for "+c.Claims[0].DriverId+" under the guarantee of queue 'etl'")
+	assert.Equal(t, "reason", n.wantExecutor("notebook", "2", ExecutorDraining).Reason, "preempted for "+c.Claims[0].DriverId+" under the guarantee of queue 'etl'")
 
 	n.execStatus("notebook", "1", TaskFailed)
-	wantEqual(t, "agents with failures", len(n.hostedAs("notebook").Exclusions), 0)
+	assert.Equal(t, "agents with failures", len(n.hostedAs("notebook").Exclusions), 0)
 }
 
 func TestAnOutdatedKillLeavesTheLastExecutor(t *testing.T) {
@@ -69,7 +70,7 @@ func TestAnOutdatedPreemptionTakesNothing(t *testing.T) {
 		n, c := borrowing(t)
 		change(n, c.Claims[0].DriverId)
 		n.ok(NumberEnforceGuarantees, c)
-		wantEqual(t, name+": notice", n.wantExecutor("notebook", "2", ExecutorRunning).LeaveReason, "")
+		assert.Equal(t, name+": notice", n.wantExecutor("notebook", "2", ExecutorRunning).LeaveReason, "")
 	}
 }
 
@@ -107,8 +108,8 @@ func TestSeveralPreemptionsTogetherLeaveAQueueItsGuarantee(t *testing.T) {
 		c.Preemptions = []*fsmpb.Preemption{{Executors: both[:1]}, {Executors: both[1:]}}
 		for range 2 {
 			n.ok(NumberEnforceGuarantees, c)
-			wantEqual(t, "the first one stays", n.wantExecutor("notebook", "2", ExecutorRunning).Staying(), false)
-			wantEqual(t, "the second one stays", n.wantExecutor("notebook", "1", ExecutorRunning).Staying(), true)
+			assert.Equal(t, "the first one stays", n.wantExecutor("notebook", "2", ExecutorRunning).Staying(), false)
+			assert.Equal(t, "the second one stays", n.wantExecutor("notebook", "1", ExecutorRunning).Staying(), true)
 		}
 	}
 }
@@ -137,6 +138,6 @@ func TestNothingIsPreemptedInVain(t *testing.T) {
 		n, c := borrowing(t)
 		change(n, c)
 		n.ok(NumberEnforceGuarantees, c)
-		wantEqual(t, name+": the executor stays", n.wantExecutor("notebook", "2", ExecutorRunning).Staying(), true)
+		assert.Equal(t, name+": the executor stays", n.wantExecutor("notebook", "2", ExecutorRunning).Staying(), true)
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestEachChangeOfAQuotaHasAJournalEntryWithItsValues(t *testing.T) {
@@ -53,8 +54,8 @@ func TestAScriptDisplacesOnlyItsOwnJournalEntries(t *testing.T) {
 		n.ok(NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{User: fmt.Sprint(i), Running: 1, ChangedBy: "root"}})
 	}
 	journal := n.s.View().scalars.journal
-	wantEqual(t, "entries", len(journal), maxJournal)
+	assert.Equal(t, "entries", len(journal), maxJournal)
 	for i, want := range map[int]string{0: "n1", 1: "ci", 2: "cd", 3: "user bob", 4: "user 348", maxJournal - 1: "user 599"} {
-		wantEqual(t, fmt.Sprint("entry ", i), journal[i].Node+journal[i].Subject, want)
+		assert.Equal(t, fmt.Sprint("entry ", i), journal[i].Node+journal[i].Subject, want)
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func (n *node) recordEvent(what, about string) {
@@ -73,10 +74,10 @@ func TestSimilarEventsShareAJournalEntry(t *testing.T) {
 	}
 	const all = "node healthy again n3 300; node unhealthy n3 300; driver killed driver-0300 ann 300; Mesos connected 1"
 	got := n.journal()
-	wantEqual(t, "journal", got, all)
+	assert.Equal(t, "journal", got, all)
 	n.s.View().Journal(func(e *ClusterEvent) bool {
-		wantEqual(t, "FirstMs", e.FirstMs, first+1000)
-		wantEqual(t, "LastMs", e.LastMs, n.now)
+		assert.Equal(t, "FirstMs", e.FirstMs, first+1000)
+		assert.Equal(t, "LastMs", e.LastMs, n.now)
 		return false
 	})
 	n.now += alikeWithinMs
@@ -103,7 +104,7 @@ func TestEarlierCommandSetsHaveNoJournal(t *testing.T) {
 	before := n.journal()
 	wantCode(t, n.raw(StampClock(entry, n.logMs(), commandset.SetSince-1)).Code, CodeKilledQueued)
 	got := n.journal()
-	wantEqual(t, "journal", got, before)
+	assert.Equal(t, "journal", got, before)
 }
 
 func TestAFullJournalDropsItsOldestEventBesideAnOldMember(t *testing.T) {
@@ -114,5 +115,5 @@ func TestAFullJournalDropsItsOldestEventBesideAnOldMember(t *testing.T) {
 		n.now += alikeWithinMs
 		n.recordEvent(JournalNodeAdded, "n2")
 	}
-	wantEqual(t, "the oldest event", n.s.scalars.journal[0].What, JournalNodeAdded)
+	assert.Equal(t, "the oldest event", n.s.scalars.journal[0].What, JournalNodeAdded)
 }

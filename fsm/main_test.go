@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"flag"
-	"slices"
 	"testing"
 
 	"go.uber.org/goleak"
@@ -205,19 +204,5 @@ func wantState(t testing.TB, d *Driver, want DriverState) {
 	t.Helper()
 	if d.State != want {
 		t.Fatalf("driver %s is %s, want %s", d.ID, d.State, want)
-	}
-}
-
-func wantEqual[T comparable](t testing.TB, what string, got, want T) {
-	t.Helper()
-	if got != want {
-		t.Fatalf("%s: got %v, want %v", what, got, want)
-	}
-}
-
-func wantSlice[T comparable](t testing.TB, what string, got, want []T) {
-	t.Helper()
-	if !slices.Equal(got, want) {
-		t.Fatalf("%s: got %v, want %v", what, got, want)
 	}
 }

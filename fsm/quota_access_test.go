@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestOlderChangesKeepTheGuaranteeAndTheAllowedUsers(t *testing.T) {
@@ -20,11 +21,11 @@ func TestOlderChangesKeepTheGuaranteeAndTheAllowedUsers(t *testing.T) {
 	n.ok(NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{Queue: "etl", Running: 1}, Keep: &fsmpb.QuotaFields{Paused: true}})
 	n.quota(&Quota{Queue: "etl"})
 	q := restored(t, snapshot(t, n.s)).View().Quota("etl", "")
-	wantEqual(t, "GuaranteedCores", q.GetGuaranteedCores(), 4)
-	wantEqual(t, "GuaranteedMemMib", q.GetGuaranteedMemMib(), 512)
-	wantSlice(t, "AllowedUsers", q.GetAllowedUsers(), users)
+	assert.Equal(t, "GuaranteedCores", q.GetGuaranteedCores(), 4)
+	assert.Equal(t, "GuaranteedMemMib", q.GetGuaranteedMemMib(), 512)
+	assert.Elements(t, "AllowedUsers", q.GetAllowedUsers(), users)
 	n.ok(NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{Queue: "etl"}, ClearGuaranteedCores: true, ClearGuaranteedMemMib: true, ClearAllowedUsers: true})
-	wantEqual(t, "HasQuotas", n.s.HasQuotas(), false)
+	assert.Equal(t, "HasQuotas", n.s.HasQuotas(), false)
 }
 
 func TestInvalidQueueSettingsAreRefused(t *testing.T) {
@@ -49,9 +50,9 @@ func TestEarlierEntriesIgnoreQueueSettings(t *testing.T) {
 	n := subscribed(t)
 	n.set = commandset.QueueAccessSince - 1
 	n.do(NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{Queue: "etl", GuaranteedCores: 1, GuaranteedMemMib: 1, AllowedUsers: []string{"bob"}}})
-	wantEqual(t, "HasQuotas", n.s.HasQuotas(), false)
+	assert.Equal(t, "HasQuotas", n.s.HasQuotas(), false)
 	n.hostIn("etl", "a", "")
-	wantSlice(t, "accounts", n.hostedAs("a").Accounts(), []Account{ann})
+	assert.Elements(t, "accounts", n.hostedAs("a").Accounts(), []Account{ann})
 }
 
 func TestARestrictedQueueRefusesOtherUsers(t *testing.T) {
@@ -76,7 +77,7 @@ func TestARestrictedQueueRefusesOtherUsers(t *testing.T) {
 	wantCode(t, n.hostIn("default", "running", ""), CodeUnchanged)
 	n.ok(NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: old, TaskId: old, FrameworkId: "fw-" + old}}})
 	wantCode(t, n.hostIn("etl", "of-driver", "fw-"+old), CodeOK)
-	wantEqual(t, "queue", n.hostedAs("of-driver").Owner.Queue, "default")
+	assert.Equal(t, "queue", n.hostedAs("of-driver").Owner.Queue, "default")
 }
 
 func TestAScheduleThatIsLockedOutStartsAndKillsNothing(t *testing.T) {
@@ -95,14 +96,14 @@ func TestAScheduleThatIsLockedOutStartsAndKillsNothing(t *testing.T) {
 	wantState(t, n.driver(run), DriverQueued)
 	n.kill(run)
 	s := n.schedule("s")
-	wantSlice(t, "Runs", s.Runs, []string{run})
-	wantEqual(t, "Skipped", s.Skipped, 1)
-	wantEqual(t, "InProgress", s.Backfill.InProgress(), false)
-	wantSlice(t, "FailedMs", s.Backfill.FailedMs, backfill.TimesMs)
-	wantEqual(t, "Refused", s.Refused, 1)
+	assert.Elements(t, "Runs", s.Runs, []string{run})
+	assert.Equal(t, "Skipped", s.Skipped, 1)
+	assert.Equal(t, "InProgress", s.Backfill.InProgress(), false)
+	assert.Elements(t, "FailedMs", s.Backfill.FailedMs, backfill.TimesMs)
+	assert.Equal(t, "Refused", s.Refused, 1)
 
 	n.set = commandset.RefusedRunsSince - 1
 	advance(startMs+2000, startMs+3000)
-	wantEqual(t, "Skipped with the earlier set", n.schedule("s").Skipped, 2)
-	wantEqual(t, "Refused with the earlier set", n.schedule("s").Refused, 1)
+	assert.Equal(t, "Skipped with the earlier set", n.schedule("s").Skipped, 2)
+	assert.Equal(t, "Refused with the earlier set", n.schedule("s").Refused, 1)
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 var ann, etl = Account{User: "ann"}, Account{Queue: "etl"}
@@ -113,9 +114,9 @@ func TestNoLaunchExceedsATotal(t *testing.T) {
 	n.hostFor("fine", "fw-fine", true)
 	wantCode(t, n.tryExecutor("one", 2, 1024).Code, CodeOK)
 	r := n.tryExecutor("two", 4, 1024)
-	wantEqual(t, "Message", r.Message, "held back by the --total-cores limit of user ann")
+	assert.Equal(t, "Message", r.Message, "held back by the --total-cores limit of user ann")
 	r = n.tryExecutor("two", 1, 4000)
-	wantEqual(t, "Message", r.Message, "held back by the --total-memory limit of user ann")
+	assert.Equal(t, "Message", r.Message, "held back by the --total-memory limit of user ann")
 	n.task("fine", "a", 0)
 	wantCode(t, uint32(n.tryTask("fine", "b", 1)), CodeConflict) // it would start another executor
 	n.task("fine", "a", 2)
@@ -133,7 +134,7 @@ func TestEarlierEntriesIgnoreLimits(t *testing.T) {
 	n.set = commandset.SharingSince - 1
 	n.quota(&Quota{Queue: "etl", Paused: true, TotalCores: 1})
 	q := n.s.View().QuotaOf(etl)
-	wantEqual(t, "TotalCores", q.TotalCores, 0)
+	assert.Equal(t, "TotalCores", q.TotalCores, 0)
 	wantCode(t, uint32(n.tryLaunch(n.submit(of("etl", "")))), CodeOK)
 	n.set = commandset.SharingSince
 	wantCode(t, uint32(n.tryLaunch(n.submit(of("etl", "")))), CodeConflict)
@@ -160,8 +161,8 @@ func TestTheDefaultAppliesToUsersWithoutALimit(t *testing.T) {
 		wantCode(t, uint32(n.tryLaunch(n.submit(of("", c.user)))), c.second)
 	}
 	q := n.s.View().QuotaOf(Account{User: "eve"})
-	wantEqual(t, "Paused", q.Paused, true)
-	wantEqual(t, "Running", q.Running, 1)
+	assert.Equal(t, "Paused", q.Paused, true)
+	assert.Equal(t, "Running", q.Running, 1)
 }
 
 func TestChangesOfAQuotaKeepTheOtherFields(t *testing.T) {
@@ -169,9 +170,9 @@ func TestChangesOfAQuotaKeepTheOtherFields(t *testing.T) {
 	n.ok(NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{Queue: "etl", Paused: true, Note: "why"}, Keep: &fsmpb.QuotaFields{Running: true}})
 	n.ok(NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{Queue: "etl", Running: 5}, Keep: &fsmpb.QuotaFields{Paused: true}})
 	q := n.s.View().QuotaOf(etl)
-	wantEqual(t, "Paused", q.Paused, true)
-	wantEqual(t, "Note", q.Note, "why")
-	wantEqual(t, "Running", q.Running, 5)
+	assert.Equal(t, "Paused", q.Paused, true)
+	assert.Equal(t, "Note", q.Note, "why")
+	assert.Equal(t, "Running", q.Running, 5)
 }
 
 func TestAFineGrainedExecutorThatEndsGivesItsResourcesBack(t *testing.T) {

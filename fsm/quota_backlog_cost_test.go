@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // fullQueueCases has the limits of a full queue, for a number of users who each have two drivers within their own.
@@ -135,7 +136,7 @@ func TestTheAllowancesAreDroppedWhileTheQueueHasRoom(t *testing.T) {
 	for i := range unusedWrites {
 		n.kill(n.submit(of("", fmt.Sprint("user", i))))
 	}
-	wantEqual(t, "dropped", n.s.records.allowances.dropped, true)
+	assert.Equal(t, "dropped", n.s.records.allowances.dropped, true)
 	accepted, _ := n.fill("", "ann")
-	wantEqual(t, "accepted", accepted, 2)
+	assert.Equal(t, "accepted", accepted, 2)
 }

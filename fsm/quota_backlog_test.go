@@ -11,6 +11,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // checkGroups checks that the groups and the allowances each hold every queued driver once.
@@ -116,8 +117,8 @@ func TestADriverWithoutRoomForItsExecutorIsHeld(t *testing.T) {
 		n.submit(func(c *fsmpb.SubmitDriver) { c.Queue, c.ExecutorCores = "etl", 8 })
 	}
 	b := n.s.View().Backlog()
-	wantEqual(t, "Shared", b.Shared, 1)
-	wantEqual(t, "Held[etl]", b.Held[etl], 5)
+	assert.Equal(t, "Shared", b.Shared, 1)
+	assert.Equal(t, "Held[etl]", b.Held[etl], 5)
 }
 
 // countedBacklog is the definition of the backlog. It also returns what each account would hold.

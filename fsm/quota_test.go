@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func (n *node) quota(q *Quota) Code {
@@ -37,15 +38,15 @@ func TestQuotasAreSetAndDeleted(t *testing.T) {
 	n.s = restored(t, snapshot(t, n.s))
 	v := n.s.View()
 	q := v.Quota("etl", "")
-	wantEqual(t, "GetRunning()", q.GetRunning(), 10)
-	wantEqual(t, "Cores", q.Cores, 40)
-	wantEqual(t, "ChangedBy", q.ChangedBy, "root")
-	wantEqual(t, "ChangedMs", q.ChangedMs, n.now)
-	wantEqual(t, `Quota("", "etl").GetRunning()`, v.Quota("", "etl").GetRunning(), 1)
-	wantEqual(t, `Quota("other", "")`, v.Quota("other", ""), nil)
+	assert.Equal(t, "GetRunning()", q.GetRunning(), 10)
+	assert.Equal(t, "Cores", q.Cores, 40)
+	assert.Equal(t, "ChangedBy", q.ChangedBy, "root")
+	assert.Equal(t, "ChangedMs", q.ChangedMs, n.now)
+	assert.Equal(t, `Quota("", "etl").GetRunning()`, v.Quota("", "etl").GetRunning(), 1)
+	assert.Equal(t, `Quota("other", "")`, v.Quota("other", ""), nil)
 	code := n.quota(&Quota{Queue: "etl"})
-	wantEqual(t, "outcome", code, CodeOK)
-	wantEqual(t, `Quota("etl", "")`, n.s.View().Quota("etl", ""), nil)
+	assert.Equal(t, "outcome", code, CodeOK)
+	assert.Equal(t, `Quota("etl", "")`, n.s.View().Quota("etl", ""), nil)
 }
 
 func TestTheLongestQuotaIsRestored(t *testing.T) {

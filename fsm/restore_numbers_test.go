@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func (n *node) restoreAt(archive []byte, now Present) {
@@ -90,7 +91,7 @@ func TestNoTaskNumberIsUsedAgainAfterAMove(t *testing.T) {
 	n := newNode(t)
 	n.task(n.tasksApp("app"), "agent", 0)
 	n.restoreAt(snapshot(t, n.s), Present{Time: time.UnixMilli(n.now).Add(time.Hour)})
-	wantEqual(t, "a number from an hour at 10,000 tasks a second", n.tryTask("app", "agent", 36_000_000), CodeConflict)
+	assert.Equal(t, "a number from an hour at 10,000 tasks a second", n.tryTask("app", "agent", 36_000_000), CodeConflict)
 }
 
 func TestAnIdleApplicationCanRunTasksAfterARestoreBesideAnOldMember(t *testing.T) {
@@ -98,5 +99,5 @@ func TestAnIdleApplicationCanRunTasksAfterARestoreBesideAnOldMember(t *testing.T
 	n.set = commandset.SkippedNumbersSince - 1
 	n.tasksApp("app")
 	n.restore(snapshot(t, n.s))
-	wantEqual(t, "launch", n.tryTask("app", "agent", n.hostedAs("app").NextNumber), CodeOK)
+	assert.Equal(t, "launch", n.tryTask("app", "agent", n.hostedAs("app").NextNumber), CodeOK)
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/scheduleoutcome"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // restore replaces n's state with an archive, as a restore in the cluster does.
@@ -62,8 +63,8 @@ func TestARestoredStateAdoptsTasksLaunchedAfterTheBackup(t *testing.T) {
 	n.recordEvent(JournalSnapshotSaved, "")
 	n.restore(archive)
 	fw := n.s.Framework()
-	wantEqual(t, "ID", fw.ID, "fw")
-	wantEqual(t, "Former", fw.Former, "before")
+	assert.Equal(t, "ID", fw.ID, "fw")
+	assert.Equal(t, "Former", fw.Former, "before")
 	if got := n.journal(); got != JournalSnapshotSaved+" 1" {
 		t.Errorf("the cluster's journal is %s, want %v", got, JournalSnapshotSaved+" 1")
 	}
@@ -147,10 +148,10 @@ func TestARestoreForgetsWhatMayHaveChangedSinceTheBackup(t *testing.T) {
 	id := n.in(DriverRunning, false)
 	n.restoreAt(snapshot(t, n.s), Present{ClockMs: n.logMs() + dayMs})
 	member, _ := n.s.Node("n1")
-	wantEqual(t, "storage of a node", member.Storage, nil)
-	wantEqual(t, "claims", len(n.s.View().Claims()), 0)
-	wantEqual(t, "log time", n.s.ClockMs(), n.logMs()+dayMs)
-	wantEqual(t, "the attempt is marked", n.driver(id).Current().Restored, true)
+	assert.Equal(t, "storage of a node", member.Storage, nil)
+	assert.Equal(t, "claims", len(n.s.View().Claims()), 0)
+	assert.Equal(t, "log time", n.s.ClockMs(), n.logMs()+dayMs)
+	assert.Equal(t, "the attempt is marked", n.driver(id).Current().Restored, true)
 }
 
 func TestARestoredRunIsCertainOnceMesosReportsIt(t *testing.T) {
@@ -159,9 +160,9 @@ func TestARestoredRunIsCertainOnceMesosReportsIt(t *testing.T) {
 		n.scheduled("s", OverlapForbid)
 		run := n.launch(n.advance("s"))
 		n.restore(snapshot(t, n.s))
-		wantEqual(t, "a task with a similar id is killed", n.status(run+"-retry-01", TaskRunning).Kill, true)
+		assert.Equal(t, "a task with a similar id is killed", n.status(run+"-retry-01", TaskRunning).Kill, true)
 		n.status(run, state)
-		wantEqual(t, fmt.Sprint("uncertain after task state ", state), n.driver(run).Run.Uncertain, false)
+		assert.Equal(t, fmt.Sprint("uncertain after task state ", state), n.driver(run).Run.Uncertain, false)
 	}
 }
 
@@ -170,7 +171,7 @@ func TestAPausedScheduleMayHaveRunSinceItsBackup(t *testing.T) {
 	n.scheduled("s", OverlapForbid)
 	n.pause("s", true)
 	n.restore(snapshot(t, n.s))
-	wantEqual(t, "outcome of later times", scheduleoutcome.Decode(n.schedule("s").Outcomes).Pause.Outcome, scheduleoutcome.Uncertain)
+	assert.Equal(t, "outcome of later times", scheduleoutcome.Decode(n.schedule("s").Outcomes).Pause.Outcome, scheduleoutcome.Uncertain)
 }
 
 func TestAScheduleRemembersTheAgeOfItsBackupOnlyIfAllMembersCan(t *testing.T) {
@@ -179,6 +180,6 @@ func TestAScheduleRemembersTheAgeOfItsBackupOnlyIfAllMembersCan(t *testing.T) {
 		n.set = set
 		n.scheduled("s", OverlapForbid)
 		n.restore(snapshot(t, n.s))
-		wantEqual(t, fmt.Sprint("at command set ", set), n.schedule("s").RestoredFromMs, want)
+		assert.Equal(t, fmt.Sprint("at command set ", set), n.schedule("s").RestoredFromMs, want)
 	}
 }

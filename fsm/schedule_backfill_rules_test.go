@@ -7,6 +7,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/scheduleoutcome"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 var (
@@ -56,7 +57,7 @@ func TestABackfillOfAPeriodUsesTheCurrentRule(t *testing.T) {
 	n.backfill("s", 3)
 	n.setRule(monthly) // too late for this backfill
 	n.wantRules(weekly, weekly, weekly, nightly)
-	wantEqual(t, "rules that are left", len(n.schedule("s").Backfill.Rules), 0)
+	assert.Equal(t, "rules that are left", len(n.schedule("s").Backfill.Rules), 0)
 
 	n.backfill("s", 1, 2, 3)
 	n.wantRules(weekly, weekly, nightly)
@@ -96,6 +97,6 @@ func TestResubmittingARunOfAnEarlierRuleHidesNoFailure(t *testing.T) {
 	n.runAll(1)
 	n.resubmit(nightlyRun)
 	n.runAll()
-	wantEqual(t, "outcome", n.outcomeAt("s", 1), scheduleoutcome.Failed)
-	wantEqual(t, "still to repeat", slices.Contains(n.schedule("s").Backfill.FailedMs, 1), true)
+	assert.Equal(t, "outcome", n.outcomeAt("s", 1), scheduleoutcome.Failed)
+	assert.Equal(t, "still to repeat", slices.Contains(n.schedule("s").Backfill.FailedMs, 1), true)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func (n *node) backfill(name string, times ...int64) *fsmpb.Result {
@@ -92,8 +93,8 @@ func TestABackfillQueuesOneRunAtATime(t *testing.T) {
 		n.launch(runs[0].ID)
 	}
 	c := n.s.Counts()
-	wantEqual(t, "Active", c.Active, 3)
-	wantEqual(t, "Waiting", c.Waiting, 0)
+	assert.Equal(t, "Active", c.Active, 3)
+	assert.Equal(t, "Waiting", c.Waiting, 0)
 }
 
 func TestAPauseHoldsABackfillButNotAManualRun(t *testing.T) {
@@ -119,16 +120,16 @@ func TestABackfillKeepsItsProgressAndItsFailedTimes(t *testing.T) {
 	n.backfill("s", 1, 3, 4) // two of them are requested already
 	n.runAll(2, 4)
 	s := n.schedule("s")
-	wantEqual(t, "Backfill.Total", s.Backfill.Total, 4)
-	wantEqual(t, "Backfill.Succeeded", s.Backfill.Succeeded, 2)
-	wantSlice(t, "Backfill.FailedMs", s.Backfill.FailedMs, []int64{2, 4})
-	wantEqual(t, "Backfill.InProgress()", s.Backfill.InProgress(), false)
-	wantEqual(t, "Failures", s.Failures, 2)
+	assert.Equal(t, "Backfill.Total", s.Backfill.Total, 4)
+	assert.Equal(t, "Backfill.Succeeded", s.Backfill.Succeeded, 2)
+	assert.Elements(t, "Backfill.FailedMs", s.Backfill.FailedMs, []int64{2, 4})
+	assert.Equal(t, "Backfill.InProgress()", s.Backfill.InProgress(), false)
+	assert.Equal(t, "Failures", s.Failures, 2)
 	n.backfill("s", 2)
 	n.runAll()
 	b := n.schedule("s").Backfill
-	wantEqual(t, "Total", b.Total, 1)
-	wantSlice(t, "FailedMs", b.FailedMs, []int64{4})
+	assert.Equal(t, "Total", b.Total, 1)
+	assert.Elements(t, "FailedMs", b.FailedMs, []int64{4})
 	if n.ok(NumberCancelBackfill, &fsmpb.CancelBackfill{Name: "s"}); len(n.schedule("s").Backfill.FailedMs) > 0 {
 		t.Errorf("failed times after the cancellation: %v, want none", n.schedule("s").Backfill.FailedMs)
 	}
@@ -143,10 +144,10 @@ func TestCancellingABackfillSparesWhatIsLaunched(t *testing.T) {
 	n.ok(NumberCancelBackfill, &fsmpb.CancelBackfill{Name: "s"})
 	n.status(task, TaskFinished)
 	b := n.schedule("s").Backfill
-	wantEqual(t, "launchable runs", len(n.launchable()), 0)
-	wantEqual(t, "Succeeded", b.Succeeded, 1)
-	wantEqual(t, "Cancelled", b.Cancelled, 3)
-	wantEqual(t, "len(FailedMs)", len(b.FailedMs), 0)
+	assert.Equal(t, "launchable runs", len(n.launchable()), 0)
+	assert.Equal(t, "Succeeded", b.Succeeded, 1)
+	assert.Equal(t, "Cancelled", b.Cancelled, 3)
+	assert.Equal(t, "len(FailedMs)", len(b.FailedMs), 0)
 	wantCode(t, n.do(NumberCancelBackfill, &fsmpb.CancelBackfill{Name: "s"}).Code, CodeUnchanged)
 	wantCode(t, n.do(NumberCancelBackfill, &fsmpb.CancelBackfill{Name: "other"}).Code, CodeNotFound)
 }
@@ -159,13 +160,13 @@ func TestAResubmittedRunWaitsItsTurnAndMakesUpForTheFailure(t *testing.T) {
 	task := n.launch(n.backfill("s", 1).DriverId)
 	again := n.driver(n.resubmit(failed.ID))
 	s := n.schedule("s")
-	wantEqual(t, "again.Run.TimeMs", again.Run.TimeMs, failed.Run.TimeMs)
-	wantEqual(t, "launchable runs", len(n.launchable()), 0)
-	wantEqual(t, "FailedRun", s.FailedRun, failed.ID)
+	assert.Equal(t, "again.Run.TimeMs", again.Run.TimeMs, failed.Run.TimeMs)
+	assert.Equal(t, "launchable runs", len(n.launchable()), 0)
+	assert.Equal(t, "FailedRun", s.FailedRun, failed.ID)
 	n.status(task, TaskFinished)
 	got := n.runAll()
-	wantSlice(t, "times that ran", got, []int64{failed.Run.TimeMs})
-	wantEqual(t, "FailedRun", n.schedule("s").FailedRun, "")
+	assert.Elements(t, "times that ran", got, []int64{failed.Run.TimeMs})
+	assert.Equal(t, "FailedRun", n.schedule("s").FailedRun, "")
 }
 
 func TestSuccessesDoNotPushOutFailures(t *testing.T) {
@@ -181,15 +182,15 @@ func TestSuccessesDoNotPushOutFailures(t *testing.T) {
 	n.now++
 	n.expire(late)
 	got := n.schedule("s")
-	wantEqual(t, "FailedRun", got.FailedRun, late)
-	wantEqual(t, "Failures", got.Failures, 1)
+	assert.Equal(t, "FailedRun", got.FailedRun, late)
+	assert.Equal(t, "Failures", got.Failures, 1)
 	for range 10 {
 		n.status(n.launch(run()), TaskFinished)
 	}
 	got = n.schedule("s")
-	wantEqual(t, "len(Runs)", len(got.Runs), 1+3)
-	wantEqual(t, "Runs[0]", got.Runs[0], late)
-	wantEqual(t, "FailedRun", got.FailedRun, "")
+	assert.Equal(t, "len(Runs)", len(got.Runs), 1+3)
+	assert.Equal(t, "Runs[0]", got.Runs[0], late)
+	assert.Equal(t, "FailedRun", got.FailedRun, "")
 }
 
 func TestDeletingAScheduleEvictsNoOtherDriver(t *testing.T) {
@@ -209,8 +210,8 @@ func TestDeletingAScheduleEvictsNoOtherDriver(t *testing.T) {
 	n.scheduled("s", OverlapForbid)
 	n.runAll()
 	n.driver(other)
-	wantEqual(t, "drivers", n.s.View().Len(), 6)
-	wantEqual(t, "SuccessMs", n.schedule("s").SuccessMs, 0)
+	assert.Equal(t, "drivers", n.s.View().Len(), 6)
+	assert.Equal(t, "SuccessMs", n.schedule("s").SuccessMs, 0)
 }
 
 func TestRunsFollowThePriorityOfTheirQueue(t *testing.T) {
@@ -276,8 +277,8 @@ func TestRevokingTheLastTokenFlagsSchedules(t *testing.T) {
 	}
 	n.ok(NumberGiveSchedule, &fsmpb.GiveSchedule{Name: "s", Owner: "bob"})
 	d := n.driver(n.advance("s"))
-	wantEqual(t, "User", d.User, "bob")
-	wantEqual(t, "OwnerRevoked", n.schedule("s").OwnerRevoked, false)
+	assert.Equal(t, "User", d.User, "bob")
+	assert.Equal(t, "OwnerRevoked", n.schedule("s").OwnerRevoked, false)
 }
 
 func TestAPauseKeepsTheRegularRunsThatABackfillHasDelayed(t *testing.T) {
@@ -305,8 +306,8 @@ func TestABackfillLeavesOutATimeThatIsBeingRepeated(t *testing.T) {
 	n.resubmit(failed)
 	n.backfill("s", 1, 2)
 	got := n.runAll()
-	wantSlice(t, "times that ran", got, []int64{1, 2})
-	wantEqual(t, "len(Backfill.FailedMs)", len(n.schedule("s").Backfill.FailedMs), 0)
+	assert.Elements(t, "times that ran", got, []int64{1, 2})
+	assert.Equal(t, "len(Backfill.FailedMs)", len(n.schedule("s").Backfill.FailedMs), 0)
 }
 
 func TestEndingAPauseKeepsUncertainTimes(t *testing.T) {

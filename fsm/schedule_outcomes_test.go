@@ -8,6 +8,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/scheduleoutcome"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func withSupervisedSchedule(t *testing.T, overlap string) *node {
@@ -34,9 +35,9 @@ func TestARetryingBackfillRunGivesWay(t *testing.T) {
 	n.advance("s") // during an attempt
 	n.status(task, TaskFailed)
 	wantCode(t, uint32(n.tryLaunch(bad)), CodeConflict)
-	wantEqual(t, "regular runs", len(n.runAll()), 1)
+	assert.Equal(t, "regular runs", len(n.runAll()), 1)
 	n.advance("s") // between attempts
-	wantEqual(t, "regular runs", len(n.runAll()), 1)
+	assert.Equal(t, "regular runs", len(n.runAll()), 1)
 
 	task = n.launch(bad)
 	n.pause("s", true)
@@ -76,7 +77,7 @@ func TestWhatCommandSet7StoredConvertsWithoutLoss(t *testing.T) {
 	n.backfill("s", 7, 8)
 	n.continueFromBackup()
 	before := n.schedule("s")
-	wantEqual(t, "bytes of the record in set 7", len(before.Outcomes), 0)
+	assert.Equal(t, "bytes of the record in set 7", len(before.Outcomes), 0)
 	n.set = commandset.OutcomesSince
 	n.pause("s", false)
 	after := n.schedule("s")
@@ -108,7 +109,7 @@ func TestAFailureThatWasMadeUpInCommandSet7IsNotMissing(t *testing.T) {
 	n.runAll()
 	n.set = commandset.OutcomesSince
 	n.advance("s")
-	wantEqual(t, "outcome", n.outcomeAt("s", ms), scheduleoutcome.Unknown)
+	assert.Equal(t, "outcome", n.outcomeAt("s", ms), scheduleoutcome.Unknown)
 }
 
 func TestAPauseFromCommandSet7IsRecorded(t *testing.T) {
@@ -118,9 +119,9 @@ func TestAPauseFromCommandSet7IsRecorded(t *testing.T) {
 	ms := n.schedule("s").NextMs
 	n.ok(NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "s", Paused: true, AtMs: n.now})
 	n.set, n.now = commandset.OutcomesSince, ms+minuteMs
-	wantEqual(t, "outcome during the pause", n.outcomeAt("s", ms), scheduleoutcome.Paused)
+	assert.Equal(t, "outcome during the pause", n.outcomeAt("s", ms), scheduleoutcome.Paused)
 	n.pause("s", false)
-	wantEqual(t, "outcome after the pause", n.outcomeAt("s", ms), scheduleoutcome.Paused)
+	assert.Equal(t, "outcome after the pause", n.outcomeAt("s", ms), scheduleoutcome.Paused)
 }
 
 func TestCancelledBackfillsLeaveRoomForOutcomes(t *testing.T) {
@@ -135,7 +136,7 @@ func TestCancelledBackfillsLeaveRoomForOutcomes(t *testing.T) {
 		n.backfill("s", times...)
 		n.ok(NumberCancelBackfill, &fsmpb.CancelBackfill{Name: "s"})
 	}
-	wantEqual(t, "outcome", n.outcomeAt("s", ms), scheduleoutcome.Succeeded)
+	assert.Equal(t, "outcome", n.outcomeAt("s", ms), scheduleoutcome.Succeeded)
 }
 
 func TestASuccessEndsTheAlertOfATimeThatHasNotCome(t *testing.T) {
@@ -144,5 +145,5 @@ func TestASuccessEndsTheAlertOfATimeThatHasNotCome(t *testing.T) {
 	ahead := n.ok(NumberRunSchedule, &fsmpb.RunSchedule{Name: "s", TimesMs: []int64{n.now + 365*dayMs}}) // by wrong clocks
 	n.status(n.launch(ahead.DriverId), TaskFailed)
 	n.status(n.launch(n.advance("s")), TaskFinished)
-	wantEqual(t, "failed run", n.schedule("s").FailedRun, "")
+	assert.Equal(t, "failed run", n.schedule("s").FailedRun, "")
 }

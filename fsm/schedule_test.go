@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 const minuteMs = 60_000
@@ -125,7 +126,7 @@ func TestEachTimeOfAScheduleHasOneRun(t *testing.T) {
 	back.NextMs = back.DueMs
 	wantCode(t, n.do(NumberAdvanceSchedule, back).Code, CodeMalformed)
 	c := n.s.Counts()
-	wantEqual(t, "Waiting", c.Waiting, 1)
+	assert.Equal(t, "Waiting", c.Waiting, 1)
 }
 
 func TestTheOverlapRuleAppliesWhileARunIsActive(t *testing.T) {
@@ -155,14 +156,14 @@ func TestTheOverlapRuleAppliesWhileARunIsActive(t *testing.T) {
 			n.advance("s")
 			n.advance("s")
 			s := n.schedule("s")
-			wantSlice(t, "states of the runs", states(), want.runs)
-			wantEqual(t, "Skipped", s.Skipped, want.skipped)
-			wantEqual(t, "QueuedMs != 0", s.QueuedMs != 0, want.queued)
+			assert.Elements(t, "states of the runs", states(), want.runs)
+			assert.Equal(t, "Skipped", s.Skipped, want.skipped)
+			assert.Equal(t, "QueuedMs != 0", s.QueuedMs != 0, want.queued)
 			checkInvariants(t, n.s)
 			n.status(first, TaskFinished)
 			s = n.schedule("s")
-			wantSlice(t, "states of the runs", states(), want.afterEndOfFirst)
-			wantEqual(t, "SuccessMs", s.SuccessMs, n.now)
+			assert.Elements(t, "states of the runs", states(), want.afterEndOfFirst)
+			assert.Equal(t, "SuccessMs", s.SuccessMs, n.now)
 			checkInvariants(t, n.s)
 		})
 	}
@@ -179,8 +180,8 @@ func TestARetryingRunCountsAsAnOverlap(t *testing.T) {
 	n.status(n.launch(run), TaskFailed)
 	wantState(t, n.driver(run), DriverRetrying)
 	second := n.advance("s")
-	wantEqual(t, "second run", second, "")
-	wantEqual(t, "Skipped", n.schedule("s").Skipped, 1)
+	assert.Equal(t, "second run", second, "")
+	assert.Equal(t, "Skipped", n.schedule("s").Skipped, 1)
 }
 
 func TestRunsWaitUntilTheQueueHasRoom(t *testing.T) {
@@ -194,7 +195,7 @@ func TestRunsWaitUntilTheQueueHasRoom(t *testing.T) {
 		n.advance(fmt.Sprintf("s%02d", i))
 	}
 	c := n.s.Counts()
-	wantEqual(t, "Waiting", c.Waiting, 20)
+	assert.Equal(t, "Waiting", c.Waiting, 20)
 	checkInvariants(t, n.s)
 	n.s = restored(t, snapshot(t, n.s))
 	runs := make(map[string]int)
@@ -247,7 +248,7 @@ func TestAChangeOfAScheduleStartsNothing(t *testing.T) {
 		t.Errorf("another expression: %s, next %d; want CodeOK and 0", code, n.schedule("s").NextMs)
 	}
 	c := n.s.Counts()
-	wantEqual(t, "Waiting", c.Waiting, 1)
+	assert.Equal(t, "Waiting", c.Waiting, 1)
 }
 
 func TestAPausedScheduleNeitherRunsNorCatchesUp(t *testing.T) {
@@ -260,20 +261,20 @@ func TestAPausedScheduleNeitherRunsNorCatchesUp(t *testing.T) {
 	wantCode(t, n.do(NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "s", Paused: true, Note: "holidays"}).Code, CodeUnchanged)
 	wantCode(t, n.do(NumberAdvanceSchedule, late).Code, CodeConflict)
 	s := n.schedule("s")
-	wantEqual(t, "Paused", s.Paused, true)
-	wantEqual(t, "Note", s.Note, "holidays")
-	wantEqual(t, "User", s.User, "bob")
-	wantEqual(t, "NextMs", s.NextMs, 0)
-	wantEqual(t, "QueuedMs", s.QueuedMs, 0)
-	wantEqual(t, "Skipped", s.Skipped, 1)
+	assert.Equal(t, "Paused", s.Paused, true)
+	assert.Equal(t, "Note", s.Note, "holidays")
+	assert.Equal(t, "User", s.User, "bob")
+	assert.Equal(t, "NextMs", s.NextMs, 0)
+	assert.Equal(t, "QueuedMs", s.QueuedMs, 0)
+	assert.Equal(t, "Skipped", s.Skipped, 1)
 	n.now += 30 * dayMs
 	n.ok(NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "s"})
 	s = n.schedule("s")
-	wantEqual(t, "Paused", s.Paused, false)
-	wantEqual(t, "Note", s.Note, "")
-	wantEqual(t, "NextMs", s.NextMs, 0)
-	wantEqual(t, "ChangedMs", s.ChangedMs, n.now)
-	wantEqual(t, "len(Runs)", len(s.Runs), 1)
+	assert.Equal(t, "Paused", s.Paused, false)
+	assert.Equal(t, "Note", s.Note, "")
+	assert.Equal(t, "NextMs", s.NextMs, 0)
+	assert.Equal(t, "ChangedMs", s.ChangedMs, n.now)
+	assert.Equal(t, "len(Runs)", len(s.Runs), 1)
 	wantCode(t, n.do(NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "other"}).Code, CodeNotFound)
 }
 
@@ -320,8 +321,8 @@ func TestRequestedTimesRunOneAfterAnother(t *testing.T) {
 	}
 	n.status(n.launch(first), TaskFailed)
 	s := n.schedule("s")
-	wantEqual(t, "len(Runs)", len(s.Runs), 2)
-	wantEqual(t, "len(WaitingMs)", len(s.WaitingMs), 0)
+	assert.Equal(t, "len(Runs)", len(s.Runs), 2)
+	assert.Equal(t, "len(WaitingMs)", len(s.WaitingMs), 0)
 	wantCode(t, ask().Code, CodeMalformed)
 	wantCode(t, ask(0).Code, CodeMalformed)
 	wantCode(t, ask(-1).Code, CodeMalformed)
@@ -346,8 +347,8 @@ func TestAnUncertainTimeDoesNotRunAutomaticallyAfterARestore(t *testing.T) {
 	}
 	due := n.due("s")
 	run := n.advance("s")
-	wantEqual(t, "run", run, "")
-	wantEqual(t, "DoubtfulMs", n.schedule("s").DoubtfulMs, due.RunMs)
+	assert.Equal(t, "run", run, "")
+	assert.Equal(t, "DoubtfulMs", n.schedule("s").DoubtfulMs, due.RunMs)
 	if run := n.advance("s"); run == "" {
 		t.Error("the time after the uncertain one has no run, want one")
 	}
@@ -457,6 +458,6 @@ func TestTheRunsThatEndedLastAreKept(t *testing.T) {
 	n.status(long, TaskFinished)
 	wantState(t, n.driver(long), DriverFinished)
 	s := n.schedule("s")
-	wantEqual(t, "len(Runs)", len(s.Runs), 3)
+	assert.Equal(t, "len(Runs)", len(s.Runs), 3)
 	checkInvariants(t, n.s)
 }

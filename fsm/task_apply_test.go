@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // tasksApp registers a fine-grained application and subscribes its framework.
@@ -77,9 +78,9 @@ func TestATaskIDIsNeverUsedTwice(t *testing.T) {
 		}
 	}
 	a, _ := n.s.App(app)
-	wantEqual(t, "NextNumber", a.NextNumber, math.MaxInt64)
-	wantEqual(t, "FineGrained", a.FineGrained, true)
-	wantEqual(t, "len(AgentExecutors)", len(a.AgentExecutors), 1)
+	assert.Equal(t, "NextNumber", a.NextNumber, math.MaxInt64)
+	assert.Equal(t, "FineGrained", a.FineGrained, true)
+	assert.Equal(t, "len(AgentExecutors)", len(a.AgentExecutors), 1)
 	checkInvariants(t, n.s)
 }
 
@@ -163,7 +164,7 @@ func TestTheEndOfAnExecutorEndsItsTasks(t *testing.T) {
 		}
 	}
 	e := n.wantExecutor(app, running, ExecutorLost)
-	wantEqual(t, "Reason", e.Reason, "exit status 9")
+	assert.Equal(t, "Reason", e.Reason, "exit status 9")
 	n.wantExecutor(app, killed, ExecutorKilled)
 	n.wantExecutor(app, done, ExecutorFinished)
 	n.wantExecutor(app, other, ExecutorLaunching)
@@ -178,7 +179,7 @@ func TestTheEndOfAnExecutorEndsItsTasks(t *testing.T) {
 	wantCode(t, uint32(n.endExecutor(app, "a1", 8)), CodeOK)
 	n.task(app, "a1", 9)
 	a, _ = n.s.App(app)
-	wantEqual(t, `OnAgent("a1").First`, a.OnAgent("a1").First, 9)
+	assert.Equal(t, `OnAgent("a1").First`, a.OnAgent("a1").First, 9)
 	if r := n.execStatus(app, running, TaskRunning); Code(r.Code) != CodeStale || !r.Kill {
 		t.Errorf("a task that came back: %v, want CodeStale with Kill", r)
 	}

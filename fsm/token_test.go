@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func secretOf(name string) []byte {
@@ -96,6 +97,6 @@ func TestTokensThatCannotBeUsedAreRefused(t *testing.T) {
 
 func TestNoRoleIncludesAnUnknownOne(t *testing.T) {
 	for _, r := range []Role{"", "admin", RoleOperate} {
-		wantEqual(t, string(r), r.Includes("admin"), false)
+		assert.Equal(t, string(r), r.Includes("admin"), false)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -57,7 +58,7 @@ func TestANodeThatIsBehindSavesNoOutdatedBackup(t *testing.T) {
 		other.Disk.Heal()
 		other.Crash()
 		wantNoBackup(t, c, n, "while the others are down")
-		wantError(t, "the repair", raftstore.Repair(other.Dir, other.ID), nil)
+		assert.ErrorIs(t, "the repair", raftstore.Repair(other.Dir, other.ID), nil)
 		other.Start()
 		time.Sleep(2 * time.Second)
 		wantNoBackup(t, c, n, "while another node has lost its data")
@@ -129,7 +130,7 @@ func TestANodeKeepsAsManySnapshotsAsItIsTold(t *testing.T) {
 		n := c.Leader()
 		for range 4 {
 			n.Propose([]byte("x"))
-			wantError(t, "a snapshot", n.Store().SaveSnapshot(c.Ctx(), io.Discard), nil)
+			assert.ErrorIs(t, "a snapshot", n.Store().SaveSnapshot(c.Ctx(), io.Discard), nil)
 		}
 		if kept, _ := filepath.Glob(filepath.Join(n.Dir, "snapshots", "*")); len(kept) != 3 {
 			t.Errorf("it has the snapshots %q, want 3", kept)
@@ -143,10 +144,10 @@ func TestABackupFailsWithItsWriterOrItsTrailer(t *testing.T) {
 		n := c.Leader()
 		r, broken := io.Pipe()
 		r.CloseWithError(syscall.ENOSPC)
-		wantError(t, "a backup to a full disk", n.Store().SaveSnapshot(c.Ctx(), broken), syscall.ENOSPC)
+		assert.ErrorIs(t, "a backup to a full disk", n.Store().SaveSnapshot(c.Ctx(), broken), syscall.ENOSPC)
 		trailer := func(io.Writer, []byte) error { return syscall.EIO }
-		wantError(t, "a backup without its trailer", n.Store().Sidecar().SaveSnapshot(c.Ctx(), io.Discard, trailer), syscall.EIO)
+		assert.ErrorIs(t, "a backup without its trailer", n.Store().Sidecar().SaveSnapshot(c.Ctx(), io.Discard, trailer), syscall.EIO)
 		n.Stop()
-		wantError(t, "an export to a full disk", raftstore.ExportSnapshot(n.Dir, "", "", &list{}, broken), syscall.ENOSPC)
+		assert.ErrorIs(t, "an export to a full disk", raftstore.ExportSnapshot(n.Dir, "", "", &list{}, broken), syscall.ENOSPC)
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -24,19 +25,12 @@ func (dispatcherList) Stamp(data []byte, version uint32) []byte { return append(
 func (dispatcherList) NewestCommandSet() uint32                 { return 9 }
 func (dispatcherList) CommandSetOf(command []byte) uint32       { return uint32(command[len(command)-1]) }
 
-func succeed(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func wantFormat(t *testing.T, when, dir string, want int) {
 	t.Helper()
 	raw, err := os.ReadFile(filepath.Join(dir, "node.json"))
-	succeed(t, err)
+	assert.NoError(t, err)
 	var info struct{ Format int }
-	succeed(t, json.Unmarshal(raw, &info))
+	assert.NoError(t, json.Unmarshal(raw, &info))
 	if info.Format != want {
 		t.Errorf("%s: %s has format %d, want %d", when, filepath.Base(dir), info.Format, want)
 	}
@@ -71,7 +65,7 @@ func TestTheVersionOfAnotherProgramDoesNotRaiseTheFormat(t *testing.T) {
 		n := c.Leader()
 		n.Propose([]byte("first"))
 		n.Stop()
-		succeed(t, raftstore.RecoverPeers(n.Dir, "", &list{}, []raftstore.Peer{{ID: n.ID, Addr: n.Addr}}))
+		assert.NoError(t, raftstore.RecoverPeers(n.Dir, "", &list{}, []raftstore.Peer{{ID: n.ID, Addr: n.Addr}}))
 		wantFormat(t, "with version 12", n.Dir, 2)
 	})
 }
@@ -117,14 +111,14 @@ func raiseFormatOfSlowFollower(t *testing.T, by string) {
 		leader.Propose([]byte("new"))
 	case "restore":
 		var archive bytes.Buffer
-		succeed(t, leader.Store().SaveSnapshot(c.Ctx(), &archive))
-		succeed(t, leader.Store().RestoreSnapshot(c.Ctx(), &archive))
+		assert.NoError(t, leader.Store().SaveSnapshot(c.Ctx(), &archive))
+		assert.NoError(t, leader.Store().RestoreSnapshot(c.Ctx(), &archive))
 	}
 	awaitLog()
 	afterCrash := filepath.Join(t.TempDir(), slow.ID)
-	succeed(t, os.CopyFS(afterCrash, os.DirFS(slow.Dir)))
+	assert.NoError(t, os.CopyFS(afterCrash, os.DirFS(slow.Dir)))
 	if by == "recovery" { // it commits the whole log
-		succeed(t, raftstore.RecoverPeers(afterCrash, "", newDispatcherList(), []raftstore.Peer{{ID: slow.ID, Addr: slow.Addr}}))
+		assert.NoError(t, raftstore.RecoverPeers(afterCrash, "", newDispatcherList(), []raftstore.Peer{{ID: slow.ID, Addr: slow.Addr}}))
 	}
 	wantFormat(t, "after the "+by, afterCrash, 3)
 
@@ -140,12 +134,12 @@ func TestNodesThatJoinOrAreRepairedGetTheFormatOfTheirCluster(t *testing.T) {
 		wantFormat(t, "after founding", c.Leader().Dir, 3)
 		n := c.Add()
 		wantFormat(t, "before joining", n.Dir, 2)
-		succeed(t, c.Leader().Store().Join(c.Ctx(), raftstore.Peer{ID: n.ID, Addr: n.Addr}, false))
+		assert.NoError(t, c.Leader().Store().Join(c.Ctx(), raftstore.Peer{ID: n.ID, Addr: n.Addr}, false))
 		c.Leader().Propose([]byte("first"))
 		c.Same()
 		wantFormat(t, "after joining", n.Dir, 3)
 		n.Crash()
-		succeed(t, raftstore.Repair(n.Dir, n.ID))
+		assert.NoError(t, raftstore.Repair(n.Dir, n.ID))
 		wantFormat(t, "after a repair", n.Dir, 3)
 	})
 }

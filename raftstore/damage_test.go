@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -22,11 +23,11 @@ func TestARunningNodeThatFindsDamageStopsAndNamesTheFile(t *testing.T) {
 		c.Applied()
 		segments, _ := filepath.Glob(filepath.Join(n.Dir, "wal", "*.wal"))
 		f, err := os.OpenFile(segments[0], os.O_RDWR, 0)
-		wantError(t, "opening the log", err, nil)
+		assert.ErrorIs(t, "opening the log", err, nil)
 		defer f.Close()
 		start, readErr := io.ReadAll(io.LimitReader(f, 4096))
 		_, err = f.WriteAt([]byte("broken"), int64(bytes.Index(start, []byte("intact"))))
-		wantError(t, "damaging the log", errors.Join(readErr, err), nil)
+		assert.ErrorIs(t, "damaging the log", errors.Join(readErr, err), nil)
 
 		joiner := c.Add()
 		n.Store().Join(c.Ctx(), raftstore.Peer{ID: joiner.ID, Addr: joiner.Addr}, false) // it may return before the log is read

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -94,16 +95,16 @@ func (c *switching) wantText(got any, want string) {
 
 func (c *switching) save() *bytes.Buffer {
 	var archive bytes.Buffer
-	succeed(c.t, c.Leader().Store().SaveSnapshot(c.Ctx(), &archive))
+	assert.NoError(c.t, c.Leader().Store().SaveSnapshot(c.Ctx(), &archive))
 	return &archive
 }
 
 // replaceWithEarlier runs a node that knows only format 1 in place of n.
 func (c *switching) replaceWithEarlier(n *summingNode) *raftstore.Store {
 	n.Crash()
-	succeed(c.t, os.RemoveAll(n.Dir))
+	assert.NoError(c.t, os.RemoveAll(n.Dir))
 	s, err := raftstore.Open(c.Ctx(), n.Config(), &list{})
-	succeed(c.t, err)
+	assert.NoError(c.t, err)
 	c.t.Cleanup(s.Crash)
 	return s
 }
@@ -166,7 +167,7 @@ func TestANewMemberReplaysNothingInTheOldDataFormat(t *testing.T) {
 		c.want(2, "")
 		leader, n := c.Leader().Store(), c.Add()
 		c.noSnapshots.Store(n.ID, true)
-		succeed(t, leader.Join(c.Ctx(), raftstore.Peer{ID: n.ID, Addr: n.Addr}, false))
+		assert.NoError(t, leader.Join(c.Ctx(), raftstore.Peer{ID: n.ID, Addr: n.Addr}, false))
 		c.want(2, "n2 has yet to") // only its admission has told it the format
 		if got := n.Store().AppliedIndex(); got != 0 {
 			t.Errorf("it has replayed %d entries", got)
@@ -182,7 +183,7 @@ func TestANodeThatLacksTheDataFormatIsKeptOut(t *testing.T) {
 		c := foundWith(t, 0, 0, 0)
 		leader, n := c.Leader().Store(), c.Add()
 		c.replaceWithEarlier(n)
-		wantError(t, "the join", leader.Join(c.Ctx(), raftstore.Peer{ID: n.ID, Addr: n.Addr}, true), raftstore.ErrTooOld)
+		assert.ErrorIs(t, "the join", leader.Join(c.Ctx(), raftstore.Peer{ID: n.ID, Addr: n.Addr}, true), raftstore.ErrTooOld)
 
 		earlier := c.replaceWithEarlier(c.Nodes[2])
 		c.want(2, "")
@@ -207,7 +208,7 @@ func TestAJoinDoesNotOvertakeASwitchOfDataFormats(t *testing.T) {
 		switched.Go(func() { c.restart(2, c.Nodes[2]) })
 		c.Until("the last hello", func() bool { return strings.Contains(leader.Store().Status().DataFormatWaiting, "all members ask") })
 		time.Sleep(time.Millisecond)
-		wantError(t, "the join", leader.Store().Join(c.Ctx(), raftstore.Peer{ID: n.ID, Addr: n.Addr}, false), raftstore.ErrTooOld)
+		assert.ErrorIs(t, "the join", leader.Store().Join(c.Ctx(), raftstore.Peer{ID: n.ID, Addr: n.Addr}, false), raftstore.ErrTooOld)
 	})
 }
 
@@ -216,17 +217,17 @@ func TestAnArchiveKeepsItsDataFormat(t *testing.T) {
 		one, two := foundWith(t, 1), foundWith(t, 2)
 		var state, copied, exported bytes.Buffer
 		meta, err := raftstore.ReadArchive(two.save(), &state, "", "")
-		succeed(t, errors.Join(err, raftstore.WriteArchive(&copied, meta, &state)))
+		assert.NoError(t, errors.Join(err, raftstore.WriteArchive(&copied, meta, &state)))
 		n := two.Nodes[0]
-		succeed(t, n.Store().RestoreSnapshot(two.Ctx(), one.save()))
+		assert.NoError(t, n.Store().RestoreSnapshot(two.Ctx(), one.save()))
 		n.Stop()
-		succeed(t, raftstore.ExportSnapshot(n.Dir, "", "", raftstore.MachineFor(n.Config(), addToSum), &exported))
+		assert.NoError(t, raftstore.ExportSnapshot(n.Dir, "", "", raftstore.MachineFor(n.Config(), addToSum), &exported))
 		one.wantText(one.save().String()[:8], "RSARCH\x00\x01")
 		for _, archive := range []*bytes.Buffer{&copied, &exported} {
 			one.wantText(archive.String()[:8], "RSARCH\x00\x02")
 			one.wantText(one.Leader().Store().RestoreSnapshot(one.Ctx(), archive), "Config.DataFormat 2")
 		}
-		wantError(t, "format 3", raftstore.WriteArchive(&copied, raftstore.ArchiveMeta{DataFormat: 3}, &state), raftstore.ErrWrongVersion)
+		assert.ErrorIs(t, "format 3", raftstore.WriteArchive(&copied, raftstore.ArchiveMeta{DataFormat: 3}, &state), raftstore.ErrWrongVersion)
 	})
 }
 
@@ -244,7 +245,7 @@ func TestARecoveryDoesNotUndoASwitchOfDataFormats(t *testing.T) {
 			n.Disk.Heal()
 		}
 		for _, n := range survivors {
-			succeed(t, raftstore.RecoverPeers(n.Dir, "", raftstore.MachineFor(n.Config(), addToSum), n.Config().Peers[2:]))
+			assert.NoError(t, raftstore.RecoverPeers(n.Dir, "", raftstore.MachineFor(n.Config(), addToSum), n.Config().Peers[2:]))
 		}
 		c.restart(0, survivors[:2]...)
 		c.want(1, "")

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -43,12 +44,12 @@ func TestANodeAcknowledgesNothingOnceItsFilesAreGone(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
 				n := virtualCluster(t, storetest.Options{Nodes: 1, Tune: func(cfg *raftstore.Config) { cfg.LogStore = c.store }}).Leader()
 				n.Propose([]byte("before"))
-				succeed(t, c.slip(n.Dir))
+				assert.NoError(t, c.slip(n.Dir))
 				time.Sleep(c.after)
 				if _, err := n.Store().Propose(t.Context(), []byte("after")); err == nil {
 					t.Error("a command was acknowledged")
 				}
-				wantError(t, "the node", n.Store().Err(), raftstore.ErrDataDirGone)
+				assert.ErrorIs(t, "the node", n.Store().Err(), raftstore.ErrDataDirGone)
 			})
 		})
 	}
@@ -56,9 +57,9 @@ func TestANodeAcknowledgesNothingOnceItsFilesAreGone(t *testing.T) {
 
 func TestAnIdleNodeStopsWithoutItsFilesAndRejoins(t *testing.T) {
 	atSite(t, storetest.Options{}, func(s *site) {
-		succeed(s.t, removeMatches("*")(s.n1.Dir))
+		assert.NoError(s.t, removeMatches("*")(s.n1.Dir))
 		time.Sleep(1100 * time.Millisecond)
-		wantError(s.t, "the node", s.n1.Store().Err(), raftstore.ErrDataDirGone)
+		assert.ErrorIs(s.t, "the node", s.n1.Store().Err(), raftstore.ErrDataDirGone)
 		s.n1.Crash()
 		s.n1.Start()
 		wantCommands(s.t, s.cluster, s.n1, "before")
@@ -70,18 +71,18 @@ func TestANodeStopsIfACopyIsWrittenOverItsFiles(t *testing.T) {
 		path := filepath.Join(s.n1.Dir, "restore-served.tmp")
 		old, err := os.ReadFile(path)
 		time.Sleep(2500 * time.Millisecond)
-		succeed(s.t, errors.Join(err, os.WriteFile(path, old, 0o600)))
+		assert.NoError(s.t, errors.Join(err, os.WriteFile(path, old, 0o600)))
 		time.Sleep(time.Second)
-		wantError(s.t, "the node", s.n1.Store().Err(), raftstore.ErrDataDirGone)
+		assert.ErrorIs(s.t, "the node", s.n1.Store().Err(), raftstore.ErrDataDirGone)
 	})
 }
 
 func TestADeletedSnapshotIsTakenAgain(t *testing.T) {
 	atSite(t, storetest.Options{}, func(s *site) {
-		succeed(s.t, removeMatches("snapshots")(s.n1.Dir)) // while it is empty
+		assert.NoError(s.t, removeMatches("snapshots")(s.n1.Dir)) // while it is empty
 		s.wantServing(s.n1)
-		succeed(s.t, s.n1.Store().SaveSnapshot(s.Ctx(), io.Discard))
-		succeed(s.t, removeMatches("snapshots")(s.n1.Dir))
+		assert.NoError(s.t, s.n1.Store().SaveSnapshot(s.Ctx(), io.Discard))
+		assert.NoError(s.t, removeMatches("snapshots")(s.n1.Dir))
 		time.Sleep(2 * time.Second)
 		s.n1.Crash()
 		if info, err := raftstore.Inspect(s.n1.Dir, ""); info.SnapshotIndex == 0 {

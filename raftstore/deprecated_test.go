@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -42,7 +43,7 @@ func TestInitWithAndEmbedStillWork(t *testing.T) {
 		}
 		n.Crash()
 		machine := raftstore.MachineOf(count, create, raftstore.Embed(&versionEcho{version: 8}))
-		wantError(t, "export", raftstore.ExportSnapshot(n.Dir, "", "", machine, io.Discard), nil)
+		assert.ErrorIs(t, "export", raftstore.ExportSnapshot(n.Dir, "", "", machine, io.Discard), nil)
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -198,7 +199,7 @@ func TestADiskThatIsAlwaysSlowGetsMoreTime(t *testing.T) {
 		for _, delay := range []time.Duration{250 * time.Millisecond, 2500 * time.Millisecond} {
 			n.Disk.Slow(delay)
 			_, err := n.Store().Propose(c.Ctx(), []byte("x"))
-			wantError(t, fmt.Sprint("an append of ", delay), err, nil)
+			assert.ErrorIs(t, fmt.Sprint("an append of ", delay), err, nil)
 		}
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -82,7 +83,7 @@ func TestEveryHandoverAvoidsANodeThatCannotLead(t *testing.T) {
 				}})
 				c.Nodes[0].Lead()
 				old := c.Nodes[0].Store()
-				wantError(t, name, handOver(old, c.Ctx()), nil)
+				assert.ErrorIs(t, name, handOver(old, c.Ctx()), nil)
 				c.Until("n3 to lead", c.Nodes[2].Store().IsLeader)
 			})
 		})
@@ -184,8 +185,8 @@ func TestTheFunctionsOfAnEarlierProgramAreOnlyCalledForAHandover(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		old.Store().CheckMembers(c.Ctx())
 		fit := vouchers(c, 0)
-		wantError(t, "Transfer", old.Store().Transfer(c.Ctx(), ""), nil)
-		wantError(t, "Close", c.NextLeader(old).Store().Close(c.Ctx()), nil)
+		assert.ErrorIs(t, "Transfer", old.Store().Transfer(c.Ctx(), ""), nil)
+		assert.ErrorIs(t, "Close", c.NextLeader(old).Store().Close(c.Ctx()), nil)
 		if calls.Load() != 0 || fit != 3 {
 			t.Errorf("got %d calls, and %d nodes vouch for n1; want 0 and 3", calls.Load(), fit)
 		}
@@ -250,7 +251,7 @@ func TestATransferPrefersANodeWithTheLeadersDuties(t *testing.T) {
 				c.Nodes[i].Store().AddDuty(raftstore.Duty{Name: "a", Fit: func(context.Context) error { return nil }})
 			}
 			time.Sleep(4 * time.Second)
-			succeed(t, c.Nodes[0].Store().Transfer(c.Ctx(), ""))
+			assert.NoError(t, c.Nodes[0].Store().Transfer(c.Ctx(), ""))
 			if got := c.NextLeader(c.Nodes[0]); got != c.Nodes[heir] {
 				t.Errorf("%s leads, although it lacks the duty", got.ID)
 			}

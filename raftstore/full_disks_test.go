@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -41,8 +42,8 @@ func TestACommandThatFitsOnNoDiskDoesNotStopTheCluster(t *testing.T) {
 				for _, n := range c.Nodes {
 					n.Store().LimitEntries(4000)
 				}
-				wantError(t, "a large command", do(strings.Repeat("x", 5000)), raftstore.ErrOutcomeUnknown)
-				wantError(t, "a small command", do("y"), nil)
+				assert.ErrorIs(t, "a large command", do(strings.Repeat("x", 5000)), raftstore.ErrOutcomeUnknown)
+				assert.ErrorIs(t, "a small command", do("y"), nil)
 			})
 		})
 	}
@@ -53,11 +54,11 @@ func TestFullDisksServeAgainOnceTheyHaveRoom(t *testing.T) {
 		for _, n := range c.Nodes {
 			n.Disk.Fail(syscall.ENOSPC)
 		}
-		wantError(t, "a command without room", do("x"), raftstore.ErrOutcomeUnknown)
+		assert.ErrorIs(t, "a command without room", do("x"), raftstore.ErrOutcomeUnknown)
 		for _, n := range c.Nodes {
 			n.Disk.Heal()
 		}
-		wantError(t, "a command with room", do("y"), nil)
+		assert.ErrorIs(t, "a command with room", do("y"), nil)
 		c.Same()
 	})
 }

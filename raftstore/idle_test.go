@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -22,7 +23,7 @@ func TestOnlyTheLeaderHasALongerHeartbeatTimeout(t *testing.T) {
 				}
 				return leader.Store().HeartbeatTimeout() > raftstore.LAN.Heartbeat
 			})
-			wantError(t, "a handover", c.Leader().Store().HandOver(c.Ctx()), nil)
+			assert.ErrorIs(t, "a handover", c.Leader().Store().HandOver(c.Ctx()), nil)
 		}
 	})
 }

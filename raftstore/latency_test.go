@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
@@ -53,7 +54,7 @@ func checkLatencies(t *testing.T, syncTime time.Duration) {
 	}
 	ctx := t.Context()
 	must := func(n int, err error) int {
-		wantError(t, "a call", err, nil)
+		assert.ErrorIs(t, "a call", err, nil)
 		return n
 	}
 	check := func(what string, most float64, callers int, before, call func()) {

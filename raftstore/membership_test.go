@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -42,7 +43,7 @@ func TestAMemberThatIsRemovedWhileItJoinsStaysAway(t *testing.T) {
 				_, in := member(leader, n.ID)
 				return in
 			})
-			wantError(t, "its removal", leader.Store().Remove(c.Ctx(), n.ID), nil)
+			assert.ErrorIs(t, "its removal", leader.Store().Remove(c.Ctx(), n.ID), nil)
 			<-joined
 			for range 20 {
 				if m, in := member(leader, n.ID); in {
@@ -65,7 +66,7 @@ func TestConcurrentChangesOfVotesAllTakeEffect(t *testing.T) {
 			var all sync.WaitGroup
 			for _, n := range added {
 				all.Go(func() {
-					wantError(t, "the change", leader.Store().Join(c.Ctx(), raftstore.Peer{ID: n.ID, Addr: n.Addr}, voter), nil)
+					assert.ErrorIs(t, "the change", leader.Store().Join(c.Ctx(), raftstore.Peer{ID: n.ID, Addr: n.Addr}, voter), nil)
 				})
 			}
 			all.Wait()

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -31,8 +32,8 @@ func TestNoChangeTakesAwayTheMajority(t *testing.T) {
 				t.Errorf("%s returned %v, want a refusal", what, err)
 			}
 		}
-		wantError(t, "removing the dead node", leader.Store().Remove(c.Ctx(), dead.ID), nil)
-		wantError(t, "then removing the follower", leader.Store().Remove(c.Ctx(), healthy.ID), nil)
+		assert.ErrorIs(t, "removing the dead node", leader.Store().Remove(c.Ctx(), dead.ID), nil)
+		assert.ErrorIs(t, "then removing the follower", leader.Store().Remove(c.Ctx(), healthy.ID), nil)
 		leader.Propose([]byte("after"))
 	})
 }
@@ -90,7 +91,7 @@ func backUpWithAFullDisk(t *testing.T, nodes int) {
 	}
 	time.Sleep(time.Minute)
 	var archive, state bytes.Buffer
-	wantError(t, "the backup", n.Store().SaveSnapshot(c.Ctx(), &archive), nil)
+	assert.ErrorIs(t, "the backup", n.Store().SaveSnapshot(c.Ctx(), &archive), nil)
 	_, err := raftstore.ReadArchive(&archive, &state, "", "")
 	saved, readErr := readList(&state)
 	if got := string(bytes.Join(saved, []byte(" "))); got != want || errors.Join(err, readErr) != nil {
@@ -130,29 +131,29 @@ func TestAnArchiveFromAnotherClusterBringsItsLogTime(t *testing.T) {
 		}
 		old, c := start(0), start(48*time.Hour)
 		placed, err := old.Leader().Inside().DoWithKey(old.Ctx(), "key", hold{})
-		wantError(t, "the hold", err, nil)
+		assert.ErrorIs(t, "the hold", err, nil)
 		var foreign, own bytes.Buffer
-		wantError(t, "the backup", old.Leader().Store().SaveSnapshot(old.Ctx(), &foreign), nil)
+		assert.ErrorIs(t, "the backup", old.Leader().Store().SaveSnapshot(old.Ctx(), &foreign), nil)
 
 		leader := c.Leader()
 		do(t, leader.Inside(), hold{})
 		c.Applied()
 		late := c.Others(leader)[0]
 		c.Network.Isolate(late.Addr) // it keeps the old log time, and tells the others when it returns
-		wantError(t, "the restore", leader.Store().RestoreSnapshot(c.Ctx(), &foreign), nil)
+		assert.ErrorIs(t, "the restore", leader.Store().RestoreSnapshot(c.Ctx(), &foreign), nil)
 		c.Network.Heal()
 		for _, n := range c.Nodes {
 			n.Lead()
 			_, err = n.Inside().DoWithKey(c.Ctx(), "key", hold{})
-			wantError(t, "the repetition", err, nil)
-			wantError(t, "reading", n.Inside().Read(c.Ctx(), func(h *bookings) {
+			assert.ErrorIs(t, "the repetition", err, nil)
+			assert.ErrorIs(t, "reading", n.Inside().Read(c.Ctx(), func(h *bookings) {
 				if h.Placed != 1 || h.Expired != 0 {
 					t.Errorf("under %s, %d holds were placed, and %d have expired", n.ID, h.Placed, h.Expired)
 				}
 			}), nil)
 		}
 
-		wantError(t, "another backup", leader.Store().SaveSnapshot(c.Ctx(), &own), nil)
+		assert.ErrorIs(t, "another backup", leader.Store().SaveSnapshot(c.Ctx(), &own), nil)
 		time.Sleep(time.Minute)
 		c.Try("its restore", func(ctx context.Context) error {
 			return leader.Store().RestoreSnapshot(ctx, bytes.NewReader(own.Bytes()))
@@ -189,7 +190,7 @@ func TestARepeatedRecoveryChangesTheStateOnce(t *testing.T) {
 				n.Crash()
 			}
 			for _, n := range []int{0, 0, 1} {
-				wantError(t, "the recovery", raftstore.RecoverPeers(c.Nodes[n].Dir, "", &recoveringList{}, peersOf(survivors)), nil)
+				assert.ErrorIs(t, "the recovery", raftstore.RecoverPeers(c.Nodes[n].Dir, "", &recoveringList{}, peersOf(survivors)), nil)
 				time.Sleep(time.Second) // snapshots are named after the time
 			}
 			for _, n := range survivors {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -85,7 +86,7 @@ func TestACopyThatDiffersIsReportedAndNeverBecomesASnapshot(t *testing.T) {
 				n := c.Nodes[0]
 				for range 2 {
 					do(t, n.Inside(), mistake)
-					wantError(t, "save", n.Store().SaveSnapshot(c.Ctx(), io.Discard), nil)
+					assert.ErrorIs(t, "save", n.Store().SaveSnapshot(c.Ctx(), io.Discard), nil)
 				}
 				var before, after []uint32
 				n.Inside().Read(c.Ctx(), func(d *draws) { before = d.Values })
@@ -105,7 +106,7 @@ func TestABackgroundSnapshotThatWouldLoseDataIsAProblemUntilOneSucceeds(t *testi
 	n := c.Nodes[0].Inside()
 	for _, want := range []error{raftstore.ErrDataLoss, nil} {
 		do(t, n, want != nil)
-		wantError(t, "save", n.SaveSnapshot(c.Ctx(), io.Discard), want)
+		assert.ErrorIs(t, "save", n.SaveSnapshot(c.Ctx(), io.Discard), want)
 		if m := n.Status().Members[0]; m.Healthy != (want == nil) {
 			t.Errorf("the node has the problem %q, want %v", m.Problem, want)
 		}

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simdisk"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -23,7 +24,7 @@ func stoppedNode(t *testing.T, kind raftstore.LogStore) (*cluster, *node) {
 	c := virtualCluster(t, storetest.Options{Nodes: 1, Tune: func(cfg *raftstore.Config) { cfg.LogStore = kind }})
 	n := c.Leader()
 	n.Propose([]byte("a"))
-	wantError(t, "the snapshot", n.Store().SaveSnapshot(c.Ctx(), io.Discard), nil)
+	assert.ErrorIs(t, "the snapshot", n.Store().SaveSnapshot(c.Ctx(), io.Discard), nil)
 	n.Propose([]byte("b"))
 	n.Stop()
 	return c, n
@@ -46,7 +47,7 @@ func TestAnInterruptedRecoveryCanBeRepeated(t *testing.T) {
 					_, n := stoppedNode(t, kind)
 					segments, _ := filepath.Glob(filepath.Join(n.Dir, "wal", "*.wal"))
 					for _, file := range segments {
-						wantError(t, "cutting off zeros", os.Truncate(file, 16<<10), nil)
+						assert.ErrorIs(t, "cutting off zeros", os.Truncate(file, 16<<10), nil)
 					}
 					peers := []raftstore.Peer{{ID: n.ID, Addr: "new:1"}, {ID: "other", Addr: "new:2"}}[:nodes]
 					// A single node becomes another cluster each time that it is recovered.
@@ -75,27 +76,27 @@ func recoverACopy(t *testing.T, dir string, peers []raftstore.Peer, fault simdis
 	t.Helper()
 	var trap simdisk.Trap
 	disk, err := simdisk.New(t.TempDir(), simdisk.Options{Seed: uint64(at), SegmentSize: 4096, OnSync: trap.OnSync})
-	wantError(t, "the disk", err, nil)
+	assert.ErrorIs(t, "the disk", err, nil)
 	defer disk.Close()
-	wantError(t, "the copy", os.CopyFS(disk.Dir(), os.DirFS(dir)), nil)
-	wantError(t, "its sync", disk.Flush(), nil)
+	assert.ErrorIs(t, "the copy", os.CopyFS(disk.Dir(), os.DirFS(dir)), nil)
+	assert.ErrorIs(t, "its sync", disk.Flush(), nil)
 
-	trap.Set(at, func() { wantError(t, fault.Name, fault.Strike(disk), nil) })
+	trap.Set(at, func() { assert.ErrorIs(t, fault.Name, fault.Strike(disk), nil) })
 	for range times {
 		err := raftstore.RecoverPeers(disk.Dir(), "", &markedList{}, peers)
 		if err != nil && trap.Sprung() != "" && !errors.As(err, new(*raftstore.DamagedError)) {
 			err = raftstore.RecoverPeers(disk.Dir(), "", &markedList{}, peers)
 		}
-		wantError(t, fmt.Sprintf("the recovery after a %s at sync %d", fault.Name, at), err, nil)
+		assert.ErrorIs(t, fmt.Sprintf("the recovery after a %s at sync %d", fault.Name, at), err, nil)
 	}
-	wantError(t, "the power failure", disk.PowerOff(), nil)
+	assert.ErrorIs(t, "the power failure", disk.PowerOff(), nil)
 
 	var state list
 	info, err := raftstore.Inspect(disk.Dir(), "")
-	wantError(t, "the export", errors.Join(err, raftstore.ExportSnapshot(disk.Dir(), "", "list", &state, io.Discard)), nil)
+	assert.ErrorIs(t, "the export", errors.Join(err, raftstore.ExportSnapshot(disk.Dir(), "", "list", &state, io.Discard)), nil)
 	if len(peers) == 1 { // its id and its index are random
 		old, err := raftstore.Inspect(dir, "")
-		wantError(t, "the original", err, nil)
+		assert.ErrorIs(t, "the original", err, nil)
 		info.Cluster = fmt.Sprint("new: ", info.Cluster != old.Cluster)
 		info.SnapshotIndex = min(info.SnapshotIndex, 1e12)
 	}
@@ -117,8 +118,8 @@ func (l *shortList) Restore(r io.Reader) error {
 func TestARecoveryDoesNotFallBackOnAnOlderSnapshot(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c, n := stoppedNode(t, raftstore.WAL)
-		wantError(t, "the recovery that empties the log", raftstore.RecoverPeers(n.Dir, "", &list{}, peersOf(c.Nodes)), nil)
-		wantError(t, "the next recovery", raftstore.RecoverPeers(n.Dir, "", &shortList{}, peersOf(c.Nodes)), errMachine)
+		assert.ErrorIs(t, "the recovery that empties the log", raftstore.RecoverPeers(n.Dir, "", &list{}, peersOf(c.Nodes)), nil)
+		assert.ErrorIs(t, "the next recovery", raftstore.RecoverPeers(n.Dir, "", &shortList{}, peersOf(c.Nodes)), errMachine)
 	})
 }
 
@@ -149,8 +150,8 @@ func TestANodeThatIsRecoveredWithoutItsVotesGetsALaterTerm(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c, n := stoppedNode(t, raftstore.WAL)
 		before, err := raftstore.Inspect(n.Dir, "")
-		wantError(t, "losing the votes", errors.Join(err, os.Remove(filepath.Join(n.Dir, "votes.db"))), nil)
-		wantError(t, "the recovery", raftstore.RecoverPeers(n.Dir, "", &list{}, peersOf(c.Nodes)), nil)
+		assert.ErrorIs(t, "losing the votes", errors.Join(err, os.Remove(filepath.Join(n.Dir, "votes.db"))), nil)
+		assert.ErrorIs(t, "the recovery", raftstore.RecoverPeers(n.Dir, "", &list{}, peersOf(c.Nodes)), nil)
 		n.Start()
 		wantCommands(t, c, n, "a b")
 		if term := n.Store().Status().Term; term <= before.LastTerm {
@@ -171,17 +172,17 @@ func TestAPartOfTheStateIsNeitherExportedNorRecovered(t *testing.T) {
 		if err := recoverWith(&unrecoverableList{}); !strings.Contains(fmt.Sprint(err), errMachine.Error()) {
 			t.Errorf("with a Recover that fails: got %v, want its error", err)
 		}
-		wantError(t, "the recovery", recoverWith(&list{}), nil)
-		wantError(t, "a snapshot that is refused", export(&shortList{}), errMachine)
-		wantError(t, "a state that cannot be written", export(&unwritableList{}), errMachine)
+		assert.ErrorIs(t, "the recovery", recoverWith(&list{}), nil)
+		assert.ErrorIs(t, "a snapshot that is refused", export(&shortList{}), errMachine)
+		assert.ErrorIs(t, "a state that cannot be written", export(&unwritableList{}), errMachine)
 
 		n.Start()
 		n.Propose([]byte("new command"))
 		n.Stop()
 		var old list
 		old.old.Store(true)
-		wantError(t, "an export with an unknown command", export(&old), raftstore.ErrTooOld)
-		wantError(t, "a recovery with an unknown command", recoverWith(&old), raftstore.ErrTooOld)
+		assert.ErrorIs(t, "an export with an unknown command", export(&old), raftstore.ErrTooOld)
+		assert.ErrorIs(t, "a recovery with an unknown command", recoverWith(&old), raftstore.ErrTooOld)
 
 		log := filepath.Join(n.Dir, "log.db")
 		writeFile(t, log, strings.ReplaceAll(files(t, n.Dir)[log], "new command", "bad command"))
@@ -205,10 +206,10 @@ func TestARecoveryFailsUnlessItsTermIsSaved(t *testing.T) {
 				disk.FailNextSync()
 			}
 		}})
-		wantError(t, "the disk", err, nil)
+		assert.ErrorIs(t, "the disk", err, nil)
 		defer disk.Close()
-		wantError(t, "the copy", os.CopyFS(disk.Dir(), os.DirFS(n.Dir)), nil)
-		wantError(t, "the recovery", raftstore.RecoverPeers(disk.Dir(), "", &list{}, peersOf(c.Nodes)), syscall.EIO)
+		assert.ErrorIs(t, "the copy", os.CopyFS(disk.Dir(), os.DirFS(n.Dir)), nil)
+		assert.ErrorIs(t, "the recovery", raftstore.RecoverPeers(disk.Dir(), "", &list{}, peersOf(c.Nodes)), syscall.EIO)
 	})
 }
 
@@ -221,9 +222,9 @@ func TestARecoveryFailsUnlessWhatItHasReadIsDurable(t *testing.T) {
 				disk.FailNextSync()
 			}
 		}})
-		wantError(t, "the disk", err, nil)
+		assert.ErrorIs(t, "the disk", err, nil)
 		defer disk.Close()
-		wantError(t, "the copy", os.CopyFS(disk.Dir(), os.DirFS(n.Dir)), nil)
-		wantError(t, "the recovery", raftstore.RecoverPeers(disk.Dir(), "", &list{}, peersOf(c.Nodes)), syscall.EIO)
+		assert.ErrorIs(t, "the copy", os.CopyFS(disk.Dir(), os.DirFS(n.Dir)), nil)
+		assert.ErrorIs(t, "the recovery", raftstore.RecoverPeers(disk.Dir(), "", &list{}, peersOf(c.Nodes)), syscall.EIO)
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -89,7 +90,7 @@ func TestARecoveredNodeThatLosesItsDiskDoesNotElectItself(t *testing.T) {
 			n.Crash()
 		}
 		survivor := c.Nodes[0]
-		wantError(t, "the recovery", raftstore.RecoverPeers(survivor.Dir, "", &list{}, peersOf(c.Nodes[:1])), nil)
+		assert.ErrorIs(t, "the recovery", raftstore.RecoverPeers(survivor.Dir, "", &list{}, peersOf(c.Nodes[:1])), nil)
 		survivor.Start()
 		for range 2 {
 			n := c.Add()
@@ -100,7 +101,7 @@ func TestARecoveredNodeThatLosesItsDiskDoesNotElectItself(t *testing.T) {
 		survivor.Propose([]byte("after"))
 
 		survivor.Crash()
-		wantError(t, "emptying the disk", os.RemoveAll(survivor.Dir), nil)
+		assert.ErrorIs(t, "emptying the disk", os.RemoveAll(survivor.Dir), nil)
 		onlySnapshots.Store(true)
 		c.Leader()
 		survivor.Start()
@@ -129,9 +130,9 @@ func TestRecoveredNodesBecomeAnotherClusterInALaterTerm(t *testing.T) {
 			n.Crash()
 		}
 		recovered := func(n *node, peers []raftstore.Peer) (cluster string) {
-			wantError(t, "the recovery", raftstore.RecoverPeers(n.Dir, "", &list{}, peers), nil)
+			assert.ErrorIs(t, "the recovery", raftstore.RecoverPeers(n.Dir, "", &list{}, peers), nil)
 			info, err := raftstore.Inspect(n.Dir, "")
-			wantError(t, "the inspection", err, nil)
+			assert.ErrorIs(t, "the inspection", err, nil)
 			return info.Cluster
 		}
 		peers := peersOf(c.Nodes)
@@ -161,7 +162,7 @@ func TestTheToolsForAStoppedNodeReadItsWholeLog(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := virtualCluster(t, storetest.Options{Nodes: 1})
 		n := c.Leader()
-		wantError(t, "the restore", n.Store().RestoreSnapshot(c.Ctx(), listArchive(t, "", "restored")), nil)
+		assert.ErrorIs(t, "the restore", n.Store().RestoreSnapshot(c.Ctx(), listArchive(t, "", "restored")), nil)
 		n.Propose([]byte("later"))
 		term := n.Store().Status().Term
 		n.Stop()
@@ -175,7 +176,7 @@ func TestTheToolsForAStoppedNodeReadItsWholeLog(t *testing.T) {
 		if err := raftstore.ExportSnapshot(n.Dir, "", "", &exported, io.Discard); err != nil || len(exported.all()) != 2 {
 			t.Errorf("the export has %q, %v", exported.all(), err)
 		}
-		wantError(t, "the recovery", raftstore.RecoverPeers(n.Dir, "", &recoveringList{}, peersOf(c.Nodes)), nil)
+		assert.ErrorIs(t, "the recovery", raftstore.RecoverPeers(n.Dir, "", &recoveringList{}, peersOf(c.Nodes)), nil)
 		n.Start()
 		wantCommands(t, c, n, "restored later recovered")
 	})

@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -70,7 +71,7 @@ func wantKiosk(t *testing.T, n *raftstore.Node[kiosk], file string, trades ...st
 	t.Helper()
 	want, err := os.ReadFile(file)
 	var recorded kiosk
-	wantError(t, "read the recorded state", errors.Join(err, json.Unmarshal(want, &recorded)), nil)
+	assert.ErrorIs(t, "read the recorded state", errors.Join(err, json.Unmarshal(want, &recorded)), nil)
 	for _, name := range trades {
 		first := recorded.Sales[slices.IndexFunc(recorded.Sales, func(r kioskReceipt) bool { return r.Item == name+" sale" })]
 		again, err := sell.DoWithKey(t.Context(), n, first.Item, kioskSale{Item: first.Item, Cents: 70})
@@ -78,12 +79,12 @@ func wantKiosk(t *testing.T, n *raftstore.Node[kiosk], file string, trades ...st
 			t.Errorf("a repeated sale: got %v, %v; want %v, with a date", again, err, first)
 		}
 		_, err = sell.DoWithKey(t.Context(), n, name+" gift", kioskSale{Item: "gift"})
-		wantError(t, "a repeated failure", err, errNoPrice)
+		assert.ErrorIs(t, "a repeated failure", err, errNoPrice)
 		_, err = sell.DoWithKey(t.Context(), n, name+" refund", kioskSale{Item: name + " refund", Cents: 30})
-		wantError(t, "the key of another kind", err, raftstore.ErrInvalidKey)
+		assert.ErrorIs(t, "the key of another kind", err, raftstore.ErrInvalidKey)
 	}
 	var got []byte
-	wantError(t, "read", n.Read(t.Context(), func(s *kiosk) { got, _ = json.Marshal(s) }), nil)
+	assert.ErrorIs(t, "read", n.Read(t.Context(), func(s *kiosk) { got, _ = json.Marshal(s) }), nil)
 	if diff := cmp.Diff(string(want), string(got)); diff != "" {
 		t.Errorf("the state (-want +got):\n%s", diff)
 	}
@@ -94,9 +95,9 @@ func wantRefunds(t *testing.T, n *raftstore.Node[kiosk], clock *shopClock, want 
 	t.Helper()
 	clock.ahead.Add(int64(6 * time.Hour))
 	last, err := sell.Do(t.Context(), n, kioskSale{Item: "last", Cents: 1})
-	wantError(t, "sell", err, nil)
+	assert.ErrorIs(t, "sell", err, nil)
 	var got []string
-	wantError(t, "read", n.Read(t.Context(), func(s *kiosk) {
+	assert.ErrorIs(t, "read", n.Read(t.Context(), func(s *kiosk) {
 		for _, r := range s.Sales {
 			if r.Item != last.Item && r.Date.Sub(last.Date).Abs() < time.Minute {
 				got = append(got, r.Item)
@@ -120,12 +121,12 @@ func TestReleasedKindsSurviveARestartAndARestore(t *testing.T) {
 		wantRefunds(t, nodes[1], &clock, "late refund", "early refund")
 
 		archive, err := os.ReadFile(filepath.Join(dir, "archive.snap"))
-		wantError(t, "read the archive", err, nil)
+		assert.ErrorIs(t, "read the archive", err, nil)
 		cfg.Peers = []raftstore.Peer{{ID: "n1", Addr: "n1"}, {ID: "n2", Addr: "n2"}, {ID: "n3", Addr: "n3"}}
 		n := reopenStored(t, t.TempDir(), cfg, kioskKinds.Apply)[0]
 		_, err = sell.Do(t.Context(), n, kioskSale{Item: "replaced", Cents: 1})
-		wantError(t, "sell in a new cluster", err, nil)
-		wantError(t, "restore", n.RestoreSnapshot(t.Context(), bytes.NewReader(archive)), nil)
+		assert.ErrorIs(t, "sell in a new cluster", err, nil)
+		assert.ErrorIs(t, "restore", n.RestoreSnapshot(t.Context(), bytes.NewReader(archive)), nil)
 		wantKiosk(t, n, filepath.Join(dir, "archive.json"), "early")
 		wantRefunds(t, n, &clock, "early refund")
 	})

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -91,9 +92,9 @@ func repeatOrders(t *testing.T, n *shopNode, orders []keyedOrder) {
 func wantShop(t *testing.T, n *shopNode, file string) {
 	t.Helper()
 	want, err := os.ReadFile(file)
-	wantError(t, "read the recorded state", err, nil)
+	assert.ErrorIs(t, "read the recorded state", err, nil)
 	var got []byte
-	wantError(t, "read", n.Read(t.Context(), func(s *shop) {
+	assert.ErrorIs(t, "read", n.Read(t.Context(), func(s *shop) {
 		got, _ = json.Marshal(s)
 		if s.Notes == nil {
 			t.Error("an empty map has become nil")
@@ -138,18 +139,18 @@ func TestReleasedTimersAndKeysSurviveARestart(t *testing.T) {
 func TestReleasedTimersAndKeysSurviveARestore(t *testing.T) {
 	withReleased(t, "replicate-timers", func(t *testing.T, dir string) {
 		archive, err := os.ReadFile(filepath.Join(dir, "archive.snap"))
-		wantError(t, "read the archive", err, nil)
+		assert.ErrorIs(t, "read the archive", err, nil)
 		var clock shopClock
 		cfg := clock.config()
 		cfg.NodeID, cfg.DataDir = "new", filepath.Join(dir, "new")
 		cfg.Peers = []raftstore.Peer{{ID: "new", Addr: "new"}}
 		cfg.Transport, cfg.Logger = &raftstore.MemNetwork{}, slog.New(slog.DiscardHandler)
 		n, err := raftstore.Replicate(t.Context(), cfg, (*shop).apply)
-		wantError(t, "start", err, nil)
+		assert.ErrorIs(t, "start", err, nil)
 		t.Cleanup(n.Crash)
 		do(t, n, shopOrder{Do: "place", Name: "replaced", After: time.Hour})
 
-		wantError(t, "restore", n.RestoreSnapshot(t.Context(), bytes.NewReader(archive)), nil)
+		assert.ErrorIs(t, "restore", n.RestoreSnapshot(t.Context(), bytes.NewReader(archive)), nil)
 		wantShop(t, n, filepath.Join(dir, "archive.json"))
 		repeatOrders(t, n, ordersInTheSnapshot)
 		clock.expireAll(t, n, "short-1", "short-2", "paid", "long-1")

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -17,7 +18,7 @@ func TestAllMembersMentionACopyUntilItIsDeleted(t *testing.T) {
 		c.Applied()
 		repaired := c.Nodes[0]
 		repaired.Stop()
-		succeed(t, raftstore.Repair(repaired.Dir, repaired.ID))
+		assert.NoError(t, raftstore.Repair(repaired.Dir, repaired.ID))
 		repaired.Start()
 		path := filepath.Join(repaired.Dir, "set-aside-1")
 		for _, exists := range []bool{true, false} {
@@ -31,7 +32,7 @@ func TestAllMembersMentionACopyUntilItIsDeleted(t *testing.T) {
 					return false
 				})
 			}
-			succeed(t, os.RemoveAll(path))
+			assert.NoError(t, os.RemoveAll(path))
 		}
 	})
 }

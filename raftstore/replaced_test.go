@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simdisk"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -41,7 +42,7 @@ func crash(nodes ...*node) {
 func openList(t *testing.T, cfg raftstore.Config) *raftstore.Store {
 	t.Helper()
 	store, err := raftstore.Open(t.Context(), cfg, &list{})
-	succeed(t, err)
+	assert.NoError(t, err)
 	t.Cleanup(store.Crash)
 	return store
 }
@@ -51,7 +52,7 @@ func (s *site) recoverAt(n *node, dir, addr string) raftstore.Config {
 	cfg := n.Config()
 	cfg.DataDir, cfg.Peers = dir, []raftstore.Peer{{ID: n.ID, Addr: addr}}
 	cfg.AdvertiseAddr, cfg.Transport = addr, s.Network.Node(addr)
-	succeed(s.t, raftstore.RecoverPeers(dir, "", &list{}, cfg.Peers))
+	assert.NoError(s.t, raftstore.RecoverPeers(dir, "", &list{}, cfg.Peers))
 	return cfg
 }
 
@@ -59,7 +60,7 @@ func (s *site) recover(n *node) { s.recoverAt(n, n.Dir, n.Addr) }
 
 func copyOfDir(t *testing.T, dir string) string {
 	to := t.TempDir()
-	succeed(t, os.CopyFS(to, os.DirFS(dir)))
+	assert.NoError(t, os.CopyFS(to, os.DirFS(dir)))
 	return to
 }
 
@@ -69,7 +70,7 @@ func (s *site) comeBack(nodes ...*node) (wantStopped func()) {
 	for _, n := range nodes {
 		store, err := raftstore.Open(s.Ctx(), n.Config(), &list{})
 		if err != nil {
-			wantError(s.t, "the start of "+n.ID, err, raftstore.ErrReplaced)
+			assert.ErrorIs(s.t, "the start of "+n.ID, err, raftstore.ErrReplaced)
 			continue
 		}
 		s.t.Cleanup(store.Crash)
@@ -97,7 +98,7 @@ func (s *site) wantStopped(stores ...*raftstore.Store) {
 	s.t.Helper()
 	time.Sleep(8 * time.Second)
 	for _, store := range stores {
-		wantError(s.t, "the end of "+store.Address(), store.Err(), raftstore.ErrReplaced)
+		assert.ErrorIs(s.t, "the end of "+store.Address(), store.Err(), raftstore.ErrReplaced)
 	}
 	if s.served.Load() {
 		s.t.Error("the old nodes have served")
@@ -111,7 +112,7 @@ func (s *site) wantServing(nodes ...*node) {
 	}
 	time.Sleep(8 * time.Second)
 	for _, n := range nodes {
-		succeed(s.t, n.Store().Err())
+		assert.NoError(s.t, n.Store().Err())
 		n.Propose([]byte("more"))
 	}
 }
@@ -193,10 +194,10 @@ func TestAReplacedNodeStaysStoppedUntilItIsRevived(t *testing.T) {
 		s.n2.Start()
 		s.comeBack(s.n1, s.n3)()
 		s.n2.Crash()
-		succeed(s.t, removeMatches("*.tmp")(s.n1.Dir)) // as any offline command of 0.6.0 does
+		assert.NoError(s.t, removeMatches("*.tmp")(s.n1.Dir)) // as any offline command of 0.6.0 does
 		s.comeBack(s.n1, s.n3)()
 		_, err := raftstore.Revive(s.n1.Dir)
-		succeed(s.t, err)
+		assert.NoError(s.t, err)
 		s.wantServing(s.n2, s.n1, s.n3) // n3 learns it from n1
 		wantCommands(s.t, s.cluster, s.n3, "before more more")
 	})
@@ -232,7 +233,7 @@ func TestAMistakenRecoveryStopsNoOtherNode(t *testing.T) {
 			crash(s.Nodes...)
 			s.recover(s.n2)
 			s.n2.Start()
-			succeed(s.t, removeMatches("restore-*.tmp")(s.n1.Dir)) // as that does when it starts
+			assert.NoError(s.t, removeMatches("restore-*.tmp")(s.n1.Dir)) // as that does when it starts
 		},
 		"of a removed node": func(s *site) {
 			s.n2.Crash()
@@ -282,7 +283,7 @@ func TestARecoveryCountsAfterAMistakenOne(t *testing.T) {
 		s.recover(s.n2)
 		s.wantServing(s.Nodes...)
 		s.n2.Crash()
-		succeed(s.t, os.RemoveAll(s.n2.Dir))
+		assert.NoError(s.t, os.RemoveAll(s.n2.Dir))
 		s.wantServing(s.Nodes...)
 		crash(s.Nodes...)
 		s.recover(s.n2)
@@ -391,7 +392,7 @@ func TestTheRecordOfServiceIsSyncedOnlyWhileAMemberIsMissing(t *testing.T) {
 				syncs.Add(1)
 			}
 		}})
-		succeed(s.t, err)
+		assert.NoError(s.t, err)
 		defer disk.Close()
 		s.n3.Crash()
 		cfg := s.n3.Config()
@@ -413,7 +414,7 @@ func TestTwoRecoveredCopiesAreTwoClusters(t *testing.T) {
 		crash(s.Nodes...)
 		recovered := func() string {
 			info, err := raftstore.Inspect(s.recoverAt(s.n2, copyOfDir(s.t, s.n2.Dir), s.n2.Addr).DataDir, "")
-			succeed(s.t, err)
+			assert.NoError(s.t, err)
 			return info.Cluster
 		}
 		if first := recovered(); recovered() == first {
@@ -466,7 +467,7 @@ func TestAReinstatedClusterIgnoresOnlyEarlierRecoveries(t *testing.T) {
 		s.wantServing(s.n2)
 		s.n2.Crash()
 		s.wantServing(s.n1, s.n3)
-		succeed(s.t, s.n1.Store().Reinstate(s.Ctx()))
+		assert.NoError(s.t, s.n1.Store().Reinstate(s.Ctx()))
 		crash(s.n1, s.n3)
 		s.wantServing(s.n2, s.n1, s.n3)
 
@@ -485,7 +486,7 @@ func TestOldHostsStopAfterAllAddressesHaveChanged(t *testing.T) {
 			cfg := n.Config()
 			cfg.DataDir, cfg.Peers = copyOfDir(s.t, n.Dir), peers
 			cfg.AdvertiseAddr, cfg.Transport = peers[i].Addr, s.Network.Node(peers[i].Addr)
-			succeed(s.t, raftstore.RecoverPeers(cfg.DataDir, "", &list{}, peers))
+			assert.NoError(s.t, raftstore.RecoverPeers(cfg.DataDir, "", &list{}, peers))
 			openList(s.t, cfg)
 		}
 		time.Sleep(20 * time.Second)
@@ -496,7 +497,7 @@ func TestOldHostsStopAfterAllAddressesHaveChanged(t *testing.T) {
 func TestACopyThatWasSetAsideIsNotRecovered(t *testing.T) {
 	atSite(t, storetest.Options{}, func(s *site) {
 		s.n1.Crash()
-		succeed(s.t, raftstore.Repair(s.n1.Dir, "n1"))
+		assert.NoError(s.t, raftstore.Repair(s.n1.Dir, "n1"))
 		err := raftstore.RecoverPeers(s.n1.Dir+"/set-aside-1", "", &list{}, s.n1.Config().Peers[:1])
 		if err == nil || !strings.Contains(err.Error(), "Undo a repair") {
 			s.t.Errorf("got %v, want a refusal", err)

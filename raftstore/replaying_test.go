@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -58,7 +59,7 @@ func TestANodeThatCatchesUpDoesNotVoteForAFormerMember(t *testing.T) {
 		})
 
 		wiped.Crash()
-		wantError(t, "emptying the disk", os.RemoveAll(wiped.Dir), nil)
+		assert.ErrorIs(t, "emptying the disk", os.RemoveAll(wiped.Dir), nil)
 		left.Store(1)
 		wiped.Start()
 		c.Until("a part of the log to arrive", left.usedUp)
@@ -86,7 +87,7 @@ func TestANodeThatLosesItsDiskTwiceIsNotPromotedEarly(t *testing.T) {
 		leader.Lead()
 		for appends := range int64(2) {
 			wiped.Crash()
-			wantError(t, "emptying the disk", os.RemoveAll(wiped.Dir), nil)
+			assert.ErrorIs(t, "emptying the disk", os.RemoveAll(wiped.Dir), nil)
 			for range appends * moreThanAMessage {
 				leader.Propose([]byte("x"))
 			}
@@ -123,7 +124,7 @@ func TestAnAdmittedNodeHasTheLeadersTermBeforeItsLog(t *testing.T) {
 		leader, node := c.Nodes[0], c.Nodes[2]
 		leader.Lead()
 		node.Crash()
-		wantError(t, "emptying the disk", os.RemoveAll(node.Dir), nil)
+		assert.ErrorIs(t, "emptying the disk", os.RemoveAll(node.Dir), nil)
 		wiped.Store(true)
 		node.Start()
 		c.Until("the admission", func() bool { return !wiped.Load() })

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -17,7 +18,7 @@ import (
 func descriptionSizes(t *testing.T, s *raftstore.Store) []int {
 	t.Helper()
 	sizes, err := s.DescriptionSizes()
-	succeed(t, err)
+	assert.NoError(t, err)
 	return sizes
 }
 
@@ -44,7 +45,7 @@ func TestADescriptionDoesNotCountTowardsTheSizeOfACommand(t *testing.T) {
 		c := tallyCluster(t, func(cfg *raftstore.Config) { cfg.MaxCommandBytes = limit })
 		for _, n := range c.Nodes {
 			_, err := n.Inside().Do(c.Ctx(), bump{Name: strings.Repeat("x", limit)})
-			wantError(t, "a large command", err, raftstore.ErrTooLarge)
+			assert.ErrorIs(t, "a large command", err, raftstore.ErrTooLarge)
 			do(t, n.Inside(), bump{Name: "a"})
 		}
 		if sizes := descriptionSizes(t, c.Leader().Store()); len(sizes) == 0 || slices.Min(sizes) <= limit {
@@ -58,15 +59,15 @@ func TestCommandsAreDescribedAgainAfterARestore(t *testing.T) {
 		c := tallyCluster(t)
 		leader := c.Leader().Store()
 		var archive bytes.Buffer // in which nothing is announced
-		succeed(t, leader.SaveSnapshot(c.Ctx(), &archive))
+		assert.NoError(t, leader.SaveSnapshot(c.Ctx(), &archive))
 		for _, n := range c.Nodes {
 			do(t, n.Inside(), bump{Name: "undone"})
-			succeed(t, leader.RestoreSnapshot(c.Ctx(), bytes.NewReader(archive.Bytes())))
+			assert.NoError(t, leader.RestoreSnapshot(c.Ctx(), bytes.NewReader(archive.Bytes())))
 			before := len(descriptionSizes(t, leader))
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			_, err := n.Inside().DoAll(ctx, []bump{{Name: "a"}, {Name: "b"}})
 			cancel()
-			succeed(t, err)
+			assert.NoError(t, err)
 			do(t, n.Inside(), bump{Name: "c"})
 			wantOrder(t, n.Inside(), "a", "b", "c")
 			if got := len(descriptionSizes(t, leader)) - before; got != 1 {

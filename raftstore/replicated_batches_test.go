@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -36,7 +37,7 @@ func TestTheCommandsOfForwardedBatchesCountTowardsTheLimitOfAnEntry(t *testing.T
 		callers.Wait()
 		left := calls * perCall
 		for change, err := range node.Watch(c.Ctx(), start) {
-			succeed(t, err)
+			assert.NoError(t, err)
 			if len(change.Commands) > 2*proposal.MaxCommands {
 				t.Errorf("an entry has %d commands", len(change.Commands))
 			}
@@ -55,6 +56,6 @@ func TestACommandThatIsTooLargeWithItsEnvelopeIsRefusedWithoutALeader(t *testing
 		c.Network.Isolate(n.ID)
 		time.Sleep(10 * time.Second)
 		_, err := n.Inside().Do(c.Ctx(), bump{Name: strings.Repeat("x", 3920)})
-		wantError(t, "Do", err, raftstore.ErrTooLarge)
+		assert.ErrorIs(t, "Do", err, raftstore.ErrTooLarge)
 	})
 }

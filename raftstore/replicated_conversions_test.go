@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -51,9 +52,9 @@ func upgradedMarket(t *testing.T, format uint32, snapshot bool, conversion rafts
 	tune := func(cfg *raftstore.Config) { cfg.Version, cfg.DataFormat = 2, format }
 	c := storetest.Replicate(t, oldKinds.Apply, lan(storetest.Options{Nodes: 1, Tune: tune}))
 	_, err = oldAdd.DoWithKey(c.Ctx(), c.Leader().Inside(), "k", offer[wareV1]{Again: true})
-	succeed(t, err)
+	assert.NoError(t, err)
 	if snapshot {
-		succeed(t, c.Leader().Store().SaveSnapshot(c.Ctx(), io.Discard))
+		assert.NoError(t, c.Leader().Store().SaveSnapshot(c.Ctx(), io.Discard))
 	}
 	kinds, add := marketKinds[ware]()
 	node, err := upgrade(t, c.Nodes[0], kinds.Apply, conversion)
@@ -64,7 +65,7 @@ func upgradedMarket(t *testing.T, format uint32, snapshot bool, conversion rafts
 		return nil, err
 	}
 	_, err = add.DoWithKey(c.Ctx(), node, "k", offer[ware]{Again: true})
-	wantError(t, "another command with the same JSON", err, raftstore.ErrInvalidKey)
+	assert.ErrorIs(t, "another command with the same JSON", err, raftstore.ErrInvalidKey)
 	time.Sleep(61 * time.Second)
 	err = node.Read(t.Context(), func(m *market[ware]) { wares = append(wares, m.Wares...) })
 	return wares, err
@@ -99,10 +100,10 @@ func TestANestedConversionReachesARestoredArchiveOfFormat1(t *testing.T) {
 		source := storetest.Replicate(t, oldKinds.Apply, lan(storetest.Options{Nodes: 1, Tune: dataFormat(1).atVersion2}))
 		do(t, source.Leader().Inside(), oldAdd.Command(offer[wareV1]{Again: true}))
 		var archive bytes.Buffer
-		succeed(t, source.Leader().Store().SaveSnapshot(source.Ctx(), &archive))
+		assert.NoError(t, source.Leader().Store().SaveSnapshot(source.Ctx(), &archive))
 		source.Leader().Crash()
 		c := storetest.Replicate(t, oldKinds.Apply, lan(storetest.Options{Nodes: 1, Tune: atVersion2}))
-		succeed(t, c.Leader().Store().RestoreSnapshot(c.Ctx(), &archive))
+		assert.NoError(t, c.Leader().Store().RestoreSnapshot(c.Ctx(), &archive))
 
 		kinds, _ := marketKinds[ware]()
 		node := nextRelease(t, c.Nodes[0], kinds.Apply, listWare)
@@ -121,7 +122,7 @@ func TestMovingFieldsIntoAnEmbeddedStructIsNoDifference(t *testing.T) {
 		do(t, c.Leader().Inside(), pushV1{1})
 		c.Applied()
 		newer, err := upgrade(t, c.Others(c.Leader())[0], (*embedding).push)
-		succeed(t, err)
+		assert.NoError(t, err)
 		time.Sleep(2 * time.Second)
 		v, err := newer.Verify(c.Ctx())
 		if err != nil || slices.ContainsFunc(v.Members, func(m raftstore.MemberChecksum) bool { return m.Differs || m.Skipped != "" }) {

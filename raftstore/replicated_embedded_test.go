@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/embedded"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -91,7 +92,7 @@ func TestANodeThatStopsInAnEntryDoesNotDenyLaterCommands(t *testing.T) {
 		time.Sleep(10 * time.Millisecond)
 		_, err := n.Do(c.Ctx(), 1)
 		calls.Wait()
-		wantError(t, "a command that is in the log", err, raftstore.ErrOutcomeUnknown)
+		assert.ErrorIs(t, "a command that is in the log", err, raftstore.ErrOutcomeUnknown)
 		c.Nodes[0].Crash()
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -31,7 +32,7 @@ func TestAKeyIsExecutedOnceThroughAnyNodeAlthoughTheLeaderDies(t *testing.T) {
 		for _, n := range c.Others(leader) {
 			wg.Go(func() { wantKeyed(t, n.Inside(), "k", "a", 1, nil) })
 		}
-		wantError(t, "the command", first.Wait(c.Ctx(), func(s *tallies) bool { return len(s.Order) > 0 }), nil)
+		assert.ErrorIs(t, "the command", first.Wait(c.Ctx(), func(s *tallies) bool { return len(s.Order) > 0 }), nil)
 		leader.Crash()
 		wg.Wait()
 		wantKeyed(t, c.Leader().Inside(), "refused", "", 0, errNoName)
@@ -62,7 +63,7 @@ func TestAKeyTellsCommandsWithTheirOwnJSONApart(t *testing.T) {
 	c, _ := unchecked(t, func(*int, json.RawMessage) (int, error) { return 0, nil }, 1, func(cfg *raftstore.Config) { cfg.Version = 2 })
 	for i, want := range []error{nil, raftstore.ErrInvalidKey} {
 		_, err := c.Nodes[0].Inside().DoWithKey(c.Ctx(), "k", fmt.Append(nil, i))
-		wantError(t, fmt.Sprint("command ", i), err, want)
+		assert.ErrorIs(t, fmt.Sprint("command ", i), err, want)
 	}
 }
 
@@ -73,7 +74,7 @@ func TestANodeThatMayHaveMissedAnUpgradeDoesNotRefuseKeys(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		_, err := c.Nodes[0].Inside().DoWithKey(ctx, "k", 1)
-		wantError(t, "without a leader", err, context.DeadlineExceeded)
+		assert.ErrorIs(t, "without a leader", err, context.DeadlineExceeded)
 		c.Network.Heal()
 	})
 }

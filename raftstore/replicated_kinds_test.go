@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -94,7 +95,7 @@ func TestKindsAreExecutedOnceAlthoughTheLeaderDies(t *testing.T) {
 		leader := c.Leader()
 		n := c.Others(leader)[0].Inside()
 		_, err := r.order.Do(c.Ctx(), n, order{To: "later", Cents: 5, In: time.Minute})
-		wantError(t, "the order", err, nil)
+		assert.ErrorIs(t, "the order", err, nil)
 		var wg sync.WaitGroup
 		for i := range 20 {
 			wg.Go(func() {
@@ -104,11 +105,11 @@ func TestKindsAreExecutedOnceAlthoughTheLeaderDies(t *testing.T) {
 				}
 			})
 		}
-		wantError(t, "a payment", n.Wait(c.Ctx(), func(b *till) bool { return b.Cents["a"] > 0 }), nil)
+		assert.ErrorIs(t, "a payment", n.Wait(c.Ctx(), func(b *till) bool { return b.Cents["a"] > 0 }), nil)
 		leader.Crash()
 		wg.Wait()
 		_, err = r.order.DoWithKey(c.Ctx(), n, "1", order{To: "a", Cents: 1})
-		wantError(t, "another kind under a used key", err, raftstore.ErrInvalidKey)
+		assert.ErrorIs(t, "another kind under a used key", err, raftstore.ErrInvalidKey)
 
 		restartFromSnapshots(c)
 		time.Sleep(2 * time.Minute)
@@ -124,7 +125,7 @@ func TestBatchesAndWatchersOfKinds(t *testing.T) {
 		c := r.cluster(t, f, 3)
 		n := c.Others(c.Leader())[0].Inside()
 		index, err := n.ReadWithIndex(c.Ctx(), func(*till) {})
-		wantError(t, "the read", err, nil)
+		assert.ErrorIs(t, "the read", err, nil)
 
 		typed, err := r.pay.DoAll(c.Ctx(), n, []payment{{To: "a", Cents: 1}, {}, {To: "b", Cents: 2}})
 		if !errors.Is(err, errNoName) || typed[0].Result.Balance != 1 || typed[1].Err == nil || typed[2].Result.Balance != 2 {
@@ -141,7 +142,7 @@ func TestBatchesAndWatchersOfKinds(t *testing.T) {
 
 		var seen []string
 		for change, err := range n.Watch(c.Ctx(), index, "a") {
-			wantError(t, "the watch", err, nil)
+			assert.ErrorIs(t, "the watch", err, nil)
 			for _, e := range change.Commands {
 				p := e.Command.Args().(payment)
 				seen = append(seen, fmt.Sprint(e.Command.Kind(), " ", p.Cents, "=", e.Result.(receipt).Balance, " ", p.WallTime.IsZero()))
@@ -177,9 +178,9 @@ func TestAKindIsRefusedUntilAllMembersKnowIt(t *testing.T) {
 		try := func(what string, want error) {
 			t.Helper()
 			_, err := empty.Do(c.Ctx(), c.Nodes[0].Inside(), "nobody")
-			wantError(t, what, err, want)
+			assert.ErrorIs(t, what, err, want)
 			_, err = second.pay.Do(c.Ctx(), c.Nodes[0].Inside(), payment{To: "a", Cents: 1})
-			wantError(t, what+", an old kind", err, nil)
+			assert.ErrorIs(t, what+", an old kind", err, nil)
 		}
 		try("on an old node", raftstore.ErrTooOld)
 		deploy(0, second)
@@ -233,9 +234,9 @@ func TestTheArgumentsAndResultsOfAKindAreConverted(t *testing.T) {
 		r := newTill()
 		c := r.cluster(t, f, 1)
 		_, err := r.pay.DoWithKey(c.Ctx(), c.Nodes[0].Inside(), "k", payment{To: "a", Cents: 1})
-		wantError(t, "the payment", err, nil)
+		assert.ErrorIs(t, "the payment", err, nil)
 		_, err = r.order.Do(c.Ctx(), c.Nodes[0].Inside(), order{To: "a", Cents: 10, In: time.Minute})
-		wantError(t, "the order", err, nil)
+		assert.ErrorIs(t, "the order", err, nil)
 		restartFromSnapshots(c)
 		do(t, c.Nodes[0].Inside(), r.pay.Command(payment{To: "a", Cents: 100}))
 
@@ -249,7 +250,7 @@ func TestTheArgumentsAndResultsOfAKindAreConverted(t *testing.T) {
 			t.Errorf("the repetition: got %+v and the error %v, want 1", got, err)
 		}
 		_, err = pay.DoWithKey(c.Ctx(), n, "k", transfer{"a", 2})
-		wantError(t, "another payment under its key", err, raftstore.ErrInvalidKey)
+		assert.ErrorIs(t, "another payment under its key", err, raftstore.ErrInvalidKey)
 		time.Sleep(2 * time.Minute)
 		wantCents(t, n, "a", 111)
 	})
@@ -261,7 +262,7 @@ func TestAProgramMovesToKinds(t *testing.T) {
 	inBothFormats(t, func(t *testing.T, f dataFormat) {
 		c := storetest.Replicate(t, (*listV1).push, storetest.Options{Nodes: 1, Tune: f.atVersion2})
 		_, err := c.Nodes[0].Inside().DoWithKey(c.Ctx(), "k", pushV1{7})
-		wantError(t, "the old command", err, nil)
+		assert.ErrorIs(t, "the old command", err, nil)
 		n := nextRelease(t, c.Nodes[0], kinds.Apply, raftstore.Convert(func(p pushV1) raftstore.Command { return push.Command(p.ID) }))
 		for key, want := range map[string]int{"k": 1, "new": 2} {
 			if got, err := push.DoWithKey(c.Ctx(), n, key, 7); got != want || err != nil {
@@ -287,10 +288,10 @@ func TestATimerThatCannotBeStoredStillFires(t *testing.T) {
 		c, _ := unchecked(t, kinds.Apply, 1, func(cfg *raftstore.Config) { atVersion2(cfg); m.attach(cfg) })
 		n := c.Nodes[0].Inside()
 		do(t, n, set.Command(struct{ raftstore.Timed }{}))
-		wantError(t, "a snapshot with the timer", n.SaveSnapshot(c.Ctx(), io.Discard), raftstore.ErrDataLoss)
+		assert.ErrorIs(t, "a snapshot with the timer", n.SaveSnapshot(c.Ctx(), io.Discard), raftstore.ErrDataLoss)
 		pending := m.sum(t, "ha_dispatcher_raftstore_timers")
-		wantError(t, "the timer", n.Wait(t.Context(), func(m *meter) bool { return m.Fired }), nil)
-		wantError(t, "a snapshot after it", n.SaveSnapshot(c.Ctx(), io.Discard), nil)
+		assert.ErrorIs(t, "the timer", n.Wait(t.Context(), func(m *meter) bool { return m.Fired }), nil)
+		assert.ErrorIs(t, "a snapshot after it", n.SaveSnapshot(c.Ctx(), io.Discard), nil)
 		if fired := m.sum(t, "ha_dispatcher_raftstore_timers_fired_total"); pending != 1 || fired != 1 {
 			t.Errorf("the metrics showed %v pending timers and %v fired ones, want 1 and 1", pending, fired)
 		}
@@ -420,7 +421,7 @@ func TestAKindWaitsForAnOldMemberThatIsCutOff(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 			defer cancel()
 			_, err := added.Do(ctx, n.Inside(), 1)
-			wantError(t, what, err, want)
+			assert.ErrorIs(t, what, err, want)
 		}
 		upgraded.Lead()
 		try("on the old member", old, raftstore.ErrTooOld)

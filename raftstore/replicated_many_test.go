@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -47,7 +48,7 @@ func numberedLines(n int) []line {
 
 func readJournal(t *testing.T, node *journalNode) (numbers []int) {
 	t.Helper()
-	wantError(t, "read", node.Read(t.Context(), func(j *journal) { numbers = slices.Clone(j.Numbers) }), nil)
+	assert.ErrorIs(t, "read", node.Read(t.Context(), func(j *journal) { numbers = slices.Clone(j.Numbers) }), nil)
 	return numbers
 }
 
@@ -198,7 +199,7 @@ func TestDoAllSendsFewerCommandsAtOnceIfTheirResultsAreLarge(t *testing.T) {
 		c.Applied()
 		before := node.AppliedIndex()
 		_, err := node.DoAll(t.Context(), numberedLines(raftstore.FirstChunk+100))
-		wantError(t, "DoAll", err, nil)
+		assert.ErrorIs(t, "DoAll", err, nil)
 		if entries := node.AppliedIndex() - before; entries < 3 {
 			t.Errorf("the commands took %d entries, want 3", entries)
 		}
@@ -301,7 +302,7 @@ func TestAFollowerDoesNotSendFarMoreThanItHasApplied(t *testing.T) {
 		c.Applied()
 		slowNode.Store(sender.ID)
 		_, err := sender.Inside().DoAll(t.Context(), numberedLines(commands))
-		wantError(t, "DoAll", err, nil)
+		assert.ErrorIs(t, "DoAll", err, nil)
 		if behind := commands - applied.Load(); behind > window {
 			t.Errorf("the sender has yet to apply %d of its commands, want at most %d", behind, window)
 		}
@@ -319,7 +320,7 @@ func TestAFollowerThatAppliesNothingStillSends(t *testing.T) {
 		sender.Disk.Hang()
 		defer sender.Disk.Heal()
 		_, err := sender.Inside().DoAll(t.Context(), numberedLines(commands))
-		wantError(t, "DoAll", err, nil)
+		assert.ErrorIs(t, "DoAll", err, nil)
 		wantPrefix(t, leader.Inside(), commands)
 	})
 }
@@ -336,8 +337,8 @@ func TestARefusalDoesNotHideThatDoAllHasStopped(t *testing.T) {
 			cancel()
 		}()
 		outcomes, err := node.DoAll(ctx, lines)
-		wantError(t, "the first command", outcomes[0].Err, errNegative)
-		wantError(t, "DoAll", err, context.Canceled)
+		assert.ErrorIs(t, "the first command", outcomes[0].Err, errNegative)
+		assert.ErrorIs(t, "DoAll", err, context.Canceled)
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -27,9 +28,9 @@ func TestWaitDoesNotAnswerFromTheEmptyStateAfterARestart(t *testing.T) {
 		n.Crash()
 		n.Start()
 		held := func(want int) func(*tallies) bool { return func(s *tallies) bool { return s.Counts["lock"] == want } }
-		wantError(t, "wait for a free lock", n.Inside().Wait(within(t, 5*time.Second), held(0)), context.DeadlineExceeded)
+		assert.ErrorIs(t, "wait for a free lock", n.Inside().Wait(within(t, 5*time.Second), held(0)), context.DeadlineExceeded)
 		c.Network.Isolate(n.Addr)
-		wantError(t, "look once, without a leader", n.Inside().Wait(within(t, 0), held(1)), nil)
+		assert.ErrorIs(t, "look once, without a leader", n.Inside().Wait(within(t, 0), held(1)), nil)
 	})
 }
 
@@ -45,9 +46,9 @@ func TestReadersReturnWhenTheirNodeIsRemoved(t *testing.T) {
 				ended <- err
 			}
 		}()
-		wantError(t, "remove", leader.Store().Remove(ctx, n.ID), nil)
-		wantError(t, "one reader", <-ended, raftstore.ErrRemoved)
-		wantError(t, "the other reader", <-ended, raftstore.ErrRemoved)
+		assert.ErrorIs(t, "remove", leader.Store().Remove(ctx, n.ID), nil)
+		assert.ErrorIs(t, "one reader", <-ended, raftstore.ErrRemoved)
+		assert.ErrorIs(t, "the other reader", <-ended, raftstore.ErrRemoved)
 	})
 }
 
@@ -63,9 +64,9 @@ func TestALeaderWithASlowReaderReportsItAndHandsOver(t *testing.T) {
 		err := leader.Inside().Read(c.Ctx(), func(*tallies) {
 			do(t, other.Inside(), bump{Name: "a"})
 			c.Until("the reader to be named", func() bool { return strings.Contains(problem(), "Read or Wait") })
-			wantError(t, "wait", leader.Inside().Wait(within(t, time.Second), func(*tallies) bool { return false }), context.DeadlineExceeded)
+			assert.ErrorIs(t, "wait", leader.Inside().Wait(within(t, time.Second), func(*tallies) bool { return false }), context.DeadlineExceeded)
 		})
-		wantError(t, "read", err, nil)
+		assert.ErrorIs(t, "read", err, nil)
 		c.Until("the node to recover", func() bool { return problem() == "" })
 		wantOrder(t, leader.Inside(), "a")
 	})
@@ -108,11 +109,11 @@ func TestWaitWorksAsTheFirstCallAndEndsWithItsNode(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := storetest.Replicate(t, addV1, lan(storetest.Options{Nodes: 1}))
 		n := c.Nodes[0]
-		wantError(t, "the first call", n.Inside().Wait(c.Ctx(), func(*int64) bool { return true }), nil)
+		assert.ErrorIs(t, "the first call", n.Inside().Wait(c.Ctx(), func(*int64) bool { return true }), nil)
 		waited := make(chan error, 1)
 		go func() { waited <- n.Inside().Wait(c.Ctx(), func(*int64) bool { return false }) }()
 		time.Sleep(time.Second)
 		n.Stop()
-		wantError(t, "when the node closes", <-waited, raftstore.ErrClosed)
+		assert.ErrorIs(t, "when the node closes", <-waited, raftstore.ErrClosed)
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -39,7 +40,7 @@ func nextRelease[T, S, C, R any](
 	cfg := n.Config()
 	cfg.Version, cfg.Conversions = 3, conversions
 	r, err := raftstore.Replicate(t.Context(), cfg, apply)
-	wantError(t, "starting the next release", err, nil)
+	assert.ErrorIs(t, "starting the next release", err, nil)
 	t.Cleanup(r.Crash)
 	return r
 }
@@ -48,12 +49,12 @@ func TestTheResultForAKeyIsConvertedOrLost(t *testing.T) {
 	inBothFormats(t, func(t *testing.T, f dataFormat) {
 		c := storetest.Replicate(t, addV1, storetest.Options{Nodes: 1, Tune: f.atVersion2})
 		_, err := c.Nodes[0].Inside().DoWithKey(c.Ctx(), "k", 700)
-		wantError(t, "the first request", err, nil)
+		assert.ErrorIs(t, "the first request", err, nil)
 		restartFromSnapshots(c)
 
 		forgetful := nextRelease(t, c.Nodes[0], addV2)
 		_, err = forgetful.DoWithKey(c.Ctx(), "k", 700)
-		wantError(t, "without a conversion", err, raftstore.ErrResultLost)
+		assert.ErrorIs(t, "without a conversion", err, raftstore.ErrResultLost)
 		forgetful.Crash()
 
 		if got, err := nextRelease(t, c.Nodes[0], addV2, toCents).DoWithKey(c.Ctx(), "k", 700); got.Cents != 700 || err != nil {
@@ -87,8 +88,8 @@ func TestAResultFromALeaderOfAnotherRelease(t *testing.T) {
 		}
 		lead(others[0].ID)
 		_, err := old.Do(c.Ctx(), 1)
-		wantError(t, "with a renamed field", err, raftstore.ErrResultLost)
-		wantError(t, "the node", old.Err(), nil)
+		assert.ErrorIs(t, "with a renamed field", err, raftstore.ErrResultLost)
+		assert.ErrorIs(t, "the node", old.Err(), nil)
 	})
 }
 
@@ -103,14 +104,14 @@ func TestAKeyTellsCommandsApartAfterAnUpgrade(t *testing.T) {
 			t.Errorf("the repetition: got %d and the error %v, want 1", got, err)
 		}
 		_, err := other()
-		wantError(t, "another command", err, raftstore.ErrInvalidKey)
+		assert.ErrorIs(t, "another command", err, raftstore.ErrInvalidKey)
 	}
 	for _, fromSnapshot := range []bool{false, true} {
 		t.Run(fmt.Sprint("snapshot=", fromSnapshot), func(t *testing.T) {
 			inBothFormats(t, func(t *testing.T, f dataFormat) {
 				c := storetest.Replicate(t, (*listV1).push, storetest.Options{Nodes: 1, Tune: f.atVersion2})
 				_, err := c.Nodes[0].Inside().DoWithKey(c.Ctx(), "k", pushV1{7})
-				wantError(t, "the first request", err, nil)
+				assert.ErrorIs(t, "the first request", err, nil)
 				if fromSnapshot {
 					restartFromSnapshots(c)
 				}
@@ -158,9 +159,9 @@ func TestACommandThatCouldNotBeReadAgainIsRefused(t *testing.T) {
 		n := c.Nodes[0].Inside()
 		do(t, n, nested(9999))
 		_, err := n.Do(c.Ctx(), nested(10_000))
-		wantError(t, "without a key", err, raftstore.ErrDataLoss)
+		assert.ErrorIs(t, "without a key", err, raftstore.ErrDataLoss)
 		_, err = n.DoWithKey(c.Ctx(), "k", nested(9999))
-		wantError(t, "with a key", err, raftstore.ErrDataLoss)
+		assert.ErrorIs(t, "with a key", err, raftstore.ErrDataLoss)
 	})
 }
 
@@ -175,7 +176,7 @@ func TestKeysThatAreDroppedEarlyAreReported(t *testing.T) {
 		use := func(keys ...string) {
 			for _, key := range keys {
 				_, err := c.Nodes[0].Inside().DoWithKey(c.Ctx(), key, 1)
-				wantError(t, key, err, nil)
+				assert.ErrorIs(t, key, err, nil)
 			}
 		}
 		use("a", "b")
@@ -230,7 +231,7 @@ func TestAKeyWhoseCommandCannotBeReadAnyMoreHasAnUnknownOutcome(t *testing.T) {
 	inBothFormats(t, func(t *testing.T, f dataFormat) {
 		c := storetest.Replicate(t, addV1, storetest.Options{Nodes: 1, Tune: f.atVersion2})
 		_, err := c.Leader().Inside().DoWithKey(c.Ctx(), "k", 1)
-		wantError(t, "before the upgrade", err, nil)
+		assert.ErrorIs(t, "before the upgrade", err, nil)
 		restartFromSnapshots(c)
 		next := nextRelease(t, c.Leader(), func(sum *int64, l line) (balanceV1, error) { return addV1(sum, int64(l.Number)) })
 		if _, err := next.DoWithKey(c.Ctx(), "k", line{Number: 1}); !errors.Is(err, raftstore.ErrOutcomeUnknown) ||

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -21,14 +22,14 @@ func TestACommandWhoseAnswerWasLostAndForgottenIsNotExecutedAgain(t *testing.T) 
 		leader := c.Leader()
 		caller := c.Others(leader)[0]
 		_, err := caller.Inside().Do(c.Ctx(), 0)
-		wantError(t, "the first command", err, nil)
+		assert.ErrorIs(t, "the first command", err, nil)
 		c.Network.CutOneWay(leader.Addr, caller.Addr)
 		done := make(chan error, 1)
 		go func() {
 			_, err := caller.Inside().Do(c.Ctx(), 1)
 			done <- err
 		}()
-		wantError(t, "its execution", leader.Inside().Wait(c.Ctx(), func(sum *int64) bool { return *sum == 1 }), nil)
+		assert.ErrorIs(t, "its execution", leader.Inside().Wait(c.Ctx(), func(sum *int64) bool { return *sum == 1 }), nil)
 		c.Network.Isolate(caller.Addr)
 		c.Network.Reset(leader.Addr, caller.Addr)
 		var others sync.WaitGroup
@@ -52,10 +53,10 @@ func TestResultsThatWereDeliveredDoNotStayInTheState(t *testing.T) {
 		n := c.Leader().Inside()
 		for _, count := range []int{20_000, 1} { // more than may be in flight at once
 			_, err := n.DoAll(c.Ctx(), make([]int64, count))
-			wantError(t, "commands", err, nil)
+			assert.ErrorIs(t, "commands", err, nil)
 		}
 		var archive bytes.Buffer
-		wantError(t, "backup", n.SaveSnapshot(c.Ctx(), &archive), nil)
+		assert.ErrorIs(t, "backup", n.SaveSnapshot(c.Ctx(), &archive), nil)
 		if archive.Len() > 8<<10 {
 			t.Errorf("the backup of one number has %d bytes", archive.Len())
 		}
@@ -76,7 +77,7 @@ func TestALargeCommandDoesNotFailItsNeighbors(t *testing.T) {
 				lines[0].Text, lines[1].Text = strings.Repeat("x", c.size/2), strings.Repeat("x", c.size)
 				outcomes, _ := nodes.Others(nodes.Leader())[0].Inside().DoAll(nodes.Ctx(), lines)
 				for i, want := range []error{nil, c.want, nil} {
-					wantError(t, fmt.Sprint("command ", i), outcomes[i].Err, want)
+					assert.ErrorIs(t, fmt.Sprint("command ", i), outcomes[i].Err, want)
 				}
 			})
 		})

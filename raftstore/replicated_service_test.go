@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -80,13 +81,6 @@ func wantOrder(t *testing.T, n *tallyNode, want ...string) {
 	}
 }
 
-func wantError(t *testing.T, what string, got, want error) {
-	t.Helper()
-	if !errors.Is(got, want) {
-		t.Fatalf("%s: got the error %v, want %v", what, got, want)
-	}
-}
-
 // restartFromSnapshots takes a snapshot on each node, and then crashes and starts them all.
 func restartFromSnapshots[T any](c *storetest.Cluster[T]) {
 	for _, n := range c.Running() {
@@ -125,10 +119,10 @@ func TestInitRebuildsCachesAfterARestartARestoreAndARecovery(t *testing.T) {
 		}
 		wantTotal("the start", 1)
 		var archive bytes.Buffer
-		wantError(t, "save", n.Store().SaveSnapshot(c.Ctx(), &archive), nil)
+		assert.ErrorIs(t, "save", n.Store().SaveSnapshot(c.Ctx(), &archive), nil)
 		restartFromSnapshots(c)
 		wantTotal("a restart", 2)
-		wantError(t, "restore", c.Leader().Store().RestoreSnapshot(c.Ctx(), &archive), nil)
+		assert.ErrorIs(t, "restore", c.Leader().Store().RestoreSnapshot(c.Ctx(), &archive), nil)
 		wantTotal("a restore", 2)
 		c.Same() // its copies replay the restore
 		wantTotal("a snapshot", 3)
@@ -142,7 +136,7 @@ func TestInitRebuildsCachesAfterARestartARestoreAndARecovery(t *testing.T) {
 			t.Fatalf("a recovery without the setup returned %v, want an error that names Config.Setup", err)
 		}
 		machine = raftstore.MachineFor(n.Config(), (*tallies).apply)
-		wantError(t, "recover", raftstore.RecoverPeers(n.Config().DataDir, "", machine, peers), nil)
+		assert.ErrorIs(t, "recover", raftstore.RecoverPeers(n.Config().DataDir, "", machine, peers), nil)
 		n.Start()
 		wantTotal("a recovery", 4)
 	})

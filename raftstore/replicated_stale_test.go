@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -36,7 +37,7 @@ func TestReadStaleShowsTheSnapshotAfterARestartWithoutAMajority(t *testing.T) {
 				n := c.Leader()
 				do(t, n.Inside(), bump{Name: "a"})
 				if saved != nil {
-					wantError(t, "snapshot", n.Store().SaveSnapshot(c.Ctx(), io.Discard), nil)
+					assert.ErrorIs(t, "snapshot", n.Store().SaveSnapshot(c.Ctx(), io.Discard), nil)
 				}
 				snapshotAt := n.Store().Status().SnapshotAt
 				do(t, n.Inside(), bump{Name: "b"})
@@ -45,7 +46,7 @@ func TestReadStaleShowsTheSnapshotAfterARestartWithoutAMajority(t *testing.T) {
 				}
 
 				n.Start()
-				wantError(t, "wait", n.Inside().Wait(within(t, time.Minute), func(*tallies) bool { return true }), context.DeadlineExceeded)
+				assert.ErrorIs(t, "wait", n.Inside().Wait(within(t, time.Minute), func(*tallies) bool { return true }), context.DeadlineExceeded)
 				index := wantStale(t, n.Inside(), saved...)
 				if index != snapshotAt || (index == 0) != (saved == nil) {
 					t.Errorf("got the index %d, want %d", index, snapshotAt)
@@ -71,11 +72,11 @@ func TestReadStaleNeverShowsAnUncommittedCommand(t *testing.T) {
 		c := tallyCluster(t)
 		n := c.Leader()
 		do(t, n.Inside(), bump{Name: "committed"})
-		wantError(t, "snapshot", n.Store().SaveSnapshot(c.Ctx(), io.Discard), nil)
+		assert.ErrorIs(t, "snapshot", n.Store().SaveSnapshot(c.Ctx(), io.Discard), nil)
 		before := n.Store().Status().LastIndex
 		c.Network.Isolate(n.Addr)
 		_, err := n.Inside().Do(within(t, time.Minute), bump{Name: "only in one log"})
-		wantError(t, "write without a majority", err, raftstore.ErrOutcomeUnknown)
+		assert.ErrorIs(t, "write without a majority", err, raftstore.ErrOutcomeUnknown)
 		if n.Store().Status().LastIndex == before {
 			t.Fatal("the command is not in the log")
 		}
@@ -94,15 +95,15 @@ func TestReadStaleFailsOnARemovedOrClosedNode(t *testing.T) {
 		node := n.Inside()
 		read := func(*tallies) { t.Error("the state was read") }
 
-		wantError(t, "remove", leader.Store().Remove(c.Ctx(), n.ID), nil)
-		wantError(t, "wait", node.Wait(c.Ctx(), func(*tallies) bool { return false }), raftstore.ErrRemoved)
+		assert.ErrorIs(t, "remove", leader.Store().Remove(c.Ctx(), n.ID), nil)
+		assert.ErrorIs(t, "wait", node.Wait(c.Ctx(), func(*tallies) bool { return false }), raftstore.ErrRemoved)
 		_, err := node.ReadStale(c.Ctx(), read)
-		wantError(t, "read on a removed node", err, raftstore.ErrRemoved)
+		assert.ErrorIs(t, "read on a removed node", err, raftstore.ErrRemoved)
 
 		node = leader.Inside()
 		leader.Stop()
 		_, err = node.ReadStale(c.Ctx(), read)
-		wantError(t, "read on a closed node", err, raftstore.ErrClosed)
+		assert.ErrorIs(t, "read on a closed node", err, raftstore.ErrClosed)
 	})
 }
 
@@ -116,9 +117,9 @@ func TestReadStaleEndsWithItsContextBehindAStuckReader(t *testing.T) {
 			time.Sleep(time.Second) // the command reaches n, and waits for this reader
 			synctest.Wait()
 			_, err := n.ReadStale(within(t, time.Second), func(*tallies) { t.Error("the state was read") })
-			wantError(t, "the second reader", err, context.DeadlineExceeded)
+			assert.ErrorIs(t, "the second reader", err, context.DeadlineExceeded)
 		})
-		wantError(t, "the stuck reader", err, nil)
+		assert.ErrorIs(t, "the stuck reader", err, nil)
 		wantOrder(t, n, "a")
 	})
 }
@@ -130,6 +131,6 @@ func TestReadStaleNeverShowsHalfAnEntry(t *testing.T) {
 		defer n.Crash()
 		n.Store().Halt()
 		_, err := n.Inside().ReadStale(c.Ctx(), func(*int64) {})
-		wantError(t, "after an entry has failed", err, raftstore.ErrClosed)
+		assert.ErrorIs(t, "after an entry has failed", err, raftstore.ErrClosed)
 	})
 }

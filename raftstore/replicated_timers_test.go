@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -24,7 +25,7 @@ func TestTimersFireOnceAndInOrderWhoeverLeads(t *testing.T) {
 		}
 		c.Leader().Crash()
 		wantOrder(t, c.Leader().Inside())
-		wantError(t, "the first timer", c.Leader().Inside().Wait(c.Ctx(), func(s *tallies) bool { return len(s.Order) > 0 }), nil)
+		assert.ErrorIs(t, "the first timer", c.Leader().Inside().Wait(c.Ctx(), func(s *tallies) bool { return len(s.Order) > 0 }), nil)
 		before := c.Leader().Store().AppliedIndex()
 		time.Sleep(3 * time.Second)
 		if after := c.Leader().Store().AppliedIndex(); after > before+1 {
@@ -53,7 +54,7 @@ func TestTimersFireOnceIfTheLeaderDiesWhileItFiresThem(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		wantError(t, "the first timer", leader.Inside().Wait(c.Ctx(), func(s *tallies) bool { return len(s.Order) > 0 }), nil)
+		assert.ErrorIs(t, "the first timer", leader.Inside().Wait(c.Ctx(), func(s *tallies) bool { return len(s.Order) > 0 }), nil)
 		leader.Crash()
 		time.Sleep(10 * time.Second)
 		c.Leader().Inside().Read(c.Ctx(), func(s *tallies) {
@@ -94,9 +95,9 @@ func TestTimersAndKeysWaitForTheLastMemberButNotForLaterUpgrades(t *testing.T) {
 		try := func(name string, wantTimer, wantKey error) {
 			t.Helper()
 			_, err := c.Nodes[0].Inside().DoWithKey(c.Ctx(), name, bump{Name: name + " key"})
-			wantError(t, name+" key", err, wantKey)
+			assert.ErrorIs(t, name+" key", err, wantKey)
 			_, err = c.Nodes[0].Inside().Do(c.Ctx(), bump{Name: name + " timer", In: time.Millisecond})
-			wantError(t, name+" timer", err, wantTimer)
+			assert.ErrorIs(t, name+" timer", err, wantTimer)
 			time.Sleep(time.Second)
 		}
 		upgrade(2, c.Nodes[:2]...)
@@ -189,7 +190,7 @@ func TestTimersWaitForAMemberWithoutThemEvenWhileItIsDown(t *testing.T) {
 		}, lan(storetest.Options{}))
 		c.Nodes[0].Lead()
 		time.Sleep(3 * time.Second)
-		wantError(t, "the old member", c.Nodes[2].Store().Err(), nil)
+		assert.ErrorIs(t, "the old member", c.Nodes[2].Store().Err(), nil)
 		for _, n := range c.Nodes {
 			n.Crash()
 		}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -53,7 +54,7 @@ func TestAWatcherLearnsThatItsNodeHasLostTheLeader(t *testing.T) {
 					t.Fatalf("got %d, %v after %v; want %d and ErrNoLeader within 4 seconds", got.index, got.err, took, latest)
 				}
 				missed := <-watchIdly(t, other, got.index)
-				wantError(t, "continuing on another node", missed.err, nil)
+				assert.ErrorIs(t, "continuing on another node", missed.err, nil)
 
 				time.Sleep(5 * time.Second) // the check stops, and must start again
 				if got := <-watchIdly(t, n, missed.index); !errors.Is(got.err, raftstore.ErrNoLeader) || got.index != missed.index ||
@@ -61,14 +62,14 @@ func TestAWatcherLearnsThatItsNodeHasLostTheLeader(t *testing.T) {
 					t.Errorf("a new watcher that is ahead of the node got %d, %v", got.index, got.err)
 				}
 				_, err := firstChange(t, n, latest)
-				wantError(t, "a watcher that has not asked", err, context.DeadlineExceeded)
+				assert.ErrorIs(t, "a watcher that has not asked", err, context.DeadlineExceeded)
 
 				c.Network.Heal()
 				n.Disk.Heal()
 				end = watchIdly(t, n, bumpTimes(t, n, 0))
 				time.Sleep(5 * time.Second)
 				n.Stop()
-				wantError(t, "a watcher after the fault", (<-end).err, raftstore.ErrClosed)
+				assert.ErrorIs(t, "a watcher after the fault", (<-end).err, raftstore.ErrClosed)
 			})
 		})
 	}
@@ -88,8 +89,8 @@ func TestAFailoverDoesNotEndAWatch(t *testing.T) {
 					c.Applied()
 					fault(c.Network, leader)
 					first, second := watchIdly(t, followers[0], index), watchIdly(t, followers[1], index)
-					wantError(t, "one watch", (<-first).err, context.DeadlineExceeded)
-					wantError(t, "the other", (<-second).err, context.DeadlineExceeded)
+					assert.ErrorIs(t, "one watch", (<-first).err, context.DeadlineExceeded)
+					assert.ErrorIs(t, "the other", (<-second).err, context.DeadlineExceeded)
 				})
 			})
 		}

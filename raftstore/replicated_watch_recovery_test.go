@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -27,7 +28,7 @@ func bumpTimes(t *testing.T, n *tallyMember, times int) uint64 {
 		do(t, n.Inside(), bump{Name: "a"})
 	}
 	index, err := n.Inside().ReadWithIndex(within(t, time.Minute), func(*tallies) {})
-	wantError(t, "the read", err, nil)
+	assert.ErrorIs(t, "the read", err, nil)
 	return index
 }
 
@@ -38,7 +39,7 @@ func recoverTallies(t *testing.T, survivors ...*tallyMember) {
 		peers = append(peers, raftstore.Peer{ID: n.ID, Addr: n.Addr})
 	}
 	for _, n := range survivors {
-		wantError(t, "the recovery", raftstore.RecoverPeers(n.Dir, "", raftstore.MachineFor(n.Config(), (*tallies).apply), peers), nil)
+		assert.ErrorIs(t, "the recovery", raftstore.RecoverPeers(n.Dir, "", raftstore.MachineFor(n.Config(), (*tallies).apply), peers), nil)
 	}
 }
 
@@ -117,7 +118,7 @@ func TestAWatcherCannotContinueInAnotherRecoveryOfTheSameData(t *testing.T) {
 				eachMember(c.Nodes, (*tallyMember).Crash)
 				survivors, copies := c.Nodes[:count], t.TempDir()+"/"
 				for _, n := range survivors {
-					wantError(t, "the copy", os.CopyFS(copies+n.ID, os.DirFS(n.Dir)), nil)
+					assert.ErrorIs(t, "the copy", os.CopyFS(copies+n.ID, os.DirFS(n.Dir)), nil)
 				}
 				for _, commands := range []int{5, 15} {
 					recoverTallies(t, survivors...)
@@ -126,7 +127,7 @@ func TestAWatcherCannotContinueInAnotherRecoveryOfTheSameData(t *testing.T) {
 					seen = append(seen, wantFreshIndexes(t, survivors, seen...))
 					for _, n := range survivors {
 						n.Crash()
-						wantError(t, "going back", errors.Join(os.RemoveAll(n.Dir), os.CopyFS(n.Dir, os.DirFS(copies+n.ID))), nil)
+						assert.ErrorIs(t, "going back", errors.Join(os.RemoveAll(n.Dir), os.CopyFS(n.Dir, os.DirFS(copies+n.ID))), nil)
 					}
 				}
 			})
@@ -147,7 +148,7 @@ func TestAWatcherContinuesAcrossARestartOfRecoveredNodes(t *testing.T) {
 		eachMember(c.Nodes, (*tallyMember).Start)
 		bumpTimes(t, c.Nodes[0], 1)
 		_, err := firstChange(t, c.Nodes[0], index)
-		wantError(t, "the watch", err, nil)
+		assert.ErrorIs(t, "the watch", err, nil)
 	})
 }
 
@@ -162,14 +163,14 @@ func TestSurvivorsKeepTheirIndexesHoweverOftenEachIsRecovered(t *testing.T) {
 		}
 		var skips []uint64
 		for i, n := range c.Nodes {
-			wantError(t, "more entries", raftstore.AppendOffline(n.Dir, "more", 3-i), nil)
+			assert.ErrorIs(t, "more entries", raftstore.AppendOffline(n.Dir, "more", 3-i), nil)
 			before, err := raftstore.Inspect(n.Dir, "")
-			wantError(t, "the inspection", err, nil)
+			assert.ErrorIs(t, "the inspection", err, nil)
 			for range i + 1 {
-				wantError(t, "the recovery", raftstore.RecoverPeers(n.Dir, "", &list{}, peersOf(c.Nodes)), nil)
+				assert.ErrorIs(t, "the recovery", raftstore.RecoverPeers(n.Dir, "", &list{}, peersOf(c.Nodes)), nil)
 			}
 			after, err := raftstore.Inspect(n.Dir, "")
-			wantError(t, "the inspection", err, nil)
+			assert.ErrorIs(t, "the inspection", err, nil)
 			skips = append(skips, after.SnapshotIndex-before.LastIndex)
 		}
 		if [3]uint64(skips) != [3]uint64{} {
@@ -185,20 +186,20 @@ func TestAWatcherCannotContinueAcrossAMove(t *testing.T) {
 		var seen []uint64
 		for range 2 {
 			var archive bytes.Buffer
-			wantError(t, "the backup", c.Leader().Store().SaveSnapshot(c.Ctx(), &archive), nil)
+			assert.ErrorIs(t, "the backup", c.Leader().Store().SaveSnapshot(c.Ctx(), &archive), nil)
 			lost := bumpTimes(t, c.Nodes[0], 12)
 			seen = append(seen, lost)
 			eachMember(c.Nodes, (*tallyMember).Crash)
 
 			c = tallyCluster(t, lanTimers, f.set)
 			bumpTimes(t, c.Nodes[0], 1)
-			wantError(t, "the restore", c.Leader().Store().RestoreSnapshot(c.Ctx(), &archive), nil)
+			assert.ErrorIs(t, "the restore", c.Leader().Store().RestoreSnapshot(c.Ctx(), &archive), nil)
 			bumpTimes(t, c.Nodes[0], 25)
 			if index := wantFreshIndexes(t, c.Nodes, seen...); index < lost+999e9 {
 				t.Errorf("the indexes go from %d to %d, want a long way forward", lost, index)
 			}
 		}
-		wantError(t, "a snapshot on one node", c.Nodes[0].Store().SaveSnapshot(c.Ctx(), io.Discard), nil)
+		assert.ErrorIs(t, "a snapshot on one node", c.Nodes[0].Store().SaveSnapshot(c.Ctx(), io.Discard), nil)
 		eachMember(c.Nodes, (*tallyMember).Crash)
 		eachMember(c.Nodes, (*tallyMember).Start)
 		wantFreshIndexes(t, c.Nodes, seen...)
@@ -212,7 +213,7 @@ func TestAWatcherLearnsThatItsSurvivorHasGoneBack(t *testing.T) {
 		c.Applied()
 		eachMember(c.Nodes, (*tallyMember).Crash)
 		ahead := c.Nodes[2]
-		wantError(t, "more entries", raftstore.AppendOffline(ahead.Dir, "more", 12), nil)
+		assert.ErrorIs(t, "more entries", raftstore.AppendOffline(ahead.Dir, "more", 12), nil)
 		recoverTallies(t, c.Nodes...)
 		eachMember(c.Nodes[:2], (*tallyMember).Start)
 		bumpTimes(t, c.Nodes[0], 20)
@@ -221,7 +222,7 @@ func TestAWatcherLearnsThatItsSurvivorHasGoneBack(t *testing.T) {
 		stale := ahead.Store().AppliedIndex()
 		time.AfterFunc(time.Second, c.Network.Heal)
 		_, err := firstChange(t, ahead, stale)
-		wantError(t, "the watch", err, raftstore.ErrTooFarBehind)
+		assert.ErrorIs(t, "the watch", err, raftstore.ErrTooFarBehind)
 		wantFreshIndexes(t, c.Nodes, stale)
 	})
 }
@@ -249,7 +250,7 @@ func TestNodesAgreeOnTheirIndexesAgainAfterARollback(t *testing.T) {
 func TestEverythingShowsTheSameIndexAfterAMove(t *testing.T) {
 	inBothFormats(t, func(t *testing.T, f dataFormat) {
 		var archive bytes.Buffer
-		wantError(t, "the backup", tallyCluster(t, lanTimers, f.set).Leader().Store().SaveSnapshot(t.Context(), &archive), nil)
+		assert.ErrorIs(t, "the backup", tallyCluster(t, lanTimers, f.set).Leader().Store().SaveSnapshot(t.Context(), &archive), nil)
 		var before, inspected, after atomic.Uint64
 		c := tallyCluster(t, lanTimers, f.set, func(cfg *raftstore.Config) {
 			cfg.Hooks.BeforeApply = func(e raftstore.Entry) { before.Store(e.Index) }
@@ -260,11 +261,11 @@ func TestEverythingShowsTheSameIndexAfterAMove(t *testing.T) {
 			}
 		})
 		n := c.Leader()
-		wantError(t, "the restore", n.Store().RestoreSnapshot(c.Ctx(), &archive), nil)
+		assert.ErrorIs(t, "the restore", n.Store().RestoreSnapshot(c.Ctx(), &archive), nil)
 		want := wantFreshIndexes(t, c.Nodes)
-		wantError(t, "Wait", n.Inside().Wait(c.Ctx(), func(*tallies) bool { return true }), nil)
+		assert.ErrorIs(t, "Wait", n.Inside().Wait(c.Ctx(), func(*tallies) bool { return true }), nil)
 		v, err := n.Store().Verify(c.Ctx())
-		wantError(t, "Verify and a snapshot", errors.Join(err, n.Store().SaveSnapshot(c.Ctx(), io.Discard)), nil)
+		assert.ErrorIs(t, "Verify and a snapshot", errors.Join(err, n.Store().SaveSnapshot(c.Ctx(), io.Discard)), nil)
 		got := map[string]uint64{
 			"BeforeApply": before.Load(), "Inspect": inspected.Load(), "AfterApply": after.Load(),
 			"Verify": v.Index, "SnapshotAt": n.Store().Status().SnapshotAt,
@@ -272,7 +273,7 @@ func TestEverythingShowsTheSameIndexAfterAMove(t *testing.T) {
 		for _, n := range append(c.Others(n), n) {
 			n.Crash()
 			info, err := raftstore.Inspect(n.Dir, "")
-			wantError(t, "the inspection", err, nil)
+			assert.ErrorIs(t, "the inspection", err, nil)
 			got["the directory of "+n.ID] = info.LastIndex
 		}
 		for name, index := range got {

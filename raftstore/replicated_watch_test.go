@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -34,11 +35,11 @@ func TestAWatcherContinuesOnAnotherNodeWithoutGapOrRepetition(t *testing.T) {
 		time.Sleep(3 * time.Millisecond)
 		total := 0
 		index, err := leader.Inside().ReadWithIndex(c.Ctx(), func(s *tallies) { total = *s.Total })
-		wantError(t, "read", err, nil)
+		assert.ErrorIs(t, "read", err, nil)
 		for _, n := range []*tallyNode{leader.Inside(), other} {
 			for change, err := range n.Watch(c.Ctx(), index) {
 				if index = change.Index; err != nil {
-					wantError(t, "watch", err, raftstore.ErrClosed)
+					assert.ErrorIs(t, "watch", err, raftstore.ErrClosed)
 				}
 				for _, e := range change.Commands {
 					if total++; e.Result != total || e.Command.Now.IsZero() {
@@ -62,19 +63,19 @@ func TestAWatcherGetsOnlyItsTopicsAndLearnsOfARestore(t *testing.T) {
 		c := tallyCluster(t)
 		n := c.Leader().Inside()
 		var archive bytes.Buffer
-		wantError(t, "save", n.SaveSnapshot(c.Ctx(), &archive), nil)
+		assert.ErrorIs(t, "save", n.SaveSnapshot(c.Ctx(), &archive), nil)
 		for _, b := range []bump{{Name: "other"}, {Name: ""}, {Name: "a", In: time.Second}} {
 			n.Do(c.Ctx(), b)
 		}
 		var got []string
 		for change, err := range n.Watch(c.Ctx(), 0, "a", "") {
 			if err != nil {
-				wantError(t, "watch", err, raftstore.ErrTooFarBehind)
+				assert.ErrorIs(t, "watch", err, raftstore.ErrTooFarBehind)
 				break
 			}
 			e := change.Commands[0]
 			if got = append(got, fmt.Sprintf("%s %d %v", e.Command.Name, e.Result, errors.Is(e.Err, errNoName))); len(got) == 3 {
-				wantError(t, "restore", n.RestoreSnapshot(c.Ctx(), &archive), nil)
+				assert.ErrorIs(t, "restore", n.RestoreSnapshot(c.Ctx(), &archive), nil)
 			}
 		}
 		if want := []string{" 0 true", "a 1 false", "a 2 false"}; !slices.Equal(got, want) {
@@ -86,7 +87,7 @@ func TestAWatcherGetsOnlyItsTopicsAndLearnsOfARestore(t *testing.T) {
 func TestTopicsAndKeysAreRefusedIfTheProgramIsNotPrepared(t *testing.T) {
 	c := storetest.Replicate(t, (*account).apply, oneNode)
 	_, err := c.Nodes[0].Inside().DoWithKey(c.Ctx(), "k", deposit{})
-	wantError(t, "a key with version 1", err, raftstore.ErrTooOld)
+	assert.ErrorIs(t, "a key with version 1", err, raftstore.ErrTooOld)
 	for _, err = range c.Nodes[0].Inside().Watch(c.Ctx(), 0, "topic") {
 		break
 	}
@@ -102,7 +103,7 @@ func TestAWatchEndsWithItsProgressAndRefusesAnIndexFromAnotherLog(t *testing.T) 
 		applied := n.AppliedIndex()
 		for after, want := range map[uint64]error{0: context.DeadlineExceeded, 1000: raftstore.ErrTooFarBehind} {
 			for change, err := range n.Watch(within(t, time.Second), after, "quiet") {
-				if wantError(t, "watch", err, want); change.Index != max(after, applied) {
+				if assert.ErrorIs(t, "watch", err, want); change.Index != max(after, applied) {
 					t.Errorf("the watch ended at index %d, want %d", change.Index, max(after, applied))
 				}
 			}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -17,7 +18,7 @@ func TestARepeatedRestoreWaitsForTheLeaderTasksOfTheFirst(t *testing.T) {
 		c := virtualCluster(t, storetest.Options{})
 		s := c.Leader().Store()
 		var archive bytes.Buffer
-		wantError(t, "save", s.SaveSnapshot(c.Ctx(), &archive), nil)
+		assert.ErrorIs(t, "save", s.SaveSnapshot(c.Ctx(), &archive), nil)
 		var started, ended atomic.Bool
 		go func() {
 			_ = s.RunWhileLeader(t.Context(), func(ctx context.Context, _ uint64) error { // it ends with the test
@@ -35,7 +36,7 @@ func TestARepeatedRestoreWaitsForTheLeaderTasksOfTheFirst(t *testing.T) {
 		if !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, raftstore.ErrOutcomeUnknown) {
 			t.Errorf("the first restore returned %v, want a timeout without an effect", err)
 		}
-		wantError(t, "the second restore", s.RestoreSnapshot(c.Ctx(), &archive), nil)
+		assert.ErrorIs(t, "the second restore", s.RestoreSnapshot(c.Ctx(), &archive), nil)
 		if !ended.Load() {
 			t.Error("the state was replaced while a leader task was running")
 		}

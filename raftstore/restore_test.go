@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -163,7 +164,7 @@ func listArchive(t *testing.T, machine, command string) io.Reader {
 	t.Helper()
 	var b bytes.Buffer
 	meta := raftstore.ArchiveMeta{Machine: machine, Size: int64(4 + len(command))}
-	wantError(t, "the archive", raftstore.WriteArchive(&b, meta, listSnapshot{[]byte(command)}), nil)
+	assert.ErrorIs(t, "the archive", raftstore.WriteArchive(&b, meta, listSnapshot{[]byte(command)}), nil)
 	return &b
 }
 
@@ -176,12 +177,12 @@ func TestARestoreMixesWithNeitherAnotherNorASnapshot(t *testing.T) {
 		var restores sync.WaitGroup
 		for _, command := range []string{strings.ToUpper(last), last} {
 			archive := listArchive(t, "", command)
-			restores.Go(func() { wantError(t, "a restore", n.Store().RestoreSnapshot(c.Ctx(), archive), nil) })
+			restores.Go(func() { assert.ErrorIs(t, "a restore", n.Store().RestoreSnapshot(c.Ctx(), archive), nil) })
 			time.Sleep(7 * time.Millisecond)
 		}
 		hasty, cancel := context.WithTimeout(c.Ctx(), time.Millisecond)
 		defer cancel()
-		wantError(t, "a restore that does not get its turn", n.Store().RestoreSnapshot(hasty, listArchive(t, "", "c")), context.DeadlineExceeded)
+		assert.ErrorIs(t, "a restore that does not get its turn", n.Store().RestoreSnapshot(hasty, listArchive(t, "", "c")), context.DeadlineExceeded)
 		if _, saved, err := backUp(c, n); err != nil || len(saved) != len(last) {
 			t.Errorf("a snapshot after the first part has %d bytes (%v); a restart from it would miss that part", len(saved), err)
 		}
@@ -208,7 +209,7 @@ func TestARestoreReportsItsOutcomeAndAdmitsNoEarlierStamp(t *testing.T) {
 			"a failing disk": func(func()) { n.Disk.Fail(syscall.EIO) },
 		} {
 			for wait := 5 * time.Millisecond; wait < 30*time.Millisecond; wait += 10 * time.Millisecond {
-				wantError(t, "the first restore", n.Store().RestoreSnapshot(c.Ctx(), listArchive(t, "", "old")), nil)
+				assert.ErrorIs(t, "the first restore", n.Store().RestoreSnapshot(c.Ctx(), listArchive(t, "", "old")), nil)
 				time.Sleep(time.Second)
 				n.Disk.Slow(10 * time.Millisecond)
 				ctx, cancel := context.WithCancel(c.Ctx())
@@ -243,8 +244,8 @@ func TestARestoreChecksTheMachineAndLeavesNoCopyOfTheState(t *testing.T) {
 			cfg.LogStore = raftstore.Bolt // which is quick to search
 		}})
 		n := c.Leader()
-		wantError(t, "another machine's archive", n.Store().RestoreSnapshot(c.Ctx(), listArchive(t, "other", "x")), raftstore.ErrBadSnapshot)
-		wantError(t, "the restore", n.Store().Sidecar().RestoreSnapshot(c.Ctx(), listArchive(t, "list", "password"), func(io.Reader) error {
+		assert.ErrorIs(t, "another machine's archive", n.Store().RestoreSnapshot(c.Ctx(), listArchive(t, "other", "x")), raftstore.ErrBadSnapshot)
+		assert.ErrorIs(t, "the restore", n.Store().Sidecar().RestoreSnapshot(c.Ctx(), listArchive(t, "list", "password"), func(io.Reader) error {
 			if found := holding(t, n.Dir, "password"); found != nil {
 				t.Errorf("readable during the restore: %q", found)
 			}
@@ -254,7 +255,7 @@ func TestARestoreChecksTheMachineAndLeavesNoCopyOfTheState(t *testing.T) {
 			t.Errorf("left behind: %q", left)
 		}
 		n.Stop()
-		wantError(t, "a restore on a closed store", n.Store().RestoreSnapshot(c.Ctx(), strings.NewReader("")), raftstore.ErrClosed)
+		assert.ErrorIs(t, "a restore on a closed store", n.Store().RestoreSnapshot(c.Ctx(), strings.NewReader("")), raftstore.ErrClosed)
 	})
 }
 
@@ -267,11 +268,11 @@ func TestAStateThatBreaksOffIsNeitherRestoredNorSaved(t *testing.T) {
 		c := storetest.New(t, func() *unwritableList { return &unwritableList{} }, lan(storetest.Options{Nodes: 1}))
 		n := c.Leader()
 		n.Propose([]byte("kept"))
-		wantError(t, "the restore", n.Store().RestoreSnapshot(c.Ctx(), listArchive(t, "", "x")), errMachine)
+		assert.ErrorIs(t, "the restore", n.Store().RestoreSnapshot(c.Ctx(), listArchive(t, "", "x")), errMachine)
 		if got := n.Inside().all(); len(got) != 1 || string(got[0]) != "kept" {
 			t.Errorf("the state has become %q", got)
 		}
 		c.Leader()
-		wantError(t, "the backup", n.Store().SaveSnapshot(c.Ctx(), io.Discard), errMachine)
+		assert.ErrorIs(t, "the backup", n.Store().SaveSnapshot(c.Ctx(), io.Discard), errMachine)
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"net"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -50,18 +51,18 @@ func TestAnArchiveCarriesATrailer(t *testing.T) {
 			_, err := trailer.ReadFrom(r)
 			return err
 		}
-		wantError(t, "save", sidecar.SaveSnapshot(c.Ctx(), &archive, write), nil)
+		assert.ErrorIs(t, "save", sidecar.SaveSnapshot(c.Ctx(), &archive, write), nil)
 		saved := func() io.Reader { return bytes.NewReader(archive.Bytes()) }
 
 		_, err := raftstore.ReadArchive(saved(), io.Discard, "", "")
-		wantError(t, "read without the trailer", err, nil)
+		assert.ErrorIs(t, "read without the trailer", err, nil)
 		_, err = raftstore.ReadArchiveWithTrailer(saved(), io.Discard, "", "", read)
-		wantError(t, "read", err, nil)
+		assert.ErrorIs(t, "read", err, nil)
 		c.Try("the restore", func(ctx context.Context) error { return sidecar.RestoreSnapshot(ctx, saved(), read) })
 		if !bytes.HasPrefix(trailer.Bytes(), []byte("filesfiles")) {
 			t.Errorf("reading and restoring found %q, want the trailer twice", &trailer)
 		}
 		damaged := errors.New("damaged")
-		wantError(t, "restore", sidecar.RestoreSnapshot(c.Ctx(), saved(), func(io.Reader) error { return damaged }), damaged)
+		assert.ErrorIs(t, "restore", sidecar.RestoreSnapshot(c.Ctx(), saved(), func(io.Reader) error { return damaged }), damaged)
 	})
 }

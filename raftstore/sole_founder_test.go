@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -26,7 +27,7 @@ func withoutFoundersDisk(t *testing.T, test func(*site)) {
 		s.n1.Propose([]byte("before"))
 		c.Applied()
 		s.n1.Crash()
-		succeed(t, os.RemoveAll(s.n1.Dir))
+		assert.NoError(t, os.RemoveAll(s.n1.Dir))
 		time.Sleep(5 * time.Second)
 		test(s)
 	})
@@ -102,14 +103,14 @@ func TestARepairedFounderSaysHowToRejoin(t *testing.T) {
 		crash(s.n2, s.n3)
 		s.n1.Start()
 		s.n1.Crash()
-		succeed(s.t, raftstore.Repair(s.n1.Dir, s.n1.ID))
+		assert.NoError(s.t, raftstore.Repair(s.n1.Dir, s.n1.ID))
 		s.n1.Start()
 		s.wantServing(s.n2, s.n3)
 		if why := s.n1.Store().Status().Waiting; !strings.Contains(why, "data directory away") {
 			s.t.Errorf("got %q", why)
 		}
 		s.n1.Crash()
-		succeed(s.t, os.Rename(s.n1.Dir, s.n1.Dir+".old"))
+		assert.NoError(s.t, os.Rename(s.n1.Dir, s.n1.Dir+".old"))
 		s.n1.Start()
 		wantCommands(s.t, s.cluster, s.n1, "before more more")
 	})
@@ -135,8 +136,8 @@ func TestASingleNodeRestoresRightAfterItsFirstOpen(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		fresh := func() *raftstore.Store { return virtualCluster(t, storetest.Options{Nodes: 1}).Nodes[0].Store() }
 		var archive bytes.Buffer
-		succeed(t, fresh().SaveSnapshot(t.Context(), &archive))
-		succeed(t, fresh().RestoreSnapshot(t.Context(), &archive))
+		assert.NoError(t, fresh().SaveSnapshot(t.Context(), &archive))
+		assert.NoError(t, fresh().RestoreSnapshot(t.Context(), &archive))
 	})
 }
 
@@ -153,7 +154,7 @@ func TestASoleFounderThatARecoveryHasLeftOutCanBeJoined(t *testing.T) {
 		}
 		for i := range 8 { // at any moment between two calls
 			s.n1.Crash()
-			succeed(s.t, os.RemoveAll(s.n1.Dir))
+			assert.NoError(s.t, os.RemoveAll(s.n1.Dir))
 			time.Sleep(time.Duration(i) * 40 * time.Millisecond)
 			s.n1.Start()
 			if id := s.n1.Store().Status().Cluster; id != "" {

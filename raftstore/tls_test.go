@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -180,11 +181,11 @@ func TestANewCertificateWaitsUntilAMajorityTrustsIt(t *testing.T) {
 		next := storetest.NewAuthority(t).Issue(filepath.Join(dir, "next"), "n1")
 		add := func(from, to string, mode int) {
 			data, err := os.ReadFile(from)
-			wantError(t, "reading", err, nil)
+			assert.ErrorIs(t, "reading", err, nil)
 			f, err := os.OpenFile(filepath.Join(dir, to, filepath.Base(from)), os.O_WRONLY|mode, 0)
-			wantError(t, "opening", err, nil)
+			assert.ErrorIs(t, "opening", err, nil)
 			_, err = f.Write(data)
-			wantError(t, "writing", errors.Join(err, f.Close()), nil)
+			assert.ErrorIs(t, "writing", errors.Join(err, f.Close()), nil)
 		}
 		add(next.CAFile, "n1", os.O_APPEND)
 		add(next.KeyFile, "n1", os.O_TRUNC)

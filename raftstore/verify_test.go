@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -139,7 +140,7 @@ func TestVerifyFindsACommonIndexDuringCommandsAndRestores(t *testing.T) {
 				})
 			}
 			writers.Go(func() {
-				wantError(t, "the restore", leader.Store().RestoreSnapshot(c.Ctx(), bytes.NewReader(archive.Bytes())), nil)
+				assert.ErrorIs(t, "the restore", leader.Store().RestoreSnapshot(c.Ctx(), bytes.NewReader(archive.Bytes())), nil)
 			})
 			got := verified(c, c.Nodes[round%3])
 			writers.Wait()

@@ -20,6 +20,7 @@ import (
 	"software.sslmate.com/src/go-pkcs12"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/certs"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/auth"
@@ -34,26 +35,19 @@ const (
 	tlsRequired = " spark.shuffle.service.tls.required=true "
 )
 
-func orPanic[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
 // inKeyDir changes to a directory with one key in several formats, and returns its CA. All passwords are "pw".
 func inKeyDir(t *testing.T) *x509.CertPool {
 	t.Helper()
 	t.Chdir(t.TempDir())
 	until := time.Now().Add(time.Hour)
-	ca := orPanic(certs.ReadAuthority(orPanic(certs.NewAuthority(until.Add(time.Hour)))))
-	issued := orPanic(ca.Issue("service", nil, until))
-	pair := orPanic(tls.X509KeyPair(issued.Certificate, issued.Key))
+	ca := assert.Must(certs.ReadAuthority(assert.Must(certs.NewAuthority(until.Add(time.Hour)))))
+	issued := assert.Must(ca.Issue("service", nil, until))
+	pair := assert.Must(tls.X509KeyPair(issued.Certificate, issued.Key))
 	for name, content := range map[string][]byte{
-		"key": issued.Key, "chain": issued.Certificate, "stranger": orPanic(certs.NewAuthority(until)).Certificate,
-		"encrypted": pem.EncodeToMemory(&pem.Block{Type: "ENCRYPTED PRIVATE KEY", Bytes: orPanic(pkcs8.MarshalPrivateKey(pair.PrivateKey, []byte("pw"), nil))}),
-		"store":     orPanic(pkcs12.Modern.Encode(pair.PrivateKey, ca.Certificate(), []*x509.Certificate{pair.Leaf}, "pw")),
-		"trust":     orPanic(pkcs12.Modern.EncodeTrustStore([]*x509.Certificate{ca.Certificate()}, "pw")),
+		"key": issued.Key, "chain": issued.Certificate, "stranger": assert.Must(certs.NewAuthority(until)).Certificate,
+		"encrypted": pem.EncodeToMemory(&pem.Block{Type: "ENCRYPTED PRIVATE KEY", Bytes: assert.Must(pkcs8.MarshalPrivateKey(pair.PrivateKey, []byte("pw"), nil))}),
+		"store":     assert.Must(pkcs12.Modern.Encode(pair.PrivateKey, ca.Certificate(), []*x509.Certificate{pair.Leaf}, "pw")),
+		"trust":     assert.Must(pkcs12.Modern.EncodeTrustStore([]*x509.Certificate{ca.Certificate()}, "pw")),
 		"jks":       []byte("\xfe\xed\xfe\xed\x00\x00\x00\x02"), "empty": nil,
 	} {
 		if err := os.WriteFile(name, content, 0o600); err != nil {
@@ -177,7 +171,7 @@ func TestAStalledTLSHandshakeIsClosed(t *testing.T) {
 	inKeyDir(t)
 	s, _ := startWithSettings(t, withPEM+"spark.network.auth.rpcTimeout=10ms")
 	c := dial(t, s, nil)
-	orPanic(c.Conn.Write([]byte{rpctls.FirstByte}))
+	assert.Must(c.Conn.Write([]byte{rpctls.FirstByte}))
 	if _, err := c.Next(); err == nil || errors.As(err, new(net.Error)) {
 		t.Errorf("got %v, want the end of the connection", err)
 	}
@@ -217,7 +211,7 @@ func TestRegistrarsFollowTheirOwnTLSSettings(t *testing.T) {
 		log := slog.New(slog.NewTextHandler(cancelOnRegistration(cancel), nil))
 		secure, err := registrar.TLSFromProperties(settings(c.pairs), log)
 		if err == nil {
-			r := orPanic(registrar.New(registrar.Config{Logger: log})).WithTLS(secure)
+			r := assert.Must(registrar.New(registrar.Config{Logger: log})).WithTLS(secure)
 			err = r.Register(ctx, c.service.Addr().String(), "app", time.Minute, time.Second)
 		}
 		cancel()

@@ -9,6 +9,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli/clitest"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // Somebody with two clusters names them, and says once which one to use.
@@ -38,7 +39,7 @@ func TestAContextSelectsTheCluster(t *testing.T) {
 	say(cli.ExitFailed, "no-such-file: no such file", "context", "add", "prod", "--server", test, "--ca", "no-such-file")
 	say(cli.ExitUsage, "--server is required", "context", "add", "other")
 
-	must(t, os.Remove(token))
+	assert.NoError(t, os.Remove(token))
 	say(cli.ExitFailed, filepath.Base(token), "list") // its file is part of the context
 	say(cli.ExitOK, "driver-test", "list", "--context", "test")
 	say(cli.ExitOK, "", "context", "remove", "prod")

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // allCommands returns a command and all below it, in the order of the help. It leaves out hidden ones.
@@ -29,7 +30,7 @@ func helpOf(t *testing.T, c *cobra.Command) string {
 	t.Helper()
 	var b strings.Builder
 	c.SetOut(&b)
-	must(t, c.Help())
+	assert.NoError(t, c.Help())
 	return b.String()
 }
 

@@ -7,15 +7,16 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli/clitest"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestAHugeFileIsRefusedWithTheLimit(t *testing.T) {
 	clearConnection(t)
 	huge := clitest.File(t, "huge", "")
-	must(t, os.Truncate(huge, textfile.MaxSize+1))
+	assert.NoError(t, os.Truncate(huge, textfile.MaxSize+1))
 	server := " --server " + clitest.FewDrivers(t)
 	for _, line := range []string{"serve --config", "schedule apply" + server, "list" + server + " --token-file", "list" + server + " --ca"} {
 		_, out := command(t, append(strings.Fields(line), huge)...)
-		wantParts(t, out, huge, "larger than the limit of 256 MiB")
+		assert.Contains(t, out, huge, "larger than the limit of 256 MiB")
 	}
 }

@@ -15,20 +15,6 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m, wait.Closing)
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-func wantEqual[T comparable](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if got != want {
-		t.Errorf("%s: got %+v, want %+v", what, got, want)
-	}
-}
-
 func command(t *testing.T, args ...string) (code int, output string) {
 	t.Helper()
 	return clitest.Capture(t, newRoot, args...)

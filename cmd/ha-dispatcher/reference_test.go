@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 var update = flag.Bool("update", false, "write docs/commands.md")
@@ -21,7 +22,7 @@ func TestReferenceIsUpToDate(t *testing.T) {
 	clearConnection(t)
 	want := reference(newRoot())
 	if *update {
-		must(t, os.WriteFile(path, []byte(want), 0o644))
+		assert.NoError(t, os.WriteFile(path, []byte(want), 0o644))
 	}
 	if got, err := os.ReadFile(path); err != nil || string(got) != want {
 		t.Errorf("docs/commands.md is out of date (%v): run go generate ./cmd/ha-dispatcher", err)

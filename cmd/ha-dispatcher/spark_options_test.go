@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 var submitting = []string{"submit ", "schedule set s --cron @daily -- ", "schedule update s -- "}
@@ -51,5 +52,5 @@ func TestOptionsThatCannotWorkAreRefused(t *testing.T) {
 
 func TestTheHelpHasSparksNamesForTheResourcesOfADriver(t *testing.T) {
 	_, out := command(t, "submit", "--help")
-	wantParts(t, out, "--driver-memory", "--driver-cores")
+	assert.Contains(t, out, "--driver-memory", "--driver-cores")
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli/clitest"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle"
 )
@@ -21,7 +22,7 @@ func TestEveryKindOfFileIsReadHoweverItWasSaved(t *testing.T) {
 	}
 	pem := func(name string) string {
 		raw, err := os.ReadFile(filepath.Join(certs, "n1", name))
-		must(t, err)
+		assert.NoError(t, err)
 		return string(raw)
 	}
 	for name, save := range clitest.Editors {
@@ -29,7 +30,7 @@ func TestEveryKindOfFileIsReadHoweverItWasSaved(t *testing.T) {
 			dir := t.TempDir()
 			file := func(name, text string) string {
 				path := filepath.Join(dir, name)
-				must(t, os.WriteFile(path, []byte(save(text)), 0o600))
+				assert.NoError(t, os.WriteFile(path, []byte(save(text)), 0o600))
 				return path
 			}
 			const comments, token = "# comment\n\n  #old entry\n", "#0123456789abcdef"
@@ -50,7 +51,7 @@ func TestEveryKindOfFileIsReadHoweverItWasSaved(t *testing.T) {
 			}
 
 			service, err := shuffle.FromProperties(map[string]string{"spark.authenticate": "true", "spark.shuffle.service.secretsFile": file("shuffle", "app #1\n"+comments)})
-			must(t, err)
+			assert.NoError(t, err)
 			if got, _ := service.Auth.Secrets("app"); got != "#1" {
 				t.Errorf("shuffle secret: got %q, want %q", got, "#1")
 			}
@@ -59,7 +60,7 @@ func TestEveryKindOfFileIsReadHoweverItWasSaved(t *testing.T) {
 				CAFile: file("ca", pem("ca.pem")), CertFile: file("cert", pem("node.pem")), KeyFile: file("key", pem("node.key")),
 			}
 			_, _, err = client.Load()
-			must(t, err)
+			assert.NoError(t, err)
 			conf := file("conf", comments+strings.Join([]string{
 				"master = mesos://127.0.0.1:1", "data-dir = " + dir, "host = localhost", "auth-tokens = " + tokens,
 				"encryption-key-file = " + file("keys", comments+base64.StdEncoding.EncodeToString(make([]byte, 32))+"\n"),

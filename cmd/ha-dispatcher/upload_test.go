@@ -13,6 +13,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 )
 
@@ -21,9 +22,9 @@ import (
 // References to uploads appear as @NAME.
 func laptop(t *testing.T, files map[string]string) func(line string, wantCode int, wants ...string) {
 	t.Chdir(t.TempDir())
-	must(t, os.Mkdir("conf", 0o700))
+	assert.NoError(t, os.Mkdir("conf", 0o700))
 	for name, text := range files {
-		must(t, os.WriteFile(name, []byte(text), 0o600))
+		assert.NoError(t, os.WriteFile(name, []byte(text), 0o600))
 	}
 	var requests logbuffer.Buffer
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -41,7 +42,7 @@ func laptop(t *testing.T, files map[string]string) func(line string, wantCode in
 		earlier := len(requests.String())
 		code, got := command(t, strings.Fields(os.ExpandEnv(line))...)
 		got += regexp.MustCompile(`upload://[0-9a-f]{64}/`).ReplaceAllString(requests.String()[earlier:], "@")
-		wantEqual(t, "exit code of "+line, code, wantCode)
+		assert.Equal(t, "exit code of "+line, code, wantCode)
 		for _, want := range wants {
 			if text, absent := strings.CutPrefix(os.ExpandEnv(want), "!"); strings.Contains(got, text) == absent {
 				t.Errorf("%s: want %s, got\n%s", line, want, got)

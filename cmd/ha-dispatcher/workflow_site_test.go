@@ -15,6 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/node"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/node/nodetest"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/mesostest"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -34,7 +35,7 @@ func newSite(t *testing.T, commandSet string) *site {
 	}
 	c := nodetest.Start(t, mesostest.Start(t, mesostest.Options{}), cfg, storetest.Options{Nodes: 1})
 	target, err := url.Parse(nodetest.URLs(c)[0])
-	must(t, err)
+	assert.NoError(t, err)
 	s := &site{t: t, dir: t.TempDir()}
 	proxy := httputil.NewSingleHostReverseProxy(target)
 	proxy.Transport = &http.Transport{DisableKeepAlives: true}
@@ -74,14 +75,14 @@ func (s *site) read(name string) string {
 
 func (s *site) create(name string) *os.File {
 	f, err := os.Create(filepath.Join(s.dir, name))
-	must(s.t, err)
+	assert.NoError(s.t, err)
 	s.t.Cleanup(func() { f.Close() })
 	return f
 }
 
 func (s *site) wantStarts(want int) {
 	s.t.Helper()
-	wantEqual(s.t, "starts", len(s.read("starts")), want)
+	assert.Equal(s.t, "starts", len(s.read("starts")), want)
 }
 
 // forgetRecords pushes all drivers that have ended out of the history.
@@ -104,13 +105,4 @@ func (s *site) runUntil(ctx context.Context, want int, line string, args ...stri
 		s.t.Fatalf("%s: got exit code %d, want %d:\n%s\n%s", line, code, want, stdout, stderr)
 	}
 	return stdout, stderr
-}
-
-func wantParts(t *testing.T, text string, parts ...string) {
-	t.Helper()
-	for _, part := range parts {
-		if !strings.Contains(text, part) {
-			t.Errorf("%q is missing in:\n%s", part, text)
-		}
-	}
 }

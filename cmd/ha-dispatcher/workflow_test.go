@@ -10,6 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli/clitest"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
 
@@ -21,17 +22,17 @@ func TestOneCommandLineServesEveryTryOfATask(t *testing.T) {
 	s.run(1, "submit --wait", name, s.job("false"))
 	id, _ := s.run(0, "submit", name, s.job(untilReleased))
 	out, notes := s.run(0, "submit --json", name, s.job("true"))
-	wantParts(t, out+notes, `"run": "attached"`, "attached to "+id)
+	assert.Contains(t, out+notes, `"run": "attached"`, "attached to "+id)
 	s.create("release")
 	s.run(0, "status --wait", id)
 	s.forgetRecords()
 	out, _ = s.run(0, "submit --wait --json", name, s.job("true"))
-	wantParts(t, out, id, `"run": "succeeded"`, `"forgotten": true`)
+	assert.Contains(t, out, id, `"run": "succeeded"`, `"forgotten": true`)
 	s.wantStarts(2)
 	for range 2 {
 		out, notes = s.run(0, "submit --follow --stderr --run-generation 2", name, s.job("echo result; echo log line >&2"))
-		wantParts(t, out, "result")
-		wantParts(t, notes, "log line")
+		assert.Contains(t, out, "result")
+		assert.Contains(t, notes, "log line")
 	}
 	s.wantStarts(3)
 }
@@ -44,7 +45,7 @@ func TestARunStartsAgainOnceItsKilledDriverHasEnded(t *testing.T) {
 	s.run(0, "kill", id)
 	s.once("/v1/runs", func(*http.Response) bool { return s.create("release") != nil })
 	_, notes := s.run(0, "submit --wait --run-name a", s.job("true"))
-	wantParts(t, notes, "waiting for the end of "+id)
+	assert.Contains(t, notes, "waiting for the end of "+id)
 	s.wantStarts(2)
 }
 
@@ -53,7 +54,7 @@ func TestANewGenerationCanSupersedeALiveDriver(t *testing.T) {
 	old, _ := s.run(0, "submit --run-name a --cores 999 --command true")
 	s.run(0, "submit --wait --run-name a --run-generation 2 --supersede", s.job("true"))
 	_, notes := s.run(1, "status --wait", old)
-	wantParts(t, notes, "superseded")
+	assert.Contains(t, notes, "superseded")
 	s.wantStarts(1)
 }
 
@@ -66,7 +67,7 @@ func TestASignalKillsTheDriverWheneverItComes(t *testing.T) {
 			return false
 		})
 		_, notes := s.runUntil(ctx, 1, "submit --kill-on-signal --run-name a", flag, s.job(untilReleased))
-		wantParts(t, notes, "ended as KILLED")
+		assert.Contains(t, notes, "ended as KILLED")
 	}
 }
 
@@ -78,22 +79,22 @@ func TestAnOutcomeAnswersForADeletedRecord(t *testing.T) {
 	s.run(0, "status --watch", id) // until the reason is known
 	s.forgetRecords()
 	out, notes := s.run(1, submit+" --json", job)
-	wantParts(t, out, `"repeated": true`, `"cause": "no such table"`)
-	wantParts(t, notes, "repeated request", id+" ended as FAILED")
+	assert.Contains(t, out, `"repeated": true`, `"cause": "no such table"`)
+	assert.Contains(t, notes, "repeated request", id+" ended as FAILED")
 	out, _ = s.run(0, "status", id)
-	wantParts(t, out, "FAILED", "no such table", "only the outcome")
+	assert.Contains(t, out, "FAILED", "no such table", "only the outcome")
 	s.run(1, "status --wait", id)
 	out, _ = s.run(0, "kill --wait", id)
-	wantParts(t, out, "already terminated")
+	assert.Contains(t, out, "already terminated")
 	s.run(cli.ExitUnknown, "status --wait nobody")
 	s.wantStarts(1)
 
 	c, err := client.New(client.Config{Servers: []string{s.url}})
-	must(t, err)
+	assert.NoError(t, err)
 	defer c.Close()
 	status, err := c.Status(t.Context(), id)
-	must(t, err)
-	wantEqual(t, "Spark's state", status.DriverState, "FAILED")
+	assert.NoError(t, err)
+	assert.Equal(t, "Spark's state", status.DriverState, "FAILED")
 	if _, err := c.Get(t.Context(), id); !errors.Is(err, client.ErrNotFound) {
 		t.Errorf("Get returned %v, want ErrNotFound", err)
 	}
@@ -104,7 +105,7 @@ func TestARepeatedResubmissionOutlivesItsOriginal(t *testing.T) {
 	original, _ := s.run(0, "submit --wait", s.job("true"))
 	id, _ := s.run(0, "resubmit --wait --idempotency-key k", original)
 	out, _ := s.run(0, "resubmit --json --idempotency-key k", original)
-	wantParts(t, out, id, `"repeated": true`)
+	assert.Contains(t, out, id, `"repeated": true`)
 	s.run(1, "resubmit --idempotency-key other", original)
 	s.wantStarts(2)
 }
@@ -118,9 +119,9 @@ func TestPruningDoesNotDenyItsWorkAfterALostResponse(t *testing.T) {
 		s.run(0, "submit --wait --upload --command true --files", clitest.File(t, "in.csv", "rows"))
 		s.once("/prune", lose)
 		out, notes := s.run(0, "files prune --json")
-		wantParts(t, out+notes, want...)
+		assert.Contains(t, out+notes, want...)
 		out, notes = s.run(0, "files prune")
-		wantEqual(t, "another request", out+notes, "deleted 0 files (0 B)")
+		assert.Equal(t, "another request", out+notes, "deleted 0 files (0 B)")
 	}
 }
 
@@ -150,13 +151,13 @@ func TestMistakesWithRunsStartNothing(t *testing.T) {
 		"--wait --stderr":                         "needs --follow",
 	} {
 		_, notes := s.run(cli.ExitUsage, "submit "+flags, s.job("true"))
-		wantParts(t, notes, want)
+		assert.Contains(t, notes, want)
 	}
 	s.run(cli.ExitUsage, "status --wait --watch a")
 	_, notes := s.run(1, "submit --run-name a", s.job("true"))
-	wantParts(t, notes, "too old for run names")
+	assert.Contains(t, notes, "too old for run names")
 	out, _ := s.run(0, "list -q")
-	wantEqual(t, "drivers", out, "")
+	assert.Equal(t, "drivers", out, "")
 }
 
 func TestARepeatedRefusalIsNotAnUnknownOutcome(t *testing.T) {
@@ -164,5 +165,5 @@ func TestARepeatedRefusalIsNotAnUnknownOutcome(t *testing.T) {
 	id, _ := s.run(0, "submit --run-name a --cores 999 --command true")
 	s.once("/resubmit", lose)
 	_, notes := s.run(1, "resubmit", id)
-	wantParts(t, notes, "repeated request", "has not ended")
+	assert.Contains(t, notes, "repeated request", "has not ended")
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/replica"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/mesostest"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -32,13 +33,6 @@ var driver = api.CreateRequest{SparkProperties: map[string]string{
 	"spark.app.name": "d", "spark.mesos.dispatcher.command": "true", "spark.db.password": "hunter2",
 }}
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
 func config(t *testing.T) node.Config {
 	return node.Config{
 		Raft:   raftstore.Config{NodeID: "n1", DataDir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)},
@@ -47,7 +41,7 @@ func config(t *testing.T) node.Config {
 }
 
 func start(t *testing.T, cfg node.Config) *node.Node {
-	n := must(node.Start(t.Context(), cfg))
+	n := assert.Must(node.Start(t.Context(), cfg))
 	t.Cleanup(n.Crash)
 	if err := n.WaitReady(t.Context()); err != nil {
 		t.Fatal(err)
@@ -57,7 +51,7 @@ func start(t *testing.T, cfg node.Config) *node.Node {
 
 func connect(t *testing.T, n *node.Node, cfg client.Config) *client.Client {
 	cfg.Servers = []string{n.URL()}
-	c := must(client.New(cfg))
+	c := assert.Must(client.New(cfg))
 	t.Cleanup(c.Close)
 	return c
 }
@@ -65,19 +59,19 @@ func connect(t *testing.T, n *node.Node, cfg client.Config) *client.Client {
 func TestANodeKeepsItsDriversAndHidesTheirSecrets(t *testing.T) {
 	cfg := config(t)
 	n := start(t, cfg)
-	id := must(connect(t, n, client.Config{}).Submit(t.Context(), driver, client.NewKey())).SubmissionID
+	id := assert.Must(connect(t, n, client.Config{}).Submit(t.Context(), driver, client.NewKey())).SubmissionID
 	n.Crash()
 
 	registry := prometheus.NewRegistry()
 	cfg.Raft.Registerer = registry
 	n = start(t, cfg)
 	c := connect(t, n, client.Config{})
-	if shown := string(must(json.Marshal(must(c.Get(t.Context(), id))))); strings.Contains(shown, "hunter2") || !strings.Contains(shown, "spark.db.password") {
+	if shown := string(assert.Must(json.Marshal(assert.Must(c.Get(t.Context(), id))))); strings.Contains(shown, "hunter2") || !strings.Contains(shown, "spark.db.password") {
 		t.Errorf("the driver is shown as %s", shown)
 	}
-	must(c.Apps(t.Context()))
+	assert.Must(c.Apps(t.Context()))
 	wait.Until(t, "all command sets", func() bool { return n.Store().Status().MinVersion == fsm.CommandVersion })
-	if len(must(registry.Gather())) == 0 {
+	if len(assert.Must(registry.Gather())) == 0 {
 		t.Error("the program's registry has no metrics")
 	}
 	for range 2 {
@@ -107,7 +101,7 @@ func TestANodeServesTLSAndRequiresAToken(t *testing.T) {
 		t.Errorf("the URL is %s", n.URL())
 	}
 	secure := &tls.Config{RootCAs: ca.Pool()}
-	must(connect(t, n, client.Config{TLS: secure, Token: token}).Submit(t.Context(), driver, client.NewKey()))
+	assert.Must(connect(t, n, client.Config{TLS: secure, Token: token}).Submit(t.Context(), driver, client.NewKey()))
 	var refusal *client.APIError
 	if _, err := connect(t, n, client.Config{TLS: secure}).Submit(t.Context(), driver, ""); !errors.As(err, &refusal) || refusal.Status != 401 {
 		t.Errorf("without a token: %v", err)
@@ -117,7 +111,7 @@ func TestANodeServesTLSAndRequiresAToken(t *testing.T) {
 func TestWaitReadySaysWhatIsMissing(t *testing.T) {
 	cfg := config(t)
 	cfg.Join = true
-	n := must(node.Start(t.Context(), cfg))
+	n := assert.Must(node.Start(t.Context(), cfg))
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := n.WaitReady(ctx); !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "leader") {
@@ -153,7 +147,7 @@ func TestCloseSaysWhyTheNodeHasStopped(t *testing.T) {
 	leader, other := c.Leader(), c.Add()
 	other.Crash()
 	cfg.Raft, cfg.Join = other.Config(), true
-	n := must(node.Start(t.Context(), cfg))
+	n := assert.Must(node.Start(t.Context(), cfg))
 	c.Try("the join", func(ctx context.Context) error {
 		return leader.Store().Join(ctx, raftstore.Peer{ID: other.ID, Addr: other.Addr}, false)
 	})

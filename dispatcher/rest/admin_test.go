@@ -13,6 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/checksummed"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -162,7 +163,7 @@ func (unverifiable) Verify(context.Context) (api.Verification, error) {
 
 func TestAFailedComparisonDoesNotLookLikeAgreement(t *testing.T) {
 	w := do(newServer(t, testConfig(), unverifiable{newNode()}), "POST", "/v1/cluster/verify", "")
-	wantEqual(t, "status", w.Code, http.StatusServiceUnavailable)
+	assert.Equal(t, "status", w.Code, http.StatusServiceUnavailable)
 }
 
 func TestASnapshotEndsInAChecksumOnRequest(t *testing.T) {

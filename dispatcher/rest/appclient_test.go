@@ -10,6 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // The project's client against its server, through the life of an application and
@@ -18,12 +19,12 @@ func TestAClientFollowsItsApplicationToAnotherNode(t *testing.T) {
 	h := newHost()
 	first := newServer(t, hostConfig(h), h.node)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	assert.NoError(t, err)
 	served := make(chan error, 1)
 	go func() { served <- first.Serve(ln) }()
 	second := listen(t, newServer(t, hostConfig(h), h.node))
 	c, err := client.New(client.Config{Servers: []string{ln.Addr().String(), second}})
-	must(t, err)
+	assert.NoError(t, err)
 	t.Cleanup(c.Close)
 	ctx := t.Context()
 	for _, known := range []bool{false, true} {
@@ -33,22 +34,22 @@ func TestAClientFollowsItsApplicationToAnotherNode(t *testing.T) {
 		}
 	}
 	h.subscribe("a")
-	must(t, c.SetAppTotals(ctx, "a", api.AppTotals{Totals: []api.ProfileTotal{{Total: 2}}}))
+	assert.NoError(t, c.SetAppTotals(ctx, "a", api.AppTotals{Totals: []api.ProfileTotal{{Total: 2}}}))
 	h.launch("a")
 	var got []string
 	steps := map[string]func(){
 		"snapshot RUNNING": func() {
-			must(t, first.Close())
-			must(t, <-served)
+			assert.NoError(t, first.Close())
+			assert.NoError(t, <-served)
 			h.launch("a")
 		},
-		"launch 1": func() { must(t, c.KillExecutors(ctx, "a", "0")) },
+		"launch 1": func() { assert.NoError(t, c.KillExecutors(ctx, "a", "0")) },
 		"kill 0": func() {
 			if err := c.KillExecutors(ctx, "a", "7"); !errors.Is(err, client.ErrConflict) {
 				t.Errorf("an unknown executor: got %v, want ErrConflict", err)
 			}
-			must(t, c.StopApp(ctx, "a", "done"))
-			must(t, c.StopApp(ctx, "a", "again"))
+			assert.NoError(t, c.StopApp(ctx, "a", "done"))
+			assert.NoError(t, c.StopApp(ctx, "a", "again"))
 		},
 		"stop STOPPING": func() {
 			if err := c.SetAppTotals(ctx, "a", api.AppTotals{}); !errors.Is(err, client.ErrStopped) {
@@ -58,7 +59,7 @@ func TestAClientFollowsItsApplicationToAnotherNode(t *testing.T) {
 		},
 	}
 	for e, err := range c.AppEvents(ctx, "a", 0) {
-		must(t, err)
+		assert.NoError(t, err)
 		text := e.Event + " "
 		if e.Executor != nil {
 			text += e.Executor.ID

@@ -15,6 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -89,11 +90,11 @@ func TestEventsOfAnApplicationBeginWithItsExecutorsAndEndWithIt(t *testing.T) {
 	h.submitNamed("driver", "")
 	h.status("a", "0", fsm.TaskFailed, "exit 137")
 	f := r.want("executor failed 0:FAILED")
-	wantEqual(t, "Reason", f.Reason, "exit 137")
-	wantEqual(t, "From", f.From, "LAUNCHING")
-	wantEqual(t, "To", f.To, "FAILED")
-	wantEqual(t, "id", f.id, fmt.Sprint(f.Change))
-	wantEqual(t, "Executor.Status.State", f.Executor.Status.State, "TASK_FAILED")
+	assert.Equal(t, "Reason", f.Reason, "exit 137")
+	assert.Equal(t, "From", f.From, "LAUNCHING")
+	assert.Equal(t, "To", f.To, "FAILED")
+	assert.Equal(t, "id", f.id, fmt.Sprint(f.Change))
+	assert.Equal(t, "Executor.Status.State", f.Executor.Status.State, "TASK_FAILED")
 	h.end("a")
 	r.want("app exclude RUNNING", "app stop STOPPING", "executor kill 2:DRAINING", "executor ended 2:KILLED", "app tear_down STOPPED")
 	r.wantEnd()
@@ -275,7 +276,7 @@ func TestOnlyItsOwnStreamDecidesWhetherADriverIsAway(t *testing.T) {
 		wantAway := func(when string, after time.Duration, want bool) {
 			time.Sleep(after)
 			st, err := h.apps.App(h.state.View(), "a")
-			must(t, err)
+			assert.NoError(t, err)
 			if st.DriverAway() != want {
 				t.Fatalf("%s, DriverAway is %t", when, !want)
 			}
@@ -284,12 +285,12 @@ func TestOnlyItsOwnStreamDecidesWhetherADriverIsAway(t *testing.T) {
 		wantAway("after an observer was cut off", time.Minute, false)
 
 		followPath(t, addr, "/v1/apps/a/events").want("app snapshot RUNNING")
-		must(t, h.apps.Away(t.Context(), "a"))
+		assert.NoError(t, h.apps.Away(t.Context(), "a"))
 		wantAway("with an observer", time.Minute, true)
 
 		followPath(t, addr, "/v1/apps/a/events", secret...).want("app snapshot RUNNING", "app admit RUNNING")
 		synctest.Wait()
-		must(t, h.apps.Away(t.Context(), "a"))
+		assert.NoError(t, h.apps.Away(t.Context(), "a"))
 		wantAway("after its previous node has noticed its move", 100*time.Millisecond, false)
 	})
 }
@@ -320,13 +321,13 @@ func TestAnObserverOfAnApplicationIsNotTakenForItsDriver(t *testing.T) {
 			defer cancel()
 			time.AfterFunc(time.Second, meanwhile)
 			s.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodGet, "/v1/apps/a/events", nil))
-			wantEqual(t, "why the stream has ended", ctx.Err(), context.DeadlineExceeded)
+			assert.Equal(t, "why the stream has ended", ctx.Err(), context.DeadlineExceeded)
 			synctest.Wait()
 		}
 		before := h.state.Index()
-		observe(func() { wantEqual(t, "another request", statusOf(s, "GET /v1/apps", ""), 200) })
-		wantEqual(t, "entries for its arrival and its departure", h.state.Index()-before, 0)
-		observe(func() { wantEqual(t, "the driver leaves", h.apps.Away(t.Context(), "a"), nil) })
-		wantEqual(t, "heartbeats", h.heardOf("a"), 0)
+		observe(func() { assert.Equal(t, "another request", statusOf(s, "GET /v1/apps", ""), 200) })
+		assert.Equal(t, "entries for its arrival and its departure", h.state.Index()-before, 0)
+		observe(func() { assert.Equal(t, "the driver leaves", h.apps.Away(t.Context(), "a"), nil) })
+		assert.Equal(t, "heartbeats", h.heardOf("a"), 0)
 	})
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 )
 
@@ -22,7 +23,7 @@ func auditedServer(t *testing.T, n *node, authReads bool) (*Server, *logbuffer.B
 	cfg.Auth.TokenFile, cfg.Auth.Reads = tokenFile(t, "root:"+annsToken), authReads
 	out := new(logbuffer.Buffer)
 	s, err := New(cfg, n, slog.New(slog.NewTextHandler(out, nil)), nil)
-	must(t, err)
+	assert.NoError(t, err)
 	t.Cleanup(func() { s.Close() })
 	return s, out
 }
@@ -37,8 +38,8 @@ func auditOf(out *logbuffer.Buffer, f func()) string {
 func TestRejectedTokensAndRefusedDownloadsAreInTheAuditLog(t *testing.T) {
 	n := newNode()
 	revoked, err := n.CreateToken(t.Context(), &fsm.Token{Name: "old", Role: "read"}, 0)
-	must(t, err)
-	must(t, n.RevokeToken(t.Context(), "old", dispatcher.Request{}))
+	assert.NoError(t, err)
+	assert.NoError(t, n.RevokeToken(t.Context(), "old", dispatcher.Request{}))
 	s, out := auditedServer(t, n, true)
 	pages := http.NewServeMux()
 	pages.Handle("/", s.GuardReads(http.NotFoundHandler()))
@@ -77,7 +78,7 @@ func TestRejectedTokensAndRefusedDownloadsAreInTheAuditLog(t *testing.T) {
 		} else if want != "" {
 			want = "audit " + want
 		}
-		wantEqual(t, c.request, got, want)
+		assert.Equal(t, c.request, got, want)
 	}
 	for _, secret := range []string{"hunter2", "aHVudGVy", annsToken, bobsToken, revoked} {
 		if out.Contains(secret) {
@@ -90,9 +91,9 @@ func TestAWrongTokenIsInTheAuditLogEvenIfTheRequestNeedsNone(t *testing.T) {
 	s, out := auditedServer(t, newNode(), false)
 	got := auditOf(out, func() {
 		w := do(s, "GET", "/v1/drivers", "", "Authorization", "Bearer "+bobsToken, "X-Request-Id", "1")
-		wantEqual(t, "status", w.Code, http.StatusOK)
+		assert.Equal(t, "status", w.Code, http.StatusOK)
 	})
-	wantEqual(t, "line", got,
+	assert.Equal(t, "line", got,
 		`access action="GET /v1/drivers" target="" user="" auth=none from=192.0.2.1:1234 `+
 			`outcome=token_ignored status=0 request=1 kind=rejected_token`)
 }
@@ -101,22 +102,22 @@ func TestATokenOfTheFileInPlaceOfAnIDIsNotInTheAuditLog(t *testing.T) {
 	s, out := auditedServer(t, newNode(), true)
 	do(s, "DELETE", "/v1/tokens/"+annsToken, "", "Authorization", "Bearer "+annsToken)
 	do(s, "POST", "/v1/submissions/kill/"+annsToken, "")
-	wantEqual(t, "lines", strings.Count(out.String(), "msg=audit"), 2)
-	wantEqual(t, "the token is in the log", out.Contains(annsToken), false)
+	assert.Equal(t, "lines", strings.Count(out.String(), "msg=audit"), 2)
+	assert.Equal(t, "the token is in the log", out.Contains(annsToken), false)
 }
 
 func TestAStreamThatLosesItsTokenIsInTheAuditLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode()
 		secret, err := n.CreateToken(t.Context(), &fsm.Token{Name: "ci", Role: "read"}, 0)
-		must(t, err)
+		assert.NoError(t, err)
 		s, out := auditedServer(t, n, true)
 		go do(s, "GET", "/v1/events", "", "Authorization", "Bearer "+secret)
 		time.Sleep(time.Minute)
-		wantEqual(t, "lines while the token is valid", strings.Count(out.String(), "msg=access"), 0)
-		must(t, n.RevokeToken(t.Context(), "ci", dispatcher.Request{}))
+		assert.Equal(t, "lines while the token is valid", strings.Count(out.String(), "msg=access"), 0)
+		assert.NoError(t, n.RevokeToken(t.Context(), "ci", dispatcher.Request{}))
 		time.Sleep(time.Minute)
-		wantEqual(t, "lines after the revocation", strings.Count(out.String(), "kind=rejected_token"), 1)
+		assert.Equal(t, "lines after the revocation", strings.Count(out.String(), "kind=rejected_token"), 1)
 	})
 }
 
@@ -137,23 +138,23 @@ func TestAFloodIsCountedAndHidesNoOtherAuditLines(t *testing.T) {
 			return sum
 		}
 		flood(500)
-		wantEqual(t, "lines of a burst", written(), 100)
+		assert.Equal(t, "lines of a burst", written(), 100)
 		do(s, "GET", "/v1/files/x", "")
 		do(s, "POST", "/v1/submissions/create", minimal, "Authorization", "Bearer "+annsToken)
-		wantEqual(t, "the download is logged", out.Contains("kind=refused_download"), true)
-		wantEqual(t, "the change is logged", out.Contains("outcome=done"), true)
+		assert.Equal(t, "the download is logged", out.Contains("kind=refused_download"), true)
+		assert.Equal(t, "the change is logged", out.Contains("outcome=done"), true)
 
 		time.Sleep(11 * time.Second) // no later request is needed
-		wantEqual(t, "omitted lines", omitted(), 400)
+		assert.Equal(t, "omitted lines", omitted(), 400)
 
 		for range 60 {
 			flood(50)
 			time.Sleep(time.Second)
 		}
 		flood(50)
-		must(t, s.Close())
-		wantEqual(t, "lines after 71 seconds", written(), 171)
-		wantEqual(t, "written and omitted lines", written()+omitted(), 500+61*50)
+		assert.NoError(t, s.Close())
+		assert.Equal(t, "lines after 71 seconds", written(), 171)
+		assert.Equal(t, "written and omitted lines", written()+omitted(), 500+61*50)
 		if summaries := strings.Count(out.String(), "kind=omitted"); summaries > 8 {
 			t.Errorf("got %d summaries, want at most one in ten seconds, and one at the end", summaries)
 		}

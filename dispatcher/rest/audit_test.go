@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 )
 
@@ -18,10 +19,10 @@ func TestEachChangeIsInTheAuditLogWithoutSecrets(t *testing.T) {
 	cfg.Auth.TokenFile, cfg.Auth.TrustedNetworks = tokenFile(t, "root:"+annsToken), anywhere
 	n := newNode()
 	secret, err := n.CreateToken(t.Context(), &fsm.Token{Name: "ci", User: "ann", Role: "submit"}, 0)
-	must(t, err)
+	assert.NoError(t, err)
 	var out logbuffer.Buffer
 	s, err := New(cfg, n, slog.New(slog.NewTextHandler(&out, nil)), nil)
-	must(t, err)
+	assert.NoError(t, err)
 	defer s.Close()
 	hidden := strings.Replace(minimal, `"sparkProperties":{`, `"sparkProperties":{"spark.my.password":"hunter2",`, 1)
 	for _, c := range []struct{ method, path, body, token, want string }{
@@ -79,7 +80,7 @@ func (w watchedResponse) WriteHeader(status int) {
 func TestTheAuditLineIsWrittenBeforeTheResponse(t *testing.T) {
 	var out logbuffer.Buffer
 	s, err := New(testConfig(), newNode(), slog.New(slog.NewTextHandler(&out, nil)), nil)
-	must(t, err)
+	assert.NoError(t, err)
 	defer s.Close()
 	logged := false
 	w := watchedResponse{httptest.NewRecorder(), func() { logged = out.Contains("msg=audit") }}
@@ -92,19 +93,19 @@ func TestTheAuditLineIsWrittenBeforeTheResponse(t *testing.T) {
 func TestABackupIsInTheAuditLog(t *testing.T) {
 	out := new(logbuffer.Buffer)
 	s, err := New(testConfig(), &adminNode{node: newNode(), text: "archive"}, slog.New(slog.NewTextHandler(out, nil)), nil)
-	must(t, err)
+	assert.NoError(t, err)
 	defer s.Close()
-	wantEqual(t, "status", statusOf(s, "GET /v1/cluster/snapshot", ""), 200)
-	wantEqual(t, "it is logged", out.Contains(`msg=audit action="GET /v1/cluster/snapshot"`), true)
+	assert.Equal(t, "status", statusOf(s, "GET /v1/cluster/snapshot", ""), 200)
+	assert.Equal(t, "it is logged", out.Contains(`msg=audit action="GET /v1/cluster/snapshot"`), true)
 }
 
 func TestTheAuditLineOfAQuotaNamesItsQueueOrUser(t *testing.T) {
 	var out logbuffer.Buffer
 	s, err := New(testConfig(), newNode(), slog.New(slog.NewTextHandler(&out, nil)), nil)
-	must(t, err)
+	assert.NoError(t, err)
 	defer s.Close()
 	for body, target := range map[string]string{`{"queue":"etl","cores":1}`: "etl", `{"user":"ann","cores":-1}`: "ann"} {
 		do(s, "POST", "/v1/quotas", body)
-		wantEqual(t, "the target "+target+" is logged", out.Contains(`action="POST /v1/quotas" target=`+target), true)
+		assert.Equal(t, "the target "+target+" is logged", out.Contains(`action="POST /v1/quotas" target=`+target), true)
 	}
 }

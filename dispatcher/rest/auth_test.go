@@ -13,6 +13,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
 
@@ -24,7 +25,7 @@ const (
 func tokenFile(t testing.TB, content string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "tokens")
-	must(t, os.WriteFile(path, []byte(content), 0o600))
+	assert.NoError(t, os.WriteFile(path, []byte(content), 0o600))
 	return path
 }
 
@@ -114,13 +115,13 @@ func TestTokensAreReadAgainWhenTheFileChanges(t *testing.T) {
 		t.Fatalf("status %d before the change", got)
 	}
 	eventually(t, "the new token is accepted", func() bool {
-		must(t, os.WriteFile(cfg.Auth.TokenFile, []byte("bob:"+bobsToken+"\n"), 0o600))
+		assert.NoError(t, os.WriteFile(cfg.Auth.TokenFile, []byte("bob:"+bobsToken+"\n"), 0o600))
 		return submit(bobsToken) == 200
 	})
 	if got := submit(annsToken); got != 401 {
 		t.Errorf("status %d for a token that was taken away", got)
 	}
-	must(t, os.WriteFile(cfg.Auth.TokenFile, []byte("broken"), 0o600))
+	assert.NoError(t, os.WriteFile(cfg.Auth.TokenFile, []byte("broken"), 0o600))
 	eventually(t, "the broken file is noticed", func() bool { return s.TokenFileError() != nil })
 	if got := submit(bobsToken); got != 200 {
 		t.Errorf("status %d after the file was broken; the tokens must stay", got)
@@ -133,9 +134,9 @@ func TestATokenIsRevokedWhateverTheTimeOfItsFile(t *testing.T) {
 	cfg.Auth.TokenFile = tokenFile(t, "ann:"+annsToken)
 	s := newServer(t, cfg, newNode())
 	old, err := os.Stat(cfg.Auth.TokenFile)
-	must(t, err)
-	must(t, os.WriteFile(cfg.Auth.TokenFile, []byte("bob:"+bobsToken), 0o600))
-	must(t, os.Chtimes(cfg.Auth.TokenFile, old.ModTime(), old.ModTime()))
+	assert.NoError(t, err)
+	assert.NoError(t, os.WriteFile(cfg.Auth.TokenFile, []byte("bob:"+bobsToken), 0o600))
+	assert.NoError(t, os.Chtimes(cfg.Auth.TokenFile, old.ModTime(), old.ModTime()))
 	eventually(t, "the old token is refused", func() bool {
 		return do(s, "POST", "/v1/submissions/create", minimal, "Authorization", "Bearer "+annsToken).Code == 401
 	})
@@ -259,7 +260,7 @@ var eventually = wait.Until
 func TestTheLoginLeadsOnlyToThePages(t *testing.T) {
 	login := guarded(t).Login()
 	for next, want := range map[string]int{"queues": 303, "mailto:a": 400, "//example.com": 400, "/other": 400} {
-		wantEqual(t, next, statusOf(login, "GET /login?next="+url.QueryEscape(next), "", "Authorization", "Bearer "+annsToken), want)
+		assert.Equal(t, next, statusOf(login, "GET /login?next="+url.QueryEscape(next), "", "Authorization", "Bearer "+annsToken), want)
 	}
 }
 
@@ -277,5 +278,5 @@ func TestAReaderInATrustedNetworkStaysAReader(t *testing.T) {
 	r.RemoteAddr = "10.1.0.1:5"
 	withCertificate(r, "read")
 	pages.ServeHTTP(httptest.NewRecorder(), r)
-	wantEqual(t, "caller", got, query.Caller{User: "read", Role: fsm.RoleRead})
+	assert.Equal(t, "caller", got, query.Caller{User: "read", Role: fsm.RoleRead})
 }

@@ -8,13 +8,14 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 func connect(t *testing.T, servers ...string) *client.Client {
 	t.Helper()
 	c, err := client.New(client.Config{Servers: servers, Token: annsToken, RetryFor: -1})
-	must(t, err)
+	assert.NoError(t, err)
 	t.Cleanup(c.Close)
 	return c
 }
@@ -30,7 +31,7 @@ func TestTheClientAndTheServerUnderstandEachOther(t *testing.T) {
 	}
 	key := client.NewKey()
 	first, err := c.Submit(ctx, app("a"), key)
-	must(t, err)
+	assert.NoError(t, err)
 	again, err := c.Submit(ctx, app("a"), key)
 	if err != nil || again.SubmissionID != first.SubmissionID {
 		t.Errorf("repeated: got %+v, %v, want the ID %s", again, err, first.SubmissionID)
@@ -48,7 +49,7 @@ func TestTheClientAndTheServerUnderstandEachOther(t *testing.T) {
 	}
 	count := 0
 	for _, err := range c.Drivers(ctx, client.ListOptions{States: []string{"QUEUED"}, Limit: 2}) {
-		must(t, err)
+		assert.NoError(t, err)
 		count++
 		n.submitNamed("late", "") // changes no page that follows
 	}

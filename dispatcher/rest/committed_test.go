@@ -9,6 +9,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -44,8 +45,8 @@ func TestACommittedChangeIsNotReportedAsNotExecuted(t *testing.T) {
 	} {
 		s := newServer(t, testConfig(), &deposedNode{node: newNode()})
 		w := do(s, c.method, c.path, c.body)
-		wantEqual(t, c.path+": status", w.Code, http.StatusServiceUnavailable)
-		wantEqual(t, c.path+": outcome", errorOf(t, w.Body.Bytes()).Outcome, api.OutcomeUnknown)
+		assert.Equal(t, c.path+": status", w.Code, http.StatusServiceUnavailable)
+		assert.Equal(t, c.path+": outcome", errorOf(t, w.Body.Bytes()).Outcome, api.OutcomeUnknown)
 	}
 }
 
@@ -58,6 +59,6 @@ func TestAPartialImportIsNotReportedAsNotExecuted(t *testing.T) {
 	s := newServer(t, testConfig(), incompleteImport{&importing{node: newNode()}})
 	for drivers, want := range map[string]api.Outcome{"": notExecuted, driverJSON("a"): outcomeUnknown} {
 		w := do(s, "POST", importPath, `{"frameworkId":"fw","complete":true,"drivers":[`+drivers+`]}`)
-		wantEqual(t, "outcome", errorOf(t, w.Body.Bytes()).Outcome, want)
+		assert.Equal(t, "outcome", errorOf(t, w.Body.Bytes()).Outcome, want)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
@@ -45,13 +46,13 @@ func TestAClientWithManyRequestsLeavesConnectionsToOthers(t *testing.T) {
 func TestAClientThatDoesNotReadDelaysNoOthers(t *testing.T) {
 	files := storetest.NewAuthority(t).Issue(t.TempDir(), "server")
 	pair, err := tls.LoadX509KeyPair(files.CertFile, files.KeyFile)
-	must(t, err)
+	assert.NoError(t, err)
 	synctest.Test(t, func(t *testing.T) {
 		ours, theirs := net.Pipe()
 		defer ours.Close()
 		c := tls.Server(pipeEnd{theirs}, &tls.Config{Certificates: []tls.Certificate{pair}, SessionTicketsDisabled: true})
 		go tls.Client(ours, &tls.Config{InsecureSkipVerify: true}).Handshake() //nolint:gosec // the other end tells
-		must(t, c.Handshake())
+		assert.NoError(t, c.Handshake())
 		table := newConnTable(1)
 		table.changed(c, http.StateNew)
 		begin := time.Now()
@@ -83,18 +84,18 @@ func TestSilentConnectionsAreClosedAfterTheirTimeouts(t *testing.T) {
 		send := func(text string) net.Conn {
 			c := dial(t, addr)
 			_, err := io.WriteString(c, text)
-			must(t, err)
+			assert.NoError(t, err)
 			return c
 		}
 		for text, want := range map[string]time.Duration{header: 10 * time.Second, header + "\r\n": 2 * time.Minute} {
 			began := time.Now()
 			_, _ = io.Copy(io.Discard, send(text))
-			wantEqual(t, strconv.Quote(text), time.Since(began), want)
+			assert.Equal(t, strconv.Quote(text), time.Since(began), want)
 		}
 		unread := send(header + "\r\n")
 		time.Sleep(31 * time.Second)
 		n, _ := io.Copy(io.Discard, unread)
-		wantEqual(t, "bytes for a client that reads too late", n, 0)
+		assert.Equal(t, "bytes for a client that reads too late", n, 0)
 	})
 }
 
@@ -106,6 +107,6 @@ func TestAServerAtItsLimitClosesTheOldestIdleConnection(t *testing.T) {
 		first, began := dial(t, addr), time.Now()
 		dial(t, addr)
 		_, _ = io.Copy(io.Discard, first)
-		wantEqual(t, "how long it stayed open", time.Since(began), 0)
+		assert.Equal(t, "how long it stayed open", time.Since(began), 0)
 	})
 }

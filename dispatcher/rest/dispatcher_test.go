@@ -323,13 +323,6 @@ func do(s http.Handler, method, path, body string, header ...string) *httptest.R
 const minimal = `{"action":"CreateSubmissionRequest","clientSparkVersion":"3.5.1","appResource":"file:///srv/jobs/app.jar",` +
 	`"mainClass":"org.example.App","appArgs":[],"environmentVariables":{},"sparkProperties":{"spark.app.name":"t"}}`
 
-func wantEqual[T comparable](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if got != want {
-		t.Errorf("%s: got %+v, want %+v", what, got, want)
-	}
-}
-
 // statusOf is like do for a request such as "GET /v1/drivers". It does not check the reply against the document.
 func statusOf(s http.Handler, request, body string, header ...string) int {
 	method, path, _ := strings.Cut(request, " ")

@@ -14,6 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/specpb"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func get[T any](t *testing.T, s http.Handler, path string) T {
@@ -74,9 +75,9 @@ func TestDriversAreListedLatestFirstAndFiltered(t *testing.T) {
 		}
 	}
 	list := get[api.DriverList](t, s, "/v1/drivers/")
-	wantEqual(t, "Counts", list.Counts, api.Counts{Waiting: 2, Active: 1})
-	wantEqual(t, "Index", list.Index, n.state.Index())
-	wantEqual(t, "Change+1", list.Change+1, n.state.Feed().Next())
+	assert.Equal(t, "Counts", list.Counts, api.Counts{Waiting: 2, Active: 1})
+	assert.Equal(t, "Index", list.Index, n.state.Index())
+	assert.Equal(t, "Change+1", list.Change+1, n.state.Feed().Next())
 }
 
 func TestDriversAreFoundByLabelAndCause(t *testing.T) {
@@ -158,8 +159,8 @@ func TestADriverIsShownWithAllItsAttempts(t *testing.T) {
 		t.Fatalf("got driver %+v, want it RETRYING after one attempt, with the time of the next", d)
 	}
 	a := d.Attempts[0]
-	wantEqual(t, "TaskID", a.TaskID, id)
-	wantEqual(t, "AgentID", a.AgentID, "agent-1")
+	assert.Equal(t, "TaskID", a.TaskID, id)
+	assert.Equal(t, "AgentID", a.AgentID, "agent-1")
 	if a.LaunchedAt == nil {
 		t.Error("LaunchedAt = nil, want it set")
 	}
@@ -169,12 +170,12 @@ func TestADriverIsShownWithAllItsAttempts(t *testing.T) {
 	if a.Status == nil {
 		t.Error("Status = nil, want it set")
 	}
-	wantEqual(t, "Reason", a.Reason, "Mesos lost agent agent.example: exit 1")
+	assert.Equal(t, "Reason", a.Reason, "Mesos lost agent agent.example: exit 1")
 	st := d.LastStatus
-	wantEqual(t, "State", st.State, "TASK_FAILED")
-	wantEqual(t, "Reason", st.Reason, "REASON_AGENT_REMOVED")
-	wantEqual(t, "Source", st.Source, "SOURCE_AGENT")
-	wantEqual(t, "At.UnixMilli", st.At.UnixMilli(), 1700000000500)
+	assert.Equal(t, "State", st.State, "TASK_FAILED")
+	assert.Equal(t, "Reason", st.Reason, "REASON_AGENT_REMOVED")
+	assert.Equal(t, "Source", st.Source, "SOURCE_AGENT")
+	assert.Equal(t, "At.UnixMilli", st.At.UnixMilli(), 1700000000500)
 	if diff := cmp.Diff([]string{"a", "b"}, d.AppArgs); diff != "" || d.AppResource != "app.jar" || d.Environment == nil {
 		t.Errorf("description: got %+v, want app.jar with the arguments a and b, and an environment", d)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // reader reads an event stream.
@@ -37,7 +38,7 @@ func followPath(t *testing.T, addr, path string, header ...string) *reader {
 		req.Header.Set(header[i], header[i+1])
 	}
 	r, err := http.DefaultClient.Do(req)
-	must(t, err)
+	assert.NoError(t, err)
 	t.Cleanup(func() { r.Body.Close() })
 	if r.StatusCode != http.StatusOK || r.Header.Get("Content-Type") != "text/event-stream" {
 		t.Fatalf("got %d %s, want 200 and an event stream", r.StatusCode, r.Header)

@@ -14,6 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -100,7 +101,7 @@ func TestKillAndStatusReportThatTheSchedulerIsNotReady(t *testing.T) {
 		do(s, "POST", "/v1/submissions/kill/d-1", "").Result(), do(s, "GET", "/v1/submissions/status/d-1", "").Result(),
 	} {
 		var got api.SubmissionResponse
-		must(t, json.NewDecoder(w.Body).Decode(&got))
+		assert.NoError(t, json.NewDecoder(w.Body).Decode(&got))
 		if w.StatusCode != http.StatusOK || got.Success || got.Message != notReadyText || got.SubmissionID != "d-1" {
 			t.Errorf("got status %d, reply %+v, want 200 and a refusal for d-1 with %q", w.StatusCode, got, notReadyText)
 		}
@@ -175,6 +176,6 @@ func TestARemovedNodeSaysWhenToRetryARead(t *testing.T) {
 	n := newNode()
 	n.fail(raftstore.ErrRemoved)
 	w := do(newServer(t, testConfig(), n), "GET", "/v1/drivers", "")
-	wantEqual(t, "status", w.Code, 503)
-	wantEqual(t, "Retry-After", w.Header().Get("Retry-After"), "1")
+	assert.Equal(t, "status", w.Code, 503)
+	assert.Equal(t, "Retry-After", w.Header().Get("Retry-After"), "1")
 }

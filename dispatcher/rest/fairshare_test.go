@@ -10,6 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/secret"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // takeAll takes places until the client is refused, and returns how many it got.
@@ -85,21 +86,21 @@ func TestEveryReadOfTheStateTakesASlotAndGivesItBack(t *testing.T) {
 	routes.Handle("/page", s.GuardReads(http.NotFoundHandler()))
 	ci := h.login(t, "ci", fsm.RoleSubmit)
 	h.lagging = true
-	wantEqual(t, "a token that must be looked up", statusOf(s, "GET /v1/drivers", "", ci...), 200)
+	assert.Equal(t, "a token that must be looked up", statusOf(s, "GET /v1/drivers", "", ci...), 200)
 	h.behind = h.state.View()
-	wantEqual(t, "a secret that must be looked up", statusOf(s, "GET /v1/apps/a", "", h.app(t, "a", 1)...), 200)
+	assert.Equal(t, "a secret that must be looked up", statusOf(s, "GET /v1/apps/a", "", h.app(t, "a", 1)...), 200)
 
-	wantEqual(t, "the slot is free", s.inFlight.tryAcquire(requester{}, 1), true)
+	assert.Equal(t, "the slot is free", s.inFlight.tryAcquire(requester{}, 1), true)
 	clear(h.readBy)
 	for _, path := range []string{"/page", "/v1/drivers", "/v1/schedules", "/v1/apps", "/v1/cluster", "/v1/cluster/events"} {
-		wantEqual(t, path, statusOf(routes, "GET "+path, ""), 503)
+		assert.Equal(t, path, statusOf(routes, "GET "+path, ""), 503)
 	}
 	for _, unknown := range []string{api.TokenPrefix + "x", secret.OfApp(nil, "")} {
-		wantEqual(t, unknown, statusOf(s, "DELETE /v1/apps/b", "", "Authorization", "Bearer "+unknown), 503)
+		assert.Equal(t, unknown, statusOf(s, "DELETE /v1/apps/b", "", "Authorization", "Bearer "+unknown), 503)
 	}
-	wantEqual(t, "reads through the leader", h.readBy[dispatcher.Linearizable], 0)
+	assert.Equal(t, "reads through the leader", h.readBy[dispatcher.Linearizable], 0)
 }
 
 func TestAnIPv6NetworkIsOneClient(t *testing.T) {
-	wantEqual(t, "client", clientAt("[2001:db8::1]:1"), clientAt("[2001:db8::2]:2"))
+	assert.Equal(t, "client", clientAt("[2001:db8::1]:1"), clientAt("[2001:db8::2]:2"))
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // recorded is an exchange with Spark's own dispatcher 3.5.1. Java stack traces are
@@ -34,14 +35,14 @@ type recorded struct {
 func recordings(t testing.TB) []recorded {
 	t.Helper()
 	f, err := os.Open("testdata/golden.jsonl")
-	must(t, err)
+	assert.NoError(t, err)
 	defer f.Close()
 	var all []recorded
 	lines := bufio.NewScanner(f)
 	lines.Buffer(nil, 1<<20)
 	for lines.Scan() {
 		var r recorded
-		must(t, json.Unmarshal(lines.Bytes(), &r))
+		assert.NoError(t, json.Unmarshal(lines.Bytes(), &r))
 		all = append(all, r)
 	}
 	return all
@@ -58,7 +59,7 @@ type difference struct {
 func differences(t *testing.T) map[string]*difference {
 	t.Helper()
 	raw, err := os.ReadFile("testdata/differences.txt")
-	must(t, err)
+	assert.NoError(t, err)
 	all := map[string]*difference{}
 	for _, line := range strings.Split(string(raw), "\n") {
 		if line == "" || line[0] == '#' {
@@ -69,7 +70,7 @@ func differences(t *testing.T) map[string]*difference {
 			t.Fatalf("line %q has not four columns", line)
 		}
 		status, err := strconv.Atoi(strings.TrimSpace(columns[1]))
-		must(t, err)
+		assert.NoError(t, err)
 		all[strings.TrimSpace(columns[0])] = &difference{status: status, text: strings.TrimSpace(columns[2]), reason: columns[3]}
 	}
 	return all

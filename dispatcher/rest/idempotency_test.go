@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -26,7 +27,7 @@ func TestTheSameKeyGivesTheFirstOutcome(t *testing.T) {
 		t.Errorf("another request with the key: got %d %s, want 422 with %q", other.Code, other.Body, `"outcome" : "not_executed"`)
 	}
 	var reply api.SubmissionResponse
-	must(t, json.Unmarshal(first.Body.Bytes(), &reply))
+	assert.NoError(t, json.Unmarshal(first.Body.Bytes(), &reply))
 	for range 2 {
 		w := do(s, "POST", "/v1/submissions/kill/"+reply.SubmissionID, "", "Idempotency-Key", "k2")
 		if !strings.Contains(w.Body.String(), "Removed driver while it's still pending") {

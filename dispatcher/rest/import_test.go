@@ -13,6 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -120,7 +121,7 @@ func TestAnImportedDriverArrivesWhole(t *testing.T) {
 		Last: &api.ImportStatus{State: 3, Message: "m", Source: &source, Reason: &reason, AgentID: "a", ExecutorID: "e", Timestamp: 1.5, UUID: []byte{1, 2}},
 	}
 	body, err := json.Marshal(api.ImportRequest{FrameworkID: "fw", Drivers: []api.ImportDriver{d}})
-	must(t, err)
+	assert.NoError(t, err)
 	if w := do(s, http.MethodPost, importPath, string(body)); w.Code != 200 {
 		t.Fatalf("got %d %s, want 200", w.Code, w.Body)
 	}
@@ -178,6 +179,6 @@ func TestAMalformedImportIsRefused(t *testing.T) {
 func TestADryRunNeitherRecordsNorCompletesAnImport(t *testing.T) {
 	n := &importing{node: newNode()}
 	body := `{"frameworkId":"fw","dryRun":true,"complete":true,"leftOut":{"digests":{"":""}}}` // recording this would fail
-	wantEqual(t, "status", statusOf(newServer(t, testConfig(), n), "POST "+importPath, body), 200)
-	wantEqual(t, "completed imports", len(n.complete), 0)
+	assert.Equal(t, "status", statusOf(newServer(t, testConfig(), n), "POST "+importPath, body), 200)
+	assert.Equal(t, "completed imports", len(n.complete), 0)
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestBadInputAboutApplicationsIsRefused(t *testing.T) {
@@ -166,24 +167,24 @@ func TestARequestWithAMalformedHeaderChangesNothing(t *testing.T) {
 	})
 	before := h.state.Index()
 	outdated := append([]string{"If-Match", "1"}, root...)
-	wantEqual(t, "an outdated revision", statusOf(s, "POST /v1/schedules/s/update", `{"keep":1}`, outdated...), 409)
-	wantEqual(t, "attempts with it", h.state.Index()-before, 1)
+	assert.Equal(t, "an outdated revision", statusOf(s, "POST /v1/schedules/s/update", `{"keep":1}`, outdated...), 409)
+	assert.Equal(t, "attempts with it", h.state.Index()-before, 1)
 }
 
 func TestRequestsOfUnlimitedSizeAreRefused(t *testing.T) {
 	s := newServer(t, testConfig(), &importing{node: newNode()})
 	post := func(path string, v any) int {
 		body, err := json.Marshal(v)
-		must(t, err)
+		assert.NoError(t, err)
 		return statusOf(s, "POST "+path, string(body))
 	}
 	files := slices.Repeat([]api.File{{SHA256: listedFile}}, maxCheckedFiles+1)
-	wantEqual(t, "too many files", post("/v1/files/check", api.FileCheck{Files: files}), 400)
+	assert.Equal(t, "too many files", post("/v1/files/check", api.FileCheck{Files: files}), 400)
 	left := &api.ImportLeftOut{Digests: map[string]string{}}
 	for i := range api.MaxImport + 1 {
 		left.Digests[strconv.Itoa(i)] = ""
 	}
-	wantEqual(t, "too many drivers", post(importPath, api.ImportRequest{FrameworkID: "fw", LeftOut: left}), 400)
+	assert.Equal(t, "too many drivers", post(importPath, api.ImportRequest{FrameworkID: "fw", LeftOut: left}), 400)
 
 	announce := func(method, path string, length int64) int {
 		r, w := httptest.NewRequest(method, path, nil), httptest.NewRecorder()
@@ -191,8 +192,8 @@ func TestRequestsOfUnlimitedSizeAreRefused(t *testing.T) {
 		s.ServeHTTP(w, r)
 		return w.Code
 	}
-	wantEqual(t, "a file without a size", announce("PUT", "/v1/files/"+listedFile, -1), 411)
-	wantEqual(t, "a large body, before it is sent", announce("POST", "/v1/submissions/create", 1<<30), 413)
+	assert.Equal(t, "a file without a size", announce("PUT", "/v1/files/"+listedFile, -1), 411)
+	assert.Equal(t, "a large body, before it is sent", announce("POST", "/v1/submissions/create", 1<<30), 413)
 
 	x := &exchange{s: s, w: httptest.NewRecorder(), r: httptest.NewRequest(http.MethodPost, "/", bytes.NewReader(make([]byte, 1<<16)))}
 	if _, err := io.ReadAll(&streamReader{x: x, left: 10}); err == nil {

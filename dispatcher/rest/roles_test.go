@@ -19,6 +19,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -134,7 +135,7 @@ func TestTheDriverOfAnotherCannotBeKilledTheMomentItIsSubmitted(t *testing.T) {
 	cfg.Auth.CertificateRoles = map[string]fsm.Role{"sue": fsm.RoleSubmit}
 	s := newServer(t, cfg, early{n})
 	var created api.SubmissionResponse
-	must(t, json.Unmarshal(do(s, "POST", "/v1/submissions/create", minimal, "Authorization", "Bearer "+annsToken).Body.Bytes(), &created))
+	assert.NoError(t, json.Unmarshal(do(s, "POST", "/v1/submissions/create", minimal, "Authorization", "Bearer "+annsToken).Body.Bytes(), &created))
 	for path, want := range map[string]int{"/v1/submissions/kill/" + created.SubmissionID: 200, "/v1/drivers/" + created.SubmissionID + "/resubmit": 404} {
 		r := httptest.NewRequest(http.MethodPost, path, nil)
 		withCertificate(r, "sue")
@@ -207,15 +208,15 @@ func TestOutputAndFilesNeedCredentialsEvenIfOtherReadsDoNot(t *testing.T) {
 		"drivers/d/logs": 401, "files": 401, "files/" + listedFile: 401,
 		"apps/a/executors/0/logs": 401, "apps/a/executors/0/failure": 401, "apps/a/executors/2/failure": 401,
 	} {
-		wantEqual(t, path, statusOf(s, "GET /v1/"+path, ""), want)
+		assert.Equal(t, path, statusOf(s, "GET /v1/"+path, ""), want)
 	}
-	wantEqual(t, "a token with another scheme", statusOf(s, "GET /v1/files", "", "Authorization", "Digest "+annsToken), 401)
+	assert.Equal(t, "a token with another scheme", statusOf(s, "GET /v1/files", "", "Authorization", "Digest "+annsToken), 401)
 
 	h.apply("", fsm.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "b", FrameworkId: "f", Totals: []*fsm.ProfileTotal{{Total: 1}}})
 	h.subscribe("b")
 	h.says("b", h.launch("b"), "output")
 	h.status("b", "0", fsm.TaskRunning, "")
-	wantEqual(t, "an application that is not hosted", statusOf(s, "GET /v1/apps/b/executors/0/logs", "", h.login(t, "ci", "read")...), 404)
+	assert.Equal(t, "an application that is not hosted", statusOf(s, "GET /v1/apps/b/executors/0/logs", "", h.login(t, "ci", "read")...), 404)
 }
 
 // scheduleOf creates the schedule "s".
@@ -224,7 +225,7 @@ func (n *node) scheduleOf(t *testing.T, user string) {
 	when := dispatcher.ScheduleTimes{Cron: "@daily", Timezone: "UTC"}
 	job := launch.Submission{AppResource: "app.jar", Properties: map[string]string{"spark.app.name": "job"}}
 	_, err := n.SetSchedule(t.Context(), "s", when, job, 0, dispatcher.Request{User: user})
-	must(t, err)
+	assert.NoError(t, err)
 }
 
 // afterView is a node on which something happens just after each read.
@@ -246,8 +247,8 @@ func TestTheFormerOwnerOfAScheduleCannotChangeIt(t *testing.T) {
 	cfg := testConfig()
 	cfg.Auth.TokenFile = tokenFile(t, "root:"+annsToken)
 	s := newServer(t, cfg, afterView{n, func() { n.apply("", fsm.NumberGiveSchedule, &fsmpb.GiveSchedule{Name: "s", Owner: "bob"}) }})
-	wantEqual(t, "while it is given away", statusOf(s, "POST /v1/schedules/s/update", `{"keep":1}`, ann...), 403)
-	wantEqual(t, "at a node that lags", statusOf(s, "DELETE /v1/schedules/s", "", ann...), 403)
+	assert.Equal(t, "while it is given away", statusOf(s, "POST /v1/schedules/s/update", `{"keep":1}`, ann...), 403)
+	assert.Equal(t, "at a node that lags", statusOf(s, "DELETE /v1/schedules/s", "", ann...), 403)
 }
 
 func TestOwnershipIsNotDecidedWithoutALeader(t *testing.T) {
@@ -258,6 +259,6 @@ func TestOwnershipIsNotDecidedWithoutALeader(t *testing.T) {
 	s, bob := guardedHost(t, h), h.login(t, "bob", fsm.RoleSubmit)
 	h.fail(raftstore.ErrNoLeader)
 	for _, request := range []string{"DELETE /v1/apps/a", "DELETE /v1/schedules/s", "POST /v1/submissions/kill/" + id} {
-		wantEqual(t, request, statusOf(s, request, "", bob...), 503)
+		assert.Equal(t, request, statusOf(s, request, "", bob...), 503)
 	}
 }

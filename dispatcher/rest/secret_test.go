@@ -16,6 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/secret"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -182,7 +183,7 @@ func TestOnlyOperatorsRegisterApplicationsOfOthersDrivers(t *testing.T) {
 	s := newServer(t, cfg, h.node)
 	token := func(user string, role fsm.Role) string {
 		text, err := h.CreateToken(t.Context(), &fsm.Token{Name: user, Role: string(role)}, 0)
-		must(t, err)
+		assert.NoError(t, err)
 		return "Bearer " + text
 	}
 	ann, bob, root := token("ann", fsm.RoleSubmit), token("bob", fsm.RoleSubmit), token("root", fsm.RoleOperate)
@@ -230,7 +231,7 @@ func TestUsersStopOnlyTheirOwnApplications(t *testing.T) {
 	s := guardedHost(t, h)
 	token := func(user string, role fsm.Role) string {
 		text, err := h.CreateToken(t.Context(), &fsm.Token{Name: user + string(role), User: user, Role: string(role)}, 0)
-		must(t, err)
+		assert.NoError(t, err)
 		return "Bearer " + text
 	}
 	eve, reader, bob := token("eve", fsm.RoleSubmit), token("eve", fsm.RoleRead), token("bob", fsm.RoleSubmit)
@@ -259,22 +260,22 @@ func TestOnlyTheCurrentAttemptOfADriverGetsAnApplication(t *testing.T) {
 	first, text, _ := h.launchWithSecrets(id)
 	before := h.state.View()
 	h.report(first, fsm.TaskDropped)
-	wantEqual(t, "its owner, between attempts", register(first, owner...), 403)
+	assert.Equal(t, "its owner, between attempts", register(first, owner...), 403)
 	h.launchWithSecrets(id)
-	wantEqual(t, "its owner, during the next attempt", register(first, owner...), 403)
+	assert.Equal(t, "its owner, during the next attempt", register(first, owner...), 403)
 	h.behind = before
-	wantEqual(t, "its secret, at a node that lags", register(first, "Authorization", "Bearer "+text), 401)
+	assert.Equal(t, "its secret, at a node that lags", register(first, "Authorization", "Bearer "+text), 401)
 	h.state.Recover(time.Now())
-	wantEqual(t, "an attempt that a recovery may have lost", register(fsm.TaskID(id, 2), owner...), 503)
+	assert.Equal(t, "an attempt that a recovery may have lost", register(fsm.TaskID(id, 2), owner...), 503)
 	h.fail(raftstore.ErrNoLeader)
-	wantEqual(t, "its secret, without a leader", register(first, "Authorization", "Bearer "+text), 503)
+	assert.Equal(t, "its secret, without a leader", register(first, "Authorization", "Bearer "+text), 503)
 }
 
 func TestAnApplicationCannotForceItsOwnEnd(t *testing.T) {
 	h := newHost()
-	wantEqual(t, "status", statusOf(guardedHost(t, h), "POST /v1/apps/a/force-stop", "", h.app(t, "a", 1)...), 403)
+	assert.Equal(t, "status", statusOf(guardedHost(t, h), "POST /v1/apps/a/force-stop", "", h.app(t, "a", 1)...), 403)
 	a, _ := h.state.App("a")
-	wantEqual(t, "stopped", a.Stopped, false)
+	assert.Equal(t, "stopped", a.Stopped, false)
 }
 
 func TestALinkThatContainsASecretIsNotShown(t *testing.T) {

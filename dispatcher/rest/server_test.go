@@ -18,6 +18,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
@@ -25,7 +26,7 @@ import (
 func listen(t testing.TB, s *Server) string {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	assert.NoError(t, err)
 	serve(t, s, ln)
 	return ln.Addr().String()
 }
@@ -45,7 +46,7 @@ func serve(t testing.TB, s *Server, ln net.Listener) {
 func dial(t testing.TB, addr string) net.Conn {
 	t.Helper()
 	c, err := http.DefaultTransport.(*http.Transport).DialContext(t.Context(), "tcp", addr)
-	must(t, err)
+	assert.NoError(t, err)
 	t.Cleanup(func() { c.Close() })
 	return c
 }
@@ -53,7 +54,7 @@ func dial(t testing.TB, addr string) net.Conn {
 func post(t testing.TB, addr, body string) (int, string) {
 	t.Helper()
 	r, err := http.Post("http://"+addr+"/v1/submissions/create", "application/json", strings.NewReader(body))
-	must(t, err)
+	assert.NoError(t, err)
 	defer r.Body.Close()
 	text, _ := io.ReadAll(r.Body)
 	return r.StatusCode, string(text)
@@ -70,7 +71,7 @@ func TestBodiesAreLimited(t *testing.T) {
 	addr := listen(t, s)
 	req, _ := http.NewRequest(http.MethodPost, "http://"+addr+"/v1/submissions/create", io.MultiReader(strings.NewReader(big))) // chunked
 	r, err := http.DefaultClient.Do(req)
-	must(t, err)
+	assert.NoError(t, err)
 	r.Body.Close()
 	if r.StatusCode != http.StatusRequestEntityTooLarge {
 		t.Errorf("chunked: got status %d, want 413", r.StatusCode)
@@ -183,8 +184,8 @@ func TestARequestWithSeveralStepsTakesOneSlot(t *testing.T) {
 	cfg := testConfig()
 	cfg.Limits.MaxInFlight = 2
 	s := newServer(t, cfg, newNode())
-	wantEqual(t, "status", do(s, "POST", "/v1/drivers/dry-run?replace=true", minimal).Code, 200)
-	wantEqual(t, "slots in use afterwards", s.inFlight.count(), 0)
+	assert.Equal(t, "status", do(s, "POST", "/v1/drivers/dry-run?replace=true", minimal).Code, 200)
+	assert.Equal(t, "slots in use afterwards", s.inFlight.count(), 0)
 }
 
 func TestASlowBodyHoldsNoSlotAndEnds(t *testing.T) {
@@ -243,7 +244,7 @@ func TestAnotherPortLimitsEachWriteAndNotTheWholeResponse(t *testing.T) {
 		go port.Serve(ln)
 		defer port.Close()
 		r, err := http.Get("http://" + ln.addr)
-		must(t, err)
+		assert.NoError(t, err)
 		defer r.Body.Close()
 		if n, err := io.Copy(io.Discard, r.Body); n != 3*64<<10 || err != nil {
 			t.Errorf("got %d bytes, %v, want %d", n, err, 3*64<<10)
@@ -269,7 +270,7 @@ func TestALargeBodyMayWaitForAContinueOnAnOldConnection(t *testing.T) {
 		head := fmt.Sprintf("POST /v1/submissions/create HTTP/1.1\r\nHost: h\r\nContent-Length: %d\r\n", len(minimal))
 		fmt.Fprintf(c, "%s\r\n%s", head, minimal)
 		first, err := http.ReadResponse(in, nil)
-		must(t, err)
+		assert.NoError(t, err)
 		_, _ = io.Copy(io.Discard, first.Body)
 		time.Sleep(2 * cfg.Limits.WriteTimeout) // let the old deadline pass
 		fmt.Fprintf(c, "%sExpect: 100-continue\r\n\r\n", head)
@@ -357,12 +358,12 @@ func TestShutdownLetsRequestsFinish(t *testing.T) {
 func TestMetricsAreByRouteAndNotByPath(t *testing.T) {
 	reg := prometheus.NewRegistry()
 	s, err := New(testConfig(), newNode(), nil, reg)
-	must(t, err)
+	assert.NoError(t, err)
 	do(s, "POST", "/v1/submissions/create", minimal)
 	do(s, "GET", "/v1/submissions/status/x", "")
 	do(s, "BREW", "/coffee/1", "")
 	families, err := reg.Gather()
-	must(t, err)
+	assert.NoError(t, err)
 	var text strings.Builder
 	for _, f := range families {
 		for _, m := range f.Metric {
@@ -398,12 +399,12 @@ func TestAClientCertificateIsAnIdentity(t *testing.T) {
 		conf := &tls.Config{RootCAs: ca.Pool()}
 		if who != "" {
 			pair, err := tls.LoadX509KeyPair(carol.CertFile, carol.KeyFile)
-			must(t, err)
+			assert.NoError(t, err)
 			conf.Certificates = []tls.Certificate{pair}
 		}
 		transport := &http.Transport{TLSClientConfig: conf}
 		r, err := (&http.Client{Transport: transport}).Post("https://"+addr+"/v1/submissions/create", "", strings.NewReader(minimal))
-		must(t, err)
+		assert.NoError(t, err)
 		r.Body.Close()
 		transport.CloseIdleConnections()
 		if r.StatusCode != want {
@@ -423,7 +424,7 @@ func TestACertificateIsReadAgainWhenItChanges(t *testing.T) {
 	addr := listen(t, newServer(t, cfg, newNode()))
 	serial := func() *big.Int {
 		c, err := tls.Dial("tcp", addr, &tls.Config{InsecureSkipVerify: true}) //nolint:gosec // only looks at the certificate
-		must(t, err)
+		assert.NoError(t, err)
 		defer c.Close()
 		return c.ConnectionState().PeerCertificates[0].SerialNumber
 	}
@@ -438,12 +439,5 @@ func TestACertificateIsReadAgainWhenItChanges(t *testing.T) {
 		if _, err := New(cfg, newNode(), nil, nil); err == nil {
 			t.Errorf("%+v: got no error, want one", broken)
 		}
-	}
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

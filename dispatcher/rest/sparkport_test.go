@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 )
 
@@ -22,9 +23,9 @@ func sparkPort(t *testing.T, network string) (*Server, *logbuffer.Buffer, func(m
 	cfg.Auth.TrustedNetworks = []netip.Prefix{netip.MustParsePrefix(network)}
 	var log logbuffer.Buffer
 	s, err := New(cfg, newNode(), slog.New(slog.NewTextHandler(&log, nil)), nil)
-	must(t, err)
+	assert.NoError(t, err)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	assert.NoError(t, err)
 	done := make(chan error, 1)
 	go func() { done <- s.ServeSpark(ln) }()
 	client := &http.Client{Transport: &http.Transport{}}
@@ -38,10 +39,10 @@ func sparkPort(t *testing.T, network string) (*Server, *logbuffer.Buffer, func(m
 	return s, &log, func(method, path, body string) (int, string) {
 		t.Helper()
 		r, err := http.NewRequestWithContext(t.Context(), method, "http://"+ln.Addr().String()+path, strings.NewReader(body))
-		must(t, err)
+		assert.NoError(t, err)
 		r.Header.Set("Authorization", "Bearer "+annsToken)
 		reply, err := client.Do(r)
-		must(t, err)
+		assert.NoError(t, err)
 		defer reply.Body.Close()
 		text, _ := io.ReadAll(reply.Body)
 		return reply.StatusCode, string(text)

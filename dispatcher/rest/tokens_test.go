@@ -19,6 +19,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -164,7 +165,7 @@ func TestAStreamEndsWhenItsTokenBecomesInvalid(t *testing.T) {
 		h.write(id, "stdout", "x")
 		addr := listenPipe(t, guardedHost(t, h))
 		secret, err := h.CreateToken(t.Context(), &fsm.Token{Name: "ci", Role: "operate"}, 0)
-		must(t, err)
+		assert.NoError(t, err)
 		var open []*http.Response
 		for _, path := range []string{"/v1/drivers/" + id + "/logs?follow=true", "/v1/events", "/v1/apps/a/events"} {
 			r, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+addr+path, nil)
@@ -178,7 +179,7 @@ func TestAStreamEndsWhenItsTokenBecomesInvalid(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		began := time.Now()
-		must(t, h.RevokeToken(t.Context(), "ci", dispatcher.Request{}))
+		assert.NoError(t, h.RevokeToken(t.Context(), "ci", dispatcher.Request{}))
 		for _, w := range open {
 			time.AfterFunc(time.Hour, func() { w.Body.Close() })
 			if _, _ = io.Copy(io.Discard, w.Body); time.Since(began) > time.Minute {
@@ -192,7 +193,7 @@ func TestAStreamEndsWhenItsTokenBecomesInvalid(t *testing.T) {
 func (n *node) login(t *testing.T, user string, role fsm.Role) []string {
 	t.Helper()
 	text, err := n.CreateToken(t.Context(), &fsm.Token{Name: user, Role: string(role)}, 0)
-	must(t, err)
+	assert.NoError(t, err)
 	return []string{"Authorization", "Bearer " + text}
 }
 
@@ -219,16 +220,16 @@ func TestAConnectionForTasksLastsAsLongAsItsCredentials(t *testing.T) {
 		const connect = "POST /v1/apps/a/tasks"
 		lasts := func(header []string) time.Duration {
 			began := time.Now()
-			wantEqual(t, "status", statusOf(s, connect, "{}", header...), 200)
+			assert.Equal(t, "status", statusOf(s, connect, "{}", header...), 200)
 			return time.Since(began)
 		}
 		driver := h.app(t, "a", 0)
-		wantEqual(t, "with the application's secret", lasts(driver), time.Hour)
+		assert.Equal(t, "with the application's secret", lasts(driver), time.Hour)
 		time.AfterFunc(time.Second, func() {
-			wantEqual(t, "a connection beyond the limit", statusOf(s, connect, "{}", driver...), 429)
+			assert.Equal(t, "a connection beyond the limit", statusOf(s, connect, "{}", driver...), 429)
 			h.apply("", fsm.NumberRevokeToken, &fsmpb.RevokeToken{Name: "ci"})
 		})
-		wantEqual(t, "with a token that is revoked", lasts(h.login(t, "ci", fsm.RoleOperate)), time.Minute)
+		assert.Equal(t, "with a token that is revoked", lasts(h.login(t, "ci", fsm.RoleOperate)), time.Minute)
 	})
 }
 
@@ -257,7 +258,7 @@ func TestRotatedOutputEndsWhenItsTokenIsRevoked(t *testing.T) {
 	}))
 	defer server.Close()
 	c, err := client.New(client.Config{Servers: []string{server.URL}, Token: token, RetryFor: -1})
-	must(t, err)
+	assert.NoError(t, err)
 	defer c.Close()
 	var out strings.Builder
 	if err := c.Logs(t.Context(), &out, id, client.LogOptions{}); err == nil || out.Len() == 0 || strings.Contains(out.String(), "later") {

@@ -12,6 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/secret"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -59,22 +60,22 @@ func fetching(t *testing.T, h *host) (id string, download func(hash, token strin
 func TestTheFetchTokenOfADriverOpensItsOwnFilesUntilItStarts(t *testing.T) {
 	h := newHost()
 	id, download := fetching(t, h)
-	wantEqual(t, "before the launch", download(listedFile, secret.OfFetcher(id)), 404)
+	assert.Equal(t, "before the launch", download(listedFile, secret.OfFetcher(id)), 404)
 	task, _, first := h.launchWithSecrets(id)
-	wantEqual(t, "its file", download(listedFile, first), granted)
-	wantEqual(t, "another file", download(unlistedFile, first), 404)
-	wantEqual(t, "a wrong token", download(listedFile, secret.OfFetcher(task)), 404)
+	assert.Equal(t, "its file", download(listedFile, first), granted)
+	assert.Equal(t, "another file", download(unlistedFile, first), 404)
+	assert.Equal(t, "a wrong token", download(listedFile, secret.OfFetcher(task)), 404)
 
 	h.behind = h.state.View()
 	h.report(task, fsm.TaskDropped)
-	wantEqual(t, "after the end of the attempt", download(listedFile, first), 404)
+	assert.Equal(t, "after the end of the attempt", download(listedFile, first), 404)
 	task, _, second := h.launchWithSecrets(id)
-	wantEqual(t, "the earlier attempt", download(listedFile, first), 404)
-	wantEqual(t, "the next attempt", download(listedFile, second), granted)
+	assert.Equal(t, "the earlier attempt", download(listedFile, first), 404)
+	assert.Equal(t, "the next attempt", download(listedFile, second), granted)
 	h.report(task, fsm.TaskRunning)
-	wantEqual(t, "after its start", download(listedFile, second), 404)
+	assert.Equal(t, "after its start", download(listedFile, second), 404)
 	h.fail(raftstore.ErrNoLeader)
-	wantEqual(t, "without a leader", download(listedFile, first), 503)
+	assert.Equal(t, "without a leader", download(listedFile, first), 503)
 }
 
 func TestTheFetchTokenOfAnExecutorOpensItsDriversFilesUntilItStarts(t *testing.T) {
@@ -91,16 +92,16 @@ func TestTheFetchTokenOfAnExecutorOpensItsDriversFilesUntilItStarts(t *testing.T
 	}
 	key := []byte("key")
 	token := firstToken("a", "fw-"+id, key)
-	wantEqual(t, "its file", download(listedFile, token), granted)
-	wantEqual(t, "another file", download(unlistedFile, token), 404)
-	wantEqual(t, "a wrong token", download(listedFile, secret.OfExecutorFetcher([]byte("other"), "a", "0")), 404)
-	wantEqual(t, "an unknown executor", download(listedFile, secret.OfExecutorFetcher(key, "a", "7")), 404)
-	wantEqual(t, "an application without a secret", download(listedFile, firstToken("b", "fw-"+id+"-0001", nil)), 404)
-	wantEqual(t, "an application without a driver", download(listedFile, firstToken("c", "client", key)), 404)
+	assert.Equal(t, "its file", download(listedFile, token), granted)
+	assert.Equal(t, "another file", download(unlistedFile, token), 404)
+	assert.Equal(t, "a wrong token", download(listedFile, secret.OfExecutorFetcher([]byte("other"), "a", "0")), 404)
+	assert.Equal(t, "an unknown executor", download(listedFile, secret.OfExecutorFetcher(key, "a", "7")), 404)
+	assert.Equal(t, "an application without a secret", download(listedFile, firstToken("b", "fw-"+id+"-0001", nil)), 404)
+	assert.Equal(t, "an application without a driver", download(listedFile, firstToken("c", "client", key)), 404)
 	for _, state := range []fsm.TaskState{fsm.TaskRunning, fsm.TaskDropped} {
 		executor := h.launch("a")
-		wantEqual(t, "the token of another executor", download(listedFile, strings.Replace(token, "/0.", "/"+executor+".", 1)), 404)
+		assert.Equal(t, "the token of another executor", download(listedFile, strings.Replace(token, "/0.", "/"+executor+".", 1)), 404)
 		h.status("a", executor, state, "")
-		wantEqual(t, fmt.Sprint("after task state ", state), download(listedFile, secret.OfExecutorFetcher(key, "a", executor)), 404)
+		assert.Equal(t, fmt.Sprint("after task state ", state), download(listedFile, secret.OfExecutorFetcher(key, "a", executor)), 404)
 	}
 }

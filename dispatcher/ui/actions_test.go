@@ -12,6 +12,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
 
@@ -131,7 +132,7 @@ func TestSeveralDriversAreKilledInARealBrowser(t *testing.T) {
 	if killed.Load() != 4 { // all that have not ended, except the one that is being killed
 		t.Errorf("got %d requests, want 4", killed.Load())
 	}
-	wantAll(t, dom, "Kill 4 drivers?", "1 driver of 4 failed.", `<code>`+ids[fsm.DriverQueued]+`</code> queued <span class="failed">it has ended</span>`,
+	assert.Contains(t, dom, "Kill 4 drivers?", "1 driver of 4 failed.", `<code>`+ids[fsm.DriverQueued]+`</code> queued <span class="failed">it has ended</span>`,
 		`<code>`+ids[fsm.DriverRunning]+`</code> running <span class="done">Killing driver</span>`, "6 drivers selected")
 }
 
@@ -147,7 +148,7 @@ func TestAnActionWithoutALoginLinksToItInARealBrowser(t *testing.T) {
 		}
 		http.Error(w, `{"message": "Authentication is required"}`, http.StatusUnauthorized)
 	})
-	wantAll(t, between(t, dom, "<dialog", "</dialog>"), `<a href="/login?next=driver%2F`+id+`%3Fconsistency%3Dstale">log in</a>`)
+	assert.Contains(t, between(t, dom, "<dialog", "</dialog>"), `<a href="/login?next=driver%2F`+id+`%3Fconsistency%3Dstale">log in</a>`)
 }
 
 // A group has rows for only some of its drivers. "Select all" covers the others too, except for the resubmitted ones.
@@ -163,8 +164,8 @@ func TestAWholeGroupIsSelectedInARealBrowser(t *testing.T) {
 	}
 	for _, id := range []string{ids[0], ids[failures-1]} { // one with a row, and one without
 		again := b.submitRaw(&fsmpb.SubmitDriver{IdPrefix: "driver-", Name: "again", Cores: 1, Repeats: id})
-		wantAll(t, getOK(t, actingPages(b), "/driver?id="+id), `Resubmitted as <a href="./driver?id=`+again, "Run the job once more?")
-		wantAll(t, getOK(t, actingPages(b), "/driver?id="+again), `Resubmission of <a href="./driver?id=`+id)
+		assert.Contains(t, getOK(t, actingPages(b), "/driver?id="+id), `Resubmitted as <a href="./driver?id=`+again, "Run the job once more?")
+		assert.Contains(t, getOK(t, actingPages(b), "/driver?id="+again), `Resubmission of <a href="./driver?id=`+id)
 	}
 	posted := make(chan string, failures)
 	dom, _ := act(t, actingPages(b), "/drivers?q=etl&state=FAILED", `document.querySelector(".group [data-all]").click();
@@ -183,7 +184,7 @@ func TestAWholeGroupIsSelectedInARealBrowser(t *testing.T) {
 			t.Errorf("%s instead of a resubmission of %s", got, id)
 		}
 	}
-	wantAll(t, dom, "Submit 28 drivers again", "2 resubmitted", "already resubmitted as driver-other", "q=etl&amp;state=FAILED")
+	assert.Contains(t, dom, "Submit 28 drivers again", "2 resubmitted", "already resubmitted as driver-other", "q=etl&amp;state=FAILED")
 }
 
 func TestABackfillStartsWhatWasPreviewedInARealBrowser(t *testing.T) {
@@ -201,9 +202,9 @@ func TestABackfillStartsWhatWasPreviewedInARealBrowser(t *testing.T) {
 	if len(bodies) != 2 {
 		t.Fatalf("got %d requests, want a preview and a start", len(bodies))
 	}
-	wantAll(t, <-bodies, `{"from":"2026-11-22","to":"2026-11-22","missing":true,"dryRun":true}`)
-	wantAll(t, <-bodies, `{"from":"2026-11-22T02:00:00+01:00","to":"2026-11-22T02:00:00+01:00","missing":true}`)
-	wantAll(t, dom, "This starts 1 run", "2026-11-22 01:00:00 +01:00 (unknown, left out)")
+	assert.Contains(t, <-bodies, `{"from":"2026-11-22","to":"2026-11-22","missing":true,"dryRun":true}`)
+	assert.Contains(t, <-bodies, `{"from":"2026-11-22T02:00:00+01:00","to":"2026-11-22T02:00:00+01:00","missing":true}`)
+	assert.Contains(t, dom, "This starts 1 run", "2026-11-22 01:00:00 +01:00 (unknown, left out)")
 }
 
 func TestApplicationsAreStoppedAndQueuesPausedInARealBrowser(t *testing.T) {

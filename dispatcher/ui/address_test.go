@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestPagesRefuseAQueryThatWouldLoseAFilter(t *testing.T) {
@@ -17,7 +18,7 @@ func TestPagesRefuseAQueryThatWouldLoseAFilter(t *testing.T) {
 		if status != http.StatusBadRequest {
 			t.Errorf("%s: got status %d, want 400", page, status)
 		}
-		wantNone(t, body, "data-post")
+		assert.NotContains(t, body, "data-post")
 	}
 }
 
@@ -27,9 +28,9 @@ func TestSelectAllSaysThatMoreDriversMatch(t *testing.T) {
 		b.submitRaw(&fsmpb.SubmitDriver{IdPrefix: "driver-", Name: "etl", Cores: 1})
 	}
 	for _, page := range []string{"/drivers?state=QUEUED", "/"} {
-		wantAll(t, getOK(t, actingPages(b), page), `data-partial="more drivers match"`, "Select all on this page; more drivers match")
+		assert.Contains(t, getOK(t, actingPages(b), page), `data-partial="more drivers match"`, "Select all on this page; more drivers match")
 	}
-	wantNone(t, getOK(t, actingPages(b), "/drivers?limit=200"), "data-partial")
+	assert.NotContains(t, getOK(t, actingPages(b), "/drivers?limit=200"), "data-partial")
 }
 
 func TestRedirectsKeepThePrefixOfAProxy(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node/agents"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
 
@@ -53,7 +54,7 @@ func TestTheAgentsPageShowsFreeResourcesAndWhyTheyAreUnused(t *testing.T) {
 	b := newBackend(t)
 	ids := b.full()
 	cfg := testConfig()
-	wantNone(t, getOK(t, b.pages(cfg), "/"), ">Agents<")
+	assert.NotContains(t, getOK(t, b.pages(cfg), "/"), ">Agents<")
 	if code, _ := get(t, b.pages(cfg), "/agents"); code != http.StatusNotFound {
 		t.Errorf("without agents: got %d, want 404", code)
 	}
@@ -63,18 +64,18 @@ func TestTheAgentsPageShowsFreeResourcesAndWhyTheyAreUnused(t *testing.T) {
 	row := func(i int) string {
 		return between(t, page, fmt.Sprintf(`<tr id="agent-11111111-2222-3333-4444-555555555555-S%d"`, i), "</tr>")
 	}
-	wantAll(t, page, ">Agents<", "120", `ACTIVE <b>117</b>`, `DRAINING <b>1</b>`, `EXCLUDED <b>1</b>`, "% in use", "Next →", "often=true")
-	wantAll(t, row(0), "<b>12</b> of 16 in use", "driver?id="+ids[fsm.DriverRunning], "3 drivers", "3 ours, 9 others, 4 free", "rack:a")
-	wantAll(t, getOK(t, p, "/agents?q=agent-4.example"), `excluded by <a href="./app?id=notebook">notebook</a>: 2 executors failed there`)
-	wantAll(t, getOK(t, p, "/agents?q=agent-2.example"),
+	assert.Contains(t, page, ">Agents<", "120", `ACTIVE <b>117</b>`, `DRAINING <b>1</b>`, `EXCLUDED <b>1</b>`, "% in use", "Next →", "often=true")
+	assert.Contains(t, row(0), "<b>12</b> of 16 in use", "driver?id="+ids[fsm.DriverRunning], "3 drivers", "3 ours, 9 others, 4 free", "rack:a")
+	assert.Contains(t, getOK(t, p, "/agents?q=agent-4.example"), `excluded by <a href="./app?id=notebook">notebook</a>: 2 executors failed there`)
+	assert.Contains(t, getOK(t, p, "/agents?q=agent-2.example"),
 		"maintenance planned from 2026-11-22 12:24:17 to 2026-11-22 13:24:17", "4 unavailable, 0 free")
-	wantAll(t, getOK(t, p, "/agents?q=agent-3.example"), "8 cpus reserved for role etl", "GPUs: 1 of 2 free",
+	assert.Contains(t, getOK(t, p, "/agents?q=agent-3.example"), "8 cpus reserved for role etl", "GPUs: 1 of 2 free",
 		"<b>12</b> of 24 in use", "8 unavailable, 4 free")
-	wantAll(t, getOK(t, p, "/agents?q=S0"), "<details open>")
-	wantAll(t, getOK(t, p, "/agents?state=UNREACHABLE"), "host unknown", "since")
-	wantAll(t, getOK(t, p, "/agents?q=nowhere"), "No agents match")
+	assert.Contains(t, getOK(t, p, "/agents?q=S0"), "<details open>")
+	assert.Contains(t, getOK(t, p, "/agents?state=UNREACHABLE"), "host unknown", "since")
+	assert.Contains(t, getOK(t, p, "/agents?q=nowhere"), "No agents match")
 	next := between(t, page, `<a rel="next" href="./`, `"`)
-	wantAll(t, getOK(t, p, "/"+strings.ReplaceAll(next, "&amp;", "&")), "First", "Next →")
+	assert.Contains(t, getOK(t, p, "/"+strings.ReplaceAll(next, "&amp;", "&")), "First", "Next →")
 	for _, bad := range []string{"state=BROKEN", "cursor=%21", "q=" + strings.Repeat("x", 201)} {
 		if code, body := get(t, p, "/agents?"+bad); code != http.StatusBadRequest || !strings.Contains(body, "All agents") {
 			t.Errorf("%s: got %d, want 400 and a link to all agents:\n%s", bad, code, body)
@@ -82,5 +83,5 @@ func TestTheAgentsPageShowsFreeResourcesAndWhyTheyAreUnused(t *testing.T) {
 	}
 
 	cfg.Agents = b.agents(0, errors.New("the Mesos master: connection refused"))
-	wantAll(t, getOK(t, b.pages(cfg), "/agents"), "connection refused", "based on the cluster&#39;s log", ids[fsm.DriverRunning], "UNKNOWN")
+	assert.Contains(t, getOK(t, b.pages(cfg), "/agents"), "connection refused", "based on the cluster&#39;s log", ids[fsm.DriverRunning], "UNKNOWN")
 }

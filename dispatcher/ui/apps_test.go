@@ -9,6 +9,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // hosted are the applications of a test; each has all executors.
@@ -54,27 +55,27 @@ func TestAnApplicationWithoutExecutorsComesFirstAndSaysWhy(t *testing.T) {
 	b := newBackend(t)
 	b.waiting = &api.Placement{Reason: "0 of 3 agents have 8 cpus free"}
 	cfg := testConfig()
-	wantNone(t, getOK(t, b.pages(cfg), "/"), "Applications")
+	assert.NotContains(t, getOK(t, b.pages(cfg), "/"), "Applications")
 	cfg.Applications = someApps()
 	p := b.pages(cfg)
 	list := getOK(t, p, "/apps")
 	if first, second, third := strings.Index(list, "app?id=starving"), strings.Index(list, "app?id=served"), strings.Index(list, "app?id=over"); first < 0 || first > second || second > third {
 		t.Errorf("got starving, served and over at offsets %d, %d and %d, want them in this order", first, second, third)
 	}
-	wantAll(t, list, "0 of 2 executors running: all agents are excluded", "2 of 2 executors running", "stopped on request of ann")
-	wantNone(t, getOK(t, p, "/apps?q=ETL"), "starving")
+	assert.Contains(t, list, "0 of 2 executors running: all agents are excluded", "2 of 2 executors running", "stopped on request of ann")
+	assert.NotContains(t, getOK(t, p, "/apps?q=ETL"), "starving")
 
-	wantAll(t, getOK(t, p, "/app?id=starving"), "Waiting for executors: <span>0 of 3 agents have 8 cpus free")
+	assert.Contains(t, getOK(t, p, "/app?id=starving"), "Waiting for executors: <span>0 of 3 agents have 8 cpus free")
 	page := getOK(t, p, "/app?id=served")
-	wantNone(t, page, "Waiting for executors")
-	wantAll(t, page, `href="http://h:4040"`)
-	wantAll(t, getOK(t, p, "/app?id=over"), `href="http://h/history/fw-0"`)
-	wantAll(t, page, `href="./app?executor=1&amp;id=served#output"`, "Command exited with status 137")
+	assert.NotContains(t, page, "Waiting for executors")
+	assert.Contains(t, page, `href="http://h:4040"`)
+	assert.Contains(t, getOK(t, p, "/app?id=over"), `href="http://h/history/fw-0"`)
+	assert.Contains(t, page, `href="./app?executor=1&amp;id=served#output"`, "Command exited with status 137")
 	if strings.Index(page, ">h2<") > strings.Index(page, ">h1<") {
 		t.Error("an executor that has ended comes before one that runs")
 	}
-	wantNone(t, page, "/logs")
-	wantAll(t, getOK(t, p, "/app?id=served&executor=1"), `href="./v1/apps/served/executors/1/logs?stream=stderr&amp;tail=10000"`,
+	assert.NotContains(t, page, "/logs")
+	assert.Contains(t, getOK(t, p, "/app?id=served&executor=1"), `href="./v1/apps/served/executors/1/logs?stream=stderr&amp;tail=10000"`,
 		"Output of executor 1 on h2", `href="http://mesos.example/#/agents/a2/frameworks/fw-1/executors/1/browse"`)
 	if code, page := get(t, p, "/app?id=served&executor=9"); code != 404 || !strings.Contains(page, "Cannot find executor 9 of served") {
 		t.Errorf("got %d %s, want 404 with %q", code, page, "Cannot find executor 9 of served")
@@ -96,9 +97,9 @@ func TestADriverAndItsApplicationsLinkToEachOther(t *testing.T) {
 	cfg.Applications = hosted{apps: []api.AppStatus{{ID: "second", DriverID: id}}}
 	p := b.pages(cfg)
 	page := getOK(t, p, "/driver?id="+id)
-	wantAll(t, page, `href="./app?id=first"`, `href="./app?id=second"`)
-	wantNone(t, page, "app?id=other")
-	wantAll(t, getOK(t, p, "/app?id=second"), `href="./driver?id=`+id+`"`)
+	assert.Contains(t, page, `href="./app?id=first"`, `href="./app?id=second"`)
+	assert.NotContains(t, page, "app?id=other")
+	assert.Contains(t, getOK(t, p, "/app?id=second"), `href="./driver?id=`+id+`"`)
 }
 
 func TestExecutorCountsAreSummarized(t *testing.T) {

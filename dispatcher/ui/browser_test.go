@@ -22,6 +22,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
 
@@ -116,8 +117,8 @@ func TestPagesRenderWithoutErrorsInARealBrowser(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			picture := filepath.Join(t.TempDir(), "page.png")
 			dom, log := browse(t, chromium, tc.address, "--dump-dom", "--screenshot="+picture, "--window-size=1440,1400")
-			wantAll(t, dom, tc.want...)
-			wantAll(t, dom, `data-htmx-powered="true"`) // the scripts have run
+			assert.Contains(t, dom, tc.want...)
+			assert.Contains(t, dom, `data-htmx-powered="true"`) // the scripts have run
 			for _, line := range complaints(log) {
 				t.Errorf("the browser reported: %s", line)
 			}
@@ -204,8 +205,8 @@ func TestPagesAreLiveInARealBrowser(t *testing.T) {
 	}))
 	defer server.Close()
 	dom, _ := browse(t, chromium, server.URL+"/", "--dump-dom")
-	wantAll(t, dom, "newcomer", "This node is not responding", `href="http://10.0.0.2:8081/">Open on n2`)
-	wantNone(t, dom, "No driver has been submitted yet")
+	assert.Contains(t, dom, "newcomer", "This node is not responding", `href="http://10.0.0.2:8081/">Open on n2`)
+	assert.NotContains(t, dom, "No driver has been submitted yet")
 	if strings.Contains(between(t, dom, `<p id="unreachable"`, ">"), "hidden") {
 		t.Error("the page does not say that its node is gone")
 	}
@@ -259,8 +260,8 @@ func TestAPageOverTheStreamLimitSaysSoInARealBrowser(t *testing.T) {
 	}))
 	defer server.Close()
 	dom, _ := browse(t, chromium, server.URL+"/", "--dump-dom")
-	wantAll(t, dom, "No driver has been submitted yet", `<p id="crowded" class="alert" role="status">`)
-	wantNone(t, dom, `{"message"`)
+	assert.Contains(t, dom, "No driver has been submitted yet", `<p id="crowded" class="alert" role="status">`)
+	assert.NotContains(t, dom, `{"message"`)
 	if !strings.Contains(between(t, dom, `<p id="unreachable"`, ">"), "hidden") {
 		t.Error("the page says that its node does not respond")
 	}

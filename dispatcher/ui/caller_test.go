@@ -10,6 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestVisitorsOfReadOnlyPagesNeedCredentialsToFindSecrets(t *testing.T) {
@@ -74,11 +75,11 @@ func TestVisitorsGetOnlyTheButtonsThatTheyMayUse(t *testing.T) {
 		}
 	}
 	cfg.AppAndQueueActions = false
-	wantNone(t, getOK(t, b.pages(cfg), "/apps"), `data-method="DELETE"`)
-	wantNone(t, getOK(t, b.pages(cfg), "/queues"), "v1/quotas")
+	assert.NotContains(t, getOK(t, b.pages(cfg), "/apps"), `data-method="DELETE"`)
+	assert.NotContains(t, getOK(t, b.pages(cfg), "/queues"), "v1/quotas")
 	cfg.Actions, cfg.AppAndQueueActions = false, true
 	for _, o := range offers {
-		wantNone(t, getOK(t, b.pages(cfg), o.target), o.text)
+		assert.NotContains(t, getOK(t, b.pages(cfg), o.target), o.text)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestTheOverviewShowsCapacityAndWhatUsesIt(t *testing.T) {
@@ -28,10 +29,10 @@ func TestTheOverviewShowsCapacityAndWhatUsesIt(t *testing.T) {
 	}
 	p := b.pages(cfg)
 	page := getOK(t, p, "/")
-	wantAll(t, between(t, page, "gauge-Cores", "</div>"), "<b>25</b> of 50 in use", "50 %", "queue=%3Cq5%3E", "&lt;q5&gt;</a> <b>6</b>",
+	assert.Contains(t, between(t, page, "gauge-Cores", "</div>"), "<b>25</b> of 50 in use", "50 %", "queue=%3Cq5%3E", "&lt;q5&gt;</a> <b>6</b>",
 		"other queues</a> <b>3</b>", "other frameworks <b>4</b>", "unavailable <b>5</b>", "free <b>20</b>", `class="free" x="600" width="400"`)
-	wantAll(t, between(t, page, "gauge-Memory", "</div>"), "<b>9 GiB</b> of 64 GiB in use", "<b>1.5 GiB</b>", "free <b>55 GiB</b>")
-	wantAll(t, between(t, page, "gauge-GPUs", "</div>"), "<b>1</b> of 2 in use")
+	assert.Contains(t, between(t, page, "gauge-Memory", "</div>"), "<b>9 GiB</b> of 64 GiB in use", "<b>1.5 GiB</b>", "free <b>55 GiB</b>")
+	assert.Contains(t, between(t, page, "gauge-GPUs", "</div>"), "<b>1</b> of 2 in use")
 	getOK(t, p, "/")
 	if asked != 1 {
 		t.Errorf("two views listed the agents %d times, want once", asked)
@@ -39,8 +40,8 @@ func TestTheOverviewShowsCapacityAndWhatUsesIt(t *testing.T) {
 
 	cfg.Agents = b.agents(0, errors.New("connection refused"))
 	page = between(t, getOK(t, b.pages(cfg), "/"), "gauge-Cores", "</div>")
-	wantAll(t, page, "<b>21</b> in use", "Mesos has not reported any capacity")
-	wantNone(t, page, "free")
+	assert.Contains(t, page, "<b>21</b> in use", "Mesos has not reported any capacity")
+	assert.NotContains(t, page, "free")
 }
 
 func TestTheOverviewDoesNotWaitForASilentMesos(t *testing.T) {
@@ -49,7 +50,7 @@ func TestTheOverviewDoesNotWaitForASilentMesos(t *testing.T) {
 		<-ctx.Done()
 		return api.AgentList{FromLog: true}, nil
 	}
-	wantAll(t, getOK(t, newBackend(t).pages(cfg), "/"), "Mesos has not reported any capacity")
+	assert.Contains(t, getOK(t, newBackend(t).pages(cfg), "/"), "Mesos has not reported any capacity")
 }
 
 func TestOldCapacityIsMarked(t *testing.T) {
@@ -57,7 +58,7 @@ func TestOldCapacityIsMarked(t *testing.T) {
 	cfg.Agents = func(context.Context, url.Values) (api.AgentList, error) {
 		return api.AgentList{Problem: "timeout", AsOf: time.UnixMilli(testStart), Resources: []api.AgentResource{{Name: "cpus", Total: 1}}}, nil
 	}
-	wantAll(t, between(t, getOK(t, newBackend(t).pages(cfg), "/"), "Capacity as of", "</p>"), "2026-11-22 11:24:17")
+	assert.Contains(t, between(t, getOK(t, newBackend(t).pages(cfg), "/"), "Capacity as of", "</p>"), "2026-11-22 11:24:17")
 }
 
 func TestWholePercentagesAreExact(t *testing.T) {

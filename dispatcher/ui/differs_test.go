@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -38,12 +39,12 @@ func TestPagesNameANodeWhoseStateDiffers(t *testing.T) {
 	p := b.pages(testConfig())
 	for _, target := range []string{"/", "/drivers", "/timeline", "/queues", "/cluster"} {
 		page := getOK(t, p, target)
-		wantAll(t, between(t, page, `<div class="alert serious"`, "</div>"), "Node n2:", problem, "Repair a node whose state differs")
-		wantAll(t, page, `class="health bad`)
-		wantNone(t, page, "Node n1:", "Node n3:")
+		assert.Contains(t, between(t, page, `<div class="alert serious"`, "</div>"), "Node n2:", problem, "Repair a node whose state differs")
+		assert.Contains(t, page, `class="health bad`)
+		assert.NotContains(t, page, "Node n1:", "Node n3:")
 	}
 	page := getOK(t, p, "/cluster")
 	for id, want := range map[string][]string{"n1": {">healthy<"}, "n2": {">unhealthy<", problem}, "n3": {">healthy<"}} {
-		wantAll(t, between(t, page, `data-label="Node"><b>`+id, "</tr>"), want...)
+		assert.Contains(t, between(t, page, `data-label="Node"><b>`+id, "</tr>"), want...)
 	}
 }

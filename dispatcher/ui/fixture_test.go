@@ -277,24 +277,6 @@ func getOK(t testing.TB, h http.Handler, target string) string {
 	return body
 }
 
-func wantAll(t *testing.T, page string, parts ...string) {
-	t.Helper()
-	for _, part := range parts {
-		if !strings.Contains(page, part) {
-			t.Errorf("the page has no %q", part)
-		}
-	}
-}
-
-func wantNone(t *testing.T, page string, parts ...string) {
-	t.Helper()
-	for _, part := range parts {
-		if strings.Contains(page, part) {
-			t.Errorf("the page has %q, want it absent", part)
-		}
-	}
-}
-
 // between returns the part of a page between two texts.
 func between(t *testing.T, page, from, to string) string {
 	t.Helper()

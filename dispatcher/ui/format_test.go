@@ -10,6 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestDurationsAreFormattedInReadableUnits(t *testing.T) {
@@ -122,9 +123,9 @@ func TestTheTimeLimitOfAFailedRunIsFormatted(t *testing.T) {
 	b.report(b.launch(run("broken")), fsm.TaskFailed, "gave up, code 1h0m0s", 0)
 	p := b.pages(testConfig())
 	for _, target := range []string{"/", "/schedules", "/schedule?id=late"} {
-		wantAll(t, getOK(t, p, target), "failed: it has waited for its maximum time of 1 h<")
+		assert.Contains(t, getOK(t, p, target), "failed: it has waited for its maximum time of 1 h<")
 	}
-	wantAll(t, getOK(t, p, "/schedules"), "failed: gave up, code 1h0m0s<")
+	assert.Contains(t, getOK(t, p, "/schedules"), "failed: gave up, code 1h0m0s<")
 }
 
 func TestTheTimeoutOfAnExpiredApplicationIsFormatted(t *testing.T) {
@@ -135,7 +136,7 @@ func TestTheTimeoutOfAnExpiredApplicationIsFormatted(t *testing.T) {
 	}}
 	p := newBackend(t).pages(cfg)
 	for id, want := range map[string]string{"silent": "not heard of for 10 min; stopped by job 30s<", "stopped": "idle for 10m0s<"} {
-		wantAll(t, getOK(t, p, "/apps"), want)
-		wantAll(t, getOK(t, p, "/app?id="+id), want)
+		assert.Contains(t, getOK(t, p, "/apps"), want)
+		assert.Contains(t, getOK(t, p, "/app?id="+id), want)
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // Every heading, column and field of Spark's pages (3.5.1), with its content
@@ -26,7 +27,7 @@ func TestPagesShowEveryFieldThatSparkShows(t *testing.T) {
 	ids := b.full()
 	p := b.pages(testConfig())
 	index := getOK(t, p, "/")
-	wantAll(t, index, "<title>Spark Drivers for Mesos cluster</title>", "Mesos Framework ID: <code>"+testFramework)
+	assert.Contains(t, index, "<title>Spark Drivers for Mesos cluster</title>", "Mesos Framework ID: <code>"+testFramework)
 	for heading, want := range map[string]struct {
 		state  fsm.DriverState
 		detail string
@@ -38,11 +39,11 @@ func TestPagesShowEveryFieldThatSparkShows(t *testing.T) {
 	} {
 		part := between(t, index, heading, "</section>")
 		for _, name := range []string{"Driver ID", "Driver Resources", "State"} {
-			wantAll(t, part, ">"+name+"</a></th>")
+			assert.Contains(t, part, ">"+name+"</a></th>")
 		}
-		wantAll(t, between(t, part, `driver?id=`+ids[want.state]+`"`, "</tr>"), ">1 cpu, 1.4 GiB<", ">"+want.detail+"<")
+		assert.Contains(t, between(t, part, `driver?id=`+ids[want.state]+`"`, "</tr>"), ">1 cpu, 1.4 GiB<", ">"+want.detail+"<")
 	}
-	wantAll(t, between(t, index, `driver?id=`+ids[fsm.DriverFinished]+`"`, "</tr>"), ">ran for 1 s<")
+	assert.Contains(t, between(t, index, `driver?id=`+ids[fsm.DriverFinished]+`"`, "</tr>"), ">ran for 1 s<")
 
 	for state, status := range map[fsm.DriverState]string{
 		fsm.DriverRunning: "State: TASK_RUNNING, Source: SOURCE_EXECUTOR, Time: ",
@@ -51,13 +52,13 @@ func TestPagesShowEveryFieldThatSparkShows(t *testing.T) {
 			"Source: SOURCE_EXECUTOR, Reason: REASON_COMMAND_EXECUTOR_FAILED, Time: ",
 	} {
 		id := ids[state]
-		wantAll(t, getOK(t, p, "/driver?id="+id), testAgent, status,
+		assert.Contains(t, getOK(t, p, "/driver?id="+id), testAgent, status,
 			`href="http://history.example:18080/history/`+testFramework+"-"+id+`"`,
 			`href="http://mesos.example/#/agents/`+testAgent+"/frameworks/"+testFramework+"/executors/"+id+`/browse"`)
 	}
 
 	page := getOK(t, p, "/driver?id="+ids[fsm.DriverRetrying])
-	wantAll(t, page, "<title>RETRYING retrying – Details for Job "+ids[fsm.DriverRetrying]+"</title>", "Driver state information for driver id",
+	assert.Contains(t, page, "<title>RETRYING retrying – Details for Job "+ids[fsm.DriverRetrying]+"</title>", "Driver state information for driver id",
 		"Back to Drivers", "Driver state: ", ">RETRYING<")
 	for heading, want := range map[string]map[string]string{
 		"Driver properties": {"Name": "retrying", "Id": ids[fsm.DriverRetrying], "Cores": "1.0", "Queue": "default",
@@ -74,7 +75,7 @@ func TestPagesShowEveryFieldThatSparkShows(t *testing.T) {
 		part := between(t, page, ">"+heading+"</h2>", "</section>")
 		for name, value := range want {
 			cell := between(t, part, `<th scope="row">`+name+`</th><td>`, "</td>")
-			wantAll(t, cell, value)
+			assert.Contains(t, cell, value)
 		}
 	}
 }
@@ -86,9 +87,9 @@ func TestTimesHaveAReadableAndAnISOForm(t *testing.T) {
 	b.nowMs += 3 * time.Minute.Milliseconds()
 	p := b.pages(testConfig())
 	at := time.UnixMilli(b.nowMs).UTC().Add(-3 * time.Minute)
-	wantAll(t, getOK(t, p, "/driver?id="+id), `<time datetime="`+at.Format("2006-01-02T15:04:05.000Z")+`">`+at.Format("2006-01-02 15:04:05")+
+	assert.Contains(t, getOK(t, p, "/driver?id="+id), `<time datetime="`+at.Format("2006-01-02T15:04:05.000Z")+`">`+at.Format("2006-01-02 15:04:05")+
 		`</time> <span class="age">3 min ago</span>`)
-	wantAll(t, getOK(t, p, "/"), ">"+at.Format(time.DateTime)+`</time> <span class="age">3 min ago</span>`)
+	assert.Contains(t, getOK(t, p, "/"), ">"+at.Format(time.DateTime)+`</time> <span class="age">3 min ago</span>`)
 }
 
 func TestEveryDriverShowsItsExactStateAndReason(t *testing.T) {
@@ -98,11 +99,11 @@ func TestEveryDriverShowsItsExactStateAndReason(t *testing.T) {
 	p := b.pages(testConfig())
 	for state, id := range ids {
 		page := getOK(t, p, "/driver/"+id)
-		wantAll(t, between(t, page, "Driver state: ", "</section>"), `class="badge `+string(state)+`"`, meaning[state][:20])
+		assert.Contains(t, between(t, page, "Driver state: ", "</section>"), `class="badge `+string(state)+`"`, meaning[state][:20])
 	}
-	wantAll(t, getOK(t, p, "/driver/"+ids[fsm.DriverFailed]), "Command exited with status 1")
-	wantAll(t, getOK(t, p, "/driver/"+ids[fsm.DriverKilled]), "killed on request of bob", "The driver has not been launched.")
-	wantAll(t, getOK(t, p, "/driver/"+ids[fsm.DriverQueued]), "0 of 3 agents have rack:z", "It needs 1 cpu, 1.4 GiB on one agent")
+	assert.Contains(t, getOK(t, p, "/driver/"+ids[fsm.DriverFailed]), "Command exited with status 1")
+	assert.Contains(t, getOK(t, p, "/driver/"+ids[fsm.DriverKilled]), "killed on request of bob", "The driver has not been launched.")
+	assert.Contains(t, getOK(t, p, "/driver/"+ids[fsm.DriverQueued]), "0 of 3 agents have rack:z", "It needs 1 cpu, 1.4 GiB on one agent")
 }
 
 func TestStderrExplainsAFailure(t *testing.T) {
@@ -111,8 +112,8 @@ func TestStderrExplainsAFailure(t *testing.T) {
 	b.apply(fsm.NumberRecordFailure, &fsmpb.RecordFailure{TaskId: id, Failure: &fsm.Failure{Reason: "java.lang.Error: <b>", Stderr: "java.lang.Error: <b>\n\tat Main"}})
 	p := b.pages(testConfig())
 	page := getOK(t, p, "/driver/"+id)
-	wantAll(t, page, "Command exited with status 1: java.lang.Error: &lt;b&gt;", "java.lang.Error: &lt;b&gt;\n\tat Main</pre>")
-	wantAll(t, getOK(t, p, "/drivers?state=FAILED"), "java.lang.Error: &lt;b&gt;")
+	assert.Contains(t, page, "Command exited with status 1: java.lang.Error: &lt;b&gt;", "java.lang.Error: &lt;b&gt;\n\tat Main</pre>")
+	assert.Contains(t, getOK(t, p, "/drivers?state=FAILED"), "java.lang.Error: &lt;b&gt;")
 }
 
 func TestEveryAttemptHasItsOwnLinks(t *testing.T) {
@@ -120,7 +121,7 @@ func TestEveryAttemptHasItsOwnLinks(t *testing.T) {
 	id := b.full()[fsm.DriverRetrying]
 	page := getOK(t, b.pages(testConfig()), "/driver?id="+id)
 	for _, task := range []string{id, id + "-retry-1", id + "-retry-2"} {
-		wantAll(t, page, "/frameworks/"+testFramework+"/executors/"+task+"/browse", "/history/"+testFramework+"-"+task+`"`)
+		assert.Contains(t, page, "/frameworks/"+testFramework+"/executors/"+task+"/browse", "/history/"+testFramework+"-"+task+`"`)
 	}
 }
 
@@ -131,10 +132,10 @@ func TestADriverThatRanLinksToItsOutput(t *testing.T) {
 		return `<a href="` + root + `v1/drivers/` + ids[state] + `/logs?stream=stderr&amp;tail=10000">`
 	}
 	p := b.pages(testConfig())
-	wantAll(t, getOK(t, p, "/driver?id="+ids[fsm.DriverFailed]), link("./", fsm.DriverFailed))
-	wantAll(t, getOK(t, p, "/driver/"+ids[fsm.DriverRunning]), link("../", fsm.DriverRunning))
-	wantAll(t, getOK(t, p, "/driver?id="+ids[fsm.DriverRetrying]), `<a href="./v1/drivers/`+ids[fsm.DriverRetrying]+`/logs?attempt=2&amp;tail=10000&amp;stream=stderr">`)
-	wantNone(t, getOK(t, p, "/driver?id="+ids[fsm.DriverQueued]), "/logs")
+	assert.Contains(t, getOK(t, p, "/driver?id="+ids[fsm.DriverFailed]), link("./", fsm.DriverFailed))
+	assert.Contains(t, getOK(t, p, "/driver/"+ids[fsm.DriverRunning]), link("../", fsm.DriverRunning))
+	assert.Contains(t, getOK(t, p, "/driver?id="+ids[fsm.DriverRetrying]), `<a href="./v1/drivers/`+ids[fsm.DriverRetrying]+`/logs?attempt=2&amp;tail=10000&amp;stream=stderr">`)
+	assert.NotContains(t, getOK(t, p, "/driver?id="+ids[fsm.DriverQueued]), "/logs")
 }
 
 func TestLastFailedStatusIsThatOfTheAttemptThatFailed(t *testing.T) {
@@ -142,8 +143,8 @@ func TestLastFailedStatusIsThatOfTheAttemptThatFailed(t *testing.T) {
 	id := b.full()[fsm.DriverRetrying]
 	b.report(b.launch(id), fsm.TaskRunning, "", -1)
 	page := getOK(t, b.pages(testConfig()), "/driver?id="+id)
-	wantAll(t, between(t, page, "Last failed status", "</tr>"), "TASK_FAILED", id+"-retry-2")
-	wantAll(t, between(t, page, "Last Task Status", "</tr>"), "TASK_RUNNING", id+"-retry-3")
+	assert.Contains(t, between(t, page, "Last failed status", "</tr>"), "TASK_FAILED", id+"-retry-2")
+	assert.Contains(t, between(t, page, "Last Task Status", "</tr>"), "TASK_RUNNING", id+"-retry-3")
 }
 
 // After a reset, the dispatcher has a new framework id, but older attempts keep
@@ -155,7 +156,7 @@ func TestSandboxLinksSurviveAFrameworkReset(t *testing.T) {
 	b.apply(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkRemove, FrameworkId: testFramework})
 	b.apply(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkReset})
 	b.apply(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "new-0001"})
-	wantAll(t, getOK(t, b.pages(testConfig()), "/driver?id="+id), "/frameworks/"+testFramework+"/executors/"+id+"/browse")
+	assert.Contains(t, getOK(t, b.pages(testConfig()), "/driver?id="+id), "/frameworks/"+testFramework+"/executors/"+id+"/browse")
 }
 
 func TestLinksToUnconfiguredServersAreOmitted(t *testing.T) {
@@ -165,7 +166,7 @@ func TestLinksToUnconfiguredServersAreOmitted(t *testing.T) {
 	cfg.HistoryServerURL, cfg.ProxyBaseURL = "", ""
 	p := b.pages(cfg)
 	for _, path := range []string{"/", "/driver?id=" + id} {
-		wantNone(t, getOK(t, p, path), "/browse", "/history/")
+		assert.NotContains(t, getOK(t, p, path), "/browse", "/history/")
 	}
 }
 
@@ -182,12 +183,12 @@ func TestSecretsAreHidden(t *testing.T) {
 	d.Command = "curl -H 'Token: s3cr3t-j' http://x"
 	id := b.submit(d)
 	page := getOK(t, b.pages(testConfig()), "/driver?id="+id)
-	wantNone(t, page, "s3cr3t", "hunter2")
-	wantAll(t, page, "*********(redacted)", "plain", "-Dmine=yours", "spark.ssl.keyPassword", "--token=*")
+	assert.NotContains(t, page, "s3cr3t", "hunter2")
+	assert.Contains(t, page, "*********(redacted)", "plain", "-Dmine=yours", "spark.ssl.keyPassword", "--token=*")
 
 	b.secret = regexp.MustCompile("(?i)app[.]name")
 	page = getOK(t, b.pages(testConfig()), "/driver?id="+id)
-	wantAll(t, page, "hunter2", "-Dspark.app.name=*********(redacted)")
+	assert.Contains(t, page, "hunter2", "-Dspark.app.name=*********(redacted)")
 }
 
 func TestUntrustedTextIsEscaped(t *testing.T) {
@@ -212,14 +213,14 @@ func TestUntrustedTextIsEscaped(t *testing.T) {
 		"/driver/" + url.PathEscape(odd), "/driver?id=" + url.QueryEscape(attack), "/drivers?q=" + url.QueryEscape(attack),
 		"/drivers?state=" + url.QueryEscape(attack), "/?consistency=" + url.QueryEscape(attack), "/nowhere/" + url.PathEscape(attack)} {
 		_, page := get(t, p, target)
-		wantNone(t, page, "<script>", "<img src=x", `href="javascript:`, "ZgotmplZ")
+		assert.NotContains(t, page, "<script>", "<img src=x", `href="javascript:`, "ZgotmplZ")
 	}
 	// The list links to the page of the unusual id.
 	link := regexp.MustCompile(`href="\./(driver\?id=x[^"]*)"`).FindStringSubmatch(getOK(t, p, "/drivers"))
 	if link == nil {
 		t.Fatal("no link to the unusual id")
 	}
-	wantAll(t, getOK(t, p, "/"+link[1]), "x&#34;&gt;&lt;script&gt;alert(4)&amp;#?")
+	assert.Contains(t, getOK(t, p, "/"+link[1]), "x&#34;&gt;&lt;script&gt;alert(4)&amp;#?")
 }
 
 func TestPagesSetHeadersAndRefuseBadRequests(t *testing.T) {
@@ -286,19 +287,19 @@ func TestPagesSayHowCurrentTheyAre(t *testing.T) {
 	cfg.NodeID = "n2"
 	p := b.pages(cfg)
 	page := getOK(t, p, "/")
-	wantAll(t, page, "from node <b>n2</b> (follower of <b>n1</b>)", "The latest changes may be missing.", "consistency=linearizable")
+	assert.Contains(t, page, "from node <b>n2</b> (follower of <b>n1</b>)", "The latest changes may be missing.", "consistency=linearizable")
 	if b.linearized.Load() != 0 {
 		t.Error("a page asked the leader unnecessarily")
 	}
-	wantAll(t, getOK(t, p, "/?consistency=linearizable"), "It includes everything that was acknowledged before.")
+	assert.Contains(t, getOK(t, p, "/?consistency=linearizable"), "It includes everything that was acknowledged before.")
 
 	b.fresh = errors.New("no leader")
 	code, page := get(t, p, "/driver?id=x&consistency=linearizable")
 	if code != http.StatusServiceUnavailable {
 		t.Errorf("got status %d, want 503", code)
 	}
-	wantAll(t, page, "needs the leader", `href="./driver?id=x"`)
-	wantAll(t, getOK(t, p, "/"), "Queued Drivers")
+	assert.Contains(t, page, "needs the leader", `href="./driver?id=x"`)
+	assert.Contains(t, getOK(t, p, "/"), "Queued Drivers")
 }
 
 func TestAlertsSayWhatIsWrongAndWhatToDo(t *testing.T) {
@@ -331,11 +332,11 @@ func TestAlertsSayWhatIsWrongAndWhatToDo(t *testing.T) {
 			b := newBackend(t)
 			tc.prepare(b)
 			page := getOK(t, b.pages(testConfig()), "/")
-			wantAll(t, page, `<div class="alert`)
-			wantAll(t, page, tc.want...)
+			assert.Contains(t, page, `<div class="alert`)
+			assert.Contains(t, page, tc.want...)
 		})
 	}
-	wantNone(t, getOK(t, newBackend(t).pages(testConfig()), "/"), `<div class="alert`)
+	assert.NotContains(t, getOK(t, newBackend(t).pages(testConfig()), "/"), `<div class="alert`)
 }
 
 func TestTheClusterPageShowsNodesAndTheFramework(t *testing.T) {
@@ -344,7 +345,7 @@ func TestTheClusterPageShowsNodesAndTheFramework(t *testing.T) {
 	b.members.Nodes[2].Voter = false
 	b.members.Certificates = []api.Certificate{{Node: b.members.Nodes[1].ID, File: "node.pem"}, {Node: b.members.Nodes[1].ID, File: "ca.pem", Warning: "ca.pem on h2 expires on Monday"}}
 	page := getOK(t, b.pages(testConfig()), "/cluster")
-	wantAll(t, page, "this node", ">leader<", ">follower<", ">non-voter<", ">unreachable<", "connection refused", "10.0.0.3:7079", "ca.pem on h2 expires on Monday",
+	assert.Contains(t, page, "this node", ">leader<", ">follower<", ">non-voter<", ">unreachable<", "connection refused", "10.0.0.3:7079", "ca.pem on h2 expires on Monday",
 		"2 of 2 voting nodes", testFramework, "http://10.0.0.9:5050", "4,321", `href="http://10.0.0.2:8081"`, "SUBSCRIBED")
 }
 
@@ -354,32 +355,32 @@ func TestTheClusterPageListsTheEventsOfTheLastHour(t *testing.T) {
 	b.apply(fsm.NumberCreateToken, &fsmpb.CreateToken{Token: &fsm.Token{Name: "nightly", Role: string(fsm.RoleRead), Hash: make([]byte, 32), Creator: "ann"}})
 	p := b.pages(testConfig())
 	page := getOK(t, p, "/cluster")
-	wantAll(t, page, "Last hour", "leader elected: n2, term 8, after &lt;n1&gt;", " ago</span>", "token created by ann")
-	wantNone(t, page, "nightly", "No events in the last hour")
+	assert.Contains(t, page, "Last hour", "leader elected: n2, term 8, after &lt;n1&gt;", " ago</span>", "token created by ann")
+	assert.NotContains(t, page, "nightly", "No events in the last hour")
 	b.nowMs += time.Hour.Milliseconds()
-	wantAll(t, getOK(t, p, "/cluster"), "No events in the last hour", "leader elected: n2")
+	assert.Contains(t, getOK(t, p, "/cluster"), "No events in the last hour", "leader elected: n2")
 }
 
 func TestEmptyClusterTellsHowToSubmit(t *testing.T) {
 	p := newBackend(t).pages(testConfig())
 	for _, target := range []string{"/", "/drivers"} {
-		wantAll(t, getOK(t, p, target), "spark-submit --master spark://10.0.0.1:7077 --deploy-mode cluster",
+		assert.Contains(t, getOK(t, p, target), "spark-submit --master spark://10.0.0.1:7077 --deploy-mode cluster",
 			"ha-dispatcher submit --server http://10.0.0.1:7077 --command 'echo hello")
 	}
 	secured := testConfig()
 	secured.RESTURL = "https://h1:7077"
-	wantAll(t, getOK(t, newBackend(t).pages(secured), "/"), "--server https://h1:7077 --ca ca.pem --token-file tokens --command", "no port for spark-submit")
+	assert.Contains(t, getOK(t, newBackend(t).pages(secured), "/"), "--server https://h1:7077 --ca ca.pem --token-file tokens --command", "no port for spark-submit")
 	secured.SparkURL = "http://h1:6066"
-	wantAll(t, getOK(t, newBackend(t).pages(secured), "/"), "spark-submit --master spark://h1:6066 --deploy-mode cluster")
+	assert.Contains(t, getOK(t, newBackend(t).pages(secured), "/"), "spark-submit --master spark://h1:6066 --deploy-mode cluster")
 	b := newBackend(t)
 	b.full()
-	wantNone(t, getOK(t, b.pages(testConfig()), "/"), "spark-submit")
+	assert.NotContains(t, getOK(t, b.pages(testConfig()), "/"), "spark-submit")
 }
 
 func TestDamagedSpecificationIsShownAsSuch(t *testing.T) {
 	b := newBackend(t)
 	id := b.submitRaw(&fsmpb.SubmitDriver{IdPrefix: testPrefix, Name: "broken", Spec: []byte("damaged")})
-	wantAll(t, getOK(t, b.pages(testConfig()), "/driver?id="+id), "broken", "specification cannot be decoded", "Driver properties")
+	assert.Contains(t, getOK(t, b.pages(testConfig()), "/driver?id="+id), "broken", "specification cannot be decoded", "Driver properties")
 }
 
 func TestLinksWorkUnderAnyPath(t *testing.T) {
@@ -388,8 +389,8 @@ func TestLinksWorkUnderAnyPath(t *testing.T) {
 	p := b.pages(testConfig())
 	for target, root := range map[string]string{"/": "./", "/driver?id=" + id: "./", "/driver/" + id: "../", "/driver/": "../", "/a/b/c": "../../"} {
 		_, page := get(t, p, target)
-		wantAll(t, page, `href="`+root+`cluster"`, `href="`+root+`static/style.css?v=`)
-		wantNone(t, page, `href="/`, `src="/`, `action="/`)
+		assert.Contains(t, page, `href="`+root+`cluster"`, `href="`+root+`static/style.css?v=`)
+		assert.NotContains(t, page, `href="/`, `src="/`, `action="/`)
 	}
 }
 
@@ -445,9 +446,9 @@ func TestAttemptsAreATimeline(t *testing.T) {
 	b.nowMs += 6000
 	b.report(b.launch(id), fsm.TaskRunning, "", -1)
 	page := getOK(t, b.pages(testConfig()), "/driver?id="+id)
-	wantAll(t, between(t, page, "Attempt 1</b>", "</li>"), "ran for 1 s", "Command exited with status 1",
+	assert.Contains(t, between(t, page, "Attempt 1</b>", "</li>"), "ran for 1 s", "Command exited with status 1",
 		`<rect class="staged" x="0" width="100" height="8"/><rect class="FAILED" x="100" width="100" height="8"/>`)
-	wantAll(t, between(t, page, "Attempt 2</b>", "</li>"), "running for 0 s",
+	assert.Contains(t, between(t, page, "Attempt 2</b>", "</li>"), "running for 0 s",
 		`<rect class="staged" x="900" width="100" height="8"/><rect class="RUNNING" x="996" width="4" height="8"/>`)
 }
 
@@ -456,14 +457,14 @@ func TestDriversCanBeKilledAndSubmittedAgain(t *testing.T) {
 	ids := b.full()
 	cfg := testConfig()
 	running, failed := "/driver?id="+ids[fsm.DriverRunning], "/driver?id="+ids[fsm.DriverFailed]
-	wantNone(t, getOK(t, b.pages(cfg), running), "<button type")
+	assert.NotContains(t, getOK(t, b.pages(cfg), running), "<button type")
 	cfg.Actions = true
 	p := b.pages(cfg)
-	wantAll(t, getOK(t, p, running), `data-post="./v1/submissions/kill/`+ids[fsm.DriverRunning]+`"`, ">Kill</button>",
+	assert.Contains(t, getOK(t, p, running), `data-post="./v1/submissions/kill/`+ids[fsm.DriverRunning]+`"`, ">Kill</button>",
 		"<code>ha-dispatcher kill "+ids[fsm.DriverRunning])
-	wantAll(t, getOK(t, p, failed), `data-post="./v1/drivers/`+ids[fsm.DriverFailed]+`/resubmit"`, ">Submit again</button>",
+	assert.Contains(t, getOK(t, p, failed), `data-post="./v1/drivers/`+ids[fsm.DriverFailed]+`/resubmit"`, ">Submit again</button>",
 		"<code>ha-dispatcher resubmit "+ids[fsm.DriverFailed])
-	wantNone(t, getOK(t, p, "/driver?id="+ids[fsm.DriverKilling]), "<button type")
+	assert.NotContains(t, getOK(t, p, "/driver?id="+ids[fsm.DriverKilling]), "<button type")
 }
 
 // An open page of 100 drivers fetches itself again every second while something happens.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestWarningsAreBannersOnEveryPage(t *testing.T) {
@@ -39,10 +40,10 @@ func TestWarningsAreBannersOnEveryPage(t *testing.T) {
 			p := b.pages(testConfig())
 			for _, target := range []string{"/", "/drivers", "/timeline", "/queues", "/cluster", "/nowhere"} {
 				_, page := get(t, p, target)
-				wantAll(t, between(t, page, `<div class="alert`, "</div>"), tc.want...)
-				wantAll(t, page, `class="health `+tc.grade, "1 warning")
+				assert.Contains(t, between(t, page, `<div class="alert`, "</div>"), tc.want...)
+				assert.Contains(t, page, `class="health `+tc.grade, "1 warning")
 			}
-			wantAll(t, between(t, getOK(t, p, "/cluster"), `data-label="Node"><b>n2`, "</tr>"), ">"+tc.badge+"<")
+			assert.Contains(t, between(t, getOK(t, p, "/cluster"), `data-label="Node"><b>n2`, "</tr>"), ">"+tc.badge+"<")
 		})
 	}
 }
@@ -54,6 +55,6 @@ func TestTheGradeFallsWithoutANodeOrALeader(t *testing.T) {
 	} {
 		b := newBackend(t)
 		prepare(&b.members)
-		wantAll(t, getOK(t, b.pages(testConfig()), "/cluster"), `class="health `+grade)
+		assert.Contains(t, getOK(t, b.pages(testConfig()), "/cluster"), `class="health `+grade)
 	}
 }

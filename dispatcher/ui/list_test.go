@@ -11,6 +11,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 var driverLink = regexp.MustCompile(`driver\?id=([^"]+)">`) // not the one of the name
@@ -81,9 +82,9 @@ func TestSearchFindsByIDNameClassAndUser(t *testing.T) {
 		if got := idsOn(page); len(got) != want {
 			t.Errorf("%q: got %d drivers, want %d", query, len(got), want)
 		}
-		wantAll(t, page, `name="q" maxlength="200" value="`+strings.TrimSpace(query)+`"`)
+		assert.Contains(t, page, `name="q" maxlength="200" value="`+strings.TrimSpace(query)+`"`)
 	}
-	wantAll(t, getOK(t, p, "/drivers?q=nobody"), "No drivers match.")
+	assert.Contains(t, getOK(t, p, "/drivers?q=nobody"), "No drivers match.")
 	if got := idsOn(getOK(t, p, "/drivers?state=QUEUED&q="+id)); len(got) != 0 {
 		t.Errorf("a launched driver is among the queued ones: %v", got)
 	}
@@ -98,11 +99,11 @@ func TestTheListFiltersByState(t *testing.T) {
 		if got := idsOn(page); !slices.Equal(got, []string{id}) {
 			t.Errorf("%s: got %v, want %s", state, got, id)
 		}
-		wantAll(t, page, `href="./drivers" aria-current="true">`+string(state)+"</a>")
+		assert.Contains(t, page, `href="./drivers" aria-current="true">`+string(state)+"</a>")
 	}
 	page := getOK(t, p, "/drivers?q=killed&state=KILLED&before=1000")
-	wantAll(t, page, `href="./drivers?q=killed&amp;state=KILLED&amp;state=LOST">LOST</a>`, `href="./drivers?q=killed" aria-current="true">KILLED</a>`)
-	wantAll(t, between(t, page, `class="filter"`, "</form>"), `type="hidden" name="state" value="KILLED"`) // for a new search
+	assert.Contains(t, page, `href="./drivers?q=killed&amp;state=KILLED&amp;state=LOST">LOST</a>`, `href="./drivers?q=killed" aria-current="true">KILLED</a>`)
+	assert.Contains(t, between(t, page, `class="filter"`, "</form>"), `type="hidden" name="state" value="KILLED"`) // for a new search
 	if got := idsOn(getOK(t, p, "/"+listOf(fsm.DriverState.Active))); len(got) != 3 {
 		t.Errorf("launched: got %v, want 3 drivers", got)
 	}
@@ -123,7 +124,7 @@ func TestTheOverviewIsTruncatedAndLinksToFullLists(t *testing.T) {
 		if got := len(idsOn(part)); got != indexRows {
 			t.Errorf("%s: got %d rows, want %v", heading, got, indexRows)
 		}
-		wantAll(t, part, more)
+		assert.Contains(t, part, more)
 	}
 }
 
@@ -159,12 +160,12 @@ func TestFailuresWithTheSameCauseAreOneGroup(t *testing.T) {
 		t.Errorf("got %d drivers and %d groups, want %d and 1", len(got), strings.Count(page, "<details"), groupRows+3)
 	}
 	group := between(t, page, "<details", "</details>")
-	wantAll(t, group, "<b>87</b>", "Cannot create file /reports/…/part-…. Name node", "part-00267. Name node")
+	assert.Contains(t, group, "<b>87</b>", "Cannot create file /reports/…/part-…. Name node", "part-00267. Name node")
 	all := getOK(t, p, "/"+html.UnescapeString(between(t, group, `<p class="more"><a href="./`, `"`)))
 	if got := idsOn(all); len(got) != 87 {
 		t.Errorf("%d drivers with this cause", len(got))
 	}
-	wantAll(t, all, "Failed because of: ", `href="./drivers?state=RETRYING&amp;state=FAILED">Any cause</a>`, `type="hidden" name="cause"`)
+	assert.Contains(t, all, "Failed because of: ", `href="./drivers?state=RETRYING&amp;state=FAILED">Any cause</a>`, `type="hidden" name="cause"`)
 	apart := getOK(t, p, "/"+html.UnescapeString(between(t, page, `Grouped by cause. <a href="./`, `"`)))
 	if got := idsOn(apart); len(got) != 90 || strings.Contains(apart, "<details") {
 		t.Errorf("got %d drivers and %d groups, want 90 and none", len(got), strings.Count(apart, "<details"))
@@ -191,9 +192,9 @@ func TestTheListFiltersByQueueUserAndLabel(t *testing.T) {
 			t.Errorf("%s: got %d drivers, want %d", filter, len(got), want)
 		}
 		value := html.EscapeString(between(t, filter+"&", "=", "&"))
-		wantAll(t, between(t, page, `class="filter"`, "</form>"), ` value="`+value+`"`)
+		assert.Contains(t, between(t, page, `class="filter"`, "</form>"), ` value="`+value+`"`)
 	}
-	wantAll(t, getOK(t, p, "/drivers"), `href="./drivers?label=team%3Aetl"`, `href="./drivers?user=ann"`, `>Labels</a></th>`)
+	assert.Contains(t, getOK(t, p, "/drivers"), `href="./drivers?label=team%3Aetl"`, `href="./drivers?user=ann"`, `>Labels</a></th>`)
 }
 
 // What no agent could run is stuck at once, and comes first.
@@ -202,14 +203,14 @@ func TestImpossibleDriversAreStuckAtOnce(t *testing.T) {
 	b.full()
 	id := b.submit(description("huge"))
 	p := b.pages(testConfig())
-	wantNone(t, getOK(t, p, "/"), "Stuck Drivers")
+	assert.NotContains(t, getOK(t, p, "/"), "Stuck Drivers")
 	b.impossible = map[string]string{id: "0 of 3 agents have had 800 cpus free so far"}
 	stuck := between(t, getOK(t, p, "/"), "Stuck Drivers", "</section>")
 	if got := idsOn(stuck); !slices.Equal(got, []string{id}) {
 		t.Errorf("stuck: got %v, want only %s", got, id)
 	}
 	page := getOK(t, p, "/drivers?stuck=true")
-	wantAll(t, page, "<h1>Stuck drivers</h1>", `type="hidden" name="stuck"`)
+	assert.Contains(t, page, "<h1>Stuck drivers</h1>", `type="hidden" name="stuck"`)
 	if got := idsOn(page); !slices.Equal(got, []string{id}) {
 		t.Errorf("listed: got %v, want only %s", got, id)
 	}
@@ -228,7 +229,7 @@ func TestALongListOfAttemptsIsTruncated(t *testing.T) {
 	if got := strings.Count(page, "/browse"); got != attemptRows {
 		t.Errorf("got %d attempts, want %d", got, attemptRows)
 	}
-	wantAll(t, page, `href="./driver?attempts=all&amp;id=`+id)
+	assert.Contains(t, page, `href="./driver?attempts=all&amp;id=`+id)
 	if got := strings.Count(getOK(t, p, "/driver?id="+id+"&attempts=all"), "/browse"); got != 2*attemptRows {
 		t.Errorf("%d attempts shown of all", got)
 	}
@@ -243,9 +244,9 @@ func TestSearchIsBoundedAndContinues(t *testing.T) {
 	}
 	p := b.pages(testConfig())
 	page := getOK(t, p, "/drivers?q=JOB+5%3F")
-	wantAll(t, page, "Nothing found so far.", "Searched 50,000 drivers so far.", "Continue search")
+	assert.Contains(t, page, "Nothing found so far.", "Searched 50,000 drivers so far.", "Continue search")
 	page = getOK(t, p, follow(page, "next"))
-	wantAll(t, page, "No drivers match.")
+	assert.Contains(t, page, "No drivers match.")
 	// An exact id is found at once, wherever it is.
 	if got := idsOn(getOK(t, p, "/drivers?q="+testPrefix+"0003")); len(got) != 1 {
 		t.Errorf("found %v, want one driver", got)
@@ -266,7 +267,7 @@ func TestResubmittedDriversDoNotCountAsFailing(t *testing.T) {
 	if after := count.FindString(page); after != before || after == "" {
 		t.Errorf("got %q, want %q", after, before)
 	}
-	wantAll(t, page, "The total leaves out 1 already resubmitted.")
+	assert.Contains(t, page, "The total leaves out 1 already resubmitted.")
 }
 
 func TestTheOverviewListsAStuckDriverOnce(t *testing.T) {
@@ -276,6 +277,6 @@ func TestTheOverviewListsAStuckDriverOnce(t *testing.T) {
 	b.nowMs += 600_000
 	fresh := b.submit(description("fresh"))
 	page := getOK(t, b.pages(testConfig()), "/")
-	wantAll(t, page, `id="stuck-`+queued, `id="stuck-`+launching, `id="queued-`+fresh, "<b>2</b> queued", "includes 1 stuck driver")
-	wantNone(t, page, `id="queued-`+queued, `id="launched-`+launching)
+	assert.Contains(t, page, `id="stuck-`+queued, `id="stuck-`+launching, `id="queued-`+fresh, "<b>2</b> queued", "includes 1 stuck driver")
+	assert.NotContains(t, page, `id="queued-`+queued, `id="launched-`+launching)
 }

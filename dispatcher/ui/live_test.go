@@ -11,6 +11,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // A page of one driver hears of that driver only, and each stream ends with the node.
@@ -23,7 +24,7 @@ func TestLiveStreamsReportChanges(t *testing.T) {
 	defer server.Client().CloseIdleConnections()
 	page := getOK(t, p, "/driver?id="+ids[fsm.DriverRunning])
 	address := strings.ReplaceAll(between(t, page, `hx-sse:connect="./`, `"`), "&amp;", "&")
-	wantAll(t, address, "about="+ids[fsm.DriverRunning], "since=")
+	assert.Contains(t, address, "about="+ids[fsm.DriverRunning], "since=")
 	r, err := http.Get(server.URL + "/" + address)
 	if err != nil {
 		t.Fatal(err)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // sharing adds queues and users with limits, and drivers that they hold back.
@@ -34,31 +35,31 @@ func (b *backend) sharing() {
 
 func TestQueuesPageShowsUsageAgainstLimits(t *testing.T) {
 	b, cfg := newBackend(t), testConfig()
-	wantAll(t, getOK(t, b.pages(cfg), "/queues"), "<b>default</b>", "No user holds anything")
-	wantAll(t, getOK(t, b.pages(cfg), "/"), `href="./queues"`)
+	assert.Contains(t, getOK(t, b.pages(cfg), "/queues"), "<b>default</b>", "No user holds anything")
+	assert.Contains(t, getOK(t, b.pages(cfg), "/"), `href="./queues"`)
 	b.sharing()
-	wantNone(t, getOK(t, b.pages(cfg), "/queues"), "not declared") // it can't know
+	assert.NotContains(t, getOK(t, b.pages(cfg), "/queues"), "not declared") // it can't know
 	cfg.Queues = map[string]float64{"etl": 2, "reports": 1, "idle": -1}
 	p := b.pages(cfg)
 	page := getOK(t, p, "/queues")
 	row := func(name string) string { return between(t, page, "<b>"+name+"</b>", "</tr>") }
-	wantAll(t, row("etl"), "priority 2", "<b>4</b> of 40", "<b>8 GiB</b> of 64 GiB", "3 queued", "since")
-	wantNone(t, row("etl"), "held back")
-	wantAll(t, row("reports"), "PAUSED", "until the &lt;b&gt;disks", "3 held back")
-	wantAll(t, row("reprots"), "not declared")
-	wantAll(t, row("idle"), "priority -1")
-	wantAll(t, row("&lt;i&gt;ann&lt;/i&gt;&amp;co"), "own limits", "<b>1</b> of 1", "3 held back", "user=%3Ci%3Eann%3C%2Fi%3E%26co&amp;state=QUEUED")
-	wantAll(t, row("bob"), "default limits", "<b>2</b> of 8")
-	wantAll(t, page, "limits of their own: 8 cores in total.")
-	wantNone(t, page, "<i>", "<b>disks", "secret-operator")
+	assert.Contains(t, row("etl"), "priority 2", "<b>4</b> of 40", "<b>8 GiB</b> of 64 GiB", "3 queued", "since")
+	assert.NotContains(t, row("etl"), "held back")
+	assert.Contains(t, row("reports"), "PAUSED", "until the &lt;b&gt;disks", "3 held back")
+	assert.Contains(t, row("reprots"), "not declared")
+	assert.Contains(t, row("idle"), "priority -1")
+	assert.Contains(t, row("&lt;i&gt;ann&lt;/i&gt;&amp;co"), "own limits", "<b>1</b> of 1", "3 held back", "user=%3Ci%3Eann%3C%2Fi%3E%26co&amp;state=QUEUED")
+	assert.Contains(t, row("bob"), "default limits", "<b>2</b> of 8")
+	assert.Contains(t, page, "limits of their own: 8 cores in total.")
+	assert.NotContains(t, page, "<i>", "<b>disks", "secret-operator")
 
 	for i := range accountRows {
 		b.apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{User: fmt.Sprintf("a%03d", i), Running: 1}})
 	}
 	page = getOK(t, p, "/queues")
-	wantAll(t, page, "first 100 of 102", "<b>bob</b>")
-	wantNone(t, page, "a099")
-	wantAll(t, getOK(t, p, "/queues?q=A099"), "<b>a099</b>", "No queues match")
+	assert.Contains(t, page, "first 100 of 102", "<b>bob</b>")
+	assert.NotContains(t, page, "a099")
+	assert.Contains(t, getOK(t, p, "/queues?q=A099"), "<b>a099</b>", "No queues match")
 	if code, _ := get(t, p, "/queues?q="+strings.Repeat("x", maxSearch+1)); code != http.StatusBadRequest {
 		t.Errorf("status %d for a long search", code)
 	}
@@ -67,14 +68,14 @@ func TestQueuesPageShowsUsageAgainstLimits(t *testing.T) {
 func TestQueuesWithoutButtonsHaveNoColumnForThem(t *testing.T) {
 	b := newBackend(t)
 	b.sharing()
-	wantNone(t, getOK(t, actingPages(b), "/queues"), `class="act"`, "Without JavaScript")
+	assert.NotContains(t, getOK(t, actingPages(b), "/queues"), `class="act"`, "Without JavaScript")
 }
 
 func TestHeldDriversDoNotCountTowardTheSharedLimit(t *testing.T) {
 	b := newBackend(t)
 	b.submit(description("held"))
 	p := b.pages(testConfig())
-	wantAll(t, getOK(t, p, "/cluster"), "<td>1 of at most 1,000,000<")
+	assert.Contains(t, getOK(t, p, "/cluster"), "<td>1 of at most 1,000,000<")
 	b.apply(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "default", Paused: true}})
-	wantAll(t, getOK(t, p, "/cluster"), "<td>0 of at most 1,000,000, and 1 held back<")
+	assert.Contains(t, getOK(t, p, "/cluster"), "<td>0 of at most 1,000,000, and 1 held back<")
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestTheOverviewCountsHowRetainedDriversEnded(t *testing.T) {
@@ -12,12 +13,12 @@ func TestTheOverviewCountsHowRetainedDriversEnded(t *testing.T) {
 	first, _ := b.state.Driver(b.full()[fsm.DriverFinished])
 	p := b.pages(testConfig())
 	results := func() string { return between(t, getOK(t, p, "/"), `id="results"`, "</div>") }
-	wantAll(t, results(), "<b>5</b> ended since", p.at(first.FinishedMs).Text, "succeeded</a> <b>1</b>", "failed</a> <b>3</b>",
+	assert.Contains(t, results(), "<b>5</b> ended since", p.at(first.FinishedMs).Text, "succeeded</a> <b>1</b>", "failed</a> <b>3</b>",
 		"killed</a> <b>1</b>", "state=FAILED")
-	wantNone(t, results(), "Only retained", "As of")
+	assert.NotContains(t, results(), "Only retained", "As of")
 	b.apply(fsm.NumberSetPolicy, &fsm.Policy{MaxDrivers: 100, RetainedDrivers: 2, RetryWaitMaxS: 60, DedupWindow: 10})
-	wantAll(t, results(), "<b>2</b> ended since", "succeeded</a> <b>0</b>", "Only retained drivers are counted")
-	wantNone(t, results(), p.at(first.FinishedMs).Text)
+	assert.Contains(t, results(), "<b>2</b> ended since", "succeeded</a> <b>0</b>", "Only retained drivers are counted")
+	assert.NotContains(t, results(), p.at(first.FinishedMs).Text)
 }
 
 func TestPagesShareTheCountOfManyDrivers(t *testing.T) {
@@ -30,12 +31,12 @@ func TestPagesShareTheCountOfManyDrivers(t *testing.T) {
 		t.Fatal(err)
 	}
 	results := func() string { return between(t, getOK(t, p, "/"), `id="results"`, "</div>") }
-	wantAll(t, results(), "killed</a> <b>3,200</b>")
+	assert.Contains(t, results(), "killed</a> <b>3,200</b>")
 	b.many(5)
-	wantAll(t, results(), "killed</a> <b>3,200</b>", "As of")
+	assert.Contains(t, results(), "killed</a> <b>3,200</b>", "As of")
 	now = now.Add(time.Second)
-	wantAll(t, results(), "killed</a> <b>3,204</b>")
-	wantNone(t, results(), "As of")
+	assert.Contains(t, results(), "killed</a> <b>3,204</b>")
+	assert.NotContains(t, results(), "As of")
 	counted := p.tallies.latest.Load()
 	now = now.Add(time.Hour)
 	results()

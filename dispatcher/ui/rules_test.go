@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // Spark's page breaks if a driver could not be launched, because it has no
@@ -19,8 +20,8 @@ func TestADriverThatCouldNotBeLaunchedIsShown(t *testing.T) {
 	b.apply(fsm.NumberRejectDriver, &fsmpb.RejectDriver{DriverId: id, Reason: "no such volume"})
 	p := b.pages(testConfig())
 	finished := between(t, getOK(t, p, "/"), "Finished Drivers", "</section>")
-	wantAll(t, between(t, finished, "driver?id="+id, "</tr>"), "no such volume")
-	wantAll(t, getOK(t, p, "/driver?id="+id), "no such volume", "The driver has not been launched.", "The driver has not been launched.")
+	assert.Contains(t, between(t, finished, "driver?id="+id, "</tr>"), "no such volume")
+	assert.Contains(t, getOK(t, p, "/driver?id="+id), "no such volume", "The driver has not been launched.", "The driver has not been launched.")
 }
 
 // State, followed by those of Message, Healthy, Source, Reason and Time that
@@ -50,9 +51,9 @@ func TestPagesChangeNothing(t *testing.T) {
 	p := b.pages(testConfig())
 	for _, target := range []string{"/", "/drivers", "/cluster", "/driver?id=" + ids[fsm.DriverRunning]} {
 		page := getOK(t, p, target)
-		wantNone(t, page, `method="post"`, `method="POST"`, "/submissions/kill", "formaction")
+		assert.NotContains(t, page, `method="post"`, `method="POST"`, "/submissions/kill", "formaction")
 		for _, form := range regexp.MustCompile(`<form[^>]*>`).FindAllString(page, -1) {
-			wantAll(t, form, `method="get"`)
+			assert.Contains(t, form, `method="get"`)
 		}
 	}
 }
@@ -61,7 +62,7 @@ func TestPagesChangeNothing(t *testing.T) {
 func TestHintsNameTheKeyOfTheLimit(t *testing.T) {
 	p := newBackend(t).pages(testConfig())
 	_, page := get(t, p, "/driver?id=nobody")
-	wantAll(t, page, "(spark.mesos.retainedDrivers)")
+	assert.Contains(t, page, "(spark.mesos.retainedDrivers)")
 }
 
 // A script in the part that is updated would run again, and each click would count twice.
@@ -72,7 +73,7 @@ func TestUpdatesBringNoScripts(t *testing.T) {
 	ids := b.full()
 	p := b.pages(cfg)
 	for _, target := range []string{"/", "/drivers", "/driver?id=" + ids[fsm.DriverFailed], "/app?id=served&executor=1", "/cluster"} {
-		wantNone(t, between(t, getOK(t, p, target), `<div id="page"`, "</html>"), "<script")
+		assert.NotContains(t, between(t, getOK(t, p, target), `<div id="page"`, "</html>"), "<script")
 	}
 }
 
@@ -96,10 +97,10 @@ func TestNoPageSendsVisitorsToItself(t *testing.T) {
 	b.members.Nodes[2].Healthy = false
 	p := b.pages(testConfig())
 	const link = `<a href="./cluster">Details</a>`
-	wantAll(t, getOK(t, p, "/drivers"), "1 of 3 nodes unreachable from here.", link)
+	assert.Contains(t, getOK(t, p, "/drivers"), "1 of 3 nodes unreachable from here.", link)
 	page := getOK(t, p, "/cluster")
-	wantAll(t, page, "1 of 3 nodes unreachable from here.")
-	wantNone(t, page, link, "See the cluster page", "may be missing")
+	assert.Contains(t, page, "1 of 3 nodes unreachable from here.")
+	assert.NotContains(t, page, link, "See the cluster page", "may be missing")
 }
 
 // What a driver shares with others leads to them.
@@ -109,11 +110,11 @@ func TestNamesAreLinks(t *testing.T) {
 	b.launch(id)
 	cfg := testConfig()
 	page := getOK(t, b.pages(cfg), "/driver/"+id)
-	wantAll(t, page, `<a href="../drivers?queue=nightly">nightly</a>`, `<a href="../drivers?user=ann">ann</a>`, "on agent-0.example")
-	wantNone(t, page, "agents?")
+	assert.Contains(t, page, `<a href="../drivers?queue=nightly">nightly</a>`, `<a href="../drivers?user=ann">ann</a>`, "on agent-0.example")
+	assert.NotContains(t, page, "agents?")
 	cfg.Agents = b.agents(1, nil)
-	wantAll(t, getOK(t, b.pages(cfg), "/driver/"+id), `on <a href="../agents?q=`+testAgent+`">agent-0.example</a>`, `q=`+testAgent+`">`+testAgent+` (agent-0.example)</a>`)
-	wantAll(t, getOK(t, b.pages(cfg), "/timeline"), `id="life-`+id+`"`, `href="./driver?id=`+id+`"`, "a&amp;b")
+	assert.Contains(t, getOK(t, b.pages(cfg), "/driver/"+id), `on <a href="../agents?q=`+testAgent+`">agent-0.example</a>`, `q=`+testAgent+`">`+testAgent+` (agent-0.example)</a>`)
+	assert.Contains(t, getOK(t, b.pages(cfg), "/timeline"), `id="life-`+id+`"`, `href="./driver?id=`+id+`"`, "a&amp;b")
 }
 
 func TestTheMenuHighlightsTheListThatAPageBelongsTo(t *testing.T) {
@@ -127,7 +128,7 @@ func TestTheMenuHighlightsTheListThatAPageBelongsTo(t *testing.T) {
 		"/drivers": `"page">Drivers<`, "/schedules": `"page">Schedules<`, "/apps": `"page">Applications<`,
 	} {
 		menu := between(t, getOK(t, p, target), `<nav aria-label="Pages">`, "</nav>")
-		wantAll(t, menu, "aria-current="+want)
+		assert.Contains(t, menu, "aria-current="+want)
 		if n := strings.Count(menu, "aria-current"); n != 1 {
 			t.Errorf("%s: got %d highlighted items, want 1", target, n)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestThePagesOfAGridShowEachTimeOnce(t *testing.T) {
@@ -52,9 +53,9 @@ func TestTheGridLinksToRunsInTheZoneOfTheSchedule(t *testing.T) {
 	b.schedules()
 	p := b.pages(testConfig())
 	page := getOK(t, p, "/schedule?id=nightly-report")
-	wantAll(t, page, `<a class="mark failed" href="./driver?id=nightly-report-`, "November 2026", "1 failed</li>", ">2026-11-22 12:24:17 CET</a>")
-	wantNone(t, page, "data-backfill")
-	wantAll(t, getOK(t, p, "/schedule?id=nightly-report&until=2026-11-01"), "No times have been recorded up to 2026-11-01", "Latest →")
+	assert.Contains(t, page, `<a class="mark failed" href="./driver?id=nightly-report-`, "November 2026", "1 failed</li>", ">2026-11-22 12:24:17 CET</a>")
+	assert.NotContains(t, page, "data-backfill")
+	assert.Contains(t, getOK(t, p, "/schedule?id=nightly-report&until=2026-11-01"), "No times have been recorded up to 2026-11-01", "Latest →")
 	if code, _ := get(t, p, "/schedule?id=nightly-report&until=monday"); code != 400 {
 		t.Errorf("got status %d for a wrong date, want 400", code)
 	}
@@ -62,6 +63,6 @@ func TestTheGridLinksToRunsInTheZoneOfTheSchedule(t *testing.T) {
 
 func TestResumeDoesNotClaimToDismissUncertainTimes(t *testing.T) {
 	for _, a := range scheduleActions(&fsm.Schedule{Name: "n", Paused: true, DoubtfulMs: testStart}, time.UTC) {
-		wantNone(t, a.Text+a.Question, "dismiss", "Dismiss")
+		assert.NotContains(t, a.Text+a.Question, "dismiss", "Dismiss")
 	}
 }

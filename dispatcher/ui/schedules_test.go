@@ -12,6 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
 
@@ -47,14 +48,14 @@ func TestSchedulePagesShowSettingsAndRuns(t *testing.T) {
 	cfg := testConfig()
 	cfg.Actions = true
 	p := b.pages(cfg)
-	wantNone(t, getOK(t, p, "/"), ">Schedules<")
-	wantAll(t, getOK(t, p, "/schedules"), "ha-dispatcher schedule set")
+	assert.NotContains(t, getOK(t, p, "/"), ">Schedules<")
+	assert.Contains(t, getOK(t, p, "/schedules"), "ha-dispatcher schedule set")
 	b.schedules()
-	wantAll(t, getOK(t, p, "/"), ">Schedules<")
-	wantAll(t, getOK(t, p, "/schedules"), "hourly-import", "ACTIVE", "the latest run failed: Command exited with status 137",
+	assert.Contains(t, getOK(t, p, "/"), ">Schedules<")
+	assert.Contains(t, getOK(t, p, "/schedules"), "hourly-import", "ACTIVE", "the latest run failed: Command exited with status 137",
 		"until the disks are replaced", "PAUSED")
-	wantAll(t, getOK(t, p, "/schedule?id=nightly-report"), "nightly-report-20", "v1/schedules/nightly-report/run", "v1/schedules/nightly-report/pause")
-	wantAll(t, getOK(t, p, "/schedule?id=weekly"), "v1/schedules/weekly/resume", "until the disks are replaced")
+	assert.Contains(t, getOK(t, p, "/schedule?id=nightly-report"), "nightly-report-20", "v1/schedules/nightly-report/run", "v1/schedules/nightly-report/pause")
+	assert.Contains(t, getOK(t, p, "/schedule?id=weekly"), "v1/schedules/weekly/resume", "until the disks are replaced")
 	if code, page := get(t, p, "/schedule?id=x"); code != 404 {
 		t.Errorf("got %d %s, want 404", code, page)
 	}
@@ -71,12 +72,12 @@ func TestSchedulePagesShowProblems(t *testing.T) {
 	both := []string{"failed: Command exited with status 137", "1 run of a backfill failed", "0 of 3 succeeded, 1 failed, 1 in progress, 1 waiting"}
 	for _, target := range []string{"/", "/schedules?problems=true", "/schedule?id=nightly-report"} {
 		page := getOK(t, p, target)
-		wantAll(t, page, both...)
-		wantAll(t, page, "Europe/Berlin", `class="mark failed"`, "2026-11-22 12:24:17 CET: failed")
-		wantNone(t, page, "schedule-hourly-import", "hunter2")
+		assert.Contains(t, page, both...)
+		assert.Contains(t, page, "Europe/Berlin", `class="mark failed"`, "2026-11-22 12:24:17 CET: failed")
+		assert.NotContains(t, page, "schedule-hourly-import", "hunter2")
 	}
-	wantAll(t, getOK(t, p, "/schedule?id=nightly-report"), "v1/schedules/nightly-report/cancel-backfill", "hdfs://nn/apps/app.jar", "SPARK_ENV_X", "spark.ssl.keyPassword")
-	wantNone(t, getOK(t, p, "/schedule?id=weekly"), "cancel-backfill")
+	assert.Contains(t, getOK(t, p, "/schedule?id=nightly-report"), "v1/schedules/nightly-report/cancel-backfill", "hdfs://nn/apps/app.jar", "SPARK_ENV_X", "spark.ssl.keyPassword")
+	assert.NotContains(t, getOK(t, p, "/schedule?id=weekly"), "cancel-backfill")
 }
 
 func TestSchedulesArePagedAndSearched(t *testing.T) {
@@ -94,8 +95,8 @@ func TestSchedulesArePagedAndSearched(t *testing.T) {
 		"/schedules?problems=true": {[]string{"No schedules match"}, []string{">s000<"}},
 	} {
 		page := getOK(t, p, target)
-		wantAll(t, page, tc.all...)
-		wantNone(t, page, tc.none...)
+		assert.Contains(t, page, tc.all...)
+		assert.NotContains(t, page, tc.none...)
 	}
 	for _, target := range []string{"/schedules?limit=0", "/schedules?problems=perhaps"} {
 		if code, _ := get(t, p, target); code != 400 {
@@ -112,9 +113,9 @@ func TestAScheduleWithAProblemIsNotGreen(t *testing.T) {
 	b.report(b.launch(backfill.DriverId), fsm.TaskFailed, "no input", 0)
 	p := b.pages(testConfig())
 	for _, target := range []string{"/", "/schedules"} {
-		wantAll(t, between(t, getOK(t, p, target), `id="schedule-hourly-import"`, "</tr>"), "badge PROBLEM")
+		assert.Contains(t, between(t, getOK(t, p, target), `id="schedule-hourly-import"`, "</tr>"), "badge PROBLEM")
 	}
-	wantAll(t, between(t, getOK(t, p, "/schedule?id=hourly-import"), `<h2 id="state">`, "</h2>"), "badge PROBLEM")
+	assert.Contains(t, between(t, getOK(t, p, "/schedule?id=hourly-import"), `<h2 id="state">`, "</h2>"), "badge PROBLEM")
 }
 
 func TestRunsWithoutANameGetThatOfTheirSchedule(t *testing.T) {
@@ -135,10 +136,10 @@ func TestRunsWithoutANameGetThatOfTheirSchedule(t *testing.T) {
 		p := b.pages(cfg)
 		for _, target := range []string{"/", "/drivers", "/timeline", "/agents", "/schedules"} {
 			page := getOK(t, p, target)
-			wantAll(t, page, ">"+want+"<")
-			wantNone(t, page, command)
+			assert.Contains(t, page, ">"+want+"<")
+			assert.NotContains(t, page, command)
 		}
-		wantAll(t, getOK(t, p, "/driver?id="+id), `<h1 dir="auto">`+want+"<", command)
+		assert.Contains(t, getOK(t, p, "/driver?id="+id), `<h1 dir="auto">`+want+"<", command)
 	}
 }
 
@@ -146,7 +147,7 @@ func TestAScheduleHasAChartOfDurations(t *testing.T) {
 	b := newBackend(t)
 	b.schedules()
 	p := b.pages(testConfig())
-	wantNone(t, getOK(t, p, "/schedule?id=weekly"), "Durations")
+	assert.NotContains(t, getOK(t, p, "/schedule?id=weekly"), "Durations")
 	b.apply(fsm.NumberPauseSchedule, &fsmpb.PauseSchedule{Name: "weekly"})
 	for i, run := range []struct {
 		seconds int64
@@ -174,7 +175,7 @@ func TestARunThatReachedItsTimeLimitIsChartedAsFailed(t *testing.T) {
 	b.apply(fsm.NumberExpireDrivers, &fsmpb.ExpireDrivers{DriverIds: []string{id}})
 	b.report(task, fsm.TaskKilled, "", -1)
 	chart := between(t, getOK(t, b.pages(testConfig()), "/schedule?id=slow"), `<h2 id="durations">`, "</section>")
-	wantAll(t, chart, `<a class="failed"`, "KILLED at its time limit")
+	assert.Contains(t, chart, `<a class="failed"`, "KILLED at its time limit")
 }
 
 func TestAnUncertainRunIsNotCharted(t *testing.T) {
@@ -183,14 +184,14 @@ func TestAnUncertainRunIsNotCharted(t *testing.T) {
 	task := b.launch(b.apply(fsm.NumberRunSchedule, &fsmpb.RunSchedule{Name: "nightly", TimesMs: []int64{1000}}).DriverId)
 	b.report(task, fsm.TaskRunning, "", -1)
 	p := b.pages(testConfig())
-	wantAll(t, getOK(t, p, "/schedule?id=nightly"), "Durations")
+	assert.Contains(t, getOK(t, p, "/schedule?id=nightly"), "Durations")
 
 	b.nowMs += 3 * time.Hour.Milliseconds()
 	b.state.Recover(time.UnixMilli(b.nowMs))
 	b.report(task, fsm.TaskUnknown, "", -1)
 	page := getOK(t, p, "/schedule?id=nightly")
-	wantAll(t, page, "Uncertain times")
-	wantNone(t, page, "Durations")
+	assert.Contains(t, page, "Uncertain times")
+	assert.NotContains(t, page, "Durations")
 }
 
 func TestAScheduleShowsWhatItSubmits(t *testing.T) {
@@ -203,11 +204,11 @@ func TestAScheduleShowsWhatItSubmits(t *testing.T) {
 		}
 		b.daily("tidy", &fsmpb.SubmitDriver{Name: name, Cores: 1, MemMib: 1, Spec: spec})
 		table := between(t, getOK(t, b.pages(testConfig()), "/schedule?id=tidy"), `<h2 id="submission">`, "</table>")
-		wantAll(t, table, "Cores</th><td>1</td>", "Shell command</th><td>"+command)
+		assert.Contains(t, table, "Cores</th><td>1</td>", "Shell command</th><td>"+command)
 		if named {
-			wantAll(t, table, "Application</th><td>"+name)
+			assert.Contains(t, table, "Application</th><td>"+name)
 		} else {
-			wantNone(t, table, "Application</th>")
+			assert.NotContains(t, table, "Application</th>")
 		}
 	}
 }
@@ -244,7 +245,7 @@ func TestTheDetailsOfRunsAreNotClippedInARealBrowser(t *testing.T) {
 	for _, width := range []string{"500", "1140", "1500"} {
 		t.Run(width, func(t *testing.T) {
 			dom, _ := browse(t, chromium, server.URL, "--dump-dom", "--window-size="+width+",800")
-			wantAll(t, between(t, dom, "<body", ">"), `data-clipped="false"`, `data-narrow="false"`)
+			assert.Contains(t, between(t, dom, "<body", ">"), `data-clipped="false"`, `data-narrow="false"`)
 		})
 	}
 }
@@ -252,5 +253,5 @@ func TestTheDetailsOfRunsAreNotClippedInARealBrowser(t *testing.T) {
 func TestRunsDoNotCountTowardTheLimitOfFinishedDrivers(t *testing.T) {
 	b := newBackend(t)
 	b.schedules()
-	wantAll(t, between(t, getOK(t, b.pages(testConfig()), "/cluster"), "Finished drivers kept", "</tr>"), "<td>0 of at most 1,000,000, and ")
+	assert.Contains(t, between(t, getOK(t, b.pages(testConfig()), "/cluster"), "Finished drivers kept", "</tr>"), "<td>0 of at most 1,000,000, and ")
 }

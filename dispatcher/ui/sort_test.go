@@ -12,6 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 const partialOrder = "Only the rows shown here are sorted"
@@ -19,7 +20,7 @@ const partialOrder = "Only the rows shown here are sorted"
 // wantOrder checks that texts first appear on a page in this order.
 func wantOrder(t *testing.T, page string, texts ...string) {
 	t.Helper()
-	wantAll(t, page, texts...)
+	assert.Contains(t, page, texts...)
 	if !slices.IsSortedFunc(texts, func(a, b string) int { return strings.Index(page, a) - strings.Index(page, b) }) {
 		t.Errorf("the page does not have %q in this order", texts)
 	}
@@ -45,15 +46,15 @@ func TestAHeadingSortsUpThenDownThenNotAtAll(t *testing.T) {
 	p := b.pages(testConfig())
 	page := sortedBy(t, p, getOK(t, p, "/drivers?q=job"), "sort-drivers-name")
 	wantOrder(t, page, "Job-2", "job-9", "job-10")
-	wantAll(t, page, `class="name" aria-sort="ascending"`, `value="job"`)
-	wantNone(t, page, partialOrder)
+	assert.Contains(t, page, `class="name" aria-sort="ascending"`, `value="job"`)
+	assert.NotContains(t, page, partialOrder)
 	page = sortedBy(t, p, page, "sort-drivers-name")
 	wantOrder(t, page, "job-10", "job-9", "Job-2")
 	page = sortedBy(t, p, page, "sort-drivers-name")
 	wantOrder(t, page, "Job-2", "job-10", "job-9")
-	wantNone(t, page, "aria-sort")
+	assert.NotContains(t, page, "aria-sort")
 	wantOrder(t, sortedBy(t, p, page, "sort-drivers-resources"), "512 MiB", "2 GiB", "10 GiB")
-	wantNone(t, getOK(t, p, "/drivers?sort-drivers=%3Cb%3E"), "aria-sort", "sort-drivers=<b>")
+	assert.NotContains(t, getOK(t, p, "/drivers?sort-drivers=%3Cb%3E"), "aria-sort", "sort-drivers=<b>")
 }
 
 func TestDurationsAreSortedByLength(t *testing.T) {
@@ -76,7 +77,7 @@ func TestEveryHeadingThatIsALinkSorts(t *testing.T) {
 			t.Errorf("%s: got %d links in %d tables, want at least %d in each", target, len(ids), got, want)
 		}
 		for _, id := range ids {
-			wantAll(t, sortedBy(t, p, page, id[1]), `aria-sort="ascending"><a class="sort" id="`+id[1]+`"`)
+			assert.Contains(t, sortedBy(t, p, page, id[1]), `aria-sort="ascending"><a class="sort" id="`+id[1]+`"`)
 		}
 	}
 }
@@ -93,15 +94,15 @@ func TestATableSaysIfItHasSortedOnlyOnePage(t *testing.T) {
 	cfg.Applications = many
 	p := b.pages(cfg)
 	for _, target := range []string{"/drivers?sort-drivers=name", "/?sort-queued=-since", "/agents?sort-agents=cores"} {
-		wantAll(t, getOK(t, p, target), partialOrder)
+		assert.Contains(t, getOK(t, p, target), partialOrder)
 	}
-	wantAll(t, between(t, getOK(t, p, "/drivers?sort-drivers=name"), `rel="next"`, ">"), "sort-drivers=name")
-	wantNone(t, getOK(t, p, "/drivers"), partialOrder)
+	assert.Contains(t, between(t, getOK(t, p, "/drivers?sort-drivers=name"), `rel="next"`, ">"), "sort-drivers=name")
+	assert.NotContains(t, getOK(t, p, "/drivers"), partialOrder)
 
-	wantNone(t, getOK(t, p, "/apps"), ">app-0<")
+	assert.NotContains(t, getOK(t, p, "/apps"), ">app-0<")
 	page := getOK(t, p, "/apps?sort-apps=id") // all of them are at hand
 	wantOrder(t, page, ">app-0<", ">app-2<", ">app-10<")
-	wantNone(t, page, partialOrder, ">app-200<")
+	assert.NotContains(t, page, partialOrder, ">app-200<")
 }
 
 func TestTheOrderAndTheFocusSurviveAnUpdateInARealBrowser(t *testing.T) {
@@ -118,14 +119,14 @@ func TestTheOrderAndTheFocusSurviveAnUpdateInARealBrowser(t *testing.T) {
 		t.Error("the page was not updated")
 	}
 	wantOrder(t, dom, "Job-2", "job-5", "job-9", "job-10")
-	wantAll(t, dom, `data-focus="sort-drivers-name"`)
+	assert.Contains(t, dom, `data-focus="sort-drivers-name"`)
 }
 
 func TestASearchKeepsTheOrder(t *testing.T) {
 	p, _ := busyPages(t)
 	for _, table := range []string{"drivers", "queues", "apps", "agents", "schedules"} {
 		form := between(t, getOK(t, p, "/"+table+"?sort-"+table+"=-state&sort-%22%3E=%3Cb%3E"), `<form class="filter"`, "</form>")
-		wantAll(t, form, `<input type="hidden" name="sort-`+table+`" value="-state">`)
-		wantNone(t, form, `name="sort-">`, `value="<b>`)
+		assert.Contains(t, form, `<input type="hidden" name="sort-`+table+`" value="-state">`)
+		assert.NotContains(t, form, `name="sort-">`, `value="<b>`)
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // pass lets time pass.
@@ -40,14 +41,14 @@ func TestTheTimelineShowsTheBacklogOfANight(t *testing.T) {
 	ids := b.night(10, time.Hour)
 	p := b.pages(testConfig())
 	page := getOK(t, p, "/timeline")
-	wantAll(t, page, "2026-11-22 11:00:00", "2026-11-22 23:00:00", "Up to 10 at a time, 2 failed", "an average over 5 min.",
+	assert.Contains(t, page, "2026-11-22 11:00:00", "2026-11-22 23:00:00", "Up to 10 at a time, 2 failed", "an average over 5 min.",
 		"11:00<span class=\"quiet\">: on average up to 9 waited and 1 ran, 0 failures", "14:00<span class=\"quiet\">: on average up to 7 waited and 1 ran, 0 failures<",
 		"22:00<span class=\"quiet\">: on average up to 0 waited and 0 ran", "1 ran, 1 failure<")
-	wantAll(t, between(t, page, `class="axis"`, "</ol>"), "11:00", "22:00")
-	wantNone(t, page, "History is complete since", "NaN", " style=")
+	assert.Contains(t, between(t, page, `class="axis"`, "</ol>"), "11:00", "22:00")
+	assert.NotContains(t, page, "History is complete since", "NaN", " style=")
 	last := between(t, page, `href="./driver?id=`+ids[9], "</a>")
-	wantAll(t, last, "nightly-009", "FINISHED", "waited 9 h", "ran 1 h", `class="waited"`, `class="ran"`)
-	wantAll(t, between(t, page, `href="./driver?id=`+ids[3], "</a>"), "FAILED", `class="failed"`)
+	assert.Contains(t, last, "nightly-009", "FINISHED", "waited 9 h", "ran 1 h", `class="waited"`, `class="ran"`)
+	assert.Contains(t, between(t, page, `href="./driver?id=`+ids[3], "</a>"), "FAILED", `class="failed"`)
 
 	// Each part leads to a timeline of its own, down to minutes.
 	for _, want := range []string{"2026-11-22 14:00:00", "2026-11-22 14:00:00"} {
@@ -56,16 +57,16 @@ func TestTheTimelineShowsTheBacklogOfANight(t *testing.T) {
 			t.Fatal("no link to 14:00")
 		}
 		page = getOK(t, p, "/"+html.UnescapeString(address[1]))
-		wantAll(t, page, want, "Zoom out")
+		assert.Contains(t, page, want, "Zoom out")
 	}
-	wantNone(t, between(t, page, `class="load"`, "</section>"), "<a ")
+	assert.NotContains(t, between(t, page, `class="load"`, "</section>"), "<a ")
 	for _, q := range []string{"from=x&minutes=120", "from=1", "from=-1&minutes=120", "from=1&minutes=7", "from=9223372036854775807&minutes=10"} {
 		if code, page := get(t, p, "/timeline?"+q); code != 400 || !strings.Contains(page, "Invalid period") {
 			t.Errorf("%s: got %d, want 400 for an invalid period:\n%s", q, code, page)
 		}
 	}
-	wantAll(t, getOK(t, p, "/timeline?from=0&minutes=1440"), "No drivers in this period.")
-	wantAll(t, getOK(t, newBackend(t).pages(testConfig()), "/timeline"), "No drivers in this period.")
+	assert.Contains(t, getOK(t, p, "/timeline?from=0&minutes=1440"), "No drivers in this period.")
+	assert.Contains(t, getOK(t, newBackend(t).pages(testConfig()), "/timeline"), "No drivers in this period.")
 }
 
 // Old drivers are forgotten, and the timeline says so.
@@ -75,10 +76,10 @@ func TestTheTimelineSaysSinceWhenItIsComplete(t *testing.T) {
 	ids := b.night(8, time.Hour)
 	oldest, _ := b.state.Driver(ids[4])
 	p := b.pages(testConfig())
-	wantAll(t, getOK(t, p, "/timeline"), "History is complete since", p.at(oldest.FinishedMs).Text, "only the latest 4 finished drivers are kept")
+	assert.Contains(t, getOK(t, p, "/timeline"), "History is complete since", p.at(oldest.FinishedMs).Text, "only the latest 4 finished drivers are kept")
 	b.pass(22 * time.Hour)
 	b.submit(description("next day"))
-	wantNone(t, getOK(t, p, "/timeline"), "History is complete since")
+	assert.NotContains(t, getOK(t, p, "/timeline"), "History is complete since")
 }
 
 // A driver that is kept for longer does not hide that later ones were deleted.
@@ -86,7 +87,7 @@ func TestTheTimelineNoticesDeletedRuns(t *testing.T) {
 	b := newBackend(t)
 	b.night(1, time.Minute)
 	p := b.pages(testConfig())
-	wantNone(t, getOK(t, p, "/timeline"), "incomplete")
+	assert.NotContains(t, getOK(t, p, "/timeline"), "incomplete")
 	b.apply(fsm.NumberSetSchedule, &fsmpb.SetSchedule{Schedule: &fsmpb.Schedule{
 		Name: "often", Cron: "* * * * *", Overlap: fsm.OverlapForbid, Keep: 2, Driver: &fsmpb.SubmitDriver{Name: "job", Cores: 1, MemMib: 1},
 	}})
@@ -97,7 +98,7 @@ func TestTheTimelineNoticesDeletedRuns(t *testing.T) {
 		run := b.apply(fsm.NumberAdvanceSchedule, &fsmpb.AdvanceSchedule{Name: s.Name, Revision: s.Revision, DueMs: due, RunMs: due, NextMs: due + 60_000})
 		b.report(b.launch(run.DriverId), fsm.TaskFinished, "", -1)
 	}
-	wantAll(t, getOK(t, p, "/timeline"), "This timeline is incomplete.", "up to 3 deleted drivers", "each schedule keeps only its latest runs")
+	assert.Contains(t, getOK(t, p, "/timeline"), "This timeline is incomplete.", "up to 3 deleted drivers", "each schedule keeps only its latest runs")
 }
 
 func TestTheTimelineFitsItsDrivers(t *testing.T) {
@@ -106,20 +107,20 @@ func TestTheTimelineFitsItsDrivers(t *testing.T) {
 	p := b.pages(testConfig())
 	for range 2 {
 		page := getOK(t, p, "/timeline")
-		wantAll(t, page, "2026-11-22 11:24:00", "2026-11-22 11:30:00", "11:24:30<")
-		wantNone(t, page, "Earlier", "Later")
+		assert.Contains(t, page, "2026-11-22 11:24:00", "2026-11-22 11:30:00", "11:24:30<")
+		assert.NotContains(t, page, "Earlier", "Later")
 		b.pass(48 * time.Hour)
 	}
 	b.night(1, 10*time.Second)
-	wantAll(t, getOK(t, p, "/timeline"), "2026-11-26 11:28:", "← Earlier")
+	assert.Contains(t, getOK(t, p, "/timeline"), "2026-11-26 11:28:", "← Earlier")
 }
 
 func TestTheTimelineListsTheGreatestLossFirst(t *testing.T) {
 	b := newBackend(t)
 	b.night(maxBars+3, time.Minute) // the last one waits longest
 	page := getOK(t, b.pages(testConfig()), "/timeline")
-	wantAll(t, page, "Only 60 of the 63 drivers are listed.")
-	wantAll(t, between(t, page, `<ol class="lives">`, "</li>"), "nightly-062", "lost 1 h")
+	assert.Contains(t, page, "Only 60 of the 63 drivers are listed.")
+	assert.Contains(t, between(t, page, `<ol class="lives">`, "</li>"), "nightly-062", "lost 1 h")
 }
 
 func TestADriversHistoryIsSplitIntoSpans(t *testing.T) {
@@ -221,8 +222,8 @@ func TestTheTimelineIsInTheMenuAndHasAnAxis(t *testing.T) {
 	b := newBackend(t)
 	b.night(80, 7*time.Minute)
 	page := getOK(t, b.pages(testConfig()), "/timeline")
-	wantAll(t, between(t, page, `<nav aria-label="Pages">`, "</nav>"), `<a href="./timeline" aria-current="page">Timeline</a>`)
-	wantAll(t, between(t, page, `class="ticks"`, "</ol>"), "<li>80</li><li>40</li><li>0</li>")
+	assert.Contains(t, between(t, page, `<nav aria-label="Pages">`, "</nav>"), `<a href="./timeline" aria-current="page">Timeline</a>`)
+	assert.Contains(t, between(t, page, `class="ticks"`, "</ol>"), "<li>80</li><li>40</li><li>0</li>")
 	for most, want := range map[int]int{0: 1, 2: 1, 3: 2, 17: 10, 1500: 800} {
 		if got := countTick(most); got != want {
 			t.Errorf("up to %d drivers: got a tick at %d, want %d", most, got, want)

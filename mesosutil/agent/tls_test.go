@@ -20,15 +20,9 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
-
-func must[T any](value T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return value
-}
 
 // pki issues certificates, all for one key, and writes them to a directory.
 type pki struct {
@@ -57,9 +51,9 @@ func (p *pki) issue(file string, parent *x509.Certificate, common string, names 
 	if parent == nil {
 		c.IsCA, c.BasicConstraintsValid, parent = true, true, c
 	}
-	der := must(x509.CreateCertificate(rand.Reader, c, parent, p.key.Public(), p.key))
+	der := assert.Must(x509.CreateCertificate(rand.Reader, c, parent, p.key.Public(), p.key))
 	p.write(file, "CERTIFICATE", der)
-	return must(x509.ParseCertificate(der))
+	return assert.Must(x509.ParseCertificate(der))
 }
 
 // env returns the environment of an executor with these variables of libprocess, whose names lack their prefix.
@@ -79,12 +73,12 @@ func (p *pki) env(endpoint, variables string) func(string) string {
 }
 
 func TestExecutorsFollowTheVariablesOfLibprocess(t *testing.T) {
-	p := &pki{t: t, dir: t.TempDir(), key: must(rsa.GenerateKey(rand.Reader, 2048))}
+	p := &pki{t: t, dir: t.TempDir(), key: assert.Must(rsa.GenerateKey(rand.Reader, 2048))}
 	p.write("pkcs1.key", "RSA PRIVATE KEY", x509.MarshalPKCS1PrivateKey(p.key))
-	p.write("pkcs8.key", "PRIVATE KEY", must(x509.MarshalPKCS8PrivateKey(p.key)))
+	p.write("pkcs8.key", "PRIVATE KEY", assert.Must(x509.MarshalPKCS8PrivateKey(p.key)))
 	ca := p.issue("cas/ca.pem", nil, "ca")
 	other := p.issue("other.pem", nil, "other")
-	own := strings.TrimSuffix(must(net.LookupAddr("127.0.0.1"))[0], ".")
+	own := strings.TrimSuffix(assert.Must(net.LookupAddr("127.0.0.1"))[0], ".")
 	var (
 		address = p.issue("address.pem", ca, "agent", "127.0.0.1")
 		name    = p.issue("name.pem", ca, "agent", own)
@@ -156,7 +150,7 @@ func TestExecutorsFollowTheVariablesOfLibprocess(t *testing.T) {
 			a.StartTLS()
 		}
 		t.Cleanup(a.Close)
-		cfg := must(ConfigFromEnv(p.env(a.Listener.Addr().String(), c.variables)))
+		cfg := assert.Must(ConfigFromEnv(p.env(a.Listener.Addr().String(), c.variables)))
 		cfg.Logger = slog.New(slog.DiscardHandler)
 		if c.program != nil {
 			c.program(&cfg)

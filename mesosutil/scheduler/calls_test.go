@@ -16,6 +16,7 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
@@ -77,7 +78,7 @@ func TestCallsAreEncodedAsMesosExpects(t *testing.T) {
 			d, s := subscribed(t, m, nil)
 			s.send(offersEvent("o"))
 			expect[EventOffers](d)
-			must(t, c.do(d))
+			assert.NoError(t, c.do(d))
 			if c.want == nil {
 				if seen := m.seen(); len(seen) != 0 {
 					t.Fatalf("the master received %v, want no calls", seen)
@@ -199,7 +200,7 @@ func TestOffersAreFencedToTheirSubscription(t *testing.T) {
 	if err := d.Decline(bg, []string{"old", "rescinded"}, 0); err != nil || len(m.seen()) != 0 {
 		t.Fatalf("%v, the master saw %v", err, m.seen())
 	}
-	must(t, d.Accept(bg, []string{"new"}, tasks, 0))
+	assert.NoError(t, d.Accept(bg, []string{"new"}, tasks, 0))
 	if err := d.Accept(bg, []string{"new"}, tasks, 0); !errors.Is(err, mesosutil.ErrStaleOffer) {
 		t.Fatalf("accepted twice: %v", err)
 	}
@@ -228,7 +229,7 @@ func TestAFailedCallLeavesItsOffersHeld(t *testing.T) {
 	if err := d.Accept(bg, []string{"rescinded"}, tasks, 0); !errors.Is(err, mesosutil.ErrStaleOffer) {
 		t.Fatalf("Accept of the rescinded offer = %v, want ErrStaleOffer", err)
 	}
-	must(t, d.Accept(bg, []string{"keep"}, tasks, 0))
+	assert.NoError(t, d.Accept(bg, []string{"keep"}, tasks, 0))
 }
 
 func TestAnOfferIsUsedOnce(t *testing.T) {
@@ -253,7 +254,7 @@ func TestTeardownIsTheLastCall(t *testing.T) {
 	d, s := subscribed(t, m, nil)
 	s.send(offersEvent("o"))
 	expect[EventOffers](d)
-	must(t, d.Teardown(bg))
+	assert.NoError(t, d.Teardown(bg))
 	if err := d.Decline(bg, []string{"o"}, 0); err != nil {
 		t.Errorf("declining: %v", err)
 	}
@@ -316,8 +317,8 @@ func TestTeardownDoesNotWaitForAReader(t *testing.T) {
 	d, s := subscribed(t, m, func(c *Config) { c.Buffer = 1 })
 	s.send(offersEvent("1"), offersEvent("2"), offersEvent("3"))
 	wait.Until(t, "the driver is blocked", func() bool { return len(d.events) == 1 })
-	must(t, d.Teardown(bg))
-	must(t, receive(t, d.done, "the end of Run"))
+	assert.NoError(t, d.Teardown(bg))
+	assert.NoError(t, receive(t, d.done, "the end of Run"))
 }
 
 func TestAnOfferIsStaleDuringAndAfterItsAccept(t *testing.T) {
@@ -335,7 +336,7 @@ func TestAnOfferIsStaleDuringAndAfterItsAccept(t *testing.T) {
 		again("during")
 		return false
 	})
-	must(t, d.Accept(bg, []string{"o"}, taskNamed("first"), 0))
+	assert.NoError(t, d.Accept(bg, []string{"o"}, taskNamed("first"), 0))
 	again("after")
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -208,12 +209,12 @@ func TestCredentialsAreSentAsBasicAuthentication(t *testing.T) {
 	m := startMaster(t)
 	var logs logbuffer.Buffer
 	creds, err := mesosutil.NewCredentials("spark", secret)
-	must(t, err)
+	assert.NoError(t, err)
 	d, s := subscribed(t, m, func(c *Config) {
 		c.Credentials = creds
 		c.Logger = slog.New(slog.NewTextHandler(&logs, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	})
-	must(t, d.Revive(context.Background()))
+	assert.NoError(t, d.Revive(context.Background()))
 	if got := s.call.Subscribe.FrameworkInfo.GetPrincipal(); got != "spark" {
 		t.Fatalf("principal = %q, want spark", got)
 	}
@@ -338,7 +339,7 @@ func TestAClientChangesOnlyItsShareOfTheGauges(t *testing.T) {
 	}
 	for ended, want := range []float64{1, 1, 1, 0} {
 		families, err := reg.Gather()
-		must(t, err)
+		assert.NoError(t, err)
 		got := map[string]float64{}
 		for _, f := range families {
 			got[strings.TrimPrefix(f.GetName(), "ha_dispatcher_mesos_")] = f.Metric[0].GetGauge().GetValue()
@@ -357,12 +358,12 @@ func TestDriversShareMetrics(t *testing.T) {
 	with := func(c *Config) { c.Registerer = reg }
 	for range 2 {
 		d, _ := subscribed(t, m, with)
-		must(t, d.Revive(context.Background()))
+		assert.NoError(t, d.Revive(context.Background()))
 		d.cancel()
 		_ = d.end()
 	}
 	families, err := reg.Gather()
-	must(t, err)
+	assert.NoError(t, err)
 	got := map[string]float64{}
 	for _, f := range families {
 		for _, metric := range f.Metric {

@@ -10,6 +10,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -83,7 +84,7 @@ func TestSharedOffersEqualThoseOfTheGeneratedDecoder(t *testing.T) {
 func TestAnOfferTakesFewAllocations(t *testing.T) {
 	const agents = 1000
 	record := encoded(t, clusterOffers(agents, 10))
-	if n := testing.AllocsPerRun(1, func() { must(t, decodeEvent(record, new(scheduler.Event))) }) / agents; n > 15 {
+	if n := testing.AllocsPerRun(1, func() { assert.NoError(t, decodeEvent(record, new(scheduler.Event))) }) / agents; n > 15 {
 		t.Errorf("%.1f allocations per offer", n)
 	}
 }

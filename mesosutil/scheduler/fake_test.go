@@ -20,6 +20,7 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 	"go.uber.org/goleak"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
 
@@ -170,8 +171,8 @@ func (s *fakeStream) send(events ...*scheduler.Event) {
 func record(t *testing.T, codec encoding.Codec, ev *scheduler.Event) string {
 	t.Helper()
 	var frame, body strings.Builder
-	must(t, codec.NewEncoder(encoding.SinkWriter(&body)).Encode(ev))
-	must(t, recordio.NewWriter(&frame).WriteFrame([]byte(body.String())))
+	assert.NoError(t, codec.NewEncoder(encoding.SinkWriter(&body)).Encode(ev))
+	assert.NoError(t, recordio.NewWriter(&frame).WriteFrame([]byte(body.String())))
 	return frame.String()
 }
 
@@ -226,7 +227,7 @@ func startDriver(t *testing.T, masters string, change func(*Config)) *running {
 func newDriver(t *testing.T, masters string, change func(*Config)) *Client {
 	t.Helper()
 	info, err := Framework{Name: "test", FailoverTimeout: time.Hour}.Info()
-	must(t, err)
+	assert.NoError(t, err)
 	cfg := Config{
 		Master: masters, Framework: info, BackoffMin: time.Millisecond, BackoffMax: 5 * time.Millisecond,
 		CallTimeout: waitTimeout, Logger: slog.New(slog.DiscardHandler),
@@ -235,7 +236,7 @@ func newDriver(t *testing.T, masters string, change func(*Config)) *Client {
 		change(&cfg)
 	}
 	d, err := New(cfg)
-	must(t, err)
+	assert.NoError(t, err)
 	return d
 }
 
@@ -285,15 +286,8 @@ func (d *running) end() error {
 // teardown removes the framework, which ends Run.
 func (d *running) teardown() {
 	d.t.Helper()
-	must(d.t, d.Teardown(bg))
-	must(d.t, d.end())
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
+	assert.NoError(d.t, d.Teardown(bg))
+	assert.NoError(d.t, d.end())
 }
 
 func receive[T any](t *testing.T, from <-chan T, what string) T {

@@ -7,11 +7,13 @@ import (
 	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestFrameworkInfoHasTheSettingsAndCapabilities(t *testing.T) {
 	bare, err := Framework{Name: "n"}.Info()
-	must(t, err)
+	assert.NoError(t, err)
 	if bare.ID != nil || bare.Role != nil || bare.Hostname != nil || bare.WebUiURL != nil || bare.Principal != nil {
 		t.Errorf("fields that were not given: %v", bare)
 	}
@@ -22,7 +24,7 @@ func TestFrameworkInfoHasTheSettingsAndCapabilities(t *testing.T) {
 		User: "u", Name: "n", Roles: []string{"a", "b/c"}, Hostname: "h", WebUIURL: "http://w", ID: "id", Principal: "p",
 		Checkpoint: true, FailoverTimeout: 2147483647 * time.Second, GPUs: true, ReservationRefinement: true,
 	}.Info()
-	must(t, err)
+	assert.NoError(t, err)
 	if full.GetFailoverTimeout() != 2147483647 {
 		t.Errorf("failover timeout = %v, want 2147483647", full.GetFailoverTimeout())
 	}

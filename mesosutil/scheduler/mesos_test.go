@@ -13,6 +13,7 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
@@ -29,7 +30,7 @@ func onEachMesos(t *testing.T, story func(*testing.T, cluster)) {
 	t.Run("local", func(t *testing.T) {
 		m := localmesos.ForTest(t, localmesos.Options{Standbys: []string{"127.0.0.1:0"}})
 		story(t, cluster{masters: m.Addr(), standby: m.Addrs()[1], restartMaster: func(t *testing.T) {
-			must(t, m.FailoverMaster(t.Context()))
+			assert.NoError(t, m.FailoverMaster(t.Context()))
 		}})
 	})
 	t.Run("real", func(t *testing.T) { story(t, startReal(t, realmesos.Options{Separate: true, Standby: true})) })
@@ -40,7 +41,7 @@ func startReal(t *testing.T, options realmesos.Options) cluster {
 	m := realmesos.Require(t, options)
 	c := cluster{masters: m.Addr(), restartMaster: func(t *testing.T) {
 		m.KillMaster()
-		must(t, m.RestartMaster(context.Background()))
+		assert.NoError(t, m.RestartMaster(context.Background()))
 	}}
 	if options.Standby {
 		c.standby = strings.TrimPrefix(m.StandbyURL(), "http://")
@@ -53,7 +54,7 @@ func onMesos(t *testing.T, masters, id string, change func(*Config)) *running {
 	t.Helper()
 	return startDriver(t, masters, func(c *Config) {
 		info, err := Framework{User: "root", Name: t.Name(), ID: id, FailoverTimeout: time.Minute}.Info()
-		must(t, err)
+		assert.NoError(t, err)
 		c.Framework = info
 		if change != nil {
 			change(c)
@@ -108,7 +109,7 @@ func awaitState(d *running, taskID string, state mesos.TaskState) mesos.TaskStat
 // launch starts a shell command on the next offer and returns its agent.
 func launch(d *running, taskID, command string) (agentID string) {
 	d.t.Helper()
-	must(d.t, d.Revive(bg))
+	assert.NoError(d.t, d.Revive(bg))
 	offer := await[EventOffers](d, nil).Offers[0]
 	scalar := func(name string, value float64) mesos.Resource {
 		return mesos.Resource{Name: name, Type: new(mesos.SCALAR), Scalar: &mesos.Value_Scalar{Value: value}, AllocationInfo: offer.AllocationInfo}
@@ -118,7 +119,7 @@ func launch(d *running, taskID, command string) (agentID string) {
 		Resources: []mesos.Resource{scalar("cpus", 0.1), scalar("mem", 32)},
 		Command:   &mesos.CommandInfo{Value: &command},
 	}
-	must(d.t, d.Accept(bg, []string{offer.ID.Value}, []mesos.TaskInfo{task}, 0))
+	assert.NoError(d.t, d.Accept(bg, []string{offer.ID.Value}, []mesos.TaskInfo{task}, 0))
 	return offer.AgentID.Value
 }
 
@@ -138,13 +139,13 @@ func TestTasksRunAndAreKilledOnEachMesos(t *testing.T) {
 				agent := launch(d, "long", "sleep 1000")
 				awaitState(d, "long", mesos.TASK_RUNNING)
 				for _, ask := range [][]Task{nil, {{"long", agent}}} {
-					must(t, d.Reconcile(bg, ask))
+					assert.NoError(t, d.Reconcile(bg, ask))
 					answer := awaitState(d, "long", mesos.TASK_RUNNING)
 					if answer.GetReason() != mesos.REASON_RECONCILIATION || len(answer.UUID) != 0 {
 						t.Fatalf("answer to reconciliation: %v", answer)
 					}
 				}
-				must(t, d.Kill(bg, "long", agent, new(time.Second)))
+				assert.NoError(t, d.Kill(bg, "long", agent, new(time.Second)))
 				awaitState(d, "long", mesos.TASK_KILLED)
 				d.teardown()
 			})
@@ -179,7 +180,7 @@ func TestOldLeaderIsFencedOnEachMesos(t *testing.T) {
 		if err := old.post(bg, fenced, kill); !errors.Is(err, mesosutil.ErrStaleStream) {
 			t.Fatalf("a call on the old stream: %v", err)
 		}
-		must(t, leader.Reconcile(bg, []Task{{"task", agent}}))
+		assert.NoError(t, leader.Reconcile(bg, []Task{{"task", agent}}))
 		awaitState(leader, "task", mesos.TASK_RUNNING)
 		leader.teardown()
 		late := onMesos(t, c.masters, id, nil)
@@ -228,7 +229,7 @@ func awaitAnswer(d *running, task Task, state mesos.TaskState) {
 
 func TestCredentialsAreCheckedOnEachMesos(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "credentials")
-	must(t, os.WriteFile(file, []byte(`{"credentials":[{"principal":"spark","secret":"right"}]}`), 0o600))
+	assert.NoError(t, os.WriteFile(file, []byte(`{"credentials":[{"principal":"spark","secret":"right"}]}`), 0o600))
 	t.Run("local", func(t *testing.T) {
 		authenticates(t, localmesos.ForTest(t, localmesos.Options{Credentials: map[string]string{"spark": "right"}}).Addr())
 	})
@@ -242,7 +243,7 @@ func authenticates(t *testing.T, masters string) {
 	t.Helper()
 	for secret, want := range map[string]error{"right": nil, "wrong": mesosutil.ErrUnauthorized, "": mesosutil.ErrUnauthorized} {
 		creds, err := mesosutil.NewCredentials("spark", secret)
-		must(t, err)
+		assert.NoError(t, err)
 		d := onMesos(t, masters, "", func(cfg *Config) { cfg.Credentials = creds })
 		if want != nil {
 			if err := d.end(); !errors.Is(err, want) {

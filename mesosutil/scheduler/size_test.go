@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/mesossize"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -23,10 +24,10 @@ func TestCallsAreLimitedInBytes(t *testing.T) {
 	}
 	stream.send(offersEvent(ids...))
 	expect[EventOffers](d)
-	must(t, d.Decline(bg, ids, 0))
-	must(t, d.DeclineInverse(bg, ids, 0))
-	must(t, d.AcceptInverse(bg, ids, 0))
-	must(t, d.Reconcile(bg, tasks))
+	assert.NoError(t, d.Decline(bg, ids, 0))
+	assert.NoError(t, d.DeclineInverse(bg, ids, 0))
+	assert.NoError(t, d.AcceptInverse(bg, ids, 0))
+	assert.NoError(t, d.Reconcile(bg, tasks))
 	if err := d.Message(bg, "a", "e", make([]byte, mesossize.MaxCall)); !errors.Is(err, mesosutil.ErrCallRejected) || !strings.Contains(err.Error(), "too large") {
 		t.Errorf("a message that is too large: %v", err)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
@@ -38,7 +39,7 @@ func TestClientKeepsItsGuaranteesUnderRepeatedFaults(t *testing.T) {
 			wait.Until(t, "the client notices the silence", func() bool { return subscriptions.Load() > before || !d.Status().Subscribed })
 			m.Silence(false)
 		case 2:
-			must(t, m.FailoverMaster(t.Context()))
+			assert.NoError(t, m.FailoverMaster(t.Context()))
 		}
 		wait.Until(t, "the driver is back", func() bool { return subscriptions.Load() > before })
 	}

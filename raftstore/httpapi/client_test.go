@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/remote"
 )
@@ -25,7 +26,7 @@ func TestACommandRunsOnceThroughFailures(t *testing.T) {
 		s.faults <- respond(http.StatusBadGateway)
 		s.faults <- loseResponse(func() { time.Sleep(40 * time.Second) })
 		s.faults <- respond(http.StatusNotFound)
-		must(t, s.add())
+		assert.NoError(t, s.add())
 		s.wantSum("a", 1)
 	})
 }
@@ -51,7 +52,7 @@ func TestErrorsSayWhatHappened(t *testing.T) {
 		wantOnly(t, errOf(remote.Kind[addArgs, string]("add").Do(s.Ctx(), s.client, one)), remote.ErrOutcomeUnknown, remote.ErrResultLost)
 		_, cursor, err := sumRoute.ReadWithCursor(s.Ctx(), s.client, "negative")
 		wantOnly(t, err, remote.ErrRejected, errNegative)
-		wantText(t, cursor, s.Leader().Store().Status().Cluster)
+		assert.Contains(t, cursor, s.Leader().Store().Status().Cluster)
 	})
 }
 
@@ -64,7 +65,7 @@ func TestARefusalAfterALostResponseStaysUnknown(t *testing.T) {
 		err = errOf(addRoute.DoWithKey(s.Ctx(), s.client, err.(*remote.Error).Key, one))
 		wantOnly(t, err, remote.ErrOutcomeUnknown)
 		s.revoked.Store(false)
-		must(t, errOf(addRoute.DoWithKey(s.Ctx(), s.clientFor("ann"), err.(*remote.Error).Key, one)))
+		assert.NoError(t, errOf(addRoute.DoWithKey(s.Ctx(), s.clientFor("ann"), err.(*remote.Error).Key, one)))
 		s.wantSum("a", 1)
 	})
 }
@@ -72,7 +73,7 @@ func TestARefusalAfterALostResponseStaysUnknown(t *testing.T) {
 func TestWithoutAMajorityNothingIsExecuted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := serve(t, 3)
-		must(t, s.add())
+		assert.NoError(t, s.add())
 		for i := 1; i < 3; i++ {
 			s.Nodes[i].Crash()
 			s.servers[i].Close()
@@ -96,7 +97,7 @@ func TestEachCallerHasItsOwnKeys(t *testing.T) {
 		s := serve(t, 1)
 		for range 2 {
 			for _, user := range []string{"ann", "ben", ""} {
-				must(t, errOf(addRoute.DoWithKey(s.Ctx(), s.clientFor(user), "1", addArgs{Name: "mine", N: 1})))
+				assert.NoError(t, errOf(addRoute.DoWithKey(s.Ctx(), s.clientFor(user), "1", addArgs{Name: "mine", N: 1})))
 				s.wantSum(user, 1)
 			}
 		}
@@ -110,7 +111,7 @@ func withFewKeys(cfg *raftstore.Config) { cfg.MaxKeys, cfg.KeyRetention = fewKey
 
 func (s *service) useKeys(count int) {
 	for range count {
-		must(s.t, errOf(add.DoWithKey(s.Ctx(), s.Leader().Inside(), rand.Text(), addArgs{})))
+		assert.NoError(s.t, errOf(add.DoWithKey(s.Ctx(), s.Leader().Inside(), rand.Text(), addArgs{})))
 	}
 }
 
@@ -118,7 +119,7 @@ func TestARetryWhoseKeyMayBeForgottenIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := serve(t, 1, withFewKeys)
 		s.faults <- loseResponse(func() { s.useKeys(fewKeys - 1) })
-		must(t, s.add())
+		assert.NoError(t, s.add())
 		s.faults <- loseResponse(func() { s.useKeys(fewKeys) })
 		wantOnly(t, s.add(), remote.ErrOutcomeUnknown, remote.ErrKeyForgotten)
 		s.wantSum("a", 2)
@@ -128,7 +129,7 @@ func TestARetryWhoseKeyMayBeForgottenIsUnknown(t *testing.T) {
 		s.wantSum("a", 2)
 
 		s.useKeys(2 * fewKeys) // the client's mark is outdated, but this is a first attempt
-		must(t, s.add())
+		assert.NoError(t, s.add())
 		s.wantSum("a", 3)
 	})
 }
@@ -144,7 +145,7 @@ func TestAFirstAttemptThatArrivesAfterItsKeyIsForgottenDoesNothing(t *testing.T)
 			late <- func() { next.ServeHTTP(httptest.NewRecorder(), r) }
 			w.WriteHeader(http.StatusGatewayTimeout)
 		}
-		must(t, s.add())
+		assert.NoError(t, s.add())
 		s.useKeys(fewKeys)
 		(<-late)()
 		s.wantSum("a", 1)
@@ -156,12 +157,12 @@ func TestANewKeyNeverExecutesTwice(t *testing.T) {
 		s := serve(t, 1, withFewKeys)
 		s.useKeys(2 * fewKeys)
 		key, err := addRoute.NewKey(s.Ctx(), s.client)
-		must(t, err)
+		assert.NoError(t, err)
 		for range 2 {
 			s.backUp() // takes a snapshot
 			s.Nodes[0].Crash()
 			s.Nodes[0].Start()
-			must(t, errOf(addRoute.DoWithKey(s.Ctx(), s.client, key, one)))
+			assert.NoError(t, errOf(addRoute.DoWithKey(s.Ctx(), s.client, key, one)))
 		}
 		time.Sleep(11 * time.Second)
 		wantOnly(t, errOf(addRoute.DoWithKey(s.Ctx(), s.client, key, one)), remote.ErrOutcomeUnknown, remote.ErrKeyForgotten)
@@ -179,14 +180,14 @@ func TestTheClientNeedsDataFormat2(t *testing.T) {
 		s := serve(t, 1, func(cfg *raftstore.Config) { cfg.DataFormat = format })
 		err := s.add()
 		wantOnly(t, err, remote.ErrNotExecuted)
-		wantText(t, err, "set Config.DataFormat to 2")
-		wantText(t, s.curl("POST /add", "k;since=X.0.0", "{}"), "501 ")
-		wantText(t, s.curl("POST /add", "k", `{"Name": "a", "N": 1}`), "200 1")
+		assert.Contains(t, err, "set Config.DataFormat to 2")
+		assert.Contains(t, s.curl("POST /add", "k;since=X.0.0", "{}"), "501 ")
+		assert.Contains(t, s.curl("POST /add", "k", `{"Name": "a", "N": 1}`), "200 1")
 		format = 2
 		s.Nodes[0].Stop()
 		s.Nodes[0].Start()
 		s.Until("the switch", func() bool { return s.Nodes[0].Store().Status().DataFormat == 2 })
-		must(t, s.add())
+		assert.NoError(t, s.add())
 		s.wantSum("a", 2)
 	})
 }
@@ -201,7 +202,7 @@ func TestNewClientRefusesMistakes(t *testing.T) {
 		"no certificate":      {Servers: servers, CAFile: "doc.go"},
 		"has no effect":       {Servers: servers, CAFile: "ca.pem", HTTPClient: http.DefaultClient},
 	} {
-		wantText(t, errOf(remote.NewClient(cfg)), want)
+		assert.Contains(t, errOf(remote.NewClient(cfg)), want)
 	}
 }
 
@@ -213,26 +214,26 @@ func TestTheClientObeysARateLimiter(t *testing.T) {
 			w.WriteHeader(http.StatusTooManyRequests)
 		}
 		began := time.Now()
-		must(t, s.add())
-		wantText(t, time.Since(began).Round(time.Second), "7s")
+		assert.NoError(t, s.add())
+		assert.Contains(t, time.Since(began).Round(time.Second), "7s")
 	})
 }
 
 func TestARecoveryFromTheSameCopiesDoesNotMakeAKeyNew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := serve(t, 2)
-		must(t, s.add())
+		assert.NoError(t, s.add())
 		s.Applied()
 		copies := t.TempDir()
 		for _, n := range s.Nodes {
 			n.Crash()
-			must(t, raftstore.RecoverPeers(n.Dir, "", raftstore.MachineFor(n.Config(), kinds.Apply), n.Config().Peers))
-			must(t, os.CopyFS(filepath.Join(copies, n.ID), os.DirFS(n.Dir)))
+			assert.NoError(t, raftstore.RecoverPeers(n.Dir, "", raftstore.MachineFor(n.Config(), kinds.Apply), n.Config().Peers))
+			assert.NoError(t, os.CopyFS(filepath.Join(copies, n.ID), os.DirFS(n.Dir)))
 		}
 		s.each(member.Start)
 		key, err := addRoute.NewKey(s.Ctx(), s.client)
-		must(t, err)
-		must(t, errOf(addRoute.DoWithKey(s.Ctx(), s.client, key, one)))
+		assert.NoError(t, err)
+		assert.NoError(t, errOf(addRoute.DoWithKey(s.Ctx(), s.client, key, one)))
 		for _, n := range s.Nodes {
 			n.Crash()
 			n.Dir = filepath.Join(copies, n.ID)

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/httpapi"
@@ -113,13 +114,6 @@ type service struct {
 
 type fault func(w http.ResponseWriter, r *http.Request, next http.Handler)
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func serve(t *testing.T, nodes int, tune ...func(*raftstore.Config)) *service {
 	network := simnet.Loopback(t)
 	s := &service{t: t, faults: make(chan fault, 10)}
@@ -134,7 +128,7 @@ func serve(t *testing.T, nodes int, tune ...func(*raftstore.Config)) *service {
 	for i, n := range s.Nodes {
 		address := fmt.Sprint("127.0.0.1:", 8301+i)
 		listener, err := network.Listen(address)
-		must(t, err)
+		assert.NoError(t, err)
 		server := &http.Server{Handler: s.handlerOf(n)}
 		go server.Serve(listener)
 		t.Cleanup(func() { server.Close() })
@@ -167,7 +161,7 @@ func (s *service) handlerOf(n member) http.HandlerFunc {
 
 func (s *service) clientFor(user string) *remote.Client {
 	c, err := remote.NewClient(remote.Config{Servers: s.urls, HTTPClient: s.http, Header: http.Header{"user": {user}}})
-	must(s.t, err)
+	assert.NoError(s.t, err)
 	return c
 }
 
@@ -195,7 +189,7 @@ func (s *service) add() error {
 func (s *service) addDirectly(name string, times int) {
 	s.t.Helper()
 	_, err := add.DoAll(s.Ctx(), s.Leader().Inside(), slices.Repeat([]addArgs{{Name: name, N: 1}}, times))
-	must(s.t, err)
+	assert.NoError(s.t, err)
 }
 
 func (s *service) wantSum(name string, want int) {
@@ -208,8 +202,8 @@ func (s *service) wantSum(name string, want int) {
 // backUp returns a function that restores the backup.
 func (s *service) backUp() func() {
 	var backup bytes.Buffer
-	must(s.t, s.Leader().Store().SaveSnapshot(s.Ctx(), &backup))
-	return func() { must(s.t, s.Leader().Store().RestoreSnapshot(s.Ctx(), &backup)) }
+	assert.NoError(s.t, s.Leader().Store().SaveSnapshot(s.Ctx(), &backup))
+	return func() { assert.NoError(s.t, s.Leader().Store().RestoreSnapshot(s.Ctx(), &backup)) }
 }
 
 // wantOnly checks that err matches these errors, and no other of package remote.

@@ -10,26 +10,20 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/httpapi"
 )
-
-func wantText(t *testing.T, got any, want string) {
-	t.Helper()
-	if !strings.Contains(fmt.Sprint(got), want) {
-		t.Errorf("got %.300v, want %s in it", got, want)
-	}
-}
 
 // curl returns the status and the first line of the response.
 func (s *service) curl(route, key, body string) string {
 	s.t.Helper()
 	method, path, _ := strings.Cut(route, " ")
 	r, err := http.NewRequest(method, s.urls[0]+path, io.NopCloser(strings.NewReader(body))) // without a length
-	must(s.t, err)
+	assert.NoError(s.t, err)
 	r.Header.Set("Idempotency-Key", key)
 	response, err := s.http.Do(r)
-	must(s.t, err)
+	assert.NoError(s.t, err)
 	defer response.Body.Close()
 	line, _ := bufio.NewReader(response.Body).ReadString('\n')
 	return fmt.Sprint(response.StatusCode, " ", line)
@@ -91,14 +85,14 @@ func TestABodyThatNeverArrivesIsRefused(t *testing.T) {
 		s := serve(t, 1)
 		for length, want := range map[int64]string{1 << 40: "413 0s", 100: "408 30s"} {
 			conn, err := s.http.Transport.(*http.Transport).DialContext(s.Ctx(), "tcp", strings.TrimPrefix(s.urls[0], "http://"))
-			must(t, err)
+			assert.NoError(t, err)
 			began := time.Now()
 			conn.SetDeadline(began.Add(time.Minute))
 			fmt.Fprintf(conn, "POST /add HTTP/1.1\r\nHost: n1\r\nContent-Length: %d\r\n\r\n{}", length)
 			response, err := http.ReadResponse(bufio.NewReader(conn), nil)
-			must(t, err)
+			assert.NoError(t, err)
 			conn.Close()
-			wantText(t, fmt.Sprint(response.StatusCode, time.Since(began).Round(time.Second)), want)
+			assert.Contains(t, fmt.Sprint(response.StatusCode, time.Since(began).Round(time.Second)), want)
 		}
 	})
 }
@@ -120,8 +114,8 @@ func TestNewHandlerRefusesMistakes(t *testing.T) {
 			"needs a method WatchTopics":       httpapi.WatchResults(watchRoute, strings.Fields),
 			"httpapi.WatchResults":             httpapi.Watch(watchRoute, nil, nil),
 		} {
-			wantText(t, errOf(httpapi.NewHandler(node, httpapi.Options{Caller: httpapi.Anyone}, routes[1], route)), want)
+			assert.Contains(t, errOf(httpapi.NewHandler(node, httpapi.Options{Caller: httpapi.Anyone}, routes[1], route)), want)
 		}
-		wantText(t, errOf(httpapi.NewHandler(node, httpapi.Options{})), "httpapi.Anyone")
+		assert.Contains(t, errOf(httpapi.NewHandler(node, httpapi.Options{})), "httpapi.Anyone")
 	})
 }

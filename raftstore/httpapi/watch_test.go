@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/remote"
 )
 
@@ -66,7 +67,7 @@ func TestAWatchContinuesOnAnotherNode(t *testing.T) {
 		s := serve(t, 3)
 		s.addDirectly("a", 1)
 		_, cursor, err := sumRoute.ReadWithCursor(s.Ctx(), s.client, "a")
-		must(t, err)
+		assert.NoError(t, err)
 		s.addDirectly("a", 1)
 		wantOnly(t, errOf(addRoute.Do(s.Ctx(), s.client, addArgs{Name: "a", N: -1})), remote.ErrRejected)
 		w := s.watch(cursor)
@@ -87,7 +88,7 @@ func TestAWatchContinuesOnAnotherNode(t *testing.T) {
 		s.Network.Heal()
 		short, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		must(t, s.servers[1].Shutdown(short))
+		assert.NoError(t, s.servers[1].Shutdown(short))
 		s.addDirectly("a", 1)
 		w.want(5)
 		wantOnly(t, s.watch(cursor).end(), remote.ErrTooFarBehind)
@@ -101,7 +102,7 @@ func TestACursorMayBeWithinALogEntry(t *testing.T) {
 		s.addDirectly("a", 4)
 		cursor := w.want(1, 2)
 
-		must(t, s.Nodes[0].Store().SaveSnapshot(s.Ctx(), io.Discard)) // after a restart, only the others have the history
+		assert.NoError(t, s.Nodes[0].Store().SaveSnapshot(s.Ctx(), io.Discard)) // after a restart, only the others have the history
 		s.Nodes[0].Crash()
 		s.Nodes[0].Start()
 		s.addDirectly("a", 1)
@@ -128,7 +129,7 @@ func TestAWatchEndsWhenItCannotBeTrusted(t *testing.T) {
 		s.faults <- func(w http.ResponseWriter, r *http.Request, next http.Handler) {
 			next.ServeHTTP(struct{ http.ResponseWriter }{w}, r)
 		}
-		wantText(t, s.watch("").end(), "a Flush method")
+		assert.Contains(t, s.watch("").end(), "a Flush method")
 
 		w = s.watch("")
 		s.revoked.Store(true)
@@ -140,9 +141,9 @@ func TestOnlyAResultsOwnTopicsDecideWhoSeesIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := serve(t, 1)
 		_, cursor, err := sumRoute.ReadWithCursor(s.Ctx(), s.client, "a")
-		must(t, err)
+		assert.NoError(t, err)
 		s.addDirectly("ben", 1)
-		must(t, errOf(own.DoAll(s.Ctx(), s.Leader().Inside(), []addArgs{{Name: "ben", Note: "ann"}, {Name: "ann", Note: "ben"}})))
+		assert.NoError(t, errOf(own.DoAll(s.Ctx(), s.Leader().Inside(), []addArgs{{Name: "ben", Note: "ann"}, {Name: "ann", Note: "ben"}})))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		var owners []string
@@ -153,7 +154,7 @@ func TestOnlyAResultsOwnTopicsDecideWhoSeesIt(t *testing.T) {
 			}
 			owners = append(owners, event.Value.Owner)
 		}
-		wantText(t, owners, "[ben]")
+		assert.Contains(t, owners, "[ben]")
 	})
 }
 

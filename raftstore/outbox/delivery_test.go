@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/outbox"
 )
 
@@ -120,7 +121,7 @@ func TestTheLastKeyOfALargeBacklogIsFound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := start(t, 1, 0)
 		_, err := replace.Do(f.Ctx(), f.Leader().Inside(), append(bytes.Repeat([]byte("a"), 1100), 'b'))
-		must(t, err)
+		assert.NoError(t, err)
 		f.run(outbox.Options{}, func(ctx context.Context, m message) (string, error) {
 			if m.Key == "a" {
 				<-ctx.Done()
@@ -138,7 +139,7 @@ func TestDeliveriesGoOnAfterApplyHasResetTheOutbox(t *testing.T) {
 		f.run(outbox.Options{Concurrency: 1}, func(context.Context, message) (string, error) { return "", nil })
 		for _, texts := range []string{"ab", "cd", "efg"} {
 			_, err := replace.Do(f.Ctx(), f.Leader().Inside(), []byte(texts))
-			must(t, err)
+			assert.NoError(t, err)
 			time.Sleep(time.Second)
 		}
 		f.wantReplies(strings.Split("abcdefg", "")...)

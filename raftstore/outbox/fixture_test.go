@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/outbox"
@@ -74,13 +75,6 @@ type fixture struct {
 	seen []message
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func start(t *testing.T, nodes int, format uint32, tune ...func(*raftstore.Config)) *fixture {
 	f := &fixture{t: t, registry: prometheus.NewRegistry()}
 	f.Cluster = storetest.Replicate(t, kinds.Apply, storetest.Options{
@@ -122,12 +116,12 @@ func (f *fixture) post(texts ...string) {
 		all = append(all, posting{Key: text[:1], Text: text})
 	}
 	_, err := post.DoAll(f.Ctx(), f.Leader().Inside(), all)
-	must(f.t, err)
+	assert.NoError(f.t, err)
 }
 
 func (f *fixture) wantReplies(want ...string) {
 	f.t.Helper()
-	must(f.t, f.Leader().Inside().Read(f.Ctx(), func(o *office) {
+	assert.NoError(f.t, f.Leader().Inside().Read(f.Ctx(), func(o *office) {
 		if !slices.Equal(o.Replies, want) {
 			f.t.Errorf("the replies are %q, want %q", o.Replies, want)
 		}
@@ -136,7 +130,7 @@ func (f *fixture) wantReplies(want ...string) {
 
 func (f *fixture) pending(n member) (all []message) {
 	f.t.Helper()
-	must(f.t, n.Inside().Read(f.Ctx(), func(o *office) { all = slices.Collect(o.Mail.All()) }))
+	assert.NoError(f.t, n.Inside().Read(f.Ctx(), func(o *office) { all = slices.Collect(o.Mail.All()) }))
 	return all
 }
 
@@ -144,7 +138,7 @@ func (f *fixture) pending(n member) (all []message) {
 func (f *fixture) wantMetrics(want map[string]int) {
 	f.t.Helper()
 	families, err := f.registry.Gather()
-	must(f.t, err)
+	assert.NoError(f.t, err)
 	got := map[string]int{}
 	for _, family := range families {
 		name := strings.TrimPrefix(family.GetName(), "ha_dispatcher_raftstore_outbox_")

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -21,7 +22,7 @@ func TestAMessageKeepsItsIDAndNoOtherGetsIt(t *testing.T) {
 				t.Helper()
 				f.post(name+" 1", name+" 2")
 				_, err := postLater.Do(f.Ctx(), n.Inside(), posting{Text: name + " by a timer"})
-				must(t, err)
+				assert.NoError(t, err)
 				time.Sleep(2 * time.Second)
 				messages := f.pending(n)
 				for _, m := range messages {
@@ -38,24 +39,24 @@ func TestAMessageKeepsItsIDAndNoOtherGetsIt(t *testing.T) {
 			postAndCheck("first", 3)
 			n.Crash()
 			copied := t.TempDir()
-			must(t, os.CopyFS(copied, os.DirFS(n.Dir)))
+			assert.NoError(t, os.CopyFS(copied, os.DirFS(n.Dir)))
 			n.Start()
 			postAndCheck("restarted", 6)
 
 			var backup bytes.Buffer
-			must(t, n.Store().SaveSnapshot(f.Ctx(), &backup))
+			assert.NoError(t, n.Store().SaveSnapshot(f.Ctx(), &backup))
 			postAndCheck("lost", 9)
-			must(t, n.Store().RestoreSnapshot(f.Ctx(), &backup))
+			assert.NoError(t, n.Store().RestoreSnapshot(f.Ctx(), &backup))
 			postAndCheck("restored", 9)
 
 			n.Crash()
-			must(t, os.RemoveAll(n.Dir))
-			must(t, os.Rename(copied, n.Dir))
+			assert.NoError(t, os.RemoveAll(n.Dir))
+			assert.NoError(t, os.Rename(copied, n.Dir))
 			n.Start()
 			postAndCheck("the same indexes again", 6)
 
 			n.Crash()
-			must(t, raftstore.RecoverPeers(n.Dir, "", raftstore.MachineFor(n.Config(), kinds.Apply), n.Config().Peers))
+			assert.NoError(t, raftstore.RecoverPeers(n.Dir, "", raftstore.MachineFor(n.Config(), kinds.Apply), n.Config().Peers))
 			n.Start()
 			postAndCheck("recovered", 9)
 		})

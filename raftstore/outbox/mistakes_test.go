@@ -4,22 +4,15 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/outbox"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
-
-func wantText(t *testing.T, err error, text string) {
-	t.Helper()
-	if err == nil || !strings.Contains(err.Error(), text) {
-		t.Errorf("got %v, want an error with %q", err, text)
-	}
-}
 
 // startWith registers these outboxes, and returns why a node doesn't start.
 func startWith[S any](t *testing.T, fields ...func(*S) *outbox.Outbox[letter]) error {
@@ -39,11 +32,11 @@ func TestAnOutboxThatCouldNotWorkIsRefused(t *testing.T) {
 	type cached struct {
 		Box outbox.Outbox[letter] `json:"-"`
 	}
-	wantText(t, startWith[office](t), "state.Mail would never be delivered")
-	wantText(t, startWith(t, mailOf, mailOf), `"box1" must be a stored field`)
-	wantText(t, startWith(t, func(o *office) *outbox.Outbox[letter] { return new(o.Mail) }), `"box0" must be a stored field`)
-	wantText(t, startWith(t, func(c *cached) *outbox.Outbox[letter] { return &c.Box }), `"box0" must be a stored field`)
-	wantText(t, startWith[perUser](t), "state.Boxes has an outbox in a collection")
+	assert.ErrorContains(t, startWith[office](t), "state.Mail would never be delivered")
+	assert.ErrorContains(t, startWith(t, mailOf, mailOf), `"box1" must be a stored field`)
+	assert.ErrorContains(t, startWith(t, func(o *office) *outbox.Outbox[letter] { return new(o.Mail) }), `"box0" must be a stored field`)
+	assert.ErrorContains(t, startWith(t, func(c *cached) *outbox.Outbox[letter] { return &c.Box }), `"box0" must be a stored field`)
+	assert.ErrorContains(t, startWith[perUser](t), "state.Boxes has an outbox in a collection")
 }
 
 func TestRunRefusesMistakes(t *testing.T) {
@@ -51,14 +44,14 @@ func TestRunRefusesMistakes(t *testing.T) {
 		f := start(t, 1, 0)
 		node := f.Leader().Inside()
 		deliver := func(context.Context, message) (string, error) { return "", nil }
-		wantText(t, mail.Run(f.Ctx(), node, nil, outbox.Options{}), "needs a function")
-		wantText(t, mail.Run(f.Ctx(), node, deliver, outbox.Options{Concurrency: -1}), "must not be negative")
-		wantText(t, mail.Run(f.Ctx(), node, deliver, outbox.Options{MinBackoff: 2, MaxBackoff: 1}), "must not exceed")
+		assert.ErrorContains(t, mail.Run(f.Ctx(), node, nil, outbox.Options{}), "needs a function")
+		assert.ErrorContains(t, mail.Run(f.Ctx(), node, deliver, outbox.Options{Concurrency: -1}), "must not be negative")
+		assert.ErrorContains(t, mail.Run(f.Ctx(), node, deliver, outbox.Options{MinBackoff: 2, MaxBackoff: 1}), "must not exceed")
 		foreign := outbox.Register(new(raftstore.Kinds[office]), "mail", mailOf)
-		wantText(t, foreign.Run(f.Ctx(), node, func(context.Context, message) error { return nil }, outbox.Options{}), "not registered")
+		assert.ErrorContains(t, foreign.Run(f.Ctx(), node, func(context.Context, message) error { return nil }, outbox.Options{}), "not registered")
 		f.run(outbox.Options{}, deliver)
 		synctest.Wait()
-		wantText(t, mail.Run(f.Ctx(), node, deliver, outbox.Options{}), "already running")
+		assert.ErrorContains(t, mail.Run(f.Ctx(), node, deliver, outbox.Options{}), "already running")
 	})
 }
 
@@ -69,7 +62,7 @@ func TestAMessageThatCannotBeStoredIsStillDelivered(t *testing.T) {
 		f := start(t, 1, 0, withoutChecks)
 		f.run(outbox.Options{}, func(context.Context, message) (string, error) { return "", nil })
 		_, err := replace.Do(f.Ctx(), f.Leader().Inside(), []byte{0xff})
-		must(t, err)
+		assert.NoError(t, err)
 		time.Sleep(time.Second)
 		f.wantReplies("\xff")
 	})
@@ -80,7 +73,7 @@ func TestOnlyApplyCanAddAMessage(t *testing.T) {
 		const refusal = "only apply may add"
 		add := func(o *office) { o.Mail.Add("a", letter{}) }
 		_, err := raftstore.Replicate(t.Context(), raftstore.Config{Version: 2, Setup: raftstore.SetupWith(add)}, kinds.Apply)
-		wantText(t, err, refusal)
+		assert.ErrorContains(t, err, refusal)
 
 		type byHand struct{ Waiting []string }
 		f := start(t, 1, 0, withoutChecks, func(cfg *raftstore.Config) {
@@ -89,7 +82,7 @@ func TestOnlyApplyCanAddAMessage(t *testing.T) {
 				return o
 			})}
 		})
-		must(t, f.Leader().Inside().Read(f.Ctx(), add))
+		assert.NoError(t, f.Leader().Inside().Read(f.Ctx(), add))
 		f.post("b")
 		if pending := f.pending(f.Leader()); len(pending) != 1 {
 			t.Errorf("the outbox has %v, want only the message of the command", pending)
@@ -97,12 +90,12 @@ func TestOnlyApplyCanAddAMessage(t *testing.T) {
 
 		old := storetest.Replicate(t, func(*byHand, int) (int, error) { return 0, nil }, storetest.Options{Nodes: 1})
 		var backup bytes.Buffer
-		must(t, old.Leader().Store().SaveSnapshot(f.Ctx(), &backup))
-		wantText(t, f.Leader().Store().RestoreSnapshot(f.Ctx(), &backup), refusal)
+		assert.NoError(t, old.Leader().Store().SaveSnapshot(f.Ctx(), &backup))
+		assert.ErrorContains(t, f.Leader().Store().RestoreSnapshot(f.Ctx(), &backup), refusal)
 		old.Nodes[0].Stop()
 		cfg := old.Nodes[0].Config()
 		cfg.Version, cfg.Conversions = 2, f.Nodes[0].Config().Conversions
 		_, err = raftstore.Replicate(f.Ctx(), cfg, kinds.Apply)
-		wantText(t, err, refusal)
+		assert.ErrorContains(t, err, refusal)
 	})
 }

@@ -13,22 +13,17 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/descriptorpb"
 	"google.golang.org/protobuf/types/dynamicpb"
-)
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+)
 
 // declare returns a message type M with the given fields, in the text format of descriptors.
 func declare(t *testing.T, fields string) protoreflect.MessageType {
 	t.Helper()
 	var source descriptorpb.FileDescriptorProto
-	check(t, prototext.Unmarshal([]byte(`name:"m.proto" message_type{name:"M" `+fields+`}`), &source))
+	assert.NoError(t, prototext.Unmarshal([]byte(`name:"m.proto" message_type{name:"M" `+fields+`}`), &source))
 	file, err := protodesc.NewFile(&source, nil)
-	check(t, err)
+	assert.NoError(t, err)
 	return dynamicpb.NewMessageType(file.Messages().Get(0))
 }
 
@@ -40,12 +35,12 @@ func field(name string, number int, typ string) string {
 func store(t *testing.T, typ protoreflect.MessageType, text string) []byte {
 	t.Helper()
 	m, again := typ.New().Interface(), typ.New().Interface()
-	check(t, prototext.Unmarshal([]byte(text), m))
+	assert.NoError(t, prototext.Unmarshal([]byte(text), m))
 	wire, err := proto.Marshal(m)
-	check(t, err)
+	assert.NoError(t, err)
 	wire, err = canonical(typ, wire)
-	check(t, err)
-	check(t, proto.Unmarshal(wire, again))
+	assert.NoError(t, err)
+	assert.NoError(t, proto.Unmarshal(wire, again))
 	if !proto.Equal(m, again) {
 		t.Errorf("%v came back as %v", m, again)
 	}
@@ -117,9 +112,9 @@ func TestAMapKeepsItsOrderInAReleaseThatLacksIt(t *testing.T) {
 		entry := `nested_type{name:"AEntry" options{map_entry:true} ` + field("key", 1, key) + field("value", 2, "INT32") + "}"
 		typ := declare(t, field("a", 1, `MESSAGE type_name:"AEntry"`+repeated)+entry)
 		m := typ.New().Interface()
-		check(t, prototext.Unmarshal([]byte(text), m))
+		assert.NoError(t, prototext.Unmarshal([]byte(text), m))
 		sent, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
-		check(t, err)
+		assert.NoError(t, err)
 		want := store(t, typ, text)
 		if got, err := canonical(declare(t, ""), sent); err != nil || !bytes.Equal(got, want) {
 			t.Errorf("%s: got %x and %v, want %x", key, got, err, want)

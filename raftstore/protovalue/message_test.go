@@ -11,14 +11,16 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 	"google.golang.org/protobuf/types/known/structpb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestNilAndEmptyMessagesStayApart(t *testing.T) {
 	for want, m := range map[string]*wrapperspb.Int32Value{`null`: nil, `{"protobuf":""}`: {}, `{"protobuf":"CAE="}`: {Value: 1}} {
 		data, err := json.Marshal(Encode(m))
-		check(t, err)
+		assert.NoError(t, err)
 		again := Encode(wrapperspb.Int32(7))
-		check(t, json.Unmarshal(data, &again))
+		assert.NoError(t, json.Unmarshal(data, &again))
 		if string(data) != want || again != Encode(m) || !proto.Equal(again.Decode(), m) {
 			t.Errorf("got %s, which decodes to %v, want %s", data, again, want)
 		}
@@ -51,7 +53,7 @@ func TestALinkedExtensionDoesNotChangeStoredBytes(t *testing.T) {
 		wire := appendDelimited(nil, gofeaturespb.E_Go.TypeDescriptor(), content)
 		wire = append(protowire.AppendTag(wire, 9999, protowire.VarintType), 1)
 		var m Message[*descriptorpb.FeatureSet]
-		check(t, m.set(wire))
+		assert.NoError(t, m.set(wire))
 		if m.wire != string(wire) || proto.Size(m.Decode()) != len(wire) {
 			t.Errorf("got %x, which decodes to %v, want %x", m.wire, m, wire)
 		}

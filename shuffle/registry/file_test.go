@@ -14,14 +14,9 @@ import (
 	"time"
 
 	"go.etcd.io/bbolt"
-)
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+)
 
 func TestADamagedFileIsReadCompletelyOrSetAside(t *testing.T) {
 	const executors = 40
@@ -32,12 +27,12 @@ func TestADamagedFileIsReadCompletelyOrSetAside(t *testing.T) {
 	}
 	r.Close()
 	whole, err := os.ReadFile(cfg.Path)
-	must(t, err)
+	assert.NoError(t, err)
 	for at := 0; at < len(whole); at += page {
 		zeroed := bytes.Clone(whole)
 		clear(zeroed[at:][:page])
 		for name, data := range map[string][]byte{"zeroed": zeroed, "truncated": whole[:at+1]} {
-			must(t, os.WriteFile(cfg.Path, data, 0o600))
+			assert.NoError(t, os.WriteFile(cfg.Path, data, 0o600))
 			r := mustOpen(t, cfg)
 			if _, got := r.Counts(); got != executors && r.SetAside() == "" {
 				t.Errorf("%s at %d: %d executors, want %d or the file set aside", name, at, got, executors)
@@ -53,7 +48,7 @@ func TestAFileThatIsDamagedWhileOpenIsWrittenAgain(t *testing.T) {
 		cfg := Config{Path: filepath.Join(t.TempDir(), "r.db")}
 		r := mustOpen(t, cfg)
 		register(t, r, "app", "1", "/a")
-		must(t, os.Truncate(cfg.Path, int64(pages*os.Getpagesize())))
+		assert.NoError(t, os.Truncate(cfg.Path, int64(pages*os.Getpagesize())))
 		register(t, r, "app", "2", "/b")
 		r.Close()
 		if _, got := mustOpen(t, cfg).Counts(); got != 2 {
@@ -64,7 +59,7 @@ func TestAFileThatIsDamagedWhileOpenIsWrittenAgain(t *testing.T) {
 
 func TestASystemErrorIsNotDamage(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "r.db")
-	must(t, os.Symlink(path, path))
+	assert.NoError(t, os.Symlink(path, path))
 	if _, err := Open(Config{Path: path}); !errors.Is(err, syscall.ELOOP) {
 		t.Errorf("Open = %v, want ELOOP", err)
 	}
@@ -78,9 +73,9 @@ func TestSilenceIsForgottenAfterARollback(t *testing.T) {
 	c.advance(50 * time.Minute)
 	r.Close()
 	db, err := bbolt.Open(cfg.Path, 0o600, &bbolt.Options{NoFreelistSync: true})
-	must(t, err)
-	must(t, db.Update(func(*bbolt.Tx) error { return nil })) // as earlier releases do when they start
-	must(t, db.Close())
+	assert.NoError(t, err)
+	assert.NoError(t, db.Update(func(*bbolt.Tx) error { return nil })) // as earlier releases do when they start
+	assert.NoError(t, db.Close())
 	r = mustOpen(t, cfg)
 	c.advance(50 * time.Minute)
 	if got := r.Expired(); len(got) > 0 {
@@ -95,7 +90,7 @@ func TestChangesThatCannotBeWrittenFailByDefault(t *testing.T) {
 	r.Remove("gone", true)
 	r.RegisterDriver("app", 1000)
 	c.advance(time.Minute)
-	must(t, r.db.file.db.Close())
+	assert.NoError(t, r.db.file.db.Close())
 	errs := map[string]error{"Done": r.Done(r.Pending()[0])}
 	_, errs["RegisterDriver"] = r.RegisterDriver("new", 1000)
 	_, errs["RemoveExpired"] = r.RemoveExpired("app")
@@ -112,7 +107,7 @@ func TestChangesThatCannotBeWrittenFailByDefault(t *testing.T) {
 
 func TestADamagedFileThatCannotBeRenamedIsEmptied(t *testing.T) {
 	cfg := Config{Path: filepath.Join(t.TempDir(), strings.Repeat("r", 250))} // too long for a suffix
-	must(t, os.WriteFile(cfg.Path, []byte("garbage"), 0o600))
+	assert.NoError(t, os.WriteFile(cfg.Path, []byte("garbage"), 0o600))
 	r := mustOpen(t, cfg)
 	register(t, r, "app", "1", "/a")
 	if got := r.SetAside(); got != cfg.Path {
@@ -128,7 +123,7 @@ func TestAFileThatIsDeletedWhileOpenIsWrittenAgain(t *testing.T) {
 	cfg := Config{Path: filepath.Join(t.TempDir(), "data", "r.db")}
 	r := mustOpen(t, cfg)
 	register(t, r, "app", "1", "/a")
-	must(t, os.RemoveAll(filepath.Dir(cfg.Path)))
+	assert.NoError(t, os.RemoveAll(filepath.Dir(cfg.Path)))
 	register(t, r, "app", "2", "/b")
 	r.Close()
 	if _, got := mustOpen(t, cfg).Counts(); got != 2 {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/diskfault"
 )
 
@@ -34,7 +35,7 @@ func TestAcknowledgedRegistrationsSurviveAPowerFailure(t *testing.T) {
 			disk.Break()
 			r.Close()
 			disk.Plan()
-			must(t, disk.LosePower())
+			assert.NoError(t, disk.LosePower())
 
 			r = mustOpen(t, cfg)
 			for _, id := range acknowledged {

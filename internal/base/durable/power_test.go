@@ -8,16 +8,10 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/diskfault"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simdisk"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func TestAPowerFailureLeavesNoPartialFileAndLosesNoWrittenOne(t *testing.T) {
 	for failing, more := 1, true; more; failing++ {
@@ -25,7 +19,7 @@ func TestAPowerFailureLeavesNoPartialFileAndLosesNoWrittenOne(t *testing.T) {
 		var trap simdisk.Trap
 		check := func(written bool) {
 			outcomes, err := disk.Outcomes()
-			must(t, err)
+			assert.NoError(t, err)
 			for _, files := range outcomes {
 				if got, err := files.ReadFile("a/b/file"); string(got) != "whole" && (written || err == nil) {
 					t.Errorf("if sync %d fails, a power failure can leave %q, %v", failing, got, err)
@@ -36,7 +30,7 @@ func TestAPowerFailureLeavesNoPartialFileAndLosesNoWrittenOne(t *testing.T) {
 			trap.OnSync(path)
 			check(false)
 		}})
-		must(t, err)
+		assert.NoError(t, err)
 		t.Cleanup(disk.Close)
 		trap.Set(failing, disk.FailNextSync)
 		dir := filepath.Join(disk.Dir(), "a", "b")
@@ -53,7 +47,7 @@ func TestEverySyncReachesARealDisk(t *testing.T) {
 	}
 	dir := t.TempDir()
 	f, err := os.Create(filepath.Join(dir, "file"))
-	must(t, err)
+	assert.NoError(t, err)
 	defer f.Close()
 	diskfault.Watch(t, dir).Break()
 	for name, err := range map[string]error{"Sync": durable.Sync(f), "SyncData": durable.SyncData(f), "SyncDir": durable.SyncDir(dir)} {

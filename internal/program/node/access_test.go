@@ -20,6 +20,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/dial"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/secret"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
 )
 
@@ -34,7 +35,7 @@ type guardedNode struct {
 
 func privateFile(t *testing.T, content []byte) string {
 	path := filepath.Join(t.TempDir(), "file")
-	must(t, os.WriteFile(path, content, 0o600))
+	assert.NoError(t, os.WriteFile(path, content, 0o600))
 	return path
 }
 
@@ -52,10 +53,10 @@ func startGuarded(t *testing.T, change func(*node.Config)) *guardedNode {
 func (n *guardedNode) status(method, url, token, body string) int {
 	n.t.Helper()
 	r, err := http.NewRequestWithContext(n.t.Context(), method, url, strings.NewReader(body))
-	must(n.t, err)
+	assert.NoError(n.t, err)
 	r.Header, r.Close = http.Header{"Authorization": {"Bearer " + token}, "Idempotency-Key": {"k"}}, true
 	w, err := n.client.Do(r)
-	must(n.t, err)
+	assert.NoError(n.t, err)
 	defer w.Body.Close()
 	return w.StatusCode
 }
@@ -71,18 +72,18 @@ func TestEveryPortAsksForATokenExceptForHealthChecks(t *testing.T) {
 			n.RESTURL() + "/v1/drivers", n.PprofURL() + "/", web + "/debug/pprof/", web + "/metrics", web + "/", web + "/live", web + "/login",
 			web + "/v1/drivers/d/logs", web + "//cluster",
 		} {
-			wantEqual(t, url, n.status("GET", url, "wrong", ""), 401)
+			assert.Equal(t, url, n.status("GET", url, "wrong", ""), 401)
 		}
-		wantEqual(t, "a change", n.status("POST", web+"/v1/quotas", "wrong", "{}"), 401)
-		wantEqual(t, "with a token", n.status("GET", n.PprofURL()+"/", annsSecret, ""), 200)
-		wantEqual(t, "health", n.status("GET", web+"/healthz", "", ""), 200)
+		assert.Equal(t, "a change", n.status("POST", web+"/v1/quotas", "wrong", "{}"), 401)
+		assert.Equal(t, "with a token", n.status("GET", n.PprofURL()+"/", annsSecret, ""), 200)
+		assert.Equal(t, "health", n.status("GET", web+"/healthz", "", ""), 200)
 	})
 }
 
 func TestPagesThatStrangersCanReachAcceptNoChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startGuarded(t, func(c *node.Config) { c.WebUIAddr, c.REST.Auth = "0.0.0.0:0", rest.AuthConfig{AllowPlainHTTP: true} })
-		wantEqual(t, "status", n.status("POST", n.WebURL()+"/v1/quotas", "", `{"queue":"q","paused":true}`), 405)
+		assert.Equal(t, "status", n.status("POST", n.WebURL()+"/v1/quotas", "", `{"queue":"q","paused":true}`), 405)
 	})
 }
 
@@ -96,18 +97,18 @@ func TestABundleIsServedOnlyWholeAndUnderItsOwnName(t *testing.T) {
 			refs = append(refs, fmt.Sprintf("upload://%s/%d", absent, i))
 		}
 		spec, err := dispatcher.EncodeSpec(&launch.Description{Properties: []launch.KV{{Key: "spark.files", Value: strings.Join(refs, ",")}}})
-		must(t, err)
+		assert.NoError(t, err)
 		n.commit(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: "d", Spec: spec})
 		token := secret.OfFetcher("d")
 		attempt := &fsmpb.Launch{DriverId: "d", TaskId: "d", FetchHash: secret.Hash(token)}
 		n.commit(fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{attempt}})
 
-		wantEqual(t, "under another name", n.status("GET", n.RESTURL()+"/v1/files/other/fetch?token="+token, "", ""), 404)
+		assert.Equal(t, "under another name", n.status("GET", n.RESTURL()+"/v1/files/other/fetch?token="+token, "", ""), 404)
 		w, err := n.client.Get(n.RESTURL() + "/v1/files/bundle/fetch?token=" + token)
 		if err == nil {
 			defer w.Body.Close()
 			_, err = io.ReadAll(w.Body)
 		}
-		wantEqual(t, "the download of a bundle that lacks a file breaks off", err != nil, true)
+		assert.Equal(t, "the download of a bundle that lacks a file breaks off", err != nil, true)
 	})
 }

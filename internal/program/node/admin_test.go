@@ -17,6 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/propose"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -38,25 +39,25 @@ func TestOnlyTheLastBackupWithAnUploadedFileIsKept(t *testing.T) {
 		files := nodeadmin.Files{Program: node.Program(), Notes: io.Discard}
 		save := func(when string, withFiles bool, wantKept int) raftstore.ArchiveContents {
 			var b bytes.Buffer
-			must(t, files.Save(path, func(w io.Writer) error { return n.WriteBackup(c.Ctx(), io.MultiWriter(w, &b), withFiles) }))
+			assert.NoError(t, files.Save(path, func(w io.Writer) error { return n.WriteBackup(c.Ctx(), io.MultiWriter(w, &b), withFiles) }))
 			kept, _ := filepath.Glob(path + ".kept-*")
-			wantEqual(t, "copies "+when, len(kept), wantKept)
+			assert.Equal(t, "copies "+when, len(kept), wantKept)
 			said, err := raftstore.DescribeArchive(bytes.NewReader(b.Bytes()), "")
-			must(t, err)
+			assert.NoError(t, err)
 			found, err := files.Contents(&b, "")
-			must(t, err)
-			wantEqual(t, "the description "+when, said.Contents, found)
+			assert.NoError(t, err)
+			assert.Equal(t, "the description "+when, said.Contents, found)
 			return found
 		}
 		put := func(text string) {
-			must(t, n.Uploads().Put(c.Ctx(), "ann", fmt.Sprintf("%x", sha256.Sum256([]byte(text))), 1, strings.NewReader(text)))
+			assert.NoError(t, n.Uploads().Put(c.Ctx(), "ann", fmt.Sprintf("%x", sha256.Sum256([]byte(text))), 1, strings.NewReader(text)))
 			time.Sleep(5 * time.Second)
 		}
 		time.Sleep(5 * time.Second)
-		wantEqual(t, "empty at first", save("at first", true, 0).Empty, true)
+		assert.Equal(t, "empty at first", save("at first", true, 0).Empty, true)
 		put("a")
-		wantEqual(t, "empty with a file", save("with a file", true, 0).Empty, false)
-		must(t, os.RemoveAll(filepath.Join(c.Leader().Dir, node.UploadsDir)))
+		assert.Equal(t, "empty with a file", save("with a file", true, 0).Empty, false)
+		assert.NoError(t, os.RemoveAll(filepath.Join(c.Leader().Dir, node.UploadsDir)))
 		time.Sleep(time.Minute)
 		save("after the loss", true, 1)
 		put("b")
@@ -65,7 +66,7 @@ func TestOnlyTheLastBackupWithAnUploadedFileIsKept(t *testing.T) {
 		save("without files", false, 2)
 		put("c")
 		save("again without files", false, 2)
-		wantEqual(t, "automatic backups, with the one that is set aside", len(c.backupsOf("n1")), 2)
+		assert.Equal(t, "automatic backups, with the one that is set aside", len(c.backupsOf("n1")), 2)
 		c.Leader().Stop()
 	})
 }
@@ -77,14 +78,14 @@ func TestHealthNoLongerCallsARestoredClusterEmpty(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		_, err := propose.Until(old.Ctx(), old.Leader().Store(), fsm.NumberRegisterApp, propose.Stamp(time.Now(), "", ""),
 			&fsmpb.RegisterApp{AppId: "a"})
-		must(t, err)
+		assert.NoError(t, err)
 		var saved bytes.Buffer
-		must(t, old.Leader().Inside().WriteBackup(old.Ctx(), &saved, false))
+		assert.NoError(t, old.Leader().Inside().WriteBackup(old.Ctx(), &saved, false))
 		c := startSaving(t, 1, old.dir, func(*node.Config) {})
 		c.awaitWarning(0, "this cluster is empty")
-		must(t, c.Leader().Store().RestoreSnapshot(c.Ctx(), &saved))
+		assert.NoError(t, c.Leader().Store().RestoreSnapshot(c.Ctx(), &saved))
 		cluster, err := c.client(c.Leader()).Cluster(c.Ctx())
-		must(t, err)
-		wantEqual(t, "the warning remains", strings.Contains(cluster.Nodes[0].Warning, "is empty"), false)
+		assert.NoError(t, err)
+		assert.Equal(t, "the warning remains", strings.Contains(cluster.Nodes[0].Warning, "is empty"), false)
 	})
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestTheSpareOfADrillSavesNoBackups(t *testing.T) {
@@ -14,7 +15,7 @@ func TestTheSpareOfADrillSavesNoBackups(t *testing.T) {
 		c.wantSaving("n1", "before the drill", true)
 		retire := dispatcher.Operation{Retirement: &dispatcher.Retirement{}}
 		_, err := c.Leader().Inside().Service().Perform(t.Context(), retire, dispatcher.Request{})
-		must(t, err)
+		assert.NoError(t, err)
 		c.wantSaving("n1", "during the drill", false)
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/diskfault"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -16,7 +17,7 @@ func TestAutomaticBackupsLeaveTheLogItsDiskSpace(t *testing.T) {
 	if disk == "" {
 		return
 	}
-	must(t, os.WriteFile(filepath.Join(disk, "ballast"), make([]byte, 6<<20), 0o600))
+	assert.NoError(t, os.WriteFile(filepath.Join(disk, "ballast"), make([]byte, 6<<20), 0o600))
 	synctest.Test(t, func(t *testing.T) {
 		startSaving(t, 1, filepath.Join(disk, "backups"), func(cfg *node.Config) {
 			cfg.DataDir, cfg.LogStore = filepath.Join(disk, "data"), raftstore.Bolt

@@ -24,6 +24,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/backup"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/propose"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simdisk"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -63,7 +64,7 @@ func (c savingCluster) wantSaving(id, when string, want bool) {
 	time.Sleep(time.Second) // for one that is under way
 	before := len(c.backupsOf(id))
 	time.Sleep(3 * time.Second)
-	wantEqual(c.t, id+" saves backups "+when, len(c.backupsOf(id)) > before, want)
+	assert.Equal(c.t, id+" saves backups "+when, len(c.backupsOf(id)) > before, want)
 }
 
 func (c savingCluster) awaitWarning(member int, text string) {
@@ -79,7 +80,7 @@ func (c savingCluster) awaitWarning(member int, text string) {
 func TestNoAutomaticBackupIsInPlainTextIfAMemberMayHaveAKey(t *testing.T) {
 	t.Parallel()
 	keys := filepath.Join(t.TempDir(), "keys")
-	must(t, os.WriteFile(keys, []byte(strings.Repeat("A", 43)+"="), 0o600))
+	assert.NoError(t, os.WriteFile(keys, []byte(strings.Repeat("A", 43)+"="), 0o600))
 	for _, hold := range []string{"", fmt.Sprint(commandset.NodeStorageSince - 1)} { // with which members don't announce their keys
 		synctest.Test(t, func(t *testing.T) {
 			c := startSaving(t, 2, t.TempDir(), func(cfg *node.Config) {
@@ -93,7 +94,7 @@ func TestNoAutomaticBackupIsInPlainTextIfAMemberMayHaveAKey(t *testing.T) {
 				c.awaitWarning(1, "it has no encryption key")
 				c.awaitWarning(1, "the backup would be in plain text")
 			}
-			wantEqual(t, "the number of backups in plain text", len(c.backupsOf("n2")), 0)
+			assert.Equal(t, "the number of backups in plain text", len(c.backupsOf("n2")), 0)
 		})
 	}
 }
@@ -113,13 +114,13 @@ func TestAFullDiskStopsNoAutomaticBackupButAWrongStateDoes(t *testing.T) {
 
 		var earlier bytes.Buffer
 		_, err := c.Leader().Inside().State().View().WriteTo(&earlier)
-		must(t, err)
+		assert.NoError(t, err)
 		_, err = c.Leader().Inside().Service().CreateToken(c.Ctx(), &fsm.Token{Name: "ann", Role: "submit"}, 0)
-		must(t, err)
+		assert.NoError(t, err)
 		c.Applied()
-		must(t, n.Inside().State().Restore(&earlier))
+		assert.NoError(t, n.Inside().State().Restore(&earlier))
 		_, err = n.Store().Verify(c.Ctx())
-		must(t, err)
+		assert.NoError(t, err)
 		c.wantSaving(n.ID, "of a state that differs", false)
 	})
 }
@@ -133,11 +134,11 @@ func TestAnAutomaticBackupIsReadBackWithItsFiles(t *testing.T) {
 				os.WriteFile(disk.Dir()+path, bytes.ReplaceAll(data, []byte("hello"), []byte("jello")), 0o600)
 			}
 		}})
-		must(t, err)
+		assert.NoError(t, err)
 		t.Cleanup(disk.Close)
 		c := startSaving(t, 1, disk.Dir(), func(*node.Config) {})
 		hash := fmt.Sprintf("%x", sha256.Sum256([]byte("hello")))
-		must(t, c.Leader().Inside().Uploads().Put(c.Ctx(), "", hash, 5, strings.NewReader("hello")))
+		assert.NoError(t, c.Leader().Inside().Uploads().Put(c.Ctx(), "", hash, 5, strings.NewReader("hello")))
 		c.wantSaving("n1", "to a disk that changes them", false)
 		c.awaitWarning(0, "cannot be read back")
 	})
@@ -165,15 +166,15 @@ func TestANewClusterSavesBackupsBesideAnothersOnceItIsUsed(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			dir := t.TempDir()
-			must(t, os.WriteFile(filepath.Join(dir, "backup-19990101T000000Z-another-n1-000001-00000000.snap"), nil, 0o600))
+			assert.NoError(t, os.WriteFile(filepath.Join(dir, "backup-19990101T000000Z-another-n1-000001-00000000.snap"), nil, 0o600))
 			c := startSaving(t, 1, dir, func(*node.Config) {})
 			c.wantSaving("n1", "while it is empty", false)
 			id := cmp.Or(c.Leader().Inside().State().Framework().ID, "framework")
 			subscribed := &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: id, Master: "master"}
 			_, err := propose.Until(c.Ctx(), c.Leader().Store(), fsm.NumberFrameworkEvent, propose.Stamp(time.Now(), "", ""), subscribed)
-			must(t, err)
+			assert.NoError(t, err)
 			_, err = use(c.Ctx(), c.Leader().Inside())
-			must(t, err)
+			assert.NoError(t, err)
 			c.wantSaving("n1", "with "+what, true)
 		})
 	}
@@ -203,10 +204,10 @@ func TestABackupRightAfterARestoreKnowsTheCommandSet(t *testing.T) {
 		n.Disk.Slow(100 * time.Millisecond) // so the node's next announcement comes after the backup has begun
 		var state bytes.Buffer
 		_, err := fsm.New().View().WriteTo(&state)
-		must(t, errors.Join(err, n.Inside().State().Restore(&state)))
+		assert.NoError(t, errors.Join(err, n.Inside().State().Restore(&state)))
 		_, err = raftstore.ReadArchive(bytes.NewReader(c.backup(fsm.CommandVersion)), &state, "", "")
 		saved := fsm.New()
-		must(t, errors.Join(err, saved.Restore(&state)))
-		wantEqual(t, "the command set of the saved state", saved.CommandSet(), fsm.CommandVersion)
+		assert.NoError(t, errors.Join(err, saved.Restore(&state)))
+		assert.Equal(t, "the command set of the saved state", saved.CommandSet(), fsm.CommandVersion)
 	})
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/propose"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -38,8 +39,8 @@ func startAtSet(t *testing.T, set uint32, change func(*node.Config)) *guardedNod
 func (n *guardedNode) commit(number fsm.Number, body proto.Message) {
 	n.t.Helper()
 	r, err := propose.Until(n.t.Context(), n.Store(), number, propose.Stamp(time.Now(), "", ""), body)
-	must(n.t, err)
-	must(n.t, fsm.ResultError(r))
+	assert.NoError(n.t, err)
+	assert.NoError(n.t, fsm.ResultError(r))
 }
 
 func TestKeysAndCertificatesAreStoredAsAllMembersWouldStoreThem(t *testing.T) {
@@ -49,12 +50,12 @@ func TestKeysAndCertificatesAreStoredAsAllMembersWouldStoreThem(t *testing.T) {
 			file := privateFile(t, pair)
 			n := startAtSet(t, set, func(c *node.Config) { c.WebTLS = rest.TLSConfig{CertFile: file, KeyFile: file} })
 			for _, token := range []string{annsSecret, bobsSecret} {
-				wantEqual(t, "status", n.status("POST", n.RESTURL()+"/v1/submissions/create", token, create), 200)
+				assert.Equal(t, "status", n.status("POST", n.RESTURL()+"/v1/submissions/create", token, create), 200)
 			}
-			wantEqual(t, "users have their own keys", n.State().View().Len() == 2, set >= 4)
+			assert.Equal(t, "users have their own keys", n.State().View().Len() == 2, set >= 4)
 			self, _ := n.State().Node(n.ID())
-			wantEqual(t, "certificates are announced", len(self.Certificates) > 0, set >= 6)
-			wantEqual(t, "its storage is announced", self.Storage != nil, set >= 8)
+			assert.Equal(t, "certificates are announced", len(self.Certificates) > 0, set >= 6)
+			assert.Equal(t, "its storage is announced", self.Storage != nil, set >= 8)
 		})
 	}
 }
@@ -64,10 +65,10 @@ func TestTheUseOfATokenIsRecordedOnlyIfAllMembersKnowTheCommand(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			n := startAtSet(t, set, func(*node.Config) {})
 			token, err := n.Service().CreateToken(t.Context(), &fsm.Token{Name: "ci", Role: "read"}, time.Hour.Milliseconds())
-			must(t, err)
-			wantEqual(t, "status", n.status("GET", n.RESTURL()+"/v1/files", token, ""), 200)
+			assert.NoError(t, err)
+			assert.Equal(t, "status", n.status("GET", n.RESTURL()+"/v1/files", token, ""), 200)
 			time.Sleep(time.Second)
-			wantEqual(t, "in use", n.Service().Token(token).InUse, want)
+			assert.Equal(t, "in use", n.Service().Token(token).InUse, want)
 		})
 	}
 }
@@ -89,11 +90,11 @@ func TestExecutorsFetchFilesOnlyIfTheNodesCanServeThem(t *testing.T) {
 			var hosting *host.Config
 			n := startAtSet(t, test.set, func(c *node.Config) { c.Backends, c.TuneHost = true, func(h *host.Config) { hosting = h } })
 			hash := fmt.Sprintf("%x", sha256.Sum256([]byte("x")))
-			must(t, n.Uploads().Put(t.Context(), "", hash, 1, strings.NewReader("x")))
+			assert.NoError(t, n.Uploads().Put(t.Context(), "", hash, 1, strings.NewReader("x")))
 			r, err := n.Service().Submit(t.Context(), launch.Submission{AppResource: "app.jar", MainClass: "Main", Properties: map[string]string{
 				"spark.app.name": "a", "spark.files": "upload://" + hash + "/x", "spark.mesos.executor.home": "/opt/spark",
 			}}, dispatcher.Request{})
-			must(t, err)
+			assert.NoError(t, err)
 			attempt := &fsmpb.Launch{DriverId: r.DriverID, TaskId: r.DriverID, FrameworkId: "fw-" + r.DriverID}
 			n.commit(fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{attempt}})
 			n.commit(fsm.NumberHostApp, &fsmpb.HostApp{
@@ -106,7 +107,7 @@ func TestExecutorsFetchFilesOnlyIfTheNodesCanServeThem(t *testing.T) {
 			app, executor := backend.Config{AppID: "a"}, backend.ExecutorSpec{AppID: attempt.FrameworkId, ExecutorID: "0"}
 			hosting.Tune(&app)
 			app.TuneExecutor(&executor)
-			wantEqual(t, "files to fetch "+name, len(executor.URIs), test.want)
+			assert.Equal(t, "files to fetch "+name, len(executor.URIs), test.want)
 		})
 	}
 }
@@ -135,7 +136,7 @@ func (n *guardedNode) failFetches() {
 func TestAMemberCanBeRemovedFromAClusterThatIsTooOldForUploads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startAtSet(t, 7, func(*node.Config) {})
-		must(t, n.Uploads().CheckRemoval(t.Context(), n.ID()))
+		assert.NoError(t, n.Uploads().CheckRemoval(t.Context(), n.ID()))
 	})
 }
 
@@ -148,6 +149,6 @@ func TestANodeAnnouncesItsNewFieldsWhenAnotherOneIsUpgraded(t *testing.T) {
 		c.Nodes[1].Start()
 		time.Sleep(10 * time.Second)
 		first, _ := c.Leader().Inside().State().Node("n1")
-		wantEqual(t, "its storage is known", first.GetStorage() != nil, true)
+		assert.Equal(t, "its storage is known", first.GetStorage() != nil, true)
 	})
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
 
@@ -21,7 +22,7 @@ var unset = regexp.MustCompile(`,?"\w+":null`)
 func compact(t *testing.T, v any) string {
 	t.Helper()
 	text, err := json.Marshal(v)
-	must(t, err)
+	assert.NoError(t, err)
 	return strings.ReplaceAll(unset.ReplaceAllString(string(text), ""), "{,", "{")
 }
 

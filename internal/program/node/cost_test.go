@@ -16,6 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
 
@@ -33,7 +34,7 @@ func submitter(t *testing.T, name, driverMaster string) func() {
 	})
 	addr := strings.TrimPrefix(n.RESTURL(), "http://")
 	conn, err := net.Dial("tcp", addr)
-	must(t, err)
+	assert.NoError(t, err)
 	t.Cleanup(func() { _ = conn.Close() })
 	body := `{"action":"CreateSubmissionRequest","appArgs":["10"],"appResource":"file:///jobs/app.jar","clientSparkVersion":"3.5.1",` +
 		`"environmentVariables":{"SPARK_ENV":"1"},"mainClass":"org.example.App","sparkProperties":{"spark.app.name":"` + name + `",` +
@@ -43,7 +44,7 @@ func submitter(t *testing.T, name, driverMaster string) func() {
 	replies := bufio.NewReader(conn)
 	return func() { // unlike net/http's client, this doesn't allocate
 		_, err := conn.Write(request)
-		must(t, err)
+		assert.NoError(t, err)
 		reply, err := replies.ReadSlice('}')
 		if err != nil || !bytes.Contains(reply, []byte(`"success" : true`)) {
 			t.Fatalf("got %s, %v, want success", reply, err)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
@@ -28,15 +29,15 @@ func TestRequestsWithATokenNameTheNodesThatAreMissing(t *testing.T) {
 					method, path, _ := strings.Cut(route, " ")
 					wait.Until(t, "the name of a missing node", func() bool {
 						req, err := http.NewRequestWithContext(t.Context(), method, n.RESTURL()+path, strings.NewReader(create))
-						must(t, err)
+						assert.NoError(t, err)
 						req.Header.Set("Authorization", "Bearer "+secret)
 						req.Header.Set("Idempotency-Key", "key")
 						req.Close = true
 						reply, err := http.DefaultClient.Do(req)
-						must(t, err)
+						assert.NoError(t, err)
 						defer reply.Body.Close()
 						body, err := io.ReadAll(reply.Body)
-						must(t, err)
+						assert.NoError(t, err)
 						return strings.Contains(string(body), "does not answer")
 					})
 				})

@@ -20,6 +20,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/dial"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -45,7 +46,7 @@ func TestAHoldMustBeACommandSetThatThisReleaseCanKeep(t *testing.T) {
 		wantHoldNamed(t, "the value "+set, withHold(single(t), set).Check())
 	}
 	for set := 7; set <= fsm.CommandVersion; set++ {
-		must(t, withHold(single(t), fmt.Sprint(set)).Check())
+		assert.NoError(t, withHold(single(t), fmt.Sprint(set)).Check())
 	}
 }
 
@@ -78,7 +79,7 @@ func (c *heldCluster) config(cfg raftstore.Config) node.Config {
 
 func (c *heldCluster) client(n *storetest.Node[*node.Node]) *client.Client {
 	cl, err := client.New(client.Config{Servers: []string{n.Inside().RESTURL()}, Dialer: c.network})
-	must(c.t, err)
+	assert.NoError(c.t, err)
 	c.t.Cleanup(cl.Close)
 	return cl
 }
@@ -88,7 +89,7 @@ func (c *heldCluster) awaitHolders(want string) {
 	c.t.Helper()
 	c.Until("warnings about holds on "+want, func() bool {
 		cluster, err := c.Leader().Inside().Service().Cluster(c.Ctx())
-		must(c.t, err)
+		assert.NoError(c.t, err)
 		var got []string
 		for _, n := range cluster.Nodes {
 			if strings.Contains(n.Warning, "holds the cluster at command set "+c.holds[n.ID]) {
@@ -103,10 +104,10 @@ func (c *heldCluster) awaitHolders(want string) {
 func (c *heldCluster) backup(want uint32) []byte {
 	c.t.Helper()
 	var b bytes.Buffer
-	must(c.t, c.Leader().Inside().WriteBackup(c.Ctx(), &b, false))
+	assert.NoError(c.t, c.Leader().Inside().WriteBackup(c.Ctx(), &b, false))
 	meta, err := raftstore.ReadArchive(bytes.NewReader(b.Bytes()), io.Discard, node.MachineName, "")
-	must(c.t, err)
-	wantEqual(c.t, "the command set of the backup", meta.Version, want)
+	assert.NoError(c.t, err)
+	assert.Equal(c.t, "the command set of the backup", meta.Version, want)
 	return b.Bytes()
 }
 
@@ -125,7 +126,7 @@ func TestOneNodeHoldsTheClusterEvenWhileItIsDown(t *testing.T) {
 		c.awaitHolders("n3")
 		browser := http.Client{Transport: &http.Transport{DialContext: dial.Over(c.network, net.Dialer{})}}
 		resp, err := browser.Get(c.Nodes[0].Inside().WebURL() + "/cluster")
-		must(t, err)
+		assert.NoError(t, err)
 		defer resp.Body.Close()
 		if page, _ := io.ReadAll(resp.Body); !bytes.Contains(page, []byte("holds the cluster")) {
 			t.Errorf("the web UI does not show the hold:\n%s", page)
@@ -140,15 +141,15 @@ func TestOneNodeHoldsTheClusterEvenWhileItIsDown(t *testing.T) {
 		c.Nodes[1].Start()
 		c.Try("a backup without the holder", func(ctx context.Context) error { return c.Leader().Inside().WriteBackup(ctx, io.Discard, false) })
 		c.awaitHolders("n3")
-		must(t, os.RemoveAll(holder.Dir))
+		assert.NoError(t, os.RemoveAll(holder.Dir))
 		holder.Start()
 		c.Same()
 		c.Nodes[0].Lead()
 		backup := c.backup(8)
-		wantEqual(t, "the command set of the state", c.Leader().Inside().State().CommandSet(), 8)
+		assert.Equal(t, "the command set of the state", c.Leader().Inside().State().CommandSet(), 8)
 		wantHoldNamed(t, "a restore by a leader without the hold", c.client(c.Nodes[0]).RestoreSnapshot(c.Ctx(), bytes.NewReader(backup)))
 
-		must(t, c.Leader().Store().Remove(c.Ctx(), holder.ID))
+		assert.NoError(t, c.Leader().Store().Remove(c.Ctx(), holder.ID))
 		holder.Crash()
 		c.awaitNewestSet()
 		c.awaitHolders("")
@@ -173,15 +174,15 @@ func restoreAndRecoverWithHold(t *testing.T, set uint32) {
 	meta := raftstore.ArchiveMeta{Machine: node.MachineName, Version: fsm.CommandVersion}
 	state := fsm.New().View()
 	meta.Size, _ = state.WriteTo(io.Discard)
-	must(t, raftstore.WriteArchive(&newer, meta, state))
+	assert.NoError(t, raftstore.WriteArchive(&newer, meta, state))
 	wantHoldNamed(t, "restoring a newer backup", c.client(n).RestoreSnapshot(c.Ctx(), &newer))
-	must(t, c.client(n).RestoreSnapshot(c.Ctx(), bytes.NewReader(old)))
+	assert.NoError(t, c.client(n).RestoreSnapshot(c.Ctx(), bytes.NewReader(old)))
 
 	n.Crash()
-	must(t, raftstore.RecoverPeers(n.Dir, "", node.EmptyMachine(), []raftstore.Peer{{ID: n.ID, Addr: n.Addr}}))
+	assert.NoError(t, raftstore.RecoverPeers(n.Dir, "", node.EmptyMachine(), []raftstore.Peer{{ID: n.ID, Addr: n.Addr}}))
 	info, err := raftstore.Inspect(n.Dir, "")
-	must(t, err)
-	wantEqual(t, "the command set after a recovery", info.Version, set)
+	assert.NoError(t, err)
+	assert.Equal(t, "the command set after a recovery", info.Version, set)
 }
 
 func TestANodeWhoseHoldComesTooLateSaysWhatToDo(t *testing.T) {
@@ -199,15 +200,15 @@ func TestANodeWhoseHoldComesTooLateSaysWhatToDo(t *testing.T) {
 		c.holds[late.ID] = "8"
 		err = refused(t, c.config(late.Config()))
 		wantHoldNamed(t, "starting", err)
-		wantEqual(t, "the error is ErrTooOld", errors.Is(err, raftstore.ErrTooOld), true)
+		assert.Equal(t, "the error is ErrTooOld", errors.Is(err, raftstore.ErrTooOld), true)
 		delete(c.holds, late.ID)
 		late.Start()
 		c.Same()
 
 		late.Crash()
-		must(t, os.RemoveAll(late.Dir))
+		assert.NoError(t, os.RemoveAll(late.Dir))
 		empty, err := node.Start(t.Context(), withHold(c.config(late.Config()), "8"))
-		must(t, err)
+		assert.NoError(t, err)
 		defer empty.Crash()
 		c.Until("the node with a new disk to stop", func() bool { return empty.Err() != nil })
 		wantHoldNamed(t, "starting with a new disk", empty.Err())

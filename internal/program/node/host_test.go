@@ -9,6 +9,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
 
@@ -44,11 +45,11 @@ func TestApplicationsCanRegisterWhileMesosIsDown(t *testing.T) {
 		}
 		return strings.Contains(st.Problem, "refused") && st.LeaderURL != "" // the node publishes its addresses meanwhile
 	})
-	wantEqual(t, "State", st.State, api.AppStarting)
-	wantEqual(t, "User", st.User, "spark")
-	wantEqual(t, "Leader", st.Leader, "n1")
-	wantEqual(t, "LeaderURL", st.LeaderURL, n.RESTURL())
-	wantEqual(t, "FailoverTimeoutMs", st.FailoverTimeoutMs, 600_000)
+	assert.Equal(t, "State", st.State, api.AppStarting)
+	assert.Equal(t, "User", st.User, "spark")
+	assert.Equal(t, "Leader", st.Leader, "n1")
+	assert.Equal(t, "LeaderURL", st.LeaderURL, n.RESTURL())
+	assert.Equal(t, "FailoverTimeoutMs", st.FailoverTimeoutMs, 600_000)
 	for wrong, body := range map[string]string{
 		"spark.cores.max": strings.Replace(app, `"properties":{}`, `"properties":{"spark.cores.max":"many"}`, 1),
 		"driverUrl":       strings.Replace(app, "spark://", "http://", 1),

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // A web page that makes its own name point to this node must not read anything on
@@ -21,10 +22,10 @@ func TestANodeAcceptsItsOwnHostNames(t *testing.T) {
 	n := start(t, cfg)
 	ask := func(url, path, host string) int {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, strings.Replace(url, cfg.PublicHost, "127.0.0.1", 1)+path, http.NoBody)
-		must(t, err)
+		assert.NoError(t, err)
 		req.Host, req.Close = host, true
 		resp, err := http.DefaultClient.Do(req)
-		must(t, err)
+		assert.NoError(t, err)
 		resp.Body.Close()
 		return resp.StatusCode
 	}

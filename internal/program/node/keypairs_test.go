@@ -12,6 +12,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/certs"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -24,21 +25,21 @@ func TestAWrongCertificateReplacesAWorkingOneOnNoPort(t *testing.T) {
 	file, link, caFile := filepath.Join(dir, "node.pem"), filepath.Join(dir, "link.pem"), filepath.Join(dir, "ca.pem")
 	newCA := func() *certs.Authority {
 		pair, err := certs.NewAuthority(later)
-		must(t, err)
+		assert.NoError(t, err)
 		ca, err := certs.ReadAuthority(pair)
-		must(t, err)
+		assert.NoError(t, err)
 		roots.AddCert(ca.Certificate())
 		return ca
 	}
 	install := func(ca *certs.Authority, id, host string, until time.Time) {
 		pair, err := ca.Issue(id, []string{host}, until)
-		must(t, err)
-		must(t, os.WriteFile(file, slices.Concat(pair.Certificate, pair.Key), 0o600))
+		assert.NoError(t, err)
+		assert.NoError(t, os.WriteFile(file, slices.Concat(pair.Certificate, pair.Key), 0o600))
 	}
 	ours, other := newCA(), newCA()
 	install(ours, "n1", "h1", later)
-	must(t, os.WriteFile(caFile, ours.PEM(), 0o600))
-	must(t, os.Symlink(file, link))
+	assert.NoError(t, os.WriteFile(caFile, ours.PEM(), 0o600))
+	assert.NoError(t, os.Symlink(file, link))
 	cfg := single(t)
 	cfg.PublicHost, cfg.RaftTLS = "h1", &raftstore.TLSConfig{CertFile: file, KeyFile: file, CAFile: caFile}
 	cfg.REST.TLS, cfg.WebTLS = rest.TLSConfig{CertFile: file, KeyFile: file}, rest.TLSConfig{CertFile: link, KeyFile: link}
@@ -48,7 +49,7 @@ func TestAWrongCertificateReplacesAWorkingOneOnNoPort(t *testing.T) {
 		t.Helper()
 		for _, url := range []string{n.RESTURL(), n.WebURL()} {
 			conn, err := tls.Dial("tcp", strings.Replace(url, "https://h1", "127.0.0.1", 1), &tls.Config{RootCAs: roots})
-			must(t, err)
+			assert.NoError(t, err)
 			if got := conn.ConnectionState().PeerCertificates[0].Equal(first); got != wantFirst {
 				t.Errorf("%s: %s has the first certificate = %t, want %t", when, url, got, wantFirst)
 			}
@@ -63,16 +64,16 @@ func TestAWrongCertificateReplacesAWorkingOneOnNoPort(t *testing.T) {
 		})
 		checkPorts(why, true)
 	}
-	must(t, os.WriteFile(caFile, other.PEM(), 0o600))
+	assert.NoError(t, os.WriteFile(caFile, other.PEM(), 0o600))
 	wantRefusal("rejects the certificate in use")
-	must(t, os.WriteFile(caFile, ours.PEM(), 0o600))
+	assert.NoError(t, os.WriteFile(caFile, ours.PEM(), 0o600))
 	install(ours, "n2", "h1", later)
 	wantRefusal("not for node")
 	install(ours, "n1", "h2", later)
 	wantRefusal("not h1")
 	install(other, "n1", "h1", later)
 	wantRefusal("not signed by")
-	must(t, os.WriteFile(caFile, slices.Concat(ours.PEM(), other.PEM()), 0o600))
+	assert.NoError(t, os.WriteFile(caFile, slices.Concat(ours.PEM(), other.PEM()), 0o600))
 	wait.Until(t, "the renewal", func() bool { return n.Store().CertificatesError() == nil })
 	checkPorts("with both CAs", false)
 }
@@ -82,11 +83,11 @@ func nodeFiles(t *testing.T, host string) (pairPEM, caPEM []byte) {
 	t.Helper()
 	later := time.Now().Add(time.Hour)
 	pair, err := certs.NewAuthority(later)
-	must(t, err)
+	assert.NoError(t, err)
 	ca, err := certs.ReadAuthority(pair)
-	must(t, err)
+	assert.NoError(t, err)
 	pair, err = ca.Issue("n1", []string{host}, later)
-	must(t, err)
+	assert.NoError(t, err)
 	return slices.Concat(pair.Certificate, pair.Key), ca.PEM()
 }
 
@@ -107,7 +108,7 @@ func TestTheRESTPortTakesARenewalThatWorks(t *testing.T) {
 			dir, cfg, roots := t.TempDir(), single(t), x509.NewCertPool()
 			write := func(name string, content []byte) string {
 				path := filepath.Join(dir, name)
-				must(t, os.WriteFile(path, content, 0o600))
+				assert.NoError(t, os.WriteFile(path, content, 0o600))
 				return path
 			}
 			raftFile, restFile := write("raft.pem", c.first), write(c.restFile, c.first)

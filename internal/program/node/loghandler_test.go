@@ -18,6 +18,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
@@ -61,7 +62,7 @@ func TestLogLinesAreThoseOfSlog(t *testing.T) {
 		at := time.Unix(random.Int64N(1<<32), []int64{0, 120e6, random.Int64N(1e9)}[i%3]).In(time.FixedZone("", 1800*(i%5-2)))
 		r := slog.NewRecord(at, slog.Level(random.IntN(9)), text(), 0)
 		r.AddAttrs(attrs()...)
-		must(t, errors.Join(ours.Handle(t.Context(), r), theirs.Handle(t.Context(), r)))
+		assert.NoError(t, errors.Join(ours.Handle(t.Context(), r), theirs.Handle(t.Context(), r)))
 		if got.String() != want.String() {
 			t.Fatalf("got  %swant %s", &got, &want)
 		}
@@ -96,7 +97,7 @@ func TestConcurrentLogLinesShareAWriteAndWaitForIt(t *testing.T) {
 		if lines != 10 || len(returned) != 1 {
 			t.Errorf("the second write has %d lines, and %d calls have returned before its end", lines, len(returned))
 		}
-		must(t, <-returned)
+		assert.NoError(t, <-returned)
 		w.results <- os.ErrClosed
 		for range 10 {
 			if err := <-returned; !errors.Is(err, os.ErrClosed) {
@@ -118,12 +119,12 @@ func TestAuditLinesSurviveAKill(t *testing.T) {
 	addr, master, dir := port.Addr(t), port.Addr(t), t.TempDir()
 	localmesos.ForTest(t, localmesos.Options{Addr: master})
 	log, err := os.Create(filepath.Join(dir, "log"))
-	must(t, err)
+	assert.NoError(t, err)
 	defer log.Close()
 	child := fixture.Command(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.timeout=5m")
 	child.Env = append(os.Environ(), "TMPDIR="+dir, variable+"="+strings.Join([]string{addr, master, filepath.Join(dir, "data")}, "\n"))
 	child.Stderr = log
-	must(t, child.Start())
+	assert.NoError(t, child.Start())
 	client := &http.Client{Transport: &http.Transport{}}
 	defer client.CloseIdleConnections()
 	submit := func() (requestID string) {
@@ -155,7 +156,7 @@ func TestAuditLinesSurviveAKill(t *testing.T) {
 	clients.Wait()
 	_, _ = child.Process.Kill(), child.Wait()
 	text, err := os.ReadFile(log.Name())
-	must(t, err)
+	assert.NoError(t, err)
 	if len(answered) < 150 {
 		t.Fatalf("only %d requests were answered:\n%s", len(answered), text)
 	}

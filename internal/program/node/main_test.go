@@ -9,10 +9,3 @@ import (
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m, wait.Closing) }
-
-func wantEqual[T comparable](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if got != want {
-		t.Errorf("%s: got %+v, want %+v", what, got, want)
-	}
-}

@@ -16,6 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/zookeeper/zkconn"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/zkfixture"
 )
@@ -35,7 +36,7 @@ func secureMesos(t *testing.T) (addr, caFile string) {
 		s.Close()
 	})
 	caFile = filepath.Join(t.TempDir(), "ca.pem")
-	must(t, os.WriteFile(caFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw}), 0o644))
+	assert.NoError(t, os.WriteFile(caFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw}), 0o644))
 	return s.Listener.Addr().String(), caFile
 }
 
@@ -44,14 +45,14 @@ func secureMesos(t *testing.T) (addr, caFile string) {
 func elect(t *testing.T, zk *zkfixture.Server, addr string) {
 	t.Helper()
 	c, err := zkconn.Dial(t.Context(), zkconn.Config{Servers: []string{zk.Addr()}})
-	must(t, err)
+	assert.NoError(t, err)
 	t.Cleanup(c.Close)
 	host, port, err := net.SplitHostPort(addr)
-	must(t, err)
+	assert.NoError(t, err)
 	info := fmt.Sprintf(`{"address":{"hostname":%q,"ip":"127.255.255.254","port":%s},"hostname":%q,"id":"m","ip":1,"pid":"master@127.255.255.254:%s","port":%s}`,
 		host, port, host, port, port)
-	must(t, c.Create("/mesos", nil))
-	must(t, c.Create("/mesos/json.info_0000000000", []byte(info)))
+	assert.NoError(t, c.Create("/mesos", nil))
+	assert.NoError(t, c.Create("/mesos/json.info_0000000000", []byte(info)))
 }
 
 // secured is single with libprocess' variables for TLS.

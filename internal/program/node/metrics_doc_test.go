@@ -6,6 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/metricsdoc"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
@@ -18,7 +19,7 @@ func TestTheReferenceOfMetricsIsUpToDate(t *testing.T) {
 	n := start(t, cfg)
 	wait.Until(t, "the node to lead and try Mesos", func() bool { return n.LeaderStatus().Err != nil })
 	_, err := framework.NewMetrics(cfg.Registry, "backend") // as the first application does
-	must(t, err)
+	assert.NoError(t, err)
 	metricsdoc.Check(t, "../../../docs/metrics.md", metricsdoc.Part{
 		Name: "node", Subjects: metricSubjects,
 		Types: map[string]string{

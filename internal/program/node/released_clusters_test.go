@@ -16,6 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
@@ -27,7 +28,7 @@ func TestReleasedRecoveredClusterGoesOn(t *testing.T) {
 		for _, n := range nodes {
 			d.checkMember(n)
 			s, _ := n.State().View().Schedule("report")
-			wantEqual(t, "the schedule knows that it went back in time", s.RestoredFromMs > 0, true)
+			assert.Equal(t, "the schedule knows that it went back in time", s.RestoredFromMs > 0, true)
 		}
 		d.runBundle(nodes[0])
 	})
@@ -36,8 +37,8 @@ func TestReleasedRecoveredClusterGoesOn(t *testing.T) {
 func TestReleasedRecoveredClusterKeepsALostNodeOut(t *testing.T) {
 	withReleasedCluster(t, "recovered", func(t *testing.T, d releasedData) {
 		n1 := filepath.Join(d.dir, "n1")
-		must(t, os.RemoveAll(n1))
-		must(t, os.Rename(d.file("lost-n1"), n1))
+		assert.NoError(t, os.RemoveAll(n1))
+		assert.NoError(t, os.Rename(d.file("lost-n1"), n1))
 		nodes := d.open()
 		wait.Until(t, "n1 to be reported as a stranger", func() bool {
 			return slices.ContainsFunc(answer[api.Cluster](t, nodes[1], "/v1/cluster").Nodes, func(n api.ClusterNode) bool {
@@ -87,9 +88,9 @@ func (d releasedData) checkWork(n *node.Node) {
 	costly := d.shown("status costly").(object)
 	d.compare("cost", costly["cost"], answer[object](d.t, n, fmt.Sprint("/v1/drivers/", costly["id"]))["cost"])
 	v := n.State().View()
-	wantEqual(d.t, "the guarantee is firm", v.Quota("etl", "").GetFirm(), true)
+	assert.Equal(d.t, "the guarantee is firm", v.Quota("etl", "").GetFirm(), true)
 	e, found := v.Executor("costly", "0")
-	wantEqual(d.t, "the executor has fetched uploads", found && e.Uploads, true)
+	assert.Equal(d.t, "the executor has fetched uploads", found && e.Uploads, true)
 }
 
 // checkMember checks all that a node of the stored cluster has.
@@ -99,7 +100,7 @@ func (d releasedData) checkMember(n *node.Node) {
 	d.checkProgress(n)
 	cluster := answer[api.Cluster](d.t, n, "/v1/cluster")
 	d.compare("the id of the cluster", d.shown("cluster members").(object)["id"], cluster.ID)
-	wantEqual(d.t, "the number of members", len(cluster.Nodes), 3)
+	assert.Equal(d.t, "the number of members", len(cluster.Nodes), 3)
 	ranBefore := time.Date(2019, time.November, 11, 2, 0, 0, 0, time.UTC)
 	want := []fsm.BackfillRule{{Cron: "0 2 * 11 MON", Timezone: "UTC", TimesMs: []int64{ranBefore.UnixMilli()}}}
 	if s, _ := n.State().View().Schedule("report"); !reflect.DeepEqual(s.Backfill.Rules, want) {
@@ -109,7 +110,7 @@ func (d releasedData) checkMember(n *node.Node) {
 
 func (d releasedData) checkRetired(n *node.Node) {
 	d.t.Helper()
-	wantEqual(d.t, n.ID()+" is retired", answer[api.Cluster](d.t, n, "/v1/cluster").Framework.Retired, true)
+	assert.Equal(d.t, n.ID()+" is retired", answer[api.Cluster](d.t, n, "/v1/cluster").Framework.Retired, true)
 }
 
 // runBundle starts Mesos and the waiting driver, which fails unless it finds each of its 40 files.

@@ -17,6 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -83,7 +84,7 @@ func (d releasedData) config() node.Config {
 	}
 	cfg.Backends, cfg.Spark = true, sparkconf.New(conf)
 	cfg.REST.Auth.TokenFile = filepath.Join(d.t.TempDir(), "tokens")
-	must(d.t, os.WriteFile(cfg.REST.Auth.TokenFile, []byte(releasedOperator+"\n"), 0o600))
+	assert.NoError(d.t, os.WriteFile(cfg.REST.Auth.TokenFile, []byte(releasedOperator+"\n"), 0o600))
 	if !d.Stopped.IsZero() {
 		began := time.Now()
 		cfg.Tune = func(c *dispatcher.Config, _ *raftstore.Config) {
@@ -119,7 +120,7 @@ func (d releasedData) open() (nodes []*node.Node) {
 // restore starts a new node with a backup.
 func (d releasedData) restore(path string) *node.Node {
 	backup, err := os.ReadFile(path)
-	must(d.t, err)
+	assert.NoError(d.t, err)
 	cfg := d.config()
 	cfg.EncryptionKeyFile = d.file("encryption-keys")
 	n := start(d.t, cfg)
@@ -160,8 +161,8 @@ func (d releasedData) recorded(name string, into any) bool {
 		return false
 	}
 	raw, err := os.ReadFile(d.file(name))
-	must(d.t, err)
-	must(d.t, json.Unmarshal(raw, into))
+	assert.NoError(d.t, err)
+	assert.NoError(d.t, json.Unmarshal(raw, into))
 	return true
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
 
@@ -23,7 +24,7 @@ func (d releasedData) checkMemos(nodes ...*node.Node) {
 		d.wantRun(n, "run-waiting", "1", api.RunAttached)
 		d.wantRun(n, "run-running", "1", api.RunAttached)
 		running, _ := n.State().View().Driver(d.driverOf("run-running"))
-		wantEqual(d.t, "the generations of the running driver", len(running.NamedRun.GetGenerations()), 2)
+		assert.Equal(d.t, "the generations of the running driver", len(running.NamedRun.GetGenerations()), 2)
 	}
 	d.wantRun(nodes[0], "run-failed", "1", api.RunStarted)
 	d.wantRun(nodes[0], "run-failed-forgotten", "1", api.RunStarted)
@@ -38,7 +39,7 @@ func (d releasedData) checkDriverOutcomes(n *node.Node) {
 	for _, name := range []string{"finished-forgotten", "failed-forgotten", "run-succeeded-forgotten", "run-failed-forgotten"} {
 		got := answer[object](d.t, n, "/v1/drivers/"+d.driverOf(name)+"?outcome=true")
 		d.compare(name, outcomes[name], got)
-		wantEqual(d.t, name+" has only an outcome", got["forgotten"] == true, true)
+		assert.Equal(d.t, name+" has only an outcome", got["forgotten"] == true, true)
 	}
 }
 
@@ -50,19 +51,19 @@ func (d releasedData) checkAnswer(n *node.Node) {
 	var replayed string
 	wait.Until(d.t, "an answer to the repeated deletion", func() bool {
 		req, err := http.NewRequestWithContext(d.t.Context(), http.MethodDelete, asOperator(n, path), nil)
-		must(d.t, err)
+		assert.NoError(d.t, err)
 		req.Close = true
 		req.Header.Set("Idempotency-Key", "deletion")
 		req.Header.Set("Content-Type", "application/json")
 		resp, err := http.DefaultClient.Do(req)
-		must(d.t, err)
+		assert.NoError(d.t, err)
 		defer resp.Body.Close()
 		got, replayed = nil, resp.Header.Get("Idempotency-Replayed")
-		must(d.t, json.NewDecoder(resp.Body).Decode(&got))
+		assert.NoError(d.t, json.NewDecoder(resp.Body).Decode(&got))
 		return resp.StatusCode < http.StatusInternalServerError
 	})
 	d.compare("the repeated deletion", d.shown("DELETE "+path), got)
-	wantEqual(d.t, "the deletion is known as a repetition", replayed, "true")
+	assert.Equal(d.t, "the deletion is known as a repetition", replayed, "true")
 }
 
 // wantRun submits a named run again. Unless that starts a driver, it must return the one that the release started.
@@ -70,12 +71,12 @@ func (d releasedData) wantRun(n *node.Node, name, generation string, want api.Ru
 	d.t.Helper()
 	_, token, _ := strings.Cut(releasedOperator, ":")
 	c, err := client.New(client.Config{Servers: []string{n.RESTURL()}, Token: token})
-	must(d.t, err)
+	assert.NoError(d.t, err)
 	defer c.Close()
 	var request api.CreateRequest
-	must(d.t, json.Unmarshal([]byte(create), &request))
+	assert.NoError(d.t, json.Unmarshal([]byte(create), &request))
 	got, err := c.SubmitRun(d.t.Context(), request, api.NamedRun{Name: name, Generation: generation}, client.NewKey())
-	must(d.t, err)
+	assert.NoError(d.t, err)
 	earlier := d.driverOf(name)
 	if got.Run != want || (got.SubmissionID == earlier) == (want == api.RunStarted) {
 		d.t.Errorf("%s: generation %s of %s got %q and %s, want %q after %s", n.ID(), generation, name, got.Run, got.SubmissionID, want, earlier)

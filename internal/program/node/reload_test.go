@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
 
@@ -17,22 +18,22 @@ func TestATokenFileThatCannotBeReloadedIsAWarning(t *testing.T) {
 		_, body := get(t, url)
 		return strings.Contains(body, "keeps accepting the old tokens")
 	}
-	must(t, os.WriteFile(cfg.REST.Auth.TokenFile, []byte("ann:short\n"), 0o600))
+	assert.NoError(t, os.WriteFile(cfg.REST.Auth.TokenFile, []byte("ann:short\n"), 0o600))
 	wait.Until(t, "the warning", func() bool { return shown(n.RESTURL()+"/v1/cluster") && shown(n.WebURL()+"/drivers") })
 	if _, body := get(t, n.RESTURL()+"/v1/cluster"); strings.Contains(body, `"certificates"`) {
 		t.Errorf("the token file is listed as a certificate: %s", body)
 	}
-	must(t, os.WriteFile(cfg.REST.Auth.TokenFile, []byte("bob:"+token+"\n"), 0o600))
+	assert.NoError(t, os.WriteFile(cfg.REST.Auth.TokenFile, []byte("bob:"+token+"\n"), 0o600))
 	wait.Until(t, "the end of the warning", func() bool { return !shown(n.RESTURL() + "/v1/cluster") })
 }
 
 func TestDoubledSlashesRedirectPagesAndFailWrites(t *testing.T) {
 	web := start(t, single(t)).WebURL()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, web+"//timeline", nil)
-	must(t, err)
+	assert.NoError(t, err)
 	req.Close = true
 	resp, err := http.DefaultTransport.RoundTrip(req)
-	must(t, err)
+	assert.NoError(t, err)
 	defer resp.Body.Close()
 	if to := resp.Header.Get("Location"); to != "../timeline" {
 		t.Errorf("redirected to %q, want ../timeline", to)

@@ -20,6 +20,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
@@ -45,11 +46,11 @@ func TestTheFrameworkRegistersWithSparksSettings(t *testing.T) {
 	t.Run("as upstream registers", func(t *testing.T) {
 		got, n := registration(t, nil, func(c *node.Config) { c.User = "spark"; c.PublicHost = "public.example" })
 		f := got.Framework
-		wantEqual(t, "Name", f.GetName(), "Spark Cluster")
-		wantEqual(t, "User", f.GetUser(), "spark")
-		wantEqual(t, "Checkpoint", f.GetCheckpoint(), true)
-		wantEqual(t, "FailoverTimeout", f.GetFailoverTimeout(), 2147483647.0)
-		wantEqual(t, "ID", f.ID, nil)
+		assert.Equal(t, "Name", f.GetName(), "Spark Cluster")
+		assert.Equal(t, "User", f.GetUser(), "spark")
+		assert.Equal(t, "Checkpoint", f.GetCheckpoint(), true)
+		assert.Equal(t, "FailoverTimeout", f.GetFailoverTimeout(), 2147483647.0)
+		assert.Equal(t, "ID", f.ID, nil)
 		if url := f.GetWebUiURL(); url != n.WebURL() || !strings.HasPrefix(url, "http://public.example:") || strings.HasSuffix(url, ":0") {
 			t.Errorf("got web UI %s, want %s, on public.example and with a real port", url, n.WebURL())
 		}
@@ -70,14 +71,14 @@ func TestTheFrameworkRegistersWithSparksSettings(t *testing.T) {
 		for _, c := range f.Capabilities {
 			gpus = gpus || c.Type == mesos.FrameworkInfo_Capability_GPU_RESOURCES
 		}
-		wantEqual(t, "WebUiURL", f.GetWebUiURL(), "https://ui.example/spark")
-		wantEqual(t, "Name", f.GetName(), "mine")
-		wantEqual(t, "GPU capability", gpus, true)
-		wantEqual(t, "FailoverTimeout", f.GetFailoverTimeout(), (7 * 24 * time.Hour).Seconds())
+		assert.Equal(t, "WebUiURL", f.GetWebUiURL(), "https://ui.example/spark")
+		assert.Equal(t, "Name", f.GetName(), "mine")
+		assert.Equal(t, "GPU capability", gpus, true)
+		assert.Equal(t, "FailoverTimeout", f.GetFailoverTimeout(), (7 * 24 * time.Hour).Seconds())
 		if !cmp.Equal(f.Roles, []string{"batch"}) {
 			t.Errorf("Roles = %q, want only batch", f.Roles)
 		}
-		wantEqual(t, "Credentials.Principal", got.Credentials.Principal(), "p")
+		assert.Equal(t, "Credentials.Principal", got.Credentials.Principal(), "p")
 	})
 	t.Run("principal of the environment", func(t *testing.T) {
 		got, _ := registration(t, nil, func(c *node.Config) {
@@ -167,12 +168,12 @@ func TestPropertiesWithoutEffectAreLogged(t *testing.T) {
 	var log logbuffer.Buffer
 	cfg.Logger = slog.New(slog.NewJSONHandler(&log, nil))
 	n, err := node.Start(t.Context(), cfg)
-	must(t, err)
-	must(t, n.Close(t.Context()))
+	assert.NoError(t, err)
+	assert.NoError(t, n.Close(t.Context()))
 	got := map[string]string{}
 	for _, line := range strings.Split(strings.TrimSpace(log.String()), "\n") {
 		var record struct{ Level, Msg, Key, Why string }
-		must(t, json.Unmarshal([]byte(line), &record))
+		assert.NoError(t, json.Unmarshal([]byte(line), &record))
 		if record.Msg == "property without effect" {
 			got[record.Key] = record.Level + " " + record.Why
 		}
@@ -197,7 +198,7 @@ const token = "anns-token-0123456789"
 func tokens(t *testing.T) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "tokens")
-	must(t, os.WriteFile(path, []byte("ann:"+token+"\n"), 0o600))
+	assert.NoError(t, os.WriteFile(path, []byte("ann:"+token+"\n"), 0o600))
 	return path
 }
 
@@ -228,7 +229,7 @@ func TestPagesRequireReadAccess(t *testing.T) {
 		req.SetBasicAuth("ann", token)
 		req.Close = true
 		resp, err := http.DefaultClient.Do(req)
-		must(t, err)
+		assert.NoError(t, err)
 		resp.Body.Close()
 		if resp.StatusCode != want {
 			t.Errorf("%s with a token: got %d, want %d", path, resp.StatusCode, want)
@@ -251,7 +252,7 @@ func TestOnlyOperatorsPauseQueuesOnThePages(t *testing.T) {
 	req.SetBasicAuth("ann", token)
 	req.Close = true
 	resp, err := http.DefaultClient.Do(req)
-	must(t, err)
+	assert.NoError(t, err)
 	defer resp.Body.Close()
 	if page, _ := io.ReadAll(resp.Body); !strings.Contains(string(page), "v1/quotas") {
 		t.Errorf("an operator got no button:\n%s", page)
@@ -336,7 +337,7 @@ func TestPoisonSubmissionsDoNotBlockOthers(t *testing.T) {
 		maps.Copy(all, props)
 		body, err := json.Marshal(map[string]any{"action": "CreateSubmissionRequest", "appArgs": append([]string{}, args...), "appResource": "", "mainClass": "",
 			"clientSparkVersion": "3.5.1", "environmentVariables": map[string]string{}, "sparkProperties": all})
-		must(t, err)
+		assert.NoError(t, err)
 		status, text := do(t, http.MethodPost, n.RESTURL()+"/v1/submissions/create", string(body))
 		var answer api.SubmissionResponse
 		if err := json.Unmarshal([]byte(text), &answer); err != nil {
@@ -383,7 +384,7 @@ func TestPoisonSubmissionsDoNotBlockOthers(t *testing.T) {
 		wait.Until(t, id+" to finish", func() bool {
 			_, body := get(t, n.RESTURL()+"/v1/submissions/status/"+id)
 			var answer api.SubmissionResponse
-			must(t, json.Unmarshal([]byte(body), &answer))
+			assert.NoError(t, json.Unmarshal([]byte(body), &answer))
 			state = fmt.Sprintf("%+v", answer)
 			return answer.DriverState == "FINISHED"
 		})

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -28,7 +29,7 @@ func TestASoleFounderYieldsToItsOldMembersUnlessItHasWork(t *testing.T) {
 			wait.Until(t, "the node's own commands", func() bool { return n.State().View().Index() > 0 })
 			if hasWork {
 				_, err := n.Service().CreateToken(t.Context(), &fsm.Token{Name: "ann", Role: "submit"}, 0)
-				must(t, err)
+				assert.NoError(t, err)
 			}
 			old.Nodes[1].Start()
 			wait.Until(t, "a call", func() bool { return strings.Contains(n.Store().Status().Members[0].Warning, "keeps calling") })

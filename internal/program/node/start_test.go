@@ -18,6 +18,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -51,7 +52,7 @@ func refused(t *testing.T, cfg node.Config) error {
 func start(t *testing.T, cfg node.Config) *node.Node {
 	t.Helper()
 	n, err := node.Start(t.Context(), cfg)
-	must(t, err)
+	assert.NoError(t, err)
 	t.Cleanup(func() {
 		if err := n.Close(context.Background()); err != nil {
 			t.Errorf("close: %v", err)
@@ -68,13 +69,13 @@ func get(t *testing.T, url string) (int, string) {
 func do(t *testing.T, method, url, body string) (int, string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(body))
-	must(t, err)
+	assert.NoError(t, err)
 	req.Close = true // no connection outlives the test
 	resp, err := http.DefaultClient.Do(req)
-	must(t, err)
+	assert.NoError(t, err)
 	defer resp.Body.Close()
 	raw, err := io.ReadAll(resp.Body)
-	must(t, err)
+	assert.NoError(t, err)
 	return resp.StatusCode, string(raw)
 }
 
@@ -151,7 +152,7 @@ func TestStartFailsIfAPortIsInUse(t *testing.T) {
 	for _, which := range []string{"REST", "web"} {
 		t.Run(which, func(t *testing.T) {
 			ln, err := net.Listen("tcp", "127.0.0.1:0")
-			must(t, err)
+			assert.NoError(t, err)
 			defer ln.Close()
 			cfg := single(t)
 			if which == "REST" {
@@ -218,7 +219,7 @@ func TestWithoutALeaderReadyzSaysWhatItWaitsFor(t *testing.T) {
 
 func TestCloseAndCrashAreSafeAfterClose(t *testing.T) {
 	n, err := node.Start(t.Context(), single(t))
-	must(t, err)
+	assert.NoError(t, err)
 	for range 2 {
 		if err := n.Close(context.Background()); err != nil {
 			t.Errorf("close: %v", err)
@@ -229,12 +230,5 @@ func TestCloseAndCrashAreSafeAfterClose(t *testing.T) {
 	case <-n.Done():
 	default:
 		t.Error("Done is open after Close")
-	}
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/propose"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -21,14 +22,14 @@ import (
 func clusterSeenWith(t *testing.T, n *node.Node, secret string) string {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, n.RESTURL()+"/v1/cluster", nil)
-	must(t, err)
+	assert.NoError(t, err)
 	req.Close = true
 	req.Header.Set("Authorization", "Bearer "+secret)
 	resp, err := http.DefaultClient.Do(req)
-	must(t, err)
+	assert.NoError(t, err)
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
-	must(t, err)
+	assert.NoError(t, err)
 	return string(body)
 }
 
@@ -47,7 +48,7 @@ func TestTheWarningAboutATokenOutlivesTheNodeThatServedIt(t *testing.T) {
 		hash := sha256.Sum256([]byte(api.TokenPrefix + name))
 		_, err := propose.Until(t.Context(), served.Store(), fsm.NumberCreateToken, propose.Stamp(time.Now().Add(-365*day), "", ""),
 			&fsmpb.CreateToken{Token: &fsm.Token{Name: name, Role: "read", Hash: hash[:]}, ValidMs: left.Milliseconds()})
-		must(t, err)
+		assert.NoError(t, err)
 	}
 	wait.Until(t, "the warning on another node", func() bool {
 		clusterSeenWith(t, served, api.TokenPrefix+"lasting")

@@ -14,15 +14,9 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
-
-func noError(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func archiveAt(cluster string, index, restoredAt uint64) string {
 	var b strings.Builder
@@ -86,7 +80,7 @@ func TestABackupNeverDestroysWhatMayBeTheLastCopy(t *testing.T) {
 		f.Contents = func(io.Reader, string) (raftstore.ArchiveContents, error) {
 			return raftstore.ArchiveContents{Files: 1}, nil
 		}
-		noError(t, os.WriteFile(path, []byte(c.old), 0o600))
+		assert.NoError(t, os.WriteFile(path, []byte(c.old), 0o600))
 		err := f.Save(path, writing(c.next))
 		kept, _ := filepath.Glob(path + ".*")
 		for _, path := range kept {
@@ -105,7 +99,7 @@ func TestCopiesFromTheSameSecondAreAllKept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		for _, cluster := range []string{"A", "B", "C"} {
-			noError(t, Files{Notes: io.Discard}.Save(filepath.Join(dir, "b"), writing(archiveAt(cluster, 1, 0))))
+			assert.NoError(t, Files{Notes: io.Discard}.Save(filepath.Join(dir, "b"), writing(archiveAt(cluster, 1, 0))))
 		}
 		if got := contents(dir); len(got) != 3 {
 			t.Errorf("got %q, want three backups", got)
@@ -115,11 +109,11 @@ func TestCopiesFromTheSameSecondAreAllKept(t *testing.T) {
 
 func TestABackupIsWrittenIntoAPipe(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "pipe")
-	noError(t, syscall.Mkfifo(path, 0o600))
+	assert.NoError(t, syscall.Mkfifo(path, 0o600))
 	r, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
-	noError(t, err)
+	assert.NoError(t, err)
 	defer r.Close()
-	noError(t, Files{}.Save(path, writing("new")))
+	assert.NoError(t, Files{}.Save(path, writing("new")))
 	if got, err := io.ReadAll(r); string(got) != "new" {
 		t.Errorf("read %q, %v, want %q", got, err, "new")
 	}
@@ -155,9 +149,9 @@ func TestARestoreKeepsTheStateThatItMayHaveReplaced(t *testing.T) {
 	} {
 		dir, sent := t.TempDir(), false
 		path, f := filepath.Join(dir, "b"), Files{Notes: io.Discard}
-		noError(t, f.Save(path, writing(archiveAt("A", 1, 0))))
+		assert.NoError(t, f.Save(path, writing(archiveAt("A", 1, 0))))
 		b, err := f.Open(path, f.Verify)
-		noError(t, err)
+		assert.NoError(t, err)
 		err = b.Restore(Target{Save: writing(c.saved), Discard: c.discard, Send: func() (bool, error) {
 			sent = true
 			return c.refused, c.err
@@ -179,7 +173,7 @@ func TestALinkIsNotPassedOffAsACopy(t *testing.T) {
 	old, next := archiveAt("A", 1, 0), archiveAt("B", 1, 0)
 	notes := new(strings.Builder)
 	f := Files{Notes: notes}
-	noError(t, errors.Join(f.Save("real", writing(old)), os.Symlink("real", "latest"), f.Save("latest", writing(next))))
+	assert.NoError(t, errors.Join(f.Save("real", writing(old)), os.Symlink("real", "latest"), f.Save("latest", writing(next))))
 	if got := contents("."); !slices.Equal(got, []string{next, old}) || !strings.Contains(notes.String(), "real; keep that file") {
 		t.Errorf("got %q and the notes %q, want both backups and the name of the old one", got, notes)
 	}
@@ -187,8 +181,8 @@ func TestALinkIsNotPassedOffAsACopy(t *testing.T) {
 
 func TestAReadErrorIsNoReasonToDeleteABackup(t *testing.T) {
 	t.Chdir(t.TempDir())
-	noError(t, errors.Join(Files{}.Save("before", writing(archiveAt("A", 1, 0))), Files{}.Save("after", writing(archiveAt("A", 3, 2)))))
-	noError(t, errors.Join(os.MkdirAll("unreadable/x", 0o700), os.WriteFile("destroyed", []byte("x"), 0o600)))
+	assert.NoError(t, errors.Join(Files{}.Save("before", writing(archiveAt("A", 1, 0))), Files{}.Save("after", writing(archiveAt("A", 3, 2)))))
+	assert.NoError(t, errors.Join(os.MkdirAll("unreadable/x", 0o700), os.WriteFile("destroyed", []byte("x"), 0o600)))
 	for _, series := range []string{"unreadable after", "before unreadable", "before unreadable destroyed gone after"} {
 		paths := strings.Fields(series)
 		if why, err := (Files{}).WhyKeep(paths[0], paths[1:]); why == "" && err == nil {

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -21,7 +22,7 @@ func TestAMemberThatMovesKeepsItsVoteOrItsLackOfOne(t *testing.T) {
 			join := func(step string, j Joiner, want bool) {
 				t.Helper()
 				j.Peer = raftstore.Peer{ID: n.ID, Addr: n.Addr}
-				noError(t, Join(c.Ctx(), through, j))
+				assert.NoError(t, Join(c.Ctx(), through, j))
 				time.Sleep(3 * time.Second)
 				if m := through.Status().Members[2]; m.Voter != want || m.Addr != n.Addr {
 					t.Errorf("%s: got %+v, want it at %s with a vote: %t", step, m, n.Addr, want)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -28,8 +29,8 @@ func TestTruncatedOrDamagedTrailerIsRefused(t *testing.T) {
 	if err := errors.Join(headerErr, err, w.WriteHeader(&tar.Header{Name: endEntry}), inspect(b.Bytes()), inspect(nil)); err != nil {
 		t.Fatal(err)
 	}
-	wantError(t, "an unreadable trailer", Inspecting(nil)(iotest.ErrReader(syscall.EIO)), syscall.EIO)
-	wantError(t, "padding in place of a trailer", inspect(make([]byte, 100)), nil)
+	assert.ErrorIs(t, "an unreadable trailer", Inspecting(nil)(iotest.ErrReader(syscall.EIO)), syscall.EIO)
+	assert.ErrorIs(t, "padding in place of a trailer", inspect(make([]byte, 100)), nil)
 	for n := 1; n < b.Len(); n++ {
 		if inspect(b.Bytes()[:n]) == nil {
 			t.Fatalf("%d of %d bytes are accepted, want an error", n, b.Len())
@@ -43,45 +44,45 @@ func TestTruncatedOrDamagedTrailerIsRefused(t *testing.T) {
 func TestABackupHasTheFilesOfTheStateThatItSaves(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		c.Nodes[2].Disk.Fail(syscall.ENOSPC)
-		must(t, c.put("ann", "hello"))
+		assert.NoError(t, c.put("ann", "hello"))
 		lagging := c.store(2)
 		c.Until("the node to notice its disk", lagging.host.CannotWrite)
 		var archive bytes.Buffer
-		must(t, lagging.host.SaveDescribed(c.Ctx(), &archive, lagging.Saving(c.Ctx(), true, func(*fsm.View) bool { return true })))
+		assert.NoError(t, lagging.host.SaveDescribed(c.Ctx(), &archive, lagging.Saving(c.Ctx(), true, func(*fsm.View) bool { return true })))
 		files := 0
 		_, err := raftstore.ReadArchiveWithTrailer(&archive, io.Discard, "", "", Inspecting(func(string) { files++ }))
 		if err != nil || files != 1 {
 			t.Errorf("got %d files and %v, want the one that the leader has recorded", files, err)
 		}
 		c.damage("hello", 0)
-		wantError(t, "saving a damaged copy", c.saveFiles(io.Discard), ErrMismatch)
+		assert.ErrorIs(t, "saving a damaged copy", c.saveFiles(io.Discard), ErrMismatch)
 	})
 }
 
 func TestARestoreWithoutRoomVerifiesAndHoldsTheCopiesThatItKeeps(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		s, hash := c.store(0), hashOf("hello")
-		must(t, c.put("ann", "hello"))
+		assert.NoError(t, c.put("ann", "hello"))
 		for _, n := range c.Nodes {
 			n.Inside().disk.minFree = 1 << 56
 		}
 		restore := func(contents string) error {
 			return s.replicate(c.Ctx(), request{opRestore, hash, int64(len(contents)), restoreHold}, strings.NewReader(contents))
 		}
-		wantError(t, "a backup with the wrong size", restore("hell"), ErrMismatch)
-		wantError(t, "an intact backup", restore("hello"), nil)
+		assert.ErrorIs(t, "a backup with the wrong size", restore("hell"), ErrMismatch)
+		assert.ErrorIs(t, "an intact backup", restore("hello"), nil)
 		if err := s.disk.remove([]string{hash}, time.Now().Add(time.Hour/2)); err != nil || !s.disk.has(hash) {
 			t.Errorf("the copy does not wait for the backup's state: %v", err)
 		}
 		c.damage("hello", 1)
 		c.damage("hello", 2)
-		wantError(t, "with two damaged copies", restore("hello"), ErrMismatch)
+		assert.ErrorIs(t, "with two damaged copies", restore("hello"), ErrMismatch)
 	})
 }
 
 func TestATrailerMayNameOnlyHashes(t *testing.T) {
 	b := bytes.NewBufferString(trailerMagic)
-	must(t, tar.NewWriter(b).WriteHeader(&tar.Header{Name: "node.json"}))
+	assert.NoError(t, tar.NewWriter(b).WriteHeader(&tar.Header{Name: "node.json"}))
 	if Inspecting(func(name string) { t.Errorf("%s is taken for an uploaded file", name) })(b) == nil {
 		t.Error("the trailer is accepted")
 	}

@@ -3,7 +3,6 @@ package upload
 import (
 	"context"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/replica"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simdisk"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -62,7 +62,7 @@ func (c *cluster) open(ctx context.Context, cfg raftstore.Config) (p storetest.P
 
 func simulatedDisk(t *testing.T, onSync func(string)) *simdisk.Disk {
 	d, err := simdisk.New(t.TempDir(), simdisk.Options{OnSync: onSync})
-	must(t, err)
+	assert.NoError(t, err)
 	t.Cleanup(d.Close)
 	return d
 }
@@ -79,14 +79,14 @@ func (c *cluster) put(user, contents string) error {
 func (c *cluster) lose(contents string, nodes ...int) {
 	c.t.Helper()
 	for _, n := range nodes {
-		must(c.t, os.Remove(c.store(n).disk.path(hashOf(contents))))
+		assert.NoError(c.t, os.Remove(c.store(n).disk.path(hashOf(contents))))
 	}
 }
 
 // damage changes a node's copy of a file, but not its size.
 func (c *cluster) damage(contents string, node int) {
 	c.t.Helper()
-	must(c.t, os.WriteFile(c.store(node).disk.path(hashOf(contents)), []byte(fileMagic+strings.ToUpper(contents)), 0o600))
+	assert.NoError(c.t, os.WriteFile(c.store(node).disk.path(hashOf(contents)), []byte(fileMagic+strings.ToUpper(contents)), 0o600))
 }
 
 func (c *cluster) read(node int, contents string) error {
@@ -100,17 +100,3 @@ func (c *cluster) read(node int, contents string) error {
 }
 
 func hashOf(contents string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(contents))) }
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-func wantError(t *testing.T, what string, got, want error) {
-	t.Helper()
-	if !errors.Is(got, want) {
-		t.Errorf("%s: got %v, want %v", what, got, want)
-	}
-}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -26,12 +27,12 @@ func TestHealthCountsOnlyCopiesThatCanBeReadNow(t *testing.T) {
 		}
 		wantWarning := func(node, want string) {
 			t.Helper()
-			must(t, s.audit(c.Ctx()))
+			assert.NoError(t, s.audit(c.Ctx()))
 			if got := fmt.Sprint(s.Warnings(node)); !strings.Contains(got, want) {
 				t.Errorf("%s has the warnings %s, want %q", node, got, want)
 			}
 		}
-		must(t, c.put("ann", "hello"))
+		assert.NoError(t, c.put("ann", "hello"))
 		time.Sleep(2 * time.Second)
 		wantLacking("at first", "map[]")
 		ended, cancel := context.WithCancel(t.Context())
@@ -39,12 +40,12 @@ func TestHealthCountsOnlyCopiesThatCanBeReadNow(t *testing.T) {
 		s.count(ended)
 		synctest.Wait()
 		wantLacking("after a count that was canceled", "map[]")
-		wantError(t, "removing a node", s.CheckRemoval(c.Ctx(), "n1"), nil)
+		assert.ErrorIs(t, "removing a node", s.CheckRemoval(c.Ctx(), "n1"), nil)
 		c.disks["n3"].FailNextSync()
-		must(t, c.put("ann", "bye"))
+		assert.NoError(t, c.put("ann", "bye"))
 		wantLacking("right after an upload that has missed a node", "map[n3:1]")
 		c.Applied()
-		must(t, c.store(2).repair(c.Ctx()))
+		assert.NoError(t, c.store(2).repair(c.Ctx()))
 		c.store(1).disk.outdated[hashOf("hello")] = true
 		wantWarning("n2", "keep the old one")
 
@@ -55,7 +56,7 @@ func TestHealthCountsOnlyCopiesThatCanBeReadNow(t *testing.T) {
 		wantLacking("after a restart with a new disk", "map[n3:1]")
 
 		c.store(1).disk.keys = noKeys{&fs.PathError{Err: syscall.EIO}}
-		wantError(t, "reading on a node with a bad sector", c.read(1, "hello"), nil)
+		assert.ErrorIs(t, "reading on a node with a bad sector", c.read(1, "hello"), nil)
 		wantWarning("n1", "fewer than a majority")
 		wantLacking("with a bad sector", "map[n2:1 n3:1]")
 		if s.CheckRemoval(c.Ctx(), "n1") == nil {
@@ -63,8 +64,8 @@ func TestHealthCountsOnlyCopiesThatCanBeReadNow(t *testing.T) {
 		}
 
 		c.damage("hello", 0)
-		wantError(t, "reading another node's damaged copy", c.read(2, "hello"), io.ErrUnexpectedEOF)
-		wantError(t, "the repair", c.store(2).repair(c.Ctx()), ErrUnavailable)
+		assert.ErrorIs(t, "reading another node's damaged copy", c.read(2, "hello"), io.ErrUnexpectedEOF)
+		assert.ErrorIs(t, "the repair", c.store(2).repair(c.Ctx()), ErrUnavailable)
 		wantWarning("n3", "cannot repair")
 	})
 }
@@ -81,19 +82,19 @@ func TestAMemberThatCannotListItsFilesIsNotTakenToHaveThem(t *testing.T) {
 // Such a copy may fail halfway, when it is too late to try another.
 func TestACopyWithABadSectorIsTheLastResort(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		must(t, c.put("ann", "hello"))
+		assert.NoError(t, c.put("ann", "hello"))
 		c.damage("hello", 1)
 		c.store(1).disk.unreadable[hashOf("hello")] = true
-		wantError(t, "reading on its node", c.read(1, "hello"), nil)
+		assert.ErrorIs(t, "reading on its node", c.read(1, "hello"), nil)
 		c.lose("hello", 0, 2)
-		wantError(t, "reading on another node", c.read(0, "hello"), ErrUnavailable)
+		assert.ErrorIs(t, "reading on another node", c.read(0, "hello"), ErrUnavailable)
 	})
 }
 
 func TestANodeThatLagsAllowsNoRemoval(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		c.Nodes[2].Disk.Hang()
-		must(t, c.put("ann", "hello"))
+		assert.NoError(t, c.put("ann", "hello"))
 		c.lose("hello", 1, 2)
 		if c.store(2).CheckRemoval(c.Ctx(), "n1") == nil {
 			t.Error("the node with the only copy may be removed")

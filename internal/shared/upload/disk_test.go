@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simdisk"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -37,7 +38,7 @@ func (k noKeys) Decrypt(path string) (io.ReadCloser, bool, error) {
 
 func diskIn(t *testing.T, dir string) *disk {
 	d, err := openDisk(Config{Dir: filepath.Join(dir, "files"), Clock: time.Now, Logger: slog.New(slog.DiscardHandler)}, noKeys{})
-	must(t, err)
+	assert.NoError(t, err)
 	return d
 }
 
@@ -61,7 +62,7 @@ func TestAStoredFileIsPrivateAndSurvivesAPowerFailure(t *testing.T) {
 			continue
 		}
 		outcomes, err := device.Outcomes()
-		must(t, err)
+		assert.NoError(t, err)
 		if got, err := outcomes[0].ReadFile("files/" + hashOf("hello")); string(got) != fileMagic+"hello" {
 			t.Errorf("if sync %d fails, a power failure leaves %q, %v", failing, got, err)
 		}
@@ -76,14 +77,14 @@ func TestALargeFileFailsIfAnyOfItsSyncsHas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		device, contents := simulatedDisk(t, nil), strings.Repeat("x", syncEvery+1)
 		in, err := diskIn(t, device.Dir()).reserve(hashOf(contents), syncEvery+1)
-		must(t, err)
+		assert.NoError(t, err)
 		device.Change(func(d *simdisk.Condition) { d.Full = true })
 		r, w := io.Pipe()
 		time.AfterFunc(time.Second, func() {
 			device.Change(func(d *simdisk.Condition) { d.Full = false })
 			io.WriteString(w, "x")
 		})
-		wantError(t, "storing it", in.store(io.MultiReader(strings.NewReader(contents[1:]), r), 0), syscall.ENOSPC)
+		assert.ErrorIs(t, "storing it", in.store(io.MultiReader(strings.NewReader(contents[1:]), r), 0), syscall.ENOSPC)
 	})
 }
 
@@ -92,45 +93,45 @@ func TestFilesOnTheirWayCountAgainstTheFreeSpace(t *testing.T) {
 	d := diskIn(t, t.TempDir())
 	d.minFree = -3 * huge
 	first, err := d.reserve(hashOf("first"), 2*huge)
-	must(t, err)
+	assert.NoError(t, err)
 	_, err = d.reserve(hashOf("second"), 2*huge)
-	wantError(t, "a second file", err, ErrNoRoom)
+	assert.ErrorIs(t, "a second file", err, ErrNoRoom)
 	first.release()
 	_, err = d.reserve(hashOf("second"), 2*huge)
-	wantError(t, "the second file alone", err, nil)
+	assert.ErrorIs(t, "the second file alone", err, nil)
 
 	small, err := d.reserve(hashOf("hello"), 5)
-	must(t, err)
+	assert.NoError(t, err)
 	d.minFree = huge
-	wantError(t, "a file for which the space runs out", small.store(strings.NewReader("hello"), 0), ErrNoRoom)
+	assert.ErrorIs(t, "a file for which the space runs out", small.store(strings.NewReader("hello"), 0), ErrNoRoom)
 }
 
 func TestOnlyACopyThatIsKnownToBeWrongIsDeleted(t *testing.T) {
 	d, hash := diskIn(t, t.TempDir()), hashOf("hello")
-	must(t, d.add("hello", 0))
+	assert.NoError(t, d.add("hello", 0))
 	for _, cause := range []error{&raftstore.KeyError{}, &fs.PathError{Err: syscall.EIO}} {
 		d.keys = noKeys{cause}
-		wantError(t, "reading", d.check(t.Context(), hash, 5), cause)
+		assert.ErrorIs(t, "reading", d.check(t.Context(), hash, 5), cause)
 		d.keys = noKeys{}
 		if err := d.check(t.Context(), hash, 5); err != nil || d.needs(hash) {
 			t.Fatalf("after a passing %T, the copy does not count: %v", cause, err)
 		}
 	}
 
-	must(t, os.WriteFile(d.path(hash), []byte(fileMagic+"jello"), 0o600))
+	assert.NoError(t, os.WriteFile(d.path(hash), []byte(fileMagic+"jello"), 0o600))
 	r, err := d.open(hash, 5)
-	must(t, errors.Join(err, d.add("hello", 0)))
+	assert.NoError(t, errors.Join(err, d.add("hello", 0)))
 	defer r.Close()
 	if got, err := io.ReadAll(r); len(got) == 5 || !errors.Is(err, ErrMismatch) {
 		t.Errorf("read %q, %v; want a mismatch before the last byte", got, err)
 	}
-	wantError(t, "the copy that has replaced it meanwhile", d.check(t.Context(), hash, 5), nil)
+	assert.ErrorIs(t, "the copy that has replaced it meanwhile", d.check(t.Context(), hash, 5), nil)
 }
 
 func TestAFileStaysUntilItsLongestHoldEnds(t *testing.T) {
 	d, hash := diskIn(t, t.TempDir()), hashOf("hello")
 	began := time.Now()
-	must(t, errors.Join(d.add("hello", time.Hour), d.add("hello", 0)))
+	assert.NoError(t, errors.Join(d.add("hello", time.Hour), d.add("hello", 0)))
 	for _, after := range []time.Duration{time.Hour / 2, 2 * time.Hour} {
 		if err := d.remove([]string{hash}, began.Add(after)); err != nil || d.has(hash) != (after < time.Hour) {
 			t.Errorf("after %v: error %v; the file exists: %t", after, err, d.has(hash))
@@ -140,14 +141,14 @@ func TestAFileStaysUntilItsLongestHoldEnds(t *testing.T) {
 
 func TestACopyIsRewrittenOnlyOnce(t *testing.T) {
 	d, hash := diskIn(t, t.TempDir()), hashOf("hello")
-	must(t, d.add("hello", 0))
+	assert.NoError(t, d.add("hello", 0))
 	for why, marked := range map[string]map[string]bool{"outdated": d.outdated, "unreadable": d.unreadable} {
 		marked[hash] = true
 		before := d.needs(hash)
 		in, err := d.reserve(hash, 5)
-		must(t, err)
+		assert.NoError(t, err)
 		during := d.needs(hash)
-		must(t, in.store(strings.NewReader("hello"), 0))
+		assert.NoError(t, in.store(strings.NewReader("hello"), 0))
 		in.release()
 		if after := d.needs(hash); !before || during || after {
 			t.Errorf("an %s copy is needed before, during and after its repair: %t, %t, %t", why, before, during, after)

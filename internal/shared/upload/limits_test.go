@@ -7,6 +7,7 @@ import (
 	"testing/iotest"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestUploadsInProgressAreLimited(t *testing.T) {
@@ -15,21 +16,21 @@ func TestUploadsInProgressAreLimited(t *testing.T) {
 		return p.admit(fsm.New().View(), testLimits, &fsm.File{SHA256: hashOf(contents), User: user, Size: int64(len(contents))})
 	}
 	done, err := admit("ann", "hello")
-	must(t, err)
+	assert.NoError(t, err)
 	_, err = admit("ann", "goodbye")
-	wantError(t, "more bytes than a user may have", err, ErrLimit)
+	assert.ErrorIs(t, "more bytes than a user may have", err, ErrLimit)
 	done()
 	for _, user := range []string{"ann", "bob"} {
 		for range maxPendingPerUser {
 			_, err := admit(user, "goodbye")
-			must(t, err)
+			assert.NoError(t, err)
 		}
 		_, err = admit(user, "")
-		wantError(t, "more uploads than a user may have", err, ErrUnavailable)
+		assert.ErrorIs(t, "more uploads than a user may have", err, ErrUnavailable)
 	}
 	_, err = admit("cid", "")
-	wantError(t, "more uploads than a node may have", err, ErrUnavailable)
-	wantError(t, "with uploads turned off", Limits{}.check(fsm.New().View(), "ann", map[string]int64{hashOf(""): 0}), ErrLimit)
+	assert.ErrorIs(t, "more uploads than a node may have", err, ErrUnavailable)
+	assert.ErrorIs(t, "with uploads turned off", Limits{}.check(fsm.New().View(), "ann", map[string]int64{hashOf(""): 0}), ErrLimit)
 }
 
 func TestLimitsHoldForUploadsThatOverlapOnDifferentNodes(t *testing.T) {
@@ -39,14 +40,14 @@ func TestLimitsHoldForUploadsThatOverlapOnDifferentNodes(t *testing.T) {
 			result := make(chan error)
 			go func() { result <- c.store(1).Put(t.Context(), other.slowUser, hashOf("goodbye"), 7, r) }()
 			io.WriteString(w, "good")
-			must(t, c.put(other.user, "hello"))
+			assert.NoError(t, c.put(other.user, "hello"))
 			io.WriteString(w, "bye")
-			wantError(t, "the slower upload of "+other.slowUser, <-result, ErrLimit)
+			assert.ErrorIs(t, "the slower upload of "+other.slowUser, <-result, ErrLimit)
 		}
 		unread := iotest.ErrReader(errors.New("it was read"))
-		wantError(t, "a known hash with another size", c.store(0).Put(c.Ctx(), "ann", hashOf("hello"), 9, unread), ErrLimit)
+		assert.ErrorIs(t, "a known hash with another size", c.store(0).Put(c.Ctx(), "ann", hashOf("hello"), 9, unread), ErrLimit)
 		for range maxPendingPerUser {
-			must(t, c.put("ann", "hello"))
+			assert.NoError(t, c.put("ann", "hello"))
 		}
 	})
 }

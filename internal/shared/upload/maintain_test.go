@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestASweepSparesFilesWhoseRecordsMayYetCome(t *testing.T) {
@@ -23,18 +25,18 @@ func TestASweepSparesFilesWhoseRecordsMayYetCome(t *testing.T) {
 			}
 		}
 		var empty, files bytes.Buffer
-		must(t, errors.Join(log.SaveSnapshot(c.Ctx(), &empty, nil), s.sweep(c.Ctx(), &replaced)))
+		assert.NoError(t, errors.Join(log.SaveSnapshot(c.Ctx(), &empty, nil), s.sweep(c.Ctx(), &replaced)))
 
 		c.Nodes[2].Disk.Hang()
-		must(t, errors.Join(c.put("ann", "hello"), c.saveFiles(&files)))
+		assert.NoError(t, errors.Join(c.put("ann", "hello"), c.saveFiles(&files)))
 		wantAfter(2*time.Hour, "while the node lags", true)
 		c.Nodes[2].Disk.Heal()
-		wantError(t, "reading on that node", c.read(2, "hello"), nil)
+		assert.ErrorIs(t, "reading on that node", c.read(2, "hello"), nil)
 		_, err := s.Prune(c.Ctx(), "ann", "")
-		must(t, err)
+		assert.NoError(t, err)
 		wantAfter(time.Second, "just after an upload", true)
 
-		must(t, errors.Join(c.put("ann", "hello"), log.RestoreSnapshot(c.Ctx(), &empty, nil)))
+		assert.NoError(t, errors.Join(c.put("ann", "hello"), log.RestoreSnapshot(c.Ctx(), &empty, nil)))
 		c.Applied()
 		wantAfter(time.Hour/2, "after a restore that may be a mistake", true)
 		wantAfter(2*time.Hour, "long after it", false)
@@ -52,21 +54,21 @@ func TestOnlyALeaderThatHasHeardFromAllMembersMarksAFileAsLost(t *testing.T) {
 		wantAfterAudit := func(node int, when string, lost, offline bool) {
 			t.Helper()
 			c.Applied()
-			must(t, c.store(node).audit(c.Ctx()))
+			assert.NoError(t, c.store(node).audit(c.Ctx()))
 			if f, _ := c.store(0).cfg.State.View().AnyFile(hashOf("hello")); f.Lost != lost || f.Offline != offline {
 				t.Errorf("%s, the record is %+v", when, f)
 			}
 		}
-		must(t, c.put("ann", "hello"))
+		assert.NoError(t, c.put("ann", "hello"))
 		c.lose("hello", 0, 1, 2)
 		wantAfterAudit(1, "after a follower's audit", false, false)
 		dir := c.store(2).disk.dir
-		must(t, errors.Join(os.Remove(dir), os.WriteFile(dir, nil, 0o600)))
+		assert.NoError(t, errors.Join(os.Remove(dir), os.WriteFile(dir, nil, 0o600)))
 		wantAfterAudit(0, "while a member cannot list its files", false, true)
 		if got := fmt.Sprint(c.store(0).Warnings("n3")); !strings.Contains(got, "cannot list") {
 			t.Errorf("that member has the warnings %s", got)
 		}
-		must(t, os.Remove(dir))
+		assert.NoError(t, os.Remove(dir))
 		wantAfterAudit(0, "once all have answered", true, false)
 		c.Nodes[2].Crash()
 		wantAfterAudit(0, "when a member is down later", true, false)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -17,9 +18,9 @@ func TestANameThatIsNoHashReachesNoFile(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		const name = "../other"
 		s := c.store(0)
-		must(t, errors.Join(c.put("ann", "hello"), os.WriteFile(s.disk.path(name), []byte("other contents"), 0o600)))
+		assert.NoError(t, errors.Join(c.put("ann", "hello"), os.WriteFile(s.disk.path(name), []byte("other contents"), 0o600)))
 		_, err := s.open(c.Ctx(), fsm.File{SHA256: name})
-		wantError(t, "opening it", err, ErrNotFound)
+		assert.ErrorIs(t, "opening it", err, ErrNotFound)
 		for _, op := range []string{opGet, opPut, opRestore} {
 			for _, q := range []request{{Op: op, SHA256: name}, {Op: op, SHA256: hashOf("hello"), Size: -1}} {
 				if _, _, err := s.call(c.Ctx(), raftstore.Member{ID: "n1"}, q); err == nil {
@@ -35,7 +36,7 @@ func TestAStalledMemberIsGivenUp(t *testing.T) {
 		here, there := net.Pipe()
 		defer time.AfterFunc(time.Hour, func() { there.Close() }).Stop()
 		p := &peer{conn: here, timeout: stallTimeout}
-		wantError(t, "sending", p.send(request{}), os.ErrDeadlineExceeded)
-		wantError(t, "receiving", p.receive(new(reply)), os.ErrDeadlineExceeded)
+		assert.ErrorIs(t, "sending", p.send(request{}), os.ErrDeadlineExceeded)
+		assert.ErrorIs(t, "receiving", p.receive(new(reply)), os.ErrDeadlineExceeded)
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simdisk"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -39,11 +40,11 @@ func TestAnUploadWaitsForTheSyncsOfAMajority(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		c.disks["n2"].FailNextSync()
 		c.disks["n3"].FailNextSync()
-		wantError(t, "with two failed syncs", c.put("ann", "hello"), ErrUnavailable)
-		wantError(t, "reading the refused file", c.read(0, "hello"), ErrNotFound)
+		assert.ErrorIs(t, "with two failed syncs", c.put("ann", "hello"), ErrUnavailable)
+		assert.ErrorIs(t, "reading the refused file", c.read(0, "hello"), ErrNotFound)
 
 		c.disks["n3"].Change(func(d *simdisk.Condition) { d.Hung = true })
-		wantError(t, "with one hung disk", c.put("ann", "hello"), nil)
+		assert.ErrorIs(t, "with one hung disk", c.put("ann", "hello"), nil)
 		c.disks["n3"].Change(func(d *simdisk.Condition) { d.Hung = false })
 	})
 }
@@ -57,7 +58,7 @@ func TestAnUploadIsSkippedOnlyIfTheFileIsSafeForAnotherHour(t *testing.T) {
 				t.Errorf("%s: got %q, %v; want %d files to upload", when, got, err, want)
 			}
 		}
-		must(t, c.put("ann", "hello"))
+		assert.NoError(t, c.put("ann", "hello"))
 		expiry := time.Now().Add(time.Hour).UnixMilli()
 		time.Sleep(time.Second)
 		c.lose("hello", 0)
@@ -68,16 +69,16 @@ func TestAnUploadIsSkippedOnlyIfTheFileIsSafeForAnotherHour(t *testing.T) {
 		c.lose("hello", 1)
 		wantMissing("with one copy", 1)
 		c.lose("hello", 2)
-		must(t, s.audit(c.Ctx()))
-		wantError(t, "reading a lost file", c.read(0, "hello"), ErrNotFound)
-		must(t, c.put("bob", "hello"))
+		assert.NoError(t, s.audit(c.Ctx()))
+		assert.ErrorIs(t, "reading a lost file", c.read(0, "hello"), ErrNotFound)
+		assert.NoError(t, c.put("bob", "hello"))
 		wantMissing("while the user's record says that it is lost", 1)
 	})
 }
 
 func TestNothingIsAcknowledgedWithoutItsRecord(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		must(t, c.put("ann", "hello"))
+		assert.NoError(t, c.put("ann", "hello"))
 		c.Nodes[1].Disk.Hang()
 		c.Nodes[2].Disk.Hang()
 		var requests sync.WaitGroup
@@ -99,7 +100,7 @@ func TestNothingIsAcknowledgedWithoutItsRecord(t *testing.T) {
 func TestAnUploadThatCannotSucceedEndsAtOnce(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		put := func(r io.Reader) error { return c.store(0).Put(c.Ctx(), "ann", hashOf("hello"), 5, r) }
-		wantError(t, "a client that breaks off", put(iotest.ErrReader(syscall.ECONNRESET)), syscall.ECONNRESET)
+		assert.ErrorIs(t, "a client that breaks off", put(iotest.ErrReader(syscall.ECONNRESET)), syscall.ECONNRESET)
 		synctest.Wait()
 		c.store(1).disk.minFree, c.store(2).disk.minFree = 1<<56, 1<<56
 		contents := strings.NewReader("hello")

@@ -12,6 +12,7 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/agent"
@@ -55,13 +56,13 @@ type bareFramework struct {
 func startBareFramework(t *testing.T, m *realmesos.Mesos) *bareFramework {
 	t.Helper()
 	self, err := os.Executable()
-	ok(t, err)
+	assert.NoError(t, err)
 	me, err := user.Current()
-	ok(t, err)
+	assert.NoError(t, err)
 	info, err := scheduler.Framework{Name: "bare", User: me.Username}.Info()
-	ok(t, err)
+	assert.NoError(t, err)
 	client, err := scheduler.New(scheduler.Config{Master: "mesos://" + m.Addr(), Framework: info, Logger: slog.New(slog.DiscardHandler)})
-	ok(t, err)
+	assert.NoError(t, err)
 	go func() { _ = client.Run(t.Context()) }() // its end closes the events
 	command := &mesos.CommandInfo{Value: new(bareExecutor + "=1 exec " + mesosutil.ShellEscape(self))}
 	executor := &mesos.ExecutorInfo{Type: mesos.ExecutorInfo_CUSTOM, ExecutorID: mesos.ExecutorID{Value: "bare"}, Command: command}
@@ -77,7 +78,7 @@ func (b *bareFramework) run(tasks int) {
 		select {
 		case <-revive.C:
 			if freed {
-				ok(b.t, b.Revive(ctx))
+				assert.NoError(b.t, b.Revive(ctx))
 			}
 			freed = false
 		case event := <-b.Events():
@@ -86,13 +87,13 @@ func (b *bareFramework) run(tasks int) {
 				b.t.Fatal("the bare framework has ended")
 			case scheduler.EventOffers:
 				for i := range e.Offers {
-					ok(b.t, b.Accept(ctx, []string{e.Offers[i].ID.Value}, b.fill(&e.Offers[i], total), 0))
+					assert.NoError(b.t, b.Accept(ctx, []string{e.Offers[i].ID.Value}, b.fill(&e.Offers[i], total), 0))
 				}
 			case scheduler.EventUpdate:
 				if e.Status.GetState() != mesos.TASK_FINISHED {
 					b.t.Fatalf("update = %s, want TASK_FINISHED", e.Status.String())
 				}
-				ok(b.t, b.Acknowledge(ctx, e.Status.AgentID.Value, e.Status.TaskID.Value, e.Status.UUID))
+				assert.NoError(b.t, b.Acknowledge(ctx, e.Status.AgentID.Value, e.Status.TaskID.Value, e.Status.UUID))
 				b.finished++
 				freed = true
 			}

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 )
@@ -85,7 +86,7 @@ func start(t *testing.T, opts devcluster.Options) cluster {
 		opts.Resources = tooSmall
 	}
 	c, err := devcluster.Start(t.Context(), opts)
-	ok(t, err)
+	assert.NoError(t, err)
 	t.Cleanup(c.Close)
 	return cluster{c, t, opts.DataDir}
 }
@@ -94,7 +95,7 @@ func start(t *testing.T, opts devcluster.Options) cluster {
 func (c cluster) leader() int {
 	c.t.Helper()
 	leader, err := c.WaitReady(c.t.Context())
-	ok(c.t, err)
+	assert.NoError(c.t, err)
 	return leader
 }
 
@@ -113,16 +114,9 @@ func run(t *testing.T, env []string, words ...string) int {
 	cmd := fixture.Command(t.Context(), words[0], words[1:]...)
 	cmd.Env = append(os.Environ(), env...)
 	procs.EndWithParent(cmd.SysProcAttr, syscall.SIGKILL)
-	ok(t, cmd.Start())
+	assert.NoError(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Wait() }) // it was killed
 	return cmd.Process.Pid
-}
-
-func ok(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // until waits for a condition.

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
 
@@ -74,7 +75,7 @@ func (l callerLoad) measure(t *testing.T) (rate, cpu float64) {
 	}
 	var report loadReport
 	before := processorTime(l.service.pids)
-	ok(t, ask(fmt.Sprintf("%s/load/%s/%d/%v", url, l.sender, l.callers, duration), &report))
+	assert.NoError(t, ask(fmt.Sprintf("%s/load/%s/%d/%v", url, l.sender, l.callers, duration), &report))
 	used := processorTime(l.service.pids) - before
 	commands := float64(report.Commands)
 	return commands / report.Took.Seconds(), float64(used.Microseconds()) / commands

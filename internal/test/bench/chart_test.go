@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 var redraw = flag.Bool("redraw", false, "draw the README's chart from the published tables")
@@ -120,13 +122,13 @@ func writeChart(file string) error {
 func TestTheChartShowsThePublishedFigures(t *testing.T) {
 	const docs = "../../../docs/"
 	if *redraw {
-		ok(t, writeChart(docs+"performance.md"))
+		assert.NoError(t, writeChart(docs+"performance.md"))
 	}
 	page, err := os.ReadFile(docs + "performance.md")
-	ok(t, err)
+	assert.NoError(t, err)
 	want, drawErr := drawChart(string(page))
 	got, readErr := os.ReadFile(docs + chartFile)
-	ok(t, cmp.Or(drawErr, readErr))
+	assert.NoError(t, cmp.Or(drawErr, readErr))
 	if string(got) != want {
 		t.Errorf("docs/%s is outdated: run go test ./internal/test/bench -run Chart -args -redraw", chartFile)
 	}

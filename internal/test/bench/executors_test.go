@@ -13,6 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/classdata"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
@@ -41,7 +42,7 @@ func TestRealExecutors(t *testing.T) {
 	libmesos := fixture.Require(t, func() ([]string, error) { return upstream.DriverEnv(t.Context()) })
 	node := start(t, devcluster.Options{MesosURL: mesos.URL()}).rest(0)
 	job := filepath.Join(t.TempDir(), "firsttask.py")
-	ok(t, os.WriteFile(job, firstTask, 0o600))
+	assert.NoError(t, os.WriteFile(job, firstTask, 0o600))
 	submit := spark.SubmitPath()
 	masters := []*master{
 		{name: "ha-dispatcher", env: spark.Env(), command: []string{program, "spark", "--server", node, submit}},
@@ -73,7 +74,7 @@ func archive(t *testing.T, first func()) {
 	t.Helper()
 	first()
 	dir, err := classdata.Dir()
-	ok(t, err)
+	assert.NoError(t, err)
 	for exec.Command("pgrep", "-f", "ArchiveClassesAtExit="+dir).Run() == nil { // a whole Spark job in the background
 		time.Sleep(time.Second)
 	}

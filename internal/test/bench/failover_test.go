@@ -10,6 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/loadgen"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/e2e/netns"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
@@ -50,10 +51,10 @@ func (f failover) measure(t *testing.T) (took []time.Duration) {
 		leader := f.leader()
 		time.Sleep(700 * time.Millisecond) // the cluster rests
 		began := time.Now()
-		ok(t, f.fail(leader))
+		assert.NoError(t, f.fail(leader))
 		f.accept((leader + 1) % 3)
 		took = append(took, time.Since(began))
-		ok(t, f.repair(leader))
+		assert.NoError(t, f.repair(leader))
 	}
 	return took
 }
@@ -63,7 +64,7 @@ func (c cluster) failover(fail, repair func(int) error) failover {
 		one := loadgen.Config{Servers: []string{c.rest(i)}, AnyHost: true, Load: loadgen.Load{Count: 1}}
 		for accepted := false; !accepted; {
 			r, err := loadgen.Run(c.t.Context(), one)
-			ok(c.t, err)
+			assert.NoError(c.t, err)
 			accepted = r.Submit.OK == 1
 		}
 	}
@@ -90,7 +91,7 @@ func cutOff(t *testing.T) failover {
 	network := netns.Require(t, 3)
 	mesos := localmesos.ForTest(t, localmesos.Options{Resources: tooSmall})
 	forward, err := netns.Forward(network.Gateway(), mesos.Addr())
-	ok(t, err)
+	assert.NoError(t, err)
 	t.Cleanup(forward.Close)
 	c := start(t, devcluster.Options{
 		MesosURL: "http://" + forward.Addr(), NodeArgs: []string{"--allow-unauthenticated"},

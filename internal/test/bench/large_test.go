@@ -15,6 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/scale"
 )
@@ -108,16 +109,16 @@ func startLarge(t *testing.T, binary string, agents int, size scale.Drivers) *la
 		Binary: binary, DataDir: t.TempDir(), MesosURL: l.mesos.URL(), NodeArgs: strings.Fields(*nodeFlags),
 		Conf: []string{"spark.mesos.maxDrivers=10000000"},
 	})
-	ok(t, err)
+	assert.NoError(t, err)
 	t.Cleanup(nodes.Close)
 	l.cluster = cluster{Cluster: nodes, t: t}
 
 	state, err := scale.State(size)
-	ok(t, err)
+	assert.NoError(t, err)
 	var archive bytes.Buffer
-	ok(t, scale.Archive(&archive, state))
+	assert.NoError(t, scale.Archive(&archive, state))
 	l.client = l.connect(l.leader())
-	ok(t, l.client.RestoreSnapshot(t.Context(), &archive))
+	assert.NoError(t, l.client.RestoreSnapshot(t.Context(), &archive))
 	t.Log("restored")
 	l.followApplications()
 	until(t, "the executors", func() bool { return l.mesos.executors() == size.Applications*scale.Executors })
@@ -143,7 +144,7 @@ func startLarge(t *testing.T, binary string, agents int, size scale.Drivers) *la
 
 func (l *large) connect(node int) *client.Client {
 	c, err := client.New(client.Config{Servers: []string{l.rest(node)}})
-	ok(l.t, err)
+	assert.NoError(l.t, err)
 	l.t.Cleanup(c.Close)
 	return c
 }
@@ -183,7 +184,7 @@ func (l *large) submit() string {
 		Action: "CreateSubmissionRequest", AppResource: "file:///srv/jobs/small.jar", MainClass: "org.example.Small", ClientSparkVersion: "3.5.1",
 		AppArgs: []string{}, EnvironmentVariables: map[string]string{}, SparkProperties: map[string]string{"spark.app.name": "small"},
 	}, "")
-	ok(l.t, err)
+	assert.NoError(l.t, err)
 	return r.SubmissionID
 }
 
@@ -245,7 +246,7 @@ func (l *large) measureCosts() {
 		var metrics string
 		var err error
 		l.note(scrapeCPU, l.cost(func() { metrics, err = get(l.t.Context(), l.node.WebUI+"/metrics") }))
-		ok(l.t, err)
+		assert.NoError(l.t, err)
 		_, rest, _ := strings.Cut(metrics, "\nha_dispatcher_impossible_drivers ")
 		var impossible int // the leader only examines the head of a long queue
 		if _, err := fmt.Sscan(rest, &impossible); err != nil || impossible < l.size.Shapes {
@@ -334,7 +335,7 @@ func (l *large) check() {
 		l.t.Logf("%s: %.0f", row, values)
 	}
 	list, err := l.client.List(l.t.Context(), client.ListOptions{Limit: 1})
-	ok(l.t, err)
+	assert.NoError(l.t, err)
 	if list.Counts.Waiting < l.size.Queued {
 		l.t.Errorf("only %d of %d drivers are still queued", list.Counts.Waiting, l.size.Queued)
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
 
@@ -79,7 +80,7 @@ func TestRealLibraryLatency(t *testing.T) {
 					service = plain
 				}
 				var took []time.Duration
-				ok(t, ask(fmt.Sprintf("%s/latencies/%d/%v", service.url(t, c.follower), i, *loadTime), &took))
+				assert.NoError(t, ask(fmt.Sprintf("%s/latencies/%d/%v", service.url(t, c.follower), i, *loadTime), &took))
 				all[i] = append(all[i], took...)
 			}
 		}

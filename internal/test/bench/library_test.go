@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
 
@@ -38,13 +39,13 @@ func withRecords(t *testing.T, n int, c shopConfig) (cells []any) {
 		nodes, pids, i := shops(t, c)
 		leader = nodes[i]
 		for range n / orderBatch {
-			ok(t, ask(leader.url()+"/orders", new(int)))
+			assert.NoError(t, ask(leader.url()+"/orders", new(int)))
 		}
 		var first, second snapshotCost
 		if c.Background { // the second snapshot is built from this one
-			ok(t, ask(leader.url()+"/snapshot", &first))
+			assert.NoError(t, ask(leader.url()+"/snapshot", &first))
 		}
-		ok(t, ask(leader.url()+"/snapshot", &second))
+		assert.NoError(t, ask(leader.url()+"/snapshot", &second))
 		cells = []any{max(first.Delay, second.Delay).Milliseconds(), figure(second.Took.Seconds()),
 			first.Elections + second.Elections, mebibytes(pids[i], "VmHWM")}
 	})
@@ -95,7 +96,7 @@ func (c shopConfig) url() string { return "http://" + c.Client }
 
 func (c shopConfig) run(t *testing.T) int {
 	text, err := json.Marshal(c)
-	ok(t, err)
+	assert.NoError(t, err)
 	return run(t, []string{libraryNode + "=" + string(text)}, os.Args[0])
 }
 

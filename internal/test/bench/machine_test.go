@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // root is the process from which all of the benchmarks' processes descend.
@@ -71,7 +73,7 @@ func TestOtherWorkIsWhatTheBenchmarksProcessesDidNotUse(t *testing.T) {
 			proc[fmt.Sprint(p.pid, "/stat")] = &fstest.MapFile{Data: fmt.Appendf(nil, "%d (a) b) S %d 0 0 0 0 0 7 7 7 7 %d 1 %d 1 20 0\n", p.pid, p.parent, p.own, p.reaped)}
 		}
 		u, err := readUsage(proc, 10)
-		ok(t, err)
+		assert.NoError(t, err)
 		return u
 	}
 	before := read("100 0 0 100 0 0 0 0", process{10, 1, 5, 0}, process{11, 10, 5, 0}, process{12, 11, 20, 0}, process{20, 1, 70, 0})
@@ -85,12 +87,12 @@ func TestOtherWorkIsWhatTheBenchmarksProcessesDidNotUse(t *testing.T) {
 func TestOrphansStayInTheTreeOfProcesses(t *testing.T) {
 	cmd := exec.Command("sh", "-c", "cat <&3 >/dev/null 2>&1 & echo $!")
 	in, out, err := os.Pipe()
-	ok(t, err)
+	assert.NoError(t, err)
 	defer in.Close()
 	defer out.Close() // ends the orphan
 	cmd.ExtraFiles = []*os.File{in}
 	pid, err := cmd.Output()
-	ok(t, err)
+	assert.NoError(t, err)
 	if parent := field("/proc/"+strings.TrimSpace(string(pid))+"/status", "PPid"); runtime.GOOS == "linux" && parent != strconv.Itoa(root) {
 		t.Errorf("the orphan's parent is %q, want %d", parent, root)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
 
@@ -53,11 +54,11 @@ func overload(t *testing.T, call string, callers int, killLeader bool) (cells []
 		return ask(fmt.Sprintf("%s/load/%s/%d/%v", s.urls[sender], call, callers, 30**length), &report)
 	})
 	time.Sleep(10 * *length)
-	ok(t, syscall.Kill(s.pids[victim], syscall.SIGKILL))
+	assert.NoError(t, syscall.Kill(s.pids[victim], syscall.SIGKILL))
 	until(t, "the node to end", func() bool { return ask(s.urls[victim]+"/leader", new(bool)) != nil })
 	time.Sleep(5 * *length)
 	s.pids[victim] = s.start[victim]()
-	ok(t, load.Wait())
+	assert.NoError(t, load.Wait())
 
 	ended := time.Now()
 	number(victim, "total")

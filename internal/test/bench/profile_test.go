@@ -12,6 +12,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/loadgen"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 var profileFile = flag.String("profile", "", "file to which TestRealProfile writes the leader's CPU profile")
@@ -44,8 +45,8 @@ func TestRealProfile(t *testing.T) {
 			t.Errorf("%s: got %+v, want some successful requests", l.what, r)
 		}
 	}
-	ok(t, recording.Wait())
+	assert.NoError(t, recording.Wait())
 	if *profileFile != "" {
-		ok(t, os.WriteFile(*profileFile, profile, 0o644))
+		assert.NoError(t, os.WriteFile(*profileFile, profile, 0o644))
 	}
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/loadgen"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/upstream"
@@ -76,7 +77,7 @@ func losses(t *testing.T, all []system) (rows [][]any) {
 	for _, s := range all {
 		if s.verify != nil {
 			v, err := s.verify()
-			ok(t, err)
+			assert.NoError(t, err)
 			rows = append(rows, []any{"lost, of the last acknowledged submissions", "", s.name, fmt.Sprintf("%d of %d", v.Lost, v.Acknowledged)})
 		}
 	}
@@ -93,7 +94,7 @@ func dispatcher(t *testing.T, name string, url func() string, pids ...int) syste
 			cfg.Mode, cfg.IDs = loadgen.Status, known
 		}
 		r, err := loadgen.Run(t.Context(), cfg)
-		ok(t, err)
+		assert.NoError(t, err)
 		known = append(known, r.IDs...)
 		if what == read {
 			return r.Status

@@ -10,6 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/scale"
 )
 
@@ -29,12 +30,12 @@ func atScale(t *testing.T, d scale.Drivers) []any {
 	mesos := localmesos.ForTest(t, localmesos.Options{Agents: max(1, d.Queued/places), Simulated: true,
 		Resources: fmt.Sprintf("cpus:%d;mem:%d;disk:8192", places*scale.Cores, places*scale.MemMiB)})
 	for _, a := range mesos.Agents() {
-		ok(t, mesos.LoseAgent(a.ID))
+		assert.NoError(t, mesos.LoseAgent(a.ID))
 	}
 	c := start(t, devcluster.Options{MesosURL: mesos.URL(), NodeArgs: []string{"--profile", "wan"}})
 	list := func(node int, text string, stale bool) api.Counts {
 		cl, err := client.New(client.Config{Servers: []string{c.rest(node)}, Stale: stale, RetryFor: -1})
-		ok(t, err)
+		assert.NoError(t, err)
 		defer cl.Close()
 		l, err := cl.List(t.Context(), client.ListOptions{Text: text, Limit: 1})
 		if err != nil {
@@ -49,21 +50,21 @@ func atScale(t *testing.T, d scale.Drivers) []any {
 	}
 
 	state, err := scale.State(d)
-	ok(t, err)
+	assert.NoError(t, err)
 	var archive bytes.Buffer
-	ok(t, scale.Archive(&archive, state))
+	assert.NoError(t, scale.Archive(&archive, state))
 	size := archive.Len()
 	operator, err := client.New(client.Config{Servers: []string{c.rest(c.leader())}})
-	ok(t, err)
+	assert.NoError(t, err)
 	defer operator.Close()
-	ok(t, operator.RestoreSnapshot(t.Context(), &archive))
+	assert.NoError(t, operator.RestoreSnapshot(t.Context(), &archive))
 	var starts, searches []time.Duration
 	for i := range 3 {
 		known(i)
 		c.leader()
-		ok(t, c.Kill(i))
+		assert.NoError(t, c.Kill(i))
 		began := time.Now()
-		ok(t, c.StartNode(i))
+		assert.NoError(t, c.StartNode(i))
 		known(i)
 		starts = append(starts, time.Since(began))
 	}
@@ -81,7 +82,7 @@ func atScale(t *testing.T, d scale.Drivers) []any {
 
 	began := time.Now()
 	for _, a := range mesos.Agents() {
-		ok(t, mesos.ReturnAgent(a.ID))
+		assert.NoError(t, mesos.ReturnAgent(a.ID))
 	}
 	until(t, "all drivers to be launched", func() bool { return list(leader, "", false).Waiting == 0 })
 	return []any{d.Finished, d.Queued, resident, size >> 20, fmt.Sprintf("%.1f", median(starts).Seconds()),

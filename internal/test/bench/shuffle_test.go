@@ -19,6 +19,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/certs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/loadgen"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/blocks"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
@@ -44,13 +45,13 @@ func TestRealTLSShuffle(t *testing.T) {
 		t.Fatalf("javac: %v\n%s", err, out)
 	}
 	pair, err := certs.NewAuthority(time.Now().Add(48 * time.Hour))
-	ok(t, err)
+	assert.NoError(t, err)
 	ca, err := certs.ReadAuthority(pair)
-	ok(t, err)
+	assert.NoError(t, err)
 	pair, err = ca.Issue("bench", nil, time.Now().Add(24*time.Hour))
-	ok(t, err)
-	ok(t, os.WriteFile(dir+"/key", pair.Key, 0o600))
-	ok(t, os.WriteFile(dir+"/chain", pair.Certificate, 0o600))
+	assert.NoError(t, err)
+	assert.NoError(t, os.WriteFile(dir+"/key", pair.Key, 0o600))
+	assert.NoError(t, os.WriteFile(dir+"/chain", pair.Certificate, 0o600))
 	client := &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "bench"}
 	client.RootCAs.AddCert(ca.Certificate())
 	conf := []string{"spark.ssl.rpc.enabled=true", "spark.ssl.rpc.privateKey=" + dir + "/key", "spark.ssl.rpc.certChain=" + dir + "/chain",
@@ -115,7 +116,7 @@ func compareShuffles(t *testing.T, secure *tls.Config, services ...shuffleServic
 		s.request = func(what string, l loadgen.Load) *loadgen.Stats {
 			stats, _ := l.Run(t.Context(), func(int) loadgen.Client {
 				c, err := dialShuffle(addr, secure)
-				ok(t, err)
+				assert.NoError(t, err)
 				c.shuffle = shuffles[what]
 				return c
 			})
@@ -144,8 +145,8 @@ func writeShuffle(t *testing.T, files *blocks.Location, shuffle, size int) {
 		for kind, content := range map[string][]byte{"index": index, "data": make([]byte, reduces*size)} {
 			dir, name := files.Find(fmt.Sprintf("shuffle_%d_%d_0.%s", shuffle, m, kind))
 			path := filepath.Join(dir, name)
-			ok(t, os.MkdirAll(filepath.Dir(path), 0o755))
-			ok(t, os.WriteFile(path, content, 0o644))
+			assert.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
+			assert.NoError(t, os.WriteFile(path, content, 0o644))
 		}
 	}
 }

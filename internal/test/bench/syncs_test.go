@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
 
@@ -16,7 +17,7 @@ var syncs = flag.String("syncs", "0,2ms,10ms", "delays that are added to each sy
 func eachSyncDelay(t *testing.T, measure func(t *testing.T, delay time.Duration)) {
 	for word := range strings.SplitSeq(*syncs, ",") {
 		delay, err := time.ParseDuration(word)
-		ok(t, err)
+		assert.NoError(t, err)
 		if delay > 0 {
 			fixture.RequireStrace(t)
 		}

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func median[T float64 | time.Duration](values []T) T {
@@ -57,10 +59,10 @@ func (b *table) publish(rows [][]any) {
 	text := markdown(rows, share)
 	fmt.Print(text)
 	if b.file != "" && !b.t.Failed() {
-		ok(b.t, b.err)
-		ok(b.t, err)
-		ok(b.t, b.replace(text, share))
-		ok(b.t, writeChart(b.file))
+		assert.NoError(b.t, b.err)
+		assert.NoError(b.t, err)
+		assert.NoError(b.t, b.replace(text, share))
+		assert.NoError(b.t, writeChart(b.file))
 	}
 }
 
@@ -107,7 +109,7 @@ func TestARatioIsComputedFromThePrintedFigures(t *testing.T) {
 
 func TestATableFromABusyMachineIsNotWritten(t *testing.T) {
 	b := &table{name: "x", file: filepath.Join(t.TempDir(), "page.md")}
-	ok(t, os.WriteFile(b.file, []byte("a\n<!-- x -->\nold\n<!-- /x -->\nz\n"), 0o600))
+	assert.NoError(t, os.WriteFile(b.file, []byte("a\n<!-- x -->\nold\n<!-- /x -->\nz\n"), 0o600))
 	for _, c := range []struct {
 		share   float64
 		want    string

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
@@ -181,7 +182,7 @@ func (s *session) note(column int, figure float64) {
 func (s *session) job(t *testing.T, tasks, holding int) []float64 {
 	t.Helper()
 	_, err := fmt.Fprintln(s.jobs, tasks, holding)
-	ok(t, err)
+	assert.NoError(t, err)
 	ran := make([]float64, tasks)
 	for i := range ran {
 		if _, err = fmt.Fscan(s.out, &ran[i]); err != nil {
@@ -247,10 +248,10 @@ func (s *session) submit(t *testing.T, spark *sparkfixture.Spark, jar string, en
 	cmd.Env, cmd.Stderr = append(env, "SESSION="+s.dir), os.Stderr
 	procs.EndWithParent(cmd.SysProcAttr, syscall.SIGKILL)
 	jobs, err := cmd.StdinPipe()
-	ok(t, err)
+	assert.NoError(t, err)
 	out, err := cmd.StdoutPipe()
-	ok(t, err)
-	ok(t, cmd.Start())
+	assert.NoError(t, err)
+	assert.NoError(t, cmd.Start())
 	t.Cleanup(func() {
 		_ = jobs.Close()
 		_ = cmd.Wait()
@@ -263,7 +264,7 @@ func compile(t *testing.T, spark *sparkfixture.Spark) string {
 	t.Helper()
 	dir := t.TempDir()
 	source, classes, jar := filepath.Join(dir, "EmptyTasks.java"), filepath.Join(dir, "classes"), filepath.Join(dir, "tasks.jar")
-	ok(t, os.WriteFile(source, emptyTasks, 0o600))
+	assert.NoError(t, os.WriteFile(source, emptyTasks, 0o600))
 	bin := filepath.Join(spark.JavaHome(), "bin")
 	for _, words := range [][]string{
 		{filepath.Join(bin, "javac"), "-cp", filepath.Join(spark.Home(), "jars", "*"), "-d", classes, source},

@@ -18,6 +18,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
 
@@ -37,7 +38,7 @@ func TestRealUpload(t *testing.T) {
 	fixture.Require(t, func() (string, error) { return program, nil })
 	u := uploads{file: filepath.Join(t.TempDir(), "app.jar"), size: *uploadMB * 1e6}
 	_, err := storeFile(u.file, io.LimitReader(rand.Reader, u.size))
-	ok(t, err)
+	assert.NoError(t, err)
 	table := newTable(t, "upload")
 	for range *turns { // each subtest frees its disk space
 		if !t.Run("plain", u.toOneServer) || !t.Run("cluster", u.toCluster) {
@@ -81,16 +82,16 @@ func (u *uploads) toOneServer(t *testing.T) {
 	}))
 	defer server.Close()
 	f, err := os.Open(u.file)
-	ok(t, err)
+	assert.NoError(t, err)
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodPut, server.URL, f)
-	ok(t, err)
+	assert.NoError(t, err)
 	request.ContentLength = u.size
 	settleDisk()
 	began := time.Now()
 	reply, err := server.Client().Do(request)
-	ok(t, err)
+	assert.NoError(t, err)
 	u.plain = append(u.plain, time.Since(began).Seconds())
-	ok(t, reply.Body.Close())
+	assert.NoError(t, reply.Body.Close())
 }
 
 // settleDisk finishes the writes and deletions of the previous turn, if the figures are to be published.
@@ -104,11 +105,11 @@ func (u *uploads) toCluster(t *testing.T) {
 	settleDisk()
 	c := start(t, devcluster.Options{})
 	cl, err := client.New(client.Config{Servers: []string{c.rest(c.leader() + len(u.whole))}})
-	ok(t, err)
+	assert.NoError(t, err)
 	defer cl.Close()
 	term := func() uint64 {
 		status, err := cl.Cluster(t.Context())
-		ok(t, err)
+		assert.NoError(t, err)
 		return status.Term
 	}
 	firstTerm, before := term(), map[int]int{}
@@ -123,10 +124,10 @@ func (u *uploads) toCluster(t *testing.T) {
 			hashed = time.Now()
 		}
 	}})
-	ok(t, err)
+	assert.NoError(t, err)
 	u.whole, u.sent = append(u.whole, time.Since(began).Seconds()), append(u.sent, time.Since(hashed).Seconds())
 	stored, err := cl.Files(t.Context())
-	ok(t, err)
+	assert.NoError(t, err)
 	until(t, "three copies", func() bool {
 		copies, _ := filepath.Glob(filepath.Join(c.dir, "*", "files", stored.Files[0].SHA256+"*"))
 		return len(copies) == 3
@@ -135,7 +136,7 @@ func (u *uploads) toCluster(t *testing.T) {
 
 	began = time.Now()
 	_, err = cl.Upload(t.Context(), api.CreateRequest{AppResource: u.file}, client.UploadOptions{})
-	ok(t, err)
+	assert.NoError(t, err)
 	u.again = append(u.again, time.Since(began).Seconds())
 	for pid, was := range before {
 		u.extraMiB = max(u.extraMiB, mebibytes(pid, "VmHWM")-was)

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
 
@@ -29,14 +30,14 @@ func startAirflowDatabase(t *testing.T) airflowDatabase {
 	t.Helper()
 	d := airflowDatabase{bin: fixture.Require(t, findPostgreSQL), dir: shortDir(t)}
 	if os.Getuid() == 0 {
-		check(t, os.Chown(d.dir, nobody, nobody))
+		assert.NoError(t, os.Chown(d.dir, nobody, nobody))
 	}
 	if out, err := d.command(t, "initdb", "--no-sync", "--username=airflow", "--encoding=UTF8", "--locale=C").CombinedOutput(); err != nil {
 		t.Fatalf("initdb: %v\n%s", err, out)
 	}
 	server := d.command(t, "postgres", "--fsync=off", "--listen_addresses=", "--unix_socket_directories="+d.dir)
 	server.Cancel = func() error { return server.Process.Signal(syscall.SIGQUIT) } // so that it ends its children
-	check(t, server.Start())
+	assert.NoError(t, server.Start())
 	t.Cleanup(func() { _ = server.Wait() })
 	eventually(t, "PostgreSQL", func() string {
 		if out, err := d.command(t, "pg_isready").CombinedOutput(); err != nil {

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 )
@@ -94,7 +95,7 @@ func (a *airflowInstallation) connect(t *testing.T, c *cluster) {
 		"password":  a.token,
 		"extra":     map[string]string{"ca": c.ca},
 	})
-	check(t, err)
+	assert.NoError(t, err)
 	a.env = append(a.env,
 		"AIRFLOW_CONN_HA_DISPATCHER_DEFAULT="+string(connection),
 		"HA_DISPATCHER_SERVERS="+servers,
@@ -105,15 +106,15 @@ func (a *airflowInstallation) connect(t *testing.T, c *cluster) {
 
 func (a *airflowInstallation) writeDAGs(t *testing.T) {
 	t.Helper()
-	check(t, os.CopyFS(filepath.Join(a.home, "dags"), os.DirFS("testdata/airflow")))
+	assert.NoError(t, os.CopyFS(filepath.Join(a.home, "dags"), os.DirFS("testdata/airflow")))
 	page, err := os.ReadFile("../../../docs/workflows.md")
-	check(t, err)
+	assert.NoError(t, err)
 	examples := regexp.MustCompile("(?s)```python\n(.*?)```").FindAllSubmatch(page, -1)
 	if len(examples) != 2 {
 		t.Fatalf("the manual has %d examples in Python, want one with the operator and one with the command", len(examples))
 	}
-	check(t, os.WriteFile(filepath.Join(a.home, "dags", "reports.py"), examples[0][1], 0o600))
-	check(t, os.WriteFile(filepath.Join(a.home, "bash_example.py"), examples[1][1], 0o600))
+	assert.NoError(t, os.WriteFile(filepath.Join(a.home, "dags", "reports.py"), examples[0][1], 0o600))
+	assert.NoError(t, os.WriteFile(filepath.Join(a.home, "bash_example.py"), examples[1][1], 0o600))
 }
 
 // run runs Python to its end.
@@ -132,14 +133,14 @@ func (a *airflowInstallation) run(t *testing.T, args ...string) {
 func (a *airflowInstallation) start(t *testing.T, args ...string) (group int) {
 	t.Helper()
 	log, err := os.OpenFile(filepath.Join(a.home, args[0]+".log"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
-	check(t, err)
+	assert.NoError(t, err)
 	defer log.Close()
 	cmd := fixture.Command(t.Context(), a.python, append([]string{"-m", "airflow"}, args...)...)
 	cmd.Dir = a.home
 	cmd.Env = a.env
 	cmd.Stdout = log
 	cmd.Stderr = log
-	check(t, cmd.Start())
+	assert.NoError(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Wait() })
 	return cmd.Process.Pid
 }
@@ -148,7 +149,7 @@ func (a *airflowInstallation) start(t *testing.T, args ...string) (group int) {
 func (a *airflowInstallation) killTasks(t *testing.T) {
 	t.Helper()
 	all, err := procs.List()
-	check(t, err)
+	assert.NoError(t, err)
 	for _, p := range all {
 		if strings.Contains(p.Env, "AIRFLOW_HOME="+a.home) {
 			_ = syscall.Kill(p.PID, syscall.SIGKILL)

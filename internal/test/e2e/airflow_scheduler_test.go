@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 )
@@ -99,7 +100,7 @@ func (k airflowTask) loseWorker(t *testing.T) {
 	if k.way != "deferred" {
 		k.awaitWatching(t, 1, 1)
 		for _, pid := range k.pids(t, "worker") {
-			check(t, syscall.Kill(pid, syscall.SIGKILL))
+			assert.NoError(t, syscall.Kill(pid, syscall.SIGKILL))
 		}
 	}
 	k.awaitWatching(t, 2, 1)
@@ -136,7 +137,7 @@ func (a *airflowInstallation) loseLeader(t *testing.T, c *cluster) {
 	a.task("plain", "leader").checkLink(t, c)
 	a.task("deferred", "leader").checkLink(t, c)
 	a.checkTokenIsHidden(t)
-	check(t, c.Kill(c.ready(t)))
+	assert.NoError(t, c.Kill(c.ready(t)))
 	for _, way := range airflowWays {
 		a.task(way, "leader").exit(t, 1, 0)
 	}
@@ -150,12 +151,12 @@ func (a *airflowInstallation) loseTriggerers(t *testing.T, first int) {
 	k := a.task("deferred", "triggerer")
 	k.trigger(t)
 	k.awaitWatching(t, 1, 1)
-	check(t, syscall.Kill(-first, syscall.SIGSTOP))
+	assert.NoError(t, syscall.Kill(-first, syscall.SIGSTOP))
 	second := a.start(t, "triggerer", "--skip-serve-logs")
 	k.awaitLogs(t, 1, 2, "Waiting for driver-")
-	check(t, syscall.Kill(-first, syscall.SIGCONT))
+	assert.NoError(t, syscall.Kill(-first, syscall.SIGCONT))
 	k.awaitLogs(t, 1, 1, "its task is still deferred")
-	check(t, syscall.Kill(-second, syscall.SIGKILL))
+	assert.NoError(t, syscall.Kill(-second, syscall.SIGKILL))
 	k.exit(t, 1, 0)
 	k.succeeds(t, 1, 1)
 }
@@ -167,12 +168,12 @@ func (k airflowTask) checkLink(t *testing.T, c *cluster) {
 	}
 	k.call(t, http.MethodGet, k.path()+"/links", nil, &got)
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, got.Links["Driver"], nil)
-	check(t, err)
+	assert.NoError(t, err)
 	resp, err := c.user(t).do(req)
-	check(t, err)
+	assert.NoError(t, err)
 	defer resp.Body.Close()
 	page, err := io.ReadAll(resp.Body)
-	check(t, err)
+	assert.NoError(t, err)
 	if !bytes.Contains(page, []byte(k.dag)) {
 		t.Errorf("the link of %s, %s, does not lead to its driver:\n%s", k.dag, req.URL, page)
 	}
@@ -182,18 +183,18 @@ func (k airflowTask) checkLink(t *testing.T, c *cluster) {
 func (a *airflowInstallation) checkTokenIsHidden(t *testing.T) {
 	t.Helper()
 	all, err := procs.List()
-	check(t, err)
+	assert.NoError(t, err)
 	for _, p := range all {
 		if strings.Contains(p.Command, a.token) {
 			t.Error("the token is in the command line", p.Command)
 		}
 	}
 	dump, err := a.database.command(t, "pg_dump", "--data-only").Output()
-	check(t, err)
+	assert.NoError(t, err)
 	if bytes.Contains(dump, []byte(a.token)) {
 		t.Error("the token is in Airflow's database")
 	}
-	check(t, filepath.WalkDir(a.home, func(path string, entry fs.DirEntry, err error) error {
+	assert.NoError(t, filepath.WalkDir(a.home, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || !entry.Type().IsRegular() {
 			return err
 		}

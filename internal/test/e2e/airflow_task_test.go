@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 )
 
@@ -39,12 +40,12 @@ func (k airflowTask) path() string { return k.runPath() + "/taskInstances/report
 
 func (k airflowTask) call(t *testing.T, method, path string, body map[string]any, into any) {
 	t.Helper()
-	check(t, k.airflow.request(t.Context(), method, "/dags/"+k.dag+path, body, into))
+	assert.NoError(t, k.airflow.request(t.Context(), method, "/dags/"+k.dag+path, body, into))
 }
 
 func (k airflowTask) trigger(t *testing.T) {
 	t.Helper()
-	check(t, os.MkdirAll(k.file(""), 0o755))
+	assert.NoError(t, os.MkdirAll(k.file(""), 0o755))
 	k.call(t, http.MethodPost, "/dagRuns", map[string]any{"dag_run_id": airflowRunID, "logical_date": nil}, nil)
 }
 
@@ -60,7 +61,7 @@ func (k airflowTask) exit(t *testing.T, n, code int) {
 	if k.way == "deferred" {
 		k.awaitDeferrals(t, n)
 	}
-	check(t, os.WriteFile(k.file(fmt.Sprint("exit-", n)), []byte(strconv.Itoa(code)), 0o600))
+	assert.NoError(t, os.WriteFile(k.file(fmt.Sprint("exit-", n)), []byte(strconv.Itoa(code)), 0o600))
 }
 
 // pids reads a file of process ids, if it exists.
@@ -68,11 +69,11 @@ func (k airflowTask) pids(t *testing.T, name string) (pids []int) {
 	t.Helper()
 	raw, err := os.ReadFile(k.file(name))
 	if !errors.Is(err, fs.ErrNotExist) {
-		check(t, err)
+		assert.NoError(t, err)
 	}
 	for word := range strings.FieldsSeq(string(raw)) {
 		pid, err := strconv.Atoi(word)
-		check(t, err)
+		assert.NoError(t, err)
 		pids = append(pids, pid)
 	}
 	return pids
@@ -103,11 +104,11 @@ func (k airflowTask) awaitLogs(t *testing.T, try, n int, text string) {
 	pattern := fmt.Sprintf("%s/logs/dag_id=%s/*/*/attempt=%d.log*", k.airflow.home, k.dag, try)
 	eventuallyInAirflow(t, fmt.Sprintf("%q in %s", text, pattern), func() string {
 		logs, err := filepath.Glob(pattern)
-		check(t, err)
+		assert.NoError(t, err)
 		found := 0
 		for _, path := range logs {
 			raw, err := os.ReadFile(path)
-			check(t, err)
+			assert.NoError(t, err)
 			if strings.Contains(string(raw), text) {
 				found++
 			}
@@ -126,7 +127,7 @@ func (k airflowTask) awaitDeferrals(t *testing.T, n int) {
 	deferral := regexp.MustCompile("TaskInstance Finished: dag_id=" + k.dag + ", .* state=deferred,")
 	eventuallyInAirflow(t, fmt.Sprintf("deferral %d of %s", n, k.dag), func() string {
 		log, err := os.ReadFile(filepath.Join(k.airflow.home, "scheduler.log"))
-		check(t, err)
+		assert.NoError(t, err)
 		if len(deferral.FindAll(log, n)) < n {
 			return "the scheduler has not seen it"
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
 )
 
@@ -36,8 +37,8 @@ func startPluginRig(t *testing.T, opts devcluster.Options) *pluginRig {
 		"bin/spark-submit":  "#!/bin/sh\nname=$2\nwhile [ \"$1\" != --jars ]; do shift; done\ncat \"$2\" >> " + r.home + "/$name.jar\n",
 		"conf/spark-env.sh": "JAVA_HOME=" + sparkfixture.Require(t).JavaHome() + "\n",
 	} {
-		check(t, os.MkdirAll(filepath.Dir(filepath.Join(r.home, name)), 0o755))
-		check(t, os.WriteFile(filepath.Join(r.home, name), []byte(content), 0o755))
+		assert.NoError(t, os.MkdirAll(filepath.Dir(filepath.Join(r.home, name)), 0o755))
+		assert.NoError(t, os.WriteFile(filepath.Join(r.home, name), []byte(content), 0o755))
 	}
 	open := make(chan struct{})
 	r.release = sync.OnceFunc(func() { close(open) })
@@ -56,7 +57,7 @@ func startPluginRig(t *testing.T, opts devcluster.Options) *pluginRig {
 	r.ready(t)
 	var err error
 	r.client, err = client.New(client.Config{Servers: []string{r.rest(0), r.rest(1), r.rest(2)}})
-	check(t, err)
+	assert.NoError(t, err)
 	t.Cleanup(r.client.Close)
 	return r
 }
@@ -68,7 +69,7 @@ func (r *pluginRig) launch(t *testing.T, name string, args ...string) string {
 	d, err := r.client.Submit(t.Context(), api.CreateRequest{AppResource: r.app, MainClass: "Main", AppArgs: args, SparkProperties: map[string]string{
 		"spark.app.name": name, "spark.driver.memory": "64m", "spark.driver.cores": "0.5",
 	}}, "")
-	check(t, err)
+	assert.NoError(t, err)
 	eventually(t, "the agent of "+name, func() string {
 		if len(r.fetching) == before {
 			return "it fetches nothing"
@@ -112,7 +113,7 @@ func TestDriversStartWithoutTheirLeaderOnEachMesos(t *testing.T) {
 		for i := range 10 {
 			ids = append(ids, r.launch(t, fmt.Sprint("d", i), strings.Repeat("x", 100<<10)))
 		}
-		check(t, r.Kill(r.ready(t)))
+		assert.NoError(t, r.Kill(r.ready(t)))
 		r.release()
 		for _, id := range ids {
 			if attempts, downloaded := r.finished(t, id); len(attempts) != 1 || !downloaded {
@@ -128,7 +129,7 @@ func TestADriverOutlastsAnOutageOnRealMesos(t *testing.T) {
 	r := startPluginRig(t, requireRealMesos(t))
 	id := r.launch(t, "d")
 	for i := range r.nodes() {
-		check(t, r.Kill(i))
+		assert.NoError(t, r.Kill(i))
 	}
 	r.release()
 	for _, running := range []bool{true, false} {
@@ -152,18 +153,18 @@ func TestDriversStartDuringAnUpgradeFromARealRelease(t *testing.T) {
 	t.Parallel()
 	r := startPluginRig(t, devcluster.Options{Binary: releasedBinary(t, "87dd0c1")})
 	upgrade := func(i int) {
-		check(t, r.Kill(i))
+		assert.NoError(t, r.Kill(i))
 		r.Use(i, binary(t))
 		r.restart(t, i)
 	}
 	upgrade(0)
 	upgrade(1)
 	for r.ready(t) == 2 {
-		check(t, r.Kill(2))
+		assert.NoError(t, r.Kill(2))
 		r.restart(t, 2)
 	}
 	during, leader := r.launch(t, "during"), r.ready(t)
-	check(t, r.Kill(leader))
+	assert.NoError(t, r.Kill(leader))
 	r.release()
 	if attempts, downloaded := r.finished(t, during); len(attempts) != 1 || downloaded {
 		t.Errorf("%d attempts, downloaded: %v", len(attempts), downloaded)

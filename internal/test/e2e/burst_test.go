@@ -10,6 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
 )
@@ -22,10 +23,10 @@ func TestABurstOfRealSparkJobsFinishesOnARealMesos(t *testing.T) {
 	c := start(t, devcluster.Options{MesosURL: mesos.URL(), Conf: []string{"spark.home=" + spark.Home()}})
 	leader := c.ready(t)
 	cl, err := client.New(client.Config{Servers: []string{c.rest((leader + 1) % 3)}, RetryFor: waitTimeout})
-	check(t, err)
+	assert.NoError(t, err)
 	t.Cleanup(cl.Close)
 	script := filepath.Join(shortDir(t), "job.py")
-	check(t, os.WriteFile(script, []byte("from pyspark import SparkContext\nsc = SparkContext()\nassert sc.range(10, numSlices=2).count() == 10\nsc.stop()\n"), 0o644))
+	assert.NoError(t, os.WriteFile(script, []byte("from pyspark import SparkContext\nsc = SparkContext()\nassert sc.range(10, numSlices=2).count() == 10\nsc.stop()\n"), 0o644))
 
 	var ids []string
 	for i := range cores {
@@ -38,7 +39,7 @@ func TestABurstOfRealSparkJobsFinishesOnARealMesos(t *testing.T) {
 			properties["spark.mesos.driverEnv."+name], properties["spark.executorEnv."+name] = value, value
 		}
 		d, err := cl.Submit(t.Context(), api.CreateRequest{AppResource: script, SparkProperties: properties}, "")
-		check(t, err)
+		assert.NoError(t, err)
 		ids = append(ids, d.SubmissionID)
 	}
 	eventually(t, "the last driver to wait for room for its executor", func() string {
@@ -48,7 +49,7 @@ func TestABurstOfRealSparkJobsFinishesOnARealMesos(t *testing.T) {
 		}
 		return ""
 	})
-	check(t, c.Kill(leader))
+	assert.NoError(t, c.Kill(leader))
 	for _, id := range ids {
 		eventually(t, id, func() string {
 			switch d, err := cl.Get(t.Context(), id); {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 )
 
@@ -152,7 +153,7 @@ func (c *cluster) serving(t *testing.T, i int) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
-	check(t, c.WaitServing(ctx, i))
+	assert.NoError(t, c.WaitServing(ctx, i))
 }
 
 func address(url string) string { return strings.TrimPrefix(url, "http://") }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend/executor"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/tasks"
@@ -27,20 +28,13 @@ func TestTheExecutorCommandRunsTasksOnEachMesos(t *testing.T) {
 	t.Run("local", func(t *testing.T) {
 		m := localmesos.ForTest(t, localmesos.Options{ExecutorReregistrationTimeout: waitTimeout})
 		agent := m.Agents()[0].ID
-		tellExecutorStory(t, m.Addr(), func() { check(t, m.StopAgent(agent)) }, func() { check(t, m.StartAgent(agent)) })
+		tellExecutorStory(t, m.Addr(), func() { assert.NoError(t, m.StopAgent(agent)) }, func() { assert.NoError(t, m.StartAgent(agent)) })
 	})
 	t.Run("real", func(t *testing.T) {
 		m := realmesos.Require(t, realmesos.Options{Separate: true, Env: []string{"MESOS_ALLOCATION_INTERVAL=50ms"}})
-		tellExecutorStory(t, m.Addr(), func() { check(t, m.KillAgent(0)) },
-			func() { check(t, m.RestartAgent(context.Background(), 0)) })
+		tellExecutorStory(t, m.Addr(), func() { assert.NoError(t, m.KillAgent(0)) },
+			func() { assert.NoError(t, m.RestartAgent(context.Background(), 0)) })
 	})
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func tellExecutorStory(t *testing.T, master string, stopAgent, startAgent func()) {
@@ -76,7 +70,7 @@ func tellExecutorStory(t *testing.T, master string, stopAgent, startAgent func()
 		s.Reaches(id, mesos.TASK_RUNNING)
 	}
 	stopAgent()
-	check(t, os.WriteFile(file("during"), nil, 0o600))
+	assert.NoError(t, os.WriteFile(file("during"), nil, 0o600))
 	eventually(t, "the task to end", func() string {
 		if _, err := os.Stat(file("during-ended")); err != nil {
 			return err.Error()
@@ -85,7 +79,7 @@ func tellExecutorStory(t *testing.T, master string, stopAgent, startAgent func()
 	})
 	startAgent()
 	s.Reaches("during", mesos.TASK_FINISHED)
-	check(t, os.WriteFile(file("after"), nil, 0o600))
+	assert.NoError(t, os.WriteFile(file("after"), nil, 0o600))
 	s.Reaches("after", mesos.TASK_FINISHED)
 
 	var task, process int
@@ -99,7 +93,7 @@ func tellExecutorStory(t *testing.T, master string, stopAgent, startAgent func()
 		process, _ = strconv.Atoi(fields[1])
 		return ""
 	})
-	check(t, syscall.Kill(process, syscall.SIGKILL))
+	assert.NoError(t, syscall.Kill(process, syscall.SIGKILL))
 	if st := s.Reaches("endless", mesos.TASK_FAILED); st.GetReason() != mesos.REASON_EXECUTOR_TERMINATED {
 		t.Errorf("update after the executor was killed = %v, want REASON_EXECUTOR_TERMINATED", st)
 	}
@@ -118,11 +112,11 @@ func tellExecutorStory(t *testing.T, master string, stopAgent, startAgent func()
 	executorID = "successor"
 	launch("last", executor.Command{Argv: []string{"true"}})
 	s.Reaches("last", mesos.TASK_FINISHED)
-	check(t, s.Shutdown(context.Background(), executorID, s.Agent))
+	assert.NoError(t, s.Shutdown(context.Background(), executorID, s.Agent))
 	if f := s.Failure(); f.Status == nil || *f.Status != 0 {
 		t.Errorf("failure event after the shutdown = %+v, want exit status 0", f)
 	}
-	check(t, s.Teardown(context.Background()))
+	assert.NoError(t, s.Teardown(context.Background()))
 }
 
 // If a user starts it by hand, it explains what it is for.

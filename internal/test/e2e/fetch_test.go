@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -36,13 +37,13 @@ func TestTheReadmesJobRunsFromALaptopOnRealMesos(t *testing.T) {
 	c := start(t, byTheDocuments(t, devcluster.Options{DataDir: dir, MesosURL: m.URL(), Conf: []string{
 		"spark.home=" + spark.Home(), "spark.mesos.dispatcher.driverDefault.spark.cores.max=1",
 	}}, "127.0.0.0/8"))
-	check(t, c.Kill(c.ready(t)))
+	assert.NoError(t, c.Kill(c.ready(t)))
 	c.ready(t)
 	out := c.shell(t, onALaptop("echo true > run; ha-dispatcher submit --upload --follow --files run --command ./run"), false)
 	if !strings.Contains(out, "certificate") {
 		t.Errorf("want an agent that doesn't trust the nodes to refuse their certificates, got:\n%s", out)
 	}
-	check(t, os.WriteFile(trusted, must(os.ReadFile(c.ca)), 0o644))
+	assert.NoError(t, os.WriteFile(trusted, assert.Must(os.ReadFile(c.ca)), 0o644))
 	example := strings.ReplaceAll(block(t, "../../../docs/first-spark-job.md", "cat > main.py"), "bin/ha-dispatcher", "ha-dispatcher")
 	if out := c.shell(t, onALaptop(example), true); !strings.Contains(out, "499500") {
 		t.Errorf("want the sum 499500, got:\n%s", out)
@@ -69,14 +70,14 @@ func TestUploadsReachDriversThatLoseTheirNodeOnEachMesos(t *testing.T) {
 				"--conf spark.driver.cores=0.1 --conf spark.driver.memory=64m --conf spark.mesos.uris=%s/%d", c.dir, slow.URL, i), true)
 			ids = append(ids, regexp.MustCompile(`driver-\d+-\d+`).FindString(out))
 		}
-		check(t, os.RemoveAll(filepath.Join(c.dir, "job")))
+		assert.NoError(t, os.RemoveAll(filepath.Join(c.dir, "job")))
 		eventually(t, "the agents to fetch", func() string {
 			if n := waiting.Load(); n < drivers {
 				return fmt.Sprint(n, " do")
 			}
 			return ""
 		})
-		check(t, c.Kill(c.ready(t)))
+		assert.NoError(t, c.Kill(c.ready(t)))
 		release()
 		for _, id := range ids {
 			d := c.waitState(t, u, id, "FINISHED", "FAILED", "ERROR", "LOST")
@@ -113,7 +114,7 @@ func TestAFetchURLIsValidOnlyForItsLaunchOnRealMesos(t *testing.T) {
 	gets := func(content, token string) bool {
 		url := fmt.Sprintf("%s/v1/files/%x/fetch?token=%s", c.rest(0), sha256.Sum256([]byte(content)), token)
 		_, body, err := (&scene{http: slow.Client()}).ask(t.Context(), http.MethodGet, url, "")
-		check(t, err)
+		assert.NoError(t, err)
 		return body == content
 	}
 	if got := [...]bool{gets("own", token), gets("other", token), gets("own", token+"X"), gets("own", "")}; got != [4]bool{true} {

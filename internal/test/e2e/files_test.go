@@ -16,15 +16,9 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
 )
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
 
 func zipFile(t *testing.T, name, text string) []byte {
 	t.Helper()
@@ -95,7 +89,7 @@ func TestRealSparkDriversFindWhatWasSubmittedOnEachMesos(t *testing.T) {
 			}
 		}
 		local, remote := "file:"+strings.ReplaceAll(dir, " ", "%20"), signed(t, map[string][]byte{
-			"/x.csv": []byte("signed"), "/tools.zip": zipFile(t, "tools.py", "VALUE = 'module'"), "/dep.jar": must(os.ReadFile(versions[0].AppJar())),
+			"/x.csv": []byte("signed"), "/tools.zip": zipFile(t, "tools.py", "VALUE = 'module'"), "/dep.jar": assert.Must(os.ReadFile(versions[0].AppJar())),
 		})
 		opts.Conf = []string{"spark.mesos.dispatcher.driverMaster=local[1]"}
 		c, u := start(t, opts), newUser(t)
@@ -116,12 +110,12 @@ func TestRealSparkDriversFindWhatWasSubmittedOnEachMesos(t *testing.T) {
 			if (spark.Version() >= "4") == strings.HasSuffix(t.Name(), "embedded") { // the jar comes from a repository
 				delete(r.SparkProperties, "spark.jars")
 				r.SparkProperties["spark.jars.packages"] = "test.hadispatcher:dep:1"
-				r.SparkProperties["spark.jars.repositories"] = repository(t, must(os.ReadFile(versions[0].AppJar())))
+				r.SparkProperties["spark.jars.repositories"] = repository(t, assert.Must(os.ReadFile(versions[0].AppJar())))
 			}
 			if spark.Version() >= "4" {
 				r.MainClass, r.AppArgs = "org.apache.spark.deploy.SparkSubmit", append([]string{filepath.Join(dir, "my app.py")}, arguments...)
 			}
-			receipt, _, err := u.change(t.Context(), c.rest(0)+"/v1/submissions/create", must(json.Marshal(r)), "")
+			receipt, _, err := u.change(t.Context(), c.rest(0)+"/v1/submissions/create", assert.Must(json.Marshal(r)), "")
 			if err != nil || !receipt.Success {
 				t.Fatalf("submission = %+v, %v; want success", receipt, err)
 			}
@@ -129,7 +123,7 @@ func TestRealSparkDriversFindWhatWasSubmittedOnEachMesos(t *testing.T) {
 			out, err := exec.CommandContext(t.Context(), binary(t), "logs", "--server", address(c.rest(0)), receipt.SubmissionID).CombinedOutput()
 			_, found, _ := strings.Cut(string(out), "FOUND ")
 			found, _, _ = strings.Cut(found, "\n")
-			want := string(must(json.Marshal(map[string]any{
+			want := string(assert.Must(json.Marshal(map[string]any{
 				"arguments": arguments, "executor": []string{"local", "unpacked"}, "files": []string{"local", "signed", "unpacked", "module"},
 				"jar": "JavaClass", "variable": "of the driver",
 			})))

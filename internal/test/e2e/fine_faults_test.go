@@ -11,6 +11,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/e2e/netns"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
@@ -25,7 +26,7 @@ func TestRealFineGrainedJobsOutliveEachFault(t *testing.T) {
 		Agents: 2, Separate: true, Resources: "cpus:3;mem:4096;disk:4096", Env: []string{"MESOS_AGENT_PING_TIMEOUT=3secs"},
 	})
 	forward, err := netns.Forward(hosts.Second(), m.Addr()) // the driver has the other address
-	check(t, err)
+	assert.NoError(t, err)
 	t.Cleanup(forward.Close)
 	c := start(t, devcluster.Options{
 		MesosURL: "http://" + forward.Addr(), NodeArgs: []string{"--allow-unauthenticated"},
@@ -34,55 +35,55 @@ func TestRealFineGrainedJobsOutliveEachFault(t *testing.T) {
 	n := openNotebook(t, c, spark, "spark.mesos.coarse=false")
 
 	leader := c.ready(t)
-	n.outlives(c, "a killed leader", func() { check(t, c.Kill(leader)) })
+	n.outlives(c, "a killed leader", func() { assert.NoError(t, c.Kill(leader)) })
 	c.restart(t, leader)
 
 	follower := (c.ready(t) + 1) % 3
-	n.outlives(c, "a killed follower", func() { check(t, c.Kill(follower)) })
+	n.outlives(c, "a killed follower", func() { assert.NoError(t, c.Kill(follower)) })
 	c.restart(t, follower)
 
 	leader = c.ready(t)
-	n.outlives(c, "a leader that hangs", func() { check(t, c.Signal(leader, syscall.SIGSTOP, false)) })
-	check(t, c.Signal(leader, syscall.SIGCONT, false))
+	n.outlives(c, "a leader that hangs", func() { assert.NoError(t, c.Signal(leader, syscall.SIGSTOP, false)) })
+	assert.NoError(t, c.Signal(leader, syscall.SIGCONT, false))
 
 	n.outlives(c, "a driver that hears no node", func() {
 		for i := range 3 {
-			check(t, hosts.Lose(i, hosts.Gateway()))
+			assert.NoError(t, hosts.Lose(i, hosts.Gateway()))
 		}
 		time.Sleep(12 * time.Second) // its offers expire, and it gives up its connection
 		for i := range 3 {
-			check(t, hosts.Deliver(i, hosts.Gateway()))
+			assert.NoError(t, hosts.Deliver(i, hosts.Gateway()))
 		}
 	})
 
 	n.outlives(c, "a restarted master", func() {
 		m.KillMaster()
-		check(t, m.RestartMaster(t.Context()))
+		assert.NoError(t, m.RestartMaster(t.Context()))
 	})
 
-	n.outlives(c, "a killed agent", func() { check(t, m.KillAgent(0)) })
-	check(t, m.RestartAgent(t.Context(), 0))
+	n.outlives(c, "a killed agent", func() { assert.NoError(t, m.KillAgent(0)) })
+	assert.NoError(t, m.RestartAgent(t.Context(), 0))
 
-	n.outlives(c, "an agent that hangs", func() { check(t, m.PauseAgent(1)) })
-	check(t, m.ResumeAgent(1))
+	n.outlives(c, "an agent that hangs", func() { assert.NoError(t, m.PauseAgent(1)) })
+	assert.NoError(t, m.ResumeAgent(1))
 
 	n.outlives(c, "a restart of all nodes", func() {
 		for i := range 3 {
-			check(t, c.Kill(i))
+			assert.NoError(t, c.Kill(i))
 		}
 		_, err := c.Restart()
-		check(t, err)
+		assert.NoError(t, err)
 	})
 
 	agent := strings.Trim(n.begin("sc.range(1, numSlices=1).map(lambda _: os.environ['MESOS_EXECUTOR_ID']).first()")(), "'")
-	n.outlives(c, "a drained agent", func() { check(t, realmesos.DrainAgent(t.Context(), m.URL(), agent)) })
+	n.outlives(c, "a drained agent", func() { assert.NoError(t, realmesos.DrainAgent(t.Context(), m.URL(), agent)) })
 	eventually(t, "the end of the draining", func() string {
 		if err := realmesos.ReactivateAgent(t.Context(), m.URL(), agent); err != nil {
 			return err.Error()
 		}
 		return ""
 	})
-	n.outlives(c, "an agent that an operator removes", func() { check(t, realmesos.MarkAgentGone(t.Context(), m.URL(), agent)) })
+	n.outlives(c, "an agent that an operator removes", func() { assert.NoError(t, realmesos.MarkAgentGone(t.Context(), m.URL(), agent)) })
 
 	n.kill()
 	c.noTaskExecutors(t)

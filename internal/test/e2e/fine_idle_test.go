@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
 )
@@ -48,7 +49,7 @@ func TestRealIdleFineGrainedExecutorsAreShownAndCanBeReclaimed(t *testing.T) {
 	}
 
 	// While an executor is left on a drained agent, it runs no task of any framework, even after it is reactivated.
-	check(t, realmesos.DrainAgent(t.Context(), m.URL(), agent))
+	assert.NoError(t, realmesos.DrainAgent(t.Context(), m.URL(), agent))
 	c.shell(t, "ha-dispatcher apps kill "+app.ID+" "+agent, true)
 	eventually(t, "the end of the executor and of the draining", func() string {
 		if len(c.taskExecutors(t)) > 1 {
@@ -64,10 +65,10 @@ func TestRealIdleFineGrainedExecutorsAreShownAndCanBeReclaimed(t *testing.T) {
 	}
 	n.outlives(c, "an executor that an operator kills", func() { c.shell(t, "ha-dispatcher apps kill "+app.ID+" "+agent, true) })
 	leader := c.ready(t)
-	n.outlives(c, "a killed leader", func() { check(t, c.Kill(leader)) })
+	n.outlives(c, "a killed leader", func() { assert.NoError(t, c.Kill(leader)) })
 
-	check(t, realmesos.ScheduleMaintenance(t.Context(), m.URL(), time.Now().Add(30*time.Minute)))
+	assert.NoError(t, realmesos.ScheduleMaintenance(t.Context(), m.URL(), time.Now().Add(30*time.Minute)))
 	c.noTaskExecutors(t)
-	check(t, realmesos.ScheduleMaintenance(t.Context(), m.URL(), time.Time{}))
+	assert.NoError(t, realmesos.ScheduleMaintenance(t.Context(), m.URL(), time.Time{}))
 	n.works("a maintenance")
 }

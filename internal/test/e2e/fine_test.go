@@ -13,6 +13,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/e2e/netns"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
@@ -111,7 +112,7 @@ func TestRealFineGrainedModeDeliversTasksAndResultsOfAnySize(t *testing.T) {
 	c := start(t, devcluster.Options{MesosURL: m.URL()})
 	limit := c.slowUplinks(t)
 	file := filepath.Join(t.TempDir(), "needed")
-	check(t, os.WriteFile(file, nil, 0o600))
+	assert.NoError(t, os.WriteFile(file, nil, 0o600))
 	n := openNotebook(t, c, sparkfixture.Require(t), "spark.mesos.coarse=false", "spark.mesos.mesosExecutor.cores=0",
 		"spark.executor.memory=1g", "spark.task.maxDirectResultSize=100m", "spark.files="+file)
 
@@ -119,7 +120,7 @@ func TestRealFineGrainedModeDeliversTasksAndResultsOfAnySize(t *testing.T) {
 	if got := n.begin("sc.range(1, numSlices=1).count()")(); !strings.Contains(got, "/files/needed") || strings.Contains(got, "InvocationTarget") {
 		t.Errorf("an executor that cannot start: %s", got)
 	}
-	check(t, os.WriteFile(file, nil, 0o600))
+	assert.NoError(t, os.WriteFile(file, nil, 0o600))
 	n.works("an executor that could not start")
 
 	limit(10_000_000 / 8)
@@ -162,7 +163,7 @@ func (c *cluster) slowUplinks(t *testing.T) (limit func(rate int64)) {
 	c.uplinks = make(map[int]string)
 	for i := range c.nodes() {
 		link, err := netns.Forward("127.0.0.1", address(c.rest(i)))
-		check(t, err)
+		assert.NoError(t, err)
 		t.Cleanup(link.Close)
 		links, c.uplinks[i] = append(links, link), link.Addr()
 	}
@@ -178,7 +179,7 @@ func (n *notebook) withoutLeader(c *cluster, written, note string) {
 	n.t.Helper()
 	eventually(n.t, "the middle of the job", func() string { return missing(filepath.Join(n.dir, written)) })
 	leader := c.ready(n.t)
-	check(n.t, c.Kill(leader))
+	assert.NoError(n.t, c.Kill(leader))
 	n.note(note)
 	c.restart(n.t, leader)
 }
@@ -187,15 +188,15 @@ func (n *notebook) withoutLeader(c *cluster, written, note string) {
 func largestStatus(t *testing.T, master string) (size int) {
 	t.Helper()
 	var agents struct{ Slaves []struct{ PID string } }
-	check(t, newUser(t).get(t.Context(), master+"/slaves", &agents))
+	assert.NoError(t, newUser(t).get(t.Context(), master+"/slaves", &agents))
 	process, host, _ := strings.Cut(agents.Slaves[0].PID, "@")
 	resp, err := http.Post("http://"+host+"/"+process+"/api/v1", "application/json", strings.NewReader(`{"type": "GET_TASKS"}`))
-	check(t, err)
+	assert.NoError(t, err)
 	defer resp.Body.Close()
 	var answer struct {
 		Lists map[string][]struct{ Statuses []struct{ Data []byte } } `json:"get_tasks"`
 	}
-	check(t, json.NewDecoder(resp.Body).Decode(&answer))
+	assert.NoError(t, json.NewDecoder(resp.Body).Decode(&answer))
 	for _, tasks := range answer.Lists {
 		for _, task := range tasks {
 			for _, status := range task.Statuses {

@@ -10,6 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
 )
@@ -34,10 +35,10 @@ func TestARealSparkNotebookGivesWayToAGuaranteedJob(t *testing.T) {
 	app := c.application(t, "the notebook", func(a *api.AppStatus) bool { return a.Running == 2 })
 
 	cl, err := client.New(client.Config{Servers: []string{c.rest(0), c.rest(1), c.rest(2)}, RetryFor: waitTimeout})
-	check(t, err)
+	assert.NoError(t, err)
 	t.Cleanup(cl.Close)
 	script := filepath.Join(shortDir(t), "nightly.py")
-	check(t, os.WriteFile(script, []byte("from pyspark import SparkContext\nsc = SparkContext()\nassert sc.range(10, numSlices=1).count() == 10\nsc.stop()\n"), 0o644))
+	assert.NoError(t, os.WriteFile(script, []byte("from pyspark import SparkContext\nsc = SparkContext()\nassert sc.range(10, numSlices=1).count() == 10\nsc.stop()\n"), 0o644))
 	const quick = "-XX:TieredStopAtLevel=1"
 	properties := map[string]string{
 		"spark.app.name": "nightly", "spark.mesos.dispatcher.queue": "etl", "spark.ui.enabled": "false",
@@ -47,14 +48,14 @@ func TestARealSparkNotebookGivesWayToAGuaranteedJob(t *testing.T) {
 		properties["spark.mesos.driverEnv."+name], properties["spark.executorEnv."+name] = value, value
 	}
 	nightly, err := cl.Submit(t.Context(), api.CreateRequest{AppResource: script, SparkProperties: properties}, "")
-	check(t, err)
+	assert.NoError(t, err)
 	eventually(t, "the notebook to log who takes its executor", func() string {
 		if !strings.Contains(n.out.String(), "Executor 1 must leave: preempted for "+nightly.SubmissionID) {
 			return "it has not"
 		}
 		return ""
 	})
-	check(t, c.Kill(c.ready(t)))
+	assert.NoError(t, c.Kill(c.ready(t)))
 	eventually(t, "the nightly job to finish", func() string {
 		if d, err := cl.Get(t.Context(), nightly.SubmissionID); err != nil || d.State != "FINISHED" {
 			return fmt.Sprint(d.State, d.Reason, d.Waiting, err)

@@ -10,15 +10,16 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
 )
 
 func writeFiles(t *testing.T, dir string, count int) {
-	check(t, os.MkdirAll(dir, 0o755))
+	assert.NoError(t, os.MkdirAll(dir, 0o755))
 	for i := range count {
-		check(t, os.WriteFile(filepath.Join(dir, fmt.Sprintf("%d.txt", i)), fmt.Append(nil, i%50, "\n"), 0o600))
+		assert.NoError(t, os.WriteFile(filepath.Join(dir, fmt.Sprintf("%d.txt", i)), fmt.Append(nil, i%50, "\n"), 0o600))
 	}
 }
 
@@ -100,14 +101,14 @@ func runJobFromYARN(t *testing.T, spark *sparkfixture.Spark, files int) {
 	}})
 	c.ready(t)
 	writeFiles(t, filepath.Join(c.dir, "many"), files)
-	check(t, os.WriteFile(filepath.Join(c.dir, "main.py"), []byte(jobFromYARN), 0o600))
-	file := must(os.Create(filepath.Join(c.dir, "src.zip")))
+	assert.NoError(t, os.WriteFile(filepath.Join(c.dir, "main.py"), []byte(jobFromYARN), 0o600))
+	file := assert.Must(os.Create(filepath.Join(c.dir, "src.zip")))
 	archive := zip.NewWriter(file)
 	for _, name := range []string{"application.conf", "only-in-zip.conf", "münchen.csv"} {
-		must(must(archive.Create(name)).Write([]byte("dev")))
+		assert.Must(assert.Must(archive.Create(name)).Write([]byte("dev")))
 	}
-	check(t, archive.Close())
-	check(t, file.Close())
+	assert.NoError(t, archive.Close())
+	assert.NoError(t, file.Close())
 	// Without SPARK_LOCAL_DIRS, Spark 3 keeps copies of its own in the driver's sandbox.
 	out := c.shell(t, `printf prod > application.conf; printf a > template; echo -Dfound=true > jvm.options
 ha-dispatcher submit --upload --follow --py-files src.zip --files 'application.conf,jvm.options,template,many/*.txt' \

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 )
 
@@ -17,16 +18,10 @@ import (
 // The agents then store the principal, so later restarts need no special order.
 func TestDriversKeepRunningWhenARealMesosTurnsOnAuthentication(t *testing.T) {
 	t.Parallel()
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	dir := t.TempDir()
 	write := func(name, text string) string {
 		path := filepath.Join(dir, name)
-		must(os.WriteFile(path, []byte(text), 0o600))
+		assert.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 		return path
 	}
 	m := realmesos.Require(t, realmesos.Options{Separate: true, Resources: agentResources, Env: []string{
@@ -39,7 +34,7 @@ func TestDriversKeepRunningWhenARealMesosTurnsOnAuthentication(t *testing.T) {
 	u, j := newUser(t), newJournal(c.dir)
 	submit := func(name string) string {
 		id, _, err := u.submit(t.Context(), c.rest(0), j.runs(name, "3600"), "")
-		must(err)
+		assert.NoError(t, err)
 		c.in(t, u, id, "RUNNING")
 		return id
 	}
@@ -55,25 +50,25 @@ func TestDriversKeepRunningWhenARealMesosTurnsOnAuthentication(t *testing.T) {
 	})
 
 	m.KillMaster()
-	must(c.Kill(0))
+	assert.NoError(t, c.Kill(0))
 	write("properties", "spark.mesos.principal spark\nspark.mesos.secret.file "+write("secret", "one")+"\n")
 	c.restart(t, 0)
-	must(m.KillAgent(0))
+	assert.NoError(t, m.KillAgent(0))
 	write("authenticate", "true")
-	must(m.RestartMaster(t.Context()))
+	assert.NoError(t, m.RestartMaster(t.Context()))
 	log, err := os.ReadFile(filepath.Join(m.WorkDir(), "master.log"))
-	must(err)
+	assert.NoError(t, err)
 	if !strings.Contains(string(log), "only allowing authenticated HTTP frameworks") {
 		t.Fatal("the master does not authenticate frameworks")
 	}
 	c.ready(t)
-	must(m.RestartAgent(t.Context(), 0))
+	assert.NoError(t, m.RestartAgent(t.Context(), 0))
 	second := submit("second")
 
 	// This time, the agent reaches the master first.
-	must(c.Kill(0))
+	assert.NoError(t, c.Kill(0))
 	m.KillMaster()
-	must(m.RestartMaster(t.Context()))
+	assert.NoError(t, m.RestartMaster(t.Context()))
 	c.restart(t, 0)
 	c.ready(t)
 
@@ -82,7 +77,7 @@ func TestDriversKeepRunningWhenARealMesosTurnsOnAuthentication(t *testing.T) {
 		t.Errorf("the driver's processes were %q, and are now %q", before, after)
 	}
 	for _, id := range []string{first, second} {
-		must(u.kill(t.Context(), c, id))
+		assert.NoError(t, u.kill(t.Context(), c, id))
 		c.in(t, u, id, "KILLED")
 	}
 }

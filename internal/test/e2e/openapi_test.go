@@ -10,6 +10,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 )
 
@@ -22,7 +23,7 @@ var openAPITools = []string{schemathesis, "hypothesis==6.178.0", "jsonschema-rs=
 func TestRealSchemathesisFindsNoViolationOfTheAPISpec(t *testing.T) {
 	t.Parallel()
 	python := fixture.Require(t, func() (string, error) { return pythonWith(t.Context(), "schemathesis", schemathesis, openAPITools) })
-	document, config := must(filepath.Abs("../../../docs/openapi.yaml")), must(filepath.Abs("testdata/schemathesis.toml"))
+	document, config := assert.Must(filepath.Abs("../../../docs/openapi.yaml")), assert.Must(filepath.Abs("testdata/schemathesis.toml"))
 	// No task fits on this agent, so no generated command runs, and no generated URL is fetched.
 	c := start(t, devcluster.Options{
 		Nodes: 1, Agents: 1, Resources: "cpus:0.001;mem:1", NodeArgs: withTokens(t), Conf: []string{"spark.mesos.maxDrivers=100000"},

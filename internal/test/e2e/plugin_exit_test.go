@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
 )
@@ -55,7 +56,7 @@ func compilePoolJob(t *testing.T, spark *sparkfixture.Spark) string {
 	javac := exec.CommandContext(t.Context(), filepath.Join(spark.JavaHome(), "bin", "javac"),
 		"-proc:none", "-cp", filepath.Join(spark.Home(), "jars", "*"), "-d", classes, "testdata/PoolJob.java")
 	javac.Stderr = t.Output()
-	check(t, javac.Run())
+	assert.NoError(t, javac.Run())
 	return classes
 }
 
@@ -75,7 +76,7 @@ func TestARealDriverEndsAsItsMainMethodDoes(t *testing.T) {
 	}})
 	c.ready(t)
 	c.shell(t, "jar cfe job.jar PoolJob -C "+compilePoolJob(t, spark)+" .", true)
-	check(t, os.WriteFile(filepath.Join(c.dir, "job.py"), []byte(poolScript), 0o600))
+	assert.NoError(t, os.WriteFile(filepath.Join(c.dir, "job.py"), []byte(poolScript), 0o600))
 	for job, want := range map[string]string{
 		"--class PoolJob job.jar own-handler throw": "a table is missing",
 		"--class PoolJob job.jar throw-7":           "status 7",

@@ -17,6 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/scheduleoutcome"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -27,11 +28,11 @@ func (c *campaign) state(t *testing.T) *fsm.View {
 	t.Helper()
 	c.must(t, "cluster snapshot save state.snap")
 	archive, err := os.ReadFile(filepath.Join(c.cluster.dir, "state.snap"))
-	check(t, err)
+	assert.NoError(t, err)
 	var snapshot bytes.Buffer
 	_, err = raftstore.ReadArchive(bytes.NewReader(archive), &snapshot, "", "")
 	state := fsm.New()
-	check(t, errors.Join(err, state.Restore(&snapshot)))
+	assert.NoError(t, errors.Join(err, state.Restore(&snapshot)))
 	return state.View()
 }
 
@@ -52,17 +53,17 @@ const costlyApp = "costly"
 // runCostlyExecutor runs one executor that fetches its driver's upload, and notes what it has cost.
 func (c *campaign) runCostlyExecutor(t *testing.T) {
 	app, closeDriver, err := application(costlyApp)
-	check(t, err)
+	assert.NoError(t, err)
 	t.Cleanup(closeDriver)
 	app.SparkHome = c.spark
 	app.FailoverTimeoutMs = time.Hour.Milliseconds()
 	app.Properties["spark.mesos.driver.frameworkId"] = importedFramework + "-" + c.longDriver
 	_, _, err = c.api.RegisterApp(t.Context(), app, client.NewKey(), 10*time.Second)
-	check(t, err)
+	assert.NoError(t, err)
 	c.awaitOutput(t, "apps executors "+costlyApp, "RUNNING")
 	c.must(t, "apps scale "+costlyApp+" 0")
 	list, err := c.api.AppExecutors(t.Context(), costlyApp)
-	check(t, err)
+	assert.NoError(t, err)
 	for _, e := range list.Executors {
 		c.must(t, "apps kill "+costlyApp+" "+e.ID)
 	}

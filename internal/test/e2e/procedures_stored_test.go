@@ -15,6 +15,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // stored is one kind of thing that a cluster stores.
@@ -31,7 +32,7 @@ var everythingStored = []stored{
 	{"token", (*campaign).createToken, (*campaign).checkToken},
 	{"app executor", (*campaign).startSession, func(c *campaign, t *testing.T) { c.session.check(t) }},
 	{"schedule further_run", (*campaign).startTicking, (*campaign).checkTicks},
-	{"files", func(c *campaign, t *testing.T) { check(t, c.upload(t.Context())) }, (*campaign).checkUploads},
+	{"files", func(c *campaign, t *testing.T) { assert.NoError(t, c.upload(t.Context())) }, (*campaign).checkUploads},
 	{"quota claims", (*campaign).guarantee, (*campaign).checkGuarantee},
 	{"quota", (*campaign).guaranteeFirmly, (*campaign).checkFirmGuarantee},
 	{"files", (*campaign).uploadBundle, (*campaign).checkBundle},
@@ -123,14 +124,14 @@ func (c *campaign) importADriver(t *testing.T) {
 	for _, r := range []api.ImportRequest{{Drivers: []api.ImportDriver{job}}, {Complete: true}} {
 		r.FrameworkID = importedFramework
 		_, err := c.api.Import(t.Context(), r)
-		check(t, err)
+		assert.NoError(t, err)
 	}
 	c.heals(t)
 }
 
 func (c *campaign) checkImport(t *testing.T) {
 	record, err := c.api.ImportRecord(t.Context())
-	check(t, err)
+	assert.NoError(t, err)
 	if ran := c.lines("imported"); len(record.Entries) != 1 || record.Entries[0].Digest != "digest" || len(ran) != 1 {
 		t.Errorf("the imported driver ran %d times, and the record of the import is %+v", len(ran), record)
 	}
@@ -159,7 +160,7 @@ func (c *campaign) submitLongDriver(t *testing.T) (id string) {
 }
 
 func (c *campaign) startLongDriver(t *testing.T) {
-	check(t, os.WriteFile(filepath.Join(c.cluster.dir, "long.txt"), []byte("for its executor"), 0o644))
+	assert.NoError(t, os.WriteFile(filepath.Join(c.cluster.dir, "long.txt"), []byte("for its executor"), 0o644))
 	c.longDriver = c.submitLongDriver(t)
 	c.awaitState(t, c.longDriver, "RUNNING")
 }
@@ -226,7 +227,7 @@ func (c *campaign) checkToken(t *testing.T) {
 
 func (c *campaign) startTicking(t *testing.T) {
 	script := "echo $HA_DISPATCHER_SCHEDULED_TIME >> " + c.cluster.dir + "/ticks\n"
-	check(t, os.WriteFile(filepath.Join(c.cluster.dir, "tick.sh"), []byte(script), 0o644))
+	assert.NoError(t, os.WriteFile(filepath.Join(c.cluster.dir, "tick.sh"), []byte(script), 0o644))
 	c.must(t, "schedule set tick --cron '@every 2s' --timezone UTC --overlap allow -- "+
 		"--upload --files tick.sh "+small+" --command 'sh tick.sh'")
 }
@@ -241,7 +242,7 @@ func (c *campaign) checkTicks(t *testing.T) {
 		return ""
 	})
 	var times []api.TimeOutcome
-	check(t, json.Unmarshal([]byte(c.must(t, "schedule times tick --json --from "+c.began.Format(time.RFC3339))), &times))
+	assert.NoError(t, json.Unmarshal([]byte(c.must(t, "schedule times tick --json --from "+c.began.Format(time.RFC3339))), &times))
 	runs := map[string]int{}
 	for _, at := range c.lines("ticks") {
 		runs[at]++
@@ -281,13 +282,13 @@ func (c *campaign) upload(ctx context.Context) error {
 // checkUploads runs a job with each file, whether or not its upload was acknowledged.
 func (c *campaign) checkUploads(t *testing.T) {
 	list, err := c.api.Schedules(t.Context())
-	check(t, err)
-	check(t, os.WriteFile(filepath.Join(c.cluster.dir, "uploads"), nil, 0o666))
+	assert.NoError(t, err)
+	assert.NoError(t, os.WriteFile(filepath.Join(c.cluster.dir, "uploads"), nil, 0o666))
 	var names, runs []string
 	for _, s := range list.Schedules {
 		if strings.HasPrefix(s.Name, "upload-") {
 			run, err := c.api.RunScheduleNow(t.Context(), s.Name)
-			check(t, err)
+			assert.NoError(t, err)
 			names, runs = append(names, s.Name), append(runs, run.DriverID)
 		}
 	}
@@ -346,7 +347,7 @@ func (c *campaign) uploadBundle(t *testing.T) {
 	names := make([]string, 40)
 	for i := range names {
 		names[i] = fmt.Sprint("part-", i)
-		check(t, os.WriteFile(filepath.Join(c.cluster.dir, names[i]), []byte("part"), 0o644))
+		assert.NoError(t, os.WriteFile(filepath.Join(c.cluster.dir, names[i]), []byte("part"), 0o644))
 	}
 	c.must(t, fmt.Sprintf("schedule set bundle --cron '0 0 29 2 *' -- %s --upload --files %s "+
 		"--command 'for f in %s; do grep -qx part $f || exit 1; done'",
@@ -355,6 +356,6 @@ func (c *campaign) uploadBundle(t *testing.T) {
 
 func (c *campaign) checkBundle(t *testing.T) {
 	run, err := c.api.RunScheduleNow(t.Context(), "bundle")
-	check(t, err)
+	assert.NoError(t, err)
 	c.awaitState(t, run.DriverID, "FINISHED")
 }

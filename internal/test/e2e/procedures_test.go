@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
 )
 
@@ -40,8 +41,8 @@ func TestRealEverythingStoredSurvivesEveryProcedure(t *testing.T) {
 	c.storeEverything(t)
 	for _, p := range append([]procedure{upgrade}, procedures...) {
 		survived := t.Run(p.name, func(t *testing.T) {
-			check(t, c.upload(t.Context()))
-			check(t, p.do(c, t.Context()))
+			assert.NoError(t, c.upload(t.Context()))
+			assert.NoError(t, p.do(c, t.Context()))
 			c.heals(t)
 			c.checkEverything(t)
 			for _, row := range storedAfterTheUpgrade {
@@ -62,10 +63,10 @@ func TestRealEverythingStoredSurvivesEveryProcedure(t *testing.T) {
 // goBackWhileRetired checks the one stored field that cannot be set while the rest is at work.
 func (c *campaign) goBackWhileRetired(t *testing.T) {
 	_, err := c.api.Retire(t.Context(), true)
-	check(t, err)
+	assert.NoError(t, err)
 	for _, p := range procedures {
 		if slices.Contains([]string{"restore", "recover", "move"}, p.name) {
-			check(t, p.do(c, t.Context()))
+			assert.NoError(t, p.do(c, t.Context()))
 			if !c.state(t).Framework().Retired {
 				t.Errorf("%s has ended the retirement", p.name)
 			}

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestCommandsWorkBehindAProxyWithAPathPrefix(t *testing.T) {
@@ -26,7 +27,7 @@ func TestCommandsWorkBehindAProxyWithAPathPrefix(t *testing.T) {
 			if strings.HasSuffix(r.In.URL.Path, "/snapshot") || strings.HasSuffix(r.In.URL.Path, "/restore") {
 				transfers.Add(1)
 			}
-			r.SetURL(must(url.Parse(c.rest(node))))
+			r.SetURL(assert.Must(url.Parse(c.rest(node))))
 		},
 		Transport: &http.Transport{DisableKeepAlives: true}, ErrorLog: log.New(io.Discard, "", 0),
 	}

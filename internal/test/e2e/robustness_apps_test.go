@@ -16,6 +16,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
 )
@@ -251,7 +252,7 @@ func (s *session) check(t *testing.T) {
 	if _, err := os.Stat(s.block); err != nil {
 		t.Error("the shuffle service has deleted files of a running application:", err)
 	}
-	check(t, s.c.complaint())
+	assert.NoError(t, s.c.complaint())
 }
 
 func (s *session) stop(t *testing.T) {

@@ -19,6 +19,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/e2e/netns"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
@@ -97,7 +98,7 @@ func newCampaign(t *testing.T, seed uint64, with setup) *campaign {
 		},
 		PropertiesFile: propertiesIn(dir), Awaiting: true,
 	}
-	check(t, writeProperties(dir, with.held))
+	assert.NoError(t, writeProperties(dir, with.held))
 	if with.held { // not in t.TempDir, because env would take a path with SEED= for a variable
 		c.lastRelease = fixture.Require(t, func() (string, error) {
 			return released.Build(shortDir(t), released.Last.Commit, "./cmd/ha-dispatcher")

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 const (
@@ -178,7 +180,7 @@ func (c *campaign) together(t *testing.T, steps []step, procedure func(*campaign
 	if procedure != nil {
 		all.Go(func() error { return procedure(c, t.Context()) })
 	}
-	check(t, all.Wait())
+	assert.NoError(t, all.Wait())
 	c.heals(t)
 }
 

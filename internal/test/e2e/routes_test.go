@@ -22,6 +22,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle"
 )
 
@@ -173,7 +174,7 @@ func TestTheTableOfExposuresHasEveryRoute(t *testing.T) {
 	const root = "../../../"
 	served := map[string]bool{}
 	var document struct{ Paths map[string]map[string]any } // a test in package rest compares it with the routes
-	if err := json.Unmarshal(must(os.ReadFile(root+"dispatcher/rest/openapi.json")), &document); err != nil {
+	if err := json.Unmarshal(assert.Must(os.ReadFile(root+"dispatcher/rest/openapi.json")), &document); err != nil {
 		t.Fatal(err)
 	}
 	for path, item := range document.Paths {
@@ -186,11 +187,11 @@ func TestTheTableOfExposuresHasEveryRoute(t *testing.T) {
 	// A ServeMux cannot list its patterns, so they are taken from the source.
 	registration := regexp.MustCompile(`\b(?:\w*[mM]ux\.Handle|guarded)\((?:"(?:([A-Z]+) )?([^"]+)"|pattern),|[mM]ux\.Handle\(`)
 	for dir, port := range map[string]string{"internal/program/node": "web", "dispatcher/ui": "web", "shuffle": "shuffle"} {
-		for _, file := range must(filepath.Glob(root + dir + "/*.go")) {
+		for _, file := range assert.Must(filepath.Glob(root + dir + "/*.go")) {
 			if strings.HasSuffix(file, "_test.go") {
 				continue
 			}
-			source := strings.ReplaceAll(string(must(os.ReadFile(file))), ".HandleFunc(", ".Handle(")
+			source := strings.ReplaceAll(string(assert.Must(os.ReadFile(file))), ".HandleFunc(", ".Handle(")
 			for _, m := range registration.FindAllStringSubmatch(source, -1) {
 				if m[2] != "" {
 					served[port+" "+cmp.Or(m[1], "GET")+" "+strings.TrimSuffix(m[2], "{$}")] = true
@@ -368,7 +369,7 @@ func (s *scene) searchesWith(t *testing.T, token string) map[string]bool {
 	found := map[string]bool{}
 	for search, result := range results {
 		_, body, err := s.ask(t.Context(), "GET", search, token)
-		check(t, err)
+		assert.NoError(t, err)
 		found[search] = strings.Contains(body, result)
 	}
 	return found
@@ -379,7 +380,7 @@ func shuffleURL(t *testing.T) string {
 	cfg := shuffle.DefaultConfig()
 	cfg.Addr, cfg.HTTPAddr, cfg.DataDir = "127.0.0.1:0", "", ""
 	cfg.Log = slog.New(slog.DiscardHandler)
-	service := must(shuffle.New(cfg))
+	service := assert.Must(shuffle.New(cfg))
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error)
 	go func() { ended <- service.Serve(ctx) }()
@@ -464,7 +465,7 @@ func (s *scene) ask(ctx context.Context, method, url, token string) (status int,
 	case strings.Contains(url, "/v1/cluster/"):
 		content = "{" // so that the cluster stays as it is
 	}
-	req := must(http.NewRequestWithContext(ctx, method, url, strings.NewReader(content)))
+	req := assert.Must(http.NewRequestWithContext(ctx, method, url, strings.NewReader(content)))
 	if token != "" {
 		req.Header.Set("Authorization", "Bearer "+token)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestTheRunbookTestsABackupWithoutTouchingTheCluster(t *testing.T) {
@@ -16,7 +17,7 @@ func TestTheRunbookTestsABackupWithoutTouchingTheCluster(t *testing.T) {
 	u, j := newUser(t), newJournal(c.dir)
 	submit := func(name string) string {
 		id, _, err := u.submit(t.Context(), c.rest(0), j.runs(name, "3600"), "")
-		check(t, err)
+		assert.NoError(t, err)
 		c.in(t, u, id, "RUNNING")
 		return id
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestTheRunbookUndoesARecovery(t *testing.T) {
@@ -15,10 +16,10 @@ func TestTheRunbookUndoesARecovery(t *testing.T) {
 	c.ready(t)
 	u := newUser(t)
 	id, _, err := u.submit(t.Context(), c.rest(0), newJournal(c.dir).runs("before", "0"), "")
-	check(t, err)
+	assert.NoError(t, err)
 	c.in(t, u, id, "FINISHED")
 	for i := range c.nodes() {
-		check(t, c.Kill(i))
+		assert.NoError(t, c.Kill(i))
 	}
 	c.onHost(t, 1, commands(t, "Recover from quorum loss")[0])
 	c.restart(t, 1)
@@ -33,8 +34,8 @@ func TestTheRunbookUndoesARecovery(t *testing.T) {
 			return ""
 		})
 	}
-	check(t, c.Kill(1))
-	check(t, os.RemoveAll(filepath.Join(c.dir, "n2")))
+	assert.NoError(t, c.Kill(1))
+	assert.NoError(t, os.RemoveAll(filepath.Join(c.dir, "n2")))
 	for _, i := range old {
 		c.onHost(t, i, commands(t, "Undo a recovery")[0])
 	}

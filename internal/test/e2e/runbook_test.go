@@ -16,6 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // All disks are lost, and three new nodes get the last backup. Drivers that the
@@ -107,7 +108,7 @@ func TestTheRunbookRepairsADamagedNode(t *testing.T) {
 	u, j := newUser(t), newJournal(c.dir)
 	finish := func(name string) string {
 		id, _, err := u.submit(t.Context(), c.rest(0), j.runs(name, "0"), "")
-		check(t, err)
+		assert.NoError(t, err)
 		eventually(t, "n2 to store the end of "+id, func() string {
 			if all, err := u.drivers(t.Context(), c.rest(1), "stale"); err != nil || all[id].State != "FINISHED" {
 				return fmt.Sprintf("got %q, error %v", all[id].State, err)
@@ -345,13 +346,13 @@ func TestTheRunbookChangesAllAddresses(t *testing.T) {
 	c.ready(t)
 	u, j := newUser(t), newJournal(c.dir)
 	id, _, err := u.submit(t.Context(), c.rest(0), j.runs("going-on", "3600"), "")
-	check(t, err)
+	assert.NoError(t, err)
 	c.in(t, u, id, "RUNNING")
 	steps := commands(t, "Change all addresses")
 	c.onHost(t, 0, steps[0])
 	var moved, peers []string
 	for i, n := range c.Info().Nodes {
-		check(t, c.Signal(i, syscall.SIGTERM, true))
+		assert.NoError(t, c.Signal(i, syscall.SIGTERM, true))
 		moved = append(moved, port.Addr(t))
 		peers = append(peers, n.ID+"="+moved[i])
 		c.elsewhere = append(c.elsewhere, fmt.Sprintf("new-host%d:7177", i+1), moved[i])
@@ -366,7 +367,7 @@ func TestTheRunbookChangesAllAddresses(t *testing.T) {
 	c.onHost(t, 0, steps[2])
 	c.shell(t, "ha-dispatcher cluster verify", true)
 	c.in(t, u, id, "RUNNING")
-	check(t, u.kill(t.Context(), c, id))
+	assert.NoError(t, u.kill(t.Context(), c, id))
 	c.in(t, u, id, "KILLED")
 	if runs := j.read(t)["going-on"]; len(runs) != 1 {
 		t.Errorf("it ran %d times", len(runs))

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // The operator repairs the only survivor instead of recovering it, and starts it before noticing the mistake.
@@ -16,7 +17,7 @@ func TestTheRunbookUndoesARepair(t *testing.T) {
 	c.ready(t)
 	u, j := newUser(t), newJournal(c.dir)
 	id, _, err := u.submit(t.Context(), c.rest(1), j.runs("before", "0"), "")
-	check(t, err)
+	assert.NoError(t, err)
 	eventually(t, "n2 to know that it has finished", func() string {
 		if all, err := u.drivers(t.Context(), c.rest(1), "stale"); all[id].State != "FINISHED" {
 			return "not yet " + text(err)
@@ -24,7 +25,7 @@ func TestTheRunbookUndoesARepair(t *testing.T) {
 		return ""
 	})
 	for i := range c.nodes() {
-		check(t, c.Kill(i))
+		assert.NoError(t, c.Kill(i))
 	}
 	c.onHost(t, 1, "mkdir -p /var/lib/ha-dispatcher/files; touch /var/lib/ha-dispatcher/files/linked")
 	kept := filepath.Join(c.dir, "n2", "set-aside-1")
@@ -33,12 +34,12 @@ func TestTheRunbookUndoesARepair(t *testing.T) {
 	}
 	c.restart(t, 1)
 	c.serving(t, 1)
-	check(t, c.Kill(1))
+	assert.NoError(t, c.Kill(1))
 
 	c.runbook(t, "Undo a repair", 1)
 	c.runbook(t, "Recover from quorum loss", 1, func() {
-		check(t, os.RemoveAll(filepath.Join(c.dir, "n1")))
-		check(t, os.RemoveAll(filepath.Join(c.dir, "n3")))
+		assert.NoError(t, os.RemoveAll(filepath.Join(c.dir, "n1")))
+		assert.NoError(t, os.RemoveAll(filepath.Join(c.dir, "n3")))
 		for i := range c.nodes() {
 			c.restart(t, i)
 			c.serving(t, i)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
 )
 
@@ -46,8 +47,8 @@ func eachScript(t *testing.T, test func(*testing.T, *released.Script)) {
 func runScript(t *testing.T, name, commandLine, nodes string, run func(context.Context, []string) error) {
 	t.Helper()
 	bin := filepath.Join(shortDir(t), "bin")
-	check(t, os.Mkdir(bin, 0o755))
-	check(t, os.Symlink(commandLine, filepath.Join(bin, "ha-dispatcher")))
+	assert.NoError(t, os.Mkdir(bin, 0o755))
+	assert.NoError(t, os.Symlink(commandLine, filepath.Join(bin, "ha-dispatcher")))
 	env := []string{"PATH=" + bin + ":" + os.Getenv("PATH"), "GORACE=" + os.Getenv("GORACE")}
 	opts := devcluster.Options{Binary: nodes, Nodes: 1, Reserve: 1, Agents: 1, Attributes: "rack:a", Conf: []string{"spark.mesos.dispatcher.queue.etl=5"}}
 	if strings.HasSuffix(name, "tokens") {
@@ -62,7 +63,7 @@ func runScript(t *testing.T, name, commandLine, nodes string, run func(context.C
 		c.restart(t, 1)
 		env = append(env, "SPARE="+c.Info().Nodes[1].Raft)
 	case "apps":
-		check(t, os.WriteFile(filepath.Join(bin, "spark-class"), []byte("#!/bin/sh\necho started\nexec sleep 3600\n"), 0o755))
+		assert.NoError(t, os.WriteFile(filepath.Join(bin, "spark-class"), []byte("#!/bin/sh\necho started\nexec sleep 3600\n"), 0o755))
 		host(t, c, api.Application{
 			ID: "notebook", Name: "a notebook", DriverURL: "spark://CoarseGrainedScheduler@127.0.0.1:1", SparkHome: filepath.Dir(bin),
 			Properties:        map[string]string{"spark.dynamicAllocation.enabled": "true", "spark.executor.cores": "2"},
@@ -71,5 +72,5 @@ func runScript(t *testing.T, name, commandLine, nodes string, run func(context.C
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
-	check(t, run(ctx, env))
+	assert.NoError(t, run(ctx, env))
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend/sparkplugin"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
 )
@@ -156,8 +157,8 @@ func TestScriptsBehindTheSparkCommandSeeTheMaster(t *testing.T) {
 	const nodes = "spark+mesos://127.0.0.1:1"
 	dir := t.TempDir()
 	for name, shebang := range map[string]string{"bash": "#!/usr/bin/env bash\n", "sh": "#!/bin/sh -eu\n", "bare": ""} {
-		check(t, os.MkdirAll(filepath.Join(dir, name), 0o700))
-		check(t, os.WriteFile(filepath.Join(dir, name, "my job"), []byte(shebang+show), 0o700))
+		assert.NoError(t, os.MkdirAll(filepath.Join(dir, name), 0o700))
+		assert.NoError(t, os.WriteFile(filepath.Join(dir, name, "my job"), []byte(shebang+show), 0o700))
 	}
 	for _, outer := range [][]string{nil, {"MASTER=mesos://old:5050"}} {
 		for _, command := range [][]string{{"bash/my job"}, {"sh/my job"}, {"bare/my job"}, {"sh", "bare/my job"}, {"sh", "-c", show, "my job"}} {
@@ -173,7 +174,7 @@ func TestScriptsBehindTheSparkCommandSeeTheMaster(t *testing.T) {
 
 func TestSparkCommandReadsAStartupFileThatAScriptNames(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "modules")
-	check(t, os.WriteFile(file, []byte("echo read"), 0o600))
+	assert.NoError(t, os.WriteFile(file, []byte("echo read"), 0o600))
 	const script = `export BASH_ENV=$FILE; ! false | true || echo "${PIPESTATUS[0]}"; echo last; echo "$_"; bash -c 'echo "$MASTER"'`
 	const want = "1\nlast\nlast\nread\nspark+mesos://127.0.0.1:1"
 	if out := sparkCommand(t, script, "FILE="+file); out != want {

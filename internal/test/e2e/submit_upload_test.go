@@ -11,11 +11,12 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // killAfterBytes returns an address that leads one connection to node i, and kills that node after n bytes.
 func (c *cluster) killAfterBytes(t *testing.T, i int, n int64) (addr string, killed <-chan error) {
-	listener, node := must(net.Listen("tcp", "127.0.0.1:0")), address(c.rest(i))
+	listener, node := assert.Must(net.Listen("tcp", "127.0.0.1:0")), address(c.rest(i))
 	t.Cleanup(func() { listener.Close() })
 	relay := func() error {
 		from, err := listener.Accept()
@@ -43,14 +44,14 @@ func TestSubmitSurvivesTheDeathOfTheNodeThatItUploadsTo(t *testing.T) {
 	t.Parallel()
 	c := start(t, devcluster.Options{})
 	data := make([]byte, 8<<20)
-	check(t, os.WriteFile(filepath.Join(c.dir, "data"), data, 0o600))
+	assert.NoError(t, os.WriteFile(filepath.Join(c.dir, "data"), data, 0o600))
 	first, killed := c.killAfterBytes(t, c.ready(t), 4<<20)
 	const job = " --upload --files data --command true"
 	if out := c.shell(t, "ha-dispatcher submit --server "+first+",$HA_DISPATCHER_SERVERS"+job, true); !strings.Contains(out, "uploaded data (8 MiB)") {
 		t.Errorf("want the file to be uploaded, got:\n%s", out)
 	}
-	check(t, <-killed)
-	if copies := must(filepath.Glob(fmt.Sprintf("%s/*/files/%x*", c.dir, sha256.Sum256(data)))); len(copies) != 2 {
+	assert.NoError(t, <-killed)
+	if copies := assert.Must(filepath.Glob(fmt.Sprintf("%s/*/files/%x*", c.dir, sha256.Sum256(data)))); len(copies) != 2 {
 		t.Errorf("got the copies %v, want one on each of the other nodes", copies)
 	}
 	out := c.shell(t, "ha-dispatcher schedule set s --cron @daily --"+job+
@@ -58,10 +59,10 @@ func TestSubmitSurvivesTheDeathOfTheNodeThatItUploadsTo(t *testing.T) {
 	if strings.Contains(out, "uploaded") || !strings.Contains(out, "s is unchanged") {
 		t.Errorf("want a schedule to reuse the file, and its export to change nothing, got:\n%s", out)
 	}
-	check(t, os.Truncate(filepath.Join(c.dir, "data"), 1<<40)) // sparse, and too large to hash in time
+	assert.NoError(t, os.Truncate(filepath.Join(c.dir, "data"), 1<<40)) // sparse, and too large to hash in time
 	out = c.shell(t, "ha-dispatcher submit"+job, false)
 	if !strings.Contains(out, "cannot upload data") || !strings.Contains(out, "allows 1 GiB") {
 		t.Errorf("want a refusal that names the file and the limit, got:\n%s", out)
 	}
-	check(t, os.Remove(filepath.Join(c.dir, "data")))
+	assert.NoError(t, os.Remove(filepath.Join(c.dir, "data")))
 }

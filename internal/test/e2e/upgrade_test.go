@@ -18,6 +18,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
 )
@@ -153,7 +154,7 @@ func startHeldUpgrade(t *testing.T, from released.Release) *heldUpgrade {
 		hold: fmt.Sprintf("conf = %s=%d\n", sparkconf.HoldCommandSet.Name, from.CommandSet),
 	}
 	page, err := os.ReadFile("../../../docs/runbooks.md")
-	check(t, err)
+	assert.NoError(t, err)
 	if from.Commit == released.Last.Commit && !strings.Contains(string(page), u.hold) {
 		t.Errorf("the runbook lacks the line %q", u.hold)
 	}
@@ -162,7 +163,7 @@ func startHeldUpgrade(t *testing.T, from released.Release) *heldUpgrade {
 	u.story = &story{cluster: c, journal: newJournal(c.dir), think: 500 * time.Millisecond}
 	for i := range c.nodes() {
 		c.release(t, i, u.old)
-		check(t, os.Symlink(binary(t), filepath.Join(c.operator(t, i), "ha-dispatcher.new")))
+		assert.NoError(t, os.Symlink(binary(t), filepath.Join(c.operator(t, i), "ha-dispatcher.new")))
 	}
 	return u
 }
@@ -183,11 +184,11 @@ func (u *heldUpgrade) upgradeTwice(t *testing.T) {
 // onEachNode follows a runbook on all nodes, the leader last, and restarts them with this configuration.
 func (u *heldUpgrade) onEachNode(t *testing.T, page, config string) {
 	c := u.cluster
-	check(t, os.WriteFile(u.config, []byte(config), 0o644))
+	assert.NoError(t, os.WriteFile(u.config, []byte(config), 0o644))
 	leader := c.ready(t)
 	for _, i := range []int{(leader + 1) % 3, (leader + 2) % 3, leader} {
 		c.runbook(t, page, i, func() {
-			check(t, c.Signal(i, syscall.SIGTERM, true))
+			assert.NoError(t, c.Signal(i, syscall.SIGTERM, true))
 			c.restart(t, i)
 		})
 		u.steps++
@@ -211,7 +212,7 @@ func (u *heldUpgrade) awaitHolds(t *testing.T, want int) {
 // checkRefusal checks that the old release neither saves nor serves the data of an upgraded node.
 func (u *heldUpgrade) checkRefusal(t *testing.T) {
 	c := u.cluster
-	check(t, c.Kill(2))
+	assert.NoError(t, c.Kill(2))
 	save := " cluster snapshot save --offline n3 offline.snap"
 	if out := c.shell(t, u.old+save, false); !refusal.MatchString(out) {
 		t.Errorf("the old release does not say why it saves nothing: %s", out)
@@ -231,9 +232,9 @@ func (u *heldUpgrade) checkRefusal(t *testing.T) {
 // restores the backup from the hold.
 func (u *heldUpgrade) foundMixedCluster(t *testing.T) {
 	c := u.cluster
-	check(t, errors.Join(c.Kill(0), c.Kill(1)))
+	assert.NoError(t, errors.Join(c.Kill(0), c.Kill(1)))
 	for _, n := range c.Info().Nodes {
-		check(t, os.RemoveAll(filepath.Join(c.dir, n.ID)))
+		assert.NoError(t, os.RemoveAll(filepath.Join(c.dir, n.ID)))
 	}
 	for i := range c.nodes() {
 		c.restart(t, i)
@@ -241,7 +242,7 @@ func (u *heldUpgrade) foundMixedCluster(t *testing.T) {
 	c.ready(t)
 	c.allWell(t)
 	c.shell(t, "ha-dispatcher cluster transfer n3; "+u.old+" cluster snapshot restore held.snap --yes", true)
-	check(t, c.Kill(0))
+	assert.NoError(t, c.Kill(0))
 	c.shell(t, u.old+" cluster snapshot save --offline n1 mixed.snap", true)
 }
 

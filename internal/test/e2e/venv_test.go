@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
 )
@@ -14,7 +15,7 @@ import (
 // PySpark's manual ships a virtual environment like this: --archives venv.tar.gz#env.
 func TestRealExecutorsRunThePythonOfAnArchiveWithARelativePath(t *testing.T) {
 	t.Parallel()
-	spark, app, dir := sparkfixture.Require(t), must(filepath.Abs("testdata/packedpython.py")), t.TempDir()
+	spark, app, dir := sparkfixture.Require(t), assert.Must(filepath.Abs("testdata/packedpython.py")), t.TempDir()
 	pack := exec.CommandContext(t.Context(), "sh", "-c", `mkdir bin && printf '#!/bin/sh\nORIGIN=archive exec python3 "$@"\n' > bin/python && chmod +x bin/python && tar -czf venv.tar.gz bin`)
 	pack.Dir = dir
 	if out, err := pack.CombinedOutput(); err != nil {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/httpapi"
@@ -119,11 +120,11 @@ func TestReleasedServiceSurvivesARestore(t *testing.T) {
 	withReleasedService(t, func(t *testing.T, dir string) {
 		want := readDepot(t, filepath.Join(dir, "archive.json"))
 		archive, err := os.ReadFile(filepath.Join(dir, "archive.snap"))
-		check(t, err)
+		assert.NoError(t, err)
 		n := openDepots(t, dir, "new")[0]
 		_, err = place.Do(t.Context(), n, order{Customer: "nobody", Item: "replaced"})
-		check(t, err)
-		check(t, n.RestoreSnapshot(t.Context(), bytes.NewReader(archive)))
+		assert.NoError(t, err)
+		assert.NoError(t, n.RestoreSnapshot(t.Context(), bytes.NewReader(archive)))
 		want.repeatKey(t, n, "early")
 		want.refuseKeys(t, n, "forgotten", "earlier era", "unused") // the last may have been used after the backup
 		want.compare(t, n)
@@ -149,7 +150,7 @@ func withReleasedService(t *testing.T, test func(t *testing.T, dir string)) {
 func readDepot(t *testing.T, file string) (r recordedDepot) {
 	t.Helper()
 	text, err := os.ReadFile(file)
-	check(t, errors.Join(err, json.Unmarshal(text, &r)))
+	assert.NoError(t, errors.Join(err, json.Unmarshal(text, &r)))
 	if len(r.State.Orders) == 0 || len(r.State.Stock) == 0 || len(r.State.Shipped) == 0 || len(r.Pending) == 0 {
 		t.Fatalf("%s has %+v, want orders, stock, and both delivered and pending messages", file, r)
 	}
@@ -166,7 +167,7 @@ func openDepots(t *testing.T, dir string, ids ...string) (nodes []*raftstore.Nod
 	for _, id := range ids {
 		cfg.NodeID, cfg.DataDir = id, filepath.Join(dir, id)
 		n, err := raftstore.Replicate(t.Context(), cfg, depotKinds.Apply)
-		check(t, err)
+		assert.NoError(t, err)
 		t.Cleanup(n.Crash)
 		nodes = append(nodes, n)
 	}
@@ -178,7 +179,7 @@ func (r recordedDepot) compare(t *testing.T, n *raftstore.Node[depot]) {
 	t.Helper()
 	got := recordedDepot{Keys: r.Keys}
 	var ofBob []entry[orderKey, string]
-	check(t, n.Read(t.Context(), func(s *depot) {
+	assert.NoError(t, n.Read(t.Context(), func(s *depot) {
 		for key, item := range s.Orders.All() {
 			got.State.Orders = append(got.State.Orders, entry[orderKey, string]{key, item})
 		}
@@ -212,8 +213,8 @@ func (r recordedDepot) deliver(t *testing.T, nodes []*raftstore.Node[depot]) {
 		go parcels.Run(ctx, n, func(_ context.Context, m outbox.Message[parcel]) (string, error) { return "for " + m.ID, nil }, outbox.Options{})
 	}
 	got, want := map[string][]shipment{}, map[string][]shipment{}
-	check(t, nodes[0].Wait(ctx, func(s *depot) bool { return s.Parcels.Len() == 0 }))
-	check(t, nodes[0].Read(ctx, func(s *depot) {
+	assert.NoError(t, nodes[0].Wait(ctx, func(s *depot) bool { return s.Parcels.Len() == 0 }))
+	assert.NoError(t, nodes[0].Read(ctx, func(s *depot) {
 		for _, shipped := range s.Shipped[len(r.State.Shipped):] {
 			got[shipped.Customer] = append(got[shipped.Customer], shipped)
 		}
@@ -254,9 +255,9 @@ func (r recordedDepot) useKey(t *testing.T, n *raftstore.Node[depot], purpose st
 		return 0, fmt.Errorf("the release has recorded no key %q", purpose)
 	}
 	handler, err := httpapi.NewHandler(n, httpapi.Options{Caller: httpapi.Anyone}, httpapi.Kind(ordersRoute, place))
-	check(t, err)
+	assert.NoError(t, err)
 	client, err := remote.NewClient(remote.Config{Servers: []string{"http://127.0.0.1"}, HTTPClient: &http.Client{Transport: direct{handler}}})
-	check(t, err)
+	assert.NoError(t, err)
 	defer client.Close()
 	return ordersRoute.DoWithKey(t.Context(), client, key, order{Customer: "Zoë", Item: purpose})
 }
@@ -268,11 +269,4 @@ func (d direct) RoundTrip(r *http.Request) (*http.Response, error) {
 	w := httptest.NewRecorder()
 	d.ServeHTTP(w, r)
 	return w.Result(), nil
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
@@ -27,18 +28,11 @@ func inVirtualTime(t *testing.T, test func(t *testing.T, lan *simnet.Network)) {
 	})
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // startMux starts a node of the cluster "c" that takes every caller for a member, and echoes its calls.
 func startMux(t *testing.T, lan *simnet.Network, id string, files *TLSFiles) *Mux {
 	host := lan.Start(id)
 	ln, err := host.Listen(":0")
-	must(t, err)
+	assert.NoError(t, err)
 	m := NewMux(Config{NodeID: id, Listener: ln, Dial: host.Dial, TLS: files, Logger: slog.New(slog.DiscardHandler)})
 	m.Handle(Handlers{
 		Calls:     func(conn net.Conn, _ string) { io.CopyN(conn, conn, 1) },
@@ -102,7 +96,7 @@ func TestOnlyAValidPreambleForThisNodeIsServed(t *testing.T) {
 			"an invalid one":  preambleOf(2, "n2", "n1", "/"),
 		} {
 			conn, err := m.connect(t.Context(), m.Addr)
-			must(t, err)
+			assert.NoError(t, err)
 			if served := isServed(conn, preamble); served != (name == "valid") {
 				t.Errorf("%s: served is %v", name, served)
 			}
@@ -117,7 +111,7 @@ func TestConnectionsAreLimitedInNumberAndSilentOnesInTime(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, lan *simnet.Network) {
 		m, caller := startMux(t, lan, "n1", nil), startMux(t, lan, "n2", nil)
 		_, err := caller.connect(t.Context(), m.Addr)
-		must(t, err)
+		assert.NoError(t, err)
 		time.Sleep(HandshakeTimeout + time.Second)
 		if m.Connections() > 0 {
 			t.Fatal("a caller that says nothing stays connected")
@@ -135,7 +129,7 @@ func TestADialWithoutAnAnswerFailsInTime(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, lan *simnet.Network) {
 		m := startMux(t, lan, "n1", nil)
 		silent, err := lan.Start("n2").Listen(":0")
-		must(t, err)
+		assert.NoError(t, err)
 		defer silent.Close()
 		if _, err := m.Dial(t.Context(), KindRPC, silent.Addr().String(), "n2"); !errors.Is(err, ErrNoAnswer) {
 			t.Errorf("got %v, want ErrNoAnswer", err)

@@ -13,20 +13,21 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/certs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/filewatch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
 )
 
 func newAuthority(t *testing.T) *certs.Authority {
 	pair, err := certs.NewAuthority(time.Now().Add(24 * time.Hour))
-	must(t, err)
+	assert.NoError(t, err)
 	ca, err := certs.ReadAuthority(pair)
-	must(t, err)
+	assert.NoError(t, err)
 	return ca
 }
 
 func issue(t *testing.T, ca *certs.Authority, id string, hosts ...string) certs.Pair {
 	pair, err := ca.Issue(id, hosts, time.Now().Add(time.Hour))
-	must(t, err)
+	assert.NoError(t, err)
 	return pair
 }
 
@@ -36,7 +37,7 @@ func install(t *testing.T, paths TLSPaths, pair certs.Pair, trusted ...*certs.Au
 		roots = append(roots, ca.PEM()...)
 	}
 	for path, data := range map[string][]byte{paths.CertFile: pair.Certificate, paths.KeyFile: pair.Key, paths.CAFile: roots} {
-		must(t, os.WriteFile(path, data, 0o600))
+		assert.NoError(t, os.WriteFile(path, data, 0o600))
 	}
 }
 
@@ -46,7 +47,7 @@ func loadFiles(t *testing.T, pair certs.Pair, trusted ...*certs.Authority) *TLSF
 	paths := TLSPaths{filepath.Join(dir, "node.pem"), filepath.Join(dir, "node.key"), filepath.Join(dir, "ca.pem")}
 	install(t, paths, pair, trusted...)
 	files, err := NewTLSFiles(paths, "n1")
-	must(t, err)
+	assert.NoError(t, err)
 	return files
 }
 
@@ -77,7 +78,7 @@ func TestEachSideChecksTheIssuerAndTheNameOfTheOther(t *testing.T) {
 			cfg := m.TLS.client("n1")
 			change(cfg)
 			conn, err := m.connect(t.Context(), m.Addr)
-			must(t, err)
+			assert.NoError(t, err)
 			if served := isServed(tls.Client(conn, cfg), preambleOf(2, "n1", "n1", "c")); served != (name == "valid") {
 				t.Errorf("%s: served is %v", name, served)
 			}
@@ -161,6 +162,6 @@ func TestAnExpiredCertificateIsReplacedWithoutWaitingForTrust(t *testing.T) {
 			t.Fatalf("while the old certificate is valid: got %v, want the node to wait", err)
 		}
 		time.Sleep(2 * time.Hour)
-		must(t, renew())
+		assert.NoError(t, renew())
 	})
 }

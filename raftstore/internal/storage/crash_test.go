@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simdisk"
 )
 
@@ -74,7 +75,7 @@ func newCrashingNode(t *testing.T, kind LogKind, seed, segmentSize int) *crashin
 	t.Helper()
 	c := new(crashingNode)
 	disk, err := simdisk.New(fastDir(t), simdisk.Options{Seed: uint64(seed), SegmentSize: segmentSize, OnSync: c.onSync})
-	must(t, err)
+	assert.NoError(t, err)
 	t.Cleanup(disk.Close)
 	c.disk = disk
 	c.node = &node{t: t, path: func() string { return filepath.Join(disk.Dir(), "n1") }, kind: kind, keys: keyring(t, "")}
@@ -117,7 +118,7 @@ func atEachSync(t *testing.T, sample int, test func(c *crashingNode, arm func(),
 				for at, more := 1+i%sample, true; more; at += sample {
 					synctest.Test(t, func(t *testing.T) {
 						c := newCrashingNode(t, kind, at, 1024)
-						more = test(c, func() { c.trap.Set(at, func() { must(t, fault.Strike(c.disk)) }) }, at)
+						more = test(c, func() { c.trap.Set(at, func() { assert.NoError(t, fault.Strike(c.disk)) }) }, at)
 					})
 				}
 			})
@@ -132,7 +133,7 @@ func interruptLife(t *testing.T, sample int) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCrashingNode(t, WAL, 0, 1024)
 		for _, s := range life {
-			must(t, c.do(s))
+			assert.NoError(t, c.do(s))
 			after = append(after, c.contents())
 		}
 	})
@@ -141,7 +142,7 @@ func interruptLife(t *testing.T, sample int) {
 		for i, s := range life {
 			err := c.do(s)
 			if c.trap.Sprung() == "" {
-				must(c.t, err)
+				assert.NoError(c.t, err)
 				continue
 			}
 			when := fmt.Sprintf("sync %d, of %s, during %s", seed, c.trap.Sprung(), s.name)
@@ -152,19 +153,19 @@ func interruptLife(t *testing.T, sample int) {
 				allowed = append(allowed, after[i-1])
 			}
 			if seed%3 == 0 { // the power fails during the restart
-				c.trap.Set(1+seed/3%8, func() { must(c.t, c.disk.PowerOff()) })
+				c.trap.Set(1+seed/3%8, func() { assert.NoError(c.t, c.disk.PowerOff()) })
 				_ = c.restart()
 			}
 			// raft acknowledges what it finds at startup without writing it again.
 			found := c.wantAfterRestart(when, allowed...)
-			must(c.t, c.disk.PowerOff())
+			assert.NoError(c.t, c.disk.PowerOff())
 			c.wantAfterRestart(when+", and a later power failure", found)
 
 			if found != after[i] {
-				must(c.t, c.do(s))
+				assert.NoError(c.t, c.do(s))
 			}
 			if i+1 < len(life) {
-				must(c.t, errors.Join(c.do(life[i+1]), c.disk.PowerOff()))
+				assert.NoError(c.t, errors.Join(c.do(life[i+1]), c.disk.PowerOff()))
 				c.wantAfterRestart(when+", and the next step", after[i+1])
 			}
 			return true
@@ -178,17 +179,17 @@ func TestARunningNodeGoesOnAfterAFailedSync(t *testing.T) {
 		for at, more := 1, true; more; at++ {
 			synctest.Test(t, func(t *testing.T) {
 				c := newCrashingNode(t, kind, at, 1024)
-				must(t, c.restart())
+				assert.NoError(t, c.restart())
 				c.Dir.Retrier.Start(quiet, nil)
 				c.trap.Set(at, c.disk.FailNextSync)
 				for _, s := range life[1:slices.IndexFunc(life, func(s step) bool { return s.name == "a restart" })] {
 					if c.do(s) != nil {
-						must(t, c.do(s))
+						assert.NoError(t, c.do(s))
 					}
 					time.Sleep(time.Second) // a rotation is repeated in the background
 					if more = c.trap.Sprung() != ""; more {
 						want := c.contents()
-						must(t, c.disk.PowerOff())
+						assert.NoError(t, c.disk.PowerOff())
 						c.wantAfterRestart(fmt.Sprintf("sync %d, during %s", at, s.name), want)
 						return
 					}
@@ -201,7 +202,7 @@ func TestARunningNodeGoesOnAfterAFailedSync(t *testing.T) {
 func TestAnInterruptedRepairCanBeRepeated(t *testing.T) {
 	atEachSync(t, 1, func(c *crashingNode, arm func(), _ int) bool {
 		c.found()
-		must(c.t, errors.Join(c.append(1, 2, 5, 10), c.snapshot(1, 3, "n1"), c.Log.DeleteRange(1, 2)))
+		assert.NoError(c.t, errors.Join(c.append(1, 2, 5, 10), c.snapshot(1, 3, "n1"), c.Log.DeleteRange(1, 2)))
 		before := c.contents()
 		c.stop()
 		arm()
@@ -209,14 +210,14 @@ func TestAnInterruptedRepairCanBeRepeated(t *testing.T) {
 		interrupted := c.trap.Sprung() != ""
 		c.trap.Set(0, nil)
 		if err != nil {
-			must(c.t, c.restart())
+			assert.NoError(c.t, c.restart())
 			if c.Dir.Info().Status() == Member && c.contents() != before {
 				c.t.Errorf("it is a member with %s, want %s", c.contents(), before)
 			}
 			c.stop()
-			must(c.t, EmptyDir(c.path(), "n1"))
+			assert.NoError(c.t, EmptyDir(c.path(), "n1"))
 		}
-		must(c.t, c.disk.PowerOff())
+		assert.NoError(c.t, c.disk.PowerOff())
 		c.wantAfterRestart("after the repair", fmt.Sprintf(`cluster "c", status %d, vote 0 0 `, DataLost))
 		return interrupted
 	})
@@ -228,17 +229,17 @@ func TestAnInterruptedConversionFromFormat1LosesNothing(t *testing.T) {
 
 func interruptConversion(t *testing.T, sample int) {
 	atEachSync(t, sample, func(c *crashingNode, arm func(), seed int) bool {
-		must(c.t, durable.MkdirAll(c.path(), 0o700))
-		must(c.t, writeFileDurably(filepath.Join(c.path(), metaFile), []byte(`{"format":1,"node_id":"n1"}`)))
+		assert.NoError(c.t, durable.MkdirAll(c.path(), 0o700))
+		assert.NoError(c.t, writeFileDurably(filepath.Join(c.path(), metaFile), []byte(`{"format":1,"node_id":"n1"}`)))
 		c.found()
 		want := c.contents()
 		arm()
 		if err := c.restart(); c.trap.Sprung() == "" {
-			must(c.t, err)
+			assert.NoError(c.t, err)
 			return false
 		}
 		c.wantAfterRestart(fmt.Sprint("sync ", seed), want)
-		must(c.t, c.disk.PowerOff())
+		assert.NoError(c.t, c.disk.PowerOff())
 		c.wantAfterRestart(fmt.Sprint("a power failure after sync ", seed), want)
 		return true
 	})
@@ -252,6 +253,6 @@ func TestAFailedChangeOfTheNodeFileCanBeUndone(t *testing.T) {
 	if err := c.Dir.Update(func(m *NodeInfo) { m.Cluster = "other" }); err == nil {
 		t.Fatal("the update has succeeded")
 	}
-	must(t, c.learnCluster())
+	assert.NoError(t, c.learnCluster())
 	c.wantAfterRestart("after the second update", want)
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/diskfault"
 )
 
@@ -52,7 +53,7 @@ func TestAFailedWriteAtStartupIsNotDamage(t *testing.T) {
 				}
 				n.stop()
 				disk.Plan()
-				must(t, disk.LosePower())
+				assert.NoError(t, disk.LosePower())
 				n.found()
 				failed = len(disk.Failures()) > 0
 			})
@@ -86,9 +87,9 @@ func TestAFailedSnapshotLeavesNothingBehind(t *testing.T) {
 func TestARefusedLogLeavesNoFileOpen(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	n := newMember(t, WAL, "", 1024)
-	must(t, errors.Join(n.append(1, 2, 2, 2000), n.restart()))
+	assert.NoError(t, errors.Join(n.append(1, 2, 2, 2000), n.restart()))
 	second := n.tail()
-	must(t, errors.Join(n.append(1, 3, 3, 2000), os.Truncate(second, 0)))
+	assert.NoError(t, errors.Join(n.append(1, 3, 3, 2000), os.Truncate(second, 0)))
 	if err := n.restart(); !isDamage(err) {
 		t.Fatalf("got %v, want a DamagedError", err)
 	}
@@ -99,8 +100,8 @@ func TestARefusedLogLeavesNoFileOpen(t *testing.T) {
 func TestAResyncNeedsNoSpace(t *testing.T) {
 	path := filepath.Join(fastDir(t), votesFile)
 	var before, after syscall.Stat_t
-	must(t, errors.Join(os.WriteFile(path, []byte("pages"), 0o600), os.Truncate(path, boltMetaBytes), syscall.Stat(path, &before)))
-	must(t, errors.Join(resync(path, boltMetaBytes), syscall.Stat(path, &after)))
+	assert.NoError(t, errors.Join(os.WriteFile(path, []byte("pages"), 0o600), os.Truncate(path, boltMetaBytes), syscall.Stat(path, &before)))
+	assert.NoError(t, errors.Join(resync(path, boltMetaBytes), syscall.Stat(path, &after)))
 	if after.Blocks > before.Blocks {
 		t.Errorf("the file has grown from %d to %d blocks", before.Blocks, after.Blocks)
 	}

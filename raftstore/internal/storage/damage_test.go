@@ -22,6 +22,7 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
@@ -117,13 +118,13 @@ func damageFiles(t *testing.T, sample int) {
 		t.Run(fmt.Sprintf("%s,keys=%s,snapshots=%t", kind, keys, snapshots), func(t *testing.T) {
 			t.Parallel()
 			n := newMember(t, kind, keys, 1024)
-			must(t, errors.Join(n.append(1, 2, 5, 200), n.append(1, 6, 8, 5), n.vote(2), n.Log.DeleteRange(8, 8)))
+			assert.NoError(t, errors.Join(n.append(1, 2, 5, 200), n.append(1, 6, 8, 5), n.vote(2), n.Log.DeleteRange(8, 8)))
 			if snapshots {
-				must(t, errors.Join(n.snapshot(1, 2, "n1"), n.snapshot(1, 4, "n2"), n.Log.DeleteRange(1, 3)))
+				assert.NoError(t, errors.Join(n.snapshot(1, 2, "n1"), n.snapshot(1, 4, "n2"), n.Log.DeleteRange(1, 3)))
 			}
-			must(t, errors.Join(n.append(2, 8, 9, 150), n.append(2, 10, 10, 100)))
+			assert.NoError(t, errors.Join(n.append(2, 8, 9, 150), n.append(2, 10, 10, 100)))
 			withoutLast := n.contents()
-			must(t, n.append(2, 11, 11, 5))
+			assert.NoError(t, n.append(2, 11, 11, 5))
 			r := newTrial(n)
 			dice := rand.New(rand.NewPCG(uint64(i), 0))
 			for _, path := range slices.Sorted(maps.Keys(r.intact)) {
@@ -148,10 +149,10 @@ func damageFiles(t *testing.T, sample int) {
 func TestDamageThatACompleteWriteFollowsIsNoticedWithoutTheMark(t *testing.T) {
 	n := newMember(t, WAL, "", 4096)
 	for i := uint64(2); i < 10; i += 2 {
-		must(t, n.append(1, i, i+1, 85))
+		assert.NoError(t, n.append(1, i, i+1, 85))
 	}
 	earlier, err := readFrames(n.tail())
-	must(t, errors.Join(err, n.append(1, 10, 10, 5)))
+	assert.NoError(t, errors.Join(err, n.append(1, 10, 10, 5)))
 	r := newTrial(n)
 	delete(r.intact, filepath.Join(n.path(), logPaths[WAL], walMarkFile))
 	tail := n.tail()
@@ -166,18 +167,18 @@ func TestDamageThatACompleteWriteFollowsIsNoticedWithoutTheMark(t *testing.T) {
 func TestALogThatWasCopiedBeforeItsMarkOpens(t *testing.T) {
 	for size := 8; size <= sectorSize; size += 8 {
 		n := newMember(t, WAL, "", 4096)
-		must(t, n.append(1, 2, 2, size))
+		assert.NoError(t, n.append(1, 2, 2, size))
 		want, earlier := n.contents(), n.image()[n.tail()]
 		used, err := readFrames(n.tail())
-		must(t, errors.Join(err, n.append(1, 3, 3, 10), n.append(1, 4, 4, 10)))
+		assert.NoError(t, errors.Join(err, n.append(1, 3, 3, 10), n.append(1, 4, 4, 10)))
 		n.load(n.image().with(n.tail(), earlier))
 		if likeALostSector := len(used)%sectorSize == 0; likeALostSector {
 			if err := n.restart(); !isDamage(err) || !strings.Contains(err.Error(), `delete the file "mark"`) {
 				t.Fatalf("got %v, want a DamagedError with advice for a copy", err)
 			}
-			must(t, os.Remove(filepath.Join(n.path(), logPaths[WAL], walMarkFile)))
+			assert.NoError(t, os.Remove(filepath.Join(n.path(), logPaths[WAL], walMarkFile)))
 		}
-		must(t, n.restart())
+		assert.NoError(t, n.restart())
 		if got := n.contents(); got != want {
 			t.Errorf("the copy has\n%s, want\n%s", got, want)
 		}
@@ -187,14 +188,14 @@ func TestALogThatWasCopiedBeforeItsMarkOpens(t *testing.T) {
 func TestALongLogThatIsOlderThanItsMarkCountsAsShortened(t *testing.T) {
 	for kind, mark := range map[LogKind]string{WAL: filepath.Join(logPaths[WAL], walMarkFile), Bolt: logPaths[Bolt] + boltMarkSuffix} {
 		n := newMember(t, kind, "", 4096)
-		must(t, n.append(1, 2, 9, 10))
+		assert.NoError(t, n.append(1, 2, 9, 10))
 		earlier, path := n.image(), filepath.Join(n.path(), mark)
-		must(t, errors.Join(n.Log.DeleteRange(3, 9), n.append(2, 3, 4, 10), n.restart()))
+		assert.NoError(t, errors.Join(n.Log.DeleteRange(3, 9), n.append(2, 3, 4, 10), n.restart()))
 		if n.Dir.Info().Shortened {
 			t.Errorf("%s: a truncation counts as a shortened log", kind)
 		}
 		n.load(earlier.with(path, n.image()[path]))
-		must(t, n.restart())
+		assert.NoError(t, n.restart())
 		if !n.Dir.Info().Shortened {
 			t.Errorf("%s: a log from before the truncation does not count as shortened", kind)
 		}
@@ -203,17 +204,17 @@ func TestALongLogThatIsOlderThanItsMarkCountsAsShortened(t *testing.T) {
 
 func TestASpareCopyOfASnapshotIsIgnored(t *testing.T) {
 	n := newMember(t, WAL, "", 4096)
-	must(t, errors.Join(n.append(1, 2, 9, 10), n.snapshot(1, 2, "n1")))
+	assert.NoError(t, errors.Join(n.append(1, 2, 9, 10), n.snapshot(1, 2, "n1")))
 	original := filepath.Join(n.path(), snapshotsDir, *n.Snapshots.latest.Load())
-	must(t, os.CopyFS(original+".bak", os.DirFS(original)))
+	assert.NoError(t, os.CopyFS(original+".bak", os.DirFS(original)))
 	wrong := fmt.Appendf(nil, `{"Version":1,"ID":%q,"Index":99,"Term":1}`, filepath.Base(original))
-	must(t, os.WriteFile(filepath.Join(original+".bak", description), wrong, 0o600))
+	assert.NoError(t, os.WriteFile(filepath.Join(original+".bak", description), wrong, 0o600))
 	for i, want := range []int{1, 2, 2} {
-		must(t, n.restart())
+		assert.NoError(t, n.restart())
 		if list, err := n.Snapshots.List(); len(list) != want || list[0].Index != uint64(2+i) {
 			t.Errorf("got %d snapshots and %v, want %d, up to entry %d", len(list), err, want, 2+i)
 		}
-		must(t, n.snapshot(1, uint64(3+i), "n1"))
+		assert.NoError(t, n.snapshot(1, uint64(3+i), "n1"))
 	}
 }
 
@@ -221,7 +222,7 @@ func TestASpareCopyOfASnapshotIsIgnored(t *testing.T) {
 func TestFlippedBitsInTheTreeOfABoltLogAreNoticed(t *testing.T) {
 	n := newMember(t, Bolt, "", 0)
 	for i := uint64(2); i <= 13; i++ {
-		must(t, n.append(1, i, i, 500))
+		assert.NoError(t, n.append(1, i, i, 500))
 		if i < 10 {
 			continue
 		}
@@ -239,7 +240,7 @@ func TestFlippedBitsInTheTreeOfABoltLogAreNoticed(t *testing.T) {
 			}
 		}
 		n.load(r.intact)
-		must(t, n.restart())
+		assert.NoError(t, n.restart())
 	}
 }
 
@@ -262,11 +263,11 @@ func TestAUsedPageThatIsListedAsFreeIsDamage(t *testing.T) {
 
 func TestAGapBetweenTheSnapshotAndTheLogIsDamage(t *testing.T) {
 	n := newMember(t, WAL, "", 4096)
-	must(t, errors.Join(n.append(1, 2, 9, 10), n.snapshot(1, 2, "n1"), n.snapshot(1, 6, "n1"), n.Log.DeleteRange(1, 3)))
+	assert.NoError(t, errors.Join(n.append(1, 2, 9, 10), n.snapshot(1, 2, "n1"), n.snapshot(1, 6, "n1"), n.Log.DeleteRange(1, 3)))
 	ids, err := n.Snapshots.ids()
-	must(t, err)
+	assert.NoError(t, err)
 	for _, id := range ids {
-		must(t, os.RemoveAll(filepath.Join(n.path(), snapshotsDir, id)))
+		assert.NoError(t, os.RemoveAll(filepath.Join(n.path(), snapshotsDir, id)))
 		if err := n.restart(); !isDamage(err) {
 			t.Errorf("without %s: got %v, want a DamagedError", id, err)
 		}
@@ -276,20 +277,20 @@ func TestAGapBetweenTheSnapshotAndTheLogIsDamage(t *testing.T) {
 func TestFilesThatAreMissingBesideASnapshotAreDataLoss(t *testing.T) {
 	for _, pattern := range []string{votesFile, "wal/*"} {
 		n := newMember(t, WAL, "", 4096)
-		must(t, errors.Join(n.snapshot(1, 1, "n1"), n.Log.DeleteRange(1, 1)))
+		assert.NoError(t, errors.Join(n.snapshot(1, 1, "n1"), n.Log.DeleteRange(1, 1)))
 		n.stop()
 		files, _ := filepath.Glob(filepath.Join(n.path(), pattern))
 		for _, file := range files {
-			must(t, os.Remove(file))
+			assert.NoError(t, os.Remove(file))
 		}
-		must(t, n.restart())
+		assert.NoError(t, n.restart())
 		if got := n.Dir.Info().Status(); got != DataLost {
 			t.Errorf("without %s, the status is %d, want DataLost", pattern, got)
 		}
 		n.stop()
 		var log strings.Builder
 		stopped, err := OpenStopped(n.path(), "", slog.New(slog.NewTextHandler(&log, nil)))
-		must(t, err)
+		assert.NoError(t, err)
 		stopped.Close()
 		if !strings.Contains(log.String(), "has lost data") {
 			t.Errorf("without %s, the tools for stopped nodes log %q, want a warning", pattern, &log)
@@ -311,23 +312,23 @@ func TestALackOfPermissionsOrResourcesIsNotDamage(t *testing.T) {
 func TestALostSectorOfTheLastAppendIsRememberedUntilTheNodeJoins(t *testing.T) {
 	n := newMember(t, WAL, "", 4096)
 	want := n.contents()
-	must(t, n.append(1, 2, 2, 2000))
+	assert.NoError(t, n.append(1, 2, 2, 2000))
 	files := n.image()
 	clear(files[n.tail()][sectorSize:][:sectorSize])
 	n.load(files)
 	obstacle := filepath.Join(n.path(), metaFile+tmpSuffix)
-	must(t, os.Mkdir(obstacle, 0o700))
+	assert.NoError(t, os.Mkdir(obstacle, 0o700))
 	if n.restart() == nil {
 		t.Error("the node starts although it cannot record the loss")
 	}
-	must(t, os.Remove(obstacle))
+	assert.NoError(t, os.Remove(obstacle))
 	for start := range 2 {
 		n.wantAfterRestart("without the sector", want)
 		if !n.Dir.Info().Shortened {
 			t.Fatalf("at start %d, the log does not count as shortened", start)
 		}
 	}
-	must(t, errors.Join(n.Dir.Update((*NodeInfo).Join), n.restart()))
+	assert.NoError(t, errors.Join(n.Dir.Update((*NodeInfo).Join), n.restart()))
 	if n.Dir.Info().Shortened {
 		t.Error("the log still counts as shortened")
 	}
@@ -336,7 +337,7 @@ func TestALostSectorOfTheLastAppendIsRememberedUntilTheNodeJoins(t *testing.T) {
 func TestALogThatEndsBeforeItsFirstEntryIsDamage(t *testing.T) {
 	n := newMember(t, WAL, "", 4096)
 	earlier := n.image()[n.tail()]
-	must(t, errors.Join(n.append(1, 2, 5, 10), n.snapshot(1, 3, "n1"), n.Log.DeleteRange(1, 3)))
+	assert.NoError(t, errors.Join(n.append(1, 2, 5, 10), n.snapshot(1, 3, "n1"), n.Log.DeleteRange(1, 3)))
 	n.load(n.image().with(n.tail(), earlier))
 	if err := n.restart(); !isDamage(err) || !strings.Contains(err.Error(), n.tail()) {
 		t.Errorf("got %v, want a DamagedError that names the segment", err)
@@ -364,7 +365,7 @@ func TestAListOfSegmentsThatContradictsItselfOrTheFilesIsRefused(t *testing.T) {
 		list = types.PersistentState{NextSegmentID: 3, Segments: []types.SegmentInfo{
 			{ID: 1, BaseIndex: 2, MinIndex: 3, MaxIndex: 5, SealTime: time.Now()}, {ID: 2, BaseIndex: 6, MinIndex: 6},
 		}}
-		must(t, checkSegmentList(list, files))
+		assert.NoError(t, checkSegmentList(list, files))
 		change()
 		if checkSegmentList(list, files) == nil {
 			t.Errorf("a list with %s is accepted", name)
@@ -375,8 +376,8 @@ func TestAListOfSegmentsThatContradictsItselfOrTheFilesIsRefused(t *testing.T) {
 // These are the places that only one check covers, and that a sample of all positions may miss.
 func TestDamageThatLeavesAFileWellFormedIsNoticed(t *testing.T) {
 	n := newMember(t, WAL, "", 4096)
-	must(t, errors.Join(n.Files.Votes.Stand(2, []byte("candidate")), n.snapshot(1, 1, "member")))
-	must(t, errors.Join(n.append(1, 2, 2, 5000), n.append(1, 3, 3, 10), n.append(1, 4, 4, 10)))
+	assert.NoError(t, errors.Join(n.Files.Votes.Stand(2, []byte("candidate")), n.snapshot(1, 1, "member")))
+	assert.NoError(t, errors.Join(n.append(1, 2, 2, 5000), n.append(1, 3, 3, 10), n.append(1, 4, 4, 10)))
 	r := newTrial(n)
 	for path, data := range r.intact {
 		for _, text := range []string{"candidate", "member", "state", "cccccccccc", "dddddddddd", "eeeeeeeeee"} {
@@ -398,14 +399,14 @@ func TestAnEarlierListOfSegmentsIsDamage(t *testing.T) {
 	n := newMember(t, WAL, "", 1024)
 	path := filepath.Join(n.path(), logPaths[WAL], metadb.FileName)
 	earlier := n.image()[path]
-	must(t, errors.Join(n.append(1, 2, 2, 2000), n.append(1, 3, 3, 2000), n.append(1, 4, 4, 10)))
+	assert.NoError(t, errors.Join(n.append(1, 2, 2, 2000), n.append(1, 3, 3, 2000), n.append(1, 4, 4, 10)))
 	newTrial(n).try(path, harm{how: "an earlier version", apply: func([]byte) []byte { return earlier }})
 }
 
 // After a power failure, the mark may know of the segment, but not of its entries.
 func TestAMissingSegmentThatTheMarkNamesIsDamage(t *testing.T) {
 	n := newMember(t, WAL, "", 1024)
-	must(t, errors.Join(n.append(1, 2, 2, 2000), n.restart()))
+	assert.NoError(t, errors.Join(n.append(1, 2, 2, 2000), n.restart()))
 	n.load(n.image().with(n.tail(), nil))
 	if err := n.restart(); !isDamage(err) {
 		t.Errorf("got %v, want a DamagedError", err)
@@ -416,7 +417,7 @@ func TestAMissingSegmentThatTheMarkNamesIsDamage(t *testing.T) {
 func TestTheMarkOfABoltLogIsCurrentButNeverAheadOfTheDisk(t *testing.T) {
 	path := filepath.Join(fastDir(t), logPaths[Bolt])
 	log, err := openBoltLog(path)
-	must(t, err)
+	assert.NoError(t, err)
 	defer log.Close()
 	defer durable.Mount(path, unsyncedDisk{})()
 	err = log.StoreLog(entry(1))
@@ -438,7 +439,7 @@ func TestADamagedMarkIsIgnored(t *testing.T) {
 	files := n.image()
 	files[filepath.Join(n.path(), logPaths[WAL], walMarkFile)][crc32.Size]++
 	n.load(files)
-	must(t, n.restart())
+	assert.NoError(t, n.restart())
 	if n.Dir.Info().Shortened {
 		t.Error("an intact log counts as shortened")
 	}

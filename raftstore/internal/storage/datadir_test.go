@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
@@ -23,11 +24,11 @@ func TestARepairEmptiesOnlyTheNamedNodeOnceItHasStopped(t *testing.T) {
 	}
 	n.wantAfterRestart("after the refusals", want)
 
-	must(t, n.Dir.Update(func(m *NodeInfo) { m.Format, m.Version = format3, 9 }))
+	assert.NoError(t, n.Dir.Update(func(m *NodeInfo) { m.Format, m.Version = format3, 9 }))
 	n.stop()
-	must(t, EmptyDir(n.path(), "n1"))
+	assert.NoError(t, EmptyDir(n.path(), "n1"))
 	d, err := OpenDir(n.path(), "n1", n.keys)
-	must(t, err)
+	assert.NoError(t, err)
 	defer d.Close()
 	if want := (NodeInfo{Format: format3, NodeID: "n1", Cluster: "c", Version: 9, LostData: true}); d.Info() != want {
 		t.Errorf("the repair has left %+v, want %+v", d.Info(), want)
@@ -40,8 +41,8 @@ func TestOnlyANodeWithoutDataGetsANewNodeFile(t *testing.T) {
 		if _, err := OpenDir(dir, "", nil); !errors.Is(err, errs.ErrWrongNode) {
 			t.Errorf("a tool in an empty directory: got %v, want ErrWrongNode", err)
 		}
-		must(t, os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o700))
-		must(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
+		assert.NoError(t, os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o700))
+		assert.NoError(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
 		if _, err := OpenDir(dir, "n1", nil); !isDamage(err) {
 			t.Errorf("with only %s: got %v, want a DamagedError", name, err)
 		}
@@ -55,11 +56,11 @@ func TestAStartTellsFromTheLogWhetherTheNodeIsAMember(t *testing.T) {
 		term               uint64 // raft refuses to found a cluster with one
 	}{{true, false, Member, 1}, {true, true, Bootstrapping, 0}, {false, true, DataLost, 1}} {
 		n := newMember(t, WAL, "", 1024)
-		must(t, n.Dir.Update(func(m *NodeInfo) { m.LostData, m.Founding = test.founding, test.founding }))
+		assert.NoError(t, n.Dir.Update(func(m *NodeInfo) { m.LostData, m.Founding = test.founding, test.founding }))
 		if test.emptyLog {
-			must(t, n.Log.DeleteRange(1, 1))
+			assert.NoError(t, n.Log.DeleteRange(1, 1))
 		}
-		must(t, n.restart())
+		assert.NoError(t, n.restart())
 		if n.Dir.Info().Status() != test.want || n.Files.Votes.rec.term != test.term {
 			t.Errorf("the node has %s, want %+v", n.contents(), test)
 		}
@@ -71,8 +72,8 @@ func TestOtherUsersCanReadNothingInADataDirectory(t *testing.T) {
 	for _, kind := range []LogKind{WAL, Bolt} {
 		n := newCrashingNode(t, kind, 0, 1024)
 		n.found()
-		must(t, n.snapshot(1, 1, "n1"))
-		must(t, filepath.Walk(n.path(), func(path string, info fs.FileInfo, err error) error {
+		assert.NoError(t, n.snapshot(1, 1, "n1"))
+		assert.NoError(t, filepath.Walk(n.path(), func(path string, info fs.FileInfo, err error) error {
 			if err == nil && info.Mode()&0o077 != 0 && filepath.Base(filepath.Dir(path)) != logPaths[WAL] { // raft-wal chooses its own modes
 				t.Errorf("%s has the mode %v", path, info.Mode())
 			}

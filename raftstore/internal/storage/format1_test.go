@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
@@ -22,8 +23,8 @@ func (n *node) startInFormat1() error {
 
 func TestVotesInFormat1SurviveATornWriteButNotDamage(t *testing.T) {
 	n := newCrashingNode(t, WAL, 0, 1024)
-	must(t, n.startInFormat1())
-	must(t, errors.Join(n.vote(1), n.vote(2)))
+	assert.NoError(t, n.startInFormat1())
+	assert.NoError(t, errors.Join(n.vote(1), n.vote(2)))
 	second := n.contents()
 	n.disk.FailNextSync()
 	if n.vote(3) == nil {
@@ -34,7 +35,7 @@ func TestVotesInFormat1SurviveATornWriteButNotDamage(t *testing.T) {
 		t.Error("a vote was cast without a write")
 	}
 	unmount()
-	must(t, n.vote(3))
+	assert.NoError(t, n.vote(3))
 	n.wantAfterRestart("after the third vote", n.contents())
 
 	files, path := n.image(), filepath.Join(n.path(), format1Votes)
@@ -55,9 +56,9 @@ func TestFormat1StaysReadableForItsReleaseUntilTheClusterHasAnID(t *testing.T) {
 		t.Fatal("the node starts with a key, although it cannot encrypt its log")
 	}
 	n.keys = keyring(t, "")
-	must(t, n.restart())
+	assert.NoError(t, n.restart())
 	before, after := entry(1), entry(2)
-	must(t, errors.Join(n.Log.StoreLog(before), n.learnCluster(), n.Log.StoreLog(after)))
+	assert.NoError(t, errors.Join(n.Log.StoreLog(before), n.learnCluster(), n.Log.StoreLog(after)))
 	if len(before.Extensions) != 0 || len(after.Extensions) != format.ChecksumLen {
 		t.Errorf("the extensions are %x and %x, want a checksum only in the second", before.Extensions, after.Extensions)
 	}
@@ -65,10 +66,10 @@ func TestFormat1StaysReadableForItsReleaseUntilTheClusterHasAnID(t *testing.T) {
 
 func TestAConversionIgnoresWhatAnInterruptedOneHasLeft(t *testing.T) {
 	n := newCrashingNode(t, Bolt, 0, 1024)
-	must(t, n.startInFormat1())
+	assert.NoError(t, n.startInFormat1())
 	n.found()
 	for _, name := range []string{votesFile, votesFile + tmpSuffix, logPaths[Bolt]} {
-		must(t, os.WriteFile(filepath.Join(n.path(), name), []byte("torn"), 0o600))
+		assert.NoError(t, os.WriteFile(filepath.Join(n.path(), name), []byte("torn"), 0o600))
 	}
 	n.wantAfterRestart("the conversion", n.contents())
 }

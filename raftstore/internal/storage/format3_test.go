@@ -9,26 +9,20 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // dirWithFormat3Since9 opens a directory with the given node.json.
 func dirWithFormat3Since9(t *testing.T, info string) *Dir {
 	t.Helper()
 	path := t.TempDir()
-	must(t, os.WriteFile(filepath.Join(path, metaFile), []byte(info), 0o600))
+	assert.NoError(t, os.WriteFile(filepath.Join(path, metaFile), []byte(info), 0o600))
 	d, err := OpenDir(path, "n1", &crypt.Keyring{})
-	must(t, err)
+	assert.NoError(t, err)
 	t.Cleanup(d.Close)
-	must(t, d.UseFormat3Since(9))
+	assert.NoError(t, d.UseFormat3Since(9))
 	return d
 }
 
@@ -47,29 +41,29 @@ func TestTheFormatFollowsTheVersion(t *testing.T) {
 func TestTheFormatRisesBeforeASnapshotIsInPlace(t *testing.T) {
 	d := dirWithFormat3Since9(t, `{"format":2,"node_id":"n1","version":8}`)
 	store, err := d.OpenSnapshots(Config{Logger: slog.New(slog.DiscardHandler), SnapshotRetain: 5})
-	must(t, err)
+	assert.NoError(t, err)
 	_, transport := raft.NewInmemTransport("")
 	defer transport.Close()
 	save := func(index uint64, version uint32) error {
 		sink, err := store.Create(raft.SnapshotVersionMax, index, 1, raft.Configuration{}, 1, transport)
-		must(t, err)
-		must(t, format.WriteSnapshot(sink, &format.Metadata{Cluster: "c", Version: version}, writeSomeState))
+		assert.NoError(t, err)
+		assert.NoError(t, format.WriteSnapshot(sink, &format.Metadata{Cluster: "c", Version: version}, writeSomeState))
 		return sink.Close()
 	}
-	must(t, save(1, 8))
+	assert.NoError(t, save(1, 8))
 
 	obstacle := filepath.Join(d.Path, metaFile+".tmp")
-	must(t, os.Mkdir(obstacle, 0o700))
+	assert.NoError(t, os.Mkdir(obstacle, 0o700))
 	err = save(2, 9)
 	list, listErr := store.List()
 	if err == nil || len(list) != 1 || d.Info().Format != 2 {
 		t.Fatalf("while node.json cannot be written: error %v, %d snapshots, %+v", err, len(list), d.Info())
 	}
-	must(t, errors.Join(listErr, os.Remove(obstacle), save(3, 9)))
+	assert.NoError(t, errors.Join(listErr, os.Remove(obstacle), save(3, 9)))
 	if info := d.Info(); info.Format != 3 || info.Version != 9 {
 		t.Errorf("got %+v, want format 3 and version 9", info)
 	}
-	must(t, save(4, 10))
+	assert.NoError(t, save(4, 10))
 	if got := d.Info().Version; got != 10 {
 		t.Errorf("got version %d after a snapshot of version 10, so a release with version 9 would read it", got)
 	}
@@ -79,21 +73,21 @@ func TestTheFormatRisesBeforeASnapshotIsInPlace(t *testing.T) {
 func TestFilesInFormat1SurviveFormat3(t *testing.T) {
 	d := dirWithFormat3Since9(t, `{"format":1,"node_id":"n1"}`)
 	files, err := d.openChecked(WAL, slog.New(slog.DiscardHandler))
-	must(t, err)
+	assert.NoError(t, err)
 	vote(t, files)
 	fill(t, files, 1, 3)
-	must(t, d.Update((*NodeInfo).Join))
-	must(t, d.Update(func(m *NodeInfo) { m.Cluster, m.Version = "c", 9 }))
-	must(t, files.Close())
+	assert.NoError(t, d.Update((*NodeInfo).Join))
+	assert.NoError(t, d.Update(func(m *NodeInfo) { m.Cluster, m.Version = "c", 9 }))
+	assert.NoError(t, files.Close())
 	for range 2 {
-		must(t, d.checkMeta("n1"))
+		assert.NoError(t, d.checkMeta("n1"))
 		if d.Info().Format != 3 {
 			t.Errorf("got %+v, want format 3", d.Info())
 		}
 		files, err = d.openChecked(WAL, slog.New(slog.DiscardHandler))
-		must(t, err)
+		assert.NoError(t, err)
 		last, err := files.Log.LastIndex()
-		must(t, errors.Join(err, files.Close()))
+		assert.NoError(t, errors.Join(err, files.Close()))
 		if last != 3 || d.has(format1Log) || d.Info().Status() != Member {
 			t.Errorf("after the conversion, the log ends at %d: %+v", last, d.Info())
 		}
@@ -105,11 +99,11 @@ func TestTheFormatRisesBeforeAnEntryIsStored(t *testing.T) {
 	log := versionedLog{raft.NewInmemStore(), d, func(l *raft.Log) uint32 { return map[uint64]uint32{2: 9}[l.Index] }}
 	entries := []*raft.Log{entry(1), entry(2), entry(3)}
 	obstacle := filepath.Join(d.Path, metaFile+tmpSuffix)
-	must(t, os.Mkdir(obstacle, 0o700))
+	assert.NoError(t, os.Mkdir(obstacle, 0o700))
 	if err := log.StoreLogs(entries); err == nil || extent(log).last != 0 {
 		t.Fatalf("while node.json cannot be written: error %v, entries %v", err, extent(log))
 	}
-	must(t, errors.Join(os.Remove(obstacle), log.StoreLogs(entries)))
+	assert.NoError(t, errors.Join(os.Remove(obstacle), log.StoreLogs(entries)))
 	if info := d.Info(); info.Format != 3 || info.Version != 9 {
 		t.Errorf("got %+v, want format 3 and version 9", info)
 	}

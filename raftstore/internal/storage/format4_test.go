@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
@@ -23,11 +24,11 @@ func TestFormat4PrecedesTheEntryWithTheSwitch(t *testing.T) {
 	entry := switched.Entry()
 	entry.Index = 1
 	obstacle := filepath.Join(d.Path, metaFile+tmpSuffix)
-	must(t, os.Mkdir(obstacle, 0o700))
+	assert.NoError(t, os.Mkdir(obstacle, 0o700))
 	if log.StoreLog(&entry) == nil || log.GetLog(1, new(raft.Log)) == nil {
 		t.Fatal("the entry was stored although node.json cannot be written")
 	}
-	must(t, errors.Join(os.Remove(obstacle), log.StoreLog(&entry)))
+	assert.NoError(t, errors.Join(os.Remove(obstacle), log.StoreLog(&entry)))
 	if info := d.Info(); info.Format != 4 || info.DataFormat != 0 {
 		t.Errorf("got %+v, want format 4, and no data format before the entry is committed", info)
 	}
@@ -36,12 +37,12 @@ func TestFormat4PrecedesTheEntryWithTheSwitch(t *testing.T) {
 func TestFormat4ComesWithASnapshotAndOutlastsARepair(t *testing.T) {
 	d := dirWithFormat3Since9(t, `{"format":2,"node_id":"n1"}`)
 	store, err := d.OpenSnapshots(Config{Logger: slog.New(slog.DiscardHandler), SnapshotRetain: 1})
-	must(t, err)
+	assert.NoError(t, err)
 	sink, err := store.Create(raft.SnapshotVersionMax, 1, 1, raft.Configuration{}, 1, nil)
-	must(t, err)
-	must(t, errors.Join(format.WriteSnapshot(sink, switched, writeSomeState), sink.Close()))
+	assert.NoError(t, err)
+	assert.NoError(t, errors.Join(format.WriteSnapshot(sink, switched, writeSomeState), sink.Close()))
 	file, err := os.ReadFile(filepath.Join(store.dir, sink.ID(), stateFile))
-	must(t, errors.Join(err, d.forgetData("n1")))
+	assert.NoError(t, errors.Join(err, d.forgetData("n1")))
 	if info := d.Info(); info.Format != 4 || info.DataFormat != 2 || file[7] != 3 {
 		t.Errorf("got %+v and the header %q, want format 4, data format 2 and header 3", info, file[:8])
 	}
@@ -50,7 +51,7 @@ func TestFormat4ComesWithASnapshotAndOutlastsARepair(t *testing.T) {
 func TestFormat4WaitsUntilAFounderCannotStartOver(t *testing.T) {
 	d := dirWithFormat3Since9(t, `{"format":2,"node_id":"n1","data_format":2,"forgot":true,"founding":true}`)
 	before := d.Info().Format
-	must(t, d.Update((*NodeInfo).Join))
+	assert.NoError(t, d.Update((*NodeInfo).Join))
 	if after := d.Info().Format; before != 2 || after != 4 {
 		t.Errorf("got the formats %d and %d, want 2 and 4", before, after)
 	}
@@ -58,8 +59,8 @@ func TestFormat4WaitsUntilAFounderCannotStartOver(t *testing.T) {
 
 func TestAClosedLogRefusesADeletion(t *testing.T) {
 	s, err := Open(Config{DataDir: t.TempDir(), NodeID: "n1", Keys: &crypt.Keyring{}, LogStore: Bolt, Logger: slog.New(slog.DiscardHandler)})
-	must(t, err)
-	must(t, s.Close(time.Minute))
+	assert.NoError(t, err)
+	assert.NoError(t, s.Close(time.Minute))
 	if err := s.Log.deleteRange(1, 1); !errors.Is(err, errs.ErrClosed) {
 		t.Errorf("got %v, want %v", err, errs.ErrClosed)
 	}

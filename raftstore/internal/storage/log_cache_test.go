@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
@@ -30,7 +31,7 @@ func TestTheLogCacheIsLimitedInBytes(t *testing.T) {
 
 func TestTheLogCacheReturnsOnlyWhatTheLogHas(t *testing.T) {
 	c := &logCache{LogStore: &ChecksumLog{LogStore: raft.NewInmemStore(), required: true}}
-	must(t, errors.Join(c.StoreLog(entry(1)), c.DeleteRange(1, 1), c.StoreLog(entry(2))))
+	assert.NoError(t, errors.Join(c.StoreLog(entry(1)), c.DeleteRange(1, 1), c.StoreLog(entry(2))))
 	if c.StoreLog(&raft.Log{Index: 3, Extensions: make([]byte, format.ChecksumLen)}) == nil {
 		t.Error("the log's refusal was not passed on")
 	}

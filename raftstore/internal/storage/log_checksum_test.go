@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
@@ -30,7 +31,7 @@ func (o *overtakenLog) GetLog(index uint64, l *raft.Log) error {
 
 func TestAReadThatAWriteOvertakesIsNotDamage(t *testing.T) {
 	store := raft.NewInmemStore()
-	must(t, store.StoreLog(entry(5)))
+	assert.NoError(t, store.StoreLog(entry(5)))
 	for _, cause := range []error{raft.ErrLogNotFound, fs.ErrClosed} {
 		for index, want := range map[uint64]error{4: raft.ErrLogNotFound, 5: nil} {
 			log := &ChecksumLog{LogStore: &overtakenLog{store, cause}}
@@ -45,9 +46,9 @@ func TestAReadDoesNotChangeTheResultOfAnEarlierOne(t *testing.T) {
 	for _, kind := range []LogKind{WAL, Bolt} {
 		n := newMember(t, kind, "", 1024)
 		var l raft.Log
-		must(t, errors.Join(n.append(1, 2, 2, 10), n.Files.Log.GetLog(1, &l)))
+		assert.NoError(t, errors.Join(n.append(1, 2, 2, 10), n.Files.Log.GetLog(1, &l)))
 		earlier := l
-		must(t, n.Files.Log.GetLog(2, &l))
+		assert.NoError(t, n.Files.Log.GetLog(2, &l))
 		if err := format.VerifyChecksum(&earlier); err != nil {
 			t.Errorf("%s: entry 1 has become %q", kind, earlier.Data)
 		}
@@ -62,7 +63,7 @@ func TestDeletionsRemoveExactlyTheirRange(t *testing.T) {
 		want := logRange{1, 1}
 		for round := range 10 {
 			for range 40 {
-				must(t, n.append(1, want.last+1, want.last+3, dice.IntN(800)))
+				assert.NoError(t, n.append(1, want.last+1, want.last+3, dice.IntN(800)))
 				want.last += 3
 			}
 			was := want
@@ -77,13 +78,13 @@ func TestDeletionsRemoveExactlyTheirRange(t *testing.T) {
 			})
 			err := errors.Join(n.Log.DeleteRange(want.last+1, was.last), n.Log.DeleteRange(was.first, want.first-1))
 			reader.Wait()
-			must(t, err)
+			assert.NoError(t, err)
 			for i := was.first; i <= was.last; i++ {
 				if err := n.Log.GetLog(i, new(raft.Log)); (err == nil) != (i >= want.first && i <= want.last) {
 					t.Fatalf("%s, round %d: entry %d of %v: %v", kind, round, i, want, err)
 				}
 			}
-			must(t, errors.Join(n.snapshot(1, want.first, "n1"), n.restart()))
+			assert.NoError(t, errors.Join(n.snapshot(1, want.first, "n1"), n.restart()))
 		}
 	}
 }
@@ -102,7 +103,7 @@ func TestAChangedEntryIsNeitherStoredNorRead(t *testing.T) {
 		if err := log.StoreLog(l); !errors.Is(err, errs.ErrChecksum) || extent(log).last != 0 {
 			t.Errorf("storing another %s: got %v, want ErrChecksum and an empty log", name, err)
 		}
-		must(t, log.LogStore.StoreLog(l))
+		assert.NoError(t, log.LogStore.StoreLog(l))
 		if err := log.GetLog(l.Index, new(raft.Log)); !isDamage(err) {
 			t.Errorf("reading another %s: got %v, want a DamagedError", name, err)
 		}
@@ -113,7 +114,7 @@ func TestAnEntryThatIsMissingMisplacedOrWithoutItsChecksumIsDamage(t *testing.T)
 	store := raft.NewInmemStore() // it keeps the pointers
 	log := (&Dir{Keys: keyring(t, "")}).layers(logPaths[Bolt], noLog{store}).Log
 	entries := []*raft.Log{entry(1), entry(3), entry(4), entry(5)}
-	must(t, log.StoreLogs(entries))
+	assert.NoError(t, log.StoreLogs(entries))
 	*entries[1] = *entries[0]
 	entries[2].Extensions = nil
 	entries[3].Extensions = []byte{format.EntryEncrypted}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simdisk"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
@@ -171,7 +172,7 @@ func TestAFailedAppendStaysHiddenWhateverHappensToItsErasure(t *testing.T) {
 		store := raft.NewInmemStore()
 		w := newDeadlineLog(store, cfg)
 		defer w.close(time.Hour)
-		must(t, w.StoreLog(entry(1)))
+		assert.NoError(t, w.StoreLog(entry(1)))
 		failsAfterward := func(write func() error) error { return errors.Join(write(), syscall.EIO) }
 		fails := func(func() error) error { return syscall.EIO }
 		hangs := func(write func() error) error {
@@ -188,7 +189,7 @@ func TestAFailedAppendStaysHiddenWhateverHappensToItsErasure(t *testing.T) {
 				t.Fatalf("append %d returned %v, and the log has the entries %v; failed ones are visible: %t", i, err, extent(w), visible)
 			}
 		}
-		must(t, errors.Join(w.StoreLog(entry(2)), w.StoreLog(entry(3)), w.GetLog(2, new(raft.Log))))
+		assert.NoError(t, errors.Join(w.StoreLog(entry(2)), w.StoreLog(entry(3)), w.GetLog(2, new(raft.Log))))
 		if got := extent(store); got != (logRange{1, 3}) {
 			t.Errorf("the disk has the entries %v, want 1 to 3", got)
 		}
@@ -234,7 +235,7 @@ func TestAHungWriteKeepsTheDirectoryLocked(t *testing.T) {
 		}
 		c.disk.Change(func(d *simdisk.Condition) { d.Hung = false })
 		synctest.Wait()
-		must(t, c.restart())
+		assert.NoError(t, c.restart())
 	})
 }
 
@@ -246,7 +247,7 @@ func TestAFailingDiskIsAProblemUntilItWorksAgain(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			c := newCrashingNode(t, WAL, 0, 1024)
 			c.found()
-			must(t, c.append(1, 2, 2, 10))
+			assert.NoError(t, c.append(1, 2, 2, 10))
 			c.Dir.Retrier.Start(quiet, nil)
 			for _, full := range []bool{true, false} {
 				c.disk.Change(func(d *simdisk.Condition) { d.Full = full })

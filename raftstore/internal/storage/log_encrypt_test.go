@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
@@ -64,7 +65,7 @@ func logKeys(t *testing.T) *crypt.Keyring {
 
 func TestAfterAStartOnlyTheFirstKeyIsNeeded(t *testing.T) {
 	n := newMember(t, WAL, "", 1024)
-	must(t, errors.Join(n.append(1, 2, 3, 100), n.snapshot(1, 1, "n1"), n.snapshot(1, 2, "n1")))
+	assert.NoError(t, errors.Join(n.append(1, 2, 3, 100), n.snapshot(1, 1, "n1"), n.snapshot(1, 2, "n1")))
 	want := n.contents()
 	for _, keys := range []string{"a", "ba", "b"} {
 		n.keys = keyring(t, keys)

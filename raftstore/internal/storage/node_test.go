@@ -18,6 +18,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
@@ -72,9 +73,9 @@ func keyring(t *testing.T, letters string) *crypt.Keyring {
 		text = fmt.Appendln(text, base64.StdEncoding.EncodeToString(bytes.Repeat([]byte{letter}, 32)))
 	}
 	file := filepath.Join(fastDir(t), "keys")
-	must(t, os.WriteFile(file, text, 0o600))
+	assert.NoError(t, os.WriteFile(file, text, 0o600))
 	keys, err := crypt.ReadKeys(file)
-	must(t, err)
+	assert.NoError(t, err)
 	return keys
 }
 
@@ -110,8 +111,8 @@ func newMember(t *testing.T, kind LogKind, keys string, segmentSize int) *node {
 func (n *node) found() {
 	n.t.Helper()
 	n.t.Cleanup(n.stop)
-	must(n.t, n.restart())
-	must(n.t, errors.Join(n.learnCluster(), n.vote(1), n.append(1, 1, 1, 10), n.Dir.Update((*NodeInfo).Join)))
+	assert.NoError(n.t, n.restart())
+	assert.NoError(n.t, errors.Join(n.learnCluster(), n.vote(1), n.append(1, 1, 1, 10), n.Dir.Update((*NodeInfo).Join)))
 }
 
 func (n *node) restart() (err error) {
@@ -159,19 +160,19 @@ func (n *node) contents() string {
 	info, vote := n.Dir.Info(), n.Files.Votes.rec
 	text := fmt.Appendf(nil, "cluster %q, status %d, vote %d %d %s", info.Cluster, info.Status(), vote.term, vote.voteTerm, vote.candidate)
 	list, err := n.Snapshots.List()
-	must(n.t, err)
+	assert.NoError(n.t, err)
 	next := uint64(1)
 	if len(list) > 0 {
 		meta, state, err := n.Snapshots.Open(list[0].ID)
-		must(n.t, err)
+		assert.NoError(n.t, err)
 		data, err := io.ReadAll(state)
-		must(n.t, errors.Join(err, state.Close()))
+		assert.NoError(n.t, errors.Join(err, state.Close()))
 		text = fmt.Appendf(text, ", snapshot %d/%d %v %x", meta.Term, meta.Index, meta.Configuration, crc32.ChecksumIEEE(data))
 		next = meta.Index + 1
 	}
 	for last := extent(n.Log).last; next <= last; next++ {
 		var l raft.Log
-		must(n.t, n.Log.GetLog(next, &l))
+		assert.NoError(n.t, n.Log.GetLog(next, &l))
 		text = fmt.Appendf(text, ", %d/%d %d %x", l.Term, l.Index, l.Type, crc32.ChecksumIEEE(l.Data))
 	}
 	return string(text)
@@ -189,7 +190,7 @@ type image map[string][]byte
 func (n *node) image() image {
 	n.t.Helper()
 	files := make(image)
-	must(n.t, filepath.WalkDir(n.path(), func(path string, e fs.DirEntry, err error) error {
+	assert.NoError(n.t, filepath.WalkDir(n.path(), func(path string, e fs.DirEntry, err error) error {
 		if err == nil && !e.IsDir() && e.Name() != lockFile {
 			files[path], err = os.ReadFile(path)
 		}
@@ -209,12 +210,12 @@ func (n *node) replace(current, files image) {
 	n.t.Helper()
 	for path := range current {
 		if _, wanted := files[path]; !wanted {
-			must(n.t, os.Remove(path))
+			assert.NoError(n.t, os.Remove(path))
 		}
 	}
 	for path, data := range files {
 		if old, exists := current[path]; !exists || !bytes.Equal(old, data) {
-			must(n.t, os.WriteFile(path, data, 0o600))
+			assert.NoError(n.t, os.WriteFile(path, data, 0o600))
 		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simdisk"
 )
 
@@ -76,7 +77,7 @@ func (c *crashingNode) outcomesDuring(s step) (all []fstest.MapFS) {
 		defer mu.Unlock()
 		all = append(all, c.outcomes()...)
 	}
-	must(c.t, c.do(s))
+	assert.NoError(c.t, c.do(s))
 	c.watch = nil
 	return all
 }
@@ -91,13 +92,13 @@ func (c *crashingNode) wantFrom(outcomes []fstest.MapFS, when string, allowed ..
 		}
 		dir := fastDir(c.t)
 		c.t.Cleanup(durable.Mount(dir, plainDisk{1024}))
-		must(c.t, os.CopyFS(dir, files))
+		assert.NoError(c.t, os.CopyFS(dir, files))
 		n := &node{t: c.t, path: func() string { return filepath.Join(dir, "n1") }, kind: c.kind, keys: c.keys}
 		c.t.Cleanup(n.stop)
 		n.wantAfterRestart(when, allowed...)
 		n.stop()
 		n.wantNoPlainText(when)
-		must(c.t, os.RemoveAll(dir))
+		assert.NoError(c.t, os.RemoveAll(dir))
 	}
 }
 
@@ -150,16 +151,16 @@ func failEachSync(t *testing.T, kind LogKind, before fstest.MapFS, s step) (afte
 	for at, more := 0, true; more; at++ {
 		synctest.Test(t, func(t *testing.T) {
 			c := newCrashingNode(t, kind, 0, 1024)
-			must(t, errors.Join(os.CopyFS(c.disk.Dir(), before), c.disk.Flush()))
+			assert.NoError(t, errors.Join(os.CopyFS(c.disk.Dir(), before), c.disk.Flush()))
 			if before != nil && !converts { // otherwise, the step starts the node
-				must(t, c.restart())
+				assert.NoError(t, c.restart())
 			}
 			c.trap.Set(at, c.disk.FailNextSync)
 			err := c.do(s)
 			failed := c.trap.Sprung()
 			switch when := fmt.Sprintf("%s, whose sync of %s has failed", s.name, failed); {
 			case failed == "":
-				must(t, err)
+				assert.NoError(t, err)
 				want, after = c.contents(), c.outcomes()[0]
 				more = at == 0
 			case err == nil && (failed == "/" || failed == "/n1"): // a later sync would hide that the changes had no order
@@ -207,17 +208,17 @@ func TestAStartSyncsWhatAKilledProcessHasWritten(t *testing.T) {
 		{format1Votes, (*node).startInFormat1, func(n *node) error { return n.vote(1) }},
 	} {
 		c := newCrashingNode(t, WAL, 0, 1024)
-		must(t, test.start(c.node))
+		assert.NoError(t, test.start(c.node))
 		c.watch = func(path string) {
 			if strings.HasSuffix(path, test.last) {
-				must(t, c.disk.Kill())
+				assert.NoError(t, c.disk.Kill())
 			}
 		}
 		if test.write(c.node) == nil {
 			t.Fatalf("the write has succeeded without a sync of %s", test.last)
 		}
 		c.watch = nil
-		must(t, c.restart())
+		assert.NoError(t, c.restart())
 		c.wantFrom(c.outcomes()[:1], "a kill during the sync of "+test.last, c.contents())
 	}
 }
@@ -231,7 +232,7 @@ func TestTheOldLogStaysUntilAConversionIsDurable(t *testing.T) {
 		c.kind = Bolt
 		c.watch = func(string) {
 			if info, _ := os.ReadFile(filepath.Join(c.path(), metaFile)); bytes.Contains(info, []byte(Bolt)) {
-				must(t, c.disk.Kill())
+				assert.NoError(t, c.disk.Kill())
 			}
 		}
 		if c.restart() == nil {
@@ -245,7 +246,7 @@ func TestAPowerFailureDuringARepairLeavesNoMemberWithPartOfItsData(t *testing.T)
 	synctest.Test(t, func(t *testing.T) {
 		c := newCrashingNode(t, WAL, 0, 1024)
 		c.found()
-		must(t, errors.Join(c.snapshot(1, 1, "n1"), c.Log.DeleteRange(1, 1), c.append(1, 2, 2, 10)))
+		assert.NoError(t, errors.Join(c.snapshot(1, 1, "n1"), c.Log.DeleteRange(1, 1), c.append(1, 2, 2, 10)))
 		before := c.contents()
 		c.stop()
 		during := c.outcomesDuring(step{run: func(n *node) error { return EmptyDir(n.path(), "n1") }})
@@ -262,18 +263,18 @@ func TestATornWriteWithLookalikesIsNeitherDamageNorALaterEntry(t *testing.T) {
 	c.found()
 	want := c.contents()
 	tail, err := filepath.Rel(c.disk.Dir(), c.tail())
-	must(t, err)
+	assert.NoError(t, err)
 	var synced fstest.MapFS // before the latest sync
 	c.watch = func(string) { synced = c.outcomes()[0] }
-	must(t, c.Log.StoreLog(&raft.Log{Index: 2, Term: 1, Data: command}))
+	assert.NoError(t, c.Log.StoreLog(&raft.Log{Index: 2, Term: 1, Data: command}))
 	copy(synced[tail].Data[sectorSize:], c.image()[c.tail()][sectorSize:])
 
 	c.stop()
-	must(t, errors.Join(c.disk.Replace(), os.CopyFS(c.disk.Dir(), synced), c.disk.Flush()))
+	assert.NoError(t, errors.Join(c.disk.Replace(), os.CopyFS(c.disk.Dir(), synced), c.disk.Flush()))
 	for range 2 {
 		c.wantAfterRestart("after the torn write", want)
 	}
-	must(t, c.append(1, 2, 2, 10))
+	assert.NoError(t, c.append(1, 2, 2, 10))
 	if rest := synced[tail].Data[sectorSize:]; !bytes.Equal(rest, zeros[:len(rest)]) {
 		t.Error("a power failure can leave the lookalikes behind the next append, where they pass for entries")
 	}
@@ -284,17 +285,17 @@ func TestNoBoltTransactionBuildsOnWhatAFailedOneHasLeftUnsynced(t *testing.T) {
 	for _, full := range []bool{false, true} {
 		c := newCrashingNode(t, WAL, 0, 1024)
 		f, err := os.Create(filepath.Join(c.disk.Dir(), "file"))
-		must(t, err)
+		assert.NoError(t, err)
 		_, err = durable.WriteAt(f, []byte("meta"), 0)
 		c.disk.FailNextSync()
 		_ = durable.Sync(f)
-		must(t, errors.Join(err, f.Close()))
+		assert.NoError(t, errors.Join(err, f.Close()))
 		commits := boltCommits{path: f.Name(), synced: true}
 		c.disk.Change(func(d *simdisk.Condition) { d.Full = full })
 		_ = commits.run(func() error { return syscall.EIO })
 		if full {
 			c.disk.Change(func(d *simdisk.Condition) { d.Full = false })
-			must(t, commits.run(func() error { return nil }))
+			assert.NoError(t, commits.run(func() error { return nil }))
 		}
 		if got, err := c.outcomes()[0].ReadFile("file"); string(got) != "meta" {
 			t.Errorf("a power failure leaves %q, %v; the disk was full for a while: %t", got, err, full)
@@ -310,7 +311,7 @@ func TestTheLogIsNotEncryptedInPlace(t *testing.T) {
 		c.keys = keyring(t, "a")
 		c.watch = func(path string) {
 			if _, err := os.Stat(c.disk.Dir() + path); err != nil {
-				must(t, c.disk.Kill())
+				assert.NoError(t, c.disk.Kill())
 			}
 		}
 		if c.restart() == nil {

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/diskfault"
 )
 
@@ -27,20 +28,20 @@ func TestARepairSucceedsOnAFullDisk(t *testing.T) {
 		want := n.contents()
 		n.stop()
 		if name == "damaged" {
-			must(t, os.Truncate(filepath.Join(dir, metaFile), 9))
+			assert.NoError(t, os.Truncate(filepath.Join(dir, metaFile), 9))
 		}
 		if err := os.WriteFile(ballast, make([]byte, 8<<20), 0o600); !errors.Is(err, syscall.ENOSPC) {
 			t.Fatalf("the disk is not full: %v", err)
 		}
-		must(t, EmptyDir(dir, "n1"))
+		assert.NoError(t, EmptyDir(dir, "n1"))
 		if kind == Bolt {
-			must(t, os.Remove(ballast))
+			assert.NoError(t, os.Remove(ballast))
 		}
 		if name == "damaged" {
 			n.wantAfterRestart(name, fmt.Sprintf(`cluster "", status %d, vote 0 0 `, Empty))
 		} else {
 			n.wantAfterRestart(name, fmt.Sprintf(`cluster "c", status %d, vote 0 0 `, DataLost))
-			must(t, os.RemoveAll(ballast))
+			assert.NoError(t, os.RemoveAll(ballast))
 			n.wantCopies(dir, want)
 		}
 		n.stop()
@@ -53,9 +54,9 @@ func TestARepairThatCannotBeginLeavesNothingBehind(t *testing.T) {
 		return
 	}
 	for _, name := range []string{lockFile, metaFile, votesFile} {
-		must(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
+		assert.NoError(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
 	}
-	must(t, syscall.Mount("none", dir, "", syscall.MS_REMOUNT, "nr_inodes=5")) // enough for the directory, but not for its first file
+	assert.NoError(t, syscall.Mount("none", dir, "", syscall.MS_REMOUNT, "nr_inodes=5")) // enough for the directory, but not for its first file
 	if err := EmptyDir(dir, "n1"); !isFull(err) || hasEntry(dir, partialCopy) || !hasData(dir) {
 		t.Errorf("got %v, want a full disk and an unchanged directory", err)
 	}

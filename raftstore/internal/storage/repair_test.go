@@ -12,6 +12,8 @@ import (
 	"testing"
 	"testing/fstest"
 	"testing/synctest"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // wantCopies starts a node on each copy in a directory, and compares their contents.
@@ -33,10 +35,10 @@ func TestEachRepairKeepsTheDataInACopyOfItsOwn(t *testing.T) {
 		n := newMember(t, kind, "a", 1024)
 		var want []string
 		for i := range 11 {
-			must(t, errors.Join(n.snapshot(1, 1, "n1"), n.append(1, 2, 2, 10+i)))
+			assert.NoError(t, errors.Join(n.snapshot(1, 1, "n1"), n.append(1, 2, 2, 10+i)))
 			want = append(want, n.contents())
 			n.stop()
-			must(t, errors.Join(EmptyDir(n.path(), "n1"), EmptyDir(n.path(), "n1"))) // the second has nothing to keep
+			assert.NoError(t, errors.Join(EmptyDir(n.path(), "n1"), EmptyDir(n.path(), "n1"))) // the second has nothing to keep
 			n.found()
 		}
 		n.wantCopies(n.path(), want...)
@@ -47,12 +49,12 @@ func TestARepairThatIsInterruptedAnywhereLosesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCrashingNode(t, WAL, 0, 1024)
 		c.found()
-		must(t, errors.Join(c.snapshot(1, 1, "n1"), c.Log.DeleteRange(1, 1), c.append(1, 2, 2, 10)))
+		assert.NoError(t, errors.Join(c.snapshot(1, 1, "n1"), c.Log.DeleteRange(1, 1), c.append(1, 2, 2, 10)))
 		want := c.contents()
 		c.stop()
 		var synced []fstest.MapFS
 		c.watch = func(string) { synced = append(synced, c.outcomes()[0]) }
-		must(t, EmptyDir(c.path(), "n1"))
+		assert.NoError(t, EmptyDir(c.path(), "n1"))
 		c.watch = nil
 		prepared := func(files fstest.MapFS) bool { return files["n1/"+partialCopy+"/node.json"] != nil }
 		if i := slices.IndexFunc(synced, prepared); i < 0 || synced[i]["n1/votes.db"] == nil {
@@ -63,7 +65,7 @@ func TestARepairThatIsInterruptedAnywhereLosesNothing(t *testing.T) {
 		}
 		for i, files := range append(synced, c.outcomes()[0]) {
 			dir := fastDir(t)
-			must(t, os.CopyFS(dir, files))
+			assert.NoError(t, os.CopyFS(dir, files))
 			n := &node{t: t, path: func() string { return filepath.Join(dir, "n1") }, kind: WAL, keys: c.keys}
 			if tool, err := OpenStopped(n.path(), "", quiet); err == nil {
 				if tool.Files.missing && hasData(n.path()) {
@@ -75,7 +77,7 @@ func TestARepairThatIsInterruptedAnywhereLosesNothing(t *testing.T) {
 			untouched := n.contents() == want
 			n.stop()
 			if untouched {
-				must(t, EmptyDir(n.path(), "n1"))
+				assert.NoError(t, EmptyDir(n.path(), "n1"))
 			}
 			n.wantCopies(n.path(), want)
 		}
@@ -87,9 +89,9 @@ func TestARepairAsRootLeavesEverythingToTheNodesUser(t *testing.T) {
 	for _, owned := range []string{".", lockFile} {
 		dir := fastDir(t)
 		votes := filepath.Join(dir, votesFile)
-		must(t, errors.Join(os.WriteFile(votes, nil, 0o600), os.WriteFile(filepath.Join(dir, lockFile), nil, 0o600)))
-		must(t, errors.Join(os.Chown(votes, owner, -1), os.Chown(filepath.Join(dir, owned), owner, -1), EmptyDir(dir, "n1")))
-		must(t, filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {
+		assert.NoError(t, errors.Join(os.WriteFile(votes, nil, 0o600), os.WriteFile(filepath.Join(dir, lockFile), nil, 0o600)))
+		assert.NoError(t, errors.Join(os.Chown(votes, owner, -1), os.Chown(filepath.Join(dir, owned), owner, -1), EmptyDir(dir, "n1")))
+		assert.NoError(t, filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {
 			if err == nil && path != dir && info.Sys().(*syscall.Stat_t).Uid != uint32(owner) {
 				t.Errorf("%s does not belong to the owner of %q", path, owned)
 			}
@@ -104,33 +106,33 @@ func TestARepairRefusesAPathThatMissesTheDataDirectory(t *testing.T) {
 	n.found()
 	want := n.contents()
 	n.stop()
-	must(t, EmptyDir(dir, "n1"))
+	assert.NoError(t, EmptyDir(dir, "n1"))
 	n.found()
 	n.stop()
 	config := t.TempDir()
-	must(t, os.WriteFile(config+"/node.conf", nil, 0o600))
+	assert.NoError(t, os.WriteFile(config+"/node.conf", nil, 0o600))
 	for _, slip := range []string{config, filepath.Dir(dir), dir + "/snapshots", dir + "/set-aside-1/."} {
 		if err := EmptyDir(slip, "n1"); err == nil || hasEntry(slip, lockFile) {
 			t.Errorf("%s: got %v, want a refusal that leaves no file", slip, err)
 		}
 	}
 	n.wantCopies(dir, want)
-	must(t, errors.Join(os.Remove(dir+"/node.json"), os.Remove(dir+"/votes.db"), EmptyDir(dir, "n1"), EmptyDir(t.TempDir(), "n1")))
+	assert.NoError(t, errors.Join(os.Remove(dir+"/node.json"), os.Remove(dir+"/votes.db"), EmptyDir(dir, "n1"), EmptyDir(t.TempDir(), "n1")))
 }
 
 func TestARepeatedRepairOverwritesNothing(t *testing.T) {
 	t.Chdir(t.TempDir())
 	repair := func(want map[string]string) {
 		t.Helper()
-		must(t, errors.Join(os.WriteFile(votesFile, []byte("votes"), 0o600), EmptyDir(".", "n1")))
+		assert.NoError(t, errors.Join(os.WriteFile(votesFile, []byte("votes"), 0o600), EmptyDir(".", "n1")))
 		for path, want := range want {
 			if got, err := os.ReadFile(path); string(got) != want {
 				t.Errorf("%s has %q, %v, want %q", path, got, err, want)
 			}
 		}
 	}
-	must(t, os.CopyFS(".", fstest.MapFS{partialCopy + "/votes.db": {Data: []byte("first")}, "log.db.mark": {Data: []byte("mark")}}))
-	must(t, os.WriteFile(partialCopy+"/node.json", []byte("old"), 0o600))
+	assert.NoError(t, os.CopyFS(".", fstest.MapFS{partialCopy + "/votes.db": {Data: []byte("first")}, "log.db.mark": {Data: []byte("mark")}}))
+	assert.NoError(t, os.WriteFile(partialCopy+"/node.json", []byte("old"), 0o600))
 	if copies, _ := SetAsideCopies("."); len(copies) > 0 {
 		t.Errorf("%v is offered as a copy, although it has only a part of the data", copies)
 	}
@@ -139,10 +141,10 @@ func TestARepeatedRepairOverwritesNothing(t *testing.T) {
 		"set-aside-1/votes.db.later": "votes", "set-aside-1/log.db.mark": "mark",
 	})
 
-	must(t, errors.Join(os.Mkdir(partialCopy, 0o700), os.Link(metaFile, partialCopy+"/node.json")))
+	assert.NoError(t, errors.Join(os.Mkdir(partialCopy, 0o700), os.Link(metaFile, partialCopy+"/node.json")))
 	meta, err := os.ReadFile(metaFile)
-	must(t, err)
+	assert.NoError(t, err)
 	repair(nil)
-	must(t, os.Truncate(metaFile, 0))
+	assert.NoError(t, os.Truncate(metaFile, 0))
 	repair(map[string]string{"set-aside-2/node.json": string(meta)})
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
@@ -72,10 +73,10 @@ func TestTheLaterOfTwoSnapshotsOfAnEntryCounts(t *testing.T) {
 		n.stop()
 		synctest.Test(t, func(t *testing.T) {
 			time.Sleep(clock)
-			must(t, n.restart())
+			assert.NoError(t, n.restart())
 			defer n.stop()
 			member := fmt.Sprint("member", i)
-			must(t, n.snapshot(1, 1, raft.ServerID(member)))
+			assert.NoError(t, n.snapshot(1, 1, raft.ServerID(member)))
 			if got := n.contents(); !strings.Contains(got, member) {
 				t.Errorf("the node has %s, want the snapshot with %s", got, member)
 			}
@@ -86,17 +87,17 @@ func TestTheLaterOfTwoSnapshotsOfAnEntryCounts(t *testing.T) {
 func TestADescriptionThatIsDamagedWhileTheNodeRunsIsNotBelieved(t *testing.T) {
 	n := newMember(t, WAL, "", 1024)
 	n.Snapshots.retain = 1
-	must(t, n.snapshot(1, 1, "n1"))
+	assert.NoError(t, n.snapshot(1, 1, "n1"))
 	ids, err := n.Snapshots.ids()
-	must(t, err)
+	assert.NoError(t, err)
 	path := filepath.Join(n.Snapshots.dir, ids[0], description)
 	for _, change := range [][2]string{{`"n1"`, `"n3"`}, {`"Term":1`, `"Term":3`}} {
-		must(t, os.WriteFile(path, bytes.Replace(n.image()[path], []byte(change[0]), []byte(change[1]), 1), 0o600))
+		assert.NoError(t, os.WriteFile(path, bytes.Replace(n.image()[path], []byte(change[0]), []byte(change[1]), 1), 0o600))
 		if meta, _, err := n.Snapshots.Open(ids[0]); err == nil {
 			t.Errorf("Open returned %+v", meta)
 		}
 	}
-	must(t, errors.Join(n.snapshot(1, 2, "n1"), n.restart()))
+	assert.NoError(t, errors.Join(n.snapshot(1, 2, "n1"), n.restart()))
 }
 
 // The state contains secrets, and the operator may have created the data directory for everyone to read.
@@ -122,14 +123,14 @@ func writeSomeState(w io.Writer) error {
 
 func TestASnapshotThatArrivesDamagedReplacesNothing(t *testing.T) {
 	n := newMember(t, WAL, "", 1024)
-	must(t, n.snapshot(1, 1, "n1"))
+	assert.NoError(t, n.snapshot(1, 1, "n1"))
 	want := n.contents()
 	var b strings.Builder
-	must(t, format.WriteSnapshot(&b, &format.Metadata{Cluster: "c"}, writeSomeState))
+	assert.NoError(t, format.WriteSnapshot(&b, &format.Metadata{Cluster: "c"}, writeSomeState))
 	whole := b.String()
 	for _, stream := range []string{"", whole[:30], whole[:len(whole)-1], strings.Replace(whole, "state", "stale", 1)} {
 		sink, err := n.Snapshots.Create(1, 9, 1, raft.Configuration{}, 1, nil)
-		must(t, err)
+		assert.NoError(t, err)
 		_, err = io.WriteString(sink, stream)
 		if err = errors.Join(err, sink.Close()); !errors.Is(err, errs.ErrBadSnapshot) {
 			t.Errorf("%q: got %v, want ErrBadSnapshot", stream, err)
@@ -143,7 +144,7 @@ func TestALargeSnapshotFailsIfAnyOfItsSyncsHas(t *testing.T) {
 	c := newCrashingNode(t, WAL, 0, 1024)
 	c.found()
 	sink, err := c.Snapshots.Create(1, 1, 1, raft.Configuration{}, 1, nil)
-	must(t, err)
+	assert.NoError(t, err)
 	c.disk.FailNextSync()
 	writeErr := format.WriteSnapshot(sink, nil, func(w io.Writer) error {
 		_, err := w.Write(make([]byte, syncEvery))
@@ -157,9 +158,9 @@ func TestALargeSnapshotFailsIfAnyOfItsSyncsHas(t *testing.T) {
 // Earlier releases can leave a description without a checksum.
 func TestADescriptionMustMatchTheNameOfItsSnapshot(t *testing.T) {
 	n := newMember(t, WAL, "", 1024)
-	must(t, n.snapshot(1, 1, "n1"))
+	assert.NoError(t, n.snapshot(1, 1, "n1"))
 	dir := filepath.Join(n.Snapshots.dir, *n.Snapshots.latest.Load())
-	must(t, errors.Join(os.Remove(filepath.Join(dir, descriptionSum)), n.restart()))
+	assert.NoError(t, errors.Join(os.Remove(filepath.Join(dir, descriptionSum)), n.restart()))
 	files, path := n.image(), filepath.Join(dir, description)
 	for _, field := range []string{`"ID":"`, `"Term":`, `"Index":`} {
 		n.load(files.with(path, bytes.Replace(files[path], []byte(field+"1"), []byte(field+"3"), 1)))
@@ -171,25 +172,25 @@ func TestADescriptionMustMatchTheNameOfItsSnapshot(t *testing.T) {
 
 func TestRaftNeverSeesAnOlderSnapshotThanTheLatest(t *testing.T) {
 	n := newMember(t, WAL, "", 1024)
-	must(t, errors.Join(n.snapshot(9, 200, "n1"), n.snapshot(10, 99, "n1"), n.snapshot(10, 100, "n1")))
+	assert.NoError(t, errors.Join(n.snapshot(9, 200, "n1"), n.snapshot(10, 99, "n1"), n.snapshot(10, 100, "n1")))
 	for range 2 {
 		list, err := n.Snapshots.OnlyLatest().List()
 		if err != nil || len(list) != 1 || list[0].Index != 100 {
 			t.Fatalf("got %+v, %v; want only the snapshot at entry 100", list, err)
 		}
 		path := filepath.Join(n.Snapshots.dir, list[0].ID, description)
-		must(t, os.Truncate(path, 1))
+		assert.NoError(t, os.Truncate(path, 1))
 		if list, err := n.Snapshots.OnlyLatest().List(); err == nil {
 			t.Fatalf("while the latest is damaged, List returns %+v", list[0])
 		}
-		must(t, errors.Join(n.snapshot(10, 100, "n1"), n.restart())) // the damaged one is gone
+		assert.NoError(t, errors.Join(n.snapshot(10, 100, "n1"), n.restart())) // the damaged one is gone
 	}
 }
 
 func TestAStartEmptiesOnlyALogThatASnapshotHasReplaced(t *testing.T) {
 	for at, want := range map[format.Position]uint64{{Term: 1, Index: 2}: 3, {Term: 2, Index: 2}: 0, {Term: 1, Index: 4}: 0} {
 		n := newMember(t, WAL, "", 1024)
-		must(t, errors.Join(n.append(1, 2, 3, 10), n.snapshot(at.Term, at.Index, "n1"), n.restart()))
+		assert.NoError(t, errors.Join(n.append(1, 2, 3, 10), n.snapshot(at.Term, at.Index, "n1"), n.restart()))
 		if got := extent(n.Log).last; got != want {
 			t.Errorf("with a snapshot at %+v, the log ends at %d, want %d", at, got, want)
 		}
@@ -199,8 +200,8 @@ func TestAStartEmptiesOnlyALogThatASnapshotHasReplaced(t *testing.T) {
 func TestASnapshotStaysIfItIsClosedAgainOrCanceledLate(t *testing.T) {
 	n := newMember(t, WAL, "", 1024)
 	sink, err := n.Snapshots.Create(1, 1, 1, raft.Configuration{}, 1, nil)
-	must(t, err)
-	must(t, errors.Join(format.WriteSnapshot(sink, nil, writeSomeState), sink.Close(), sink.Close(), sink.Cancel()))
+	assert.NoError(t, err)
+	assert.NoError(t, errors.Join(format.WriteSnapshot(sink, nil, writeSomeState), sink.Close(), sink.Close(), sink.Cancel()))
 	if got := n.contents(); !strings.Contains(got, "snapshot 1/1") {
 		t.Errorf("the node has %s, want the snapshot", got)
 	}

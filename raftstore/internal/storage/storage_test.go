@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 )
 
@@ -123,7 +124,7 @@ func TestLogMovesFromStoreToStore(t *testing.T) {
 	s := open(WAL, false)
 	vote(t, s)
 	fill(t, s, 1, 700)
-	must(t, d.Update((*NodeInfo).Join))
+	assert.NoError(t, d.Update((*NodeInfo).Join))
 	if err := s.Log.DeleteRange(1, 400); err != nil {
 		t.Fatal(err)
 	}

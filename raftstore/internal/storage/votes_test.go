@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // The node stops between raft's two steps. The new term with the old candidate would be a vote that it never cast.
@@ -40,16 +42,16 @@ func TestAVoteCountsOnceItIsSavedAndIsNotReplacedInItsTerm(t *testing.T) {
 			}
 		}
 	}
-	must(t, v.SetUint64([]byte(keyVoteTerm), 2))
+	assert.NoError(t, v.SetUint64([]byte(keyVoteTerm), 2))
 	c.disk.FailNextSync()
 	if v.Set(key, []byte("n2")) == nil {
 		t.Error("the vote has succeeded without a sync")
 	}
 	wantVote("after a failed write", "")
-	must(t, errors.Join(v.Set(key, []byte("n2")), v.Stand(2, []byte("n1"))))
+	assert.NoError(t, errors.Join(v.Set(key, []byte("n2")), v.Stand(2, []byte("n1"))))
 	wantVote("after standing in the same term", "n2")
 
-	must(t, errors.Join(v.SetUint64([]byte(keyTerm), 3), c.restart()))
+	assert.NoError(t, errors.Join(v.SetUint64([]byte(keyTerm), 3), c.restart()))
 	term, _ := c.Files.Votes.GetUint64([]byte(keyTerm))
 	voteTerm, _ := c.Files.Votes.GetUint64([]byte(keyVoteTerm))
 	if candidate, _ := c.Files.Votes.Get(key); term != 3 || voteTerm != 2 || string(candidate) != "n2" {
@@ -72,7 +74,7 @@ func TestADamagedVoteIsNotTakenForNoVote(t *testing.T) {
 
 func TestRaftCanFoundAClusterOnceTheTermIsReset(t *testing.T) {
 	n := newMember(t, WAL, "", 1024)
-	must(t, n.Files.Votes.ResetTerm())
+	assert.NoError(t, n.Files.Votes.ResetTerm())
 	if used, err := raft.HasExistingState(raft.NewInmemStore(), n.Files.Votes, n.Snapshots); used || err != nil {
 		t.Errorf("HasExistingState returns %t, %v", used, err)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/hashicorp/raft-wal/segment"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simdisk"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
@@ -27,7 +28,7 @@ import (
 func lookalikes(t *testing.T) (command []byte) {
 	t.Helper()
 	n := newMember(t, WAL, "", 4096)
-	must(t, errors.Join(n.append(1, 2, 2, 1), n.append(1, 3, 3, 1)))
+	assert.NoError(t, errors.Join(n.append(1, 2, 2, 1), n.append(1, 3, 3, 1)))
 	mark, _ := readMark[tailMark](filepath.Join(n.path(), logPaths[WAL], walMarkFile))
 	return bytes.Repeat(n.image()[n.tail()][mark.Start:mark.End+1], 40)
 }
@@ -41,7 +42,7 @@ func TestATornWriteIsDroppedWhicheverSectorsItLacks(t *testing.T) {
 				old := append(n.image()[tail], zeros[:4096]...)
 				var unsynced image
 				unmount := durable.Mount(tail, watchedDisk{onSync: func() { unsynced = n.image() }})
-				must(t, n.Log.StoreLog(&raft.Log{Index: 2, Term: 1, Data: command}))
+				assert.NoError(t, n.Log.StoreLog(&raft.Log{Index: 2, Term: 1, Data: command}))
 				unmount()
 				with := n.contents()
 				for lost := range 1 << 5 {
@@ -57,7 +58,7 @@ func TestATornWriteIsDroppedWhicheverSectorsItLacks(t *testing.T) {
 					}
 					n.load(unsynced.with(tail, torn))
 					for range 2 {
-						must(t, n.restart())
+						assert.NoError(t, n.restart())
 						if got := n.contents(); got != want {
 							t.Fatalf("without the sectors %05b, the node has\n%s, want\n%s", lost, got, want)
 						}
@@ -65,7 +66,7 @@ func TestATornWriteIsDroppedWhicheverSectorsItLacks(t *testing.T) {
 							t.Fatal("the loss of a write that was never synced counts as lost data")
 						}
 						next := extent(n.Log).last + 1
-						must(t, n.append(2, next, next, 10))
+						assert.NoError(t, n.append(2, next, next, 10))
 						want = n.contents()
 					}
 				}
@@ -97,13 +98,13 @@ func TestLeftoversOfFailedAppendsAreNotDamage(t *testing.T) {
 				if c.Log.StoreLog(&raft.Log{Index: next, Term: 1, Data: command[:dice.IntN(1200)]}) == nil {
 					acknowledged = next
 				}
-				c.trap.Set(1+dice.IntN(12), func() { must(t, simdisk.Faults[dice.IntN(2)].Strike(c.disk)) })
+				c.trap.Set(1+dice.IntN(12), func() { assert.NoError(t, simdisk.Faults[dice.IntN(2)].Strike(c.disk)) })
 				next = extent(c.Log).last + 1
 				if c.append(1, next, next, 10) == nil {
 					acknowledged = next
 				}
 				c.trap.Set(0, nil)
-				must(t, c.restart())
+				assert.NoError(t, c.restart())
 				if last := extent(c.Log).last; last < acknowledged {
 					t.Fatalf("seed %d: the log ends at %d, want at least %d", seed, last, acknowledged)
 				}
@@ -116,7 +117,7 @@ func TestAnAppendTakesOneSync(t *testing.T) {
 	n := newMember(t, WAL, "", 1<<20)
 	syncs := 0
 	defer durable.Mount(filepath.Dir(n.tail()), watchedDisk{onSync: func() { syncs++ }})()
-	must(t, errors.Join(n.append(1, 2, 2, 10), n.append(1, 3, 66, 1000)))
+	assert.NoError(t, errors.Join(n.append(1, 2, 2, 10), n.append(1, 3, 66, 1000)))
 	if syncs != 2 {
 		t.Errorf("two appends took %d syncs", syncs)
 	}
@@ -127,7 +128,7 @@ func TestAnEntryThatRaftWALCouldNotReadIsRefused(t *testing.T) {
 	if err := n.Log.StoreLog(&raft.Log{Index: 2, Term: 1, Data: make([]byte, segment.MaxEntrySize)}); err == nil {
 		t.Error("the entry was stored")
 	}
-	must(t, n.restart())
+	assert.NoError(t, n.restart())
 }
 
 // An earlier release uses the libraries as they are, and leaves the marks alone.
@@ -136,7 +137,7 @@ func TestTheLibrariesAloneCanContinueALog(t *testing.T) {
 		n := newMember(t, kind, "", 1024)
 		for _, last := range []uint64{11, 9, 12} {
 			end := extent(n.Log).last + 9
-			must(t, n.append(1, end-8, end, 10))
+			assert.NoError(t, n.append(1, end-8, end, 10))
 			n.stop()
 			var plain closableLog
 			var err error
@@ -145,11 +146,11 @@ func TestTheLibrariesAloneCanContinueALog(t *testing.T) {
 			} else {
 				plain, err = raftboltdb.NewBoltStore(path)
 			}
-			must(t, err)
+			assert.NoError(t, err)
 			l := entry(last)
 			format.AddChecksum(l)
-			must(t, errors.Join(plain.GetLog(end, new(raft.Log)), plain.DeleteRange(last, end), plain.StoreLog(l), plain.Close()))
-			must(t, n.restart())
+			assert.NoError(t, errors.Join(plain.GetLog(end, new(raft.Log)), plain.DeleteRange(last, end), plain.StoreLog(l), plain.Close()))
+			assert.NoError(t, n.restart())
 			if got := extent(n.Log); got != (logRange{1, last}) {
 				t.Errorf("%s has the entries %v, want 1 to %d", kind, got, last)
 			}
@@ -173,7 +174,7 @@ func TestASegmentIsCreatedEvenIfItCannotBePreallocated(t *testing.T) {
 
 func TestCompactedEntriesOfTheLastSegmentAreGone(t *testing.T) {
 	n := newMember(t, WAL, "", 1024)
-	must(t, errors.Join(n.append(1, 2, 3, 10), n.Log.DeleteRange(1, 2)))
+	assert.NoError(t, errors.Join(n.append(1, 2, 3, 10), n.Log.DeleteRange(1, 2)))
 	if err := n.Log.GetLog(2, new(raft.Log)); !errors.Is(err, raft.ErrLogNotFound) {
 		t.Errorf("got %v, want ErrLogNotFound", err)
 	}
@@ -184,7 +185,7 @@ func TestNothingIsWrittenAfterATruncationWasGivenUp(t *testing.T) {
 	for _, last := range []uint64{1, 2} {
 		c := newCrashingNode(t, WAL, 0, 1024)
 		c.found()
-		must(t, c.append(1, 2, 2, 10))
+		assert.NoError(t, c.append(1, 2, 2, 10))
 		c.disk.FailNextSync()
 		for i, err := range []error{c.Log.DeleteRange(last, last), c.Log.DeleteRange(1, 2), c.append(1, 3, 3, 10)} {
 			if !errors.Is(err, syscall.EIO) {
@@ -233,7 +234,7 @@ func TestWritesWaitForARotationAndFailWithIt(t *testing.T) {
 			c := newCrashingNode(t, WAL, 0, 1024)
 			c.found()
 			c.disk.Change(func(d *simdisk.Condition) { d.Latency = time.Second })
-			must(t, c.append(1, 2, 2, 2000))
+			assert.NoError(t, c.append(1, 2, 2, 2000))
 			synctest.Wait()
 			c.disk.FailNextSync()
 			if err := write(c.node); !errors.Is(err, syscall.EIO) {

@@ -13,6 +13,8 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // These tests hold with any version of raft and either build tag. `make test-newer` runs them with both tags.
@@ -21,18 +23,11 @@ import (
 func startOver(t *testing.T) {
 	t.Helper()
 	_, err := gometrics.NewGlobal(&gometrics.Config{}, &gometrics.BlackholeSink{})
-	must(t, err)
+	assert.NoError(t, err)
 	_, err = direct.NewGlobal(&direct.Config{}, &direct.BlackholeSink{})
-	must(t, err)
+	assert.NoError(t, err)
 	reachesSink.Store(nil)
 	raftMetrics = sync.OnceValues(installForThisRaft)
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // oneGlobalSink reports whether the build tag makes compat an alias of hashicorp/go-metrics.
@@ -41,13 +36,13 @@ func oneGlobalSink() bool { return any(gometrics.Default()) == any(direct.Defaul
 func installDirect(t *testing.T) {
 	t.Helper()
 	_, err := direct.NewGlobal(&direct.Config{FilterDefault: true, TimerGranularity: time.Millisecond}, &direct.BlackholeSink{})
-	must(t, err)
+	assert.NoError(t, err)
 }
 
 func installCompat(t *testing.T) {
 	t.Helper()
 	_, err := gometrics.NewGlobal(&gometrics.Config{FilterDefault: true, TimerGranularity: time.Millisecond}, &gometrics.BlackholeSink{})
-	must(t, err)
+	assert.NoError(t, err)
 }
 
 // commitOneCommand runs a real raft of one node.
@@ -59,18 +54,18 @@ func commitOneCommand(t *testing.T) {
 		store := raft.NewInmemStore()
 		address, transport := raft.NewInmemTransport("")
 		r, err := raft.NewRaft(cfg, &raft.MockFSM{}, store, store, raft.NewInmemSnapshotStore(), transport)
-		must(t, err)
-		defer func() { must(t, r.Shutdown().Error()) }()
-		must(t, r.BootstrapCluster(raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: address}}}).Error())
+		assert.NoError(t, err)
+		defer func() { assert.NoError(t, r.Shutdown().Error()) }()
+		assert.NoError(t, r.BootstrapCluster(raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: address}}}).Error())
 		<-r.LeaderCh()
-		must(t, r.Apply([]byte("x"), 0).Error())
+		assert.NoError(t, r.Apply([]byte("x"), 0).Error())
 	})
 }
 
 func gather(t *testing.T, reg prometheus.Gatherer) map[string]*dto.Metric {
 	t.Helper()
 	families, err := reg.Gather()
-	must(t, err)
+	assert.NoError(t, err)
 	byName := make(map[string]*dto.Metric)
 	for _, family := range families {
 		byName[family.GetName()] = family.GetMetric()[0]
@@ -81,7 +76,7 @@ func gather(t *testing.T, reg prometheus.Gatherer) map[string]*dto.Metric {
 func TestRaftsMetricsAppear(t *testing.T) {
 	startOver(t)
 	reg := prometheus.NewRegistry()
-	must(t, RegisterRaftMetrics(reg))
+	assert.NoError(t, RegisterRaftMetrics(reg))
 	commitOneCommand(t)
 	got := gather(t, reg)
 	for _, name := range []string{"apply", "state_leader", "commitTime", "commitNumLogs", "leader_dispatchLog", "fsm_apply"} {
@@ -112,7 +107,7 @@ func TestALossIsReportedExactlyIfRaftsMetricsVanish(t *testing.T) {
 				t.Errorf("nobody has asked for metrics, but the program is told that %s", lost)
 			}
 			reg := prometheus.NewRegistry()
-			must(t, RegisterRaftMetrics(reg))
+			assert.NoError(t, RegisterRaftMetrics(reg))
 			program.after(t)
 			commitOneCommand(t)
 			vanished := gather(t, reg)["ha_dispatcher_raft_apply"] == nil
@@ -129,7 +124,7 @@ func TestOnlyTheSinkBehindCompatIsTakenFromAProgram(t *testing.T) {
 		installDirect(t)
 		own := direct.Default()
 		_, err := installSink(bypassed)
-		must(t, err)
+		assert.NoError(t, err)
 		kept := direct.Default() == own
 		if kept == oneGlobalSink() {
 			t.Errorf("raft bypasses compat: %v; the program keeps its sink: %v, want the opposite", bypassed, kept)
@@ -144,7 +139,7 @@ func TestAnUnusedSinkIsLeftAloneIfRaftUsesCompat(t *testing.T) {
 	startOver(t)
 	unused := direct.Default()
 	_, err := installSink(false)
-	must(t, err)
+	assert.NoError(t, err)
 	if taken := direct.Default() != unused; taken != oneGlobalSink() {
 		t.Errorf("the sink of hashicorp/go-metrics was taken: %v, want the opposite", taken)
 	}
@@ -153,9 +148,9 @@ func TestAnUnusedSinkIsLeftAloneIfRaftUsesCompat(t *testing.T) {
 func TestMetricsThatBypassCompatAppear(t *testing.T) {
 	startOver(t)
 	k, err := installSink(true)
-	must(t, err)
+	assert.NoError(t, err)
 	reg := prometheus.NewRegistry()
-	must(t, reg.Register(k))
+	assert.NoError(t, reg.Register(k))
 	synctest.Test(t, func(*testing.T) {
 		peer := []direct.Label{{Name: "peer_id", Value: "n2"}}
 		direct.IncrCounterWithLabels([]string{"raft", "counter"}, 1, peer)

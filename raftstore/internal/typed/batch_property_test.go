@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // Batches overlap, arrive out of order, repeat keys, fail and set timers that are already due.
@@ -27,7 +29,7 @@ func TestGroupingChangesNeitherAnswersNorState(t *testing.T) {
 			}
 			return apply(state, command)
 		}
-		must(m.Apply(1, []byte(SwitchEntry)))
+		assert.Must(m.Apply(1, []byte(SwitchEntry)))
 		return m
 	}
 	draft := rapid.Custom(func(t *rapid.T) Draft {
@@ -39,8 +41,8 @@ func TestGroupingChangesNeitherAnswersNorState(t *testing.T) {
 		for index := range uint64(8) {
 			apply := func(m *Machine, head EntryHead, drafts []Draft) [][]byte {
 				entry := m.EncodeBatch(head, KeyLimits{MaxKeys: 2}, true, len(drafts), func(i int) *Draft { return &drafts[i] })
-				answers, _, err := m.AppendAnswers(nil, must(m.Apply(index+2, m.Stamp(entry, true, 0))), len(drafts))
-				return must(answers, err)
+				answers, _, err := m.AppendAnswers(nil, assert.Must(m.Apply(index+2, m.Stamp(entry, true, 0))), len(drafts))
+				return assert.Must(answers, err)
 			}
 			drafts := rapid.SliceOfN(draft, 1, 6).Draw(t, "commands")
 			head := EntryHead{Writer: "w", Number: rapid.Uint64Range(1, 20).Draw(t, "number")}
@@ -50,9 +52,9 @@ func TestGroupingChangesNeitherAnswersNorState(t *testing.T) {
 			for one := range slices.Chunk(drafts, 1) {
 				want = append(want, apply(apart, head, one)...)
 				head.Number++
-				must(0, apart.Restore(bytes.NewReader(must(apart.Snapshot()))))
+				assert.Must(0, apart.Restore(bytes.NewReader(assert.Must(apart.Snapshot()))))
 			}
-			if a, b := must(together.Snapshot()), must(apart.Snapshot()); !reflect.DeepEqual(got, want) || !bytes.Equal(a, b) {
+			if a, b := assert.Must(together.Snapshot()), assert.Must(apart.Snapshot()); !reflect.DeepEqual(got, want) || !bytes.Equal(a, b) {
 				t.Fatalf("together: %q and %s\napart: %q and %s", got, a, want, b)
 			}
 		}
@@ -70,7 +72,7 @@ func TestASlowBatchLetsReadersIn(t *testing.T) {
 		go s.Apply(2, s.announcing(s.batchOf(1, 9)))
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		wantError(t, "a wait for the second command", s.Wait(ctx, func(last any) bool { return *last.(*int) >= 2 }), nil)
+		assert.ErrorIs(t, "a wait for the second command", s.Wait(ctx, func(last any) bool { return *last.(*int) >= 2 }), nil)
 		if turns := s.Stats.Turns.Load(); turns < 2 {
 			t.Errorf("the batch has shown progress %d times", turns)
 		}
@@ -95,13 +97,13 @@ func TestResultsOfOtherTypesAreDescribedOncePerBatch(t *testing.T) {
 		t.Errorf("%q has %d descriptions", out, n)
 	}
 	answers, _, err := writer.AppendAnswers(nil, out, 3)
-	wantError(t, "the answers", err, nil)
+	assert.ErrorIs(t, "the answers", err, nil)
 	var last int
-	if err := writer.DecodeResult(nil, new(must(DecodeAnswer(answers[2]))), &last); err != nil || last != 6 {
+	if err := writer.DecodeResult(nil, new(assert.Must(DecodeAnswer(answers[2]))), &last); err != nil || last != 6 {
 		t.Errorf("the last result is %d, %v", last, err)
 	}
 	_, _, err = writer.AppendAnswers(nil, out[:len(out)-1], 3)
-	wantError(t, "an answer that is cut off", err, errIncompleteAnswer)
+	assert.ErrorIs(t, "an answer that is cut off", err, errIncompleteAnswer)
 }
 
 func TestLargeResultsAreCopiedOnceAndOnlyIfSomebodyWaits(t *testing.T) {

@@ -7,6 +7,8 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // summing is a machine in format 2 that adds numbers up.
@@ -42,7 +44,7 @@ func (s *summing) single(writer string, number uint64, key, command string) []by
 
 func (s *summing) inFormat1(writer string, number uint64, key string, command any) []byte {
 	var draft Draft
-	wantError(s.t, "encode", s.Encode(&draft, command, key), nil)
+	assert.ErrorIs(s.t, "encode", s.Encode(&draft, command, key), nil)
 	s.PrepareFormat1(&draft, command, writer, oneKey)
 	return draft.EncodeFormat1(EntryHead{Writer: writer, Number: number}, oneKey)
 }
@@ -74,7 +76,7 @@ func (s *summing) want(data []byte, want string) {
 	answers, _, err := s.AppendAnswers(nil, s.apply(data), Count(data))
 	var got []string
 	for _, answer := range answers {
-		a := must(DecodeAnswer(answer))
+		a := assert.Must(DecodeAnswer(answer))
 		got = append(got, map[bool]string{true: "?", false: string(a.Result)}[a.Undescribed])
 	}
 	if err != nil || strings.Join(got, " ") != want {
@@ -170,7 +172,7 @@ func TestKeysFromBeforeTheSwitchAreConvertedLater(t *testing.T) {
 	}
 	var got listed
 	answers, _, err := s.AppendAnswers(nil, s.apply(s.announcing(s.single("w", 0, "k", `{"Listed":true}`))), 1)
-	if err = cmp.Or(err, s.DecodeResult(nil, new(must(DecodeAnswer(answers[0]))), &got)); err != nil || !got.Listed {
+	if err = cmp.Or(err, s.DecodeResult(nil, new(assert.Must(DecodeAnswer(answers[0]))), &got)); err != nil || !got.Listed {
 		t.Errorf("a retry gets %+v, %v", got, err)
 	}
 }

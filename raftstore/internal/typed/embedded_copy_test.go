@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/embedded"
 )
 
@@ -29,7 +30,7 @@ func (d *diary) PrepareRestore(snapshot []byte, now time.Time) ([]byte, error) {
 
 func TestACopyDoesNotApplyEntriesToTheOriginalsEmbeddedMachine(t *testing.T) {
 	d := &diary{notebook: notebook{version: 2}}
-	wantError(t, "apply", commit(newTally(d).Empty(stoppedClock{}), 1, WrapEmbedded([]byte("x"))), nil)
+	assert.ErrorIs(t, "apply", commit(newTally(d).Empty(stoppedClock{}), 1, WrapEmbedded([]byte("x"))), nil)
 	if d.latest.Index != 0 {
 		t.Errorf("the original has applied %+v", d.latest)
 	}
@@ -52,7 +53,7 @@ func TestAnEmbeddedMachineIsRestoredAtTheWallClockTime(t *testing.T) {
 	d, now := &diary{notebook: notebook{version: 2}}, time.Unix(1_700_000_000, 0)
 	m := newTally(d)
 	m.cfg.WallClock = func() time.Time { return now }
-	must(m.PrepareRestore(false, 0, bytes.NewReader(must(withNote(t).Snapshot()))))
+	assert.Must(m.PrepareRestore(false, 0, bytes.NewReader(assert.Must(withNote(t).Snapshot()))))
 	if !d.restored.Equal(now) {
 		t.Errorf("got %v, want %v", d.restored, now)
 	}

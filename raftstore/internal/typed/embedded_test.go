@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/embedded"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
@@ -41,16 +42,16 @@ func (n *notebook) PrepareRestore(snapshot []byte, _ time.Time) ([]byte, error) 
 func withNote(t *testing.T) *Machine {
 	t.Helper()
 	m := newTally(&notebook{version: 2})
-	wantError(t, "apply", commit(m, 1, WrapEmbedded([]byte("note"))), nil)
+	assert.ErrorIs(t, "apply", commit(m, 1, WrapEmbedded([]byte("note"))), nil)
 	return m
 }
 
 func TestAnEmbeddedMachineIsPartOfTheState(t *testing.T) {
 	book := &notebook{version: 3}
 	first, second := withNote(t), newTally(book)
-	archive := must(second.PrepareRestore(true, 0, bytes.NewReader(must(first.Snapshot()))))
-	wantError(t, "restore", second.Restore(bytes.NewReader(archive)), nil)
-	wantError(t, "recovery", second.Recover(time.Now()), nil)
+	archive := assert.Must(second.PrepareRestore(true, 0, bytes.NewReader(assert.Must(first.Snapshot()))))
+	assert.ErrorIs(t, "restore", second.Restore(bytes.NewReader(archive)), nil)
+	assert.ErrorIs(t, "recovery", second.Recover(time.Now()), nil)
 	if want := "note prepared recovered"; book.text != want {
 		t.Errorf("it has %q, want %q", book.text, want)
 	}
@@ -70,17 +71,17 @@ func TestAnEmbeddedMachineIsPartOfTheState(t *testing.T) {
 
 func TestWhatAnEmbeddedMachineCannotReadIsRefused(t *testing.T) {
 	writer := withNote(t)
-	data, entry := must(writer.Snapshot()), writer.Stamp(WrapEmbedded([]byte("x")), true, 2)
+	data, entry := assert.Must(writer.Snapshot()), writer.Stamp(WrapEmbedded([]byte("x")), true, 2)
 	for want, e := range map[error]embedded.Machine{
 		errs.ErrDataLoss:      nil,
 		errs.ErrTooOld:        &notebook{version: 1},
 		errors.ErrUnsupported: &notebook{version: 2, err: errors.ErrUnsupported},
 	} {
 		m := newTally(e)
-		wantError(t, "a snapshot", m.Restore(bytes.NewReader(data)), want)
+		assert.ErrorIs(t, "a snapshot", m.Restore(bytes.NewReader(data)), want)
 		_, err := m.PrepareRestore(true, 0, bytes.NewReader(data))
-		wantError(t, "an archive", err, want)
+		assert.ErrorIs(t, "an archive", err, want)
 		_, err = m.Apply(2, entry)
-		wantError(t, "an entry", err, want)
+		assert.ErrorIs(t, "an entry", err, want)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
@@ -26,11 +27,11 @@ func TestAStateWithATimerOfAnUnknownKindIsRefused(t *testing.T) {
 	kind := intKind("a")
 	writer, reader := withKinds[int](kind), withKinds[int](intKind("b"))
 	SetTimer(&writer.value.(*agenda).Timers, "t", time.UnixMilli(9), kind.NewCommand(new(1)))
-	data := must(writer.Snapshot())
-	wantError(t, "a snapshot", reader.Restore(bytes.NewReader(data)), errs.ErrDataLoss)
+	data := assert.Must(writer.Snapshot())
+	assert.ErrorIs(t, "a snapshot", reader.Restore(bytes.NewReader(data)), errs.ErrDataLoss)
 	for _, sameCluster := range []bool{true, false} {
 		_, err := reader.PrepareRestore(sameCluster, 0, bytes.NewReader(data))
-		wantError(t, "an archive", err, errs.ErrDataLoss)
+		assert.ErrorIs(t, "an archive", err, errs.ErrDataLoss)
 	}
 }
 
@@ -51,9 +52,9 @@ func TestCommandsAndResultsMustHaveTheTypesOfTheirKind(t *testing.T) {
 	if _, _, err := m.Commands.Encode(new(namesake.NewCommand(new("x")))); err == nil {
 		t.Error("a command that no node could read was encoded")
 	}
-	wantError(t, "an entry without a kind", commit(m, 1, []byte(`{"writer":"w","command":{}}`)), errs.ErrDataLoss)
+	assert.ErrorIs(t, "an entry without a kind", commit(m, 1, []byte(`{"writer":"w","command":{}}`)), errs.ErrDataLoss)
 	out, err := m.Apply(1, m.entryOf(new(kind.NewCommand(new(1)))))
-	if err != nil || must(DecodeAnswer(out)).Lost == "" {
+	if err != nil || assert.Must(DecodeAnswer(out)).Lost == "" {
 		t.Errorf("a result of another type: got %s and %v, want it to be lost", out, err)
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"strconv"
 	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestALateCopyOfACommandIsNotExecutedAfterAnOvertakenOne(t *testing.T) {
@@ -24,7 +26,7 @@ func TestAllNodesForgetTheSameWritersOfASharedEntry(t *testing.T) {
 		for i := range maxWriters + 5 {
 			send(t, m, 1, EntryHead{Writer: strconv.Itoa(i)}, 1)
 		}
-		return must(m.Snapshot())
+		return assert.Must(m.Snapshot())
 	}
 	if first, second := apply(), apply(); !bytes.Equal(first, second) {
 		t.Error("the same log has given two states")

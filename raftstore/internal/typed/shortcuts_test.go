@@ -7,6 +7,8 @@ import (
 	"time"
 
 	jsonv2 "github.com/go-json-experiment/json"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // BenchmarkShortcuts compares each hand-written codec with the library that would replace it, for a hundred commands.
@@ -24,9 +26,9 @@ func BenchmarkShortcuts(b *testing.B) {
 	m := machineFor[order]()
 	command := order{"customer-0001", time.Unix(1_800_000_000, 0).UTC(), slices.Repeat([]item{{"article-0001", 2, 1299}}, 5)}
 	var draft Draft
-	must(0, m.Encode(&draft, &command, ""))
+	assert.Must(0, m.Encode(&draft, &command, ""))
 	m.PrepareFormat1(&draft, &command, "w", KeyLimits{})
-	list := must(json.Marshal(slices.Repeat([]order{command}, count)))
+	list := assert.Must(json.Marshal(slices.Repeat([]order{command}, count)))
 	entry := draft.EncodeFormat1(EntryHead{Writer: "w", Number: 1}, KeyLimits{})
 	answer := Answer{Shape: m.Commands.Shape(), Result: []byte("12345"), Index: 1}
 	run := func(name string, calls int, call func()) {
@@ -39,9 +41,9 @@ func BenchmarkShortcuts(b *testing.B) {
 		})
 	}
 	run("commands/by=hand", count, func() { m.Commands.decodeOwn(draft.data) })
-	run("commands/by=library", 1, func() { must(0, jsonv2.Unmarshal(list, new(make([]order, 0, count)))) })
+	run("commands/by=library", 1, func() { assert.Must(0, jsonv2.Unmarshal(list, new(make([]order, 0, count)))) })
 	run("envelopes/by=hand", count, func() { m.scanEntry(entry) })
-	run("envelopes/by=library", count, func() { must(m.parse(entry)) })
+	run("envelopes/by=library", count, func() { assert.Must(m.parse(entry)) })
 	run("answers/by=hand", count, func() { scanAnswer(answer.encode()) })
-	run("answers/by=library", count, func() { must(0, json.Unmarshal(must(json.Marshal(answer)), new(Answer))) })
+	run("answers/by=library", count, func() { assert.Must(0, json.Unmarshal(assert.Must(json.Marshal(answer)), new(Answer))) })
 }

@@ -12,6 +12,8 @@ import (
 	"testing/iotest"
 	"testing/synctest"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 type shelf struct {
@@ -99,14 +101,14 @@ func TestAWaiterSeesAStateThatArrivesInASnapshot(t *testing.T) {
 		waited := make(chan error, 1)
 		go func() { waited <- follower.Wait(ctx, func(s any) bool { return s.(*tally).Sum == 1 }) }()
 		synctest.Wait()
-		wantError(t, "restore", follower.Restore(bytes.NewReader(must(leader.Snapshot()))), nil)
-		wantError(t, "wait", <-waited, nil)
+		assert.ErrorIs(t, "restore", follower.Restore(bytes.NewReader(assert.Must(leader.Snapshot()))), nil)
+		assert.ErrorIs(t, "wait", <-waited, nil)
 	})
 }
 
 func TestAnErrorAtTheStartOfASnapshotIsNotOverlooked(t *testing.T) {
 	_, data := snapshotOfShelf(t)
-	wantError(t, "restore", newShelves().Restore(iotest.TimeoutReader(iotest.OneByteReader(bytes.NewReader(data)))), iotest.ErrTimeout)
+	assert.ErrorIs(t, "restore", newShelves().Restore(iotest.TimeoutReader(iotest.OneByteReader(bytes.NewReader(data)))), iotest.ErrTimeout)
 }
 
 func TestAnArchiveOfOtherJSONIsRefused(t *testing.T) {

@@ -2,11 +2,11 @@ package typed
 
 import (
 	"bytes"
-	"errors"
 	"strconv"
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/embedded"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
@@ -33,13 +33,6 @@ func newTally(e embedded.Machine) *Machine {
 	return NewMachine(Config{Clock: stoppedClock{}, WallClock: time.Now}, p)
 }
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
 // commit applies an entry as a leader would stamp it.
 func commit(m *Machine, index uint64, entry []byte) error {
 	known, _ := m.EmbeddedVersions()
@@ -49,14 +42,7 @@ func commit(m *Machine, index uint64, entry []byte) error {
 
 func send(t *testing.T, m *Machine, index uint64, head EntryHead, n int) {
 	t.Helper()
-	wantError(t, "apply", commit(m, index, EncodeEntry(head, roundtrip.Notes{Shape: m.Commands.Shape()}, []byte(strconv.Itoa(n)))), nil)
-}
-
-func wantError(t *testing.T, what string, got, want error) {
-	t.Helper()
-	if !errors.Is(got, want) {
-		t.Fatalf("%s: got the error %v, want %v", what, got, want)
-	}
+	assert.ErrorIs(t, "apply", commit(m, index, EncodeEntry(head, roundtrip.Notes{Shape: m.Commands.Shape()}, []byte(strconv.Itoa(n)))), nil)
 }
 
 func wantAlarm(t *testing.T, m *Machine, ms int64) {
@@ -73,7 +59,7 @@ func TestAPostponedTimerIsDueAtItsNewTimeAlsoAfterARestore(t *testing.T) {
 	send(t, m, 1, EntryHead{Writer: "a"}, -10)
 	send(t, m, 2, EntryHead{Writer: "b"}, -20)
 	wantAlarm(t, m, 20)
-	wantError(t, "restore", other.Restore(bytes.NewReader(must(m.Snapshot()))), nil)
+	assert.ErrorIs(t, "restore", other.Restore(bytes.NewReader(assert.Must(m.Snapshot()))), nil)
 	wantAlarm(t, other, 20)
 }
 
@@ -84,10 +70,10 @@ func TestTimersBeyondTheLimitOfAnEntryAreLeftForTheNext(t *testing.T) {
 	}
 	m.setAlarm()
 	wantAlarm(t, m, 1)
-	wantError(t, "fire", commit(m, 1, []byte(FireEntry)), nil)
+	assert.ErrorIs(t, "fire", commit(m, 1, []byte(FireEntry)), nil)
 	wantAlarm(t, m, 1)
 }
 
 func TestAProgramWithoutTimersStopsAtAnEntryThatFiresThem(t *testing.T) {
-	wantError(t, "fire", commit(machineFor[int](), 1, []byte(FireEntry)), errs.ErrDataLoss)
+	assert.ErrorIs(t, "fire", commit(machineFor[int](), 1, []byte(FireEntry)), errs.ErrDataLoss)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/replica"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -24,7 +25,7 @@ func TestRepairAsRootKeepsTheOwnerOfTheFiles(t *testing.T) {
 	dir, owner := t.TempDir(), os.Geteuid()
 	if owner == 0 {
 		owner = 65534
-		must(t, os.Chown(dir, owner, owner))
+		assert.NoError(t, os.Chown(dir, owner, owner))
 	}
 	if code, out := command(t, "cluster", "repair", "--offline", dir, "--node-id", "n1"); code != cli.ExitOK {
 		t.Fatalf("got exit code %d, want 0:\n%s", code, out)
@@ -53,7 +54,7 @@ func TestOfflineCommandsChangeNothingUnlessTheyAreComplete(t *testing.T) {
 	n := storetest.New(t, func() replica.Machine { return replica.Machine{State: fsm.New()} }, storetest.Options{Nodes: 1}).Leader()
 	n.Stop()
 	before, err := raftstore.Inspect(n.Dir, "")
-	must(t, err)
+	assert.NoError(t, err)
 	t.Chdir(n.Dir) // which an empty --offline would mean
 	for _, line := range []string{
 		"repair --offline .", "repair --node-id n1", "snapshot save backup --offline . --with-files",
@@ -66,7 +67,7 @@ func TestOfflineCommandsChangeNothingUnlessTheyAreComplete(t *testing.T) {
 	}
 
 	owner := cmp.Or(os.Geteuid(), 65534) // only root can tell whether the owner is kept
-	must(t, os.Chown(n.Dir, owner, -1))
+	assert.NoError(t, os.Chown(n.Dir, owner, -1))
 	code, out := command(t, "cluster", "recover", "--offline", n.Dir, "--peers", "n1=0.0.0.0:1", "--yes")
 	if !strings.Contains(out, "cannot connect to 0.0.0.0:1") {
 		t.Errorf("got %q, want a warning about the address", out)
@@ -86,7 +87,7 @@ func TestRecoveringARemovedNodeWarnsOfItsCluster(t *testing.T) {
 		time.Sleep(time.Second)
 		for _, n := range c.Nodes {
 			n.Stop()
-			must(t, os.CopyFS(dirs[n.ID == "n2"], os.DirFS(n.Dir)))
+			assert.NoError(t, os.CopyFS(dirs[n.ID == "n2"], os.DirFS(n.Dir)))
 		}
 	})
 	for removed, dir := range dirs {

@@ -14,6 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -33,9 +34,9 @@ func answering(t *testing.T, cluster string) string {
 func emptyBackup(t *testing.T, name string) {
 	var state, archive bytes.Buffer
 	size, err := fsm.New().View().WriteTo(&state)
-	must(t, err)
-	must(t, raftstore.WriteArchive(&archive, raftstore.ArchiveMeta{Cluster: "A", Size: size}, &state))
-	must(t, os.WriteFile(name, archive.Bytes(), 0o600))
+	assert.NoError(t, err)
+	assert.NoError(t, raftstore.WriteArchive(&archive, raftstore.ArchiveMeta{Cluster: "A", Size: size}, &state))
+	assert.NoError(t, os.WriteFile(name, archive.Bytes(), 0o600))
 }
 
 func TestEveryClusterCommandRefusesServersOfDifferentClusters(t *testing.T) {

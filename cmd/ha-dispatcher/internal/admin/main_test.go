@@ -22,10 +22,3 @@ func command(t *testing.T, args ...string) (code int, output string) {
 	t.Helper()
 	return clitest.Capture(t, newRoot, args...)
 }
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}

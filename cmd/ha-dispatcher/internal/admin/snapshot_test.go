@@ -17,6 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/replica"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simdisk"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -58,10 +59,10 @@ func TestOnlyAnIntactAndConfirmedBackupIsRestored(t *testing.T) {
 	server := backupServer(t, &restores)
 	var state strings.Builder
 	_, err := fsm.New().View().WriteTo(&state)
-	must(t, err)
+	assert.NoError(t, err)
 	archiveOf := func(machine, state string) string {
 		var b strings.Builder
-		must(t, raftstore.WriteArchive(&b, raftstore.ArchiveMeta{Machine: machine, Size: int64(len(state))}, strings.NewReader(state)))
+		assert.NoError(t, raftstore.WriteArchive(&b, raftstore.ArchiveMeta{Machine: machine, Size: int64(len(state))}, strings.NewReader(state)))
 		return b.String()
 	}
 	intact := archiveOf("", state.String())
@@ -85,12 +86,12 @@ func TestOnlyAnIntactAndConfirmedBackupIsRestored(t *testing.T) {
 
 func TestASavedBackupIsPrivateAndDurableAndHasItsFiles(t *testing.T) {
 	disk, err := simdisk.New(t.TempDir(), simdisk.Options{})
-	must(t, err)
+	assert.NoError(t, err)
 	defer disk.Close()
 	path := filepath.Join(disk.Dir(), "backup")
 	_, out := command(t, "cluster", "snapshot", "save", backupServer(t, nil), "--with-files", path)
 	outcomes, err := disk.Outcomes()
-	must(t, err)
+	assert.NoError(t, err)
 	if got, err := outcomes[0].ReadFile("backup"); !strings.Contains(string(got), "files=true") {
 		t.Errorf("a power failure leaves %q, %v; want a backup with files\n%s", got, err, out)
 	}
@@ -103,7 +104,7 @@ func TestASavedBackupIsPrivateAndDurableAndHasItsFiles(t *testing.T) {
 func wantMode(t *testing.T, path string, want os.FileMode) {
 	t.Helper()
 	info, err := os.Stat(path)
-	must(t, err)
+	assert.NoError(t, err)
 	if got := info.Mode().Perm(); got != want {
 		t.Errorf("%s has the mode %v, want %v", path, got, want)
 	}
@@ -116,7 +117,7 @@ func TestAnEncryptedBackupIsRestoredIntoAClusterWithoutItsKey(t *testing.T) {
 		c := storetest.New(t, func() replica.Machine { return replica.Machine{State: fsm.New()} }, storetest.Options{
 			Nodes: 1, Loopback: simnet.Loopback(t), Tune: func(cfg *raftstore.Config) { cfg.EncryptionKeyFile = keys },
 		})
-		must(t, c.Leader().Store().SaveSnapshot(c.Ctx(), &backup))
+		assert.NoError(t, c.Leader().Store().SaveSnapshot(c.Ctx(), &backup))
 	})
 	server, path := backupServer(t, new(atomic.Int32)), clitest.File(t, "backup", backup.String())
 	if code, out := command(t, "cluster", "snapshot", "restore", server, "--yes", "--"+keyFileFlag, keys, path); code != cli.ExitOK {

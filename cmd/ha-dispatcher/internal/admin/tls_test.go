@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // A mistake changes nothing. In particular, it never replaces a CA that certificates
@@ -28,9 +29,9 @@ func TestTLSCreateRefusesBadInputAndWritesNothing(t *testing.T) {
 		{"ca.pem", "n1=h1", "only one of ca.pem and ca.key"},
 	} {
 		dir := t.TempDir()
-		must(t, createCertificates(dir, nil, time.Hour)) // only the CA
+		assert.NoError(t, createCertificates(dir, nil, time.Hour)) // only the CA
 		if c.lost != "" {
-			must(t, os.Remove(filepath.Join(dir, c.lost)))
+			assert.NoError(t, os.Remove(filepath.Join(dir, c.lost)))
 		}
 		before, _ := os.ReadDir(dir)
 		err := createCertificates(dir, []string{c.node}, time.Hour)
@@ -56,9 +57,9 @@ func TestConcurrentCommandsLeaveMatchingFiles(t *testing.T) {
 	}
 	wg.Wait()
 	ca, err := tls.LoadX509KeyPair(filepath.Join(dir, "ca.pem"), filepath.Join(dir, "ca.key"))
-	must(t, err)
+	assert.NoError(t, err)
 	node, err := tls.LoadX509KeyPair(filepath.Join(dir, "n1", "node.pem"), filepath.Join(dir, "n1", "node.key"))
-	must(t, err)
+	assert.NoError(t, err)
 	roots := x509.NewCertPool()
 	roots.AddCert(ca.Leaf)
 	if _, err := node.Leaf.Verify(x509.VerifyOptions{Roots: roots}); err != nil {
@@ -68,11 +69,11 @@ func TestConcurrentCommandsLeaveMatchingFiles(t *testing.T) {
 
 func TestKeysArePrivateAndADamagedCAIsNotReplaced(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "certs")
-	must(t, createCertificates(dir, []string{"n1=h1"}, time.Hour))
+	assert.NoError(t, createCertificates(dir, []string{"n1=h1"}, time.Hour))
 	for name, mode := range map[string]os.FileMode{".": 0o700, "ca.key": 0o600, "n1": 0o700, "n1/node.key": 0o640} {
 		wantMode(t, filepath.Join(dir, name), mode)
 	}
-	must(t, os.Truncate(filepath.Join(dir, "ca.key"), 10))
+	assert.NoError(t, os.Truncate(filepath.Join(dir, "ca.key"), 10))
 	if err := createCertificates(dir, []string{"n1=h1"}, time.Hour); err == nil || !strings.Contains(err.Error(), "no usable CA") {
 		t.Errorf("got %v, want an error about the CA", err)
 	}

@@ -6,21 +6,22 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestDaemonPropertiesHaveTheSyntaxOfFlags(t *testing.T) {
 	f := PropertyFlags{File: filepath.Join(t.TempDir(), "spark.conf"), Conf: []string{sparkconf.HoldFor.Name + "=1m30s"}}
-	must(t, os.WriteFile(f.File, []byte(sparkconf.HoldAfter.Name+" 1 h 30 min\n"), 0o600))
+	assert.NoError(t, os.WriteFile(f.File, []byte(sparkconf.HoldAfter.Name+" 1 h 30 min\n"), 0o600))
 	t.Setenv("SPARK_DAEMON_JAVA_OPTS", "-Dspark.driver.memory=1.5GiB")
 	conf, _, err := f.Load()
-	must(t, err)
+	assert.NoError(t, err)
 	holdFor, err := sparkconf.HoldFor.Get(conf)
-	must(t, err)
-	wantEqual(t, "from --conf", holdFor.String(), "1m30s")
+	assert.NoError(t, err)
+	assert.Equal(t, "from --conf", holdFor.String(), "1m30s")
 	holdAfter, err := sparkconf.HoldAfter.Get(conf)
-	must(t, err)
-	wantEqual(t, "from the file", holdAfter.String(), "1h30m0s")
+	assert.NoError(t, err)
+	assert.Equal(t, "from the file", holdAfter.String(), "1h30m0s")
 	memory, err := sparkconf.DriverMemory.Get(conf)
-	must(t, err)
-	wantEqual(t, "from the JVM options", memory, 1536<<20)
+	assert.NoError(t, err)
+	assert.Equal(t, "from the JVM options", memory, 1536<<20)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli/clitest"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // During an upgrade, some nodes refuse the newer filters. What they list is the same.
@@ -99,7 +100,7 @@ func TestChangingDriversSelectedByFlagsNeedsConfirmation(t *testing.T) {
 		"resubmit --failed --idempotency-key k -y":    {cli.ExitOK, "again-driver-1k", ""},
 	} {
 		none, err := os.Open(os.DevNull)
-		must(t, err)
+		assert.NoError(t, err)
 		os.Stdin = none
 		words := strings.Fields(line)
 		code, out := command(t, append([]string{words[0], "--server", url}, words[1:]...)...)

@@ -9,6 +9,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli/clitest"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // A name or the beginning of an id stands for a driver, but never for one of several.
@@ -76,7 +77,7 @@ func TestStatesAreColoredOnlyOnATerminal(t *testing.T) {
 	t.Setenv("NO_COLOR", "")
 	t.Setenv("TERM", "xterm")
 	terminal, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0) // a character device, like a terminal
-	must(t, err)
+	assert.NoError(t, err)
 	defer terminal.Close()
 	if got := stateColorizer(terminal)("FAILED"); got != "\x1b[31mFAILED\x1b[0m" {
 		t.Errorf("got %q, want %q", got, "\x1b[31mFAILED\x1b[0m")

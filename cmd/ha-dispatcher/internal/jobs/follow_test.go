@@ -14,6 +14,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // pipes is both ends of a network in memory.
@@ -63,7 +64,7 @@ func followFinished(signalled context.Context, t *testing.T, f *follower, status
 	defer server.Close()
 	cfg := client.Config{Servers: []string{"node"}, Dialer: network}
 	c, err := client.New(cfg)
-	must(t, err)
+	assert.NoError(t, err)
 	defer c.Close()
 	return f.follow(t.Context(), signalled, func() (client.Config, error) { return cfg, nil }, &waiter{c: c})
 }
@@ -82,7 +83,7 @@ func TestFollowingOutlastsAnOutageButNotARefusal(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var out strings.Builder
 			followFinished(t.Context(), t, &follower{id: "d", out: &out, patient: c.patient}, c.status)
-			wantEqual(t, fmt.Sprint("the output for ", c), out.String(), c.want)
+			assert.Equal(t, fmt.Sprint("the output for ", c), out.String(), c.want)
 		})
 	}
 }
@@ -94,7 +95,7 @@ func TestAfterAKillNobodyNeedsToReadTheOutput(t *testing.T) {
 		signalled, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		began := time.Now()
-		wantEqual(t, "interrupted", followFinished(signalled, t, &follower{id: "d", out: out}, http.StatusOK), true)
-		wantEqual(t, "the wait", time.Since(began), time.Minute+lastOutputWait)
+		assert.Equal(t, "interrupted", followFinished(signalled, t, &follower{id: "d", out: out}, http.StatusOK), true)
+		assert.Equal(t, "the wait", time.Since(began), time.Minute+lastOutputWait)
 	})
 }

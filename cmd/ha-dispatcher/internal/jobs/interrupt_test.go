@@ -11,6 +11,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli/clitest"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestAnInterruptedCommandSaysWhatKeepsRunning(t *testing.T) {
@@ -79,7 +80,7 @@ func TestAConfirmationNeedsNoNewline(t *testing.T) {
 	defer func(old *os.File) { os.Stdin = old }(os.Stdin)
 	for answer, want := range map[string]bool{"y": true, "Yes\n": true, "": false, "\n": false, "n": false} {
 		in, err := os.Open(clitest.File(t, "answer", answer))
-		must(t, err)
+		assert.NoError(t, err)
 		os.Stdin = in
 		if got := confirm(t.Context(), "Kill?"); got != want {
 			t.Errorf("%q: got %t, want %v", answer, got, want)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 )
 
@@ -66,7 +67,7 @@ func TestAQueuedDriverIsWatched(t *testing.T) {
 	}))
 	defer s.Close()
 	c, err := client.New(client.Config{Servers: []string{s.URL}})
-	must(t, err)
+	assert.NoError(t, err)
 	defer c.Close()
 	var out logbuffer.Buffer
 	stopped := make(chan struct{})

@@ -16,6 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli/clitest"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // submitted returns the request that a submit command sends.
@@ -112,8 +113,8 @@ func TestRelativeFilesKeepTheNameAfterTheHash(t *testing.T) {
 	venv := clitest.File(t, "venv.tar.gz", "")
 	t.Chdir(filepath.Dir(venv))
 	p := submitted(t, "--archives", "venv.tar.gz#env,http://h/a.zip#a", "--files", "./venv.tar.gz#copy", "http://h/a.py").SparkProperties
-	wantEqual(t, "spark.archives", p["spark.archives"], venv+"#env,http://h/a.zip#a")
-	wantEqual(t, "spark.files", p["spark.files"], venv+"#copy")
+	assert.Equal(t, "spark.archives", p["spark.archives"], venv+"#env,http://h/a.zip#a")
+	assert.Equal(t, "spark.files", p["spark.files"], venv+"#copy")
 }
 
 // Names appear in lists, on pages, in events and in Mesos.
@@ -141,12 +142,12 @@ func TestSubmissionsAreSentInSparksSyntax(t *testing.T) {
 		var f DriverFlags
 		c := new(cobra.Command)
 		f.Register(c.Flags())
-		must(t, c.Flags().Parse([]string{arg}))
+		assert.NoError(t, c.Flags().Parse([]string{arg}))
 		properties, _, err := f.properties(c)
-		must(t, err)
-		wantEqual(t, "properties of "+arg, len(properties), 1)
+		assert.NoError(t, err)
+		assert.Equal(t, "properties of "+arg, len(properties), 1)
 		for _, got := range properties {
-			wantEqual(t, arg, got, want)
+			assert.Equal(t, arg, got, want)
 		}
 	}
 }

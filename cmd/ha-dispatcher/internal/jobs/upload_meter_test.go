@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestATerminalShowsTheProgressOfAnUpload(t *testing.T) {
@@ -13,5 +14,5 @@ func TestATerminalShowsTheProgressOfAnUpload(t *testing.T) {
 	m.Show(client.UploadProgress{Path: "d/a\n", Size: 4 << 20, Sent: 1 << 20})
 	m.Show(client.UploadProgress{Path: "d/a\n", Size: 4 << 20, Stored: true})
 	m.Clear()
-	wantEqual(t, "output", out.String(), "uploading a\\n: 25% of 4 MiB\r\x1b[Kuploaded d/a\\n (4 MiB)\n")
+	assert.Equal(t, "output", out.String(), "uploading a\\n: 25% of 4 MiB\r\x1b[Kuploaded d/a\\n (4 MiB)\n")
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/node"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/node/nodetest"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/mesostest"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -24,11 +25,11 @@ func TestAWaitOutlastsALongOutage(t *testing.T) {
 		given := c.Leader()
 		others := c.Others(given)
 		cl, err := client.New(client.Config{Servers: []string{given.Inside().URL()}, Dialer: m.Network()})
-		must(t, err)
+		assert.NoError(t, err)
 		defer cl.Close()
 		job := api.CreateRequest{SparkProperties: map[string]string{"spark.app.name": "d", "spark.mesos.dispatcher.command": "true"}}
 		reply, err := cl.Submit(t.Context(), job, "")
-		must(t, err)
+		assert.NoError(t, err)
 		time.Sleep(5 * time.Second)
 		result := make(chan error)
 		go func() {
@@ -49,7 +50,7 @@ func TestAWaitOutlastsALongOutage(t *testing.T) {
 		}
 		select {
 		case err := <-result:
-			must(t, err)
+			assert.NoError(t, err)
 		case <-time.After(time.Minute):
 			t.Fatal("the wait has not ended")
 		}

@@ -22,10 +22,3 @@ func command(t *testing.T, args ...string) (code int, output string) {
 	t.Helper()
 	return clitest.Capture(t, newRoot, args...)
 }
-
-func wantEqual[T comparable](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if got != want {
-		t.Errorf("%s: got %+v, want %+v", what, got, want)
-	}
-}

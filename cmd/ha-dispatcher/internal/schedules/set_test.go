@@ -11,6 +11,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli/clitest"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestAScheduleIsChangedWithTheRevisionThatWasRead(t *testing.T) {
@@ -32,12 +33,12 @@ func TestAScheduleIsChangedWithTheRevisionThatWasRead(t *testing.T) {
 	defer s.Close()
 	code, out := command(t, "schedule", "set", "nightly", "--cron", "0 2 * * *", "--catch-up", "1h", "--server", s.URL, "--", "--max-run-time", "2h", "--command", "date --utc")
 	p := sent.Submission.SparkProperties
-	wantEqual(t, "exit code", code, cli.ExitOK)
-	wantEqual(t, "If-Match", match, `"42"`)
-	wantEqual(t, "Cron", sent.Cron, "0 2 * * *")
-	wantEqual(t, "CatchUpMs", sent.CatchUpMs, 3_600_000)
-	wantEqual(t, "spark.mesos.dispatcher.command", p["spark.mesos.dispatcher.command"], "date --utc")
-	wantEqual(t, "spark.mesos.dispatcher.driver.maxRunTime", p["spark.mesos.dispatcher.driver.maxRunTime"], "2h")
+	assert.Equal(t, "exit code", code, cli.ExitOK)
+	assert.Equal(t, "If-Match", match, `"42"`)
+	assert.Equal(t, "Cron", sent.Cron, "0 2 * * *")
+	assert.Equal(t, "CatchUpMs", sent.CatchUpMs, 3_600_000)
+	assert.Equal(t, "spark.mesos.dispatcher.command", p["spark.mesos.dispatcher.command"], "date --utc")
+	assert.Equal(t, "spark.mesos.dispatcher.driver.maxRunTime", p["spark.mesos.dispatcher.driver.maxRunTime"], "2h")
 	if want := "nightly is set"; !strings.Contains(out, want) {
 		t.Errorf("got %q, want it to contain %q", out, want)
 	}

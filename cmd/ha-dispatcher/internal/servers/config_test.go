@@ -13,6 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli/clitest"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // A file sets what flags set; flags override it, and properties one by one.
@@ -37,12 +38,12 @@ node-id = 'n1'
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantEqual(t, "Master", cfg.Master, "m1:5050,m2:5050")
-	wantEqual(t, "RESTAddr", cfg.RESTAddr, "127.0.0.1:1001")
-	wantEqual(t, "WebUIAddr", cfg.WebUIAddr, "127.0.0.1:2000")
-	wantEqual(t, "Name", cfg.Name, "Spark #1")
-	wantEqual(t, "Backends", cfg.Backends, false)
-	wantEqual(t, "len(REST.Auth.TrustedNetworks)", len(cfg.REST.Auth.TrustedNetworks), 3)
+	assert.Equal(t, "Master", cfg.Master, "m1:5050,m2:5050")
+	assert.Equal(t, "RESTAddr", cfg.RESTAddr, "127.0.0.1:1001")
+	assert.Equal(t, "WebUIAddr", cfg.WebUIAddr, "127.0.0.1:2000")
+	assert.Equal(t, "Name", cfg.Name, "Spark #1")
+	assert.Equal(t, "Backends", cfg.Backends, false)
+	assert.Equal(t, "len(REST.Auth.TrustedNetworks)", len(cfg.REST.Auth.TrustedNetworks), 3)
 	if diff := cmp.Diff(map[string]string{"spark.a": "flag", "spark.b": "file", "spark.c": "c d", "spark.d": "'d'"}, cfg.Spark.Map()); diff != "" {
 		t.Errorf("mismatch (-want +got):\n%s", diff)
 	}
@@ -136,7 +137,7 @@ func TestConfigCheckFindsCertificatesThatOthersRefuse(t *testing.T) {
 		"n1=h1,": {-time.Minute, []string{":3: --raft-cert ", ":6: --rest-cert ", ": expired on"}},
 	} {
 		dir := t.TempDir()
-		must(t, nodeadmin.CreateCertificates(io.Discard, dir, []string{strings.TrimSuffix(nodes, ",")}, c.valid))
+		assert.NoError(t, nodeadmin.CreateCertificates(io.Discard, dir, []string{strings.TrimSuffix(nodes, ",")}, c.valid))
 		files := dir + "/" + nodes[:2]
 		text := "master = mesos://m:5050\nhost = h1\nraft-cert = " + files + "/node.pem\nraft-key = " + files +
 			"/node.key\nraft-ca = " + files + "/ca.pem\nrest-cert = " + files + "/node.pem\nrest-key = " + files + "/node.key\nauth-tokens = " +
@@ -194,10 +195,10 @@ func TestTheInstallationGuidesConfigurationIsValid(t *testing.T) {
 
 func TestConfigurationFilesHaveTheSyntaxOfFlags(t *testing.T) {
 	f := serveFlags{configFile: filepath.Join(t.TempDir(), "node.conf")}
-	must(t, os.WriteFile(f.configFile, []byte("backup-interval = 1d\n"), 0o600))
+	assert.NoError(t, os.WriteFile(f.configFile, []byte("backup-interval = 1d\n"), 0o600))
 	serve, _, err := newRoot().Find([]string{"serve"})
-	must(t, err)
+	assert.NoError(t, err)
 	_, err = f.readFile(serve.Flags())
-	must(t, err)
-	wantEqual(t, "backup-interval", serve.Flag("backup-interval").Value.String(), "24h0m0s")
+	assert.NoError(t, err)
+	assert.Equal(t, "backup-interval", serve.Flag("backup-interval").Value.String(), "24h0m0s")
 }

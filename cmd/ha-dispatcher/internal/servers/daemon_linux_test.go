@@ -4,13 +4,15 @@ import (
 	"os"
 	"syscall"
 	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestCoreDumpsAreOffForPipesToo(t *testing.T) {
 	var before, after syscall.Rlimit
-	must(t, syscall.Getrlimit(syscall.RLIMIT_CORE, &before))
+	assert.NoError(t, syscall.Getrlimit(syscall.RLIMIT_CORE, &before))
 	disableCoreDumps()
-	must(t, syscall.Getrlimit(syscall.RLIMIT_CORE, &after))
+	assert.NoError(t, syscall.Getrlimit(syscall.RLIMIT_CORE, &after))
 	if before.Max > 0 && after.Cur != 1 {
 		t.Errorf("the limit is %d, want 1", after.Cur)
 	}

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
 
@@ -45,7 +46,7 @@ func TestACrashIsNotTakenForAUsageError(t *testing.T) {
 		cases = append(cases, "shuffle-service panic")
 	}
 	self, err := os.Executable()
-	must(t, err)
+	assert.NoError(t, err)
 	for _, c := range cases {
 		cmd := exec.CommandContext(t.Context(), self, "-test.run=^"+t.Name()+"$")
 		cmd.Dir, cmd.Env = t.TempDir(), append(os.Environ(), variable+"="+c, "GOTRACEBACK=")

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/backup"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -15,14 +16,14 @@ func TestTheFlagsForAccessReachTheNode(t *testing.T) {
 	cleanEnv(t)
 	cfg, _ := mustServe(t, strings.Fields("--rest-cert rc --rest-key rk --rest-client-ca ca --webui-cert wc --webui-key wk "+
 		"--auth-tokens tokens --allow-from 10.0.0.0/8 --trust-from 10.1.0.0/16 --spark-port 1 --pprof 127.0.0.1:2")...)
-	wantEqual(t, "TLS", cfg.REST.TLS, rest.TLSConfig{CertFile: "rc", KeyFile: "rk", ClientCAFile: "ca"})
-	wantEqual(t, "TLS of the web UI", cfg.WebTLS, rest.TLSConfig{CertFile: "wc", KeyFile: "wk", ClientCAFile: "ca"})
-	wantEqual(t, "tokens", cfg.REST.Auth.TokenFile, "tokens")
-	wantEqual(t, "allowed networks", fmt.Sprint(cfg.REST.Auth.AllowedNetworks), "[10.0.0.0/8]")
-	wantEqual(t, "trusted networks", fmt.Sprint(cfg.REST.Auth.TrustedNetworks), "[10.1.0.0/16]")
-	wantEqual(t, "address for Spark", cfg.SparkAddr, "127.0.0.1:1")
-	wantEqual(t, "address of profiles", cfg.PprofAddr, "127.0.0.1:2")
-	wantEqual(t, "profiles on the web UI", cfg.Profiling, false)
+	assert.Equal(t, "TLS", cfg.REST.TLS, rest.TLSConfig{CertFile: "rc", KeyFile: "rk", ClientCAFile: "ca"})
+	assert.Equal(t, "TLS of the web UI", cfg.WebTLS, rest.TLSConfig{CertFile: "wc", KeyFile: "wk", ClientCAFile: "ca"})
+	assert.Equal(t, "tokens", cfg.REST.Auth.TokenFile, "tokens")
+	assert.Equal(t, "allowed networks", fmt.Sprint(cfg.REST.Auth.AllowedNetworks), "[10.0.0.0/8]")
+	assert.Equal(t, "trusted networks", fmt.Sprint(cfg.REST.Auth.TrustedNetworks), "[10.1.0.0/16]")
+	assert.Equal(t, "address for Spark", cfg.SparkAddr, "127.0.0.1:1")
+	assert.Equal(t, "address of profiles", cfg.PprofAddr, "127.0.0.1:2")
+	assert.Equal(t, "profiles on the web UI", cfg.Profiling, false)
 }
 
 func TestEachSwitchChangesOnlyItsOwnSetting(t *testing.T) {
@@ -40,7 +41,7 @@ func TestEachSwitchChangesOnlyItsOwnSetting(t *testing.T) {
 			"--peers=none":            len(cfg.Peers) == 0,
 			"--spark-port":            cfg.SparkAddr != "",
 		} {
-			wantEqual(t, given+" has the effect of "+flag, got, flag == given)
+			assert.Equal(t, given+" has the effect of "+flag, got, flag == given)
 		}
 	}
 }
@@ -50,15 +51,15 @@ func TestTheFlagsForDataReachTheNode(t *testing.T) {
 	cfg, _ := mustServe(t, strings.Fields("--node-id n2 --data-dir /data --peers n1=127.0.0.1:1,n2=127.0.0.1:2 --profile wan "+
 		"--raft-cert c --raft-key k --raft-ca ca --encryption-key-file keys --log-store bolt "+
 		"--backup-dir /backups --backup-interval 1s --backup-keep 99 --backup-with-files")...)
-	wantEqual(t, "id", cfg.ID, "n2")
-	wantEqual(t, "directory", cfg.DataDir, "/data")
-	wantEqual(t, "peers", len(cfg.Peers), 2)
-	wantEqual(t, "address", cfg.RaftAddr, "127.0.0.1:2")
-	wantEqual(t, "profile", cfg.Profile, raftstore.WAN)
-	wantEqual(t, "TLS", fmt.Sprint(cfg.RaftTLS), fmt.Sprint(&raftstore.TLSConfig{CertFile: "c", KeyFile: "k", CAFile: "ca"}))
-	wantEqual(t, "keys", cfg.EncryptionKeyFile, "keys")
-	wantEqual(t, "log store", cfg.LogStore, raftstore.Bolt)
-	wantEqual(t, "backups", cfg.Backup, backup.Options{Dir: "/backups", Interval: time.Second, Keep: 99, WithFiles: true})
+	assert.Equal(t, "id", cfg.ID, "n2")
+	assert.Equal(t, "directory", cfg.DataDir, "/data")
+	assert.Equal(t, "peers", len(cfg.Peers), 2)
+	assert.Equal(t, "address", cfg.RaftAddr, "127.0.0.1:2")
+	assert.Equal(t, "profile", cfg.Profile, raftstore.WAN)
+	assert.Equal(t, "TLS", fmt.Sprint(cfg.RaftTLS), fmt.Sprint(&raftstore.TLSConfig{CertFile: "c", KeyFile: "k", CAFile: "ca"}))
+	assert.Equal(t, "keys", cfg.EncryptionKeyFile, "keys")
+	assert.Equal(t, "log store", cfg.LogStore, raftstore.Bolt)
+	assert.Equal(t, "backups", cfg.Backup, backup.Options{Dir: "/backups", Interval: time.Second, Keep: 99, WithFiles: true})
 }
 
 func TestFlagsThatWouldLeaveANodeUnprotectedAreRefused(t *testing.T) {
@@ -93,14 +94,14 @@ func TestTheFlagsOfTheShuffleServiceReachIt(t *testing.T) {
 	c := newShuffleService()
 	c.ResetFlags()
 	f.register(c)
-	must(t, c.ParseFlags(strings.Fields("--host 127.0.0.1 --data-dir /data --conf spark.authenticate=true")))
+	assert.NoError(t, c.ParseFlags(strings.Fields("--host 127.0.0.1 --data-dir /data --conf spark.authenticate=true")))
 	if _, err := f.config(c); err == nil {
 		t.Error("authentication without a secret was accepted")
 	}
-	must(t, c.ParseFlags([]string{"--conf", "spark.authenticate.secret=0123456789abcdef"}))
+	assert.NoError(t, c.ParseFlags([]string{"--conf", "spark.authenticate.secret=0123456789abcdef"}))
 	cfg, err := f.config(c)
-	must(t, err)
-	wantEqual(t, "addresses", cfg.Addr+" "+cfg.HTTPAddr, "127.0.0.1:7337 127.0.0.1:7338")
-	wantEqual(t, "directory", cfg.DataDir, "/data")
-	wantEqual(t, "it authenticates", cfg.Auth != nil, true)
+	assert.NoError(t, err)
+	assert.Equal(t, "addresses", cfg.Addr+" "+cfg.HTTPAddr, "127.0.0.1:7337 127.0.0.1:7338")
+	assert.Equal(t, "directory", cfg.DataDir, "/data")
+	assert.Equal(t, "it authenticates", cfg.Auth != nil, true)
 }

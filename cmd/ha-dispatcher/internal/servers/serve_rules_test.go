@@ -13,6 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli/clitest"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // cleanEnv hides the machine's Spark from a test.
@@ -32,7 +33,7 @@ func serveConfig(t *testing.T, args ...string) (node.Config, string, error) {
 	c := newServe()
 	c.ResetFlags()
 	f.register(c)
-	must(t, c.ParseFlags(args))
+	assert.NoError(t, c.ParseFlags(args))
 	if _, err := f.readFile(c.Flags()); err != nil {
 		return node.Config{}, "", err
 	}
@@ -43,7 +44,7 @@ func serveConfig(t *testing.T, args ...string) (node.Config, string, error) {
 func mustServe(t *testing.T, args ...string) (node.Config, string) {
 	t.Helper()
 	cfg, out, err := serveConfig(t, append([]string{"--master", "mesos://m:5050"}, args...)...)
-	must(t, err)
+	assert.NoError(t, err)
 	return cfg, out
 }
 
@@ -120,22 +121,22 @@ func TestServeAppliesItsOptionsAndDefaults(t *testing.T) {
 	cleanEnv(t)
 	t.Run("defaults", func(t *testing.T) {
 		cfg, out := mustServe(t)
-		wantEqual(t, "RESTAddr", cfg.RESTAddr, "127.0.0.1:7077")
-		wantEqual(t, "WebUIAddr", cfg.WebUIAddr, "127.0.0.1:8081")
-		wantEqual(t, "Name", cfg.Name, "Spark Cluster")
-		wantEqual(t, "Master", cfg.Master, "m:5050")
-		wantEqual(t, "PublicHost", cfg.PublicHost, "127.0.0.1")
-		wantEqual(t, "Spark.Len", cfg.Spark.Len(), 0)
-		wantEqual(t, "output", out, "")
+		assert.Equal(t, "RESTAddr", cfg.RESTAddr, "127.0.0.1:7077")
+		assert.Equal(t, "WebUIAddr", cfg.WebUIAddr, "127.0.0.1:8081")
+		assert.Equal(t, "Name", cfg.Name, "Spark Cluster")
+		assert.Equal(t, "Master", cfg.Master, "m:5050")
+		assert.Equal(t, "PublicHost", cfg.PublicHost, "127.0.0.1")
+		assert.Equal(t, "Spark.Len", cfg.Spark.Len(), 0)
+		assert.Equal(t, "output", out, "")
 	})
 	t.Run("short and long forms", func(t *testing.T) {
 		cfg, _, err := serveConfig(t, "-m", "mesos://localhost:5050", "--name", "myFramework", "-p", "1212", "-h", "localhost", "--webui-port", "2323")
-		must(t, err)
-		wantEqual(t, "RESTAddr", cfg.RESTAddr, "localhost:1212")
-		wantEqual(t, "WebUIAddr", cfg.WebUIAddr, "localhost:2323")
-		wantEqual(t, "Name", cfg.Name, "myFramework")
-		wantEqual(t, "Master", cfg.Master, "localhost:5050")
-		wantEqual(t, "RaftAddr", cfg.RaftAddr, "localhost:1312")
+		assert.NoError(t, err)
+		assert.Equal(t, "RESTAddr", cfg.RESTAddr, "localhost:1212")
+		assert.Equal(t, "WebUIAddr", cfg.WebUIAddr, "localhost:2323")
+		assert.Equal(t, "Name", cfg.Name, "myFramework")
+		assert.Equal(t, "Master", cfg.Master, "localhost:5050")
+		assert.Equal(t, "RaftAddr", cfg.RaftAddr, "localhost:1312")
 	})
 	t.Run("the ZooKeeper of the masters keeps its scheme", func(t *testing.T) {
 		cfg, _, err := serveConfig(t, "-m", "mesos://zk://z1:2181,z2:2181/mesos")
@@ -145,15 +146,15 @@ func TestServeAppliesItsOptionsAndDefaults(t *testing.T) {
 	})
 	t.Run("an IPv6 address in brackets", func(t *testing.T) {
 		cfg, _ := mustServe(t, "--host", "[::1]")
-		wantEqual(t, "RESTAddr", cfg.RESTAddr, "[::1]:7077")
-		wantEqual(t, "PublicHost", cfg.PublicHost, "::1")
-		wantEqual(t, "RaftAddr", cfg.RaftAddr, "[::1]:7177")
+		assert.Equal(t, "RESTAddr", cfg.RESTAddr, "[::1]:7077")
+		assert.Equal(t, "PublicHost", cfg.PublicHost, "::1")
+		assert.Equal(t, "RaftAddr", cfg.RaftAddr, "[::1]:7177")
 	})
 	t.Run("SPARK_PUBLIC_DNS is the public name", func(t *testing.T) {
 		t.Setenv("SPARK_PUBLIC_DNS", "public.example")
 		cfg, _ := mustServe(t)
-		wantEqual(t, "PublicHost", cfg.PublicHost, "public.example")
-		wantEqual(t, "RESTAddr", cfg.RESTAddr, "127.0.0.1:7077")
+		assert.Equal(t, "PublicHost", cfg.PublicHost, "public.example")
+		assert.Equal(t, "RESTAddr", cfg.RESTAddr, "127.0.0.1:7077")
 		if cfg, _ := mustServe(t, "--public-host", "other.example"); cfg.PublicHost != "other.example" {
 			t.Errorf("PublicHost = %q, want other.example", cfg.PublicHost)
 		}
@@ -165,7 +166,7 @@ func TestServeAppliesItsOptionsAndDefaults(t *testing.T) {
 func TestANodeOnAWildcardAddressAdvertisesItsHostName(t *testing.T) {
 	cleanEnv(t)
 	name, err := os.Hostname()
-	must(t, err)
+	assert.NoError(t, err)
 	for _, host := range []string{"0.0.0.0", "[::]"} {
 		cfg, _ := mustServe(t, "--host", host, "--allow-unauthenticated")
 		if cfg.PublicHost != name || cfg.RaftAdvertise != net.JoinHostPort(name, "7177") || len(cfg.Peers) != 1 || cfg.Peers[0].Raft != cfg.RaftAdvertise {
@@ -173,9 +174,9 @@ func TestANodeOnAWildcardAddressAdvertisesItsHostName(t *testing.T) {
 		}
 	}
 	cfg, _ := mustServe(t, "--host", "0.0.0.0", "--allow-unauthenticated", "--public-host", "[2001:db8::1]", "--peers", "n1=h1:7177,n2=h2:7177")
-	wantEqual(t, "PublicHost", cfg.PublicHost, "2001:db8::1")
-	wantEqual(t, "RaftAdvertise", cfg.RaftAdvertise, "")
-	wantEqual(t, "RaftAddr", cfg.RaftAddr, "h1:7177")
+	assert.Equal(t, "PublicHost", cfg.PublicHost, "2001:db8::1")
+	assert.Equal(t, "RaftAdvertise", cfg.RaftAdvertise, "")
+	assert.Equal(t, "RaftAddr", cfg.RaftAddr, "h1:7177")
 	for _, wrong := range []string{"h:1", "http://h", "a b", "[h]"} {
 		if _, _, err := serveConfig(t, "--master", "mesos://m:1", "--public-host", wrong); err == nil || !strings.Contains(err.Error(), "without a port") {
 			t.Errorf("%s: got %v, want an error with %q", wrong, err, "without a port")
@@ -229,8 +230,8 @@ func TestConfOverridesJVMOptionsAndThePropertiesFile(t *testing.T) {
 func TestTheDefaultPropertiesFileIsFoundAsInSpark(t *testing.T) {
 	cleanEnv(t)
 	home := t.TempDir()
-	must(t, os.Mkdir(filepath.Join(home, "conf"), 0o700))
-	must(t, os.WriteFile(filepath.Join(home, "conf", "spark-defaults.conf"), []byte("spark.from home"), 0o600))
+	assert.NoError(t, os.Mkdir(filepath.Join(home, "conf"), 0o700))
+	assert.NoError(t, os.WriteFile(filepath.Join(home, "conf", "spark-defaults.conf"), []byte("spark.from home"), 0o600))
 	from := func(args ...string) string {
 		t.Helper()
 		cfg, _ := mustServe(t, args...)

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestTheShuffleServiceWarnsIfItIsOpenToOtherMachines(t *testing.T) {
@@ -19,7 +21,7 @@ func TestTheShuffleServiceWarnsIfItIsOpenToOtherMachines(t *testing.T) {
 		var f shuffleFlags
 		c := new(cobra.Command)
 		f.register(c)
-		must(t, c.ParseFlags(strings.Fields(args)))
+		assert.NoError(t, c.ParseFlags(strings.Fields(args)))
 		if cfg, err := f.config(c); err != nil || f.open(cfg) != warns {
 			t.Errorf("%q: got %v, warning %v, want no error, warning %v", args, err, f.open(cfg), warns)
 		}

@@ -24,6 +24,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -88,14 +89,14 @@ func encode(t *testing.T, call *scheduler.Call, media encoding.MediaType) []byte
 	if media == codecs.MediaTypeJSON {
 		b, err = json.Marshal(call)
 	}
-	must(t, err)
+	assert.NoError(t, err)
 	return b
 }
 
 func newRequest(t *testing.T, ctx context.Context, addr string, media encoding.MediaType, body []byte) *http.Request {
 	t.Helper()
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+addr+"/api/v1/scheduler", bytes.NewReader(body))
-	must(t, err)
+	assert.NoError(t, err)
 	r.Header.Set("Content-Type", string(media))
 	r.Header.Set("Accept", string(media))
 	return r
@@ -415,6 +416,6 @@ func gone(t *testing.T, pids ...int) {
 func readSandbox(t *testing.T, m *localmesos.Mesos, task, file string) string {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(viewOf(t, m, task).Sandbox, file))
-	must(t, err)
+	assert.NoError(t, err)
 	return string(b)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
@@ -38,7 +39,7 @@ func wantAgent(t *testing.T, m eachMesos, id string, state operator.State) (foun
 	master := &operator.Client{Master: func() string { return "http://" + m.addr }}
 	wait.Until(t, id+" is "+string(state), func() bool {
 		agents, err := master.Agents(t.Context())
-		must(t, err)
+		assert.NoError(t, err)
 		i := slices.IndexFunc(agents, func(a operator.Agent) bool { return a.ID == id })
 		if i >= 0 {
 			found = agents[i]
@@ -116,7 +117,7 @@ func TestLostDrainedAndRemovedAgentsAreReportedOnEachMesos(t *testing.T) {
 			others = append(others, agent)
 		}
 		drained, removed := others[0], others[1]
-		must(t, realmesos.DrainAgent(t.Context(), "http://"+m.addr, drained))
+		assert.NoError(t, realmesos.DrainAgent(t.Context(), "http://"+m.addr, drained))
 		if r := f.next(scheduler.Event_RESCIND).Rescind; r.OfferID != held[drained].ID {
 			t.Errorf("rescinded %v, want the offer of %s", r, drained)
 		}
@@ -126,7 +127,7 @@ func TestLostDrainedAndRemovedAgentsAreReportedOnEachMesos(t *testing.T) {
 		wantAgent(t, m, drained, operator.Drained)
 		f.wantAnswer(drained, mesos.TASK_GONE, "Reconciliation: Task is unknown to the agent")
 
-		must(t, realmesos.MarkAgentGone(t.Context(), "http://"+m.addr, removed))
+		assert.NoError(t, realmesos.MarkAgentGone(t.Context(), "http://"+m.addr, removed))
 		if s := f.until(taskOn[removed], mesos.TASK_GONE_BY_OPERATOR); s.GetReason() != mesos.REASON_AGENT_REMOVED_BY_OPERATOR || s.UUID != nil {
 			t.Errorf("update for the removed agent = %v, want REASON_AGENT_REMOVED_BY_OPERATOR and no UUID", s)
 		}
@@ -137,7 +138,7 @@ func TestLostDrainedAndRemovedAgentsAreReportedOnEachMesos(t *testing.T) {
 		f.decline(held[removed], noFilter) // no error: Mesos has taken it back
 		f.onlyOffered(lost)
 		wantAgent(t, m, lost, operator.Active)
-		must(t, realmesos.DeactivateAgent(t.Context(), "http://"+m.addr, lost))
+		assert.NoError(t, realmesos.DeactivateAgent(t.Context(), "http://"+m.addr, lost))
 		if a := wantAgent(t, m, lost, operator.Deactivated); !slices.ContainsFunc(a.Resources, func(r operator.Resource) bool { return r.Used > 0 }) {
 			t.Errorf("its task has ended: %+v", a)
 		}
@@ -165,7 +166,7 @@ func TestMaintenanceIsAnnouncedToFrameworksOnEachMesos(t *testing.T) {
 			f.call(&scheduler.Call{Type: scheduler.Call_ACCEPT_INVERSE_OFFERS, AcceptInverseOffers: &scheduler.Call_AcceptInverseOffers{
 				InverseOfferIDs: []mesos.OfferID{id}, Filters: filters}})
 		}
-		must(t, realmesos.ScheduleMaintenance(t.Context(), "http://"+m.addr, begin))
+		assert.NoError(t, realmesos.ScheduleMaintenance(t.Context(), "http://"+m.addr, begin))
 		if a := wantAgent(t, m, o.AgentID.Value, operator.Active); !a.Maintenance.Begin.Equal(begin) || !a.Maintenance.End.Equal(begin.Add(time.Hour)) {
 			t.Errorf("%+v, want a maintenance at %v", a, begin)
 		}
@@ -181,7 +182,7 @@ func TestMaintenanceIsAnnouncedToFrameworksOnEachMesos(t *testing.T) {
 		for o := next.offer(); !announced(o.Unavailability); o = next.offer() {
 			next.decline(o, noFilter)
 		}
-		must(t, realmesos.ScheduleMaintenance(t.Context(), "http://"+m.addr, time.Time{}))
+		assert.NoError(t, realmesos.ScheduleMaintenance(t.Context(), "http://"+m.addr, time.Time{}))
 		for o := next.offer(); o.Unavailability != nil; o = next.offer() {
 			next.decline(o, noFilter)
 		}
@@ -197,10 +198,10 @@ func TestAMaintenanceWindowMatchesByHostNameOrAddressAlone(t *testing.T) {
 		value := map[string]string{"hostname": o.Hostname, "ip": "127.0.0.1"}[field]
 		body := fmt.Sprintf(`{"windows": [{"machine_ids": [{%q: %q}], "unavailability": {"start": {"nanoseconds": %d}}}]}`, field, value, begin.UnixNano())
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+m.Addr()+"/maintenance/schedule", strings.NewReader(body))
-		must(t, err)
+		assert.NoError(t, err)
 		resp, err := http.DefaultClient.Do(req)
-		must(t, err)
-		must(t, resp.Body.Close())
+		assert.NoError(t, err)
+		assert.NoError(t, resp.Body.Close())
 		if a := wantAgent(t, eachMesos{addr: m.Addr()}, o.AgentID.Value, operator.Active); !a.Maintenance.Begin.Equal(begin) {
 			t.Errorf("%s: %+v, want a maintenance at %v", field, a, begin)
 		}
@@ -215,7 +216,7 @@ func TestMarkingALostAgentAsGoneEndsItsTasksOnEachMesos(t *testing.T) {
 		f.run(shell("t", forever))
 		m.loseAgent(t, 0)
 		agent := f.reaches("t", mesos.TASK_UNREACHABLE).AgentID.Value
-		must(t, realmesos.MarkAgentGone(t.Context(), "http://"+m.addr, agent))
+		assert.NoError(t, realmesos.MarkAgentGone(t.Context(), "http://"+m.addr, agent))
 		f.reaches("t", mesos.TASK_GONE_BY_OPERATOR)
 	})
 }

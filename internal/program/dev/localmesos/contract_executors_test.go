@@ -15,6 +15,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
@@ -270,7 +271,7 @@ func TestExecutorsGetTheirSettingsFromTheEnvironmentOnEachMesos(t *testing.T) {
 		f.launch(onExecutor(e, "a", "hold"))
 		expect(t, f.until("a", mesos.TASK_FAILED), mesos.REASON_EXECUTOR_TERMINATED, mesos.SOURCE_AGENT, "Executor terminated")
 		b, err := os.ReadFile(file)
-		must(t, err)
+		assert.NoError(t, err)
 		env := map[string]string{}
 		for line := range strings.Lines(string(b)) {
 			if name, value, _ := strings.Cut(strings.TrimSpace(line), "="); strings.HasPrefix(name, "MESOS_") {

@@ -6,13 +6,15 @@ import (
 	"testing"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestArchivesFromTheCacheAreUnpackedButNotCopiedOnEachMesos(t *testing.T) {
 	dir := t.TempDir()
 	uri := func(name string, cache, extract bool) mesos.CommandInfo_URI {
 		path := filepath.Join(dir, name+".zip")
-		must(t, os.WriteFile(path, zipOf(t, entry{name: name, content: "x", mode: 0o644}), 0o644))
+		assert.NoError(t, os.WriteFile(path, zipOf(t, entry{name: name, content: "x", mode: 0o644}), 0o644))
 		return mesos.CommandInfo_URI{Value: path, Cache: &cache, Extract: &extract}
 	}
 	uris := []mesos.CommandInfo_URI{uri("both", false, true), uri("unpacked", true, true), uri("copied", true, false)}
@@ -30,7 +32,7 @@ func TestArchivesFromTheCacheAreUnpackedButNotCopiedOnEachMesos(t *testing.T) {
 
 func TestAnArchiveWithANameThatIsNotASCIIFailsTheLaunchOnEachMesos(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "data.zip")
-	must(t, os.WriteFile(path, zipOf(t, entry{name: "münchen.csv", content: "x", mode: 0o644}), 0o644))
+	assert.NoError(t, os.WriteFile(path, zipOf(t, entry{name: "münchen.csv", content: "x", mode: 0o644}), 0o644))
 	onEachMesos(t, setting{}, func(_ *testing.T, _ eachMesos, f *framework) {
 		task := shell("t", "true")
 		task.Command.URIs = []mesos.CommandInfo_URI{{Value: path}}

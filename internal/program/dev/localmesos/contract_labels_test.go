@@ -7,6 +7,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworklist"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
 
@@ -20,7 +21,7 @@ func TestTheMasterListsTheLabelsOfTheLatestSubscriptionOnEachMesos(t *testing.T)
 			}
 			for _, source := range []frameworklist.Source{master.AmongAll, master.Alone} {
 				got, err := source(t.Context(), f.id)
-				must(t, err)
+				assert.NoError(t, err)
 				if got.Label("owner") != label || got.Connected != connected || got.User != f.info.User || got.Recovered {
 					t.Errorf("the master lists %+v, want the label %q and connected=%v", got, label, connected)
 				}

@@ -10,6 +10,7 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
@@ -72,7 +73,7 @@ func onEachMesos(t *testing.T, s setting, story func(*testing.T, eachMesos, *fra
 		}
 		m := localmesos.ForTest(t, opts)
 		onAgent := func(do func(string) error) func(*testing.T, int) {
-			return func(t *testing.T, i int) { t.Helper(); must(t, do(m.Agents()[i].ID)) }
+			return func(t *testing.T, i int) { t.Helper(); assert.NoError(t, do(m.Agents()[i].ID)) }
 		}
 		run(t, eachMesos{
 			addr: m.Addr(), stopAgent: onAgent(m.StopAgent), startAgent: onAgent(m.StartAgent),
@@ -80,9 +81,9 @@ func onEachMesos(t *testing.T, s setting, story func(*testing.T, eachMesos, *fra
 			stopMaster: m.StopMaster,
 			restartMaster: func(t *testing.T, stopped ...int) {
 				for _, i := range stopped {
-					must(t, m.StopAgent(m.Agents()[i].ID))
+					assert.NoError(t, m.StopAgent(m.Agents()[i].ID))
 				}
-				must(t, m.FailoverMaster(context.Background()))
+				assert.NoError(t, m.FailoverMaster(context.Background()))
 			},
 		})
 	})
@@ -101,26 +102,19 @@ func onEachMesos(t *testing.T, s setting, story func(*testing.T, eachMesos, *fra
 		m := realmesos.Require(t, realmesos.Options{Separate: true, Agents: s.agents, Env: env})
 		run(t, eachMesos{
 			addr:       m.Addr(),
-			stopAgent:  func(t *testing.T, i int) { must(t, m.KillAgent(i)) },
-			startAgent: func(t *testing.T, i int) { must(t, m.RestartAgent(context.Background(), i)) },
-			loseAgent:  func(t *testing.T, i int) { must(t, m.PauseAgent(i)) }, returnAgent: func(t *testing.T, i int) { must(t, m.ResumeAgent(i)) },
+			stopAgent:  func(t *testing.T, i int) { assert.NoError(t, m.KillAgent(i)) },
+			startAgent: func(t *testing.T, i int) { assert.NoError(t, m.RestartAgent(context.Background(), i)) },
+			loseAgent:  func(t *testing.T, i int) { assert.NoError(t, m.PauseAgent(i)) }, returnAgent: func(t *testing.T, i int) { assert.NoError(t, m.ResumeAgent(i)) },
 			stopMaster: m.KillMaster,
 			restartMaster: func(t *testing.T, stopped ...int) {
 				m.KillMaster()
 				for _, i := range stopped {
-					must(t, m.KillAgent(i))
+					assert.NoError(t, m.KillAgent(i))
 				}
-				must(t, m.RestartMaster(context.Background()))
+				assert.NoError(t, m.RestartMaster(context.Background()))
 			},
 		})
 	})
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func checkpointing() *mesos.FrameworkInfo {

@@ -17,6 +17,7 @@ import (
 	execproto "github.com/mesos/mesos-go/api/v1/lib/executor"
 	"github.com/mesos/mesos-go/api/v1/lib/recordio"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 )
 
@@ -165,7 +166,7 @@ func (x *testExecutor) update(task mesos.TaskID, state mesos.TaskState) {
 func readEnviron(t *testing.T, pid int) string {
 	t.Helper()
 	all, err := procs.List()
-	must(t, err)
+	assert.NoError(t, err)
 	for _, p := range all {
 		if p.PID == pid {
 			return strings.ReplaceAll(p.Env, " ", "\n")

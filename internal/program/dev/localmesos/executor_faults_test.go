@@ -14,6 +14,7 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
 
@@ -33,7 +34,7 @@ func TestTaskIsKilledBeforeItsExecutorSubscribes(t *testing.T) {
 	f.launch(onExecutor(e, "a", "hold"))
 	f.kill("a", 0)
 	expect(t, f.until("a", mesos.TASK_KILLED), mesos.REASON_TASK_KILLED_DURING_LAUNCH, mesos.SOURCE_AGENT, "Killed before delivery to the executor")
-	must(t, os.WriteFile(door, nil, 0o600))
+	assert.NoError(t, os.WriteFile(door, nil, 0o600))
 	f.failure("e", 0) // it has nothing left to do
 }
 
@@ -71,7 +72,7 @@ func TestTasksFailIfTheirExecutorCannotStart(t *testing.T) {
 func TestANewMasterLearnsAboutExecutorsFromTheirAgents(t *testing.T) {
 	m, f := start(t, localmesos.Options{})
 	o := f.hold(executorInfo("e", "plain"), "a")
-	must(t, m.FailoverMaster(t.Context()))
+	assert.NoError(t, m.FailoverMaster(t.Context()))
 	f.ended()
 	f = subscribe(t, m.Addr(), codecs.MediaTypeProtobuf, f.info)
 	if o := f.offer(); len(o.ExecutorIDs) != 1 || cpusOf(o) > 3.81 {
@@ -161,7 +162,7 @@ func TestExecutorCallsAreChecked(t *testing.T) {
 		r := newRequest(t, t.Context(), endpoint, codecs.MediaTypeJSON, []byte(c.body))
 		r.URL.Path = "/api/v1/executor"
 		resp, err := do(r)
-		must(t, err)
+		assert.NoError(t, err)
 		text := make([]byte, 1000)
 		n, _ := resp.Body.Read(text)
 		resp.Body.Close()
@@ -172,7 +173,7 @@ func TestExecutorCallsAreChecked(t *testing.T) {
 	r := newRequest(t, t.Context(), endpoint, codecs.MediaTypeJSON, nil)
 	r.Method, r.URL.Path = http.MethodGet, "/slave(1)/api/v1/executor"
 	resp, err := do(r)
-	must(t, err)
+	assert.NoError(t, err)
 	resp.Body.Close()
 	if resp.StatusCode != http.StatusMethodNotAllowed {
 		t.Errorf("GET of the executor API = %s, want 405", resp.Status)

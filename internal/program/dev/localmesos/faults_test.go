@@ -10,12 +10,13 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
 
 func writeFile(t *testing.T, name string) {
 	t.Helper()
-	must(t, os.WriteFile(name, nil, 0o644))
+	assert.NoError(t, os.WriteFile(name, nil, 0o644))
 }
 
 func onCall(want scheduler.Call_Type, action localmesos.Action) localmesos.Faults {

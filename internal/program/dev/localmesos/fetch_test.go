@@ -17,6 +17,7 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func serveSlowly(t *testing.T, asked, release chan struct{}) string {
@@ -45,7 +46,7 @@ func tarOf(t *testing.T, entries ...entry) []byte {
 		if e.link != "" {
 			h.Typeflag, h.Linkname = tar.TypeSymlink, e.link
 		}
-		must(t, w.WriteHeader(h))
+		assert.NoError(t, w.WriteHeader(h))
 		w.Write([]byte(e.content))
 	}
 	w.Close()
@@ -68,7 +69,7 @@ func zipOf(t *testing.T, entries ...entry) []byte {
 		h := &zip.FileHeader{Name: e.name}
 		h.SetMode(os.FileMode(e.mode))
 		f, err := w.CreateHeader(h)
-		must(t, err)
+		assert.NoError(t, err)
 		f.Write([]byte(e.content))
 	}
 	w.Close()
@@ -86,7 +87,7 @@ func TestURIsAreFetchedIntoTheSandbox(t *testing.T) {
 		"a.tar.gz": gzipOf(tarOf(t, tree...)), "a.zip": zipOf(t, tree...),
 		"escape.tar": escape, "tunnel.tar": tunnel, "torn.tgz": gzipOf(escape)[:20], "escape.zip": zipOf(t, entry{name: "../escaped", content: "x", mode: 0o644}),
 	} {
-		must(t, os.WriteFile(filepath.Join(dir, name), b, 0o644))
+		assert.NoError(t, os.WriteFile(filepath.Join(dir, name), b, 0o644))
 	}
 	files := httptest.NewServer(http.FileServer(http.Dir(dir)))
 	t.Cleanup(files.Close)

@@ -13,6 +13,7 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/encoding/codecs"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 const orphanEnv = "LOCALMESOS_ORPHAN_HELPER"
@@ -34,11 +35,11 @@ func TestNothingOutlivesAKilledProcess(t *testing.T) {
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), orphanEnv+"="+t.TempDir())
 	out, err := cmd.StdoutPipe()
-	must(t, err)
-	must(t, cmd.Start())
+	assert.NoError(t, err)
+	assert.NoError(t, cmd.Start())
 	t.Cleanup(func() { cmd.Process.Kill(); cmd.Wait() })
 	line, err := bufio.NewReader(out).ReadString('\n')
-	must(t, err)
+	assert.NoError(t, err)
 	f := subscribe(t, strings.TrimSpace(line), codecs.MediaTypeProtobuf, aware())
 	pidFile := t.TempDir() + "/pids"
 	f.launch(shell("past", "true"))

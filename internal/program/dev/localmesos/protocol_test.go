@@ -14,6 +14,7 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 const subscribeJSON = `{"type":"SUBSCRIBE","subscribe":{"framework_info":{"user":"u","name":"n"}}}`
@@ -55,7 +56,7 @@ func TestInvalidCallsAreRefused(t *testing.T) {
 				}
 			}
 			resp, err := do(r)
-			must(t, err)
+			assert.NoError(t, err)
 			defer resp.Body.Close()
 			body, _ := io.ReadAll(resp.Body)
 			if resp.StatusCode != c.status || !strings.Contains(string(body), c.text) {
@@ -80,14 +81,14 @@ func TestRequestsFromWebPagesAreRefused(t *testing.T) {
 		{"[::1]:5050", "", 400},
 	} {
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, m.URL()+"/api/v1/scheduler", strings.NewReader("{}"))
-		must(t, err)
+		assert.NoError(t, err)
 		r.Host = c.host
 		r.Header.Set("Content-Type", "application/json")
 		if c.origin != "" {
 			r.Header.Set("Origin", c.origin)
 		}
 		resp, err := do(r)
-		must(t, err)
+		assert.NoError(t, err)
 		resp.Body.Close()
 		if resp.StatusCode != c.status {
 			t.Errorf("host %s, origin %q: status %d, want %d", c.host, c.origin, resp.StatusCode, c.status)
@@ -153,7 +154,7 @@ func TestAcceptHeaderChoosesTheEncoding(t *testing.T) {
 			r.Header.Set("Accept", accept)
 		}
 		resp, err := do(r)
-		must(t, err)
+		assert.NoError(t, err)
 		if got := resp.Header.Get("Content-Type"); got != want {
 			t.Errorf("Accept %q: %q, want %q", accept, got, want)
 		}
@@ -183,7 +184,7 @@ func TestSchedulersNeedValidCredentials(t *testing.T) {
 				r.SetBasicAuth(c.user, c.password)
 			}
 			resp, err := do(r)
-			must(t, err)
+			assert.NoError(t, err)
 			defer resp.Body.Close()
 			if resp.StatusCode != c.status {
 				t.Errorf("%s, want %d", resp.Status, c.status)
@@ -208,13 +209,13 @@ func TestCredentialsGuardEveryEndpoint(t *testing.T) {
 		method, path, _ := strings.Cut(request, " ")
 		for _, secret := range []string{"", "wrong", "secret"} {
 			r, err := http.NewRequestWithContext(t.Context(), method, m.URL()+path, nil)
-			must(t, err)
+			assert.NoError(t, err)
 			r.Host = "m1:5050"
 			if secret != "" {
 				r.SetBasicAuth("spark", secret)
 			}
 			resp, err := http.DefaultTransport.RoundTrip(r)
-			must(t, err)
+			assert.NoError(t, err)
 			resp.Body.Close()
 			expected := want
 			if open := strings.HasSuffix(path, "/health") || path == "/version" || path == "/redirect"; secret != "secret" && !open {
@@ -284,7 +285,7 @@ func TestStandbysRedirectToTheLeader(t *testing.T) {
 		}
 		r, _ := http.NewRequestWithContext(t.Context(), method, "http://"+addr+path, nil)
 		resp, err := do(r)
-		must(t, err)
+		assert.NoError(t, err)
 		defer resp.Body.Close()
 		b, _ := io.ReadAll(resp.Body)
 		return resp.StatusCode, resp.Header.Get("Location"), string(b)
@@ -300,7 +301,7 @@ func TestStandbysRedirectToTheLeader(t *testing.T) {
 	redirected(first, "/master/redirect", "//"+first)
 
 	f := subscribe(t, first, codecs.MediaTypeProtobuf, aware())
-	must(t, m.FailoverTo(t.Context(), second))
+	assert.NoError(t, m.FailoverTo(t.Context(), second))
 	f.ended()
 	redirected(first, "/api/v1/scheduler", "//"+second+"/api/v1/scheduler")
 	redirected(first, "/redirect", "//"+second)
@@ -315,6 +316,6 @@ func TestStandbysRedirectToTheLeader(t *testing.T) {
 	if err := m.FailoverTo(t.Context(), "127.0.0.1:1"); err == nil {
 		t.Error("failover to nowhere")
 	}
-	must(t, m.FailoverTo(t.Context(), first))
+	assert.NoError(t, m.FailoverTo(t.Context(), first))
 	subscribe(t, first, codecs.MediaTypeProtobuf, f.info).offer()
 }

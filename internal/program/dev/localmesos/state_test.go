@@ -15,17 +15,18 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func get(t *testing.T, url string) (int, string) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
-	must(t, err)
+	assert.NoError(t, err)
 	resp, err := do(r)
-	must(t, err)
+	assert.NoError(t, err)
 	defer resp.Body.Close()
 	b, err := io.ReadAll(resp.Body)
-	must(t, err)
+	assert.NoError(t, err)
 	return resp.StatusCode, string(b)
 }
 
@@ -146,7 +147,7 @@ func TestSandboxFilesCanBeReadAndListed(t *testing.T) {
 	dir := t.TempDir()
 	m, f := start(t, localmesos.Options{WorkDir: dir})
 	outside := filepath.Join(t.TempDir(), "outside")
-	must(t, os.WriteFile(outside, []byte("secret"), 0o644))
+	assert.NoError(t, os.WriteFile(outside, []byte("secret"), 0o644))
 	f.launch(shell("t", "printf 0123456789; ln -s "+outside+" link"))
 	f.until("t", mesos.TASK_STARTING, mesos.TASK_RUNNING, mesos.TASK_FINISHED)
 	v := viewOf(t, m, "t")
@@ -204,7 +205,7 @@ func TestSandboxFilesCanBeReadAndListed(t *testing.T) {
 		`{"type":"READ_FILE","read_file":{"path":"/etc/passwd","offset":0}}`:                       "",
 	} {
 		r, err := http.Post(m.URL()+"/slave(1)/api/v1", "application/json", strings.NewReader(call))
-		must(t, err)
+		assert.NoError(t, err)
 		body, _ := io.ReadAll(r.Body)
 		r.Body.Close()
 		if got := strings.TrimSpace(string(body)); got != want {

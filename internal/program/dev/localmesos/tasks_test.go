@@ -14,6 +14,7 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
@@ -251,7 +252,7 @@ func TestDescendantsDieWithTheTask(t *testing.T) {
 
 func TestCloseKillsEverything(t *testing.T) {
 	m, err := localmesos.Start(t.Context(), localmesos.Options{})
-	must(t, err)
+	assert.NoError(t, err)
 	f := subscribe(t, m.Addr(), codecs.MediaTypeProtobuf, aware())
 	f.run(shell("t", "trap '' TERM; while :; do sleep 1; done"))
 	pid := viewOf(t, m, "t").PID

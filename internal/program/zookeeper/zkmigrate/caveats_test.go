@@ -7,6 +7,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func kinds(all []Caveat) string {
@@ -40,7 +41,7 @@ func TestOnlyDriversThatMayBeLaunchedDifferentlyAreNamed(t *testing.T) {
 					SparkProperties: map[string]string{"spark.app.name": "a name", d.key: d.value}}})
 		}
 		reply, err := cluster.Import(t.Context(), api.ImportRequest{FrameworkID: "f", DryRun: true, Drivers: plan.Drivers})
-		must(t, err)
+		assert.NoError(t, err)
 		r := &Report{DryRun: true, framework: &Framework{Listed: true, Roles: []string{"etl"}, User: settings.User}}
 		for i, o := range reply.Drivers {
 			r.add(&plan.Drivers[i], o, true)
@@ -55,7 +56,7 @@ func TestOnlyDriversThatMayBeLaunchedDifferentlyAreNamed(t *testing.T) {
 func TestSpark2IsRecognizedByWhatItStored(t *testing.T) {
 	for version, want := range map[string]bool{"2.4.8": true, "3.5.1": false, "3.5.1-scala2.13": false} {
 		plan, err := MakePlan(treeOf(sample(t, version)))
-		must(t, err)
+		assert.NoError(t, err)
 		for _, d := range plan.Drivers {
 			if got := storedBySpark2(d); got != want {
 				t.Errorf("%s of Spark %s: got %t, want %t", d.ID, version, got, want)
@@ -89,7 +90,7 @@ func TestTheFrameworkIsComparedWithTheNode(t *testing.T) {
 		`{"completed_frameworks":[{"id":"f"}]}`:                             "framework",
 	} {
 		f, err := findFramework(strings.NewReader(answer), "f")
-		must(t, err)
+		assert.NoError(t, err)
 		if got := kinds(frameworkCaveats(&f, &api.ImportSettings{Role: "*", User: "u"})); got != want {
 			t.Errorf("%s: got %q, want %q", answer, got, want)
 		}

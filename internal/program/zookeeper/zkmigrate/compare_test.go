@@ -13,6 +13,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/zkfixture"
 )
 
@@ -32,9 +33,9 @@ func (unrecorded) ImportRecord(context.Context) (*api.ImportRecord, error) {
 func compared(t *testing.T, target Target, files map[string][]byte) *comparison {
 	t.Helper()
 	p, err := MakePlan(treeOf(files))
-	must(t, err)
+	assert.NoError(t, err)
 	c, err := compare(t.Context(), target, p)
-	must(t, err)
+	assert.NoError(t, err)
 	return c
 }
 
@@ -44,7 +45,7 @@ func importAll(t *testing.T, target Target, files map[string][]byte, quarantine 
 	c, r := compared(t, target, files), new(Report)
 	o := Options{Quarantine: quarantine, Progress: func(string, int, int) {}}
 	r.begin(c.plan)
-	must(t, send(t.Context(), target, c.plan, true, r, o.Progress))
+	assert.NoError(t, send(t.Context(), target, c.plan, true, r, o.Progress))
 	return importDrivers(t.Context(), o, target, c, r)
 }
 
@@ -96,9 +97,9 @@ func TestWorkOfTheOldDispatcherIsNoticed(t *testing.T) {
 					}
 				}
 			}
-			must(t, importAll(t, targets[c.oldCommand], trees["same"], filepath.Join(t.TempDir(), "left.json")))
+			assert.NoError(t, importAll(t, targets[c.oldCommand], trees["same"], filepath.Join(t.TempDir(), "left.json")))
 			expect("interrupted", map[string]string{"ended": "gone", "launched": "changed"})
-			must(t, complete(t.Context(), cl, oldUUID+"-0000", new(Report)))
+			assert.NoError(t, complete(t.Context(), cl, oldUUID+"-0000", new(Report)))
 			expect("complete", c.after)
 		})
 	}
@@ -113,7 +114,7 @@ func TestAChangeInARealZooKeeperStopsTheImportAndItsRepetition(t *testing.T) {
 		if step == StepImport {
 			zk := dial(t, server)
 			defer zk.Close()
-			must(t, zk.Delete(DefaultDir+"/"+dirQueue+"/"+queuedID))
+			assert.NoError(t, zk.Delete(DefaultDir+"/"+dirQueue+"/"+queuedID))
 		}
 	}
 	if r, err := Run(t.Context(), o, cl); !errors.Is(err, ErrAlive) || r.Complete {
@@ -134,15 +135,15 @@ func TestOnlyTheQuarantineFileOfTheSameMigrationIsReused(t *testing.T) {
 	t.Parallel()
 	_, cl := startNode(t, "127.0.0.1:1", map[string]string{"spark.mesos.dispatcher.queue.urgent": ""})
 	files, file := editedSamples(t)["same"], filepath.Join(t.TempDir(), "left.json")
-	must(t, importAll(t, cl, files, file))
+	assert.NoError(t, importAll(t, cl, files, file))
 	raw, err := os.ReadFile(file)
-	must(t, err)
+	assert.NoError(t, err)
 	ours := string(raw)
 	for content, reused := range map[string]bool{
 		ours: true, "": true, ours[:len(ours)/2]: true, strings.ReplaceAll(ours, "cannot be read", "is odd"): true,
 		"notes": false, "null": false, ours + "notes": false, `[{"id":"bad","data":"AA=="}]`: false,
 	} {
-		must(t, os.WriteFile(file, []byte(content), 0o600))
+		assert.NoError(t, os.WriteFile(file, []byte(content), 0o600))
 		err, want := importAll(t, cl, files, file), content
 		if reused {
 			want = ours
@@ -151,9 +152,9 @@ func TestOnlyTheQuarantineFileOfTheSameMigrationIsReused(t *testing.T) {
 			t.Errorf("%.40q became %.40q, %v; want reused = %t", content, got, err, reused)
 		}
 	}
-	must(t, os.WriteFile(file, raw, 0o600))
+	assert.NoError(t, os.WriteFile(file, raw, 0o600))
 	_, withQueue := startNode(t, "127.0.0.1:1", nil)
-	must(t, importAll(t, withQueue, files, file))
+	assert.NoError(t, importAll(t, withQueue, files, file))
 	if got := quarantineIn(t, file); len(got) != 1 || got[0].ID != "bad" {
 		t.Errorf("after the queue was declared, the file has %+v, want only the unreadable node", got)
 	}

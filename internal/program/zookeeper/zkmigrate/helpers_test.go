@@ -29,6 +29,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/zookeeper/zkconn"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/zkfixture"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
@@ -47,17 +48,17 @@ const (
 func sample(t testing.TB, version string) map[string][]byte {
 	t.Helper()
 	file, err := os.Open(filepath.Join("testdata", "tree-"+version+".tar.gz"))
-	must(t, err)
+	assert.NoError(t, err)
 	defer file.Close()
 	unzipped, err := gzip.NewReader(file)
-	must(t, err)
+	assert.NoError(t, err)
 	out := make(map[string][]byte)
 	for r := tar.NewReader(unzipped); ; {
 		h, err := r.Next()
 		if errors.Is(err, io.EOF) {
 			return out
 		}
-		must(t, err)
+		assert.NoError(t, err)
 		if out[strings.TrimSuffix(h.Name, ".bin")], err = io.ReadAll(r); err != nil {
 			t.Fatal(err)
 		}
@@ -86,7 +87,7 @@ func treeOf(files map[string][]byte) *Tree {
 func dial(t testing.TB, server *zkfixture.Server) *zkconn.Conn {
 	t.Helper()
 	c, err := zkconn.Dial(context.Background(), zkconn.Config{Servers: []string{server.Addr()}})
-	must(t, err)
+	assert.NoError(t, err)
 	return c
 }
 
@@ -109,7 +110,7 @@ func store(t testing.TB, server *zkfixture.Server, dir string, files map[string]
 	for name, data := range files {
 		at := path.Join(dir, name)
 		mkdir(path.Dir(at))
-		must(t, c.Create(at, data))
+		assert.NoError(t, c.Create(at, data))
 	}
 }
 
@@ -134,9 +135,9 @@ func startNode(t testing.TB, master string, conf map[string]string) (*node.Node,
 			d.ReconcileAgain, d.Resubscribe, d.ReviveEvery = 50*time.Millisecond, 500*time.Millisecond, 10*time.Millisecond
 		},
 	})
-	must(t, err)
+	assert.NoError(t, err)
 	c, err := client.New(client.Config{Servers: []string{n.RESTURL()}})
-	must(t, err)
+	assert.NoError(t, err)
 	t.Cleanup(func() {
 		c.Close()
 		if err := n.Close(context.Background()); err != nil {
@@ -172,9 +173,9 @@ func awaitState(t testing.TB, n *node.Node, id string, want ...fsm.DriverState) 
 func launchAsOld(t *testing.T, m *localmesos.Mesos, commands map[string]string) string {
 	t.Helper()
 	info, err := scheduler.Framework{User: "root", Name: "old", FailoverTimeout: time.Hour, Checkpoint: true}.Info()
-	must(t, err)
+	assert.NoError(t, err)
 	d, err := scheduler.New(scheduler.Config{Master: m.Addr(), Framework: info, Logger: slog.New(slog.DiscardHandler)})
-	must(t, err)
+	assert.NoError(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	ended := make(chan error, 1)
@@ -260,11 +261,4 @@ func (m *memory) Import(_ context.Context, r api.ImportRequest) (*api.ImportResp
 		out.Drivers = append(out.Drivers, api.ImportOutcome{ID: d.ID, Outcome: api.ImportImported})
 	}
 	return out, nil
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

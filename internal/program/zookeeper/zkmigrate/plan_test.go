@@ -11,12 +11,13 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func planOf(t testing.TB, files map[string][]byte) *Plan {
 	t.Helper()
 	p, err := MakePlan(treeOf(files))
-	must(t, err)
+	assert.NoError(t, err)
 	return p
 }
 

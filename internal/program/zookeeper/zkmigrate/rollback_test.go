@@ -10,6 +10,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/zkfixture"
 )
@@ -47,7 +48,7 @@ func TestARollbackDeletesWhatWouldRunTwice(t *testing.T) {
 		}
 		var got strings.Builder
 		r := cmp.rollback()
-		must(t, r.WriteCommands(&got))
+		assert.NoError(t, r.WriteCommands(&got))
 		if final := c.framework != "SUBSCRIBED"; got.String() != c.want || len(r.Unknown) != c.unknown || r.Final != final {
 			t.Errorf("%s: %+v; want %q, %d unknown drivers and Final = %t", name, r, c.want, c.unknown, final)
 		}
@@ -58,7 +59,7 @@ func TestARollbackPreviewGivesNoCommandsAndNoAllClear(t *testing.T) {
 	for _, deletions := range [][]Deletion{nil, {{Path: "/d"}}} {
 		var commands, notes strings.Builder
 		r := &Rollback{Preview: true, Deletions: deletions}
-		must(t, errors.Join(r.WriteCommands(&commands), r.WriteNotes(&notes)))
+		assert.NoError(t, errors.Join(r.WriteCommands(&commands), r.WriteNotes(&notes)))
 		if commands.Len() > 0 || !strings.Contains(notes.String(), "only a preview") || strings.Contains(notes.String(), "Nothing to delete") {
 			t.Errorf("got the commands %q and the notes %q, want only a preview", &commands, &notes)
 		}
@@ -92,7 +93,7 @@ func TestAnOddPathIsQuotedOrRefused(t *testing.T) {
 func TestATaskLeftByARollbackIsNamedBeforeTheNextMigration(t *testing.T) {
 	f, err := findFramework(strings.NewReader(`{"frameworks": [{"id": "fw", "tasks": [
 		{"id": "a", "state": "TASK_RUNNING"}, {"id": "stray", "state": "TASK_RUNNING"}, {"id": "c", "state": "TASK_FINISHED"}]}]}`), "fw")
-	must(t, err)
+	assert.NoError(t, err)
 	plan := &Plan{Drivers: []api.ImportDriver{{ID: "a", TaskID: "a", State: "RUNNING"}}}
 	for name, c := range map[string]struct {
 		report Report
@@ -149,7 +150,7 @@ func TestARollbackFromARealZooKeeperRetiresTheCluster(t *testing.T) {
 	n, c := startNode(t, mesos.Addr(), nil)
 	ctx, o := t.Context(), options(server, DefaultDir)
 	_, err := Run(ctx, o, c)
-	must(t, err)
+	assert.NoError(t, err)
 	subscribed := func() bool { return n.LeaderStatus().Subscribed }
 	wait.Until(t, "the subscription", subscribed)
 	job := api.CreateRequest{
@@ -158,7 +159,7 @@ func TestARollbackFromARealZooKeeperRetiresTheCluster(t *testing.T) {
 		SparkProperties: map[string]string{"spark.app.name": "late", "spark.db.password": "secret"},
 	}
 	waiting, err := c.Submit(ctx, job, "")
-	must(t, err)
+	assert.NoError(t, err)
 
 	o.Retire, o.DryRun = true, true
 	o.Submissions = filepath.Join(t.TempDir(), "submissions")
@@ -174,10 +175,10 @@ func TestARollbackFromARealZooKeeperRetiresTheCluster(t *testing.T) {
 		t.Errorf("it has saved %s, %v", saved, err)
 	}
 	for _, name := range []string{filepath.Base(r.Saved[0]), queuedID + ".json", "another-cluster.json"} {
-		must(t, os.WriteFile(filepath.Join(o.Submissions, name), []byte("edited"), 0o600))
+		assert.NoError(t, os.WriteFile(filepath.Join(o.Submissions, name), []byte("edited"), 0o600))
 	}
 	_, err = PlanRollback(ctx, o, c)
-	must(t, err)
+	assert.NoError(t, err)
 	left, _ := filepath.Glob(filepath.Join(o.Submissions, "*.json"))
 	if saved, _ := os.ReadFile(r.Saved[0]); len(left) != 2 || string(saved) != "edited" {
 		t.Errorf("a repetition has left %v, with %s; want the edited file and that of the other cluster", left, saved)
@@ -187,6 +188,6 @@ func TestARollbackFromARealZooKeeperRetiresTheCluster(t *testing.T) {
 		t.Errorf("another migration returned %v, want ErrInUse", err)
 	}
 	_, err = c.Reinstate(ctx)
-	must(t, err)
+	assert.NoError(t, err)
 	wait.Until(t, "a new subscription", subscribed)
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/zkfixture"
 )
@@ -99,7 +100,7 @@ func TestClusterTakesOverFromARealZooKeeper(t *testing.T) {
 
 	// The adopted driver ends, and the queue moves: a retry that is due goes
 	// first, in its own order, and launched drivers keep their numbering.
-	must(t, os.WriteFile(end, nil, 0o644))
+	assert.NoError(t, os.WriteFile(end, nil, 0o644))
 	awaitState(t, n, plain, fsm.DriverFinished)
 	wait.Until(t, "a waiting driver is launched", func() bool {
 		launched := false
@@ -114,15 +115,15 @@ func TestClusterTakesOverFromARealZooKeeper(t *testing.T) {
 func quarantineIn(t *testing.T, file string) (all []Quarantined) {
 	t.Helper()
 	raw, err := os.ReadFile(file)
-	must(t, err)
-	must(t, json.Unmarshal(raw, &all))
+	assert.NoError(t, err)
+	assert.NoError(t, json.Unmarshal(raw, &all))
 	return all
 }
 
 func textOf(t *testing.T, r *Report) string {
 	t.Helper()
 	var b bytes.Buffer
-	must(t, r.WriteText(&b))
+	assert.NoError(t, r.WriteText(&b))
 	return b.String()
 }
 
@@ -220,7 +221,7 @@ func TestAnotherFrameworkInARealZooKeeperIsRefused(t *testing.T) {
 	store(t, server, DefaultDir, sample(t, "3.5.1"))
 	n, c := startNode(t, "127.0.0.1:1", nil)
 	wait.Until(t, "there is a leader", func() bool { return n.Service().Leader() != "" })
-	must(t, n.Service().CompleteImport(t.Context(), "another"))
+	assert.NoError(t, n.Service().CompleteImport(t.Context(), "another"))
 	r, err := Run(t.Context(), options(server, DefaultDir), c)
 	if !errors.Is(err, ErrInUse) || !strings.Contains(err.Error(), "awaitMigration") || len(r.Imported) > 0 {
 		t.Errorf("Run = %+v, %v; want nothing imported, and ErrInUse with a mention of awaitMigration", r, err)
@@ -313,7 +314,7 @@ func TestBatchesAreBoundedInNumberAndSize(t *testing.T) {
 	r := &Report{}
 	var done []int
 	of := 0
-	must(t, send(t.Context(), m, p, false, r, func(_ string, n, total int) { done = append(done, n); of = total }))
+	assert.NoError(t, send(t.Context(), m, p, false, r, func(_ string, n, total int) { done = append(done, n); of = total }))
 	if want := []int{batchDrivers, batchDrivers, 52, 2, 1}; !reflect.DeepEqual(m.batches, want) || len(r.Imported) != of {
 		t.Errorf("batches %v, %d imported", m.batches, len(r.Imported))
 	}

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // sparkEscape quotes a word by the rules of Spark's dispatcher.
@@ -21,7 +23,7 @@ func sparkEscape(word string) string {
 
 func TestAWordIsReportedIfAndOnlyIfTheShellChangedIt(t *testing.T) {
 	dir := t.TempDir()
-	must(t, os.WriteFile(filepath.Join(dir, "app.jar"), nil, 0o600))
+	assert.NoError(t, os.WriteFile(filepath.Join(dir, "app.jar"), nil, 0o600))
 	for _, word := range []string{
 		"plain", "--day=2026-01-01", "hdfs://n/a/*", "http://h/p?a=1", "größe", "100%", "a,b", "[1,2]", "{}", "{a}", "a~", "--in=~/a", "a#b", "a!", "a$",
 		"", " ", "select 1", "'select 1'", `"select 1"`, "''", `""`, "'", `'a"`, "'a' and 'b'", "it's", `{"a": 1}`, "k='a b'", `k="a"`,

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/zkfixture"
 )
 
@@ -31,10 +32,10 @@ func TestEveryWriteOfADispatcherToARealZooKeeperIsNoticed(t *testing.T) {
 		source := options(server, "/tree"+strconv.Itoa(i)).Source
 		store(t, server, source.Dir, sample(t, "3.5.1"))
 		tree, err := read(t.Context(), source, func(int, int) {})
-		must(t, err)
-		must(t, c.write(source.Dir))
+		assert.NoError(t, err)
+		assert.NoError(t, c.write(source.Dir))
 		again, err := reread(t.Context(), source, tree, func(int, int) {})
-		must(t, err)
+		assert.NoError(t, err)
 		if changed, fetched := Changed(tree, again), again != tree; changed != c.changed || fetched != c.changed {
 			t.Errorf("after %s: changed = %v and fetched again = %v, want %v", c.name, changed, fetched, c.changed)
 		}

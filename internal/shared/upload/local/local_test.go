@@ -13,14 +13,9 @@ import (
 	"syscall"
 	"testing"
 	"time"
-)
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+)
 
 // tree creates files that contain their own names, and links for names of the form "link>target".
 func tree(t *testing.T, names ...string) string {
@@ -28,11 +23,11 @@ func tree(t *testing.T, names ...string) string {
 	for _, name := range names {
 		name, target, link := strings.Cut(name, ">")
 		path := filepath.Join(dir, name)
-		must(t, os.MkdirAll(filepath.Dir(path), 0o700))
+		assert.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
 		if link {
-			must(t, os.Symlink(target, path))
+			assert.NoError(t, os.Symlink(target, path))
 		} else {
-			must(t, os.WriteFile(path, []byte(name), 0o600))
+			assert.NoError(t, os.WriteFile(path, []byte(name), 0o600))
 		}
 	}
 	return dir
@@ -43,7 +38,7 @@ func packed(t *testing.T, dir, list, entry string) *File {
 	s := &Set{Dir: dir}
 	t.Cleanup(s.Close)
 	_, _, err := s.Rewrite(t.Context(), "", map[string]string{list: entry})
-	must(t, err)
+	assert.NoError(t, err)
 	return s.Files[0]
 }
 
@@ -56,7 +51,7 @@ func TestOnlyLocalFilesBecomeReferences(t *testing.T) {
 	}
 	before := maps.Clone(given)
 	resource, properties, err := s.Rewrite(t.Context(), "file://"+s.Dir+"/my%20app.py", given)
-	must(t, err)
+	assert.NoError(t, err)
 	got := regexp.MustCompile(`upload://[0-9a-f]{64}/`).ReplaceAllString(fmt.Sprint(resource, " ", properties), "@")
 	want := "@my%20app.py map[spark.archives:@env.tar.gz#e,@conf.tar.gz#conf spark.files:@x.txt#y,hdfs:///z " +
 		"spark.jars:@a.jar,@b%2Cc.jar,@classes.jar,local:/j.jar spark.mesos.uris:/on/agents spark.submit.pyFiles:@p1.py,@p2.py]"
@@ -70,7 +65,7 @@ func TestAPackageAndItsParentAreImportedAlike(t *testing.T) {
 	for _, entry := range []string{"src", "src/pkg/"} {
 		f := packed(t, dir, "spark.submit.pyFiles", entry)
 		archive, err := zip.NewReader(f.data, f.Size)
-		must(t, err)
+		assert.NoError(t, err)
 		got := ""
 		for _, m := range archive.File {
 			got += fmt.Sprintf("%s:%d ", m.Name, m.UncompressedSize64)
@@ -83,9 +78,9 @@ func TestAPackageAndItsParentAreImportedAlike(t *testing.T) {
 
 func TestAnArchiveKeepsProgramsAndTheLinksThatWorkOnAgents(t *testing.T) {
 	dir := tree(t, "env/bin/run", "env/bin/python>/opt/python", "env/sbin>bin", "env/out>../shared", "shared", "current>env")
-	must(t, os.Chmod(dir+"/env/bin/run", 0o700))
+	assert.NoError(t, os.Chmod(dir+"/env/bin/run", 0o700))
 	plain, err := gzip.NewReader(packed(t, dir, "spark.archives", "current").Reader())
-	must(t, err)
+	assert.NoError(t, err)
 	archive, got := tar.NewReader(plain), ""
 	for h, err := archive.Next(); err == nil; h, err = archive.Next() {
 		got += fmt.Sprintf("%s:%o%s ", h.Name, h.Mode, h.Linkname)
@@ -98,8 +93,8 @@ func TestAnArchiveKeepsProgramsAndTheLinksThatWorkOnAgents(t *testing.T) {
 func TestPackingIsReproducibleAndLeavesNoFile(t *testing.T) {
 	one, two, temp := tree(t, "d/a", "d/b/c"), tree(t, "d/b/c", "d/a", "d/.git/HEAD"), t.TempDir()
 	t.Setenv("TMPDIR", temp)
-	must(t, os.Chmod(two+"/d/a", 0o664))
-	must(t, os.Chtimes(two+"/d/a", time.Time{}, time.Unix(1e9, 0)))
+	assert.NoError(t, os.Chmod(two+"/d/a", 0o664))
+	assert.NoError(t, os.Chtimes(two+"/d/a", time.Time{}, time.Unix(1e9, 0)))
 	for _, list := range lists {
 		if a, b := packed(t, one, list, "d"), packed(t, two, list, "d"); a.SHA256 != b.SHA256 {
 			t.Errorf("%s: two checkouts have the hashes %s and %s", list, a.SHA256, b.SHA256)
@@ -112,7 +107,7 @@ func TestPackingIsReproducibleAndLeavesNoFile(t *testing.T) {
 
 func TestWhatCannotBeUploadedIsRefused(t *testing.T) {
 	dir := tree(t, "a/x.py", "b/x.py", "loop/self>.", "broken/l>nowhere")
-	must(t, syscall.Mkfifo(dir+"/a/pipe", 0o600))
+	assert.NoError(t, syscall.Mkfifo(dir+"/a/pipe", 0o600))
 	for _, c := range []struct{ resource, files, want string }{
 		{"none.py", "", "write local:/PATH"},
 		{"", "*.egg", "does not exist"},
@@ -135,7 +130,7 @@ func TestAnExistingFileIsNotMistakenForAURI(t *testing.T) {
 	s := Set{Dir: tree(t, "at-12:30.csv", "report#2.csv", "hdfs:/x")}
 	defer s.Close()
 	_, properties, err := s.Rewrite(t.Context(), "", map[string]string{"spark.files": "at-12:30.csv,at-12:30.csv#noon,report#2.csv,hdfs:///x"})
-	must(t, err)
+	assert.NoError(t, err)
 	got := regexp.MustCompile(`upload://[0-9a-f]{64}/`).ReplaceAllString(properties["spark.files"], "@")
 	if want := "@at-12:30.csv,@at-12:30.csv#noon,@report%232.csv,hdfs:///x"; got != want {
 		t.Errorf("got %s, want %s", got, want)
@@ -148,8 +143,8 @@ func TestAChangeOfTheSizeOrOfTheTimeIsNoticed(t *testing.T) {
 		later time.Duration
 	}{{1, 0}, {0, time.Hour}} {
 		f := packed(t, tree(t, "app.jar"), "spark.jars", "app.jar")
-		must(t, os.Truncate(f.Path, f.Size+change.size))
-		must(t, os.Chtimes(f.Path, time.Time{}, f.modified.Add(change.later)))
+		assert.NoError(t, os.Truncate(f.Path, f.Size+change.size))
+		assert.NoError(t, os.Chtimes(f.Path, time.Time{}, f.modified.Add(change.later)))
 		if !f.Changed() {
 			t.Errorf("the change %+v goes unnoticed", change)
 		}

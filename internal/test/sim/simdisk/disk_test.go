@@ -15,14 +15,8 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // sectors returns one sector for each letter.
 func sectors(letters string) (data []byte) {
@@ -36,16 +30,16 @@ func sectors(letters string) (data []byte) {
 func withFile(t *testing.T, seed uint64) (*Disk, *os.File) {
 	t.Helper()
 	d, err := New(t.TempDir(), Options{Seed: seed})
-	must(t, err)
+	assert.NoError(t, err)
 	t.Cleanup(d.Close)
-	must(t, durable.WriteFile(filepath.Join(d.Dir(), "x.wal"), sectors("aa"), 0o600))
+	assert.NoError(t, durable.WriteFile(filepath.Join(d.Dir(), "x.wal"), sectors("aa"), 0o600))
 	return d, open(t, d)
 }
 
 func open(t *testing.T, d *Disk) *os.File {
 	t.Helper()
 	f, err := os.OpenFile(filepath.Join(d.Dir(), "x.wal"), os.O_RDWR, 0)
-	must(t, err)
+	assert.NoError(t, err)
 	t.Cleanup(func() { _ = f.Close() })
 	return f
 }
@@ -79,7 +73,7 @@ func TestAPowerFailureLosesAnyPartOfWhatWasNotSynced(t *testing.T) {
 		outcomes := make(map[string]bool)
 		for seed := range uint64(40) {
 			d, f := withFile(t, seed)
-			must(t, errors.Join(test.run(d, f), d.PowerOff()))
+			assert.NoError(t, errors.Join(test.run(d, f), d.PowerOff()))
 			data, _ := os.ReadFile(filepath.Join(d.Dir(), "x.wal"))
 			letters := ""
 			for s := range slices.Chunk(data, sectorSize) {
@@ -103,7 +97,7 @@ func TestAKillEndsAHungSyncAndAllLaterWrites(t *testing.T) {
 		if len(synced) > 0 {
 			t.Error("the sync did not hang")
 		}
-		must(t, d.Kill())
+		assert.NoError(t, d.Kill())
 		if <-synced == nil || write(f, 0, "b") == nil {
 			t.Error("a dead process can use the disk")
 		}
@@ -113,21 +107,21 @@ func TestAKillEndsAHungSyncAndAllLaterWrites(t *testing.T) {
 func TestDamageHitsALogButSparesItsLastWrite(t *testing.T) {
 	for seed := range uint64(20) {
 		d, f := withFile(t, seed)
-		must(t, errors.Join(write(f, 2, "bbbb"), durable.Sync(f)))
+		assert.NoError(t, errors.Join(write(f, 2, "bbbb"), durable.Sync(f)))
 		d.Change(func(c *Condition) { c.Full = true })
 		if err := write(f, 6, "c"); !errors.Is(err, syscall.ENOSPC) {
 			t.Fatalf("a write to a full disk returned %v", err)
 		}
 		d.Change(func(c *Condition) { c.Full = false })
-		must(t, durable.Sync(f))
+		assert.NoError(t, durable.Sync(f))
 		if seed%2 == 1 {
-			must(t, d.PowerOff())
+			assert.NoError(t, d.PowerOff())
 			f = open(t, d)
-			must(t, errors.Join(write(f, 0, "aabbbb"), durable.Sync(f))) // as a node does when it starts
+			assert.NoError(t, errors.Join(write(f, 0, "aabbbb"), durable.Sync(f))) // as a node does when it starts
 		}
 		done, err := d.Damage(func(string) bool { return true })
 		data, readErr := io.ReadAll(f)
-		must(t, errors.Join(err, readErr))
+		assert.NoError(t, errors.Join(err, readErr))
 		if bytes.HasPrefix(data, sectors("aa")) || !bytes.Contains(data, sectors("bbbb")) {
 			t.Errorf("seed %d: got the damage %q, want one in the first write", seed, done)
 		}
