@@ -211,8 +211,13 @@ profile: ## record a new CPU profile for profile-guided builds
 gobench: ## Go benchmarks; BENCH=regexp PKG=./fsm narrow
 	go test -run '^$$' -bench '$(BENCH)' -benchmem -p 1 -timeout 60m $(PKG)
 
-demo: build ## three nodes, a Mesos, drivers, and the leader killed while they run
-	go run ./internal/test/demo
+# Spark is downloaded while the programs compile. If that is impossible, sparkfixture says why, and the demo does without Spark.
+demo: ## three nodes, a Mesos, drivers, and the leader killed while they run
+	@echo 'preparing the demo; with a JDK 17 and pip, the first run downloads Spark (310 MB) while it compiles'
+	@go build -o .cache/sparkfixture ./internal/test/sparkfixture/cmd/sparkfixture
+	@.cache/sparkfixture >/dev/null & download=$$!; trap 'kill $$download 2>/dev/null' EXIT; \
+	  $(MAKE) --no-print-directory build && go build -o .cache/demo ./internal/test/demo || exit; \
+	  wait $$download || flags=-no-spark; trap - EXIT; .cache/demo $$flags
 
 # The protobuf packages come first, because the other generators compile code that uses them.
 generate: ## regenerate protobuf code (needs protoc and protoc-gen-go), openapi.json and the generated pages of the manual

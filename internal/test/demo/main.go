@@ -22,7 +22,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
 )
 
-const limit = 170 * time.Second // for the whole demo
+const limit = 170 * time.Second // for the demo, without the download of Spark
 
 func main() {
 	binary := flag.String("binary", "bin/ha-dispatcher", "path of the program")
@@ -31,8 +31,6 @@ func main() {
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
 	if err := run(ctx, *binary, *noSpark, *keep); err != nil {
 		fmt.Fprintln(os.Stderr, "demo failed:", err)
 		os.Exit(1)
@@ -57,6 +55,8 @@ func run(ctx context.Context, binary string, noSpark, keep bool) (err error) {
 	}()
 	s := newScenario(dir)
 	spark := s.findSpark(ctx, noSpark)
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
 
 	s.step("starting a small Mesos with 2 agents, and 3 dispatcher nodes")
 	conf := []string{"spark.mesos.dispatcher.driverMaster=local[2]"}
@@ -88,12 +88,11 @@ func run(ctx context.Context, binary string, noSpark, keep bool) (err error) {
 // findSpark returns the real Spark, or nil after explaining how to install it.
 func (s *scenario) findSpark(ctx context.Context, not bool) *sparkfixture.Spark {
 	if not {
+		s.step("without Spark, the drivers are plain commands")
 		return nil
 	}
-	s.step("looking for Spark 3.5.1 (the first time it comes from PyPI, about 310 MB)")
-	done := s.progress("still fetching and compiling")
-	spark, err := sparkfixture.Find(ctx, sparkfixture.Version3)
-	done()
+	s.step("looking for Spark %s", sparkfixture.Version3)
+	spark, err := sparkfixture.FindWithProgress(ctx, sparkfixture.Version3, func(line string) { s.say("%s", line) })
 	if err != nil {
 		s.say("no real Spark available: %v", err)
 		if !errors.Is(err, sparkfixture.ErrUnavailable) {

@@ -43,29 +43,9 @@ func (s *scenario) say(format string, args ...any) {
 	fmt.Printf("         %s\n", fmt.Sprintf(format, args...))
 }
 
-// progress periodically reports that something is still in progress.
-func (s *scenario) progress(what string) (done func()) {
-	stop := make(chan struct{})
-	go func() {
-		t := time.NewTicker(3 * time.Second)
-		defer t.Stop()
-		for {
-			select {
-			case <-t.C:
-				s.step("… %s", what)
-			case <-stop:
-				return
-			}
-		}
-	}()
-	return func() { close(stop) }
-}
-
 func (s *scenario) run(ctx context.Context) error {
 	s.step("submitting the drivers, one of them supervised and failing on its first attempt")
-	done := s.progress("submitting")
 	ids, err := s.work.submit(ctx)
-	done()
 	if err != nil {
 		return err
 	}
@@ -187,17 +167,17 @@ func (s *scenario) check(ctx context.Context, ids []string, before map[string]in
 	return nil
 }
 
-// until polls a condition, and periodically reports what it is waiting for.
+// until polls a condition, and reports what it is waiting for whenever that has changed, at most every three seconds.
 func (s *scenario) until(ctx context.Context, what string, ready func() (string, bool, error)) error {
-	said := time.Now()
+	said, last := time.Now(), ""
 	for {
 		state, ok, err := ready()
 		if ok || err != nil {
 			return err
 		}
-		if time.Since(said) > 3*time.Second {
+		if state != last && time.Since(said) > 3*time.Second {
 			s.step("… %s", state)
-			said = time.Now()
+			said, last = time.Now(), state
 		}
 		select {
 		case <-ctx.Done():

@@ -28,6 +28,11 @@ var supported = regexp.MustCompile(`^(3\.5|4\.\d+)\.\d+$`)
 // Find returns the given version of Spark (3.5 or later) from the cache, downloading and compiling it first if
 // necessary. Concurrent callers, even in other processes, wait for the one that does so.
 func Find(ctx context.Context, version string) (*Spark, error) {
+	return FindWithProgress(ctx, version, func(string) {})
+}
+
+// FindWithProgress is like Find, and calls report with a line about each step that takes time.
+func FindWithProgress(ctx context.Context, version string, report func(string)) (*Spark, error) {
 	if !supported.MatchString(version) {
 		return nil, fmt.Errorf("sparkfixture: unknown version %q: want one from 3.5.0 on, such as %s", version, Version4)
 	}
@@ -52,7 +57,7 @@ func Find(ctx context.Context, version string) (*Spark, error) {
 		appJar:   filepath.Join(dir, "app-"+hex.EncodeToString(sum[:6])+".jar"),
 		javaHome: javaHome,
 	}
-	if err := ifMissing(s.home, func() error { return s.download(ctx, dir) }); err != nil {
+	if err := ifMissing(s.home, func() error { return s.download(ctx, dir, report) }); err != nil {
 		return nil, err
 	}
 	if err := ifMissing(s.appJar, func() error { return s.compile(ctx, dir) }); err != nil {
@@ -107,7 +112,7 @@ func findJDK(ctx context.Context, version string) (string, error) {
 
 // download unpacks Spark in a scratch directory and then moves it to s.home, so
 // that only a complete one exists there.
-func (s *Spark) download(ctx context.Context, dir string) error {
+func (s *Spark) download(ctx context.Context, dir string, report func(string)) error {
 	scratch, err := fixture.Scratch(dir)
 	if err != nil {
 		return err
@@ -119,16 +124,22 @@ func (s *Spark) download(ctx context.Context, dir string) error {
 			return unavailable(s.version, "no "+tool, remedy)
 		}
 	}
+	report("downloading it once, into " + dir)
 	// A wheel would have the same content, but PyPI has none.
 	pip := fixture.Command(ctx, "python3", "-m", "pip", "--disable-pip-version-check",
-		"download", "-q", "--no-deps", "--no-binary", "pyspark", "-d", scratch, "pyspark=="+s.version)
-	if output, err := pip.CombinedOutput(); err != nil {
+		"download", "-q", "--no-cache-dir", "--no-deps", "--no-binary", "pyspark", "-d", scratch, "pyspark=="+s.version)
+	pip.Env = append(os.Environ(), "TMPDIR="+scratch)
+	stop := watchDownload(scratch, report)
+	output, err := pip.CombinedOutput()
+	stop()
+	if err != nil {
 		if ctx.Err() != nil {
 			return fmt.Errorf("sparkfixture: download interrupted: %w", context.Cause(ctx))
 		}
 		return unavailable(s.version, fmt.Sprintf("pip cannot download pyspark %s: %s",
 			s.version, lastLine(output)), remedy)
 	}
+	report("unpacking")
 	root, home := "pyspark-"+s.version, filepath.Join(scratch, "home")
 	if err := os.Mkdir(home, 0o755); err != nil {
 		return err

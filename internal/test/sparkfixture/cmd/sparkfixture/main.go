@@ -1,5 +1,5 @@
 // Command sparkfixture prints the paths of Spark and its application as JSON.
-// If necessary, it downloads and compiles them first.
+// If necessary, it downloads and compiles them first, and shows the progress on stderr.
 //
 //	go run ./internal/test/sparkfixture/cmd/sparkfixture [VERSION]
 //
@@ -31,7 +31,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) (status i
 	if len(args) > 0 {
 		version = args[0]
 	}
-	spark, err := sparkfixture.Find(ctx, version)
+	spark, err := sparkfixture.FindWithProgress(ctx, version, func(line string) { _, _ = fmt.Fprintf(stderr, "  Spark %s: %s\n", version, line) })
 	if err == nil {
 		err = json.NewEncoder(stdout).Encode(map[string]string{
 			"version":   spark.Version(),
