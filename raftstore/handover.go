@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -133,14 +133,29 @@ func (s *Store) yield(candidates []string, what string) (done bool) {
 	defer s.node.Gate.Leave()
 	ctx, cancel := context.WithTimeout(context.Background(), 3*ableLimit)
 	defer cancel()
-	to, err := s.ableAmong(ctx, candidates)
+	to, err := s.ableAmong(ctx, s.leader.untried(candidates))
 	if err == nil {
 		err = s.transferLocal(ctx, to)
+	}
+	s.leader.tried = append(s.leader.tried, to)
+	if err == nil {
+		s.leader.tried = nil
 	}
 	if err == nil || !s.leader.failedYields.SeenRecently(what) {
 		s.log.Warn("raftstore: handing leadership to a node "+what, "to", to, "error", err)
 	}
 	return err == nil
+}
+
+// untried returns the candidates to which no handover has failed, because such a handover may keep failing. Once all have had
+// their turn, it starts over.
+func (l *leaderState) untried(candidates []string) []string {
+	left := slices.DeleteFunc(slices.Clone(candidates), func(id string) bool { return slices.Contains(l.tried, id) })
+	if len(left) > 0 {
+		return left
+	}
+	l.tried = nil
+	return candidates
 }
 
 // ableAmong returns the first candidate to answer that it could do this node's work. If this node cannot lead either, any will do.
@@ -149,9 +164,8 @@ func (s *Store) ableAmong(ctx context.Context, candidates []string) (string, err
 		id  string
 		err error
 	}
-	anyOne := candidates[rand.N(len(candidates))] // at random, because a handover to the first may keep failing
 	if s.defersCandidacy() {
-		return anyOne, nil // their answers might not even arrive
+		return candidates[0], nil // their answers might not even arrive
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -169,7 +183,7 @@ func (s *Store) ableAmong(ctx context.Context, candidates []string) (string, err
 		}
 	}
 	if s.able(ctx, duties) != nil {
-		return anyOne, nil
+		return candidates[0], nil
 	}
 	return last.id, last.err
 }

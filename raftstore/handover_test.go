@@ -255,3 +255,15 @@ func TestASlowProbeOfADistantNodeRaisesNoAlarm(t *testing.T) {
 		}
 	})
 }
+
+func TestAfterAFailedHandoverTheLeaderTriesAnotherCandidate(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		g.n2.play(script{timeoutNow: g.hang}) // it answers first that it is able, but never campaigns
+		g.n3.play(script{calls: replies{"Able": repliesSlowly}})
+		for range 2 {
+			g.yield([]string{"n2", "n3"}, "that is better")
+			time.Sleep(3 * time.Second)
+		}
+		g.must(g.n3.count("TimeoutNow") > 0, "n2 was asked to campaign %d times and n3 never, want both", g.n2.count("TimeoutNow"))
+	})
+}

@@ -25,6 +25,7 @@ type leaderState struct {
 	gaveWay   atomic.Pointer[time.Time] // the latest time that this node stepped down because of a stall
 
 	failedYields telemetry.RecentMessages
+	tried        []string // the nodes to which this one has failed to yield; guarded by restoring
 }
 
 // observe passes raft's observations on. It runs on raft's own goroutine, so it must never block.
