@@ -42,7 +42,8 @@ func TestARepeatedChangeOfAQuotaDoesNotUndoALaterOne(t *testing.T) {
 	onStage(t, nil, func(t *testing.T, s *stage, _ *fake.Mesos) {
 		s.log.Clocked.Store(true)
 		for _, key := range []string{"resume", "pause", "resume"} {
-			assert.NoError(t, s.svc.SetQuota(t.Context(), api.QuotaChange{Queue: "default", Paused: new(key == "pause")}, dispatcher.Request{Key: key}))
+			assert.NoError(t, s.svc.SetQuota(t.Context(), api.QuotaChange{Queue: "default", Paused: new(key == "pause")},
+				dispatcher.Request{Key: key}))
 		}
 		v, err := s.svc.View(t.Context(), dispatcher.Linearizable)
 		if assert.NoError(t, err); !v.Quota("default", "").GetPaused() {

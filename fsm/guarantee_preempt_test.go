@@ -38,7 +38,8 @@ func TestAPreemptedExecutorIsKilledAtItsFirstDeadline(t *testing.T) {
 	n.now += 10_000
 	n.ok(NumberEnforceGuarantees, c)
 	n.wantExecutor("notebook", "0", ExecutorRunning)
-	assert.Equal(t, "reason", n.wantExecutor("notebook", "2", ExecutorDraining).Reason, "preempted for "+c.Claims[0].DriverId+" under the guarantee of queue 'etl'")
+	assert.Equal(t, "reason", n.wantExecutor("notebook", "2", ExecutorDraining).Reason,
+		"preempted for "+c.Claims[0].DriverId+" under the guarantee of queue 'etl'")
 
 	n.execStatus("notebook", "1", TaskFailed)
 	assert.Equal(t, "agents with failures", len(n.hostedAs("notebook").Exclusions), 0)

@@ -182,7 +182,8 @@ func TestARestoreMixesWithNeitherAnotherNorASnapshot(t *testing.T) {
 		}
 		hasty, cancel := context.WithTimeout(c.Ctx(), time.Millisecond)
 		defer cancel()
-		assert.ErrorIs(t, "a restore that does not get its turn", n.Store().RestoreSnapshot(hasty, listArchive(t, "", "c")), context.DeadlineExceeded)
+		assert.ErrorIs(t, "a restore that does not get its turn", n.Store().RestoreSnapshot(hasty, listArchive(t, "", "c")),
+			context.DeadlineExceeded)
 		if _, saved, err := backUp(c, n); err != nil || len(saved) != len(last) {
 			t.Errorf("a snapshot after the first part has %d bytes (%v); a restart from it would miss that part", len(saved), err)
 		}

@@ -45,10 +45,11 @@ func inKeyDir(t *testing.T) *x509.CertPool {
 	pair := assert.Must(tls.X509KeyPair(issued.Certificate, issued.Key))
 	for name, content := range map[string][]byte{
 		"key": issued.Key, "chain": issued.Certificate, "stranger": assert.Must(certs.NewAuthority(until)).Certificate,
-		"encrypted": pem.EncodeToMemory(&pem.Block{Type: "ENCRYPTED PRIVATE KEY", Bytes: assert.Must(pkcs8.MarshalPrivateKey(pair.PrivateKey, []byte("pw"), nil))}),
-		"store":     assert.Must(pkcs12.Modern.Encode(pair.PrivateKey, ca.Certificate(), []*x509.Certificate{pair.Leaf}, "pw")),
-		"trust":     assert.Must(pkcs12.Modern.EncodeTrustStore([]*x509.Certificate{ca.Certificate()}, "pw")),
-		"jks":       []byte("\xfe\xed\xfe\xed\x00\x00\x00\x02"), "empty": nil,
+		"encrypted": pem.EncodeToMemory(&pem.Block{Type: "ENCRYPTED PRIVATE KEY",
+			Bytes: assert.Must(pkcs8.MarshalPrivateKey(pair.PrivateKey, []byte("pw"), nil))}),
+		"store": assert.Must(pkcs12.Modern.Encode(pair.PrivateKey, ca.Certificate(), []*x509.Certificate{pair.Leaf}, "pw")),
+		"trust": assert.Must(pkcs12.Modern.EncodeTrustStore([]*x509.Certificate{ca.Certificate()}, "pw")),
+		"jks":   []byte("\xfe\xed\xfe\xed\x00\x00\x00\x02"), "empty": nil,
 	} {
 		if err := os.WriteFile(name, content, 0o600); err != nil {
 			t.Fatal(err)

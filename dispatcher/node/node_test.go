@@ -66,7 +66,8 @@ func TestANodeKeepsItsDriversAndHidesTheirSecrets(t *testing.T) {
 	cfg.Raft.Registerer = registry
 	n = start(t, cfg)
 	c := connect(t, n, client.Config{})
-	if shown := string(assert.Must(json.Marshal(assert.Must(c.Get(t.Context(), id))))); strings.Contains(shown, "hunter2") || !strings.Contains(shown, "spark.db.password") {
+	if shown := string(assert.Must(json.Marshal(assert.Must(c.Get(t.Context(), id))))); strings.Contains(shown, "hunter2") ||
+		!strings.Contains(shown, "spark.db.password") {
 		t.Errorf("the driver is shown as %s", shown)
 	}
 	assert.Must(c.Apps(t.Context()))

@@ -135,7 +135,8 @@ func TestTheDriverOfAnotherCannotBeKilledTheMomentItIsSubmitted(t *testing.T) {
 	cfg.Auth.CertificateRoles = map[string]fsm.Role{"sue": fsm.RoleSubmit}
 	s := newServer(t, cfg, early{n})
 	var created api.SubmissionResponse
-	assert.NoError(t, json.Unmarshal(do(s, "POST", "/v1/submissions/create", minimal, "Authorization", "Bearer "+annsToken).Body.Bytes(), &created))
+	assert.NoError(t, json.Unmarshal(do(s, "POST", "/v1/submissions/create", minimal, "Authorization", "Bearer "+annsToken).Body.Bytes(),
+		&created))
 	for path, want := range map[string]int{"/v1/submissions/kill/" + created.SubmissionID: 200, "/v1/drivers/" + created.SubmissionID + "/resubmit": 404} {
 		r := httptest.NewRequest(http.MethodPost, path, nil)
 		withCertificate(r, "sue")

@@ -132,7 +132,8 @@ func TestSeveralDriversAreKilledInARealBrowser(t *testing.T) {
 	if killed.Load() != 4 { // all that have not ended, except the one that is being killed
 		t.Errorf("got %d requests, want 4", killed.Load())
 	}
-	assert.Contains(t, dom, "Kill 4 drivers?", "1 driver of 4 failed.", `<code>`+ids[fsm.DriverQueued]+`</code> queued <span class="failed">it has ended</span>`,
+	assert.Contains(t, dom, "Kill 4 drivers?", "1 driver of 4 failed.",
+		`<code>`+ids[fsm.DriverQueued]+`</code> queued <span class="failed">it has ended</span>`,
 		`<code>`+ids[fsm.DriverRunning]+`</code> running <span class="done">Killing driver</span>`, "6 drivers selected")
 }
 

@@ -64,9 +64,12 @@ func TestTheAgentsPageShowsFreeResourcesAndWhyTheyAreUnused(t *testing.T) {
 	row := func(i int) string {
 		return between(t, page, fmt.Sprintf(`<tr id="agent-11111111-2222-3333-4444-555555555555-S%d"`, i), "</tr>")
 	}
-	assert.Contains(t, page, ">Agents<", "120", `ACTIVE <b>117</b>`, `DRAINING <b>1</b>`, `EXCLUDED <b>1</b>`, "% in use", "Next →", "often=true")
-	assert.Contains(t, row(0), "<b>12</b> of 16 in use", "driver?id="+ids[fsm.DriverRunning], "3 drivers", "3 ours, 9 others, 4 free", "rack:a")
-	assert.Contains(t, getOK(t, p, "/agents?q=agent-4.example"), `excluded by <a href="./app?id=notebook">notebook</a>: 2 executors failed there`)
+	assert.Contains(t, page, ">Agents<", "120", `ACTIVE <b>117</b>`, `DRAINING <b>1</b>`, `EXCLUDED <b>1</b>`, "% in use", "Next →",
+		"often=true")
+	assert.Contains(t, row(0), "<b>12</b> of 16 in use", "driver?id="+ids[fsm.DriverRunning], "3 drivers", "3 ours, 9 others, 4 free",
+		"rack:a")
+	assert.Contains(t, getOK(t, p, "/agents?q=agent-4.example"),
+		`excluded by <a href="./app?id=notebook">notebook</a>: 2 executors failed there`)
 	assert.Contains(t, getOK(t, p, "/agents?q=agent-2.example"),
 		"maintenance planned from 2026-11-22 12:24:17 to 2026-11-22 13:24:17", "4 unavailable, 0 free")
 	assert.Contains(t, getOK(t, p, "/agents?q=agent-3.example"), "8 cpus reserved for role etl", "GPUs: 1 of 2 free",
@@ -83,5 +86,6 @@ func TestTheAgentsPageShowsFreeResourcesAndWhyTheyAreUnused(t *testing.T) {
 	}
 
 	cfg.Agents = b.agents(0, errors.New("the Mesos master: connection refused"))
-	assert.Contains(t, getOK(t, b.pages(cfg), "/agents"), "connection refused", "based on the cluster&#39;s log", ids[fsm.DriverRunning], "UNKNOWN")
+	assert.Contains(t, getOK(t, b.pages(cfg), "/agents"), "connection refused", "based on the cluster&#39;s log", ids[fsm.DriverRunning],
+		"UNKNOWN")
 }

@@ -29,7 +29,8 @@ func TestTheOverviewShowsCapacityAndWhatUsesIt(t *testing.T) {
 	}
 	p := b.pages(cfg)
 	page := getOK(t, p, "/")
-	assert.Contains(t, between(t, page, "gauge-Cores", "</div>"), "<b>25</b> of 50 in use", "50 %", "queue=%3Cq5%3E", "&lt;q5&gt;</a> <b>6</b>",
+	assert.Contains(t, between(t, page, "gauge-Cores", "</div>"), "<b>25</b> of 50 in use", "50 %", "queue=%3Cq5%3E",
+		"&lt;q5&gt;</a> <b>6</b>",
 		"other queues</a> <b>3</b>", "other frameworks <b>4</b>", "unavailable <b>5</b>", "free <b>20</b>", `class="free" x="600" width="400"`)
 	assert.Contains(t, between(t, page, "gauge-Memory", "</div>"), "<b>9 GiB</b> of 64 GiB in use", "<b>1.5 GiB</b>", "free <b>55 GiB</b>")
 	assert.Contains(t, between(t, page, "gauge-GPUs", "</div>"), "<b>1</b> of 2 in use")

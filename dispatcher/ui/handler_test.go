@@ -58,7 +58,8 @@ func TestPagesShowEveryFieldThatSparkShows(t *testing.T) {
 	}
 
 	page := getOK(t, p, "/driver?id="+ids[fsm.DriverRetrying])
-	assert.Contains(t, page, "<title>RETRYING retrying – Details for Job "+ids[fsm.DriverRetrying]+"</title>", "Driver state information for driver id",
+	assert.Contains(t, page, "<title>RETRYING retrying – Details for Job "+ids[fsm.DriverRetrying]+"</title>",
+		"Driver state information for driver id",
 		"Back to Drivers", "Driver state: ", ">RETRYING<")
 	for heading, want := range map[string]map[string]string{
 		"Driver properties": {"Name": "retrying", "Id": ids[fsm.DriverRetrying], "Cores": "1.0", "Queue": "default",
@@ -87,8 +88,9 @@ func TestTimesHaveAReadableAndAnISOForm(t *testing.T) {
 	b.nowMs += 3 * time.Minute.Milliseconds()
 	p := b.pages(testConfig())
 	at := time.UnixMilli(b.nowMs).UTC().Add(-3 * time.Minute)
-	assert.Contains(t, getOK(t, p, "/driver?id="+id), `<time datetime="`+at.Format("2006-01-02T15:04:05.000Z")+`">`+at.Format("2006-01-02 15:04:05")+
-		`</time> <span class="age">3 min ago</span>`)
+	assert.Contains(t, getOK(t, p, "/driver?id="+id),
+		`<time datetime="`+at.Format("2006-01-02T15:04:05.000Z")+`">`+at.Format("2006-01-02 15:04:05")+
+			`</time> <span class="age">3 min ago</span>`)
 	assert.Contains(t, getOK(t, p, "/"), ">"+at.Format(time.DateTime)+`</time> <span class="age">3 min ago</span>`)
 }
 
@@ -134,7 +136,8 @@ func TestADriverThatRanLinksToItsOutput(t *testing.T) {
 	p := b.pages(testConfig())
 	assert.Contains(t, getOK(t, p, "/driver?id="+ids[fsm.DriverFailed]), link("./", fsm.DriverFailed))
 	assert.Contains(t, getOK(t, p, "/driver/"+ids[fsm.DriverRunning]), link("../", fsm.DriverRunning))
-	assert.Contains(t, getOK(t, p, "/driver?id="+ids[fsm.DriverRetrying]), `<a href="./v1/drivers/`+ids[fsm.DriverRetrying]+`/logs?attempt=2&amp;tail=10000&amp;stream=stderr">`)
+	assert.Contains(t, getOK(t, p, "/driver?id="+ids[fsm.DriverRetrying]),
+		`<a href="./v1/drivers/`+ids[fsm.DriverRetrying]+`/logs?attempt=2&amp;tail=10000&amp;stream=stderr">`)
 	assert.NotContains(t, getOK(t, p, "/driver?id="+ids[fsm.DriverQueued]), "/logs")
 }
 
@@ -345,7 +348,8 @@ func TestTheClusterPageShowsNodesAndTheFramework(t *testing.T) {
 	b.members.Nodes[2].Voter = false
 	b.members.Certificates = []api.Certificate{{Node: b.members.Nodes[1].ID, File: "node.pem"}, {Node: b.members.Nodes[1].ID, File: "ca.pem", Warning: "ca.pem on h2 expires on Monday"}}
 	page := getOK(t, b.pages(testConfig()), "/cluster")
-	assert.Contains(t, page, "this node", ">leader<", ">follower<", ">non-voter<", ">unreachable<", "connection refused", "10.0.0.3:7079", "ca.pem on h2 expires on Monday",
+	assert.Contains(t, page, "this node", ">leader<", ">follower<", ">non-voter<", ">unreachable<", "connection refused", "10.0.0.3:7079",
+		"ca.pem on h2 expires on Monday",
 		"2 of 2 voting nodes", testFramework, "http://10.0.0.9:5050", "4,321", `href="http://10.0.0.2:8081"`, "SUBSCRIBED")
 }
 
@@ -369,7 +373,8 @@ func TestEmptyClusterTellsHowToSubmit(t *testing.T) {
 	}
 	secured := testConfig()
 	secured.RESTURL = "https://h1:7077"
-	assert.Contains(t, getOK(t, newBackend(t).pages(secured), "/"), "--server https://h1:7077 --ca ca.pem --token-file tokens --command", "no port for spark-submit")
+	assert.Contains(t, getOK(t, newBackend(t).pages(secured), "/"), "--server https://h1:7077 --ca ca.pem --token-file tokens --command",
+		"no port for spark-submit")
 	secured.SparkURL = "http://h1:6066"
 	assert.Contains(t, getOK(t, newBackend(t).pages(secured), "/"), "spark-submit --master spark://h1:6066 --deploy-mode cluster")
 	b := newBackend(t)

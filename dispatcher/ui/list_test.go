@@ -102,7 +102,8 @@ func TestTheListFiltersByState(t *testing.T) {
 		assert.Contains(t, page, `href="./drivers" aria-current="true">`+string(state)+"</a>")
 	}
 	page := getOK(t, p, "/drivers?q=killed&state=KILLED&before=1000")
-	assert.Contains(t, page, `href="./drivers?q=killed&amp;state=KILLED&amp;state=LOST">LOST</a>`, `href="./drivers?q=killed" aria-current="true">KILLED</a>`)
+	assert.Contains(t, page, `href="./drivers?q=killed&amp;state=KILLED&amp;state=LOST">LOST</a>`,
+		`href="./drivers?q=killed" aria-current="true">KILLED</a>`)
 	assert.Contains(t, between(t, page, `class="filter"`, "</form>"), `type="hidden" name="state" value="KILLED"`) // for a new search
 	if got := idsOn(getOK(t, p, "/"+listOf(fsm.DriverState.Active))); len(got) != 3 {
 		t.Errorf("launched: got %v, want 3 drivers", got)
@@ -165,7 +166,8 @@ func TestFailuresWithTheSameCauseAreOneGroup(t *testing.T) {
 	if got := idsOn(all); len(got) != 87 {
 		t.Errorf("%d drivers with this cause", len(got))
 	}
-	assert.Contains(t, all, "Failed because of: ", `href="./drivers?state=RETRYING&amp;state=FAILED">Any cause</a>`, `type="hidden" name="cause"`)
+	assert.Contains(t, all, "Failed because of: ", `href="./drivers?state=RETRYING&amp;state=FAILED">Any cause</a>`,
+		`type="hidden" name="cause"`)
 	apart := getOK(t, p, "/"+html.UnescapeString(between(t, page, `Grouped by cause. <a href="./`, `"`)))
 	if got := idsOn(apart); len(got) != 90 || strings.Contains(apart, "<details") {
 		t.Errorf("got %d drivers and %d groups, want 90 and none", len(got), strings.Count(apart, "<details"))

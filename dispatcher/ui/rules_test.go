@@ -21,7 +21,8 @@ func TestADriverThatCouldNotBeLaunchedIsShown(t *testing.T) {
 	p := b.pages(testConfig())
 	finished := between(t, getOK(t, p, "/"), "Finished Drivers", "</section>")
 	assert.Contains(t, between(t, finished, "driver?id="+id, "</tr>"), "no such volume")
-	assert.Contains(t, getOK(t, p, "/driver?id="+id), "no such volume", "The driver has not been launched.", "The driver has not been launched.")
+	assert.Contains(t, getOK(t, p, "/driver?id="+id), "no such volume", "The driver has not been launched.",
+		"The driver has not been launched.")
 }
 
 // State, followed by those of Message, Healthy, Source, Reason and Time that
@@ -113,7 +114,8 @@ func TestNamesAreLinks(t *testing.T) {
 	assert.Contains(t, page, `<a href="../drivers?queue=nightly">nightly</a>`, `<a href="../drivers?user=ann">ann</a>`, "on agent-0.example")
 	assert.NotContains(t, page, "agents?")
 	cfg.Agents = b.agents(1, nil)
-	assert.Contains(t, getOK(t, b.pages(cfg), "/driver/"+id), `on <a href="../agents?q=`+testAgent+`">agent-0.example</a>`, `q=`+testAgent+`">`+testAgent+` (agent-0.example)</a>`)
+	assert.Contains(t, getOK(t, b.pages(cfg), "/driver/"+id), `on <a href="../agents?q=`+testAgent+`">agent-0.example</a>`,
+		`q=`+testAgent+`">`+testAgent+` (agent-0.example)</a>`)
 	assert.Contains(t, getOK(t, b.pages(cfg), "/timeline"), `id="life-`+id+`"`, `href="./driver?id=`+id+`"`, "a&amp;b")
 }
 

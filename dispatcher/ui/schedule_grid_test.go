@@ -53,7 +53,8 @@ func TestTheGridLinksToRunsInTheZoneOfTheSchedule(t *testing.T) {
 	b.schedules()
 	p := b.pages(testConfig())
 	page := getOK(t, p, "/schedule?id=nightly-report")
-	assert.Contains(t, page, `<a class="mark failed" href="./driver?id=nightly-report-`, "November 2026", "1 failed</li>", ">2026-11-22 12:24:17 CET</a>")
+	assert.Contains(t, page, `<a class="mark failed" href="./driver?id=nightly-report-`, "November 2026", "1 failed</li>",
+		">2026-11-22 12:24:17 CET</a>")
 	assert.NotContains(t, page, "data-backfill")
 	assert.Contains(t, getOK(t, p, "/schedule?id=nightly-report&until=2026-11-01"), "No times have been recorded up to 2026-11-01", "Latest →")
 	if code, _ := get(t, p, "/schedule?id=nightly-report&until=monday"); code != 400 {

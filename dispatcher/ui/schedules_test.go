@@ -54,7 +54,8 @@ func TestSchedulePagesShowSettingsAndRuns(t *testing.T) {
 	assert.Contains(t, getOK(t, p, "/"), ">Schedules<")
 	assert.Contains(t, getOK(t, p, "/schedules"), "hourly-import", "ACTIVE", "the latest run failed: Command exited with status 137",
 		"until the disks are replaced", "PAUSED")
-	assert.Contains(t, getOK(t, p, "/schedule?id=nightly-report"), "nightly-report-20", "v1/schedules/nightly-report/run", "v1/schedules/nightly-report/pause")
+	assert.Contains(t, getOK(t, p, "/schedule?id=nightly-report"), "nightly-report-20", "v1/schedules/nightly-report/run",
+		"v1/schedules/nightly-report/pause")
 	assert.Contains(t, getOK(t, p, "/schedule?id=weekly"), "v1/schedules/weekly/resume", "until the disks are replaced")
 	if code, page := get(t, p, "/schedule?id=x"); code != 404 {
 		t.Errorf("got %d %s, want 404", code, page)
@@ -76,7 +77,8 @@ func TestSchedulePagesShowProblems(t *testing.T) {
 		assert.Contains(t, page, "Europe/Berlin", `class="mark failed"`, "2026-11-22 12:24:17 CET: failed")
 		assert.NotContains(t, page, "schedule-hourly-import", "hunter2")
 	}
-	assert.Contains(t, getOK(t, p, "/schedule?id=nightly-report"), "v1/schedules/nightly-report/cancel-backfill", "hdfs://nn/apps/app.jar", "SPARK_ENV_X", "spark.ssl.keyPassword")
+	assert.Contains(t, getOK(t, p, "/schedule?id=nightly-report"), "v1/schedules/nightly-report/cancel-backfill",
+		"hdfs://nn/apps/app.jar", "SPARK_ENV_X", "spark.ssl.keyPassword")
 	assert.NotContains(t, getOK(t, p, "/schedule?id=weekly"), "cancel-backfill")
 }
 
@@ -253,5 +255,6 @@ func TestTheDetailsOfRunsAreNotClippedInARealBrowser(t *testing.T) {
 func TestRunsDoNotCountTowardTheLimitOfFinishedDrivers(t *testing.T) {
 	b := newBackend(t)
 	b.schedules()
-	assert.Contains(t, between(t, getOK(t, b.pages(testConfig()), "/cluster"), "Finished drivers kept", "</tr>"), "<td>0 of at most 1,000,000, and ")
+	assert.Contains(t, between(t, getOK(t, b.pages(testConfig()), "/cluster"), "Finished drivers kept", "</tr>"),
+		"<td>0 of at most 1,000,000, and ")
 }

@@ -76,7 +76,8 @@ func TestTheTimelineSaysSinceWhenItIsComplete(t *testing.T) {
 	ids := b.night(8, time.Hour)
 	oldest, _ := b.state.Driver(ids[4])
 	p := b.pages(testConfig())
-	assert.Contains(t, getOK(t, p, "/timeline"), "History is complete since", p.at(oldest.FinishedMs).Text, "only the latest 4 finished drivers are kept")
+	assert.Contains(t, getOK(t, p, "/timeline"), "History is complete since", p.at(oldest.FinishedMs).Text,
+		"only the latest 4 finished drivers are kept")
 	b.pass(22 * time.Hour)
 	b.submit(description("next day"))
 	assert.NotContains(t, getOK(t, p, "/timeline"), "History is complete since")
@@ -98,7 +99,8 @@ func TestTheTimelineNoticesDeletedRuns(t *testing.T) {
 		run := b.apply(fsm.NumberAdvanceSchedule, &fsmpb.AdvanceSchedule{Name: s.Name, Revision: s.Revision, DueMs: due, RunMs: due, NextMs: due + 60_000})
 		b.report(b.launch(run.DriverId), fsm.TaskFinished, "", -1)
 	}
-	assert.Contains(t, getOK(t, p, "/timeline"), "This timeline is incomplete.", "up to 3 deleted drivers", "each schedule keeps only its latest runs")
+	assert.Contains(t, getOK(t, p, "/timeline"), "This timeline is incomplete.", "up to 3 deleted drivers",
+		"each schedule keeps only its latest runs")
 }
 
 func TestTheTimelineFitsItsDrivers(t *testing.T) {

@@ -48,7 +48,8 @@ func TestRunRefusesMistakes(t *testing.T) {
 		assert.ErrorContains(t, mail.Run(f.Ctx(), node, deliver, outbox.Options{Concurrency: -1}), "must not be negative")
 		assert.ErrorContains(t, mail.Run(f.Ctx(), node, deliver, outbox.Options{MinBackoff: 2, MaxBackoff: 1}), "must not exceed")
 		foreign := outbox.Register(new(raftstore.Kinds[office]), "mail", mailOf)
-		assert.ErrorContains(t, foreign.Run(f.Ctx(), node, func(context.Context, message) error { return nil }, outbox.Options{}), "not registered")
+		assert.ErrorContains(t, foreign.Run(f.Ctx(), node, func(context.Context, message) error { return nil }, outbox.Options{}),
+			"not registered")
 		f.run(outbox.Options{}, deliver)
 		synctest.Wait()
 		assert.ErrorContains(t, mail.Run(f.Ctx(), node, deliver, outbox.Options{}), "already running")

@@ -26,7 +26,9 @@ func TestABurstOfRealSparkJobsFinishesOnARealMesos(t *testing.T) {
 	assert.NoError(t, err)
 	t.Cleanup(cl.Close)
 	script := filepath.Join(shortDir(t), "job.py")
-	assert.NoError(t, os.WriteFile(script, []byte("from pyspark import SparkContext\nsc = SparkContext()\nassert sc.range(10, numSlices=2).count() == 10\nsc.stop()\n"), 0o644))
+	assert.NoError(t,
+		os.WriteFile(script,
+			[]byte("from pyspark import SparkContext\nsc = SparkContext()\nassert sc.range(10, numSlices=2).count() == 10\nsc.stop()\n"), 0o644))
 
 	var ids []string
 	for i := range cores {

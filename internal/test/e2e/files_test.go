@@ -89,7 +89,8 @@ func TestRealSparkDriversFindWhatWasSubmittedOnEachMesos(t *testing.T) {
 			}
 		}
 		local, remote := "file:"+strings.ReplaceAll(dir, " ", "%20"), signed(t, map[string][]byte{
-			"/x.csv": []byte("signed"), "/tools.zip": zipFile(t, "tools.py", "VALUE = 'module'"), "/dep.jar": assert.Must(os.ReadFile(versions[0].AppJar())),
+			"/x.csv": []byte("signed"), "/tools.zip": zipFile(t, "tools.py",
+				"VALUE = 'module'"), "/dep.jar": assert.Must(os.ReadFile(versions[0].AppJar())),
 		})
 		opts.Conf = []string{"spark.mesos.dispatcher.driverMaster=local[1]"}
 		c, u := start(t, opts), newUser(t)

@@ -38,7 +38,9 @@ func TestARealSparkNotebookGivesWayToAGuaranteedJob(t *testing.T) {
 	assert.NoError(t, err)
 	t.Cleanup(cl.Close)
 	script := filepath.Join(shortDir(t), "nightly.py")
-	assert.NoError(t, os.WriteFile(script, []byte("from pyspark import SparkContext\nsc = SparkContext()\nassert sc.range(10, numSlices=1).count() == 10\nsc.stop()\n"), 0o644))
+	assert.NoError(t,
+		os.WriteFile(script,
+			[]byte("from pyspark import SparkContext\nsc = SparkContext()\nassert sc.range(10, numSlices=1).count() == 10\nsc.stop()\n"), 0o644))
 	const quick = "-XX:TieredStopAtLevel=1"
 	properties := map[string]string{
 		"spark.app.name": "nightly", "spark.mesos.dispatcher.queue": "etl", "spark.ui.enabled": "false",

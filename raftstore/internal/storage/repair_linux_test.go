@@ -56,7 +56,8 @@ func TestARepairThatCannotBeginLeavesNothingBehind(t *testing.T) {
 	for _, name := range []string{lockFile, metaFile, votesFile} {
 		assert.NoError(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
 	}
-	assert.NoError(t, syscall.Mount("none", dir, "", syscall.MS_REMOUNT, "nr_inodes=5")) // enough for the directory, but not for its first file
+	assert.NoError(t, syscall.Mount("none", dir, "", syscall.MS_REMOUNT,
+		"nr_inodes=5")) // enough for the directory, but not for its first file
 	if err := EmptyDir(dir, "n1"); !isFull(err) || hasEntry(dir, partialCopy) || !hasData(dir) {
 		t.Errorf("got %v, want a full disk and an unchanged directory", err)
 	}

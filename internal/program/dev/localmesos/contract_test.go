@@ -104,7 +104,10 @@ func onEachMesos(t *testing.T, s setting, story func(*testing.T, eachMesos, *fra
 			addr:       m.Addr(),
 			stopAgent:  func(t *testing.T, i int) { assert.NoError(t, m.KillAgent(i)) },
 			startAgent: func(t *testing.T, i int) { assert.NoError(t, m.RestartAgent(context.Background(), i)) },
-			loseAgent:  func(t *testing.T, i int) { assert.NoError(t, m.PauseAgent(i)) }, returnAgent: func(t *testing.T, i int) { assert.NoError(t, m.ResumeAgent(i)) },
+			loseAgent:  func(t *testing.T, i int) { assert.NoError(t, m.PauseAgent(i)) }, returnAgent: func(t *testing.T,
+				i int) {
+				assert.NoError(t, m.ResumeAgent(i))
+			},
 			stopMaster: m.KillMaster,
 			restartMaster: func(t *testing.T, stopped ...int) {
 				m.KillMaster()

@@ -31,7 +31,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) (status i
 	if len(args) > 0 {
 		version = args[0]
 	}
-	spark, err := sparkfixture.FindWithProgress(ctx, version, func(line string) { _, _ = fmt.Fprintf(stderr, "  Spark %s: %s\n", version, line) })
+	spark, err := sparkfixture.FindWithProgress(ctx, version,
+		func(line string) { _, _ = fmt.Fprintf(stderr, "  Spark %s: %s\n", version, line) })
 	if err == nil {
 		err = json.NewEncoder(stdout).Encode(map[string]string{
 			"version":   spark.Version(),
