@@ -46,7 +46,8 @@ func TestARepeatedChangeOfAQuotaDoesNotUndoALaterOne(t *testing.T) {
 				dispatcher.Request{Key: key}))
 		}
 		v, err := s.svc.View(t.Context(), dispatcher.Linearizable)
-		if assert.NoError(t, err); !v.Quota("default", "").GetPaused() {
+		assert.NoError(t, err)
+		if !v.Quota("default", "").GetPaused() {
 			t.Error("the queue runs, want it paused")
 		}
 	})

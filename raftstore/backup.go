@@ -5,9 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 )
+
+// archiver takes the snapshots for backups, and writes their archives.
+type archiver struct {
+	*Store
+	snapshotFailure atomic.Pointer[error] // of the latest snapshot for an archive
+}
 
 // SaveSnapshot writes the state to w as an archive, which RestoreSnapshot can
 // read on any cluster with the same machine. It includes everything acknowledged
@@ -17,13 +24,13 @@ func (s *Store) SaveSnapshot(ctx context.Context, w io.Writer) error {
 	return s.Sidecar().SaveSnapshot(ctx, w, nil)
 }
 
-func (s *Store) saveSnapshot(ctx context.Context, w io.Writer, describe ArchiveDescriber) (err error) {
+func (ar *archiver) saveSnapshot(ctx context.Context, w io.Writer, describe ArchiveDescriber) (err error) {
 	defer exportError(&err)
-	if !s.node.Gate.Enter() {
+	if !ar.node.Gate.Enter() {
 		return ErrClosed
 	}
-	defer s.node.Gate.Leave()
-	archive, err := s.openArchive(ctx)
+	defer ar.node.Gate.Leave()
+	archive, err := ar.openArchive(ctx)
 	if err != nil {
 		return err
 	}
@@ -32,7 +39,7 @@ func (s *Store) saveSnapshot(ctx context.Context, w io.Writer, describe ArchiveD
 	if err != nil {
 		return err
 	}
-	out := &labeledWriter{keys: s.storage.Dir.Keys, to: cancelableWriter{ctx, w}}
+	out := &labeledWriter{keys: ar.storage.Dir.Keys, to: cancelableWriter{ctx, w}}
 	if err := archive.write(out, contents); err != nil {
 		return err
 	}
@@ -52,53 +59,53 @@ type archiveSource struct {
 }
 
 // openArchive returns a state that includes everything acknowledged so far.
-func (s *Store) openArchive(ctx context.Context) (archiveSource, error) {
-	if s.storage.Problem() != "" {
-		return s.archiveWithoutDisk(ctx)
+func (ar *archiver) openArchive(ctx context.Context) (archiveSource, error) {
+	if ar.storage.Problem() != "" {
+		return ar.archiveWithoutDisk(ctx)
 	}
-	if _, err := s.Linearize(ctx); err != nil {
+	if _, err := ar.Linearize(ctx); err != nil {
 		return archiveSource{}, err
 	}
-	id, err := s.takeSnapshot(ctx)
+	id, err := ar.takeSnapshot(ctx)
 	if ctx.Err() == nil { // a caller that gives up says nothing about the disk
-		s.snapshotFailure.Store(new(err)) // a copy, because err is assigned again below
+		ar.snapshotFailure.Store(new(err)) // a copy, because err is assigned again below
 	}
-	if err != nil && ctx.Err() == nil && s.node.Gate.Open.Err() == nil && s.applier.snapshotErr.Load() == nil { // the disk may be full
-		return s.archiveFromMemory(ctx)
+	if err != nil && ctx.Err() == nil && ar.node.Gate.Open.Err() == nil && ar.applier.snapshotErr.Load() == nil { // the disk may be full
+		return ar.archiveFromMemory(ctx)
 	}
 	if err != nil {
 		return archiveSource{}, err
 	}
-	meta, rc, err := s.storage.Snapshots.Open(id)
+	meta, rc, err := ar.storage.Snapshots.Open(id)
 	if err != nil {
 		return archiveSource{}, fmt.Errorf("raftstore: open snapshot: %w", err)
 	}
 	return archiveSource{
 		write: func(w io.Writer, c ArchiveContents) error {
-			return writeSnapshot(w, ArchiveMeta{Machine: s.cfg.MachineName, Contents: c}, meta, rc)
+			return writeSnapshot(w, ArchiveMeta{Machine: ar.cfg.MachineName, Contents: c}, meta, rc)
 		},
 		close: func() { rc.Close() },
 	}, nil
 }
 
 // takeSnapshot makes raft take a snapshot and returns the id of the newest one.
-func (s *Store) takeSnapshot(ctx context.Context) (string, error) {
+func (ar *archiver) takeSnapshot(ctx context.Context) (string, error) {
 	for {
-		disturbed, applied := s.applier.disturbed.Load(), s.applier.applied.get()
-		err := s.node.Await(ctx, func() error { return s.node.Wait(s.node.Raft.Snapshot()) })
+		disturbed, applied := ar.applier.disturbed.Load(), ar.applier.applied.get()
+		err := ar.node.Await(ctx, func() error { return ar.node.Wait(ar.node.Raft.Snapshot()) })
 		if err == nil || errors.Is(err, raft.ErrNothingNewToSnapshot) {
 			break
 		}
-		if ctx.Err() != nil || s.applier.disturbed.Load() == disturbed {
-			return "", s.applier.snapshotCause(err)
+		if ctx.Err() != nil || ar.applier.disturbed.Load() == disturbed {
+			return "", ar.applier.snapshotCause(err)
 		}
-		if s.applier.parts.Load() != nil { // until the restore ends, every snapshot is refused
-			if err := s.applier.applied.wait(ctx, applied+1, s.node.Closing); err != nil {
+		if ar.applier.parts.Load() != nil { // until the restore ends, every snapshot is refused
+			if err := ar.applier.applied.wait(ctx, applied+1, ar.node.Closing); err != nil {
 				return "", err
 			}
 		}
 	}
-	list, err := s.storage.Snapshots.List()
+	list, err := ar.storage.Snapshots.List()
 	if err != nil {
 		return "", fmt.Errorf("raftstore: list snapshots: %w", err)
 	}

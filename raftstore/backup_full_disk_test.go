@@ -21,12 +21,12 @@ func TestANodeThatHasLostDataDoesNotVouchForItsOwnBackup(t *testing.T) {
 		ahead.hello = func(h *liveness.Hello) { h.CallerLog = lost }
 		g.n2.play(ahead)
 		g.open()
-		g.want("the backup", errOnly(g.archiveWithoutDisk(g.ctx())), ErrNoLeader)
+		g.want("the backup", errOnly(g.archiver.archiveWithoutDisk(g.ctx())), ErrNoLeader)
 	})
 }
 
 func TestAStateWithHalfAnEntryIsNotBackedUp(t *testing.T) {
-	s := Store{applier: newApplier(new(tape), Hooks{}, nil)}
+	s := archiver{Store: &Store{applier: newApplier(new(tape), Hooks{}, nil)}}
 	s.applier.Apply(new(entryOfKind(format.EntryShared, proposal.Join([][]byte{[]byte("a"), []byte("?")}))))
 	if _, err := s.archiveFromMemory(t.Context()); !errors.Is(err, ErrTooOld) {
 		t.Errorf("got the error %v, want ErrTooOld", err)

@@ -58,7 +58,7 @@ func (s *Store) shutdown(ctx context.Context) error {
 	// 2. Hand leadership over, so that the others need neither a timer nor the crash
 	// detector. Calls that still wait after that give up.
 	if s.IsLeader() && !s.exit.crashed.Load() && ctx.Err() == nil {
-		if err := s.transferAway(ctx, ""); err != nil && len(s.node.Voters()) > 1 {
+		if err := s.succession.transferAway(ctx, ""); err != nil && len(s.node.Voters()) > 1 {
 			s.log.Warn("raftstore: could not hand leadership over before stopping", "error", err)
 		}
 	}

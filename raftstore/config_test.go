@@ -52,7 +52,7 @@ func TestOpenRefusesSettingsThatCannotWork(t *testing.T) {
 }
 
 func TestTheLargestCommandsFitIntoTheLogAndIntoMemory(t *testing.T) {
-	s := Store{cfg: Config{MaxCommandBytes: maxFrame}.withDefaults()}
+	s := proposer{Store: &Store{cfg: Config{MaxCommandBytes: maxFrame}.withDefaults()}}
 	if err := s.checkSize(make([]byte, maxStorable+1)); !errors.Is(err, ErrTooLarge) {
 		t.Errorf("a command that leaves no room for its stamp: got %v, want ErrTooLarge", err)
 	}

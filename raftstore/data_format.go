@@ -12,16 +12,22 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 )
 
+// converter converts this node's files once the cluster has switched to data format 2.
+type converter struct {
+	*Store
+	conversion conversion
+}
+
 // This file has a node's part in a switch of data formats; see "The gate" in internal/typed/FORMAT.md.
 
 // dataFormat returns the format in which to send commands, 1 or 2. It may be ahead of what this node has applied.
 func (s *Store) dataFormat() uint32 { return s.membership.DataFormat() }
 
-func (s *Store) ownFormats() liveness.DataFormats {
-	if s.applier.typed == nil {
+func (cv *converter) ownFormats() liveness.DataFormats {
+	if cv.applier.typed == nil {
 		return liveness.DataFormats{}
 	}
-	return liveness.DataFormats{Known: format.Data2, Wanted: s.cfg.DataFormat}
+	return liveness.DataFormats{Known: format.Data2, Wanted: cv.cfg.DataFormat}
 }
 
 // conversion tracks whether this node still depends on data from before the switch.
@@ -38,80 +44,80 @@ func (c *conversion) wake() {
 }
 
 // convertAfterSwitch runs until the node stops. A restarted node applies the metadata again, and so continues its work.
-func (s *Store) convertAfterSwitch() {
-	ctx := s.node.Gate.Open
+func (cv *converter) convertAfterSwitch() {
+	ctx := cv.node.Gate.Open
 	for {
 		select {
-		case <-s.conversion.due:
+		case <-cv.conversion.due:
 		case <-ctx.Done():
 			return
 		}
-		if w := s.formatWarning(); w != "" {
-			s.log.Warn("raftstore: this node has an outdated setting", "why", w)
+		if w := cv.formatWarning(); w != "" {
+			cv.log.Warn("raftstore: this node has an outdated setting", "why", w)
 		}
 		for pause := time.Second; ; pause = min(2*pause, time.Minute) {
-			err := s.convert(ctx)
+			err := cv.convert(ctx)
 			if err == nil || ctx.Err() != nil {
 				break
 			}
-			s.log.Warn("raftstore: could not take the snapshot that completes the switch to data format 2; retrying", "error", err)
+			cv.log.Warn("raftstore: could not take the snapshot that completes the switch to data format 2; retrying", "error", err)
 			retry.Sleep(ctx, pause)
 		}
 	}
 }
 
 // convert makes sure that neither this node nor a new member replays what precedes the switch.
-func (s *Store) convert(ctx context.Context) error {
-	at := s.applier.metadata.Load().SwitchedAt
-	if at == 0 || at == s.conversion.done.Load() {
+func (cv *converter) convert(ctx context.Context) error {
+	at := cv.applier.metadata.Load().SwitchedAt
+	if at == 0 || at == cv.conversion.done.Load() {
 		return nil
 	}
-	if s.storage.Snapshots.LatestIndex() < at {
-		if !s.node.Gate.Enter() {
+	if cv.storage.Snapshots.LatestIndex() < at {
+		if !cv.node.Gate.Enter() {
 			return ErrClosed
 		}
-		_, err := s.takeSnapshot(ctx)
-		s.node.Gate.Leave()
+		_, err := cv.archiver.takeSnapshot(ctx)
+		cv.node.Gate.Leave()
 		if err != nil {
 			return err
 		}
-		s.log.Info("raftstore: switched to data format 2, and took a snapshot", "index", s.applier.show(at))
+		cv.log.Info("raftstore: switched to data format 2, and took a snapshot", "index", cv.applier.show(at))
 	}
 	// Without the first entry, a leader sends its snapshot to an empty node. The others stay for followers that lag.
-	first, err := s.storage.Log.FirstIndex()
+	first, err := cv.storage.Log.FirstIndex()
 	if err == nil && first == 1 {
-		err = s.storage.Log.DeleteRange(1, 1)
+		err = cv.storage.Log.DeleteRange(1, 1)
 	}
 	if err == nil {
-		s.conversion.done.Store(at)
+		cv.conversion.done.Store(at)
 	}
 	return err
 }
 
 // formatWaiting returns Status.DataFormatWaiting.
-func (s *Store) formatWaiting(used uint32) string {
-	c := s.applier.metadata.Load()
+func (cv *converter) formatWaiting(used uint32) string {
+	c := cv.applier.metadata.Load()
 	switch {
-	case s.applier.typed == nil:
+	case cv.applier.typed == nil:
 	case used == format.Data1:
-		if obstacles, asked := s.membership.SwitchObstacles(); asked {
+		if obstacles, asked := cv.membership.SwitchObstacles(); asked {
 			return cmp.Or(strings.Join(obstacles, "; "), "all members ask for data format 2, but no leader has reached them all yet")
 		}
 	case c.Format() < used:
-		return s.cfg.NodeID + " has yet to catch up"
+		return cv.cfg.NodeID + " has yet to catch up"
 	case c.SwitchedAt > 0:
-		return strings.Join(s.missingSnapshots(c.SwitchedAt), "; ")
+		return strings.Join(cv.missingSnapshots(c.SwitchedAt), "; ")
 	}
 	return ""
 }
 
 // missingSnapshots describes the members that are not known to have completed the switch at an index.
-func (s *Store) missingSnapshots(switchedAt uint64) (missing []string) {
-	for _, srv := range s.node.Servers() {
+func (cv *converter) missingSnapshots(switchedAt uint64) (missing []string) {
+	for _, srv := range cv.node.Servers() {
 		id := string(srv.ID)
-		st, _ := s.liveness.Member(id)
-		switch own := id == s.cfg.NodeID; {
-		case own && s.conversion.done.Load() == switchedAt:
+		st, _ := cv.liveness.Member(id)
+		switch own := id == cv.cfg.NodeID; {
+		case own && cv.conversion.done.Load() == switchedAt:
 		case st.Fitness != nil && st.Fitness.Converted == switchedAt:
 		case own || st.Up:
 			missing = append(missing, id+" has yet to take a snapshot in data format 2")
@@ -123,8 +129,8 @@ func (s *Store) missingSnapshots(switchedAt uint64) (missing []string) {
 }
 
 // formatWarning says if Config.DataFormat promises a rollback that is no longer possible.
-func (s *Store) formatWarning() string {
-	if s.cfg.DataFormat == format.Data1 && s.dataFormat() > format.Data1 {
+func (cv *converter) formatWarning() string {
+	if cv.cfg.DataFormat == format.Data1 && cv.dataFormat() > format.Data1 {
 		return "its Config.DataFormat is 1, but the cluster has format 2 and cannot go back; remove the setting"
 	}
 	return ""

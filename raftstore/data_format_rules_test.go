@@ -28,7 +28,8 @@ func TestARestoreBringsNoOldDataFormatPastTheSwitch(t *testing.T) {
 		}
 		refused, _ := result.(error)
 		g.want("a switch after the last part", refused, errSwitched)
-		g.want("a switch before the first", g.replaceState(g.ctx(), g.Status().Term, format.Data1, bytes.NewReader(state), 0), ErrNotLeader)
+		g.want("a switch before the first", g.restorer.replaceState(g.ctx(), g.Status().Term, format.Data1, bytes.NewReader(state), 0),
+			ErrNotLeader)
 		command()
 	})
 }

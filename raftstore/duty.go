@@ -55,19 +55,19 @@ func (s *Store) AddDuty(d Duty) (resign func()) {
 			return
 		}
 		defer s.node.Gate.Leave()
-		s.duties.watch.Do(func() { s.node.Background.Go(s.watchResigned) })
+		s.duties.watch.Do(func() { s.node.Background.Go(s.succession.watchResigned) })
 	})
 }
 
 // HandOverDuties is like HandOver, but only chooses a voter that confirms that it can do all of this node's duties.
 // Nodes of releases without AddDuty never do.
 func (s *Store) HandOverDuties(ctx context.Context) error {
-	return s.handOverFor(ctx, s.duties.names())
+	return s.succession.handOverFor(ctx, s.duties.names())
 }
 
-func (s *Store) handOverFor(ctx context.Context, duties []string) error {
-	return s.handOver(ctx, func(p raftnode.Peer) error {
-		confirmed, err := s.askAble(ctx, p, duties)
+func (su *succession) handOverFor(ctx context.Context, duties []string) error {
+	return su.handOver(ctx, func(p raftnode.Peer) error {
+		confirmed, err := su.askAble(ctx, p, duties)
 		if err == nil && !confirmed {
 			return errors.New("its release is too old to report which duties it can run; upgrade it")
 		}
@@ -77,13 +77,13 @@ func (s *Store) handOverFor(ctx context.Context, duties []string) error {
 
 // watchResigned hands over while this node leads and has resigned from a duty. Each successor does more duties than
 // this node, so leadership can't go around in circles.
-func (s *Store) watchResigned() {
-	for ctx := s.node.Gate.Open; retry.Sleep(ctx, resignedEvery); {
-		_, resigned := s.duties.list()
+func (su *succession) watchResigned() {
+	for ctx := su.node.Gate.Open; retry.Sleep(ctx, resignedEvery); {
+		_, resigned := su.duties.list()
 		for _, d := range resigned {
-			switch err := s.handOverFor(ctx, append(s.duties.names(), d.Name)); {
+			switch err := su.handOverFor(ctx, append(su.duties.names(), d.Name)); {
 			case err == nil:
-				s.log.Info("raftstore: handed leadership to a node that runs what this one no longer does", "duty", d.Name)
+				su.log.Info("raftstore: handed leadership to a node that runs what this one no longer does", "duty", d.Name)
 			case errors.Is(err, ErrNoneAble) && ctx.Err() == nil && d.Stuck != nil:
 				d.Stuck(err)
 			}

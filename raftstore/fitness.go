@@ -19,6 +19,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
+// fitnessChecker finds out whether this node could lead.
+type fitnessChecker struct {
+	*Store
+	fitness fitness
+}
+
 // One check says whether a node could lead: it keeps up with the log, and Config.Fit and its duties agree. A leader that
 // looks for a successor has the others run it. Each node also runs it regularly, and reports the result to those that poll it.
 
@@ -59,35 +65,35 @@ func (v *service) Able(q *wire.Request, r *wire.Reply) error {
 	r.Duties = len(q.Duties)
 	return v.run(q, r, func(ctx context.Context) error {
 		if q.Fitness {
-			v.s.checkSelf(ctx, checkValid, checkValid)
+			v.s.checker.checkSelf(ctx, checkValid, checkValid)
 			return nil
 		}
-		return v.s.able(ctx, q.Duties)
+		return v.s.checker.able(ctx, q.Duties)
 	})
 }
 
 // able returns nil if this node could lead with these duties.
-func (s *Store) able(ctx context.Context, duties []string) error {
-	if s.defersCandidacy() {
+func (fc *fitnessChecker) able(ctx context.Context, duties []string) error {
+	if fc.succession.defersCandidacy() {
 		return errDefers
 	}
-	if why := s.awaitLog(ctx); why != "" {
+	if why := fc.awaitLog(ctx); why != "" {
 		return errors.New(why)
 	}
 	ctx, cancel := context.WithTimeout(ctx, ableLimit)
 	defer cancel()
-	if err := s.duties.able(ctx, duties); err != nil {
+	if err := fc.duties.able(ctx, duties); err != nil {
 		return err
 	}
-	return firstError(ctx, s.cfg.Able, s.cfg.Fit)
+	return firstError(ctx, fc.cfg.Able, fc.cfg.Fit)
 }
 
 // runChecks calls Config.Fit and each Duty.Fit. An outage does not hide another error.
-func (s *Store) runChecks(ctx context.Context) *checkResult {
+func (fc *fitnessChecker) runChecks(ctx context.Context) *checkResult {
 	ctx, cancel := context.WithTimeout(ctx, ableLimit)
 	defer cancel()
-	result := &checkResult{at: time.Now(), duties: s.duties.current()}
-	all := append(result.duties.unfinished(), &Duty{Fit: s.cfg.Fit})
+	result := &checkResult{at: time.Now(), duties: fc.duties.current()}
+	all := append(result.duties.unfinished(), &Duty{Fit: fc.cfg.Fit})
 	all = slices.DeleteFunc(all, func(d *Duty) bool { return d.Fit == nil })
 	outages := make([]error, len(all))
 	var g errgroup.Group
@@ -110,13 +116,13 @@ func (s *Store) runChecks(ctx context.Context) *checkResult {
 }
 
 // excuseOutage turns an ErrOutage into a warning, unless a voter is known not to share it.
-func (s *Store) excuseOutage(members []Member) {
+func (fc *fitnessChecker) excuseOutage(members []Member) {
 	outages := make([]string, len(members))
 	for i, m := range members {
 		var c wire.Check
-		if m.ID == s.cfg.NodeID {
-			c = s.describeCheck()
-		} else if st, _ := s.liveness.Member(m.ID); st.Up && st.Fitness != nil {
+		if m.ID == fc.cfg.NodeID {
+			c = fc.describeCheck()
+		} else if st, _ := fc.liveness.Member(m.ID); st.Up && st.Fitness != nil {
 			c = st.Fitness.Check
 		}
 		if m.Voter && c.Passed {
@@ -132,8 +138,8 @@ func (s *Store) excuseOutage(members []Member) {
 	}
 }
 
-func (s *Store) describeCheck() wire.Check {
-	latest := s.latestCheck()
+func (fc *fitnessChecker) describeCheck() wire.Check {
+	latest := fc.latestCheck()
 	if latest != nil && latest.outage {
 		return wire.Check{Outage: latest.why}
 	}
@@ -141,94 +147,94 @@ func (s *Store) describeCheck() wire.Check {
 }
 
 // behind returns "" if this process has applied what was committed, and keeps up.
-func (s *Store) behind() string {
+func (fc *fitnessChecker) behind() string {
 	// A follower's own commit index ends with the entries that it has received, so it needs the leader's.
-	id := s.LeaderID()
-	leader, _ := s.liveness.Member(id)
+	id := fc.LeaderID()
+	leader, _ := fc.liveness.Member(id)
 	committed, known := leader.Committed()
 	// A new leader learns what is committed with the first entry of its term.
-	known = (known || id == s.cfg.NodeID) && s.applier.appliedTerm.get() >= s.node.Raft.CurrentTerm()
+	known = (known || id == fc.cfg.NodeID) && fc.applier.appliedTerm.get() >= fc.node.Raft.CurrentTerm()
 
-	f := &s.fitness
+	f := &fc.fitness
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if via := leader.Connection(); via != nil && via != f.leader { // it may have missed any number of entries
 		f.pace, f.leader = liveness.Pace{}, via
 	}
 	if known || f.pace.KeepsUp() {
-		f.pace.Note(s.applier.applied.get(), max(committed, s.node.Raft.CommitIndex()))
+		f.pace.Note(fc.applier.applied.get(), max(committed, fc.node.Raft.CommitIndex()))
 	}
-	return cmp.Or(s.applyProblem(), f.pace.Problem())
+	return cmp.Or(fc.reporter.applyProblem(), f.pace.Problem())
 }
 
 // awaitLog is like behind, but waits for a node that has nearly caught up.
-func (s *Store) awaitLog(ctx context.Context) string {
+func (fc *fitnessChecker) awaitLog(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, checkWait/2)
 	defer cancel()
 	for {
-		if why := s.behind(); why == "" || !retry.Sleep(ctx, 10*time.Millisecond) {
+		if why := fc.behind(); why == "" || !retry.Sleep(ctx, 10*time.Millisecond) {
 			return why
 		}
 	}
 }
 
 // cannotLead returns this node's Member.CannotLead. It does not block.
-func (s *Store) cannotLead() string {
-	if s.exit.begun.Load() {
+func (fc *fitnessChecker) cannotLead() string {
+	if fc.exit.begun.Load() {
 		return "it is stopping"
 	}
-	if why := s.behind(); why != "" {
+	if why := fc.behind(); why != "" {
 		return why
 	}
 	// A node that is about to get its vote counts too, because the others keep its report beyond the promotion.
-	if c := s.applier.metadata.Load(); c != nil && !c.Votes(s.cfg.NodeID) {
+	if c := fc.applier.metadata.Load(); c != nil && !c.Votes(fc.cfg.NodeID) {
 		return ""
 	}
-	if _, why := s.duties.yielded(); len(why) > 0 {
+	if _, why := fc.duties.yielded(); len(why) > 0 {
 		return why[0].Error()
 	}
-	if latest := s.latestCheck(); latest != nil {
+	if latest := fc.latestCheck(); latest != nil {
 		return latest.why
 	}
-	if s.cfg.Fit == nil && !s.duties.current().checked {
+	if fc.cfg.Fit == nil && !fc.duties.current().checked {
 		return ""
 	}
 	return "it has yet to check whether it can do the leader's work"
 }
 
 // latestCheck returns nil if the current duties have not been checked.
-func (s *Store) latestCheck() *checkResult {
-	if latest := s.fitness.latest.Load(); latest != nil && latest.duties == s.duties.current() {
+func (fc *fitnessChecker) latestCheck() *checkResult {
+	if latest := fc.fitness.latest.Load(); latest != nil && latest.duties == fc.duties.current() {
 		return latest
 	}
 	return nil
 }
 
 // checkSelf runs the check, unless it has passed or failed within these times.
-func (s *Store) checkSelf(ctx context.Context, passed, failed time.Duration) {
-	if s.awaitLog(ctx) != "" { // the program would judge by an old state
+func (fc *fitnessChecker) checkSelf(ctx context.Context, passed, failed time.Duration) {
+	if fc.awaitLog(ctx) != "" { // the program would judge by an old state
 		return
 	}
-	if s.fitness.checking.Acquire(ctx) != nil {
+	if fc.fitness.checking.Acquire(ctx) != nil {
 		return
 	}
-	defer s.fitness.checking.Unlock()
-	if latest := s.latestCheck(); latest != nil {
+	defer fc.fitness.checking.Unlock()
+	if latest := fc.latestCheck(); latest != nil {
 		if age := time.Since(latest.at); age < failed || (latest.why == "" && age < passed) {
 			return
 		}
 	}
-	result := s.runChecks(ctx)
+	result := fc.runChecks(ctx)
 	deadline, set := ctx.Deadline()
 	impatient := ctx.Err() != nil || (set && !time.Now().Before(deadline))
 	if result.why == "" || !impatient {
-		s.fitness.latest.Store(result)
+		fc.fitness.latest.Store(result)
 	}
 }
 
-func (s *Store) checkRegularly() {
-	for ctx := s.node.Gate.Open; retry.Sleep(ctx, liveness.EchoEvery); {
-		s.checkSelf(ctx, checkEvery, checkAgain)
+func (fc *fitnessChecker) checkRegularly() {
+	for ctx := fc.node.Gate.Open; retry.Sleep(ctx, liveness.EchoEvery); {
+		fc.checkSelf(ctx, checkEvery, checkAgain)
 	}
 }
 
@@ -250,7 +256,7 @@ func (s *Store) CheckMembers(ctx context.Context) {
 		}
 	}
 	if s.node.Gate.Open.Err() == nil {
-		all.Go(func() { s.checkSelf(check, checkValid, checkValid) })
+		all.Go(func() { s.checker.checkSelf(check, checkValid, checkValid) })
 	}
 	waitFor(ctx, stuckLimit, &all) // the program's functions may ignore their context
 }

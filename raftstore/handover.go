@@ -12,8 +12,15 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/election"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/telemetry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
+
+// succession decides when this node gives up its leadership, and to whom.
+type succession struct {
+	*Store
+	diskErrors telemetry.RecentMessages
+}
 
 // ErrNoneAble means that no other node is able to lead.
 var ErrNoneAble = errors.New("raftstore: no other node is able to lead")
@@ -25,29 +32,29 @@ const ableLimit = 5 * time.Second
 // leader calls it when it can't do its own work. Errors: ErrNoneAble (nothing has
 // changed), ErrNotLeader, and those of Transfer.
 func (s *Store) HandOver(ctx context.Context) error {
-	return s.handOver(ctx, func(p raftnode.Peer) error {
-		_, err := s.askAble(ctx, p, nil)
+	return s.succession.handOver(ctx, func(p raftnode.Peer) error {
+		_, err := s.succession.askAble(ctx, p, nil)
 		return err
 	})
 }
 
 // handOver transfers leadership to the first voter for which suitable returns nil.
-func (s *Store) handOver(ctx context.Context, suitable func(raftnode.Peer) error) error {
-	if !s.IsLeader() { // the loop checks this again before it transfers anything
-		return s.node.NotLeader()
+func (su *succession) handOver(ctx context.Context, suitable func(raftnode.Peer) error) error {
+	if !su.IsLeader() { // the loop checks this again before it transfers anything
+		return su.node.NotLeader()
 	}
 	var why []error
-	for _, srv := range s.node.Voters() {
+	for _, srv := range su.node.Voters() {
 		p := raftnode.PeerOf(srv)
-		if p.ID == s.cfg.NodeID {
+		if p.ID == su.cfg.NodeID {
 			continue
 		}
 		err := suitable(p)
-		if !s.IsLeader() { // Transfer would depose the next leader
-			return s.node.NotLeader()
+		if !su.IsLeader() { // Transfer would depose the next leader
+			return su.node.NotLeader()
 		}
 		if err == nil {
-			return s.Transfer(ctx, p.ID)
+			return su.Transfer(ctx, p.ID)
 		}
 		why = append(why, fmt.Errorf("%s: %w", p.ID, err))
 	}
@@ -58,13 +65,13 @@ func (s *Store) handOver(ctx context.Context, suitable func(raftnode.Peer) error
 }
 
 // askAble returns an error if p could not lead with these duties. Earlier releases ignore duties, and don't confirm.
-func (s *Store) askAble(ctx context.Context, p raftnode.Peer, duties []string) (confirmed bool, _ error) {
+func (su *succession) askAble(ctx context.Context, p raftnode.Peer, duties []string) (confirmed bool, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, ableLimit)
 	defer cancel()
-	r, err := s.peers.Call(ctx, p, "Able", wire.Request{Duties: duties})
-	if st, _ := s.liveness.Member(p.ID); err == nil && st.Fitness == nil { // an earlier release does not notice that it lags
-		s.liveness.Ask(ctx, p.ID)
-		if st, _ = s.liveness.Member(p.ID); st.Fitness == nil && st.CannotLead() != "" {
+	r, err := su.peers.Call(ctx, p, "Able", wire.Request{Duties: duties})
+	if st, _ := su.liveness.Member(p.ID); err == nil && st.Fitness == nil { // an earlier release does not notice that it lags
+		su.liveness.Ask(ctx, p.ID)
+		if st, _ = su.liveness.Member(p.ID); st.Fitness == nil && st.CannotLead() != "" {
 			err = errors.New(st.CannotLead())
 		}
 	}
@@ -99,50 +106,50 @@ func (s *Store) reachableVoters() int {
 }
 
 // fasterVoters returns the voters that could lead with a much faster disk, if a majority has such disks.
-func (s *Store) fasterVoters() []string {
-	own := s.storage.Log.Syncs.Median() // one slow sync is no reason to move
+func (su *succession) fasterVoters() []string {
+	own := su.storage.Log.Syncs.Median() // one slow sync is no reason to move
 	faster := func(st *liveness.Member) bool { return st.CouldVote() && election.MuchSlower(own, st.Poll.SyncTime) }
-	if len(s.votersWhere(faster)) < s.node.Quorum() {
+	if len(su.votersWhere(faster)) < su.node.Quorum() {
 		return nil
 	}
-	return s.votersWhere(func(st *liveness.Member) bool { return faster(st) && st.Poll.Reach >= s.node.Quorum() })
+	return su.votersWhere(func(st *liveness.Member) bool { return faster(st) && st.Poll.Reach >= su.node.Quorum() })
 }
 
 // betterConnectedVoters returns the voters that could serve more nodes than this one, unless their disks are much slower.
 // If this node's links to a majority lose large messages, any voter that could be elected without it is better.
-func (s *Store) betterConnectedVoters() []string {
-	if s.stallsToMajority() { // their reports may not get through either
-		return s.electableVoters()
+func (su *succession) betterConnectedVoters() []string {
+	if su.stallsToMajority() { // their reports may not get through either
+		return su.electableVoters()
 	}
-	own, least := s.storage.Log.Syncs.Median(), max(s.reachableVoters()+1, s.node.Quorum())
-	return s.votersWhere(func(st *liveness.Member) bool {
+	own, least := su.storage.Log.Syncs.Median(), max(su.reachableVoters()+1, su.node.Quorum())
+	return su.votersWhere(func(st *liveness.Member) bool {
 		return st.CouldVote() && st.Poll.Reach >= least && !election.MuchSlower(st.Poll.SyncTime, own)
 	})
 }
 
 // yield transfers leadership to one of the candidates, unless only this node is able to lead. what completes the log message.
 // It reports whether it has.
-func (s *Store) yield(candidates []string, what string) (done bool) {
-	if len(candidates) == 0 || !s.leader.restoring.TryLock() { // another handover is running, or a restore, which needs this leader
+func (su *succession) yield(candidates []string, what string) (done bool) {
+	if len(candidates) == 0 || !su.leader.restoring.TryLock() { // another handover is running, or a restore, which needs this leader
 		return false
 	}
-	defer s.leader.restoring.Unlock()
-	if !s.node.Gate.Enter() {
+	defer su.leader.restoring.Unlock()
+	if !su.node.Gate.Enter() {
 		return false
 	}
-	defer s.node.Gate.Leave()
+	defer su.node.Gate.Leave()
 	ctx, cancel := context.WithTimeout(context.Background(), 3*ableLimit)
 	defer cancel()
-	to, err := s.ableAmong(ctx, s.leader.untried(candidates))
+	to, err := su.ableAmong(ctx, su.leader.untried(candidates))
 	if err == nil {
-		err = s.transferLocal(ctx, to)
+		err = su.transferLocal(ctx, to)
 	}
-	s.leader.tried = append(s.leader.tried, to)
+	su.leader.tried = append(su.leader.tried, to)
 	if err == nil {
-		s.leader.tried = nil
+		su.leader.tried = nil
 	}
-	if err == nil || !s.leader.failedYields.SeenRecently(what) {
-		s.log.Warn("raftstore: handing leadership to a node "+what, "to", to, "error", err)
+	if err == nil || !su.leader.failedYields.SeenRecently(what) {
+		su.log.Warn("raftstore: handing leadership to a node "+what, "to", to, "error", err)
 	}
 	return err == nil
 }
@@ -159,20 +166,20 @@ func (l *leaderState) untried(candidates []string) []string {
 }
 
 // ableAmong returns the first candidate to answer that it could do this node's work. If this node cannot lead either, any will do.
-func (s *Store) ableAmong(ctx context.Context, candidates []string) (string, error) {
+func (su *succession) ableAmong(ctx context.Context, candidates []string) (string, error) {
 	type answer struct {
 		id  string
 		err error
 	}
-	if s.defersCandidacy() {
+	if su.defersCandidacy() {
 		return candidates[0], nil // their answers might not even arrive
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	duties, answers := s.duties.names(), make(chan answer, len(candidates))
+	duties, answers := su.duties.names(), make(chan answer, len(candidates))
 	for _, id := range candidates {
-		s.node.Background.Go(func() {
-			_, err := s.askAble(ctx, raftnode.Peer{ID: id, Addr: s.node.AddrOf(id)}, duties)
+		su.node.Background.Go(func() {
+			_, err := su.askAble(ctx, raftnode.Peer{ID: id, Addr: su.node.AddrOf(id)}, duties)
 			answers <- answer{id, err}
 		})
 	}
@@ -182,7 +189,7 @@ func (s *Store) ableAmong(ctx context.Context, candidates []string) (string, err
 			return last.id, nil
 		}
 	}
-	if s.able(ctx, duties) != nil {
+	if su.checker.able(ctx, duties) != nil {
 		return candidates[0], nil
 	}
 	return last.id, last.err
@@ -193,44 +200,44 @@ func (s *Store) ableAmong(ctx context.Context, candidates []string) (string, err
 // It can be called on any node.
 func (s *Store) Transfer(ctx context.Context, toID string) error {
 	from := s.LeaderID()
-	err := s.onLeader(ctx, "Transfer", wire.Request{PeerID: toID}, func() error { return s.transferLocal(ctx, toID) })
-	if errors.Is(err, ErrOutcomeUnknown) && s.leadershipMoved(from, toID) {
+	err := s.onLeader(ctx, "Transfer", wire.Request{PeerID: toID}, func() error { return s.succession.transferLocal(ctx, toID) })
+	if errors.Is(err, ErrOutcomeUnknown) && s.succession.leadershipMoved(from, toID) {
 		return nil // the successor was elected before the old leader could answer
 	}
 	return err
 }
 
 // leadershipMoved reports whether the old leader, from, has been replaced by toID, or by any node if toID is empty.
-func (s *Store) leadershipMoved(from, toID string) bool {
-	now := s.LeaderID()
+func (su *succession) leadershipMoved(from, toID string) bool {
+	now := su.LeaderID()
 	return from != "" && now != "" && now != from && (toID == "" || now == toID)
 }
 
-func (s *Store) transferLocal(ctx context.Context, toID string) error {
-	if !s.IsLeader() {
-		return s.node.NotLeader()
+func (su *succession) transferLocal(ctx context.Context, toID string) error {
+	if !su.IsLeader() {
+		return su.node.NotLeader()
 	}
-	if toID == s.cfg.NodeID {
+	if toID == su.cfg.NodeID {
 		return nil
 	}
 	if toID != "" {
-		if srv, ok := s.node.Server(toID); !ok {
+		if srv, ok := su.node.Server(toID); !ok {
 			return fmt.Errorf("%w: %q", ErrUnknownMember, toID)
 		} else if srv.Suffrage != raft.Voter {
 			return fmt.Errorf("raftstore: %q has no vote and cannot lead", toID)
 		}
 	}
-	return s.transferAway(ctx, toID)
+	return su.transferAway(ctx, toID)
 }
 
 // transferAway hands leadership over to a voter, or to any of them if toID is empty.
-func (s *Store) transferAway(ctx context.Context, toID string) error {
-	if len(s.node.Voters()) < 2 {
+func (su *succession) transferAway(ctx context.Context, toID string) error {
+	if len(su.node.Voters()) < 2 {
 		return errors.New("raftstore: no other voter to hand leadership to")
 	}
-	to, err := s.awaitSuccessor(ctx, toID)
+	to, err := su.awaitSuccessor(ctx, toID)
 	if err == nil {
-		err = s.node.Await(ctx, func() error { return s.transferTo(to) })
+		err = su.node.Await(ctx, func() error { return su.transferTo(to) })
 	}
 	if err != nil && !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrOutcomeUnknown) {
 		return fmt.Errorf("%w: %w", ErrNotTransferred, err)

@@ -219,7 +219,7 @@ func TestACandidateAsksAgainForAVoteThatDidNotArrive(t *testing.T) {
 		g.n3.die()
 		g.until("it to step down", func() bool { return !g.IsLeader() })
 		term := g.Status().Term + 1
-		g.want("campaigning", g.campaign(), nil)
+		g.want("campaigning", g.succession.campaign(), nil)
 		time.Sleep(2 * time.Second)
 		back := g.addStandIn("n2")
 		back.play(script{abstains: true})
@@ -233,7 +233,7 @@ func TestALeaderLooksAtEachCandidateForOneThatIsAble(t *testing.T) {
 		g.n3.play(script{calls: replies{"Able": repliesSlowly}})
 		for _, unable := range (replies{"fails": failsWith(syscall.EHOSTUNREACH), "hangs": func(*wire.Request, *wire.Reply) { g.hang() }}) {
 			g.n2.play(script{calls: replies{"Able": unable}})
-			id, err := g.ableAmong(g.within(time.Second), []string{"n2", "n3"})
+			id, err := g.succession.ableAmong(g.within(time.Second), []string{"n2", "n3"})
 			g.must(id == "n3" && err == nil, "it has chosen %s (%v), want n3", id, err)
 		}
 	})
@@ -261,7 +261,7 @@ func TestAfterAFailedHandoverTheLeaderTriesAnotherCandidate(t *testing.T) {
 		g.n2.play(script{timeoutNow: g.hang}) // it answers first that it is able, but never campaigns
 		g.n3.play(script{calls: replies{"Able": repliesSlowly}})
 		for range 2 {
-			g.yield([]string{"n2", "n3"}, "that is better")
+			g.succession.yield([]string{"n2", "n3"}, "that is better")
 			time.Sleep(3 * time.Second)
 		}
 		g.must(g.n3.count("TimeoutNow") > 0, "n2 was asked to campaign %d times and n3 never, want both", g.n2.count("TimeoutNow"))

@@ -20,55 +20,55 @@ import (
 func (a *applier) show(index uint64) uint64 { return a.metadata.Load().Shown(index) }
 
 // offsetForRestore returns the offset with which to continue from an archive, or 0 to keep the current one.
-func (s *Store) offsetForRestore(ctx context.Context, archive ArchiveMeta) uint64 {
-	if s.applier.typed == nil || archive.Cluster == s.applier.metadata.Load().Cluster {
+func (rs *restorer) offsetForRestore(ctx context.Context, archive ArchiveMeta) uint64 {
+	if rs.applier.typed == nil || archive.Cluster == rs.applier.metadata.Load().Cluster {
 		return 0
 	}
-	return s.offsetBeyond(ctx, archive.Index)
+	return rs.offsetBeyond(ctx, archive.Index)
 }
 
 // offsetForTick returns an offset for the first tick of several recovered nodes, or else 0.
-func (s *Store) offsetForTick(ctx context.Context) uint64 {
-	c := s.applier.metadata.Load()
-	if s.applier.typed == nil || c == nil || c.RecoveredAt == 0 || c.RecoveredAt != s.applier.applied.get() || len(s.node.Servers()) == 1 {
+func (rs *restorer) offsetForTick(ctx context.Context) uint64 {
+	c := rs.applier.metadata.Load()
+	if rs.applier.typed == nil || c == nil || c.RecoveredAt == 0 || c.RecoveredAt != rs.applier.applied.get() || len(rs.node.Servers()) == 1 {
 		return 0
 	}
-	for i := c.RecoveredAt + 1; i <= s.node.Raft.LastIndex(); i++ {
+	for i := c.RecoveredAt + 1; i <= rs.node.Raft.LastIndex(); i++ {
 		var l raft.Log
-		if s.storage.Log.GetLog(i, &l) == nil && l.Type == raft.LogCommand { // an earlier tick has yet to be applied
+		if rs.storage.Log.GetLog(i, &l) == nil && l.Type == raft.LogCommand { // an earlier tick has yet to be applied
 			return 0
 		}
 	}
-	return s.offsetBeyond(ctx, 0)
+	return rs.offsetBeyond(ctx, 0)
 }
 
 // offsetBeyond returns an offset that leads far beyond both an index and this node's own. It returns 0 if watchers could then
 // no longer change between the members.
-func (s *Store) offsetBeyond(ctx context.Context, index uint64) uint64 {
-	c := s.applier.metadata.Load()
+func (rs *restorer) offsetBeyond(ctx context.Context, index uint64) uint64 {
+	c := rs.applier.metadata.Load()
 	if c.Format() == format.Data1 && len(c.Offsets) == 0 {
-		if id := s.memberWithoutOffsets(ctx); id != "" {
-			s.log.Warn("raftstore: a member runs release 0.6.0 or earlier, so Watch cannot recognize the indexes of the old cluster; "+
+		if id := rs.memberWithoutOffsets(ctx); id != "" {
+			rs.log.Warn("raftstore: a member runs release 0.6.0 or earlier, so Watch cannot recognize the indexes of the old cluster; "+
 				"make all watchers read the state again", "member", id)
 			return 0
 		}
 	}
-	return c.Offset().Add + index - min(index, s.AppliedIndex()) + format.Skip()
+	return c.Offset().Add + index - min(index, rs.AppliedIndex()) + format.Skip()
 }
 
 // memberWithoutOffsets returns a member that is known to ignore offsets, or "".
-func (s *Store) memberWithoutOffsets(ctx context.Context) string {
+func (rs *restorer) memberWithoutOffsets(ctx context.Context) string {
 	var unknown []raft.Server
-	for _, srv := range s.node.Servers() {
-		if m, _ := s.liveness.Member(string(srv.ID)); m.Hello.ID == "" {
+	for _, srv := range rs.node.Servers() {
+		if m, _ := rs.liveness.Member(string(srv.ID)); m.Hello.ID == "" {
 			unknown = append(unknown, srv)
 		} else if m.Hello.Formats.Known == 0 {
 			return m.Hello.ID
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.election.Timeout())
+	ctx, cancel := context.WithTimeout(ctx, rs.election.Timeout())
 	defer cancel()
-	for id, h := range s.liveness.ProbeAll(ctx, unknown) { // a vote can arrive before the hello
+	for id, h := range rs.liveness.ProbeAll(ctx, unknown) { // a vote can arrive before the hello
 		if h.Formats.Known == 0 {
 			return id
 		}
@@ -78,15 +78,15 @@ func (s *Store) memberWithoutOffsets(ctx context.Context) string {
 
 // alignOffsets repeats the highest offset whenever this node leads and a member has another. A node loses its offset
 // with a snapshot that release 0.6.0 has written.
-func (s *Store) alignOffsets() {
-	_ = s.RunWhileLeader(s.node.Gate.Open, func(ctx context.Context, term uint64) error { // only fails when the node stops
-		since := s.applier.applied.get() // a restore ends ctx, so only this loop changes the offset from here on
+func (rs *restorer) alignOffsets() {
+	_ = rs.RunWhileLeader(rs.node.Gate.Open, func(ctx context.Context, term uint64) error { // only fails when the node stops
+		since := rs.applier.applied.get() // a restore ends ctx, so only this loop changes the offset from here on
 		for retry.Sleep(ctx, liveness.EchoEvery) {
-			offset, differ := s.highestOffset(format.Position{Term: term, Index: since})
-			if differ && s.leader.restoring.Acquire(ctx) == nil { // a tick would drop the parts of a restore
-				_, _ = s.node.Commit(ctx, format.Tick(offset)) // the next round checks the result
-				s.leader.restoring.Unlock()
-				since = s.applier.applied.get()
+			offset, differ := rs.highestOffset(format.Position{Term: term, Index: since})
+			if differ && rs.leader.restoring.Acquire(ctx) == nil { // a tick would drop the parts of a restore
+				_, _ = rs.node.Commit(ctx, format.Tick(offset)) // the next round checks the result
+				rs.leader.restoring.Unlock()
+				since = rs.applier.applied.get()
 			}
 		}
 		return nil
@@ -94,10 +94,10 @@ func (s *Store) alignOffsets() {
 }
 
 // highestOffset compares the offsets of the members that have applied an entry.
-func (s *Store) highestOffset(since format.Position) (highest uint64, differ bool) {
-	highest = s.applier.metadata.Load().Offset().Add
-	for _, srv := range s.node.Servers() {
-		m, _ := s.liveness.Member(string(srv.ID))
+func (rs *restorer) highestOffset(since format.Position) (highest uint64, differ bool) {
+	highest = rs.applier.metadata.Load().Offset().Add
+	for _, srv := range rs.node.Servers() {
+		m, _ := rs.liveness.Member(string(srv.ID))
 		if f := m.Fitness; f != nil && f.AppliedTerm == since.Term && f.Applied >= since.Index && f.Offset != highest {
 			if highest > 0 && f.Offset > 0 { // the higher one may be from before a recovery by 0.6.0
 				return max(highest, f.Offset) + format.Skip(), true

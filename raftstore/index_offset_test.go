@@ -27,7 +27,7 @@ func TestAMoveSkipsNoIndexesWhileAMemberWouldIgnoreThat(t *testing.T) {
 		g.config.DataFormat = format.Data1
 		g.openStopwatch(g.config)
 		g.awaitOffice()
-		offset := g.offsetForRestore(g.ctx(), ArchiveMeta{Cluster: "another"})
+		offset := g.restorer.offsetForRestore(g.ctx(), ArchiveMeta{Cluster: "another"})
 		g.must((offset > 0) == (known > 0), "got the offset %d", offset)
 	})
 }

@@ -16,6 +16,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/telemetry"
 )
 
+// epochRunner follows raft's elections, and begins and ends the epochs in which this node leads.
+type epochRunner struct{ *Store }
+
 // leaderState is what a node keeps for the times when it leads.
 type leaderState struct {
 	tasks     sync.WaitGroup            // RunWhileLeader calls
@@ -29,37 +32,37 @@ type leaderState struct {
 }
 
 // observe passes raft's observations on. It runs on raft's own goroutine, so it must never block.
-func (s *Store) observe(o *raft.Observation) bool {
+func (er *epochRunner) observe(o *raft.Observation) bool {
 	switch o.Data.(type) {
 	case raft.RaftState, raft.LeaderObservation:
-		s.node.Observe(o.Data)
-		defer s.node.Leadership.Wake()
-		s.liveness.Refresh()
+		er.node.Observe(o.Data)
+		defer er.node.Leadership.Wake()
+		er.liveness.Refresh()
 	}
-	s.election.Observe(o.Data)
+	er.election.Observe(o.Data)
 	return false // no channel waits for it
 }
 
 // watchLeadership adapts the node to each change of its leadership, until it stops.
-func (s *Store) watchLeadership() {
+func (er *epochRunner) watchLeadership() {
 	was := new(raftnode.View)
 	for {
-		_, _, changed := s.node.Leadership.Watch()
-		now := s.node.Leadership.View()
-		s.noteLeader()
+		_, _, changed := er.node.Leadership.Watch()
+		now := er.node.Leadership.View()
+		er.reporter.noteLeader()
 		if now.Term != was.Term {
-			s.metrics.terms.Inc()
+			er.metrics.terms.Inc()
 		}
 		if leads := now.State.Leads(); leads != was.State.Leads() {
-			s.node.SetTimeouts(liveness.Timers(s.cfg.Profile).Timeouts(leads))
+			er.node.SetTimeouts(liveness.Timers(er.cfg.Profile).Timeouts(leads))
 		}
 		if now != was && !now.State.Leads() {
-			s.transport.SteppedDown()
+			er.transport.SteppedDown()
 		}
 		was = now
 		select {
 		case <-changed:
-		case <-s.node.Stopped:
+		case <-er.node.Stopped:
 			return
 		}
 	}
@@ -69,18 +72,18 @@ func (s *Store) watchLeadership() {
 // everything that any earlier leader acknowledged. It retries for as long as this
 // node leads, because giving up would leave a leader that serves nothing. In a
 // new cluster, it then waits until the founders have their votes.
-func (s *Store) confirmLeadership(ep *raftnode.Epoch) {
+func (er *epochRunner) confirmLeadership(ep *raftnode.Epoch) {
 	for ep.Ctx.Err() == nil {
-		term, err := s.tick(ep.Ctx)
+		term, err := er.tick(ep.Ctx)
 		if err == nil {
-			if !s.membership.AwaitStanding(ep.Ctx) {
+			if !er.membership.AwaitStanding(ep.Ctx) {
 				return
 			}
-			s.node.Background.Go(func() { s.membership.MaintainMembers(ep) })
+			er.node.Background.Go(func() { er.membership.MaintainMembers(ep) })
 			// AwaitFounders fails only if ep has ended. Leadership.Watch ignores such an epoch, even if it is confirmed.
-			if s.membership.AwaitFounders(ep.Ctx) {
-				s.log.Info("raftstore: leading", "term", term)
-				s.node.Leadership.Confirm(ep)
+			if er.membership.AwaitFounders(ep.Ctx) {
+				er.log.Info("raftstore: leading", "term", term)
+				er.node.Leadership.Confirm(ep)
 			}
 			return
 		}
@@ -95,8 +98,8 @@ func (s *Store) confirmLeadership(ep *raftnode.Epoch) {
 }
 
 // tick commits an entry without a command, and returns its term.
-func (s *Store) tick(ctx context.Context) (uint64, error) {
-	result, err := s.node.Commit(ctx, format.Tick(s.offsetForTick(ctx)))
+func (er *epochRunner) tick(ctx context.Context) (uint64, error) {
+	result, err := er.node.Commit(ctx, format.Tick(er.restorer.offsetForTick(ctx)))
 	term, _ := result.(uint64)
 	return term, err
 }
@@ -168,10 +171,10 @@ func (s *Store) RunWhileLeader(ctx context.Context, lead func(ctx context.Contex
 			}
 			continue
 		}
-		if s.runEpoch(ctx, ep, term, lead) {
+		if s.epochs.runEpoch(ctx, ep, term, lead) {
 			backoff = 100 * time.Millisecond
 		} else {
-			s.passOn(ctx, ep, backoff)
+			s.epochs.passOn(ctx, ep, backoff)
 			backoff = min(2*backoff, 5*time.Second)
 		}
 		if err := ctx.Err(); err != nil {
@@ -181,13 +184,13 @@ func (s *Store) RunWhileLeader(ctx context.Context, lead func(ctx context.Contex
 }
 
 // runEpoch calls lead and waits for the epoch to end. It returns false if lead fails before that.
-func (s *Store) runEpoch(ctx context.Context, ep *raftnode.Epoch, term uint64, lead func(context.Context, uint64) error) bool {
+func (er *epochRunner) runEpoch(ctx context.Context, ep *raftnode.Epoch, term uint64, lead func(context.Context, uint64) error) bool {
 	defer ep.Tasks.Leave()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(ep.Ctx, cancel)()
 	if err := lead(ctx, term); err != nil && ctx.Err() == nil && ep.Ctx.Err() == nil {
-		s.log.Error("raftstore: leader task failed; giving up leadership", "term", term, "error", err)
+		er.log.Error("raftstore: leader task failed; giving up leadership", "term", term, "error", err)
 		return false
 	}
 	<-ctx.Done()
@@ -195,14 +198,14 @@ func (s *Store) runEpoch(ctx context.Context, ep *raftnode.Epoch, term uint64, l
 }
 
 // passOn transfers leadership. If no other node takes over, it backs off before returning.
-func (s *Store) passOn(ctx context.Context, ep *raftnode.Epoch, backoff time.Duration) {
-	if ctx.Err() == nil && s.transferAway(ctx, "") == nil {
+func (er *epochRunner) passOn(ctx context.Context, ep *raftnode.Epoch, backoff time.Duration) {
+	if ctx.Err() == nil && er.succession.transferAway(ctx, "") == nil {
 		return
 	}
 	select {
 	case <-time.After(backoff):
 	case <-ep.Ctx.Done():
 	case <-ctx.Done():
-	case <-s.node.Closing:
+	case <-er.node.Closing:
 	}
 }

@@ -131,7 +131,7 @@ func (s *Store) makeWay(ctx context.Context) error {
 	if err := s.membership.CheckMajorityWithout(ctx, s.cfg.NodeID); err != nil {
 		return err
 	}
-	if err := s.transferAway(ctx, ""); err != nil {
+	if err := s.succession.transferAway(ctx, ""); err != nil {
 		return err
 	}
 	return s.WaitLeader(ctx)

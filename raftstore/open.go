@@ -66,7 +66,7 @@ func Open(ctx context.Context, cfg Config, m Machine) (_ *Store, err error) {
 	if s.metrics, err = newMetrics(cfg, s); err != nil {
 		return nil, err
 	}
-	s.findings.metrics = s.metrics
+	s.verifier.findings.metrics = s.metrics
 	undo = append(undo, func() { s.metrics.unregister() })
 	if err = s.openNetwork(); err != nil {
 		return nil, err
@@ -97,10 +97,18 @@ func newStore(cfg Config, m Machine) *Store {
 		cfg: cfg, log: cfg.Logger.With("node", cfg.NodeID), incarnation: newIncarnation(), settings: settingsOf(cfg),
 		exit: exit{ended: make(chan struct{}), failed: make(chan struct{})},
 	}
-	s.conversion.due = make(chan struct{}, 1)
+	s.proposer = proposer{Store: s}
+	s.archiver = archiver{Store: s}
+	s.restorer = restorer{Store: s}
+	s.verifier = verifier{Store: s}
+	s.checker = fitnessChecker{Store: s}
+	s.succession = succession{Store: s}
+	s.converter = converter{Store: s, conversion: conversion{due: make(chan struct{}, 1)}}
+	s.epochs = epochRunner{Store: s}
+	s.reporter = reporter{Store: s}
 	s.node = raftnode.New(cfg.NodeID, s.log, func(leader raftnode.Peer) error { return &NotLeaderError{leader.ID, leader.Addr} })
-	s.toLog = proposal.NewQueue(1, s.prepareEntry)
-	s.toLeader = proposal.NewQueue(maxForwarded, s.prepareCall)
+	s.proposer.toLog = proposal.NewQueue(1, s.proposer.prepareEntry)
+	s.proposer.toLeader = proposal.NewQueue(maxForwarded, s.proposer.prepareCall)
 	s.applier = newApplier(m, cfg.Hooks, func() {
 		s.liveness.Refresh()
 		s.node.Leadership.Wake()
@@ -116,7 +124,7 @@ func newStore(cfg Config, m Machine) *Store {
 		if err := s.membership.Adopt(c); err != nil {
 			s.stop(err)
 		}
-		s.conversion.wake()
+		s.converter.conversion.wake()
 	}
 	return s
 }
@@ -154,7 +162,7 @@ func (s *Store) storageConfig(keys *crypt.Keyring) storage.Config {
 		SnapshotRetain: s.cfg.SnapshotRetain, DiskDeadline: s.cfg.DiskDeadline, AdaptiveDeadline: s.adaptiveDeadline, Logger: s.log,
 		Format3Since: format3Since(s.applier.machine), VersionOf: s.commandSetOf,
 		OnAppend: func(took time.Duration) { s.metrics.diskWrite.Observe(took.Seconds()) },
-		OnStall:  s.metrics.diskStalls.Inc, OnFailure: s.diskFailed, OnDamage: s.stop, OnGone: s.fail,
+		OnStall:  s.metrics.diskStalls.Inc, OnFailure: s.succession.diskFailed, OnDamage: s.stop, OnGone: s.fail,
 	}
 	if hook := s.cfg.Hooks.Disk; hook != nil {
 		c.Hook = func(op storage.WriteOp, write func() error) error { return hook(DiskOp(op), write) }
@@ -169,7 +177,7 @@ func (s *Store) connectParts(listening time.Time) {
 
 	s.election = election.New(s.node, s.peers, election.Config{
 		Heartbeat: profile.Heartbeat, Election: profile.Election, SyncTime: s.storage.Log.Syncs.Expected,
-		Defers: s.defersCandidacy,
+		Defers: s.succession.defersCandidacy,
 	})
 
 	watch := liveness.Config{
@@ -177,7 +185,7 @@ func (s *Store) connectParts(listening time.Time) {
 		AppendsFail: func(id string) bool { return s.IsLeader() && s.transport.Failing(raft.ServerID(id)) },
 	}
 	if !s.cfg.DisableCrashDetector {
-		watch.TakeOver = s.takeOver
+		watch.TakeOver = s.succession.takeOver
 	}
 	s.liveness = liveness.NewMonitor(s.node, s.mux, s.peers, watch)
 
@@ -186,11 +194,11 @@ func (s *Store) connectParts(listening time.Time) {
 		Timeout: max(10*profile.Heartbeat, 2*time.Second), Lease: profile.Lease, CommitTimeout: s.cfg.CommitTimeout,
 		Stored: s.liveness.Logs.Record, LogOf: s.liveness.Logs.Of, Reconnected: s.liveness.Reconnected, HangUp: s.mux.HangUpRaft,
 	})
-	s.applier.onCommit = s.announceCommit
+	s.applier.onCommit = s.proposer.announceCommit
 	s.raftLog = workaround.NewLog(s.transport, s.storage, s.stop)
 	members := membership.Config{
 		Profile: profile, Version: s.cfg.Version, JoinHelp: s.cfg.JoinHelp, Metadata: s.applier.metadata.Load, Applied: s.applier.applied.get,
-		Formats:          s.ownFormats(),
+		Formats:          s.converter.ownFormats(),
 		MembersCommitted: s.raftLog.MembersCommitted,
 		RaiseTerm:        func(term uint64) error { return s.inbox.RaiseTerm(term) },
 		ConfirmLeader: func(ctx context.Context) error {
@@ -206,7 +214,7 @@ func (s *Store) connectParts(listening time.Time) {
 	s.membership = membership.NewManager(s.node, s.storage, s.mux, s.peers, s.liveness, members)
 
 	s.mux.Handle(network.Handlers{
-		Calls: s.serveRPC, Liveness: s.liveness.Serve, Sidecar: s.Sidecar().serve, Archive: s.serveArchive,
+		Calls: s.serveRPC, Liveness: s.liveness.Serve, Sidecar: s.Sidecar().serve, Archive: s.archiver.serveArchive,
 		MemberAt: s.node.MemberAt, Authorize: s.membership.Authorize, Removed: s.membership.NoteRemoval,
 		Recoveries: s.membership.ServeRecoveries, ForeignCall: s.membership.NoteForeignCall, ForeignAnswer: s.membership.AskForRecoveries,
 		DataFormat: s.dataFormat,
@@ -241,7 +249,7 @@ func (s *Store) openRaft() (err error) {
 	base := format.Position{Term: s.applier.appliedTerm.get(), Index: s.applier.applied.get()}
 	s.node.SetPosition(end.Max(base))
 	s.inbox = workaround.NewInbox(s.transport, s.raftLog, s.storage.Snapshots, base)
-	s.checkRaft()
+	s.reporter.checkRaft()
 	return nil
 }
 
@@ -269,21 +277,21 @@ func raftConfig(cfg Config, log *slog.Logger) *raft.Config {
 
 // start begins to serve. Nothing can fail from here on.
 func (s *Store) start() {
-	s.node.Leadership.OnEpoch = func(ep *raftnode.Epoch) { s.node.Background.Go(func() { s.confirmLeadership(ep) }) }
-	s.node.Raft.RegisterObserver(raft.NewObserver(nil, false, s.observe))
+	s.node.Leadership.OnEpoch = func(ep *raftnode.Epoch) { s.node.Background.Go(func() { s.epochs.confirmLeadership(ep) }) }
+	s.node.Raft.RegisterObserver(raft.NewObserver(nil, false, s.epochs.observe))
 	s.election.Start()
-	s.node.Background.Go(func() { s.inbox.Run(s.refusesElection) })
+	s.node.Background.Go(func() { s.inbox.Run(s.succession.refusesElection) })
 	s.node.Background.Go(s.node.AwaitFutures)
 	s.node.Background.Go(s.raftLog.Run)
 	s.node.Background.Go(s.compact)
-	s.node.Background.Go(s.convertAfterSwitch)
-	s.node.Background.Go(s.watchSetAside)
+	s.node.Background.Go(s.converter.convertAfterSwitch)
+	s.node.Background.Go(s.reporter.watchSetAside)
 	s.node.Background.Go(s.tendDataDir)
-	s.node.Background.Go(s.verifyRegularly)
-	s.node.Background.Go(s.watchProgress)
-	s.node.Background.Go(s.watchApply)
-	s.node.Background.Go(s.checkRegularly)
-	s.node.Background.Go(s.watchLeadership)
+	s.node.Background.Go(s.verifier.verifyRegularly)
+	s.node.Background.Go(s.succession.watchProgress)
+	s.node.Background.Go(s.reporter.watchApply)
+	s.node.Background.Go(s.checker.checkRegularly)
+	s.node.Background.Go(s.epochs.watchLeadership)
 	s.node.Background.Go(s.liveness.Run)
 	if s.mux.TLS != nil {
 		s.node.Background.Go(s.watchCertificates)

@@ -191,7 +191,8 @@ func TestAHungPendingWriteEndsTheLeadershipAndIsKept(t *testing.T) {
 		g.wantState("")
 		release()
 		synctest.Wait()
-		g.must(g.node.Position() == g.pending && g.problem() == "", "it is at %v, with the problem %q", g.node.Position(), g.problem())
+		g.must(g.node.Position() == g.pending && g.reporter.problem() == "", "it is at %v, with the problem %q", g.node.Position(),
+			g.reporter.problem())
 	})
 }
 

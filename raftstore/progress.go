@@ -23,7 +23,7 @@ const (
 
 // progressWatch is what the checks remember.
 type progressWatch struct {
-	*Store
+	*succession
 	committed uint64
 	since     time.Time // when the commit index last moved, or nothing was waiting for it
 	outdone   int       // checks in a row in which another node was the better leader
@@ -34,9 +34,9 @@ type progressWatch struct {
 }
 
 // watchProgress runs the checks until the node closes.
-func (s *Store) watchProgress() {
-	w := progressWatch{Store: s, since: time.Now()}
-	for retry.Sleep(s.node.Gate.Open, liveness.EchoEvery) {
+func (su *succession) watchProgress() {
+	w := progressWatch{succession: su, since: time.Now()}
+	for retry.Sleep(su.node.Gate.Open, liveness.EchoEvery) {
 		if !w.checkCommits() {
 			w.checkRivals()
 		}
@@ -55,7 +55,7 @@ func (w *progressWatch) checkCommits() (stalled bool) {
 	if time.Since(w.since) <= liveness.SilentAfter {
 		return false
 	}
-	current := stall{w.since, w.whyNotCommitted(committed + 1)}
+	current := stall{w.since, w.reporter.whyNotCommitted(committed + 1)}
 	if w.leader.stall.Swap(&current) == nil {
 		w.log.Error("raftstore: this leader cannot commit anything", "why", current.why)
 	}

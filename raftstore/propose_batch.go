@@ -14,30 +14,30 @@ import (
 )
 
 // proposeLocal proposes a group of commands if this node leads. It never forwards.
-func (s *Store) proposeLocal(ctx context.Context, group proposal.Group) ([][]byte, error) {
+func (pr *proposer) proposeLocal(ctx context.Context, group proposal.Group) ([][]byte, error) {
 	commands, encoded := group.(proposal.Commands)
 	count := 0
 	needsTime := !encoded // a command with a key may yet join it
 	for _, command := range commands {
-		if err := s.applier.known(command); err != nil {
-			return nil, s.refuse(commands, fmt.Errorf("%w: %w", ErrTooOld, err))
+		if err := pr.applier.known(command); err != nil {
+			return nil, pr.refuse(commands, fmt.Errorf("%w: %w", ErrTooOld, err))
 		}
-		needsTime = needsTime || s.applier.typed != nil && s.applier.typed.NeedsTime(command)
-		count += s.applier.count(command)
+		needsTime = needsTime || (pr.applier.typed != nil && pr.applier.typed.NeedsTime(command))
+		count += pr.applier.count(command)
 	}
 	if count > len(commands) {
 		group = batches{commands, count}
 	}
-	if err := s.membership.MayServe(ctx); err != nil {
+	if err := pr.membership.MayServe(ctx); err != nil {
 		return nil, err
 	}
 	// A new leader knows the log time only once it has applied its predecessor's entries.
-	if needsTime || s.membership.Bootstrapping() || s.leader.stamps.isClosed() {
-		if _, _, err := s.node.WaitConfirmed(ctx); err != nil {
+	if needsTime || pr.membership.Bootstrapping() || pr.leader.stamps.isClosed() {
+		if _, _, err := pr.node.WaitConfirmed(ctx); err != nil {
 			return nil, fmt.Errorf("%w: not executed: %w", ErrNoLeader, err)
 		}
 	}
-	return s.submit(ctx, s.toLog, group)
+	return pr.submit(ctx, pr.toLog, group)
 }
 
 // batches is a group with batches of a Replicated. Each of their commands counts towards the limit of an entry.
@@ -51,30 +51,30 @@ func (b batches) Size() proposal.Size {
 }
 
 // refuse returns the error for a group with a command that is not acceptable. The others must not fail because of it.
-func (s *Store) refuse(group [][]byte, why error) error {
-	if len(group) > 1 || s.applier.count(group[0]) > 1 {
+func (pr *proposer) refuse(group [][]byte, why error) error {
+	if len(group) > 1 || pr.applier.count(group[0]) > 1 {
 		return errs.ErrOneByOne
 	}
 	return why
 }
 
 // submit adds a group to a queue and waits for its results. Only a group of several commands fails with errs.ErrOneByOne.
-func (s *Store) submit(ctx context.Context, q *proposal.Queue, group proposal.Group) ([][]byte, error) {
-	results, err := s.await(ctx, q.Add(group))
+func (pr *proposer) submit(ctx context.Context, q *proposal.Queue, group proposal.Group) ([][]byte, error) {
+	results, err := pr.await(ctx, q.Add(group))
 	if errors.Is(err, errs.ErrOneByOne) { // another group may be the cause
-		return s.await(ctx, q.Separate().Add(group))
+		return pr.await(ctx, q.Separate().Add(group))
 	}
 	return results, err
 }
 
-func (s *Store) await(ctx context.Context, t proposal.Ticket) ([][]byte, error) {
+func (pr *proposer) await(ctx context.Context, t proposal.Ticket) ([][]byte, error) {
 	var why error
 	select {
 	case <-t.Done():
 		return t.Outcome()
 	case <-ctx.Done():
 		why = ctx.Err()
-	case <-s.node.Closing:
+	case <-pr.node.Closing:
 		why = ErrClosed
 	}
 	switch sent := t.Leave(); {
@@ -87,30 +87,30 @@ func (s *Store) await(ctx context.Context, t proposal.Ticket) ([][]byte, error) 
 }
 
 // prepareEntry is the proposal.Prepare of the leader: it makes a log entry of a batch.
-func (s *Store) prepareEntry(commands [][]byte) proposal.Send {
-	if len(commands) > 1 && !s.storage.Dir.HasCluster() { // releases without metadata would skip a shared entry
+func (pr *proposer) prepareEntry(commands [][]byte) proposal.Send {
+	if len(commands) > 1 && !pr.storage.Dir.HasCluster() { // releases without metadata would skip a shared entry
 		return failBatch(errs.ErrOneByOne)
 	}
-	ticket := s.leader.stamps.ticket()
-	entry := s.entryOf(commands)
-	s.node.Gate.Reenter() // the callers can't have left yet
+	ticket := pr.leader.stamps.ticket()
+	entry := pr.entryOf(commands)
+	pr.node.Gate.Reenter() // the callers can't have left yet
 	return func(_ context.Context, finish func([][]byte, error)) {
-		defer s.node.Gate.Leave()
-		if _, stamped := s.applier.machine.(Stamper); !stamped {
-			s.enqueue(entry, finish)
-		} else if !s.leader.stamps.pass(ticket, func() { s.enqueue(entry, finish) }) {
+		defer pr.node.Gate.Leave()
+		if _, stamped := pr.applier.machine.(Stamper); !stamped {
+			pr.enqueue(entry, finish)
+		} else if !pr.leader.stamps.pass(ticket, func() { pr.enqueue(entry, finish) }) {
 			finish(nil, errs.ErrNotAccepted)
 		}
 	}
 }
 
 // enqueue passes an entry to raft, and calls finish with the results of its commands.
-func (s *Store) enqueue(entry raft.Log, finish func([][]byte, error)) {
-	s.awaited.Add(1)
-	s.node.Enqueue(entry, func(result any, err error) {
-		s.awaited.Add(-1)
+func (pr *proposer) enqueue(entry raft.Log, finish func([][]byte, error)) {
+	pr.awaited.Add(1)
+	pr.node.Enqueue(entry, func(result any, err error) {
+		pr.awaited.Add(-1)
 		if err != nil {
-			finish(nil, s.node.ProposeError(err))
+			finish(nil, pr.node.ProposeError(err))
 			return
 		}
 		results, shared := result.([][]byte)
@@ -123,9 +123,9 @@ func (s *Store) enqueue(entry raft.Log, finish func([][]byte, error)) {
 }
 
 // announceCommit tells the followers of the commit index, unless the next entry is about to.
-func (s *Store) announceCommit() {
-	if !s.toLog.NextFollows() {
-		s.transport.Committed()
+func (pr *proposer) announceCommit() {
+	if !pr.toLog.NextFollows() {
+		pr.transport.Committed()
 	}
 }
 
@@ -135,13 +135,13 @@ func failBatch(err error) proposal.Send {
 
 // entryOf copies commands into one entry, each stamped and with a length prefix.
 // A single command has no prefix.
-func (s *Store) entryOf(commands [][]byte) raft.Log {
+func (pr *proposer) entryOf(commands [][]byte) raft.Log {
 	size := 0
 	for _, command := range commands {
 		size += len(command) + proposal.Overhead
 	}
-	stamper, _ := s.applier.machine.(Stamper)
-	version := s.membership.MinVersion()
+	stamper, _ := pr.applier.machine.(Stamper)
+	version := pr.membership.MinVersion()
 	b := make([]byte, 0, size)
 	for _, command := range commands {
 		start := len(b) + proposal.LengthSize

@@ -19,16 +19,16 @@ const maxForwarded = 4
 var errCutOff = errors.New("raftstore: a list of commands or results is incomplete")
 
 // forward sends a group of commands to the leader.
-func (s *Store) forward(ctx context.Context, group proposal.Group) ([][]byte, error) {
-	leader, err := s.otherLeader()
+func (pr *proposer) forward(ctx context.Context, group proposal.Group) ([][]byte, error) {
+	leader, err := pr.otherLeader()
 	if err != nil {
 		return nil, err
 	}
 	// A caller that gives up here knows that nothing was executed. Once its batch has left the queue, it cannot know.
-	if err := s.peers.ConnectToLeader(ctx, leader); err != nil {
+	if err := pr.peers.ConnectToLeader(ctx, leader); err != nil {
 		return nil, err
 	}
-	results, err := s.submit(ctx, s.toLeader, group)
+	results, err := pr.submit(ctx, pr.toLeader, group)
 	if errors.Is(err, errs.ErrNotAccepted) { // a forwarded call always says that its context has ended
 		err = fmt.Errorf("%w: %w", err, ctx.Err())
 	}
@@ -36,8 +36,8 @@ func (s *Store) forward(ctx context.Context, group proposal.Group) ([][]byte, er
 }
 
 // prepareCall is the proposal.Prepare of a follower: it makes a call to the leader of a batch.
-func (s *Store) prepareCall(commands [][]byte) proposal.Send {
-	leader, err := s.otherLeader()
+func (pr *proposer) prepareCall(commands [][]byte) proposal.Send {
+	leader, err := pr.otherLeader()
 	if err != nil {
 		return failBatch(err)
 	}
@@ -45,25 +45,25 @@ func (s *Store) prepareCall(commands [][]byte) proposal.Send {
 	var data []byte
 	if n == 1 {
 		data = bytes.Clone(commands[0])
-	} else if m, _ := s.liveness.Member(leader.ID); m.Hello.Batches {
+	} else if m, _ := pr.liveness.Member(leader.ID); m.Hello.Batches {
 		data = proposal.Join(commands)
 	} else {
 		return failBatch(errs.ErrOneByOne)
 	}
-	s.node.Gate.Reenter() // the callers can't have left yet
+	pr.node.Gate.Reenter() // the callers can't have left yet
 	return func(ctx context.Context, finish func([][]byte, error)) {
-		defer s.node.Gate.Leave()
-		s.node.Background.Go(func() { finish(s.callLeader(ctx, leader, n, data)) })
+		defer pr.node.Gate.Leave()
+		pr.node.Background.Go(func() { finish(pr.callLeader(ctx, leader, n, data)) })
 	}
 }
 
 // callLeader sends one command, or a list of n.
-func (s *Store) callLeader(ctx context.Context, leader raftnode.Peer, n int, data []byte) ([][]byte, error) {
+func (pr *proposer) callLeader(ctx context.Context, leader raftnode.Peer, n int, data []byte) ([][]byte, error) {
 	method := "ProposeBatch"
 	if n == 1 {
 		method = "Propose"
 	}
-	reply, err := s.peers.Call(ctx, leader, method, wire.Request{Data: data})
+	reply, err := pr.peers.Call(ctx, leader, method, wire.Request{Data: data})
 	if err != nil {
 		return nil, err
 	}
@@ -80,7 +80,7 @@ func (s *Store) callLeader(ctx context.Context, leader raftnode.Peer, n int, dat
 // Propose executes a command of another node.
 func (v *service) Propose(q *wire.Request, r *wire.Reply) error {
 	return v.run(q, r, func(ctx context.Context) (err error) {
-		r.Data, err = only(v.s.proposeForwarded(ctx, [][]byte{q.Data}))
+		r.Data, err = only(v.s.proposer.proposeForwarded(ctx, [][]byte{q.Data}))
 		return err
 	})
 }
@@ -92,35 +92,35 @@ func (v *service) ProposeBatch(q *wire.Request, r *wire.Reply) error {
 		if !ok || len(group) == 0 {
 			return errCutOff
 		}
-		results, err := v.s.proposeForwarded(ctx, group)
+		results, err := v.s.proposer.proposeForwarded(ctx, group)
 		r.Data = proposal.Join(results)
 		return err
 	})
 }
 
-func (s *Store) proposeForwarded(ctx context.Context, group proposal.Commands) ([][]byte, error) {
+func (pr *proposer) proposeForwarded(ctx context.Context, group proposal.Commands) ([][]byte, error) {
 	for _, command := range group {
-		if s.checkSize(command) != nil {
-			return nil, s.refuse(group, ErrTooLarge)
+		if pr.checkSize(command) != nil {
+			return nil, pr.refuse(group, ErrTooLarge)
 		}
 	}
-	if !s.IsLeader() {
-		return nil, s.node.NotLeader()
+	if !pr.IsLeader() {
+		return nil, pr.node.NotLeader()
 	}
-	if m := s.applier.typed; m != nil {
+	if m := pr.applier.typed; m != nil {
 		for _, command := range group {
 			// Appending it is not safe: an entry that has yet to be applied may announce types that this node cannot read.
 			if lacks := m.LacksTypes(command); lacks && len(group) > 1 {
 				return nil, errs.ErrOneByOne
 			} else if lacks {
-				return [][]byte{typed.AskForTypes(s.applier.applied.get(), command)}, nil
+				return [][]byte{typed.AskForTypes(pr.applier.applied.get(), command)}, nil
 			}
 			if err := m.Accept(command); err != nil {
-				return nil, s.refuse(group, err)
+				return nil, pr.refuse(group, err)
 			}
 		}
 	}
-	return s.proposeLocal(ctx, group)
+	return pr.proposeLocal(ctx, group)
 }
 
 // otherLeader returns the leader to forward to. It fails if the leader is unknown

@@ -28,17 +28,17 @@ func SetAsideCopies(dataDir string) ([]string, error) {
 }
 
 // watchSetAside keeps the warning about old data current. No repair can add a copy while the node runs.
-func (s *Store) watchSetAside() {
+func (rp *reporter) watchSetAside() {
 	for {
-		copies, err := storage.SetAsideCopies(s.cfg.DataDir)
+		copies, err := storage.SetAsideCopies(rp.cfg.DataDir)
 		if len(copies) > 0 {
-			s.setAside.Store(new("a repair has set its old data aside in " + strings.Join(copies, ", ") +
+			rp.setAside.Store(new("a repair has set its old data aside in " + strings.Join(copies, ", ") +
 				", which may be unencrypted; delete that once you are sure that the cluster has all its data"))
 		} else if err == nil {
-			s.setAside.Store(nil)
+			rp.setAside.Store(nil)
 			return
 		}
-		if !retry.Sleep(s.node.Gate.Open, time.Second) {
+		if !retry.Sleep(rp.node.Gate.Open, time.Second) {
 			return
 		}
 	}

@@ -95,8 +95,8 @@ func replicate(ctx context.Context, cfg Config, program typed.Program, timers re
 	r.serve()
 	r.node.Background.Go(func() { r.sender.Work(r.node.Closing) })
 	r.node.Background.Go(r.catchUp)
-	r.node.Background.Go(r.compareResults)
-	r.node.Background.Go(r.alignOffsets)
+	r.node.Background.Go(r.verifier.compareResults)
+	r.node.Background.Go(r.restorer.alignOffsets)
 	if program.Timers != nil {
 		r.node.Background.Go(func() { _ = r.RunWhileLeader(r.node.Gate.Open, r.fireTimers) }) // only fails when the node stops
 	}

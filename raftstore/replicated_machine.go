@@ -100,7 +100,7 @@ func newReplicatedMachine(cfg Config, program typed.Program, changes *feed.Feed)
 	inner := typed.Config{
 		Version: cfg.Version, Logger: cmp.Or(cfg.Logger, slog.Default()), Clock: &m.clock, WallClock: m.clock.local, DataDir: cfg.DataDir,
 		Offline: changes == nil, TimerFailed: m.timerFailed, Feed: changes, ErrorOf: errorOf,
-		VerifyMarshaled: cfg.VerifyMarshaled, NobodyWaits: func() bool { return m.store != nil && m.store.awaited.Load() == 0 },
+		VerifyMarshaled: cfg.VerifyMarshaled, NobodyWaits: func() bool { return m.store != nil && m.store.proposer.awaited.Load() == 0 },
 	}
 	if inspect := cfg.Hooks.Inspect; inspect != nil {
 		inner.Inspect = func(opaque any) {

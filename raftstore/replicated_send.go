@@ -21,13 +21,13 @@ func (r *replicated) newSender() *sender.Sender {
 		Limits:               typed.KeyLimits{RetentionMs: r.cfg.KeyRetention.Milliseconds(), MaxKeys: r.cfg.MaxKeys},
 		HasFormat2:           func() bool { return r.dataFormat() >= format.Data2 },
 		Since:                func() uint64 { return max(r.applier.applied.get(), r.latest.get()) },
-		CheckSize:            r.checkSize,
+		CheckSize:            r.proposer.checkSize,
 		Leads:                r.IsLeader,
-		Propose:              r.proposeGroup,
+		Propose:              r.proposer.proposeGroup,
 		Retry:                func(ctx context.Context, try func() error) error { return Retry(ctx, r.Store, try) },
 		Answered:             r.latest.raise,
 		AnsweredWithoutIndex: r.askForIndex,
-		Count:                r.countProposals,
+		Count:                r.proposer.countProposals,
 		Release:              r.leaveWindow,
 	})
 }
@@ -182,7 +182,7 @@ func (r *replicated) encode(draft *typed.Draft, q *request, i int) error {
 		return fmt.Errorf("%w: %w", ErrDataLoss, err)
 	}
 	r.sender.Complete(draft, command)
-	return r.checkLength(draft.Size())
+	return r.proposer.checkLength(draft.Size())
 }
 
 // receiveChunk passes the outcomes of a chunk on.

@@ -103,7 +103,8 @@ func TestAWatchEndsWithItsProgressAndRefusesAnIndexFromAnotherLog(t *testing.T) 
 		applied := n.AppliedIndex()
 		for after, want := range map[uint64]error{0: context.DeadlineExceeded, 1000: raftstore.ErrTooFarBehind} {
 			for change, err := range n.Watch(within(t, time.Second), after, "quiet") {
-				if assert.ErrorIs(t, "watch", err, want); change.Index != max(after, applied) {
+				assert.ErrorIs(t, "watch", err, want)
+				if change.Index != max(after, applied) {
 					t.Errorf("the watch ended at index %d, want %d", change.Index, max(after, applied))
 				}
 			}

@@ -20,6 +20,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
+// restorer replaces the cluster's state with that of an archive, and keeps the indexes of the two histories apart.
+type restorer struct{ *Store }
+
 // A restore goes through the log like everything else: the leader appends the state in parts, and then an
 // entry that replaces the state with them. So the restore commits entirely or not at all, even if nodes crash
 // meanwhile. raft's own Restore is not used, because it writes a snapshot before any other node has it: after
@@ -37,52 +40,52 @@ const partSize = 256 << 10
 // ErrTooOld, errors from PrepareRestore, ErrNotLeader, ErrNoLeader, ErrClosed, the ctx error and disk
 // errors (nothing has changed; try again), ErrOutcomeUnknown.
 func (s *Store) RestoreSnapshot(ctx context.Context, r io.Reader) error {
-	return s.restoreSnapshot(ctx, r, nil)
+	return s.restorer.restoreSnapshot(ctx, r, nil)
 }
 
-func (s *Store) restoreSnapshot(ctx context.Context, r io.Reader, trailer TrailerReader) (err error) {
+func (rs *restorer) restoreSnapshot(ctx context.Context, r io.Reader, trailer TrailerReader) (err error) {
 	defer exportError(&err)
-	if !s.node.Gate.Enter() {
+	if !rs.node.Gate.Enter() {
 		return ErrClosed
 	}
-	defer s.node.Gate.Leave()
-	archive, meta, err := s.receive(cancelableReader{ctx, io.NopCloser(r)}, trailer)
+	defer rs.node.Gate.Leave()
+	archive, meta, err := rs.receive(cancelableReader{ctx, io.NopCloser(r)}, trailer)
 	if err != nil {
 		return cmp.Or(ctx.Err(), err) // an archive that was not read to its end is not bad
 	}
 	defer archive.Close()
-	if meta.Version > s.cfg.Version {
-		return fmt.Errorf("%w: the archive needs command version %d, but this release has %d", ErrTooOld, meta.Version, s.cfg.Version)
+	if meta.Version > rs.cfg.Version {
+		return fmt.Errorf("%w: the archive needs command version %d, but this release has %d", ErrTooOld, meta.Version, rs.cfg.Version)
 	}
-	if err := s.leader.restoring.Acquire(ctx); err != nil { // the parts of two restores must not mix
+	if err := rs.leader.restoring.Acquire(ctx); err != nil { // the parts of two restores must not mix
 		return err
 	}
-	defer s.leader.restoring.Unlock()
-	term, err := s.lead(ctx)
+	defer rs.leader.restoring.Unlock()
+	term, err := rs.lead(ctx)
 	if err != nil {
 		return err
 	}
-	c := s.applier.metadata.Load()
-	if c == nil || c.Version < s.cfg.Version {
+	c := rs.applier.metadata.Load()
+	if c == nil || c.Version < rs.cfg.Version {
 		return fmt.Errorf("%w: some members run an earlier release; upgrade them first", ErrTooOld)
 	}
 	if meta.DataFormat > c.Format() {
 		return fmt.Errorf("%w: the archive has data format %d, but the cluster has %d; restart all members with Config.DataFormat %[2]d first",
 			ErrWrongVersion, meta.DataFormat, c.Format())
 	}
-	state, release, err := s.prepare(archive, meta, c.Cluster)
+	state, release, err := rs.prepare(archive, meta, c.Cluster)
 	if err != nil {
 		return err
 	}
 	defer release()
-	return s.replaceState(ctx, term, c.Format(), state, s.offsetForRestore(ctx, meta))
+	return rs.replaceState(ctx, term, c.Format(), state, rs.offsetForRestore(ctx, meta))
 }
 
 // replaceState appends the state to the log and then replaces the cluster's state with it.
-func (s *Store) replaceState(ctx context.Context, term uint64, dataFormat uint32, state io.WriterTo, offset uint64) error {
+func (rs *restorer) replaceState(ctx context.Context, term uint64, dataFormat uint32, state io.WriterTo, offset uint64) error {
 	// The next epoch begins with a tick, which also drops the parts of a failed restore.
-	defer s.node.Leadership.RenewEpoch()
-	parts := &partWriter{ctx: ctx, s: s, term: term}
+	defer rs.node.Leadership.RenewEpoch()
+	parts := &partWriter{ctx: ctx, s: rs.Store, term: term}
 	if _, err := state.WriteTo(parts); err != nil {
 		return err
 	}
@@ -90,28 +93,28 @@ func (s *Store) replaceState(ctx context.Context, term uint64, dataFormat uint32
 		return err
 	}
 	// An epoch can also begin within a term. Its tick has then dropped the first parts, and the rest would pass for the state.
-	if p := s.applier.parts.Load(); p == nil || len(p.entries) != parts.count {
-		return s.node.NotLeader()
+	if p := rs.applier.parts.Load(); p == nil || len(p.entries) != parts.count {
+		return rs.node.NotLeader()
 	}
-	s.node.Leadership.Revoke(ctx)
-	s.leader.stamps.close()
-	defer s.leader.stamps.open()
+	rs.node.Leadership.Revoke(ctx)
+	rs.leader.stamps.close()
+	defer rs.leader.stamps.open()
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	result, err := s.node.Commit(ctx, format.Restore{Version: s.MinVersion(), DataFormat: dataFormat, Offset: offset}.Entry())
+	result, err := rs.node.Commit(ctx, format.Restore{Version: rs.MinVersion(), DataFormat: dataFormat, Offset: offset}.Entry())
 	switch refused, _ := result.(error); {
 	case errors.Is(err, ErrClosed):
 		return err
 	case err != nil && ctx.Err() != nil:
-		s.fenceUntilNextEpoch()
+		rs.fenceUntilNextEpoch()
 		return errs.Unknown(ctx.Err())
 	case err != nil:
-		return s.node.ProposeError(err)
+		return rs.node.ProposeError(err)
 	case errors.Is(refused, errNoParts):
-		return s.node.NotLeader()
+		return rs.node.NotLeader()
 	case errors.Is(refused, errSwitched): // callers know this as a failure that has changed nothing
-		return fmt.Errorf("%w%.0w", refused, s.node.NotLeader()) // without its text
+		return fmt.Errorf("%w%.0w", refused, rs.node.NotLeader()) // without its text
 	default:
 		return refused
 	}
@@ -119,43 +122,43 @@ func (s *Store) replaceState(ctx context.Context, term uint64, dataFormat uint32
 
 // receive checks an archive and returns its state. Until it is closed, the state is in
 // a temporary file in the data directory.
-func (s *Store) receive(r io.Reader, trailer TrailerReader) (_ *crypt.File, meta ArchiveMeta, err error) {
-	f, err := os.CreateTemp(s.storage.Dir.Path, storage.RestoreFiles)
+func (rs *restorer) receive(r io.Reader, trailer TrailerReader) (_ *crypt.File, meta ArchiveMeta, err error) {
+	f, err := os.CreateTemp(rs.storage.Dir.Path, storage.RestoreFiles)
 	if err != nil {
 		return nil, meta, fmt.Errorf("raftstore: restore: %w", err)
 	}
 	defer f.Close()
 	defer os.Remove(f.Name()) // the open file remains
-	w, err := s.storage.Dir.Keys.Writer(f)
+	w, err := rs.storage.Dir.Keys.Writer(f)
 	if err != nil {
 		return nil, meta, err
 	}
-	if meta, err = readEncryptedArchive(s.storage.Dir.Keys, r, w, s.cfg.MachineName, trailer); err != nil {
+	if meta, err = readEncryptedArchive(rs.storage.Dir.Keys, r, w, rs.cfg.MachineName, trailer); err != nil {
 		return nil, meta, err
 	}
 	if err := w.Close(); err != nil {
 		return nil, meta, err
 	}
-	opened, err := s.storage.Dir.Keys.Open(f.Name())
+	opened, err := rs.storage.Dir.Keys.Open(f.Name())
 	return opened, meta, err
 }
 
 // lead makes this node the leader. Another node may win the election that follows
 // a handover, so it tries again until ctx ends.
-func (s *Store) lead(ctx context.Context) (term uint64, _ error) {
+func (rs *restorer) lead(ctx context.Context) (term uint64, _ error) {
 	for {
-		_, term, err := s.node.WaitConfirmed(ctx)
+		_, term, err := rs.node.WaitConfirmed(ctx)
 		if !errors.Is(err, ErrNotLeader) {
 			return term, err
 		}
-		err = s.Transfer(ctx, s.cfg.NodeID)
+		err = rs.Transfer(ctx, rs.cfg.NodeID)
 		if !retry.Sleep(ctx, time.Millisecond) { // this node may not know of the new leader yet
 			return 0, ctx.Err()
 		}
 		if err != nil && !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrOutcomeUnknown) {
 			return 0, err
 		}
-		if err := s.WaitLeader(ctx); err != nil {
+		if err := rs.WaitLeader(ctx); err != nil {
 			return 0, err
 		}
 	}
@@ -163,8 +166,8 @@ func (s *Store) lead(ctx context.Context) (term uint64, _ error) {
 
 // prepare returns the state to restore, and a function that releases it. A machine that is a RestorePreparer
 // converts the archive's state first.
-func (s *Store) prepare(archive *crypt.File, meta ArchiveMeta, cluster string) (io.WriterTo, func(), error) {
-	p, ok := s.applier.machine.(RestorePreparer)
+func (rs *restorer) prepare(archive *crypt.File, meta ArchiveMeta, cluster string) (io.WriterTo, func(), error) {
+	p, ok := rs.applier.machine.(RestorePreparer)
 	if !ok {
 		return bufio.NewReader(archive), func() {}, nil
 	}

@@ -43,11 +43,11 @@ func (f *stampFence) pass(ticket uint64, add func()) bool {
 }
 
 // fenceUntilNextEpoch is for a restore whose entry may still be applied. That has happened by the next epoch.
-func (s *Store) fenceUntilNextEpoch() {
-	s.node.Leadership.RenewEpoch() // an epoch may have begun before the entry
-	s.leader.stamps.close()
-	s.node.Background.Go(func() {
-		defer s.leader.stamps.open()
-		_, _, _ = s.node.WaitConfirmed(context.Background()) // after an error, this node appends nothing more in this term
+func (rs *restorer) fenceUntilNextEpoch() {
+	rs.node.Leadership.RenewEpoch() // an epoch may have begun before the entry
+	rs.leader.stamps.close()
+	rs.node.Background.Go(func() {
+		defer rs.leader.stamps.open()
+		_, _, _ = rs.node.WaitConfirmed(context.Background()) // after an error, this node appends nothing more in this term
 	})
 }

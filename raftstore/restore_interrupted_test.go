@@ -43,7 +43,7 @@ func TestARestoreThatIsInterruptedAfterItsLastPartSaysThatNothingHasChanged(t *t
 	}
 	eachCase(t, asLeader, map[string]interruption{
 		"the node closes":        {func(g *rig) { go g.Close(g.ctx()) }, ErrClosed},
-		"a tick drops the parts": {func(g *rig) { g.tick(g.ctx()) }, ErrNotLeader},
+		"a tick drops the parts": {func(g *rig) { g.epochs.tick(g.ctx()) }, ErrNotLeader},
 	}, func(g *rig, c interruption) {
 		finish := g.beginRestore()
 		c.cause(g)
@@ -74,7 +74,7 @@ func TestARestoreDoesNotGoOnWithoutOneOfItsParts(t *testing.T) {
 			lose(g, func() { _, err = w.Write(make([]byte, partSize+1)) })
 			return 0, err
 		})
-		g.want("the restore", g.replaceState(g.ctx(), g.Status().Term, g.dataFormat(), state, 0), ErrNotLeader)
+		g.want("the restore", g.restorer.replaceState(g.ctx(), g.Status().Term, g.dataFormat(), state, 0), ErrNotLeader)
 		g.wantState("kept")
 	})
 }
@@ -82,7 +82,7 @@ func TestARestoreDoesNotGoOnWithoutOneOfItsParts(t *testing.T) {
 func TestALeaderDoesNotYieldDuringARestore(t *testing.T) {
 	asLeader(t, func(g *rig) {
 		finish := g.beginRestore()
-		g.yield([]string{"n3"}, "that is better")
+		g.succession.yield([]string{"n3"}, "that is better")
 		g.must(g.successors() == "", "it has handed over")
 		g.want("the restore", finish(), nil)
 		g.wantState("restored")

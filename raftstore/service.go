@@ -48,7 +48,7 @@ func (v *service) Remove(q *wire.Request, r *wire.Reply) error {
 }
 
 func (v *service) Transfer(q *wire.Request, r *wire.Reply) error {
-	return v.run(q, r, func(ctx context.Context) error { return v.s.transferLocal(ctx, q.PeerID) })
+	return v.run(q, r, func(ctx context.Context) error { return v.s.succession.transferLocal(ctx, q.PeerID) })
 }
 
 // Admit is the only call that a node accepts before it is admitted.
@@ -68,15 +68,17 @@ func (v *service) Admit(q *wire.Request, r *wire.Reply) error {
 // has one, how many voters it could serve (see handover.go), its wall-clock time, and whether it could lead.
 func (v *service) Position(q *wire.Request, r *wire.Reply) error {
 	p := v.s.node.Position()
-	r.Index, r.Term, r.Detail, r.Reach, r.ClockMs = p.Index, p.Term, v.s.problem(), v.s.reachableVoters(), v.s.cfg.Clock().UnixMilli()
+	r.Index, r.Term = p.Index, p.Term
+	r.Detail, r.Reach = v.s.reporter.problem(), v.s.reachableVoters()
+	r.ClockMs = v.s.cfg.Clock().UnixMilli()
 	v.s.election.Describe(r)
-	r.Warning, r.CannotLead = v.s.warning(), v.s.cannotLead()
+	r.Warning, r.CannotLead = v.s.reporter.warning(), v.s.checker.cannotLead()
 	r.Data, r.Stalled = q.Data, v.s.votersWhere((*liveness.Member).Stalls)
-	r.Backers = v.s.backers()
+	r.Backers = v.s.succession.backers()
 	if q.Fitness {
 		r.Fitness = v.s.describeFitness()
 	} else if r.Detail == "" { // an earlier release knows no other way to fail its health check
-		r.Detail = v.s.behind()
+		r.Detail = v.s.checker.behind()
 	}
 	return nil
 }

@@ -36,7 +36,7 @@ func (s *Store) describeFitness() *wire.Fitness {
 	return &wire.Fitness{
 		AppliedTerm: s.applier.appliedTerm.get(), Applied: s.applier.applied.get(), Offset: s.applier.metadata.Load().Offset().Add,
 		Committed: s.node.Raft.CommitIndex(), Duties: duties.names, Settings: slices.Concat(s.settings, duties.settings),
-		Notes: s.notes.all(), Check: s.describeCheck(), Converted: s.conversion.done.Load(),
+		Notes: s.notes.all(), Check: s.checker.describeCheck(), Converted: s.converter.conversion.done.Load(),
 	}
 }
 

@@ -107,12 +107,12 @@ type ArchiveDescriber func(fetched []byte) (ArchiveContents, TrailerWriter, erro
 
 // SaveDescribed is SaveSnapshot for a program that says what its archives contain.
 func (c Sidecar) SaveDescribed(ctx context.Context, w io.Writer, describe ArchiveDescriber) error {
-	return c.s.saveSnapshot(ctx, w, describe)
+	return c.s.archiver.saveSnapshot(ctx, w, describe)
 }
 
 // RestoreSnapshot is Store.RestoreSnapshot with a trailer, which may be nil. If that fails, nothing is restored.
 func (c Sidecar) RestoreSnapshot(ctx context.Context, r io.Reader, trailer TrailerReader) error {
-	return c.s.restoreSnapshot(ctx, r, trailer)
+	return c.s.restorer.restoreSnapshot(ctx, r, trailer)
 }
 
 // CannotWrite reports whether this node's disk keeps it from following the log. SaveSnapshot then saves the leader's state.
@@ -121,7 +121,7 @@ func (c Sidecar) CannotWrite() bool { return c.s.storage.Problem() != "" }
 // SnapshotFailure returns why the latest SaveSnapshot could not write a snapshot to the data directory, or nil.
 // SaveSnapshot may have succeeded all the same, with the state in memory.
 func (c Sidecar) SnapshotFailure() error {
-	if err := c.s.snapshotFailure.Load(); err != nil {
+	if err := c.s.archiver.snapshotFailure.Load(); err != nil {
 		return *err
 	}
 	return nil

@@ -18,34 +18,34 @@ type stall struct {
 }
 
 // whyNotCommitted describes which voters lack the entry at index.
-func (s *Store) whyNotCommitted(index uint64) string {
+func (rp *reporter) whyNotCommitted(index uint64) string {
 	var lack []string
-	if s.node.Position().Index < index {
-		lack = append(lack, s.cfg.NodeID)
+	if rp.node.Position().Index < index {
+		lack = append(lack, rp.cfg.NodeID)
 	}
-	for _, v := range s.node.Voters() {
-		if id := string(v.ID); id != s.cfg.NodeID && s.liveness.Logs.Of(id).Index < index {
+	for _, v := range rp.node.Voters() {
+		if id := string(v.ID); id != rp.cfg.NodeID && rp.liveness.Logs.Of(id).Index < index {
 			lack = append(lack, id)
 		}
 	}
 	var l raft.Log
-	_ = s.raftLog.GetLog(index, &l) // on error, only the reported size is wrong
+	_ = rp.raftLog.GetLog(index, &l) // on error, only the reported size is wrong
 	return fmt.Sprintf("entry %d (%d KiB) is not stored on %s yet", index, (len(l.Data)+1023)>>10, strings.Join(lack, ", "))
 }
 
 // watchApply detects when a command is not applied. If a reader is the cause, the other nodes are not affected, so a
 // leader hands over. It counts ticks instead of time, so that a pause of the whole process raises no alarm.
-func (s *Store) watchApply() {
+func (rp *reporter) watchApply() {
 	const limit = int(liveness.SilentAfter / liveness.EchoEvery)
-	a := s.applier
+	a := rp.applier
 	last, ticks, since := uint64(0), 0, time.Now()
-	for ctx := s.node.Gate.Open; retry.Sleep(ctx, liveness.EchoEvery); {
+	for ctx := rp.node.Gate.Open; retry.Sleep(ctx, liveness.EchoEvery); {
 		reading := a.typed != nil && a.typed.Reading()
-		blocked := a.applying.Load() || reading && a.applied.get() < s.node.Raft.CommitIndex()
+		blocked := a.applying.Load() || (reading && a.applied.get() < rp.node.Raft.CommitIndex())
 		if progress := a.progress(); !blocked || progress != last {
 			last, ticks, since = progress, 0, time.Now()
 			if a.stall.Swap(nil) != nil {
-				s.log.Info("raftstore: commands are applied again")
+				rp.log.Info("raftstore: commands are applied again")
 			}
 			continue
 		}
@@ -57,17 +57,17 @@ func (s *Store) watchApply() {
 			current.why = "a function that was passed to Read or Wait has not returned; it should only copy what it needs"
 		}
 		if a.stall.Swap(&current) == nil {
-			s.log.Error("raftstore: this node is not applying commands", "why", current.why)
+			rp.log.Error("raftstore: this node is not applying commands", "why", current.why)
 		}
-		if reading && s.IsLeader() && s.HandOver(ctx) == nil {
-			s.log.Warn("raftstore: handed leadership over, because a reader holds up commands")
+		if reading && rp.IsLeader() && rp.HandOver(ctx) == nil {
+			rp.log.Warn("raftstore: handed leadership over, because a reader holds up commands")
 		}
 	}
 }
 
 // applyProblem describes a stall that watchApply has found, or returns "".
-func (s *Store) applyProblem() string {
-	if st := s.applier.stall.Load(); st != nil {
+func (rp *reporter) applyProblem() string {
+	if st := rp.applier.stall.Load(); st != nil {
 		return fmt.Sprintf("it has applied no command since %s: %s", timeOfDay(st.since), st.why)
 	}
 	return ""

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -11,6 +12,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 )
+
+// reporter collects the problems and warnings for Status.
+type reporter struct {
+	*Store
+	leaderLost atomic.Pointer[time.Time] // nil while a leader is known
+	setAside   atomic.Pointer[string]    // the warning about data that a repair has kept, or nil
+	raftLacks  []string                  // see checkRaft
+}
 
 // Member is a member of the cluster as this node sees it.
 type Member struct {
@@ -97,7 +106,7 @@ func (s *Store) Status() Status {
 	leader := s.node.ReportedLeader()
 	ep, _, _ := s.node.Leadership.Watch()
 	st := Status{
-		NodeID: s.cfg.NodeID, Role: s.role(), Ready: ep != nil,
+		NodeID: s.cfg.NodeID, Role: s.reporter.role(), Ready: ep != nil,
 		Term: s.node.Raft.CurrentTerm(), Commit: s.node.Raft.CommitIndex(), Applied: s.applier.applied.get(),
 		LastIndex: s.node.Position().Index, SnapshotAt: s.storage.Snapshots.LatestIndex(), Restores: s.applier.restored.Load(),
 		LeaderID: leader.ID, LeaderAddr: leader.Addr,
@@ -108,7 +117,7 @@ func (s *Store) Status() Status {
 	}
 	st.MinVersion = s.membership.MinVersion()
 	st.DataFormat = s.dataFormat()
-	st.DataFormatWaiting = s.formatWaiting(st.DataFormat)
+	st.DataFormatWaiting = s.converter.formatWaiting(st.DataFormat)
 	st.Cluster = s.storage.Dir.Info().Cluster
 	for _, r := range s.membership.Recoveries() {
 		switch {
@@ -125,45 +134,47 @@ func (s *Store) Status() Status {
 		st.Waiting = "it was admitted to the cluster, and is catching up"
 	}
 	for _, srv := range s.node.Servers() {
-		m := s.member(srv)
-		if finding := s.findings.of(m.ID); finding != "" {
+		m := s.reporter.member(srv)
+		if finding := s.verifier.findings.of(m.ID); finding != "" {
 			m.Differs, m.Problem = true, strings.TrimPrefix(m.Problem+"; "+finding, "; ")
 		}
 		st.Members = append(st.Members, m)
 	}
-	s.excuseOutage(st.Members)
+	s.checker.excuseOutage(st.Members)
 	s.warnOfSettings(st.Members)
 	return st
 }
 
-func (s *Store) member(srv raft.Server) Member {
+func (rp *reporter) member(srv raft.Server) Member {
 	m := Member{ID: string(srv.ID), Addr: string(srv.Address), Voter: srv.Suffrage == raft.Voter}
-	if m.ID == s.cfg.NodeID {
-		m.LastContact, m.Version = time.Now(), s.cfg.Version
-		m.Problem = cmp.Or(s.problem(), s.leaderless())
-		if err := s.membership.CheckAdmitted(); err != nil {
+	if m.ID == rp.cfg.NodeID {
+		m.LastContact, m.Version = time.Now(), rp.cfg.Version
+		m.Problem = cmp.Or(rp.problem(), rp.leaderless())
+		if err := rp.membership.CheckAdmitted(); err != nil {
 			m.Problem = err.Error()
 		}
-		m.Healthy, m.Warning = m.Problem == "", s.warning()
+		m.Healthy, m.Warning = m.Problem == "", rp.warning()
 		if m.Healthy {
-			m.CannotLead = s.cannotLead()
+			m.CannotLead = rp.checker.cannotLead()
 		}
-		if why := s.election.Problem(); why != "" { // the node stays healthy, because the cause may be on another
+		if why := rp.election.Problem(); why != "" { // the node stays healthy, because the cause may be on another
 			m.Problem = strings.TrimPrefix(m.Problem+"; "+why, "; ")
 		}
-		if !m.Voter && s.membership.ShouldVote(m.ID) {
+		if !m.Voter && rp.membership.ShouldVote(m.ID) {
 			m.Problem = cmp.Or(m.Problem, liveness.Joining)
 		}
 		return m
 	}
-	st, ok := s.liveness.Member(m.ID)
+	st, ok := rp.liveness.Member(m.ID)
 	if !ok {
 		return m
 	}
-	m.LastContact, m.Version, m.ClockAhead = st.Contact, st.Hello.Version, st.ClockAhead(s.cfg.Clock())
+	m.LastContact, m.Version = st.Contact, st.Hello.Version
+	m.ClockAhead = st.ClockAhead(rp.cfg.Clock())
 	m.Warning = st.Warning
-	m.Healthy, m.Problem = st.Health(raftnode.Peer{ID: s.node.ID, Addr: s.node.AddrOf(s.node.ID)}, !m.Voter && s.membership.ShouldVote(m.ID))
-	if err := s.membership.CheckFormatOf(m.ID); err != nil {
+	m.Healthy, m.Problem = st.Health(raftnode.Peer{ID: rp.node.ID, Addr: rp.node.AddrOf(rp.node.ID)}, !m.Voter &&
+		rp.membership.ShouldVote(m.ID))
+	if err := rp.membership.CheckFormatOf(m.ID); err != nil {
 		m.Healthy, m.Problem = false, err.Error()
 	}
 	if m.Healthy {
@@ -180,14 +191,14 @@ func (s *Store) LeaderID() string { return s.node.ReportedLeader().ID }
 
 // problem returns why this node can't write its log, commit or apply what it has written, or
 // take a snapshot, or "".
-func (s *Store) problem() string {
-	if st := s.leader.stall.Load(); st != nil {
+func (rp *reporter) problem() string {
+	if st := rp.leader.stall.Load(); st != nil {
 		return fmt.Sprintf("it is the leader, but has committed nothing since %s: %s", timeOfDay(st.since), st.why)
 	}
-	if why := cmp.Or(s.storage.Problem(), s.applyProblem()); why != "" {
+	if why := cmp.Or(rp.storage.Problem(), rp.applyProblem()); why != "" {
 		return why
 	}
-	if err := s.applier.snapshotErr.Load(); err != nil {
+	if err := rp.applier.snapshotErr.Load(); err != nil {
 		return "it cannot take a snapshot, so its log keeps growing: " + (*err).Error()
 	}
 	return ""
@@ -197,26 +208,26 @@ func (s *Store) problem() string {
 const leaderlessLimit = 5 * time.Second
 
 // noteLeader keeps track of when this node lost its leader.
-func (s *Store) noteLeader() {
-	if s.LeaderID() != "" {
-		s.leaderLost.Store(nil)
-	} else if s.leaderLost.Load() == nil {
-		s.leaderLost.Store(new(time.Now()))
+func (rp *reporter) noteLeader() {
+	if rp.LeaderID() != "" {
+		rp.leaderLost.Store(nil)
+	} else if rp.leaderLost.Load() == nil {
+		rp.leaderLost.Store(new(time.Now()))
 	}
 }
 
 // leaderless returns a problem if this node has been without a leader for long, or else "".
-func (s *Store) leaderless() string {
-	lost := s.leaderLost.Load()
-	if lost == nil || time.Since(*lost) < leaderlessLimit || s.LeaderID() != "" {
+func (rp *reporter) leaderless() string {
+	lost := rp.leaderLost.Load()
+	if lost == nil || time.Since(*lost) < leaderlessLimit || rp.LeaderID() != "" {
 		return ""
 	}
 	return "it has had no leader since " + timeOfDay(*lost)
 }
 
-func (s *Store) role() Role {
-	switch state := s.node.Raft.State(); {
-	case s.IsLeader():
+func (rp *reporter) role() Role {
+	switch state := rp.node.Raft.State(); {
+	case rp.IsLeader():
 		return Leader
 	case state == raft.Candidate:
 		return Candidate

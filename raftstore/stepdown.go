@@ -22,58 +22,60 @@ import (
 // follower with the longest log to campaign, so that the cluster need not wait for a timer.
 
 // diskFailed is called after each failed append. A leader steps down.
-func (s *Store) diskFailed(err error) {
-	term := s.node.Leadership.View().Term
-	led := s.node.StepDown(term, err)
+func (su *succession) diskFailed(err error) {
+	term := su.node.Leadership.View().Term
+	led := su.node.StepDown(term, err)
 	level := slog.LevelError
-	if s.diskErrors.SeenRecently("") { // the leader keeps sending, and Status keeps reporting it
+	if su.diskErrors.SeenRecently("") { // the leader keeps sending, and Status keeps reporting it
 		level = slog.LevelDebug
 	}
-	s.log.Log(context.Background(), level, "raftstore: write to the raft log failed", "leader", led, "error", err)
-	if !led || !s.node.Gate.Enter() {
+	su.log.Log(context.Background(), level, "raftstore: write to the raft log failed", "leader", led, "error", err)
+	if !led || !su.node.Gate.Enter() {
 		return
 	}
-	end := s.node.Position()
-	if w := s.node.PendingWrite(); w != nil { // it counts in a vote
+	end := su.node.Position()
+	if w := su.node.PendingWrite(); w != nil { // it counts in a vote
 		end.Index = w.Last()
 	}
-	s.node.Background.Go(func() {
-		defer s.node.Gate.Leave()
+	su.node.Background.Go(func() {
+		defer su.node.Gate.Leave()
 		// The followers may still be writing the same entries. One that lacks them would not get the others' votes.
-		time.Sleep(min(2*s.storage.Log.Syncs.Expected(), s.cfg.Profile.Heartbeat/2))
-		if err := s.nameSuccessor(term, end); err != nil {
-			s.log.Warn("raftstore: could not hand leadership over after a disk failure", "error", err)
+		time.Sleep(min(2*su.storage.Log.Syncs.Expected(), su.cfg.Profile.Heartbeat/2))
+		if err := su.nameSuccessor(term, end); err != nil {
+			su.log.Warn("raftstore: could not hand leadership over after a disk failure", "error", err)
 		}
 	})
 }
 
 // mayGiveWay reports whether a stall may be this leader's fault: its appends keep failing, but the other voters could elect
 // one of themselves.
-func (s *Store) mayGiveWay() bool { return !s.canReplicateToMajority() && len(s.electableVoters()) > 0 }
+func (su *succession) mayGiveWay() bool {
+	return !su.canReplicateToMajority() && len(su.electableVoters()) > 0
+}
 
 // giveWay ends a term in which commits have stalled. With the longest log, the node would win again, so it defers its candidacy.
-func (s *Store) giveWay(term uint64, why string) {
-	s.leader.gaveWay.Store(new(time.Now()))
-	if !s.node.StepDown(term, fmt.Errorf("%w: the leader has stepped down, because %s", raft.ErrLeadershipLost, why)) {
+func (su *succession) giveWay(term uint64, why string) {
+	su.leader.gaveWay.Store(new(time.Now()))
+	if !su.node.StepDown(term, fmt.Errorf("%w: the leader has stepped down, because %s", raft.ErrLeadershipLost, why)) {
 		return
 	}
-	s.leader.stall.Store(nil)
-	s.log.Error("raftstore: stepping down, because the log does not reach the other voters; check the network and its MTU", "why", why)
-	if err := s.nameSuccessor(term, format.Position{}); err != nil { // the others need no vote from this node
-		s.log.Warn("raftstore: could not start an election; waiting for the timers instead", "error", err)
+	su.leader.stall.Store(nil)
+	su.log.Error("raftstore: stepping down, because the log does not reach the other voters; check the network and its MTU", "why", why)
+	if err := su.nameSuccessor(term, format.Position{}); err != nil { // the others need no vote from this node
+		su.log.Warn("raftstore: could not start an election; waiting for the timers instead", "error", err)
 	}
 }
 
 // stallsToMajority reports whether so many of this node's links lose large messages that it could not commit one.
-func (s *Store) stallsToMajority() bool {
-	stalled := len(s.votersWhere((*liveness.Member).Stalls))
-	return stalled > 0 && len(s.node.Voters())-stalled < s.node.Quorum()
+func (su *succession) stallsToMajority() bool {
+	stalled := len(su.votersWhere((*liveness.Member).Stalls))
+	return stalled > 0 && len(su.node.Voters())-stalled < su.node.Quorum()
 }
 
 // defersCandidacy reports whether this node would probably stall as the leader.
-func (s *Store) defersCandidacy() bool {
-	at := s.leader.gaveWay.Load()
-	return (at != nil && time.Since(*at) < election.DeferralHeartbeats*s.cfg.Profile.Heartbeat) || s.stallsToMajority()
+func (su *succession) defersCandidacy() bool {
+	at := su.leader.gaveWay.Load()
+	return (at != nil && time.Since(*at) < election.DeferralHeartbeats*su.cfg.Profile.Heartbeat) || su.stallsToMajority()
 }
 
 var (
@@ -82,80 +84,80 @@ var (
 )
 
 // refusesElection returns why this node refuses another node's request for a vote, or to campaign. It is nil if there is no reason.
-func (s *Store) refusesElection(request any) error {
-	if s.membership.Replaying() {
+func (su *succession) refusesElection(request any) error {
+	if su.membership.Replaying() {
 		return errAbstains
 	}
-	if _, named := request.(*raft.TimeoutNowRequest); named && s.defersCandidacy() {
+	if _, named := request.(*raft.TimeoutNowRequest); named && su.defersCandidacy() {
 		return errDefers
 	}
 	return nil
 }
 
-func (s *Store) canReplicateToMajority() bool {
+func (su *succession) canReplicateToMajority() bool {
 	reached := 0
-	for _, srv := range s.node.Voters() { // including this node, for which nothing fails
-		st, _ := s.liveness.Member(string(srv.ID))
-		confirmed := s.transport.Failing(srv.ID) && st.Stalls() // this is sooner if large commands make the timeouts long
-		if !confirmed && !s.transport.CannotReplicate(srv.ID) {
+	for _, srv := range su.node.Voters() { // including this node, for which nothing fails
+		st, _ := su.liveness.Member(string(srv.ID))
+		confirmed := su.transport.Failing(srv.ID) && st.Stalls() // this is sooner if large commands make the timeouts long
+		if !confirmed && !su.transport.CannotReplicate(srv.ID) {
 			reached++
 		}
 	}
-	return reached >= s.node.Quorum()
+	return reached >= su.node.Quorum()
 }
 
 // backers returns how many votes this node could expect if the leader took no part in the next election.
-func (s *Store) backers() int {
-	leader := s.LeaderID()
-	sound := s.votersWhere(func(st *liveness.Member) bool { return st.Linked() && st.CouldVote() })
+func (su *succession) backers() int {
+	leader := su.LeaderID()
+	sound := su.votersWhere(func(st *liveness.Member) bool { return st.Linked() && st.CouldVote() })
 	return 1 + len(slices.DeleteFunc(sound, func(id string) bool { return id == leader }))
 }
 
 // electableVoters returns the other voters that could be elected without this node, which may not reach all of their backers.
-func (s *Store) electableVoters() []string {
-	sound := len(s.votersWhere((*liveness.Member).CouldVote)) // release 0.7.0 does not count its backers
+func (su *succession) electableVoters() []string {
+	sound := len(su.votersWhere((*liveness.Member).CouldVote)) // release 0.7.0 does not count its backers
 	couldWin := func(st *liveness.Member) bool {
-		return st.CouldVote() && cmp.Or(st.Poll.Backers, sound) >= s.node.Quorum()
+		return st.CouldVote() && cmp.Or(st.Poll.Backers, sound) >= su.node.Quorum()
 	}
-	return s.votersWhere(couldWin)
+	return su.votersWhere(couldWin)
 }
 
 // nameSuccessor starts the election that follows this node's term. end is the log that a candidate needs for this node's vote.
-func (s *Store) nameSuccessor(term uint64, end format.Position) error {
-	best := s.election.Successor(s.node.Gate.Open, term, end)
-	if best == s.cfg.NodeID {
-		return s.campaignAgain(term)
+func (su *succession) nameSuccessor(term uint64, end format.Position) error {
+	best := su.election.Successor(su.node.Gate.Open, term, end)
+	if best == su.cfg.NodeID {
+		return su.campaignAgain(term)
 	}
-	if addr := s.node.AddrOf(best); addr != "" {
-		return s.transport.StartElection(raftnode.Peer{ID: best, Addr: addr})
+	if addr := su.node.AddrOf(best); addr != "" {
+		return su.transport.StartElection(raftnode.Peer{ID: best, Addr: addr})
 	}
 	return nil
 }
 
 // campaignAgain begins an election if this node's disk recovers before raft's own timer is due.
-func (s *Store) campaignAgain(term uint64) error {
-	ctx, cancel := context.WithTimeout(s.node.Gate.Open, s.cfg.Profile.Heartbeat)
+func (su *succession) campaignAgain(term uint64) error {
+	ctx, cancel := context.WithTimeout(su.node.Gate.Open, su.cfg.Profile.Heartbeat)
 	defer cancel()
-	for retry.Sleep(ctx, time.Millisecond) && !s.election.IsOver(term) {
-		if s.node.PendingWrite() == nil && s.storage.Problem() == "" {
-			return s.campaign()
+	for retry.Sleep(ctx, time.Millisecond) && !su.election.IsOver(term) {
+		if su.node.PendingWrite() == nil && su.storage.Problem() == "" {
+			return su.campaign()
 		}
 	}
 	return nil
 }
 
 // campaign makes this node a candidate at once.
-func (s *Store) campaign() error {
-	return s.inbox.Call(&raft.TimeoutNowRequest{RPCHeader: s.node.Header()}, nil).Error
+func (su *succession) campaign() error {
+	return su.inbox.Call(&raft.TimeoutNowRequest{RPCHeader: su.node.Header()}, nil).Error
 }
 
 // takeOver replaces the dead leader of a term, unless another node does.
-func (s *Store) takeOver(term uint64) {
-	if s.membership.Replaying() {
+func (su *succession) takeOver(term uint64) {
+	if su.membership.Replaying() {
 		return
 	}
-	s.election.TakeOver(term, func() error {
-		s.metrics.takeovers.Inc()
-		return s.campaign()
+	su.election.TakeOver(term, func() error {
+		su.metrics.takeovers.Inc()
+		return su.campaign()
 	})
 }

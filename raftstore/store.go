@@ -4,17 +4,14 @@ import (
 	"log/slog"
 	"net"
 	"sync/atomic"
-	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/election"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/membership"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/peerrpc"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/telemetry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
@@ -40,31 +37,28 @@ type Store struct {
 	membership *membership.Manager   // which nodes belong to the cluster
 	applier    *applier              // applies the log to the machine
 
-	toLog    *proposal.Queue // commands that wait for a log entry
-	awaited  atomic.Int32    // entries from that queue whose results this node waits for
-	toLeader *proposal.Queue // commands that wait to be forwarded
+	// These parts work on the whole Store. Give new methods to a part if possible: Replicated embeds Store, so the compiler
+	// generates each method of Store again for each of a program's state types.
+	proposer   proposer
+	archiver   archiver
+	restorer   restorer
+	verifier   verifier
+	checker    fitnessChecker
+	succession succession
+	converter  converter
+	epochs     epochRunner
+	reporter   reporter
 
 	reads    readRounds  // waiting for a majority
 	leader   leaderState // only used while this node leads
 	duties   duties      // what this node does whenever it leads
-	findings findings    // of comparing the nodes' states
-	fitness  fitness     // whether it could lead
 	notes    notes
 	settings []wire.Setting
 	compared atomic.Pointer[comparedSettings]
 	exit     exit
 
-	conversion conversion // to data format 2
-
-	leaderLost      atomic.Pointer[time.Time] // nil while a leader is known
-	snapshotFailure atomic.Pointer[error]     // of the latest snapshot for an archive
-	diskErrors      telemetry.RecentMessages
-
 	sidecar        atomic.Pointer[func(net.Conn)] // see Sidecar.Handle
 	sidecarWarning atomic.Pointer[func() string]  // see Sidecar.Warn
-
-	setAside  atomic.Pointer[string] // the warning about data that a repair has kept, or nil
-	raftLacks []string               // see checkRaft
 }
 
 // AppliedIndex returns the index of the last log entry applied to the machine.

@@ -29,36 +29,36 @@ var errTransferTimeout = errors.New("leadership transfer timeout")
 
 // awaitSuccessor waits until the voter toID has the whole log, and accepts commands meanwhile. If toID is empty, it prefers the
 // voters that could lead. Failing that, any will do, because a leader that cannot do its work still accepts commands.
-func (s *Store) awaitSuccessor(ctx context.Context, toID string) (raft.Server, error) {
+func (su *succession) awaitSuccessor(ctx context.Context, toID string) (raft.Server, error) {
 	var fit []string
 	if toID == "" {
-		if fit = s.fitVoters(); len(fit) == 0 {
-			s.CheckMembers(ctx)
-			fit = s.fitVoters()
+		if fit = su.fitVoters(); len(fit) == 0 {
+			su.CheckMembers(ctx)
+			fit = su.fitVoters()
 		}
 	}
 	if len(fit) > 0 {
-		if to, found := s.awaitUpToDate(ctx, func(id string) bool { return slices.Contains(fit, id) }); found {
+		if to, found := su.awaitUpToDate(ctx, func(id string) bool { return slices.Contains(fit, id) }); found {
 			return to, nil
 		}
 	}
-	if to, found := s.awaitUpToDate(ctx, func(id string) bool { return toID == "" || id == toID }); found {
+	if to, found := su.awaitUpToDate(ctx, func(id string) bool { return toID == "" || id == toID }); found {
 		return to, nil
 	}
-	if !s.IsLeader() {
-		return raft.Server{}, s.node.NotLeader()
+	if !su.IsLeader() {
+		return raft.Server{}, su.node.NotLeader()
 	}
 	return raft.Server{}, fmt.Errorf("%s does not respond or lacks log entries", cmp.Or(toID, "every other voter"))
 }
 
 // awaitUpToDate waits for an election timeout until one of the wanted voters has the log as it is now.
-func (s *Store) awaitUpToDate(ctx context.Context, wanted func(id string) bool) (_ raft.Server, found bool) {
-	ctx, cancel := context.WithTimeout(ctx, s.election.Timeout())
+func (su *succession) awaitUpToDate(ctx context.Context, wanted func(id string) bool) (_ raft.Server, found bool) {
+	ctx, cancel := context.WithTimeout(ctx, su.election.Timeout())
 	defer cancel()
-	end := s.node.Position()
-	for more := true; more && s.IsLeader(); more = retry.Sleep(ctx, time.Millisecond) {
-		for _, v := range s.node.Voters() {
-			if wanted(string(v.ID)) && s.liveness.HasLog(string(v.ID), end) && !s.transport.Failing(v.ID) {
+	end := su.node.Position()
+	for more := true; more && su.IsLeader(); more = retry.Sleep(ctx, time.Millisecond) {
+		for _, v := range su.node.Voters() {
+			if wanted(string(v.ID)) && su.liveness.HasLog(string(v.ID), end) && !su.transport.Failing(v.ID) {
 				return v, true
 			}
 		}
@@ -68,16 +68,16 @@ func (s *Store) awaitUpToDate(ctx context.Context, wanted func(id string) bool) 
 
 // fitVoters returns the other voters that could lead, by their latest reports. If some of them have all of this node's
 // checked duties, it returns only those.
-func (s *Store) fitVoters() []string {
+func (su *succession) fitVoters() []string {
 	var fit, best []string
-	duties := s.duties.current().unfinished()
-	for _, srv := range s.node.Voters() {
-		m := s.member(srv)
-		if m.ID == s.cfg.NodeID || !m.Healthy || m.CannotLead != "" || s.findings.of(m.ID) != "" {
+	duties := su.duties.current().unfinished()
+	for _, srv := range su.node.Voters() {
+		m := su.reporter.member(srv)
+		if m.ID == su.cfg.NodeID || !m.Healthy || m.CannotLead != "" || su.verifier.findings.of(m.ID) != "" {
 			continue
 		}
 		fit = append(fit, m.ID)
-		st, _ := s.liveness.Member(m.ID)
+		st, _ := su.liveness.Member(m.ID)
 		lacks := func(d *Duty) bool { return st.Fitness == nil || !slices.Contains(st.Fitness.Duties, d.Name) }
 		if !slices.ContainsFunc(duties, lacks) {
 			best = append(best, m.ID)
@@ -90,20 +90,20 @@ func (s *Store) fitVoters() []string {
 }
 
 // transferTo refuses commands until a voter has the whole log, and then has it campaign. It returns raft's errors.
-func (s *Store) transferTo(to raft.Server) error {
-	term, limit := s.node.Leadership.View().Term, min(s.election.Timeout(), maxTransferStep)
-	abort, ok := s.node.BeginTransfer(term)
+func (su *succession) transferTo(to raft.Server) error {
+	term, limit := su.node.Leadership.View().Term, min(su.election.Timeout(), maxTransferStep)
+	abort, ok := su.node.BeginTransfer(term)
 	switch {
 	case ok:
 		defer abort()
-	case s.IsLeader():
+	case su.IsLeader():
 		return raft.ErrLeadershipTransferInProgress
 	}
-	for began := time.Now(); ok && s.node.LeadsIn(term); time.Sleep(transferPoll) {
+	for began := time.Now(); ok && su.node.LeadsIn(term); time.Sleep(transferPoll) {
 		// Commands in flight may have yet to reach the log. But they may also be waiting for a state machine that hangs.
-		drained := s.awaited.Load() == 0 || time.Since(began) > limit/2
-		if drained && s.liveness.HasLog(string(to.ID), format.Position{Term: term, Index: s.node.Raft.LastIndex()}) {
-			return s.awaitElection(raftnode.PeerOf(to), term, limit)
+		drained := su.proposer.awaited.Load() == 0 || time.Since(began) > limit/2
+		if drained && su.liveness.HasLog(string(to.ID), format.Position{Term: term, Index: su.node.Raft.LastIndex()}) {
+			return su.awaitElection(raftnode.PeerOf(to), term, limit)
 		}
 		if time.Since(began) > limit {
 			return errTransferTimeout
@@ -114,18 +114,18 @@ func (s *Store) transferTo(to raft.Server) error {
 
 // awaitElection tells a voter to campaign, and succeeds if that ends this node's term. Even then it waits for the next
 // leader, up to limit, because a node that is about to close may be needed for its vote.
-func (s *Store) awaitElection(to raftnode.Peer, term uint64, limit time.Duration) error {
+func (su *succession) awaitElection(to raftnode.Peer, term uint64, limit time.Duration) error {
 	ctx, fail := context.WithCancelCause(context.Background())
 	defer time.AfterFunc(limit, func() { fail(errTransferTimeout) }).Stop()
-	s.node.Background.Go(func() {
-		if err := s.transport.StartElection(to); err != nil {
+	su.node.Background.Go(func() {
+		if err := su.transport.StartElection(to); err != nil {
 			fail(err)
 		}
 	})
-	replaced, release := s.node.UntilDeposed(ctx, s.cfg.NodeID)
+	replaced, release := su.node.UntilDeposed(ctx, su.cfg.NodeID)
 	defer release()
 	<-replaced.Done()
-	if s.node.LeadsIn(term) || s.node.Leadership.View().State == raftnode.Closed {
+	if su.node.LeadsIn(term) || su.node.Leadership.View().State == raftnode.Closed {
 		return cmp.Or(context.Cause(ctx), raft.ErrRaftShutdown)
 	}
 	return nil

@@ -22,6 +22,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
+// verifier compares the nodes' states and results.
+type verifier struct {
+	*Store
+	findings findings
+}
+
 // Verification is a comparison of the members' states.
 type Verification struct {
 	Index   uint64 // the log index at which the states were compared
@@ -71,31 +77,33 @@ var errNotDeterministic = fmt.Errorf("raftstore: the machine does not implement 
 // To repair a member, stop it, call Repair, and start it again.
 //
 // Errors: errors.ErrUnsupported unless the machine is Deterministic or a Replicated, and those of Linearize.
-func (s *Store) Verify(ctx context.Context) (Verification, error) { return s.verify(ctx, false) }
+func (s *Store) Verify(ctx context.Context) (Verification, error) {
+	return s.verifier.verify(ctx, false)
+}
 
 // verify implements Verify. A routine comparison of a large Replicated uses copies instead of the live states.
-func (s *Store) verify(ctx context.Context, routine bool) (Verification, error) {
-	if _, ok := s.applier.machine.(Deterministic); !ok {
+func (vf *verifier) verify(ctx context.Context, routine bool) (Verification, error) {
+	if _, ok := vf.applier.machine.(Deterministic); !ok {
 		return Verification{}, errNotDeterministic
 	}
-	if !s.node.Gate.Enter() {
+	if !vf.node.Gate.Enter() {
 		return Verification{}, ErrClosed
 	}
-	defer s.node.Gate.Leave()
-	ctx, cancel := s.node.Gate.WhileOpen(ctx)
+	defer vf.node.Gate.Leave()
+	ctx, cancel := vf.node.Gate.WhileOpen(ctx)
 	defer cancel()
 	// A node cannot go back to an index that it has passed. So on a busy cluster, aim further and further ahead.
 	for ahead := uint64(0); ctx.Err() == nil; {
-		at, err := s.reads.join(ctx, s, false)
+		at, err := vf.reads.join(ctx, vf.Store, false)
 		if err != nil && ctx.Err() == nil {
 			return Verification{}, err
 		}
-		v, err := s.compareAt(ctx, format.Position{Term: at.Term, Index: at.Index + ahead}, routine)
+		v, err := vf.compareAt(ctx, format.Position{Term: at.Term, Index: at.Index + ahead}, routine)
 		switch {
 		case err == nil:
 			v.judge()
-			s.announce(ctx, v)
-			v.Index = s.applier.show(v.Index)
+			vf.announce(ctx, v)
+			v.Index = vf.applier.show(v.Index)
 			return v, nil
 		case errors.Is(err, errPassed):
 			ahead = 2*ahead + 1
@@ -112,15 +120,15 @@ var (
 )
 
 // compareAt collects the members' checksums. It fails with errPassed, with errQuiet, or because ctx has ended.
-func (s *Store) compareAt(ctx context.Context, at format.Position, routine bool) (Verification, error) {
+func (vf *verifier) compareAt(ctx context.Context, at format.Position, routine bool) (Verification, error) {
 	ctx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
-	members := s.node.Servers()
+	members := vf.node.Servers()
 	v := Verification{Index: at.Index, Members: make([]MemberChecksum, len(members))}
 	var wg sync.WaitGroup
-	q := wire.Request{Index: at.Index, Term: at.Term, Version: s.releaseVersion(), Embedded: s.ownEmbeddedVersion(), Routine: routine}
-	q.Flat = s.dataFormat() >= format.Data2 // release 0.6.0 would ignore it
-	if opaque := s.opaqueFields(); s.cfg.VerifyMarshaled {
+	q := wire.Request{Index: at.Index, Term: at.Term, Version: vf.releaseVersion(), Embedded: vf.ownEmbeddedVersion(), Routine: routine}
+	q.Flat = vf.dataFormat() >= format.Data2 // release 0.6.0 would ignore it
+	if opaque := vf.opaqueFields(); vf.cfg.VerifyMarshaled {
 		q.Marshaled = len(opaque) > 0
 	} else {
 		v.SkippedFields = opaque
@@ -129,7 +137,7 @@ func (s *Store) compareAt(ctx context.Context, at format.Position, routine bool)
 		m := &v.Members[i]
 		m.ID, m.Voter = string(srv.ID), srv.Suffrage == raft.Voter
 		wg.Go(func() {
-			switch sum, err := s.askChecksum(ctx, raftnode.Peer{ID: m.ID, Addr: string(srv.Address)}, q); {
+			switch sum, err := vf.askChecksum(ctx, raftnode.Peer{ID: m.ID, Addr: string(srv.Address)}, q); {
 			case err != nil:
 				m.Skipped = err.Error()
 			case len(sum) == 0:
@@ -139,9 +147,9 @@ func (s *Store) compareAt(ctx context.Context, at format.Position, routine bool)
 			}
 		})
 	}
-	s.node.Background.Go(func() {
+	vf.node.Background.Go(func() {
 		if retry.Sleep(ctx, quietLimit) { // ask the leader, because this node may lag
-			if committed, err := s.reads.join(ctx, s, false); err == nil && committed.Index < at.Index {
+			if committed, err := vf.reads.join(ctx, vf.Store, false); err == nil && committed.Index < at.Index {
 				abort(errQuiet)
 			}
 		}
@@ -151,20 +159,20 @@ func (s *Store) compareAt(ctx context.Context, at format.Position, routine bool)
 }
 
 // askChecksum calls checksum on a member. A large state takes long, so it waits as long as the member is alive.
-func (s *Store) askChecksum(ctx context.Context, p raftnode.Peer, q wire.Request) ([]byte, error) {
-	if p.ID == s.cfg.NodeID {
-		return s.checksum(ctx, &q)
+func (vf *verifier) askChecksum(ctx context.Context, p raftnode.Peer, q wire.Request) ([]byte, error) {
+	if p.ID == vf.cfg.NodeID {
+		return vf.checksum(ctx, &q)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	s.node.Background.Go(func() {
+	vf.node.Background.Go(func() {
 		for retry.Sleep(ctx, liveness.EchoEvery) {
-			if m, _ := s.liveness.Member(p.ID); time.Since(m.Contact) > liveness.SilentAfter {
+			if m, _ := vf.liveness.Member(p.ID); time.Since(m.Contact) > liveness.SilentAfter {
 				cancel()
 			}
 		}
 	})
-	r, err := s.peers.Call(ctx, p, "Checksum", q)
+	r, err := vf.peers.Call(ctx, p, "Checksum", q)
 	switch {
 	case errors.As(err, new(rpc.ServerError)): // it lacks the method
 		return nil, errOtherRelease
@@ -187,31 +195,31 @@ var (
 func (v *service) Checksum(q *wire.Request, r *wire.Reply) error {
 	return v.run(q, r, func(ctx context.Context) (err error) {
 		r.Marshaled = q.Marshaled
-		r.Data, err = v.s.checksum(ctx, q)
+		r.Data, err = v.s.verifier.checksum(ctx, q)
 		return err
 	})
 }
 
-func (s *Store) checksum(ctx context.Context, q *wire.Request) ([]byte, error) {
-	machine, ok := s.applier.machine.(Deterministic)
-	if !ok || q.Version != s.releaseVersion() || q.Embedded != s.ownEmbeddedVersion() {
+func (vf *verifier) checksum(ctx context.Context, q *wire.Request) ([]byte, error) {
+	machine, ok := vf.applier.machine.(Deterministic)
+	if !ok || q.Version != vf.releaseVersion() || q.Embedded != vf.ownEmbeddedVersion() {
 		return nil, errOtherRelease
 	}
-	ctx, cancel := s.node.Gate.WhileOpen(ctx)
+	ctx, cancel := vf.node.Gate.WhileOpen(ctx)
 	defer cancel()
 	scope := fingerprint.Scope{Marshaled: q.Marshaled, Flat: q.Flat}
 	take := machine.DeterministicSnapshot
-	if b := s.applier.rebuilder; b != nil && q.Routine {
+	if b := vf.applier.rebuilder; b != nil && q.Routine {
 		take = func() (Snapshot, error) { return b.checksum(ctx, scope), nil }
-	} else if m := s.applier.typed; m != nil {
+	} else if m := vf.applier.typed; m != nil {
 		take = func() (Snapshot, error) { return m.checksum(scope), nil }
 	}
 	reaching, cancel := context.WithTimeout(ctx, reachLimit)
 	defer cancel()
 	var state Snapshot
-	err := s.applier.appliedTerm.wait(reaching, q.Term, s.node.Closing) // as in Linearize
+	err := vf.applier.appliedTerm.wait(reaching, q.Term, vf.node.Closing) // as in Linearize
 	if err == nil {
-		state, err = s.applier.captureAt(reaching, q.Index, take)
+		state, err = vf.applier.captureAt(reaching, q.Index, take)
 	}
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
@@ -230,16 +238,16 @@ func (s *Store) checksum(ctx context.Context, q *wire.Request) ([]byte, error) {
 }
 
 // announce tells the result to the members that took part. One that misses it learns the next.
-func (s *Store) announce(ctx context.Context, v Verification) {
-	s.findings.record(v, s.applier.show(v.Index), s.log)
+func (vf *verifier) announce(ctx context.Context, v Verification) {
+	vf.findings.record(v, vf.applier.show(v.Index), vf.log)
 	data, _ := json.Marshal(v) // can't fail: strings and numbers
 	ctx, cancel := context.WithTimeout(ctx, liveness.SilentAfter)
 	defer cancel()
 	var wg sync.WaitGroup
 	for _, m := range v.Members {
-		if m.ID != s.cfg.NodeID && m.Skipped == "" {
+		if m.ID != vf.cfg.NodeID && m.Skipped == "" {
 			wg.Go(func() {
-				_, _ = s.peers.Call(ctx, raftnode.Peer{ID: m.ID, Addr: s.node.AddrOf(m.ID)}, "Verified", wire.Request{Data: data})
+				_, _ = vf.peers.Call(ctx, raftnode.Peer{ID: m.ID, Addr: vf.node.AddrOf(m.ID)}, "Verified", wire.Request{Data: data})
 			})
 		}
 	}
@@ -253,46 +261,46 @@ func (v *service) Verified(q *wire.Request, r *wire.Reply) error {
 		if err := json.Unmarshal(q.Data, &result); err != nil {
 			return err
 		}
-		v.s.findings.record(result, v.s.applier.show(result.Index), v.s.log)
+		v.s.verifier.findings.record(result, v.s.applier.show(result.Index), v.s.log)
 		return nil
 	})
 }
 
 // verifyRegularly compares the states whenever this node leads.
-func (s *Store) verifyRegularly() {
-	if _, ok := s.applier.machine.(Deterministic); !ok || s.cfg.VerifyInterval < 0 {
+func (vf *verifier) verifyRegularly() {
+	if _, ok := vf.applier.machine.(Deterministic); !ok || vf.cfg.VerifyInterval < 0 {
 		return
 	}
-	_ = s.RunWhileLeader(s.node.Gate.Open, func(ctx context.Context, _ uint64) error { // only fails when the node stops
+	_ = vf.RunWhileLeader(vf.node.Gate.Open, func(ctx context.Context, _ uint64) error { // only fails when the node stops
 		var last time.Time
 		var took time.Duration
-		for retry.Sleep(ctx, min(s.cfg.VerifyInterval, time.Second)) {
-			routine := !s.findings.anyDiffers() // only the live states can show that a difference is gone
-			if routine && s.applier.typed != nil && !s.cfg.BackgroundSnapshots {
+		for retry.Sleep(ctx, min(vf.cfg.VerifyInterval, time.Second)) {
+			routine := !vf.findings.anyDiffers() // only the live states can show that a difference is gone
+			if routine && vf.applier.typed != nil && !vf.cfg.BackgroundSnapshots {
 				continue
 			}
-			interval := s.cfg.VerifyInterval
-			if !s.findings.allAgree() { // so that a repair shows soon, and restarted nodes learn of a difference
+			interval := vf.cfg.VerifyInterval
+			if !vf.findings.allAgree() { // so that a repair shows soon, and restarted nodes learn of a difference
 				interval = min(interval, recheckEvery)
 			}
 			if began := time.Now(); began.Sub(last) >= max(interval, verifyRest*took) {
 				round, cancel := context.WithTimeout(ctx, verifyLimit)
-				_, _ = s.verify(round, routine) // a metric shows if it keeps failing
+				_, _ = vf.verify(round, routine) // a metric shows if it keeps failing
 				cancel()
 				last, took = time.Now(), time.Since(began)
 			}
-			s.handOverIfDifferent(ctx)
+			vf.handOverIfDifferent(ctx)
 		}
 		return nil
 	})
 }
 
 // handOverIfDifferent transfers leadership to a node that agreed with the majority, if this one did not.
-func (s *Store) handOverIfDifferent(ctx context.Context) {
-	for _, id := range s.findings.betterThan(s.cfg.NodeID) {
-		_, err := s.askAble(ctx, raftnode.Peer{ID: id, Addr: s.node.AddrOf(id)}, s.duties.names())
-		if err == nil && s.transferLocal(ctx, id) == nil {
-			s.log.Warn("raftstore: handed leadership over, because this node's state differs from the majority's", "to", id)
+func (vf *verifier) handOverIfDifferent(ctx context.Context) {
+	for _, id := range vf.findings.betterThan(vf.cfg.NodeID) {
+		_, err := vf.succession.askAble(ctx, raftnode.Peer{ID: id, Addr: vf.node.AddrOf(id)}, vf.duties.names())
+		if err == nil && vf.succession.transferLocal(ctx, id) == nil {
+			vf.log.Warn("raftstore: handed leadership over, because this node's state differs from the majority's", "to", id)
 			return
 		}
 	}

@@ -31,39 +31,39 @@ type comparedResults struct {
 
 // compareResults compares checksums of the results of a Replicated with those of the other members, until the node
 // closes. It writes nothing to the log.
-func (s *Store) compareResults() {
+func (vf *verifier) compareResults() {
 	members := make(map[string]*comparedResults)
-	for ctx := s.node.Gate.Open; retry.Sleep(ctx, compareResultsEvery); {
+	for ctx := vf.node.Gate.Open; retry.Sleep(ctx, compareResultsEvery); {
 		var wg sync.WaitGroup
-		for _, srv := range s.node.Servers() {
+		for _, srv := range vf.node.Servers() {
 			p := raftnode.PeerOf(srv)
-			m, _ := s.liveness.Member(p.ID)
-			if p.ID == s.cfg.NodeID || !m.Up || len(m.Hello.Features) == 0 || m.Hello.Version != s.cfg.Version {
+			m, _ := vf.liveness.Member(p.ID)
+			if p.ID == vf.cfg.NodeID || !m.Up || len(m.Hello.Features) == 0 || m.Hello.Version != vf.cfg.Version {
 				continue
 			}
 			done := cmp.Or(members[p.ID], &comparedResults{})
-			if members[p.ID] = done; done.index < s.applier.typed.ResultLog().Last() {
-				wg.Go(func() { s.compareResultsWith(ctx, p, done) })
+			if members[p.ID] = done; done.index < vf.applier.typed.ResultLog().Last() {
+				wg.Go(func() { vf.compareResultsWith(ctx, p, done) })
 			}
 		}
 		wg.Wait()
 	}
 }
 
-func (s *Store) compareResultsWith(ctx context.Context, p raftnode.Peer, done *comparedResults) {
+func (vf *verifier) compareResultsWith(ctx context.Context, p raftnode.Peer, done *comparedResults) {
 	ctx, cancel := context.WithTimeout(ctx, liveness.SilentAfter)
 	defer cancel()
-	r, err := s.peers.Call(ctx, p, "Results", wire.Request{Index: done.index, Version: s.cfg.Version})
+	r, err := vf.peers.Call(ctx, p, "Results", wire.Request{Index: done.index, Version: vf.cfg.Version})
 	if err != nil {
 		return // the next round asks again
 	}
-	done.index = max(done.index, min(r.Index, s.applier.applied.get()))
-	differ := slices.DeleteFunc(s.applier.typed.ResultLog().Compare(r.Data), func(index uint64) bool { return index > done.index })
-	s.metrics.mismatches.WithLabelValues(p.ID).Add(float64(len(differ)))
+	done.index = max(done.index, min(r.Index, vf.applier.applied.get()))
+	differ := slices.DeleteFunc(vf.applier.typed.ResultLog().Compare(r.Data), func(index uint64) bool { return index > done.index })
+	vf.metrics.mismatches.WithLabelValues(p.ID).Add(float64(len(differ)))
 	if len(differ) > 0 && time.Since(done.warned) >= warnEvery {
 		done.warned = time.Now()
-		s.log.Warn("raftstore: a command had different results on this node and on another member; "+determinismAdvice,
-			"member", p.ID, "index", s.applier.show(differ[0]), "entries", len(differ))
+		vf.log.Warn("raftstore: a command had different results on this node and on another member; "+determinismAdvice,
+			"member", p.ID, "index", vf.applier.show(differ[0]), "entries", len(differ))
 	}
 }
 

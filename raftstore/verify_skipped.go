@@ -7,11 +7,11 @@ import (
 )
 
 // opaqueFields returns the stored fields of the state that are only compared with Config.VerifyMarshaled.
-func (s *Store) opaqueFields() (paths []string) {
-	if s.applier.typed == nil {
+func (vf *verifier) opaqueFields() (paths []string) {
+	if vf.applier.typed == nil {
 		return nil
 	}
-	program := s.applier.typed.program
+	program := vf.applier.typed.program
 	kinds := make(map[string]reflect.Type)
 	for _, k := range program.Kinds {
 		kinds[k.Name] = k.Args

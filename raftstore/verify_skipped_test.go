@@ -11,9 +11,9 @@ import (
 func TestAChecksumWithoutTheMarshaledTypesIsNotCompared(t *testing.T) {
 	asLeader(t, func(g *rig) {
 		g.n2.play(script{calls: replies{"Checksum": hasChecksum("sum")}}) // like release 0.6.0, it ignores Request.Marshaled
-		_, err := g.askChecksum(g.ctx(), raftnode.Peer(g.n2.Peer), wire.Request{})
+		_, err := g.verifier.askChecksum(g.ctx(), raftnode.Peer(g.n2.Peer), wire.Request{})
 		g.want("an ordinary checksum", err, nil)
-		_, err = g.askChecksum(g.ctx(), raftnode.Peer(g.n2.Peer), wire.Request{Marshaled: true})
+		_, err = g.verifier.askChecksum(g.ctx(), raftnode.Peer(g.n2.Peer), wire.Request{Marshaled: true})
 		if err == nil || !strings.Contains(err.Error(), "VerifyMarshaled") {
 			g.t.Errorf("got %v, want the member to be skipped", err)
 		}

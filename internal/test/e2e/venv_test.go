@@ -15,7 +15,8 @@ import (
 // PySpark's manual ships a virtual environment like this: --archives venv.tar.gz#env.
 func TestRealExecutorsRunThePythonOfAnArchiveWithARelativePath(t *testing.T) {
 	t.Parallel()
-	spark, app, dir := sparkfixture.Require(t), assert.Must(filepath.Abs("testdata/packedpython.py")), t.TempDir()
+	spark := sparkfixture.Require(t)
+	app, dir := assert.Must(filepath.Abs("testdata/packedpython.py")), t.TempDir()
 	pack := exec.CommandContext(t.Context(), "sh", "-c", `mkdir bin && printf '#!/bin/sh\nORIGIN=archive exec python3 "$@"\n' > bin/python && chmod +x bin/python && tar -czf venv.tar.gz bin`)
 	pack.Dir = dir
 	if out, err := pack.CombinedOutput(); err != nil {
