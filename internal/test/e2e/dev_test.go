@@ -1,7 +1,6 @@
 package e2e_test
 
 import (
-	"bufio"
 	"encoding/json"
 	"net"
 	"os"
@@ -15,48 +14,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
 )
-
-// startDev starts `ha-dispatcher dev`.
-func startDev(t *testing.T) (cmd *exec.Cmd, info devcluster.Info, dir string) {
-	t.Helper()
-	dir = shortDir(t)
-	cmd = exec.Command(binary(t), "dev", "--port", "0", "--webui-port", "0", "--data-dir", dir, "--resources", agentResources)
-	cmd.SysProcAttr = procs.EndWithParent(&syscall.SysProcAttr{}, syscall.SIGTERM)
-	cmd.Stderr = new(logbuffer.Buffer)
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		cmd.Process.Kill()
-		cmd.Wait()
-		if t.Failed() {
-			t.Logf("dev has written:\n%s", cmd.Stderr)
-		}
-	})
-	lines := bufio.NewScanner(out)
-	for lines.Scan() {
-		if lines.Text() != "ready" {
-			continue
-		}
-		raw, err := os.ReadFile(filepath.Join(dir, "dev.json"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := json.Unmarshal(raw, &info); err != nil {
-			t.Fatal(err)
-		}
-		return cmd, info, dir
-	}
-	t.Fatal("dev ended before it was ready")
-	return nil, info, ""
-}
 
 // However dev ends, no node, Mesos or driver is left running.
 func TestDevLeavesNothingRunning(t *testing.T) {

@@ -3,13 +3,16 @@
 // cut off, and used over HTTP and by the real spark-submit, with the embedded Mesos
 // and a real one. The package contains only tests.
 //
+// Files whose names begin with harness_ have what the tests share, and no tests of the program. Each other file has the tests
+// of one subject.
+//
 // Failures are tested on the configurations that users run: the defaults of `ha-dispatcher dev`, and the setup in
-// docs/installation.md with TLS, tokens and a port for spark-submit (install_test.go). Tests of a single feature
+// docs/installation.md with TLS, tokens and a port for spark-submit (harness_install_test.go). Tests of a single feature
 // may use other settings. Settings that make rare events more likely, such as frequent snapshots and small logs,
 // are used in internal/testcluster/simulation, which combines them with the same faults.
 //
 // The drivers are shell commands, or applications that get their executors from the nodes;
-// driver_test.go plays Spark for the latter. Each records its task, its process and the time in a
+// harness_spark_test.go plays Spark for the latter. Each records its task, its process and the time in a
 // journal file, when it starts and when it ends. The tests compare the
 // journal with what clients were told and what the nodes report: nothing acknowledged
 // may be missing, nothing may have run twice, and nothing refused may have run at

@@ -1,19 +1,31 @@
 package e2e_test
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
+	"reflect"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/scheduleoutcome"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/released"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 // procedure is one of the runbooks, for a healthy cluster of three nodes.
@@ -217,14 +229,436 @@ func (c *campaign) upgradeAndRollBack(ctx context.Context) error {
 	return errors.Join(writeProperties(c.cluster.dir, false), restartAll(c.program))
 }
 
-// writeProperties writes the properties file of a campaign's nodes.
-func writeProperties(dir string, held bool) error {
-	text := fmt.Sprintf("%s true\n%s 1s\n%s 1s\nspark.mesos.dispatcher.queue.%s 1\n",
-		sparkconf.AwaitMigration.Name, sparkconf.PreemptAfter.Name, sparkconf.PreemptGrace.Name, guaranteedQueue)
-	if held {
-		text += fmt.Sprintln(sparkconf.HoldCommandSet.Name, released.Last.CommandSet)
-	}
-	return os.WriteFile(propertiesIn(dir), []byte(text), 0o644)
+// This file has the rows of everythingStored whose fields no route shows exactly.
+
+// state returns the replicated state, from a new backup.
+func (c *campaign) state(t *testing.T) *fsm.View {
+	t.Helper()
+	c.must(t, "cluster snapshot save state.snap")
+	archive, err := os.ReadFile(filepath.Join(c.cluster.dir, "state.snap"))
+	assert.NoError(t, err)
+	var snapshot bytes.Buffer
+	_, err = raftstore.ReadArchive(bytes.NewReader(archive), &snapshot, "", "")
+	state := fsm.New()
+	assert.NoError(t, errors.Join(err, state.Restore(&snapshot)))
+	return state.View()
 }
 
-func propertiesIn(dir string) string { return dir + "/nodes.properties" }
+// awaitOutput runs a command of the program until it prints a text.
+func (c *campaign) awaitOutput(t *testing.T, command, want string) {
+	t.Helper()
+	eventually(t, command+" to print "+want, func() string {
+		if out := c.must(t, command); !strings.Contains(out, want) {
+			return fmt.Sprintf("it prints %q", out)
+		}
+		return ""
+	})
+}
+
+// costlyApp is the application of the long driver. Both keep running, because a busy cluster soon forgets what has ended.
+const costlyApp = "costly"
+
+// runCostlyExecutor runs one executor that fetches its driver's upload, and notes what it has cost.
+func (c *campaign) runCostlyExecutor(t *testing.T) {
+	app, closeDriver, err := application(costlyApp)
+	assert.NoError(t, err)
+	t.Cleanup(closeDriver)
+	app.SparkHome = c.spark
+	app.FailoverTimeoutMs = time.Hour.Milliseconds()
+	app.Properties["spark.mesos.driver.frameworkId"] = importedFramework + "-" + c.longDriver
+	_, _, err = c.api.RegisterApp(t.Context(), app, client.NewKey(), 10*time.Second)
+	assert.NoError(t, err)
+	c.awaitOutput(t, "apps executors "+costlyApp, "RUNNING")
+	c.must(t, "apps scale "+costlyApp+" 0")
+	list, err := c.api.AppExecutors(t.Context(), costlyApp)
+	assert.NoError(t, err)
+	for _, e := range list.Executors {
+		c.must(t, "apps kill "+costlyApp+" "+e.ID)
+	}
+	c.awaitOutput(t, "apps status --json "+costlyApp, `"live": 0`)
+	a, _ := c.state(t).App(costlyApp)
+	c.spent = a.Spent
+}
+
+func (c *campaign) checkCostlyExecutor(t *testing.T) {
+	v := c.state(t)
+	d, _ := v.Driver(c.longDriver)
+	if _, spent := v.Cost(d, time.Now().UnixMilli()); spent.CoreMs == 0 || !proto.Equal(spent, c.spent) {
+		t.Errorf("the executors of %s have cost %v, want %v, and more than nothing", d.ID, spent, c.spent)
+	}
+	if e, found := v.Executor(costlyApp, "0"); !found || !e.Uploads {
+		t.Errorf("got the executor %+v, want one that has fetched uploads", e)
+	}
+}
+
+const weeklyCron = "0 2 * 11 MON"
+
+// backfillWithAnotherRule runs one time of a paused schedule, and leaves it waiting to run again with a new expression.
+func (c *campaign) backfillWithAnotherRule(t *testing.T) {
+	const day = " --from 2019-11-11 --to 2019-11-11"
+	c.must(t, "schedule set report --cron '0 2 * 11 *' --timezone UTC -- "+small+" --command true")
+	c.must(t, "schedule pause report")
+	c.must(t, "schedule backfill report --ignore-pause"+day)
+	c.awaitOutput(t, "schedule times report --json"+day, `"succeeded"`)
+	c.must(t, "schedule update report --cron '"+weeklyCron+"'")
+	c.must(t, "schedule backfill report"+day)
+}
+
+// checkBackfill checks that the time keeps its new expression. Going back in time stops the backfill, and moves the
+// expression to the outcomes.
+func (c *campaign) checkBackfill(t *testing.T) {
+	ms := time.Date(2019, time.November, 11, 2, 0, 0, 0, time.UTC).UnixMilli()
+	s, _ := c.state(t).Schedule("report")
+	wentBack := s.RestoredFromMs != 0
+	surely := slices.ContainsFunc(c.restores, func(r restore) bool { return r.known })
+	if (surely && !wentBack) || (wentBack && len(c.restores) == 0) {
+		t.Errorf("the schedule was restored from the time %d, but the restores are %+v", s.RestoredFromMs, c.restores)
+	}
+	want := []fsm.BackfillRule{{Cron: weeklyCron, Timezone: "UTC", TimesMs: []int64{ms}}}
+	if wentBack {
+		want = nil
+		if rule := scheduleoutcome.Decode(s.Outcomes).Rule(ms); rule.Cron != weeklyCron {
+			t.Errorf("the stopped backfill has left the rule %+v, want %s", rule, weeklyCron)
+		}
+	}
+	if !reflect.DeepEqual(s.Backfill.Rules, want) {
+		t.Errorf("the backfill has the rules %+v, want %+v", s.Backfill.Rules, want)
+	}
+}
+
+// stored is one kind of thing that a cluster stores.
+type stored struct {
+	records string                          // the fields of a snapshot that hold it
+	create  func(c *campaign, t *testing.T) // nil if every cluster has it
+	check   func(c *campaign, t *testing.T) // that it is there, that it works, and that no work was repeated
+}
+
+var everythingStored = []stored{
+	{"imports", (*campaign).importADriver, (*campaign).checkImport},
+	{"framework policy node event", nil, (*campaign).checkCluster},
+	{"driver request", (*campaign).startLongDriver, (*campaign).checkLongDriver},
+	{"token", (*campaign).createToken, (*campaign).checkToken},
+	{"app executor", (*campaign).startSession, func(c *campaign, t *testing.T) { c.session.check(t) }},
+	{"schedule further_run", (*campaign).startTicking, (*campaign).checkTicks},
+	{"files", func(c *campaign, t *testing.T) { assert.NoError(t, c.upload(t.Context())) }, (*campaign).checkUploads},
+	{"quota claims", (*campaign).guarantee, (*campaign).checkGuarantee},
+	{"quota", (*campaign).guaranteeFirmly, (*campaign).checkFirmGuarantee},
+	{"files", (*campaign).uploadBundle, (*campaign).checkBundle},
+	{"app executor", (*campaign).runCostlyExecutor, (*campaign).checkCostlyExecutor},
+	{"schedule", (*campaign).backfillWithAnotherRule, (*campaign).checkBackfill},
+	{"memos", (*campaign).finishNamedRun, (*campaign).checkNamedRun},
+}
+
+// storedAfterTheUpgrade lists the fields that are newer than the last release, and so cannot be stored during a hold.
+var storedAfterTheUpgrade []stored
+
+func TestEveryKindOfRecordIsTakenThroughTheProcedures(t *testing.T) {
+	covered := []string{"actual"} // it only wraps another kind
+	for _, row := range slices.Concat(everythingStored, storedAfterTheUpgrade) {
+		covered = append(covered, strings.Fields(row.records)...)
+	}
+	for _, message := range []protoreflect.ProtoMessage{new(fsmpb.Header), new(fsmpb.Record)} {
+		fields := message.ProtoReflect().Descriptor().Fields()
+		for i := range fields.Len() {
+			f := fields.Get(i)
+			if isRecord := f.Message() != nil || f.IsList(); isRecord && !slices.Contains(covered, string(f.Name())) {
+				t.Errorf("%s has no row in everythingStored", f.FullName())
+			}
+		}
+	}
+}
+
+func (c *campaign) storeEverything(t *testing.T) {
+	t.Helper()
+	for _, row := range everythingStored {
+		if row.create != nil {
+			row.create(c, t)
+		}
+	}
+}
+
+func (c *campaign) checkEverything(t *testing.T) {
+	t.Helper()
+	for _, row := range everythingStored {
+		row.check(c, t)
+	}
+}
+
+// endEverything ends the work that storeEverything has started.
+func (c *campaign) endEverything(t *testing.T) {
+	t.Helper()
+	c.session.stop(t)
+	c.must(t, "apps stop "+costlyApp)
+	c.must(t, "schedule pause tick")
+	c.must(t, "schedule pause urgent")
+	c.must(t, "kill "+c.longDriver)
+}
+
+// must runs a command of the program until it succeeds, and returns its standard output.
+func (c *campaign) must(t *testing.T, command string) (out string) {
+	t.Helper()
+	eventually(t, command, func() string {
+		var err error
+		out, err = c.operator(t.Context(), "ha-dispatcher "+command+" 2>stderr || { cat stderr; false; }")
+		if err != nil {
+			return fmt.Sprint(err, ": ", out)
+		}
+		return ""
+	})
+	return strings.TrimSpace(out)
+}
+
+// lines returns what jobs have appended to a file.
+func (c *campaign) lines(name string) []string {
+	data, _ := os.ReadFile(filepath.Join(c.cluster.dir, name)) // missing until the first has run
+	return strings.Fields(string(data))
+}
+
+const (
+	importedFramework = "imported-framework"
+	importedDriver    = storedPrefix + "import"
+	small             = "--cores 0.1 --memory 32m"
+)
+
+func (c *campaign) importADriver(t *testing.T) {
+	job := api.ImportDriver{ID: importedDriver, State: "QUEUED", Digest: "digest", Submission: api.ImportSubmission{
+		SparkProperties: map[string]string{
+			"spark.app.name": importedDriver, "spark.mesos.dispatcher.command": "echo ran >> " + c.cluster.dir + "/imported",
+		},
+	}}
+	for _, r := range []api.ImportRequest{{Drivers: []api.ImportDriver{job}}, {Complete: true}} {
+		r.FrameworkID = importedFramework
+		_, err := c.api.Import(t.Context(), r)
+		assert.NoError(t, err)
+	}
+	c.heals(t)
+}
+
+func (c *campaign) checkImport(t *testing.T) {
+	record, err := c.api.ImportRecord(t.Context())
+	assert.NoError(t, err)
+	if ran := c.lines("imported"); len(record.Entries) != 1 || record.Entries[0].Digest != "digest" || len(ran) != 1 {
+		t.Errorf("the imported driver ran %d times, and the record of the import is %+v", len(ran), record)
+	}
+}
+
+func (c *campaign) checkCluster(t *testing.T) {
+	eventually(t, "the nodes to describe the cluster", func() string {
+		cluster, err := c.api.Cluster(t.Context())
+		if err != nil {
+			return err.Error()
+		}
+		unannounced := slices.ContainsFunc(cluster.Nodes, func(n api.ClusterNode) bool { return n.REST == "" })
+		if unannounced || cluster.Framework.ID != importedFramework || cluster.Framework.State != "SUBSCRIBED" {
+			return fmt.Sprintf("%+v", cluster)
+		}
+		return ""
+	})
+	if events := c.must(t, "cluster events"); events == "" {
+		t.Error("the journal is empty")
+	}
+}
+
+func (c *campaign) submitLongDriver(t *testing.T) (id string) {
+	return c.must(t, fmt.Sprintf("submit --name %slong --idempotency-key long %s --upload --files long.txt "+
+		"--command 'echo started >> %s/long; sleep 3600'", storedPrefix, small, c.cluster.dir))
+}
+
+func (c *campaign) startLongDriver(t *testing.T) {
+	assert.NoError(t, os.WriteFile(filepath.Join(c.cluster.dir, "long.txt"), []byte("for its executor"), 0o644))
+	c.longDriver = c.submitLongDriver(t)
+	c.awaitState(t, c.longDriver, "RUNNING")
+}
+
+func (c *campaign) checkLongDriver(t *testing.T) {
+	if id := c.submitLongDriver(t); id != c.longDriver {
+		t.Errorf("the repeated submission of %s has created %s", c.longDriver, id)
+	}
+	c.awaitState(t, c.longDriver, "RUNNING")
+	if starts := len(c.lines("long")); starts != 1 {
+		t.Errorf("%s has started %d times", c.longDriver, starts)
+	}
+}
+
+func (c *campaign) submitNamedRun(t *testing.T) (id string) {
+	return c.must(t, fmt.Sprintf("submit --name %srun --run-name once --keep-for 1s --wait %s --command 'echo ran >> %s/named'",
+		storedPrefix, small, c.cluster.dir))
+}
+
+func (c *campaign) finishNamedRun(t *testing.T) {
+	id := c.submitNamedRun(t)
+	eventually(t, "the deletion of "+id, func() string {
+		if d, err := c.api.Lookup(t.Context(), id); err != nil || !d.Forgotten {
+			return fmt.Sprint(d, err)
+		}
+		return ""
+	})
+}
+
+func (c *campaign) checkNamedRun(t *testing.T) {
+	c.submitNamedRun(t)
+	if runs := len(c.lines("named")); runs != 1 {
+		t.Errorf("the named run has run %d times", runs)
+	}
+}
+
+func (c *campaign) awaitState(t *testing.T, id, state string) {
+	t.Helper()
+	eventually(t, id+" to be "+state, func() string {
+		d, err := c.api.Get(t.Context(), id)
+		switch {
+		case err != nil:
+			return err.Error()
+		case d.State == state:
+			return ""
+		case d.FinishedAt != nil:
+			t.Fatalf("%s is %s, not %s: %s", id, d.State, state, d.Reason)
+		}
+		return fmt.Sprintf("%s %+v", d.State, d.Waiting)
+	})
+}
+
+func (c *campaign) createToken(t *testing.T) {
+	if c.cluster.ca != "" {
+		c.must(t, "token create ci --role read > ci.token")
+	}
+}
+
+func (c *campaign) checkToken(t *testing.T) {
+	if c.cluster.ca != "" {
+		c.must(t, "list --token-file ci.token")
+	}
+}
+
+func (c *campaign) startTicking(t *testing.T) {
+	script := "echo $HA_DISPATCHER_SCHEDULED_TIME >> " + c.cluster.dir + "/ticks\n"
+	assert.NoError(t, os.WriteFile(filepath.Join(c.cluster.dir, "tick.sh"), []byte(script), 0o644))
+	c.must(t, "schedule set tick --cron '@every 2s' --timezone UTC --overlap allow -- "+
+		"--upload --files tick.sh "+small+" --command 'sh tick.sh'")
+}
+
+// checkTicks compares the outcomes of a frequent schedule with what has run.
+func (c *campaign) checkTicks(t *testing.T) {
+	before := len(c.lines("ticks"))
+	eventually(t, "the schedule to go on", func() string {
+		if len(c.lines("ticks")) == before {
+			return c.must(t, "schedule status tick")
+		}
+		return ""
+	})
+	var times []api.TimeOutcome
+	assert.NoError(t, json.Unmarshal([]byte(c.must(t, "schedule times tick --json --from "+c.began.Format(time.RFC3339))), &times))
+	runs := map[string]int{}
+	for _, at := range c.lines("ticks") {
+		runs[at]++
+		if runs[at] > 1 {
+			t.Errorf("the time %s has run twice", at)
+		}
+	}
+	outcomes := map[string]int{}
+	for _, o := range times {
+		outcomes[o.Outcome]++
+		ran := runs[o.Time.UTC().Format(time.RFC3339)] > 0
+		missing := slices.Contains([]string{api.TimeFailed, api.TimeKilled, api.TimeSkipped, api.TimeMissed, api.TimePaused}, o.Outcome)
+		if ran && missing || !ran && o.Outcome == api.TimeSucceeded {
+			t.Errorf("the time %+v has run: %t", o, ran)
+		}
+	}
+	c.note("the outcomes of the schedule: %v", outcomes)
+}
+
+// upload stores a new file for a schedule that is never due.
+func (c *campaign) upload(ctx context.Context) error {
+	c.clientsBlocked.RLock()
+	defer c.clientsBlocked.RUnlock()
+	u := &submission{command: command{name: fmt.Sprint("upload-", c.history.now().Milliseconds())}, called: c.history.now()}
+	out, err := c.operator(ctx, fmt.Sprintf("echo %s > %[1]s; ha-dispatcher schedule set %[1]s --cron '0 0 29 2 *' -- "+
+		"--upload --files %[1]s %s --command 'cat %[1]s >> %[3]s/uploads'", u.name, small, c.cluster.dir))
+	if err != nil {
+		return fmt.Errorf("%s: %w: %s", u.name, err, out)
+	}
+	u.answered = c.history.now()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.uploads = append(c.uploads, u)
+	return nil
+}
+
+// checkUploads runs a job with each file, whether or not its upload was acknowledged.
+func (c *campaign) checkUploads(t *testing.T) {
+	list, err := c.api.Schedules(t.Context())
+	assert.NoError(t, err)
+	assert.NoError(t, os.WriteFile(filepath.Join(c.cluster.dir, "uploads"), nil, 0o666))
+	var names, runs []string
+	for _, s := range list.Schedules {
+		if strings.HasPrefix(s.Name, "upload-") {
+			run, err := c.api.RunScheduleNow(t.Context(), s.Name)
+			assert.NoError(t, err)
+			names, runs = append(names, s.Name), append(runs, run.DriverID)
+		}
+	}
+	for _, id := range runs {
+		c.awaitState(t, id, "FINISHED")
+	}
+	if read := slices.Sorted(slices.Values(c.lines("uploads"))); !slices.Equal(read, slices.Sorted(slices.Values(names))) {
+		t.Errorf("the jobs have read %v, want %v", read, names)
+	}
+	for _, u := range c.uploads {
+		if !slices.Contains(names, u.name) && !c.forgotten(u) {
+			t.Errorf("%s was acknowledged, but is lost", u.name)
+		}
+	}
+	c.note("%d uploaded files were read", len(names))
+}
+
+// guarantee starts a schedule whose runs need almost a whole agent, so that they preempt an executor of the session.
+func (c *campaign) guarantee(t *testing.T) {
+	c.must(t, "queue limit "+guaranteedQueue+" --guaranteed-cores 64")
+	c.must(t, fmt.Sprintf("schedule set urgent --cron '@every 10s' --timezone UTC -- --queue %s --cores 63.5 --memory 32m "+
+		"--command 'echo $HA_DISPATCHER_SCHEDULED_TIME >> %s/urgent'", guaranteedQueue, c.cluster.dir))
+}
+
+func (c *campaign) checkGuarantee(t *testing.T) {
+	if queues := c.must(t, "queue list --json"); !strings.Contains(queues, `"guaranteedCores": 64`) {
+		t.Errorf("the guarantee is lost: %s", queues)
+	}
+	before := len(c.lines("urgent"))
+	eventually(t, "a guaranteed job to get its room", func() string {
+		if len(c.lines("urgent")) == before {
+			return c.must(t, "queue list")
+		}
+		return ""
+	})
+	if ran := slices.Sorted(slices.Values(c.lines("urgent"))); len(slices.Compact(slices.Clone(ran))) < len(ran) {
+		t.Errorf("a guaranteed job has run twice: %v", ran)
+	}
+}
+
+func (c *campaign) guaranteeFirmly(t *testing.T) {
+	c.must(t, "queue limit reports --guaranteed-cores 0.25 --firm")
+}
+
+func (c *campaign) checkFirmGuarantee(t *testing.T) {
+	if queues := c.must(t, "queue list --json"); !strings.Contains(queues, `"firm": true`) {
+		t.Errorf("the firm guarantee is lost: %s", queues)
+	}
+}
+
+// uploadBundle gives a schedule so many files that its runs fetch them as one archive. They have the same content,
+// because each further one costs several syncs in every procedure.
+func (c *campaign) uploadBundle(t *testing.T) {
+	names := make([]string, 40)
+	for i := range names {
+		names[i] = fmt.Sprint("part-", i)
+		assert.NoError(t, os.WriteFile(filepath.Join(c.cluster.dir, names[i]), []byte("part"), 0o644))
+	}
+	c.must(t, fmt.Sprintf("schedule set bundle --cron '0 0 29 2 *' -- %s --upload --files %s "+
+		"--command 'for f in %s; do grep -qx part $f || exit 1; done'",
+		small, strings.Join(names, ","), strings.Join(names, " ")))
+}
+
+func (c *campaign) checkBundle(t *testing.T) {
+	run, err := c.api.RunScheduleNow(t.Context(), "bundle")
+	assert.NoError(t, err)
+	c.awaitState(t, run.DriverID, "FINISHED")
+}

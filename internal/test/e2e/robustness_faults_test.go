@@ -320,6 +320,3 @@ func (c *campaign) noteRestore(r restore) {
 	defer c.story.mu.Unlock()
 	c.restores = append(c.restores, r)
 }
-
-// exitUnavailable is the exit code of a command that definitely had no effect.
-const exitUnavailable = 3

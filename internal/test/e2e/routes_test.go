@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"maps"
 	"net/http"
@@ -18,16 +17,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle"
 )
-
-// audience is who may use a route. Each one includes those after it.
-type audience int
 
 const (
 	everyone   audience = iota
@@ -249,22 +245,6 @@ func TestRoutesRevealOnlyWhatTheTableSays(t *testing.T) {
 	}
 }
 
-// scene is a node whose drivers and executors have printed the markers.
-type scene struct {
-	ports     map[string]string
-	tokens    map[audience]string
-	drivers   []string // running, finished, killed, failed, queued and never started
-	executors []string // failed, killed and running
-	http      *http.Client
-	seen      sync.Map
-}
-
-// asAnn runs commands with the token of withTokens.
-func (c *cluster) asAnn(t *testing.T, commands string) string {
-	t.Helper()
-	return c.shell(t, "echo "+annsToken+" > token; export HA_DISPATCHER_TOKEN_FILE=token; "+commands, true)
-}
-
 func plantMarkers(t *testing.T, c *cluster) *scene {
 	t.Helper()
 	s := &scene{
@@ -454,33 +434,43 @@ func (s *scene) check(t *testing.T, route string) {
 	all.Wait()
 }
 
-// ask returns a response, or the beginning of an event stream.
-func (s *scene) ask(ctx context.Context, method, url, token string) (status int, body string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
-	defer cancel()
-	content := "{}"
-	switch {
-	case method == http.MethodGet:
-		content = ""
-	case strings.Contains(url, "/v1/cluster/"):
-		content = "{" // so that the cluster stays as it is
+const schemathesis = "schemathesis==4.32.5"
+
+// openAPITools are pinned, because another Hypothesis generates other requests from the same seed.
+var openAPITools = []string{schemathesis, "hypothesis==6.178.0", "jsonschema-rs==0.60.3", "openapi-spec-validator==0.9.0", "PyYAML==6.0.5"}
+
+// Standard tools read the API description, and a node responds to generated requests as described.
+func TestRealSchemathesisFindsNoViolationOfTheAPISpec(t *testing.T) {
+	t.Parallel()
+	python := fixture.Require(t, func() (string, error) { return pythonWith(t.Context(), "schemathesis", schemathesis, openAPITools) })
+	document, config := assert.Must(filepath.Abs("../../../docs/openapi.yaml")), assert.Must(filepath.Abs("testdata/schemathesis.toml"))
+	// No task fits on this agent, so no generated command runs, and no generated URL is fetched.
+	c := start(t, devcluster.Options{
+		Nodes: 1, Agents: 1, Resources: "cpus:0.001;mem:1", NodeArgs: withTokens(t), Conf: []string{"spark.mesos.maxDrivers=100000"},
+	})
+	c.ready(t)
+	driver := strings.Fields(c.asAnn(t, "ha-dispatcher submit --command true 2>/dev/null"))[0]
+	c.asAnn(t, "ha-dispatcher schedule set nightly --cron '0 2 1 1 *' -- --command true")
+	host(t, c, api.Application{ID: "app", Name: "app", DriverURL: "spark://CoarseGrainedScheduler@127.0.0.1:7000", SparkHome: c.dir})
+
+	run := func(tool string, args ...string) string {
+		t.Helper()
+		ctx, cancel := context.WithTimeout(t.Context(), 5*waitTimeout)
+		defer cancel()
+		cmd := fixture.Command(ctx, filepath.Join(filepath.Dir(python), tool), args...)
+		cmd.Dir = t.TempDir()
+		cmd.Env = append(os.Environ(), "TOKEN="+annsToken, "DRIVER="+driver, "PYTHONHASHSEED=0", "NO_PROXY=127.0.0.1", "NO_COLOR=1")
+		out, err := cmd.CombinedOutput()
+		if err != nil {
+			t.Fatalf("%s failed: %v\n%s", tool, err, out)
+		}
+		return string(out)
 	}
-	req := assert.Must(http.NewRequestWithContext(ctx, method, url, strings.NewReader(content)))
-	if token != "" {
-		req.Header.Set("Authorization", "Bearer "+token)
+	run("python", "-c", "import sys, yaml; yaml.safe_load(open(sys.argv[1], encoding='utf-8'))", document)
+	run("openapi-spec-validator", document)
+	out := run("schemathesis", "--config-file", config, "run", document, "--url", c.rest(0))
+	if !regexp.MustCompile(`\d{3,} generated`).MatchString(out) {
+		t.Error("too few requests were generated")
 	}
-	reply, err := s.http.Do(req)
-	if err != nil {
-		return 0, "", err
-	}
-	defer reply.Body.Close()
-	endless := strings.HasPrefix(reply.Header.Get("Content-Type"), "text/event-stream")
-	if endless {
-		defer time.AfterFunc(300*time.Millisecond, cancel).Stop()
-	}
-	raw, err := io.ReadAll(reply.Body)
-	if endless {
-		err = nil
-	}
-	return reply.StatusCode, string(raw), err
+	t.Log(out)
 }
