@@ -6,12 +6,13 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/clustertest"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
 func TestALogOfFewLargeEntriesIsCompactedOnceTheDiskWorks(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c := virtualCluster(t, storetest.Options{Nodes: 1, Tune: func(cfg *raftstore.Config) { cfg.SnapshotInterval = time.Second }})
+	clustertest.InVirtualTime(t, func(t *testing.T) {
+		c := clustertest.VirtualCluster(t, storetest.Options{Nodes: 1, Tune: func(cfg *raftstore.Config) { cfg.SnapshotInterval = time.Second }})
 		n := c.Leader()
 		n.Propose([]byte("large"))
 		n.Disk.Fail(syscall.ENOSPC)

@@ -7,8 +7,10 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/clustertest"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
@@ -17,33 +19,33 @@ const takeovers = "ha_dispatcher_raftstore_crash_takeovers_total"
 
 func TestOnlyTheEndOfAProcessIsAProofOfDeath(t *testing.T) {
 	for name, c := range map[string]struct {
-		event func(*testing.T, *cluster, *node)
+		event func(*testing.T, *clustertest.Cluster, *clustertest.Node)
 		death bool
 	}{
-		"broken connections": {func(t *testing.T, c *cluster, l *node) {
+		"broken connections": {func(t *testing.T, c *clustertest.Cluster, l *clustertest.Node) {
 			for range 20 {
 				for _, f := range c.Others(l) {
 					c.Network.Reset(f.Addr, l.Addr)
 				}
 				c.Nodes[0].Propose([]byte("x"))
 			}
-			connected(t, c)
+			clustertest.Connected(t, c)
 		}, false},
-		"silence": {func(t *testing.T, c *cluster, l *node) {
+		"silence": {func(t *testing.T, c *clustertest.Cluster, l *clustertest.Node) {
 			c.Network.Isolate(l.Addr)
 			c.NextLeader(l) // thanks to the timers
 			c.Network.Heal()
 			c.Same()
 		}, false},
-		"crash": {func(t *testing.T, c *cluster, l *node) { l.Crash(); c.Leader() }, true},
+		"crash": {func(t *testing.T, c *clustertest.Cluster, l *clustertest.Node) { l.Crash(); c.Leader() }, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			m := meters{}
-			cl := newCluster(t, storetest.Options{TCP: true, Tune: m.attach})
+			m := clustertest.Meters{}
+			cl := clustertest.NewCluster(t, storetest.Options{TCP: true, Tune: m.Attach})
 			l := cl.Leader()
-			connected(t, cl)
+			clustertest.Connected(t, cl)
 			c.event(t, cl, l)
-			if n := m.sum(t, takeovers); (n > 0) != c.death {
+			if n := m.Sum(t, takeovers); (n > 0) != c.death {
 				t.Errorf("the crash detectors started %v elections", n)
 			}
 		})
@@ -106,10 +108,10 @@ func (g *gatekeeper) Refused(addr string) int {
 }
 
 // guarded starts a cluster in which each node has a gatekeeper, by node id.
-func guarded(t *testing.T) (*cluster, map[string]*gatekeeper, meters) {
-	m, gates := meters{}, map[string]*gatekeeper{}
-	c := newCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
-		m.attach(cfg)
+func guarded(t *testing.T) (*clustertest.Cluster, map[string]*gatekeeper, clustertest.Meters) {
+	m, gates := clustertest.Meters{}, map[string]*gatekeeper{}
+	c := clustertest.NewCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
+		m.Attach(cfg)
 		gates[cfg.NodeID] = &gatekeeper{Transport: cfg.Transport, conns: map[net.Conn]string{}, refused: map[string]int{}}
 		cfg.Transport = gates[cfg.NodeID]
 	}})
@@ -118,21 +120,13 @@ func guarded(t *testing.T) (*cluster, map[string]*gatekeeper, meters) {
 
 // deaths checks how many times followers have taken a leader for dead. It waits
 // for running calls first, since a takeover counts as one.
-func deaths(t *testing.T, c *cluster, m meters, want float64) {
+func deaths(t *testing.T, c *clustertest.Cluster, m clustertest.Meters, want float64) {
 	t.Helper()
 	for _, n := range c.Running() {
 		c.Until(n.ID+" to be idle", func() bool { return n.Store().Calls() == 0 })
 	}
-	if n := m.sum(t, takeovers); n != want {
+	if n := m.Sum(t, takeovers); n != want {
 		t.Errorf("%v leaders were taken for dead, want %v", n, want)
-	}
-}
-
-// lead hands leadership to a node and waits until all others follow it.
-func lead(c *cluster, n *node) {
-	n.Lead()
-	for _, f := range c.Others(n) {
-		c.Until(f.ID+" to follow "+n.ID, func() bool { return f.Store().Status().LeaderID == n.ID })
 	}
 }
 
@@ -141,7 +135,7 @@ func lead(c *cluster, n *node) {
 func TestALeaderThatMovedStaysLeader(t *testing.T) {
 	c, gates, m := guarded(t)
 	leader := c.Leader()
-	connected(t, c)
+	clustertest.Connected(t, c)
 	moved, f := c.Others(leader)[0], c.Others(leader)[1]
 	c.Network.Isolate(f.Addr) // so that its log is shorter and only the other node can win
 	leader.Propose([]byte("x"))
@@ -162,7 +156,7 @@ func TestALeaderThatMovedStaysLeader(t *testing.T) {
 func TestALeaderThatCannotBeDialledStaysLeader(t *testing.T) {
 	c, gates, m := guarded(t)
 	leader := c.Leader()
-	connected(t, c)
+	clustertest.Connected(t, c)
 	f := c.Others(leader)[0]
 	gates[f.ID].Reject(leader.Addr)
 	c.Until("refused dials", func() bool { return gates[f.ID].Refused(leader.Addr) >= 5 })
@@ -174,16 +168,16 @@ func TestALeaderThatCannotBeDialledStaysLeader(t *testing.T) {
 func TestAFalseAlarmCostsOneElection(t *testing.T) {
 	c, gates, m := guarded(t)
 	leader := c.Leader()
-	connected(t, c)
+	clustertest.Connected(t, c)
 	f, third := c.Others(leader)[0], c.Others(leader)[1]
 	gates[f.ID].Reject(leader.Addr)
 	c.Until("a false proof", func() bool {
 		c.Network.Reset(leader.Addr, f.Addr)
-		return m.sum(t, takeovers) > 0
+		return m.Sum(t, takeovers) > 0
 	})
 	for range 2 {
 		third.Lead() // if f leads, it can't hand over to a node that it can't dial
-		lead(c, leader)
+		clustertest.Lead(c, leader)
 		seen := gates[f.ID].Refused(leader.Addr)
 		c.Until("refused dials", func() bool {
 			c.Network.Reset(leader.Addr, f.Addr)
@@ -198,17 +192,17 @@ func TestAFalseAlarmCostsOneElection(t *testing.T) {
 func TestALeaderThatLeadsAgainStaysLeader(t *testing.T) {
 	c, gates, m := guarded(t)
 	leader := c.Leader()
-	connected(t, c)
+	clustertest.Connected(t, c)
 	f, third := c.Others(leader)[0], c.Others(leader)[1]
 	held := make(chan struct{})
 	gates[f.ID].hold(held)
 	leader.Crash()
 	third.Lead() // f could not reach the old leader
 	leader.Start()
-	lead(c, leader)
-	before := m.sum(t, takeovers)
+	clustertest.Lead(c, leader)
+	before := m.Sum(t, takeovers)
 	close(held)
-	connected(t, c)
+	clustertest.Connected(t, c)
 	deaths(t, c, m, before)
 }
 
@@ -216,4 +210,32 @@ func (g *gatekeeper) hold(until chan struct{}) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.held = until
+}
+
+func TestTheSurvivorsElectALeaderIfOnlyTheDepartingNodeCouldGetAChange(t *testing.T) {
+	for name, change := range map[string]func(context.Context, *raftstore.Store, raftstore.Peer) error{
+		"a removal":  func(ctx context.Context, s *raftstore.Store, p raftstore.Peer) error { return s.Remove(ctx, p.ID) },
+		"a demotion": func(ctx context.Context, s *raftstore.Store, p raftstore.Peer) error { return s.Join(ctx, p, false) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			clustertest.InVirtualTime(t, func(t *testing.T) {
+				c := clustertest.VirtualCluster(t, storetest.Options{Nodes: 4})
+				c.Leader()
+				c.Nodes[0].Lead()
+				time.Sleep(3 * time.Second)
+				leader, store := c.Nodes[0], c.Nodes[0].Store()
+				departing := raftstore.Peer{ID: c.Nodes[3].ID, Addr: c.Nodes[3].Addr}
+				leader.Disk.Slow(20 * time.Millisecond)
+				go func() { _ = change(context.Background(), store, departing) }() // the leader dies meanwhile
+				for !store.IsChangingMembers() {
+					time.Sleep(time.Millisecond)
+				}
+				c.Network.Cut(leader.Addr, c.Nodes[1].Addr)
+				c.Network.Cut(leader.Addr, c.Nodes[2].Addr)
+				time.Sleep(50 * time.Millisecond)
+				leader.Crash()
+				clustertest.WantServed(t, c.Nodes[1], "x", 3*time.Second)
+			})
+		})
+	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/clustertest"
 )
 
 const ms = time.Millisecond
@@ -21,7 +22,7 @@ func (c conditions) String() string {
 }
 
 func TestAFailoverOnSlowDisksCostsOneTerm(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	clustertest.InVirtualTime(t, func(t *testing.T) {
 		failOver(newWorld(t, conditions{nodes: 3, profile: raftstore.LAN, sync: 50 * ms}, 1))
 	})
 }
@@ -42,7 +43,7 @@ func TestAFailoverCostsOneTermOnAnyDiskAndLink(t *testing.T) {
 			under := under
 			under.nodes = nodes
 			t.Run(under.String(), func(t *testing.T) {
-				inVirtualTime(t, func(t *testing.T) { failOver(newWorld(t, under, uint64(seed))) })
+				clustertest.InVirtualTime(t, func(t *testing.T) { failOver(newWorld(t, under, uint64(seed))) })
 			})
 		}
 	}
@@ -84,14 +85,14 @@ func failOver(w *world) {
 
 func TestTheCrashDetectorPassesOverACandidateThatCannotStand(t *testing.T) {
 	t.Parallel()
-	for name, fault := range map[string]func(w *world, first *node){
-		"it crashes too":   func(_ *world, first *node) { first.Crash() },
-		"it is cut off":    func(w *world, first *node) { w.Network.Isolate(first.Addr) },
-		"its disk hangs":   func(_ *world, first *node) { first.Disk.Hang() },
-		"its disk is full": func(_ *world, first *node) { first.Disk.Fail(syscall.ENOSPC) },
+	for name, fault := range map[string]func(w *world, first *clustertest.Node){
+		"it crashes too":   func(_ *world, first *clustertest.Node) { first.Crash() },
+		"it is cut off":    func(w *world, first *clustertest.Node) { w.Network.Isolate(first.Addr) },
+		"its disk hangs":   func(_ *world, first *clustertest.Node) { first.Disk.Hang() },
+		"its disk is full": func(_ *world, first *clustertest.Node) { first.Disk.Fail(syscall.ENOSPC) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T) {
+			clustertest.InVirtualTime(t, func(t *testing.T) {
 				w := newWorld(t, conditions{nodes: 5, profile: raftstore.LAN}, 1)
 				leader := w.settle()
 				first, rest := w.Others(leader)[0], w.Others(leader)[1:]
@@ -101,7 +102,7 @@ func TestTheCrashDetectorPassesOverACandidateThatCannotStand(t *testing.T) {
 					leader.Crash()
 				})
 				winner := w.NextLeader(leader)
-				if n := (meters{winner.ID: w.meters[winner.ID]}).sum(t, takeovers); n != 1 {
+				if n := (clustertest.Meters{winner.ID: w.meters[winner.ID]}).Sum(t, takeovers); n != 1 {
 					t.Errorf("the crash detector of %s started %v elections, want the one that it won", winner.ID, n)
 				}
 			})
@@ -110,7 +111,7 @@ func TestTheCrashDetectorPassesOverACandidateThatCannotStand(t *testing.T) {
 }
 
 func TestACrashAfterAFollowersRestartCostsOneTerm(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	clustertest.InVirtualTime(t, func(t *testing.T) {
 		w := newWorld(t, conditions{nodes: 3, profile: raftstore.LAN, sync: 10 * ms}, 1)
 		w.settle() // n1 has founded the cluster, and keeps its connections to the others
 		restarted, leader := w.Nodes[1], w.Nodes[2]
@@ -123,7 +124,7 @@ func TestACrashAfterAFollowersRestartCostsOneTerm(t *testing.T) {
 }
 
 func TestTheElectionTimeoutFollowsTheDisks(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	clustertest.InVirtualTime(t, func(t *testing.T) {
 		w := newWorld(t, conditions{nodes: 3, profile: raftstore.LAN}, 1)
 		leader := w.settle()
 		w.sync.Store(int64(200 * ms)) // no node notices that before the crash
@@ -147,7 +148,7 @@ func TestTheElectionTimeoutFollowsTheDisks(t *testing.T) {
 }
 
 func TestFailingElectionsAreReportedWithTheSyncTime(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	clustertest.InVirtualTime(t, func(t *testing.T) {
 		var log logbuffer.Buffer
 		w := newWorld(t, conditions{nodes: 3, profile: raftstore.LAN}, 1, func(cfg *raftstore.Config) {
 			cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))

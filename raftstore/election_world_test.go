@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/clustertest"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
@@ -25,9 +26,9 @@ type conditions struct {
 
 // world is a cluster in virtual time whose syncs and messages take time.
 type world struct {
-	*cluster
+	*clustertest.Cluster
 	t      *testing.T
-	meters meters
+	meters clustertest.Meters
 	sync   atomic.Int64
 	pause  time.Duration
 
@@ -36,10 +37,10 @@ type world struct {
 }
 
 func newWorld(t *testing.T, under conditions, seed uint64, tune ...func(*raftstore.Config)) *world {
-	w := &world{t: t, meters: meters{}, pause: under.pause, dice: rand.New(rand.NewPCG(seed, 0))}
+	w := &world{t: t, meters: clustertest.Meters{}, pause: under.pause, dice: rand.New(rand.NewPCG(seed, 0))}
 	w.sync.Store(int64(under.sync))
-	w.cluster = virtualCluster(t, storetest.Options{Nodes: under.nodes, Tune: func(cfg *raftstore.Config) {
-		w.meters.attach(cfg)
+	w.Cluster = clustertest.VirtualCluster(t, storetest.Options{Nodes: under.nodes, Tune: func(cfg *raftstore.Config) {
+		w.meters.Attach(cfg)
 		cfg.Profile = under.profile
 		cfg.Transport = distant{cfg.Transport, func() time.Duration { return w.vary(under.roundTrip / 2) }}
 		disk := cfg.Hooks.Disk
@@ -65,7 +66,7 @@ func (w *world) vary(d time.Duration) time.Duration {
 }
 
 // settle returns the leader once all nodes vote, have its log, and have been polled.
-func (w *world) settle() *node {
+func (w *world) settle() *clustertest.Node {
 	w.Leader()
 	w.Until("all nodes to vote", func() bool {
 		time.Sleep(50 * time.Millisecond)
@@ -76,7 +77,7 @@ func (w *world) settle() *node {
 }
 
 // term returns the highest term among some nodes.
-func term(nodes []*node) (highest uint64) {
+func term(nodes []*clustertest.Node) (highest uint64) {
 	for _, n := range nodes {
 		highest = max(highest, n.Store().Status().Term)
 	}
@@ -84,12 +85,12 @@ func term(nodes []*node) (highest uint64) {
 }
 
 // costs causes a fault, waits until the survivors commit a command, and checks how many terms that has taken.
-func (w *world) costs(most uint64, what string, survivors []*node, fault func()) {
+func (w *world) costs(most uint64, what string, survivors []*clustertest.Node, fault func()) {
 	w.t.Helper()
 	before, began := term(survivors), time.Now()
 	fault()
 	w.Until("a leader after "+what, func() bool {
-		return slices.ContainsFunc(survivors, func(n *node) bool { return n.Up() && n.Store().Status().Ready })
+		return slices.ContainsFunc(survivors, func(n *clustertest.Node) bool { return n.Up() && n.Store().Status().Ready })
 	})
 	survivors[0].Propose([]byte(what))
 	took := time.Since(began)
@@ -102,7 +103,7 @@ func (w *world) costs(most uint64, what string, survivors []*node, fault func())
 }
 
 // keepBusy sends commands to a node until it fails, so that the followers' logs differ when it does.
-func (w *world) keepBusy(n *node) {
+func (w *world) keepBusy(n *clustertest.Node) {
 	store := n.Store()
 	for range 4 {
 		go func() {

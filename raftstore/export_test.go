@@ -72,27 +72,6 @@ func (s *Store) SendSnapshot(to Peer) (accepted bool, err error) {
 	return r.Success, err
 }
 
-// AppendOffline adds n entries to a stopped node's log, as if it had written them without a majority.
-func AppendOffline(dir, command string, n int) error {
-	info, err := Inspect(dir, "")
-	if err != nil {
-		return err
-	}
-	o, err := openOffline(dir, "", nil)
-	if err != nil {
-		return err
-	}
-	defer o.Close()
-	if err := o.MakeWritable(0); err != nil {
-		return err
-	}
-	entries := make([]*raft.Log, n)
-	for i := range entries {
-		entries[i] = &raft.Log{Index: info.LastIndex + 1 + uint64(i), Term: info.LastTerm, Data: []byte(command)}
-	}
-	return o.Files.Log.StoreLogs(entries)
-}
-
 // HeartbeatTimeout returns raft's current setting.
 func (s *Store) HeartbeatTimeout() time.Duration {
 	return s.node.Raft.ReloadableConfig().HeartbeatTimeout

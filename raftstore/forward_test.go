@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/clustertest"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -17,7 +18,7 @@ import (
 // Calls a follower the way a follower calls its leader: it must refuse and name
 // the leader.
 func TestForwardedCommandIsNotForwardedAgain(t *testing.T) {
-	c := newCluster(t, storetest.Options{TCP: true})
+	c := clustertest.NewCluster(t, storetest.Options{TCP: true})
 	f := c.Others(c.Leader())[0]
 	for _, method := range []string{"Propose", "ReadIndex", "Join", "Remove", "Transfer", "Ask"} {
 		r := callRPC(t, f.Store().Address(), "Store."+method, wire.Request{Data: []byte("x"), PeerID: "n9", PeerAddr: "h:1"})
@@ -32,14 +33,14 @@ func TestForwardedCommandIsNotForwardedAgain(t *testing.T) {
 	if r.Code != 6 {
 		t.Errorf("too large a command: code %d %s", r.Code, r.Detail)
 	}
-	if n := len(c.Nodes[0].Inside().all()); n != 0 {
+	if n := len(c.Nodes[0].Inside().All()); n != 0 {
 		t.Errorf("%d commands were executed", n)
 	}
 }
 
 func TestCommandsAreRefusedWithoutAMajority(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c := virtualCluster(t, storetest.Options{})
+	clustertest.InVirtualTime(t, func(t *testing.T) {
+		c := clustertest.VirtualCluster(t, storetest.Options{})
 		l := c.Leader()
 		fs := c.Others(l)
 		l.Crash()
@@ -53,7 +54,7 @@ func TestCommandsAreRefusedWithoutAMajority(t *testing.T) {
 
 // begun starts a call on one node that doesn't end by itself, and returns once
 // the leader is working on it.
-func begun(c *cluster, leader *node, call func(ctx context.Context) error) (cancel func(), ended <-chan error) {
+func begun(c *clustertest.Cluster, leader *clustertest.Node, call func(ctx context.Context) error) (cancel func(), ended <-chan error) {
 	ctx, cancel := context.WithCancel(c.Ctx())
 	out := make(chan error, 1)
 	go func() { out <- call(ctx) }()
@@ -63,8 +64,8 @@ func begun(c *cluster, leader *node, call func(ctx context.Context) error) (canc
 
 // A caller gives up without a deadline that the leader could know about.
 func TestAForwardedCallEndsWithItsContext(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c := virtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) { cfg.DiskDeadline = time.Hour }})
+	clustertest.InVirtualTime(t, func(t *testing.T) {
+		c := clustertest.VirtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) { cfg.DiskDeadline = time.Hour }})
 		l := c.Leader()
 		f := c.Others(l)[0]
 		c.Applied()
@@ -76,7 +77,7 @@ func TestAForwardedCallEndsWithItsContext(t *testing.T) {
 			if err := <-ended; !errors.Is(err, context.Canceled) || !errors.Is(err, raftstore.ErrOutcomeUnknown) {
 				t.Errorf("%s returned %v, want context.Canceled and ErrOutcomeUnknown", what, err)
 			}
-			for _, n := range []*node{l, f} {
+			for _, n := range []*clustertest.Node{l, f} {
 				c.Until(n.ID+" to have forgotten the "+what, func() bool { return n.Store().Calls() == 0 })
 			}
 		}
@@ -130,7 +131,7 @@ func (c *deafConn) Close() error { return errors.Join(c.hole.Close(), c.Conn.Clo
 // the next call uses a new connection.
 func TestACallToAnUnresponsiveLeaderEndsWithItsContext(t *testing.T) {
 	ears := map[string]*deaf{}
-	c := newCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
+	c := clustertest.NewCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
 		ears[cfg.NodeID] = &deaf{Transport: cfg.Transport}
 		cfg.Transport = ears[cfg.NodeID]
 	}})
@@ -159,7 +160,7 @@ func TestACallToAnUnresponsiveLeaderEndsWithItsContext(t *testing.T) {
 
 // In virtual time, no call would give up.
 func TestAForwardedCommandMayBeReusedAfterTheCallHasGivenUp(t *testing.T) {
-	c := newCluster(t, storetest.Options{})
+	c := clustertest.NewCluster(t, storetest.Options{})
 	leader := c.Leader()
 	follower := c.Others(leader)[0]
 	follower.Propose([]byte("good"))
@@ -171,7 +172,7 @@ func TestAForwardedCommandMayBeReusedAfterTheCallHasGivenUp(t *testing.T) {
 		cancel()
 	}
 	follower.Propose([]byte("good"))
-	if bytes.Contains(leader.Inside().bytes(), []byte("evil")) {
+	if bytes.Contains(leader.Inside().Bytes(), []byte("evil")) {
 		t.Error("the leader applied a command that nobody proposed")
 	}
 }

@@ -11,16 +11,17 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/clustertest"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
 // withTexts runs a test on a cluster at rest. do gives up after three seconds.
 func withTexts(t *testing.T, nodes int, test func(t *testing.T, c *textCluster, do func(string) error)) {
-	inVirtualTime(t, func(t *testing.T) {
+	clustertest.InVirtualTime(t, func(t *testing.T) {
 		c := storetest.Replicate(t, func(sum *int, text string) (int, error) {
 			*sum += len(text)
 			return *sum, nil
-		}, lan(storetest.Options{Nodes: nodes}))
+		}, clustertest.LAN(storetest.Options{Nodes: nodes}))
 		caller := c.Others(c.Leader())[0].Inside()
 		time.Sleep(time.Second)
 		synctest.Wait()

@@ -6,13 +6,14 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/clustertest"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
 // The leader's longer setting spaces out its heartbeats. On a follower, it would slow down the next failover.
 func TestOnlyTheLeaderHasALongerHeartbeatTimeout(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c := virtualCluster(t, storetest.Options{})
+	clustertest.InVirtualTime(t, func(t *testing.T) {
+		c := clustertest.VirtualCluster(t, storetest.Options{})
 		for range 2 {
 			c.Until("the followers to have the profile's timeout, and the leader a longer one", func() bool {
 				leader := c.Leader()
@@ -29,8 +30,9 @@ func TestOnlyTheLeaderHasALongerHeartbeatTimeout(t *testing.T) {
 }
 
 func TestAnIdleLeaderKeepsALeaseThatIsShorterThanItsHeartbeatInterval(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c := virtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) { cfg.Profile.Lease = cfg.Profile.Heartbeat / 10 }})
+	clustertest.InVirtualTime(t, func(t *testing.T) {
+		c := clustertest.VirtualCluster(t,
+			storetest.Options{Tune: func(cfg *raftstore.Config) { cfg.Profile.Lease = cfg.Profile.Heartbeat / 10 }})
 		leader := c.Leader().Store()
 		term := leader.Status().Term
 		time.Sleep(5 * time.Second)
@@ -41,8 +43,8 @@ func TestAnIdleLeaderKeepsALeaseThatIsShorterThanItsHeartbeatInterval(t *testing
 }
 
 func TestAnIdleLeaderSendsNoHeartbeatsAfterSteppingDown(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c := virtualCluster(t, storetest.Options{Nodes: 4})
+	clustertest.InVirtualTime(t, func(t *testing.T) {
+		c := clustertest.VirtualCluster(t, storetest.Options{Nodes: 4})
 		leader := c.Leader()
 		others := c.Others(leader)
 		time.Sleep(3 * time.Second)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/clustertest"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
@@ -17,7 +18,7 @@ func eachLogStore(t *testing.T, test func(t *testing.T, tune func(*raftstore.Con
 	t.Parallel()
 	for _, kind := range []raftstore.LogStore{raftstore.WAL, raftstore.Bolt} {
 		t.Run(string(kind), func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T) {
+			clustertest.InVirtualTime(t, func(t *testing.T) {
 				test(t, func(cfg *raftstore.Config) {
 					cfg.LogStore = kind
 					cfg.SnapshotThreshold, cfg.TrailingLogs = 1<<20, 1
@@ -28,7 +29,7 @@ func eachLogStore(t *testing.T, test func(t *testing.T, tune func(*raftstore.Con
 }
 
 // compactAfter proposes some commands and has the nodes take a snapshot.
-func compactAfter(t *testing.T, c *cluster, leader *node, nodes ...*node) {
+func compactAfter(t *testing.T, c *clustertest.Cluster, leader *clustertest.Node, nodes ...*clustertest.Node) {
 	t.Helper()
 	for range 5 {
 		leader.Propose([]byte("compacted"))
@@ -41,12 +42,12 @@ func compactAfter(t *testing.T, c *cluster, leader *node, nodes ...*node) {
 }
 
 // follows checks that a node gets a new command, and has installed this many snapshots.
-func follows(t *testing.T, c *cluster, n *node, restores uint64) {
+func follows(t *testing.T, c *clustertest.Cluster, n *clustertest.Node, restores uint64) {
 	t.Helper()
 	leader := c.Leader()
 	leader.Propose([]byte("last"))
 	c.Applied()
-	if got, want := n.Inside().all(), leader.Inside().all(); !slices.EqualFunc(got, want, slices.Equal) {
+	if got, want := n.Inside().All(), leader.Inside().All(); !slices.EqualFunc(got, want, slices.Equal) {
 		t.Errorf("%s has %q, the leader %q", n.ID, got, want)
 	}
 	if got := n.Store().Status().Restores; got != restores {
@@ -58,7 +59,7 @@ func follows(t *testing.T, c *cluster, n *node, restores uint64) {
 func TestAFollowerCatchesUpIfItsFirstAcknowledgementAfterASnapshotIsLost(t *testing.T) {
 	eachLogStore(t, func(t *testing.T, tune func(*raftstore.Config)) {
 		var stored atomic.Pointer[func(id string)]
-		c := virtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
+		c := clustertest.VirtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
 			tune(cfg)
 			cfg.Hooks.Disk = func(op raftstore.DiskOp, write func() error) error {
 				err := write()
@@ -87,7 +88,7 @@ func TestAFollowerCatchesUpIfItsFirstAcknowledgementAfterASnapshotIsLost(t *test
 
 func TestASnapshotThatAFollowerDoesNotNeedChangesNothing(t *testing.T) {
 	eachLogStore(t, func(t *testing.T, tune func(*raftstore.Config)) {
-		c := virtualCluster(t, storetest.Options{Tune: tune})
+		c := clustertest.VirtualCluster(t, storetest.Options{Tune: tune})
 		leader := c.Leader()
 		f := c.Others(leader)[0]
 		c.Applied()
@@ -114,7 +115,7 @@ func TestASnapshotReplacesALongerLog(t *testing.T) {
 	for name, crash := range map[string]bool{"running": false, "crashed after it": true} {
 		t.Run(name, func(t *testing.T) {
 			eachLogStore(t, func(t *testing.T, tune func(*raftstore.Config)) {
-				c := virtualCluster(t, storetest.Options{Tune: tune})
+				c := clustertest.VirtualCluster(t, storetest.Options{Tune: tune})
 				old := c.Leader()
 				c.Applied()
 				c.Network.Isolate(old.Addr)

@@ -6,12 +6,13 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/clustertest"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
 // held counts what this process holds: the nodes' connections, goroutines and
 // open files.
-func held(c *cluster) (h [3]int) {
+func held(c *clustertest.Cluster) (h [3]int) {
 	for _, n := range c.Running() {
 		h[0] += n.Store().Conns()
 	}
@@ -25,7 +26,7 @@ func held(c *cluster) (h [3]int) {
 func TestReconnectsLeaveNothingBehind(t *testing.T) {
 	slow.Require(t)
 	const rounds, slack = 40, 30 // raft keeps up to three idle connections to each node
-	c := storetest.New(t, func() *list { return &list{} }, steady(storetest.Options{TCP: true}))
+	c := storetest.New(t, func() *clustertest.List { return &clustertest.List{} }, clustertest.Steady(storetest.Options{TCP: true}))
 	round := func() {
 		c.Nodes[2].Crash() // always the same node, because the others keep what they leak
 		c.Nodes[2].Start()
@@ -33,7 +34,7 @@ func TestReconnectsLeaveNothingBehind(t *testing.T) {
 		for _, n := range c.Nodes {
 			n.Propose([]byte("x"))
 		}
-		connected(t, c)
+		clustertest.Connected(t, c)
 	}
 	for range 3 {
 		round()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/clustertest"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
@@ -18,7 +19,7 @@ type answer struct {
 }
 
 // behind proposes commands that wait behind an entry in flight.
-func behind(t *testing.T, c *cluster, l *node, ctx context.Context, cmds ...string) <-chan answer {
+func behind(t *testing.T, c *clustertest.Cluster, l *clustertest.Node, ctx context.Context, cmds ...string) <-chan answer {
 	t.Helper()
 	answers := make(chan answer, len(cmds))
 	waiting := l.Store().Waiting()
@@ -33,10 +34,10 @@ func behind(t *testing.T, c *cluster, l *node, ctx context.Context, cmds ...stri
 }
 
 func TestCommandsThatWaitShareAnEntry(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	clustertest.InVirtualTime(t, func(t *testing.T) {
 		var mu sync.Mutex
 		index := make(map[string]uint64)
-		c := virtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
+		c := clustertest.VirtualCluster(t, storetest.Options{Tune: func(cfg *raftstore.Config) {
 			cfg.DiskDeadline = time.Minute
 			cfg.Hooks.BeforeApply = func(e raftstore.Entry) {
 				mu.Lock()
@@ -45,7 +46,7 @@ func TestCommandsThatWaitShareAnEntry(t *testing.T) {
 			}
 		}})
 		l := c.Leader()
-		connected(t, c)
+		clustertest.Connected(t, c)
 		l.Disk.Hang()
 		first := make(chan answer, 1)
 		go func() {
@@ -76,7 +77,7 @@ func TestCommandsThatWaitShareAnEntry(t *testing.T) {
 				t.Fatalf("%+v, of %v", a, given)
 			}
 			given[a.result] = true
-			if at := string(l.Inside().all()[number(t, a.result)-1]); at != a.cmd {
+			if at := string(l.Inside().All()[number(t, a.result)-1]); at != a.cmd {
 				t.Errorf("%q got the answer to %q", a.cmd, at)
 			}
 		}
@@ -105,7 +106,7 @@ func number(t *testing.T, text string) (n int) {
 // The next entry is handed to raft while the callers of its commands may already be
 // giving up.
 func TestCrashAnswersWaitingCommands(t *testing.T) {
-	c := newCluster(t, storetest.Options{Nodes: 1})
+	c := clustertest.NewCluster(t, storetest.Options{Nodes: 1})
 	l := c.Leader()
 	for range 30 {
 		store := l.Store()

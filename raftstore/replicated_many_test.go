@@ -14,21 +14,18 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/clustertest"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
 // journal has the numbers of the executed commands, in order.
 type journal struct{ Numbers []int }
 
-type line struct {
-	Number int
-	Text   string `json:",omitempty"`
-}
-
 var errNegative = errors.New("negative")
 
 // write returns the position of a line.
-func (j *journal) write(l line) (int, error) {
+func (j *journal) write(l clustertest.Line) (int, error) {
 	if l.Number < 0 {
 		return 0, errNegative
 	}
@@ -36,10 +33,10 @@ func (j *journal) write(l line) (int, error) {
 	return len(j.Numbers) - 1, nil
 }
 
-type journalNode = raftstore.Replicated[journal, line, int]
+type journalNode = raftstore.Replicated[journal, clustertest.Line, int]
 
-func numberedLines(n int) []line {
-	lines := make([]line, n)
+func numberedLines(n int) []clustertest.Line {
+	lines := make([]clustertest.Line, n)
 	for i := range lines {
 		lines[i].Number = i
 	}
@@ -105,7 +102,7 @@ func TestDoAllKeepsItsOrderThroughAFailover(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T) {
+			clustertest.InVirtualTime(t, func(t *testing.T) {
 				c := pacedJournal(t)
 				leader := c.Leader()
 				sender, inject := fault(c, leader)
@@ -134,8 +131,8 @@ func TestDoAllKeepsItsOrderThroughAFailover(t *testing.T) {
 }
 
 func TestEachCommandOfDoAllFailsAlone(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c, _ := unchecked(t, (*journal).write, 3, func(cfg *raftstore.Config) {
+	clustertest.InVirtualTime(t, func(t *testing.T) {
+		c, _ := clustertest.Unchecked(t, (*journal).write, 3, func(cfg *raftstore.Config) {
 			if cfg.NodeID == "n1" {
 				cfg.MaxCommandBytes = 1000
 			}
@@ -143,7 +140,7 @@ func TestEachCommandOfDoAllFailsAlone(t *testing.T) {
 		c.Nodes[0].Lead()
 		c.Applied()
 		node := c.Nodes[1].Inside()
-		outcomes, err := node.DoAll(t.Context(), []line{
+		outcomes, err := node.DoAll(t.Context(), []clustertest.Line{
 			{Number: 0}, {Number: -1}, {Text: "\xff"}, {Number: 1}, {Text: strings.Repeat("x", 2<<20)},
 			{Number: 2}, {Text: strings.Repeat("too long for the leader", 100)}, {Number: 3},
 		})
@@ -163,7 +160,7 @@ func TestEachCommandOfDoAllFailsAlone(t *testing.T) {
 }
 
 func TestDoAllSaysWhichCommandsWereInFlightWhenItsContextEnded(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	clustertest.InVirtualTime(t, func(t *testing.T) {
 		c := pacedJournal(t)
 		leader := c.Leader()
 		before := leader.Store().AppliedIndex()
@@ -192,9 +189,9 @@ func TestDoAllSaysWhichCommandsWereInFlightWhenItsContextEnded(t *testing.T) {
 }
 
 func TestDoAllSendsFewerCommandsAtOnceIfTheirResultsAreLarge(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	clustertest.InVirtualTime(t, func(t *testing.T) {
 		large := strings.Repeat("x", 64<<10)
-		c, _ := unchecked(t, func(*journal, line) (string, error) { return large, nil }, 1, nil)
+		c, _ := clustertest.Unchecked(t, func(*journal, clustertest.Line) (string, error) { return large, nil }, 1, nil)
 		node := c.Leader().Inside()
 		c.Applied()
 		before := node.AppliedIndex()
@@ -207,7 +204,7 @@ func TestDoAllSendsFewerCommandsAtOnceIfTheirResultsAreLarge(t *testing.T) {
 }
 
 func TestCallersOnAFollowerGetTheirOwnResultsThroughAFailover(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	clustertest.InVirtualTime(t, func(t *testing.T) {
 		const callers, each = 100, 5
 		c := pacedJournal(t)
 		leader := c.Leader()
@@ -218,7 +215,7 @@ func TestCallersOnAFollowerGetTheirOwnResultsThroughAFailover(t *testing.T) {
 		for caller := range callers {
 			running.Go(func() {
 				for n := caller * each; n < (caller+1)*each; n++ {
-					position, err := node.Do(t.Context(), line{Number: n})
+					position, err := node.Do(t.Context(), clustertest.Line{Number: n})
 					if err != nil {
 						t.Error(err)
 					}
@@ -246,14 +243,14 @@ func TestCallersOnAFollowerGetTheirOwnResultsThroughAFailover(t *testing.T) {
 }
 
 func TestCallersBeyondTheLimitWaitAndAreNotExecuted(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	clustertest.InVirtualTime(t, func(t *testing.T) {
 		const callers, fitting = 80, 64
 		c := journalCluster(t, 1)
 		leader := c.Leader()
-		do(t, leader.Inside(), line{}) // until its types are in the log, a node sends only a few commands at once
+		clustertest.Do(t, leader.Inside(), clustertest.Line{}) // until its types are in the log, a node sends only a few commands at once
 		c.Applied()
 		leader.Disk.Hang()
-		large := line{Text: strings.Repeat("x", 1<<20-5000)}
+		large := clustertest.Line{Text: strings.Repeat("x", 1<<20-5000)}
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		var unknown atomic.Int32
@@ -284,7 +281,7 @@ func TestCallersBeyondTheLimitWaitAndAreNotExecuted(t *testing.T) {
 }
 
 func TestAFollowerDoesNotSendFarMoreThanItHasApplied(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	clustertest.InVirtualTime(t, func(t *testing.T) {
 		const commands, window = 40_000, 16_384
 		var slowNode atomic.Value
 		var applied atomic.Int64
@@ -311,7 +308,7 @@ func TestAFollowerDoesNotSendFarMoreThanItHasApplied(t *testing.T) {
 }
 
 func TestAFollowerThatAppliesNothingStillSends(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	clustertest.InVirtualTime(t, func(t *testing.T) {
 		const commands = 40_000
 		c := journalCluster(t, 3)
 		leader := c.Leader()
@@ -326,7 +323,7 @@ func TestAFollowerThatAppliesNothingStillSends(t *testing.T) {
 }
 
 func TestARefusalDoesNotHideThatDoAllHasStopped(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
+	clustertest.InVirtualTime(t, func(t *testing.T) {
 		lines := numberedLines(10_000)
 		lines[0].Number = -1
 		node := pacedJournal(t).Leader().Inside()
@@ -361,7 +358,7 @@ func TestACommandAllocatesLittleHoweverManyCallersThereAre(t *testing.T) {
 			for range load.callers {
 				running.Go(func() {
 					for range commands / load.callers {
-						if _, err := node.Do(t.Context(), line{Number: 1}); err != nil {
+						if _, err := node.Do(t.Context(), clustertest.Line{Number: 1}); err != nil {
 							t.Error(err)
 						}
 					}
@@ -372,6 +369,43 @@ func TestACommandAllocatesLittleHoweverManyCallersThereAre(t *testing.T) {
 			runtime.ReadMemStats(&after)
 			if n := (after.Mallocs - before.Mallocs) / commands; n > limit {
 				t.Errorf("with %d callers on %s, a command takes %d allocations, want at most %d", load.callers, load.node.ID, n, limit)
+			}
+		}
+	})
+}
+
+// slowSums starts a cluster without hooks, whose syncs take 10 ms.
+func slowSums(t *testing.T) *storetest.Cluster[*raftstore.Replicated[int, int, int]] {
+	c := storetest.Replicate(t, clustertest.AddToSum, clustertest.LAN(storetest.Options{Tune: func(cfg *raftstore.Config) {
+		cfg.Hooks.AfterApply, cfg.Hooks.Inspect = nil, nil
+	}}))
+	c.Applied()
+	for _, n := range c.Nodes {
+		n.Disk.Slow(10 * time.Millisecond)
+	}
+	return c
+}
+
+func TestTheCommandsOfForwardedBatchesCountTowardsTheLimitOfAnEntry(t *testing.T) {
+	clustertest.InVirtualTime(t, func(t *testing.T) {
+		const calls, perCall = 70, raftstore.FirstChunk
+		c := slowSums(t)
+		node := c.Others(c.Leader())[0].Inside()
+		start := node.AppliedIndex()
+		var callers sync.WaitGroup
+		for range calls {
+			callers.Go(func() { node.DoAll(c.Ctx(), make([]int, perCall)) })
+		}
+		callers.Wait()
+		left := calls * perCall
+		for change, err := range node.Watch(c.Ctx(), start) {
+			assert.NoError(t, err)
+			if len(change.Commands) > 2*proposal.MaxCommands {
+				t.Errorf("an entry has %d commands", len(change.Commands))
+			}
+			left -= len(change.Commands)
+			if left == 0 {
+				break
 			}
 		}
 	})

@@ -11,14 +11,15 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/clustertest"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
 func withoutHooks(cfg *raftstore.Config) { cfg.Hooks.AfterApply, cfg.Hooks.Inspect = nil, nil }
 
 func TestACommandWhoseAnswerWasLostAndForgottenIsNotExecutedAgain(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c := storetest.Replicate(t, addV1, lan(storetest.Options{Tune: withoutHooks}))
+	clustertest.InVirtualTime(t, func(t *testing.T) {
+		c := storetest.Replicate(t, clustertest.AddV1, clustertest.LAN(storetest.Options{Tune: withoutHooks}))
 		leader := c.Leader()
 		caller := c.Others(leader)[0]
 		_, err := caller.Inside().Do(c.Ctx(), 0)
@@ -48,8 +49,8 @@ func TestACommandWhoseAnswerWasLostAndForgottenIsNotExecutedAgain(t *testing.T) 
 }
 
 func TestResultsThatWereDeliveredDoNotStayInTheState(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c := storetest.Replicate(t, addV1, lan(storetest.Options{Nodes: 1, Tune: withoutHooks}))
+	clustertest.InVirtualTime(t, func(t *testing.T) {
+		c := storetest.Replicate(t, clustertest.AddV1, clustertest.LAN(storetest.Options{Nodes: 1, Tune: withoutHooks}))
 		n := c.Leader().Inside()
 		for _, count := range []int{20_000, 1} { // more than may be in flight at once
 			_, err := n.DoAll(c.Ctx(), make([]int64, count))
@@ -69,8 +70,8 @@ func TestALargeCommandDoesNotFailItsNeighbors(t *testing.T) {
 		want        error
 	}{{4000, 5000, raftstore.ErrTooLarge}, {1 << 20, 1<<20 - 1000, nil}} {
 		t.Run(strconv.Itoa(c.limit), func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T) {
-				nodes := storetest.Replicate(t, (*journal).write, lan(storetest.Options{Tune: func(cfg *raftstore.Config) {
+			clustertest.InVirtualTime(t, func(t *testing.T) {
+				nodes := storetest.Replicate(t, (*journal).write, clustertest.LAN(storetest.Options{Tune: func(cfg *raftstore.Config) {
 					cfg.MaxCommandBytes = c.limit
 				}}))
 				lines := numberedLines(3)

@@ -38,7 +38,7 @@ var doors = []struct {
 	{zookeeper, []string{"internal/program/zookeeper/zkconn"}, "zkconn bounds the waits of the library and ends its goroutines"},
 	{"testing", []string{
 		"internal/testcluster", "internal/test/diskfault", "internal/test/metricsdoc", "internal/test/slow", "internal/test/sim",
-		"cmd/ha-dispatcher/internal/cli/clitest", "raftstore/storetest",
+		"cmd/ha-dispatcher/internal/cli/clitest", "raftstore/storetest", "raftstore/internal/clustertest",
 	}, "only tests should link it"},
 }
 

@@ -50,6 +50,7 @@ var layers = map[string]layer{
 	"raftstore/operator": programs,
 
 	"cmd/ha-dispatcher/internal/cli/clitest": tests,
+	"raftstore/internal/clustertest":         tests,
 
 	"backend/backendtest":      tests,
 	"dispatcher/node/nodetest": tests,
@@ -85,6 +86,7 @@ var narrower = map[string][]string{
 
 	"mesosutil/mesostest":             {"raftstore", "mesosutil", "internal/program/dev/localmesos", "internal/test/sim"},
 	"raftstore/storetest":             {"raftstore", "internal/test/sim"},
+	"raftstore/internal/clustertest":  {"raftstore", "internal/test"},
 	"backend/backendtest":             {"fsm", "raftstore", "mesosutil", "backend", "internal"},
 	"internal/program/dev/localmesos": {},
 	"internal/program/nodeadmin":      {"raftstore"},

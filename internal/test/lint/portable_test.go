@@ -20,9 +20,9 @@ var linuxOnly = regexp.MustCompile(`(^|[\s"'<=(])/(proc|sys|dev/shm|dev/full|bin
 var needLinux = map[string]string{
 	"internal/test/bench":                       "make bench describes a Linux machine",
 	"internal/test/realmesos":                   "the real Mesos is only built for Linux",
-	"internal/test/e2e/data_test.go":            "it needs the real Mesos",
-	"internal/test/e2e/install_test.go":         "its callers need Linux or the real Mesos",
-	"internal/test/e2e/journal_test.go":         "it chooses the command by the system",
+	"internal/test/e2e/plugin_data_test.go":     "it needs the real Mesos",
+	"internal/test/e2e/harness_install_test.go": "its callers need Linux or the real Mesos",
+	"internal/test/e2e/harness_journal_test.go": "it chooses the command by the system",
 	"internal/program/node/mesostls_test.go":    "nothing must listen at the address",
 	"internal/shared/upload/fetch/resources.go": "its script goes on without flock and /dev/shm",
 	"internal/test/lint/portable_test.go":       "it names them",

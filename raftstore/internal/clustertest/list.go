@@ -1,0 +1,112 @@
+package clustertest
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+	"sync/atomic"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+// List is the machine of these tests. It keeps every command in order and returns
+// the number of commands so far. Immutable prefixes make snapshots O(1).
+type List struct {
+	mu   sync.Mutex
+	cmds [][]byte
+	old  atomic.Bool // doesn't know commands that start with "new"
+}
+
+var (
+	_ raftstore.CommandChecker  = (*List)(nil)
+	_ raftstore.Deterministic   = (*List)(nil)
+	_ raftstore.RestorePreparer = (*List)(nil)
+)
+
+// CheckCommand refuses the commands of a later release, if the list is old.
+func (l *List) CheckCommand(data []byte) error {
+	if l.old.Load() && bytes.HasPrefix(data, []byte("new")) {
+		return errors.New("a command of the future")
+	}
+	return nil
+}
+
+// Apply appends a command.
+func (l *List) Apply(e raftstore.Entry) []byte {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.cmds = append(l.cmds, e.Data)
+	return fmt.Appendf(nil, "%d", len(l.cmds))
+}
+
+// All returns the commands so far.
+func (l *List) All() [][]byte {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.cmds[:len(l.cmds):len(l.cmds)]
+}
+
+// Snapshot returns the commands so far.
+func (l *List) Snapshot() (raftstore.Snapshot, error) { return listSnapshot(l.All()), nil }
+
+// DeterministicSnapshot is the same as Snapshot.
+func (l *List) DeterministicSnapshot() (raftstore.Snapshot, error) { return l.Snapshot() }
+
+// Restore replaces the commands.
+func (l *List) Restore(r io.Reader) error {
+	cmds, err := readList(r)
+	if err != nil {
+		return err
+	}
+	l.mu.Lock()
+	l.cmds = cmds
+	l.mu.Unlock()
+	return nil
+}
+
+// PrepareRestore accepts any list of commands.
+func (l *List) PrepareRestore(_ raftstore.ArchiveMeta, _ string, r io.Reader) (raftstore.Snapshot, error) {
+	cmds, err := readList(r)
+	return listSnapshot(cmds), err
+}
+
+func readList(r io.Reader) (cmds [][]byte, err error) {
+	for {
+		var n [4]byte
+		if _, err := io.ReadFull(r, n[:]); err == io.EOF {
+			return cmds, nil
+		} else if err != nil {
+			return nil, err
+		}
+		b := make([]byte, binary.BigEndian.Uint32(n[:]))
+		if _, err := io.ReadFull(r, b); err != nil {
+			return nil, err
+		}
+		cmds = append(cmds, b)
+	}
+}
+
+// Bytes returns the state as a snapshot, for comparison.
+func (l *List) Bytes() []byte {
+	var b bytes.Buffer
+	listSnapshot(l.All()).WriteTo(&b)
+	return b.Bytes()
+}
+
+type listSnapshot [][]byte
+
+func (s listSnapshot) Release() {}
+
+func (s listSnapshot) WriteTo(w io.Writer) (total int64, err error) {
+	for _, c := range s {
+		n, err := w.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(c))), c...))
+		total += int64(n)
+		if err != nil {
+			return total, err
+		}
+	}
+	return total, nil
+}

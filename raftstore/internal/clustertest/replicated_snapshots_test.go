@@ -1,0 +1,179 @@
+package clustertest
+
+import (
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+)
+
+func inBackground(cfg *raftstore.Config) {
+	cfg.BackgroundSnapshots, cfg.VerifyInterval = true, time.Second
+}
+
+func TestCommandsGoOnDuringABackgroundSnapshotAndSurviveACrashInIt(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
+		var slow atomic.Bool
+		building := make(chan struct{})
+		c := TallyCluster(t, func(cfg *raftstore.Config) {
+			cfg.Setup = raftstore.SetupWith(func(s *tallies) {
+				if s.init(); slow.Swap(false) {
+					close(building)
+					time.Sleep(20 * time.Second) // longer than a node waits for raft to stop
+				}
+			})
+		})
+		leader := c.Leader()
+		n := leader.Inside()
+		Do(t, n, Bump{Name: "before"})
+		slow.Store(true)
+		saved := make(chan error, 1)
+		go func() { saved <- n.SaveSnapshot(t.Context(), io.Discard) }()
+		<-building
+		Do(t, n, Bump{Name: "during"})
+		leader.Crash()
+		if <-saved == nil {
+			t.Error("the snapshot was finished, want it to be still under way after the command")
+		}
+		leader.Start()
+		restartFromSnapshots(c)
+		WantOrder(t, leader.Inside(), "before", "during")
+	})
+}
+
+type draws struct {
+	Values []uint32
+	Seen   map[uint32]bool `json:"-"`
+}
+
+// draw makes the mistake that it is told to.
+func (d *draws) draw(mistake string) (uint32, error) {
+	switch n := rand.Uint32(); mistake {
+	case "result":
+		return n, nil
+	case "state":
+		d.Values = append(d.Values, n)
+	case "large state":
+		d.Values = slices.Repeat([]uint32{n}, 210_000)
+	case "cache":
+		if d.Values = append(d.Values, 1); len(d.Values) == 1 {
+			d.Seen = map[uint32]bool{}
+		}
+		d.Seen[1] = true
+	default:
+		return 0, fmt.Errorf("error texts may differ: %d", n)
+	}
+	return 0, nil
+}
+
+func TestACopyThatDiffersIsReportedAndNeverBecomesASnapshot(t *testing.T) {
+	warnings := map[string]string{
+		"result": "different result", "state": "was different", "large state": "was different", "cache": "Config.Setup",
+	}
+	for mistake, warning := range warnings {
+		t.Run(mistake, func(t *testing.T) {
+			InVirtualTime(t, func(t *testing.T) {
+				c, log := Unchecked(t, (*draws).draw, 1, inBackground)
+				n := c.Nodes[0]
+				for range 2 {
+					Do(t, n.Inside(), mistake)
+					assert.ErrorIs(t, "save", n.Store().SaveSnapshot(c.Ctx(), io.Discard), nil)
+				}
+				var before, after []uint32
+				n.Inside().Read(c.Ctx(), func(d *draws) { before = d.Values })
+				n.Crash()
+				n.Start()
+				n.Inside().Read(c.Ctx(), func(d *draws) { after = d.Values })
+				if !slices.Equal(after, before) || !strings.Contains(log.String(), warning) {
+					t.Errorf("the state survived the restart: %v, and the log is\n%s\nwant true and %q", slices.Equal(after, before), log, warning)
+				}
+			})
+		})
+	}
+}
+
+func TestABackgroundSnapshotThatWouldLoseDataIsAProblemUntilOneSucceeds(t *testing.T) {
+	c, _ := Unchecked(t, (*monitor).check, 1, inBackground)
+	n := c.Nodes[0].Inside()
+	for _, want := range []error{raftstore.ErrDataLoss, nil} {
+		Do(t, n, want != nil)
+		assert.ErrorIs(t, "save", n.SaveSnapshot(c.Ctx(), io.Discard), want)
+		if m := n.Status().Members[0]; m.Healthy != (want == nil) {
+			t.Errorf("the node has the problem %q, want %v", m.Problem, want)
+		}
+	}
+}
+
+func TestNodesWarnOfDifferentResultsButNotOfDifferentErrorTexts(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
+		metrics := prometheus.NewRegistry()
+		c, log := Unchecked(t, (*draws).draw, 3, func(cfg *raftstore.Config) { cfg.Registerer = metrics })
+		for _, step := range []struct {
+			command string
+			want    int
+		}{{"error", 0}, {"result", 6}} { // each node, about the other two
+			c.Leader().Inside().Do(c.Ctx(), step.command)
+			time.Sleep(3 * time.Second)
+			counted := 0
+			families, _ := metrics.Gather()
+			for _, f := range families {
+				for _, m := range f.GetMetric() {
+					if f.GetName() == "ha_dispatcher_raftstore_result_mismatches_total" {
+						counted += int(m.GetCounter().GetValue())
+					}
+				}
+			}
+			if warned := strings.Count(log.String(), "different results"); warned != step.want || counted != step.want {
+				t.Errorf("%s: %d warnings and %d in the metric, want %d", step.command, warned, counted, step.want)
+			}
+		}
+	})
+}
+
+func TestStatesAreComparedOnRequestAndRegularlyWithBackgroundSnapshots(t *testing.T) {
+	for _, mistake := range []string{"state", "large state"} {
+		for _, background := range []bool{false, true} {
+			t.Run(fmt.Sprint(mistake, " ", background), func(t *testing.T) {
+				InVirtualTime(t, func(t *testing.T) {
+					c, _ := Unchecked(t, (*draws).draw, 3,
+						func(cfg *raftstore.Config) { cfg.BackgroundSnapshots, cfg.VerifyInterval = background, time.Second })
+					n := c.Leader().Inside()
+					Do(t, n, mistake)
+					time.Sleep(3 * time.Second)
+					if got := n.Status().Members[0].Differs; got != background {
+						t.Errorf("without a request, Differs is %v, want %v", got, background)
+					}
+					if v, err := n.Verify(c.Ctx()); err != nil || !v.Members[0].Differs {
+						t.Errorf("Verify returned %+v and %v, want a difference", v, err)
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestACopyThatDiffersDoesNotPostponeTheSnapshot(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
+		c, log := Unchecked(t, (*draws).draw, 1, func(cfg *raftstore.Config) {
+			cfg.BackgroundSnapshots = true
+			cfg.SnapshotThreshold, cfg.SnapshotInterval = 1, time.Second
+		})
+		n := c.Leader()
+		Do(t, n.Inside(), "state")
+		c.Until("the copy to be dropped", func() bool { return strings.Contains(log.String(), "instead of a copy") })
+		time.Sleep(time.Second / 2)
+		n.Stop()
+		if info, err := raftstore.Inspect(n.Dir, ""); info.SnapshotIndex != info.LastIndex || err != nil {
+			t.Errorf("got %+v, %v; want a snapshot of the whole log", info, err)
+		}
+	})
+}
