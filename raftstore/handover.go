@@ -118,8 +118,10 @@ func (su *succession) fasterVoters() []string {
 // betterConnectedVoters returns the voters that could serve more nodes than this one, unless their disks are much slower.
 // If this node's links to a majority lose large messages, any voter that could be elected without it is better.
 func (su *succession) betterConnectedVoters() []string {
-	if su.stallsToMajority() { // their reports may not get through either
-		return su.electableVoters()
+	if su.stallsToMajority() {
+		// Their reports may not get through either. A voter that is no better off refuses the handover.
+		unknown := su.votersWhere(func(st *liveness.Member) bool { return st.CouldVote() && !st.Reports() })
+		return append(su.electableVoters(), unknown...)
 	}
 	own, least := su.storage.Log.Syncs.Median(), max(su.reachableVoters()+1, su.node.Quorum())
 	return su.votersWhere(func(st *liveness.Member) bool {

@@ -66,10 +66,10 @@ func (su *succession) giveWay(term uint64, why string) {
 	}
 }
 
-// stallsToMajority reports whether so many of this node's links lose large messages that it could not commit one.
+// stallsToMajority reports whether some of this node's links lose large messages, and too few others work for it to commit one.
 func (su *succession) stallsToMajority() bool {
-	stalled := len(su.votersWhere((*liveness.Member).Stalls))
-	return stalled > 0 && len(su.node.Voters())-stalled < su.node.Quorum()
+	lost := su.votersWhere(func(st *liveness.Member) bool { return st.Stalls() || !st.Up })
+	return len(su.votersWhere((*liveness.Member).Stalls)) > 0 && len(su.node.Voters())-len(lost) < su.node.Quorum()
 }
 
 // defersCandidacy reports whether this node would probably stall as the leader.

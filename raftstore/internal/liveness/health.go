@@ -54,6 +54,9 @@ func (st *Member) Stalls() bool { return st.link.Stalled() }
 // CouldVote reports whether the member answers, has its data, and has reported no problem. It may be behind.
 func (st *Member) CouldVote() bool { return st.Up && !st.Hello.LostData && st.Poll.Detail == "" }
 
+// Reports says whether the member's answers to polls arrive, so that Poll is current.
+func (st *Member) Reports() bool { return time.Since(st.standing.asked) < SilentAfter }
+
 // CannotWrite reports whether the member has said that it cannot write its log.
 func (st *Member) CannotWrite() bool { return strings.Contains(st.Poll.Detail, errs.CannotWrite) }
 
