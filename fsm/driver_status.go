@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"cmp"
+	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
@@ -100,6 +101,8 @@ func (t *txn) eventOf(d *Driver, a *Attempt, st *Status) string {
 		return EventFinished
 	case state == TaskKilled:
 		return t.retryOr(d, a, state, EventEnded)
+	case t.set >= commandset.RejectedLaunchSince && reusesUnreachableID(st) && !t.waitsForAgent(TaskUnreachable):
+		return t.retryOr(d, a, TaskUnreachable, EventLost)
 	case state == TaskError:
 		return t.retryOr(d, a, state, EventError)
 	case state == TaskFailed && t.set >= commandset.FaultsSince &&
@@ -113,6 +116,12 @@ func (t *txn) eventOf(d *Driver, a *Attempt, st *Status) string {
 		return EventDropped
 	}
 	return t.retryOr(d, a, state, EventLost)
+}
+
+// reusesUnreachableID reports whether Mesos has rejected a launch because a task with its id is unreachable. That task was launched
+// after the backup from which the state was restored, so nothing is wrong with the driver.
+func reusesUnreachableID(st *Status) bool {
+	return TaskState(st.State) == TaskError && strings.HasPrefix(st.Message, "Task reuses the ID of an unreachable task")
 }
 
 // maxUserDrops is how often a driver returns to the queue before a missing user counts as its failure. Another agent may have the user.

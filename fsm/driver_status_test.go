@@ -409,3 +409,24 @@ func TestALongMessageIsTruncatedBetweenCharacters(t *testing.T) {
 	}
 	restored(t, snapshot(t, n.s))
 }
+
+func TestADriverWhoseTaskIDBelongsToAnUnreachableTaskIsLostOrRetried(t *testing.T) {
+	for _, c := range []struct {
+		set       uint32
+		supervise bool
+		want      DriverState
+	}{
+		{commandset.RejectedLaunchSince - 1, true, DriverError},
+		{commandset.RejectedLaunchSince, true, DriverRetrying},
+		{commandset.RejectedLaunchSince, false, DriverLost},
+	} {
+		n := subscribed(t)
+		n.set = c.set
+		id := n.submit(func(s *fsmpb.SubmitDriver) { s.Supervise = c.supervise })
+		task := n.launch(id)
+		rejection := &Status{TaskId: task, State: int32(TaskError), Message: "Task reuses the ID of an unreachable task: " + task}
+		n.ok(NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*Status{rejection}})
+		d, _ := n.s.View().Driver(id)
+		assert.Equal(t, fmt.Sprintf("the state with command set %d and supervise=%t", c.set, c.supervise), d.State, c.want)
+	}
+}

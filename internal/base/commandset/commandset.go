@@ -141,6 +141,7 @@ const (
 
 // Release 0.8.0.
 const (
-	// RejectedLaunchSince: a task that is alive although Mesos has rejected its launch is killed.
+	// RejectedLaunchSince: a task that is alive although Mesos has rejected its launch is killed. A driver whose launch is
+	// rejected because a task with the same id is unreachable counts as lost.
 	RejectedLaunchSince = 11
 )
