@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -19,6 +20,10 @@ import (
 // and never concurrently; term is the term in which the node leads. Start calls it automatically, so
 // it is only needed by programs that run many applications on one log.
 func (c *application) Lead(ctx context.Context, term uint64) {
+	if a, found := c.app(); found && a.Hosted() && a.Over() {
+		c.repeatTeardown(ctx, a)
+		return
+	}
 	c.mu.Lock()
 	c.held, c.agents, c.problem = make(map[Reason]uint64), make(map[string]seen), nil
 	c.leads++
@@ -38,6 +43,25 @@ func (c *application) Lead(ctx context.Context, term uint64) {
 	c.member.Swap(nil).Leave()
 	cancel()
 	work.Wait()
+}
+
+// repeatTeardown tells a new master that the application has ended; see the host's repeatTeardowns.
+func (c *application) repeatTeardown(ctx context.Context, a *fsm.App) {
+	if a.Framework.State != fsm.FrameworkTornDown {
+		return
+	}
+	attempt, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	f := c.settings.Framework
+	f.ID, f.Checkpoint = a.Framework.ID, c.checkpoints()
+	client, err := c.cfg.NewMesos(f, c.cfg.Log.VerifyLeader)
+	if err == nil {
+		err = framework.TearDown(attempt, c.cfg.Log, client, f.ID)
+	}
+	if err != nil && ctx.Err() == nil {
+		c.cfg.Logger.Warn("an executor of this ended application may come back with its agent; if so, tear the framework down in Mesos",
+			"framework", f.ID, "error", err)
+	}
 }
 
 func (c *application) newEngine(policy func(*framework.Session) framework.Policy) *framework.Engine {
@@ -106,19 +130,13 @@ func (c *application) vacant() bool {
 	vacant, forgotten := true, a.NextEnd-1
 	var next uint64
 	v.Executors(a.ID, func(e *fsm.Executor) bool {
-		vacant = e.State.Terminal() && !mayReturn(e)
+		vacant = e.State.Terminal() && !framework.MayReturn(e)
 		forgotten--
 		next = max(next, e.Number+1)
 		return vacant
 	})
 	// A restore skips numbers, which executors may have got since the backup.
 	return vacant && forgotten == 0 && next == a.NextNumber
-}
-
-// mayReturn reports whether an ended executor may still be running on an agent that Mesos cannot reach.
-func mayReturn(e *fsm.Executor) bool {
-	state := fsm.TaskState(e.Last.GetState())
-	return !e.Dropped && (state == fsm.TaskUnreachable || state == fsm.TaskLost || state == fsm.TaskUnknown)
 }
 
 // wantsGPUs reports whether a resource profile needs GPUs. Mesos only offers agents that have

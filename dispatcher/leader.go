@@ -20,7 +20,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/board"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
 // Mesos is the scheduler client that a leader needs. *scheduler.Client implements it.
@@ -189,20 +188,13 @@ func (l *Leader) endFramework(ctx context.Context, w *framework.Writer, id strin
 	defer cancel()
 	m, err := l.svc.cfg.NewMesos(id, l.svc.log.VerifyLeader)
 	if err == nil {
-		ended := make(chan error, 1)
-		go func() { ended <- m.Run(framework.UnlessOwnedElsewhere(ctx, l.svc.log, id)) }()
 		var watch sync.WaitGroup
 		watch.Go(func() { l.settleWithoutMesos(ctx, w, m) })
-		for ev := range m.Events() {
-			if _, ok := ev.(scheduler.EventSubscribed); ok && m.Teardown(ctx) != nil {
-				cancel()
-			}
-		}
-		err = <-ended
+		err = framework.TearDown(ctx, l.svc.log, m, id)
 		cancel()
 		watch.Wait()
 	}
-	if err != nil && !errors.Is(err, scheduler.ErrFrameworkRemoved) && !errors.Is(err, framework.ErrOtherOwner) {
+	if err != nil {
 		l.logger.Warn("the framework from before the restore is still registered with Mesos; tear it down there", "framework", id, "error", err)
 	}
 }

@@ -111,9 +111,9 @@ func (l *leadership) ready(ctx context.Context) error {
 	return &BlockedError{Err: why}
 }
 
-// UnlessOwnedElsewhere returns the context for a client that subscribes only to tear a framework down. The client then
+// unlessOwnedElsewhere returns the context for a client that subscribes only to tear a framework down. The client then
 // fails if another cluster has subscribed as that framework last.
-func UnlessOwnedElsewhere(ctx context.Context, log Log, id string) context.Context {
+func unlessOwnedElsewhere(ctx context.Context, log Log, id string) context.Context {
 	return frameworklist.WithHook(ctx, func(ctx context.Context, m frameworklist.Master) ([]frameworklist.Label, error) {
 		found, err := frameworklist.Find(ctx, id, m.AmongAll, m.Alone)
 		if err != nil {

@@ -100,7 +100,7 @@ func TestWhenARestoredApplicationMaySubscribeAtANewMaster(t *testing.T) {
 }
 
 func TestAFrameworkIsNotTornDownWhileAnotherClusterMayOwnIt(t *testing.T) {
-	hook := frameworklist.HookOf(UnlessOwnedElsewhere(t.Context(), logOfSelf{}, "fw"))
+	hook := frameworklist.HookOf(unlessOwnedElsewhere(t.Context(), logOfSelf{}, "fw"))
 	for reply, allowed := range map[string]bool{"{}": true, connectedAs("self"): true, connectedAs("other"): false, "no answer": false} {
 		if _, err := hook(t.Context(), replying("{}", reply)); (err == nil) != allowed {
 			t.Errorf("the reply %s gives %v", reply, err)

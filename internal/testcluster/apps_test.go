@@ -21,6 +21,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -434,5 +435,26 @@ func TestANodeRecoversApplicationsFromASnapshot(t *testing.T) {
 			}
 		}
 		h.Same()
+	})
+}
+
+// A master remembers a teardown only in memory, so the next one would let the executors of a returning agent run on.
+func TestExecutorsOfAnEndedApplicationDoNotOutliveAnAgentThatReturnsToAnotherMaster(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newHosting(t, testcluster.Options{Mesos: localmesos.Options{Agents: 1}})
+		h.Ready()
+		h.register(application("a"))
+		h.scale("a", 1)
+		pids, agent := h.running("a", 1), h.Mesos.Agents()[0].ID
+		assert.NoError(t, h.Mesos.LoseAgent(agent))
+		h.await("a", "its executor to be lost", func(st api.AppStatus) bool { return st.Running == 0 })
+		h.ok("DELETE", "/v1/apps/a", nil, nil)
+		h.Until("the teardown", func() bool {
+			a, _ := h.Leader().Inside().State().App("a")
+			return a.Over()
+		})
+		assert.NoError(t, h.Mesos.FailoverMaster(t.Context()))
+		assert.NoError(t, h.Mesos.ReturnAgent(agent))
+		h.gone(pids)
 	})
 }

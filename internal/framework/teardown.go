@@ -1,0 +1,33 @@
+package framework
+
+import (
+	"context"
+	"errors"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
+)
+
+// MayReturn reports whether an ended executor may still be running on an agent that Mesos cannot reach.
+func MayReturn(e *fsm.Executor) bool {
+	state := fsm.TaskState(e.Last.GetState())
+	return !e.Dropped && (state == fsm.TaskUnreachable || state == fsm.TaskLost || state == fsm.TaskUnknown)
+}
+
+// TearDown subscribes as the framework with this id only to tear it down. It returns nil also if Mesos has removed the
+// framework already, or if another cluster owns it.
+func TearDown(ctx context.Context, log Log, m Mesos, id string) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	ended := make(chan error, 1)
+	go func() { ended <- m.Run(unlessOwnedElsewhere(ctx, log, id)) }()
+	for event := range m.Events() {
+		if _, subscribed := event.(scheduler.EventSubscribed); subscribed && m.Teardown(ctx) != nil {
+			cancel()
+		}
+	}
+	if err := <-ended; !errors.Is(err, scheduler.ErrFrameworkRemoved) && !errors.Is(err, ErrOtherOwner) {
+		return err
+	}
+	return nil
+}
