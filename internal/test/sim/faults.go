@@ -125,6 +125,9 @@ func delay(s Strike) (heal func()) {
 // stragglers isolates a node, with the non-voters, while answers to it are still on their way. Each one that arrives
 // makes a leader believe in its majority for a little longer.
 func stragglers(s Strike) {
+	// A late echo can hide an outage of just over 3 s from the victim, which then keeps its connections. TCP retransmits after
+	// 3.0 s and again after 6.3 s, so its calls wait for up to 3.3 s after the outage.
+	s.AllowToServe(ServeLimit + time.Second)
 	group := append(s.nonVoters(), s.Victim)
 	heal := s.impair(s.Others(group...), group, simnet.Link{Jitter: 700 * time.Millisecond})
 	s.Sleep(60 * time.Millisecond)

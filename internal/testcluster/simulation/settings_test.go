@@ -39,6 +39,9 @@ func (p *program) otherMaster(s sim.Strike) {
 // misconfigure restarts a node with a wrong setting, and makes it the leader. It must hand over, and health must name the cause.
 func (p *program) misconfigure(s sim.Strike, cause string, slip func(*node.Config)) {
 	h := s.Victim
+	if leader := p.Leader(); leader == nil || !leader.Store.ShouldVote(h.ID) { // only voters check whether they could lead
+		h = p.LeadingHost()
+	}
 	p.slips.Store(h, slip)
 	p.Stop(sim.Shutdown, h)()
 	reported := func(m raftstore.Member) bool { return m.ID == h.ID && strings.Contains(m.CannotLead, cause) }
