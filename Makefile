@@ -99,7 +99,7 @@ test-airflow: .cache/airflow/complete ## ruff, mypy and the unit tests of the Ai
 REAL := Real|OnEachMesos
 
 # `make vet` has all the checks that go test would run.
-GOTEST = go test -vet=off -p $(PARALLEL) -timeout $(TESTTIMEOUT) $(GOTESTFLAGS)
+GOTEST = go test -vet=off -p $(PARALLEL) -timeout $(TESTTIMEOUT) -toolexec="'$(CURDIR)/tools/test-toolexec.sh'" $(GOTESTFLAGS)
 
 # run_tests runs a command and names the slowest packages at its end.
 define run_tests
@@ -112,18 +112,21 @@ endef
 packages_with = $$(grep -rlE '^func Test$(1)' --include='*_test.go' . | xargs -n1 dirname | sort -u)
 
 # These packages start first, so that the others compile while their tests wait.
-FIRST := ./raftstore ./shuffle
+FIRST := ./raftstore/internal/clustertest ./shuffle
 # Slow tests run with SLOW=1, or if RUN selects them. They are those that call slow.Require, those
 # of the tools for tests, and the examples.
 ALL_TESTS  = $(SLOW)$(RUN)
 SELECTION  = $(if $(RUN),-run '$(RUN)') $(if $(ALL_TESTS),,-short)
 QUICK      = $$(go list ./... | grep -v /internal/test/) ./internal/test/lint/...
 PACKAGES   = $(FIRST) $(if $(ALL_TESTS),./internal/test/e2e ./...,$(QUICK))
-# The slow tests start real nodes, which choose their own GOGC.
-LESS_GC    = $(if $(ALL_TESTS),,GOGC=400)
-test: PARALLEL = 4
+# The quick tests keep their files in memory, if there is room for 4 GiB and programs may run from there. TESTTMP=DIR picks a place.
+TESTTMP   ?= $(shell grep -s ' /dev/shm ' /proc/mounts | grep -qv noexec && df -Pk /dev/shm | awk '$$4 > 4194304 { print $$6 }' | tail -n 1)
+# Their logs preallocate 256 KiB instead of 16 MiB. The slow tests run as users do: on a disk, with full files, and with a node's own GOGC.
+SMALL_LOGS := -ldflags=-X=github.com/ha-dispatcher/ha-dispatcher/internal/base/durable.testSegmentSize=262144
+QUICK_TEST  = GOGC=400 $(if $(TESTTMP),TMPDIR='$(TESTTMP)') $(GOTEST) $(SMALL_LOGS)
+test: PARALLEL = $(shell cpus=$$(getconf _NPROCESSORS_ONLN); echo $$((cpus > 4 ? cpus : 4)))
 test: ## the tests that need nothing but Go; SLOW=1 adds the slow ones; PKG=./fsm RUN=TestX GOTESTFLAGS=-race
-	$(call run_tests,$(LESS_GC) $(GOTEST) $(SELECTION) $(if $(filter ./...,$(PKG)),$(PACKAGES),$(PKG)))
+	$(call run_tests,$(if $(ALL_TESTS),$(GOTEST),$(QUICK_TEST)) $(SELECTION) $(if $(filter ./...,$(PKG)),$(PACKAGES),$(PKG)))
 	$(if $(and $(ALL_TESTS),$(filter ./...,$(PKG))),$(IN_EXAMPLES) && $(GOTEST) $(SELECTION) ./...)
 
 test-release: SLOW = 1

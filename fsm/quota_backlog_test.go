@@ -12,6 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
 
 // checkGroups checks that the groups and the allowances each hold every queued driver once.
@@ -218,7 +219,7 @@ func followBacklog(t *testing.T, users int) {
 	user := func() string { return fmt.Sprint("user", random.IntN(users)) }
 	var live []string
 	refusals := 0
-	for range 4000 {
+	for range slow.Sample(1500, 4000) {
 		switch step := random.IntN(40); {
 		case step == 0:
 			q := &Quota{User: oneOf("", "", "", user(), user(), AnyUser), Paused: random.IntN(6) == 0}

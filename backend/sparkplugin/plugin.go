@@ -46,16 +46,26 @@ var driver = sync.OnceValues(func() ([]byte, error) {
 // TaskExecutor returns a jar with the executor for fine-grained mode, in the same form; see
 // backend.Context.
 func TaskExecutor() ([]byte, error) {
-	return gzipped(func(class string) bool { return strings.HasPrefix(class, executorClasses) })
+	jar, err := taskExecutor()
+	return bytes.Clone(jar), err
 }
+
+var taskExecutor = sync.OnceValues(func() ([]byte, error) {
+	return gzipped(func(class string) bool { return strings.HasPrefix(class, executorClasses) })
+})
 
 // Bootstrap returns a jar of a few kilobytes with the program that downloads Jar from the nodes; see
 // launch.DispatcherConf.
 func Bootstrap() ([]byte, error) {
+	jar, err := bootstrap()
+	return bytes.Clone(jar), err
+}
+
+var bootstrap = sync.OnceValues(func() ([]byte, error) {
 	var data bytes.Buffer
 	err := repack(&data, zip.Deflate, func(class string) bool { return strings.HasPrefix(class, bootstrapClasses) })
 	return data.Bytes(), err
-}
+})
 
 func gzipped(keep func(name string) bool) ([]byte, error) {
 	var data bytes.Buffer

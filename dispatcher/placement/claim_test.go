@@ -13,7 +13,7 @@ import (
 
 // Some jobs never end, and start before or after a large one begins to wait. Small jobs keep arriving.
 func TestJobsThatNeverEndStopOnlyThoseThatCannotFitBesideThem(t *testing.T) {
-	for seed := range *seeds {
+	for seed := range seeds() {
 		s := newSimulation(t, seed)
 		var endless []*job
 		addEndless := func() {

@@ -88,7 +88,7 @@ func TestJobsFinishInMixesThatCommonlyStallSchedulers(t *testing.T) {
 		"burst under a limit for one of them": {limit: 2, jobs: []job{spark(1), spark(1)}, ticks: 30},
 		"two that each need most of a limit":  {limit: 3, jobs: []job{command(2), command(2)}, ticks: 20},
 	} {
-		for seed := range 1 + *seeds/50 {
+		for seed := range 1 + seeds()/50 {
 			t.Run(fmt.Sprint(name, "/", seed), func(t *testing.T) { m.run(t, seed) })
 		}
 	}

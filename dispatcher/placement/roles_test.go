@@ -85,7 +85,7 @@ func (s *simulation) askMaster(at *planner.Snapshot) *planner.Master {
 }
 
 func TestEveryJobOfABurstFinishesUnderMesosQuotas(t *testing.T) {
-	for seed := range *seeds {
+	for seed := range seeds() {
 		s := newSimulation(t, seed)
 		s.quotas = map[string]float64{s.pick("", "other"): float64(2 + s.IntN(8)), s.pick("", "other"): float64(2 + s.IntN(8))}
 		if !s.finishesBurst() {

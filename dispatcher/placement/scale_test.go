@@ -210,7 +210,7 @@ func TestRepeatedOffersKeepExplanations(t *testing.T) {
 }
 
 func TestCacheNeverChangesAPlan(t *testing.T) {
-	for seed := range *seeds / 3 {
+	for seed := range seeds() / 3 {
 		r := rand.New(rand.NewPCG(seed, 43))
 		pick := func(from ...string) string { return from[r.IntN(len(from))] }
 		c := newCrowd(t, 0, 0, 0, false)

@@ -17,10 +17,13 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
-var seeds = flag.Uint64("seeds", 100, "number of random clusters to simulate")
+var allSeeds = flag.Uint64("seeds", 100, "number of random clusters to simulate")
+
+func seeds() uint64 { return slow.Sample(*allSeeds*2/5, *allSeeds) }
 
 const (
 	tick      = 5 * time.Second
@@ -372,7 +375,7 @@ func (s *simulation) String() string {
 }
 
 func TestEveryJobOfABurstFinishes(t *testing.T) {
-	for seed := range *seeds {
+	for seed := range seeds() {
 		if s := newSimulation(t, seed); !s.finishesBurst() {
 			t.Errorf("seed %d is stuck:\n%s", seed, s)
 		}
@@ -381,7 +384,7 @@ func TestEveryJobOfABurstFinishes(t *testing.T) {
 
 // This shows that the simulation is able to find the deadlock.
 func TestBurstsDeadlockWithoutRoomForExecutors(t *testing.T) {
-	for seed := range *seeds {
+	for seed := range seeds() {
 		s := newSimulation(t, seed)
 		if s.reserve = false; !s.finishesBurst() {
 			return
@@ -391,7 +394,7 @@ func TestBurstsDeadlockWithoutRoomForExecutors(t *testing.T) {
 }
 
 func TestNoJobStarvesBehindLaterJobs(t *testing.T) {
-	for seed := range *seeds {
+	for seed := range seeds() {
 		s := newSimulation(t, seed)
 		if seed%3 == 0 {
 			s.quotas = map[string]float64{"": float64(3 + s.IntN(8))}

@@ -3,6 +3,7 @@ package durable
 import (
 	"os"
 	"path/filepath"
+	"strconv"
 	"sync"
 	"sync/atomic"
 )
@@ -74,9 +75,16 @@ func Delegate(write func() error, synced ...string) error {
 	return write()
 }
 
+// testSegmentSize is a number of bytes that only `make test` sets, through the linker. Its thousands of logs would otherwise
+// spend most of their time on preallocated zeros.
+var testSegmentSize string
+
 // SegmentSize returns the size at which a log in dir starts its next file. A simulated disk may choose a smaller one
 // than usual, so that this happens often.
 func SegmentSize(dir string, usual int) int {
+	if size, err := strconv.Atoi(testSegmentSize); err == nil {
+		usual = size
+	}
 	if d := deviceOf(dir); d != nil {
 		return d.SegmentSize(usual)
 	}

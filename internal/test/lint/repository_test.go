@@ -93,7 +93,7 @@ func TestOnlyRequireSkips(t *testing.T) {
 		}
 		for _, declaration := range file.Decls {
 			function, ok := declaration.(*ast.FuncDecl)
-			if !ok || skipAllowed.MatchString(function.Name.Name) {
+			if !ok || skipAllowed.MatchString(function.Name.Name) || Within(path, "internal/test/slow") {
 				continue
 			}
 			ast.Inspect(function, func(node ast.Node) bool {

@@ -11,3 +11,11 @@ func Require(t *testing.T) {
 		t.Skip("run by `make test SLOW=1`")
 	}
 }
+
+// Sample returns quick under -short, and otherwise all. It is for the size of a sweep, or the number of a simulation's seeds.
+func Sample[T any](quick, all T) T {
+	if testing.Short() {
+		return quick
+	}
+	return all
+}

@@ -15,6 +15,9 @@ var Closing = goleak.IgnoreAnyFunction("net/http.(*conn).closeWriteAndWait")
 // busy machine.
 const timeout = 4 * time.Minute
 
+// The pause between two checks grows, because a check often takes a request or a process.
+const shortestPause, longestPause = 2 * time.Millisecond, 50 * time.Millisecond
+
 // T is the part of testing.TB that this package needs.
 type T interface {
 	Helper()
@@ -24,9 +27,11 @@ type T interface {
 // Until polls ok until it returns true, and fails the test after four minutes. what completes "waited in vain for".
 func Until(t T, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(timeout); !ok(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(end) {
+	for began := time.Now(); !ok(); {
+		waited := time.Since(began)
+		if waited > timeout {
 			t.Fatalf("waited in vain for %s", what)
 		}
+		time.Sleep(min(max(waited/20, shortestPause), longestPause))
 	}
 }

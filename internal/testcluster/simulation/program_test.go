@@ -22,6 +22,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -31,7 +32,7 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-func TestSimulation(t *testing.T) { sim.Campaigns(t, 2, newProgram) }
+func TestSimulation(t *testing.T) { sim.Campaigns(t, slow.Sample(1, 2), newProgram) }
 
 // A few seeds would leave out some of the faults.
 func TestWorkSurvivesEachFaultOfTheDispatcher(t *testing.T) {
@@ -41,7 +42,7 @@ func TestWorkSurvivesEachFaultOfTheDispatcher(t *testing.T) {
 	} {
 		t.Run(faults, func(t *testing.T) {
 			sim.Run(t, 1, sim.Usual, newProgram, func(w *sim.World) {
-				for _, fault := range slices.Repeat(strings.Fields(faults), 2) {
+				for _, fault := range slices.Repeat(strings.Fields(faults), slow.Sample(1, 2)) {
 					w.Settle()
 					w.Sleep(2 * time.Second)
 					w.Inject(fault, w.Follower(), 8*time.Second)

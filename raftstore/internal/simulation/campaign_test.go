@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
 
 func TestMain(m *testing.M) {
@@ -12,4 +13,4 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-func TestSimulation(t *testing.T) { sim.Campaigns(t, 8, withAnySettings) }
+func TestSimulation(t *testing.T) { sim.Campaigns(t, slow.Sample(2, 8), withAnySettings) }

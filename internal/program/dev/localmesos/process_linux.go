@@ -16,8 +16,8 @@ import (
 // sweepScript is the guard's final step: it kills the process groups of the tasks in $p, the marked processes, and
 // the rest of the tasks' sessions.
 const sweepScript = `for id in $p; do kill -9 "-$id" 2>/dev/null; done
-for f in /proc/[0-9]*/environ; do
-  grep -qszxF "` + markName + `=$0" "$f" && f=${f#/proc/} && kill -9 "${f%/environ}" 2>/dev/null
+for f in $(grep -lszxF "` + markName + `=$0" /proc/[0-9]*/environ); do
+  f=${f#/proc/} && kill -9 "${f%/environ}" 2>/dev/null
 done
 found=y
 while [ "$found" ]; do

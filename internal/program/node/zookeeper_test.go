@@ -1,4 +1,4 @@
-package zkmaster_test
+package node_test
 
 import (
 	"context"
