@@ -198,7 +198,10 @@ func (e *Engine) needsNoTeardown() bool {
 		return false
 	}
 	state := e.cfg.Record.Framework().State
-	return state == fsm.FrameworkNew || state == fsm.FrameworkTornDown
+	if state == fsm.FrameworkNew { // after a restore or a recovery, it may have subscribed in the history that was lost
+		return e.cfg.Vacant == nil || e.cfg.Vacant()
+	}
+	return state == fsm.FrameworkTornDown
 }
 
 // shouldResubscribe reports whether to resubscribe immediately after a takeover. The cause may be a deposed leader that

@@ -458,3 +458,26 @@ func TestExecutorsOfAnEndedApplicationDoNotOutliveAnAgentThatReturnsToAnotherMas
 		h.gone(pids)
 	})
 }
+
+// The backup shows an application that has never subscribed. It has done so since, and has executors.
+func TestAnApplicationThatStopsRightAfterARestoreLeavesNoExecutor(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newHosting(t, testcluster.Options{})
+		h.Ready()
+		h.Mesos.StopMaster()
+		h.register(application("a"))
+		time.Sleep(time.Second)
+		var backup bytes.Buffer
+		h.Do(clientOf(t, h.Cluster).SaveSnapshot(h.Ctx(), &backup))
+		assert.NoError(t, h.Mesos.FailoverMaster(t.Context()))
+		h.scale("a", 1)
+		pids := h.running("a", 1)
+
+		h.Mesos.StopMaster()
+		h.Do(clientOf(t, h.Cluster).RestoreSnapshot(h.Ctx(), &backup))
+		h.ok("DELETE", "/v1/apps/a", nil, nil)
+		time.Sleep(time.Minute)
+		assert.NoError(t, h.Mesos.FailoverMaster(t.Context()))
+		h.gone(pids)
+	})
+}
