@@ -2,8 +2,6 @@ package lint
 
 import (
 	"go/ast"
-	"go/parser"
-	"go/token"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -52,10 +50,10 @@ func (u moduleUses) reachesProgram(test string) bool {
 func usesOfModule(t *testing.T) moduleUses {
 	u := moduleUses{exported: map[string]bool{}, used: map[string]bool{}, tests: map[string][]string{}}
 	eachGoFile(t, func(path string, content []byte) {
-		file, err := parser.ParseFile(token.NewFileSet(), path, content, parser.SkipObjectResolution)
-		if err != nil || strings.HasPrefix(path, "examples") {
+		if strings.HasPrefix(path, "examples") {
 			return
 		}
+		file := parsed(t, path, content)
 		prefix, isTest := filepath.ToSlash(filepath.Dir(path))+".", strings.HasSuffix(path, "_test.go")
 		for _, decl := range file.Decls {
 			if f, ok := decl.(*ast.FuncDecl); ok && isTest {

@@ -2,7 +2,6 @@ package lint
 
 import (
 	"go/ast"
-	"go/parser"
 	"go/token"
 	"os"
 	"path/filepath"
@@ -105,11 +104,7 @@ func testsOfModule(t *testing.T) packageTests {
 		if !strings.HasSuffix(path, "_test.go") {
 			return
 		}
-		file, err := parser.ParseFile(token.NewFileSet(), path, content, parser.SkipObjectResolution)
-		if err != nil {
-			t.Errorf("parse %s: %v", path, err)
-			return
-		}
+		file := parsed(t, path, content)
 		dir := filepath.ToSlash(filepath.Dir(path))
 		if _, seen := all[dir]; !seen {
 			all[dir] = testFunctions{functions: map[string]bool{}, strings: map[string]bool{}}

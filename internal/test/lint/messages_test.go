@@ -16,16 +16,11 @@ var formatVerb = regexp.MustCompile(`%[-+# 0-9.*\[\]]*[A-Za-z%]`)
 // Files that are not tests are checked too, because fixtures also fail tests.
 func TestFailureMessagesAreMoreThanFormatVerbs(t *testing.T) {
 	eachGoFile(t, func(path string, content []byte) {
-		fset := token.NewFileSet()
-		file, err := parser.ParseFile(fset, path, content, parser.SkipObjectResolution)
-		if err != nil {
-			t.Errorf("parse %s: %v", path, err)
-			return
-		}
+		file := parsed(t, path, content)
 		ast.Inspect(file, func(node ast.Node) bool {
 			if isBareFailure(node) {
 				t.Errorf("%s: the failure message has only format verbs: say what was checked, what it got and what it wanted",
-					fset.Position(node.Pos()))
+					positions.Position(node.Pos()))
 			}
 			return true
 		})
@@ -76,3 +71,32 @@ func isBareFailure(node ast.Node) bool {
 	format, err := strconv.Unquote(literal.Value)
 	return err == nil && !strings.ContainsFunc(formatVerb.ReplaceAllString(format, ""), unicode.IsLetter)
 }
+
+var namesExpectation = regexp.MustCompile(`want|expect|should|must|instead`)
+
+// If a check has several conditions, the values alone don't tell which of them has failed.
+func TestAFailureWithSeveralConditionsSaysWhatWasExpected(t *testing.T) {
+	eachGoFile(t, func(path string, content []byte) {
+		if !strings.HasSuffix(path, "_test.go") || Within(path, "examples/library") {
+			return
+		}
+		file := parsed(t, path, content)
+		ast.Inspect(file, func(node ast.Node) bool {
+			check, ok := node.(*ast.IfStmt)
+			if !ok || len(check.Body.List) != 1 {
+				return true
+			}
+			if condition, ok := check.Cond.(*ast.BinaryExpr); !ok || condition.Op != token.LOR {
+				return true
+			}
+			body := check.Body.List[0]
+			report := content[positions.Position(body.Pos()).Offset:positions.Position(body.End()).Offset]
+			if failsTest.Match(report) && !namesExpectation.Match(report) {
+				t.Errorf("%s: check one thing at a time, with package assert, or say what you want", positions.Position(check.Pos()))
+			}
+			return true
+		})
+	})
+}
+
+var failsTest = regexp.MustCompile(`^(\w+\.)*(t|b|tb|T)\.(Error|Fatal)f?\(`)

@@ -3,7 +3,6 @@ package lint
 import (
 	"go/ast"
 	"go/build"
-	"go/parser"
 	"go/token"
 	"path/filepath"
 	"regexp"
@@ -41,12 +40,7 @@ func TestFilesForMacOSUseNothingThatOnlyLinuxHas(t *testing.T) {
 		if built, err := macOS.MatchFile(filepath.Split(filepath.Join(root, path))); err == nil && !built {
 			return
 		}
-		positions := token.NewFileSet()
-		file, err := parser.ParseFile(positions, path, content, parser.SkipObjectResolution)
-		if err != nil {
-			t.Error(err)
-			return
-		}
+		file := parsed(t, path, content)
 		ast.Inspect(file, func(node ast.Node) bool {
 			if literal, ok := node.(*ast.BasicLit); ok && literal.Kind == token.STRING {
 				text, _ := strconv.Unquote(literal.Value)

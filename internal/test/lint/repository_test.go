@@ -11,7 +11,10 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 const mostLines = 400
@@ -66,6 +69,23 @@ func eachGoFile(t *testing.T, visit func(path string, content []byte)) {
 	}
 }
 
+var (
+	positions = token.NewFileSet()
+	syntax    sync.Map // *ast.File by path, because several tests read every file
+)
+
+// parsed returns the syntax tree of a file that eachGoFile has visited.
+func parsed(t *testing.T, path string, content []byte) *ast.File {
+	t.Helper()
+	if file, found := syntax.Load(path); found {
+		return file.(*ast.File)
+	}
+	file, err := parser.ParseFile(positions, path, content, parser.SkipObjectResolution)
+	assert.NoError(t, err)
+	syntax.Store(path, file)
+	return file
+}
+
 func TestFilesAreShort(t *testing.T) {
 	seen := make(map[string]bool)
 	eachGoFile(t, func(path string, content []byte) {
@@ -86,11 +106,7 @@ func TestFilesAreShort(t *testing.T) {
 
 func TestOnlyRequireSkips(t *testing.T) {
 	eachGoFile(t, func(path string, content []byte) {
-		file, err := parser.ParseFile(token.NewFileSet(), path, content, parser.SkipObjectResolution)
-		if err != nil {
-			t.Errorf("parse %s: %v", path, err)
-			return
-		}
+		file := parsed(t, path, content)
 		for _, declaration := range file.Decls {
 			function, ok := declaration.(*ast.FuncDecl)
 			if !ok || skipAllowed.MatchString(function.Name.Name) || Within(path, "internal/test/slow") {
