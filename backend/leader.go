@@ -20,7 +20,7 @@ import (
 // and never concurrently; term is the term in which the node leads. Start calls it automatically, so
 // it is only needed by programs that run many applications on one log.
 func (c *application) Lead(ctx context.Context, term uint64) {
-	if a, found := c.app(); found && a.Hosted() && a.Over() {
+	if a, found := c.app(); found && framework.NeedsAnotherTeardown(c.cfg.State.View(), a) {
 		c.repeatTeardown(ctx, a)
 		return
 	}
@@ -45,11 +45,8 @@ func (c *application) Lead(ctx context.Context, term uint64) {
 	work.Wait()
 }
 
-// repeatTeardown tells a new master that the application has ended; see the host's repeatTeardowns.
+// repeatTeardown tells a new master that the application has ended.
 func (c *application) repeatTeardown(ctx context.Context, a *fsm.App) {
-	if a.Framework.State != fsm.FrameworkTornDown {
-		return
-	}
 	attempt, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	f := c.settings.Framework

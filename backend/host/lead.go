@@ -149,29 +149,20 @@ func (l *leading) start(ctx context.Context, a *fsm.App) {
 	})
 }
 
-// repeatTeardowns follows each subscription of the dispatcher, which may be at a new master. A master remembers a teardown
-// only in memory. So if an agent was unreachable then, and returns to another master, its executors would run on.
+// repeatTeardowns follows each subscription of the dispatcher, which may be at a new master.
 func (l *leading) repeatTeardowns(ctx context.Context) {
 	view := l.host.cfg.State.View()
 	for a := range view.Apps {
 		if ctx.Err() != nil {
 			return
 		}
-		if !a.Hosted() || !a.Over() || !hasExecutorThatMayReturn(view, a) {
+		if !framework.NeedsAnotherTeardown(view, a) {
 			continue
 		}
 		if e := (&entry{feed: newAppFeed()}); l.host.run(a, e) == nil { // start has reported any error
 			e.backend.Lead(ctx, l.term)
 		}
 	}
-}
-
-func hasExecutorThatMayReturn(view *fsm.View, a *fsm.App) (found bool) {
-	view.Executors(a.ID, func(e *fsm.Executor) bool {
-		found = framework.MayReturn(e)
-		return !found
-	})
-	return found
 }
 
 // stopDisallowed stops an application whose user was allowed when it was registered, and is
