@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
@@ -45,7 +46,10 @@ func interruptFetch(t *testing.T, c *testcluster.Cluster, restart func(*fsm.Driv
 	restart(c.In(id, fsm.DriverLaunching))
 	close(restarted)
 	d := c.Driver(id, func(d *fsm.Driver) bool { return d.State.Terminal() })
-	if d.State != fsm.DriverFinished || d.Retries != 0 || len(d.Attempts) != 2 || !d.Attempts[0].Dropped {
-		t.Errorf("%s after %d attempts: %s", d.State, len(d.Attempts), d.Reason)
+	if d.State != fsm.DriverFinished {
+		t.Fatalf("the driver's state: got %s (%s), want %s", d.State, d.Reason, fsm.DriverFinished)
 	}
+	assert.Equal(t, "the driver's retries", d.Retries, 0)
+	assert.Equal(t, "the number of attempts", len(d.Attempts), 2)
+	assert.Equal(t, "whether the first attempt was dropped", d.Attempts[0].Dropped, true)
 }

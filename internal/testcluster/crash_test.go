@@ -5,6 +5,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
@@ -26,9 +27,9 @@ func TestDriversOutliveTheirLeader(t *testing.T) {
 				t.Errorf("%s took %d attempts, want 1", d.Name, len(d.Attempts))
 			}
 		}
-		if runs := c.Runs("before", 1); len(runs) != 1 || runs[0].PID != run.PID {
-			t.Errorf("not the process from before the crash: %+v", runs)
-		}
+		runs := c.Runs("before", 1)
+		assert.Equal(t, "the number of runs", len(runs), 1)
+		assert.Equal(t, "the process after the crash", runs[0].PID, run.PID)
 		leader.Start()
 		c.Consistent()
 	})

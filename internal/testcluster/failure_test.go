@@ -7,6 +7,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
@@ -28,9 +29,8 @@ func TestNextLeaderExplainsAFailure(t *testing.T) {
 		id := c.Submit(leader, testcluster.Submission{Key: "d", Command: failsWith(c, "stderr", "java.lang.Error: no input")})
 		c.Snap(trap)
 		d := c.Driver(id, func(d *fsm.Driver) bool { return d.State == fsm.DriverFailed && d.Current().Failure != nil })
-		if f := d.Current().Failure; f.Reason != "java.lang.Error: no input" || len(d.Attempts) != 1 {
-			t.Errorf("%v after %d attempts", f, len(d.Attempts))
-		}
+		assert.Equal(t, "the reason of the failure", d.Current().Failure.Reason, "java.lang.Error: no input")
+		assert.Equal(t, "the number of attempts", len(d.Attempts), 1)
 		c.Same()
 	})
 }

@@ -81,8 +81,10 @@ func TestALeaderThatMesosRefusesHandsOver(t *testing.T) {
 					t.Errorf("earlier clients get the problem %q", got.Problem)
 				}
 				for _, path := range []string{"/", "/cluster"} {
-					if _, page, err := leader.Get(c.Ctx(), path, true); err != nil || !strings.Contains(page, "cannot lead") {
-						t.Errorf("the page %s does not mention it (%v)", path, err)
+					if _, page, err := leader.Get(c.Ctx(), path, true); err != nil {
+						t.Errorf("the page %s: got the error %v, want none", path, err)
+					} else if !strings.Contains(page, "cannot lead") {
+						t.Errorf("the page %s: got no \"cannot lead\", want it mentioned", path)
 					} else if strings.Contains(page, "could not take over") {
 						t.Errorf("the page %s mentions it twice", path)
 					}
@@ -142,8 +144,10 @@ func TestANodeStaysAwayFromAnotherMesos(t *testing.T) {
 				odd.Lead()
 				time.Sleep(15 * time.Second)
 				c.Heal()
-				if c.Ready() == odd || len(other.Frameworks()) > 0 {
-					t.Errorf("%s leads, and the other Mesos has the frameworks %v", c.Ready().ID, other.Frameworks())
+				if c.Ready() == odd {
+					t.Errorf("the leader: got %s, want another node", odd.ID)
+				} else if len(other.Frameworks()) > 0 {
+					t.Errorf("the frameworks of the other Mesos: got %v, want none", other.Frameworks())
 				}
 			})
 		})

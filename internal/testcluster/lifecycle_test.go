@@ -125,7 +125,7 @@ func TestARemovedFrameworkRefusesSubmissionsUntilItIsReset(t *testing.T) {
 		after := c.Submit(leader, testcluster.Submission{Key: "after"})
 		c.In(after, fsm.DriverRunning)
 		if id := leader.State().Framework().ID; id == old || id == "" {
-			t.Errorf("framework %q, was %q", id, old)
+			t.Errorf("the framework ID: got %q, want a new one in place of %q", id, old)
 		}
 		c.End("after", 0)
 		c.In(after, fsm.DriverFinished)

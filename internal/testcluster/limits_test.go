@@ -6,6 +6,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
@@ -35,9 +36,9 @@ func TestLimitsOutliveTheirLeader(t *testing.T) {
 		})
 		leader.Crash()
 		next := c.Ready()
-		if d := c.In(short, fsm.DriverKilled); len(d.Attempts) != 1 || !strings.Contains(d.Reason, "maximum time of 3s") {
-			t.Errorf("%d attempts: %s", len(d.Attempts), d.Reason)
-		}
+		killed := c.In(short, fsm.DriverKilled)
+		assert.Equal(t, "the attempts of the driver that ran too long", len(killed.Attempts), 1)
+		assert.Contains(t, killed.Reason, "maximum time of 3s")
 		c.In(second, fsm.DriverRunning)
 		next.WaitState("the driver that waited for too long to be forgotten", func(s *fsm.State) bool {
 			_, found := s.Driver(bored.SubmissionID)

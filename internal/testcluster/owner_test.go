@@ -252,8 +252,10 @@ func TestAMistakenRecoveryLeavesTheWorkToTheMajority(t *testing.T) {
 		}
 		time.Sleep(20 * time.Second)
 		undisturbed()
-		if !leader.Leads() || !stray.State().Framework().Retired {
-			t.Errorf("the majority has %+v, and the recovered node %+v", leader.State().Framework(), stray.State().Framework())
+		if !leader.Leads() {
+			t.Errorf("the majority's leader has stepped down, want it to lead; its framework is %+v", leader.State().Framework())
+		} else if !stray.State().Framework().Retired {
+			t.Errorf("the framework of the recovered node: got %+v, want it retired", stray.State().Framework())
 		}
 	})
 }
@@ -348,8 +350,10 @@ func TestARecoveredNodeAcceptsNothingWhileItMayBeACopyUnlessMesosIsDown(t *testi
 			s.recoverAlone(survivor)
 			s.Leader()
 			answer := survivor.Submit(s.Ctx(), testcluster.Submission{Key: "early", Command: "true"})
-			if fw := survivor.State().Framework(); !answer.Success || fw.Owner.Pending != down {
-				t.Errorf("got %+v while the framework is %+v", answer, fw)
+			if fw := survivor.State().Framework(); !answer.Success {
+				t.Errorf("the submission: got %+v, want success; the framework is %+v", answer, fw)
+			} else if fw.Owner.Pending != down {
+				t.Errorf("whether the owner is pending: got %t, want %t; the framework is %+v", fw.Owner.Pending, down, fw)
 			}
 		})
 	}

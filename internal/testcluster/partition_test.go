@@ -9,6 +9,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
@@ -34,11 +35,15 @@ func TestALeaderInTheMinorityAcceptsNothingAndStepsDown(t *testing.T) {
 		if fws := c.Mesos.Frameworks(); len(fws) != 1 || !fws[0].Connected {
 			t.Errorf("frameworks = %+v, want one that is connected", fws)
 		}
-		if a := old.Status(c.Ctx(), id, false); a.HTTP != 503 || !strings.Contains(a.Message, "no leader") {
-			t.Errorf("linearizable read in the minority: %+v", a)
+		if a := old.Status(c.Ctx(), id, false); a.HTTP != 503 {
+			t.Errorf("a linearizable read in the minority: got %+v, want the status 503", a)
+		} else if !strings.Contains(a.Message, "no leader") {
+			t.Errorf("a linearizable read in the minority: got the message %q, want \"no leader\" in it", a.Message)
 		}
-		if a := old.Status(c.Ctx(), id, true); a.HTTP != 200 || a.DriverState != "RUNNING" {
-			t.Errorf("stale read in the minority: %+v", a)
+		if a := old.Status(c.Ctx(), id, true); a.HTTP != 200 {
+			t.Errorf("a stale read in the minority: got %+v, want the status 200", a)
+		} else if a.DriverState != "RUNNING" {
+			t.Errorf("a stale read in the minority: got the state %q, want RUNNING", a.DriverState)
 		}
 		if a := old.Status(c.Ctx(), "driver-unknown", true); !strings.Contains(a.Message, "may be behind") {
 			t.Errorf("a stale response is not marked as stale: %+v", a)
@@ -158,9 +163,9 @@ func TestTheLeaderStaysIfNoNodeCanReachMesos(t *testing.T) {
 		})
 		queued := c.Submit(leader, testcluster.Submission{Key: "queued"})
 		time.Sleep(5 * time.Second) // enough for it to ask the others twice
-		if now, then, _ := leader.Store().Leader(); now.ID != leader.ID || then != term {
-			t.Errorf("%s leads in term %d, and %s did in term %d", now.ID, then, leader.ID, term)
-		}
+		now, then, _ := leader.Store().Leader()
+		assert.Equal(t, "the leader without Mesos", now.ID, leader.ID)
+		assert.Equal(t, "the term without Mesos", then, term)
 		for _, n := range c.Nodes() {
 			n.HealMesos()
 		}

@@ -2,6 +2,7 @@ package testcluster_test
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
@@ -37,9 +39,12 @@ func TestAConcurrentPauseAndLimitBothHold(t *testing.T) {
 			changes.Wait()
 			list, err := cl.Quotas(c.Ctx())
 			c.Do(err)
-			if q := list.Quotas[0]; !q.Paused || q.Note != "new disks" || q.Running != round+1 || q.TotalCores != float64(round+1) {
-				t.Fatalf("round %d: %+v", round, q)
-			}
+			what := fmt.Sprintf("round %d: ", round)
+			q := list.Quotas[0]
+			assert.Equal(t, what+"whether the queue is paused", q.Paused, true)
+			assert.Equal(t, what+"the note", q.Note, "new disks")
+			assert.Equal(t, what+"the limit of running drivers", q.Running, round+1)
+			assert.Equal(t, what+"the limit of cores", q.TotalCores, float64(round+1))
 		}
 	})
 }
@@ -79,8 +84,9 @@ func TestQuotaChangesAreCheckedAndRefusalsNameTheLimit(t *testing.T) {
 		_, submitted := cl.Submit(c.Ctx(), yearly.Submission, "")
 		_, resubmitted := cl.Resubmit(c.Ctx(), held.SubmissionID, client.NewKey())
 		for _, err := range []error{submitted, resubmitted} {
-			if err == nil || !strings.Contains(err.Error(), pause) || errors.Is(err, client.ErrUnavailable) {
-				t.Errorf("refused with: %v", err)
+			assert.ErrorContains(t, err, pause)
+			if errors.Is(err, client.ErrUnavailable) {
+				t.Errorf("the refusal: got the error %v, want one other than ErrUnavailable", err)
 			}
 		}
 		_, err = cl.SetSchedule(c.Ctx(), "yearly", yearly, "")

@@ -124,8 +124,10 @@ func TestARetiredClusterStaysAwayFromMesosThroughRestarts(t *testing.T) {
 			}
 			return nil
 		})
-		if ready, checks := c.Leader().Inside().Ready(c.Ctx()); ready || c.Leader().Inside().LeaderStatus().Subscribed {
-			t.Errorf("it is ready or subscribed: %+v", checks)
+		if ready, checks := c.Leader().Inside().Ready(c.Ctx()); ready {
+			t.Errorf("the retired leader is ready, want it not ready: %+v", checks)
+		} else if c.Leader().Inside().LeaderStatus().Subscribed {
+			t.Errorf("the retired leader is subscribed, want it unsubscribed: %+v", checks)
 		}
 		_, err = clientOf(t, c).Reinstate(c.Ctx())
 		c.Do(err)

@@ -7,6 +7,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
@@ -42,13 +43,13 @@ func TestConcurrentSelectionsResubmitADriverOnce(t *testing.T) {
 		c.Ready()
 		list, err := cl.List(c.Ctx(), client.ListOptions{})
 		c.Do(err)
-		if len(list.Drivers) != 2 || len(submitted) != 1 {
-			t.Fatalf("%d requests submitted a driver: %+v", len(submitted), list.Drivers)
+		if len(list.Drivers) != 2 {
+			t.Fatalf("the drivers: got %+v, want 2", list.Drivers)
 		}
+		assert.Equal(t, "requests that submitted a driver", len(submitted), 1)
 		for _, id := range ids {
-			if list.Drivers[1].ResubmittedAs != id || list.Drivers[0].ResubmissionOf != first.SubmissionID {
-				t.Errorf("a response names %s: %+v", id, list.Drivers)
-			}
+			assert.Equal(t, "what the first driver was resubmitted as, compared with a response", list.Drivers[1].ResubmittedAs, id)
+			assert.Equal(t, "what the new driver is a resubmission of", list.Drivers[0].ResubmissionOf, first.SubmissionID)
 		}
 	})
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/scale"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
@@ -118,8 +119,9 @@ func largeStateSurvives(t *testing.T, d scale.Drivers, agents int) {
 			})
 			return running == queued
 		})
-		if n := len(mesos.Tasks()); n != queued || accepts.Load() > int64(agents+2) {
-			t.Errorf("%d tasks for %d drivers, %d ACCEPTs for %d agents", n, queued, accepts.Load(), agents)
+		assert.Equal(t, "the number of tasks", len(mesos.Tasks()), queued)
+		if accepts.Load() > int64(agents+2) {
+			t.Errorf("ACCEPTs for %d agents: got %d, want at most %d", agents, accepts.Load(), agents+2)
 		}
 
 		c.Acknowledged() // a repeated update would answer the next leader before it asks
@@ -210,8 +212,9 @@ func listsAreRight(t *testing.T, n *testcluster.Node, d scale.Drivers) {
 func page(t *testing.T, n *testcluster.Node, path string, web bool) []byte {
 	t.Helper()
 	status, body, err := n.Get(t.Context(), path, web)
-	if err != nil || status != http.StatusOK {
-		t.Fatalf("%s: HTTP %d: %v", path, status, err)
+	if err != nil {
+		t.Fatalf("%s: got the error %v (HTTP %d), want none", path, err, status)
 	}
+	assert.Equal(t, "the HTTP status of "+path, status, http.StatusOK)
 	return []byte(body)
 }

@@ -133,8 +133,10 @@ func TestAScheduleCatchesUpWithOneRunAfterAnOutage(t *testing.T) {
 		leader := c.Ready()
 		c.Until("the run", func() bool { return len(timesOf(leader, "minutes")) > runs && next(leader) > clock().UnixMilli() })
 		times := timesOf(leader, "minutes")
-		if len(times) > runs+2 || time.UnixMilli(times[runs]).Before(back.Add(-time.Minute)) { // the second run is that of a new minute
-			t.Errorf("%d runs after %d, the first of them for %v; it was %v", len(times), runs, time.UnixMilli(times[runs]), back)
+		if len(times) > runs+2 { // the second run is that of a new minute
+			t.Errorf("the number of runs: got %d, want at most %d", len(times), runs+2)
+		} else if time.UnixMilli(times[runs]).Before(back.Add(-time.Minute)) {
+			t.Errorf("the first new run: got the time %v, want at most a minute before %v", time.UnixMilli(times[runs]), back)
 		}
 		if s, _ := leader.State().View().Schedule("minutes"); s.Missed != 1000 {
 			t.Errorf("%d missed", s.Missed)

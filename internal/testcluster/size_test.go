@@ -36,7 +36,7 @@ func TestLargeDriversAreSpreadOverSeveralAccepts(t *testing.T) {
 			if crash {
 				c.Snap(trap)
 				if waiting := state.Counts().Waiting; waiting < 5 || waiting == len(ids) {
-					t.Errorf("%d of %d drivers wait after the first ACCEPT", waiting, len(ids))
+					t.Errorf("the drivers that wait after the first ACCEPT: got %d, want at least 5 but not all %d", waiting, len(ids))
 				}
 			}
 			for _, id := range ids {

@@ -28,6 +28,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/upload"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -157,9 +158,10 @@ func TestUploadNeedsAMajorityAndHealthNamesTheNodeWithoutACopy(t *testing.T) {
 		c.Until("a warning", func() bool { return strings.Contains(warning(), "too few copies") })
 		cluster, err := cl.Cluster(c.Ctx())
 		c.Do(err)
-		if canLose := node.ViewOf(cluster).Health().CanLose; canLose != 0 || cluster.Nodes[2].LacksFiles != 1 ||
-			cluster.Nodes[2].Problem == "" {
-			t.Errorf("it can lose %d nodes, with %+v", canLose, cluster.Nodes[2])
+		assert.Equal(t, "the nodes that the cluster can lose", node.ViewOf(cluster).Health().CanLose, 0)
+		assert.Equal(t, "the files that the third node lacks", cluster.Nodes[2].LacksFiles, 1)
+		if cluster.Nodes[2].Problem == "" {
+			t.Errorf("the problem of the third node: got none in %+v, want one", cluster.Nodes[2])
 		}
 		c.Do(os.Remove(dir(2)))
 		c.Until("no warning", func() bool { return warning() == "" })

@@ -235,8 +235,10 @@ func TestABackupIsPrivateAndSurvivesAPowerFailure(t *testing.T) {
 		t.Errorf("a power failure leaves %q, %v", got, err)
 	}
 	for _, path := range []string{s.cfg.Dir, s.Status().File} {
-		if info, err := os.Stat(path); err != nil || info.Mode()&0o077 != 0 {
-			t.Errorf("%s is not private: %v, %v", path, info, err)
+		if info, err := os.Stat(path); err != nil {
+			t.Errorf("%s: got the error %v, want none", path, err)
+		} else if info.Mode()&0o077 != 0 {
+			t.Errorf("the mode of %s: got %v, want no access for group and others", path, info.Mode())
 		}
 	}
 

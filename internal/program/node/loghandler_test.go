@@ -94,8 +94,10 @@ func TestConcurrentLogLinesShareAWriteAndWaitForIt(t *testing.T) {
 		w.results <- nil
 		lines := strings.Count(<-w.writes, "msg=line\n")
 		synctest.Wait()
-		if lines != 10 || len(returned) != 1 {
-			t.Errorf("the second write has %d lines, and %d calls have returned before its end", lines, len(returned))
+		if lines != 10 {
+			t.Errorf("lines in the second write: got %d, want 10", lines)
+		} else if len(returned) != 1 {
+			t.Errorf("calls that have returned before the second write ends: got %d, want 1", len(returned))
 		}
 		assert.NoError(t, <-returned)
 		w.results <- os.ErrClosed

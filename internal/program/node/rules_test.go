@@ -241,9 +241,9 @@ func TestOnlyOperatorsPauseQueuesOnThePages(t *testing.T) {
 	cfg := single(t)
 	cfg.REST.Auth.TokenFile = tokens(t)
 	n := start(t, cfg)
-	if _, page := get(t, n.WebURL()+"/queues"); strings.Contains(page, "v1/quotas") || !strings.Contains(page, "Log in") {
-		t.Errorf("without a token: got a button or no link to log in:\n%s", page)
-	}
+	_, page := get(t, n.WebURL()+"/queues")
+	assert.NotContains(t, page, "v1/quotas")
+	assert.Contains(t, page, "Log in")
 	status, body := do(t, http.MethodPost, n.WebURL()+"/v1/quotas", `{"queue":"default","paused":true}`)
 	if status != http.StatusUnauthorized {
 		t.Errorf("a pause without a token: got %d %s, want 401", status, body)

@@ -17,8 +17,10 @@ func TestAgentsFetchFilesFromHealthyNodesWithAKnownAddress(t *testing.T) {
 		time.Sleep(3 * time.Second) // it announces its address
 		for _, well := range []bool{true, false} {
 			healthy, unhealthy := upload.Servers([]raftstore.Member{{ID: "n1", Healthy: well}, {ID: "new", Healthy: true}}, n.State())
-			if slices.Contains(healthy, n.RESTURL()) != well || len(healthy)+len(unhealthy) != 1 {
-				t.Errorf("got the healthy %q and the unhealthy %q; n1 is healthy: %t", healthy, unhealthy, well)
+			if slices.Contains(healthy, n.RESTURL()) != well {
+				t.Errorf("the healthy servers: got %q; want n1 among them: %t", healthy, well)
+			} else if len(healthy)+len(unhealthy) != 1 {
+				t.Errorf("got the healthy %q and the unhealthy %q, want one server in all; n1 is healthy: %t", healthy, unhealthy, well)
 			}
 		}
 	})

@@ -8,6 +8,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // lockProbe is the output of a command. At each line, it tries to take the lock as a second command would.
@@ -30,9 +32,8 @@ func TestNoOtherCommandGetsTheDirectoryWhileCertificatesAreCreated(t *testing.T)
 	}
 	defer dir.Close()
 	probe := &lockProbe{dir: dir}
-	if err := CreateCertificates(probe, dir.Name(), []string{"n1=h1"}, time.Hour); err != nil || probe.refused != 2 {
-		t.Errorf("got %v; the lock was held at %d of 2 steps", err, probe.refused)
-	}
+	assert.NoError(t, CreateCertificates(probe, dir.Name(), []string{"n1=h1"}, time.Hour))
+	assert.Equal(t, "the steps at which the lock was held", probe.refused, 2)
 }
 
 func TestOnlyAKeyThatTheCACanReplaceIsOverwritten(t *testing.T) {
@@ -54,7 +55,9 @@ func TestOnlyAKeyThatTheCACanReplaceIsOverwritten(t *testing.T) {
 		t.Fatal(err)
 	}
 	kept := strings.Join(create(), " ")
-	if got, err := os.ReadFile(kept + "/node.key"); string(got) != string(want) || !strings.Contains(out.String(), kept) {
-		t.Errorf("the key from the old CA is not kept in %q: %v\n%s", kept, err, &out)
+	got, err := os.ReadFile(kept + "/node.key")
+	if string(got) != string(want) {
+		t.Fatalf("the key from the old CA in %q: got %q (%v), want %q\n%s", kept, got, err, want, &out)
 	}
+	assert.Contains(t, &out, kept)
 }

@@ -162,8 +162,11 @@ func TestARestoreKeepsTheStateThatItMayHaveReplaced(t *testing.T) {
 				t.Errorf("%s: %s finds %q, %v; want the backup", name, list, latest, err)
 			}
 		}
-		if kept := slices.Contains(contents(dir), c.saved); sent != c.sent || kept != c.kept || (err == nil) != (sent && c.err == nil) {
-			t.Errorf("%s: sent %t, kept %t, error %v", name, sent, kept, err)
+		kept := slices.Contains(contents(dir), c.saved)
+		assert.Equal(t, name+": whether the backup was sent", sent, c.sent)
+		assert.Equal(t, name+": whether the replaced state was kept", kept, c.kept)
+		if want := sent && c.err == nil; (err == nil) != want {
+			t.Errorf("%s: got the error %v, want success: %t", name, err, want)
 		}
 	}
 }

@@ -123,8 +123,10 @@ func run(t *testing.T, env []string, words ...string) int {
 func until(t *testing.T, what string, done func() bool) {
 	t.Helper()
 	for end := time.Now().Add(max(2*time.Minute, 150**length)); !done(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(end) || t.Context().Err() != nil {
-			t.Fatal("waiting for ", what)
+		if time.Now().After(end) {
+			t.Fatalf("waiting for %s: the time is up, want it to happen sooner", what)
+		} else if t.Context().Err() != nil {
+			t.Fatalf("waiting for %s: got %v, want the test to go on", what, t.Context().Err())
 		}
 	}
 }

@@ -97,8 +97,11 @@ func (m *master) run(t *testing.T, spark *sparkfixture.Spark, job string) {
 	out, err := logbuffer.Output(cmd)
 	_, line, _ := strings.Cut(out, "finished at ")
 	var finished float64
-	if _, scanned := fmt.Sscan(line, &finished); err != nil || scanned != nil {
-		t.Fatalf("%s: the job failed: %v\n%s", m.name, err, out)
+	if err != nil {
+		t.Fatalf("%s: the job: got the error %v, want none\n%s", m.name, err, out)
+	}
+	if _, err := fmt.Sscan(line, &finished); err != nil {
+		t.Fatalf("%s: the job's output: got %v, want a time after \"finished at\"\n%s", m.name, err, out)
 	}
 	m.task = append(m.task, finished-float64(began.UnixMicro())/1e6)
 	t.Logf("%s: first task after %.1f s", m.name, m.task[len(m.task)-1])

@@ -117,8 +117,10 @@ func TestATableFromABusyMachineIsNotWritten(t *testing.T) {
 	}{{*others + 1, "old", true}, {*others, "new", false}} {
 		err := b.replace("new\n", c.share)
 		page, _ := os.ReadFile(b.file)
-		if (err != nil) != c.refused || string(page) != "a\n<!-- x -->\n"+c.want+"\n<!-- /x -->\nz\n" {
-			t.Errorf("with a share of %v %%: error %v, page %q", c.share, err, page)
+		if (err != nil) != c.refused {
+			t.Errorf("with a share of %v %%: got the error %v, want a refusal: %t", c.share, err, c.refused)
+		} else if want := "a\n<!-- x -->\n" + c.want + "\n<!-- /x -->\nz\n"; string(page) != want {
+			t.Errorf("the page with a share of %v %%: got %q, want %q", c.share, page, want)
 		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // TestHostedApplicationOutlivesTheLeaderOnEachMesos uses executors that do
@@ -58,15 +59,17 @@ func TestHostedApplicationOutlivesTheLeaderOnEachMesos(t *testing.T) {
 		ids := h.running(5)
 		after := startedExecutors(t, home, 6)
 		for id, pid := range before {
-			if after[id] != pid || id != "1" && syscall.Kill(pid, 0) != nil {
-				t.Errorf("executor %s was process %d; of %v run %v", id, pid, after, ids)
+			if after[id] != pid {
+				t.Errorf("the process of executor %s: got %d, want %d as before; of %v run %v", id, after[id], pid, after, ids)
+			} else if id != "1" && syscall.Kill(pid, 0) != nil {
+				t.Errorf("process %d of executor %s has ended, want it alive; of %v run %v", pid, id, after, ids)
 			}
 		}
 		h.restart(t, dead)
 		st, known, err := h.again()
-		if err != nil || !known || st.ID != "pi" {
-			t.Fatalf("registered again: %+v, %v, %v", st, known, err)
-		}
+		assert.NoError(t, err)
+		assert.Equal(t, "whether the application is known when it registers again", known, true)
+		assert.Equal(t, "the application's ID when it registers again", st.ID, "pi")
 		h.client = h.client.ForApp(st) // the secret is the same at the next leader
 		h.do(h.client.StopApp(t.Context(), "pi", "done"))
 		eventually(t, "the end of the application", func() string {

@@ -70,22 +70,20 @@ ha-dispatcher submit --command 'sleep 1000' --name other
 		return c.shell(t, `[ "$(ha-dispatcher list -q --state KILLED | wc -l)" -eq 2 ] || ha-dispatcher list`, true)
 	})
 	c.shell(t, "ha-dispatcher kill --yes --search other", true)
-	if out := c.shell(t, "ha-dispatcher resubmit --yes --failed; ha-dispatcher list --group", true); !strings.Contains(out, "Command exited with status 1") || count("") != 5 {
-		t.Errorf("what failed is not submitted again: %s", out)
-	}
+	groups := c.shell(t, "ha-dispatcher resubmit --yes --failed; ha-dispatcher list --group", true)
+	assert.Contains(t, groups, "Command exited with status 1")
+	assert.Equal(t, "drivers after the resubmission of what failed", count(""), 5)
 	failures := func(n int) {
 		eventually(t, "the resubmission to fail", func() string {
 			return c.shell(t, fmt.Sprintf(`[ "$(ha-dispatcher list -q --failed | wc -l)" -eq %d ] || ha-dispatcher list`, n), true)
 		})
 	}
 	failures(2)
-	if out := c.shell(t, "ha-dispatcher resubmit --yes --failed 2>&1", true); !strings.Contains(out, "skipped 1 driver") || count("") != 6 {
-		t.Errorf("one job has failed twice, and is not resubmitted once: %s", out)
-	}
+	assert.Contains(t, c.shell(t, "ha-dispatcher resubmit --yes --failed 2>&1", true), "skipped 1 driver")
+	assert.Equal(t, "drivers after the resubmission of a job that has failed twice", count(""), 6)
 	failures(3)
-	if out := c.shell(t, "ha-dispatcher status $(ha-dispatcher list -q --failed | sed -n 2p)", true); !strings.Contains(out, "resubmission of") || !strings.Contains(out, "resubmitted as") {
-		t.Errorf("the status does not show both directions: %s", out)
-	}
+	bothDirections := c.shell(t, "ha-dispatcher status $(ha-dispatcher list -q --failed | sed -n 2p)", true)
+	assert.Contains(t, bothDirections, "resubmission of", "resubmitted as")
 	if out := c.shell(t, "ha-dispatcher resubmit --yes --failed --again", true); count("") != 7 {
 		t.Errorf("--again does not run the job exactly once: %s", out)
 	}
@@ -145,16 +143,15 @@ func TestSubmitFollowsTheDriver(t *testing.T) {
 		t.Errorf("no output of the driver in\n%s", out)
 	}
 	c.shell(t, "ha-dispatcher submit --follow --command 'exit 3' --name bad", false)
-	if out := c.shell(t, `ha-dispatcher submit --command 'until [ -e '$PWD'/go ]; do sleep 0.1; done' --name waits
+	out := c.shell(t, `ha-dispatcher submit --command 'until [ -e '$PWD'/go ]; do sleep 0.1; done' --name waits
 until ha-dispatcher status waits | grep RUNNING; do sleep 0.1; done
 ha-dispatcher events waits > events &
 until [ -s events ]; do sleep 0.1; done
-touch go; wait; cat events; ha-dispatcher status --watch waits`, true); !strings.Contains(out, "→ RUNNING") || !strings.Contains(out, "→ FINISHED") {
-		t.Errorf("not the events from submission to end:\n%s", out)
-	}
-	if out := c.shell(t, "ha-dispatcher events bad", true); !strings.Contains(out, "→ QUEUED") || !strings.Contains(out, "→ FAILED") || strings.Contains(out, "→ FINISHED") {
-		t.Errorf("not the events of a driver that has ended:\n%s", out)
-	}
+touch go; wait; cat events; ha-dispatcher status --watch waits`, true)
+	assert.Contains(t, out, "→ RUNNING", "→ FINISHED")
+	out = c.shell(t, "ha-dispatcher events bad", true)
+	assert.Contains(t, out, "→ QUEUED", "→ FAILED")
+	assert.NotContains(t, out, "→ FINISHED")
 }
 
 // The first two questions of an operator, asked on the command line: why does my driver wait, and
@@ -314,8 +311,11 @@ func TestTheBenchCommandCountsAndVerifiesItsRequests(t *testing.T) {
 	servers := strings.Join([]string{c.rest(0), c.rest(1), c.rest(2)}, ",")
 	code, output := run(t, "bench", "--server", servers, "--clients", "6", "--count", "300", "--mode", "mixed", "--json")
 	var r loadgen.Report
-	if err := json.Unmarshal([]byte(output), &r); code != 0 || err != nil {
-		t.Fatalf("exit code %d, %v:\n%s", code, err, output)
+	if code != 0 {
+		t.Fatalf("the exit code: got %d, want 0:\n%s", code, output)
+	}
+	if err := json.Unmarshal([]byte(output), &r); err != nil {
+		t.Fatalf("the output: got %v, want a report in JSON:\n%s", err, output)
 	}
 	if r.Submit.OK+r.Status.OK != 300 {
 		t.Errorf("%d requests succeeded, want 300:\n%s", r.Submit.OK+r.Status.OK, output)
@@ -328,9 +328,10 @@ func TestTheBenchCommandCountsAndVerifiesItsRequests(t *testing.T) {
 	}
 	// A follower may lag behind, which stale reads would show.
 	code, output = run(t, "bench", "--server", c.rest(c.ready(t)), "--mode", "status", "--count", "50", "--close", "--stale")
-	if code != 0 || !strings.Contains(output, "a new connection per request") || !strings.Contains(output, "states: QUEUED 50") {
-		t.Errorf("exit code %d:\n%s", code, output)
+	if code != 0 {
+		t.Fatalf("the exit code: got %d, want 0:\n%s", code, output)
 	}
+	assert.Contains(t, output, "a new connection per request", "states: QUEUED 50")
 }
 
 func TestCommandsWorkBehindAProxyWithAPathPrefix(t *testing.T) {

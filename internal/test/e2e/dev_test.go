@@ -13,6 +13,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
 )
@@ -23,9 +24,10 @@ func TestDevLeavesNothingRunning(t *testing.T) {
 	for name, sig := range map[string]syscall.Signal{"stopped": syscall.SIGTERM, "interrupted": syscall.SIGINT, "killed": syscall.SIGKILL} {
 		t.Run(name, func(t *testing.T) {
 			cmd, info, dir := startDev(t)
-			if info.Mesos.PID == 0 || len(info.Nodes) != 3 {
-				t.Fatalf("dev.json: %+v", info)
+			if info.Mesos.PID == 0 {
+				t.Fatalf("the process of Mesos in dev.json: got none in %+v, want one", info)
 			}
+			assert.Equal(t, "the number of nodes in dev.json", len(info.Nodes), 3)
 			u := newUser(t)
 			j := newJournal(dir)
 			if _, _, err := u.submit(t.Context(), info.Nodes[1].REST, j.runs("long", "300"), ""); err != nil {
@@ -102,9 +104,11 @@ func TestDevReportsAPortInUse(t *testing.T) {
 	}
 	dir := shortDir(t)
 	code, output := run(t, "dev", "--nodes", "1", "--port", port, "--webui-port", "0", "--data-dir", dir)
-	if code != 1 || !strings.Contains(output, "another port with --port\n") || strings.Contains(output, "ready\n") {
-		t.Errorf("exit code %d:\n%s", code, output)
+	if code != 1 {
+		t.Fatalf("the exit code: got %d, want 1:\n%s", code, output)
 	}
+	assert.Contains(t, output, "another port with --port\n")
+	assert.NotContains(t, output, "ready\n")
 	nothingLeft(t, dir)
 }
 
@@ -159,7 +163,11 @@ func submitPi(t *testing.T, spark *sparkfixture.Spark, node string) {
 	if err := u.get(t.Context(), node+"/v1/apps", &list); err != nil {
 		t.Fatal(err)
 	}
-	if apps := list.Applications; len(apps) != 1 || !strings.HasSuffix(apps[0].ApplicationID, "-"+id) || apps[0].StoppedAt == nil {
-		t.Errorf("the driver got no executors from the nodes, or left them behind: %+v", apps)
+	if apps := list.Applications; len(apps) != 1 {
+		t.Errorf("the applications: got %+v, want one, through which the driver got its executors", apps)
+	} else if !strings.HasSuffix(apps[0].ApplicationID, "-"+id) {
+		t.Errorf("the application's ID: got %q, want it to end with -%s", apps[0].ApplicationID, id)
+	} else if apps[0].StoppedAt == nil {
+		t.Errorf("the application: got %+v, want it stopped, with no executors left behind", apps[0])
 	}
 }

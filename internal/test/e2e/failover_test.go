@@ -238,9 +238,9 @@ func TestDriversStartWithoutTheirLeaderOnEachMesos(t *testing.T) {
 		assert.NoError(t, r.Kill(r.ready(t)))
 		r.release()
 		for _, id := range ids {
-			if attempts, downloaded := r.finished(t, id); len(attempts) != 1 || !downloaded {
-				t.Errorf("%s: %d attempts, downloaded: %v", id, len(attempts), downloaded)
-			}
+			attempts, downloaded := r.finished(t, id)
+			assert.Equal(t, id+": the number of attempts", len(attempts), 1)
+			assert.Equal(t, id+": whether the file was downloaded", downloaded, true)
 		}
 	})
 }
@@ -265,9 +265,12 @@ func TestADriverOutlastsAnOutageOnRealMesos(t *testing.T) {
 	for i := range r.nodes() {
 		r.restart(t, i)
 	}
-	if attempts, downloaded := r.finished(t, id); len(attempts) != 2 || !attempts[0].Dropped || !downloaded {
-		t.Errorf("downloaded: %v, attempts: %+v", downloaded, attempts)
+	attempts, downloaded := r.finished(t, id)
+	if len(attempts) != 2 {
+		t.Fatalf("the attempts: got %+v, want 2", attempts)
 	}
+	assert.Equal(t, "whether the first attempt was dropped", attempts[0].Dropped, true)
+	assert.Equal(t, "whether the file was downloaded", downloaded, true)
 }
 
 // Nodes of that release serve another jar, and do not say which.
@@ -288,9 +291,9 @@ func TestDriversStartDuringAnUpgradeFromARealRelease(t *testing.T) {
 	during, leader := r.launch(t, "during"), r.ready(t)
 	assert.NoError(t, r.Kill(leader))
 	r.release()
-	if attempts, downloaded := r.finished(t, during); len(attempts) != 1 || downloaded {
-		t.Errorf("%d attempts, downloaded: %v", len(attempts), downloaded)
-	}
+	attempts, downloaded := r.finished(t, during)
+	assert.Equal(t, "the number of attempts", len(attempts), 1)
+	assert.Equal(t, "whether the file was downloaded", downloaded, false)
 	r.restart(t, leader)
 	upgrade(2)
 	n := 0
@@ -398,7 +401,7 @@ func TestNoDriverFromABackupRunsTwiceOnARealMesos(t *testing.T) {
 	c.ready(t)
 	added := submit("new", "1", "RUNNING") // the drivers from the backup would have come first
 	if d := c.waitState(t, u, waiting, "QUEUED"); d.Waiting == nil || !strings.Contains(d.Waiting.Reason, "may still run") {
-		t.Errorf("it waits because of %+v", d.Waiting)
+		t.Errorf("the reason to wait: got %+v, want one that contains \"may still run\"", d.Waiting)
 	}
 	if err := m.ResumeAgent(late); err != nil {
 		t.Fatal(err)

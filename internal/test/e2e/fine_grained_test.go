@@ -90,8 +90,9 @@ func TestRealPySparkRunsInFineGrainedModeOnEachMesos(t *testing.T) {
 		}
 		app := c.application(t, "the end of the application", (*api.AppStatus).Over)
 		var tasks api.AppExecutors
-		if err := newUser(t).get(t.Context(), c.up()+"/v1/apps/"+app.ID+"/executors", &tasks); err != nil || len(tasks.Executors) < 30 {
-			t.Errorf("%d tasks, %v", len(tasks.Executors), err)
+		assert.NoError(t, newUser(t).get(t.Context(), c.up()+"/v1/apps/"+app.ID+"/executors", &tasks))
+		if len(tasks.Executors) < 30 {
+			t.Errorf("the number of tasks: got %d, want at least 30", len(tasks.Executors))
 		}
 		c.noTaskExecutors(t)
 		if !embedded {
@@ -121,9 +122,9 @@ func TestRealFineGrainedModeDeliversTasksAndResultsOfAnySize(t *testing.T) {
 		"spark.executor.memory=1g", "spark.task.maxDirectResultSize=100m", "spark.files="+file)
 
 	n.want("os.remove('"+file+"')", "None")
-	if got := n.begin("sc.range(1, numSlices=1).count()")(); !strings.Contains(got, "/files/needed") || strings.Contains(got, "InvocationTarget") {
-		t.Errorf("an executor that cannot start: %s", got)
-	}
+	failure := n.begin("sc.range(1, numSlices=1).count()")()
+	assert.Contains(t, failure, "/files/needed")
+	assert.NotContains(t, failure, "InvocationTarget")
 	assert.NoError(t, os.WriteFile(file, nil, 0o600))
 	n.works("an executor that could not start")
 
@@ -153,7 +154,7 @@ func TestRealFineGrainedModeDeliversTasksAndResultsOfAnySize(t *testing.T) {
 		t.Errorf("a kill during a change of leader: %s", got)
 	}
 	if size := largestStatus(t, m.URL()); size == 0 || size > 4<<10 {
-		t.Errorf("the largest status on the agent has %d bytes", size)
+		t.Errorf("the largest status on the agent: got %d bytes, want from 1 to 4096", size)
 	}
 
 	n.blamed()

@@ -293,8 +293,10 @@ func commands(t *testing.T, section string) (blocks []string) {
 			blocks = append(blocks, part)
 		}
 	}
-	if !found || len(blocks) == 0 {
-		t.Fatalf("no commands under %q", section)
+	if !found {
+		t.Fatalf("the runbooks have no section %q, want one", section)
+	} else if len(blocks) == 0 {
+		t.Fatalf("the commands under %q: got none, want some", section)
 	}
 	return blocks
 }

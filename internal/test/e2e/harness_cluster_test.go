@@ -98,8 +98,10 @@ var alarming = regexp.MustCompile(`WARNING: DATA RACE|(?m:^panic: )|(?m:^fatal e
 func checkLogs(t *testing.T, dir string) {
 	t.Helper()
 	logs, err := filepath.Glob(filepath.Join(dir, "*.log"))
-	if err != nil || len(logs) == 0 {
-		t.Error("no logs in", dir, err)
+	if err != nil {
+		t.Errorf("the logs in %s: got the error %v, want none", dir, err)
+	} else if len(logs) == 0 {
+		t.Errorf("the logs in %s: got none, want some", dir)
 	}
 	for _, path := range logs {
 		raw, err := os.ReadFile(path)

@@ -188,8 +188,12 @@ func (p *pySpark) logs(ui string) {
 			}
 			text, err := io.ReadAll(answer.Body)
 			answer.Body.Close()
-			if err != nil || answer.StatusCode != http.StatusOK || !strings.Contains(string(text), want) {
-				p.t.Errorf("%s of executor %s: %s %v\n%s", file, e.ID, answer.Status, err, text)
+			if err != nil {
+				p.t.Errorf("%s of executor %s: got the error %v (%s), want none\n%s", file, e.ID, err, answer.Status, text)
+			} else if answer.StatusCode != http.StatusOK {
+				p.t.Errorf("%s of executor %s: got the status %s, want 200\n%s", file, e.ID, answer.Status, text)
+			} else if !strings.Contains(string(text), want) {
+				p.t.Errorf("%s of executor %s: want %q in this text:\n%s", file, e.ID, want, text)
 			}
 		}
 	}

@@ -86,8 +86,10 @@ func installThreeHosts(t *testing.T, place func(k int) (addr string, before []st
 		}
 		t.Cleanup(func() {
 			syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM)
-			if err := cmd.Wait(); err != nil || t.Failed() {
-				t.Errorf("the node on %s ended with error %v; its log:\n%s", host, err, log)
+			if err := cmd.Wait(); err != nil {
+				t.Errorf("the node on %s: ended with the error %v, want none; its log:\n%s", host, err, log)
+			} else if t.Failed() {
+				t.Errorf("the test has failed; the log of the node on %s:\n%s", host, log)
 			}
 		})
 	}

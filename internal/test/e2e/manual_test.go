@@ -93,11 +93,15 @@ func TestTutorialRunsAsPrinted(t *testing.T) {
 			r.run(t, step)
 		}
 	}
-	if r.dev == nil || r.dev.ProcessState == nil {
-		t.Fatal("the tutorial does not start and stop dev")
+	if r.dev == nil {
+		t.Fatal("the tutorial should start dev, but does not")
+	} else if r.dev.ProcessState == nil {
+		t.Fatal("the tutorial should stop dev, but does not")
 	}
-	if left, err := os.ReadDir(r.tmp); err != nil || len(left) > 0 {
-		t.Errorf("dev has left %v behind (error: %v)", left, err)
+	if left, err := os.ReadDir(r.tmp); err != nil {
+		t.Errorf("reading the temporary directory: got the error %v, want none", err)
+	} else if len(left) > 0 {
+		t.Errorf("what dev has left behind: got %v, want nothing", left)
 	}
 	if left, err := os.ReadDir(r.dir); err != nil || len(left) != 1 {
 		t.Errorf("want only bin in the reader's directory, got %v (error: %v)", left, err)

@@ -28,6 +28,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/devcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/zookeeper/zkconn"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/zookeeper/zkmigrate"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/upstream"
@@ -292,9 +293,7 @@ func TestTheMigrateCommandImportsFromARealZooKeeper(t *testing.T) {
 	args := []string{"migrate", "--from-zookeeper", from, "--zk-dir", "/old", "--server", cl.rest(0) + "," + cl.rest(1)}
 	eventually(t, "the cluster to accept a dry run", func() string {
 		code, out := run(t, append(args, "--dry-run")...)
-		if strings.Contains(out, password) || strings.Contains(out, "hunter2") {
-			t.Fatalf("a secret is shown:\n%s", out)
-		}
+		assert.NotContains(t, out, password, "hunter2")
 		if code == 0 && strings.Contains(out, "would be taken over: 11") && strings.Contains(out, "cannot be taken over: 1\n  driver-broken  the node cannot be read") &&
 			strings.Contains(out, "Nothing was changed") {
 			return ""
@@ -303,36 +302,50 @@ func TestTheMigrateCommandImportsFromARealZooKeeper(t *testing.T) {
 	})
 	nothing := func(when string) {
 		t.Helper()
-		if all, err := u.drivers(t.Context(), cl.rest(0), ""); err != nil || len(all) != 0 {
-			t.Errorf("%s: %d drivers, %v", when, len(all), err)
+		if all, err := u.drivers(t.Context(), cl.rest(0), ""); err != nil {
+			t.Errorf("the list of drivers %s: got the error %v, want none", when, err)
+		} else if len(all) != 0 {
+			t.Errorf("the drivers %s: got %d, want none", when, len(all))
 		}
 	}
 	nothing("after the dry run")
 
 	code, r, said := migrate(t, args)
-	if code != 1 || len(r.Quarantine) != 1 || string(r.Quarantine[0].Data) != "garbage" || r.Complete || len(r.Imported) != 0 ||
-		!strings.Contains(said, "--quarantine") || !strings.Contains(said, "drivers read again") {
-		t.Errorf("with a broken node: exit code %d, %+v\n%s", code, r, said)
+	if code != 1 {
+		t.Fatalf("the exit code with a broken node: got %d, want 1; %+v\n%s", code, r, said)
 	}
+	assert.Equal(t, "the number of nodes in quarantine", len(r.Quarantine), 1)
+	assert.Equal(t, "the data of the broken node", string(r.Quarantine[0].Data), "garbage")
+	assert.Equal(t, "whether the import with a broken node is complete", r.Complete, false)
+	assert.Equal(t, "drivers imported with a broken node", len(r.Imported), 0)
+	assert.Contains(t, said, "--quarantine", "drivers read again")
 	nothing("after the refusal")
 
 	code, r, said = migrate(t, append(args, "--quarantine", kept))
-	if code != 0 || !r.Complete || r.Already || len(r.Imported) != 11 || len(r.Quarantine) != 1 {
-		t.Errorf("without it: exit code %d, %+v\n%s", code, r, said)
+	if code != 0 {
+		t.Fatalf("the exit code with --quarantine: got %d, want 0; %+v\n%s", code, r, said)
 	}
+	assert.Equal(t, "whether the import with --quarantine is complete", r.Complete, true)
+	assert.Equal(t, "whether the import with --quarantine was done before", r.Already, false)
+	assert.Equal(t, "drivers imported with --quarantine", len(r.Imported), 11)
+	assert.Equal(t, "nodes set aside with --quarantine", len(r.Quarantine), 1)
 	checkKept(t, kept)
 	all, err := u.drivers(t.Context(), cl.rest(2), "")
-	if err != nil || len(all) != 11 {
-		t.Fatalf("%d drivers, %v", len(all), err)
-	}
+	assert.NoError(t, err)
+	assert.Equal(t, "drivers after the import", len(all), 11)
 
 	code, r, said = migrate(t, args)
-	if code != 0 || !r.Already || !r.Complete || len(r.Known) != 11 || len(r.Imported) != 0 || strings.Contains(said, password) {
-		t.Errorf("again: exit code %d, %+v\n%s", code, r, said)
+	if code != 0 {
+		t.Fatalf("the exit code of the second import: got %d, want 0; %+v\n%s", code, r, said)
 	}
-	if again, err := u.drivers(t.Context(), cl.rest(0), ""); err != nil || len(again) != 11 {
-		t.Errorf("again: %d drivers, %v", len(again), err)
-	}
+	assert.Equal(t, "whether the second import was done before", r.Already, true)
+	assert.Equal(t, "whether the second import is complete", r.Complete, true)
+	assert.Equal(t, "drivers known to the second import", len(r.Known), 11)
+	assert.Equal(t, "drivers that the second import adds", len(r.Imported), 0)
+	assert.NotContains(t, said, password)
+	again, err := u.drivers(t.Context(), cl.rest(0), "")
+	assert.NoError(t, err)
+	assert.Equal(t, "drivers after the second import", len(again), 11)
 	for i := range cl.nodes() {
 		if strings.Contains(cl.log(t, i), password) {
 			t.Errorf("the password is in the log of node %d", i)
@@ -351,8 +364,10 @@ func checkKept(t *testing.T, file string) {
 	if err := json.Unmarshal(raw, &kept); err != nil || len(kept) != 1 || kept[0].ID != "driver-broken" || !bytes.Equal(kept[0].Data, []byte("garbage")) {
 		t.Errorf("quarantine file = %+v, %v; want only driver-broken, with its original data", kept, err)
 	}
-	if info, err := os.Stat(file); err != nil || info.Mode().Perm() != 0o600 {
-		t.Errorf("%v, %v: it may contain secrets", info.Mode(), err)
+	info, err := os.Stat(file)
+	assert.NoError(t, err)
+	if info.Mode().Perm() != 0o600 {
+		t.Errorf("the mode of the quarantine file: got %v, want 0600, because it may contain secrets", info.Mode())
 	}
 }
 

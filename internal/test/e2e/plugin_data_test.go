@@ -101,8 +101,10 @@ func keepData(t *testing.T, spark *sparkfixture.Spark) {
 		t.Error("a task ran again, because its output was missing")
 	}
 	code, output := job.ended()
-	if code != 0 || strings.Count(output, "values 6") != 2 {
-		t.Errorf("exit code %d:\n%s", code, output)
+	if code != 0 {
+		t.Errorf("the exit code: got %d, want 0:\n%s", code, output)
+	} else if n := strings.Count(output, "values 6"); n != 2 {
+		t.Errorf("\"values 6\" in the output: got it %d times, want 2:\n%s", n, output)
 	}
 	if !regexp.MustCompile(`tokens \[(ann@HA\.TEST#\d+ ann@HA\.TEST#\d+(, )?){2}\]`).MatchString(output) {
 		t.Errorf("no tokens, or no new ones:\n%s", output)

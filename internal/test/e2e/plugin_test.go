@@ -58,8 +58,10 @@ func TestRealPySpark3OutlivesTheLeaderAndAnExecutorOnEachMesos(t *testing.T) {
 		c := start(t, opts)
 		c.ready(t)
 		lost := runPySpark(t, c, spark, 4, "spark.mesos.executor.home=/no/spark")
-		if code, output := lost.ended(); code == 0 || !strings.Contains(output, "Spark was not found there") {
-			t.Errorf("without Spark on the agents the driver ended with %d:\n%s", code, output)
+		if code, output := lost.ended(); code == 0 {
+			t.Errorf("the driver's exit code without Spark on the agents: got 0, want a failure:\n%s", output)
+		} else if !strings.Contains(output, "Spark was not found there") {
+			t.Errorf("without Spark on the agents: want \"Spark was not found there\" in this output:\n%s", output)
 		}
 
 		ui := port.Addr(t)
@@ -321,8 +323,10 @@ func runContexts(t *testing.T, spark *sparkfixture.Spark, home, host string, con
 			}
 			return text(json.Unmarshal(raw, &notes[n]))
 		})
-		if want := fmt.Sprintf("%s-%04d", notes[0].ApplicationID, n); notes[n].Count != 10 || n > 0 && notes[n].ApplicationID != want {
-			t.Errorf("context %d: %+v", n, notes[n])
+		if want := fmt.Sprintf("%s-%04d", notes[0].ApplicationID, n); notes[n].Count != 10 {
+			t.Errorf("the count of context %d: got %v, want 10", n, notes[n].Count)
+		} else if n > 0 && notes[n].ApplicationID != want {
+			t.Errorf("the application ID of context %d: got %q, want %q", n, notes[n].ApplicationID, want)
 		}
 		if n == 0 {
 			err = c.Kill(leader)
@@ -406,8 +410,12 @@ func stagesGetWhatTheyNeed(t *testing.T, spark *sparkfixture.Spark, opts devclus
 	for _, e := range list.Executors {
 		shapes[fmt.Sprintf("%d cores, %d MiB, %d gpus", e.Cores, e.MemMiB, e.GPUs)]++
 	}
-	if len(list.Executors) != 2 || shapes["1 cores, 1100 MiB, 0 gpus"] != 1 || shapes["4 cores, 984 MiB, 1 gpus"] != 1 {
-		t.Errorf("executors: %v", shapes)
+	if len(list.Executors) != 2 {
+		t.Errorf("the executors: got %v, want 2", shapes)
+	} else if shapes["1 cores, 1100 MiB, 0 gpus"] != 1 {
+		t.Errorf("the executors: got %v, want one with 1 core, 1100 MiB and no GPU", shapes)
+	} else if shapes["4 cores, 984 MiB, 1 gpus"] != 1 {
+		t.Errorf("the executors: got %v, want one with 4 cores, 984 MiB and 1 GPU", shapes)
 	}
 	job.kill()
 

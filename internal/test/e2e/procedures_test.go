@@ -311,8 +311,10 @@ func (c *campaign) checkBackfill(t *testing.T) {
 	s, _ := c.state(t).Schedule("report")
 	wentBack := s.RestoredFromMs != 0
 	surely := slices.ContainsFunc(c.restores, func(r restore) bool { return r.known })
-	if (surely && !wentBack) || (wentBack && len(c.restores) == 0) {
-		t.Errorf("the schedule was restored from the time %d, but the restores are %+v", s.RestoredFromMs, c.restores)
+	if surely && !wentBack {
+		t.Errorf("the schedule is not marked as restored, want it marked after the restores %+v", c.restores)
+	} else if wentBack && len(c.restores) == 0 {
+		t.Errorf("the time that the schedule was restored from: got %d, want 0, as there was no restore", s.RestoredFromMs)
 	}
 	want := []fsm.BackfillRule{{Cron: weeklyCron, Timezone: "UTC", TimesMs: []int64{ms}}}
 	if wentBack {
@@ -437,8 +439,12 @@ func (c *campaign) importADriver(t *testing.T) {
 func (c *campaign) checkImport(t *testing.T) {
 	record, err := c.api.ImportRecord(t.Context())
 	assert.NoError(t, err)
-	if ran := c.lines("imported"); len(record.Entries) != 1 || record.Entries[0].Digest != "digest" || len(ran) != 1 {
-		t.Errorf("the imported driver ran %d times, and the record of the import is %+v", len(ran), record)
+	if ran := c.lines("imported"); len(record.Entries) != 1 {
+		t.Errorf("the record of the import: got %+v, want one entry", record)
+	} else if record.Entries[0].Digest != "digest" {
+		t.Errorf("the digest in the record of the import: got %q, want \"digest\"", record.Entries[0].Digest)
+	} else if len(ran) != 1 {
+		t.Errorf("the runs of the imported driver: got %d, want 1", len(ran))
 	}
 }
 
@@ -560,8 +566,10 @@ func (c *campaign) checkTicks(t *testing.T) {
 		outcomes[o.Outcome]++
 		ran := runs[o.Time.UTC().Format(time.RFC3339)] > 0
 		missing := slices.Contains([]string{api.TimeFailed, api.TimeKilled, api.TimeSkipped, api.TimeMissed, api.TimePaused}, o.Outcome)
-		if ran && missing || !ran && o.Outcome == api.TimeSucceeded {
-			t.Errorf("the time %+v has run: %t", o, ran)
+		if ran && missing {
+			t.Errorf("the time %+v has run, want no run with that outcome", o)
+		} else if !ran && o.Outcome == api.TimeSucceeded {
+			t.Errorf("the time %+v has not run, want a run with that outcome", o)
 		}
 	}
 	c.note("the outcomes of the schedule: %v", outcomes)

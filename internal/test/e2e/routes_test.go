@@ -415,8 +415,12 @@ func (s *scene) check(t *testing.T, route string) {
 				if strings.HasSuffix(target, "/failure") && !strings.Contains(target, "/0/") { // it has not failed
 					needed = loggedIn
 				}
-				if err != nil || refused != (who < needed) {
-					t.Errorf("%s, as %s by audience %d: status %d, %v\n%.300s", route, target, who, status, err, body)
+				if err != nil {
+					t.Errorf("%s, as %s by audience %d: got the error %v (status %d), want none\n%.300s",
+						route, target, who, err, status, body)
+				} else if refused != (who < needed) {
+					t.Errorf("%s, as %s by audience %d: got the status %d, want a refusal: %t\n%.300s",
+						route, target, who, status, who < needed, body)
 				}
 				for _, marker := range []string{outputMarker, failureMarker, secretMarker} {
 					at := strings.Index(body, marker)
@@ -425,7 +429,8 @@ func (s *scene) check(t *testing.T, route string) {
 					}
 					s.seen.Store(fmt.Sprint(who, route, marker), true)
 					if least, shown := want.shows[marker]; !shown || who < least {
-						t.Errorf("%s, as %s, shows audience %d: %s", route, target, who, body[max(0, at-200):at+len(marker)])
+						t.Errorf("%s, as %s, shows audience %d what it should not see: %s",
+							route, target, who, body[max(0, at-200):at+len(marker)])
 					}
 				}
 			}

@@ -130,8 +130,9 @@ func TestTheRunbookRepairsADamagedNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	logs, err := filepath.Glob(filepath.Join(c.dir, "n2", "*", "*.wal"))
-	if err != nil || len(logs) == 0 {
-		t.Fatal("no log", err)
+	assert.NoError(t, err)
+	if len(logs) == 0 {
+		t.Fatal("the files of n2's log: got none, want some")
 	}
 	content, err := os.ReadFile(logs[0])
 	if err != nil {
@@ -147,8 +148,10 @@ func TestTheRunbookRepairsADamagedNode(t *testing.T) {
 		}
 		return ""
 	})
-	if log := c.log(t, 1); !strings.Contains(log, filepath.Dir(logs[0])) || !strings.Contains(log, "cluster repair") {
-		t.Errorf("the log of n2 does not name the file and the remedy:\n%s", log[max(0, len(log)-2000):])
+	if log := c.log(t, 1); !strings.Contains(log, filepath.Dir(logs[0])) {
+		t.Errorf("want the directory %s in the log of n2:\n%s", filepath.Dir(logs[0]), log[max(0, len(log)-2000):])
+	} else if !strings.Contains(log, "cluster repair") {
+		t.Errorf("want the remedy \"cluster repair\" in the log of n2:\n%s", log[max(0, len(log)-2000):])
 	}
 	c.runbook(t, "Repair a node", 1)
 	c.restart(t, 1)
@@ -598,8 +601,10 @@ func TestTheRunbookEncryptsTheData(t *testing.T) {
 		}
 		return c.shell(t, "grep -rls swordfish n1 n2 n3 operator || true", true)
 	}
-	if out := shown(); strings.Count(out, "backup.snap") != 3 || strings.Count(out, "\n") < 9 {
-		t.Errorf("the search finds only %q", out)
+	if out := shown(); strings.Count(out, "backup.snap") != 3 {
+		t.Errorf("the files that the search finds: got %q, want 3 backups among them", out)
+	} else if strings.Count(out, "\n") < 9 {
+		t.Errorf("the files that the search finds: got %q, want at least 9", out)
 	}
 	for _, section := range []string{"Encrypt the data", "Change the encryption key"} {
 		steps := commands(t, section)
@@ -672,9 +677,8 @@ func (c *cluster) withoutItsKey(t *testing.T, i int) {
 	})
 	log := c.log(t, i)
 	log = log[max(0, len(log)-1000):]
-	if !strings.Contains(log, "--encryption-key-file") || !strings.Contains(log, keys) || strings.Contains(log, "repair") {
-		t.Errorf("the log of the node does not say what is wrong:\n%s", log)
-	}
+	assert.Contains(t, log, "--encryption-key-file", keys)
+	assert.NotContains(t, log, "repair")
 	c.shell(t, "mv right "+keys, true)
 	c.restart(t, i)
 	c.allWell(t)

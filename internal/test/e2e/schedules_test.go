@@ -98,8 +98,10 @@ func TestRealClockChangesNeitherSkipNorRepeatScheduledRuns(t *testing.T) {
 	}
 	times := k.runs("steady")
 	for i, at := range times[1:] {
-		if at.Sub(times[i]) != period || at.After(time.Now()) {
-			t.Errorf("%s follows %s", at, times[i])
+		if at.Sub(times[i]) != period {
+			t.Errorf("the run after %s: got %s, want it %v later", times[i], at, period)
+		} else if at.After(time.Now()) {
+			t.Errorf("the run after %s: got %s, want a time that is not in the future", times[i], at)
 		}
 	}
 

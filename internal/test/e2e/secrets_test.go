@@ -68,8 +68,10 @@ func TestRealMesosDoesNotShowTheSecretOfADriver(t *testing.T) {
 			t.Errorf("%s shows it", url)
 		}
 	}
-	if len(pages) != 6 || tasks == 0 {
-		t.Errorf("%q show nothing of the driver", pages)
+	if len(pages) != 6 {
+		t.Errorf("the pages of Mesos: got %q, want 6", pages)
+	} else if tasks == 0 {
+		t.Errorf("mentions of the driver in %q: got none, want some", pages)
 	}
 	for _, process := range processesOf(t, secret) {
 		if strings.Contains(process, secret) {

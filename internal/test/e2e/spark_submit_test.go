@@ -120,9 +120,15 @@ func TestRealSparkSubmit3SubmitsQueriesAndKillsOnEachMesos(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if d.State != "FINISHED" || len(d.Attempts) != 2 || d.Name != "Pi, twice" ||
-			!regexp.MustCompile(`^start (\d+) \d+\nfail \d+ \d+\nstart \d+ \d+\nend \d+ \d+\n$`).Match(notes) {
-			t.Errorf("%+v\njournal:\n%s", d, notes)
+		if d.State != "FINISHED" {
+			t.Fatalf("the driver's state: got %s, want FINISHED; %+v\njournal:\n%s", d.State, d, notes)
+		}
+		if len(d.Attempts) != 2 {
+			t.Fatalf("the driver's attempts: got %+v, want 2\njournal:\n%s", d.Attempts, notes)
+		}
+		assert.Equal(t, "the driver's name", d.Name, "Pi, twice")
+		if !regexp.MustCompile(`^start (\d+) \d+\nfail \d+ \d+\nstart \d+ \d+\nend \d+ \d+\n$`).Match(notes) {
+			t.Errorf("the journal: got %q, want the lines start, fail, start and end", notes)
 		}
 		if out := c.shell(t, "ha-dispatcher logs "+pi, true); !strings.Contains(out, "Pi is roughly 3.14") {
 			t.Errorf("stdout:\n%s", out)
@@ -307,8 +313,10 @@ func TestScriptsBehindTheSparkCommandSeeTheMaster(t *testing.T) {
 			cmd := fixture.Command(t.Context(), binary(t), slices.Concat([]string{"spark", "--server", "127.0.0.1:1"}, command, []string{"", "a b"})...)
 			cmd.Dir, cmd.Env = dir, append([]string{"PATH=" + os.Getenv("PATH"), "XDG_CONFIG_HOME=/nonexistent"}, outer...)
 			want := "my job " + nodes + " [] [a b] " + strings.Repeat(nodes, len(outer)) + "\n"
-			if out, err := cmd.CombinedOutput(); err != nil || string(out) != want {
-				t.Errorf("%q with %q: %q, %v", command, outer, out, err)
+			if out, err := cmd.CombinedOutput(); err != nil {
+				t.Errorf("%q with %q: got the error %v, want none; output: %q", command, outer, err, out)
+			} else if string(out) != want {
+				t.Errorf("the output of %q with %q: got %q, want %q", command, outer, out, want)
 			}
 		}
 	}
@@ -342,8 +350,10 @@ func TestSparkCommandUsesItsOwnPlugin(t *testing.T) {
 	}
 	defer os.Remove(newer.Name())
 	defer newer.Close()
-	if jar, err := os.ReadFile(sparkCommand(t, show)); err != nil || !bytes.Equal(jar, sparkplugin.Jar) {
-		t.Errorf("another jar, of %d bytes: %v", len(jar), err)
+	if jar, err := os.ReadFile(sparkCommand(t, show)); err != nil {
+		t.Errorf("reading the jar: got the error %v, want none", err)
+	} else if !bytes.Equal(jar, sparkplugin.Jar) {
+		t.Errorf("the jar: got another one of %d bytes, want the built-in one of %d", len(jar), len(sparkplugin.Jar))
 	}
 }
 

@@ -413,8 +413,11 @@ func TestRealSparkDriversFindWhatWasSubmittedOnEachMesos(t *testing.T) {
 				"arguments": arguments, "executor": []string{"local", "unpacked"}, "files": []string{"local", "signed", "unpacked", "module"},
 				"jar": "JavaClass", "variable": "of the driver",
 			})))
-			if diff := gocmp.Diff(normal(t, want), normal(t, found)); diff != "" || err != nil {
-				t.Errorf("Spark %s: %s %s: %v\n%s\n%s", spark.Version(), d.State, d.Reason, err, diff, out)
+			if diff := gocmp.Diff(normal(t, want), normal(t, found)); diff != "" {
+				t.Errorf("Spark %s: %s %s: what the job found (-want +got):\n%s\nits logs (error: %v):\n%s",
+					spark.Version(), d.State, d.Reason, diff, err, out)
+			} else if err != nil {
+				t.Errorf("Spark %s: %s %s: reading the logs: got the error %v, want none\n%s", spark.Version(), d.State, d.Reason, err, out)
 			}
 		}
 	})
@@ -486,8 +489,12 @@ func TestRealSparkStartsFromAnArchiveOfItsClasses(t *testing.T) {
 		}
 		return count("driver"), count("executor")
 	}
-	if driver, executor := run(); driver != 0 || executor != 0 {
-		t.Errorf("the first driver loaded %d classes from an archive, its executor %d", driver, executor)
+	driver, executor := run()
+	if driver != 0 {
+		t.Errorf("classes that the first driver loaded from an archive: got %d, want 0", driver)
+	}
+	if executor != 0 {
+		t.Errorf("classes that the first executor loaded from an archive: got %d, want 0", executor)
 	}
 	var archive string
 	for archive = written(); archive == ""; archive = written() { // a whole Spark job in the background
@@ -500,8 +507,12 @@ func TestRealSparkStartsFromAnArchiveOfItsClasses(t *testing.T) {
 			os.RemoveAll(path)
 		}
 	}()
-	if driver, executor := run(); driver < 500 || executor < 500 {
-		t.Errorf("the next driver loaded %d classes from the archive, its executor %d", driver, executor)
+	driver, executor = run()
+	if driver < 500 {
+		t.Errorf("classes that the next driver loaded from the archive: got %d, want at least 500", driver)
+	}
+	if executor < 500 {
+		t.Errorf("classes that the next executor loaded from the archive: got %d, want at least 500", executor)
 	}
 	verified, _ := filepath.Glob(name + ".*")
 	if len(verified) != 1 {
@@ -514,9 +525,9 @@ func TestRealSparkStartsFromAnArchiveOfItsClasses(t *testing.T) {
 	if err := os.Truncate(archive, 1<<20); err != nil {
 		t.Fatal(err)
 	}
-	if driver, executor := run(); driver != 0 || executor != 0 {
-		t.Errorf("%d and %d classes came from a damaged archive", driver, executor)
-	}
+	driver, executor = run()
+	assert.Equal(t, "classes that the driver loaded from a damaged archive", driver, 0)
+	assert.Equal(t, "classes that the executor loaded from a damaged archive", executor, 0)
 }
 
 // PySpark's manual ships a virtual environment like this: --archives venv.tar.gz#env.

@@ -16,6 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle"
 )
@@ -112,8 +113,12 @@ func TestKeysOfSecretsAreDeclared(t *testing.T) {
 			keys = append(keys, key)
 			return "", false
 		}, target)
-		if err != nil || len(keys) == 0 || slices.ContainsFunc(keys, func(key string) bool { return !isDeclared(key) }) {
-			t.Errorf("%s: looked up %q, error %v", target, keys, err)
+		if err != nil {
+			t.Errorf("%s: got the error %v, want none", target, err)
+		} else if len(keys) == 0 {
+			t.Errorf("%s: looked up no properties, want some", target)
+		} else if slices.ContainsFunc(keys, func(key string) bool { return !isDeclared(key) }) {
+			t.Errorf("%s: looked up %q, want only declared properties", target, keys)
 		}
 	}
 }
@@ -151,7 +156,8 @@ func TestExportedDefaultsMatchTheDeclarations(t *testing.T) {
 	explicit, err := mesosutil.ParseContainer(image.With(map[string]string{
 		sparkconf.Containerizer.Name: sparkconf.Containerizer.Default, sparkconf.DockerForcePull.Name: sparkconf.DockerForcePull.Default,
 	}).Lookup)
-	if err != nil || !reflect.DeepEqual(explicit.Info(), implicit.Info()) {
-		t.Errorf("containers are declared with the defaults %+v (%v), but mesosutil has %+v", explicit, err, implicit)
+	assert.NoError(t, err)
+	if !reflect.DeepEqual(explicit.Info(), implicit.Info()) {
+		t.Errorf("the container with the declared defaults: got %+v, want that with the defaults of mesosutil, %+v", explicit, implicit)
 	}
 }

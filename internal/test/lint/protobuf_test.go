@@ -18,8 +18,10 @@ func TestProtobufNamesAreQualified(t *testing.T) {
 		Module + "/dispatcher/specpb/spec.proto": specpb.File_spec_proto,
 	} {
 		got, err := protoregistry.GlobalFiles.FindFileByPath(path)
-		if err != nil || got != want {
-			t.Errorf("%s is not registered with its exported descriptor (%v): run make generate", path, err)
+		if err != nil {
+			t.Errorf("looking up %s: got the error %v, want it registered: run make generate", path, err)
+		} else if got != want {
+			t.Errorf("%s is registered with another descriptor, want its exported one: run make generate", path)
 		} else if !strings.HasPrefix(string(got.Package()), "hadispatcher.") {
 			t.Errorf("%s has the package %q, want one under hadispatcher", path, got.Package())
 		}

@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // The replicated core; its generated messages contain no logic.
@@ -32,8 +34,9 @@ func TestReplicatedCoreIsPure(t *testing.T) {
 func TestReplicatedFormatsHaveNoMaps(t *testing.T) {
 	root := moduleRoot(t)
 	files, err := filepath.Glob(filepath.Join(root, "fsm", "fsmpb", "*.proto"))
-	if err != nil || len(files) == 0 {
-		t.Fatalf("no .proto file in fsm/fsmpb (%v)", err)
+	assert.NoError(t, err)
+	if len(files) == 0 {
+		t.Fatal("the .proto files in fsm/fsmpb: got none, want some")
 	}
 	for _, file := range files {
 		text, err := os.ReadFile(file)

@@ -96,8 +96,10 @@ func TestUnitsSuitSystemd237(t *testing.T) {
 	for path, settings := range units(t) {
 		for _, setting := range settings {
 			key, value, _ := strings.Cut(setting, "=")
-			if pattern, known := systemd237[key]; !known || !regexp.MustCompile(`^(`+pattern+`)$`).MatchString(value) {
-				t.Errorf("%s: %s is not known to work with systemd 237", path, setting)
+			if pattern, known := systemd237[key]; !known {
+				t.Errorf("%s: got %s, want only keys that are known to work with systemd 237", path, setting)
+			} else if !regexp.MustCompile(`^(` + pattern + `)$`).MatchString(value) {
+				t.Errorf("%s: got %s, want a value that matches %s, as is known to work with systemd 237", path, setting, pattern)
 			}
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/procs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
@@ -50,9 +51,8 @@ func TestAProcessIsSeenUntilItEnds(t *testing.T) {
 				strings.Contains(p.Env, "PROCS_CHILD=yes") && p.Dir == child.Dir
 		})
 	})
-	if !procs.Alive(pid) || procs.Stopped(pid) {
-		t.Error("the child does not seem to run")
-	}
+	assert.Equal(t, "whether the child is alive", procs.Alive(pid), true)
+	assert.Equal(t, "whether the child is stopped", procs.Stopped(pid), false)
 	must(child.Process.Signal(syscall.SIGSTOP))
 	wait.Until(t, "the child to stop", func() bool { return procs.Stopped(pid) })
 	must(child.Process.Kill())

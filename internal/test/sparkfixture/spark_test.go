@@ -8,11 +8,11 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"strings"
 	"testing"
 
 	"go.uber.org/goleak"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
 )
 
@@ -25,21 +25,29 @@ func TestRealSparkPiRunsAndKeepsAJournal(t *testing.T) {
 		return spark.Submit(t.Context(), "--master", "local[2]", "--conf", "spark.ui.enabled=false",
 			"--class", sparkfixture.MainClass, spark.AppJar(), "4", "0.1", journal, marker)
 	}
-	if output, err := submit(); err == nil || !strings.Contains(output, "failing on purpose") {
-		t.Fatalf("the first attempt: %v\n%s", err, output)
-	}
 	output, err := submit()
-	if err != nil || !strings.Contains(output, "Pi is roughly 3.14") {
-		t.Fatalf("the second attempt: %v\n%s", err, output)
+	if err == nil {
+		t.Fatalf("the first attempt: got no error, want one\n%s", output)
 	}
+	assert.Contains(t, output, "failing on purpose")
+	output, err = submit()
+	if err != nil {
+		t.Fatalf("the second attempt: got the error %v, want none\n%s", err, output)
+	}
+	assert.Contains(t, output, "Pi is roughly 3.14")
 	lines, err := os.ReadFile(journal)
 	if err != nil {
 		t.Fatal(err)
 	}
 	want := regexp.MustCompile(`^start (\d+) \d+\nfail (\d+) \d+\nstart (\d+) \d+\nend (\d+) \d+\n$`)
 	pids := want.FindStringSubmatch(string(lines))
-	if pids == nil || pids[1] != pids[2] || pids[3] != pids[4] || pids[1] == pids[3] {
-		t.Errorf("journal:\n%s", lines)
+	if pids == nil {
+		t.Fatalf("the journal: got %q, want the lines start, fail, start and end", lines)
+	}
+	assert.Equal(t, "the process that started first, compared with the one that failed", pids[1], pids[2])
+	assert.Equal(t, "the process that started second, compared with the one that ended", pids[3], pids[4])
+	if pids[1] == pids[3] {
+		t.Errorf("the process of the second attempt: got %s again, want a new one", pids[3])
 	}
 }
 
@@ -58,10 +66,9 @@ func TestFindNamesWhatIsMissing(t *testing.T) {
 	t.Setenv("HA_DISPATCHER_CACHE", t.TempDir())
 	t.Setenv("JAVA_HOME", "/no/such/jdk")
 	_, err := sparkfixture.Find(t.Context(), sparkfixture.Version3)
-	if !errors.Is(err, sparkfixture.ErrUnavailable) || !strings.Contains(err.Error(), "install a JDK 17") {
-		t.Errorf("without a JDK: %v", err)
-	}
+	assert.ErrorIs(t, "without a JDK", err, sparkfixture.ErrUnavailable)
+	assert.ErrorContains(t, err, "install a JDK 17")
 	if _, err := sparkfixture.Find(t.Context(), "2.0"); err == nil || errors.Is(err, sparkfixture.ErrUnavailable) {
-		t.Errorf("for an unknown version: %v", err)
+		t.Errorf("for an unknown version: got the error %v, want one other than ErrUnavailable", err)
 	}
 }

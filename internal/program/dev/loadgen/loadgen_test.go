@@ -20,6 +20,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/loadgen"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
 
@@ -87,9 +88,12 @@ func TestEveryRequestIsCountedOnce(t *testing.T) {
 	s := &server{}
 	url := start(t, s)
 	r := mustRun(t, loadgen.Config{Servers: []string{url}, IdempotencyKeys: true, Load: loadgen.Load{Clients: 7, Count: 100}})
-	if r.Submit.OK != 100 || len(r.IDs) != 100 || r.Status != nil || s.n.Load() != 100 {
-		t.Errorf("%+v, %d arrived", r.Submit, s.n.Load())
+	assert.Equal(t, "accepted submissions", r.Submit.OK, 100)
+	assert.Equal(t, "the number of IDs", len(r.IDs), 100)
+	if r.Status != nil {
+		t.Fatalf("the report of status requests: got %+v, want none", r.Status)
 	}
+	assert.Equal(t, "the requests that arrived", s.n.Load(), 100)
 	if got := s.conns.Load(); got > 7 {
 		t.Errorf("%d connections for 7 clients", got)
 	}
@@ -128,13 +132,20 @@ func TestLostSubmissionsAreFound(t *testing.T) {
 func TestMixedAndStatusModesQueryDrivers(t *testing.T) {
 	url := start(t, &server{})
 	r := mustRun(t, loadgen.Config{Servers: []string{url}, Mode: loadgen.Mixed, StatusShare: 0.5, Load: loadgen.Load{Clients: 2, Count: 200}})
-	if r.Submit == nil || r.Status == nil || r.Submit.OK+r.Status.OK != 200 {
-		t.Errorf("mixed: %+v %+v", r.Submit, r.Status)
+	if r.Submit == nil {
+		t.Fatal("mixed mode: got no report of submissions, want one")
 	}
-	r = mustRun(t, loadgen.Config{Servers: []string{url}, Mode: loadgen.Status, IDs: []string{r.IDs[0], "driver-0"}, Load: loadgen.Load{Clients: 2, Count: 10}})
-	if r.States["QUEUED"] != 5 || r.States["NOT_FOUND"] != 5 || r.Status.OK != 5 || r.Status.Refused != 5 {
-		t.Errorf("status: %+v %v", r.Status, r.States)
+	if r.Status == nil {
+		t.Fatal("mixed mode: got no report of status requests, want one")
 	}
+	assert.Equal(t, "successful requests in mixed mode", r.Submit.OK+r.Status.OK, 200)
+	r = mustRun(t, loadgen.Config{
+		Servers: []string{url}, Mode: loadgen.Status, IDs: []string{r.IDs[0], "driver-0"}, Load: loadgen.Load{Clients: 2, Count: 10},
+	})
+	assert.Equal(t, "answers with QUEUED", r.States["QUEUED"], 5)
+	assert.Equal(t, "answers with NOT_FOUND", r.States["NOT_FOUND"], 5)
+	assert.Equal(t, "successful status requests", r.Status.OK, 5)
+	assert.Equal(t, "refused status requests", r.Status.Refused, 5)
 }
 
 func TestFailedRequestsCountAsRefusedOrUnknown(t *testing.T) {
@@ -175,8 +186,9 @@ func TestAClientOfADeadServerGoesOnToTheNext(t *testing.T) {
 
 func TestRequestsAreSentAtTheConfiguredRate(t *testing.T) {
 	r := mustRun(t, loadgen.Config{Servers: []string{start(t, &server{})}, Load: loadgen.Load{Clients: 8, Rate: 400, Count: 100}})
-	if r.Submit.OK != 100 || r.Seconds < 0.125 { // 0.25 s is the mean, and the seed is fixed
-		t.Errorf("%d requests within %v s at 400 a second", r.Submit.OK, r.Seconds)
+	assert.Equal(t, "accepted submissions", r.Submit.OK, 100)
+	if r.Seconds < 0.125 { // 0.25 s is the mean, and the seed is fixed
+		t.Errorf("100 requests at 400 a second: took %v s, want at least 0.125 s", r.Seconds)
 	}
 }
 

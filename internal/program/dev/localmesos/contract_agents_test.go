@@ -78,9 +78,9 @@ func TestLostDrainedAndRemovedAgentsAreReportedOnEachMesos(t *testing.T) {
 		}
 		f.call(&scheduler.Call{Type: scheduler.Call_RECONCILE, Reconcile: &scheduler.Call_Reconcile{}})
 		for range taskOn {
-			if s := f.next(scheduler.Event_UPDATE).Update.Status; s.GetState() != mesos.TASK_RUNNING || s.GetReason() != mesos.REASON_RECONCILIATION {
-				t.Errorf("implicit: %v", s)
-			}
+			s := f.next(scheduler.Event_UPDATE).Update.Status
+			assert.Equal(t, "the state after an implicit reconciliation", s.GetState(), mesos.TASK_RUNNING)
+			assert.Equal(t, "the reason after an implicit reconciliation", s.GetReason(), mesos.REASON_RECONCILIATION)
 		}
 
 		held := f.offersOfAll(3)

@@ -93,9 +93,8 @@ func TestOneExecutorRunsManyTasksOnEachMesos(t *testing.T) {
 			t.Errorf("update = %v, want SOURCE_EXECUTOR and a container ID", s)
 		}
 		o = f.launch(onExecutor(executorInfo("e", "plain"), "b", "finish"))
-		if len(o.ExecutorIDs) != 1 || o.ExecutorIDs[0].Value != "e" {
-			t.Errorf("offer names executors %v", o.ExecutorIDs)
-		}
+		assert.Equal(t, "the number of executors in the offer", len(o.ExecutorIDs), 1)
+		assert.Equal(t, "the executor in the offer", o.ExecutorIDs[0].Value, "e")
 		f.until("b", mesos.TASK_RUNNING, mesos.TASK_FINISHED)
 		// Only task a and the executor itself are in use.
 		for cpus := 0.0; math.Abs(cpus-3.8) > 1e-6; {
@@ -278,9 +277,8 @@ func TestExecutorsGetTheirSettingsFromTheEnvironmentOnEachMesos(t *testing.T) {
 				env[name] = value
 			}
 		}
-		if env["MESOS_FRAMEWORK_ID"] != f.id || env["MESOS_SANDBOX"] != env["MESOS_DIRECTORY"] {
-			t.Errorf("environment %v", env)
-		}
+		assert.Equal(t, "MESOS_FRAMEWORK_ID", env["MESOS_FRAMEWORK_ID"], f.id)
+		assert.Equal(t, "MESOS_SANDBOX, compared with MESOS_DIRECTORY", env["MESOS_SANDBOX"], env["MESOS_DIRECTORY"])
 		seen = append(seen, env)
 	})
 	if len(seen) < 2 {
@@ -290,8 +288,10 @@ func TestExecutorsGetTheirSettingsFromTheEnvironmentOnEachMesos(t *testing.T) {
 		local, there := seen[0][name]
 		same := slices.Contains([]string{"MESOS_EXECUTOR_ID", "MESOS_CHECKPOINT", "MESOS_HTTP_COMMAND_EXECUTOR",
 			"MESOS_EXECUTOR_SHUTDOWN_GRACE_PERIOD", "MESOS_SUBSCRIPTION_BACKOFF_MAX"}, name)
-		if !there || same && local != seen[1][name] {
-			t.Errorf("%s is %q here and %q there", name, local, seen[1][name])
+		if !there {
+			t.Errorf("%s: is not set here, want it set as it is there, to %q", name, seen[1][name])
+		} else if same && local != seen[1][name] {
+			t.Errorf("%s: got %q here, want %q as there", name, local, seen[1][name])
 		}
 		delete(seen[0], name)
 	}

@@ -4,13 +4,14 @@ import (
 	"bytes"
 	"fmt"
 	"net/http"
-	"strings"
 	"testing"
 
 	"github.com/google/uuid"
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 	"github.com/mesos/mesos-go/api/v1/lib/encoding/codecs"
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestTasksSurviveAFrameworkFailoverOnEachMesos(t *testing.T) {
@@ -26,9 +27,11 @@ func TestTasksSurviveAFrameworkFailoverOnEachMesos(t *testing.T) {
 		f.ended()
 		// The fence: a delayed call of the old leader has no effect.
 		kill := &scheduler.Call{Type: scheduler.Call_KILL, Kill: &scheduler.Call_Kill{TaskID: mesos.TaskID{Value: "t"}}}
-		if status, body, err := f.post(kill); status != http.StatusBadRequest || !strings.Contains(body, "didn't match the stream ID currently associated") {
-			t.Errorf("call on the old stream: %d %q %v", status, body, err)
+		status, body, err := f.post(kill)
+		if status != http.StatusBadRequest {
+			t.Fatalf("a call on the old stream: got the status %d (%q, %v), want 400", status, body, err)
 		}
+		assert.Contains(t, body, "didn't match the stream ID currently associated")
 		if s := next.update("unacknowledged"); s.GetState() != mesos.TASK_STARTING || !bytes.Equal(s.UUID, first.UUID) {
 			t.Errorf("%v, want %v again", s, first)
 		}
@@ -96,8 +99,10 @@ func TestUpdatesComeUntilAcknowledgedOnEachMesos(t *testing.T) {
 	onEachMesos(t, setting{waits: true}, func(t *testing.T, m eachMesos, f *framework) {
 		f.launch(shell("t", "exit 4"))
 		first := f.update("t")
-		if s := f.update("t"); s.GetState() != mesos.TASK_STARTING || !bytes.Equal(s.UUID, first.UUID) {
-			t.Fatalf("got %v before the first was acknowledged", s)
+		s := f.update("t")
+		assert.Equal(t, "the state before the first update is acknowledged", s.GetState(), mesos.TASK_STARTING)
+		if !bytes.Equal(s.UUID, first.UUID) {
+			t.Fatalf("the UUID of the repeated update: got %x, want %x", s.UUID, first.UUID)
 		}
 		f.reconcile("t", "") // tells what the framework has seen, not the latest state
 		if s := f.answer("t"); s.GetState() != mesos.TASK_STARTING || s.UUID != nil {

@@ -20,8 +20,10 @@ func TestAnAgentDropsATaskWhoseUserItLacksOnEachMesos(t *testing.T) {
 			f.launch(task)
 			s := f.reaches(task.TaskID.Value, mesos.TASK_DROPPED)
 			st := &fsmpb.Status{State: int32(s.GetState()), HasReason: s.Reason != nil, Reason: int32(s.GetReason()), Message: s.GetMessage()}
-			if !taskfault.LacksUser(st, false) || !strings.Contains(taskfault.ExplainUser(st, "h"), "as the user '"+missingUser+"'") {
-				t.Errorf("%s: the missing user is not recognized in %v", task.TaskID.Value, st)
+			if !taskfault.LacksUser(st, false) {
+				t.Errorf("%s: got the status %v, want one that is recognized as a missing user", task.TaskID.Value, st)
+			} else if why := taskfault.ExplainUser(st, "h"); !strings.Contains(why, "as the user '"+missingUser+"'") {
+				t.Errorf("%s: got the explanation %q, want it to name the user %q", task.TaskID.Value, why, missingUser)
 			}
 		}
 	})

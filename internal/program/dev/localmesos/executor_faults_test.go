@@ -75,8 +75,10 @@ func TestANewMasterLearnsAboutExecutorsFromTheirAgents(t *testing.T) {
 	assert.NoError(t, m.FailoverMaster(t.Context()))
 	f.ended()
 	f = subscribe(t, m.Addr(), codecs.MediaTypeProtobuf, f.info)
-	if o := f.offer(); len(o.ExecutorIDs) != 1 || cpusOf(o) > 3.81 {
-		t.Errorf("offer %v", o)
+	if o := f.offer(); len(o.ExecutorIDs) != 1 {
+		t.Errorf("the executors in the offer: got %v, want one", o.ExecutorIDs)
+	} else if cpusOf(o) > 3.81 {
+		t.Errorf("the offered CPUs: got %v, want at most 3.81", cpusOf(o))
 	}
 	f.tell(o.AgentID, "e", "echo still here")
 	if text := string(f.next(scheduler.Event_MESSAGE).Message.Data); text != "still here" {

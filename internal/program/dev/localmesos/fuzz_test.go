@@ -18,8 +18,10 @@ func FuzzParseResources(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if left := rs.Minus(rs...); len(left) != 0 || !contains(rs, rs) {
-			t.Errorf("%q parses to %s, which does not hold itself: %s", text, formatResources(rs, ""), formatResources(left, ""))
+		if left := rs.Minus(rs...); len(left) != 0 {
+			t.Errorf("%q parses to %s; minus itself: got %s, want nothing", text, formatResources(rs, ""), formatResources(left, ""))
+		} else if !contains(rs, rs) {
+			t.Errorf("%q parses to %s, which should contain itself but does not", text, formatResources(rs, ""))
 		}
 	})
 }

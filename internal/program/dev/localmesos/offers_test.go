@@ -12,6 +12,7 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
 
@@ -40,13 +41,15 @@ func TestOfferShowsTheAgent(t *testing.T) {
 		if got := strings.Join(kinds, ","); got != "rack TEXT,level SCALAR,set SET,span RANGES" {
 			t.Errorf("attributes: %s", got)
 		}
-		if o.Hostname != "127.0.0.1" || o.GetURL().GetPath() != "/slave(1)" || o.AllocationInfo.GetRole() != "*" {
-			t.Errorf("offer: %v", o)
-		}
+		assert.Equal(t, "the offer's host name", o.Hostname, "127.0.0.1")
+		assert.Equal(t, "the path of the offer's URL", o.GetURL().GetPath(), "/slave(1)")
+		assert.Equal(t, "the offer's role", o.AllocationInfo.GetRole(), "*")
 		f.call(&scheduler.Call{Type: scheduler.Call_TEARDOWN})
 	}
-	if o := subscribe(t, m.Addr(), codecs.MediaTypeJSON, plainInfo()).offer(); o.AllocationInfo != nil || o.Resources[0].AllocationInfo != nil {
-		t.Errorf("a framework with one role got allocation info: %v", o)
+	if o := subscribe(t, m.Addr(), codecs.MediaTypeJSON, plainInfo()).offer(); o.AllocationInfo != nil {
+		t.Errorf("the allocation info of an offer to a framework with one role: got %v, want none", o.AllocationInfo)
+	} else if o.Resources[0].AllocationInfo != nil {
+		t.Errorf("the allocation info of a resource for a framework with one role: got %v, want none", o.Resources[0].AllocationInfo)
 	}
 }
 
@@ -89,21 +92,20 @@ func TestReservedResourcesGoToTheirRole(t *testing.T) {
 	m := localmesos.ForTest(t, localmesos.Options{Resources: "cpus:1;mem:100;cpus(eng):2;mem(eng):200"})
 	roles := func(info *mesos.FrameworkInfo, roles ...string) *mesos.FrameworkInfo { info.Roles = roles; return info }
 	eng := subscribe(t, m.Addr(), codecs.MediaTypeProtobuf, roles(aware(), "eng"))
-	if o := eng.offer(); cpusOf(o) != 3 || o.AllocationInfo.GetRole() != "eng" {
-		t.Errorf("eng was offered %v", o)
-	} else {
-		task := shell("reserved", "true")
-		task.AgentID, task.Resources = o.AgentID, resourcesOf(2, 32)
-		role := "eng"
-		task.Resources[0].Role = &role
-		eng.accept(refuseFor(time.Hour), []mesos.OfferID{o.ID}, task)
-		eng.until("reserved", mesos.TASK_STARTING, mesos.TASK_RUNNING, mesos.TASK_FINISHED)
-	}
+	o := eng.offer()
+	assert.Equal(t, "the CPUs offered to eng", cpusOf(o), 3)
+	assert.Equal(t, "the role of the offer to eng", o.AllocationInfo.GetRole(), "eng")
+	task := shell("reserved", "true")
+	task.AgentID, task.Resources = o.AgentID, resourcesOf(2, 32)
+	role := "eng"
+	task.Resources[0].Role = &role
+	eng.accept(refuseFor(time.Hour), []mesos.OfferID{o.ID}, task)
+	eng.until("reserved", mesos.TASK_STARTING, mesos.TASK_RUNNING, mesos.TASK_FINISHED)
 	eng.call(&scheduler.Call{Type: scheduler.Call_TEARDOWN})
 	ops := subscribe(t, m.Addr(), codecs.MediaTypeProtobuf, roles(aware(), "ops"))
-	if o := ops.offer(); cpusOf(o) != 1 || o.AllocationInfo.GetRole() != "ops" {
-		t.Errorf("ops was offered %v", o)
-	}
+	o = ops.offer()
+	assert.Equal(t, "the CPUs offered to ops", cpusOf(o), 1)
+	assert.Equal(t, "the role of the offer to ops", o.AllocationInfo.GetRole(), "ops")
 	ops.call(&scheduler.Call{Type: scheduler.Call_TEARDOWN})
 	refined := subscribe(t, m.Addr(), codecs.MediaTypeProtobuf, roles(aware(mesos.FrameworkInfo_Capability_RESERVATION_REFINEMENT), "eng"))
 	i := slices.IndexFunc(refined.offer().Resources, func(r mesos.Resource) bool { return len(r.Reservations) == 1 && *r.Reservations[0].Role == "eng" })

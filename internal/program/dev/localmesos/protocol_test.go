@@ -127,12 +127,14 @@ func TestHeartbeatsFollowTheSubscribedEvent(t *testing.T) {
 		t.Run(string(media), func(t *testing.T) {
 			f := connect(t, m.Addr(), media, aware())
 			s := (<-f.events).Subscribed
-			if s.GetHeartbeatIntervalSeconds() != 0.03 || s.GetFrameworkID().GetValue() == "" {
-				t.Errorf("subscribed: %v", s)
+			assert.Equal(t, "the heartbeat interval in seconds", s.GetHeartbeatIntervalSeconds(), 0.03)
+			if s.GetFrameworkID().GetValue() == "" {
+				t.Errorf("the framework ID: got none in %v, want one", s)
 			}
-			if i := s.GetMasterInfo(); i.GetVersion() != "1.11.0" || i.GetIP() != 16777343 || i.Address.GetHostname() != "127.0.0.1" {
-				t.Errorf("master info: %v", i)
-			}
+			i := s.GetMasterInfo()
+			assert.Equal(t, "the master's version", i.GetVersion(), "1.11.0")
+			assert.Equal(t, "the master's IP address", i.GetIP(), 16777343)
+			assert.Equal(t, "the master's host name", i.Address.GetHostname(), "127.0.0.1")
 			for range 3 {
 				f.next(scheduler.Event_HEARTBEAT)
 			}
@@ -309,9 +311,9 @@ func TestStandbysRedirectToTheLeader(t *testing.T) {
 
 	m.StopMaster()
 	for _, addr := range m.Addrs() {
-		if status, _, body := ask(addr, "/api/v1/scheduler"); status != http.StatusServiceUnavailable || body != "No leader elected" {
-			t.Errorf("without a leader: %d %q", status, body)
-		}
+		status, _, body := ask(addr, "/api/v1/scheduler")
+		assert.Equal(t, "the status without a leader", status, http.StatusServiceUnavailable)
+		assert.Equal(t, "the body without a leader", body, "No leader elected")
 	}
 	if err := m.FailoverTo(t.Context(), "127.0.0.1:1"); err == nil {
 		t.Error("failover to nowhere")

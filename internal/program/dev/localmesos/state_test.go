@@ -128,9 +128,8 @@ func TestStateEndpointsDescribeAgentsFrameworksAndTasks(t *testing.T) {
 	for _, path := range []string{"/slaves", "/master/slaves", "/tasks", "/master/tasks", "/frameworks", "/master/frameworks", "/version", "/metrics/snapshot"} {
 		getJSON(t, m.URL()+path, &doc)
 	}
-	if doc["master/elected"] != 1.0 || doc["master/slaves_active"] != 2.0 {
-		t.Errorf("metrics: %v", doc)
-	}
+	assert.Equal(t, "the metric master/elected", doc["master/elected"], 1.0)
+	assert.Equal(t, "the metric master/slaves_active", doc["master/slaves_active"], 2.0)
 	for _, path := range []string{"/health", "/master/health"} {
 		if status, _ := get(t, m.URL()+path); status != http.StatusOK {
 			t.Errorf("GET %s = %d, want 200", path, status)
@@ -196,8 +195,10 @@ func TestSandboxFilesCanBeReadAndListed(t *testing.T) {
 	if len(list) != 3 || list[2].Path != v.Sandbox+"/stdout" || list[2].Size != 10 {
 		t.Errorf("files in the sandbox = %+v, want 3, the last one stdout with 10 bytes", list)
 	}
-	if status, body := get(t, m.URL()+"/files/download?path="+url.QueryEscape(latest)); status != 200 || body != "0123456789" {
-		t.Errorf("download: %d %q", status, body)
+	if status, body := get(t, m.URL()+"/files/download?path="+url.QueryEscape(latest)); status != 200 {
+		t.Errorf("the status of the download: got %d (%q), want 200", status, body)
+	} else if body != "0123456789" {
+		t.Errorf("the downloaded file: got %q, want 0123456789", body)
 	}
 	for call, want := range map[string]string{
 		`{"type":"READ_FILE","read_file":{"path":"` + virtual + `","offset":3,"length":4}}`:        `{"read_file":{"data":"MzQ1Ng==","size":10},"type":"READ_FILE"}`,

@@ -127,9 +127,9 @@ func TestTasksGetTheirEnvironmentVariables(t *testing.T) {
 	if filepath.Dir(v.Sandbox) != want {
 		t.Errorf("sandbox %s is not in %s", v.Sandbox, want)
 	}
-	if latest, err := os.Readlink(filepath.Join(want, "latest")); err != nil || latest != filepath.Base(v.Sandbox) {
-		t.Errorf("latest is %s, %v", latest, err)
-	}
+	latest, err := os.Readlink(filepath.Join(want, "latest"))
+	assert.NoError(t, err)
+	assert.Equal(t, "the target of the link to the latest run", latest, filepath.Base(v.Sandbox))
 }
 
 func TestSecretsAreFilesInTheSandbox(t *testing.T) {

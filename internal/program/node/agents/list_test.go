@@ -12,6 +12,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
 
@@ -82,9 +83,9 @@ func TestCallersShareOneRequestToTheMaster(t *testing.T) {
 		}
 		synctest.Wait()
 		time.Sleep(time.Second)
-		if first := l.must(t, ""); m.asked != 1 || time.Since(first.AsOf) != 900*time.Millisecond {
-			t.Errorf("asked %d times, %v ago", m.asked, time.Since(first.AsOf))
-		}
+		first := l.must(t, "")
+		assert.Equal(t, "requests to the master", m.asked, 1)
+		assert.Equal(t, "the age of the first answer", time.Since(first.AsOf), 900*time.Millisecond)
 		time.Sleep(time.Hour)
 		if m.asked != 1 {
 			t.Errorf("asked %d times although nobody looks", m.asked)
@@ -92,19 +93,30 @@ func TestCallersShareOneRequestToTheMaster(t *testing.T) {
 
 		m.takes = 3 * time.Second // it is busy
 		began := time.Now()
-		if old := l.must(t, ""); time.Since(began) != refreshWait || len(old.Agents) == 0 || time.Since(old.AsOf) < time.Hour {
-			t.Errorf("after %v: %+v", time.Since(began), old)
+		old := l.must(t, "")
+		assert.Equal(t, "the wait for a busy master", time.Since(began), refreshWait)
+		if len(old.Agents) == 0 {
+			t.Fatal("the agents while the master is busy: got none, want those of the old answer")
+		}
+		if time.Since(old.AsOf) < time.Hour {
+			t.Errorf("the age of the old answer: got %v, want at least an hour", time.Since(old.AsOf))
 		}
 		time.Sleep(20 * time.Second)
-		if fresh := l.must(t, ""); m.asked != 2 || time.Since(fresh.AsOf) > time.Minute {
-			t.Errorf("asked %d times; as of %v", m.asked, fresh.AsOf)
+		fresh := l.must(t, "")
+		assert.Equal(t, "requests to the master after the refresh", m.asked, 2)
+		if time.Since(fresh.AsOf) > time.Minute {
+			t.Errorf("the age of the fresh answer: got %v, want at most a minute", time.Since(fresh.AsOf))
 		}
 
 		time.Sleep(time.Minute)
 		m.takes, m.err = 0, errors.New("connection refused")
 		for range 3 { // the last answer remains
-			if away := l.must(t, ""); m.asked != 3 || away.Problem != "connection refused" || away.FromLog || len(away.Agents) == 0 {
-				t.Errorf("asked %d times; %+v", m.asked, away)
+			away := l.must(t, "")
+			assert.Equal(t, "requests to the master once it is away", m.asked, 3)
+			assert.Equal(t, "the problem", away.Problem, "connection refused")
+			assert.Equal(t, "whether the list comes from the log", away.FromLog, false)
+			if len(away.Agents) == 0 {
+				t.Error("the agents while the master is away: got none, want those of the last answer")
 			}
 		}
 		time.Sleep(freshFor)
@@ -125,9 +137,11 @@ func TestAgentsComeFromTheLogIfTheMasterNeverAnswered(t *testing.T) {
 func TestAgentsAreFilteredSortedAndSummed(t *testing.T) {
 	l := listOf(t, newMaster(2000))
 	all := l.must(t, "")
-	if all.Matching != 1999 || len(all.Agents) != 100 || all.States["ACTIVE"] != 1997 || all.States["UNREACHABLE"] != 1 || all.States["GONE"] != 0 {
-		t.Errorf("%d agents of %d, %v", len(all.Agents), all.Matching, all.States)
-	}
+	assert.Equal(t, "matching agents", all.Matching, 1999)
+	assert.Equal(t, "agents on the first page", len(all.Agents), 100)
+	assert.Equal(t, "active agents", all.States["ACTIVE"], 1997)
+	assert.Equal(t, "unreachable agents", all.States["UNREACHABLE"], 1)
+	assert.Equal(t, "agents that are gone", all.States["GONE"], 0)
 	// The free cores of a drained agent and those for etl are not for us.
 	if r := all.Resources[0]; r != (api.AgentResource{Name: "cpus", Total: 6 * 1998, Others: 199.8, Free: 7788.3}) {
 		t.Errorf("first resource = %+v, want cpus with a total of %d, 199.8 for others and 7788.3 free", r, 6*1998)
@@ -153,9 +167,8 @@ func TestAgentsAreFilteredSortedAndSummed(t *testing.T) {
 			break
 		}
 	}
-	if len(seen) != all.Matching || last != "S1" {
-		t.Errorf("%d agents on all pages; the last is %s, not the one that is lost", len(seen), last)
-	}
+	assert.Equal(t, "agents on all pages", len(seen), all.Matching)
+	assert.Equal(t, "the last agent, which is the lost one", last, "S1")
 	for query, says := range map[string]string{
 		"state=BROKEN": "use ACTIVE", "limit=0": "from 1 to 1000", "limit=x": "from 1", "cursor=%21": "invalid cursor", "excluded=perhaps": "true or false",
 	} {

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -69,32 +71,32 @@ func TestAQueuedDriverOfSparkIsRead(t *testing.T) {
 			if ClassName(v) != "org.apache.spark.deploy.mesos.MesosDriverDescription" {
 				t.Fatalf("class = %s, want Spark's MesosDriverDescription", ClassName(v))
 			}
-			if at(t, v, "name") != "python" || at(t, v, "jarUrl") != "http://repo.example/jobs/job.py" ||
-				at(t, v, "supervise") != false || at(t, v, "cores") != 1.0 || at(t, v, "command.mainClass") != "" {
-				t.Error("a field is wrong")
-			}
+			assert.Equal(t, "the name", at(t, v, "name"), "python")
+			assert.Equal(t, "the URL of the jar", at(t, v, "jarUrl"), "http://repo.example/jobs/job.py")
+			assert.Equal(t, "whether it is supervised", at(t, v, "supervise"), false)
+			assert.Equal(t, "the cores", at(t, v, "cores"), 1.0)
+			assert.Equal(t, "the main class", at(t, v, "command.mainClass"), "")
 			args, err := StringSlice(at(t, v, "command.arguments"))
-			if err != nil || !reflect.DeepEqual(args, []string{"1"}) {
-				t.Errorf("arguments %q, %v", args, err)
-			}
+			assert.NoError(t, err)
+			assert.Elements(t, "the arguments", args, []string{"1"})
 			env, err := StringMap(at(t, v, "command.environment"))
-			if err != nil || len(env) != 6 || env["SPARK_F"] != "6" {
-				t.Errorf("environment %v, %v", env, err)
-			}
+			assert.NoError(t, err)
+			assert.Equal(t, "the number of environment variables", len(env), 6)
+			assert.Equal(t, "SPARK_F", env["SPARK_F"], "6")
 			settings := "conf.settings"
 			if version == "2.4.8" { // Scala 2.11 mangles the names of private fields
 				settings = "conf.org$apache$spark$SparkConf$$settings"
 			}
 			conf, err := StringMap(at(t, v, settings))
-			if err != nil || conf["spark.submit.pyFiles"] != "http://repo.example/a.py,http://repo.example/b.zip" || conf["spark.app.name"] != "python" {
-				t.Errorf("properties %v, %v", conf, err)
-			}
-			if when, err := Time(at(t, v, "submissionDate")); err != nil || when.UTC().Format(time.DateOnly) != "2026-11-22" {
-				t.Errorf("submitted %v, %v", when, err)
-			}
-			if _, set, err := Option(at(t, v, "retryState")); set || err != nil {
-				t.Errorf("retry state is %v, %v", set, err)
-			}
+			assert.NoError(t, err)
+			assert.Equal(t, "spark.submit.pyFiles", conf["spark.submit.pyFiles"], "http://repo.example/a.py,http://repo.example/b.zip")
+			assert.Equal(t, "spark.app.name", conf["spark.app.name"], "python")
+			when, err := Time(at(t, v, "submissionDate"))
+			assert.NoError(t, err)
+			assert.Equal(t, "the day of the submission", when.UTC().Format(time.DateOnly), "2026-11-22")
+			_, set, err := Option(at(t, v, "retryState"))
+			assert.Equal(t, "whether there is a retry state", set, false)
+			assert.NoError(t, err)
 		})
 	}
 }
@@ -102,42 +104,45 @@ func TestAQueuedDriverOfSparkIsRead(t *testing.T) {
 func TestALaunchedDriverOfSparkIsRead(t *testing.T) {
 	v := decoded(t, "launched-3.5.1")
 	id := "driver-20261122141144-0002"
-	if at(t, v, "frameworkId") != "11111111-2222-3333-4444-555555555555-0000-"+id || at(t, v, "driverDescription.name") != "supervised ü" {
-		t.Error("a field is wrong")
-	}
+	assert.Equal[Value](t, "the framework ID", at(t, v, "frameworkId"), "11111111-2222-3333-4444-555555555555-0000-"+id)
+	assert.Equal[Value](t, "the name", at(t, v, "driverDescription.name"), "supervised ü")
 	raw, err := ProtobufBytes(at(t, v, "taskId"), "TaskID")
-	if err != nil || !bytes.HasSuffix(raw, []byte(id)) {
-		t.Errorf("task id %q, %v", raw, err)
+	assert.NoError(t, err)
+	if !bytes.HasSuffix(raw, []byte(id)) {
+		t.Errorf("the task ID: got %q, want it to end with %q", raw, id)
 	}
 	if _, err := ProtobufBytes(at(t, v, "agentId"), "TaskID"); !errors.As(err, new(*TypeError)) {
 		t.Errorf("an agent id as a task id: %v", err)
 	}
 	args, err := StringSlice(at(t, v, "driverDescription.command.arguments"))
-	if err != nil || !reflect.DeepEqual(args, []string{"--date", "2026-11-22", "x y z", "$HOME"}) {
-		t.Errorf("arguments %q, %v", args, err)
-	}
+	assert.NoError(t, err)
+	assert.Elements(t, "the arguments", args, []string{"--date", "2026-11-22", "x y z", "$HOME"})
 	for field, want := range map[string]int{"classPathEntries": 2, "libraryPathEntries": 2, "javaOpts": 11} {
 		if got, err := StringSlice(at(t, v, "driverDescription.command."+field)); err != nil || len(got) != want {
 			t.Errorf("%s = %q, %v; want %d strings", field, got, err, want)
 		}
 	}
 	env, err := StringMap(at(t, v, "driverDescription.command.environment"))
-	if err != nil || !reflect.DeepEqual(env, map[string]string{"SPARK_SCALA_VERSION": "2.12", "SPARK_USER": "etl"}) {
-		t.Errorf("environment %v, %v", env, err)
+	assert.NoError(t, err)
+	if want := (map[string]string{"SPARK_SCALA_VERSION": "2.12", "SPARK_USER": "etl"}); !reflect.DeepEqual(env, want) {
+		t.Errorf("the environment: got %v, want %v", env, want)
 	}
 }
 
 func TestARetryingDriverOfSparkIsRead(t *testing.T) {
 	for _, version := range []string{"3.5.1", "2.4.8"} {
 		v := decoded(t, "retrying-"+version)
-		if at(t, v, "retryState.retries") != int32(2) || at(t, v, "retryState.waitTime") != int32(2) {
-			t.Errorf("%s: retry state is wrong", version)
+		assert.Equal[Value](t, version+": the retries", at(t, v, "retryState.retries"), int32(2))
+		assert.Equal[Value](t, version+": the wait time", at(t, v, "retryState.waitTime"), int32(2))
+		if raw, err := ProtobufBytes(at(t, v, "retryState.lastFailureStatus"), "TaskStatus"); err != nil {
+			t.Errorf("%s: the status of the last failure: got the error %v, want none", version, err)
+		} else if len(raw) == 0 {
+			t.Errorf("%s: the status of the last failure: got no bytes, want some", version)
 		}
-		if raw, err := ProtobufBytes(at(t, v, "retryState.lastFailureStatus"), "TaskStatus"); err != nil || len(raw) == 0 {
-			t.Errorf("%s: status: %v", version, err)
-		}
-		if when, err := Time(at(t, v, "retryState.nextRetry")); err != nil || when.Year() != 2026 {
-			t.Errorf("%s: next retry %v, %v", version, when, err)
+		if when, err := Time(at(t, v, "retryState.nextRetry")); err != nil {
+			t.Errorf("%s: the next retry: got the error %v, want none", version, err)
+		} else if when.Year() != 2026 {
+			t.Errorf("%s: the next retry: got %v, want a time in 2026", version, when)
 		}
 	}
 }
@@ -162,22 +167,28 @@ func TestTheCollectionsOfScala213AreRead(t *testing.T) {
 			t.Errorf("%s: StringSlice = %q, %v; want %q", what, got, err, c.want)
 		}
 	}
-	if opts, err := StringSlice(at(t, launched, "driverDescription.command.javaOpts")); err != nil || len(opts) != 11 || opts[10] != "-Dquoted=a b" {
-		t.Errorf("java options %q, %v", opts, err)
-	}
-	if env, err := StringMap(at(t, launched, "driverDescription.command.environment")); err != nil ||
-		!reflect.DeepEqual(env, map[string]string{"SPARK_SCALA_VERSION": "2.13", "SPARK_USER": "etl"}) {
-		t.Errorf("small map %v, %v", env, err)
+	opts, err := StringSlice(at(t, launched, "driverDescription.command.javaOpts"))
+	assert.NoError(t, err)
+	assert.Equal(t, "the number of Java options", len(opts), 11)
+	assert.Equal(t, "the last Java option", opts[10], "-Dquoted=a b")
+	small, err := StringMap(at(t, launched, "driverDescription.command.environment"))
+	assert.NoError(t, err)
+	if want := (map[string]string{"SPARK_SCALA_VERSION": "2.13", "SPARK_USER": "etl"}); !reflect.DeepEqual(small, want) {
+		t.Errorf("the small map: got %v, want %v", small, want)
 	}
 	env, err := StringMap(at(t, many, "command.environment"))
-	if err != nil || len(env) != 64 || env["AaAa"] != "1" || env["BBBB"] != "2" || env["K59"] != "v59" {
-		t.Errorf("map with equal hash codes: %v, %v", env, err)
-	}
-	if conf, err := StringMap(at(t, queued, "conf.settings")); err != nil || conf["spark.app.name"] != "python" {
-		t.Errorf("properties %v, %v", conf, err)
-	}
-	if raw, err := ProtobufBytes(at(t, launched, "driverDescription.retryState.lastFailureStatus"), "TaskStatus"); err != nil || len(raw) == 0 {
-		t.Errorf("status %v", err)
+	assert.NoError(t, err)
+	assert.Equal(t, "the size of the map with equal hash codes", len(env), 64)
+	assert.Equal(t, "the value of AaAa", env["AaAa"], "1")
+	assert.Equal(t, "the value of BBBB", env["BBBB"], "2")
+	assert.Equal(t, "the value of K59", env["K59"], "v59")
+	conf, err := StringMap(at(t, queued, "conf.settings"))
+	assert.NoError(t, err)
+	assert.Equal(t, "spark.app.name", conf["spark.app.name"], "python")
+	raw, err := ProtobufBytes(at(t, launched, "driverDescription.retryState.lastFailureStatus"), "TaskStatus")
+	assert.NoError(t, err)
+	if len(raw) == 0 {
+		t.Error("the status of the last failure: got no bytes, want some")
 	}
 }
 
@@ -206,16 +217,16 @@ func TestADamagedCollectionOfScala213IsRefused(t *testing.T) {
 			t.Errorf("%s as a map: %q, %v", what, got, err)
 		}
 	}
-	if got, err := StringSlice(proxy(unknown, "a", end)); err != nil || len(got) != 1 {
-		t.Errorf("whole: %q, %v", got, err)
-	}
+	got, err := StringSlice(proxy(unknown, "a", end))
+	assert.NoError(t, err)
+	assert.Equal(t, "the length of the whole sequence", len(got), 1)
 }
 
 func TestATextLongerThan64KiBIsRead(t *testing.T) {
 	args, err := StringSlice(at(t, decoded(t, "long-3.5.1"), "command.arguments"))
-	if err != nil || len(args) != 1 || len(args[0]) != 70000 {
-		t.Errorf("%d arguments, %v", len(args), err)
-	}
+	assert.NoError(t, err)
+	assert.Equal(t, "the number of arguments", len(args), 1)
+	assert.Equal(t, "the length of the argument", len(args[0]), 70000)
 }
 
 // stream assembles a stream by hand.
@@ -273,9 +284,9 @@ func TestEveryKindOfValueIsRead(t *testing.T) {
 			t.Errorf("%s is %#v, want %#v", name, got, want)
 		}
 	}
-	if e, _ := o.Field("e"); e.(*Enum).Name != "ONE" || e.(*Enum).Class.Name != "E" {
-		t.Errorf("enum %+v", e)
-	}
+	e, _ := o.Field("e")
+	assert.Equal(t, "the name of the enum constant", e.(*Enum).Name, "ONE")
+	assert.Equal(t, "the class of the enum constant", e.(*Enum).Class.Name, "E")
 	if a, _ := o.Field("a"); !bytes.Equal(a.(*Array).Bytes, []byte{1, 2, 3}) {
 		t.Errorf("array %+v", a)
 	}

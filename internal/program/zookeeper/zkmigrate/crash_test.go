@@ -10,6 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 )
 
@@ -110,8 +111,10 @@ func TestAnImportThatLosesItsLeaderIsRetriedWithoutLossOrDuplicates(t *testing.T
 			k.imports, k.at = 0, tries%3
 			err = send(c.Ctx(), k, p, false, r, func(string, int, int) {})
 		}
-		if k.kills != 0 || len(r.Imported)+len(r.Known) != len(p.Drivers) || len(r.Known) == 0 {
-			t.Fatalf("%d kills left, %d imported, %d known", k.kills, len(r.Imported), len(r.Known))
+		assert.Equal(t, "the kills that are left", k.kills, 0)
+		assert.Equal(t, "imported and known drivers together", len(r.Imported)+len(r.Known), len(p.Drivers))
+		if len(r.Known) == 0 {
+			t.Fatal("drivers known from an earlier try: got none, want some")
 		}
 		t.Logf("leaders that crashed: %v; %d tries; the last imported %d and found %d", k.died, tries, len(r.Imported), len(r.Known))
 

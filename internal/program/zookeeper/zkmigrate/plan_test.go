@@ -58,8 +58,9 @@ func TestTheTreesOfSparksDispatchersAreDecoded(t *testing.T) {
 	} {
 		t.Run(version, func(t *testing.T) {
 			p := planOf(t, sample(t, version))
-			if p.FrameworkID != oldUUID+"-0000" || len(p.Quarantine)+len(p.Notes) > 0 {
-				t.Errorf("framework %s, quarantine %v, notes %v", p.FrameworkID, p.Quarantine, p.Notes)
+			assert.Equal(t, "the framework ID", p.FrameworkID, oldUUID+"-0000")
+			if len(p.Quarantine)+len(p.Notes) > 0 {
+				t.Errorf("got the quarantine %v and the notes %v, want neither", p.Quarantine, p.Notes)
 			}
 			states := make(map[string]int)
 			for _, d := range p.Drivers {
@@ -72,17 +73,36 @@ func TestTheTreesOfSparksDispatchersAreDecoded(t *testing.T) {
 				t.Error("drivers are not in the order of their submission")
 			}
 			checkPython(t, p, map[string]string{"spark.mesos.driver.constraints": "rack:a,b"})
-			if d := find(t, p, "plain"); d.TaskID != d.ID || d.Attempt != 0 || d.AgentID != oldUUID+"-S0" ||
-				d.FrameworkID != p.FrameworkID+"-"+d.ID || d.LaunchedMs < d.SubmittedMs || d.Supervise {
-				t.Errorf("launched: %+v", d)
+			plain := find(t, p, "plain")
+			assert.Equal(t, "the launched driver's task ID", plain.TaskID, plain.ID)
+			assert.Equal(t, "the launched driver's attempt", plain.Attempt, 0)
+			assert.Equal(t, "the launched driver's agent", plain.AgentID, oldUUID+"-S0")
+			assert.Equal(t, "the launched driver's framework ID", plain.FrameworkID, p.FrameworkID+"-"+plain.ID)
+			if plain.LaunchedMs < plain.SubmittedMs {
+				t.Fatalf("the time of the launch: got %d, want %d (the submission) or later", plain.LaunchedMs, plain.SubmittedMs)
 			}
-			if d := find(t, p, "relaunched"); d.TaskID != d.ID+"-retry-1" || d.Attempt != 1 || d.Retries != 1 || !d.Supervise {
-				t.Errorf("at its second attempt: %+v", d)
-			}
+			assert.Equal(t, "whether the launched driver is supervised", plain.Supervise, false)
+			relaunched := find(t, p, "relaunched")
+			assert.Equal(t, "the relaunched driver's task ID", relaunched.TaskID, relaunched.ID+"-retry-1")
+			assert.Equal(t, "the relaunched driver's attempt", relaunched.Attempt, 1)
+			assert.Equal(t, "the relaunched driver's retries", relaunched.Retries, 1)
+			assert.Equal(t, "whether the relaunched driver is supervised", relaunched.Supervise, true)
 			d := find(t, p, "failed once")
-			if d.Retries < 1 || d.Attempt != uint32(d.Retries-1) || d.NotBeforeMs <= d.SubmittedMs || d.Last == nil ||
-				d.Last.Message != "Command exited with status 1" || d.Last.State != 3 || len(d.Last.UUID) != 16 || d.Last.AgentID == "" {
-				t.Errorf("waits for a retry: %+v", d)
+			if d.Retries < 1 {
+				t.Fatalf("the waiting driver's retries: got %d, want at least 1", d.Retries)
+			}
+			assert.Equal(t, "the waiting driver's attempt", d.Attempt, uint32(d.Retries-1))
+			if d.NotBeforeMs <= d.SubmittedMs {
+				t.Fatalf("the time of the retry: got %d, want it after the submission at %d", d.NotBeforeMs, d.SubmittedMs)
+			}
+			if d.Last == nil {
+				t.Fatal("the waiting driver's last status: got none, want one")
+			}
+			assert.Equal(t, "the message of the last status", d.Last.Message, "Command exited with status 1")
+			assert.Equal(t, "the state of the last status", d.Last.State, 3)
+			assert.Equal(t, "the length of the last status's UUID", len(d.Last.UUID), 16)
+			if d.Last.AgentID == "" {
+				t.Error("the agent of the last status: got none, want one")
 			}
 		})
 	}
@@ -98,15 +118,21 @@ func TestATreeOfScala213IsDecoded(t *testing.T) {
 		t.Fatalf("%d drivers, notes %v", len(p.Drivers), p.Notes)
 	}
 	checkPython(t, p, nil)
-	if d := find(t, p, "plain"); d.State != "RUNNING" || d.TaskID != d.ID || d.Submission.EnvironmentVariables["SPARK_SCALA_VERSION"] != "2.13" {
-		t.Errorf("launched: %+v", d)
-	}
-	if d := find(t, p, "supervised ü"); d.State != "RUNNING" || d.Attempt != 2 || d.Retries != 2 || d.Cores != 2 || d.MemoryMiB != 2432 {
-		t.Errorf("at its third attempt: %+v", d)
-	}
-	if d := find(t, p, "failed twice"); d.State != "RETRYING" || d.Retries != 2 || len(d.Submission.AppArgs) != 0 || d.Last.Message != "Command exited with status 1" {
-		t.Errorf("waits for a retry: %+v", d)
-	}
+	d := find(t, p, "plain")
+	assert.Equal(t, "the launched driver's state", d.State, "RUNNING")
+	assert.Equal(t, "the launched driver's task ID", d.TaskID, d.ID)
+	assert.Equal(t, "the launched driver's Scala version", d.Submission.EnvironmentVariables["SPARK_SCALA_VERSION"], "2.13")
+	d = find(t, p, "supervised ü")
+	assert.Equal(t, "the relaunched driver's state", d.State, "RUNNING")
+	assert.Equal(t, "the relaunched driver's attempt", d.Attempt, 2)
+	assert.Equal(t, "the relaunched driver's retries", d.Retries, 2)
+	assert.Equal(t, "the relaunched driver's cores", d.Cores, 2)
+	assert.Equal(t, "the relaunched driver's memory in MiB", d.MemoryMiB, 2432)
+	d = find(t, p, "failed twice")
+	assert.Equal(t, "the waiting driver's state", d.State, "RETRYING")
+	assert.Equal(t, "the waiting driver's retries", d.Retries, 2)
+	assert.Equal(t, "the number of the waiting driver's arguments", len(d.Submission.AppArgs), 0)
+	assert.Equal(t, "the message of the waiting driver's last status", d.Last.Message, "Command exited with status 1")
 }
 
 func TestADriverThatIsStoredTwiceIsImportedFromTheRecordOfItsRun(t *testing.T) {
@@ -117,8 +143,12 @@ func TestADriverThatIsStoredTwiceIsImportedFromTheRecordOfItsRun(t *testing.T) {
 		}
 	}
 	p := planOf(t, files)
-	if len(p.Notes) != 3 || len(p.Drivers) != 11 || len(p.Quarantine) != 0 {
-		t.Errorf("notes %q, %d drivers, quarantine %v", p.Notes, len(p.Drivers), p.Quarantine)
+	if len(p.Notes) != 3 {
+		t.Fatalf("the notes: got %q, want 3", p.Notes)
+	}
+	assert.Equal(t, "the number of drivers", len(p.Drivers), 11)
+	if len(p.Quarantine) != 0 {
+		t.Errorf("the quarantine: got %v, want it empty", p.Quarantine)
 	}
 }
 
@@ -137,9 +167,8 @@ func TestNodesThatCannotBeDecodedAreQuarantined(t *testing.T) {
 	}
 	maps.Copy(files, damaged)
 	p := planOf(t, files)
-	if len(p.Drivers) != 11 || len(p.Quarantine) != len(damaged) {
-		t.Fatalf("%d drivers, %d in quarantine", len(p.Drivers), len(p.Quarantine))
-	}
+	assert.Equal(t, "the number of drivers", len(p.Drivers), 11)
+	assert.Equal(t, "the number of nodes in quarantine", len(p.Quarantine), len(damaged))
 	for _, q := range p.Quarantine {
 		if q.Reason == "" || !reflect.DeepEqual(q.Data, damaged[strings.TrimPrefix(q.Path, "/d/")]) {
 			t.Errorf("quarantined node = %+v, want a reason and its original data", q)
@@ -156,7 +185,7 @@ func TestATreeWithoutAFrameworkIsRefused(t *testing.T) {
 	}
 	files["scheduler/frameworkId"] = id[:10]
 	if _, err := MakePlan(treeOf(files)); err == nil || errors.Is(err, ErrNeverRegistered) {
-		t.Errorf("damaged: %v", err)
+		t.Errorf("with a damaged framework ID: got the error %v, want one other than ErrNeverRegistered", err)
 	}
 }
 

@@ -171,9 +171,9 @@ func TestARollbackFromARealZooKeeperRetiresTheCluster(t *testing.T) {
 	if err != nil || !r.Retired || len(r.Saved) != 1 || !strings.Contains(strings.Join(r.Warnings, ""), "lacks its secrets") {
 		t.Fatalf("the rollback returned %+v, %v; want it to retire the cluster and save %s", r, err, waiting.SubmissionID)
 	}
-	if saved, err := os.ReadFile(r.Saved[0]); err != nil || !strings.Contains(string(saved), `"a b"`) {
-		t.Errorf("it has saved %s, %v", saved, err)
-	}
+	saved, err := os.ReadFile(r.Saved[0])
+	assert.NoError(t, err)
+	assert.Contains(t, string(saved), `"a b"`)
 	for _, name := range []string{filepath.Base(r.Saved[0]), queuedID + ".json", "another-cluster.json"} {
 		assert.NoError(t, os.WriteFile(filepath.Join(o.Submissions, name), []byte("edited"), 0o600))
 	}

@@ -50,9 +50,11 @@ func TestClusterTakesOverFromARealZooKeeper(t *testing.T) {
 	o := options(server, "/old/tree")
 	o.DryRun = true
 	r, err := Run(ctx, o, c)
-	if err != nil || len(r.Imported) != 11 || r.Complete || n.State().Counts() != (fsm.Counts{}) || n.State().Framework().ID != "" {
-		t.Fatalf("trial: %+v, %v, %+v", r, err, n.State().Counts())
-	}
+	assert.NoError(t, err)
+	assert.Equal(t, "drivers that the dry run would import", len(r.Imported), 11)
+	assert.Equal(t, "whether the dry run is complete", r.Complete, false)
+	assert.Equal(t, "the counts after the dry run", n.State().Counts(), (fsm.Counts{}))
+	assert.Equal(t, "the framework ID after the dry run", n.State().Framework().ID, "")
 
 	o.DryRun = false
 	r, err = Run(ctx, o, c)
@@ -90,9 +92,12 @@ func TestClusterTakesOverFromARealZooKeeper(t *testing.T) {
 	// A second run changes nothing.
 	before := n.State().Counts()
 	r, err = Run(ctx, o, c)
-	if err != nil || !r.Already || !r.Complete || len(r.Known) != 11 || len(r.Imported) != 0 || n.State().Counts() != before {
-		t.Errorf("again: %+v, %v", r, err)
-	}
+	assert.NoError(t, err)
+	assert.Equal(t, "whether the second run finds the import done", r.Already, true)
+	assert.Equal(t, "whether the second run is complete", r.Complete, true)
+	assert.Equal(t, "drivers known to the second run", len(r.Known), 11)
+	assert.Equal(t, "drivers imported by the second run", len(r.Imported), 0)
+	assert.Equal(t, "the counts after the second run", n.State().Counts(), before)
 
 	if _, err := PlanRollback(ctx, o, c); !errors.Is(err, ErrConnected) {
 		t.Errorf("PlanRollback while subscribed returned %v, want ErrConnected", err)
@@ -226,9 +231,8 @@ func TestAnotherFrameworkInARealZooKeeperIsRefused(t *testing.T) {
 	if !errors.Is(err, ErrInUse) || !strings.Contains(err.Error(), "awaitMigration") || len(r.Imported) > 0 {
 		t.Errorf("Run = %+v, %v; want nothing imported, and ErrInUse with a mention of awaitMigration", r, err)
 	}
-	if _, err := c.Import(t.Context(), api.ImportRequest{FrameworkID: oldUUID, Complete: true}); err == nil || !strings.Contains(err.Error(), "another") {
-		t.Errorf("complete: %v", err)
-	}
+	_, err = c.Import(t.Context(), api.ImportRequest{FrameworkID: oldUUID, Complete: true})
+	assert.ErrorContains(t, err, "another")
 }
 
 func TestARunningDispatcherInARealZooKeeperIsNotTakenOver(t *testing.T) {
@@ -266,7 +270,7 @@ func TestARunningDispatcherInARealZooKeeperIsNotTakenOver(t *testing.T) {
 	}
 	answer, status = "no", http.StatusForbidden
 	if _, err := Run(t.Context(), o, untouched); err == nil || errors.Is(err, ErrAlive) || !strings.Contains(err.Error(), "403") {
-		t.Errorf("Mesos refuses: %v", err)
+		t.Errorf("when Mesos refuses: got the error %v, want one that mentions 403 and is not ErrAlive", err)
 	}
 	if len(untouched.batches) > 0 {
 		t.Errorf("drivers were imported: %v", untouched.batches)
@@ -315,10 +319,9 @@ func TestBatchesAreBoundedInNumberAndSize(t *testing.T) {
 	var done []int
 	of := 0
 	assert.NoError(t, send(t.Context(), m, p, false, r, func(_ string, n, total int) { done = append(done, n); of = total }))
-	if want := []int{batchDrivers, batchDrivers, 52, 2, 1}; !reflect.DeepEqual(m.batches, want) || len(r.Imported) != of {
-		t.Errorf("batches %v, %d imported", m.batches, len(r.Imported))
-	}
-	if len(done) != 5 || of != 2*batchDrivers+55 || done[4] != of {
-		t.Errorf("progress %v of %d", done, of)
-	}
+	assert.Elements(t, "the sizes of the batches", m.batches, []int{batchDrivers, batchDrivers, 52, 2, 1})
+	assert.Equal(t, "imported drivers", len(r.Imported), of)
+	assert.Equal(t, "the number of progress reports", len(done), 5)
+	assert.Equal(t, "the total in the progress reports", of, 2*batchDrivers+55)
+	assert.Equal(t, "the last reported progress", done[4], of)
 }

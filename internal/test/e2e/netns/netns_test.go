@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/e2e/netns"
 )
 
@@ -19,9 +20,11 @@ func TestRealHostIsReachedCutOffAndReachedAgain(t *testing.T) {
 	n := netns.Require(t, 2)
 	words := append(n.Command(0), "ip", "-4", "-o", "addr")
 	out, err := exec.Command(words[0], words[1:]...).Output()
-	if err != nil || !strings.Contains(string(out), n.Addr(0)) || strings.Contains(string(out), n.Gateway()+"/") {
-		t.Fatalf("addresses inside: %v\n%s", err, out)
+	if err != nil {
+		t.Fatalf("listing the addresses inside: got the error %v, want none\n%s", err, out)
 	}
+	assert.Contains(t, string(out), n.Addr(0))
+	assert.NotContains(t, string(out), n.Gateway()+"/")
 	// A closed port refuses connections at once if its host is reachable; a
 	// host that is cut off does not respond.
 	refuses := func() bool {
@@ -65,11 +68,15 @@ func TestRealConnectionsAreBlockedInOneDirection(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if refuses(lost[0], lost[1]) || !refuses(lost[1], lost[0]) {
-			t.Errorf("%s: not exactly the connections from %d to %d are blocked", which, lost[0], lost[1])
+		if refuses(lost[0], lost[1]) {
+			t.Errorf("%s: a connection from %d to %d gets through, want it blocked", which, lost[0], lost[1])
+		} else if !refuses(lost[1], lost[0]) {
+			t.Errorf("%s: a connection from %d to %d is blocked, want it to get through", which, lost[1], lost[0])
 		}
-		if err := unblock(); err != nil || !refuses(lost[0], lost[1]) {
-			t.Errorf("%s: still blocked: %v", which, err)
+		if err := unblock(); err != nil {
+			t.Errorf("%s: unblocking: got the error %v, want none", which, err)
+		} else if !refuses(lost[0], lost[1]) {
+			t.Errorf("%s: a connection from %d to %d is still blocked, want it to get through", which, lost[0], lost[1])
 		}
 	}
 }

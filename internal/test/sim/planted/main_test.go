@@ -3,6 +3,7 @@ package main
 import (
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 )
 
@@ -10,8 +11,9 @@ func TestEveryPatchStillApplies(t *testing.T) {
 	slow.Require(t) // it needs git
 	t.Chdir("../../../..")
 	bugs, err := findBugs()
-	if err != nil || len(bugs) == 0 {
-		t.Fatalf("found %d patches: %v", len(bugs), err)
+	assert.NoError(t, err)
+	if len(bugs) == 0 {
+		t.Fatal("the patches: got none, want some")
 	}
 	for _, b := range bugs {
 		if _, err := b.plant(t.TempDir()); err != nil {

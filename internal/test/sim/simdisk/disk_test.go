@@ -98,8 +98,10 @@ func TestAKillEndsAHungSyncAndAllLaterWrites(t *testing.T) {
 			t.Error("the sync did not hang")
 		}
 		assert.NoError(t, d.Kill())
-		if <-synced == nil || write(f, 0, "b") == nil {
-			t.Error("a dead process can use the disk")
+		if <-synced == nil {
+			t.Error("the sync of a dead process: got no error, want one")
+		} else if write(f, 0, "b") == nil {
+			t.Error("a write of a dead process: got no error, want one")
 		}
 	})
 }

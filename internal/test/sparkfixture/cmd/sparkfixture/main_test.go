@@ -29,8 +29,12 @@ func TestRealPathsExist(t *testing.T) {
 func TestAnUnavailableSparkHasItsOwnExitStatus(t *testing.T) {
 	t.Setenv("JAVA_HOME", "/no/such/jdk")
 	var stdout, stderr bytes.Buffer
-	if status := run(t.Context(), nil, &stdout, &stderr); status != 3 || stdout.Len() > 0 || stderr.Len() == 0 {
-		t.Errorf("status %d, stdout %q, stderr %q", status, &stdout, &stderr)
+	if status := run(t.Context(), nil, &stdout, &stderr); status != 3 {
+		t.Errorf("the exit status: got %d, want 3; stdout %q, stderr %q", status, &stdout, &stderr)
+	} else if stdout.Len() > 0 {
+		t.Errorf("stdout: got %q, want nothing", &stdout)
+	} else if stderr.Len() == 0 {
+		t.Error("stderr: got nothing, want an explanation")
 	}
 	if status := run(t.Context(), []string{"1.0"}, &stdout, &stderr); status != 1 {
 		t.Errorf("status %d for an unknown version", status)
