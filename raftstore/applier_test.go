@@ -61,8 +61,11 @@ func TestNothingIsAppliedAfterAnEntryThatCannotBeRead(t *testing.T) {
 			}
 			a.Apply(&raft.Log{Index: 3, Data: []byte("c")})
 			a.StoreConfiguration(4, raft.Configuration{})
-			if errOnly(a.Snapshot()) == nil || a.Restore(empty) == nil {
-				t.Error("a snapshot was taken or restored")
+			if errOnly(a.Snapshot()) == nil {
+				t.Error("taking a snapshot: got no error, want one")
+			}
+			if a.Restore(empty) == nil {
+				t.Error("restoring a snapshot: got no error, want one")
 			}
 			if m.String() != "a" || a.applied.get() != 1 {
 				t.Errorf("the state is %q at index %d, want \"a\" at 1", m, a.applied.get())

@@ -5,6 +5,8 @@ import (
 	"io"
 	"testing"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // diverged returns a node with 8 entries, and a later leader that shares only the first two.
@@ -83,8 +85,10 @@ func TestALogThatASnapshotReplacedDoesNotCount(t *testing.T) {
 		if err := RecoverPeers(dir, "", recovered, []Peer{{"f", "f:1"}}); err != nil || string(recovered.text) != want {
 			t.Errorf("recovered %q, want %q: %v", recovered.text, want, err)
 		}
-		if info, err := Inspect(dir, ""); err != nil || len(info.Members) != 1 {
-			t.Errorf("members after the recovery: %+v, %v", info.Members, err)
+		info, err := Inspect(dir, "")
+		assert.ErrorIs(t, "inspecting the node after the recovery", err, nil)
+		if len(info.Members) != 1 {
+			t.Errorf("the members after the recovery: got %+v, want one", info.Members)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/clustertest"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -96,9 +97,11 @@ func TestASnapshotThatAFollowerDoesNotNeedChangesNothing(t *testing.T) {
 			t.Helper()
 			c.Applied()
 			before := f.Store().Status().Restores // it may have lagged
-			if ok, err := leader.Store().SendSnapshot(raftstore.Peer{ID: f.ID, Addr: f.Addr}); !ok || err != nil {
-				t.Fatalf("accepted: %v, %v", ok, err)
+			ok, err := leader.Store().SendSnapshot(raftstore.Peer{ID: f.ID, Addr: f.Addr})
+			if !ok {
+				t.Fatalf("sending the snapshot: got a refusal (error: %v), want it accepted", err)
 			}
+			assert.ErrorIs(t, "sending the snapshot", err, nil)
 			follows(t, c, f, before)
 		}
 		compactAfter(t, c, leader, leader)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/clustertest"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -62,9 +63,13 @@ func TestCommandsThatWaitShareAnEntry(t *testing.T) {
 		ctx, cancel := context.WithCancel(c.Ctx())
 		taken := behind(t, c, l, ctx, "taken back")
 		cancel()
-		if a := <-taken; !errors.Is(a.err, raftstore.ErrNoLeader) || errors.Is(a.err, raftstore.ErrOutcomeUnknown) ||
-			errors.Is(a.err, context.Canceled) { // the dispatcher would report an unknown outcome
-			t.Errorf("a command that was taken back in time: %v", a.err)
+		a := <-taken
+		assert.ErrorIs(t, "a command that was taken back in time", a.err, raftstore.ErrNoLeader)
+		if errors.Is(a.err, raftstore.ErrOutcomeUnknown) {
+			t.Errorf("a command that was taken back in time: got the error %v, want one that is not ErrOutcomeUnknown", a.err)
+		}
+		if errors.Is(a.err, context.Canceled) { // the dispatcher would report an unknown outcome
+			t.Errorf("a command that was taken back in time: got the error %v, want one that is not context.Canceled", a.err)
 		}
 		l.Disk.Heal()
 		if a := <-first; a.err != nil {
@@ -73,8 +78,9 @@ func TestCommandsThatWaitShareAnEntry(t *testing.T) {
 		given := make(map[string]bool)
 		for range cmds {
 			a := <-answers
-			if a.err != nil || given[a.result] {
-				t.Fatalf("%+v, of %v", a, given)
+			assert.ErrorIs(t, "a command that has waited", a.err, nil)
+			if given[a.result] {
+				t.Fatalf("the result of a command: got %q again, want one that is not among %v", a.result, given)
 			}
 			given[a.result] = true
 			if at := string(l.Inside().All()[number(t, a.result)-1]); at != a.cmd {

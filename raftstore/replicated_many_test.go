@@ -153,9 +153,11 @@ func TestEachCommandOfDoAllFailsAlone(t *testing.T) {
 			}
 		}
 		wantPrefix(t, node, 4)
-		if outcomes, err := node.DoAll(t.Context(), nil); len(outcomes) != 0 || err != nil {
-			t.Errorf("without commands, DoAll returned %v and %v", outcomes, err)
+		outcomes, err = node.DoAll(t.Context(), nil)
+		if len(outcomes) != 0 {
+			t.Errorf("the outcomes of DoAll without commands: got %v, want none", outcomes)
 		}
+		assert.ErrorIs(t, "DoAll without commands", err, nil)
 	})
 }
 
@@ -179,8 +181,11 @@ func TestDoAllSaysWhichCommandsWereInFlightWhenItsContextEnded(t *testing.T) {
 		const sent = raftstore.FirstChunk + raftstore.SecondChunk
 		for i, o := range <-done {
 			answered := i < raftstore.FirstChunk
-			if errors.Is(o.Err, context.Canceled) == answered || errors.Is(o.Err, raftstore.ErrOutcomeUnknown) != (!answered && i < sent) {
-				t.Fatalf("command %d has the error %v", i, o.Err)
+			if errors.Is(o.Err, context.Canceled) == answered {
+				t.Fatalf("command %v: got the error %v, want context.Canceled: %v", i, o.Err, !answered)
+			}
+			if errors.Is(o.Err, raftstore.ErrOutcomeUnknown) != (!answered && i < sent) {
+				t.Fatalf("command %v: got the error %v, want ErrOutcomeUnknown: %v", i, o.Err, !answered && i < sent)
 			}
 		}
 		time.Sleep(time.Second)

@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle"
@@ -184,9 +185,11 @@ func TestOneRequestCannotAskForEverything(t *testing.T) {
 	}
 	wait.Until(t, "no memory to be occupied", func() bool { return metric(s, "ha_dispatcher_shuffle_request_memory_bytes") == "0" })
 	c.Write(rpcHead(17 << 20))
-	if f, err := c.Next(); err != nil || f.Type != wire.RPCFailure || f.RequestID != 42 || !strings.Contains(f.Error, "Too large frame") {
-		t.Errorf("a huge request: %+v, %v", f, err)
-	}
+	f, err := c.Next()
+	assert.ErrorIs(t, "reading the answer to a huge request", err, nil)
+	assert.Equal(t, "the type of the answer to a huge request", f.Type, wire.RPCFailure)
+	assert.Equal(t, "the request ID in the answer to a huge request", f.RequestID, 42)
+	assert.Contains(t, f.Error, "Too large frame")
 	if _, err := c.Next(); err != io.EOF {
 		t.Errorf("after a huge request: %v, want the end", err)
 	}

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/registrar"
@@ -66,8 +67,15 @@ func startChild(t testing.TB, dir, addr string, props map[string]string) *child 
 	c := &child{cmd: cmd}
 	t.Cleanup(c.kill)
 	line, err := bufio.NewReader(out).ReadString('\n')
-	if n, _ := fmt.Sscan(line, &c.addr, &c.web); n != 2 || err != nil || strings.HasPrefix(line, "failed") {
-		t.Fatalf("the service does not start: %q, %v", line, err)
+	n, _ := fmt.Sscan(line, &c.addr, &c.web)
+	if n != 2 {
+		t.Fatalf("the first line of the service: got %q (error: %v), want two addresses", line, err)
+	}
+	if err != nil {
+		t.Fatalf("reading the first line of the service, %q: got the error %v, want none", line, err)
+	}
+	if strings.HasPrefix(line, "failed") {
+		t.Fatalf("the first line of the service: got %q, want no failure", line)
 	}
 	return c
 }
@@ -108,8 +116,10 @@ func TestBlocksAreServedAgainAfterAKillInMidStream(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, want := range parts {
-		if got, err := c.Chunk(h.StreamID, int32(i)); err != nil || !bytes.Equal(got, want) {
-			t.Fatalf("chunk %d after the restart: %d bytes, %v", i, len(got), err)
+		got, err := c.Chunk(h.StreamID, int32(i))
+		assert.ErrorIs(t, fmt.Sprintf("chunk %v after the restart", i), err, nil)
+		if !bytes.Equal(got, want) {
+			t.Fatalf("chunk %v after the restart: got %v bytes that differ, want the %v bytes that were written", i, len(got), len(want))
 		}
 	}
 	// The driver is still known: its heartbeat is accepted on the new

@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/auth"
@@ -193,9 +194,9 @@ func TestRefusalsKeepTheConnection(t *testing.T) {
 	wantFailure(t, err, "Unknown message type: 99")
 	_, err = c.Call(nil)
 	wantFailure(t, err, "message tag")
-	if h, err := c.Open(open("shuffle_0_0_0")); err != nil || h.NumChunks != 1 {
-		t.Fatalf("the connection no longer works: %+v, %v", h, err)
-	}
+	h, err := c.Open(open("shuffle_0_0_0"))
+	assert.ErrorIs(t, "opening a block after the refusals", err, nil)
+	assert.Equal(t, "the number of chunks after the refusals", h.NumChunks, 1)
 }
 
 func TestChunksMustBeFetchedInOrder(t *testing.T) {
@@ -244,9 +245,9 @@ func TestChunksMustBeFetchedInOrder(t *testing.T) {
 	}
 	_, err = c.Chunk(h.StreamID, 0)
 	wantFailure(t, err, "Executor is not registered (appId=app, execId=2)")
-	if h, err := c.Open(wire.NewFetchShuffleBlocks("app", "1", 0, nil, nil, false)); err != nil || h.NumChunks != 0 {
-		t.Fatalf("no blocks: %+v, %v", h, err)
-	}
+	h, err = c.Open(wire.NewFetchShuffleBlocks("app", "1", 0, nil, nil, false))
+	assert.ErrorIs(t, "opening no blocks", err, nil)
+	assert.Equal(t, "the number of chunks for no blocks", h.NumChunks, 0)
 }
 
 func TestRequestsOtherThanFetchesAreAnswered(t *testing.T) {
@@ -274,9 +275,13 @@ func TestRequestsOtherThanFetchesAreAnswered(t *testing.T) {
 		}
 	}
 	got, err := c.RPC(wire.GetLocalDirs{AppID: "app", ExecIDs: []string{"1"}})
-	if dirs, ok := got.(wire.LocalDirs); err != nil || !ok || !slices.Equal(dirs.ExecIDs, []string{"1"}) || !slices.Equal(dirs.Dirs[0], e.loc.Dirs) {
-		t.Errorf("local dirs %+v, %v", got, err)
+	dirs, ok := got.(wire.LocalDirs)
+	assert.ErrorIs(t, "asking for the local directories", err, nil)
+	if !ok {
+		t.Fatalf("the answer: got %#v, want a wire.LocalDirs", got)
 	}
+	assert.Elements(t, "the executors in the answer", dirs.ExecIDs, []string{"1"})
+	assert.Elements(t, "the local directories", dirs.Dirs[0], e.loc.Dirs)
 	// An upload is refused and ends the connection, because its raw bytes
 	// follow.
 	c.Send(wire.Frame{Type: wire.UploadStream, RequestID: 77, Meta: []byte{12}, ByteCount: 1 << 20})
@@ -316,9 +321,9 @@ func TestAuthenticatedConnectionsKeepToTheirApplication(t *testing.T) {
 		_, err := b.RPC(m)
 		wantFailure(t, err, "Client for b not authorized for application a.")
 	}
-	if p, err := a.Chunk(h.StreamID, 0); err != nil || len(p) != 10 {
-		t.Fatalf("the owner: %d bytes, %v", len(p), err)
-	}
+	p, err := a.Chunk(h.StreamID, 0)
+	assert.ErrorIs(t, "the owner's fetch", err, nil)
+	assert.Equal(t, "the size of the owner's chunk", len(p), 10)
 }
 
 func TestNothingIsAnsweredBeforeAuthentication(t *testing.T) {
@@ -480,9 +485,9 @@ func TestPropertiesAreRead(t *testing.T) {
 		t.Fatalf("Auth = %+v, want Crypto with engine version 2 and the SASL fallback", cfg.Auth)
 	}
 	for app, want := range map[string]string{"app-1": "first", "app-2": "second", "app-3": "common"} {
-		if got, ok := cfg.Auth.Secrets(app); !ok || got != want {
-			t.Errorf("secret of %s is %q", app, got)
-		}
+		got, ok := cfg.Auth.Secrets(app)
+		assert.Equal(t, fmt.Sprintf("whether %v has a secret", app), ok, true)
+		assert.Equal(t, fmt.Sprintf("the secret of %v", app), got, want)
 	}
 	os.WriteFile(perApp, []byte("app-3 third, added later\napp"), 0o600)
 	if got, _ := cfg.Auth.Secrets("app-1"); got != "first" {
@@ -495,17 +500,14 @@ func TestPropertiesAreRead(t *testing.T) {
 	_, err = shuffle.FromProperties(map[string]string{"spark.shuffle.service.port": "70000", "spark.network.timeout": "soon",
 		"spark.authenticate": "yes", "spark.shuffle.service.index.cache.size": "1.5g", "spark.shuffle.cleaner.interval": "-1"})
 	for _, key := range []string{"service.port", "network.timeout", "spark.authenticate", "cache.size", "cleaner.interval"} {
-		if !errors.Is(err, shuffle.ErrConfig) || !strings.Contains(err.Error(), key) {
-			t.Errorf("error does not name %s: %v", key, err)
-		}
+		assert.ErrorIs(t, fmt.Sprintf("a bad value for %v", key), err, shuffle.ErrConfig)
+		assert.ErrorContains(t, err, key)
 	}
-	if _, err := shuffle.FromProperties(map[string]string{"spark.authenticate": "true"}); err == nil || !strings.Contains(err.Error(), "there is no secret") {
-		t.Errorf("authentication without a secret: %v", err)
-	}
+	_, err = shuffle.FromProperties(map[string]string{"spark.authenticate": "true"})
+	assert.ErrorContains(t, err, "there is no secret")
 	os.Chmod(perApp, 0o644)
-	if _, err := shuffle.FromProperties(map[string]string{"spark.authenticate": "true", "spark.shuffle.service.secretsFile": perApp}); err == nil || !strings.Contains(err.Error(), "chmod") {
-		t.Errorf("secrets that everyone can read: %v", err)
-	}
+	_, err = shuffle.FromProperties(map[string]string{"spark.authenticate": "true", "spark.shuffle.service.secretsFile": perApp})
+	assert.ErrorContains(t, err, "chmod")
 }
 
 func TestConfigurationIsChecked(t *testing.T) {
@@ -516,7 +518,6 @@ func TestConfigurationIsChecked(t *testing.T) {
 	}
 	cfg = shuffle.DefaultConfig()
 	cfg.Addr = start(t, nil).Addr().String()
-	if _, err := shuffle.New(cfg); err == nil || !strings.Contains(err.Error(), "address already in use") {
-		t.Errorf("port in use: %v", err)
-	}
+	_, err := shuffle.New(cfg)
+	assert.ErrorContains(t, err, "address already in use")
 }

@@ -232,11 +232,18 @@ func TestRealSparkJobsShuffleThroughTheService(t *testing.T) {
 			service := startChild(t, t.TempDir(), "127.0.0.1:0", j.conf)
 			j.conf, j.kill = service.withService(j.conf), true
 			got := j.run(t)
-			if got.digest != plain.digest || got.records != plain.records {
-				t.Errorf("result %s of %d records, without the service %s of %d", got.digest, got.records, plain.digest, plain.records)
+			if got.digest != plain.digest {
+				t.Errorf("the digest of the result: got %v, want %v as without the service", got.digest, plain.digest)
 			}
-			if got.killed != 2 || got.generated != plain.generated {
-				t.Errorf("%d executors killed; %d records generated, %d without: map tasks ran again", got.killed, got.generated, plain.generated)
+			if got.records != plain.records {
+				t.Errorf("the number of records: got %v, want %v as without the service", got.records, plain.records)
+			}
+			if got.killed != 2 {
+				t.Errorf("the number of killed executors: got %v, want 2", got.killed)
+			}
+			if got.generated != plain.generated {
+				t.Errorf("the number of generated records: got %v, want %v as without the service; map tasks ran again", got.generated,
+					plain.generated)
 			}
 			t.Logf("served %d MB in %d blocks; the other job took %d + %d ms", service.metric(bytesServed)>>20, service.metric(blocksServed), plain.mapMs, plain.reduceMs)
 		})
@@ -270,8 +277,14 @@ func TestRealSparkSurvivesARestart(t *testing.T) {
 	}
 	got := j.run(t)
 	served := <-midway
-	if got.digest != plain.digest || got.records != plain.records || got.generated != plain.generated {
-		t.Errorf("result %+v, without the service %+v", got, plain)
+	if got.digest != plain.digest {
+		t.Errorf("the digest of the result: got %v, want %v as without the service", got.digest, plain.digest)
+	}
+	if got.records != plain.records {
+		t.Errorf("the number of records: got %v, want %v as without the service", got.records, plain.records)
+	}
+	if got.generated != plain.generated {
+		t.Errorf("the number of generated records: got %v, want %v as without the service", got.generated, plain.generated)
 	}
 	after := service.metric(bytesServed)
 	if t.Logf("%d MB served when it was killed, %d MB after", served>>20, after>>20); after <= 0 {

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
@@ -181,9 +182,9 @@ func TestRealSparkMesosDriverKeepsItsFilesWhileItSendsHeartbeats(t *testing.T) {
 		n, err := strconv.Atoi(metric(s, "ha_dispatcher_shuffle_heartbeats_total"))
 		return err == nil && n >= 40
 	})
-	if metric(s, "ha_dispatcher_shuffle_expired_apps_total") != "0" || !exists(e.loc.Dirs[0]) {
-		t.Fatal("removed although its driver was beating")
-	}
+	assert.Equal(t, "the number of expired applications while the driver sends heartbeats",
+		metric(s, "ha_dispatcher_shuffle_expired_apps_total"), "0")
+	assert.Equal(t, "whether the directory exists while the driver sends heartbeats", exists(e.loc.Dirs[0]), true)
 	end()
 	wait.Until(t, "removed with its files after the driver's death", func() bool { return !exists(e.loc.Dirs[0]) })
 }

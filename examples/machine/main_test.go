@@ -143,8 +143,12 @@ func TestTheClusterSurvivesTheLossOfItsLeader(t *testing.T) {
 		if err := n.Wait(); err != nil {
 			t.Errorf("node %s ended with %v, want a normal exit at the end of its input", id, err)
 		}
-		if lines := strings.Count(n.log.String(), "\n"); n.log.Contains("ERROR") || lines > 15 {
-			t.Errorf("%s logged %d lines:\n%s", id, lines, n.log.String())
+		lines := strings.Count(n.log.String(), "\n")
+		if n.log.Contains("ERROR") {
+			t.Errorf("the log of %v: got an ERROR, want none:\n%v", id, n.log.String())
+		}
+		if lines > 15 {
+			t.Errorf("the log of %v: got %v lines, want at most 15:\n%v", id, lines, n.log.String())
 		}
 	}
 }

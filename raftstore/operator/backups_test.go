@@ -13,6 +13,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -30,9 +31,9 @@ func TestAProgramKeepsItsOwnBackupFlags(t *testing.T) {
 	flags := operator.NewFlags(set)
 	set.Int("backup-keep", 0, "")
 	parseErr := set.Parse(strings.Fields("-node-id n1 -data-dir d -peers n1=127.0.0.1:1 -backup-keep 3"))
-	if _, err := flags.Config(raftstore.Config{}); err != nil || parseErr != nil {
-		t.Error(parseErr, err)
-	}
+	_, err := flags.Config(raftstore.Config{})
+	assert.ErrorIs(t, "the configuration from the flags", err, nil)
+	assert.ErrorIs(t, "parsing the flags", parseErr, nil)
 }
 
 func TestServeSavesBackups(t *testing.T) {
@@ -101,8 +102,11 @@ func TestEncryptedBackupsAreSetAsideOnlyIfTheyMayBeTheLastCopy(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.online(0, "before-restore.kept-", "restore", "-yes", first)
-	if st, err := os.Stat(filesIn(dir, ".before-restore*")[0]); err != nil || !st.ModTime().After(longAgo) {
-		t.Errorf("a cleanup by age would delete the copy at once: %v, %v", st, err)
+	st, err := os.Stat(filesIn(dir, ".before-restore*")[0])
+	assert.ErrorIs(t, "looking at the copy", err, nil)
+	if !st.ModTime().After(longAgo) {
+		t.Errorf("the modification time of the copy: got %v, want one after %v, or a cleanup by age would delete it at once", st.ModTime(),
+			longAgo)
 	}
 	s.online(0, "has restored a backup since", "backup", nightly)
 	s.online(0, "", "backup", nightly)

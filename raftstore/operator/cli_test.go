@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/operator"
@@ -124,9 +125,8 @@ func investigateAPanic(t *testing.T, format uint32) {
 	}
 	_, err = n.DoAll(t.Context(), []int{1, 2})
 	_, keyErr := n.DoWithKey(t.Context(), "poison", 13)
-	if err != nil || keyErr != nil {
-		t.Fatal(err, keyErr)
-	}
+	assert.ErrorIs(t, "the commands before the poison", err, nil)
+	assert.ErrorIs(t, "the command with the key", keyErr, nil)
 	index := fmt.Sprint(n.AppliedIndex())
 	buggy := operator.NewCLI("sum cluster", raftstore.Config{}, func(sum *int, n int) (int, error) { return add(sum, n+0/(n-13)) })
 	offline := func(code int, want string, args ...string) string {

@@ -16,6 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -162,9 +163,11 @@ func TestABackupThatFailsHalfwayIsAbortedAndLogged(t *testing.T) {
 		h := loggingHandler(t, c.Leader().Store(), writeFile(t, "ann:"+token), out)
 		time.Sleep(time.Second)
 		defer func() {
-			if why := recover(); why != http.ErrAbortHandler || !out.Contains(`operator=ann request="GET /cluster/backup"`) {
-				t.Errorf("the response has ended with %v, and the log has %q", why, out)
+			why := recover()
+			if why != http.ErrAbortHandler {
+				t.Errorf("the end of the response: got %v, want a panic with http.ErrAbortHandler", why)
 			}
+			assert.Contains(t, out.String(), `operator=ann request="GET /cluster/backup"`)
 		}()
 		broken := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { h.ServeHTTP(brokenResponse{w}, r) })
 		serve(broken, "GET /cluster/backup", "Bearer "+token, "")

@@ -74,8 +74,12 @@ func TestBadJSONChangesNothing(t *testing.T) {
 	var m ordered.Map[int, int]
 	m.Set(7, 7)
 	for _, data := range []string{`{}`, `[{"Key":"a"}]`, `[{"Key":1},{"Key":1}]`} {
-		if err := json.Unmarshal([]byte(data), &m); err == nil || !maps.Equal(maps.Collect(m.All()), map[int]int{7: 7}) {
-			t.Errorf("%s: got %v, %v", data, maps.Collect(m.All()), err)
+		err := json.Unmarshal([]byte(data), &m)
+		if err == nil {
+			t.Errorf("decoding %v: got no error, want one", data)
+		}
+		if !maps.Equal(maps.Collect(m.All()), map[int]int{7: 7}) {
+			t.Errorf("the map after decoding %v: got %v, want map[7:7]", data, maps.Collect(m.All()))
 		}
 	}
 }
@@ -90,8 +94,15 @@ func TestReadersShareAMapAndACursor(t *testing.T) {
 	for range 4 {
 		readers.Go(func() {
 			entries, _ := m.Prefix("").Page(after, math.MaxInt)
-			if value, _ := m.Get(*after); value != 99 || len(entries) != 100 || after.At.Location() != time.Local {
-				t.Errorf("got %d, and %d entries after %v", value, len(entries), after)
+			value, _ := m.Get(*after)
+			if value != 99 {
+				t.Errorf("the value at the cursor: got %v, want 99", value)
+			}
+			if len(entries) != 100 {
+				t.Errorf("the number of entries after the cursor: got %v, want 100", len(entries))
+			}
+			if after.At.Location() != time.Local {
+				t.Errorf("the time zone of the cursor: got %v, want time.Local", after.At.Location())
 			}
 		})
 	}

@@ -135,8 +135,17 @@ func (m *model) page(q query, after *key) {
 		after = m.expectNext(q, after, e)
 	}
 	more, full := m.next(q, after) != nil, max(limit, 1)
-	if more != (next != nil) || len(entries) > full || (more && (*next != *after || len(entries) < full)) {
-		m.t.Fatalf("a page of %d has %v, and continues at %v", limit, entries, next)
+	if more != (next != nil) {
+		m.t.Fatalf("a page of %v with %v: got the cursor %v, want a cursor: %v", limit, entries, next, more)
+	}
+	if len(entries) > full {
+		m.t.Fatalf("a page of %v: got %v, want at most %v entries", limit, entries, full)
+	}
+	if more && *next != *after {
+		m.t.Fatalf("the cursor after a page of %d with %v: got %v, want %v", limit, entries, *next, *after)
+	}
+	if more && len(entries) < full {
+		m.t.Fatalf("a page of %d that is not the last: got %v, want %d entries", limit, entries, full)
 	}
 }
 

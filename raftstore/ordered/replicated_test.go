@@ -1,6 +1,7 @@
 package ordered_test
 
 import (
+	"fmt"
 	"io"
 	"maps"
 	"path/filepath"
@@ -9,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/ordered"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -49,15 +51,17 @@ func TestMapsAreReplicatedInBothDataFormats(t *testing.T) {
 				var players scores
 				players.Set(player, int8(9-i))
 				best, err := c.Nodes[i].Inside().Do(c.Ctx(), players)
-				if got := maps.Collect(best.All()); err != nil || got["bob"] != 9 {
-					t.Fatalf("format %d: the best is %v, %v", format, got, err)
-				}
+				got := maps.Collect(best.All())
+				assert.ErrorIs(t, fmt.Sprintf("format %v: joining", format), err, nil)
+				assert.Equal(t, fmt.Sprintf("format %v: the score of bob among the best", format), got["bob"], 9)
 				c.Nodes[(i+1)%3].Crash()
 				c.Nodes[(i+1)%3].Start()
 			}
 			c.Same()
-			if v, err := c.Leader().Store().Verify(c.Ctx()); err != nil || len(v.SkippedFields) > 0 {
-				t.Errorf("format %d: Verify skips %v, %v", format, v.SkippedFields, err)
+			v, err := c.Leader().Store().Verify(c.Ctx())
+			assert.ErrorIs(t, fmt.Sprintf("format %v: Verify", format), err, nil)
+			if len(v.SkippedFields) > 0 {
+				t.Errorf("format %v: the fields that Verify skips: got %v, want none", format, v.SkippedFields)
 			}
 		})
 	}
@@ -84,9 +88,7 @@ func TestReplicateRefusesKeysWithoutAnOrder(t *testing.T) {
 		Cache ordered.Map[int, []ordered.Map[struct{ Price float64 }, int]] `json:"-"`
 	}
 	_, err := raftstore.Replicate(t.Context(), raftstore.Config{}, func(*state, int) (int, error) { return 0, nil })
-	if err == nil || !strings.Contains(err.Error(), "cannot be the key of an ordered.Map: field Price") {
-		t.Errorf("got %v", err)
-	}
+	assert.ErrorContains(t, err, "cannot be the key of an ordered.Map: field Price")
 }
 
 func TestReplicateRefusesAnEmbeddedMap(t *testing.T) {
@@ -97,9 +99,7 @@ func TestReplicateRefusesAnEmbeddedMap(t *testing.T) {
 	_, inState := raftstore.Replicate(t.Context(), raftstore.Config{}, func(*[]team, int) (int, error) { return 0, nil })
 	_, inCommand := raftstore.Replicate(t.Context(), raftstore.Config{}, func(*int, struct{ *scores }) (int, error) { return 0, nil })
 	for _, err := range []error{inState, inCommand} {
-		if err == nil || !strings.Contains(err.Error(), "embeds an ordered.Map") {
-			t.Errorf("got %v", err)
-		}
+		assert.ErrorContains(t, err, "embeds an ordered.Map")
 	}
 }
 
@@ -119,8 +119,10 @@ func TestEveryTimeInACommandCanBeStoredAsAKey(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if last, err := c.Nodes[0].Inside().Do(c.Ctx(), at); err != nil || !last.Equal(at) {
-				t.Errorf("%s: got %v, %v", text, last, err)
+			last, err := c.Nodes[0].Inside().Do(c.Ctx(), at)
+			assert.ErrorIs(t, fmt.Sprintf("the command %v", text), err, nil)
+			if !last.Equal(at) {
+				t.Errorf("the result of the command %v: got %v, want %v", text, last, at)
 			}
 		}
 		if err := c.Leader().Store().SaveSnapshot(c.Ctx(), io.Discard); err != nil {

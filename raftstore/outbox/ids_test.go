@@ -27,8 +27,11 @@ func TestAMessageKeepsItsIDAndNoOtherGetsIt(t *testing.T) {
 				messages := f.pending(n)
 				for _, m := range messages {
 					text := m.Body.Text
-					if cmp.Or(ids[text], m.ID) != m.ID || cmp.Or(texts[m.ID], text) != text {
-						t.Errorf("%q had the id %q, and now has %s, which belonged to %q", text, ids[text], m.ID, texts[m.ID])
+					if cmp.Or(ids[text], m.ID) != m.ID {
+						t.Errorf("the id of %q: got %v, want the earlier one, %v", text, m.ID, ids[text])
+					}
+					if cmp.Or(texts[m.ID], text) != text {
+						t.Errorf("the message with the id %v: got %q, want the earlier one, %q", m.ID, text, texts[m.ID])
 					}
 					ids[text], texts[m.ID] = m.ID, text
 				}

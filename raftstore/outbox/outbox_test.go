@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/ordered"
 )
@@ -29,9 +30,9 @@ func TestAReceiptFromBeforeARestoreRemovesNothingElse(t *testing.T) {
 	if _, ok := o.remove(2, all[1].ID); ok {
 		t.Error("it has removed a message ahead of its turn")
 	}
-	if _, ok := o.remove(1, all[0].ID); !ok || o.Len() != 1 {
-		t.Error("the right receipt has removed nothing")
-	}
+	_, ok := o.remove(1, all[0].ID)
+	assert.Equal(t, "whether the right receipt removes a message", ok, true)
+	assert.Equal(t, "the number of messages after the right receipt", o.Len(), 1)
 }
 
 func TestABodyThatJSONWouldChangeIsCopiedToo(t *testing.T) {
@@ -50,9 +51,13 @@ func TestABodyThatJSONWouldChangeIsCopiedToo(t *testing.T) {
 	numbers[0] = 2
 	original.Sum.SetInt64(2)
 	sorted, _ := copied.Sorted.Get(0)
-	if copied.Text != "\xff" || copied.Self != copied || copied.Parts["a"].([]int)[0] != 1 || *sorted[0] != 1 || copied.Sum.Int64() != 1 {
-		t.Errorf("the copy %+v has changed, or shares memory", copied)
+	assert.Equal(t, "the text of the copy", copied.Text, "\xff")
+	if copied.Self != copied {
+		t.Errorf("the copy's pointer to itself: got %p, want %p", copied.Self, copied)
 	}
+	assert.Equal(t, "the number in the copy's map", copied.Parts["a"].([]int)[0], 1)
+	assert.Equal(t, "the number in the copy's ordered map", *sorted[0], 1)
+	assert.Equal(t, "the sum of the copy", copied.Sum.Int64(), 1)
 }
 
 func TestNoRetryWaitsForEver(t *testing.T) {

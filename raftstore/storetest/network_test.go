@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -80,9 +81,8 @@ func TestACutLinkReportsNoError(t *testing.T) {
 				t.Error("a connection that lost bytes goes on")
 			}
 			again, err := a.Dial(t.Context(), "b")
-			if err != nil || echo(again, time.Minute) != nil {
-				t.Fatalf("after heal: %v", err)
-			}
+			assert.ErrorIs(t, "dialing after the link has healed", err, nil)
+			assert.ErrorIs(t, "an echo after the link has healed", echo(again, time.Minute), nil)
 			again.Close()
 		})
 	}

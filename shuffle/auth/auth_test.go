@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func unhex(t testing.TB, s string) []byte {
@@ -53,24 +55,25 @@ func TestSASLTokenMatchesJava(t *testing.T) {
 		t.Fatalf("token %x, Java gives %x", got, want)
 	}
 	plain := make([]byte, 5)
-	if _, err := io.ReadFull(newSASLChannel(d.a1(), true, 0).Reader(bytes.NewReader(want)), plain); err != nil || string(plain) != "hello" {
-		t.Fatalf("opened as %q, %v", plain, err)
-	}
+	_, err := io.ReadFull(newSASLChannel(d.a1(), true, 0).Reader(bytes.NewReader(want)), plain)
+	assert.ErrorIs(t, "opening the token", err, nil)
+	assert.Equal(t, "the opened token", string(plain), "hello")
 }
 
 func TestEngineMatchesSpark(t *testing.T) {
 	challenge := unhex(t, "fb00000005617070496400000010057d07daf157155c362aeba1ec46c8650000003cfa859dc85b04c84e3e433acd5b211c91996d9ef1cbda039e9e5bf247ee9a0db0715f3b31ec8d2e66b440dc3011c712b03468eef188ed3eb27e5b55ae")
 	response := unhex(t, "fb00000005617070496400000010f67f8161ea639de40d0337357c95bb9a0000003c0426a81821288ad7d96ce34c8abb605b79e9491260110f76318bca74271f240179b522cebbdd5c9826cc437e171df393d87273da163f653efa4e8df4")
 	m, ok := parseAuthMessage(challenge)
-	if !ok || m.appID != "appId" {
-		t.Fatalf("challenge parsed as %+v, %v", m, ok)
-	}
+	assert.Equal(t, "whether the challenge can be parsed", ok, true)
+	assert.Equal(t, "the application of the challenge", m.appID, "appId")
 	if !bytes.Equal(m.encode(), challenge) {
 		t.Error("challenge does not survive a round trip")
 	}
 	client, err := m.open("secret", nil)
-	if err != nil || !bytes.Equal(client.Bytes(), unhex(t, "1f2aef4f3ae6946594bde153cd0639ea8610d190b55f8b6d49a909949c392d58")) {
-		t.Fatalf("client's public key: %v", err)
+	assert.ErrorIs(t, "opening the challenge", err, nil)
+	wantKey := unhex(t, "1f2aef4f3ae6946594bde153cd0639ea8610d190b55f8b6d49a909949c392d58")
+	if !bytes.Equal(client.Bytes(), wantKey) {
+		t.Fatalf("the client's public key: got %x, want %x", client.Bytes(), wantKey)
 	}
 	if _, err := m.open("guess", nil); err == nil {
 		t.Error("challenge opens with a wrong secret")
@@ -160,8 +163,9 @@ func talk(t *testing.T, from, to Channel) {
 		sealed.Write(from.Seal(msg))
 	}
 	got, err := io.ReadAll(to.Reader(iotest.HalfReader(&sealed)))
-	if err != nil || !bytes.Equal(got, sent.Bytes()) {
-		t.Fatalf("%d of %d bytes arrived, equal %v: %v", len(got), sent.Len(), bytes.Equal(got, sent.Bytes()), err)
+	assert.ErrorIs(t, "reading the sealed messages", err, nil)
+	if !bytes.Equal(got, sent.Bytes()) {
+		t.Fatalf("what has arrived: got %v bytes that differ, want the %v bytes that were sent", len(got), sent.Len())
 	}
 }
 
@@ -214,8 +218,12 @@ func TestSASLResponseCannotBeReplayed(t *testing.T) {
 	if _, err := second.Receive(encodeSASL("app", nil)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := second.Receive(taped); err == nil || second.Session() != nil {
-		t.Fatal("a response recorded from another connection was accepted")
+	_, err = second.Receive(taped)
+	if err == nil {
+		t.Fatal("a response recorded from another connection: got no error, want one")
+	}
+	if second.Session() != nil {
+		t.Fatal("a response recorded from another connection: got a session, want none")
 	}
 }
 
@@ -295,12 +303,19 @@ func TestTamperingIsNoticed(t *testing.T) {
 				bad := bytes.Clone(clean)
 				bad[i] ^= 1
 				got, err := io.ReadAll(make(true).Reader(bytes.NewReader(bad)))
-				if err == nil || len(got) > 0 {
-					t.Fatalf("byte %d flipped, read %q, %v", i, got, err)
+				if err == nil {
+					t.Fatalf("reading with byte %v flipped: got no error, want one", i)
+				}
+				if len(got) > 0 {
+					t.Fatalf("reading with byte %v flipped: got %q, want nothing", i, got)
 				}
 			}
-			if got, err := io.ReadAll(make(true).Reader(bytes.NewReader(clean[:len(clean)-1]))); err == nil || len(got) > 0 {
-				t.Fatalf("cut short, read %q, %v", got, err)
+			got, err := io.ReadAll(make(true).Reader(bytes.NewReader(clean[:len(clean)-1])))
+			if err == nil {
+				t.Fatal("reading a message that is cut short: got no error, want one")
+			}
+			if len(got) > 0 {
+				t.Fatalf("reading a message that is cut short: got %q, want nothing", got)
 			}
 		})
 	}

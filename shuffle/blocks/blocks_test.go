@@ -5,6 +5,7 @@ package blocks
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"hash/adler32"
 	"hash/crc32"
 	"io"
@@ -15,6 +16,8 @@ import (
 
 	"go.uber.org/goleak"
 	"golang.org/x/sys/unix"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -308,9 +311,9 @@ func TestChecksumsRevealTheCauseOfCorruption(t *testing.T) {
 		})
 	}
 	e.output(0, 1, "x")
-	if got, err := s.Diagnose(e.loc, ShuffleID{0, 1, 0}, "CRC32", 0); err != nil || got != UnknownIssue {
-		t.Errorf("no checksum file: %d, %v", got, err)
-	}
+	got, err := s.Diagnose(e.loc, ShuffleID{0, 1, 0}, "CRC32", 0)
+	assert.ErrorIs(t, "a diagnosis without a checksum file", err, nil)
+	assert.Equal(t, "the cause without a checksum file", got, UnknownIssue)
 	if _, err := s.Diagnose(e.loc, ShuffleID{0, 2, 0}, "CRC32", 0); !errors.Is(err, ErrNotFound) {
 		t.Errorf("no index: %v", err)
 	}
@@ -361,9 +364,9 @@ func TestRemoveDirDeletesOnlySparksFiles(t *testing.T) {
 		{"a block manager's dir is removed completely", "blockmgr-1", func(t *testing.T, v *env) { put(t, v.dir, "merge", "odd") }, nil, true, nil},
 		{"another dir loses only block files", "data", func(t *testing.T, v *env) { put(t, v.dir, "0c", "precious"); put(t, v.dir, "etc", "rdd_0_0") }, nil, false,
 			func(t *testing.T, v env) {
-				if !exists(v.dir+"/0c/precious") || !exists(v.dir+"/etc/rdd_0_0") || exists(v.dir+"/0c/shuffle_0_0_0.data") {
-					t.Error("deleted the wrong files")
-				}
+				assert.Equal(t, "whether 0c/precious exists", exists(v.dir+"/0c/precious"), true)
+				assert.Equal(t, "whether etc/rdd_0_0 exists", exists(v.dir+"/etc/rdd_0_0"), true)
+				assert.Equal(t, "whether the block file in 0c exists", exists(v.dir+"/0c/shuffle_0_0_0.data"), false)
 			}},
 		{"another dir with nothing but blocks is removed", "data", func(*testing.T, *env) {}, nil, true, nil},
 		{"a dir that was replaced stays", "blockmgr-1", func(t *testing.T, v *env) {
@@ -443,8 +446,12 @@ func TestNoLinkLeadsToTheFilesOfOthers(t *testing.T) {
 		if _, err := s.Shuffle(loc, 0, 0, 0, 1); !errors.Is(err, ErrNotFound) {
 			t.Errorf("%s: Shuffle = %v, want ErrNotFound", name, err)
 		}
-		if n, err := Remove(loc, []string{"shuffle_0_0_0.data"}); n > 0 || err == nil {
-			t.Errorf("%s: removed %d files", name, n)
+		n, err := Remove(loc, []string{"shuffle_0_0_0.data"})
+		if n > 0 {
+			t.Errorf("%v: the number of removed files: got %v, want 0", name, n)
+		}
+		if err == nil {
+			t.Errorf("%v: Remove: got no error, want one", name)
 		}
 		if err := RemoveDir(loc.Dirs[0], loc.IDs[0], nil); !errors.Is(err, ErrNotOurs) {
 			t.Errorf("%s: RemoveDir = %v, want ErrNotOurs", name, err)
@@ -512,9 +519,9 @@ func FuzzBlockIDs(f *testing.F) {
 	f.Add([]byte("rdd_1_2"))
 	f.Fuzz(func(t *testing.T, p []byte) {
 		if id, err := ParseRDD(p); err == nil {
-			if again, err := ParseRDD([]byte(id.Name())); err != nil || again != id {
-				t.Fatalf("%q became %+v", p, id)
-			}
+			again, err := ParseRDD([]byte(id.Name()))
+			assert.ErrorIs(t, fmt.Sprintf("parsing the name of the ID from %q", p), err, nil)
+			assert.Equal(t, fmt.Sprintf("the ID from %q after a round trip", p), again, id)
 		}
 		if id, err := ParseShuffle(p); err == nil && (id.Shuffle < 0 || id.Map < 0 || id.Reduce < 0) {
 			t.Fatalf("ParseShuffle(%q) = %+v, want no negative numbers", p, id)

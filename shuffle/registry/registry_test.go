@@ -15,6 +15,8 @@ import (
 
 	"go.etcd.io/bbolt"
 	"go.uber.org/goleak"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestMain(m *testing.M) {
@@ -77,15 +79,17 @@ func TestRegistrationsSurviveRestart(t *testing.T) {
 	if _, ok := r.Executor("gone", "1"); ok {
 		t.Error("a removed application came back")
 	}
-	if p := r.Pending(); len(p) != 1 || p[0].Dir != dir+"/gone" {
-		t.Errorf("pending removals %+v", p)
+	p := r.Pending()
+	if len(p) != 1 {
+		t.Fatalf("the pending removals: got %+v, want one", p)
 	}
+	assert.Equal(t, "the directory of the pending removal", p[0].Dir, dir+"/gone")
 	if !r.Heartbeat("app") {
 		t.Error("the driver is no longer known")
 	}
-	if apps, executors := r.Counts(); apps != 1 || executors != 2 {
-		t.Errorf("%d apps, %d executors", apps, executors)
-	}
+	apps, executors := r.Counts()
+	assert.Equal(t, "the number of applications", apps, 1)
+	assert.Equal(t, "the number of executors", executors, 2)
 }
 
 func TestExpiryFollowsHeartbeats(t *testing.T) {
@@ -118,9 +122,8 @@ func TestExpiryFollowsHeartbeats(t *testing.T) {
 	if slices.Contains(r.Expired(), "undriven") {
 		t.Error("an application without a registered driver expired")
 	}
-	if r.Heartbeat("nobody") || r.Heartbeat("undriven") {
-		t.Error("heartbeat of an unregistered driver accepted")
-	}
+	assert.Equal(t, "whether a heartbeat for an unknown application is accepted", r.Heartbeat("nobody"), false)
+	assert.Equal(t, "whether a heartbeat for an application without a driver is accepted", r.Heartbeat("undriven"), false)
 }
 
 func TestRestoredApplicationsGetTheOrphanTimeout(t *testing.T) {
@@ -179,16 +182,17 @@ func TestADirectoryBelongsToOneApplication(t *testing.T) {
 		t.Fatalf("pending removals = %+v, want 2, starting with /d/blockmgr-1 of the application old", p)
 	}
 	register(t, r, "late", "1", "/d/blockmgr-1")
-	if !r.Claimed(p[0]) || r.Claimed(p[1]) {
-		t.Error("a directory that was registered again would be deleted")
-	}
+	assert.Equal(t, "whether the directory that was registered again is claimed", r.Claimed(p[0]), true)
+	assert.Equal(t, "whether the other directory is claimed", r.Claimed(p[1]), false)
 	for _, m := range p {
 		if err := r.Done(m); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if _, err := r.Remove("late", false); err != nil || len(r.Pending()) != 0 {
-		t.Fatalf("without cleanup: %v, pending %v", err, r.Pending())
+	_, err = r.Remove("late", false)
+	assert.ErrorIs(t, "a removal without cleanup", err, nil)
+	if len(r.Pending()) != 0 {
+		t.Fatalf("the pending removals after one without cleanup: got %v, want none", r.Pending())
 	}
 }
 
@@ -227,9 +231,10 @@ func TestInvalidRegistrationsAreRefused(t *testing.T) {
 	if len(r.Expired()) > 0 {
 		t.Error("a huge timeout wrapped around")
 	}
-	if _, err := r.Remove("a", false); err != nil || r.bytes != 0 || r.count != 0 {
-		t.Errorf("%d bytes, %d executors still counted after removing all, %v", r.bytes, r.count, err)
-	}
+	_, err := r.Remove("a", false)
+	assert.ErrorIs(t, "removing the application", err, nil)
+	assert.Equal(t, "the bytes counted after removing all", r.bytes, 0)
+	assert.Equal(t, "the executors counted after removing all", r.count, 0)
 }
 
 func TestEqualRegistrationKeepsItsPointer(t *testing.T) {
@@ -313,7 +318,9 @@ func TestRegistryIsSafeForConcurrentUse(t *testing.T) {
 	for i := range 3 {
 		r.Remove(fmt.Sprint("app", i), false)
 	}
-	if apps, executors := r.Counts(); apps+executors != 0 || r.bytes != 0 {
-		t.Errorf("%d apps, %d executors, %d bytes left", apps, executors, r.bytes)
+	apps, executors := r.Counts()
+	if apps+executors != 0 {
+		t.Errorf("left after removing all: got %v applications and %v executors, want none", apps, executors)
 	}
+	assert.Equal(t, "the bytes counted after removing all", r.bytes, 0)
 }

@@ -146,9 +146,10 @@ func TestNodesOfAnotherClusterAreRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	err = c.Leader().Store().Join(c.Ctx(), raftstore.Peer{ID: "n9", Addr: s.Address()}, true)
-	if !errors.Is(err, raftstore.ErrRefused) && !errors.Is(err, raftstore.ErrWrongCluster) || !strings.Contains(err.Error(), "cluster") {
-		t.Errorf("join a node that has a cluster of its own: %v", err)
+	if !errors.Is(err, raftstore.ErrRefused) && !errors.Is(err, raftstore.ErrWrongCluster) {
+		t.Fatalf("joining a node that has a cluster of its own: got the error %v, want ErrRefused or ErrWrongCluster", err)
 	}
+	assert.ErrorContains(t, err, "cluster")
 	if n := len(c.Leader().Store().Status().Members); n != 3 {
 		t.Errorf("%d members", n)
 	}
@@ -180,9 +181,9 @@ func TestNobodyFoundsAClusterWhileANodeIsAway(t *testing.T) {
 	if why := b.Status().Waiting; !strings.Contains(why, "waiting for a to found") {
 		t.Errorf("it says %q", why)
 	}
-	if _, err := b.Propose(t.Context(), []byte("x")); !errors.Is(err, raftstore.ErrNoLeader) || !strings.Contains(err.Error(), b.Status().Waiting) {
-		t.Errorf("clients hear %v", err)
-	}
+	_, err := b.Propose(t.Context(), []byte("x"))
+	assert.ErrorIs(t, "a proposal while the node waits", err, raftstore.ErrNoLeader)
+	assert.ErrorContains(t, err, b.Status().Waiting)
 	c := open(peers[2])
 	for _, s := range []*raftstore.Store{a, b, c} {
 		if _, err := s.Propose(t.Context(), []byte("x")); err != nil && !errors.Is(err, raftstore.ErrNoLeader) {
@@ -230,8 +231,11 @@ func TestADamagedLogIsRepairedFromTheOthers(t *testing.T) {
 					s.Crash()
 				}
 				var damaged *raftstore.DamagedError
-				if !errors.As(err, &damaged) || !strings.HasPrefix(damaged.Path, bad.Dir) {
-					t.Errorf("a damaged log: %v", err)
+				if !errors.As(err, &damaged) {
+					t.Fatalf("a damaged log: got the error %v, want a DamagedError", err)
+				}
+				if !strings.HasPrefix(damaged.Path, bad.Dir) {
+					t.Errorf("the damaged path: got %q, want one in %q", damaged.Path, bad.Dir)
 				}
 				if err := raftstore.Repair(bad.Dir, bad.ID); err != nil {
 					t.Fatal(err)
@@ -338,8 +342,10 @@ func TestANodeRestartsIfPowerFailsRightAfterASnapshotArrives(t *testing.T) {
 				c.Leader().Propose([]byte("after"))
 				c.Same()
 				away.Stop()
-				if now, err := raftstore.Inspect(away.Dir, ""); err != nil || now.FirstIndex <= ends.LastIndex {
-					t.Errorf("the log has a gap, or began again at its old end, %d: %+v, %v", ends.LastIndex, now, err)
+				now, err := raftstore.Inspect(away.Dir, "")
+				assert.ErrorIs(t, "inspecting the node that was away", err, nil)
+				if now.FirstIndex <= ends.LastIndex {
+					t.Errorf("the first index of the log: got %v, want one after its old end, %v", now.FirstIndex, ends.LastIndex)
 				}
 			})
 		})
@@ -400,8 +406,12 @@ func withoutFoundersDisk(t *testing.T, test func(*site)) {
 		c := VirtualCluster(t, storetest.Options{Nodes: 1})
 		opened := time.Now()
 		s := &site{Cluster: c, t: t, n1: c.Leader(), n2: c.Add(), n3: c.Add()}
-		if took := time.Since(began); took > 200*time.Millisecond || time.Since(opened) > 50*time.Millisecond {
-			t.Errorf("the first start took %v, of which %v came after Open", took, time.Since(opened))
+		took := time.Since(began)
+		if took > 200*time.Millisecond {
+			t.Errorf("the duration of the first start: got %v, want at most 200ms", took)
+		}
+		if afterOpen := time.Since(opened); afterOpen > 50*time.Millisecond {
+			t.Errorf("the part of the first start after Open: got %v, want at most 50ms", afterOpen)
 		}
 		joinVoter(c, s.n1, s.n2)
 		joinVoter(c, s.n1, s.n3)
@@ -434,9 +444,10 @@ func TestASoleFounderServesNoEmptyClusterWhileItIsCalled(t *testing.T) {
 		s.wantServing(s.n2, s.n3)
 		s.load(s.n1.Store())
 		time.Sleep(10 * time.Second)
-		if st := s.n1.Store().Status(); s.served.Load() || st.Members[0].Healthy || !strings.Contains(st.Waiting, "data directory away") {
-			s.t.Errorf("it serves, or does not say why not: %+v", st)
-		}
+		st := s.n1.Store().Status()
+		assert.Equal(s.t, "whether the founder has served", s.served.Load(), false)
+		assert.Equal(s.t, "whether the first member is healthy", st.Members[0].Healthy, false)
+		assert.Contains(s.t, st.Waiting, "data directory away")
 		crash(s.n2, s.n3)
 		s.Until("it to serve again", s.served.Load)
 	})
@@ -470,9 +481,10 @@ func TestOnlyAnAuthenticatedNodeKeepsAnotherFromServing(t *testing.T) {
 		founder, old := with(ours, alone), with(ours, s.n3.Config())
 		s.Network.Cut(s.n1.Addr, s.n3.Addr)
 		time.Sleep(8 * time.Second)
-		if !founder.Status().Ready || old.Err() != nil {
-			t.Fatalf("a stranger was heard: %q, %v", founder.Status().Waiting, old.Err())
+		if !founder.Status().Ready {
+			t.Fatalf("after a stranger has called, the founder waits for %q, want it ready", founder.Status().Waiting)
 		}
+		assert.ErrorIs(t, "the old node after a stranger has called", old.Err(), nil)
 		stranger.Crash()
 		with(ours, recovered)
 		s.wantStopped(old)

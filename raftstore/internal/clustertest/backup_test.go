@@ -320,8 +320,11 @@ func TestARestoreMixesWithNeitherAnotherNorASnapshot(t *testing.T) {
 		defer cancel()
 		assert.ErrorIs(t, "a restore that does not get its turn", n.Store().RestoreSnapshot(hasty, listArchive(t, "", "c")),
 			context.DeadlineExceeded)
-		if _, saved, err := backUp(c, n); err != nil || len(saved) != len(last) {
-			t.Errorf("a snapshot after the first part has %d bytes (%v); a restart from it would miss that part", len(saved), err)
+		_, saved, err := backUp(c, n)
+		assert.ErrorIs(t, "a snapshot after the first part", err, nil)
+		if len(saved) != len(last) {
+			t.Errorf("a snapshot after the first part: got %v bytes, want %v; a restart from it would miss that part", len(saved),
+				len(last))
 		}
 		restores.Wait()
 		if got := n.Inside().All(); len(got) != 1 || string(got[0]) != last || n.Store().Status().Restores != 2 {
@@ -364,8 +367,13 @@ func TestARestoreReportsItsOutcomeAndAdmitsNoEarlierStamp(t *testing.T) {
 				n.Propose([]byte("+"))
 				got := fmt.Sprintf("%s", n.Inside().All())
 				restored, mixed := strings.HasPrefix(got, "[new"), strings.Contains(got, "new old")
-				if mixed || (restored != (err == nil) && !errors.Is(err, raftstore.ErrOutcomeUnknown)) {
-					t.Errorf("with %s at %v, the restore returned %v, and has left %s", name, wait, err, got)
+				if mixed {
+					t.Errorf("with %v at %v, the state after the restore (error: %v): got %v, want no mix of new and old", name, wait, err,
+						got)
+				}
+				if restored != (err == nil) && !errors.Is(err, raftstore.ErrOutcomeUnknown) {
+					t.Errorf("with %v at %v, the restore returned %v and left %v, want the two to agree, or ErrOutcomeUnknown", name, wait,
+						err, got)
 				}
 			}
 		}
@@ -406,9 +414,11 @@ func TestAStateThatBreaksOffIsNeitherRestoredNorSaved(t *testing.T) {
 		n := c.Leader()
 		n.Propose([]byte("kept"))
 		assert.ErrorIs(t, "the restore", n.Store().RestoreSnapshot(c.Ctx(), listArchive(t, "", "x")), errMachine)
-		if got := n.Inside().All(); len(got) != 1 || string(got[0]) != "kept" {
-			t.Errorf("the state has become %q", got)
+		got := n.Inside().All()
+		if len(got) != 1 {
+			t.Fatalf("the state after the restore: got %q, want one command", got)
 		}
+		assert.Equal(t, "the command in the state after the restore", string(got[0]), "kept")
 		c.Leader()
 		assert.ErrorIs(t, "the backup", n.Store().SaveSnapshot(c.Ctx(), io.Discard), errMachine)
 	})

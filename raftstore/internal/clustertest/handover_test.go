@@ -3,6 +3,7 @@ package clustertest
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strconv"
 	"strings"
 	"sync"
@@ -101,8 +102,10 @@ func TestTheLeaderIsANodeThatTheOthersReach(t *testing.T) {
 				b.Propose([]byte("b"))
 				term := next.Store().Status().Term
 				for end := time.Now().Add(6 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-					if st := next.Store().Status(); st.Term != term || !st.Ready {
-						t.Fatalf("%s led in term %d, and is %s in term %d", next.ID, term, st.Role, st.Term)
+					st := next.Store().Status()
+					assert.Equal(t, fmt.Sprintf("the term of the new leader %v", next.ID), st.Term, term)
+					if !st.Ready {
+						t.Fatalf("the new leader %v: got a %v that is not ready, want it ready", next.ID, st.Role)
 					}
 				}
 				cl.Network.Heal()

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -116,8 +117,10 @@ func TestMetricsReachPrometheus(t *testing.T) {
 		m := Meters{}
 		c := VirtualCluster(t, storetest.Options{Nodes: 1, Tune: m.Attach})
 		c.Leader().Propose([]byte("x"))
-		if _, err := c.Leader().Store().Linearize(t.Context()); err != nil || m.Sum(t, "ha_dispatcher_raft_verify_leader") < 1 {
-			t.Errorf("a read returned %v, or raft.verify_leader did not count it", err)
+		_, err := c.Leader().Store().Linearize(t.Context())
+		assert.ErrorIs(t, "the read", err, nil)
+		if reads := m.Sum(t, "ha_dispatcher_raft_verify_leader"); reads < 1 {
+			t.Errorf("the count of raft.verify_leader: got %v, want at least 1", reads)
 		}
 		if m.Sum(t, "ha_dispatcher_raft_apply") < 1 {
 			t.Error("raft.apply did not count")

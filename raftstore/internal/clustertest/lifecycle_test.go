@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -80,8 +81,15 @@ func TestStatusReportsMembersAndTheirLowestVersion(t *testing.T) {
 		for _, nd := range c.Nodes {
 			c.Until("all versions known", func() bool { return nd.Store().Status().MinVersion == 5 })
 			st := nd.Store().Status()
-			if st.LeaderID == "" || len(st.Members) != 3 || st.Term == 0 || st.LastIndex == 0 {
-				t.Errorf("status: %+v", st)
+			if st.LeaderID == "" {
+				t.Errorf("the leader that %v knows: got none, want one", nd.ID)
+			}
+			assert.Equal(t, fmt.Sprintf("the number of members that %v knows", nd.ID), len(st.Members), 3)
+			if st.Term == 0 {
+				t.Errorf("the term of %v: got 0, want more", nd.ID)
+			}
+			if st.LastIndex == 0 {
+				t.Errorf("the last index of %v: got 0, want more", nd.ID)
 			}
 		}
 		for _, nd := range c.Nodes {
@@ -115,8 +123,10 @@ func TestANodeThatDoesNotKnowACommandStops(t *testing.T) {
 			nd.Inside().old.Store(true)
 		}
 		for _, nd := range c.Nodes {
-			if _, err := nd.Store().Propose(c.Ctx(), []byte("new")); !errors.Is(err, raftstore.ErrTooOld) || errors.Is(err, raftstore.ErrOutcomeUnknown) {
-				t.Errorf("an old leader wrote it: %v", err)
+			_, err := nd.Store().Propose(c.Ctx(), []byte("new"))
+			assert.ErrorIs(t, "a new command under an old leader", err, raftstore.ErrTooOld)
+			if errors.Is(err, raftstore.ErrOutcomeUnknown) {
+				t.Errorf("a new command under an old leader: got the error %v, want one that is not ErrOutcomeUnknown", err)
 			}
 		}
 		c.Same()
@@ -263,8 +273,14 @@ func TestAStoppedNodeCanBeInspectedExportedAndRecovered(t *testing.T) {
 		nd.Crash()
 	}
 	info, err := raftstore.Inspect(dir, "")
-	if err != nil || info.NodeID != "n1" || len(info.Members) != 3 || info.LastIndex < 10 || info.LastTerm == 0 {
-		t.Fatalf("inspect: %+v, %v", info, err)
+	assert.ErrorIs(t, "inspecting the stopped node", err, nil)
+	assert.Equal(t, "the ID of the node", info.NodeID, "n1")
+	assert.Equal(t, "the number of members", len(info.Members), 3)
+	if info.LastIndex < 10 {
+		t.Fatalf("the last index: got %v, want at least 10", info.LastIndex)
+	}
+	if info.LastTerm == 0 {
+		t.Fatal("the last term: got 0, want more")
 	}
 	var archive, state bytes.Buffer
 	if err := raftstore.ExportSnapshot(dir, "", "list", &List{}, &archive); err != nil {
@@ -273,9 +289,12 @@ func TestAStoppedNodeCanBeInspectedExportedAndRecovered(t *testing.T) {
 	if _, err := raftstore.ReadArchive(bytes.NewReader(archive.Bytes()), io.Discard, "other", ""); !errors.Is(err, raftstore.ErrBadSnapshot) {
 		t.Errorf("archive of another machine: %v", err)
 	}
-	if meta, err := raftstore.ReadArchive(&archive, &state, "list", ""); err != nil || !bytes.Equal(state.Bytes(), want) || meta.Cluster != info.Cluster {
-		t.Errorf("the exported state differs, or is that of %q (%v)", meta.Cluster, err)
+	meta, err := raftstore.ReadArchive(&archive, &state, "list", "")
+	assert.ErrorIs(t, "reading the exported archive", err, nil)
+	if !bytes.Equal(state.Bytes(), want) {
+		t.Errorf("the exported state: got %q, want %q", state.Bytes(), want)
 	}
+	assert.Equal(t, "the cluster of the archive", meta.Cluster, info.Cluster)
 	// Two nodes are lost for good, and the third continues alone.
 	if err := raftstore.RecoverPeers(dir, "", &List{}, []raftstore.Peer{{ID: "n1", Addr: c.Nodes[0].Addr}}); err != nil {
 		t.Fatal(err)
@@ -351,8 +370,10 @@ func TestProposeRefusesATooLargeCommandOrAnEndedContext(t *testing.T) {
 		}
 		ended, cancel := context.WithCancel(t.Context())
 		cancel()
-		if _, err := s.Propose(ended, nil); !errors.Is(err, context.Canceled) || errors.Is(err, raftstore.ErrOutcomeUnknown) {
-			t.Errorf("ended context: %v", err)
+		_, err := s.Propose(ended, nil)
+		assert.ErrorIs(t, "a proposal with an ended context", err, context.Canceled)
+		if errors.Is(err, raftstore.ErrOutcomeUnknown) {
+			t.Errorf("a proposal with an ended context: got the error %v, want one that is not ErrOutcomeUnknown", err)
 		}
 	})
 }
@@ -363,8 +384,10 @@ func TestAClosedStoreReturnsErrClosed(t *testing.T) {
 		if err := s.Close(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := s.Propose(t.Context(), nil); !errors.Is(err, raftstore.ErrClosed) || errors.Is(err, raftstore.ErrOutcomeUnknown) {
-			t.Errorf("propose: %v", err)
+		_, err := s.Propose(t.Context(), nil)
+		assert.ErrorIs(t, "a proposal to a closed store", err, raftstore.ErrClosed)
+		if errors.Is(err, raftstore.ErrOutcomeUnknown) {
+			t.Errorf("a proposal to a closed store: got the error %v, want one that is not ErrOutcomeUnknown", err)
 		}
 		if _, err := s.Linearize(t.Context()); !errors.Is(err, raftstore.ErrClosed) {
 			t.Errorf("linearize: %v", err)
@@ -412,12 +435,14 @@ func TestAFollowerFarBehindCatchesUp(t *testing.T) {
 			}
 			away.Start()
 			c.Applied()
-			if n, all := len(away.Inside().All()), len(leader.Inside().All()); n < missed || n != all {
-				t.Errorf("%d commands, the leader has %d", n, all)
+			n, all := len(away.Inside().All()), len(leader.Inside().All())
+			if n < missed {
+				t.Errorf("the number of commands on the follower: got %v, want at least %v", n, missed)
 			}
-			if got, err := filepath.Glob(filepath.Join(away.Dir, "snapshots", "*")); err != nil || (len(got) > 0) != (name == "snapshot") {
-				t.Errorf("it has the snapshots %v, %v", got, err)
-			}
+			assert.Equal(t, "the number of commands on the follower, compared with the leader", n, all)
+			got, err := filepath.Glob(filepath.Join(away.Dir, "snapshots", "*"))
+			assert.ErrorIs(t, "listing the snapshots", err, nil)
+			assert.Equal(t, fmt.Sprintf("whether the follower has snapshots (%v)", got), len(got) > 0, name == "snapshot")
 		})
 	}
 }

@@ -182,8 +182,10 @@ func TestTheToolsForAStoppedNodeReadItsWholeLog(t *testing.T) {
 			t.Errorf("got %+v, %v; want one member, and a log that ends in term %d", info, err, term)
 		}
 		var exported List
-		if err := raftstore.ExportSnapshot(n.Dir, "", "", &exported, io.Discard); err != nil || len(exported.All()) != 2 {
-			t.Errorf("the export has %q, %v", exported.All(), err)
+		err := raftstore.ExportSnapshot(n.Dir, "", "", &exported, io.Discard)
+		assert.ErrorIs(t, "the export", err, nil)
+		if len(exported.All()) != 2 {
+			t.Errorf("the exported state: got %q, want 2 commands", exported.All())
 		}
 		assert.ErrorIs(t, "the recovery", raftstore.RecoverPeers(n.Dir, "", &recoveringList{}, peersOf(c.Nodes)), nil)
 		n.Start()
@@ -226,8 +228,11 @@ func TestAnInterruptedRecoveryCanBeRepeated(t *testing.T) {
 					// A single node becomes another cluster each time that it is recovered.
 					once, _ := recoverACopy(t, n.Dir, peers, simdisk.Fault{}, 0, 1)
 					twice, _ := recoverACopy(t, n.Dir, peers, simdisk.Fault{}, 0, 2)
-					if !strings.HasSuffix(once, "[a b recovered]") || (nodes > 1 && twice != once) {
-						t.Fatalf("one recovery gives %s, and two give %s", once, twice)
+					if !strings.HasSuffix(once, "[a b recovered]") {
+						t.Fatalf("the outcome of one recovery: got %v, want it to end in [a b recovered]", once)
+					}
+					if nodes > 1 && twice != once {
+						t.Fatalf("the outcome of two recoveries: got %v, want that of one, %v", twice, once)
 					}
 					for _, fault := range simdisk.Faults {
 						for at, struck := 1, true; struck; at++ {
@@ -314,9 +319,11 @@ func TestAFailedRecoveryLeavesNoSnapshotBehind(t *testing.T) {
 		var m unwritableList
 		err := raftstore.RecoverPeers(n.Dir, "", &m, peersOf(c.Nodes))
 		left, _ := filepath.Glob(filepath.Join(n.Dir, "snapshots", "*.tmp"))
-		if !strings.Contains(fmt.Sprint(err), errMachine.Error()) || len(left) > 0 || !m.released {
-			t.Errorf("got the error %v and the files %q; released: %t", err, left, m.released)
+		assert.ErrorContains(t, err, errMachine.Error())
+		if len(left) > 0 {
+			t.Errorf("the temporary files: got %q, want none", left)
 		}
+		assert.Equal(t, "whether the snapshot was released", m.released, true)
 	})
 }
 
@@ -486,7 +493,7 @@ func backUpWithAFullDisk(t *testing.T, nodes int) {
 		t.Errorf("the backup has %q, want %q; errors: %v, %v", got, want, err, readErr)
 	}
 	if got := complaints.Load(); got == 0 || got > 20 {
-		t.Errorf("the nodes have logged %d errors", got)
+		t.Errorf("the number of errors that the nodes have logged: got %v, want 1 to 20", got)
 	}
 }
 
@@ -535,8 +542,11 @@ func TestAnArchiveFromAnotherClusterBringsItsLogTime(t *testing.T) {
 			_, err = n.Inside().DoWithKey(c.Ctx(), "key", hold{})
 			assert.ErrorIs(t, "the repetition", err, nil)
 			assert.ErrorIs(t, "reading", n.Inside().Read(c.Ctx(), func(h *bookings) {
-				if h.Placed != 1 || h.Expired != 0 {
-					t.Errorf("under %s, %d holds were placed, and %d have expired", n.ID, h.Placed, h.Expired)
+				if h.Placed != 1 {
+					t.Errorf("the holds placed under %v: got %v, want 1", n.ID, h.Placed)
+				}
+				if h.Expired != 0 {
+					t.Errorf("the holds expired under %v: got %v, want 0", n.ID, h.Expired)
 				}
 			}), nil)
 		}

@@ -331,8 +331,12 @@ func TestAnAbandonedRecoveryDoesNotStopAClusterThatWasBackFirst(t *testing.T) {
 				s.n3.Start()
 				resume(s)
 				s.wantServing(s.n2, s.n1, s.n3)
-				if st := s.n2.Store().Status(); len(st.Predecessors) > 0 || len(st.Originals) != 1 {
-					s.t.Errorf("the recovered node claims to replace %v, and to be a copy of %v", st.Predecessors, st.Originals)
+				st := s.n2.Store().Status()
+				if len(st.Predecessors) > 0 {
+					s.t.Errorf("the clusters that the recovered node claims to replace: got %v, want none", st.Predecessors)
+				}
+				if len(st.Originals) != 1 {
+					s.t.Errorf("the clusters that the recovered node claims to be a copy of: got %v, want one", st.Originals)
 				}
 			})
 		})
@@ -448,9 +452,11 @@ func TestARecoveredClusterLeavesTheReusedAddressOfAMemberAlone(t *testing.T) {
 		cfg.DataDir, cfg.Peers = s.t.TempDir(), cfg.Peers[1:2]
 		stranger := openList(s.t, cfg)
 		time.Sleep(3 * time.Second)
-		if st := stranger.Status(); !st.Ready || st.Members[0].Warning != "" {
-			s.t.Errorf("the new cluster is disturbed: %+v", st)
+		st := stranger.Status()
+		if !st.Ready {
+			s.t.Errorf("the new cluster: got the status %+v, want it ready", st)
 		}
+		assert.Equal(s.t, "the warning about the member of the new cluster", st.Members[0].Warning, "")
 		time.Sleep(15 * time.Second)
 		dials.count.Store(0)
 		time.Sleep(20 * time.Second)

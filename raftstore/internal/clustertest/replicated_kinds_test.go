@@ -129,17 +129,20 @@ func TestBatchesAndWatchersOfKinds(t *testing.T) {
 		assert.ErrorIs(t, "the read", err, nil)
 
 		typed, err := r.pay.DoAll(c.Ctx(), n, []payment{{To: "a", Cents: 1}, {}, {To: "b", Cents: 2}})
-		if !errors.Is(err, errNoName) || typed[0].Result.Balance != 1 || typed[1].Err == nil || typed[2].Result.Balance != 2 {
-			t.Fatalf("one kind: got %+v and the error %v", typed, err)
+		assert.ErrorIs(t, "a batch of one kind", err, errNoName)
+		assert.Equal(t, "the balance after the first payment", typed[0].Result.Balance, 1)
+		if typed[1].Err == nil {
+			t.Fatal("the payment without a name: got no error, want one")
 		}
+		assert.Equal(t, "the balance after the third payment", typed[2].Result.Balance, 2)
 		mixed, err := n.DoAll(c.Ctx(), []raftstore.Command{
 			r.order.Command(order{To: "a", Cents: 4, In: time.Second}),
 			r.pay.Command(payment{To: "\xff"}),
 			r.pay.Command(payment{To: "a", Cents: 2}),
 		})
-		if !errors.Is(err, raftstore.ErrDataLoss) || mixed[0].Result != true || mixed[2].Result.(receipt).Balance != 3 {
-			t.Fatalf("several kinds: got %+v and the error %v", mixed, err)
-		}
+		assert.ErrorIs(t, "a batch of several kinds", err, raftstore.ErrDataLoss)
+		assert.Equal[any](t, "the result of the order", mixed[0].Result, true)
+		assert.Equal(t, "the balance after the last payment", mixed[2].Result.(receipt).Balance, 3)
 
 		var seen []string
 		for change, err := range n.Watch(c.Ctx(), index, "a") {

@@ -128,23 +128,29 @@ func TestAProgramsErrorsReachItsCallers(t *testing.T) {
 			t.Errorf("Do returned %v, want a CommandError for errOverdrawn", err)
 		}
 	}
-	if _, err := nodes[0].Do(ctx, deposit{strings.Repeat("x", 2<<20), 1}); !errors.Is(err, raftstore.ErrTooLarge) || errors.Is(err, raftstore.ErrOutcomeUnknown) {
-		t.Errorf("a large command: %v", err)
+	_, err := nodes[0].Do(ctx, deposit{strings.Repeat("x", 2<<20), 1})
+	assert.ErrorIs(t, "a large command", err, raftstore.ErrTooLarge)
+	if errors.Is(err, raftstore.ErrOutcomeUnknown) {
+		t.Errorf("a large command: got the error %v, want one that is not ErrOutcomeUnknown", err)
 	}
 	ended, cancel := context.WithCancel(ctx)
 	cancel()
-	if _, err := nodes[0].Do(ended, deposit{"x", 1}); !errors.Is(err, context.Canceled) || errors.Is(err, raftstore.ErrOutcomeUnknown) {
-		t.Errorf("a context that has ended: %v", err)
+	_, err = nodes[0].Do(ended, deposit{"x", 1})
+	assert.ErrorIs(t, "a context that has ended", err, context.Canceled)
+	if errors.Is(err, raftstore.ErrOutcomeUnknown) {
+		t.Errorf("a context that has ended: got the error %v, want one that is not ErrOutcomeUnknown", err)
 	}
 	if err := nodes[0].Wait(ended, func(*account) bool { return false }); !errors.Is(err, context.Canceled) {
 		t.Errorf("Wait returned %v, want context.Canceled", err)
 	}
 	nodes[1].Close(ctx)
-	if _, err := nodes[1].Do(ctx, deposit{"x", 1}); !errors.Is(err, raftstore.ErrClosed) || errors.Is(err, raftstore.ErrOutcomeUnknown) {
-		t.Errorf("a closed node: %v", err)
+	_, err = nodes[1].Do(ctx, deposit{"x", 1})
+	assert.ErrorIs(t, "a closed node", err, raftstore.ErrClosed)
+	if errors.Is(err, raftstore.ErrOutcomeUnknown) {
+		t.Errorf("a closed node: got the error %v, want one that is not ErrOutcomeUnknown", err)
 	}
 	var out []byte
-	err := raftstore.Retry(ctx, nodes[0], func() (err error) {
+	err = raftstore.Retry(ctx, nodes[0], func() (err error) {
 		out, err = nodes[0].Propose(ctx, []byte("anything"))
 		return err
 	})
@@ -413,8 +419,10 @@ func TestADeepResultSurvivesASnapshot(t *testing.T) {
 		for round := range 2 {
 			for _, levels := range []int{9995, 9996, 10_000} {
 				got, err := c.Nodes[0].Inside().DoWithKey(c.Ctx(), fmt.Sprint(levels), levels)
-				if err != nil || !bytes.Equal(got, nested(levels)) {
-					t.Fatalf("round %d, %d levels: got %d bytes and the error %v", round, levels, len(got), err)
+				assert.ErrorIs(t, fmt.Sprintf("round %v, %v levels", round, levels), err, nil)
+				if !bytes.Equal(got, nested(levels)) {
+					t.Fatalf("round %v, %v levels: got a result of %v bytes that differs, want the %v bytes of the original", round, levels,
+						len(got), len(nested(levels)))
 				}
 			}
 			restartFromSnapshots(c)

@@ -97,9 +97,11 @@ func TestATestLearnsOfALossAtTheCommandThatCausesIt(t *testing.T) {
 			Do(t, c.Nodes[1].Inside(), fails)
 		}
 		c.Applied()
-		if said := test.String(); strings.Count(said, "\n") != 1 || !strings.Contains(said, "after the command true") || !strings.Contains(said, "LastErr") {
-			t.Errorf("the test was told %q", said)
+		said := test.String()
+		if strings.Count(said, "\n") != 1 {
+			t.Errorf("what the test was told: got %q, want one line", said)
 		}
+		assert.Contains(t, said, "after the command true", "LastErr")
 	})
 }
 
@@ -199,16 +201,21 @@ func TestDoReportsWhetherACommandWasExecuted(t *testing.T) {
 		leader := c.Leader()
 		n := c.Others(leader)[0].Inside()
 
-		if _, err := n.Do(c.Ctx(), "wrapped"); !errors.Is(err, errBusy) || !errors.Is(err, io.EOF) || errors.Is(err, io.ErrClosedPipe) {
-			t.Errorf("a wrapped error: %v", err)
+		_, err := n.Do(c.Ctx(), "wrapped")
+		assert.ErrorIs(t, "a wrapped error", err, errBusy)
+		assert.ErrorIs(t, "a wrapped error", err, io.EOF)
+		if errors.Is(err, io.ErrClosedPipe) {
+			t.Errorf("a wrapped error: got the error %v, want one that is not io.ErrClosedPipe", err)
 		}
 		for _, command := range []string{"no JSON", "hash"} {
 			_, err := n.Do(c.Ctx(), command)
-			if !errors.Is(err, raftstore.ErrResultLost) || !errors.Is(err, raftstore.ErrOutcomeUnknown) || errors.As(err, new(*raftstore.CommandError)) {
-				t.Errorf("%s as the result: %v", command, err)
+			assert.ErrorIs(t, fmt.Sprintf("%v as the result", command), err, raftstore.ErrResultLost)
+			assert.ErrorIs(t, fmt.Sprintf("%v as the result", command), err, raftstore.ErrOutcomeUnknown)
+			if errors.As(err, new(*raftstore.CommandError)) {
+				t.Errorf("%v as the result: got the error %v, want one that is no CommandError", command, err)
 			}
 		}
-		_, err := n.Do(c.Ctx(), "\xff")
+		_, err = n.Do(c.Ctx(), "\xff")
 		wantLoss(t, err, "UTF-8")
 		if executed := Do(t, n, "count"); executed != 4.0 {
 			t.Errorf("%v commands were executed, want 4", executed)
@@ -236,9 +243,9 @@ func TestWaitSeesTheNodesOwnCommands(t *testing.T) {
 		for i := 1; i <= 12; i++ {
 			n, seen := c.Nodes[i%3].Inside(), 0
 			Do(t, n, i)
-			if err := n.Wait(c.Ctx(), func(s *int) bool { seen = *s; return true }); err != nil || seen != i {
-				t.Errorf("after setting %d, Wait sees %d: %v", i, seen, err)
-			}
+			err := n.Wait(c.Ctx(), func(s *int) bool { seen = *s; return true })
+			assert.ErrorIs(t, fmt.Sprintf("Wait after setting %v", i), err, nil)
+			assert.Equal(t, "the state that Wait sees", seen, i)
 		}
 	})
 }
@@ -495,8 +502,9 @@ func TestMovingFieldsIntoAnEmbeddedStructIsNoDifference(t *testing.T) {
 		assert.NoError(t, err)
 		time.Sleep(2 * time.Second)
 		v, err := newer.Verify(c.Ctx())
-		if err != nil || slices.ContainsFunc(v.Members, func(m raftstore.MemberChecksum) bool { return m.Differs || m.Skipped != "" }) {
-			t.Errorf("got %+v, %v", v, err)
+		assert.ErrorIs(t, "Verify", err, nil)
+		if slices.ContainsFunc(v.Members, func(m raftstore.MemberChecksum) bool { return m.Differs || m.Skipped != "" }) {
+			t.Errorf("the members' checksums: got %+v, want none that differs or was skipped", v.Members)
 		}
 	})
 }
@@ -590,8 +598,10 @@ func TestALeaderThatCannotReadItsLogCloses(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = wrong.Do(c.Ctx(), pushV2{})
-	if wantLoss(t, err, "ID"); !errors.Is(err, raftstore.ErrClosed) || errors.Is(err, raftstore.ErrNoLeader) {
-		t.Error(err)
+	wantLoss(t, err, "ID")
+	assert.ErrorIs(t, "a command to a leader that cannot read its log", err, raftstore.ErrClosed)
+	if errors.Is(err, raftstore.ErrNoLeader) {
+		t.Errorf("a command to a leader that cannot read its log: got the error %v, want one that is not ErrNoLeader", err)
 	}
 }
 
@@ -714,9 +724,9 @@ func TestTheLastNodeOfAReplicatedIsRecovered(t *testing.T) {
 		if err := fresh.RestoreSnapshot(c.Ctx(), &archive); err != nil {
 			t.Fatal(err)
 		}
-		if recovered, restored := Do(t, last.Inside(), pushV1{2}), Do(t, fresh, pushV2{}); recovered != 2 || restored != 2 {
-			t.Errorf("%d jobs after the recovery, %d after the restore", recovered, restored)
-		}
+		recovered, restored := Do(t, last.Inside(), pushV1{2}), Do(t, fresh, pushV2{})
+		assert.Equal(t, "the number of jobs after the recovery", recovered, 2)
+		assert.Equal(t, "the number of jobs after the restore", restored, 2)
 	})
 }
 
@@ -773,7 +783,5 @@ func TestReleasedDataOfReplicateOpens(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if !log.Contains("in the state, Sums has a value") || !log.Contains("in the command, N has a value") {
-		t.Errorf("no warnings in\n%s", log.String())
-	}
+	assert.Contains(t, log.String(), "in the state, Sums has a value", "in the command, N has a value")
 }

@@ -162,9 +162,12 @@ func TestAWatcherLearnsThatItsNodeHasLostTheLeader(t *testing.T) {
 				assert.ErrorIs(t, "continuing on another node", missed.err, nil)
 
 				time.Sleep(5 * time.Second) // the check stops, and must start again
-				if got := <-watchIdly(t, n, missed.index); !errors.Is(got.err, raftstore.ErrNoLeader) || got.index != missed.index ||
-					errors.Is(got.err, context.DeadlineExceeded) {
-					t.Errorf("a new watcher that is ahead of the node got %d, %v", got.index, got.err)
+				got = <-watchIdly(t, n, missed.index)
+				assert.ErrorIs(t, "a new watcher that is ahead of the node", got.err, raftstore.ErrNoLeader)
+				assert.Equal(t, "the index of a new watcher that is ahead of the node", got.index, missed.index)
+				if errors.Is(got.err, context.DeadlineExceeded) {
+					t.Errorf("a new watcher that is ahead of the node: got the error %v, want one that is not context.DeadlineExceeded",
+						got.err)
 				}
 				_, err := firstChange(t, n, latest)
 				assert.ErrorIs(t, "a watcher that has not asked", err, context.DeadlineExceeded)

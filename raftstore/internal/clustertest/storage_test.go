@@ -135,9 +135,8 @@ func TestStalledDiskGivesLeadershipAway(t *testing.T) {
 		Connected(t, c)
 		l.Disk.Hang()
 		_, err := l.Store().Propose(c.Ctx(), []byte("stuck"))
-		if !errors.Is(err, raftstore.ErrOutcomeUnknown) || !errors.Is(err, raftstore.ErrDiskStalled) {
-			t.Errorf("propose on a leader with a stalled disk: %v", err)
-		}
+		assert.ErrorIs(t, "a proposal to a leader with a stalled disk", err, raftstore.ErrOutcomeUnknown)
+		assert.ErrorIs(t, "a proposal to a leader with a stalled disk", err, raftstore.ErrDiskStalled)
 		c.NextLeader(l)
 		for _, n := range c.Others(l) {
 			n.Propose([]byte("after"))
@@ -186,9 +185,8 @@ func TestFailingDiskGivesLeadershipAway(t *testing.T) {
 				broken := errors.New("I/O error")
 				fail(l.Disk, broken)
 				_, err := l.Store().Propose(c.Ctx(), []byte("x"))
-				if !errors.Is(err, raftstore.ErrOutcomeUnknown) || !errors.Is(err, broken) {
-					t.Errorf("propose on a failing disk: %v", err)
-				}
+				assert.ErrorIs(t, "a proposal to a leader with a failing disk", err, raftstore.ErrOutcomeUnknown)
+				assert.ErrorIs(t, "a proposal to a leader with a failing disk", err, broken)
 				c.NextLeader(l).Propose([]byte("y"))
 				l.Crash() // a node with a broken disk can still be closed
 				l.Disk.Heal()
@@ -441,8 +439,9 @@ func TestEncryptionIsTurnedOnNodeByNode(t *testing.T) {
 				}
 				joiner.Stop()
 				info, err := raftstore.Inspect(joiner.Dir, file(joiner.ID))
-				if err != nil || info.FirstIndex == 1 {
-					t.Errorf("the new node got no snapshot: %+v, %v", info, err)
+				assert.ErrorIs(t, "inspecting the new node", err, nil)
+				if info.FirstIndex == 1 {
+					t.Error("the first index of the new node's log: got 1, want it to have begun with a snapshot")
 				}
 				if left := holding(t, joiner.Dir, "password"); left != nil {
 					t.Errorf("readable: %q", left)
@@ -546,15 +545,20 @@ func TestAnArchiveNeedsItsKey(t *testing.T) {
 			for file, missing := range map[string]bool{"": true, theirs: true, ours: false} {
 				var state bytes.Buffer
 				_, err := raftstore.ReadArchive(bytes.NewReader(archive), &state, "", file)
-				if errors.As(err, new(*raftstore.KeyError)) != missing || (!missing && !bytes.Equal(state.Bytes(), from.Inside().Bytes())) {
-					t.Errorf("with the keys %q: %q, %v", file, state.Bytes(), err)
+				if errors.As(err, new(*raftstore.KeyError)) != missing {
+					t.Errorf("with the keys %q: got the error %v, want a KeyError: %v", file, err, missing)
+				}
+				if !missing && !bytes.Equal(state.Bytes(), from.Inside().Bytes()) {
+					t.Errorf("the state read with the keys %q: got %q (error: %v), want %q", file, state.Bytes(), err,
+						from.Inside().Bytes())
 				}
 			}
 		}
-		if err := to.Store().RestoreSnapshot(c.Ctx(), &exported); !errors.As(err, new(*raftstore.KeyError)) ||
-			string(to.Inside().All()[0]) != "old" {
-			t.Errorf("restored without the key: %v", err)
+		err := to.Store().RestoreSnapshot(c.Ctx(), &exported)
+		if !errors.As(err, new(*raftstore.KeyError)) {
+			t.Fatalf("a restore without the key: got the error %v, want a KeyError", err)
 		}
+		assert.Equal(t, "the state after a restore without the key", string(to.Inside().All()[0]), "old")
 		to.Stop()
 		content, err := os.ReadFile(theirs)
 		if err != nil {
@@ -563,9 +567,9 @@ func TestAnArchiveNeedsItsKey(t *testing.T) {
 		writeFile(t, theirs, string(content)+key)
 		to.Start()
 		c.Leader()
-		if err := to.Store().RestoreSnapshot(c.Ctx(), &saved); err != nil || string(to.Inside().All()[0]) != "password" {
-			t.Errorf("restored: %q, %v", to.Inside().All(), err)
-		}
+		err = to.Store().RestoreSnapshot(c.Ctx(), &saved)
+		assert.ErrorIs(t, "a restore with the key", err, nil)
+		assert.Equal(t, "the state after a restore with the key", string(to.Inside().All()[0]), "password")
 		if left := holding(t, to.Dir, "password"); left != nil {
 			t.Errorf("readable after a restore: %q", left)
 		}

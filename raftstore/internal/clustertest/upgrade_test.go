@@ -212,8 +212,9 @@ func (c *switching) want(format uint32, waiting string) {
 			c.t.Fatalf("%s has format %d and waits for %q, want %d and %q", n.ID, st.DataFormat, st.DataFormatWaiting, format, waiting)
 		}
 		info, err := os.ReadFile(filepath.Join(n.Dir, "node.json"))
-		if err != nil || bytes.Contains(info, []byte(`"format":4`)) != (format == 2) {
-			c.t.Fatalf("in data format %d, node.json has %s (%v)", format, info, err)
+		assert.ErrorIs(c.t, fmt.Sprintf("reading node.json in data format %v", format), err, nil)
+		if bytes.Contains(info, []byte(`"format":4`)) != (format == 2) {
+			c.t.Fatalf("node.json in data format %v: got %s, want format 4 there exactly in data format 2", format, info)
 		}
 	}
 }
@@ -248,9 +249,9 @@ func TestANewClusterGetsTheDataFormatThatAllFoundersAccept(t *testing.T) {
 		foundWith(t, 1, 2, 2).want(1, "n1 does not ask")
 
 		custom := VirtualCluster(t, storetest.Options{Nodes: 1, Tune: func(cfg *raftstore.Config) { cfg.DataFormat = 2 }}).Leader()
-		if st := custom.Store().Status(); st.DataFormat != 1 || st.DataFormatWaiting != "" {
-			t.Errorf("another machine has %+v", st)
-		}
+		st := custom.Store().Status()
+		assert.Equal(t, "the data format of another machine", st.DataFormat, 1)
+		assert.Equal(t, "what the data format of another machine waits for", st.DataFormatWaiting, "")
 		cfg := custom.Config()
 		cfg.DataFormat = 3
 		if cfg.Check() == nil {

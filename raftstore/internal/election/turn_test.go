@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 )
@@ -38,7 +39,8 @@ func TestARequestForAVoteEndsTheNodesOwnBid(t *testing.T) {
 	c := New(raftnode.New("n1", nil, nil), nil, Config{})
 	b := c.beginBid(2)
 	c.Observe(raft.RequestVoteRequest{Term: 2})
-	if c.advance(b, saving) || c.beginTakeOver(1) != nil {
-		t.Error("it would stand against the candidate")
+	assert.Equal(t, "whether the bid advances against the candidate", c.advance(b, saving), false)
+	if c.beginTakeOver(1) != nil {
+		t.Error("a take-over against the candidate: got a bid, want none")
 	}
 }

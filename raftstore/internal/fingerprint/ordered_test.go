@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/ordered"
 )
 
@@ -19,15 +20,22 @@ func series(n int, value func(int) int) (m ordered.Map[time.Time, int]) {
 
 func TestAnOrderedMapCountsLikeAGoMap(t *testing.T) {
 	a, b := series(2, func(int) int { return 0 }), series(2, func(i int) int { return i })
-	if Sum(a) == Sum(b) || Sum(b) != Sum(maps.Collect(b.All())) {
-		t.Error("the sum is not that of the entries")
+	if Sum(a) == Sum(b) {
+		t.Errorf("the sums of maps with different values: got %v for both, want different ones", Sum(a))
 	}
-	if d := Diff(OutlineOf(a), OutlineOf(b)); d == nil || d.Path != "[1970-01-01T00:00:01Z]" {
-		t.Errorf("the difference is %v", d)
+	assert.Equal(t, "the sum of the ordered map, compared with that of a Go map", Sum(b), Sum(maps.Collect(b.All())))
+	d := Diff(OutlineOf(a), OutlineOf(b))
+	if d == nil {
+		t.Fatal("the difference: got none, want one")
 	}
+	assert.Equal(t, "the path of the difference", d.Path, "[1970-01-01T00:00:01Z]")
 	places := maps.Collect(Places(reflect.TypeOf(a), nil))
-	if IsOpaque(reflect.TypeOf(a)) || places["[key]"] == nil || places["[]"] == nil {
-		t.Errorf("the map is opaque; its places are %v", places)
+	assert.Equal(t, "whether the map is opaque", IsOpaque(reflect.TypeOf(a)), false)
+	if places["[key]"] == nil {
+		t.Errorf("the places of the map: got %v, want [key] among them", places)
+	}
+	if places["[]"] == nil {
+		t.Errorf("the places of the map: got %v, want [] among them", places)
 	}
 }
 
@@ -68,7 +76,11 @@ func TestCachesInAndOfOrderedMapsAreCompared(t *testing.T) {
 	if d := DiffCaches(build(1, 2), build(2, 1), nil); d != nil {
 		t.Errorf("equal indexes differ: %v", d)
 	}
-	if d := DiffCaches(build(1, 2), build(1, 3), nil); d == nil || !strings.HasSuffix(d.Path, "number:2}]") {
-		t.Errorf("the difference is %v", d)
+	d := DiffCaches(build(1, 2), build(1, 3), nil)
+	if d == nil {
+		t.Fatal("the difference of unequal indexes: got none, want one")
+	}
+	if !strings.HasSuffix(d.Path, "number:2}]") {
+		t.Errorf("the path of the difference: got %q, want it to end in %q", d.Path, "number:2}]")
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
@@ -27,9 +28,10 @@ func TestARecoveryIsDatedByTheClockOfTheNodeThatHearsOfIt(t *testing.T) {
 		m, theirs := nodeOfOld(t, false), time.Now().Add(-time.Hour)
 		r := storage.Recovery{Of: "old", At: theirs.Add(-time.Minute), Started: theirs.Add(-time.Second), StoppedAt: 7}
 		m.merge(report{Cluster: "new", Now: theirs, Recoveries: []storage.Recovery{r}})
-		if got := m.Recoveries()[0]; time.Since(got.At) != time.Minute || time.Since(got.Started) != time.Second || got.StoppedAt != 0 {
-			t.Errorf("at %v, the node has recorded %+v", time.Now(), got)
-		}
+		got := m.Recoveries()[0]
+		assert.Equal(t, "the age of the recovery", time.Since(got.At), time.Minute)
+		assert.Equal(t, "the time since the recovered node started", time.Since(got.Started), time.Second)
+		assert.Equal(t, "the index of the stop", got.StoppedAt, 0)
 	})
 }
 

@@ -1,10 +1,12 @@
 package membership
 
 import (
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
@@ -13,8 +15,11 @@ func TestAClusterThatHasServedForLongOutlastsARecoveryDuringAnOutage(t *testing.
 		s := service{outage: 3 * time.Second}
 		recovered := storage.Recovery{At: time.Now(), Started: time.Now()}
 		for minutes := range 2 * storage.MaxPeriods {
-			if got := s.outlasted(recovered); got != (minutes >= 10) || len(s.periods) > storage.MaxPeriods {
-				t.Fatalf("after %d minutes of service, got %v with %d periods", minutes, got, len(s.periods))
+			got := s.outlasted(recovered)
+			assert.Equal(t, fmt.Sprintf("whether the recovery is outlasted after %v minutes of service", minutes), got, minutes >= 10)
+			if len(s.periods) > storage.MaxPeriods {
+				t.Fatalf("the number of periods after %v minutes of service: got %v, want at most %v", minutes, len(s.periods),
+					storage.MaxPeriods)
 			}
 			time.Sleep(time.Hour)
 			for range 61 {
@@ -35,8 +40,14 @@ func TestAPauseThatOnlyTheWallClockShowsIsAnOutage(t *testing.T) {
 		s.seen.wall = s.seen.wall.Add(-time.Hour)
 		s.noteOutage()
 		during := time.Now().Add(-time.Minute)
-		if !s.note(time.Now(), 1) || s.mayOutlast(during) || s.outlasted(storage.Recovery{At: during, Started: during}) {
-			t.Errorf("the pause counts as service: %v", s.periods)
+		assert.Equal(t, "whether a new period begins after the pause", s.note(time.Now(), 1), true)
+		if s.mayOutlast(during) {
+			t.Errorf("with the periods %v, the service may outlast a recovery during the pause, want the pause to count as an outage",
+				s.periods)
+		}
+		if s.outlasted(storage.Recovery{At: during, Started: during}) {
+			t.Errorf("with the periods %v, the service has outlasted a recovery during the pause, want the pause to count as an outage",
+				s.periods)
 		}
 	})
 }

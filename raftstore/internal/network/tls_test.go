@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -65,8 +66,12 @@ func TestEachSideChecksTheIssuerAndTheNameOfTheOther(t *testing.T) {
 			other := startMux(t, lan, "n2", files)
 			_, in := other.Dial(t.Context(), KindRPC, m.Addr, "n1")
 			_, out := m.Dial(t.Context(), KindRPC, other.Addr, "n2")
-			if valid := name == "valid"; (in == nil) != valid || (out == nil) != valid {
-				t.Errorf("%s: its call got the error %v, and ours %v", name, in, out)
+			valid := name == "valid"
+			if (in == nil) != valid {
+				t.Errorf("%v: its call: got the error %v, want success: %v", name, in, valid)
+			}
+			if (out == nil) != valid {
+				t.Errorf("%v: our call: got the error %v, want success: %v", name, out, valid)
 			}
 		}
 		for name, change := range map[string]func(*tls.Config){
@@ -128,8 +133,10 @@ func TestNewFilesAreUsedUnlessTheyWouldCutTheNodeOff(t *testing.T) {
 			files.Refresh(func(*tls.Certificate) []PeerCertificate {
 				return append(c.others, PeerCertificate{ID: "n1", Voter: true})
 			})
-			if used, err := files.Pair() != before, certs.CheckTrust(files.current()); used != c.used || (wasTrusted && err != nil) {
-				t.Errorf("%s: used is %v, and its own CAs say %v", name, used, err)
+			used, err := files.Pair() != before, certs.CheckTrust(files.current())
+			assert.Equal(t, fmt.Sprintf("%v: whether the new files are used", name), used, c.used)
+			if wasTrusted && err != nil {
+				t.Errorf("%v: checking the node against its own CAs: got the error %v, want none, as before", name, err)
 			}
 		}
 

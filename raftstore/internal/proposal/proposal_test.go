@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // flight is a batch that has been sent.
@@ -119,11 +121,11 @@ func TestABatchEndsWithItsLastCaller(t *testing.T) {
 	(*flights)[0].echo()
 	q.Add(group("never")).Leave()
 	sent := (*flights)[1]
-	if !a.Leave() || sent.ctx.Err() != nil {
-		t.Error("the batch counts as not sent, or was canceled although a caller waits")
-	}
-	if !b.Leave() || sent.ctx.Err() == nil {
-		t.Error("the batch counts as not sent, or was not canceled")
+	assert.Equal(t, "whether the batch counts as sent when the first caller leaves", a.Leave(), true)
+	assert.ErrorIs(t, "the context of the batch while a caller waits", sent.ctx.Err(), nil)
+	assert.Equal(t, "whether the batch counts as sent when the last caller leaves", b.Leave(), true)
+	if sent.ctx.Err() == nil {
+		t.Error("the context of the batch after the last caller has left: got no error, want one")
 	}
 	sent.finish(nil, context.Canceled)
 	if len(*flights) != 2 {
@@ -134,8 +136,10 @@ func TestABatchEndsWithItsLastCaller(t *testing.T) {
 func TestAListIsSplitOnlyIfItIsComplete(t *testing.T) {
 	items := [][]byte{[]byte("ab"), nil, []byte("c")}
 	list := Join(items)
-	if got, ok := Split(list); !ok || !reflect.DeepEqual(got, items) {
-		t.Errorf("Split returned %q, %v", got, ok)
+	got, ok := Split(list)
+	assert.Equal(t, "whether the complete list can be split", ok, true)
+	if !reflect.DeepEqual(got, items) {
+		t.Errorf("the items of the list: got %q, want %q", got, items)
 	}
 	for _, end := range []int{1, LengthSize + 1, len(list) - 1} {
 		if got, ok := Split(list[:end]); ok {
@@ -216,7 +220,9 @@ func TestTwoGrowingGroupsDoNotShareABatch(t *testing.T) {
 func TestAGroupThatHasBecomeEmptyIsNotSent(t *testing.T) {
 	q, flights := recordingQueue()
 	q.Add(group(""))
-	if _, inFlight := q.Load(); len(*flights) != 0 || inFlight != 0 {
-		t.Errorf("sent %v, and %d batches are in flight", *flights, inFlight)
+	_, inFlight := q.Load()
+	if len(*flights) != 0 {
+		t.Errorf("the batches sent: got %v, want none", *flights)
 	}
+	assert.Equal(t, "the number of batches in flight", inFlight, 0)
 }

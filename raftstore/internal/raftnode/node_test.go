@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
@@ -58,9 +59,10 @@ func TestAnEpochThatHasEndedRunsNoTaskAndChangesNoMembers(t *testing.T) {
 	withLeader(t, func(t *testing.T, n *Node) {
 		first := n.Leadership.epoch
 		n.Leadership.RenewEpoch()
-		if first.Ctx.Err() == nil || first.Tasks.Enter() {
-			t.Error("the tasks of an epoch can run beside those of the next")
+		if first.Ctx.Err() == nil {
+			t.Error("the context of the epoch that has ended: got no error, want one")
 		}
+		assert.Equal(t, "whether a task can enter the epoch that has ended", first.Tasks.Enter(), false)
 		wantError(t, "its change", n.AddNonvoter(first.Ctx, Peer{"n2", "n2"}), errRedirected)
 		n.Leadership.Confirm(first)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)

@@ -1,6 +1,10 @@
 package roundtrip
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+)
 
 // Each backup asks, while it holds up all commands.
 func TestIsEmptyDoesNotWalkThroughTheState(t *testing.T) {
@@ -12,7 +16,9 @@ func TestIsEmptyDoesNotWalkThroughTheState(t *testing.T) {
 		state.Records[i] = struct{ N int }{i}
 	}
 	empty := true
-	if allocations := testing.AllocsPerRun(1, func() { empty = Codec{}.IsEmpty(&state) }); empty || allocations > 10 {
-		t.Errorf("got %v, with %v allocations", empty, allocations)
+	allocations := testing.AllocsPerRun(1, func() { empty = Codec{}.IsEmpty(&state) })
+	assert.Equal(t, "whether a state with records is empty", empty, false)
+	if allocations > 10 {
+		t.Errorf("the number of allocations: got %v, want at most 10", allocations)
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func many[T any](value func(i int) T) map[string]T {
@@ -97,8 +99,10 @@ func TestEmptyAndNilStayApartAtABitEach(t *testing.T) {
 	s := &with[map[string]record]{many(func(i int) record {
 		return []record{{}, {Map: map[int]int{}}, {map[int]int{1: 1}, []int{}}}[i%3]
 	})}
-	if r, err := restored(s); err != nil || !reflect.DeepEqual(r, s) {
-		t.Errorf("the restored state differs (%v)", err)
+	r, err := restored(s)
+	assert.ErrorIs(t, "restoring the state", err, nil)
+	if !reflect.DeepEqual(r, s) {
+		t.Error("the restored state differs from the original, want them equal")
 	}
 	data, notes, _ := codecFor[with[map[string]record]](1).EncodeState(s)
 	if text, _ := json.Marshal(notes); len(text) > len(s.V)/2 {
@@ -109,8 +113,9 @@ func TestEmptyAndNilStayApartAtABitEach(t *testing.T) {
 		V     map[string]record
 	}](2, data, notes)
 	for key, r := range s.V {
-		if err != nil || r.Map != nil && later.V[key].Map == nil {
-			t.Fatalf("after a field was added, the map of %s is nil (%v)", key, err)
+		assert.ErrorIs(t, "decoding after a field was added", err, nil)
+		if r.Map != nil && later.V[key].Map == nil {
+			t.Fatalf("the map of %v after a field was added: got nil, want a map", key)
 		}
 	}
 }

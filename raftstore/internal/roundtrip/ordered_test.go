@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/ordered"
 )
 
@@ -93,8 +94,10 @@ func TestShortcutsForEntriesAgreeWithEncodingJSON(t *testing.T) {
 	afterRestarts(t, s, func(s *state) {
 		data, _ := json.Marshal(s)
 		streamed, _, err := codecFor[state](1).DecodeStream(bytes.NewReader(data))
-		if again, _ := json.Marshal(streamed); err != nil || !bytes.Equal(again, data) {
-			t.Errorf("streamed %.200s, %v", again, err)
+		again, _ := json.Marshal(streamed)
+		assert.ErrorIs(t, "decoding the stream", err, nil)
+		if !bytes.Equal(again, data) {
+			t.Errorf("the streamed state: got %.200s, want %.200s", again, data)
 		}
 	})
 }
@@ -114,12 +117,14 @@ func TestOrderedMapsAreStreamed(t *testing.T) {
 	}
 	s := &state{"a": mapWith(true, inner)}
 	var largest largestWrite
-	if _, err := codecFor[state](1).WriteState(&largest, s); err != nil || largest > pieceSize/2 {
-		t.Errorf("wrote %d bytes at once: %v", largest, err)
+	_, err := codecFor[state](1).WriteState(&largest, s)
+	assert.ErrorIs(t, "writing the state", err, nil)
+	if largest > pieceSize/2 {
+		t.Errorf("the size of the largest write: got %v, want at most %v", largest, pieceSize/2)
 	}
-	if _, withoutCopy := surveyState(reflect.ValueOf(s)); !withoutCopy || !codecFor[state](1).Streams() {
-		t.Error("the state is checked or loaded in one piece")
-	}
+	_, withoutCopy := surveyState(reflect.ValueOf(s))
+	assert.Equal(t, "whether the state is checked without a copy", withoutCopy, true)
+	assert.Equal(t, "whether the state is loaded as a stream", codecFor[state](1).Streams(), true)
 	afterRestarts(t, s, func(s *state) {
 		if got, _ := (*s)["a"].Get(true); got.Len() != inner.Len() {
 			t.Errorf("the inner map has %d entries", got.Len())
@@ -180,8 +185,15 @@ func TestNotesReachIntoOrderedMaps(t *testing.T) {
 		full, _ := s.Records.Get(saleKey{"a", due, 10})
 		zero, _ := s.Records.Get(saleKey{"a", due, 9})
 		indexed, _ := s.Index.Get(due)
-		if full.Shared != indexed || full.Due.Location().String() != zone.String() || full.Tags == nil || zero.Tags != nil {
-			t.Errorf("got %#v, %#v and %p", full, zero, indexed)
+		if full.Shared != indexed {
+			t.Errorf("the shared pointer of the record: got %p, want that of the index, %p", full.Shared, indexed)
+		}
+		assert.Equal(t, "the time zone of the record", full.Due.Location().String(), zone.String())
+		if full.Tags == nil {
+			t.Error("the tags of the full record: got nil, want an empty map")
+		}
+		if zero.Tags != nil {
+			t.Errorf("the tags of the zero record: got %#v, want nil", zero.Tags)
 		}
 	})
 }
@@ -251,7 +263,8 @@ func TestFormat1TellsAKeysFieldFromAZeroFieldOfTheSameName(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = codecOfValue(holdingEntry(struct{ Number int }{}, dated{})).Decode(data, notes)
-	if !IsLoss(err) || !strings.Contains(err.Error(), "M[0].Key.At has a value") {
-		t.Errorf("got %v", err)
+	if !IsLoss(err) {
+		t.Fatalf("decoding without the key's field: got the error %v, want a loss", err)
 	}
+	assert.ErrorContains(t, err, "M[0].Key.At has a value")
 }

@@ -3,6 +3,7 @@ package roundtrip
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"math/big"
 	"net"
@@ -16,6 +17,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 type Promoted struct {
@@ -67,9 +70,9 @@ func TestDecodeMessageAgreesWithEncodingJSON(t *testing.T) {
 		if !ok || !reflect.DeepEqual(got, want) {
 			t.Fatalf("%s is decoded as %+v (%v), want %+v", data, got, ok, want)
 		}
-		if all := got.(*message).All; cap(all.Numbers) != cap(want.All.Numbers) || cap(all.Lists) != cap(want.All.Lists) {
-			t.Fatalf("the slices of %s have other capacities", data)
-		}
+		all := got.(*message).All
+		assert.Equal(t, fmt.Sprintf("the capacity of Numbers in %s", data), cap(all.Numbers), cap(want.All.Numbers))
+		assert.Equal(t, fmt.Sprintf("the capacity of Lists in %s", data), cap(all.Lists), cap(want.All.Lists))
 	})
 }
 
@@ -171,9 +174,9 @@ func TestAMessageOfAnUnnamedTypeIsDecodedLikeAMember(t *testing.T) {
 
 func TestEncodingLeavesAMessageAlone(t *testing.T) {
 	message := Touchy{hidden: true}
-	if _, err := codecFor[Touchy](1).EncodeMessage(&message); err != nil || message.Calls != 0 {
-		t.Errorf("the message is %+v afterward; error %v", message, err)
-	}
+	_, err := codecFor[Touchy](1).EncodeMessage(&message)
+	assert.ErrorIs(t, "encoding the message", err, nil)
+	assert.Equal(t, "the number of calls that the message has recorded", message.Calls, 0)
 }
 
 type blob []byte

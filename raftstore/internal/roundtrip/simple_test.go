@@ -3,6 +3,7 @@ package roundtrip
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"math"
 	"reflect"
 	"slices"
@@ -10,6 +11,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // everySimple has each simple kind, with each option.
@@ -68,9 +71,8 @@ func wantAsUnmarshal(t *rapid.T, data []byte) (decoded bool) {
 	if err := json.Unmarshal(data, want); err != nil || !reflect.DeepEqual(got, want) {
 		t.Fatalf("%s is decoded as %+v, want %+v (%v)", data, got, want, err)
 	}
-	if cap(got.All.Names) != cap(want.All.Names) || cap(got.All.Flags) != cap(want.All.Flags) {
-		t.Fatalf("the slices of %s have other capacities", data)
-	}
+	assert.Equal(t, fmt.Sprintf("the capacity of Names in %s", data), cap(got.All.Names), cap(want.All.Names))
+	assert.Equal(t, fmt.Sprintf("the capacity of Flags in %s", data), cap(got.All.Flags), cap(want.All.Flags))
 	return true
 }
 
@@ -137,8 +139,12 @@ func BenchmarkSimple(b *testing.B) {
 		b.Run(name, func(b *testing.B) {
 			for v := (&command{"name-001", 1}); b.Loop(); {
 				data, err := c.EncodeMessage(v)
-				if _, ok := c.DecodeMessage(data); err != nil || !ok {
-					b.Fatal(err)
+				_, ok := c.DecodeMessage(data)
+				if err != nil {
+					b.Fatalf("encoding the message: got the error %v, want none", err)
+				}
+				if !ok {
+					b.Fatalf("decoding %s: got a refusal, want a message", data)
 				}
 			}
 		})

@@ -208,8 +208,11 @@ func TestAnySharingIsRestored(t *testing.T) {
 		for i := range s.Queue {
 			for _, pair := range [][2]*job{{s.Queue[i], r.Queue[i]}, {s.ByID[i], r.ByID[i]}} {
 				for a, b := pair[0], pair[1]; a != nil; a, b = a.Next, b.Next {
-					if there[a] != nil && there[a] != b || back[b] != nil && back[b] != a {
-						t.Fatalf("place %d is shared differently", i)
+					if there[a] != nil && there[a] != b {
+						t.Fatalf("place %v: got the copy %p of a job, want its earlier copy %p", i, b, there[a])
+					}
+					if back[b] != nil && back[b] != a {
+						t.Fatalf("place %v: got a copy of both %p and %p, want a copy for each", i, back[b], a)
 					}
 					there[a], back[b] = b, a
 				}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/ordered"
 )
 
@@ -94,8 +95,18 @@ func checkReversed[K any](t *testing.T, old stored, conversions ...Conversion) {
 	key, first, _ := s.Records.Range().First()
 	_, last, _ := s.Records.Range().Backward().First()
 	s.Records.Delete(key)
-	if first.Tags != nil || last.Tags == nil || last.Shared != s.Shared || s.Same.Len() != 1 || s.New == nil {
-		t.Errorf("got %#v and %#v in %+v", first, last, s)
+	if first.Tags != nil {
+		t.Errorf("the tags of the first record: got %#v, want nil", first.Tags)
+	}
+	if last.Tags == nil {
+		t.Error("the tags of the last record: got nil, want them set")
+	}
+	if last.Shared != s.Shared {
+		t.Errorf("the shared pointer of the last record: got %p, want that of the state, %p", last.Shared, s.Shared)
+	}
+	assert.Equal(t, "the length of Same after a record was deleted", s.Same.Len(), 1)
+	if s.New == nil {
+		t.Error("the field New: got nil, want it set")
 	}
 }
 
@@ -114,8 +125,12 @@ func TestReorderedKeyFieldsAreReported(t *testing.T) {
 		{in(old), resorted{}, 0},
 	} {
 		_, findings, err := store(c.old).readAs(reflect.TypeOf(c.reader), resorting)
-		if err != nil || len(findings) != c.want || strings.Count(fmt.Sprint(findings), "another order") != c.want {
-			t.Errorf("%T: got %v, %v", c.reader, findings, err)
+		assert.ErrorIs(t, fmt.Sprintf("reading as %T", c.reader), err, nil)
+		if len(findings) != c.want {
+			t.Fatalf("the findings for %T: got %v, want %v", c.reader, findings, c.want)
+		}
+		if strings.Count(fmt.Sprint(findings), "another order") != c.want {
+			t.Errorf("the findings for %T: got %v, want %v about another order", c.reader, findings, c.want)
 		}
 	}
 }

@@ -183,7 +183,7 @@ func TestAnUpgradeAndARollbackKeepEveryValueOrRefuse(t *testing.T) {
 		}
 	}
 	if refused < *cases/10 || refused > *cases {
-		t.Errorf("%d of %d were refused, which tests too little", refused, 2**cases)
+		t.Errorf("refusals: got %v of %v, want %v to %v, or this tests too little", refused, 2**cases, *cases/10, *cases)
 	}
 }
 

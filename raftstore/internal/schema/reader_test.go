@@ -313,8 +313,11 @@ func TestWhatJSONCannotExpressSurvivesAConversion(t *testing.T) {
 	want := &order{&onSale, old.At, old.Tags}
 	got := reads(t, s, shop[cents, order, product]{map[cents]*order{100: want}, []*order{want}, []*product{&onSale}},
 		listing, pricing, convert(func(o halfway) order { return order{o.Item, o.At, o.Tags} }))
-	if got.Orders[100] != got.Queue[0] || got.Queue[0].Product != got.Products[0] {
-		t.Error("the pointers are no longer shared")
+	if got.Orders[100] != got.Queue[0] {
+		t.Errorf("the order in the map: got %p, want the pointer in the queue, %p", got.Orders[100], got.Queue[0])
+	}
+	if got.Queue[0].Product != got.Products[0] {
+		t.Errorf("the product of the order: got %p, want the pointer in the list, %p", got.Queue[0].Product, got.Products[0])
 	}
 	_, _, err = s.readAs(reflect.TypeOf(got), listing, pricing, convert(func(o halfway) order { return order{Product: new(*o.Item)} }))
 	if !strings.Contains(fmt.Sprint(err), "convert a type that contains both") {

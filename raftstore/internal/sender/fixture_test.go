@@ -62,8 +62,15 @@ func withRig(t *testing.T, format2 bool, test func(g *rig)) {
 		time.Sleep(time.Minute)
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		if room := g.room.Load(); room != 0 || len(g.numbers.pending) > 0 || g.open != nil {
-			t.Errorf("left over: the room of %d commands, the numbers %v, and the open batch %v", room, g.numbers.pending, g.open)
+		room := g.room.Load()
+		if room != 0 {
+			t.Errorf("the room that is still taken: got that of %v commands, want none", room)
+		}
+		if len(g.numbers.pending) > 0 {
+			t.Errorf("the numbers that are still pending: got %v, want none", g.numbers.pending)
+		}
+		if g.open != nil {
+			t.Errorf("the batch that is still open: got %v, want none", g.open)
 		}
 	})
 }

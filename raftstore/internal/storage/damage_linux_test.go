@@ -77,8 +77,12 @@ func TestAFailedSnapshotLeavesNothingBehind(t *testing.T) {
 		if err == nil && len(failures) == 0 && calls > 0 {
 			return
 		}
-		if left, _ := os.ReadDir(n.Snapshots.dir); err == nil || len(left) > 0 {
-			t.Fatalf("after %q: got the error %v and the files %v", failures, err, left)
+		left, _ := os.ReadDir(n.Snapshots.dir)
+		if err == nil {
+			t.Fatalf("the snapshot after %q: got no error, want one", failures)
+		}
+		if len(left) > 0 {
+			t.Fatalf("the files left after %q: got %v, want none", failures, left)
 		}
 		wantNoOpenFiles(t, n.Snapshots.dir)
 	}

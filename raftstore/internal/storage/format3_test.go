@@ -56,9 +56,11 @@ func TestTheFormatRisesBeforeASnapshotIsInPlace(t *testing.T) {
 	assert.NoError(t, os.Mkdir(obstacle, 0o700))
 	err = save(2, 9)
 	list, listErr := store.List()
-	if err == nil || len(list) != 1 || d.Info().Format != 2 {
-		t.Fatalf("while node.json cannot be written: error %v, %d snapshots, %+v", err, len(list), d.Info())
+	if err == nil {
+		t.Fatal("saving while node.json cannot be written: got no error, want one")
 	}
+	assert.Equal(t, "the number of snapshots while node.json cannot be written", len(list), 1)
+	assert.Equal(t, "the format while node.json cannot be written", d.Info().Format, 2)
 	assert.NoError(t, errors.Join(listErr, os.Remove(obstacle), save(3, 9)))
 	if info := d.Info(); info.Format != 3 || info.Version != 9 {
 		t.Errorf("got %+v, want format 3 and version 9", info)
@@ -88,9 +90,9 @@ func TestFilesInFormat1SurviveFormat3(t *testing.T) {
 		assert.NoError(t, err)
 		last, err := files.Log.LastIndex()
 		assert.NoError(t, errors.Join(err, files.Close()))
-		if last != 3 || d.has(format1Log) || d.Info().Status() != Member {
-			t.Errorf("after the conversion, the log ends at %d: %+v", last, d.Info())
-		}
+		assert.Equal(t, "the last index after the conversion", last, 3)
+		assert.Equal(t, "whether the log of format 1 exists after the conversion", d.has(format1Log), false)
+		assert.Equal(t, "the status after the conversion", d.Info().Status(), Member)
 	}
 }
 
@@ -100,9 +102,11 @@ func TestTheFormatRisesBeforeAnEntryIsStored(t *testing.T) {
 	entries := []*raft.Log{entry(1), entry(2), entry(3)}
 	obstacle := filepath.Join(d.Path, metaFile+tmpSuffix)
 	assert.NoError(t, os.Mkdir(obstacle, 0o700))
-	if err := log.StoreLogs(entries); err == nil || extent(log).last != 0 {
-		t.Fatalf("while node.json cannot be written: error %v, entries %v", err, extent(log))
+	err := log.StoreLogs(entries)
+	if err == nil {
+		t.Fatal("storing entries while node.json cannot be written: got no error, want one")
 	}
+	assert.Equal(t, "the last index while node.json cannot be written", extent(log).last, 0)
 	assert.NoError(t, errors.Join(os.Remove(obstacle), log.StoreLogs(entries)))
 	if info := d.Info(); info.Format != 3 || info.Version != 9 {
 		t.Errorf("got %+v, want format 3 and version 9", info)

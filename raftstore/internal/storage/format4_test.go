@@ -25,8 +25,11 @@ func TestFormat4PrecedesTheEntryWithTheSwitch(t *testing.T) {
 	entry.Index = 1
 	obstacle := filepath.Join(d.Path, metaFile+tmpSuffix)
 	assert.NoError(t, os.Mkdir(obstacle, 0o700))
-	if log.StoreLog(&entry) == nil || log.GetLog(1, new(raft.Log)) == nil {
-		t.Fatal("the entry was stored although node.json cannot be written")
+	if log.StoreLog(&entry) == nil {
+		t.Fatal("storing the entry while node.json cannot be written: got no error, want one")
+	}
+	if log.GetLog(1, new(raft.Log)) == nil {
+		t.Fatal("reading the entry that could not be stored: got no error, want one")
 	}
 	assert.NoError(t, errors.Join(os.Remove(obstacle), log.StoreLog(&entry)))
 	if info := d.Info(); info.Format != 4 || info.DataFormat != 0 {

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -18,14 +19,20 @@ func TestTheLogCacheIsLimitedInBytes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if c.latest[1] != nil || c.latest[2] == nil || c.latest[3] == nil {
-		t.Error("it keeps the oldest entry, or not the two that fit")
+	if c.latest[1] != nil {
+		t.Error("entry 1, the oldest: got it cached, want it dropped")
+	}
+	if c.latest[2] == nil {
+		t.Error("entry 2, which fits: got it dropped, want it cached")
+	}
+	if c.latest[3] == nil {
+		t.Error("entry 3, which fits: got it dropped, want it cached")
 	}
 	for i := uint64(1); i <= 3; i++ {
 		var l raft.Log
-		if err := c.GetLog(i, &l); err != nil || l.Index != i {
-			t.Errorf("entry %d: %+v, %v", i, l.Index, err)
-		}
+		err := c.GetLog(i, &l)
+		assert.ErrorIs(t, fmt.Sprintf("reading entry %v", i), err, nil)
+		assert.Equal(t, "the index of the entry", l.Index, i)
 	}
 }
 

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -71,8 +72,9 @@ func TestFailedWriteLeavesNoTail(t *testing.T) {
 				if err == nil {
 					break
 				}
-				if !errors.Is(err, errs.ErrDiskStalled) || time.Now().After(deadline) {
-					t.Fatal(err)
+				assert.ErrorIs(t, "an append after the failed write", err, errs.ErrDiskStalled)
+				if time.Now().After(deadline) {
+					t.Fatalf("an append after the failed write: still got the error %v after 10 seconds, want none", err)
 				}
 			}
 			last, _ := store.LastIndex()
@@ -150,9 +152,9 @@ func TestAWholeLogIsDeletedInOneStep(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := w.DeleteRange(1, entries); err != nil || store.deletions != 1 {
-		t.Errorf("%d deletions, error %v", store.deletions, err)
-	}
+	err := w.DeleteRange(1, entries)
+	assert.ErrorIs(t, "deleting the whole log", err, nil)
+	assert.Equal(t, "the number of deletions", store.deletions, 1)
 }
 
 func withDeadline(d time.Duration) Config {
@@ -185,9 +187,11 @@ func TestAFailedAppendStaysHiddenWhateverHappensToItsErasure(t *testing.T) {
 			err := w.StoreLogs(entries[:len(entries)-i])
 			time.Sleep(time.Hour)
 			visible := slices.ContainsFunc(entries, func(l *raft.Log) bool { return w.GetLog(l.Index, new(raft.Log)) == nil })
-			if err == nil || visible || extent(w).last != 1 {
-				t.Fatalf("append %d returned %v, and the log has the entries %v; failed ones are visible: %t", i, err, extent(w), visible)
+			if err == nil {
+				t.Fatalf("append %v: got no error, want one", i)
 			}
+			assert.Equal(t, fmt.Sprintf("whether failed entries are visible after append %v", i), visible, false)
+			assert.Equal(t, fmt.Sprintf("the last index after append %v", i), extent(w).last, 1)
 		}
 		assert.NoError(t, errors.Join(w.StoreLog(entry(2)), w.StoreLog(entry(3)), w.GetLog(2, new(raft.Log))))
 		if got := extent(store); got != (logRange{1, 3}) {
@@ -214,9 +218,9 @@ func TestTheDeadlineGrowsWithTheSizeAndWithSlowSyncsUpToALimit(t *testing.T) {
 			for range 2 { // the second waits behind the first
 				began := time.Now()
 				err := w.StoreLog(&raft.Log{Index: 1, Data: make([]byte, test.size)})
-				if took := time.Since(began); !errors.Is(err, errs.ErrDiskStalled) || took != test.want {
-					t.Errorf("%+v: got %v after %v", test, err, took)
-				}
+				took := time.Since(began)
+				assert.ErrorIs(t, fmt.Sprintf("the append for %+v", test), err, errs.ErrDiskStalled)
+				assert.Equal(t, fmt.Sprintf("the duration of the append for %+v", test), took, test.want)
 			}
 		})
 	}
@@ -266,7 +270,6 @@ func TestAFailingDiskIsAProblemUntilItWorksAgain(t *testing.T) {
 func TestAnAppendThatEndsJustAtItsDeadlineCounts(t *testing.T) {
 	w, write := &DeadlineLog{LogStore: raft.NewInmemStore()}, &logWrite{rng: logRange{1, 1}}
 	w.finish(write, w.LogStore.StoreLog(entry(1)))
-	if w.abandon(write) || extent(w).last != 1 {
-		t.Error("it was given up after it had succeeded")
-	}
+	assert.Equal(t, "whether an append that has succeeded is given up", w.abandon(write), false)
+	assert.Equal(t, "the last index", extent(w).last, 1)
 }

@@ -109,8 +109,11 @@ func (n *node) wantNoPlainText(when string) {
 		return
 	}
 	for path, data := range n.image() {
-		if bytes.Contains(data, []byte("RSSNAP")) || bytes.Contains(data, []byte("cccccccccc")) {
-			n.t.Fatalf("%s: %s is not encrypted", when, path)
+		if bytes.Contains(data, []byte("RSSNAP")) {
+			n.t.Fatalf("%v: %v has the header of a snapshot in plain text, want it encrypted", when, path)
+		}
+		if bytes.Contains(data, []byte("cccccccccc")) {
+			n.t.Fatalf("%v: %v has the test's data in plain text, want it encrypted", when, path)
 		}
 	}
 }

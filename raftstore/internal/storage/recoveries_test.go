@@ -1,11 +1,15 @@
 package storage
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+)
 
 func TestAStopHoldsUntilTheLogGrows(t *testing.T) {
 	info := NodeInfo{Cluster: "c"}
 	info.SetRecoveries([]Recovery{{Of: "c", StoppedAt: 7}})
-	if before, after := info.stillStopped(7), info.stillStopped(8); !before || after {
-		t.Errorf("got %v, and %v after another entry", before, after)
-	}
+	before, after := info.stillStopped(7), info.stillStopped(8)
+	assert.Equal(t, "whether the stop holds at its index", before, true)
+	assert.Equal(t, "whether the stop holds after another entry", after, false)
 }

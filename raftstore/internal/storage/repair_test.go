@@ -57,8 +57,12 @@ func TestARepairThatIsInterruptedAnywhereLosesNothing(t *testing.T) {
 		assert.NoError(t, EmptyDir(c.path(), "n1"))
 		c.watch = nil
 		prepared := func(files fstest.MapFS) bool { return files["n1/"+partialCopy+"/node.json"] != nil }
-		if i := slices.IndexFunc(synced, prepared); i < 0 || synced[i]["n1/votes.db"] == nil {
-			t.Error("data moves into a directory that a power failure can still take away")
+		i := slices.IndexFunc(synced, prepared)
+		if i < 0 {
+			t.Fatal("the partial copy of node.json is never synced, want it synced before data moves")
+		}
+		if synced[i]["n1/votes.db"] == nil {
+			t.Error("votes.db has moved before the partial copy is safe from a power failure, want it still in place")
 		}
 		if c.outcomes()[0]["n1/set-aside-1/votes.db"] == nil {
 			t.Error("after a power failure, the copy is not where the repair has said")

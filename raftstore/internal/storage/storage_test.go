@@ -41,13 +41,17 @@ func holds(t *testing.T, s *LogFiles, first, last uint64) {
 	}
 	for i := first; i <= last; i++ {
 		var l raft.Log
-		if err := s.Log.GetLog(i, &l); err != nil || !bytes.Equal(l.Data, entry(i).Data) || l.Term != 3 {
-			t.Fatalf("entry %d: %+v, %v", i, l, err)
+		err := s.Log.GetLog(i, &l)
+		assert.ErrorIs(t, fmt.Sprintf("reading entry %v", i), err, nil)
+		if !bytes.Equal(l.Data, entry(i).Data) {
+			t.Fatalf("the data of entry %v: got %q, want %q", i, l.Data, entry(i).Data)
 		}
+		assert.Equal(t, fmt.Sprintf("the term of entry %v", i), l.Term, 3)
 	}
-	if r := s.Votes.rec; r.term != 7 || r.voteTerm != 7 || string(r.candidate) != "n2" {
-		t.Errorf("vote %+v", r)
-	}
+	r := s.Votes.rec
+	assert.Equal(t, "the current term", r.term, 7)
+	assert.Equal(t, "the term of the vote", r.voteTerm, 7)
+	assert.Equal(t, "the candidate of the vote", string(r.candidate), "n2")
 }
 
 func vote(t *testing.T, s *LogFiles) {
@@ -132,9 +136,8 @@ func TestLogMovesFromStoreToStore(t *testing.T) {
 	s = open(WAL, false)
 	holds(t, s, 401, 700)
 	s.Close()
-	if d.meta.Format != 1 || d.has("wal") {
-		t.Fatalf("converted too early: %+v", d.meta)
-	}
+	assert.Equal(t, "the format before the conversion", d.meta.Format, 1)
+	assert.Equal(t, "whether a WAL exists before the conversion", d.has("wal"), false)
 	if err := d.Update(func(m *NodeInfo) { m.Cluster = "c" }); err != nil {
 		t.Fatal(err)
 	}
@@ -145,9 +148,11 @@ func TestLogMovesFromStoreToStore(t *testing.T) {
 		fill(t, s, last+1, last+1)
 		last++
 		s.Close()
-		if d.meta.Log != kind || d.has(format1Log) || d.has(format1Votes) || d.has(logPaths[WAL]) != (kind == WAL) || d.has(logPaths[Bolt]) != (kind == Bolt) {
-			t.Errorf("after %s: %+v", kind, d.meta)
-		}
+		assert.Equal(t, fmt.Sprintf("the kind of log after the move to %v", kind), d.meta.Log, kind)
+		assert.Equal(t, fmt.Sprintf("whether the log of format 1 exists after the move to %v", kind), d.has(format1Log), false)
+		assert.Equal(t, fmt.Sprintf("whether the votes of format 1 exist after the move to %v", kind), d.has(format1Votes), false)
+		assert.Equal(t, fmt.Sprintf("whether a WAL exists after the move to %v", kind), d.has(logPaths[WAL]), kind == WAL)
+		assert.Equal(t, fmt.Sprintf("whether a Bolt log exists after the move to %v", kind), d.has(logPaths[Bolt]), kind == Bolt)
 	}
 	if d.meta.LostData {
 		t.Error("it believes that it has lost data")

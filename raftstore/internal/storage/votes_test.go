@@ -54,9 +54,10 @@ func TestAVoteCountsOnceItIsSavedAndIsNotReplacedInItsTerm(t *testing.T) {
 	assert.NoError(t, errors.Join(v.SetUint64([]byte(keyTerm), 3), c.restart()))
 	term, _ := c.Files.Votes.GetUint64([]byte(keyTerm))
 	voteTerm, _ := c.Files.Votes.GetUint64([]byte(keyVoteTerm))
-	if candidate, _ := c.Files.Votes.Get(key); term != 3 || voteTerm != 2 || string(candidate) != "n2" {
-		t.Errorf("after a restart: term %d, and a vote for %q in term %d", term, candidate, voteTerm)
-	}
+	candidate, _ := c.Files.Votes.Get(key)
+	assert.Equal(t, "the term after a restart", term, 3)
+	assert.Equal(t, "the term of the vote after a restart", voteTerm, 2)
+	assert.Equal(t, "the candidate after a restart", string(candidate), "n2")
 }
 
 func TestADamagedVoteIsNotTakenForNoVote(t *testing.T) {
@@ -75,9 +76,9 @@ func TestADamagedVoteIsNotTakenForNoVote(t *testing.T) {
 func TestRaftCanFoundAClusterOnceTheTermIsReset(t *testing.T) {
 	n := newMember(t, WAL, "", 1024)
 	assert.NoError(t, n.Files.Votes.ResetTerm())
-	if used, err := raft.HasExistingState(raft.NewInmemStore(), n.Files.Votes, n.Snapshots); used || err != nil {
-		t.Errorf("HasExistingState returns %t, %v", used, err)
-	}
+	used, err := raft.HasExistingState(raft.NewInmemStore(), n.Files.Votes, n.Snapshots)
+	assert.Equal(t, "whether Raft finds existing state", used, false)
+	assert.ErrorIs(t, "looking for existing state", err, nil)
 }
 
 func TestWhatDoesNotFitInAVoteIsRefused(t *testing.T) {

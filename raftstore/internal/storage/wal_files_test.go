@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func newWALFiles(t *testing.T) *walFiles {
@@ -41,9 +42,11 @@ func TestZerosAheadDoNotChangeASegment(t *testing.T) {
 			dice := rand.New(rand.NewPCG(seed, 0))
 			for offset, last := 0, size*int(seed+1)/9; offset < last; { // the last one outgrows its space
 				data := bytes.Repeat([]byte{byte(1 + dice.IntN(255))}, 1+dice.IntN(1<<dice.IntN(19)))
-				if n, err := f.WriteAt(data, int64(offset)); n != len(data) || err != nil {
-					t.Fatalf("wrote %d of %d bytes: %v", n, len(data), err)
+				n, err := f.WriteAt(data, int64(offset))
+				if n != len(data) {
+					t.Fatalf("the bytes written: got %v (error: %v), want %v", n, err, len(data))
 				}
+				assert.ErrorIs(t, "the write", err, nil)
 				offset += len(data)
 			}
 			var err error

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestRaftLogsWhatMattersOnce(t *testing.T) {
@@ -20,9 +22,8 @@ func TestRaftLogsWhatMattersOnce(t *testing.T) {
 		t.Errorf("logged %s", out.String())
 	}
 	l.Error("failed to accept connection", "error", errors.New("too many open files"))
-	if text := out.String(); !strings.Contains(text, "level=ERROR") || !strings.Contains(text, "too many open files") {
-		t.Errorf("logged %q", text)
-	}
+	text := out.String()
+	assert.Contains(t, text, "level=ERROR", "too many open files")
 	l.Error("failed to accept connection", "error", errors.New("too many open files"))
 	if n := strings.Count(out.String(), "\n"); n != 1 {
 		t.Errorf("the same was logged %d times", n)

@@ -84,9 +84,9 @@ func TestAQuickBatchHasOneLockAndOneRecord(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSumming(t, 1)
 		s.apply(s.announcing(s.batchOf(1, 100)))
-		if turns, records := s.Stats.Turns.Load(), len(s.Writers["w"].Results); turns != 1 || records != 1 {
-			t.Errorf("got %d turns and %d records", turns, records)
-		}
+		turns, records := s.Stats.Turns.Load(), len(s.Writers["w"].Results)
+		assert.Equal(t, "the number of turns", turns, 1)
+		assert.Equal(t, "the number of records", records, 1)
 	})
 }
 
@@ -99,9 +99,9 @@ func TestResultsOfOtherTypesAreDescribedOncePerBatch(t *testing.T) {
 	answers, _, err := writer.AppendAnswers(nil, out, 3)
 	assert.ErrorIs(t, "the answers", err, nil)
 	var last int
-	if err := writer.DecodeResult(nil, new(assert.Must(DecodeAnswer(answers[2]))), &last); err != nil || last != 6 {
-		t.Errorf("the last result is %d, %v", last, err)
-	}
+	err = writer.DecodeResult(nil, new(assert.Must(DecodeAnswer(answers[2]))), &last)
+	assert.ErrorIs(t, "decoding the last result", err, nil)
+	assert.Equal(t, "the last result", last, 6)
 	_, _, err = writer.AppendAnswers(nil, out[:len(out)-1], 3)
 	assert.ErrorIs(t, "an answer that is cut off", err, errIncompleteAnswer)
 }

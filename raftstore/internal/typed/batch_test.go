@@ -108,9 +108,9 @@ func TestARetryMayCrossTheSwitch(t *testing.T) {
 	s.apply(entry(1))
 	s.want(s.announcing(s.single("w", 2, "", "5")), "?")
 	s.apply([]byte(SwitchEntry))
-	if a, err := DecodeAnswer(s.apply(entry(3))); err != nil || !a.Undescribed {
-		t.Errorf("a command in format 1 gets %+v, %v", a, err)
-	}
+	a, err := DecodeAnswer(s.apply(entry(3)))
+	assert.ErrorIs(t, "decoding the answer to a command in format 1", err, nil)
+	assert.Equal(t, "whether the answer to a command in format 1 is undescribed", a.Undescribed, true)
 	s.want(s.announcing(s.single("w", 1, "", "5")), "5")
 	s.want(s.single("w", 2, "", "5"), "10")
 }
@@ -144,8 +144,13 @@ func TestTheLayoutOfABatch(t *testing.T) {
 	}
 	data := encodeWhole(want)
 	want.put(data)
-	if got, ok := parseBatch(data); string(data) != stored || !ok || !reflect.DeepEqual(got, want) {
-		t.Errorf("got %q, which is read as %+v", data, got)
+	got, ok := parseBatch(data)
+	if string(data) != stored {
+		t.Errorf("the encoded batch: got %q, want %q", data, stored)
+	}
+	assert.Equal(t, "whether the batch can be parsed", ok, true)
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("the parsed batch: got %+v, want %+v", got, want)
 	}
 	for n := range data {
 		if _, ok := parseBatch(data[:n]); ok {
@@ -172,7 +177,7 @@ func TestKeysFromBeforeTheSwitchAreConvertedLater(t *testing.T) {
 	}
 	var got listed
 	answers, _, err := s.AppendAnswers(nil, s.apply(s.announcing(s.single("w", 0, "k", `{"Listed":true}`))), 1)
-	if err = cmp.Or(err, s.DecodeResult(nil, new(assert.Must(DecodeAnswer(answers[0]))), &got)); err != nil || !got.Listed {
-		t.Errorf("a retry gets %+v, %v", got, err)
-	}
+	err = cmp.Or(err, s.DecodeResult(nil, new(assert.Must(DecodeAnswer(answers[0]))), &got))
+	assert.ErrorIs(t, "the retry", err, nil)
+	assert.Equal(t, "Listed in the result of the retry", got.Listed, true)
 }

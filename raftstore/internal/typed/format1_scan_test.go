@@ -3,12 +3,14 @@ package typed
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"math"
 	"reflect"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
@@ -76,9 +78,8 @@ func TestAKeyWithEscapesIsParsed(t *testing.T) {
 	for _, key := range []string{`a"b`, `a\`, "<\n>"} {
 		entries := entriesFor(t, m, new(1), key)
 		c, err := m.decode([]byte(entries[len(entries)-1]))
-		if err != nil || c.key.Text != key {
-			t.Errorf("the key %q is read as %+v, %v", key, c.key, err)
-		}
+		assert.ErrorIs(t, fmt.Sprintf("decoding the entry with the key %q", key), err, nil)
+		assert.Equal(t, "the decoded key", c.key.Text, key)
 	}
 }
 

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func newMachine[S, C, R any](cfg Config, apply func(*S, C) (R, error)) *Machine {
@@ -36,9 +38,11 @@ func TestAPanicInApplyIsLoggedWithTheWayOut(t *testing.T) {
 	var log bytes.Buffer
 	m := newMachine(Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}, func(_ *int, n int) (int, error) { return 1 / n, nil })
 	defer func() {
-		if why := recover(); why == nil || !strings.Contains(log.String(), "index=7") || !strings.Contains(log.String(), "returning an error") {
-			t.Errorf("the panic is %v, and the log has %q", why, log.String())
+		why := recover()
+		if why == nil {
+			t.Error("applying the command: got no panic, want one")
 		}
+		assert.Contains(t, log.String(), "index=7", "returning an error")
 	}()
 	m.Apply(7, []byte(`{"writer":"w","number":1,"command":0}`))
 }
@@ -86,8 +90,9 @@ func TestARepeatedCommandOfAReplicatedIsNotExecutedAgain(t *testing.T) {
 	for i := range maxWriters {
 		apply(entry(fmt.Sprint(i), 1, 1, index, 0))
 	}
-	if len(m.Writers) != maxWriters || m.Writers["w"] != nil {
-		t.Fatalf("%d writers, among them %v", len(m.Writers), m.Writers["w"])
+	assert.Equal(t, "the number of writers", len(m.Writers), maxWriters)
+	if m.Writers["w"] != nil {
+		t.Fatalf("the oldest writer: got %v, want it forgotten", m.Writers["w"])
 	}
 	want("again, although the writer is forgotten", apply(last), forgotten)
 	want("a new command of this writer", apply(entry("w", 5, 5, index, 1)), `{"result":9}`)

@@ -86,8 +86,12 @@ func TestADamagedSnapshotChangesNothing(t *testing.T) {
 	}
 	for end := range len(data) {
 		m := newShelves()
-		if err := m.Restore(bytes.NewReader(data[:end])); err == nil || m.value.(*shelf).Items != nil {
-			t.Fatalf("Restore of %s returns %v with the state %+v", data[:end], err, m.value)
+		err := m.Restore(bytes.NewReader(data[:end]))
+		if err == nil {
+			t.Fatalf("restoring %s: got no error, want one", data[:end])
+		}
+		if m.value.(*shelf).Items != nil {
+			t.Fatalf("the state after restoring %s: got %+v, want an empty one", data[:end], m.value)
 		}
 	}
 }

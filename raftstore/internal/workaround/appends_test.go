@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // failingLog cannot append while full.
@@ -70,7 +72,6 @@ func TestAFollowerCommitsOnlyWhatTheLeaderConfirms(t *testing.T) {
 		t.Fatal("entries were accepted by a full disk")
 	}
 	log.full = false
-	if !send(2, 3, 5, 12) || r.CommitIndex() != 5 {
-		t.Errorf("committed up to %d, but only 5 is confirmed", r.CommitIndex())
-	}
+	assert.Equal(t, "whether the entries are accepted once the disk has room", send(2, 3, 5, 12), true)
+	assert.Equal(t, "the commit index, which only goes as far as is confirmed", r.CommitIndex(), 5)
 }

@@ -2,6 +2,7 @@ package workaround
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 )
@@ -116,8 +118,11 @@ func TestRaftIsToldOnlyOfThePartsThatAFollowerHasStored(t *testing.T) {
 		q := raft.AppendEntriesRequest{Entries: []*raft.Log{{Index: 1, Term: 1, Data: large[:1]}, {Index: 2, Term: 1, Data: large}}}
 		var r raft.AppendEntriesResponse
 		err := trans.sendInParts(follower{}, &q, &r)
-		if err != nil || stored != parts || r.Success != (parts > 0) || (r.Success && len(q.Entries) != 1) {
-			t.Errorf("%d parts were stored: success is %v for %d entries (%v), and %d are recorded", parts, r.Success, len(q.Entries), err, stored)
+		assert.ErrorIs(t, fmt.Sprintf("sending when %v parts are stored", parts), err, nil)
+		assert.Equal(t, "the number of parts recorded as stored", stored, parts)
+		assert.Equal(t, fmt.Sprintf("the success when %v parts are stored", parts), r.Success, parts > 0)
+		if r.Success && len(q.Entries) != 1 {
+			t.Errorf("the entries reported as a success when %v parts are stored: got %v, want 1", parts, len(q.Entries))
 		}
 	}
 }
