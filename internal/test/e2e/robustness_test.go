@@ -355,10 +355,8 @@ func (c *campaign) startSession(t *testing.T) {
 	t.Cleanup(func() {
 		stop()
 		<-s.ended
-		if err := <-all; ctx.Err() == nil {
+		if err := <-all; !errors.Is(err, context.Canceled) {
 			t.Errorf("the events of the cluster ended with %v, want them to go on until they are stopped", err)
-		} else if !errors.Is(err, context.Canceled) {
-			t.Errorf("the end of the events of the cluster: got the error %v, want %v", err, context.Canceled)
 		}
 	})
 	s.shuffle(t, net.JoinHostPort(c.net.Gateway(), port), st.ApplicationID)

@@ -17,7 +17,7 @@ import (
 // Another module must be able to write down every type in the public API: to
 // call a function, fill in a field, or implement an interface.
 func TestPublicAPINeedsNoInternalType(t *testing.T) {
-	packages, err := List(t.Context(), "-export", "-deps", "./...")
+	packages, err := Compiled()
 	if err != nil {
 		t.Fatal(err)
 	}

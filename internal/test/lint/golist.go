@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 )
 
 // Module is the path of this module.
@@ -59,6 +60,10 @@ func List(ctx context.Context, args ...string) ([]*Package, error) {
 		packages = append(packages, p)
 	}
 }
+
+// Compiled lists the module's packages and their dependencies, with the files of their export data. That takes seconds, so
+// it is done once.
+var Compiled = sync.OnceValues(func() ([]*Package, error) { return List(context.Background(), "-export", "-deps", "./...") })
 
 // Root returns the directory of the module's go.mod.
 func Root(ctx context.Context) (string, error) {

@@ -1,7 +1,6 @@
 package lint
 
 import (
-	"context"
 	"fmt"
 	"go/ast"
 	"go/importer"
@@ -43,16 +42,16 @@ var impureFunctions = map[string]string{
 // Impurities lists everything in the package's files, except tests, that could
 // make two nodes diverge although they apply the same log: one line each, with
 // its position.
-func Impurities(ctx context.Context, importPath string) ([]string, error) {
-	return inspect(ctx, importPath, impurities)
+func Impurities(importPath string) ([]string, error) {
+	return inspect(importPath, impurities)
 }
 
 // inspection returns what it finds in the files of a package.
 type inspection func(path string, fset *token.FileSet, files []*ast.File, imports types.Importer) ([]string, error)
 
 // inspect parses a package, except its tests, for an inspection that needs its types.
-func inspect(ctx context.Context, importPath string, find inspection) ([]string, error) {
-	packages, err := List(ctx, "-export", "-deps", importPath)
+func inspect(importPath string, find inspection) ([]string, error) {
+	packages, err := Compiled()
 	if err != nil {
 		return nil, err
 	}

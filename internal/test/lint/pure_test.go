@@ -20,7 +20,7 @@ const core = Module + "/fsm"
 
 func TestReplicatedCoreIsPure(t *testing.T) {
 	for _, path := range []string{core, core + "/lifecycle"} {
-		found, err := Impurities(t.Context(), path)
+		found, err := Impurities(path)
 		if err != nil {
 			t.Fatal(err)
 		}

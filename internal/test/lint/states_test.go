@@ -20,7 +20,7 @@ func TestOnlyMachinesChangeStates(t *testing.T) {
 		// Snapshots
 		"driverFromPB creates", "executorFromPB creates", "frameworkFromPB creates",
 	}
-	got, err := inspect(t.Context(), core, stateWrites)
+	got, err := inspect(core, stateWrites)
 	if err != nil {
 		t.Fatal(err)
 	}
