@@ -327,21 +327,21 @@ func TestProfilesHaveResourcesOfTheirOwn(t *testing.T) {
 	}
 	s.do(s.RequestTotalExecutors(t.Context(), Totals{Profiles: []Profile{{ID: 3, Total: 1, HeapMiB: 2048, OverheadMiB: 1000}}}))
 	s.offer(offerOf("3", 8192, 8))
-	if tasks := s.launched("o3"); len(tasks) != 1 || sum(tasks[0], "mem") != 3048 {
-		t.Errorf("with an overhead of its own: %v", tasks)
-	}
+	tasks = s.launched("o3")
+	assert.Equal(t, "the number of tasks with an overhead of their own", len(tasks), 1)
+	assert.Equal(t, "the memory with an overhead of its own", sum(tasks[0], "mem"), 3048)
 	s.do(s.RequestTotalExecutors(t.Context(), Totals{Profiles: []Profile{{ID: 4, Total: 1, OverheadMiB: 700}}}))
 	s.offer(offerOf("4", 8192, 8))
-	if tasks := s.launched("o4"); len(tasks) != 1 || sum(tasks[0], "mem") != 1724 {
-		t.Errorf("with the heap of the application: %v", tasks)
-	}
+	tasks = s.launched("o4")
+	assert.Equal(t, "the number of tasks with the heap of the application", len(tasks), 1)
+	assert.Equal(t, "the memory with the heap of the application", sum(tasks[0], "mem"), 1724)
 	s.do(s.RequestTotalExecutors(t.Context(), Totals{Profiles: []Profile{{ID: 5, Total: 1, Resources: "fpga:2"}}}))
 	s.offer(offerOf("5", 8192, 8, mesosutil.NewScalarResource("fpga", 1, "", nil)))
 	s.refused("o5")
 	s.offer(offerOf("6", 8192, 8, mesosutil.NewScalarResource("fpga", 3, "", nil)))
-	if tasks := s.launched("o6"); len(tasks) != 1 || sum(tasks[0], "fpga") != 2 {
-		t.Errorf("with FPGAs: %v", tasks)
-	}
+	tasks = s.launched("o6")
+	assert.Equal(t, "the number of tasks with FPGAs", len(tasks), 1)
+	assert.Equal(t, "the task's FPGAs", sum(tasks[0], "fpga"), 2)
 }
 
 func TestStatusSaysThatAnExecutorFitsNoAgent(t *testing.T) {

@@ -84,8 +84,12 @@ func TestTheOptionsOfAProgramWaitForTheLastMember(t *testing.T) {
 		s.program = program{version: 2, agreed: func() uint32 { return c.release }, reportRunning: true}
 		err := s.checkOptions(t.Context())
 		s.do(s.commitOptions(t.Context(), &framework.Writer{Log: l, Term: 1, Clock: time.Now}))
-		if a, _ := l.State.App(s.cfg.AppID); !errors.Is(err, c.refusal) || a.Options.GetReportRunning() != c.committed {
-			t.Errorf("%+v: got %v and the options {%v}", c, err, a.Options)
+		a, _ := l.State.App(s.cfg.AppID)
+		if !errors.Is(err, c.refusal) {
+			t.Errorf("%+v: the check of the options: got %v, want %v", c, err, c.refusal)
+		}
+		if a.Options.GetReportRunning() != c.committed {
+			t.Errorf("%+v: the committed option to report running executors: got %v, want %v", c, a.Options.GetReportRunning(), c.committed)
 		}
 	}
 }

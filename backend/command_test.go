@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func settingsOf(t testing.TB, change func(*Context), pairs ...string) *Settings {
@@ -92,9 +93,9 @@ func TestExecutorEnvironmentMatchesSpark(t *testing.T) {
 		t.Errorf("%q\nwant %q", got, want)
 	}
 	bare, _ := settingsOf(t, nil).Command(ExecutorSpec{HeapMiB: 512})
-	if v, there := variable(bare, "SPARK_EXECUTOR_OPTS"); v != "" || !there {
-		t.Error("SPARK_EXECUTOR_OPTS is missing")
-	}
+	v, there := variable(bare, "SPARK_EXECUTOR_OPTS")
+	assert.Equal(t, "SPARK_EXECUTOR_OPTS without options", v, "")
+	assert.Equal(t, "SPARK_EXECUTOR_OPTS is set", there, true)
 	if v, _ := variable(bare, "SPARK_EXECUTOR_MEMORY"); v != "512m" {
 		t.Errorf("heap of the profile: %s", v)
 	}
@@ -174,9 +175,7 @@ func TestSettingsThatCannotBeUsedAreNamed(t *testing.T) {
 	t.Run("all at once", func(t *testing.T) {
 		_, err := ParseSettings(Context{Conf: map[string]string{"spark.cores.max": "x", "spark.mesos.gpus.max": "y"}})
 		for _, key := range []string{"spark.app.name", "spark.cores.max", "spark.mesos.gpus.max"} {
-			if err == nil || !strings.Contains(err.Error(), key) {
-				t.Errorf("%s is not named: %v", key, err)
-			}
+			assert.ErrorContains(t, err, key)
 		}
 	})
 	t.Run("no home", func(t *testing.T) {

@@ -4,6 +4,8 @@ import (
 	"encoding/hex"
 	"strings"
 	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // The bytes of a real ObjectOutputStream, with the Tuple2 of Scala 2.12.18.
@@ -22,7 +24,7 @@ func TestStringsAreSerializedAsJavaDoes(t *testing.T) {
 			t.Errorf("%q: %s, want %s", c.text, got, c.want)
 		}
 	}
-	if got := javaValue(nil, strings.Repeat("x", 70000)); got[0] != javaLongString || len(got) != 9+70000 {
-		t.Errorf("a long text starts with %x", got[:9])
-	}
+	got := javaValue(nil, strings.Repeat("x", 70000))
+	assert.Equal(t, "the type code of a long text", got[0], javaLongString)
+	assert.Equal(t, "the bytes of a long text", len(got), 9+70000)
 }

@@ -2,6 +2,7 @@ package backend
 
 import (
 	"fmt"
+	"math"
 	"testing"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -46,8 +48,14 @@ func TestEveryPlanOfTasksUsesOnlyWhatIsOffered(t *testing.T) {
 			used = append(used, g.started...)
 			for n, task := range g.tasks {
 				placed++
-				if ids[task.ID] || task.ID < 5 || n > 0 && task.ID <= g.tasks[n-1].ID {
-					t.Fatalf("ids of %+v", g.tasks)
+				if ids[task.ID] {
+					t.Fatalf("the tasks: got %+v, want the ID %v only once in the plan", g.tasks, task.ID)
+				}
+				if task.ID < 5 {
+					t.Fatalf("a task's ID: got %v, want at least 5", task.ID)
+				}
+				if n > 0 && task.ID <= g.tasks[n-1].ID {
+					t.Fatalf("the tasks: got %+v, want ascending IDs", g.tasks)
 				}
 				ids[task.ID] = true
 				used = append(used, task.resources...)
@@ -56,19 +64,22 @@ func TestEveryPlanOfTasksUsesOnlyWhatIsOffered(t *testing.T) {
 				}
 			}
 			for _, name := range []string{"cpus", "mem"} {
-				if was, now := mesosutil.ScalarSum(all, name), mesosutil.ScalarSum(used, name)+mesosutil.ScalarSum(g.left, name); was-now > 1e-6 || now-was > 1e-6 {
-					t.Fatalf("%s of %s were %g, are %g", name, g.agentID, was, now)
+				was, now := mesosutil.ScalarSum(all, name), mesosutil.ScalarSum(used, name)+mesosutil.ScalarSum(g.left, name)
+				if math.Abs(was-now) > 1e-6 {
+					t.Fatalf("the used and remaining %s of %s: got %g, want the %g that were offered", name, g.agentID, now, was)
 				}
 			}
 			if starts := g.executor == nil && len(g.tasks) > 0; starts != (mesosutil.ScalarSum(g.started, "mem") == float64(set.MemoryMiB)) {
 				t.Fatalf("agent %s starts an executor: %t, with resources %v; want %v MiB if and only if it starts one", g.agentID, starts, g.started, set.MemoryMiB)
 			}
-			if g.agentID == "s3" || given[i].Cores < 2 {
-				t.Fatalf("%+v is offered", given[i])
+			if g.agentID == "s3" {
+				t.Fatalf("got the offer %+v, want none of the agent s3", given[i])
+			}
+			if given[i].Cores < 2 {
+				t.Fatalf("got the offer %+v, want at least 2 cores", given[i])
 			}
 		}
-		if placed+len(refused) != len(tasks) || met != len(offers) {
-			t.Fatalf("%d placed and %d refused of %d tasks; %d of %d offers", placed, len(refused), len(tasks), met, len(offers))
-		}
+		assert.Equal(t, "the number of placed and refused tasks", placed+len(refused), len(tasks))
+		assert.Equal(t, "the number of offers in the plan", met, len(offers))
 	})
 }

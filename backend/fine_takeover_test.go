@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/realmesos"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
@@ -55,7 +56,7 @@ func outlive(t *testing.T, master string) {
 	second := start()
 	wait.Until(t, "all jobs", some(n))
 	if got := second.Status().AgentExecutors; len(got) < executors || len(got) > 2 {
-		t.Errorf("%d executors, were %d", len(got), executors)
+		t.Errorf("the executors after the takeover: got %d, want %d to 2", len(got), executors)
 	}
 	if err := second.Stop(ctx); err != nil {
 		t.Error(err)
@@ -64,7 +65,7 @@ func outlive(t *testing.T, master string) {
 	// lost, and done again as another task. But nothing is begun twice.
 	done := work.count()
 	begun, err := os.ReadDir(notes)
-	if done != n || len(begun) != n || err != nil {
-		t.Errorf("%d of %d jobs are done; %d tasks were begun: %v", done, n, len(begun), err)
-	}
+	assert.Equal(t, "the jobs that are done", done, n)
+	assert.Equal(t, "the tasks that were begun", len(begun), n)
+	assert.NoError(t, err)
 }

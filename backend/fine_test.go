@@ -333,9 +333,11 @@ func TestFineGrainedSettingsAreValidated(t *testing.T) {
 		}
 	}
 	var bad *InvalidError
-	if _, err := parseSettings(Context{AppName: "a", Conf: props("spark.executor.uri", "/s.tgz")}, fineGrained); !errors.As(err, &bad) || bad.Key != sparkconf.ExecutorHome.Name {
-		t.Errorf("without a home: %v", err)
+	_, err := parseSettings(Context{AppName: "a", Conf: props("spark.executor.uri", "/s.tgz")}, fineGrained)
+	if !errors.As(err, &bad) {
+		t.Fatalf("without a home: got the error %v, want an InvalidError", err)
 	}
+	assert.Equal(t, "the key at fault without a home", bad.Key, sparkconf.ExecutorHome.Name)
 }
 
 // TestAnExecutorWithDifferentSettingsIsReplaced: Mesos takes no task that describes its

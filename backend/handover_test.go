@@ -37,7 +37,10 @@ func TestANodeThatCannotReachMesosDeclinesToLead(t *testing.T) {
 			return outOfReach{m}, err
 		}
 	})
-	if log.duty.Able == nil || log.duty.Able(t.Context()) == nil {
-		t.Error("it offers to take over")
+	if log.duty.Able == nil {
+		t.Fatal("got no check of whether the node is able to lead, want one")
+	}
+	if log.duty.Able(t.Context()) == nil {
+		t.Error("the check of whether the node is able to lead: got no error, want one")
 	}
 }

@@ -13,8 +13,15 @@ func TestSparkGetsIPv6AddressesInBrackets(t *testing.T) {
 		for _, host := range []string{"fd00::1", "[fd00::1]"} {
 			s := settingsOf(t, func(c *Context) { c.SparkVersion = version }, "spark.driver.host", host, "spark.driver.port", "7")
 			cmd, err := s.Command(ExecutorSpec{ExecutorID: "0", Host: host, Cores: 1})
-			if line := cmd.GetValue(); err != nil || !strings.Contains(line, `--hostname "[fd00::1]"`) || !strings.Contains(line, "@[fd00::1]:7") {
-				t.Errorf("Spark %s on %s: %s, %v", version, host, line, err)
+			line := cmd.GetValue()
+			if err != nil {
+				t.Fatalf("Spark %s on %s: the command: got the error %v, want none", version, host, err)
+			}
+			if !strings.Contains(line, `--hostname "[fd00::1]"`) {
+				t.Errorf("Spark %s on %s: the command line: got %q, want %q in it", version, host, line, `--hostname "[fd00::1]"`)
+			}
+			if !strings.Contains(line, "@[fd00::1]:7") {
+				t.Errorf("Spark %s on %s: the command line: got %q, want %q in it", version, host, line, "@[fd00::1]:7")
 			}
 		}
 	}

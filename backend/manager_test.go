@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 )
 
@@ -74,9 +75,8 @@ func TestClusterManagerRequiresAMesosMasterURL(t *testing.T) {
 		}
 	}
 	b, err := m.CreateSchedulerBackend(contextWith(), "mesosx://mesos://h:5050", nil)
-	if err != nil || b.(*Coarse).cfg.Master != "h:5050" {
-		t.Errorf("the first match is not taken: %v", err)
-	}
+	assert.NoError(t, err)
+	assert.Equal(t, "the master, from the first match", b.(*Coarse).cfg.Master, "h:5050")
 	if _, err := m.CreateSchedulerBackend(contextWith("spark.mesos.coarse", "maybe"), "mesos://h", nil); err == nil {
 		t.Error("a value that is no boolean is taken for one")
 	}
@@ -115,8 +115,11 @@ func TestInitializeGivesTheSchedulerItsBackend(t *testing.T) {
 	if err := m.Initialize(ts, b); err != nil || ts.initiated != b {
 		t.Errorf("Initialize = %v and gave the scheduler the backend %p, want nil and %p", err, ts.initiated, b)
 	}
-	if m.Initialize(nil, b) == nil || m.Initialize(ts, nil) == nil {
-		t.Error("nothing is bound to something")
+	if m.Initialize(nil, b) == nil {
+		t.Error("Initialize without a scheduler: got no error, want one")
+	}
+	if m.Initialize(ts, nil) == nil {
+		t.Error("Initialize without a backend: got no error, want one")
 	}
 	if other, err := m.CreateTaskScheduler(contextWith(), "anything"); err != nil || other == nil {
 		t.Errorf("CreateTaskScheduler = %v, %v, want a scheduler", other, err)

@@ -40,9 +40,7 @@ func TestExecutorsThatCannotStartAreNotLaunched(t *testing.T) {
 	for s, status := range map[*suite]func() Status{coarse: coarse.Status, fine.suite: fine.Status} {
 		s.offer(offerOf("1", 2*execMem, 4))
 		s.refused("o1")
-		if err := status().Problem; err == nil || !strings.Contains(err.Error(), "the variable BIG") {
-			t.Errorf("the problem is %v", err)
-		}
+		assert.ErrorContains(t, status().Problem, "the variable BIG")
 	}
 }
 

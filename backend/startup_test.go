@@ -6,6 +6,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // An executor cannot get the properties for this connection through the connection.
@@ -24,9 +25,11 @@ func TestExecutorsGetWhatTheyNeedToReachTheirDriver(t *testing.T) {
 		t.Errorf("properties in SPARK_EXECUTOR_OPTS = %v, %v, want spark.ssl.rpc.keyStore=%s", read, err, `/a "b"\c`)
 	}
 	want := "-Dspark.authenticate=true -Dspark.network.crypto.enabled=true -Dspark.rpc.askTimeout=9s -Dspark.ssl.rpc.enabled=true "
-	if !strings.HasSuffix(options, " -Da") || !strings.Contains(options, want[:len(want)-1]) || strings.Contains(options, "hadoop") {
-		t.Errorf("options %s", options)
+	if !strings.HasSuffix(options, " -Da") {
+		t.Errorf("the options: got %q, want -Da at their end", options)
 	}
+	assert.Contains(t, options, want[:len(want)-1])
+	assert.NotContains(t, options, "hadoop")
 	for name, value := range map[string]string{"_SPARK_AUTH_SECRET": "s3cret", "_SPARK_SSL_RPC_KEY_STORE_PASSWORD": "pa55"} {
 		if got, _ := variable(command, name); got != value {
 			t.Errorf("%s is %q", name, got)

@@ -197,9 +197,8 @@ func TestARecoveryIsSettledOnlyWithCommandsThatAllMembersKnow(t *testing.T) {
 		time.Sleep(time.Minute)
 		entries := s.log.Entries()
 		time.Sleep(time.Minute)
-		if !s.in(id, fsm.DriverRunning).Unconfirmed || s.log.Entries() != entries {
-			t.Error("the leader has written commands that an old member does not know")
-		}
+		assert.Equal(t, "the driver is unconfirmed beside an old member", s.in(id, fsm.DriverRunning).Unconfirmed, true)
+		assert.Equal(t, "the number of log entries beside an old member", s.log.Entries(), entries)
 		s.in(run, fsm.DriverKilled)
 		if restored, _ := s.state.View().Schedule("idle"); restored.DoubtfulMs == 0 {
 			t.Errorf("the time that fell due meanwhile is not uncertain: %+v", restored)

@@ -11,6 +11,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 )
 
@@ -44,10 +45,12 @@ func commandWith(pairs ...string) launch.Submission {
 func TestDriverDefaultsApplyToEveryWayOfSubmitting(t *testing.T) {
 	s, log := serviceWithDefaults(t)
 	check := func(way, queue string, priority float64, retries int32, limits *fsm.TimeLimits) {
-		if queue != "urgent" || priority != 2 || retries != 3 || limits.GetRunMs() != time.Hour.Milliseconds() ||
-			limits.GetQueueMs() != (2*time.Hour).Milliseconds() || limits.GetKeepMs() != (3*time.Hour).Milliseconds() {
-			t.Errorf("%s: queue %s, priority %g, %d retries, %v", way, queue, priority, retries, limits)
-		}
+		assert.Equal(t, way+": the queue", queue, "urgent")
+		assert.Equal(t, way+": the priority", priority, 2)
+		assert.Equal(t, way+": the retries", retries, 3)
+		assert.Equal(t, way+": the limit on running", limits.GetRunMs(), time.Hour.Milliseconds())
+		assert.Equal(t, way+": the limit on waiting", limits.GetQueueMs(), (2 * time.Hour).Milliseconds())
+		assert.Equal(t, way+": the time to keep the driver", limits.GetKeepMs(), (3 * time.Hour).Milliseconds())
 	}
 	first, err := s.Submit(t.Context(), commandWith(), Request{})
 	again, errAgain := s.Resubmit(t.Context(), first.DriverID, Request{})

@@ -119,8 +119,11 @@ func TestAnImportWarnsIfItLosesTimeLimits(t *testing.T) {
 	for set, want := range map[uint32]bool{6: true, 7: false} {
 		log.Version.Store(set)
 		_, warnings, err := s.importCommand("fw", *importedDriver())
-		if err != nil || strings.Contains(strings.Join(warnings, "\n"), "time limits") != want {
-			t.Errorf("command set %d: %q, %v", set, warnings, err)
+		if err != nil {
+			t.Fatalf("command set %d: the import: got the error %v, want none", set, err)
+		}
+		if strings.Contains(strings.Join(warnings, "\n"), "time limits") != want {
+			t.Errorf("command set %d: got the warnings %q, want one about time limits: %t", set, warnings, want)
 		}
 	}
 }

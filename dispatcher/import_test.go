@@ -41,9 +41,9 @@ func TestALargeImportIsSplitAndFailsWithAnyOfItsEntries(t *testing.T) {
 	if _, err := svc.Import(t.Context(), "fw", drivers, false); !errors.Is(err, raftstore.ErrOutcomeUnknown) {
 		t.Errorf("if the second entry fails, Import = %v, want an unknown outcome", err)
 	}
-	if _, err := svc.Import(t.Context(), "fw", drivers, false); err != nil || log.State.View().Len() != len(drivers) {
-		t.Errorf("%d of %d drivers were imported: %v", log.State.View().Len(), len(drivers), err)
-	}
+	_, err := svc.Import(t.Context(), "fw", drivers, false)
+	assert.NoError(t, err)
+	assert.Equal(t, "the number of imported drivers", log.State.View().Len(), len(drivers))
 }
 
 func TestAnImportFromAnotherFrameworkIsRefused(t *testing.T) {

@@ -119,8 +119,10 @@ func TestCommitsPrecedeAcceptAndAcknowledge(t *testing.T) {
 		s.onCall(func(c fake.Call) error {
 			switch c.Name {
 			case "ACCEPT":
-				if d, _ := s.state.Driver(c.IDs[0]); d.State != fsm.DriverLaunching || d.Current().TaskID != c.IDs[0] {
-					t.Errorf("ACCEPT without an intent: %+v", d)
+				if d, _ := s.state.Driver(c.IDs[0]); d.State != fsm.DriverLaunching {
+					t.Errorf("the driver's state at the ACCEPT: got %s, want %s", d.State, fsm.DriverLaunching)
+				} else if got := d.Current().TaskID; got != c.IDs[0] {
+					t.Errorf("the driver's task at the ACCEPT: got %s, want %s", got, c.IDs[0])
 				}
 			case "ACKNOWLEDGE":
 				if d, _ := s.state.Driver(c.IDs[0]); d.Current().Last == nil {
@@ -190,12 +192,14 @@ func TestDriversBeyondOnePlanLaunchOnTheNextOffer(t *testing.T) {
 			return scheduler.EventOffers{Offers: []mesos.Offer{offer(id, "agent", scalars(1000, 1e7)...)}}
 		}
 		m.Stream <- all("o1")
-		if c := s.want(m, "ACCEPT"); len(c.IDs) != 4096 || c.Refuse != 0 {
-			t.Errorf("%d tasks, the rest refused for %v", len(c.IDs), c.Refuse)
-		}
+		c := s.want(m, "ACCEPT")
+		assert.Equal(t, "the tasks on the first offer", len(c.IDs), 4096)
+		assert.Equal(t, "how long the rest of the first offer is refused", c.Refuse, 0)
 		m.Stream <- all("o2")
-		if c := s.want(m, "ACCEPT"); len(c.IDs) != 4 || c.Refuse == 0 {
-			t.Errorf("%d tasks, the rest refused for %v", len(c.IDs), c.Refuse)
+		c = s.want(m, "ACCEPT")
+		assert.Equal(t, "the tasks on the second offer", len(c.IDs), 4)
+		if c.Refuse == 0 {
+			t.Error("how long the rest of the second offer is refused: got 0, want some time")
 		}
 	})
 }
@@ -342,8 +346,10 @@ func TestOnlyDriversThatNeedASecretGetOne(t *testing.T) {
 			}
 			return text, s.in(id, fsm.DriverLaunching).Current().SecretHash
 		}
-		if text, hash := secretOf(spark); text != "" || hash != nil {
-			t.Errorf("%q, %x, though a member of an older release would ignore the hash", text, hash)
+		text, hash := secretOf(spark)
+		assert.Equal(t, "the secret beside a member of an older release", text, "")
+		if hash != nil {
+			t.Errorf("the hash, which a member of an older release would ignore: got %v, want none", hash)
 		}
 		s.log.Version.Store(fsm.SecretsSince)
 		if text, _ := secretOf(nil); text == "" {
@@ -351,12 +357,18 @@ func TestOnlyDriversThatNeedASecretGetOne(t *testing.T) {
 		}
 		libmesos := maps.Clone(spark)
 		libmesos[launch.KeyDriverMaster] = "mesos://m:5050"
-		if text, hash := secretOf(libmesos); text != "" || hash != nil {
-			t.Errorf("a driver with executors from Mesos got %q, %x", text, hash)
+		text, hash = secretOf(libmesos)
+		assert.Equal(t, "the secret of a driver with executors from Mesos", text, "")
+		if hash != nil {
+			t.Errorf("the hash of a driver with executors from Mesos: got %v, want none", hash)
 		}
 		one, hash := secretOf(spark)
-		if other, _ := secretOf(spark); !secret.Matches(hash, one) || one == other {
-			t.Errorf("secrets %q and %q, hash %x", one, other, hash)
+		other, _ := secretOf(spark)
+		if !secret.Matches(hash, one) {
+			t.Errorf("the hash: got %x, want that of the secret %q", hash, one)
+		}
+		if one == other {
+			t.Errorf("the secrets of two drivers: got %q twice, want different ones", one)
 		}
 	})
 }
@@ -426,9 +438,11 @@ func TestALeaderSubscribesOnlyAsALiveAndCommittedFramework(t *testing.T) {
 			return nil
 		})
 		assert.NoError(t, s.svc.ResetFramework(t.Context()))
-		if id := s.session().Framework.ID; id == "" || id != s.state.Framework().ID {
-			t.Errorf("it subscribes as %q, but the state has %q", id, s.state.Framework().ID)
+		id := s.session().Framework.ID
+		if id == "" {
+			t.Error("the ID that it subscribes with: got none, want one")
 		}
+		assert.Equal(t, "the ID that it subscribes with", id, s.state.Framework().ID)
 	})
 }
 
@@ -524,8 +538,10 @@ func TestARetiredLeaderLeavesMesosAndStaysAway(t *testing.T) {
 		s.members("n1")
 		s.apply(fsm.NumberSetRetired, &fsmpb.SetRetired{Retired: true, EvenIfSubscribed: true})
 		time.Sleep(time.Second)
-		if st := s.leader.Status(); st.Leading || len(s.sessions) > 0 {
-			t.Errorf("it has the status %+v and %d new sessions", st, len(s.sessions))
+		st := s.leader.Status()
+		assert.Equal(t, "the retired leader is leading", st.Leading, false)
+		if len(s.sessions) > 0 {
+			t.Errorf("the new sessions: got %d, want none", len(s.sessions))
 		}
 	})
 }

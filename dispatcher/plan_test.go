@@ -10,6 +10,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
@@ -68,8 +69,10 @@ func TestALargePlanIsCommittedInSeveralLogEntries(t *testing.T) {
 		s, m := withQueue(t, 900)
 		m.Stream <- rooms(9, 100)
 		for range 9 {
-			if c := s.want(m, "ACCEPT"); len(c.IDs) != 100 || c.Refuse == 0 {
-				t.Errorf("%d tasks, the rest refused for %v", len(c.IDs), c.Refuse)
+			c := s.want(m, "ACCEPT")
+			assert.Equal(t, "the tasks on an offer", len(c.IDs), 100)
+			if c.Refuse == 0 {
+				t.Error("how long the rest of the offer is refused: got 0, want some time")
 			}
 		}
 		if c := s.state.Counts(); c.Waiting != 0 || c.Active != 900 {
@@ -153,9 +156,9 @@ func TestOfferThatComesWhileThePlanIsCarriedOutIsAnswered(t *testing.T) {
 		for range 2 {
 			s.want(m, "ACCEPT")
 		}
-		if c := s.want(m, "ACCEPT"); len(c.IDs) != 100 || !slices.Equal(c.Offers, []string{"late"}) {
-			t.Errorf("%d tasks on %v", len(c.IDs), c.Offers)
-		}
+		c := s.want(m, "ACCEPT")
+		assert.Equal(t, "the tasks on the late offer", len(c.IDs), 100)
+		assert.Elements(t, "the accepted offers", c.Offers, []string{"late"})
 	})
 }
 

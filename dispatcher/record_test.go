@@ -43,8 +43,12 @@ func TestAnInterruptedLaunchIsRepeated(t *testing.T) {
 		t.Run(rule, staged(configured(t, props{launch.KeyDriverMaster: launch.PluginScheme}), func(t *testing.T, s *stage, m *fake.Mesos) {
 			id := s.submit(tc.conf)
 			for n := range tc.launches {
-				if d := s.in(id, fsm.DriverQueued); d.Retries != 0 || d.Reason != "" {
-					t.Errorf("after %d launches: %+v", n, d)
+				d := s.in(id, fsm.DriverQueued)
+				if d.Retries != 0 {
+					t.Errorf("after %d launches: the retries: got %v, want 0", n, d.Retries)
+				}
+				if d.Reason != "" {
+					t.Errorf("after %d launches: the reason: got %q, want none", n, d.Reason)
 				}
 				time.Sleep(10 * time.Second) // longer than any back-off
 				offers(m, fmt.Sprint("o", n))

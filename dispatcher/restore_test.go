@@ -59,9 +59,9 @@ func TestARunInABackupHoldsItsScheduleUntilMesosHasReportedItsTasks(t *testing.T
 		m := s.subscribed()
 		time.Sleep(90 * time.Second)
 		s.in(first, fsm.DriverQueued)
-		if got, _ := s.state.View().Schedule("s"); len(got.Runs) != 1 || got.Skipped != 0 {
-			t.Errorf("before Mesos has answered: %+v", got)
-		}
+		got, _ := s.state.View().Schedule("s")
+		assert.Equal(t, "the number of runs before Mesos has answered", len(got.Runs), 1)
+		assert.Equal(t, "the skipped runs before Mesos has answered", got.Skipped, 0)
 		reportAll(m)
 		time.Sleep(5 * time.Second)
 		if got, _ := s.state.View().Schedule("s"); len(got.Runs) != 2 {
@@ -113,9 +113,9 @@ func TestARestoredScheduleGoesOnBesideAnOldMember(t *testing.T) {
 		if got := schedule(); len(got.Runs) != 2 {
 			t.Fatalf("got the runs %q, want another one for the time after the recovery", got.Runs)
 		}
-		if d := s.in(first, fsm.DriverKilled); !d.Run.Uncertain || d.Reason != scheduleoutcome.UncertainReason {
-			t.Errorf("the old run does not say that it may have run: %+v", d)
-		}
+		d := s.in(first, fsm.DriverKilled)
+		assert.Equal(t, "the old run is uncertain", d.Run.Uncertain, true)
+		assert.Equal(t, "the old run's reason", d.Reason, scheduleoutcome.UncertainReason)
 		s.in(adopted, fsm.DriverRunning)
 	})
 }

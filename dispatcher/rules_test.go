@@ -295,10 +295,15 @@ func TestKeysReachThePolicyAndTheLeader(t *testing.T) {
 		t.Errorf("HoldAfter = %v and HoldFor = %v, want a negative value and 2m", c.HoldAfter, c.HoldFor)
 	}
 	plain, err := dispatcher.ConfigOf(sparkconf.New(nil))
-	if err != nil || plain.RejectOffer != 120*time.Second || plain.Policy.MaxDrivers != 200 || plain.Policy.RetainedDrivers != 200 ||
-		plain.Policy.RetryWaitMaxS != 60 || plain.Policy.MaxRetries != 0 || plain.Policy.BackoffResetMs != 0 || plain.Policy.RetryOn != 0 || plain.Policy.WaitForUnreachable {
-		t.Errorf("defaults are not Spark's: %+v %v", plain, err)
-	}
+	assert.NoError(t, err)
+	assert.Equal(t, "the default time to reject an offer", plain.RejectOffer, 120*time.Second)
+	assert.Equal(t, "the default limit on drivers", plain.Policy.MaxDrivers, 200)
+	assert.Equal(t, "the default number of retained drivers", plain.Policy.RetainedDrivers, 200)
+	assert.Equal(t, "the default longest wait for a retry", plain.Policy.RetryWaitMaxS, 60)
+	assert.Equal(t, "the default limit on retries", plain.Policy.MaxRetries, 0)
+	assert.Equal(t, "the default time that resets the backoff", plain.Policy.BackoffResetMs, 0)
+	assert.Equal(t, "the default causes of a retry", plain.Policy.RetryOn, 0)
+	assert.Equal(t, "waiting for unreachable drivers by default", plain.Policy.WaitForUnreachable, false)
 	for key, bad := range map[string]string{
 		"spark.mesos.maxDrivers": "-1", "spark.mesos.retainedDrivers": "x", "spark.mesos.cluster.retry.wait.max": "0",
 		"spark.mesos.dispatcher.supervise.retryOn": "FINISHED", "spark.mesos.dispatcher.unreachable": "maybe",

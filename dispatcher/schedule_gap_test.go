@@ -7,6 +7,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/schedule"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/scheduleoutcome"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestAChangeThatLeavesADayWithoutARunIsFound(t *testing.T) {
@@ -54,7 +55,7 @@ func TestAChangeOfTheZoneCanPassOverTwoDays(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if first, last := daysWithoutRun(old, next, now); first != "2026-11-04" || last != "2026-11-05" {
-		t.Errorf("got %q to %q", first, last)
-	}
+	first, last := daysWithoutRun(old, next, now)
+	assert.Equal(t, "the first day without a run", first, "2026-11-04")
+	assert.Equal(t, "the last day without a run", last, "2026-11-05")
 }

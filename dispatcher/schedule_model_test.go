@@ -238,14 +238,21 @@ func (h *history) check() {
 	certain, possible := h.expected()
 	h.checkOutcomes(certain, possible)
 	for ms, n := range h.ran {
-		if n > 1 || h.unsure[ms] || !possible[ms] {
-			h.t.Errorf("%d has run %d times; uncertain: %t, scheduled: %t", ms, n, h.unsure[ms], possible[ms])
+		if n > 1 {
+			h.t.Errorf("the time %d: the runs: got %v, want at most 1", ms, n)
+		}
+		if h.unsure[ms] {
+			h.t.Errorf("the time %d has run: got that it is uncertain, want it certain", ms)
+		}
+		if !possible[ms] {
+			h.t.Errorf("the time %d: got %d runs, want none, as it was not scheduled", ms, n)
 		}
 	}
 	s := h.schedule()
 	handled := len(h.ran) + len(h.unsure) + int(s.Missed+s.Skipped) + len(s.WaitingMs) + len(s.DelayedMs)
 	if handled < len(certain) || handled > len(possible) {
-		h.t.Errorf("%d run, %d uncertain, %d missed and %d skipped, of %d to %d times", len(h.ran), len(h.unsure), s.Missed, s.Skipped, len(certain), len(possible))
+		h.t.Errorf("the handled times: got %d (%d run, %d uncertain, %d missed, %d skipped), want %d to %d",
+			handled, len(h.ran), len(h.unsure), s.Missed, s.Skipped, len(certain), len(possible))
 	}
 }
 

@@ -113,8 +113,15 @@ func (h *history) checkOutcomes(certain, possible map[int64]bool) {
 		h.t.Errorf("the schedule is failing because of %d, want %d", s.FailedForMs, failingMs)
 	}
 	for ms, o := range all {
-		if (o == api.TimeMissed || o == api.TimeSkipped) && (!possible[ms] || h.ran[ms] > 0) || h.unsure[ms] && o != api.TimeUncertain {
-			h.t.Errorf("%d is %s, but scheduled: %t, runs: %d, uncertain: %t", ms, o, possible[ms], h.ran[ms], h.unsure[ms])
+		passedOver := o == api.TimeMissed || o == api.TimeSkipped
+		if passedOver && !possible[ms] {
+			h.t.Errorf("the time %d was not scheduled: got the outcome %s, want neither missed nor skipped", ms, o)
+		}
+		if passedOver && h.ran[ms] > 0 {
+			h.t.Errorf("the time %d is %s: got %d runs, want none", ms, o, h.ran[ms])
+		}
+		if h.unsure[ms] && o != api.TimeUncertain {
+			h.t.Errorf("the outcome of the time %d: got %s, want %s", ms, o, api.TimeUncertain)
 		}
 	}
 }

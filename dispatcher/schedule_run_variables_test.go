@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestPlaceholdersAreReplacedOnlyInRuns(t *testing.T) {
@@ -41,10 +42,12 @@ func TestASchedulesSubmissionIsCheckedAsRunsGetIt(t *testing.T) {
 		_, warnings, err := s.describeRuns(strings.Repeat("n", 100), launch.Submission{Properties: map[string]string{launch.KeyCommand: command}})
 		return warnings, err
 	}
-	if warnings, err := describe("echo {{HA_DISPATCHER_SCHEDULE_DATE}} {{HOME}}"); err != nil || len(warnings) != 1 || !strings.Contains(warnings[0].Text, "SCHEDULE_DATE}} is not") {
-		t.Errorf("a misspelt placeholder: %v, %v", warnings, err)
+	warnings, err := describe("echo {{HA_DISPATCHER_SCHEDULE_DATE}} {{HOME}}")
+	assert.NoError(t, err)
+	if len(warnings) != 1 {
+		t.Fatalf("the warnings about a misspelt placeholder: got %v, want 1 of them", warnings)
 	}
-	if _, err := describe(strings.Repeat("{{HA_DISPATCHER_SCHEDULE}}", 1500)); err == nil || !strings.Contains(err.Error(), "too large") {
-		t.Errorf("a command that grows too long: %v", err)
-	}
+	assert.Contains(t, warnings[0].Text, "SCHEDULE_DATE}} is not")
+	_, err = describe(strings.Repeat("{{HA_DISPATCHER_SCHEDULE}}", 1500))
+	assert.ErrorContains(t, err, "too large")
 }

@@ -42,9 +42,9 @@ func TestARunIsNotSkippedForOneThatEndedWhileMesosWasAway(t *testing.T) {
 		time.Sleep(50 * time.Second)
 		resubscribe(m)
 		time.Sleep(20 * time.Second)
-		if got := schedule(); len(got.Runs) != 1 || got.Skipped != 0 {
-			t.Fatalf("before Mesos has answered: %+v", got)
-		}
+		got := schedule()
+		assert.Equal(t, "the number of runs before Mesos has answered", len(got.Runs), 1)
+		assert.Equal(t, "the skipped runs before Mesos has answered", got.Skipped, 0)
 		m.Update(first, "agent", mesos.TASK_FINISHED)
 		time.Sleep(time.Second)
 		if got := schedule(); len(got.Runs) != 2 || got.Skipped != 0 {

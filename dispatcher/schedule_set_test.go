@@ -61,9 +61,10 @@ func TestARedactedSecretIsNeverStored(t *testing.T) {
 				t.Errorf("a secret is shown: %s", text)
 			}
 			if c.want == "" {
-				if diffErr == nil || err == nil || !strings.Contains(err.Error(), "write the real value") {
-					t.Errorf("diff: %v; set: %v", diffErr, err)
+				if diffErr == nil {
+					t.Error("the diff: got no error, want one")
 				}
+				assert.ErrorContains(t, err, "write the real value")
 				return
 			}
 			if err != nil || diffErr != nil {
@@ -113,8 +114,12 @@ func TestNewSchedulesWaitForTheUpgrade(t *testing.T) {
 			return err
 		}
 		s.log.Version.Store(commandset.ScheduleRunsSince - 1)
-		if err := set(); (err == nil) != slices.Contains(old, name) || err != nil && !strings.Contains(err.Error(), "upgrade all nodes first") {
-			t.Errorf("%s before the upgrade: %v", name, err)
+		err := set()
+		if (err == nil) != slices.Contains(old, name) {
+			t.Errorf("%s before the upgrade: got the error %v, want one: %t", name, err, slices.Contains(old, name))
+		}
+		if err != nil && !strings.Contains(err.Error(), "upgrade all nodes first") {
+			t.Errorf("%s before the upgrade: got the error %v, want one that says to upgrade all nodes first", name, err)
 		}
 		s.log.Version.Store(commandset.ScheduleRunsSince)
 		if _, err := s.svc.DiffSchedule(t.Context(), name, dispatcher.ScheduleTimes{Cron: c.cron}, sub); err != nil {
@@ -173,8 +178,11 @@ func TestAChangeOfAScheduleShowsNoSecretThatItRepeatsElsewhere(t *testing.T) {
 			shown, _ := json.Marshal(diff)
 			warnings, err := s.svc.SetSchedule(t.Context(), name, daily, sub, old.Revision, dispatcher.Request{})
 			text := fmt.Sprint(string(shown), warnings, err, slices.Collect(s.state.View().Journal))
-			if strings.Contains(text, "hunter2") || (err != nil) != (name == "invalid") {
-				t.Errorf("%s: got %s", name, text)
+			if strings.Contains(text, "hunter2") {
+				t.Errorf("%s: got %s, want no secret in it", name, text)
+			}
+			if (err != nil) != (name == "invalid") {
+				t.Errorf("%s: got the error %v, want one: %t", name, err, name == "invalid")
 			}
 		}
 	})

@@ -101,8 +101,12 @@ func TestSchedulesGatherTheSameSeriesWithoutAllocatingForEach(t *testing.T) {
 			t.Fatal(err)
 		}
 		var got []*dto.MetricFamily
-		if n := testing.AllocsPerRun(2, func() { got, err = m.Gather() }); err != nil || n > 150 {
-			t.Errorf("%d schedules: %v allocations, error %v", schedules, n, err)
+		n := testing.AllocsPerRun(2, func() { got, err = m.Gather() })
+		if err != nil {
+			t.Fatalf("%d schedules: gathering: got the error %v, want none", schedules, err)
+		}
+		if n > 150 {
+			t.Errorf("%d schedules: the allocations: got %v, want at most 150", schedules, n)
 		}
 		slices.SortFunc(got, func(a, b *dto.MetricFamily) int { return strings.Compare(a.GetName(), b.GetName()) })
 		if !slices.EqualFunc(got, want, func(a, b *dto.MetricFamily) bool { return proto.Equal(a, b) }) {

@@ -68,11 +68,16 @@ func TestALongNameIsKeptOnlyInTheSubmission(t *testing.T) {
 			t.Fatal(err)
 		}
 		d, _ := s.state.Driver(r.DriverID)
-		if len(d.Name) > 300 || len(d.MainClass) > 300 {
-			t.Errorf("a name of %d bytes, a class of %d", len(d.Name), len(d.MainClass))
+		if len(d.Name) > 300 {
+			t.Errorf("the bytes of the name: got %v, want at most 300", len(d.Name))
 		}
-		if desc, err := s.svc.Description(d); err != nil || desc.Name != name {
-			t.Errorf("the submission has a name of %d bytes, %v", len(desc.Name), err)
+		if len(d.MainClass) > 300 {
+			t.Errorf("the bytes of the class: got %v, want at most 300", len(d.MainClass))
+		}
+		desc, err := s.svc.Description(d)
+		assert.NoError(t, err)
+		if desc.Name != name {
+			t.Errorf("the name in the submission: got one of %d bytes, want the given one of %d", len(desc.Name), len(name))
 		}
 	})
 }
@@ -246,9 +251,10 @@ func TestResubmissionsAreRememberedOnceAllMembersCan(t *testing.T) {
 			return out
 		}
 		s.log.Version.Store(6)
-		if out := once(); out.Skipped || !strings.Contains(fmt.Sprint(out.Warnings), "until all nodes are upgraded") || s.in(first, fsm.DriverQueued).ResubmittedAs != "" {
-			t.Errorf("during an upgrade: %+v", out)
-		}
+		out := once()
+		assert.Equal(t, "the driver is skipped during an upgrade", out.Skipped, false)
+		assert.Contains(t, out.Warnings, "until all nodes are upgraded")
+		assert.Equal(t, "the remembered resubmission during an upgrade", s.in(first, fsm.DriverQueued).ResubmittedAs, "")
 		s.log.Version.Store(fsm.CommandVersion)
 		if a, b := once(), once(); a.Skipped || !b.Skipped || a.DriverID != b.DriverID {
 			t.Errorf("resubmissions = %+v, then %+v, want the same driver, with only the second skipped", a, b)
@@ -417,8 +423,12 @@ func TestEachRequestWithAKeyTakesEffectOnce(t *testing.T) {
 				}
 				before := s.state.Feed().Next()
 				err := request()
-				if changed := s.state.Feed().Next() != before; err != nil || changed != first {
-					t.Errorf("request %d, first time: %t, changed the state: %t, error: %v", i, first, changed, err)
+				changed := s.state.Feed().Next() != before
+				if err != nil {
+					t.Fatalf("request %d, first time: %t: the answer: got the error %v, want none", i, first, err)
+				}
+				if changed != first {
+					t.Errorf("request %d, first time: %t: the state has changed: got %v, want %v", i, first, changed, first)
 				}
 			}
 		}

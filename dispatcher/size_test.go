@@ -25,8 +25,10 @@ func TestAStoredDriverThatIsTooLargeIsNeitherLaunchedNorSubmittedAgain(t *testin
 		offers(m, "o")
 		s.in(id, fsm.DriverError)
 		var invalid *launch.InvalidError
-		if _, err := s.svc.Resubmit(t.Context(), id, dispatcher.Request{}); !errors.As(err, &invalid) || !strings.Contains(invalid.Reason, "the variable BIG") {
-			t.Errorf("submitted again: %v", err)
+		_, err = s.svc.Resubmit(t.Context(), id, dispatcher.Request{})
+		if !errors.As(err, &invalid) {
+			t.Fatalf("submitting again: got the error %v, want an InvalidError", err)
 		}
+		assert.Contains(t, invalid.Reason, "the variable BIG")
 	})
 }

@@ -21,8 +21,10 @@ func TestARetiredClusterChangesNothingUntilItIsReinstated(t *testing.T) {
 	assert.Equal(t, "retired after a restart", restored(t, snapshot(t, n.s)).Framework().Retired, true)
 
 	n.restoreAt(earlier, Present{State: n.s.View()})
-	if fw := n.s.Framework(); !fw.Retired || fw.State == FrameworkSubscribed {
-		t.Errorf("after a restore, the framework is %+v", fw)
+	fw := n.s.Framework()
+	assert.Equal(t, "retired after a restore", fw.Retired, true)
+	if fw.State == FrameworkSubscribed {
+		t.Errorf("the framework after a restore: got %+v, want it not subscribed", fw)
 	}
 	n.ok(NumberSetRetired, &fsmpb.SetRetired{})
 	n.ok(NumberFrameworkEvent, subscribe)

@@ -29,8 +29,9 @@ func (n *node) wantRun(name string, generation uint64, want Code) (id string) {
 func (n *node) restart() {
 	n.t.Helper()
 	before := snapshotOf(n.s.View())
-	if err := n.s.Restore(bytes.NewReader(before)); err != nil || !bytes.Equal(snapshotOf(n.s.View()), before) {
-		n.t.Fatalf("the snapshot does not restore the same state (error: %v)", err)
+	assert.NoError(n.t, n.s.Restore(bytes.NewReader(before)))
+	if !bytes.Equal(snapshotOf(n.s.View()), before) {
+		n.t.Fatal("the snapshot after a restart: got another one, want the one that was restored")
 	}
 }
 

@@ -75,8 +75,11 @@ func unframe(t *testing.T, all []byte) (parts [][]byte) {
 	t.Helper()
 	for len(all) > 0 {
 		n, k := binary.Uvarint(all)
-		if k <= 0 || n > uint64(len(all)-k) {
-			t.Fatal("fixture is cut short")
+		if k <= 0 {
+			t.Fatalf("the fixture is cut short: got %d bytes without a valid length, want a length first", len(all))
+		}
+		if n > uint64(len(all)-k) {
+			t.Fatalf("the fixture is cut short: got %d bytes, want %d", len(all)-k, n)
 		}
 		parts = append(parts, all[k:k+int(n)])
 		all = all[k+int(n):]

@@ -25,9 +25,12 @@ func TestAYieldedFrameworkIsTakenBackOnlyByAReinstatement(t *testing.T) {
 		wantYielded := func(when string) {
 			t.Helper()
 			fw := framework(n)
-			if fw.Owner.YieldedTo != "B" || fw.Message != "B owns it" || fw.State == FrameworkSubscribed || n.s.Framework().Retired != (app == "") {
-				t.Errorf("%s, the framework is %+v", when, fw)
+			assert.Equal(t, when+": whom the framework has yielded to", fw.Owner.YieldedTo, "B")
+			assert.Equal(t, when+": the framework's message", fw.Message, "B owns it")
+			if fw.State == FrameworkSubscribed {
+				t.Errorf("%s: got the framework %+v, want it not subscribed", when, fw)
 			}
+			assert.Equal(t, when+": the cluster is retired", n.s.Framework().Retired, (app == ""))
 		}
 		earlier := snapshot(t, n.s)
 		wantCode(t, n.yield(app, "replaced").Code, CodeFrameworkID)

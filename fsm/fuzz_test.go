@@ -35,8 +35,11 @@ func FuzzApply(f *testing.F) {
 		}
 		checkInvariants(t, s)
 		again := restored(t, base)
-		if !bytes.Equal(first, again.Apply(again.Index()+1, entry)) || !bytes.Equal(snapshotBytes(s), snapshotBytes(again)) {
-			t.Fatal("the same entry gives two states")
+		if second := again.Apply(again.Index()+1, entry); !bytes.Equal(first, second) {
+			t.Fatalf("the result of the same entry: got %x, want %x", second, first)
+		}
+		if !bytes.Equal(snapshotBytes(s), snapshotBytes(again)) {
+			t.Fatal("the snapshots after the same entry: got two different ones, want the same")
 		}
 		restored(t, snapshotBytes(s))
 	})

@@ -114,8 +114,11 @@ func TestTerminalAndActiveStatesAgreeWithTheTable(t *testing.T) {
 func TestALifecycleReturnsCopiesOfItsLists(t *testing.T) {
 	l := Lifecycles()[0]
 	l.States()[0], l.Events()[0] = "X", "X"
-	if l.States()[0] == "X" || l.Events()[0] == "X" {
-		t.Error("the caller changed the table")
+	if l.States()[0] == "X" {
+		t.Error("the first state: got the caller's X, want it unchanged")
+	}
+	if l.Events()[0] == "X" {
+		t.Error("the first event: got the caller's X, want it unchanged")
 	}
 	if text := l.Mermaid(); !strings.Contains(text, "QUEUED --> LAUNCHING: launch") {
 		t.Errorf("diagram lacks a transition:\n%s", text)

@@ -30,8 +30,12 @@ func checkInvariants(t fataler, s *State) {
 	in := func(state func(DriverState) bool) func(*Driver) bool {
 		return func(d *Driver) bool {
 			placed++
-			if known, _ := v.Driver(d.ID); known != d || !state(d.State) {
-				t.Fatalf("driver %s (%s) is in a wrong index or is an old record", d.ID, d.State)
+			known, _ := v.Driver(d.ID)
+			if known != d {
+				t.Fatalf("driver %s in an index: got the record %+v, want the current one, %+v", d.ID, d, known)
+			}
+			if !state(d.State) {
+				t.Fatalf("driver %s: got the state %s, want one that belongs in its index", d.ID, d.State)
 			}
 			return true
 		}

@@ -20,8 +20,12 @@ func checkGroups(t fataler, v *View) {
 	grouped := 0
 	v.Groups(func(d *Driver, size int) bool {
 		for grouped += size; d != nil; d, size = v.NextInGroup(d), size-1 {
-			if known, _ := v.Driver(d.ID); known != d || d.State != DriverQueued {
-				t.Fatalf("a group has an old record of %s", d.ID)
+			known, _ := v.Driver(d.ID)
+			if known != d {
+				t.Fatalf("driver %s in a group: got the record %+v, want the current one, %+v", d.ID, d, known)
+			}
+			if d.State != DriverQueued {
+				t.Fatalf("the state of %s in a group: got %s, want %s", d.ID, d.State, DriverQueued)
 			}
 		}
 		if size != 0 {

@@ -31,8 +31,12 @@ func TestNoExecutorNumberIsUsedAgain(t *testing.T) {
 		t.Helper()
 		for range 3 {
 			id := n.executor(app, "agent")
-			if a, _ := n.s.App(app); used[id] || a.NextNumber > math.MaxInt32 {
-				t.Errorf("after %s, the executor %s was launched", after, id)
+			a, _ := n.s.App(app)
+			if used[id] {
+				t.Errorf("after %s: got the executor %s again, want a new number", after, id)
+			}
+			if a.NextNumber > math.MaxInt32 {
+				t.Errorf("after %s: the next executor number: got %v, want at most %v", after, a.NextNumber, math.MaxInt32)
 			}
 			used[id] = true
 		}

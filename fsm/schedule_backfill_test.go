@@ -256,8 +256,12 @@ func TestASnapshotHasOneCopyOfTheSubmissionOfRuns(t *testing.T) {
 		if got := bytes.Count(snapshot(t, n.s), spec); got != want {
 			t.Errorf("command set %d: %d copies, want %d", set, got, want)
 		}
-		if d := n.driver(n.schedule("s").Runs[2]); !bytes.Equal(d.Spec, spec) || &d.Spec[0] != &n.schedule("s").Driver.Spec[0] {
-			t.Errorf("command set %d: a restored run doesn't share the submission", set)
+		d := n.driver(n.schedule("s").Runs[2])
+		if !bytes.Equal(d.Spec, spec) {
+			t.Errorf("command set %d: a restored run's submission: got %q, want %q", set, d.Spec, spec)
+		}
+		if &d.Spec[0] != &n.schedule("s").Driver.Spec[0] {
+			t.Errorf("command set %d: a restored run's submission: got a copy, want it shared with the schedule", set)
 		}
 	}
 }

@@ -75,8 +75,13 @@ func TestNoScheduleStallsInAFullQueueWithLimits(t *testing.T) {
 			n.do(NumberKillDriver, &fsmpb.KillDriver{DriverId: queued[0].ID})
 		}
 		for _, name := range names {
-			if ms, _ := n.schedule(name).firstWaiting(); ms != 0 || n.s.Counts().Waiting != 0 {
-				t.Errorf("seed %d: the queue has nothing to launch, but %s waits: %+v", seed, name, n.schedule(name))
+			ms, _ := n.schedule(name).firstWaiting()
+			if ms != 0 {
+				t.Errorf("seed %d: the queue has nothing to launch: got %s waiting, want no waiting time: %+v",
+					seed, name, n.schedule(name))
+			}
+			if n.s.Counts().Waiting != 0 {
+				t.Errorf("seed %d: the waiting drivers: got %v, want 0", seed, n.s.Counts().Waiting)
 			}
 		}
 	}

@@ -74,8 +74,11 @@ func checkSchedules(t fataler, v *View) {
 		ended, busy := 0, false
 		for _, id := range s.Runs {
 			d, found := v.Driver(id)
-			if !found || d.Run.Schedule != s.Name {
-				t.Fatalf("schedule %s has an unknown run %s", s.Name, id)
+			if !found {
+				t.Fatalf("schedule %s: got the unknown run %s, want only known drivers", s.Name, id)
+			}
+			if d.Run.Schedule != s.Name {
+				t.Fatalf("the schedule of the run %s: got %q, want %q", id, d.Run.Schedule, s.Name)
 			}
 			if d.State.Terminal() {
 				ended++
@@ -94,9 +97,8 @@ func checkSchedules(t fataler, v *View) {
 		}
 		runs += ended
 	}
-	if runs != v.records.endedRuns.Len() || blocked != v.records.blocked.Len() {
-		t.Fatalf("%d finished runs of schedules, %d wait for room; the indexes have %d and %d", runs, blocked, v.records.endedRuns.Len(), v.records.blocked.Len())
-	}
+	assert.Equal(t, "the size of the index of finished runs", v.records.endedRuns.Len(), runs)
+	assert.Equal(t, "the size of the index of schedules that wait for room", v.records.blocked.Len(), blocked)
 }
 
 func TestEachTimeOfAScheduleHasOneRun(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // small returns a node with a driver in every state and some of everything else.
@@ -216,9 +217,10 @@ func TestADamagedSnapshotIsRefusedAndChangesNothing(t *testing.T) {
 	}
 	refused("something behind", append(bytes.Clone(data), 0))
 	refused("twice", append(bytes.Clone(data), data...))
-	if !bytes.Equal(want, snapshot(t, old.s)) || old.s.Feed().Next() != next {
-		t.Error("a refused snapshot changed the state")
+	if !bytes.Equal(want, snapshot(t, old.s)) {
+		t.Error("the state after the refused snapshots: got a changed one, want it unchanged")
 	}
+	assert.Equal(t, "the feed's next number after the refused snapshots", old.s.Feed().Next(), next)
 }
 
 // forge writes a snapshot with a valid checksum, whatever it contains.

@@ -7,6 +7,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestParseConstraintsAcceptsValidForms(t *testing.T) {
@@ -138,9 +140,9 @@ func TestAttributesTextIsWhatAnAgentIsStartedWith(t *testing.T) {
 	if want := "g:2.5;p:[1-2,5-5];z:{a,b};os:x;n:"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	if m := AttributeMap([]mesos.Attribute{textAttr("a", "1"), textAttr("a", "2")}); len(m) != 1 || m["a"].Text.Value != "2" {
-		t.Errorf("last does not win: %v", m)
-	}
+	m := AttributeMap([]mesos.Attribute{textAttr("a", "1"), textAttr("a", "2")})
+	assert.Equal(t, "the number of attributes of one name", len(m), 1)
+	assert.Equal(t, "the value of an attribute that is given twice", m["a"].Text.Value, "2")
 }
 
 func FuzzParseConstraints(f *testing.F) {
@@ -158,8 +160,11 @@ func FuzzParseConstraints(f *testing.F) {
 		}
 		cs.Match(attributes)
 		again, err := ParseConstraints(cs.String())
-		if err != nil || !cmp.Equal(cs, again) {
-			t.Fatalf("%q: %v became %v (%v)", text, cs, again, err)
+		if err != nil {
+			t.Fatalf("%q, printed as %v and read again: got the error %v, want none", text, cs, err)
+		}
+		if !cmp.Equal(cs, again) {
+			t.Fatalf("%q, printed and read again: got %v, want %v", text, again, cs)
 		}
 	})
 }

@@ -7,6 +7,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func containerOf(t *testing.T, conf map[string]string) *mesos.ContainerInfo {
@@ -76,9 +78,9 @@ func TestTheNetworkIsNamedOnce(t *testing.T) {
 	if diff := cmp.Diff(want, got.NetworkInfos); diff != "" {
 		t.Errorf("networks with a net parameter (-want +got):\n%s", diff)
 	}
-	if got.Docker.GetNetwork() != mesos.ContainerInfo_DockerInfo_USER ||
-		!cmp.Equal(got.Docker.Parameters, []mesos.Parameter{{Key: "a", Value: "1"}}) {
-		t.Errorf("docker info %v", got.Docker)
+	assert.Equal(t, "Docker's network", got.Docker.GetNetwork(), mesos.ContainerInfo_DockerInfo_USER)
+	if want := []mesos.Parameter{{Key: "a", Value: "1"}}; !cmp.Equal(got.Docker.Parameters, want) {
+		t.Errorf("Docker's parameters: got %v, want %v", got.Docker.Parameters, want)
 	}
 }
 

@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestCredentialsComeFromTheFirstPlaceThatHasThem(t *testing.T) {
@@ -64,9 +66,10 @@ func TestCredentialsComeFromTheFirstPlaceThatHasThem(t *testing.T) {
 				}
 				return
 			}
-			if err != nil || got.Principal() != c.principal || got.Secret() != c.secret || (got == nil) != (c.principal == "") {
-				t.Fatalf("got %v (secret %q), %v", got, got.Secret(), err)
-			}
+			assert.NoError(t, err)
+			assert.Equal(t, "the principal", got.Principal(), c.principal)
+			assert.Equal(t, "the secret", got.Secret(), c.secret)
+			assert.Equal(t, "there are no credentials", got == nil, c.principal == "")
 		})
 	}
 }
@@ -87,9 +90,7 @@ func TestCredentialsNeverPrintTheSecret(t *testing.T) {
 		t.Fatal(err)
 	}
 	out.Write(encoded)
-	if strings.Contains(out.String(), "hidden") || strings.Contains(out.String(), fmt.Sprintf("%x", "hidden")) {
-		t.Fatalf("the secret is in %s", out.String())
-	}
+	assert.NotContains(t, out.String(), "hidden", fmt.Sprintf("%x", "hidden"))
 	if !strings.Contains(out.String(), "spark:[redacted]") {
 		t.Fatalf("the principal is not in %s", out.String())
 	}

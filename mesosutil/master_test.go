@@ -105,8 +105,11 @@ func FuzzParseMaster(f *testing.F) {
 			return // printed without its password
 		}
 		again, err := ParseMaster(m.String())
-		if diff := cmp.Diff(m, again, cmpopts.EquateEmpty(), cmp.AllowUnexported(Master{})); err != nil || diff != "" {
-			t.Fatalf("%q prints as %q: %v %s", in, m, err, diff)
+		if err != nil {
+			t.Fatalf("%q prints as %q: reading that: got the error %v, want none", in, m, err)
+		}
+		if diff := cmp.Diff(m, again, cmpopts.EquateEmpty(), cmp.AllowUnexported(Master{})); diff != "" {
+			t.Fatalf("%q prints as %q, which reads as another master (-want +got):\n%s", in, m, diff)
 		}
 	})
 }

@@ -6,6 +6,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func scalarOf(name, role string, v float64) mesos.Resource {
@@ -52,12 +54,14 @@ func TestRangeValuesKeepOrder(t *testing.T) {
 
 func TestNewScalarResourceReservesNothingInTheDefaultRole(t *testing.T) {
 	res := &mesos.Resource_ReservationInfo{}
-	if r := NewScalarResource("cpus", 1, "", res); r.GetRole() != "*" || r.Reservation != nil {
-		t.Errorf("default role: %v", r)
+	r := NewScalarResource("cpus", 1, "", res)
+	assert.Equal(t, "the default role", r.GetRole(), "*")
+	if r.Reservation != nil {
+		t.Errorf("the reservation in the default role: got %v, want none", r.Reservation)
 	}
-	if r := NewScalarResource("cpus", 1, "r", res); r.GetRole() != "r" || r.Reservation != res {
-		t.Errorf("role r: %v", r)
-	}
+	r = NewScalarResource("cpus", 1, "r", res)
+	assert.Equal(t, "the given role", r.GetRole(), "r")
+	assert.Equal(t, "the reservation in the role r", r.Reservation, res)
 }
 
 func TestPartitionResourcesWalksTheOffer(t *testing.T) {
@@ -129,12 +133,19 @@ func TestPartitionResourcesUsesIndivisibleDisksWhole(t *testing.T) {
 	mount := scalarOf("disk", "r", 10)
 	mount.Disk = &mesos.Resource_DiskInfo{Source: &mesos.Resource_DiskInfo_Source{Type: mesos.Resource_DiskInfo_Source_MOUNT}}
 	for _, r := range []mesos.Resource{volume, shared, mount} {
-		if remaining, used := PartitionResources([]mesos.Resource{r}, "disk", 5, OfferOrder); len(used) != 0 || len(remaining) != 1 {
-			t.Errorf("split an indivisible entry: used %v, remaining %v", used, remaining)
+		remaining, used := PartitionResources([]mesos.Resource{r}, "disk", 5, OfferOrder)
+		if len(used) != 0 {
+			t.Fatalf("the used parts of an indivisible entry: got %v, want none", used)
 		}
-		remaining, used := PartitionResources([]mesos.Resource{r, scalarOf("disk", "", 5)}, "disk", 12, OfferOrder)
-		if diff := cmp.Diff([]mesos.Resource{r, scalarOf("disk", "", 2)}, used); diff != "" || len(remaining) != 1 {
-			t.Errorf("whole entry: %s, remaining %v", diff, remaining)
+		if len(remaining) != 1 {
+			t.Errorf("what remains of an indivisible entry: got %v, want 1 of them", remaining)
+		}
+		remaining, used = PartitionResources([]mesos.Resource{r, scalarOf("disk", "", 5)}, "disk", 12, OfferOrder)
+		if diff := cmp.Diff([]mesos.Resource{r, scalarOf("disk", "", 2)}, used); diff != "" {
+			t.Errorf("what is used with a whole entry (-want +got):\n%s", diff)
+		}
+		if len(remaining) != 1 {
+			t.Errorf("what remains beside a whole entry: got %v, want 1 of them", remaining)
 		}
 	}
 }

@@ -8,6 +8,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func label(k, v string) mesos.Label { return mesos.Label{Key: k, Value: &v} }
@@ -117,10 +119,14 @@ func TestParsePortMappingsAcceptsOnlyValidForms(t *testing.T) {
 }
 
 func TestParametersLenientSkipsWhatHasNoValue(t *testing.T) {
-	if got, warnings := ParametersLenient(SplitList("a,b")); len(got) != 0 || len(warnings) != 2 {
-		t.Errorf("a,b: %v %v", got, warnings)
+	got, warnings := ParametersLenient(SplitList("a,b"))
+	if len(got) != 0 {
+		t.Fatalf("the parameters of a,b: got %v, want none", got)
 	}
-	got, warnings := ParametersLenient(SplitList("a=1,b=2,c=3"))
+	if len(warnings) != 2 {
+		t.Errorf("the warnings about a,b: got %v, want 2 of them", warnings)
+	}
+	got, warnings = ParametersLenient(SplitList("a=1,b=2,c=3"))
 	want := []mesos.Parameter{{Key: "a", Value: "1"}, {Key: "b", Value: "2"}, {Key: "c", Value: "3"}}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("ParametersLenient (-want +got):\n%s", diff)
@@ -255,9 +261,10 @@ func TestDeclineTextDescribesTheOfferAndTheReason(t *testing.T) {
 
 func TestWithoutFrameworkIDReturnsACopy(t *testing.T) {
 	in := map[string]string{FrameworkIDKey: "x", "a": "b"}
-	if got := WithoutFrameworkID(in); !cmp.Equal(got, map[string]string{"a": "b"}) || len(in) != 2 {
-		t.Errorf("got %v, input %v", got, in)
+	if got, want := WithoutFrameworkID(in), (map[string]string{"a": "b"}); !cmp.Equal(got, want) {
+		t.Errorf("the copy: got %v, want %v", got, want)
 	}
+	assert.Equal(t, "the number of properties in the input", len(in), 2)
 }
 
 func TestSparkStateMapsEveryMesosState(t *testing.T) {

@@ -50,8 +50,11 @@ func TestABackendThatIsSetUpWronglySaysSoAndHandsOver(t *testing.T) {
 				})
 				odd.Lead()
 				time.Sleep(5 * time.Second)
-				if c.Leader() == odd || len(other.Frameworks()) > 0 {
-					t.Errorf("%s leads, and the other Mesos has the frameworks %v", c.Leader().ID, other.Frameworks())
+				if c.Leader() == odd {
+					t.Errorf("the leader: got %s, which is set up wrongly, want another node", odd.ID)
+				}
+				if len(other.Frameworks()) > 0 {
+					t.Errorf("the frameworks of the other Mesos: got %v, want none", other.Frameworks())
 				}
 				scale(c, odd, 2)
 			})
@@ -95,8 +98,11 @@ func TestWorkersThatBeganOnTheWrongMesosDoNotRunTwice(t *testing.T) {
 			start(n, right.Addr())
 		}
 		time.Sleep(20 * time.Second)
-		if c.Leader() == odd || len(right.Tasks()) > 0 {
-			t.Errorf("%s leads, and the right Mesos has the tasks %v", c.Leader().ID, right.Tasks())
+		if c.Leader() == odd {
+			t.Errorf("the leader: got %s, which began on the wrong Mesos, want another node", odd.ID)
+		}
+		if len(right.Tasks()) > 0 {
+			t.Errorf("the tasks of the right Mesos: got %v, want none", right.Tasks())
 		}
 	})
 }

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"errors"
 	"io"
-	"strings"
 	"testing"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/backend/backendtest"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/backup"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/mesostest"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
@@ -36,18 +36,19 @@ func TestARestoredCopyLeavesTheFrameworkAloneUntilItIsReinstated(t *testing.T) {
 			time.Sleep(time.Minute)
 			for i, n := range c.Nodes {
 				problem, self := n.Inside().Status().Problem, n.Store().Status().Members[i]
-				if !errors.Is(problem, backend.ErrOtherOwner) || !strings.Contains(self.CannotLead, "another cluster") {
-					t.Fatalf("the problem is %v, and the member %+v", problem, self)
-				}
+				assert.ErrorIs(t, "the node's problem", problem, backend.ErrOtherOwner)
+				assert.Contains(t, self.CannotLead, "another cluster")
 				if err := (backup.Replica{Store: n.Store()}).Ready(t.Context()); !errors.Is(err, backup.ErrCopy) {
 					t.Errorf("its backups get %v", err)
 				}
 			}
 		}
 		wantYielded(spare)
-		if st := original.Leader().Inside().Status(); !st.Subscribed || len(original.Leader().Inside().Executors()) != 2 {
-			t.Fatalf("the original was disturbed: %+v", st)
+		st := original.Leader().Inside().Status()
+		if !st.Subscribed {
+			t.Fatalf("the original's status: got %+v, want it still subscribed", st)
 		}
+		assert.Equal(t, "the number of the original's executors", len(original.Leader().Inside().Executors()), 2)
 
 		if err := spare.Leader().Store().Reinstate(t.Context()); err != nil {
 			t.Fatal(err)

@@ -15,6 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
@@ -333,8 +334,10 @@ func TestApplicationsWaitUntilAllNodesUnderstandThem(t *testing.T) {
 	set = fsm.SecretsSince - 1
 	old, _ := f.register(app("old"))
 	set = fsm.SecretsSince
-	if a, _ := f.register(app("new")); old.Secret != "" || a.Secret == "" {
-		t.Errorf("secret %q, then %q", old.Secret, a.Secret)
+	a, _ := f.register(app("new"))
+	assert.Equal(t, "the secret before all nodes understand secrets", old.Secret, "")
+	if a.Secret == "" {
+		t.Error("the secret once all nodes understand secrets: got none, want one")
 	}
 	if again, known := f.register(app("old")); !known || again.Secret != "" {
 		t.Errorf("registering again after the upgrade: known %t, secret %q, want it known and still without a secret", known, again.Secret)

@@ -12,6 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
@@ -61,9 +62,11 @@ func TestPreferredHostsComeWithTheTotals(t *testing.T) {
 	for _, members = range []uint32{members, fsm.CommandVersion} {
 		f.do(f.SetTotals(t.Context(), "a", want, api.Request{}))
 		a, _ := f.cfg.State.App("a")
-		if old := members < fsm.HostTasksSince; old != (a.TotalsClockMs == 0) || old != (len(a.Hosts) == 2) || old != (len(a.Totals[1].Hosts) == 0) {
-			t.Errorf("command set %d: %+v", members, a)
-		}
+		old := members < fsm.HostTasksSince
+		what := fmt.Sprintf("command set %d: ", members)
+		assert.Equal(t, what+"the totals have no time", a.TotalsClockMs == 0, old)
+		assert.Equal(t, what+"the application has two hosts", len(a.Hosts) == 2, old)
+		assert.Equal(t, what+"the second total has no hosts", len(a.Totals[1].Hosts) == 0, old)
 		if got := f.status("a").Hosts; !slices.Equal(got, []string{"h1", "h2"}) {
 			t.Errorf("command set %d: %q", members, got)
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
@@ -149,9 +150,9 @@ func TestAnApplicationAtItsLimitIsIdleUntilThereIsRoom(t *testing.T) {
 		rests := func() {
 			t.Helper()
 			offers, entries := s.offers, s.log.Entries()
-			if s.run(10 * time.Second); s.offers != offers || s.log.Entries() != entries {
-				t.Errorf("%d offers and %d entries at the limit", s.offers-offers, s.log.Entries()-entries)
-			}
+			s.run(10 * time.Second)
+			assert.Equal(t, "the number of offers after a while at the limit", s.offers, offers)
+			assert.Equal(t, "the number of log entries after a while at the limit", s.log.Entries(), entries)
 		}
 		rests()
 
@@ -216,9 +217,9 @@ func TestATaskThatALowerLimitOvertakesIsNoFailure(t *testing.T) {
 		}, nil)
 		s.offerTo("a", fsm.Usage{})
 		synctest.Wait()
-		if ends := s.taskEnds(); !slices.Equal(ends, []string{"LOST", "LOST"}) || s.used().TotalCores != 3 {
-			t.Errorf("tasks ended as %q, and %+v is used", ends, s.used())
-		}
+		ends := s.taskEnds()
+		assert.Elements(t, "the ends of the tasks", ends, []string{"LOST", "LOST"})
+		assert.Equal(t, "the cores in use", s.used().TotalCores, 3)
 	})
 }
 
@@ -236,8 +237,12 @@ func TestSessionsThatDecideAtOnceDoNotCountOnTheSameRoom(t *testing.T) {
 		synctest.Wait()
 		close(decided)
 		synctest.Wait()
-		if ends := s.taskEnds(); len(ends) > 0 || s.used().TotalCores < 2 {
-			t.Errorf("tasks ended as %q, and %+v is used", ends, s.used())
+		ends := s.taskEnds()
+		if len(ends) > 0 {
+			t.Errorf("the ends of tasks: got %v, want none", ends)
+		}
+		if s.used().TotalCores < 2 {
+			t.Errorf("the cores in use: got %v, want at least 2", s.used().TotalCores)
 		}
 	})
 }

@@ -25,8 +25,17 @@ func TestApplicationsWhoseExecutorsCannotStartAreRefused(t *testing.T) {
 		a := app(fmt.Sprint("a", i), append(c.props, "spark.executorEnv.BIG", strings.Repeat("x", c.size))...)
 		_, _, err := f.Register(t.Context(), a, api.Request{})
 		var invalid *InvalidError
-		if (err != nil) != c.refused || c.refused && (!errors.As(err, &invalid) || !strings.Contains(invalid.Message, "the variable BIG takes")) {
-			t.Errorf("%d bytes with %q: %v", c.size, c.props, err)
+		if (err != nil) != c.refused {
+			t.Fatalf("%d bytes with %q: got the error %v, want a refusal: %t", c.size, c.props, err, c.refused)
+		}
+		if !c.refused {
+			continue
+		}
+		if !errors.As(err, &invalid) {
+			t.Fatalf("%d bytes with %q: got the error %v, want an InvalidError", c.size, c.props, err)
+		}
+		if want := "the variable BIG takes"; !strings.Contains(invalid.Message, want) {
+			t.Errorf("%d bytes with %q: got the message %q, want %q in it", c.size, c.props, invalid.Message, want)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestInvalidRegistrationsAreRefusedWithTheirField(t *testing.T) {
@@ -87,9 +88,8 @@ func TestInvalidRegistrationsAreRefusedWithTheirField(t *testing.T) {
 		t.Errorf("%d entries in the log", f.log.Entries())
 	}
 	_, _, err := f.Register(t.Context(), app("a", "spark.cores.max", "-3", "spark.executor.memory", "lots"), api.Request{})
-	if err == nil || !strings.Contains(err.Error(), "spark.cores.max") || !strings.Contains(err.Error(), "spark.executor.memory") {
-		t.Errorf("all that is wrong is to be told: %v", err)
-	}
+	assert.ErrorContains(t, err, "spark.cores.max")
+	assert.ErrorContains(t, err, "spark.executor.memory")
 }
 
 // Tasks would wait for ever, or their executors would not start.

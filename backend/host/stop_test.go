@@ -11,6 +11,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -81,7 +82,8 @@ func TestAnOperatorForcesTheEndOfAnApplicationWithExecutors(t *testing.T) {
 	f.do(f.Stop(t.Context(), "a", "", force))
 	stop()
 	defer f.lead()()
-	if st := f.status("a"); st.State != api.AppStopped || st.Live != 0 || !strings.Contains(st.Reason, "forced to end on request of ann") {
-		t.Errorf("after the forced stop: %+v", st)
-	}
+	st := f.status("a")
+	assert.Equal(t, "the state after the forced stop", st.State, api.AppStopped)
+	assert.Equal(t, "the live executors after the forced stop", st.Live, 0)
+	assert.Contains(t, st.Reason, "forced to end on request of ann")
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -179,9 +180,9 @@ func TestTheExecutorOfAnAgentIsListedAndKilledByTheAgentsID(t *testing.T) {
 		if err != nil || len(list.AgentExecutors) != 1 || len(list.Executors) != 1 || list.Executors[0].Cores != 1 {
 			t.Fatalf("Executors = %+v, %v, want one agent executor and one task with 1 core", list, err)
 		}
-		if st := d.status("a"); st.AgentExecutors != 1 || st.Cores != 2 {
-			t.Errorf("%d executors, %d cores", st.AgentExecutors, st.Cores)
-		}
+		st := d.status("a")
+		assert.Equal(t, "the executors of agents in the status", st.AgentExecutors, 1)
+		assert.Equal(t, "the cores in the status", st.Cores, 2)
 		agent := list.AgentExecutors[0].ID
 		for _, try := range []struct {
 			ids  []string

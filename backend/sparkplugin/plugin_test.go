@@ -135,8 +135,15 @@ func TestEverythingThePluginCallsExistsInRealSparkVersions(t *testing.T) {
 		cmd.Stderr = t.Output()
 		out, err := cmd.Output()
 		count, missing, _ := strings.Cut(strings.TrimSpace(string(out)), "\n")
-		if n, _ := strconv.Atoi(count); err != nil || n < 500 || missing != "" {
-			t.Errorf("of %s methods and fields, Spark %s lacks: %s (%v)", count, spark.Version(), missing, err)
+		n, _ := strconv.Atoi(count)
+		if err != nil {
+			t.Fatalf("Spark %s: got the error %v and the output %q, want no error", spark.Version(), err, out)
+		}
+		if n < 500 {
+			t.Errorf("Spark %s: the methods and fields that were checked: got %v, want at least 500", spark.Version(), n)
+		}
+		if missing != "" {
+			t.Errorf("Spark %s: the missing methods and fields: got %q, want none", spark.Version(), missing)
 		}
 	}
 }

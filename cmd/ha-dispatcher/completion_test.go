@@ -43,8 +43,12 @@ func TestShellsCompleteArgumentsAndFlags(t *testing.T) {
 		}
 	}
 	for _, shell := range []string{"bash", "zsh", "fish"} {
-		if code, out := command(t, "completion", shell); code != cli.ExitOK || !strings.Contains(out, "__complete") {
-			t.Errorf("%s: exit code %d\n%s", shell, code, out)
+		code, out := command(t, "completion", shell)
+		if code != cli.ExitOK {
+			t.Errorf("%s: got the exit code %d, want %d\n%s", shell, code, cli.ExitOK, out)
+		}
+		if !strings.Contains(out, "__complete") {
+			t.Errorf("%s: got this script, want __complete in it:\n%s", shell, out)
 		}
 	}
 }

@@ -24,8 +24,10 @@ func TestReferenceIsUpToDate(t *testing.T) {
 	if *update {
 		assert.NoError(t, os.WriteFile(path, []byte(want), 0o644))
 	}
-	if got, err := os.ReadFile(path); err != nil || string(got) != want {
-		t.Errorf("docs/commands.md is out of date (%v): run go generate ./cmd/ha-dispatcher", err)
+	got, err := os.ReadFile(path)
+	assert.NoError(t, err)
+	if string(got) != want {
+		t.Error("docs/commands.md differs from what the commands give, want it up to date: run go generate ./cmd/ha-dispatcher")
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/dockerfixture"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
@@ -70,9 +71,8 @@ func TestRealDockerCreatesTheContainerOfADriver(t *testing.T) {
 
 	// Why such a submission is refused.
 	info.Container.Docker.Network = nil
-	if _, err := agent.Create(info); err == nil || !strings.Contains(err.Error(), "only supported for bridge and user-defined networks") {
-		t.Errorf("ports without a network: %v", err)
-	}
+	_, err = agent.Create(info)
+	assert.ErrorContains(t, err, "only supported for bridge and user-defined networks")
 }
 
 func TestADriverWaitsForThePortsThatItPublishes(t *testing.T) {

@@ -2,10 +2,10 @@ package launch
 
 import (
 	"errors"
-	"strings"
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // FuzzDescribe checks that any input is either refused with a typed error or
@@ -32,11 +32,9 @@ func FuzzDescribe(f *testing.F) {
 		p := Placement{TaskID: "t", AgentID: "a", FrameworkID: "f"}
 		one, err1 := Task(c, d, p)
 		two, err2 := Task(c, d, p)
-		if err1 != nil || err2 != nil {
-			t.Fatalf("described, but: %v %v", err1, err2)
-		}
-		if one.Command.GetValue() != two.Command.GetValue() || strings.Contains(one.Command.GetValue(), "\x00") {
-			t.Fatal("not deterministic, or contains NUL")
-		}
+		assert.ErrorIs(t, "the first task of a described driver", err1, nil)
+		assert.ErrorIs(t, "the second task of a described driver", err2, nil)
+		assert.Equal(t, "the command of the second task", two.Command.GetValue(), one.Command.GetValue())
+		assert.NotContains(t, one.Command.GetValue(), "\x00")
 	})
 }

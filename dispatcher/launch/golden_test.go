@@ -16,10 +16,17 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/container"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	// The tests start python3 dozens of times, and a version manager's shim takes longer than Python itself.
+	if err := os.Setenv("PATH", "/usr/bin:"+os.Getenv("PATH")); err != nil {
+		panic(err)
+	}
+	goleak.VerifyTestMain(m)
+}
 
 // sparkTask is a task requested by Spark 3.5.1's dispatcher, and its submission
 // (testdata/spark-3.5.1-tasks.json).
@@ -144,8 +151,10 @@ func checkAgainstSpark(t *testing.T, c DispatcherConf, d *Description, want spar
 		t.Errorf("unwanted parts: %v", task)
 	}
 	// Spark counts the overhead twice; the heap needs it only once.
-	if mem := mesosutil.ScalarSum(task.Resources, "mem"); mem != float64(d.MemoryMiB+d.OverheadMiB) || mem >= want.Spark.Resources[1][1].(float64) {
-		t.Errorf("mem %v, heap %d, overhead %d", mem, d.MemoryMiB, d.OverheadMiB)
+	mem := mesosutil.ScalarSum(task.Resources, "mem")
+	assert.Equal(t, "the task's memory (heap and overhead)", mem, float64(d.MemoryMiB+d.OverheadMiB))
+	if mem >= want.Spark.Resources[1][1].(float64) {
+		t.Errorf("the task's memory, compared with Spark's: got %v, want less than %v", mem, want.Spark.Resources[1][1].(float64))
 	}
 	if cpus := mesosutil.ScalarSum(task.Resources, "cpus"); cpus != want.Spark.Resources[0][1].(float64) {
 		t.Errorf("cpus = %v, want %v", cpus, want.Spark.Resources[0][1])
@@ -156,8 +165,15 @@ func uriValues(t *testing.T, task mesos.TaskInfo, cache bool) []string {
 	t.Helper()
 	var out []string
 	for _, u := range task.Command.URIs {
-		if u.GetCache() != cache || u.Cache == nil || u.Extract != nil || u.Executable != nil {
-			t.Errorf("flags of %v", u)
+		assert.Equal(t, u.Value+": the cache flag", u.GetCache(), cache)
+		if u.Cache == nil {
+			t.Errorf("%s: the cache flag: got nothing, want a value", u.Value)
+		}
+		if u.Extract != nil {
+			t.Errorf("%s: the extract flag: got %v, want none", u.Value, u.Extract)
+		}
+		if u.Executable != nil {
+			t.Errorf("%s: the executable flag: got %v, want none", u.Value, u.Executable)
 		}
 		out = append(out, u.Value)
 	}

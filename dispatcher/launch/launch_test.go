@@ -12,6 +12,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -116,8 +117,17 @@ func TestOverheadIsAppliedOnce(t *testing.T) {
 	} {
 		d := describe(t, home(t), submission(tc.p))
 		req, err := d.Requirements()
-		if err != nil || d.MemoryMiB != tc.heap || d.OverheadMiB != tc.overhead || req.MemMiB != float64(tc.heap+tc.overhead) {
-			t.Errorf("%v: heap %d, overhead %d, %v, %v", tc.p, d.MemoryMiB, d.OverheadMiB, req, err)
+		if err != nil {
+			t.Fatalf("%v: the requirements: got the error %v, want none", tc.p, err)
+		}
+		if d.MemoryMiB != tc.heap {
+			t.Errorf("%v: the heap: got %v, want %v", tc.p, d.MemoryMiB, tc.heap)
+		}
+		if d.OverheadMiB != tc.overhead {
+			t.Errorf("%v: the overhead: got %v, want %v", tc.p, d.OverheadMiB, tc.overhead)
+		}
+		if req.MemMiB != float64(tc.heap+tc.overhead) {
+			t.Errorf("%v: the required memory: got %v, want %v", tc.p, req.MemMiB, float64(tc.heap+tc.overhead))
 		}
 	}
 }
@@ -214,9 +224,11 @@ func TestDriversGetExecutorsFromTheNodes(t *testing.T) {
 	}
 	p.Secret = "s3cret"
 	got, _ = Task(c, describe(t, c, s), p)
-	if v := variables(got); !slices.Contains(v, [2]string{DriverSecretVariable, "s3cret"}) || strings.Contains(got.Command.GetValue(), "s3cret") {
-		t.Errorf("the secret belongs into the environment: %v, %s", v, got.Command.GetValue())
+	v := variables(got)
+	if !slices.Contains(v, [2]string{DriverSecretVariable, "s3cret"}) {
+		t.Errorf("the environment: got %v, want the secret in %s", v, DriverSecretVariable)
 	}
+	assert.NotContains(t, got.Command.GetValue(), "s3cret")
 	c.PluginURI = "hdfs:///x/plugin.jar"
 	if got, _ = Task(c, describe(t, c, s), p); !strings.Contains(got.Command.GetValue(), " --jars ./plugin.jar ") {
 		t.Errorf("with a jar of its own: %s", got.Command.GetValue())
@@ -390,13 +402,20 @@ func TestAnOfferThatLacksAResourceIsLeftWhole(t *testing.T) {
 		mesosutil.NewScalarResource("cpus", 1, "", nil), mesosutil.NewScalarResource("mem", 100, "", nil),
 		mesosutil.NewScalarResource("gpus", 1, "", nil), {Name: "ports", Type: mesos.RANGES.Enum(), Ranges: port},
 	}
-	if _, used, ok := need.Carve(offer, mesosutil.OfferOrder); !ok || len(used) != len(offer) {
-		t.Errorf("of the whole offer, it takes %v", used)
-	}
+	_, used, ok := need.Carve(offer, mesosutil.OfferOrder)
+	assert.Equal(t, "the whole offer is enough", ok, true)
+	assert.Equal(t, "the number of resources taken from the whole offer", len(used), len(offer))
 	for i, lacking := range offer {
 		smaller := slices.Delete(slices.Clone(offer), i, i+1)
-		if rest, used, ok := need.Carve(smaller, mesosutil.OfferOrder); ok || used != nil || len(rest) != len(smaller) {
-			t.Errorf("without %s, it takes %v", lacking.Name, used)
+		rest, used, ok := need.Carve(smaller, mesosutil.OfferOrder)
+		if ok {
+			t.Errorf("without %s: the offer is enough: got true, want false", lacking.Name)
+		}
+		if used != nil {
+			t.Errorf("without %s: the used resources: got %v, want none", lacking.Name, used)
+		}
+		if len(rest) != len(smaller) {
+			t.Errorf("without %s: the number of remaining resources: got %v, want %v", lacking.Name, len(rest), len(smaller))
 		}
 	}
 }

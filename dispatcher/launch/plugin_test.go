@@ -17,6 +17,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/mesossize"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // A Spark that copies the plug-in to where the test looks, and says which process it is.
@@ -105,9 +106,11 @@ func TestThePluginIsFetchedIfConfiguredOrTheTaskIsLarge(t *testing.T) {
 			if c.FetchesPlugin(describe(t, c, submission(props{tc.key: tc.value}))) != fromNode || c.FetchesPlugin(describe(t, c, submission(nil))) {
 				t.Errorf("it should fetch the plug-in from a node: %v", fromNode)
 			}
-			if uris := uriValues(t, got, false); !slices.Contains(uris, tc.want) || strings.Contains(got.Command.GetValue(), text) {
-				t.Errorf("it fetches %q", uris)
+			uris := uriValues(t, got, false)
+			if !slices.Contains(uris, tc.want) {
+				t.Errorf("the URIs: got %q, want %q among them", uris, tc.want)
 			}
+			assert.NotContains(t, got.Command.GetValue(), text)
 		})
 	}
 }
@@ -127,8 +130,15 @@ func TestTasksCarryOnlyTheBootstrap(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if line := got.Command.GetValue(); !strings.Contains(line, " aa,bb "+first+nodes) || got.Size() > 5000 || len(got.Command.URIs) != 1 {
-			t.Errorf("master %q: %d bytes, URIs %v: %s", master, got.Size(), got.Command.URIs, line)
+		line := got.Command.GetValue()
+		if !strings.Contains(line, " aa,bb "+first+nodes) {
+			t.Errorf("master %q: the command line: got %q, want %q in it", master, line, " aa,bb "+first+nodes)
+		}
+		if got.Size() > 5000 {
+			t.Errorf("master %q: the task's bytes: got %v, want at most 5000", master, got.Size())
+		}
+		if len(got.Command.URIs) != 1 {
+			t.Errorf("master %q: the URIs: got %v, want 1 of them", master, got.Command.URIs)
 		}
 	}
 }

@@ -113,8 +113,14 @@ func TestADriverWithGPUsIsWarnedWhereTheDispatcherTakesNone(t *testing.T) {
 			t.Errorf("spark.mesos.gpus.max=%q: got warnings %v, %v, want one for the key %q, or none if that is empty", gpus, warnings, err, want)
 		}
 		d, warnings, err := Describe(conf(t, p), submission(props{sparkconf.DriverGPUAmount.Name: "1"})) // Spark's own property never keeps a driver waiting
-		if err != nil || (len(warnings) > 0) != (want != "") || (d.GPUs == 1) != (want == "") {
-			t.Errorf("%q with Spark's property: %d GPUs, %v, %v", gpus, d.GPUs, warnings, err)
+		if err != nil {
+			t.Fatalf("%q with Spark's property: the description: got the error %v, want none", gpus, err)
+		}
+		if (len(warnings) > 0) != (want != "") {
+			t.Errorf("%q with Spark's property: got the warnings %v, want some: %t", gpus, warnings, want != "")
+		}
+		if (d.GPUs == 1) != (want == "") {
+			t.Errorf("%q with Spark's property: got %d GPUs, want one: %t", gpus, d.GPUs, want == "")
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestTheTaskUnpacksPythonFilesWithoutOverwritingAnything(t *testing.T) {
@@ -42,9 +43,11 @@ func TestOnlyUploadedFilesAreResources(t *testing.T) {
 		t.Fatalf("SPARK_DIST_CLASSPATH = %q, want the resources after the installation's own", links)
 	}
 	resources, err := os.ReadDir(links)
-	if err != nil || len(resources) != 1 || resources[0].Name() != "hive-site.xml" {
-		t.Errorf("the resources are %v, %v", resources, err)
+	assert.NoError(t, err)
+	if len(resources) != 1 {
+		t.Fatalf("the resources: got %v, want 1 of them", resources)
 	}
+	assert.Equal(t, "the resource's name", resources[0].Name(), "hive-site.xml")
 	if slices.ContainsFunc(got.Files, func(name string) bool { return strings.HasSuffix(name, "/hive-site.xml") }) {
 		t.Errorf("the driver has %q, want the file only once", got.Files)
 	}

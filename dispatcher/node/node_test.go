@@ -66,10 +66,9 @@ func TestANodeKeepsItsDriversAndHidesTheirSecrets(t *testing.T) {
 	cfg.Raft.Registerer = registry
 	n = start(t, cfg)
 	c := connect(t, n, client.Config{})
-	if shown := string(assert.Must(json.Marshal(assert.Must(c.Get(t.Context(), id))))); strings.Contains(shown, "hunter2") ||
-		!strings.Contains(shown, "spark.db.password") {
-		t.Errorf("the driver is shown as %s", shown)
-	}
+	shown := string(assert.Must(json.Marshal(assert.Must(c.Get(t.Context(), id)))))
+	assert.NotContains(t, shown, "hunter2")
+	assert.Contains(t, shown, "spark.db.password")
 	assert.Must(c.Apps(t.Context()))
 	wait.Until(t, "all command sets", func() bool { return n.Store().Status().MinVersion == fsm.CommandVersion })
 	if len(assert.Must(registry.Gather())) == 0 {
@@ -104,9 +103,11 @@ func TestANodeServesTLSAndRequiresAToken(t *testing.T) {
 	secure := &tls.Config{RootCAs: ca.Pool()}
 	assert.Must(connect(t, n, client.Config{TLS: secure, Token: token}).Submit(t.Context(), driver, client.NewKey()))
 	var refusal *client.APIError
-	if _, err := connect(t, n, client.Config{TLS: secure}).Submit(t.Context(), driver, ""); !errors.As(err, &refusal) || refusal.Status != 401 {
-		t.Errorf("without a token: %v", err)
+	_, err := connect(t, n, client.Config{TLS: secure}).Submit(t.Context(), driver, "")
+	if !errors.As(err, &refusal) {
+		t.Fatalf("without a token: got the error %v, want an APIError", err)
 	}
+	assert.Equal(t, "the status without a token", refusal.Status, 401)
 }
 
 func TestWaitReadySaysWhatIsMissing(t *testing.T) {
@@ -115,9 +116,9 @@ func TestWaitReadySaysWhatIsMissing(t *testing.T) {
 	n := assert.Must(node.Start(t.Context(), cfg))
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := n.WaitReady(ctx); !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "leader") {
-		t.Errorf("without a cluster: %v", err)
-	}
+	err := n.WaitReady(ctx)
+	assert.ErrorIs(t, "waiting without a cluster", err, context.Canceled)
+	assert.ErrorContains(t, err, "leader")
 	n.Crash()
 	if err := n.WaitReady(t.Context()); !errors.Is(err, raftstore.ErrClosed) {
 		t.Errorf("after the end: %v", err)

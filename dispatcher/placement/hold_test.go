@@ -12,6 +12,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/placement"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/claim"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -93,8 +94,10 @@ func TestDriversThatFitNoAgentHoldNone(t *testing.T) {
 	}
 	c.pass(time.Hour)
 	small := c.submit(1)
-	if c.decide("a", 1); !c.seen[small] || len(c.kept) > 0 {
-		t.Errorf("the small driver runs: %t; held: %+v", c.seen[small], c.hold)
+	c.decide("a", 1)
+	assert.Equal(t, "the small driver runs", c.seen[small], true)
+	if len(c.kept) > 0 {
+		t.Errorf("what is held: got %v (%+v), want nothing", c.kept, c.hold)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/placement"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func (q *queue) submitFor(queue, user string) string {
@@ -175,8 +176,10 @@ func TestAPausedQueueIsSkippedAsAWhole(t *testing.T) {
 	}
 	s, _ := q.situation(nil, cores("a", 9))
 	var p placement.Plan
-	if allocs := testing.AllocsPerRun(3, func() { p = placement.Decide(s) }); allocs > 500 || p.OverQuota != 1000 {
-		t.Errorf("%g allocations, %d drivers held back", allocs, p.OverQuota)
+	allocs := testing.AllocsPerRun(3, func() { p = placement.Decide(s) })
+	if allocs > 500 {
+		t.Errorf("the allocations: got %v, want at most 500", allocs)
 	}
+	assert.Equal(t, "the drivers held back", p.OverQuota, 1000)
 	wantPlan(t, p, "a: "+early+" "+late)
 }

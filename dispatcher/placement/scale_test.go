@@ -300,8 +300,11 @@ func TestSnapshotsAndCacheAreSafeForConcurrentUse(t *testing.T) {
 		work.Go(func() {
 			e := placement.NewExplainer(s, nil)
 			for _, n := range c.shapes {
-				if !known.Explain(n, placement.Hold{}, s.Now).Never || e.Reserve(new(fsm.Driver), n) != "" {
-					t.Errorf("%s could run", n.Shape)
+				if !known.Explain(n, placement.Hold{}, s.Now).Never {
+					t.Errorf("%s: got the explanation that it could run, want that it never can", n.Shape)
+				}
+				if got := e.Reserve(new(fsm.Driver), n); got != "" {
+					t.Errorf("%s: got the reservation %q, want none", n.Shape, got)
 				}
 			}
 		})

@@ -10,6 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/placement"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestExplainersPlaceOwedExecutorsOnce(t *testing.T) {
@@ -80,7 +81,9 @@ func TestExplainersCheckTheQuotasOfOthersOnce(t *testing.T) {
 	s, _ := q.situation(nil)
 	s.Cache = new(placement.Cache)
 	var ahead int
-	if n := testing.AllocsPerRun(5, func() { ahead, _ = placement.NewExplainer(s, nil).Ahead(d, s.Now) }); n > users/2 || ahead != 2 {
-		t.Errorf("%v allocations, %d drivers ahead", n, ahead)
+	n := testing.AllocsPerRun(5, func() { ahead, _ = placement.NewExplainer(s, nil).Ahead(d, s.Now) })
+	if n > users/2 {
+		t.Errorf("the allocations: got %v, want at most %v", n, users/2)
 	}
+	assert.Equal(t, "the drivers ahead", ahead, 2)
 }

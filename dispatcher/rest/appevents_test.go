@@ -45,9 +45,11 @@ func (r *reader) appEvent() (f frame, ok bool) {
 	}
 	d := json.NewDecoder(strings.NewReader(fields["data"]))
 	d.DisallowUnknownFields()
-	if err := d.Decode(&f.AppEvent); err != nil || f.Type != fields["event"] {
-		r.t.Fatalf("%v in %v", err, fields)
+	err := d.Decode(&f.AppEvent)
+	if err != nil {
+		r.t.Fatalf("the frame %v: got the error %v, want none", fields, err)
 	}
+	assert.Equal(r.t, "the type in the frame's data", f.Type, fields["event"])
 	f.id = fields["id"]
 	return f, true
 }

@@ -79,9 +79,8 @@ func (r *reader) next() api.Event {
 	if err := json.Unmarshal([]byte(fields["data"]), &e); err != nil {
 		r.t.Fatalf("%v in %v (%v)", err, fields, r.lines.Err())
 	}
-	if fields["event"] != e.Type || fields["id"] != fmt.Sprint(e.Change) {
-		r.t.Errorf("frame %v around %+v", fields, e)
-	}
+	assert.Equal(r.t, "the frame's event", fields["event"], e.Type)
+	assert.Equal(r.t, "the frame's ID", fields["id"], fmt.Sprint(e.Change))
 	return e
 }
 

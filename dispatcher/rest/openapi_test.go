@@ -75,7 +75,8 @@ func TestTheDocumentHasEveryRouteAndNoOther(t *testing.T) {
 		}
 		w := do(s, method, strings.Replace(path, "{id}", "x", 1), minimal)
 		if w.Code == http.StatusMethodNotAllowed || w.Code == statusUnknownProtocol {
-			t.Errorf("%s is described, and answered with %d", route, w.Code)
+			t.Errorf("%s is described: got the status %d, want neither %d nor %d",
+				route, w.Code, http.StatusMethodNotAllowed, statusUnknownProtocol)
 		}
 	}
 }

@@ -111,8 +111,11 @@ func TestDueAtCatchesUpOrCountsMissedRunsAfterAnOutage(t *testing.T) {
 			if d.Missed != c.missed {
 				t.Errorf("Missed = %d, want %d", d.Missed, c.missed)
 			}
-			if (d.Missed > 0) != !d.Last.IsZero() || !d.Last.IsZero() && !d.Last.Before(d.Next) {
-				t.Errorf("%d missed, the last %v", d.Missed, d.Last)
+			if (d.Missed > 0) != !d.Last.IsZero() {
+				t.Errorf("got %d missed times and the last one %v, want a last one if and only if some were missed", d.Missed, d.Last)
+			}
+			if !d.Last.IsZero() && !d.Last.Before(d.Next) {
+				t.Errorf("the last missed time: got %v, want one before the next, %v", d.Last, d.Next)
 			}
 		})
 	}

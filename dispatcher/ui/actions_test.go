@@ -86,9 +86,11 @@ func TestAClickSubmitsADriverAgainInARealBrowser(t *testing.T) {
 	if !strings.Contains(dom, "here it is") {
 		t.Errorf("the browser does not show the new driver: %s", dom)
 	}
-	if first := <-keys; first == "" || <-keys != first {
-		t.Error("the second click has another key")
+	first := <-keys
+	if first == "" {
+		t.Fatal("the key of the first click: got none, want one")
 	}
+	assert.Equal(t, "the key of the second click", <-keys, first)
 }
 
 // The page stays where it is, with the output that somebody is reading.

@@ -407,7 +407,10 @@ func TestRealBrowserReportsWhatThePolicyForbids(t *testing.T) {
 	}))
 	defer server.Close()
 	dom, log := browse(t, chromium, server.URL, "--dump-dom")
-	if !strings.Contains(dom, "clean") || len(complaints(log)) == 0 {
-		t.Errorf("inline script ran, or there was no error:\n%s\n%s", dom, log)
+	if !strings.Contains(dom, "clean") {
+		t.Errorf("got this page, want it clean, as the inline script must not run:\n%s\n%s", dom, log)
+	}
+	if len(complaints(log)) == 0 {
+		t.Errorf("got no complaint in the browser's log, want one:\n%s", log)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/lifecycle"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 type (
@@ -78,9 +79,7 @@ func TestTableKeepsApartValuesThatPrintTheSame(t *testing.T) {
 	wantRefusal(t, table, 2, 0, lifecycle.IllegalTransition{Lifecycle: "fog", State: "?", Event: "?"})
 
 	_, err := lifecycle.Declare("fog", 0, []lifecycle.Transition[vague, vague]{{From: []vague{0, 7}, On: 0, To: 1}})
-	if err == nil || !strings.Contains(err.Error(), `"? (0x7)"`) {
-		t.Errorf("the error does not say which state is unreachable: %v", err)
-	}
+	assert.ErrorContains(t, err, `"? (0x7)"`)
 }
 
 func TestDeclareNamesEveryMistake(t *testing.T) {
@@ -146,9 +145,9 @@ func TestTableSharesNothingWithItsCaller(t *testing.T) {
 	diagram := table.Mermaid()
 	transitions[0].From[0], transitions[0].To, table.States()[0], table.Events()[0] = "x", "x", "x", "x"
 	wantNext(t, table, "closed", "open", "open")
-	if table.Mermaid() != diagram || table.States()[0] != "closed" || table.Events()[0] != "open" {
-		t.Error("the caller changed the table")
-	}
+	assert.Equal(t, "the diagram after the caller's changes", table.Mermaid(), diagram)
+	assert.Equal(t, "the first state after the caller's changes", table.States()[0], "closed")
+	assert.Equal(t, "the first event after the caller's changes", table.Events()[0], "open")
 }
 
 func TestTableThatWasNotDeclaredRefusesEverything(t *testing.T) {

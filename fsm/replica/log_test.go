@@ -29,11 +29,19 @@ func TestEntriesGetTheCommandSetOfTheClusterAndTheLogTime(t *testing.T) {
 			for clock, wantMs := range map[*Clock]int64{nil: proposedMs, NewClock(nil): time.Now().UnixMilli()} {
 				m := Machine{State: fsm.New(), Clock: clock}
 				m.Apply(raftstore.Entry{Index: 7, Data: m.Stamp(command(t, fsm.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "app"}), set)})
-				if got := m.State.CommandSet(); got > set || (got == set) != (set >= 7) { // earlier states do not record it
-					t.Errorf("command set %d: the state has set %d", set, got)
+				recorded := m.State.CommandSet()
+				if recorded > set {
+					t.Errorf("the state's command set: got %d, want at most %d", recorded, set)
 				}
-				if got := m.State.ClockMs(); (got == wantMs) != (set >= 3) || m.State.Index() != 7 {
-					t.Errorf("command set %d: the state has the log time %d and the index %d", set, got, m.State.Index())
+				if (recorded == set) != (set >= 7) { // earlier states do not record it
+					t.Errorf("command set %d: got %d in the state, want the same: %t", set, recorded, set >= 7)
+				}
+				got := m.State.ClockMs()
+				if (got == wantMs) != (set >= 3) {
+					t.Errorf("command set %d: got the log time %d, want it to be %d: %t", set, got, wantMs, set >= 3)
+				}
+				if m.State.Index() != 7 {
+					t.Errorf("command set %d: the state's index: got %v, want 7", set, m.State.Index())
 				}
 			}
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -92,7 +93,9 @@ func TestWhatTheStateCannotReadIsReportedToTheLog(t *testing.T) {
 	if err := m.Restore(strings.NewReader("damaged")); !errors.Is(err, fsm.ErrSnapshot) {
 		t.Errorf("a damaged snapshot: got %v, want ErrSnapshot", err)
 	}
-	if later, err := fsm.Encode(9999, fsm.Stamp{}, &fsmpb.Policy{}); err != nil || m.CheckCommand(later) == nil {
-		t.Errorf("a command of a later release would be skipped (%v)", err)
+	later, err := fsm.Encode(9999, fsm.Stamp{}, &fsmpb.Policy{})
+	assert.NoError(t, err)
+	if m.CheckCommand(later) == nil {
+		t.Error("the check of a command of a later release: got no error, want one")
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
@@ -127,9 +128,9 @@ func TestALeaderThatCannotReachMesosSaysSo(t *testing.T) {
 				t.Errorf("after 1 s: %+v", fw)
 			}
 			pass(2 * time.Second)
-			if fw := r.cfg.Record.Framework(); fw.State != fsm.FrameworkDisconnected || fw.Message != why {
-				t.Errorf("after 3 s: %+v, not %s", fw, why)
-			}
+			fw := r.cfg.Record.Framework()
+			assert.Equal(t, "the framework's state after 3 s", fw.State, fsm.FrameworkDisconnected)
+			assert.Equal(t, "the framework's message after 3 s", fw.Message, why)
 		})
 	}
 }

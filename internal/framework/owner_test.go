@@ -14,6 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworklist"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
@@ -155,8 +156,10 @@ func TestAYieldedApplicationCanBeStoppedWithoutMesos(t *testing.T) {
 		r.cfg.Stopped = func() bool { return true }
 	}, func(r *rig) {
 		pass(time.Second)
-		if got := r.cfg.Record.Framework().State; got != fsm.FrameworkTornDown || len(r.sessions) > 0 {
-			r.t.Errorf("the framework is %s after %d sessions", got, len(r.sessions))
+		got := r.cfg.Record.Framework().State
+		assert.Equal(r.t, "the framework's state", got, fsm.FrameworkTornDown)
+		if len(r.sessions) > 0 {
+			r.t.Errorf("the sessions: got %d, want none", len(r.sessions))
 		}
 	})
 }
@@ -177,8 +180,8 @@ func TestALeaderAtAnotherMesosReportsThatAndPauses(t *testing.T) {
 		}
 	}, func(r *rig) {
 		pass(time.Second / 2)
-		if got := r.cfg.Record.Framework().State; got != fsm.FrameworkDisconnected || len(r.sessions) != 1 {
-			r.t.Errorf("the framework is %s after %d sessions", got, len(r.sessions))
-		}
+		got := r.cfg.Record.Framework().State
+		assert.Equal(r.t, "the framework's state", got, fsm.FrameworkDisconnected)
+		assert.Equal(r.t, "the number of sessions", len(r.sessions), 1)
 	})
 }

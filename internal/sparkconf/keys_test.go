@@ -18,8 +18,23 @@ func TestKeyTableIsCompleteAndConsistent(t *testing.T) {
 		if i > 0 && k.Name == keys[i-1].Name {
 			t.Errorf("%s: twice", k.Name)
 		}
-		if !strings.HasPrefix(k.Name, MesosPrefix) || k.Doc == "" || k.Readers == 0 || k.Since == "" || k.Readers.String() == "" || k.Allowed() == "" {
-			t.Errorf("%s: incomplete: %+v", k.Name, k)
+		if !strings.HasPrefix(k.Name, MesosPrefix) {
+			t.Errorf("got the name %s, want the prefix %s", k.Name, MesosPrefix)
+		}
+		if k.Doc == "" {
+			t.Errorf("%s: its description: got nothing, want a value", k.Name)
+		}
+		if k.Readers == 0 {
+			t.Errorf("%s: got no readers, want some", k.Name)
+		}
+		if k.Since == "" {
+			t.Errorf("%s: its first release: got nothing, want a value", k.Name)
+		}
+		if k.Readers.String() == "" {
+			t.Errorf("%s: the names of its readers: got nothing, want a value", k.Name)
+		}
+		if k.Allowed() == "" {
+			t.Errorf("%s: its allowed values: got nothing, want a value", k.Name)
 		}
 		if k.Default != "" {
 			if err := k.Check(k.Name, k.Default); err != nil {

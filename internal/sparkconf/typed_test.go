@@ -2,9 +2,10 @@ package sparkconf
 
 import (
 	"errors"
-	"slices"
 	"testing"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestEachPropertyIsDeclaredOnceWithAValidDefault(t *testing.T) {
@@ -13,8 +14,13 @@ func TestEachPropertyIsDeclaredOnceWithAValidDefault(t *testing.T) {
 		if i > 0 && k.Name == keys[i-1].Name {
 			t.Errorf("%s is declared twice", k.Name)
 		}
-		if k.Type == "" || k.Default != "" && k.Check(k.Name, k.Default) != nil {
-			t.Errorf("%s has the type %q and the default %q", k.Name, k.Type, k.Default)
+		if k.Type == "" {
+			t.Errorf("%s: got no type, want one", k.Name)
+		}
+		if k.Default != "" {
+			if problem := k.Check(k.Name, k.Default); problem != nil {
+				t.Errorf("%s: the check of its default %q: got %v, want no problem", k.Name, k.Default, problem)
+			}
 		}
 		if _, known := timeUnits[k.Unit]; k.Type == TypeTime && !known {
 			t.Errorf("%s has the unknown unit %q", k.Name, k.Unit)
@@ -39,12 +45,10 @@ func TestTypedKeysApplyTheirDefaultsAndUnits(t *testing.T) {
 			t.Errorf("%s = %v, %v; want %v", p.Name, got, err, want)
 		}
 	}
-	if set, unset := Queue.Get(conf), Queue.Get(Conf{}); set != "" || unset != "default" {
-		t.Errorf("an empty queue is %q, and a missing one is %q", set, unset)
-	}
-	if uris, env := URIs.Get(conf), DriverEnv.Get(conf); !slices.Equal(uris, []string{"a", "b"}) || env["A"] != "b" {
-		t.Errorf("URIs %q, environment %q", uris, env)
-	}
+	assert.Equal(t, "an empty queue", Queue.Get(conf), "")
+	assert.Equal(t, "a missing queue", Queue.Get(Conf{}), "default")
+	assert.Elements(t, "the URIs", URIs.Get(conf), []string{"a", "b"})
+	assert.Equal(t, "the driver's variable A", DriverEnv.Get(conf)["A"], "b")
 }
 
 func TestReaderCollectsAllErrors(t *testing.T) {

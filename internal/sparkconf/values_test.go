@@ -8,6 +8,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"go.uber.org/goleak"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -26,9 +28,9 @@ func TestMemorySizesAreParsedWithTheirUnits(t *testing.T) {
 			t.Errorf("%q accepted as %d", text, got)
 		}
 	}
-	if got, ok := ParseMemoryUnit("100", "m"); !ok || MiB(got) != 100 {
-		t.Errorf("bare number in MiB: %d, %v", got, ok)
-	}
+	got, ok := ParseMemoryUnit("100", "m")
+	assert.Equal(t, "a bare number is accepted", ok, true)
+	assert.Equal(t, "a bare number in MiB", MiB(got), 100)
 	if got := MiB(2<<20 - 1); got != 1 {
 		t.Errorf("MiB does not round down: %d", got)
 	}
@@ -96,9 +98,9 @@ func TestConfGettersReturnTheDefaultOrTheKeyAtFault(t *testing.T) {
 	in := map[string]string{"i": "7", "d": "0.5", "b": "true", "t": "3", "m": "2g", "l": "x,y", "bad": "?"}
 	c := New(in)
 	in["i"] = "8"
-	if v, err := c.Int("i", 1); v != 7 || err != nil {
-		t.Error("Conf shares the caller's map", v, err)
-	}
+	v, err := c.Int("i", 1)
+	assert.Equal(t, "the value after the caller has changed its map", v, 7)
+	assert.NoError(t, err)
 	if v, err := c.Double("d", 1); v != 0.5 || err != nil {
 		t.Errorf("Double = %v, %v; want 0.5", v, err)
 	}
@@ -127,9 +129,9 @@ func TestConfGettersReturnTheDefaultOrTheKeyAtFault(t *testing.T) {
 		}
 	}
 	over := c.With(map[string]string{"i": "9", "new": "1"})
-	if over.Text("i", "") != "9" || c.Text("i", "") != "7" || over.Len() != c.Len()+1 {
-		t.Error("With changed the original or lost a property")
-	}
+	assert.Equal(t, "the value in the result of With", over.Text("i", ""), "9")
+	assert.Equal(t, "the value in the original", c.Text("i", ""), "7")
+	assert.Equal(t, "the number of properties in the result of With", over.Len(), c.Len()+1)
 	if got := New(map[string]string{"a.b": "1", "a.c": "2", "x": "3"}).Prefixed("a."); !cmp.Equal(got, map[string]string{"b": "1", "c": "2"}) {
 		t.Errorf("Prefixed = %v, want b=1 and c=2", got)
 	}
@@ -144,8 +146,9 @@ func TestConfGettersReturnTheDefaultOrTheKeyAtFault(t *testing.T) {
 		t.Errorf("keys = %q, want a, then b", keys)
 	}
 	var zero Conf
-	if zero.Text("k", "d") != "d" || zero.Map() == nil {
-		t.Error("zero Conf")
+	assert.Equal(t, "a text from the zero Conf", zero.Text("k", "d"), "d")
+	if zero.Map() == nil {
+		t.Error("the map of the zero Conf: got nil, want an empty one")
 	}
 }
 

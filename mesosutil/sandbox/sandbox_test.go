@@ -11,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // fakeMesos answers as a master, and as an agent at one address.
@@ -63,8 +65,11 @@ func TestFilesAreReadWhereverTheirAgentIs(t *testing.T) {
 			t.Helper()
 			m.asked = nil
 			data, size, err := r.Read(context.Background(), file, 5)
-			if string(data) != "caf\xe9" || size != 9 || err != nil || len(m.asked) != asked {
-				t.Errorf("%q, %d, %v after asking %q", data, size, err, m.asked)
+			assert.Equal(t, "the data", string(data), "caf\xe9")
+			assert.Equal(t, "the file's size", size, 9)
+			assert.NoError(t, err)
+			if len(m.asked) != asked {
+				t.Errorf("the requests: got %v, want %d of them", m.asked, asked)
 			}
 		}
 		read(2)
@@ -79,13 +84,15 @@ func TestFilesAreReadWhereverTheirAgentIs(t *testing.T) {
 		}
 		m.agent = ""
 		began := time.Now()
-		if _, _, err := r.Read(context.Background(), file, 0); !errors.Is(err, context.DeadlineExceeded) || time.Since(began) > 10*time.Second {
-			t.Errorf("a silent agent: %v after %v", err, time.Since(began))
+		_, _, err := r.Read(context.Background(), file, 0)
+		assert.ErrorIs(t, "reading from a silent agent", err, context.DeadlineExceeded)
+		if time.Since(began) > 10*time.Second {
+			t.Errorf("the wait for a silent agent: got %v, want at most %v", time.Since(began), 10*time.Second)
 		}
 		m.master = `{"slaves":[]}`
-		if _, _, err := r.Read(context.Background(), file, 0); !errors.Is(err, ErrNotFound) || !strings.Contains(err.Error(), "agent A is not registered") {
-			t.Errorf("a lost agent: %v", err)
-		}
+		_, _, err = r.Read(context.Background(), file, 0)
+		assert.ErrorIs(t, "reading from a lost agent", err, ErrNotFound)
+		assert.ErrorContains(t, err, "agent A is not registered")
 		master, m.master, m.agent = "https://m:5050", slaves("10.0.0.1:5051"), "https://a1.example:5051/slave(1)/api/v1"
 		read(2) // certificates are for names
 	})

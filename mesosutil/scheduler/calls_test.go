@@ -157,9 +157,9 @@ func TestAnUnansweredCallHasAnUnknownOutcome(t *testing.T) {
 	}
 	m.script(nil, func(http.ResponseWriter, *scheduler.Call) bool { <-m.stopped; return true })
 	d.cfg.CallTimeout = 50 * time.Millisecond // only after the subscription, which needs more time
-	if err := d.Revive(bg); !errors.Is(err, mesosutil.ErrCallOutcomeUnknown) || !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("no answer: %v", err)
-	}
+	err := d.Revive(bg)
+	assert.ErrorIs(t, "a call without an answer", err, mesosutil.ErrCallOutcomeUnknown)
+	assert.ErrorIs(t, "a call without an answer", err, context.DeadlineExceeded)
 	ctx, cancel := context.WithCancel(bg)
 	cancel()
 	if err := d.Revive(ctx); !errors.Is(err, context.Canceled) {
@@ -197,8 +197,9 @@ func TestOffersAreFencedToTheirSubscription(t *testing.T) {
 			t.Errorf("Accept(%v) = %v, want ErrStaleOffer", ids, err)
 		}
 	}
-	if err := d.Decline(bg, []string{"old", "rescinded"}, 0); err != nil || len(m.seen()) != 0 {
-		t.Fatalf("%v, the master saw %v", err, m.seen())
+	assert.NoError(t, d.Decline(bg, []string{"old", "rescinded"}, 0))
+	if len(m.seen()) != 0 {
+		t.Fatalf("the calls that the master saw: got %v, want none", m.seen())
 	}
 	assert.NoError(t, d.Accept(bg, []string{"new"}, tasks, 0))
 	if err := d.Accept(bg, []string{"new"}, tasks, 0); !errors.Is(err, mesosutil.ErrStaleOffer) {
@@ -244,9 +245,10 @@ func TestAnOfferIsUsedOnce(t *testing.T) {
 	}
 	wg.Wait()
 	won := slices.DeleteFunc(slices.Clone(results), func(err error) bool { return err != nil })
-	if len(won) != 1 || len(m.seen()) != 1 {
-		t.Fatalf("results %v, the master saw %d calls", results, len(m.seen()))
+	if len(won) != 1 {
+		t.Fatalf("the results: got %v, want exactly one success", results)
 	}
+	assert.Equal(t, "the number of calls that the master saw", len(m.seen()), 1)
 }
 
 func TestTeardownIsTheLastCall(t *testing.T) {
@@ -265,9 +267,8 @@ func TestTeardownIsTheLastCall(t *testing.T) {
 		t.Errorf("Run ended with %v", err)
 	}
 	receiveClosed(t, s.ended)
-	if calls, subscriptions := len(m.seen()), m.subscribeCount(); calls != 1 || subscriptions != 1 {
-		t.Errorf("the master saw %d calls and %d subscriptions", calls, subscriptions)
-	}
+	assert.Equal(t, "the number of calls that the master saw", len(m.seen()), 1)
+	assert.Equal(t, "the number of subscriptions", m.subscribeCount(), 1)
 }
 
 // The stream of a framework that is torn down may end before the response to the

@@ -85,8 +85,11 @@ func TestSubscribesAgainWithTheSameID(t *testing.T) {
 		given = c.Framework
 	})
 	first := m.next(t)
-	if first.call.FrameworkID != nil || first.call.Subscribe.FrameworkInfo.ID != nil {
-		t.Fatal("a new framework sent an id")
+	if first.call.FrameworkID != nil {
+		t.Fatalf("the ID in a new framework's call: got %v, want none", first.call.FrameworkID)
+	}
+	if first.call.Subscribe.FrameworkInfo.ID != nil {
+		t.Fatalf("the ID in a new framework's info: got %v, want none", first.call.Subscribe.FrameworkInfo.ID)
 	}
 	first.send(subscribedEvent("fw-1", time.Hour))
 	expect[EventSubscribed](d)
@@ -95,9 +98,8 @@ func TestSubscribesAgainWithTheSameID(t *testing.T) {
 		t.Fatalf("disconnected with %v", lost.Err)
 	}
 	second := m.next(t)
-	if second.call.FrameworkID.GetValue() != "fw-1" || second.call.Subscribe.FrameworkInfo.ID.GetValue() != "fw-1" {
-		t.Fatalf("the id is missing in %v", second.call)
-	}
+	assert.Equal(t, "the ID in the second call", second.call.FrameworkID.GetValue(), "fw-1")
+	assert.Equal(t, "the ID in the second call's framework info", second.call.Subscribe.FrameworkInfo.ID.GetValue(), "fw-1")
 	second.send(subscribedEvent("fw-1", time.Hour))
 	if again := expect[EventSubscribed](d); !again.Resubscribed {
 		t.Fatal("not marked as a resubscription")

@@ -16,6 +16,7 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/encoding/codecs"
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -116,9 +117,9 @@ func TestGateGuardsEverySubscription(t *testing.T) {
 			for ev := range d.Events() {
 				seen = append(seen, fmt.Sprintf("%T", ev))
 			}
-			if err := receive(t, d.done, "the end of Run"); !errors.Is(err, ErrGate) || !errors.Is(err, errDeposed) {
-				t.Fatalf("Run ended with %v", err)
-			}
+			err := receive(t, d.done, "the end of Run")
+			assert.ErrorIs(t, "the end of Run", err, ErrGate)
+			assert.ErrorIs(t, "the end of Run", err, errDeposed)
 			if got, want := m.subscribeCount(), int(allowed+1)/2; got != want {
 				t.Fatalf("%d SUBSCRIBEs got through, want %d", got, want)
 			}

@@ -14,8 +14,20 @@ import (
 func TestFrameworkInfoHasTheSettingsAndCapabilities(t *testing.T) {
 	bare, err := Framework{Name: "n"}.Info()
 	assert.NoError(t, err)
-	if bare.ID != nil || bare.Role != nil || bare.Hostname != nil || bare.WebUiURL != nil || bare.Principal != nil {
-		t.Errorf("fields that were not given: %v", bare)
+	if bare.ID != nil {
+		t.Errorf("the ID that was not given: got %v, want none", bare.ID)
+	}
+	if bare.Role != nil {
+		t.Errorf("the role that was not given: got %v, want none", bare.Role)
+	}
+	if bare.Hostname != nil {
+		t.Errorf("the host name that was not given: got %v, want none", bare.Hostname)
+	}
+	if bare.WebUiURL != nil {
+		t.Errorf("the web UI that was not given: got %v, want none", bare.WebUiURL)
+	}
+	if bare.Principal != nil {
+		t.Errorf("the principal that was not given: got %v, want none", bare.Principal)
 	}
 	if !slices.Equal(bare.Roles, []string{"*"}) || bare.GetFailoverTimeout() != 0 || bare.GetCheckpoint() {
 		t.Errorf("default FrameworkInfo = %v, want role *, no failover timeout and no checkpointing", bare)

@@ -16,6 +16,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworklist"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -119,9 +120,14 @@ func TestAPassingFailureDoesNotHideTheFrameworks(t *testing.T) {
 			defer d.stop()
 			began := time.Now()
 			_, err = frameworklist.Master{URL: "http://master:5050", Call: d.read}.Alone(t.Context(), "fw")
-			if took := time.Since(began); (err == nil) != tc.listed || errors.Is(err, frameworklist.ErrHidden) || took != tc.took {
-				t.Errorf("%s: got %v after %v", name, err, took)
+			took := time.Since(began)
+			if (err == nil) != tc.listed {
+				t.Errorf("%s: got the error %v, want one: %t", name, err, !tc.listed)
 			}
+			if errors.Is(err, frameworklist.ErrHidden) {
+				t.Errorf("%s: got the error %v, want anything but ErrHidden", name, err)
+			}
+			assert.Equal(t, name+": the time that it took", took, tc.took)
 		})
 	}
 }

@@ -141,9 +141,8 @@ func TestTasksRunAndAreKilledOnEachMesos(t *testing.T) {
 				for _, ask := range [][]Task{nil, {{"long", agent}}} {
 					assert.NoError(t, d.Reconcile(bg, ask))
 					answer := awaitState(d, "long", mesos.TASK_RUNNING)
-					if answer.GetReason() != mesos.REASON_RECONCILIATION || len(answer.UUID) != 0 {
-						t.Fatalf("answer to reconciliation: %v", answer)
-					}
+					assert.Equal(t, "the reason in the answer to a reconciliation", answer.GetReason(), mesos.REASON_RECONCILIATION)
+					assert.Equal(t, "the bytes of that answer's UUID", len(answer.UUID), 0)
 				}
 				assert.NoError(t, d.Kill(bg, "long", agent, new(time.Second)))
 				awaitState(d, "long", mesos.TASK_KILLED)

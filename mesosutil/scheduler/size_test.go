@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -28,9 +27,9 @@ func TestCallsAreLimitedInBytes(t *testing.T) {
 	assert.NoError(t, d.DeclineInverse(bg, ids, 0))
 	assert.NoError(t, d.AcceptInverse(bg, ids, 0))
 	assert.NoError(t, d.Reconcile(bg, tasks))
-	if err := d.Message(bg, "a", "e", make([]byte, mesossize.MaxCall)); !errors.Is(err, mesosutil.ErrCallRejected) || !strings.Contains(err.Error(), "too large") {
-		t.Errorf("a message that is too large: %v", err)
-	}
+	err := d.Message(bg, "a", "e", make([]byte, mesossize.MaxCall))
+	assert.ErrorIs(t, "a message that is too large", err, mesosutil.ErrCallRejected)
+	assert.ErrorContains(t, err, "too large")
 	items := 0
 	for _, seen := range m.seen() {
 		c := seen.call

@@ -61,14 +61,23 @@ func watchOrder(t *testing.T, d *running, id string, stop <-chan struct{}, subsc
 		}
 		switch ev := ev.(type) {
 		case EventSubscribed:
-			if open || ev.FrameworkID != id || !ev.Resubscribed {
-				t.Errorf("%+v, while subscribed: %v", ev, open)
+			if open {
+				t.Errorf("got %+v while subscribed, want a disconnection first", ev)
+			}
+			if ev.FrameworkID != id {
+				t.Errorf("the framework's ID: got %s, want %s", ev.FrameworkID, id)
+			}
+			if !ev.Resubscribed {
+				t.Errorf("got %+v, want it marked as a resubscription", ev)
 			}
 			open = true
 			subscriptions.Add(1)
 		case EventDisconnected:
-			if !open || ev.Err == nil {
-				t.Errorf("%+v, while subscribed: %v", ev, open)
+			if !open {
+				t.Errorf("got %+v while not subscribed, want a subscription first", ev)
+			}
+			if ev.Err == nil {
+				t.Errorf("got %+v, want an error in it", ev)
 			}
 			open = false
 		case EventOffers:

@@ -17,6 +17,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend/sparkplugin"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/internal/bootstrap"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sparkfixture"
 )
 
@@ -35,8 +36,14 @@ func run(t *testing.T, d bootstrap.Download, dir string, env ...string) (stderr 
 	cmd.Env = append([]string{"PATH=" + filepath.Join(dir, "path") + ":" + os.Getenv("PATH")}, env...)
 	err = cmd.Run()
 	failed = bootstrap.MayHaveFailed(fmt.Sprint("Command exited with status ", cmd.ProcessState.ExitCode()))
-	if failed != (err != nil) || failed != bootstrap.Failed(errs.String()) || out.Len() > 0 {
-		t.Fatalf("%v\nstdout: %s\nstderr: %s", err, &out, &errs)
+	if failed != (err != nil) {
+		t.Fatalf("the exit status means a failure: got %t, want %t (error: %v)\nstderr: %s", failed, err != nil, err, &errs)
+	}
+	if failed != bootstrap.Failed(errs.String()) {
+		t.Fatalf("stderr shows a failure: got %t, want %t (error: %v)\nstderr: %s", !failed, failed, err, &errs)
+	}
+	if out.Len() > 0 {
+		t.Fatalf("stdout: got %q, want nothing (error: %v)\nstderr: %s", &out, err, &errs)
 	}
 	return errs.String(), failed
 }
@@ -84,8 +91,12 @@ func TestTheDownloadUsesTheSameJavaAsSpark(t *testing.T) {
 				write(t, filepath.Join(dir, name), content)
 			}
 			stderr, failed := run(t, bootstrap.Download{SparkSubmit: tc.submit, Hashes: []string{"0"}}, dir, tc.env...)
-			if got, _ := os.ReadFile(filepath.Join(dir, "plugin.jar")); string(got) != tc.want || failed != (tc.want == "") {
-				t.Errorf("it ran %q\n%s", got, stderr)
+			got, _ := os.ReadFile(filepath.Join(dir, "plugin.jar"))
+			if string(got) != tc.want {
+				t.Errorf("what it ran: got %q, want %q\n%s", got, tc.want, stderr)
+			}
+			if failed != (tc.want == "") {
+				t.Errorf("the download failed: got %t, want %t\n%s", failed, tc.want == "", stderr)
 			}
 		})
 	}
@@ -144,9 +155,16 @@ func TestThePluginIsDownloadedWithRealJava(t *testing.T) {
 				SparkSubmit: spark.SubmitPath(), URLs: tc.urls, Hashes: []string{hash(nil), hash(sparkplugin.Jar)}, RetryFor: tc.retryFor,
 			}, dir, "JAVA_HOME="+spark.JavaHome())
 			got, err := os.ReadFile(filepath.Join(dir, "plugin.jar"))
-			if failed != tc.fails || failed != (err != nil) || !failed && !bytes.Equal(got, sparkplugin.Jar) || !strings.Contains(stderr, tc.says) {
-				t.Errorf("%d bytes, %v\n%s", len(got), err, stderr)
+			if failed != tc.fails {
+				t.Errorf("the download failed: got %t, want %t\n%s", failed, tc.fails, stderr)
 			}
+			if failed != (err != nil) {
+				t.Errorf("reading the plug-in: got the error %v, want one: %t\n%s", err, failed, stderr)
+			}
+			if !failed && !bytes.Equal(got, sparkplugin.Jar) {
+				t.Errorf("the download: got %d bytes that differ from the plug-in, want its %d\n%s", len(got), len(sparkplugin.Jar), stderr)
+			}
+			assert.Contains(t, stderr, tc.says)
 		})
 	}
 }

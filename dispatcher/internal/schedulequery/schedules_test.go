@@ -34,8 +34,11 @@ func TestProblemsDoNotHideEachOther(t *testing.T) {
 			t.Errorf("%q lacks %q", got.Problem, want)
 		}
 	}
-	if len(got.Problems) != 5 || len(got.Uncertain) != 1 {
-		t.Errorf("problems %q, uncertain %v", got.Problems, got.Uncertain)
+	if len(got.Problems) != 5 {
+		t.Errorf("the problems: got %v, want 5 of them", got.Problems)
+	}
+	if len(got.Uncertain) != 1 {
+		t.Errorf("the uncertain times: got %v, want 1 of them", got.Uncertain)
 	}
 }
 

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"go.uber.org/goleak"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -15,7 +17,8 @@ func TestTheDocumentIsUpToDate(t *testing.T) {
 		t.Fatal(err)
 	}
 	got, err := os.ReadFile("../../../docs/lifecycles.md")
-	if err != nil || string(got) != want {
-		t.Errorf("docs/lifecycles.md is not what the tables give (%v): run 'go generate ./fsm/...'", err)
+	assert.NoError(t, err)
+	if string(got) != want {
+		t.Error("docs/lifecycles.md differs from what the tables give, want it up to date: run 'go generate ./fsm/...'")
 	}
 }

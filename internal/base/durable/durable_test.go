@@ -35,7 +35,10 @@ func TestMkdirAllCreatesParentsAndRefusesAFile(t *testing.T) {
 	if err := errors.Join(MkdirAll(dir, 0o700), MkdirAll(dir, 0o700), WriteFile(file, nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	if MkdirAll(file, 0o700) == nil || MkdirAll(filepath.Join(file, "below"), 0o700) == nil {
-		t.Error("a file was taken for a directory")
+	if MkdirAll(file, 0o700) == nil {
+		t.Error("a directory in the place of a file: got no error, want one")
+	}
+	if MkdirAll(filepath.Join(file, "below"), 0o700) == nil {
+		t.Error("a directory below a file: got no error, want one")
 	}
 }

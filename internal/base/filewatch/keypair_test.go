@@ -14,6 +14,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func writePair(t *testing.T, path string, serial int64, from time.Time) {
@@ -39,8 +41,10 @@ func TestANewCertificateIsUsedOnceItIsValid(t *testing.T) {
 		check := func(after time.Duration, serial int64, failed bool) {
 			t.Helper()
 			time.Sleep(after)
-			if pair := k.Current(); pair.Leaf.SerialNumber.Int64() != serial || (k.Err() != nil) != failed {
-				t.Errorf("certificate %v, error %v", pair.Leaf.SerialNumber, k.Err())
+			pair := k.Current()
+			assert.Equal(t, "the certificate's serial number", pair.Leaf.SerialNumber.Int64(), serial)
+			if (k.Err() != nil) != failed {
+				t.Errorf("got the error %v, want one: %t", k.Err(), failed)
 			}
 		}
 		check(0, 1, false)

@@ -1,8 +1,11 @@
 package period
 
 import (
+	"fmt"
 	"testing"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestADateIsAWholeDay(t *testing.T) {
@@ -19,11 +22,12 @@ func TestADateIsAWholeDay(t *testing.T) {
 	} {
 		var from, to End
 		zone, err := time.LoadLocation(c.zone)
-		if err != nil || from.UnmarshalText([]byte(c.from)) != nil || to.UnmarshalText([]byte(c.to)) != nil {
-			t.Fatalf("%+v cannot be read: %v", c, err)
-		}
-		if first, last, _ := Resolve(from, to, zone, now); first.Format(time.RFC3339) != c.first || last.Format(time.RFC3339) != c.last {
-			t.Errorf("%+v: got %v to %v", c, first, last)
-		}
+		what := fmt.Sprintf("%+v: ", c)
+		assert.ErrorIs(t, what+"the zone", err, nil)
+		assert.ErrorIs(t, what+"reading the start", from.UnmarshalText([]byte(c.from)), nil)
+		assert.ErrorIs(t, what+"reading the end", to.UnmarshalText([]byte(c.to)), nil)
+		first, last, _ := Resolve(from, to, zone, now)
+		assert.Equal(t, what+"the first moment", first.Format(time.RFC3339), c.first)
+		assert.Equal(t, what+"the last moment", last.Format(time.RFC3339), c.last)
 	}
 }

@@ -70,8 +70,12 @@ func TestAScanAgreesWithReadingAgain(t *testing.T) {
 func TestPatternsForValuesAreAnchored(t *testing.T) {
 	for _, pattern := range []*regexp.Regexp{assigns, pairs, element, inFile, nextWord, option, operator, nextAssignment, closers} {
 		parsed, _ := syntax.Parse(pattern.String(), syntax.Perl)
-		if program, err := syntax.Compile(parsed.Simplify()); err != nil || program.StartCond()&syntax.EmptyBeginText == 0 {
-			t.Errorf("%v is not anchored: %v", pattern, err)
+		program, err := syntax.Compile(parsed.Simplify())
+		if err != nil {
+			t.Fatalf("%v: compiling: got the error %v, want none", pattern, err)
+		}
+		if program.StartCond()&syntax.EmptyBeginText == 0 {
+			t.Errorf("got the pattern %v, want it anchored at the start of the text", pattern)
 		}
 	}
 }

@@ -17,12 +17,16 @@ func TestBackoffStaysInBounds(t *testing.T) {
 		}
 		got := b.Next()
 		if got < 0 || got > ceiling {
-			t.Fatalf("wait %d is %v, over %v", n, got, ceiling)
+			t.Fatalf("wait %d: got %v, want 0 to %v", n, got, ceiling)
 		}
 		drawn = append(drawn, got)
 	}
-	if slices.Max(drawn) < 500*time.Millisecond || slices.Min(drawn[20:]) > 500*time.Millisecond {
-		t.Fatal("not spread over its span") // probability: 2⁻¹⁸⁰
+	// The probability that either fails by chance is 2⁻¹⁸⁰.
+	if longest := slices.Max(drawn); longest < 500*time.Millisecond {
+		t.Fatalf("the longest wait: got %v, want at least 500ms", longest)
+	}
+	if shortest := slices.Min(drawn[20:]); shortest > 500*time.Millisecond {
+		t.Fatalf("the shortest wait after the first 20: got %v, want at most 500ms", shortest)
 	}
 	b.Reset()
 	if got := b.Next(); got > time.Millisecond {

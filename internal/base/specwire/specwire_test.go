@@ -51,8 +51,11 @@ func TestReadersAgreeWithTheDecoder(t *testing.T) {
 		}
 		var s specpb.Spec
 		if proto.Unmarshal(data, &s) != nil {
-			if _, ok := Property(data, "missing"); ok || AppendSettings([]byte("x"), data, key) != nil {
-				t.Fatalf("%q is accepted", data)
+			if _, ok := Property(data, "missing"); ok {
+				t.Fatalf("Property: got %q accepted, want it refused, as the decoder does", data)
+			}
+			if got := AppendSettings([]byte("x"), data, key); got != nil {
+				t.Fatalf("AppendSettings of %q, which the decoder refuses: got %q, want nil", data, got)
 			}
 			continue
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // These ids are in the logs of all releases. With others, a request that is repeated during an
@@ -19,10 +20,11 @@ func TestAKeyHasTheSameIDInEveryRelease(t *testing.T) {
 		t.Errorf("stamp = %+v, want time 5, a fingerprint and no former ID", s)
 	}
 	of := Stamp(time.UnixMilli(5), "submit", "user\x00K")
-	if of.FormerID != s.RequestID || hex.EncodeToString(of.RequestID[:]) != "b4087668b3a619d6780c7dfc7b31f581" {
-		t.Errorf("with a user: %+v", of)
+	assert.Equal(t, "the former ID with a user", of.FormerID, s.RequestID)
+	assert.Equal(t, "the request ID with a user", hex.EncodeToString(of.RequestID[:]), "b4087668b3a619d6780c7dfc7b31f581")
+	a, b := Stamp(time.Now(), "submit", ""), Stamp(time.Now(), "submit", "")
+	if a.RequestID == b.RequestID {
+		t.Errorf("the IDs of two requests without a key: got %x twice, want different ones", a.RequestID)
 	}
-	if a, b := Stamp(time.Now(), "submit", ""), Stamp(time.Now(), "submit", ""); a.RequestID == b.RequestID || a.Fingerprint != 0 {
-		t.Errorf("without a key: %+v, %+v", a, b)
-	}
+	assert.Equal(t, "the fingerprint without a key", a.Fingerprint, 0)
 }

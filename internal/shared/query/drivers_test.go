@@ -97,8 +97,14 @@ func TestAPageEndsWhereItsScanBudgetDoes(t *testing.T) {
 	q := Drivers{Limit: 1, Name: "none"}
 	for i, more := range []bool{true, false} {
 		p := q.page(n.State.View(), 2)
-		if len(p.Drivers) != 0 || (p.Older != 0) != more || p.Cut != more {
-			t.Errorf("page %d: %+v", i, p)
+		if len(p.Drivers) != 0 {
+			t.Errorf("page %d: the number of drivers: got %v, want 0", i, len(p.Drivers))
+		}
+		if (p.Older != 0) != more {
+			t.Errorf("page %d: got the cursor %d for older drivers, want one: %t", i, p.Older, more)
+		}
+		if p.Cut != more {
+			t.Errorf("page %d: the page is cut: got %v, want %v", i, p.Cut, more)
 		}
 		q.Before = p.Older
 	}

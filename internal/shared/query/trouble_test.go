@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/statefixture"
 )
 
@@ -30,21 +31,31 @@ func TestTroubleListsFailingAndStuckDrivers(t *testing.T) {
 		{2 * time.Hour, nil, []string{of[fsm.DriverRetrying]}, []string{of[fsm.DriverQueued], of[fsm.DriverLaunching], of[fsm.DriverKilling]}},
 	} {
 		got := TroubleIn(n.State.View(), Now{Ms: now + tc.after.Milliseconds(), Impossible: tc.impossible})
-		if failing, stuck := ids(Page{Drivers: got.Failing}), ids(Page{Drivers: got.Stuck}); !slices.Equal(failing, tc.failing) || !slices.Equal(stuck, tc.stuck) || got.Cut {
-			t.Errorf("after %v: failing %v, not %v; stuck %v, not %v", tc.after, failing, tc.failing, stuck, tc.stuck)
+		failing, stuck := ids(Page{Drivers: got.Failing}), ids(Page{Drivers: got.Stuck})
+		if !slices.Equal(failing, tc.failing) {
+			t.Errorf("after %v: the failing drivers: got %v, want %v", tc.after, failing, tc.failing)
+		}
+		if !slices.Equal(stuck, tc.stuck) {
+			t.Errorf("after %v: the stuck drivers: got %v, want %v", tc.after, stuck, tc.stuck)
+		}
+		if got.Cut {
+			t.Errorf("after %v: the lists are cut: got true, want false", tc.after)
 		}
 		p := Drivers{Stuck: &Now{Ms: now + tc.after.Milliseconds(), Impossible: tc.impossible}, Limit: 10}.Page(n.State.View())
-		if listed := ids(p); len(listed) != len(tc.stuck) || p.Older != 0 {
-			t.Errorf("after %v: listed %v, not %v", tc.after, listed, tc.stuck)
+		listed := ids(p)
+		if len(listed) != len(tc.stuck) {
+			t.Fatalf("after %v: the listed drivers: got %v, want as many as %v", tc.after, listed, tc.stuck)
+		}
+		if p.Older != 0 {
+			t.Errorf("after %v: the cursor for older drivers: got %v, want 0", tc.after, p.Older)
 		}
 	}
 }
 
 func TestHeldRunsAreNotStuckAndDetachedOnesHaveNoSchedule(t *testing.T) {
 	d := &fsm.Driver{State: fsm.DriverQueued, Run: fsm.Run{Schedule: "job", TimeMs: 1000, Held: true}}
-	if (Now{Ms: 1 << 40}).stuck(fsm.New().View(), d) || !Summary(d, nil).Held {
-		t.Error("a held run is stuck, or not shown as held")
-	}
+	assert.Equal(t, "a held run is stuck", (Now{Ms: 1 << 40}).stuck(fsm.New().View(), d), false)
+	assert.Equal(t, "a held run is shown as held", Summary(d, nil).Held, true)
 	if d.Run.Detached = true; Summary(d, nil).Schedule != "" {
 		t.Error("a detached run belongs to a schedule")
 	}

@@ -71,9 +71,8 @@ func TestARestoreWithoutRoomVerifiesAndHoldsTheCopiesThatItKeeps(t *testing.T) {
 		}
 		assert.ErrorIs(t, "a backup with the wrong size", restore("hell"), ErrMismatch)
 		assert.ErrorIs(t, "an intact backup", restore("hello"), nil)
-		if err := s.disk.remove([]string{hash}, time.Now().Add(time.Hour/2)); err != nil || !s.disk.has(hash) {
-			t.Errorf("the copy does not wait for the backup's state: %v", err)
-		}
+		assert.NoError(t, s.disk.remove([]string{hash}, time.Now().Add(time.Hour/2)))
+		assert.Equal(t, "the copy waits for the backup's state", s.disk.has(hash), true)
 		c.damage("hello", 1)
 		c.damage("hello", 2)
 		assert.ErrorIs(t, "with two damaged copies", restore("hello"), ErrMismatch)

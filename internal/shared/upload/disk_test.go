@@ -113,8 +113,12 @@ func TestOnlyACopyThatIsKnownToBeWrongIsDeleted(t *testing.T) {
 		d.keys = noKeys{cause}
 		assert.ErrorIs(t, "reading", d.check(t.Context(), hash, 5), cause)
 		d.keys = noKeys{}
-		if err := d.check(t.Context(), hash, 5); err != nil || d.needs(hash) {
-			t.Fatalf("after a passing %T, the copy does not count: %v", cause, err)
+		err := d.check(t.Context(), hash, 5)
+		if err != nil {
+			t.Fatalf("after a passing %T: the check: got the error %v, want none", cause, err)
+		}
+		if d.needs(hash) {
+			t.Fatalf("after a passing %T: another copy is needed: got true, want false", cause)
 		}
 	}
 
@@ -133,8 +137,12 @@ func TestAFileStaysUntilItsLongestHoldEnds(t *testing.T) {
 	began := time.Now()
 	assert.NoError(t, errors.Join(d.add("hello", time.Hour), d.add("hello", 0)))
 	for _, after := range []time.Duration{time.Hour / 2, 2 * time.Hour} {
-		if err := d.remove([]string{hash}, began.Add(after)); err != nil || d.has(hash) != (after < time.Hour) {
-			t.Errorf("after %v: error %v; the file exists: %t", after, err, d.has(hash))
+		err := d.remove([]string{hash}, began.Add(after))
+		if err != nil {
+			t.Fatalf("after %v: removing: got the error %v, want none", after, err)
+		}
+		if d.has(hash) != (after < time.Hour) {
+			t.Errorf("after %v: the file exists: got %v, want %v", after, d.has(hash), (after < time.Hour))
 		}
 	}
 }
@@ -150,8 +158,15 @@ func TestACopyIsRewrittenOnlyOnce(t *testing.T) {
 		during := d.needs(hash)
 		assert.NoError(t, in.store(strings.NewReader("hello"), 0))
 		in.release()
-		if after := d.needs(hash); !before || during || after {
-			t.Errorf("an %s copy is needed before, during and after its repair: %t, %t, %t", why, before, during, after)
+		after := d.needs(hash)
+		if !before {
+			t.Errorf("an %s copy: needed before its repair: got false, want true", why)
+		}
+		if during {
+			t.Errorf("an %s copy: needed during its repair: got true, want false", why)
+		}
+		if after {
+			t.Errorf("an %s copy: needed after its repair: got true, want false", why)
 		}
 	}
 }

@@ -55,9 +55,9 @@ func TestOnlyALeaderThatHasHeardFromAllMembersMarksAFileAsLost(t *testing.T) {
 			t.Helper()
 			c.Applied()
 			assert.NoError(t, c.store(node).audit(c.Ctx()))
-			if f, _ := c.store(0).cfg.State.View().AnyFile(hashOf("hello")); f.Lost != lost || f.Offline != offline {
-				t.Errorf("%s, the record is %+v", when, f)
-			}
+			f, _ := c.store(0).cfg.State.View().AnyFile(hashOf("hello"))
+			assert.Equal(t, when+": the file is lost", f.Lost, lost)
+			assert.Equal(t, when+": the file is offline", f.Offline, offline)
 		}
 		assert.NoError(t, c.put("ann", "hello"))
 		c.lose("hello", 0, 1, 2)

@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/mesos/mesos-go/api/v1/lib/recordio"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -64,8 +65,11 @@ func TestLargeRecordsGiveTheirBufferBack(t *testing.T) {
 	if frame, err := r.ReadFrame(); err != nil || string(frame) != large {
 		t.Fatalf("ReadFrame = %d bytes, %v, want the record of %d bytes", len(frame), err, len(large))
 	}
-	if frame, err := r.ReadFrame(); err != nil || string(frame) != "y" || cap(r.buf) > keepRecordBuffer {
-		t.Fatalf("%q %v, buffer of %d", frame, err, cap(r.buf))
+	frame, err := r.ReadFrame()
+	assert.NoError(t, err)
+	assert.Equal(t, "the small record", string(frame), "y")
+	if cap(r.buf) > keepRecordBuffer {
+		t.Fatalf("the buffer's capacity after the small record: got %v, want at most %v", cap(r.buf), keepRecordBuffer)
 	}
 }
 
@@ -81,7 +85,7 @@ func FuzzRecords(f *testing.F) {
 		}
 		for _, r := range records {
 			if len(r) == 0 || len(r) > 64 {
-				t.Fatalf("record of %d bytes", len(r))
+				t.Fatalf("a record: got %d bytes, want 1 to 64", len(r))
 			}
 		}
 		if len(record) == 0 {

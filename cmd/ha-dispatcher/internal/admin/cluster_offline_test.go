@@ -61,8 +61,12 @@ func TestOfflineCommandsChangeNothingUnlessTheyAreComplete(t *testing.T) {
 		"recover --offline . --peers n1=h:1", "recover --offline . --yes", "recover --peers n1=h:1 --yes",
 	} {
 		code, out := command(t, strings.Fields("cluster "+line)...)
-		if after, err := raftstore.Inspect(n.Dir, ""); code != cli.ExitUsage || after.LastIndex != before.LastIndex {
-			t.Fatalf("%s: exit code %d and %q, and the node has %+v, %v", line, code, out, after, err)
+		after, err := raftstore.Inspect(n.Dir, "")
+		if code != cli.ExitUsage {
+			t.Fatalf("%s: got the exit code %d and %q, want the code %d", line, code, out, cli.ExitUsage)
+		}
+		if after.LastIndex != before.LastIndex {
+			t.Fatalf("%s: the node's last index: got %d (error: %v), want %d", line, after.LastIndex, err, before.LastIndex)
 		}
 	}
 

@@ -90,8 +90,11 @@ func TestTheApplicationGetsItsOptions(t *testing.T) {
 			t.Errorf("%s: got %s, named %s, want %s, named a", line, got, r.SparkProperties["spark.app.name"], c.want)
 		}
 		_, out := command(t, append([]string{"submit", "--server", "http://127.0.0.1:1", "--timeout", "-1s"}, words...)...)
-		if strings.Contains(out, "warning: passing") != (c.warning != "") || !strings.Contains(out, c.warning) {
-			t.Errorf("%s: no %q in\n%s", line, c.warning, out)
+		if strings.Contains(out, "warning: passing") != (c.warning != "") {
+			t.Errorf("%s: got this output, want a warning about passing options: %t\n%s", line, c.warning != "", out)
+		}
+		if !strings.Contains(out, c.warning) {
+			t.Errorf("%s: got this output, want %q in it:\n%s", line, c.warning, out)
 		}
 	}
 }

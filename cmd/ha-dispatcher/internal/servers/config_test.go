@@ -179,9 +179,8 @@ func TestTheInstallationGuidesConfigurationIsValid(t *testing.T) {
 	}
 	_, text, found := strings.Cut(string(page), "```\nnode-id = n1\n")
 	text, _, ended := strings.Cut(text, "```")
-	if !found || !ended {
-		t.Fatal("the page has no configuration file")
-	}
+	assert.Equal(t, "the page has a configuration file", found, true)
+	assert.Equal(t, "the block with the configuration file ends", ended, true)
 	dir := t.TempDir()
 	if err := nodeadmin.CreateCertificates(io.Discard, dir, []string{"n1=h1"}, 24*time.Hour); err != nil {
 		t.Fatal(err)

@@ -104,9 +104,8 @@ func TestUsageListsEveryOption(t *testing.T) {
 	sparks, rest, _ := strings.Cut(usage, "\nReplication:\n")
 	for _, option := range []string{"-h, --host ", "-p, --port ", "--webui-port ", "--name ", "-m, --master ", "-z, --zk ",
 		"--properties-file ", "--conf ", "--verbose ", "--help "} {
-		if strings.Count(sparks, option) != 1 || strings.Contains(rest, "  "+option) {
-			t.Errorf("%s is not once among Spark's options", option)
-		}
+		assert.Equal(t, option+": the mentions among Spark's options", strings.Count(sparks, option), 1)
+		assert.Equal(t, option+": it is among the other options", strings.Contains(rest, "  "+option), false)
 	}
 	var out bytes.Buffer
 	c := newServe()

@@ -14,6 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
@@ -115,8 +116,7 @@ func TestMembersShareALimitOnTheAgentsThatTheyRemember(t *testing.T) {
 		if !first.Remember(AgentsEach+sharedAgents) || !second.Remember(AgentsEach) || second.Remember(AgentsEach+1) {
 			t.Error("at the limit, a member must get its own part and no more")
 		}
-		if !first.Remember(0) || !second.Remember(AgentsEach+1) {
-			t.Error("what one member forgets is not free for another")
-		}
+		assert.Equal(t, "the first member may forget its agents", first.Remember(0), true)
+		assert.Equal(t, "the second member may use what the first forgot", second.Remember(AgentsEach+1), true)
 	})
 }

@@ -116,8 +116,12 @@ func TestPutAgreesWithANewIndex(t *testing.T) {
 			if r.IntN(10) > 0 {
 				a = a.Min(x.Of(i))
 			}
-			if x.Put(i, a); x.Of(i) != a || !reflect.DeepEqual(x, index.NewAmounts(n, x.Of)) {
-				t.Fatalf("after agent %d got %v: %v", i, a, x)
+			x.Put(i, a)
+			if x.Of(i) != a {
+				t.Fatalf("after agent %d got %v: its amount: got %v, want %v", i, a, x.Of(i), a)
+			}
+			if !reflect.DeepEqual(x, index.NewAmounts(n, x.Of)) {
+				t.Fatalf("after agent %d got %v: got the index %v, want a new one's %v", i, a, x, index.NewAmounts(n, x.Of))
 			}
 		}
 	}

@@ -153,8 +153,11 @@ func (w *watch) checkVictims(j *job) {
 			continue
 		}
 		w.victims[key] = true
-		if time.Since(w.waited[e.PreemptedBy]) > 2*tick || !slices.ContainsFunc(live, (*fsm.Executor).Staying) {
-			w.t.Fatalf("%s was preempted in vain, or as the last one:\n%s", key, w.cluster)
+		if since := time.Since(w.waited[e.PreemptedBy]); since > 2*tick {
+			w.t.Fatalf("%s was preempted in vain: got %v since its preemptor waited, want at most %v:\n%s", key, since, 2*tick, w.cluster)
+		}
+		if !slices.ContainsFunc(live, (*fsm.Executor).Staying) {
+			w.t.Fatalf("%s was preempted: got no executor that stays, want at least one:\n%s", key, w.cluster)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // scenario is a cluster that a text file controls; see testdata/README.md. It acts only as users and Mesos do. All that
@@ -26,8 +27,9 @@ type scenario struct {
 func scenarioFiles(t *testing.T) []string {
 	t.Helper()
 	paths, err := filepath.Glob("testdata/*/*.txt")
-	if err != nil || len(paths) == 0 {
-		t.Fatalf("found no scenarios: %v", err)
+	assert.NoError(t, err)
+	if len(paths) == 0 {
+		t.Fatal("got no scenarios in testdata, want some")
 	}
 	return paths
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/classdata"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // A stand-in for Spark writes the archives that Java would write.
@@ -84,8 +85,9 @@ func TestAnArchiveIsWrittenOnceAndUsedWhileItMatches(t *testing.T) {
 	}
 	write(path, "all of it")
 	option, used := start()
-	if option != "-XX:SharedArchiveFile" || !strings.HasPrefix(used, strings.Split(path, "-new")[0]+".") {
-		t.Errorf("with an archive: %s %s", option, used)
+	assert.Equal(t, "the option with an archive", option, "-XX:SharedArchiveFile")
+	if prefix := strings.Split(path, "-new")[0] + "."; !strings.HasPrefix(used, prefix) {
+		t.Errorf("the archive in use: got %s, want one that starts with %s", used, prefix)
 	}
 	if err := os.Truncate(used, 1); err != nil {
 		t.Fatal(err)
@@ -94,8 +96,10 @@ func TestAnArchiveIsWrittenOnceAndUsedWhileItMatches(t *testing.T) {
 		t.Errorf("with a part of an archive: %s", option)
 	}
 	write(filepath.Join(home, coreJar), "upgraded")
-	if option, other := start(); option != "-XX:ArchiveClassesAtExit" || other == path {
-		t.Errorf("after an upgrade: %s %s", option, other)
+	option, other := start()
+	assert.Equal(t, "the option after an upgrade", option, "-XX:ArchiveClassesAtExit")
+	if other == path {
+		t.Errorf("the archive after an upgrade: got %s again, want another one", other)
 	}
 }
 

@@ -4,14 +4,14 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/secret"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestTheSecretOfAnApplicationNeedsSaltAndKey(t *testing.T) {
 	salt := []byte(secret.Random())
 	s := secret.OfApp(salt, "key")
-	if s != secret.OfApp(salt, "key") || !secret.IsOfApp(s) {
-		t.Errorf("%s is not derived again", s)
-	}
+	assert.Equal(t, "the secret that is derived again", secret.OfApp(salt, "key"), s)
+	assert.Equal(t, "the secret counts as an application's", secret.IsOfApp(s), true)
 	hash := secret.Hash(s)
 	if !secret.Matches(hash, s) {
 		t.Error("it does not match its hash")
@@ -31,8 +31,11 @@ func TestTheSecretOfAnApplicationNeedsSaltAndKey(t *testing.T) {
 
 func TestTheSecretOfADriverNamesItsTask(t *testing.T) {
 	one, other := secret.OfDriver("driver-1.x-retry-2"), secret.OfDriver("driver-1.x-retry-2")
-	if task, ok := secret.Task(one); !ok || task != "driver-1.x-retry-2" || one == other {
-		t.Errorf("task %q of %s", task, one)
+	task, ok := secret.Task(one)
+	assert.Equal(t, "the secret names a task", ok, true)
+	assert.Equal(t, "the secret's task", task, "driver-1.x-retry-2")
+	if one == other {
+		t.Errorf("two secrets of one task: got %s twice, want different ones", one)
 	}
 	for _, text := range []string{"", "driver_", "driver_x", "driver-1.y", secret.OfApp(nil, "k")} {
 		if task, ok := secret.Task(text); ok {
