@@ -201,18 +201,21 @@ fuzz: ## every fuzz test for FUZZTIME (10s)
 	  done; \
 	done
 
+# Go's cache cannot tell that test-toolexec.sh has turned inlining off. With a flag of their own, benchmarks are compiled anew.
+OPTIMIZED := -gcflags='./...=-dwarf=false -l=0'
+
 TABLES := Requests Failover Idle Scale LargeCluster Rounds Executors Tasks Upload Shuffle TLSShuffle Framework \
   Library LibrarySnapshots LibraryCommands LibraryCallers LibraryLatency LibraryOverload
 bench: ## measure beside etcd, Spark and others, and write docs/performance.md; RUN=Requests narrows
 	@grep -qE '^($(RUN))' <(printf '%s\n' $(TABLES)) || { echo 'RUN must be one of: $(TABLES)' >&2; exit 2; }
-	HA_DISPATCHER_REAL=1 go test -run 'TestReal($(RUN))' -count=1 -timeout 0 -v ./internal/test/bench \
+	HA_DISPATCHER_REAL=1 go test $(OPTIMIZED) -run 'TestReal($(RUN))' -count=1 -timeout 0 -v ./internal/test/bench \
 	  -args -turns 5 -time 2s -load-turns 15 -load-time 1s -drivers 120000 -agents 10000 -records 1000000 -upload 500 -batch-tasks 20000 -node-flags '' -write $(CURDIR)/docs/performance.md $(BENCHFLAGS)
 
 profile: ## record a new CPU profile for profile-guided builds
 	HA_DISPATCHER_REAL=1 GOFLAGS="$$GOFLAGS -pgo=off" go test -run TestRealProfile -count=1 ./internal/test/bench -args -time 10s -profile '$(PGO)'
 
 gobench: ## Go benchmarks; BENCH=regexp PKG=./fsm narrow
-	go test -run '^$$' -bench '$(BENCH)' -benchmem -p 1 -timeout 60m $(PKG)
+	go test $(OPTIMIZED) -run '^$$' -bench '$(BENCH)' -benchmem -p 1 -timeout 60m $(PKG)
 
 # Spark is downloaded while the programs compile. If that is impossible, sparkfixture says why, and the demo does without Spark.
 demo: ## three nodes, a Mesos, drivers, and the leader killed while they run
