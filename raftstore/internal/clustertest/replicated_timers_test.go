@@ -82,12 +82,12 @@ func refusal[C any](t *testing.T, conversions ...raftstore.Conversion) error {
 func TestReplicateRefusesWhatCannotWork(t *testing.T) {
 	_, noApply := raftstore.Replicate[int, int, int](t.Context(), raftstore.Config{}, nil)
 	for want, err := range map[string]error{
-		"needs an apply function":                            noApply,
-		"At raftstore.Timed } would never get the log time":  refusal[struct{ At raftstore.Timed }](t),
-		"*raftstore.Timed } would never get the log time":    refusal[struct{ *raftstore.Timed }](t),
-		"[]clustertest.tick would never get the log time": refusal[[]tick](t),
-		"Conversions[0] returns *int":                        refusal[string](t, raftstore.Convert(func(string) *int { return nil })),
-		"Conversions[0] returns <nil>":                       refusal[string](t, raftstore.Conversion{}),
+		"needs an apply function":                           noApply,
+		"At raftstore.Timed } would never get the log time": refusal[struct{ At raftstore.Timed }](t),
+		"*raftstore.Timed } would never get the log time":   refusal[struct{ *raftstore.Timed }](t),
+		"[]clustertest.tick would never get the log time":   refusal[[]tick](t),
+		"Conversions[0] returns *int":                       refusal[string](t, raftstore.Convert(func(string) *int { return nil })),
+		"Conversions[0] returns <nil>":                      refusal[string](t, raftstore.Conversion{}),
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)

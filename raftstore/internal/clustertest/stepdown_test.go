@@ -221,7 +221,8 @@ func TestALeaderHandsOverEvenIfTheAnswersToItsPollsGetLost(t *testing.T) {
 // The leader is cut off from one node, and the other's answers to its polls are too large. Its own entries still get through.
 func TestALeaderHandsOverToAMajorityOfWhichItHasNoReport(t *testing.T) {
 	withPoorLinks(t, 3, func(t *testing.T, c *Cluster, links *poorLinks) {
-		sick, bridge, cutOff := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+		sick := c.Nodes[0]
+		bridge, cutOff := c.Nodes[1], c.Nodes[2]
 		cutOff.Crash()
 		time.Sleep(5 * time.Second) // the last report says that the others form no majority
 		bridge.Store().Sidecar().Warn(func() string { return largeCommand })
