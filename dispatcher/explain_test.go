@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
@@ -15,6 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fake"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
@@ -269,5 +271,16 @@ func TestAFailoverIsNotExplainedAsARestore(t *testing.T) {
 		if p := s.svc.Waiting(t.Context(), s.in(id, fsm.DriverQueued)); p.Reason != want {
 			t.Errorf("the reason is %q, want %q", p.Reason, want)
 		}
+	})
+}
+
+func TestAnExplanationHidesASecretThatAConstraintRepeats(t *testing.T) {
+	onStage(t, nil, func(t *testing.T, s *stage, m *fake.Mesos) {
+		id := s.submit(props{"spark.password": "hush-hush-42", "spark.mesos.driver.constraints": "rack:hush-hush-42"})
+		offers(m, "o")
+		synctest.Wait()
+		p := s.svc.Waiting(t.Context(), s.in(id, fsm.DriverQueued))
+		assert.Contains(t, p.HeldBack, "rack")
+		assert.NotContains(t, *p, "hush")
 	})
 }

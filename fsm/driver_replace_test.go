@@ -35,6 +35,7 @@ func TestTheLastOfSeveralReplacementsWaitsForTheFirstDriver(t *testing.T) {
 	assert.Equal(t, "deadline while held", n.driver(last).Deadline(), 0)
 	r := n.do(NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: last, TaskId: last}}})
 	assert.Equal(t, "refusal", r.Launches[0].Message, "driver "+last+" is waiting for those that it replaces")
+	n.now += minuteMs // which does not count toward its limit
 	n.status(old, TaskFailed)
 	wantState(t, n.driver(old), DriverKilled)
 	assert.Equal(t, "deadline", n.driver(last).Deadline(), n.logMs()+1000)

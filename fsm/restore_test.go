@@ -183,3 +183,26 @@ func TestAScheduleRemembersTheAgeOfItsBackupOnlyIfAllMembersCan(t *testing.T) {
 		assert.Equal(t, fmt.Sprint("at command set ", set), n.schedule("s").RestoredFromMs, want)
 	}
 }
+
+// Mesos may still run the executors of an application that an archive doesn't know.
+func TestNoApplicationGetsANumberFromBeforeTheRestore(t *testing.T) {
+	n := subscribed(t)
+	archive := snapshot(t, n.s)
+	forgotten := n.host("forgotten").Seq
+	n.restore(archive)
+	assert.Equal(t, "the number of the next application", n.host("next").Seq, forgotten+1)
+}
+
+// They may have run since the backup, so an operator decides.
+func TestNoRunThatWaitedInABackupStartsByItself(t *testing.T) {
+	for _, overlap := range []string{OverlapForbid, OverlapQueue, OverlapAllow} {
+		n := subscribed(t)
+		n.policy(func(p *Policy) { p.MaxDrivers = 1 })
+		n.submit(nil)
+		n.scheduled("s", overlap)
+		n.advance("s")
+		assert.Equal(t, "the waiting runs with the rule "+overlap, len(n.schedule("s").PendingMs()), 1)
+		n.restore(snapshot(t, n.s))
+		assert.Equal(t, "the waiting runs after the restore with the rule "+overlap, len(n.schedule("s").PendingMs()), 0)
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 var someHash, otherHash = strings.Repeat("a", 64), strings.Repeat("b", 64)
@@ -152,4 +153,14 @@ func TestAnEditedScheduleKeepsItsNewFilesAndReleasesTheOldOnes(t *testing.T) {
 	n.ok(NumberUpdateFiles, &fsmpb.UpdateFiles{Mark: files})
 	edit(otherHash, 2) // a lost file does not prevent other changes
 	wantCode(t, n.do(NumberSubmitDriver, &fsmpb.SubmitDriver{Files: []string{otherHash}}).Code, CodeConflict)
+}
+
+func TestAFileThatIsUploadedAgainStaysInUse(t *testing.T) {
+	n := subscribed(t)
+	n.ok(NumberAddFile, addFile(someHash, "ann", 100))
+	n.submit(func(c *fsmpb.SubmitDriver) { c.User, c.Files = "ann", []string{someHash} })
+	n.ok(NumberAddFile, addFile(someHash, "ann", 100))
+	n.now += 2 * fileKeepMs // without a snapshot, after which the references would be counted again
+	n.ok(NumberUpdateFiles, &fsmpb.UpdateFiles{Expire: filesToPB(n.s.View())})
+	assert.Equal(t, "the number of files", len(filesToPB(n.s.View())), 1)
 }

@@ -85,7 +85,13 @@ func (c *counters) sum(name string) (int, error) {
 	return c.Sums[name], nil
 }
 
-func checkName(_ context.Context, caller string, name *string) error {
+// serviceKey finds the service in a request's context.
+type serviceKey struct{}
+
+func checkName(ctx context.Context, caller string, name *string) error {
+	if s, ok := ctx.Value(serviceKey{}).(*service); ok && s.narrowed.Load() {
+		*name = "mine"
+	}
 	switch *name {
 	case "private":
 		return errPrivate
@@ -108,8 +114,9 @@ type service struct {
 	urls    []string
 	client  *remote.Client
 
-	revoked atomic.Bool
-	faults  chan fault // for the next requests with the method POST
+	revoked  atomic.Bool
+	narrowed atomic.Bool // callers only get their own name
+	faults   chan fault  // for the next requests with the method POST
 }
 
 type fault func(w http.ResponseWriter, r *http.Request, next http.Handler)
@@ -147,6 +154,7 @@ func (s *service) handlerOf(n member) http.HandlerFunc {
 		return r.Header.Get("User"), nil
 	}
 	return func(w http.ResponseWriter, r *http.Request) {
+		r = r.WithContext(context.WithValue(r.Context(), serviceKey{}, s))
 		next, err := httpapi.NewHandler(n.Inside(), httpapi.Options{Caller: caller}, routes...) // the node may have restarted
 		switch {
 		case err != nil:

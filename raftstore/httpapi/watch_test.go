@@ -137,6 +137,18 @@ func TestAWatchEndsWhenItCannotBeTrusted(t *testing.T) {
 	})
 }
 
+func TestAWatchFollowsACheckThatNarrowsItsArguments(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := serve(t, 1)
+		w := s.watch("")
+		s.narrowed.Store(true)
+		time.Sleep(time.Minute)
+		s.addDirectly("a", 1)
+		s.addDirectly("ann", 2)
+		w.want(1, 2) // the sums of ann, without that of a
+	})
+}
+
 func TestOnlyAResultsOwnTopicsDecideWhoSeesIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := serve(t, 1)

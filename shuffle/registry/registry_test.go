@@ -324,3 +324,11 @@ func TestRegistryIsSafeForConcurrentUse(t *testing.T) {
 	}
 	assert.Equal(t, "the bytes counted after removing all", r.bytes, 0)
 }
+
+func TestADirectoryIsClaimedIfItContainsARegisteredOneOrLiesInOne(t *testing.T) {
+	r := mustOpen(t, Config{})
+	register(t, r, "live", "1", "/d/outer/inner")
+	for dir, want := range map[string]bool{"/d/outer": true, "/d/outer/inner/deeper": true, "/d/outer/inner2": false} {
+		assert.Equal(t, "whether "+dir+" is claimed", r.Claimed(Removal{App: "ended", Dir: dir}), want)
+	}
+}
