@@ -98,8 +98,10 @@ test-airflow: .cache/airflow/complete ## ruff, mypy and the unit tests of the Ai
 # Package fixture holds tests that use foreign programs to this pattern.
 REAL := Real|OnEachMesos
 
-# `make vet` has all the checks that go test would run.
-GOTEST = go test -vet=off -p $(PARALLEL) -timeout $(TESTTIMEOUT) -toolexec="'$(CURDIR)/tools/test-toolexec.sh'" $(GOTESTFLAGS)
+# `make vet` has all the checks that go test would run. To cache a result, go test would examine each file that a test has opened,
+# which takes as long as the tests of clusters themselves.
+PLAIN_GOTEST = go test -vet=off -count=1 -p $(PARALLEL) -timeout $(TESTTIMEOUT) $(GOTESTFLAGS)
+GOTEST       = $(PLAIN_GOTEST) -toolexec="'$(CURDIR)/tools/test-toolexec.sh'"
 
 # run_tests runs a command and names the slowest packages at its end.
 define run_tests
@@ -120,7 +122,7 @@ SELECTION  = $(if $(RUN),-run '$(RUN)') $(if $(ALL_TESTS),,-short)
 QUICK      = $$(go list ./... | grep -v /internal/test/) ./internal/test/lint/...
 PACKAGES   = $(FIRST) $(if $(ALL_TESTS),./internal/test/e2e ./...,$(QUICK))
 # The quick tests keep their files in memory, if there is room for 4 GiB and programs may run from there. TESTTMP=DIR picks a place.
-TESTTMP   ?= $(shell grep -s ' /dev/shm ' /proc/mounts | grep -qv noexec && df -Pk /dev/shm | awk '$$4 > 4194304 { print $$6 }' | tail -n 1)
+TESTTMP   ?= $(shell grep -s ' /dev/shm ' /proc/mounts | grep -qv noexec && df -Pk /dev/shm | awk 'NR > 1 && $$4 > 4194304 { print $$6 }')
 # Their logs preallocate 256 KiB instead of 16 MiB. The slow tests run as users do: on a disk, with full files, and with a node's own GOGC.
 SMALL_LOGS := -ldflags=-X=github.com/ha-dispatcher/ha-dispatcher/internal/base/durable.testSegmentSize=262144
 QUICK_TEST  = GOGC=400 $(if $(TESTTMP),TMPDIR='$(TESTTMP)') $(GOTEST) $(SMALL_LOGS)
@@ -146,13 +148,13 @@ test-portable: ## on Linux, test the code that macOS uses instead of Linux's
 NEWER ?= go.etcd.io/bbolt@v1.5.1
 test-newer: TESTTIMEOUT = 30m
 test-newer: ## follow the guide's cure for go-metrics, and test with newer dependencies; NEWER='module@version ...' picks others
-	GOTEST='$(GOTEST)' tools/newer/run.sh $(NEWER)
+	GOTEST='$(PLAIN_GOTEST)' tools/newer/run.sh $(NEWER)
 
 test-often: ## N=20 times make test, in random order, while other processes keep the CPUs busy
 	@for _ in $$(seq $$(getconf _NPROCESSORS_ONLN)); do \
 	  (while :; do :; done) & busy="$$busy $$!"; done; trap 'kill $$busy' EXIT; \
 	for i in $$(seq $(N)); do echo "run $$i of $(N)"; \
-	  $(MAKE) --no-print-directory test GOTESTFLAGS='-count=1 -shuffle=on $(GOTESTFLAGS)' || exit 1; done
+	  $(MAKE) --no-print-directory test GOTESTFLAGS='-shuffle=on $(GOTESTFLAGS)' || exit 1; done
 
 SIMULATION_library    := ./raftstore/internal/simulation
 SIMULATION_dispatcher := ./internal/testcluster/simulation
@@ -217,12 +219,14 @@ profile: ## record a new CPU profile for profile-guided builds
 gobench: ## Go benchmarks; BENCH=regexp PKG=./fsm narrow
 	go test $(OPTIMIZED) -run '^$$' -bench '$(BENCH)' -benchmem -p 1 -timeout 60m $(PKG)
 
+# Through a variable, so that `make -n` does not run the line.
+QUIET_MAKE = $(MAKE) --no-print-directory
 # Spark is downloaded while the programs compile. If that is impossible, sparkfixture says why, and the demo does without Spark.
 demo: ## three nodes, a Mesos, drivers, and the leader killed while they run
 	@echo 'preparing the demo; with a JDK 17 and pip, the first run downloads Spark (310 MB) while it compiles'
 	@go build -o .cache/sparkfixture ./internal/test/sparkfixture/cmd/sparkfixture
 	@.cache/sparkfixture >/dev/null & download=$$!; trap 'kill $$download 2>/dev/null' EXIT; \
-	  $(MAKE) --no-print-directory build && go build -o .cache/demo ./internal/test/demo || exit; \
+	  $(QUIET_MAKE) build && go build -o .cache/demo ./internal/test/demo || exit; \
 	  wait $$download || flags=-no-spark; trap - EXIT; .cache/demo $$flags
 
 # The protobuf packages come first, because the other generators compile code that uses them.
