@@ -118,15 +118,16 @@ func (su *succession) fasterVoters() []string {
 // betterConnectedVoters returns the voters that could serve more nodes than this one, unless their disks are much slower.
 // If this node's links to a majority lose large messages, any voter that could be elected without it is better.
 func (su *succession) betterConnectedVoters() []string {
-	if su.stallsToMajority() {
-		// Their reports may not get through either. A voter that is no better off refuses the handover.
-		unknown := su.votersWhere(func(st *liveness.Member) bool { return st.CouldVote() && !st.Reports() })
-		return append(su.electableVoters(), unknown...)
-	}
 	own, least := su.storage.Log.Syncs.Median(), max(su.reachableVoters()+1, su.node.Quorum())
-	return su.votersWhere(func(st *liveness.Member) bool {
+	better := su.votersWhere(func(st *liveness.Member) bool {
 		return st.CouldVote() && st.Poll.Reach >= least && !election.MuchSlower(st.Poll.SyncTime, own)
 	})
+	if !su.stallsToMajority() {
+		return better
+	}
+	// Their reports may not get through either. A voter that is no better off refuses the handover.
+	unknown := su.votersWhere(func(st *liveness.Member) bool { return st.CouldVote() && !st.Reports() })
+	return slices.Concat(better, su.electableVoters(), unknown)
 }
 
 // yield transfers leadership to one of the candidates, unless only this node is able to lead. what completes the log message.
@@ -163,7 +164,7 @@ func (l *leaderState) untried(candidates []string) []string {
 	if len(left) > 0 {
 		return left
 	}
-	l.tried = nil
+	l.tried = slices.DeleteFunc(l.tried, func(id string) bool { return slices.Contains(candidates, id) })
 	return candidates
 }
 

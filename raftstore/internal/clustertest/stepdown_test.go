@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -14,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
@@ -25,10 +27,11 @@ var largeCommand = strings.Repeat("x", 2000)
 
 // poorLinks decides the fate of what one node writes on the connections that it dials. Addresses stand for the nodes.
 type poorLinks struct {
-	dropsLarge  sync.Map               // its keys are the addresses that lose large packets, which they send or receive
-	deafToLarge atomic.Pointer[string] // the address that loses the large answers to its own calls
-	resets      atomic.Bool            // a large packet resets its connection, instead of being lost
-	perKiB      atomic.Int64           // a time.Duration that sending takes, beyond the first KiB
+	dropsLarge  sync.Map                  // its keys are the addresses that lose large packets, which they send or receive
+	deafToLarge atomic.Pointer[string]    // the address that loses the large answers to its own calls
+	narrowPair  atomic.Pointer[[2]string] // two addresses between which large packets are lost
+	resets      atomic.Bool               // a large packet resets its connection, instead of being lost
+	perKiB      atomic.Int64              // a time.Duration that sending takes, beyond the first KiB
 }
 
 type poorTransport struct {
@@ -55,7 +58,9 @@ type poorConn struct {
 func (c *poorConn) Write(p []byte) (int, error) {
 	_, here := c.links.dropsLarge.Load(c.from)
 	_, there := c.links.dropsLarge.Load(c.to)
-	if (here || there) && len(p) > 1400 {
+	pair := c.links.narrowPair.Load()
+	between := pair != nil && slices.Contains(pair[:], c.from) && slices.Contains(pair[:], c.to)
+	if (here || there || between) && len(p) > 1400 {
 		c.stuck.Store(true)
 		if c.links.resets.Load() {
 			return 0, errors.Join(syscall.ECONNRESET, c.Close())
@@ -230,6 +235,17 @@ func TestALeaderHandsOverToAMajorityOfWhichItHasNoReport(t *testing.T) {
 		c.Network.Cut(sick.Addr, cutOff.Addr)
 		cutOff.Start()
 		WantServed(t, cutOff, largeCommand, promisedLimit)
+	})
+}
+
+// The three nodes that are left need each other, so no follower could be elected without the leader.
+func TestALeaderHandsOverToTheOnlyNodeThatReachesAMajority(t *testing.T) {
+	withPoorLinks(t, 5, func(t *testing.T, c *Cluster, links *poorLinks) {
+		c.Nodes[3].Crash()
+		c.Nodes[4].Crash()
+		links.narrowPair.Store(&[2]string{c.Nodes[0].Addr, c.Nodes[1].Addr})
+		WantServed(t, c.Nodes[1], largeCommand, promisedLimit)
+		assert.Equal(t, "the leader", c.Leader().ID, c.Nodes[2].ID)
 	})
 }
 
