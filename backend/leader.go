@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/google/uuid"
 
@@ -20,10 +19,6 @@ import (
 // and never concurrently; term is the term in which the node leads. Start calls it automatically, so
 // it is only needed by programs that run many applications on one log.
 func (c *application) Lead(ctx context.Context, term uint64) {
-	if a, found := c.app(); found && framework.NeedsAnotherTeardown(c.cfg.State.View(), a) {
-		c.repeatTeardown(ctx, a)
-		return
-	}
 	c.mu.Lock()
 	c.held, c.agents, c.problem = make(map[Reason]uint64), make(map[string]seen), nil
 	c.leads++
@@ -43,22 +38,6 @@ func (c *application) Lead(ctx context.Context, term uint64) {
 	c.member.Swap(nil).Leave()
 	cancel()
 	work.Wait()
-}
-
-// repeatTeardown tells a new master that the application has ended.
-func (c *application) repeatTeardown(ctx context.Context, a *fsm.App) {
-	attempt, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-	f := c.settings.Framework
-	f.ID, f.Checkpoint = a.Framework.ID, c.checkpoints()
-	client, err := c.cfg.NewMesos(f, c.cfg.Log.VerifyLeader)
-	if err == nil {
-		err = framework.TearDown(attempt, c.cfg.Log, client, f.ID)
-	}
-	if err != nil && ctx.Err() == nil {
-		c.cfg.Logger.Warn("an executor of this ended application may come back with its agent; if so, tear the framework down in Mesos",
-			"framework", f.ID, "error", err)
-	}
 }
 
 func (c *application) newEngine(policy func(*framework.Session) framework.Policy) *framework.Engine {

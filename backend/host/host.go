@@ -35,6 +35,8 @@ type entry struct {
 	backend runner
 	tasks   *remoteTasks // in fine-grained mode; else nil
 	err     error        // why there is no backend
+
+	credentials *mesosutil.Credentials
 }
 
 // runner is a backend of either mode.
@@ -154,6 +156,7 @@ func (h *Host) runAs(a *fsm.App, spec *api.Application, e *entry) error {
 	}
 	s.backend.AppID, s.backend.Feed, s.backend.Context.User = a.ID, e.feed, a.User
 	s.backend.Context.TaskUser = h.cfg.taskUser(a.User)
+	e.credentials = s.credentials
 	e.backend, e.tasks, err = h.build(s)
 	return err
 }

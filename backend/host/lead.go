@@ -46,6 +46,7 @@ func (h *Host) lead(ctx context.Context, term uint64) error {
 	h.cfg.Logger.Info("hosting applications", "term", term)
 	l.work.Go(func() { l.follow(ctx) })
 	l.work.Go(func() { l.watchDrivers(ctx) })
+	l.work.Go(func() { l.repeatTeardowns(ctx) })
 	l.work.Wait()
 	return nil
 }
@@ -82,9 +83,6 @@ func (l *leading) follow(ctx context.Context) {
 func (l *leading) dispatch(ctx context.Context, c *fsm.Change) {
 	if c.Driver != nil && l.leavesOrphans(c.Driver) {
 		l.checkDrivers()
-	}
-	if c.Kind == fsm.ChangeFramework && c.Event == fsm.FrameworkSubscribe {
-		l.work.Go(func() { l.repeatTeardowns(ctx) })
 	}
 	if c.Kind != fsm.ChangeApp && c.Kind != fsm.ChangeExecutor {
 		return
@@ -147,22 +145,6 @@ func (l *leading) start(ctx context.Context, a *fsm.App) {
 			l.host.forget(a) // it is over
 		}
 	})
-}
-
-// repeatTeardowns follows each subscription of the dispatcher, which may be at a new master.
-func (l *leading) repeatTeardowns(ctx context.Context) {
-	view := l.host.cfg.State.View()
-	for a := range view.Apps {
-		if ctx.Err() != nil {
-			return
-		}
-		if !framework.NeedsAnotherTeardown(view, a) {
-			continue
-		}
-		if e := (&entry{feed: newAppFeed()}); l.host.run(a, e) == nil { // start has reported any error
-			e.backend.Lead(ctx, l.term)
-		}
-	}
 }
 
 // stopDisallowed stops an application whose user was allowed when it was registered, and is

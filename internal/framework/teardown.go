@@ -14,18 +14,6 @@ func MayReturn(e *fsm.Executor) bool {
 	return !e.Dropped && (state == fsm.TaskUnreachable || state == fsm.TaskLost || state == fsm.TaskUnknown)
 }
 
-// NeedsAnotherTeardown reports whether a hosted application has ended while one of its executors may return. A master remembers
-// a teardown only in memory, so such an executor would run on if its agent returned to the next master.
-func NeedsAnotherTeardown(view *fsm.View, a *fsm.App) (needs bool) {
-	if a.Hosted() && a.Over() && a.Framework.State == fsm.FrameworkTornDown {
-		view.Executors(a.ID, func(e *fsm.Executor) bool {
-			needs = MayReturn(e)
-			return !needs
-		})
-	}
-	return needs
-}
-
 // TearDown subscribes as the framework with this id only to tear it down. It returns nil also if Mesos has removed the
 // framework already, or if another cluster owns it.
 func TearDown(ctx context.Context, log Log, m Mesos, id string) error {
