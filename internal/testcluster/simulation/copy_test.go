@@ -26,6 +26,12 @@ import (
 
 // spareCopy restores a backup on a spare node, and restarts that while the cluster is down. It must never subscribe.
 func (p *program) spareCopy(s sim.Strike) {
+	p.Until(calmLimit, "the first subscription", func() error { // a copy of an earlier backup would not share the framework
+		if fw := p.view().Framework(); fw.Master == "" {
+			return fmt.Errorf("the framework is %+v", fw)
+		}
+		return nil
+	})
 	var backup bytes.Buffer
 	p.insist(s.Dice, "a backup", func(ctx context.Context, c *client.Client) error {
 		backup.Reset()
