@@ -42,11 +42,11 @@ func WantServed(t *testing.T, n *Node, command string, limit time.Duration) {
 	}
 }
 
-// Cluster and Node have a List as their machine.
-type (
-	Cluster = storetest.Cluster[*List]
-	Node    = storetest.Node[*List]
-)
+// Cluster is a cluster of lists.
+type Cluster = storetest.Cluster[*List]
+
+// Node is a node of a Cluster.
+type Node = storetest.Node[*List]
 
 // NewCluster starts nodes with a list each, in parallel with other tests. It is for tests that need real sockets or real time.
 func NewCluster(t *testing.T, opts storetest.Options) *Cluster {

@@ -92,7 +92,7 @@ func readList(r io.Reader) (cmds [][]byte, err error) {
 // Bytes returns the state as a snapshot, for comparison.
 func (l *List) Bytes() []byte {
 	var b bytes.Buffer
-	listSnapshot(l.All()).WriteTo(&b)
+	_, _ = listSnapshot(l.All()).WriteTo(&b) // a buffer takes everything
 	return b.Bytes()
 }
 

@@ -119,6 +119,8 @@ type (
 )
 
 // AddV1 is the first of these releases.
+//
+//nolint:revive // its callers only pass it on
 func AddV1(sum *int64, n int64) (balanceV1, error) { *sum += n; return balanceV1{*sum}, nil }
 
 // Do executes a command that must succeed.

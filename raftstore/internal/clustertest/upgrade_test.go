@@ -485,6 +485,7 @@ func TestARolledBackNodeSaysThatItIsTooOld(t *testing.T) {
 	}
 }
 
+//nolint:staticcheck // the deprecated names must keep working
 func TestInitWithAndEmbedStillWork(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T) {
 		type counts map[string]int
@@ -521,6 +522,7 @@ func TestInitWithAndEmbedStillWork(t *testing.T) {
 	})
 }
 
+//nolint:staticcheck // the deprecated names must keep working
 func TestReplicateRefusesAnInitThatCannotWork(t *testing.T) {
 	nothing := func(*int) {}
 	for name, cfg := range map[string]raftstore.Config{
