@@ -99,7 +99,7 @@ test-airflow: .cache/airflow/complete ## ruff, mypy and the unit tests of the Ai
 REAL := Real|OnEachMesos
 
 # `make vet` has all the checks that go test would run. To cache a result, go test would examine each file that a test has opened,
-# which takes as long as the tests of clusters themselves.
+# and the tests of clusters open very many.
 PLAIN_GOTEST = go test -vet=off -count=1 -p $(PARALLEL) -timeout $(TESTTIMEOUT) $(GOTESTFLAGS)
 GOTEST       = $(PLAIN_GOTEST) -toolexec="'$(CURDIR)/tools/test-toolexec.sh'"
 
