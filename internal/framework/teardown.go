@@ -21,13 +21,20 @@ func TearDown(ctx context.Context, log Log, m Mesos, id string) error {
 	defer cancel()
 	ended := make(chan error, 1)
 	go func() { ended <- m.Run(unlessOwnedElsewhere(ctx, log, id)) }()
-	for event := range m.Events() {
-		if _, subscribed := event.(scheduler.EventSubscribed); subscribed && m.Teardown(ctx) != nil {
-			cancel()
+	for events := m.Events(); ; {
+		select {
+		case event, open := <-events:
+			if _, subscribed := event.(scheduler.EventSubscribed); subscribed && m.Teardown(ctx) != nil {
+				cancel()
+			}
+			if !open {
+				events = nil
+			}
+		case err := <-ended: // a program's own client may never close its channel
+			if errors.Is(err, scheduler.ErrFrameworkRemoved) || errors.Is(err, ErrOtherOwner) {
+				return nil
+			}
+			return err
 		}
 	}
-	if err := <-ended; !errors.Is(err, scheduler.ErrFrameworkRemoved) && !errors.Is(err, ErrOtherOwner) {
-		return err
-	}
-	return nil
 }
