@@ -40,6 +40,9 @@ var routine = map[string]bool{
 	"failed to contact quorum of nodes, stepping down": true,
 	"failed to heartbeat to":                           true,
 	"failed to appendEntries to":                       true,
+	"failed to pipeline appendEntries":                 true,
+	"failed to start pipeline replication to":          true,
+	"failed to flush response":                         true,
 	"failed to make requestVote RPC":                   true,
 	"failed to decode incoming command":                true,
 }

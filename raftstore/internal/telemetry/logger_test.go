@@ -46,3 +46,16 @@ func TestRaftsLogKeepsLevelsAndFields(t *testing.T) {
 		t.Error("the handler's level doesn't apply")
 	}
 }
+
+// Which of these raft logs when a member stops depends on the moment. raftstore reports the member itself.
+func TestAMemberThatStopsIsNoErrorOfRaft(t *testing.T) {
+	var out strings.Builder
+	l := RaftLogger(slog.New(slog.NewTextHandler(&out, nil)))
+	for _, msg := range []string{
+		"failed to heartbeat to", "failed to appendEntries to", "failed to pipeline appendEntries",
+		"failed to start pipeline replication to", "failed to flush response", "failed to decode incoming command",
+	} {
+		l.Error(msg, "error", errors.New("broken pipe"))
+	}
+	assert.Equal(t, "the log", out.String(), "")
+}
