@@ -37,6 +37,13 @@ func (w *World) allow(outcomes ...members) {
 	w.allowed = outcomes
 }
 
+// outcomes returns the memberships that the operator's calls can have led to.
+func (w *World) outcomes() []members {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.allowed
+}
+
 // members returns the members at the time when the cluster last settled.
 func (w *World) members() members {
 	w.mu.Lock()
@@ -94,12 +101,15 @@ func (w *World) AddHost() *Host {
 	return w.addHost(nil)
 }
 
+// changeLimit is the timeout of an operator's call that changes the members. The leader gives up after that long too.
+const changeLimit = 5 * time.Second
+
 // Assign makes one attempt to give a host a role. Only that change may happen until the cluster has settled again.
 func (w *World) Assign(through, h *Host, role Role) (err error) {
 	before := w.members()
 	if role == Removed {
 		h.locked(func() { h.leaving = true })
-		err = w.Operate(through, "remove "+h.ID, 5*time.Second, func(ctx context.Context, p *Process) error {
+		err = w.Operate(through, "remove "+h.ID, changeLimit, func(ctx context.Context, p *Process) error {
 			return p.Store.Remove(ctx, h.ID)
 		})
 	} else {
@@ -117,7 +127,7 @@ func (w *World) Assign(through, h *Host, role Role) (err error) {
 
 func (w *World) join(through, h *Host, voter bool) error {
 	what := fmt.Sprintf("join %s (voter: %v)", h, voter)
-	return w.Operate(through, what, 5*time.Second, func(ctx context.Context, p *Process) error {
+	return w.Operate(through, what, changeLimit, func(ctx context.Context, p *Process) error {
 		return p.Store.Join(ctx, h.Peer, voter)
 	})
 }
@@ -182,11 +192,13 @@ const settleLimit = time.Minute
 
 // Settle waits until all members are healthy and agree on who they are. It retires the hosts that are not among them.
 func (w *World) Settle() {
-	var sound raftstore.Status
-	w.Until(settleLimit, "the cluster to settle", func() (err error) {
-		sound, err = w.agreement()
-		return err
-	})
+	sound := w.awaitAgreement()
+	if len(w.outcomes()) > 1 && !w.Failed() {
+		// A change whose outcome is unknown may still arrive, or wait at the leader, and rightly be carried out.
+		w.Net.DropAbandoned()
+		w.Sleep(changeLimit)
+		sound = w.awaitAgreement()
+	}
 	if w.Failed() {
 		return
 	}
@@ -201,14 +213,20 @@ func (w *World) Settle() {
 	if w.elections.leaders[sound.Term] == nil {
 		w.Failf("the simulation has missed the election of term %d; have raft's messages changed?", sound.Term)
 	}
-	if len(w.allowed) > 1 { // a change whose outcome is unknown could otherwise still arrive, and rightly be carried out
-		w.Net.DropAbandoned()
-	}
 	w.sound, w.allowed = sound, []members{now}
 	for _, h := range w.hosts {
 		h.intact = true
 		h.leaving, h.damaged = false, false
 	}
+}
+
+// awaitAgreement returns the leader's status once the cluster has settled.
+func (w *World) awaitAgreement() (sound raftstore.Status) {
+	w.Until(settleLimit, "the cluster to settle", func() (err error) {
+		sound, err = w.agreement()
+		return err
+	})
+	return sound
 }
 
 // agreement returns the leader's status, or why the cluster has not settled.
@@ -219,9 +237,7 @@ func (w *World) agreement() (st raftstore.Status, err error) {
 	}
 	st = leader.Store.Status()
 	want := membersIn(st)
-	w.mu.Lock()
-	allowed := w.allowed
-	w.mu.Unlock()
+	allowed := w.outcomes()
 	if !slices.ContainsFunc(allowed, func(m members) bool { return maps.Equal(m, want) }) {
 		return st, fmt.Errorf("the leader %s has the members %v, want one of %v", st.NodeID, want, allowed)
 	}
