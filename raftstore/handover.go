@@ -115,14 +115,15 @@ func (su *succession) fasterVoters() []string {
 	return su.votersWhere(func(st *liveness.Member) bool { return faster(st) && st.Poll.Reach >= su.node.Quorum() })
 }
 
-// betterConnectedVoters returns the voters that could serve more nodes than this one, unless their disks are much slower.
-// If this node's links to a majority lose large messages, any voter that could be elected without it is better.
+// betterConnectedVoters returns the voters that could serve more nodes than this one, unless their disks are much slower. If this
+// node's links to a majority lose large messages, disks don't matter, and any voter that could be elected without it is better too.
 func (su *succession) betterConnectedVoters() []string {
 	own, least := su.storage.Log.Syncs.Median(), max(su.reachableVoters()+1, su.node.Quorum())
+	stalls := su.stallsToMajority()
 	better := su.votersWhere(func(st *liveness.Member) bool {
-		return st.CouldVote() && st.Poll.Reach >= least && !election.MuchSlower(st.Poll.SyncTime, own)
+		return st.CouldVote() && st.Poll.Reach >= least && (stalls || !election.MuchSlower(st.Poll.SyncTime, own))
 	})
-	if !su.stallsToMajority() {
+	if !stalls {
 		return better
 	}
 	// Their reports may not get through either. A voter that is no better off refuses the handover.

@@ -48,9 +48,14 @@ func (su *succession) diskFailed(err error) {
 }
 
 // mayGiveWay reports whether a stall may be this leader's fault: its appends keep failing, but the other voters could elect
-// one of themselves.
+// one of themselves, or one of them has the working links to a majority that this node lacks.
 func (su *succession) mayGiveWay() bool {
-	return !su.canReplicateToMajority() && len(su.electableVoters()) > 0
+	if su.canReplicateToMajority() {
+		return false
+	}
+	// Such a voter needs this node for its majority, so the link between the two must work.
+	bridges := func(st *liveness.Member) bool { return st.CouldVote() && st.Linked() && st.Poll.Reach >= su.node.Quorum() }
+	return len(su.electableVoters()) > 0 || (su.stallsToMajority() && len(su.votersWhere(bridges)) > 0)
 }
 
 // giveWay ends a term in which commits have stalled. With the longest log, the node would win again, so it defers its candidacy.

@@ -240,13 +240,32 @@ func TestALeaderHandsOverToAMajorityOfWhichItHasNoReport(t *testing.T) {
 
 // The three nodes that are left need each other, so no follower could be elected without the leader.
 func TestALeaderHandsOverToTheOnlyNodeThatReachesAMajority(t *testing.T) {
-	withPoorLinks(t, 5, func(t *testing.T, c *Cluster, links *poorLinks) {
-		c.Nodes[3].Crash()
-		c.Nodes[4].Crash()
-		links.narrowPair.Store(&[2]string{c.Nodes[0].Addr, c.Nodes[1].Addr})
-		WantServed(t, c.Nodes[1], largeCommand, promisedLimit)
-		assert.Equal(t, "the leader", c.Leader().ID, c.Nodes[2].ID)
-	})
+	for name, tc := range map[string]struct {
+		through int           // the node that gets the large command
+		sync    time.Duration // of the only node that could lead
+	}{
+		"the command cannot reach the leader": {through: 1},
+		"the leader cannot commit it":         {through: 0},
+		"it comes from the successor":         {through: 2},
+		"the successor's disk is slow":        {through: 1, sync: 300 * time.Millisecond},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withPoorLinks(t, 5, func(t *testing.T, c *Cluster, links *poorLinks) {
+				if tc.sync > 0 {
+					c.Nodes[2].Disk.Slow(tc.sync)
+					for range 40 {
+						WantServed(t, c.Nodes[0], "small", promisedLimit)
+						time.Sleep(tc.sync)
+					}
+				}
+				c.Nodes[3].Crash()
+				c.Nodes[4].Crash()
+				links.narrowPair.Store(&[2]string{c.Nodes[0].Addr, c.Nodes[1].Addr})
+				WantServed(t, c.Nodes[tc.through], largeCommand, promisedLimit)
+				assert.Equal(t, "the leader", c.Leader().ID, c.Nodes[2].ID)
+			})
+		})
+	}
 }
 
 func TestANodeThatWasRepairedCountsTowardTheMajorityAgain(t *testing.T) {
