@@ -36,7 +36,7 @@ type entry struct {
 	tasks   *remoteTasks // in fine-grained mode; else nil
 	err     error        // why there is no backend
 
-	credentials *mesosutil.Credentials
+	newMesos func(scheduler.Framework, func(context.Context) error) (backend.Mesos, error) // connects as the application
 }
 
 // runner is a backend of either mode.
@@ -156,9 +156,18 @@ func (h *Host) runAs(a *fsm.App, spec *api.Application, e *entry) error {
 	}
 	s.backend.AppID, s.backend.Feed, s.backend.Context.User = a.ID, e.feed, a.User
 	s.backend.Context.TaskUser = h.cfg.taskUser(a.User)
-	e.credentials = s.credentials
+	e.newMesos = h.connector(s)
 	e.backend, e.tasks, err = h.build(s)
 	return err
+}
+
+// connector returns the function that creates an application's clients of Mesos.
+func (h *Host) connector(s *completed) func(scheduler.Framework, func(context.Context) error) (backend.Mesos, error) {
+	return func(f scheduler.Framework, gate func(context.Context) error) (backend.Mesos, error) {
+		// Mesos' failover timeout covers a change of leader, not the absence of the driver.
+		f.FailoverTimeout = max(f.FailoverTimeout, backend.DefaultFailoverTimeout, s.timeout)
+		return h.cfg.NewMesos(f, s.credentials, gate)
+	}
 }
 
 // build creates a backend, which fully validates the properties. tasks is nil in coarse-grained mode.
@@ -167,11 +176,7 @@ func (h *Host) build(s *completed) (b runner, tasks *remoteTasks, err error) {
 	cfg.State, cfg.Log, cfg.RequestWait = h.cfg.State, h.cfg.Log, h.cfg.RequestWait
 	cfg.Clock, cfg.LogTime, cfg.Logger, cfg.Registerer = h.cfg.Clock, h.cfg.LogTime, h.cfg.Logger, h.cfg.Registerer
 	cfg.Turns = h.turns
-	cfg.NewMesos = func(f scheduler.Framework, gate func(context.Context) error) (backend.Mesos, error) {
-		// Mesos' failover timeout covers a change of leader, not the absence of the driver.
-		f.FailoverTimeout = max(f.FailoverTimeout, backend.DefaultFailoverTimeout, s.timeout)
-		return h.cfg.NewMesos(f, s.credentials, gate)
-	}
+	cfg.NewMesos = h.connector(s)
 	if h.cfg.Tune != nil {
 		h.cfg.Tune(&cfg)
 	}

@@ -3,6 +3,7 @@ package host
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
@@ -14,58 +15,68 @@ const (
 	// teardownCheck is how often the leader looks for a new master. By the first check, a node that is set up for the wrong
 	// Mesos no longer shows a subscription.
 	teardownCheck    = 20 * time.Second
-	maxTeardownCheck = time.Hour // after failures
+	maxTeardownPause = time.Hour // between the attempts after failures
 	teardownLimit    = time.Minute
 )
 
-var errNoTeardownNeeded = errors.New("the framework is in use again")
+var errFrameworkInUse = errors.New("the framework is in use again")
 
 // repeatTeardowns tears the frameworks of ended applications down again after each subscription of the dispatcher, and once
 // in each term. A master remembers a teardown only in memory. So if an agent was cut off then, and returns to the next master,
 // its executors would run on.
 func (l *leading) repeatTeardowns(ctx context.Context) {
-	doneSince, pause := int64(-1), teardownCheck
-	for retry.Sleep(ctx, pause) {
+	var (
+		subscribedMs = int64(-1) // the subscription of the dispatcher for which pending was collected
+		pending      []*fsm.App
+		backoff      = retry.Backoff{Least: teardownCheck, Most: maxTeardownPause}
+		due          time.Time // of the next attempt; a new subscription does not wait for it
+	)
+	for retry.Sleep(ctx, teardownCheck) {
 		view := l.host.cfg.State.View()
 		dispatcher := view.Framework()
-		if dispatcher.State != fsm.FrameworkSubscribed || dispatcher.SinceMs == doneSince {
+		if dispatcher.State != fsm.FrameworkSubscribed {
 			continue
 		}
-		failed := false
-		for a := range view.Apps {
-			if !needsAnotherTeardown(view, a) {
-				continue
-			}
-			if err := l.tearDown(ctx, a); err != nil && ctx.Err() == nil {
-				failed = true
-				l.host.cfg.Logger.Warn("could not repeat the teardown of an application whose executors may return with their agent; retrying",
-					"app", a.ID, "framework", a.Framework.ID, "error", err)
-			}
+		if dispatcher.SinceMs != subscribedMs {
+			subscribedMs, pending = dispatcher.SinceMs, slices.Collect(view.Apps)
+			backoff.Reset()
+		} else if time.Now().Before(due) {
+			continue
 		}
-		if failed {
-			pause = min(2*pause, maxTeardownCheck)
-		} else {
-			doneSince, pause = dispatcher.SinceMs, teardownCheck
-		}
+		pending = slices.DeleteFunc(pending, func(a *fsm.App) bool { return !needsAnotherTeardown(view, a) || l.repeatTeardown(ctx, a) })
+		due = time.Now().Add(backoff.Next())
 	}
+}
+
+// repeatTeardown makes one attempt, and reports whether no other is needed.
+func (l *leading) repeatTeardown(ctx context.Context, a *fsm.App) (done bool) {
+	err := l.tearDown(ctx, a)
+	if err == nil || errors.Is(err, errFrameworkInUse) || ctx.Err() != nil {
+		return true
+	}
+	l.host.cfg.Logger.Warn("could not repeat the teardown of an application whose executors may return with their agent; retrying",
+		"app", a.ID, "framework", a.Framework.ID, "error", err)
+	return false
 }
 
 func (l *leading) tearDown(ctx context.Context, a *fsm.App) error {
 	ctx, cancel := context.WithTimeout(ctx, teardownLimit)
 	defer cancel()
+	ctx, abort := context.WithCancelCause(ctx)
+	defer abort(nil)
 	cfg, e := &l.host.cfg, &entry{feed: newAppFeed()}
 	if err := l.host.run(a, e); err != nil {
 		return err
 	}
 	f := e.backend.Settings().Framework
 	f.ID, f.Checkpoint = a.Framework.ID, a.Checkpoint
-	client, err := cfg.NewMesos(f, e.credentials, func(ctx context.Context) error {
+	client, err := e.newMesos(f, func(ctx context.Context) error {
 		if err := cfg.Log.VerifyLeader(ctx); err != nil {
 			return err
 		}
 		if frameworkInUse(cfg.State.View(), f.ID) { // an application may have registered with its id meanwhile
-			cancel()
-			return errNoTeardownNeeded
+			abort(errFrameworkInUse)
+			return errFrameworkInUse
 		}
 		return nil
 	})
@@ -82,7 +93,7 @@ func needsAnotherTeardown(view *fsm.View, a *fsm.App) (needs bool) {
 	}
 	view.Executors(a.ID, func(e *fsm.Executor) bool {
 		unreported := !e.Dropped && (e.Last == nil || fsm.TaskState(e.Last.State).Alive())
-		needs = unreported || framework.MayReturn(e)
+		needs = unreported || framework.MayReturn(e) || a.FineGrained // a fine-grained executor outlives its tasks
 		return !needs
 	})
 	return needs && !frameworkInUse(view, a.Framework.ID)

@@ -17,15 +17,17 @@ func MayReturn(e *fsm.Executor) bool {
 // TearDown subscribes as the framework with this id only to tear it down. It returns nil also if Mesos has removed the
 // framework already, or if another cluster owns it.
 func TearDown(ctx context.Context, log Log, m Mesos, id string) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
 	ended := make(chan error, 1)
 	go func() { ended <- m.Run(unlessOwnedElsewhere(ctx, log, id)) }()
 	for events := m.Events(); ; {
 		select {
 		case event, open := <-events:
-			if _, subscribed := event.(scheduler.EventSubscribed); subscribed && m.Teardown(ctx) != nil {
-				cancel()
+			if _, subscribed := event.(scheduler.EventSubscribed); subscribed {
+				if err := m.Teardown(ctx); err != nil {
+					cancel(err)
+				}
 			}
 			if !open {
 				events = nil
@@ -33,6 +35,9 @@ func TearDown(ctx context.Context, log Log, m Mesos, id string) error {
 		case err := <-ended: // a program's own client may never close its channel
 			if errors.Is(err, scheduler.ErrFrameworkRemoved) || errors.Is(err, ErrOtherOwner) {
 				return nil
+			}
+			if err != nil && ctx.Err() != nil {
+				return context.Cause(ctx)
 			}
 			return err
 		}

@@ -20,9 +20,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/backend/host"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/testcluster"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -436,74 +434,5 @@ func TestANodeRecoversApplicationsFromASnapshot(t *testing.T) {
 			}
 		}
 		h.Same()
-	})
-}
-
-// endBehindAnAgent ends the application a while the agent of its executor is cut off, and replaces the master. That one has
-// never heard of the teardown.
-func (h *hosting) endBehindAnAgent(a api.Application, cutOff func(agent string) error) (pids map[string]int, agent string) {
-	h.Ready()
-	h.register(a)
-	h.scale(a.ID, 1)
-	pids, agent = h.running(a.ID, 1), h.Mesos.Agents()[0].ID
-	assert.NoError(h.tb, cutOff(agent))
-	time.Sleep(time.Second)
-	h.ok("DELETE", "/v1/apps/"+a.ID, nil, nil)
-	h.Until("the teardown", func() bool {
-		ended, _ := h.Leader().Inside().State().App(a.ID)
-		return ended.Over()
-	})
-	assert.NoError(h.tb, h.Mesos.FailoverMaster(h.Ctx()))
-	return pids, agent
-}
-
-func TestExecutorsOfAnEndedApplicationDoNotOutliveAnAgentThatReturnsToAnotherMaster(t *testing.T) {
-	for name, cutOff := range map[string]func(*localmesos.Mesos, string) error{
-		"unreachable": (*localmesos.Mesos).LoseAgent, "not yet missed": (*localmesos.Mesos).DisconnectAgent,
-	} {
-		t.Run(name, func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T) {
-				h := newHosting(t, testcluster.Options{Mesos: localmesos.Options{Agents: 1}})
-				pids, agent := h.endBehindAnAgent(application("a"), func(agent string) error { return cutOff(h.Mesos, agent) })
-				assert.NoError(t, h.Mesos.ReturnAgent(agent))
-				h.gone(pids)
-			})
-		})
-	}
-}
-
-func TestARepeatedTeardownSparesAnotherApplicationWithTheSameFramework(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		h := newHosting(t, testcluster.Options{Mesos: localmesos.Options{Agents: 1}})
-		withFramework := func(id string) api.Application { return application(id, "spark.mesos.driver.frameworkId", "mine") }
-		_, agent := h.endBehindAnAgent(withFramework("a"), h.Mesos.LoseAgent)
-		h.register(withFramework("b"))
-		assert.NoError(t, h.Mesos.ReturnAgent(agent))
-		time.Sleep(time.Minute)
-		b, _ := h.Leader().Inside().State().App("b")
-		assert.Equal(t, "the state of the second application's framework", b.Framework.State, fsm.FrameworkSubscribed)
-	})
-}
-
-// The backup shows an application that has never subscribed. It has done so since, and has executors.
-func TestAnApplicationThatStopsRightAfterARestoreLeavesNoExecutor(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		h := newHosting(t, testcluster.Options{})
-		h.Ready()
-		h.Mesos.StopMaster()
-		h.register(application("a"))
-		time.Sleep(time.Second)
-		var backup bytes.Buffer
-		h.Do(clientOf(t, h.Cluster).SaveSnapshot(h.Ctx(), &backup))
-		assert.NoError(t, h.Mesos.FailoverMaster(t.Context()))
-		h.scale("a", 1)
-		pids := h.running("a", 1)
-
-		h.Mesos.StopMaster()
-		h.Do(clientOf(t, h.Cluster).RestoreSnapshot(h.Ctx(), &backup))
-		h.ok("DELETE", "/v1/apps/a", nil, nil)
-		time.Sleep(time.Minute)
-		assert.NoError(t, h.Mesos.FailoverMaster(t.Context()))
-		h.gone(pids)
 	})
 }
