@@ -53,8 +53,11 @@ func (su *succession) mayGiveWay() bool {
 	if su.canReplicateToMajority() {
 		return false
 	}
-	// Such a voter needs this node for its majority, so the link between the two must work.
-	bridges := func(st *liveness.Member) bool { return st.CouldVote() && st.Linked() && st.Poll.Reach >= su.node.Quorum() }
+	// Such a voter needs this node's vote too. So the link between the two must work, and the voter must have this node's log.
+	bridges := func(st *liveness.Member) bool {
+		behind := format.Position{Term: st.Poll.Term, Index: st.Poll.Index}.Before(su.node.Position())
+		return st.CouldVote() && st.Linked() && !behind && st.Poll.Backers+1 >= su.node.Quorum()
+	}
 	return len(su.electableVoters()) > 0 || (su.stallsToMajority() && len(su.votersWhere(bridges)) > 0)
 }
 
@@ -66,7 +69,7 @@ func (su *succession) giveWay(term uint64, why string) {
 	}
 	su.leader.stall.Store(nil)
 	su.log.Error("raftstore: stepping down, because the log does not reach the other voters; check the network and its MTU", "why", why)
-	if err := su.nameSuccessor(term, format.Position{}); err != nil { // the others need no vote from this node
+	if err := su.nameSuccessor(term, format.Position{}); err != nil { // mayGiveWay has found a voter that can win
 		su.log.Warn("raftstore: could not start an election; waiting for the timers instead", "error", err)
 	}
 }

@@ -31,7 +31,7 @@ type poorLinks struct {
 	deafToLarge atomic.Pointer[string]    // the address that loses the large answers to its own calls
 	narrowPair  atomic.Pointer[[2]string] // two addresses between which large packets are lost
 	resets      atomic.Bool               // a large packet resets its connection, instead of being lost
-	perKiB      atomic.Int64              // a time.Duration that sending takes, beyond the first KiB
+	perKiB      atomic.Int64              // a time.Duration that it takes to send a large command
 }
 
 type poorTransport struct {
@@ -69,7 +69,9 @@ func (c *poorConn) Write(p []byte) (int, error) {
 	if c.stuck.Load() {
 		return len(p), nil
 	}
-	time.Sleep(time.Duration(int64(len(p)>>10) * c.links.perKiB.Load()))
+	if len(p) >= 32<<10 { // net/rpc writes the smaller probes under a mutex, so a pause there would stop virtual time
+		time.Sleep(time.Duration(int64(len(p)>>10) * c.links.perKiB.Load()))
+	}
 	return c.Conn.Write(p)
 }
 
@@ -263,6 +265,33 @@ func TestALeaderHandsOverToTheOnlyNodeThatReachesAMajority(t *testing.T) {
 				links.narrowPair.Store(&[2]string{c.Nodes[0].Addr, c.Nodes[1].Addr})
 				WantServed(t, c.Nodes[tc.through], largeCommand, promisedLimit)
 				assert.Equal(t, "the leader", c.Leader().ID, c.Nodes[2].ID)
+			})
+		})
+	}
+}
+
+func TestALeaderStaysIfTheOnlyNodeThatReachesAMajorityCouldDoNoBetter(t *testing.T) {
+	for name, fault := range map[string]func(*Cluster, *poorLinks) (command string){
+		"it is still receiving the command": func(_ *Cluster, links *poorLinks) string {
+			links.perKiB.Store(int64(30 * time.Millisecond))
+			return strings.Repeat("x", 900<<10)
+		},
+		"one of its majority cannot write": func(c *Cluster, _ *poorLinks) string {
+			c.Nodes[1].Disk.Fail(syscall.ENOSPC)
+			c.Nodes[0].Propose([]byte("small"))
+			time.Sleep(5 * time.Second)
+			return largeCommand
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withPoorLinks(t, 5, func(t *testing.T, c *Cluster, links *poorLinks) {
+				leader, command := c.Nodes[0], fault(c, links)
+				term := leader.Store().Status().Term
+				c.Nodes[3].Crash()
+				c.Nodes[4].Crash()
+				links.narrowPair.Store(&[2]string{leader.Addr, c.Nodes[1].Addr})
+				_ = proposeWithin(leader, command, 20*time.Second) // it cannot succeed by then
+				wantTerm(t, leader, term)
 			})
 		})
 	}
