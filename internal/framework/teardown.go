@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworklist"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
@@ -20,7 +21,7 @@ func TearDown(ctx context.Context, log Log, m Mesos, id string) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	ended := make(chan error, 1)
-	go func() { ended <- m.Run(unlessOwnedElsewhere(ctx, log, id)) }()
+	go func() { ended <- m.Run(frameworklist.ForTeardown(unlessOwnedElsewhere(ctx, log, id))) }()
 	for events := m.Events(); ; {
 		select {
 		case event, open := <-events:
@@ -37,7 +38,7 @@ func TearDown(ctx context.Context, log Log, m Mesos, id string) error {
 				return nil
 			}
 			if err != nil && ctx.Err() != nil {
-				return context.Cause(ctx)
+				return errors.Join(context.Cause(ctx), m.Status().Err)
 			}
 			return err
 		}

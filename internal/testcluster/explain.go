@@ -34,6 +34,9 @@ func (t *tail) String() string {
 // Logger writes to the log that all nodes share, whose end is printed if the test fails.
 func (c *Cluster) Logger() *slog.Logger { return slog.New(slog.NewTextHandler(&c.log, nil)) }
 
+// LogTail returns the end of the log that all nodes share.
+func (c *Cluster) LogTail() string { return c.log.String() }
+
 // explainFailure prints what the nodes and Mesos were doing, because a rare failure may not happen again.
 func (c *Cluster) explainFailure() {
 	t, ok := c.t.(interface {

@@ -176,3 +176,18 @@ func TestAnIdleFineGrainedExecutorDoesNotOutliveItsApplication(t *testing.T) {
 		h.Until("the executor to end", func() bool { return h.Mesos.Executors()[0].State == "TERMINATED" })
 	})
 }
+
+func TestATeardownThatMesosRemembersIsNoError(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		h := newHosting(t, testcluster.Options{Mesos: localmesos.Options{Agents: 1}})
+		h.Ready()
+		h.register(application("a"))
+		h.scale("a", 1)
+		h.running("a", 1)
+		h.stopBehindAnAgent("a", h.Mesos.Agents()[0].ID, h.Mesos.LoseAgent)
+		time.Sleep(time.Minute) // the new master hears of the teardown
+		h.Others(h.Leader())[0].Lead()
+		time.Sleep(time.Minute)
+		assert.NotContains(t, h.LogTail(), "stopping the Mesos client", "could not repeat")
+	})
+}

@@ -166,8 +166,9 @@ func (d *Client) finished(ctx context.Context, err error) (done bool, end error)
 	d.mu.Lock()
 	tornDown := d.tornDown
 	d.mu.Unlock()
+	removalWanted := tornDown == teardownSent || frameworklist.IsForTeardown(ctx)
 	switch {
-	case tornDown == teardownDone, tornDown == teardownSent && errors.Is(err, ErrFrameworkRemoved):
+	case tornDown == teardownDone, removalWanted && errors.Is(err, ErrFrameworkRemoved):
 		return true, nil
 	case ctx.Err() != nil:
 		return true, ctx.Err()

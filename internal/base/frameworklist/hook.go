@@ -20,3 +20,14 @@ func HookOf(ctx context.Context) Hook {
 	h, _ := ctx.Value(hookKey{}).(Hook)
 	return h
 }
+
+type teardownKey struct{}
+
+// ForTeardown returns the context for a client that subscribes only to tear its framework down. For that client, it is a
+// success if Mesos has removed the framework already.
+func ForTeardown(ctx context.Context) context.Context {
+	return context.WithValue(ctx, teardownKey{}, true)
+}
+
+// IsForTeardown reports whether a context comes from ForTeardown.
+func IsForTeardown(ctx context.Context) bool { return ctx.Value(teardownKey{}) != nil }
