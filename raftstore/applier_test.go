@@ -143,7 +143,7 @@ func TestEachKindOfEntryWithDataTellsItsCommandSet(t *testing.T) {
 		format.EntryShared:  proposal.Join([][]byte{{9}, {9}}),
 		format.EntryRestore: {9},
 	} {
-		if set := s.commandSetOf(new(entryOfKind(kind, data))); set != 9 {
+		if set := s.versions.commandSetOf(new(entryOfKind(kind, data))); set != 9 {
 			t.Errorf("an entry of kind %d has the set %d, want 9", kind, set)
 		}
 	}

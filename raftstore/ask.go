@@ -8,6 +8,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
+// forwarder passes calls on to the leader, and serves those of Ask.
+type forwarder struct{ *Store }
+
 // Ask sends a question to the leader's Config.Answer and returns the response. It writes nothing to
 // the log, and is meant for information that only the leader has. Errors: ErrNoLeader, ErrNotLeader,
 // ErrClosed, the ctx error, or an error with the text of the one from Config.Answer.
@@ -17,9 +20,9 @@ func (s *Store) Ask(ctx context.Context, question []byte) ([]byte, error) {
 	}
 	defer s.node.Gate.Leave()
 	if s.IsLeader() {
-		return s.respond(ctx, question)
+		return s.forwarder.respond(ctx, question)
 	}
-	leader, err := s.otherLeader()
+	leader, err := s.forwarder.otherLeader()
 	if err != nil {
 		return nil, err
 	}
@@ -27,11 +30,11 @@ func (s *Store) Ask(ctx context.Context, question []byte) ([]byte, error) {
 	return r.Data, err
 }
 
-func (s *Store) respond(ctx context.Context, question []byte) ([]byte, error) {
-	if s.cfg.Answer == nil {
+func (fw *forwarder) respond(ctx context.Context, question []byte) ([]byte, error) {
+	if fw.cfg.Answer == nil {
 		return nil, errors.New("raftstore: the leader has no Config.Answer")
 	}
-	return s.cfg.Answer(ctx, question)
+	return fw.cfg.Answer(ctx, question)
 }
 
 // Ask answers a question if this node is the leader. It never forwards.
@@ -40,7 +43,7 @@ func (v *service) Ask(q *wire.Request, r *wire.Reply) error {
 		if !v.s.IsLeader() {
 			return v.s.node.NotLeader()
 		}
-		r.Data, err = v.s.respond(ctx, q.Data)
+		r.Data, err = v.s.forwarder.respond(ctx, q.Data)
 		return err
 	})
 }

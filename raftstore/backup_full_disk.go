@@ -22,7 +22,7 @@ const archiveLimit = 10 * time.Minute
 
 // archiveWithoutDisk returns the leader's state, or this node's own if the cluster has stopped there.
 func (ar *archiver) archiveWithoutDisk(ctx context.Context) (archiveSource, error) {
-	if leader, err := ar.otherLeader(); err == nil {
+	if leader, err := ar.forwarder.otherLeader(); err == nil {
 		return ar.fetchArchive(ctx, leader)
 	}
 	if !ar.hasEverything(ctx) {

@@ -10,6 +10,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
 )
 
+// certWatcher reloads the TLS files when they change.
+type certWatcher struct{ *Store }
+
 // TLSConfig names the PEM files for TLS between nodes. Both sides present a
 // certificate that is signed by CAFile and has the node id as its common name or
 // a DNS name. Changed files are picked up within a second, for new connections,
@@ -23,47 +26,47 @@ type TLSConfig struct {
 // watchCertificates picks up new certificates. It makes the other nodes
 // reconnect, so that a node that doesn't trust the new ones complains now and not
 // at the next restart.
-func (s *Store) watchCertificates() {
+func (cw *certWatcher) watchCertificates() {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C:
-		case <-s.node.Stopped:
+		case <-cw.node.Stopped:
 			return
 		}
 		var peers []network.PeerCertificate
-		renewed, err := s.mux.TLS.Refresh(func(offered *tls.Certificate) []network.PeerCertificate {
-			peers = s.peerCertificates(offered)
+		renewed, err := cw.mux.TLS.Refresh(func(offered *tls.Certificate) []network.PeerCertificate {
+			peers = cw.peerCertificates(offered)
 			return peers
 		})
 		for _, p := range peers {
-			if renewed && s.mux.TLS.Rejects(p) {
-				s.log.Warn("raftstore: the new CA file rejects a member, which cannot reconnect until it has a new certificate", "member", p.ID)
+			if renewed && cw.mux.TLS.Rejects(p) {
+				cw.log.Warn("raftstore: the new CA file rejects a member, which cannot reconnect until it has a new certificate", "member", p.ID)
 			}
 		}
 		if err != nil {
-			s.log.Error("raftstore: cannot use the new certificates; keeping the old ones", "error", err)
+			cw.log.Error("raftstore: cannot use the new certificates; keeping the old ones", "error", err)
 		}
 		if renewed {
-			cert, _ := s.mux.TLS.Certificates()
-			s.log.Info("raftstore: certificates renewed", "expires", cert.NotAfter)
-			s.liveness.RenewHello()
+			cert, _ := cw.mux.TLS.Certificates()
+			cw.log.Info("raftstore: certificates renewed", "expires", cert.NotAfter)
+			cw.liveness.RenewHello()
 		}
 	}
 }
 
 // peerCertificates lists the members, and exchanges certificates with the others.
-func (s *Store) peerCertificates(offered *tls.Certificate) []network.PeerCertificate {
+func (cw *certWatcher) peerCertificates(offered *tls.Certificate) []network.PeerCertificate {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
-	members := s.Status().Members
+	members := cw.Status().Members
 	all := make([]network.PeerCertificate, len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {
 		all[i] = network.PeerCertificate{ID: m.ID, Voter: m.Voter}
-		if m.ID != s.cfg.NodeID {
-			wg.Go(func() { all[i].Chain, all[i].Trusts = s.mux.AskPeer(ctx, m.ID, m.Addr, offered) })
+		if m.ID != cw.cfg.NodeID {
+			wg.Go(func() { all[i].Chain, all[i].Trusts = cw.mux.AskPeer(ctx, m.ID, m.Addr, offered) })
 		}
 	}
 	wg.Wait()

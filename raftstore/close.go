@@ -8,6 +8,9 @@ import (
 	"time"
 )
 
+// stopper ends the node, on request or after a failure.
+type stopper struct{ *Store }
+
 // stuckLimit is how long a shutdown waits for anything that only a hung disk or
 // machine can delay.
 const stuckLimit = 5 * time.Second
@@ -31,7 +34,7 @@ type exit struct {
 // second Close waits for the first.
 func (s *Store) Close(ctx context.Context) error {
 	if !s.exit.begun.Swap(true) {
-		s.exit.endErr = s.shutdown(ctx)
+		s.exit.endErr = s.stopper.shutdown(ctx)
 		close(s.exit.ended)
 	}
 	<-s.exit.ended
@@ -49,59 +52,59 @@ func (s *Store) Crash() {
 	s.Close(done)
 }
 
-func (s *Store) shutdown(ctx context.Context) error {
+func (st *stopper) shutdown(ctx context.Context) error {
 	// 1. Refuse new calls and let running ones finish: they were promised an answer,
 	// and raft is still there to give it.
-	s.node.Gate.Close()
-	s.waitIdle(ctx)
+	st.node.Gate.Close()
+	st.waitIdle(ctx)
 
 	// 2. Hand leadership over, so that the others need neither a timer nor the crash
 	// detector. Calls that still wait after that give up.
-	if s.IsLeader() && !s.exit.crashed.Load() && ctx.Err() == nil {
-		if err := s.succession.transferAway(ctx, ""); err != nil && len(s.node.Voters()) > 1 {
-			s.log.Warn("raftstore: could not hand leadership over before stopping", "error", err)
+	if st.IsLeader() && !st.exit.crashed.Load() && ctx.Err() == nil {
+		if err := st.succession.transferAway(ctx, ""); err != nil && len(st.node.Voters()) > 1 {
+			st.log.Warn("raftstore: could not hand leadership over before stopping", "error", err)
 		}
 	}
-	close(s.node.Closing)
+	close(st.node.Closing)
 
 	// 3. Cancel the leader tasks and wait for them. Anything they still call returns ErrClosed.
-	s.node.Leadership.Close()
-	waitFor(ctx, stuckLimit, &s.leader.tasks)
+	st.node.Leadership.Close()
+	waitFor(ctx, stuckLimit, &st.leader.tasks)
 
 	// 4. Wait for the calls that have just given up. After them, nothing more is passed to raft.
-	s.waitIdle(context.Background())
+	st.waitIdle(context.Background())
 	go func() {
-		<-s.node.Gate.Idle
-		s.node.CloseFutures()
+		<-st.node.Gate.Idle
+		st.node.CloseFutures()
 	}()
 	// 5. Stop our goroutines, then raft, then what they depend on. Cut connections
 	// before waiting for raft: a call to a peer must not delay its shutdown.
-	close(s.node.Stopped)
-	shutdown := s.node.Raft.Shutdown()
-	s.mux.Close()
-	s.transport.CloseStreams()
-	s.peers.Close()
+	close(st.node.Stopped)
+	shutdown := st.node.Raft.Shutdown()
+	st.mux.Close()
+	st.transport.CloseStreams()
+	st.peers.Close()
 	down := make(chan error, 1)
 	go func() { down <- shutdown.Error() }()
 	var err error
 	select {
 	case err = <-down:
-	case <-time.After(stuckLimit + s.cfg.DiskDeadline):
-		s.log.Error("raftstore: raft is not stopping, probably because the disk is hung; its files stay open until it does")
-		s.metrics.unregister()
-		go func() { _, _ = <-down, s.storage.Close(stuckLimit) }()
+	case <-time.After(stuckLimit + st.cfg.DiskDeadline):
+		st.log.Error("raftstore: raft is not stopping, probably because the disk is hung; its files stay open until it does")
+		st.metrics.unregister()
+		go func() { _, _ = <-down, st.storage.Close(stuckLimit) }()
 		return ErrDiskStalled
 	}
-	s.mux.Wait()
-	waitFor(context.Background(), stuckLimit, &s.node.Background)
-	s.metrics.unregister()
-	return errors.Join(err, s.storage.Close(stuckLimit))
+	st.mux.Wait()
+	waitFor(context.Background(), stuckLimit, &st.node.Background)
+	st.metrics.unregister()
+	return errors.Join(err, st.storage.Close(stuckLimit))
 }
 
 // waitIdle waits for running calls. A crash doesn't wait; its callers get an error.
-func (s *Store) waitIdle(ctx context.Context) {
+func (st *stopper) waitIdle(ctx context.Context) {
 	select {
-	case <-s.node.Gate.Idle:
+	case <-st.node.Gate.Idle:
 	case <-ctx.Done():
 	case <-time.After(stuckLimit):
 	}

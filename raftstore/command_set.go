@@ -8,6 +8,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
 )
 
+// versions knows which command sets, data formats and features this node and the cluster have.
+type versions struct{ *Store }
+
 // This file has what applies only to the dispatcher, whose Config.Version is a command set.
 
 // format3Since returns the version from which a machine's data directory has format 3, or 0 for never.
@@ -19,8 +22,8 @@ func format3Since(m Machine) uint32 {
 }
 
 // commandSetOf returns the command set that the cluster used when an entry was created, or 0 if the entry does not say.
-func (s *Store) commandSetOf(l *raft.Log) uint32 {
-	m, ok := s.applier.machine.(commandset.Dispatcher)
+func (v *versions) commandSetOf(l *raft.Log) uint32 {
+	m, ok := v.applier.machine.(commandset.Dispatcher)
 	if !ok || l.Type != raft.LogCommand {
 		return 0
 	}
@@ -38,12 +41,12 @@ func (s *Store) commandSetOf(l *raft.Log) uint32 {
 }
 
 // releaseVersion returns Config.Version as it would be without a hold.
-func (s *Store) releaseVersion() uint32 {
-	if m, ok := s.applier.machine.(commandset.Dispatcher); ok {
+func (v *versions) releaseVersion() uint32 {
+	if m, ok := v.applier.machine.(commandset.Dispatcher); ok {
 		return m.NewestCommandSet()
 	}
-	return s.cfg.Version
+	return v.cfg.Version
 }
 
 // holds reports whether this node reports an older command set than it supports.
-func (s *Store) holds() bool { return s.cfg.Version < s.releaseVersion() }
+func (v *versions) holds() bool { return v.cfg.Version < v.releaseVersion() }

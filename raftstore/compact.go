@@ -11,6 +11,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+// compactor keeps the data directory in order: it takes snapshots, and checks that the files are in place.
+type compactor struct{ *Store }
+
 // raft decides by the number of entries when to take a snapshot and how much log
 // to keep behind it. Since an entry can hold hundreds of commands, this node does
 // its own counting.
@@ -40,8 +43,8 @@ func snapshotDue(commands, bytes, threshold uint64, latest func() uint64) bool {
 }
 
 // latestSnapshotSize returns 0 if there is no snapshot, or if it cannot be read.
-func (s *Store) latestSnapshotSize() uint64 {
-	list, err := s.storage.Snapshots.List()
+func (co *compactor) latestSnapshotSize() uint64 {
+	list, err := co.storage.Snapshots.List()
 	if err != nil || len(list) == 0 {
 		return 0
 	}
@@ -52,37 +55,37 @@ func (s *Store) latestSnapshotSize() uint64 {
 type tally struct{ entries, commands, bytes atomic.Uint64 }
 
 // compact takes snapshots until the node stops.
-func (s *Store) compact() {
-	t := &s.applier.tally
+func (co *compactor) compact() {
+	t := &co.applier.tally
 	var entries, commands, bytes uint64 // at the last snapshot
 	var replaced time.Time              // when an unreadable snapshot last called for a new one
 	for {
-		wait := s.cfg.SnapshotInterval + rand.N(s.cfg.SnapshotInterval) // jitter, so that nodes don't all snapshot at once
+		wait := co.cfg.SnapshotInterval + rand.N(co.cfg.SnapshotInterval) // jitter, so that nodes don't all snapshot at once
 		select {
 		case <-time.After(wait):
-			if !snapshotDue(t.commands.Load()-commands, t.bytes.Load()-bytes, s.cfg.SnapshotThreshold, s.latestSnapshotSize) {
+			if !snapshotDue(t.commands.Load()-commands, t.bytes.Load()-bytes, co.cfg.SnapshotThreshold, co.latestSnapshotSize) {
 				continue
 			}
-		case err := <-s.storage.Snapshots.Unreadable: // a follower that needs it could never catch up
+		case err := <-co.storage.Snapshots.Unreadable: // a follower that needs it could never catch up
 			if time.Since(replaced) < time.Second { // the disk may refuse the new one too
 				continue
 			}
 			replaced = time.Now()
-			s.log.Error("raftstore: the latest snapshot cannot be read; taking a new one; check the disk", "error", err)
-		case <-s.node.Stopped:
+			co.log.Error("raftstore: the latest snapshot cannot be read; taking a new one; check the disk", "error", err)
+		case <-co.node.Stopped:
 			return
 		}
-		trailing := s.cfg.TrailingLogs
+		trailing := co.cfg.TrailingLogs
 		if size := t.bytes.Load() - bytes; size > 0 {
 			trailing = min(trailing, maxTrailing*(t.entries.Load()-entries)/size)
 		}
 		e, c, b := t.entries.Load(), t.commands.Load(), t.bytes.Load() // later ones may not be in the snapshot
-		err := s.node.Reconfigure(func(c *raft.ReloadableConfig) { c.TrailingLogs = trailing })
+		err := co.node.Reconfigure(func(c *raft.ReloadableConfig) { c.TrailingLogs = trailing })
 		if err == nil {
-			err = s.node.Raft.Snapshot().Error() // raft logs failures
+			err = co.node.Raft.Snapshot().Error() // raft logs failures
 		}
-		if r := s.applier.rebuilder; r != nil && r.failed.Load() {
-			err = s.node.Raft.Snapshot().Error()
+		if r := co.applier.rebuilder; r != nil && r.failed.Load() {
+			err = co.node.Raft.Snapshot().Error()
 		}
 		if err == nil || errors.Is(err, raft.ErrNothingNewToSnapshot) {
 			entries, commands, bytes = e, c, b

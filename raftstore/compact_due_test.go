@@ -34,11 +34,11 @@ func TestSnapshotsBecomeRarerAsTheStateGrows(t *testing.T) {
 func TestAnUnreadableSnapshotIsReplacedAtMostOnceASecond(t *testing.T) {
 	asLeader(t, func(g *rig) {
 		for i, want := range []bool{true, false, true} {
-			before := g.latestSnapshotSize()
+			before := g.compactor.latestSnapshotSize()
 			g.want("a command", g.do("x"), nil)
 			g.storage.Snapshots.Unreadable <- syscall.EIO
 			time.Sleep(600 * time.Millisecond)
-			replaced := g.latestSnapshotSize() > before
+			replaced := g.compactor.latestSnapshotSize() > before
 			g.must(replaced == want, "report %d: replaced is %v, want %v", i, replaced, want)
 		}
 	})

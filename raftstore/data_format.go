@@ -21,7 +21,7 @@ type converter struct {
 // This file has a node's part in a switch of data formats; see "The gate" in internal/typed/FORMAT.md.
 
 // dataFormat returns the format in which to send commands, 1 or 2. It may be ahead of what this node has applied.
-func (s *Store) dataFormat() uint32 { return s.membership.DataFormat() }
+func (v *versions) dataFormat() uint32 { return v.membership.DataFormat() }
 
 func (cv *converter) ownFormats() liveness.DataFormats {
 	if cv.applier.typed == nil {
@@ -130,7 +130,7 @@ func (cv *converter) missingSnapshots(switchedAt uint64) (missing []string) {
 
 // formatWarning says if Config.DataFormat promises a rollback that is no longer possible.
 func (cv *converter) formatWarning() string {
-	if cv.cfg.DataFormat == format.Data1 && cv.dataFormat() > format.Data1 {
+	if cv.cfg.DataFormat == format.Data1 && cv.versions.dataFormat() > format.Data1 {
 		return "its Config.DataFormat is 1, but the cluster has format 2 and cannot go back; remove the setting"
 	}
 	return ""

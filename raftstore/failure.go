@@ -3,31 +3,31 @@ package raftstore
 import "runtime"
 
 // fail shuts this node down because of err. While raft starts, Open returns the error instead.
-func (s *Store) fail(err error) {
-	if s.node.Raft == nil {
+func (st *stopper) fail(err error) {
+	if st.node.Raft == nil {
 		return
 	}
-	s.exit.failing.Do(func() {
-		s.log.Error("raftstore: stopping this node", "error", err)
+	st.exit.failing.Do(func() {
+		st.log.Error("raftstore: stopping this node", "error", err)
 		exportError(&err)
-		s.exit.failure = err
-		s.exit.crashed.Store(true)
-		close(s.exit.failed)
-		go s.Crash()
+		st.exit.failure = err
+		st.exit.crashed.Store(true)
+		close(st.exit.failed)
+		go st.Crash()
 	})
 }
 
 // stop is like fail, but also exits the calling goroutine, which belongs to raft and would otherwise panic or continue with
 // bad data. It is used for a damaged log, and for a write that must not fail but is still failing when the node closes.
 // While raft starts, it makes Open return err.
-func (s *Store) stop(err error) {
-	if s.node.Raft == nil {
+func (st *stopper) stop(err error) {
+	if st.node.Raft == nil {
 		panic(unreadable{err}) // for openRaft
 	}
 	select {
-	case <-s.node.Stopped:
+	case <-st.node.Stopped:
 	default:
-		s.fail(err)
+		st.fail(err)
 	}
 	runtime.Goexit()
 }

@@ -87,9 +87,9 @@ func (su *succession) askAble(ctx context.Context, p raftnode.Peer, duties []str
 // can lower the count, and the work of leading can itself slow a disk down. So those handovers back off; see progress.go.
 
 // votersWhere returns the ids of the other voters that meet a condition.
-func (s *Store) votersWhere(meets func(*liveness.Member) bool) (ids []string) {
-	for _, srv := range s.node.Voters() {
-		if st, other := s.liveness.Member(string(srv.ID)); other && meets(&st) {
+func (su *succession) votersWhere(meets func(*liveness.Member) bool) (ids []string) {
+	for _, srv := range su.node.Voters() {
+		if st, other := su.liveness.Member(string(srv.ID)); other && meets(&st) {
 			ids = append(ids, string(srv.ID))
 		}
 	}
@@ -97,9 +97,9 @@ func (s *Store) votersWhere(meets func(*liveness.Member) bool) (ids []string) {
 }
 
 // reachableVoters returns how many voters this node could serve as the leader.
-func (s *Store) reachableVoters() int {
-	n := len(s.votersWhere((*liveness.Member).Linked))
-	if s.node.IsVoter(s.cfg.NodeID) {
+func (su *succession) reachableVoters() int {
+	n := len(su.votersWhere((*liveness.Member).Linked))
+	if su.node.IsVoter(su.cfg.NodeID) {
 		n++
 	}
 	return n
@@ -204,7 +204,7 @@ func (su *succession) ableAmong(ctx context.Context, candidates []string) (strin
 // It can be called on any node.
 func (s *Store) Transfer(ctx context.Context, toID string) error {
 	from := s.LeaderID()
-	err := s.onLeader(ctx, "Transfer", wire.Request{PeerID: toID}, func() error { return s.succession.transferLocal(ctx, toID) })
+	err := s.forwarder.onLeader(ctx, "Transfer", wire.Request{PeerID: toID}, func() error { return s.succession.transferLocal(ctx, toID) })
 	if errors.Is(err, ErrOutcomeUnknown) && s.succession.leadershipMoved(from, toID) {
 		return nil // the successor was elected before the old leader could answer
 	}

@@ -128,7 +128,7 @@ func TestRaftDoesNotGoOnIfItsNodeStopsDuringAFailingTruncation(t *testing.T) {
 	asFollower(t, func(g *rig) {
 		g.n2.replicate(raft.Log{})
 		g.diskFull.Store(true)
-		log, end := workaround.NewLog(g.transport, g.storage, g.stop), g.Status().LastIndex
+		log, end := workaround.NewLog(g.transport, g.storage, g.stopper.stop), g.Status().LastIndex
 		go func() {
 			err := log.DeleteRange(end, end)
 			g.t.Errorf("the truncation has returned %v", err)

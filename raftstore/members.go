@@ -12,6 +12,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
+// memberChanger carries out joins and removals on the leader.
+type memberChanger struct{ *Store }
+
 // Join adds a node to the cluster, or changes its address or its vote. The node
 // must be running (opened without Peers, on an empty directory) and reachable at
 // p.Addr. A new voter first catches up without a vote, so that it can't hold the
@@ -27,7 +30,7 @@ func (s *Store) Join(ctx context.Context, p Peer, voter bool) error {
 			"and the id must have 1 to 63 characters from [A-Za-z0-9._-]", p.ID, p.Addr)
 	}
 	q := wire.Request{PeerID: p.ID, PeerAddr: p.Addr, Voter: voter}
-	return s.onLeader(ctx, "Join", q, func() error { return s.joinLocal(ctx, p, voter) })
+	return s.forwarder.onLeader(ctx, "Join", q, func() error { return s.members.joinLocal(ctx, p, voter) })
 }
 
 // CheckJoin returns an error if Join would put a node in the place of another: if p has the address of another member,
@@ -40,7 +43,7 @@ func (s *Store) CheckJoin(ctx context.Context, p Peer) error {
 		case m.ID != p.ID, m.Addr == p.Addr, !m.Healthy, p == Peer{s.cfg.NodeID, s.Address()}:
 			continue
 		}
-		if running := s.processAt(ctx, Peer{m.ID, m.Addr}); running != "" && running != s.processAt(ctx, p) {
+		if running := s.members.processAt(ctx, Peer{m.ID, m.Addr}); running != "" && running != s.members.processAt(ctx, p) {
 			return fmt.Errorf("%s is already running at %s; give the new node another id", m.ID, m.Addr)
 		}
 	}
@@ -48,8 +51,8 @@ func (s *Store) CheckJoin(ctx context.Context, p Peer) error {
 }
 
 // processAt returns the incarnation of the node that answers at an address, or "". One process may have several addresses.
-func (s *Store) processAt(ctx context.Context, p Peer) string {
-	h, err := s.liveness.Probe(ctx, raftnode.Peer(p))
+func (mc *memberChanger) processAt(ctx context.Context, p Peer) string {
+	h, err := mc.liveness.Probe(ctx, raftnode.Peer(p))
 	if err != nil {
 		return ""
 	}
@@ -60,14 +63,14 @@ func (s *Store) processAt(ctx context.Context, p Peer) string {
 // catches up. Pass it to Join to change only a member's address.
 func (s *Store) ShouldVote(id string) bool { return s.membership.ShouldVote(id) }
 
-func (s *Store) joinLocal(ctx context.Context, p Peer, voter bool) error {
-	if p.ID != s.cfg.NodeID || voter {
-		return s.membership.Join(ctx, raftnode.Peer(p), voter)
+func (mc *memberChanger) joinLocal(ctx context.Context, p Peer, voter bool) error {
+	if p.ID != mc.cfg.NodeID || voter {
+		return mc.membership.Join(ctx, raftnode.Peer(p), voter)
 	}
-	if err := s.makeWay(ctx); err != nil {
+	if err := mc.makeWay(ctx); err != nil {
 		return err
 	}
-	return s.Join(ctx, p, voter)
+	return mc.Join(ctx, p, voter)
 }
 
 // Remove removes a node from the cluster, dead or alive, even the leader. It can
@@ -76,7 +79,7 @@ func (s *Store) joinLocal(ctx context.Context, p Peer, voter bool) error {
 // a node that has failed first. Join likewise refuses to take such a vote away.
 func (s *Store) Remove(ctx context.Context, id string) error {
 	remove := func() error {
-		return s.onLeader(ctx, "Remove", wire.Request{PeerID: id}, func() error { return s.removeLocal(ctx, id) })
+		return s.forwarder.onLeader(ctx, "Remove", wire.Request{PeerID: id}, func() error { return s.members.removeLocal(ctx, id) })
 	}
 	err := remove()
 	if !errors.Is(err, ErrOutcomeUnknown) {
@@ -97,42 +100,42 @@ func (s *Store) Remove(ctx context.Context, id string) error {
 }
 
 // onLeader runs local if this node leads, or else calls method on the leader.
-func (s *Store) onLeader(ctx context.Context, method string, q wire.Request, local func() error) error {
-	if !s.node.Gate.Enter() {
+func (fw *forwarder) onLeader(ctx context.Context, method string, q wire.Request, local func() error) error {
+	if !fw.node.Gate.Enter() {
 		return ErrClosed
 	}
-	defer s.node.Gate.Leave()
-	if s.IsLeader() {
+	defer fw.node.Gate.Leave()
+	if fw.IsLeader() {
 		return local()
 	}
-	leader, err := s.otherLeader()
+	leader, err := fw.otherLeader()
 	if err != nil {
 		return err
 	}
-	_, err = s.peers.Call(ctx, leader, method, q)
+	_, err = fw.peers.Call(ctx, leader, method, q)
 	return err
 }
 
-func (s *Store) removeLocal(ctx context.Context, id string) error {
-	if _, _, err := s.node.WaitConfirmed(ctx); err != nil {
+func (mc *memberChanger) removeLocal(ctx context.Context, id string) error {
+	if _, _, err := mc.node.WaitConfirmed(ctx); err != nil {
 		return err
 	}
-	if id == s.cfg.NodeID {
-		if err := s.makeWay(ctx); err != nil {
+	if id == mc.cfg.NodeID {
+		if err := mc.makeWay(ctx); err != nil {
 			return err
 		}
-		return s.Remove(ctx, id)
+		return mc.Remove(ctx, id)
 	}
-	return s.membership.Remove(ctx, id)
+	return mc.membership.Remove(ctx, id)
 }
 
 // makeWay hands leadership to a node that can then take this one's vote away. Without its vote, a leader would be ignored.
-func (s *Store) makeWay(ctx context.Context) error {
-	if err := s.membership.CheckMajorityWithout(ctx, s.cfg.NodeID); err != nil {
+func (mc *memberChanger) makeWay(ctx context.Context) error {
+	if err := mc.membership.CheckMajorityWithout(ctx, mc.cfg.NodeID); err != nil {
 		return err
 	}
-	if err := s.succession.transferAway(ctx, ""); err != nil {
+	if err := mc.succession.transferAway(ctx, ""); err != nil {
 		return err
 	}
-	return s.WaitLeader(ctx)
+	return mc.WaitLeader(ctx)
 }

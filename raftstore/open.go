@@ -28,6 +28,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
 
+// opener has the steps of Open.
+type opener struct {
+	*Store
+	adaptiveDeadline bool // Config.DiskDeadline was left at its default
+}
+
 // Open starts a node and returns once it is running. Use WaitLeader to wait until
 // the cluster is, too. ctx applies only to opening. The machine must be empty:
 // its state comes from the newest snapshot and the log.
@@ -52,7 +58,7 @@ func Open(ctx context.Context, cfg Config, m Machine) (_ *Store, err error) {
 		return nil, err
 	}
 	s := newStore(cfg, m)
-	s.adaptiveDeadline = adaptiveDeadline
+	o := &opener{Store: s, adaptiveDeadline: adaptiveDeadline}
 
 	// If a step fails, undo the earlier ones in reverse order.
 	var undo []func()
@@ -68,21 +74,21 @@ func Open(ctx context.Context, cfg Config, m Machine) (_ *Store, err error) {
 	}
 	s.verifier.findings.metrics = s.metrics
 	undo = append(undo, func() { s.metrics.unregister() })
-	if err = s.openNetwork(); err != nil {
+	if err = o.openNetwork(); err != nil {
 		return nil, err
 	}
 	listening := time.Now()
 	undo = append(undo, func() { s.mux.Close(); s.mux.Wait() })
-	if s.storage, err = storage.Open(s.storageConfig(keys)); err != nil {
+	if s.storage, err = storage.Open(o.storageConfig(keys)); err != nil {
 		return nil, err
 	}
 	undo = append(undo, func() { s.storage.Close(time.Second) })
-	s.connectParts(listening)
+	o.connectParts(listening)
 	undo = append(undo, func() { s.transport.Close() })
-	if err = s.openRaft(); err != nil {
+	if err = o.openRaft(); err != nil {
 		return nil, err
 	}
-	s.start()
+	o.start()
 	undo = nil
 	if err := s.membership.Start(ctx); err != nil {
 		s.Crash()
@@ -106,6 +112,14 @@ func newStore(cfg Config, m Machine) *Store {
 	s.converter = converter{Store: s, conversion: conversion{due: make(chan struct{}, 1)}}
 	s.epochs = epochRunner{Store: s}
 	s.reporter = reporter{Store: s}
+	s.stopper = stopper{Store: s}
+	s.members = memberChanger{Store: s}
+	s.forwarder = forwarder{Store: s}
+	s.reader = reader{Store: s}
+	s.compactor = compactor{Store: s}
+	s.certs = certWatcher{Store: s}
+	s.versions = versions{Store: s}
+	s.server = peerServer{Store: s}
 	s.node = raftnode.New(cfg.NodeID, s.log, func(leader raftnode.Peer) error { return &NotLeaderError{leader.ID, leader.Addr} })
 	s.proposer.toLog = proposal.NewQueue(1, s.proposer.prepareEntry)
 	s.proposer.toLeader = proposal.NewQueue(maxForwarded, s.proposer.prepareCall)
@@ -113,7 +127,7 @@ func newStore(cfg Config, m Machine) *Store {
 		s.liveness.Refresh()
 		s.node.Leadership.Wake()
 	})
-	s.applier.stopping, s.applier.onHalt = s.node.Closing, s.fail
+	s.applier.stopping, s.applier.onHalt = s.node.Closing, s.stopper.fail
 	if s.applier.typed != nil {
 		s.applier.typed.attach(s)
 		if cfg.BackgroundSnapshots {
@@ -122,7 +136,7 @@ func newStore(cfg Config, m Machine) *Store {
 	}
 	s.applier.onMetadata = func(c *format.Metadata) {
 		if err := s.membership.Adopt(c); err != nil {
-			s.stop(err)
+			s.stopper.stop(err)
 		}
 		s.converter.conversion.wake()
 	}
@@ -135,96 +149,96 @@ func newIncarnation() string {
 	return hex.EncodeToString(b[:])
 }
 
-func (s *Store) openNetwork() (err error) {
+func (o *opener) openNetwork() (err error) {
 	var files *network.TLSFiles
-	if s.cfg.TLS != nil {
-		if files, err = network.NewTLSFiles(network.TLSPaths(*s.cfg.TLS), s.cfg.NodeID); err != nil {
+	if o.cfg.TLS != nil {
+		if files, err = network.NewTLSFiles(network.TLSPaths(*o.cfg.TLS), o.cfg.NodeID); err != nil {
 			return err
 		}
 	}
-	ln, err := s.cfg.Transport.Listen(s.cfg.BindAddr)
+	ln, err := o.cfg.Transport.Listen(o.cfg.BindAddr)
 	if err != nil {
-		return fmt.Errorf("raftstore: listen on %s: %w", s.cfg.BindAddr, err)
+		return fmt.Errorf("raftstore: listen on %s: %w", o.cfg.BindAddr, err)
 	}
-	s.mux = network.NewMux(network.Config{
-		NodeID: s.cfg.NodeID, Listener: ln, AdvertiseAddr: s.cfg.AdvertiseAddr, Dial: s.cfg.Transport.Dial, TLS: files, Logger: s.cfg.Logger,
+	o.mux = network.NewMux(network.Config{
+		NodeID: o.cfg.NodeID, Listener: ln, AdvertiseAddr: o.cfg.AdvertiseAddr, Dial: o.cfg.Transport.Dial, TLS: files, Logger: o.cfg.Logger,
 	})
-	s.node.Addr, s.cfg.AdvertiseAddr = s.mux.Addr, s.mux.Addr
-	if s.cfg.TLS == nil && !onlyLocal(s.cfg) {
-		s.log.Warn("raftstore: without TLS, everyone who can reach this address can read and change the log; set Config.TLS", "address", s.cfg.BindAddr)
+	o.node.Addr, o.cfg.AdvertiseAddr = o.mux.Addr, o.mux.Addr
+	if o.cfg.TLS == nil && !onlyLocal(o.cfg) {
+		o.log.Warn("raftstore: without TLS, everyone who can reach this address can read and change the log; set Config.TLS", "address", o.cfg.BindAddr)
 	}
 	return nil
 }
 
-func (s *Store) storageConfig(keys *crypt.Keyring) storage.Config {
+func (o *opener) storageConfig(keys *crypt.Keyring) storage.Config {
 	c := storage.Config{
-		DataDir: s.cfg.DataDir, NodeID: s.cfg.NodeID, Version: s.cfg.Version, Keys: keys, LogStore: storage.LogKind(s.cfg.LogStore),
-		SnapshotRetain: s.cfg.SnapshotRetain, DiskDeadline: s.cfg.DiskDeadline, AdaptiveDeadline: s.adaptiveDeadline, Logger: s.log,
-		Format3Since: format3Since(s.applier.machine), VersionOf: s.commandSetOf,
-		OnAppend: func(took time.Duration) { s.metrics.diskWrite.Observe(took.Seconds()) },
-		OnStall:  s.metrics.diskStalls.Inc, OnFailure: s.succession.diskFailed, OnDamage: s.stop, OnGone: s.fail,
+		DataDir: o.cfg.DataDir, NodeID: o.cfg.NodeID, Version: o.cfg.Version, Keys: keys, LogStore: storage.LogKind(o.cfg.LogStore),
+		SnapshotRetain: o.cfg.SnapshotRetain, DiskDeadline: o.cfg.DiskDeadline, AdaptiveDeadline: o.adaptiveDeadline, Logger: o.log,
+		Format3Since: format3Since(o.applier.machine), VersionOf: o.versions.commandSetOf,
+		OnAppend: func(took time.Duration) { o.metrics.diskWrite.Observe(took.Seconds()) },
+		OnStall:  o.metrics.diskStalls.Inc, OnFailure: o.succession.diskFailed, OnDamage: o.stopper.stop, OnGone: o.stopper.fail,
 	}
-	if hook := s.cfg.Hooks.Disk; hook != nil {
+	if hook := o.cfg.Hooks.Disk; hook != nil {
 		c.Hook = func(op storage.WriteOp, write func() error) error { return hook(DiskOp(op), write) }
 	}
 	return c
 }
 
 // connectParts creates the parts that need the port or the files. listening is when the port was opened.
-func (s *Store) connectParts(listening time.Time) {
-	profile := liveness.Timers(s.cfg.Profile)
-	s.peers = peerrpc.NewClient(s.node, s.mux, profile.Heartbeat)
+func (o *opener) connectParts(listening time.Time) {
+	profile := liveness.Timers(o.cfg.Profile)
+	o.peers = peerrpc.NewClient(o.node, o.mux, profile.Heartbeat)
 
-	s.election = election.New(s.node, s.peers, election.Config{
-		Heartbeat: profile.Heartbeat, Election: profile.Election, SyncTime: s.storage.Log.Syncs.Expected,
-		Defers: s.succession.defersCandidacy,
+	o.election = election.New(o.node, o.peers, election.Config{
+		Heartbeat: profile.Heartbeat, Election: profile.Election, SyncTime: o.storage.Log.Syncs.Expected,
+		Defers: o.succession.defersCandidacy,
 	})
 
 	watch := liveness.Config{
-		Profile: profile, Hello: s.hello, OnHello: s.observeHello, OnPoll: s.election.NoteSpeed,
-		AppendsFail: func(id string) bool { return s.IsLeader() && s.transport.Failing(raft.ServerID(id)) },
+		Profile: profile, Hello: o.server.hello, OnHello: o.server.observeHello, OnPoll: o.election.NoteSpeed,
+		AppendsFail: func(id string) bool { return o.IsLeader() && o.transport.Failing(raft.ServerID(id)) },
 	}
-	if !s.cfg.DisableCrashDetector {
-		watch.TakeOver = s.succession.takeOver
+	if !o.cfg.DisableCrashDetector {
+		watch.TakeOver = o.succession.takeOver
 	}
-	s.liveness = liveness.NewMonitor(s.node, s.mux, s.peers, watch)
+	o.liveness = liveness.NewMonitor(o.node, o.mux, o.peers, watch)
 
-	s.transport = workaround.NewTransport(s.node, workaround.Config{
-		Stream: s.mux.StreamLayer(), Log: s.storage.Log, Snapshots: s.storage.Snapshots.OnlyLatest(), MaxCommandBytes: s.cfg.MaxCommandBytes,
-		Timeout: max(10*profile.Heartbeat, 2*time.Second), Lease: profile.Lease, CommitTimeout: s.cfg.CommitTimeout,
-		Stored: s.liveness.Logs.Record, LogOf: s.liveness.Logs.Of, Reconnected: s.liveness.Reconnected, HangUp: s.mux.HangUpRaft,
+	o.transport = workaround.NewTransport(o.node, workaround.Config{
+		Stream: o.mux.StreamLayer(), Log: o.storage.Log, Snapshots: o.storage.Snapshots.OnlyLatest(), MaxCommandBytes: o.cfg.MaxCommandBytes,
+		Timeout: max(10*profile.Heartbeat, 2*time.Second), Lease: profile.Lease, CommitTimeout: o.cfg.CommitTimeout,
+		Stored: o.liveness.Logs.Record, LogOf: o.liveness.Logs.Of, Reconnected: o.liveness.Reconnected, HangUp: o.mux.HangUpRaft,
 	})
-	s.applier.onCommit = s.proposer.announceCommit
-	s.raftLog = workaround.NewLog(s.transport, s.storage, s.stop)
+	o.applier.onCommit = o.proposer.announceCommit
+	o.raftLog = workaround.NewLog(o.transport, o.storage, o.stopper.stop)
 	members := membership.Config{
-		Profile: profile, Version: s.cfg.Version, JoinHelp: s.cfg.JoinHelp, Metadata: s.applier.metadata.Load, Applied: s.applier.applied.get,
-		Formats:          s.converter.ownFormats(),
-		MembersCommitted: s.raftLog.MembersCommitted,
-		RaiseTerm:        func(term uint64) error { return s.inbox.RaiseTerm(term) },
+		Profile: profile, Version: o.cfg.Version, JoinHelp: o.cfg.JoinHelp, Metadata: o.applier.metadata.Load, Applied: o.applier.applied.get,
+		Formats:          o.converter.ownFormats(),
+		MembersCommitted: o.raftLog.MembersCommitted,
+		RaiseTerm:        func(term uint64) error { return o.inbox.RaiseTerm(term) },
 		ConfirmLeader: func(ctx context.Context) error {
-			_, err := s.reads.join(ctx, s, false)
+			_, err := o.reads.join(ctx, o.Store, false)
 			return err
 		},
-		LatestWork: s.applier.work.Load, Listening: listening,
-		HasWork: s.applier.hasWork, Stop: s.fail, NewAddress: strings.HasSuffix(s.cfg.BindAddr, ":0"),
+		LatestWork: o.applier.work.Load, Listening: listening,
+		HasWork: o.applier.hasWork, Stop: o.stopper.fail, NewAddress: strings.HasSuffix(o.cfg.BindAddr, ":0"),
 	}
-	for _, p := range s.cfg.Peers {
-		members.Peers = append(members.Peers, raftnode.Peer{ID: p.ID, Addr: cmp.Or(p.Addr, s.node.Addr)}) // only a single node may omit its address
+	for _, p := range o.cfg.Peers {
+		members.Peers = append(members.Peers, raftnode.Peer{ID: p.ID, Addr: cmp.Or(p.Addr, o.node.Addr)}) // only a single node may omit its address
 	}
-	s.membership = membership.NewManager(s.node, s.storage, s.mux, s.peers, s.liveness, members)
+	o.membership = membership.NewManager(o.node, o.storage, o.mux, o.peers, o.liveness, members)
 
-	s.mux.Handle(network.Handlers{
-		Calls: s.serveRPC, Liveness: s.liveness.Serve, Sidecar: s.Sidecar().serve, Archive: s.archiver.serveArchive,
-		MemberAt: s.node.MemberAt, Authorize: s.membership.Authorize, Removed: s.membership.NoteRemoval,
-		Recoveries: s.membership.ServeRecoveries, ForeignCall: s.membership.NoteForeignCall, ForeignAnswer: s.membership.AskForRecoveries,
-		DataFormat: s.dataFormat,
-		Self:       func() (string, format.Position) { return s.storage.Dir.Info().Cluster, s.membership.MemberUntil() },
+	o.mux.Handle(network.Handlers{
+		Calls: o.server.serveRPC, Liveness: o.liveness.Serve, Sidecar: o.Sidecar().serve, Archive: o.archiver.serveArchive,
+		MemberAt: o.node.MemberAt, Authorize: o.membership.Authorize, Removed: o.membership.NoteRemoval,
+		Recoveries: o.membership.ServeRecoveries, ForeignCall: o.membership.NoteForeignCall, ForeignAnswer: o.membership.AskForRecoveries,
+		DataFormat: o.versions.dataFormat,
+		Self:       func() (string, format.Position) { return o.storage.Dir.Info().Cluster, o.membership.MemberUntil() },
 	})
-	s.applier.log = s.storage.Log
+	o.applier.log = o.storage.Log
 }
 
-func (s *Store) openRaft() (err error) {
-	conf := raftConfig(s.cfg, s.log)
+func (o *opener) openRaft() (err error) {
+	conf := raftConfig(o.cfg, o.log)
 	conf.HeartbeatTimeout, conf.ElectionTimeout = membership.DisabledTimeout, membership.DisabledTimeout // until it is admitted
 	defer func() {
 		why := recover()
@@ -235,21 +249,21 @@ func (s *Store) openRaft() (err error) {
 			panic(why)
 		}
 	}()
-	votes := election.Votes{Votes: s.storage.Files.Votes, Disk: s.storage, Coordinator: s.election, Stop: s.stop}
-	transport := election.Transport{Transport: s.transport, Coordinator: s.election}
-	end, err := s.raftLog.End()
+	votes := election.Votes{Votes: o.storage.Files.Votes, Disk: o.storage, Coordinator: o.election, Stop: o.stopper.stop}
+	transport := election.Transport{Transport: o.transport, Coordinator: o.election}
+	end, err := o.raftLog.End()
 	if err != nil {
 		return fmt.Errorf("raftstore: start raft: %w", err)
 	}
-	s.node.Raft, err = raft.NewRaft(conf, s.applier, s.raftLog, votes, s.storage.Snapshots.OnlyLatest(), transport)
+	o.node.Raft, err = raft.NewRaft(conf, o.applier, o.raftLog, votes, o.storage.Snapshots.OnlyLatest(), transport)
 	if err != nil {
-		return cmp.Or(s.applier.whyHalted(), fmt.Errorf("raftstore: start raft: %w", errors.Join(err, s.applier.restoreErr)))
+		return cmp.Or(o.applier.whyHalted(), fmt.Errorf("raftstore: start raft: %w", errors.Join(err, o.applier.restoreErr)))
 	}
-	s.storage.Dir.Retrier.Start(s.log, s.node.Stopped) // not earlier, or Open would wait for the disk without a limit
-	base := format.Position{Term: s.applier.appliedTerm.get(), Index: s.applier.applied.get()}
-	s.node.SetPosition(end.Max(base))
-	s.inbox = workaround.NewInbox(s.transport, s.raftLog, s.storage.Snapshots, base)
-	s.reporter.checkRaft()
+	o.storage.Dir.Retrier.Start(o.log, o.node.Stopped) // not earlier, or Open would wait for the disk without a limit
+	base := format.Position{Term: o.applier.appliedTerm.get(), Index: o.applier.applied.get()}
+	o.node.SetPosition(end.Max(base))
+	o.inbox = workaround.NewInbox(o.transport, o.raftLog, o.storage.Snapshots, base)
+	o.reporter.checkRaft()
 	return nil
 }
 
@@ -276,25 +290,25 @@ func raftConfig(cfg Config, log *slog.Logger) *raft.Config {
 }
 
 // start begins to serve. Nothing can fail from here on.
-func (s *Store) start() {
-	s.node.Leadership.OnEpoch = func(ep *raftnode.Epoch) { s.node.Background.Go(func() { s.epochs.confirmLeadership(ep) }) }
-	s.node.Raft.RegisterObserver(raft.NewObserver(nil, false, s.epochs.observe))
-	s.election.Start()
-	s.node.Background.Go(func() { s.inbox.Run(s.succession.refusesElection) })
-	s.node.Background.Go(s.node.AwaitFutures)
-	s.node.Background.Go(s.raftLog.Run)
-	s.node.Background.Go(s.compact)
-	s.node.Background.Go(s.converter.convertAfterSwitch)
-	s.node.Background.Go(s.reporter.watchSetAside)
-	s.node.Background.Go(s.tendDataDir)
-	s.node.Background.Go(s.verifier.verifyRegularly)
-	s.node.Background.Go(s.succession.watchProgress)
-	s.node.Background.Go(s.reporter.watchApply)
-	s.node.Background.Go(s.checker.checkRegularly)
-	s.node.Background.Go(s.epochs.watchLeadership)
-	s.node.Background.Go(s.liveness.Run)
-	if s.mux.TLS != nil {
-		s.node.Background.Go(s.watchCertificates)
+func (o *opener) start() {
+	o.node.Leadership.OnEpoch = func(ep *raftnode.Epoch) { o.node.Background.Go(func() { o.epochs.confirmLeadership(ep) }) }
+	o.node.Raft.RegisterObserver(raft.NewObserver(nil, false, o.epochs.observe))
+	o.election.Start()
+	o.node.Background.Go(func() { o.inbox.Run(o.succession.refusesElection) })
+	o.node.Background.Go(o.node.AwaitFutures)
+	o.node.Background.Go(o.raftLog.Run)
+	o.node.Background.Go(o.compactor.compact)
+	o.node.Background.Go(o.converter.convertAfterSwitch)
+	o.node.Background.Go(o.reporter.watchSetAside)
+	o.node.Background.Go(o.compactor.tendDataDir)
+	o.node.Background.Go(o.verifier.verifyRegularly)
+	o.node.Background.Go(o.succession.watchProgress)
+	o.node.Background.Go(o.reporter.watchApply)
+	o.node.Background.Go(o.checker.checkRegularly)
+	o.node.Background.Go(o.epochs.watchLeadership)
+	o.node.Background.Go(o.liveness.Run)
+	if o.mux.TLS != nil {
+		o.node.Background.Go(o.certs.watchCertificates)
 	}
-	s.mux.Start()
+	o.mux.Start()
 }

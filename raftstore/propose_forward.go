@@ -20,7 +20,7 @@ var errCutOff = errors.New("raftstore: a list of commands or results is incomple
 
 // forward sends a group of commands to the leader.
 func (pr *proposer) forward(ctx context.Context, group proposal.Group) ([][]byte, error) {
-	leader, err := pr.otherLeader()
+	leader, err := pr.forwarder.otherLeader()
 	if err != nil {
 		return nil, err
 	}
@@ -37,7 +37,7 @@ func (pr *proposer) forward(ctx context.Context, group proposal.Group) ([][]byte
 
 // prepareCall is the proposal.Prepare of a follower: it makes a call to the leader of a batch.
 func (pr *proposer) prepareCall(commands [][]byte) proposal.Send {
-	leader, err := pr.otherLeader()
+	leader, err := pr.forwarder.otherLeader()
 	if err != nil {
 		return failBatch(err)
 	}
@@ -125,10 +125,10 @@ func (pr *proposer) proposeForwarded(ctx context.Context, group proposal.Command
 
 // otherLeader returns the leader to forward to. It fails if the leader is unknown
 // or this node.
-func (s *Store) otherLeader() (raftnode.Peer, error) {
-	m, _, ok := s.Leader()
+func (fw *forwarder) otherLeader() (raftnode.Peer, error) {
+	m, _, ok := fw.Leader()
 	if !ok {
-		err := s.membership.CheckAdmitted()
+		err := fw.membership.CheckAdmitted()
 		switch {
 		case err == nil:
 			err = ErrNoLeader
@@ -137,7 +137,7 @@ func (s *Store) otherLeader() (raftnode.Peer, error) {
 		}
 		return raftnode.Peer{}, err
 	}
-	if m.ID == s.cfg.NodeID {
+	if m.ID == fw.cfg.NodeID {
 		// raft has only just changed its mind about this node.
 		return raftnode.Peer{}, &NotLeaderError{}
 	}

@@ -9,6 +9,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
+// reader finds the index that a linearizable read must wait for.
+type reader struct{ *Store }
+
 // Linearize waits until the local machine has applied everything that was
 // acknowledged anywhere before the call, and returns an index that covers it.
 // Reads from the machine are linearizable after that. It works on any node,
@@ -16,25 +19,25 @@ import (
 //
 // Errors: ErrNotLeader or ErrNoLeader (try again), ErrClosed, the ctx error.
 func (s *Store) Linearize(ctx context.Context) (uint64, error) {
-	index, err := s.awaitCommitted(ctx)
+	index, err := s.reader.awaitCommitted(ctx)
 	return s.applier.show(index), err
 }
 
 // awaitCommitted is Linearize, but returns raft's index.
-func (s *Store) awaitCommitted(ctx context.Context) (uint64, error) {
-	if !s.node.Gate.Enter() {
+func (rd *reader) awaitCommitted(ctx context.Context) (uint64, error) {
+	if !rd.node.Gate.Enter() {
 		return 0, ErrClosed
 	}
-	defer s.node.Gate.Leave()
-	at, err := s.reads.join(ctx, s, false)
+	defer rd.node.Gate.Leave()
+	at, err := rd.reads.join(ctx, rd.Store, false)
 	if err != nil {
 		return 0, err
 	}
 	// The index alone is not enough: after RecoverPeers, this node may have reached it with other entries.
-	if err := s.applier.appliedTerm.wait(ctx, at.Term, s.node.Closing); err != nil {
+	if err := rd.applier.appliedTerm.wait(ctx, at.Term, rd.node.Closing); err != nil {
 		return at.Index, err
 	}
-	return at.Index, s.applier.applied.wait(ctx, at.Index, s.node.Closing)
+	return at.Index, rd.applier.applied.wait(ctx, at.Index, rd.node.Closing)
 }
 
 // readRounds lets concurrent readers share a round. A reader may only join a
@@ -95,47 +98,47 @@ func (r *readRounds) run(s *Store) {
 		}
 		r.mu.Unlock()
 		s.metrics.readRounds.Inc()
-		round.at, round.err = s.readIndex(round.local)
+		round.at, round.err = s.reader.readIndex(round.local)
 		close(round.done)
 	}
 }
 
 // readIndex does one round, on this node if it leads or else on the leader.
-func (s *Store) readIndex(local bool) (format.Position, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 5*s.election.Timeout())
+func (rd *reader) readIndex(local bool) (format.Position, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), 5*rd.election.Timeout())
 	defer cancel()
-	if local || s.IsLeader() {
-		return s.localReadIndex(ctx)
+	if local || rd.IsLeader() {
+		return rd.localReadIndex(ctx)
 	}
-	leader, err := s.otherLeader()
+	leader, err := rd.forwarder.otherLeader()
 	if err != nil {
 		return format.Position{}, err
 	}
-	reply, err := s.peers.Call(ctx, leader, "ReadIndex", wire.Request{})
+	reply, err := rd.peers.Call(ctx, leader, "ReadIndex", wire.Request{})
 	if errors.Is(err, ErrOutcomeUnknown) || errors.Is(err, context.DeadlineExceeded) {
 		// A read has no side effects, so its outcome doesn't matter. And the deadline was not the reader's.
 		return format.Position{}, ErrNoLeader
 	}
 	at := format.Position{Term: reply.Term, Index: reply.Index}
 	if err == nil {
-		s.inbox.NoteCommit(leader, at)
+		rd.inbox.NoteCommit(leader, at)
 	}
 	return at, err
 }
 
 // localReadIndex waits for a committed entry in this term, reads the commit index, and then has a majority
 // confirm that this node is still the leader.
-func (s *Store) localReadIndex(ctx context.Context) (format.Position, error) {
-	_, term, err := s.node.WaitConfirmed(ctx)
+func (rd *reader) localReadIndex(ctx context.Context) (format.Position, error) {
+	_, term, err := rd.node.WaitConfirmed(ctx)
 	if errors.Is(err, context.DeadlineExceeded) { // the round's, not the reader's
-		err = s.node.NotLeader()
+		err = rd.node.NotLeader()
 	}
 	if err != nil { // ConfirmLeadership would fail too, because no node leads in term 0
 		return format.Position{}, err
 	}
-	index := s.node.Raft.CommitIndex()
-	if !s.transport.ConfirmLeadership(ctx, term) {
-		return format.Position{}, s.node.NotLeader()
+	index := rd.node.Raft.CommitIndex()
+	if !rd.transport.ConfirmLeadership(ctx, term) {
+		return format.Position{}, rd.node.NotLeader()
 	}
 	return format.Position{Term: term, Index: index}, nil
 }

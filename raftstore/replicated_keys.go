@@ -48,7 +48,7 @@ func (r *replicated) awaitKeys(ctx context.Context) error {
 			return err
 		}
 		r.awaitFeature(ctx, typed.FeatureKeys)
-		if err := r.checkFeature(typed.FeatureKeys); err != nil {
+		if err := r.versions.checkFeature(typed.FeatureKeys); err != nil {
 			return err
 		}
 	}

@@ -132,7 +132,7 @@ func (m *replicatedMachine) Mistake() error { return m.mistake }
 func (m *replicatedMachine) attach(s *Store) {
 	m.store = s
 	if m.program.Embedded != nil {
-		m.program.Embedded.Attach(embedded.Host{Wrap: typed.WrapEmbedded, Version: s.embeddedVersion, Leads: s.IsLeader})
+		m.program.Embedded.Attach(embedded.Host{Wrap: typed.WrapEmbedded, Version: s.versions.embeddedVersion, Leads: s.IsLeader})
 	}
 }
 
@@ -153,7 +153,7 @@ func (m *replicatedMachine) Stamp(data []byte, _ uint32) []byte {
 	if m.store == nil {
 		return m.Machine.Stamp(data, false, 0)
 	}
-	return m.Machine.Stamp(data, m.program.Timers != nil && m.store.checkFeature(typed.FeatureTimers) == nil, m.store.embeddedVersion())
+	return m.Machine.Stamp(data, m.program.Timers != nil && m.store.versions.checkFeature(typed.FeatureTimers) == nil, m.store.versions.embeddedVersion())
 }
 
 func (m *replicatedMachine) Apply(e Entry) []byte {

@@ -52,7 +52,7 @@ func (r *Replicated[S, C, R]) ReadStale(ctx context.Context, read func(*S)) (ind
 }
 
 func (r *replicated) readStale(ctx context.Context, read func(state any)) (index uint64, err error) {
-	if err := r.removal(); err != nil {
+	if err := r.reporter.removal(); err != nil {
 		return 0, err
 	}
 	if r.node.Gate.Open.Err() != nil {
@@ -95,7 +95,7 @@ func (r *Replicated[S, C, R]) Wait(ctx context.Context, fulfilled func(*S) bool)
 func (r *replicated) wait(ctx context.Context, fulfilled func(state any) bool) error {
 	serving, cancel := r.whileServing(ctx)
 	defer cancel()
-	err := r.removal()
+	err := r.reporter.removal()
 	if err == nil {
 		err = r.latest.wait(serving, 1, nil)
 	}
@@ -113,7 +113,7 @@ func (r *replicated) linearize(ctx context.Context) error {
 	serving, cancel := r.whileServing(ctx)
 	defer cancel()
 	err := Retry(serving, r.Store, func() error {
-		index, err := r.awaitCommitted(serving)
+		index, err := r.reader.awaitCommitted(serving)
 		if err == nil {
 			r.latest.raise(index)
 		}
@@ -138,8 +138,8 @@ func (r *replicated) catchUp() {
 }
 
 // removal returns an error if the node knows that it was removed from its cluster.
-func (s *Store) removal() error {
-	if err := s.membership.CheckAdmitted(); errors.Is(err, ErrRemoved) {
+func (rp *reporter) removal() error {
+	if err := rp.membership.CheckAdmitted(); errors.Is(err, ErrRemoved) {
 		return err
 	}
 	return nil
@@ -155,7 +155,7 @@ func (r *replicated) serve() {
 	stop := renew()
 	r.node.Background.Go(func() {
 		for retry.Sleep(r.node.Gate.Open, liveness.EchoEvery) {
-			if err := r.removal(); err != nil {
+			if err := r.reporter.removal(); err != nil {
 				stop(err)
 				stop = renew() // it may be added again
 			}

@@ -19,7 +19,7 @@ func (r *replicated) newSender() *sender.Sender {
 	return sender.New(sender.Config{
 		Machine:              r.machine.Machine,
 		Limits:               typed.KeyLimits{RetentionMs: r.cfg.KeyRetention.Milliseconds(), MaxKeys: r.cfg.MaxKeys},
-		HasFormat2:           func() bool { return r.dataFormat() >= format.Data2 },
+		HasFormat2:           func() bool { return r.versions.dataFormat() >= format.Data2 },
 		Since:                func() uint64 { return max(r.applier.applied.get(), r.latest.get()) },
 		CheckSize:            r.proposer.checkSize,
 		Leads:                r.IsLeader,

@@ -101,7 +101,7 @@ func (r *replicated) fireTimers(ctx context.Context, _ uint64) error {
 }
 
 func (r *replicated) fire(ctx context.Context) error {
-	if err := r.checkFeature(typed.FeatureTimers); err != nil {
+	if err := r.versions.checkFeature(typed.FeatureTimers); err != nil {
 		return err
 	}
 	_, err := r.ProposeLocal(ctx, []byte(typed.FireEntry))

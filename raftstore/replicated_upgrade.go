@@ -17,20 +17,20 @@ import (
 const firstFeatureVersion = 2
 
 // checkFeature returns ErrTooOld unless all members of a Replicated have a feature.
-func (s *Store) checkFeature(f typed.Feature) error {
-	if s.applier.typed.InUse(f) {
+func (v *versions) checkFeature(f typed.Feature) error {
+	if v.applier.typed.InUse(f) {
 		return nil
 	}
-	lowest := s.MinVersion()
+	lowest := v.MinVersion()
 	if lowest < firstFeatureVersion {
 		return fmt.Errorf("%w: %s need a Config.Version of at least %d on all members", ErrTooOld, f, firstFeatureVersion)
 	}
-	for _, srv := range s.node.Servers() {
-		m, _ := s.liveness.Member(string(srv.ID))
+	for _, srv := range v.node.Servers() {
+		m, _ := v.liveness.Member(string(srv.ID))
 		switch heard := m.Hello.ID != ""; {
-		case string(srv.ID) == s.cfg.NodeID:
-		case !heard && lowest < s.cfg.Version:
-			return fmt.Errorf("%w: %s does not respond, and may not support %s; start it with version %d", ErrTooOld, srv.ID, f, s.cfg.Version)
+		case string(srv.ID) == v.cfg.NodeID:
+		case !heard && lowest < v.cfg.Version:
+			return fmt.Errorf("%w: %s does not respond, and may not support %s; start it with version %d", ErrTooOld, srv.ID, f, v.cfg.Version)
 		case heard && !slices.Contains(m.Hello.Features, string(f)):
 			return fmt.Errorf("%w: %s does not support %s; upgrade it, and raise Config.Version so that it cannot be rolled back", ErrTooOld, srv.ID, f)
 		}

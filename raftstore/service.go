@@ -16,6 +16,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
+// peerServer serves the connections of other nodes.
+type peerServer struct{ *Store }
+
 // Calls between stores use net/rpc with gob, many at a time on one connection per
 // pair of nodes. All calls share one request and one reply type. The reply
 // carries an error code, so that the caller gets the same error.
@@ -39,12 +42,12 @@ func (v *service) ReadIndex(q *wire.Request, r *wire.Reply) error {
 
 func (v *service) Join(q *wire.Request, r *wire.Reply) error {
 	return v.run(q, r, func(ctx context.Context) error {
-		return v.s.joinLocal(ctx, Peer{ID: q.PeerID, Addr: q.PeerAddr}, q.Voter)
+		return v.s.members.joinLocal(ctx, Peer{ID: q.PeerID, Addr: q.PeerAddr}, q.Voter)
 	})
 }
 
 func (v *service) Remove(q *wire.Request, r *wire.Reply) error {
-	return v.run(q, r, func(ctx context.Context) error { return v.s.removeLocal(ctx, q.PeerID) })
+	return v.run(q, r, func(ctx context.Context) error { return v.s.members.removeLocal(ctx, q.PeerID) })
 }
 
 func (v *service) Transfer(q *wire.Request, r *wire.Reply) error {
@@ -55,8 +58,8 @@ func (v *service) Transfer(q *wire.Request, r *wire.Reply) error {
 func (v *service) Admit(q *wire.Request, r *wire.Reply) error {
 	end := format.Position{Term: q.Term, Index: q.Index}
 	err := v.s.membership.Admit(membership.Admission{Cluster: q.Cluster, Version: q.Version, Log: end, DataFormat: q.DataFormat})
-	if errors.Is(err, ErrTooOld) && v.s.holds() { // it would wait forever, and only the leader's log would say why
-		v.s.fail(err)
+	if errors.Is(err, ErrTooOld) && v.s.versions.holds() { // it would wait forever, and only the leader's log would say why
+		v.s.stopper.fail(err)
 	}
 	if err != nil {
 		fail(r, err)
@@ -69,14 +72,14 @@ func (v *service) Admit(q *wire.Request, r *wire.Reply) error {
 func (v *service) Position(q *wire.Request, r *wire.Reply) error {
 	p := v.s.node.Position()
 	r.Index, r.Term = p.Index, p.Term
-	r.Detail, r.Reach = v.s.reporter.problem(), v.s.reachableVoters()
+	r.Detail, r.Reach = v.s.reporter.problem(), v.s.succession.reachableVoters()
 	r.ClockMs = v.s.cfg.Clock().UnixMilli()
 	v.s.election.Describe(r)
 	r.Warning, r.CannotLead = v.s.reporter.warning(), v.s.checker.cannotLead()
-	r.Data, r.Stalled = q.Data, v.s.votersWhere((*liveness.Member).Stalls)
+	r.Data, r.Stalled = q.Data, v.s.succession.votersWhere((*liveness.Member).Stalls)
 	r.Backers = v.s.succession.backers()
 	if q.Fitness {
-		r.Fitness = v.s.describeFitness()
+		r.Fitness = v.s.checker.describeFitness()
 	} else if r.Detail == "" { // an earlier release knows no other way to fail its health check
 		r.Detail = v.s.checker.behind()
 	}
@@ -108,41 +111,41 @@ func fail(r *wire.Reply, err error) {
 	peerrpc.SetError(r, err)
 }
 
-func (s *Store) serveRPC(conn net.Conn, _ string) {
-	peerrpc.Serve(conn, func(calls *peerrpc.Session) any { return &service{s, calls} })
+func (ps *peerServer) serveRPC(conn net.Conn, _ string) {
+	peerrpc.Serve(conn, func(calls *peerrpc.Session) any { return &service{ps.Store, calls} })
 }
 
-func (s *Store) hello(to string) liveness.Hello {
-	m := s.storage.Dir.Info()
+func (ps *peerServer) hello(to string) liveness.Hello {
+	m := ps.storage.Dir.Info()
 	h := liveness.Hello{
-		ID: s.cfg.NodeID, Incarnation: s.incarnation, Version: s.cfg.Version, Profile: liveness.Timers(s.cfg.Profile).Announced(),
-		Protocol: network.ProtocolVersion, Cluster: m.Cluster, CallerLog: s.liveness.Logs.Of(to), Leads: s.IsLeader(),
-		LostData: m.Status() != storage.Member, Replaying: s.membership.Replaying(), Applied: s.applier.applied.get(),
-		ClockMs: s.cfg.Clock().UnixMilli(), Embedded: s.ownEmbeddedVersion(), Batches: true,
+		ID: ps.cfg.NodeID, Incarnation: ps.incarnation, Version: ps.cfg.Version, Profile: liveness.Timers(ps.cfg.Profile).Announced(),
+		Protocol: network.ProtocolVersion, Cluster: m.Cluster, CallerLog: ps.liveness.Logs.Of(to), Leads: ps.IsLeader(),
+		LostData: m.Status() != storage.Member, Replaying: ps.membership.Replaying(), Applied: ps.applier.applied.get(),
+		ClockMs: ps.cfg.Clock().UnixMilli(), Embedded: ps.versions.ownEmbeddedVersion(), Batches: true,
 	}
-	if len(s.cfg.Peers) > 0 {
-		h.Founder = s.cfg.Peers[0].ID
+	if len(ps.cfg.Peers) > 0 {
+		h.Founder = ps.cfg.Peers[0].ID
 	}
-	for _, srv := range s.node.Servers() {
+	for _, srv := range ps.node.Servers() {
 		h.Members = append(h.Members, string(srv.ID))
 	}
-	h.Encrypts = !s.storage.Dir.Keys.Empty()
-	if s.applier.typed != nil {
-		h.LogTimeMs, h.Features = s.applier.typed.clock.knownMs(), s.applier.typed.Features()
-		h.Kinds = s.applier.typed.KindHashes()
+	h.Encrypts = !ps.storage.Dir.Keys.Empty()
+	if ps.applier.typed != nil {
+		h.LogTimeMs, h.Features = ps.applier.typed.clock.knownMs(), ps.applier.typed.Features()
+		h.Kinds = ps.applier.typed.KindHashes()
 	}
-	h.Formats = s.membership.Formats()
-	h.Recoveries = len(s.membership.Recoveries()) > 0
-	h.Empty = m.Status() == storage.Empty && s.node.Raft.LastIndex() == 0
+	h.Formats = ps.membership.Formats()
+	h.Recoveries = len(ps.membership.Recoveries()) > 0
+	h.Empty = m.Status() == storage.Empty && ps.node.Raft.LastIndex() == 0
 	return h
 }
 
 // observeHello takes over another member's log time, and what it knows of recoveries.
-func (s *Store) observeHello(h liveness.Hello) {
+func (ps *peerServer) observeHello(h liveness.Hello) {
 	if h.Recoveries {
-		s.membership.AskForRecoveries(h.ID)
+		ps.membership.AskForRecoveries(h.ID)
 	}
-	if s.applier.typed != nil && h.LogTimeMs != 0 && h.Cluster == s.storage.Dir.Info().Cluster {
-		s.applier.typed.clock.hear(time.UnixMilli(h.LogTimeMs), h.Applied)
+	if ps.applier.typed != nil && h.LogTimeMs != 0 && h.Cluster == ps.storage.Dir.Info().Cluster {
+		ps.applier.typed.clock.hear(time.UnixMilli(h.LogTimeMs), h.Applied)
 	}
 }

@@ -31,12 +31,12 @@ func hashSettings(duty string, settings map[string]string) (out []wire.Setting) 
 }
 
 // describeFitness returns what this node tells the members that poll it.
-func (s *Store) describeFitness() *wire.Fitness {
-	duties := s.duties.current()
+func (fc *fitnessChecker) describeFitness() *wire.Fitness {
+	duties := fc.duties.current()
 	return &wire.Fitness{
-		AppliedTerm: s.applier.appliedTerm.get(), Applied: s.applier.applied.get(), Offset: s.applier.metadata.Load().Offset().Add,
-		Committed: s.node.Raft.CommitIndex(), Duties: duties.names, Settings: slices.Concat(s.settings, duties.settings),
-		Notes: s.notes.all(), Check: s.checker.describeCheck(), Converted: s.converter.conversion.done.Load(),
+		AppliedTerm: fc.applier.appliedTerm.get(), Applied: fc.applier.applied.get(), Offset: fc.applier.metadata.Load().Offset().Add,
+		Committed: fc.node.Raft.CommitIndex(), Duties: duties.names, Settings: slices.Concat(fc.settings, duties.settings),
+		Notes: fc.notes.all(), Check: fc.describeCheck(), Converted: fc.converter.conversion.done.Load(),
 	}
 }
 
@@ -48,21 +48,21 @@ type comparedSettings struct {
 }
 
 // warnOfSettings adds a warning to each member with a setting that most of those who report theirs don't share.
-func (s *Store) warnOfSettings(members []Member) {
-	duties, reports := s.duties.current(), make(map[string]*wire.Fitness)
+func (rp *reporter) warnOfSettings(members []Member) {
+	duties, reports := rp.duties.current(), make(map[string]*wire.Fitness)
 	for _, m := range members {
-		if st, _ := s.liveness.Member(m.ID); st.Up && st.Fitness != nil {
+		if st, _ := rp.liveness.Member(m.ID); st.Up && st.Fitness != nil {
 			reports[m.ID] = st.Fitness
 		}
 	}
-	c := s.compared.Load()
+	c := rp.compared.Load()
 	if c == nil || c.duties != duties || !maps.Equal(c.reports, reports) {
 		c = &comparedSettings{duties: duties, reports: maps.Clone(reports), odd: make(map[string]string)}
-		reports[s.cfg.NodeID] = s.describeFitness()
+		reports[rp.cfg.NodeID] = rp.checker.describeFitness()
 		for id, report := range reports {
 			c.odd[id] = strings.Join(oddSettings(report, reports), ", ")
 		}
-		s.compared.Store(c)
+		rp.compared.Store(c)
 	}
 	for i, m := range members {
 		if names := c.odd[m.ID]; names != "" {

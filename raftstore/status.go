@@ -116,7 +116,7 @@ func (s *Store) Status() Status {
 		st.LastContact = s.node.Raft.LastContact()
 	}
 	st.MinVersion = s.membership.MinVersion()
-	st.DataFormat = s.dataFormat()
+	st.DataFormat = s.versions.dataFormat()
 	st.DataFormatWaiting = s.converter.formatWaiting(st.DataFormat)
 	st.Cluster = s.storage.Dir.Info().Cluster
 	for _, r := range s.membership.Recoveries() {
@@ -141,7 +141,7 @@ func (s *Store) Status() Status {
 		st.Members = append(st.Members, m)
 	}
 	s.checker.excuseOutage(st.Members)
-	s.warnOfSettings(st.Members)
+	s.reporter.warnOfSettings(st.Members)
 	return st
 }
 

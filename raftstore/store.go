@@ -23,8 +23,6 @@ type Store struct {
 	metrics     *metrics
 	incarnation string // new with every Open; distinguishes a restarted process from the one that died
 
-	adaptiveDeadline bool // Config.DiskDeadline was left at its default
-
 	node       *raftnode.Node        // raft, its leader, and the goroutines around it
 	storage    *storage.Storage      // the log, the votes and the snapshots
 	mux        *network.Mux          // the port and its connections
@@ -48,6 +46,14 @@ type Store struct {
 	converter  converter
 	epochs     epochRunner
 	reporter   reporter
+	stopper    stopper
+	members    memberChanger
+	forwarder  forwarder
+	reader     reader
+	compactor  compactor
+	certs      certWatcher
+	versions   versions
+	server     peerServer
 
 	reads    readRounds  // waiting for a majority
 	leader   leaderState // only used while this node leads

@@ -126,8 +126,8 @@ func (vf *verifier) compareAt(ctx context.Context, at format.Position, routine b
 	members := vf.node.Servers()
 	v := Verification{Index: at.Index, Members: make([]MemberChecksum, len(members))}
 	var wg sync.WaitGroup
-	q := wire.Request{Index: at.Index, Term: at.Term, Version: vf.releaseVersion(), Embedded: vf.ownEmbeddedVersion(), Routine: routine}
-	q.Flat = vf.dataFormat() >= format.Data2 // release 0.6.0 would ignore it
+	q := wire.Request{Index: at.Index, Term: at.Term, Version: vf.versions.releaseVersion(), Embedded: vf.versions.ownEmbeddedVersion(), Routine: routine}
+	q.Flat = vf.versions.dataFormat() >= format.Data2 // release 0.6.0 would ignore it
 	if opaque := vf.opaqueFields(); vf.cfg.VerifyMarshaled {
 		q.Marshaled = len(opaque) > 0
 	} else {
@@ -202,7 +202,7 @@ func (v *service) Checksum(q *wire.Request, r *wire.Reply) error {
 
 func (vf *verifier) checksum(ctx context.Context, q *wire.Request) ([]byte, error) {
 	machine, ok := vf.applier.machine.(Deterministic)
-	if !ok || q.Version != vf.releaseVersion() || q.Embedded != vf.ownEmbeddedVersion() {
+	if !ok || q.Version != vf.versions.releaseVersion() || q.Embedded != vf.versions.ownEmbeddedVersion() {
 		return nil, errOtherRelease
 	}
 	ctx, cancel := vf.node.Gate.WhileOpen(ctx)
