@@ -3,15 +3,14 @@ package lint
 import (
 	"fmt"
 	"go/ast"
-	"go/importer"
 	"go/parser"
 	"go/token"
 	"go/types"
-	"io"
-	"os"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // Another module must be able to write down every type in the public API: to
@@ -21,11 +20,8 @@ func TestPublicAPINeedsNoInternalType(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	exports := make(map[string]string)
-	for _, p := range packages {
-		exports[p.ImportPath] = p.Export
-	}
-	imports := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) })
+	imports, err := Importer(token.NewFileSet())
+	assert.NoError(t, err)
 	var public []*types.Package
 	for _, p := range packages {
 		if Within(p.ImportPath, Module) && !isInternal(p.ImportPath) && p.Name != "main" && len(p.GoFiles) > 0 {

@@ -6,7 +6,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"go/importer"
+	"go/token"
+	"go/types"
 	"io"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -64,6 +68,16 @@ func List(ctx context.Context, args ...string) ([]*Package, error) {
 // Compiled lists the module's packages and their dependencies, with the files of their export data. That takes seconds, so
 // it is done once.
 var Compiled = sync.OnceValues(func() ([]*Package, error) { return List(context.Background(), "-export", "-deps", "./...") })
+
+// Importer returns an importer that reads the export data of the packages that Compiled lists.
+func Importer(fset *token.FileSet) (types.Importer, error) {
+	packages, err := Compiled()
+	exports := make(map[string]string)
+	for _, p := range packages {
+		exports[p.ImportPath] = p.Export
+	}
+	return importer.ForCompiler(fset, "gc", func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) }), err
+}
 
 // Root returns the directory of the module's go.mod.
 func Root(ctx context.Context) (string, error) {

@@ -3,12 +3,9 @@ package lint
 import (
 	"fmt"
 	"go/ast"
-	"go/importer"
 	"go/parser"
 	"go/token"
 	"go/types"
-	"io"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -55,10 +52,8 @@ func inspect(importPath string, find inspection) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	exports := make(map[string]string)
 	var target *Package
 	for _, p := range packages {
-		exports[p.ImportPath] = p.Export
 		if p.ImportPath == importPath {
 			target = p
 		}
@@ -75,8 +70,11 @@ func inspect(importPath string, find inspection) ([]string, error) {
 		}
 		files = append(files, file)
 	}
-	lookup := func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) }
-	return find(importPath, fset, files, importer.ForCompiler(fset, "gc", lookup))
+	imports, err := Importer(fset)
+	if err != nil {
+		return nil, err
+	}
+	return find(importPath, fset, files, imports)
 }
 
 func impurities(path string, fset *token.FileSet, files []*ast.File, imports types.Importer) ([]string, error) {

@@ -2,12 +2,9 @@ package lint
 
 import (
 	"go/ast"
-	"go/build"
-	"go/importer"
 	"go/parser"
 	"go/token"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -53,13 +50,8 @@ func TestReplicatedFormatsHaveNoMaps(t *testing.T) {
 
 func TestImpuritiesAreFound(t *testing.T) {
 	fset := token.NewFileSet()
-	root, err := exec.Command("go", "env", "GOROOT").Output() // a test that is built with -trimpath does not know it
-	if err != nil {
-		t.Fatal(err)
-	}
-	build.Default.GOROOT = strings.TrimSpace(string(root))
-	build.Default.CgoEnabled = false                      // or the importer leaves files in the temporary directory
-	packages := importer.ForCompiler(fset, "source", nil) // caches what it has read
+	packages, err := Importer(fset)
+	assert.NoError(t, err)
 	for rule, tc := range map[string]struct{ imports, body, want string }{
 		"clock":                 {`"time"`, `_ = time.Now()`, "the clock"},
 		"clock under a name":    {`clock "time"`, `_ = clock.Since`, "the clock"},
