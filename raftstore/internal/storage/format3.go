@@ -48,27 +48,16 @@ func (d *Dir) prepareFor(version uint32) error {
 	return d.Update(func(m *NodeInfo) { m.Version = max(m.Version, version) })
 }
 
-// versionedLog prepares the directory for the entries that it stores.
-type versionedLog struct {
-	raft.LogStore
-	dir       *Dir
-	versionOf func(*raft.Log) uint32
-}
-
-func (l versionedLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
-
-func (l versionedLog) StoreLogs(entries []*raft.Log) error {
-	if l.dir.format3Since > 0 {
+// prepareForEntries must be called before entries are stored. versionOf is Config.VersionOf.
+func (d *Dir) prepareForEntries(entries []*raft.Log, versionOf func(*raft.Log) uint32) error {
+	if d.format3Since > 0 {
 		var version uint32
 		for _, entry := range entries {
-			version = max(version, l.versionOf(entry))
+			version = max(version, versionOf(entry))
 		}
-		if err := l.dir.prepareFor(version); err != nil {
+		if err := d.prepareFor(version); err != nil {
 			return err
 		}
 	}
-	if err := l.dir.prepareForSwitch(entries); err != nil {
-		return err
-	}
-	return l.LogStore.StoreLogs(entries)
+	return d.prepareForSwitch(entries)
 }

@@ -98,7 +98,7 @@ func TestFilesInFormat1SurviveFormat3(t *testing.T) {
 
 func TestTheFormatRisesBeforeAnEntryIsStored(t *testing.T) {
 	d := dirWithFormat3Since9(t, `{"format":2,"node_id":"n1","version":8}`)
-	log := versionedLog{raft.NewInmemStore(), d, func(l *raft.Log) uint32 { return map[uint64]uint32{2: 9}[l.Index] }}
+	log := dirLog{raft.NewInmemStore(), d, func(l *raft.Log) uint32 { return map[uint64]uint32{2: 9}[l.Index] }}
 	entries := []*raft.Log{entry(1), entry(2), entry(3)}
 	obstacle := filepath.Join(d.Path, metaFile+tmpSuffix)
 	assert.NoError(t, os.Mkdir(obstacle, 0o700))

@@ -20,7 +20,7 @@ var switched = &format.Metadata{Cluster: "c", DataFormat: format.Data2}
 
 func TestFormat4PrecedesTheEntryWithTheSwitch(t *testing.T) {
 	d := dirWithFormat3Since9(t, `{"format":2,"node_id":"n1"}`)
-	log := versionedLog{raft.NewInmemStore(), d, func(*raft.Log) uint32 { return 0 }}
+	log := dirLog{raft.NewInmemStore(), d, func(*raft.Log) uint32 { return 0 }}
 	entry := switched.Entry()
 	entry.Index = 1
 	obstacle := filepath.Join(d.Path, metaFile+tmpSuffix)

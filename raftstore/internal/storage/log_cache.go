@@ -11,15 +11,15 @@ const (
 	cachedBytes   = 32 << 20
 )
 
-// logCache keeps the latest entries in memory, because raft reads each of them once for every follower.
-type logCache struct {
+// cachedLog keeps the latest entries in memory, because raft reads each of them once for every follower.
+type cachedLog struct {
 	raft.LogStore
 	mu     sync.RWMutex
 	latest [cachedEntries]*raft.Log // by index
 	bytes  int
 }
 
-func (c *logCache) GetLog(index uint64, l *raft.Log) error {
+func (c *cachedLog) GetLog(index uint64, l *raft.Log) error {
 	c.mu.RLock()
 	cached := c.latest[index%cachedEntries]
 	c.mu.RUnlock()
@@ -30,9 +30,9 @@ func (c *logCache) GetLog(index uint64, l *raft.Log) error {
 	return c.LogStore.GetLog(index, l)
 }
 
-func (c *logCache) StoreLog(l *raft.Log) error { return c.StoreLogs([]*raft.Log{l}) }
+func (c *cachedLog) StoreLog(l *raft.Log) error { return c.StoreLogs([]*raft.Log{l}) }
 
-func (c *logCache) StoreLogs(logs []*raft.Log) error {
+func (c *cachedLog) StoreLogs(logs []*raft.Log) error {
 	if err := c.LogStore.StoreLogs(logs); err != nil {
 		return err
 	}
@@ -48,7 +48,7 @@ func (c *logCache) StoreLogs(logs []*raft.Log) error {
 }
 
 // put replaces the entry in the slot for an index. l may be nil.
-func (c *logCache) put(index uint64, l *raft.Log) {
+func (c *cachedLog) put(index uint64, l *raft.Log) {
 	slot := &c.latest[index%cachedEntries]
 	if *slot != nil {
 		c.bytes -= len((*slot).Data)
@@ -59,7 +59,7 @@ func (c *logCache) put(index uint64, l *raft.Log) {
 	*slot = l
 }
 
-func (c *logCache) DeleteRange(first, last uint64) error {
+func (c *cachedLog) DeleteRange(first, last uint64) error {
 	c.mu.Lock()
 	clear(c.latest[:])
 	c.bytes = 0

@@ -12,7 +12,7 @@ import (
 )
 
 func TestTheLogCacheIsLimitedInBytes(t *testing.T) {
-	c := &logCache{LogStore: raft.NewInmemStore()}
+	c := &cachedLog{LogStore: raft.NewInmemStore()}
 	data := make([]byte, cachedBytes/2)
 	for i := uint64(1); i <= 3; i++ {
 		if err := c.StoreLog(&raft.Log{Index: i, Data: data}); err != nil {
@@ -37,7 +37,7 @@ func TestTheLogCacheIsLimitedInBytes(t *testing.T) {
 }
 
 func TestTheLogCacheReturnsOnlyWhatTheLogHas(t *testing.T) {
-	c := &logCache{LogStore: &ChecksumLog{LogStore: raft.NewInmemStore(), required: true}}
+	c := &cachedLog{LogStore: &ChecksumLog{LogStore: raft.NewInmemStore(), required: true}}
 	assert.NoError(t, errors.Join(c.StoreLog(entry(1)), c.DeleteRange(1, 1), c.StoreLog(entry(2))))
 	if c.StoreLog(&raft.Log{Index: 3, Extensions: make([]byte, format.ChecksumLen)}) == nil {
 		t.Error("the log's refusal was not passed on")

@@ -112,7 +112,7 @@ func TestAChangedEntryIsNeitherStoredNorRead(t *testing.T) {
 
 func TestAnEntryThatIsMissingMisplacedOrWithoutItsChecksumIsDamage(t *testing.T) {
 	store := raft.NewInmemStore() // it keeps the pointers
-	log := (&Dir{Keys: keyring(t, "")}).layers(logPaths[Bolt], noLog{store}).Log
+	log := (&Dir{Keys: keyring(t, "")}).lowerLayers(logPaths[Bolt], noLog{store}).Log
 	entries := []*raft.Log{entry(1), entry(3), entry(4), entry(5)}
 	assert.NoError(t, log.StoreLogs(entries))
 	*entries[1] = *entries[0]

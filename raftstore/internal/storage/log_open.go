@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 
 	"github.com/hashicorp/raft"
-	"github.com/hashicorp/raft-wal/metadb"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
 )
@@ -102,7 +101,7 @@ func (d *Dir) readLogFiles(want LogKind, log *slog.Logger) (_ *LogFiles, err err
 	if store == nil {
 		store = noLog{raft.NewInmemStore()}
 	}
-	s := d.layers(name, store)
+	s := d.lowerLayers(name, store)
 	s.Votes = &Votes{rec: vote, end: func() error { return nil }}
 	s.missing = missing
 	switch l := store.(type) {
@@ -184,22 +183,5 @@ func (d *Dir) openLog(name string) (_ *LogFiles, err error) {
 	if err != nil {
 		return nil, err
 	}
-	return d.layers(name, store), nil
-}
-
-// layers adds checksums and encryption to a log. In format 1, checksums are optional, and nothing is encrypted.
-func (d *Dir) layers(name string, store closableLog) *LogFiles {
-	s := &LogFiles{Log: &ChecksumLog{LogStore: store, path: filepath.Join(d.Path, name), checksums: d.HasCluster}, closeLog: store.Close}
-	if w, ok := store.(*walLog); ok {
-		s.needed = &w.files.needed
-		s.needed.add(filepath.Join(s.Log.path, metadb.FileName))
-	} else {
-		s.needed = new(neededFiles)
-		s.needed.addTail(s.Log.path)
-	}
-	if name != format1Log {
-		s.Unchecked = &encryptedLog{LogStore: store, keys: d.Keys}
-		s.Log.LogStore, s.Log.required = s.Unchecked, true
-	}
-	return s
+	return d.lowerLayers(name, store), nil
 }

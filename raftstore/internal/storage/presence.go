@@ -11,8 +11,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
@@ -87,6 +85,8 @@ type presence struct {
 	files   *neededFiles
 	onGone  func(error)
 	failure atomic.Pointer[error]
+
+	checkedAll time.Time // by checkAfterAppend
 }
 
 // newPresence adds the directory's other files to those of its log.
@@ -108,6 +108,18 @@ func (p *presence) checkAll() (err error) {
 		err = p.check(f.(*neededFile))
 	}
 	return err
+}
+
+// checkAfterAppend checks the file that has been written, and now and then all others. Only the log's writer calls it.
+func (p *presence) checkAfterAppend() error {
+	if p == nil { // the node is not running
+		return nil
+	}
+	if time.Since(p.checkedAll) < checkAllEvery {
+		return p.check(p.files.tail.Load())
+	}
+	p.checkedAll = time.Now()
+	return p.checkAll()
 }
 
 func (p *presence) check(f *neededFile) error {
@@ -141,24 +153,4 @@ func (s *Storage) CheckFiles() {
 			}
 		}
 	}
-}
-
-// presentLog fails an append that the next start would not find. It has one writer.
-type presentLog struct {
-	raft.LogStore
-	presence   *presence
-	checkedAll time.Time
-}
-
-func (l *presentLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
-
-func (l *presentLog) StoreLogs(entries []*raft.Log) error {
-	if err := l.LogStore.StoreLogs(entries); err != nil {
-		return err
-	}
-	if time.Since(l.checkedAll) < checkAllEvery {
-		return l.presence.check(l.presence.files.tail.Load())
-	}
-	l.checkedAll = time.Now()
-	return l.presence.checkAll()
 }

@@ -105,8 +105,7 @@ func (s *Storage) open(cfg Config) (err error) {
 		return err
 	}
 	s.Dir.presence = newPresence(s.Dir, s.Files.needed, cfg.OnGone)
-	present := &presentLog{LogStore: s.Files.Log, presence: s.Dir.presence}
-	s.Log = newDeadlineLog(&logCache{LogStore: versionedLog{present, s.Dir, cfg.VersionOf}}, cfg)
+	s.Log = s.Dir.upperLayers(s.Files.Log, cfg)
 	if err := DropReplaced(s.Log, s.Snapshots); err != nil {
 		return fmt.Errorf("raftstore: %w", err)
 	}

@@ -1,0 +1,66 @@
+package storage
+
+import (
+	"path/filepath"
+
+	"github.com/hashicorp/raft"
+	"github.com/hashicorp/raft-wal/metadb"
+)
+
+// The log is a stack of raft.LogStore implementations, each of which wraps the next. An append passes through them in this order:
+//
+//  1. workaround.Log is what raft calls. It lets a leader replicate while it writes, and retries the writes that must not fail.
+//  2. DeadlineLog fails an append that takes too long, and erases what failed appends leave behind.
+//  3. cachedLog keeps the latest entries in memory.
+//  4. dirLog raises the directory's format before the append, and checks afterward that the files are still in place.
+//  5. ChecksumLog verifies each entry that is stored or read.
+//  6. encryptedLog encrypts the entry, if the node has keys.
+//  7. walLog or boltLog writes and syncs it, with raft-wal or raft-boltdb.
+//
+// The order matters in three places. Everything that touches the disk is below the deadline, so that a hung disk cannot hold raft
+// up. The cache is above the checks, so that it never serves an entry that they have rejected. And the checksum is above the
+// encryption, because it covers the entry as raft replicates it.
+//
+// This file assembles layers 2 to 7. Offline commands use only the lower ones.
+
+// upperLayers adds the layers that only a running node needs to the result of lowerLayers.
+func (d *Dir) upperLayers(lower *ChecksumLog, cfg Config) *DeadlineLog {
+	return newDeadlineLog(&cachedLog{LogStore: dirLog{lower, d, cfg.VersionOf}}, cfg)
+}
+
+// lowerLayers adds checksums and encryption to a log. In format 1, checksums are optional, and nothing is encrypted.
+func (d *Dir) lowerLayers(name string, store closableLog) *LogFiles {
+	s := &LogFiles{Log: &ChecksumLog{LogStore: store, path: filepath.Join(d.Path, name), checksums: d.HasCluster}, closeLog: store.Close}
+	if w, ok := store.(*walLog); ok {
+		s.needed = &w.files.needed
+		s.needed.add(filepath.Join(s.Log.path, metadb.FileName))
+	} else {
+		s.needed = new(neededFiles)
+		s.needed.addTail(s.Log.path)
+	}
+	if name != format1Log {
+		s.Unchecked = &encryptedLog{LogStore: store, keys: d.Keys}
+		s.Log.LogStore, s.Log.required = s.Unchecked, true
+	}
+	return s
+}
+
+// dirLog keeps the data directory in step with the log. An earlier release must refuse the directory before it can find an entry
+// that it would misread, and an append must fail if the next start would not find it.
+type dirLog struct {
+	raft.LogStore
+	dir       *Dir
+	versionOf func(*raft.Log) uint32
+}
+
+func (l dirLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
+
+func (l dirLog) StoreLogs(entries []*raft.Log) error {
+	if err := l.dir.prepareForEntries(entries, l.versionOf); err != nil {
+		return err
+	}
+	if err := l.LogStore.StoreLogs(entries); err != nil {
+		return err
+	}
+	return l.dir.presence.checkAfterAppend()
+}
