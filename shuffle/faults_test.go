@@ -18,6 +18,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/internal/peer"
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/wire"
@@ -306,6 +307,25 @@ func TestAFullDiskIsCleanedWithoutWriting(t *testing.T) {
 		second.dead = true
 		h.crash(func() {})
 		h.run(orphanTimeout + time.Minute)
+		h.wantDeadFilesGone()
+	})
+}
+
+func TestADeletionThatFailsIsRepeated(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
+	onFaultyHost(t, func(h *faultyHost) {
+		a := h.launch()
+		a.dead = true
+		var usual syscall.Rlimit
+		h.must(syscall.Getrlimit(syscall.RLIMIT_NOFILE, &usual))
+		h.must(syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Max: usual.Max})) // no directory can be opened
+		time.Sleep(heartbeatTimeout + time.Minute)
+		synctest.Wait()
+		h.must(syscall.Setrlimit(syscall.RLIMIT_NOFILE, &usual))
+		assert.Equal(h.T, "whether the files have outlasted the first attempt", exists(a.file), true)
+		h.run(2 * time.Minute)
 		h.wantDeadFilesGone()
 	})
 }

@@ -235,6 +235,13 @@ func TestDriversGetExecutorsFromTheNodes(t *testing.T) {
 	}
 }
 
+func TestTheNameOfATaskShowsNoSecret(t *testing.T) {
+	c := conf(t, props{"spark.master": "m:1"})
+	got := task(t, c, Submission{Properties: props{KeyCommand: "true", "spark.app.name": "load --password=hunter2hunter2"}})
+	assert.Contains(t, got.Name, "Driver for load")
+	assert.NotContains(t, got.Name, "hunter2")
+}
+
 func TestShellCommandNeedsNoSpark(t *testing.T) {
 	c := conf(t, props{"spark.master": "m:1", "spark.mesos.uris": "http://c/1"})
 	got := task(t, c, Submission{Properties: props{KeyCommand: "sleep 5; echo $HOME"}})

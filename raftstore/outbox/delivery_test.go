@@ -20,6 +20,7 @@ func TestAFailingMessageBlocksOnlyItsKey(t *testing.T) {
 		"error":          func() (string, error) { return "", errors.New("refused") },
 		"panic":          func() (string, error) { panic("a bug") },
 		"invalid result": func() (string, error) { return "\xff", nil },
+		"huge result":    func() (string, error) { return strings.Repeat("x", 2<<20), nil },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
