@@ -257,7 +257,7 @@ func (c *application) needs(set uint32) error {
 	if st.MinVersion >= set {
 		return nil
 	}
-	if obstacle := hold.Below(set, c.cfg.State, st.Members); obstacle.Held() {
+	if obstacle := hold.BlockersOf(set, c.cfg.State, st.Members); obstacle.Held() {
 		return heldError(obstacle.Refusal("for this request"))
 	}
 	return fmt.Errorf("%w: it supports command set %d, but this request needs %d", ErrOldMember, st.MinVersion, set)
@@ -272,7 +272,7 @@ func (c *application) request(ctx context.Context, n fsm.Number, body proto.Mess
 
 func (c *application) resolve(ctx context.Context, n fsm.Number, body proto.Message) (*fsmpb.Result, error) {
 	stamp := fsm.Stamp{RequestID: fsm.RequestID(uuid.New()), TimeMs: c.cfg.Clock().UnixMilli()}
-	r, err := propose.Until(ctx, c.cfg.Log, n, stamp, body)
+	r, err := propose.WithRetry(ctx, c.cfg.Log, n, stamp, body)
 	if err != nil {
 		return nil, err
 	}

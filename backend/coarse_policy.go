@@ -44,18 +44,18 @@ func newCoarsePolicy(app *application, s *framework.Session) *coarsePolicy {
 // Subscribed has nothing to do: the state says what is wanted.
 func (*coarsePolicy) Subscribed(context.Context) error { return nil }
 
-// Recorded has nothing to do: the changes say what became of an executor.
-func (*coarsePolicy) Recorded(*mesos.TaskStatus, *fsmpb.StatusResult) {}
+// StatusCommitted has nothing to do: the changes say what became of an executor.
+func (*coarsePolicy) StatusCommitted(*mesos.TaskStatus, *fsmpb.StatusResult) {}
 
-// Failed forgets an agent that is lost. Mesos reports each of its tasks as well.
-func (p *coarsePolicy) Failed(e scheduler.EventFailure) {
+// HandleFailure forgets an agent that is lost. Mesos reports each of its tasks as well.
+func (p *coarsePolicy) HandleFailure(e scheduler.EventFailure) {
 	if e.ExecutorID == "" {
 		p.app.forget(e.AgentID)
 	}
 }
 
-// Leave tells the driver about the maintenance, so that it can drain its executors.
-func (p *coarsePolicy) Leave(ctx context.Context, agents map[string]time.Time) (bool, error) {
+// Drain tells the driver about the maintenance, so that it can drain its executors.
+func (p *coarsePolicy) Drain(ctx context.Context, agents map[string]time.Time) (bool, error) {
 	body := &fsmpb.AnnounceMaintenance{AppId: p.app.cfg.AppID}
 	p.app.cfg.State.View().Live(p.app.cfg.AppID, func(e *fsm.Executor) bool {
 		if at, leaves := agents[e.AgentID]; leaves && e.MaintenanceMs != at.UnixMilli() {
@@ -186,7 +186,7 @@ func (p *coarsePolicy) askForGPUs(d *decision) error {
 	}
 	left := p.noGPUs.Add(waitForGPUs).Sub(now)
 	if left <= 0 {
-		return framework.ErrSubscribeAgain
+		return framework.ErrResubscribe
 	}
 	p.session.WakeIn(left)
 	return nil
@@ -197,12 +197,12 @@ func (p *coarsePolicy) use(ctx context.Context, sit Situation) error {
 	p.measure(sit.Offers)
 	var plan Plan
 	member := p.app.member.Load()
-	member.Launch(sit.App, func(allowed planner.Allowance) planner.Grant {
+	member.BeginGrant(sit.App, func(allowed planner.Allowance) planner.Grant {
 		sit.allowed = allowed
 		plan = Decide(sit)
 		return planner.Grant{Launches: plan.intents()}
 	})
-	defer member.Launched()
+	defer member.EndGrant()
 	p.launching, p.localitySince = plan.Launching, plan.LocalitySince
 	p.app.remember(&plan)
 	p.tally(sit.App, sit.Live, plan)
@@ -277,9 +277,9 @@ func (p *coarsePolicy) launch(ctx context.Context, a *fsm.App, plan Plan) error 
 	}
 	accepts := make([]framework.Accept, len(plan.Accepts))
 	for i := range plan.Accepts {
-		acc, n := &plan.Accepts[i], fitting(tasks[i], mesossize.Batch)
+		acc, n := &plan.Accepts[i], fitting(tasks[i], mesossize.MaxBatch)
 		accepts[i] = framework.Accept{
-			OfferIDs: []string{acc.OfferID}, AgentID: acc.AgentID, Host: acc.Host, Tasks: tasks[i][:n], Refuse: framework.MesosDefault, More: n < len(tasks[i]),
+			OfferIDs: []string{acc.OfferID}, AgentID: acc.AgentID, Host: acc.Host, Tasks: tasks[i][:n], RefuseFor: framework.DefaultRefusal, More: n < len(tasks[i]),
 		}
 		acc.Launches = acc.Launches[:n]
 		slices.Reverse(accepts[i].Tasks) // Spark puts each new task in front

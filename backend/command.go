@@ -154,7 +154,7 @@ func (s *Settings) preparation() string {
 // none in an image, where the archive would disappear with the container, or if the Java options already
 // configure class data sharing.
 func (s *Settings) archive(home string) string {
-	if s.container.Image != "" || classdata.Concerns(s.javaOptions()) {
+	if s.container.Image != "" || classdata.IsConfigured(s.javaOptions()) {
 		return ""
 	}
 	return classdata.PrepareExecutor(path.Clean(home))

@@ -178,7 +178,7 @@ func (c Config) withDefaults(m mode) (Config, *Settings, error) {
 		}
 	}
 	c.RequestWait = cmp.Or(c.RequestWait, 10*time.Second)
-	c.Timing = framework.Defaults(c.Timing)
+	c.Timing = framework.TimingWithDefaults(c.Timing)
 	c.LossWait = cmp.Or(c.LossWait, 5*time.Second)
 	if c.Clock == nil {
 		c.Clock = time.Now

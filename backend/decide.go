@@ -256,10 +256,10 @@ func (d *decision) fit(m *slot, p *fsm.ProfileTotal) (need, Reason) {
 	set := d.Settings
 	offered := int64(math.Floor(mesosutil.ScalarSum(m.left, "cpus")))
 	need := set.need(p)
-	lent := d.allowed.Lent(m.offer.AgentID.Value, m.left, d.planned)
+	lent := d.allowed.MaxBorrowable(m.offer.AgentID.Value, m.left, d.planned)
 	if need.cores == 0 {
-		need.cores = min(offered, set.MaxCores-d.cores, d.allowed.Cores(d.planned), lent.MilliCores/1000)
-		if fixed := d.allowed.Fixed; fixed != nil && d.launched == 0 {
+		need.cores = min(offered, set.MaxCores-d.cores, d.allowed.MaxCores(d.planned), lent.MilliCores/1000)
+		if fixed := d.allowed.MaxNonPreemptible; fixed != nil && d.launched == 0 {
 			need.cores = min(need.cores, fixed(m.offer.AgentID.Value).MilliCores/1000)
 		}
 		if d.allowed.EqualSizes && d.fewestCores > 0 {
@@ -283,7 +283,7 @@ func (d *decision) fit(m *slot, p *fsm.ProfileTotal) (need, Reason) {
 		return need, ReasonMaxCores
 	case !d.allowed.Allows(d.planned.Plus(set.least(p))):
 		return need, reasonTotals
-	case d.launched == 0 && !d.allowed.AllowsFixed(m.offer.AgentID.Value, set.least(p)), !lent.Holds(room.OfUsage(set.least(p))):
+	case d.launched == 0 && !d.allowed.AllowsNonPreemptible(m.offer.AgentID.Value, set.least(p)), !lent.Contains(room.OfUsage(set.least(p))):
 		return need, reasonFirm
 	case need.lacks(m.left):
 		return need, ReasonResources

@@ -55,7 +55,7 @@ func ExitOf(e *fsm.Executor) (Exit, bool) {
 		return out, e.State == fsm.ExecutorFailed
 	}
 	cause := causeOf(e)
-	out.CausedByApp = cause.Stated && cause.Fault != taskfault.Infrastructure
+	out.CausedByApp = cause.Explicit && cause.Fault != taskfault.Infrastructure
 	switch e.State {
 	case fsm.ExecutorFailed:
 	case fsm.ExecutorFinished:

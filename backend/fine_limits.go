@@ -33,12 +33,12 @@ func (s *Settings) sizeOf(cores int, first bool) fsm.Usage {
 }
 
 // want returns what the application needs for its next task.
-func (f *finePolicy) want() board.Want {
+func (f *finePolicy) want() board.Request {
 	a, found := f.fine.app()
 	if !found || a.Stopped || f.fine.member.Load() == nil {
-		return board.Want{}
+		return board.Request{}
 	}
-	w := board.Want{App: a, Sizes: []fsm.Usage{f.fine.settings.taskSize(true)}, Idle: true}
+	w := board.Request{App: a, Sizes: []fsm.Usage{f.fine.settings.taskSize(true)}, Idle: true}
 	if len(a.AgentExecutors) > 0 {
 		w.Sizes = append(w.Sizes, f.fine.settings.taskSize(false))
 	}
@@ -63,21 +63,21 @@ func (p *finePlan) applyLimits(set *Settings, r planLimits) (sum fsm.Usage) {
 	refuse := fineRefuse
 	var executors fsm.Usage // that would be started
 	p.usable = slices.DeleteFunc(p.usable, func(g *agentOffers) bool {
-		kept, _ := r.allowed.Kept(g.agentID, g.left)
+		kept, _ := r.allowed.ClaimedByOthers(g.agentID, g.left)
 		g.most = int(math.Floor(g.cpus(set) - kept.Cores() + 1e-9))
 		if mem := float64(kept.MemMiB); g.most < int(set.TaskCPUs) ||
 			mem > 0 && g.executor == nil && mesosutil.ScalarSum(g.left, "mem")-mem < float64(set.MemoryMiB) {
 			p.decline(g, reasonClaimed, &refuse)
 			return true
 		}
-		lent := r.allowed.Lent(g.agentID, g.left, sum).Beyond(room.OfUsage(set.sizeOf(0, g.executor == nil)))
+		lent := r.allowed.MaxBorrowable(g.agentID, g.left, sum).Excess(room.OfUsage(set.sizeOf(0, g.executor == nil)))
 		g.most = min(g.most, int(lent.Cores()))
 		if g.most < int(set.TaskCPUs) {
 			p.decline(g, reasonFirm, &refuse)
 			return true
 		}
 		if g.executor == nil {
-			if executors = executors.Plus(set.sizeOf(0, true)); !r.allowed.AllowsFixed(g.agentID, executors) {
+			if executors = executors.Plus(set.sizeOf(0, true)); !r.allowed.AllowsNonPreemptible(g.agentID, executors) {
 				p.decline(g, reasonFirm, &refuse)
 				return true
 			}
@@ -99,7 +99,7 @@ func (p *finePlan) applyLimits(set *Settings, r planLimits) (sum fsm.Usage) {
 			p.decline(g, reasonTotals, nil)
 			continue
 		}
-		cores := min(int64(g.most), r.allowed.Cores(sum.Plus(set.sizeOf(0, first))))
+		cores := min(int64(g.most), r.allowed.MaxCores(sum.Plus(set.sizeOf(0, first))))
 		tasks := math.Floor(float64(cores)/set.taskCPUs + 1e-9)
 		g.most = int(math.Ceil(tasks*set.taskCPUs - 1e-9)) // what no task can use is left to the next agent
 		sum = sum.Plus(set.sizeOf(g.most, first))
@@ -111,7 +111,7 @@ func (p *finePlan) applyLimits(set *Settings, r planLimits) (sum fsm.Usage) {
 // applyLimits applies the limits and the claims of other applications to a plan.
 func (f *finePolicy) applyLimits(a *fsm.App, p *finePlan, allowed planner.Allowance, now time.Time) {
 	set := f.fine.settings
-	if len(allowed.Limits) == 0 && allowed.Claimed == nil && allowed.Fixed == nil {
+	if len(allowed.Limits) == 0 && allowed.Claimed == nil && allowed.MaxNonPreemptible == nil {
 		return
 	}
 	if f.spareSince.IsZero() {

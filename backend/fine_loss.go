@@ -96,8 +96,8 @@ func (f *finePolicy) lose(agentID, reason string, wait time.Duration) {
 	f.session.WakeIn(wait)
 }
 
-// Leave ends the executors on these agents after their tasks.
-func (f *finePolicy) Leave(_ context.Context, agents map[string]time.Time) (bool, error) {
+// Drain ends the executors on these agents after their tasks.
+func (f *finePolicy) Drain(_ context.Context, agents map[string]time.Time) (bool, error) {
 	for agent := range agents {
 		f.lose(agent, "its agent goes down for maintenance", mesosutil.MaintenanceNotice)
 		if l := f.losses[agent]; l != nil {
@@ -107,8 +107,8 @@ func (f *finePolicy) Leave(_ context.Context, agents map[string]time.Time) (bool
 	return true, nil
 }
 
-// Failed handles the loss of an executor, or of an agent with everything that runs on it.
-func (f *finePolicy) Failed(e scheduler.EventFailure) {
+// HandleFailure handles the loss of an executor, or of an agent with everything that runs on it.
+func (f *finePolicy) HandleFailure(e scheduler.EventFailure) {
 	reason := "agent lost"
 	if e.ExecutorID != "" {
 		if e.ExecutorID != e.AgentID {
@@ -178,7 +178,7 @@ func (f *finePolicy) awaitTasks(ctx context.Context, agentID string) {
 	f.shutDown(ctx, agentID)
 	f.fine.cfg.State.View().Live(f.fine.cfg.AppID, func(e *fsm.Executor) bool {
 		if e.AgentID == agentID {
-			f.session.Await(e.TaskID(), agentID)
+			f.session.ReconcileUntilConclusive(e.TaskID(), agentID)
 		}
 		return true
 	})

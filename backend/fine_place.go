@@ -45,10 +45,10 @@ func (f *finePolicy) Place(ctx context.Context) (framework.Demand, error) {
 		f.session.Revive()
 	}
 	if f.fine.async != nil && !f.fine.async.HasTasks() {
-		f.fine.ask(f.session, board.Want{})
+		f.fine.ask(f.session, board.Request{})
 		f.spareSince = time.Time{}
 		f.trimAgents()
-		f.session.Decline(framework.MesosDefault, framework.OfferIDs(f.session.Offers())...)
+		f.session.Decline(framework.DefaultRefusal, framework.OfferIDs(f.session.Offers())...)
 		return framework.DemandNone, nil
 	}
 	answer := f.fine.ask(f.session, f.want())
@@ -90,12 +90,12 @@ func (f *finePolicy) use(ctx context.Context, offers []mesos.Offer, now time.Tim
 	f.fine.setProblem(problem)
 	var allowed planner.Allowance
 	member := f.fine.member.Load()
-	member.Launch(a, func(given planner.Allowance) planner.Grant {
+	member.BeginGrant(a, func(given planner.Allowance) planner.Grant {
 		allowed = given
 		f.applyLimits(a, &p, allowed, now)
 		return p.grant(a, f.fine.settings)
 	})
-	defer member.Launched()
+	defer member.EndGrant()
 	if p.retryMs != 0 {
 		f.session.ReviveIn(time.UnixMilli(p.retryMs).Sub(logTime))
 	}
@@ -165,7 +165,7 @@ func (f *finePolicy) launch(ctx context.Context, a *fsm.App, p *finePlan, infos 
 		p.accepts = append(p.accepts, Accept{AgentID: g.agentID, Host: g.host, left: g.left, reason: g.shortOfCores(f.fine.settings)})
 		accepts = append(accepts, framework.Accept{
 			OfferIDs: g.ids(), AgentID: g.agentID, Host: g.host, Tasks: tasks,
-			Refuse: fineRefuse, More: g.more,
+			RefuseFor: fineRefuse, More: g.more,
 		})
 	}
 	if len(accepts) == 0 {
@@ -219,11 +219,11 @@ func (f *finePolicy) commit(ctx context.Context, a *fsm.App, p *finePlan, infos 
 		}
 	}
 	slices.SortFunc(launches, func(a, b *fsmpb.ExecutorLaunch) int { return int(int64(a.Number) - int64(b.Number)) })
-	f.fine.member.Load().Narrow(planner.Grant{Launches: launches, Executors: slices.Collect(maps.Values(executors))})
+	f.fine.member.Load().NarrowGrant(planner.Grant{Launches: launches, Executors: slices.Collect(maps.Values(executors))})
 	committed := make(map[string]bool)
 	size := func(l *fsmpb.ExecutorLaunch) int { return proto.Size(l) + proto.Size(executors[l.Number]) }
 	for len(launches) > 0 {
-		chunk := launches[:framework.Fitting(launches, tasksPerEntry, size)]
+		chunk := launches[:framework.BatchLen(launches, tasksPerEntry, size)]
 		launches = launches[len(chunk):]
 		body := &fsmpb.LaunchTasks{AppId: a.ID, Launches: chunk}
 		for _, l := range chunk {

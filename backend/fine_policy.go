@@ -74,8 +74,8 @@ func (f *finePolicy) executorEnded(agent, reason string) {
 	}
 }
 
-// Recorded handles a status that is committed but not acknowledged yet.
-func (f *finePolicy) Recorded(st *mesos.TaskStatus, res *fsmpb.StatusResult) {
+// StatusCommitted handles a status that is committed but not acknowledged yet.
+func (f *finePolicy) StatusCommitted(st *mesos.TaskStatus, res *fsmpb.StatusResult) {
 	id, valid := taskNumber(st.TaskID.Value)
 	code := fsm.Code(res.Code)
 	if !valid || code == fsm.CodeUnknownTask || code.Refused() {
@@ -86,7 +86,7 @@ func (f *finePolicy) Recorded(st *mesos.TaskStatus, res *fsmpb.StatusResult) {
 	f.noteLoss(st, code)
 	f.fine.reporter.reportStatus(f.session, id, st)
 	if mesosutil.SparkState(st.GetState()).Finished() {
-		f.session.Freed()
+		f.session.ResourcesFreed()
 	}
 }
 

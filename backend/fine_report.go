@@ -133,7 +133,7 @@ func (r *reporter) reportStatus(s *framework.Session, id int64, st *mesos.TaskSt
 	}
 	switch {
 	case len(st.UUID) == 0: // from the master, such as the answer to a reconciliation
-		if r.isOpen(id) && framework.Conclusive(st.GetState(), nil) {
+		if r.isOpen(id) && framework.IsConclusive(st.GetState(), nil) {
 			r.reportFromLog(id)
 		}
 	case up.State.Finished():
@@ -149,7 +149,7 @@ func (r *reporter) reportStatus(s *framework.Session, id int64, st *mesos.TaskSt
 		}
 	case !r.reported.has(id) && r.open[id] != string(st.UUID):
 		if r.reopen(id) { // it had ended in the log before this leadership
-			s.Await(st.TaskID.Value, up.ExecutorID)
+			s.ReconcileUntilConclusive(st.TaskID.Value, up.ExecutorID)
 		}
 		r.open[id] = string(st.UUID)
 		r.send(up, func() {})
@@ -167,9 +167,9 @@ func (r *reporter) check(s *framework.Session, id int64) {
 	case !known || a.Framework.State == fsm.FrameworkRemoved || uint64(id) >= a.NextNumber: // Mesos cannot have it
 		r.reportFromLog(id)
 	case found:
-		s.Await(e.TaskID(), e.AgentID)
+		s.ReconcileUntilConclusive(e.TaskID(), e.AgentID)
 	default:
-		s.Await(strconv.FormatInt(id, 10), "")
+		s.ReconcileUntilConclusive(strconv.FormatInt(id, 10), "")
 	}
 }
 

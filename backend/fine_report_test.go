@@ -25,7 +25,7 @@ func (s *fineSuite) mesosAnswers(state mesos.TaskState) {
 	m := s.mesos
 	m.React(func(c fake.Call) error {
 		for _, id := range c.IDs {
-			if c.Name == "RECONCILE" && (record{state: s.state, appID: "app"}).Task(id).State == framework.TaskOver {
+			if c.Name == "RECONCILE" && (record{state: s.state, appID: "app"}).Task(id).State == framework.TaskEnded {
 				m.Update(id, "", state, reconciled)
 			}
 		}

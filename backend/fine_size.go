@@ -57,5 +57,5 @@ func batchCores(tasks []fineTask, infos []mesos.TaskInfo) int {
 	for i, t := range tasks {
 		size, cpus, most = size+float64(mesossize.Task(&infos[i])), cpus+t.CPUs, max(most, t.CPUs)
 	}
-	return int(max(math.Ceil(most), cpus*mesossize.Batch/size))
+	return int(max(math.Ceil(most), cpus*mesossize.MaxBatch/size))
 }

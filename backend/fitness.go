@@ -12,7 +12,7 @@ import (
 )
 
 // newFitness returns nil for a program with its own NewMesos, which alone knows the master and the credentials.
-func (c *application) newFitness(topic string) *framework.Fitness {
+func (c *application) newFitness(topic string) *framework.Eligibility {
 	peers, ok := c.cfg.Log.(framework.Peers)
 	if !ok || c.customMesos {
 		return nil
@@ -23,9 +23,9 @@ func (c *application) newFitness(topic string) *framework.Fitness {
 		}
 		return fw
 	}
-	f := &framework.Fitness{
+	f := &framework.Eligibility{
 		Peers: peers, Topic: topic, Master: c.cfg.Master, Framework: state, Status: c.engine.Status,
-		Client: sync.OnceValues(func() (scheduler.Config, error) {
+		ClientConfig: sync.OnceValues(func() (scheduler.Config, error) {
 			return c.cfg.driverConfig(c.settings.Framework, c.cfg.Log.VerifyLeader)
 		}),
 	}

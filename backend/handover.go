@@ -31,7 +31,7 @@ var (
 type duty struct {
 	app      *application
 	handover framework.Handover
-	fitness  *framework.Fitness // may be nil
+	fitness  *framework.Eligibility // may be nil
 
 	mu         sync.Mutex
 	closedTerm uint64 // the latest term in which this node had to lead with the backend closed
@@ -55,8 +55,8 @@ func (c *application) takeDuty() (resign func()) {
 		declared.Able, declared.Fit = nil, check
 	}
 	d.handover = framework.Handover{
-		Check: check, Transfer: log.HandOverDuties, Since: func() time.Time { return c.engine.Status().Since },
-		StayMessage: "this node cannot reach mesos, but remains the leader because no other can take over", Logger: c.cfg.Logger,
+		Check: check, Transfer: log.HandOverDuties, StatusSince: func() time.Time { return c.engine.Status().Since },
+		NoSuccessorMessage: "this node cannot reach mesos, but remains the leader because no other can take over", Logger: c.cfg.Logger,
 	}
 	c.duty.Store(d)
 	release := log.AddDuty(declared)
@@ -123,8 +123,8 @@ func (d *duty) problem() error {
 	if d == nil || d.done() {
 		return nil
 	}
-	if why := d.handover.Stuck(); why != nil {
-		if err := d.app.engine.Status().Err; framework.Refused(err) || errors.Is(err, framework.ErrOtherMesos) {
+	if why := d.handover.BlockedReason(); why != nil {
+		if err := d.app.engine.Status().Err; framework.IsSubscriptionRefused(err) || errors.Is(err, framework.ErrOtherMesos) {
 			return fmt.Errorf("%w; %w", err, why)
 		}
 		return fmt.Errorf("the leader cannot reach Mesos: %w", why)

@@ -29,7 +29,7 @@ func (c *application) Lead(ctx context.Context, term uint64) {
 	work.Go(func() { c.renewTokens(ctx) })
 	refused := func() bool {
 		err := c.engine.Status().Err
-		return framework.Refused(err) || errors.Is(err, ErrOtherOwner)
+		return framework.IsSubscriptionRefused(err) || errors.Is(err, ErrOtherOwner)
 	}
 	c.member.Store(board.Join(ctx, c.cfg.AppID, c.settings.forPlanner(), c.engine.Wake, refused))
 	c.engine.Run(ctx, term)
@@ -43,8 +43,8 @@ func (c *application) Lead(ctx context.Context, term uint64) {
 func (c *application) newEngine(policy func(*framework.Session) framework.Policy) *framework.Engine {
 	return framework.New(framework.Config{
 		Log: c.cfg.Log, Feed: c.cfg.Feed, Record: record{c.cfg.State, c.cfg.AppID, c.settings.Framework.ID != ""},
-		Ready: c.ready, NewPolicy: policy, Stopped: c.stopped, StopWithin: c.settings.ShutdownTimeout, TaskLevel: c.taskLevel, MaxResult: c.maxResult,
-		Gone: c.gone, Vacant: c.vacant, AwaitFailures: true, AppID: c.cfg.AppID, Parent: c.cfg.State.Framework,
+		Ready: c.ready, NewPolicy: policy, Stopped: c.stopped, StopTimeout: c.settings.ShutdownTimeout, TaskLogLevel: c.taskLevel, MaxResultBytes: c.maxResult,
+		OnRemoved: c.gone, NothingRunning: c.vacant, AwaitFailures: true, AppID: c.cfg.AppID, Parent: c.cfg.State.Framework,
 		Origin: c.origin, View: c.cfg.State.View,
 		NewMesos: func(id string, gate func(context.Context) error) (framework.Mesos, error) {
 			f := c.settings.Framework
@@ -59,8 +59,8 @@ func (c *application) newEngine(policy func(*framework.Session) framework.Policy
 			c.client, c.gpus = client, f.GPUs
 			return client, nil
 		},
-		Unreachable: c.unreachable,
-		Timing:      c.cfg.Timing, Turns: c.cfg.Turns, KillGrace: c.killGrace(), Clock: c.cfg.Clock, Logger: c.cfg.Logger, Metrics: c.m, Failpoint: c.cfg.Failpoint,
+		OnUnreachable: c.unreachable,
+		Timing:        c.cfg.Timing, SubscribeSlots: c.cfg.Turns, KillGrace: c.killGrace(), Clock: c.cfg.Clock, Logger: c.cfg.Logger, Metrics: c.m, Failpoint: c.cfg.Failpoint,
 	})
 }
 
@@ -70,7 +70,7 @@ func (c *application) ready(ctx context.Context, w *framework.Writer) error {
 	a, found := c.app()
 	switch {
 	case !found || a.Over():
-		return framework.ErrOver
+		return framework.ErrFrameworkEnded
 	case a.Framework.State == fsm.FrameworkRemoved || a.Framework.State == fsm.FrameworkTornDown:
 		return &framework.BlockedError{Err: ErrFrameworkRemoved}
 	case a.Framework.ID != "":
@@ -106,7 +106,7 @@ func (c *application) vacant() bool {
 	vacant, forgotten := true, a.NextEnd-1
 	var next uint64
 	v.Executors(a.ID, func(e *fsm.Executor) bool {
-		vacant = e.State.Terminal() && !framework.MayReturn(e)
+		vacant = e.State.Terminal() && !framework.MayStillRun(e)
 		forgotten--
 		next = max(next, e.Number+1)
 		return vacant

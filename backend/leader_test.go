@@ -44,7 +44,7 @@ func (s *suite) commitLaunch(app string, number uint64) {
 }
 
 func (s *suite) commitState(app string, number uint64, state fsm.TaskState) {
-	s.commit(record{appID: app}.Statuses([]*fsm.Status{{TaskId: fmt.Sprint(number), State: int32(state)}}))
+	s.commit(record{appID: app}.StatusCommand([]*fsm.Status{{TaskId: fmt.Sprint(number), State: int32(state)}}))
 }
 
 func pass(d time.Duration) {
@@ -116,7 +116,7 @@ func TestAnApplicationIgnoresTheOthersInItsLog(t *testing.T) {
 		c.Context.Conf["spark.shuffle.service.enabled"] = "true"
 	}, func(s *suite, _ *fake.Log) {
 		s.commit(fsm.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "other", Totals: []*fsm.ProfileTotal{{Total: 1}}})
-		s.commit(record{appID: "other"}.Event(&fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"}))
+		s.commit(record{appID: "other"}.EventCommand(&fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"}))
 		s.commitLaunch("other", 0)
 		s.commitState("other", 0, fsm.TaskRunning)
 		s.commit(fsm.NumberKillExecutors, &fsmpb.KillExecutors{AppId: "other", TaskIds: []string{"0"}})

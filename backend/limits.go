@@ -22,15 +22,15 @@ const (
 )
 
 // yieldFor is how long claimed room is refused. Offers must come again before the planner stops counting them.
-var yieldFor = planner.OffersCountFor * 4 / 5
+var yieldFor = planner.OfferTTL * 4 / 5
 
 // ask tells the other hosted applications what this one wants, and shows them its offers.
-func (c *application) ask(s *framework.Session, w board.Want) board.Answer {
+func (c *application) ask(s *framework.Session, w board.Request) board.Response {
 	member := c.member.Load()
 	if offers := s.Offers(); len(offers) > 0 {
-		member.Offered(offers, c.subscribedForGPUs())
+		member.ObserveOffers(offers, c.subscribedForGPUs())
 	}
-	answer := member.Ask(w)
+	answer := member.SetRequest(w)
 	if answer.Revive {
 		s.Revive()
 	}
@@ -39,7 +39,7 @@ func (c *application) ask(s *framework.Session, w board.Want) board.Answer {
 
 // awaitsMaster reports whether the application must keep its offers for a moment, until the leader knows what they are needed for.
 func (c *application) awaitsMaster(s *framework.Session) bool {
-	wait := c.member.Load().AwaitsMaster()
+	wait := c.member.Load().LaunchDelay()
 	if wait > 0 {
 		s.WakeIn(wait)
 	}
@@ -47,7 +47,7 @@ func (c *application) awaitsMaster(s *framework.Session) bool {
 }
 
 // wantNothing withdraws what the application has asked for.
-func (c *application) wantNothing() { c.member.Load().Ask(board.Want{}) }
+func (c *application) wantNothing() { c.member.Load().SetRequest(board.Request{}) }
 
 // least returns the size of the smallest executor of a profile that is launched under a limit.
 func (s *Settings) least(t *fsm.ProfileTotal) fsm.Usage {
@@ -56,8 +56,8 @@ func (s *Settings) least(t *fsm.ProfileTotal) fsm.Usage {
 }
 
 // want returns the executors that the application lacks and could launch.
-func (d *decision) want() board.Want {
-	w := board.Want{App: d.App, Idle: len(d.Live) == 0}
+func (d *decision) want() board.Request {
+	w := board.Request{App: d.App, Idle: len(d.Live) == 0}
 	if d.App.Stopped || d.cores >= d.Settings.MaxCores || d.App.Excluded(AnyHost, AnyHost, d.Now.UnixMilli()) != nil {
 		return w
 	}
@@ -72,8 +72,8 @@ func (d *decision) want() board.Want {
 // forPlanner describes the application.
 func (s *Settings) forPlanner() planner.App {
 	return planner.App{
-		Audience: planner.Audience{Role: cmp.Or(cmp.Or(s.Framework.Roles...), "*"), AcceptsGPUs: s.Framework.GPUs},
-		Executor: s.smallestExecutor, MaxCores: s.CoresMax, MaxGPUs: s.MaxGPUs, Task: room.Of(float64(s.TaskCPUs), 0, 0),
+		OfferScope: planner.OfferScope{Role: cmp.Or(cmp.Or(s.Framework.Roles...), "*"), AcceptsGPUs: s.Framework.GPUs},
+		Executor:   s.smallestExecutor, MaxCores: s.CoresMax, MaxGPUs: s.MaxGPUs, Task: room.Of(float64(s.TaskCPUs), 0, 0),
 	}
 }
 
@@ -86,7 +86,7 @@ func (s *Settings) smallestExecutor(t *fsm.ProfileTotal) (out planner.Need, elas
 		out.Size = room.OfUsage(s.least(t)).Plus(room.Size{GPUs: n.gpus})
 	}
 	if len(s.Ports)+len(n.custom) > 0 {
-		out.Meets = func(_ *planner.Agent, free []mesos.Resource) bool {
+		out.Predicate = func(_ *planner.Agent, free []mesos.Resource) bool {
 			return free == nil || !n.lacks(free) && mesosutil.CheckPorts(s.Ports, mesosutil.RangeValues(free, mesosutil.PortsResource))
 		}
 	}
@@ -97,11 +97,11 @@ func (s *Settings) smallestExecutor(t *fsm.ProfileTotal) (out planner.Need, elas
 // agent to one framework in each round, so many that ask again soon would keep it from the one that has claimed it.
 func (c *application) yield(allowed planner.Allowance, plan *Plan) {
 	yields := func(why Reason, agent string) bool {
-		_, by := allowed.Kept(agent, nil)
+		_, by := allowed.ClaimedByOthers(agent, nil)
 		if why != reasonFirm && why != reasonClaimed && (by == nil || why != ReasonCores && why != ReasonMemory) {
 			return false
 		}
-		c.member.Load().Yield(agent)
+		c.member.Load().WatchAgent(agent)
 		return true
 	}
 	for i := range plan.Declines {
@@ -121,15 +121,15 @@ func (d *decision) reasonBesideClaims(m *slot) Reason {
 	if why != ReasonCores && why != ReasonMemory && why != ReasonGPUs {
 		return why
 	}
-	kept, by := d.allowed.Kept(m.offer.AgentID.Value, m.offer.Resources)
+	kept, by := d.allowed.ClaimedByOthers(m.offer.AgentID.Value, m.offer.Resources)
 	if by == nil {
 		return why
 	}
-	free := room.In(m.left).Plus(kept).Min(room.In(m.offer.Resources))
+	free := room.OfResources(m.left).Plus(kept).Min(room.OfResources(m.offer.Resources))
 	for _, t := range d.totals {
 		switch n, _ := d.Settings.smallestExecutor(t); {
 		case d.live[t.Profile] >= t.Total:
-		case free.Holds(n.Size):
+		case free.Contains(n.Size):
 			return reasonClaimed
 		case free.GPUs < n.GPUs:
 			why = ReasonGPUs

@@ -34,7 +34,7 @@ func drawAllowance(t *rapid.T, offers []mesos.Offer) planner.Allowance {
 }
 
 func claimedOn(a planner.Allowance, agent string) float64 {
-	kept, _ := a.Kept(agent, nil)
+	kept, _ := a.ClaimedByOthers(agent, nil)
 	return kept.Cores()
 }
 

@@ -31,7 +31,7 @@ func TestMain(m *testing.M) {
 const (
 	waitTimeout = time.Minute
 	execMem     = 1408.0 // 1 GiB and its overhead
-	unset       = framework.MesosDefault
+	unset       = framework.DefaultRefusal
 )
 
 // suite is an application on a fake Mesos, as upstream's tests have it.

@@ -73,8 +73,8 @@ func checkShared(node raftstore.Config, cfg Config) error {
 		return errors.New("backend: Replicate opens the log itself; leave Config.State, Log, Feed and LogTime unset")
 	case node.Embedded != nil:
 		return errors.New("backend: Replicate embeds its own state in the log; leave raftstore.Config.Embedded unset")
-	case node.MaxCommandBytes != 0 && node.MaxCommandBytes < 2*framework.EntryBytes:
-		return fmt.Errorf("backend: MaxCommandBytes must be at least %d, for the backend's commands", 2*framework.EntryBytes)
+	case node.MaxCommandBytes != 0 && node.MaxCommandBytes < 2*framework.MaxBatchBytes:
+		return fmt.Errorf("backend: MaxCommandBytes must be at least %d, for the backend's commands", 2*framework.MaxBatchBytes)
 	}
 	return nil
 }

@@ -24,11 +24,11 @@ func (r record) Framework() fsm.Framework {
 
 func (r record) Unused() bool { return !r.fixedID && r.Framework().State == fsm.FrameworkNew }
 
-func (r record) Event(e *fsmpb.FrameworkEvent) (fsm.Number, proto.Message) {
+func (r record) EventCommand(e *fsmpb.FrameworkEvent) (fsm.Number, proto.Message) {
 	return fsm.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{AppId: r.appID, Event: e}
 }
 
-func (r record) Statuses(all []*fsm.Status) (fsm.Number, proto.Message) {
+func (r record) StatusCommand(all []*fsm.Status) (fsm.Number, proto.Message) {
 	return fsm.NumberRecordExecutorStatuses, &fsmpb.RecordExecutorStatuses{AppId: r.appID, Statuses: all}
 }
 
@@ -39,7 +39,7 @@ func (r record) Task(id string) framework.Task {
 	return framework.Task{ID: id}
 }
 
-func (r record) Live(visit func(framework.Task) bool) {
+func (r record) VisitLiveTasks(visit func(framework.Task) bool) {
 	r.state.View().Live(r.appID, func(e *fsm.Executor) bool { return visit(taskOf(e)) })
 }
 
@@ -48,7 +48,7 @@ func (r record) TaskOf(c *fsm.Change) (framework.Task, bool) {
 		return framework.Task{}, false
 	}
 	t := taskOf(c.Executor)
-	t.Launched = c.Event == fsm.EventLaunch
+	t.JustLaunched = c.Event == fsm.EventLaunch
 	return t, true
 }
 
@@ -56,7 +56,7 @@ func taskOf(e *fsm.Executor) framework.Task {
 	t := framework.Task{ID: e.TaskID(), AgentID: e.AgentID}
 	switch {
 	case e.State == fsm.ExecutorDraining:
-		t.State = framework.TaskEnding
+		t.State = framework.TaskKilling
 	case !e.State.Terminal():
 		t.State = framework.TaskLive
 	}

@@ -17,7 +17,7 @@ var ErrOtherOwner = framework.ErrOtherOwner
 // yielded is a raftstore.Duty's Yielded.
 func (c *application) yielded() error {
 	if a, found := c.app(); found && !a.Stopped {
-		return c.engine.Yielded()
+		return c.engine.OwnershipErr()
 	}
 	return nil
 }

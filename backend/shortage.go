@@ -54,7 +54,7 @@ const (
 	// maxAgents bounds how many agents are remembered for each application. Hosted ones also share a bound.
 	maxAgents = 5000
 	// maxAgentsWhenIdle is the bound while it needs none, because a leader may host a thousand such applications.
-	maxAgentsWhenIdle = board.AgentsEach
+	maxAgentsWhenIdle = board.AgentsPerMember
 )
 
 // remember notes what a plan leaves of the offers.
@@ -64,7 +64,7 @@ func (c *application) remember(plan *Plan) {
 	full := false
 	note := func(id string, a seen) {
 		if _, known := c.agents[id]; !known {
-			if full = full || len(c.agents) >= maxAgents || !c.member.Load().Remember(len(c.agents)+1); full {
+			if full = full || len(c.agents) >= maxAgents || !c.member.Load().TryTrackAgents(len(c.agents)+1); full {
 				c.partial = true
 				return
 			}
@@ -86,7 +86,7 @@ func (c *application) forget(id string) {
 	if delete(c.agents, id); id == "" {
 		c.agents, c.partial = make(map[string]seen), false
 	}
-	c.member.Load().Remember(len(c.agents))
+	c.member.Load().TryTrackAgents(len(c.agents))
 }
 
 // trimAgents forgets the agents of a large cluster. They are offered again when the application needs more.
@@ -180,7 +180,7 @@ func (f *Fine) agentsWithoutExecutor(a *fsm.App) (found, refused bool) {
 
 // countAgents fills in why the agents were not used.
 func (c *application) countAgents(out *Shortage, a *fsm.App, now time.Time) {
-	claimed := c.member.Load().Claimed()
+	claimed := c.member.Load().BlockingClaims()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	out.Partial = c.partial

@@ -10,7 +10,7 @@ import (
 
 // startable returns an error if no agent could start the executor of a task.
 func startable(task *mesos.TaskInfo) error {
-	if t := mesossize.Start(task); !t.MayFit() {
+	if t := mesossize.LargestExecArg(task); !t.MayFit() {
 		return fmt.Errorf("executors are too large to start: %s. %s", t.Problem(), t.Largest.Remedy())
 	}
 	return nil
@@ -18,7 +18,7 @@ func startable(task *mesos.TaskInfo) error {
 
 // fitting returns how many tasks, from the first on, fit into a call of this size.
 func fitting(tasks []mesos.TaskInfo, limit int) int {
-	room := mesossize.Room{Limit: limit}
+	room := mesossize.Budget{Limit: limit}
 	for i := range tasks {
 		if !room.Take(mesossize.Task(&tasks[i])) {
 			return i

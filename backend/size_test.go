@@ -25,7 +25,7 @@ func TestLargeExecutorsAreSpreadOverSeveralOffers(t *testing.T) {
 	launched := 0
 	for _, offer := range []string{"o1", "o2"} {
 		tasks := s.launched(offer)
-		wantWithin(t, tasks, mesossize.Batch)
+		wantWithin(t, tasks, mesossize.MaxBatch)
 		assert.Equal(t, "refusal of the rest", s.answer(offer).Refuse, 0)
 		launched += len(tasks)
 	}

@@ -61,7 +61,7 @@ func (c *application) StatusIn(v *fsm.View) Status {
 		out.Problem = err
 	} else if lead.Err == nil {
 		out.Problem = c.explain(v, out.Problem)
-	} else if c.cfg.Worker != nil && framework.Refused(lead.Err) {
+	} else if c.cfg.Worker != nil && framework.IsSubscriptionRefused(lead.Err) {
 		out.Problem = lead.Err
 	}
 	return out
@@ -157,12 +157,12 @@ func (c *application) decline(ctx context.Context, s *framework.Session, decline
 				c.cfg.Logger.Debug(mesosutil.DeclineText(d.offer, string(d.Reason), d.Refuse))
 			}
 		}
-		refuse := framework.MesosDefault
+		refuse := framework.DefaultRefusal
 		if run[0].Refuse != nil {
 			refuse = *run[0].Refuse
 		}
 		if run[0].Reason == ReasonConstraints {
-			s.DeclineUnfit(refuse, ids...)
+			s.DeclineUnusable(refuse, ids...)
 		} else {
 			s.Decline(refuse, ids...)
 		}

@@ -78,8 +78,8 @@ func (l *Leader) newBoard() *board.Board {
 	rules.HoldAfter, rules.HoldFor = cfg.HoldAfter, cfg.HoldFor
 	return board.New(board.Config{
 		Rules: rules, State: l.svc.state, Clock: cfg.Clock, LogTime: cfg.LogTime, Logger: l.logger,
-		Driver: l.needs.forPlanner, Unreconciled: l.unreconciled.Load, Master: cfg.Master,
-		Replanned: func() {
+		Driver: l.needs.forPlanner, UnreconciledSeq: l.unreconciled.Load, Master: cfg.Master,
+		OnClaimsChanged: func() {
 			l.claimsChanged.Store(true)
 			l.engine.Wake()
 		},
@@ -93,7 +93,7 @@ func (l *Leader) Turns() map[string]fsm.Usage {
 	v := l.svc.state.View()
 	limited := func(a fsm.Account) bool { return v.QuotaOf(a) != nil }
 	for _, c := range l.board.Claims() {
-		if d, found := v.Driver(c.Driver); found && c.Stage == planner.Queued && slices.ContainsFunc(d.Accounts(), limited) {
+		if d, found := v.Driver(c.Driver); found && c.Stage == planner.StageQueued && slices.ContainsFunc(d.Accounts(), limited) {
 			sizes[c.Driver] = c.Usage
 		}
 	}

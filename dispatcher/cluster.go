@@ -35,7 +35,7 @@ func (s *Service) Cluster(ctx context.Context) (api.Cluster, error) {
 		RefusesDrivers: s.unregistered() || fw.State == fsm.FrameworkRemoved || fw.State == fsm.FrameworkTornDown || fw.Retired,
 		Retired:        fw.Retired,
 	}
-	if fw.Message == frameworkid.Unsettled {
+	if fw.Message == frameworkid.OwnerCheckMessage {
 		out.Framework.Problem = fw.Message
 	}
 	if fw.Retired {
@@ -47,7 +47,7 @@ func (s *Service) Cluster(ctx context.Context) (api.Cluster, error) {
 	for _, m := range st.Members {
 		n := api.ClusterNode{ID: m.ID, Raft: m.Addr, Voter: m.Voter, Healthy: m.Healthy, LastContact: m.LastContact.UTC(), Problem: m.Problem, Warning: wrongClock(m.ClockAhead, st.NodeID)}
 		if m.Differs {
-			n.Differs, n.Problem = true, m.Problem+"; "+wording.RepairDifference
+			n.Differs, n.Problem = true, m.Problem+"; "+wording.StateDiffersAdvice
 		}
 		n.CannotLead = m.CannotLead
 		warnings := []string{n.Warning, m.Warning}
@@ -57,7 +57,7 @@ func (s *Service) Cluster(ctx context.Context) (api.Cluster, error) {
 		n.Warning = strings.Join(slices.DeleteFunc(warnings, func(w string) bool { return w == "" }), "; also, ")
 		if meta, found := s.state.Node(m.ID); found {
 			n.REST, n.WebUI, n.Version = meta.RestUrl, meta.WebuiUrl, meta.Version
-			n.Warning = query.Warning(meta, n.Warning)
+			n.Warning = query.NodeWarning(meta, n.Warning)
 			out.Certificates = append(out.Certificates, query.Certificates(meta, m.Addr, s.cfg.Clock())...)
 		}
 		out.Nodes = append(out.Nodes, n)

@@ -105,7 +105,7 @@ func (c Config) withDefaults() Config {
 	c.HoldAfter = cmp.Or(c.HoldAfter, sparkconf.HoldAfter.DefaultValue())
 	c.HoldFor = cmp.Or(c.HoldFor, sparkconf.HoldFor.DefaultValue())
 	c.SubmitWait = cmp.Or(c.SubmitWait, 10*time.Second)
-	c.Timing = framework.Defaults(c.Timing)
+	c.Timing = framework.TimingWithDefaults(c.Timing)
 	c.Location = cmp.Or(c.Location, time.Local)
 	c.Launch.Redaction = cmp.Or(c.Launch.Redaction, redact.DefaultPattern)
 	if c.Policy.GetDedupWindow() == 0 {

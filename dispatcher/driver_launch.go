@@ -51,8 +51,8 @@ func (p *driverPolicy) launchPart(ctx context.Context) error {
 	body := &fsmpb.LaunchDrivers{}
 	accepts := make([]framework.Accept, len(part))
 	for i, a := range part {
-		accepts[i] = framework.Accept{OfferIDs: a.OfferIDs, AgentID: a.AgentID, Host: a.Host, Refuse: filter}
-		room := mesossize.Room{Limit: mesossize.Batch}
+		accepts[i] = framework.Accept{OfferIDs: a.OfferIDs, AgentID: a.AgentID, Host: a.Host, RefuseFor: filter}
+		room := mesossize.Budget{Limit: mesossize.MaxBatch}
 		for k, d := range a.Drivers {
 			task, intent, err := p.task(&a, d, frameworkID, nodes)
 			if errors.Is(err, errNotOffered) { // it stays in the queue
@@ -97,7 +97,7 @@ func (p *driverPolicy) launchPart(ctx context.Context) error {
 			p.leader.logger.Info("launch was overtaken", "driver", body.Launches[i].DriverId, "outcome", l.Message)
 			refused[body.Launches[i].TaskId] = true
 			p.last.stale = true // an executor may have taken its room under a limit
-			p.session.Freed()
+			p.session.ResourcesFreed()
 		}
 	}
 	for i := range accepts {

@@ -29,7 +29,7 @@ func (p *driverPolicy) beginPlan(ctx context.Context, offers []mesos.Offer, now 
 	next := &planning{done: make(chan struct{})}
 	p.planning = next
 	go func() {
-		next.plan = p.leader.board.Round(ctx, round)
+		next.plan = p.leader.board.BeginRound(ctx, round)
 		close(next.done)
 		p.leader.engine.Wake()
 	}()
@@ -49,7 +49,7 @@ func (p *driverPolicy) awaitsPlan() bool {
 	p.planning = nil
 	// An obsolete plan uses the offers of an earlier subscription, so stillOffered would drop its launches too.
 	if next.obsolete {
-		p.leader.board.Launched()
+		p.leader.board.EndRound()
 	} else {
 		p.adopt(next.plan)
 	}
@@ -61,24 +61,24 @@ func (p *driverPolicy) awaitsPlan() bool {
 
 // adopt makes a plan the latest one, and declines the offers that it does not use.
 func (p *driverPolicy) adopt(plan *planner.Plan) {
-	reserved := p.last.Reserved
+	reserved := p.last.NumBlocked
 	var claimants []string
 	for _, c := range plan.Claims {
-		if c.Driver != "" && c.Stage != planner.Running && !c.Launched {
+		if c.Driver != "" && c.Stage != planner.StageRunning && !c.Launched {
 			claimants = append(claimants, c.Driver)
 		}
 	}
-	if len(claimants) < len(p.last.claimants) && plan.Unplaced > 0 { // offers were declined for the sake of a claim
+	if len(claimants) < len(p.last.claimants) && plan.NumUnplaced > 0 { // offers were declined for the sake of a claim
 		p.revive()
 	}
-	p.last.Launches, p.last.claimants = plan.Launches, claimants
+	p.last.DriverDecisions, p.last.claimants = plan.DriverDecisions, claimants
 	p.last.fresh = true
-	if p.last.Reserved > 0 {
-		p.session.ReviveIn(planner.OffersCountFor / 3)
-	} else if p.last.Unplaced > 0 { // the agents on which they fit may not be among these offers
-		p.last.Reserved = min(reserved, p.last.Unplaced)
+	if p.last.NumBlocked > 0 {
+		p.session.ReviveIn(planner.OfferTTL / 3)
+	} else if p.last.NumUnplaced > 0 { // the agents on which they fit may not be among these offers
+		p.last.NumBlocked = min(reserved, p.last.NumUnplaced)
 	}
 	p.leader.hold.Store(new(plan.Hold))
-	p.countUnplaced(p.last.Unplaced)
+	p.countUnplaced(p.last.NumUnplaced)
 	p.decline("no driver fits", p.last.Declines)
 }

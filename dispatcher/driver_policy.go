@@ -44,7 +44,7 @@ type driverPolicy struct {
 // decision is the latest plan, minus the accepts already carried out. Least and Wake also cover drivers
 // submitted since.
 type decision struct {
-	planner.Launches
+	planner.DriverDecisions
 	claimants []string  // the drivers that wait with a claim
 	at        time.Time // in log time
 	offers    int       // the session's offer count at that time
@@ -59,21 +59,21 @@ func newDriverPolicy(l *Leader, s *framework.Session) *driverPolicy {
 	return &driverPolicy{leader: l, session: s}
 }
 
-// Recorded notes that Mesos has reported on a task. The changes say what became of its driver.
-func (p *driverPolicy) Recorded(st *mesos.TaskStatus, _ *fsmpb.StatusResult) {
+// StatusCommitted notes that Mesos has reported on a task. The changes say what became of its driver.
+func (p *driverPolicy) StatusCommitted(st *mesos.TaskStatus, _ *fsmpb.StatusResult) {
 	p.leader.unreconciledRuns.markReconciled(st.TaskID.Value)
 }
 
-// Failed forgets a lost agent. Mesos reports each of its tasks separately.
-func (p *driverPolicy) Failed(e scheduler.EventFailure) {
+// HandleFailure forgets a lost agent. Mesos reports each of its tasks separately.
+func (p *driverPolicy) HandleFailure(e scheduler.EventFailure) {
 	if e.ExecutorID == "" {
-		p.lost.add(p.leader.svc, e.AgentID, p.leader.board.Lost(e.AgentID))
+		p.lost.add(p.leader.svc, e.AgentID, p.leader.board.ForgetAgent(e.AgentID))
 	}
 }
 
-// Leave changes nothing: drivers cannot move, so they run until they end, or until the
+// Drain changes nothing: drivers cannot move, so they run until they end, or until the
 // operator takes the agent down. Supervised ones are then started elsewhere.
-func (*driverPolicy) Leave(context.Context, map[string]time.Time) (bool, error) { return false, nil }
+func (*driverPolicy) Drain(context.Context, map[string]time.Time) (bool, error) { return false, nil }
 
 // Close leaves the drivers to the next session, which may be another node's.
 func (p *driverPolicy) Close() {
@@ -83,14 +83,14 @@ func (p *driverPolicy) Close() {
 	p.lost.record(p.leader.svc)
 	p.leader.m.unplaced.Set(0)
 	// The board also ends a round by itself, after a timeout.
-	p.leader.board.Launched()
+	p.leader.board.EndRound()
 }
 
 // Subscribed discards the plan, because a new subscription starts without offers.
 func (p *driverPolicy) Subscribed(context.Context) error {
 	// stillOffered would drop the remaining launches too.
-	p.last = decision{Launches: planner.Launches{Hold: p.last.Hold}, stale: true}
-	p.leader.board.Launched()
+	p.last = decision{DriverDecisions: planner.DriverDecisions{Hold: p.last.Hold}, stale: true}
+	p.leader.board.EndRound()
 	if p.planning != nil {
 		p.planning.obsolete = true
 	}
@@ -126,11 +126,11 @@ func (p *driverPolicy) amend(c *fsm.Change) {
 	switch d := c.Driver; {
 	case d == nil:
 	case d.State == fsm.DriverQueued || d.State == fsm.DriverRetrying:
-		p.last.Least = p.last.Least.With(d)
+		p.last.MinNeed = p.last.MinNeed.With(d)
 		if due := time.UnixMilli(d.Due()); !due.After(p.now()) {
 			p.revive()
-		} else if p.last.Wake.IsZero() || due.Before(p.last.Wake) {
-			p.last.Wake = due
+		} else if p.last.ReplanAt.IsZero() || due.Before(p.last.ReplanAt) {
+			p.last.ReplanAt = due
 		}
 	case d.State.Terminal():
 		p.leader.needs.forget(d.ID)
@@ -148,13 +148,13 @@ func (p *driverPolicy) noteRoom(c *fsm.Change) {
 	freed := c.Driver != nil && fsm.DriverState(c.From).Active() && !c.Driver.State.Active() ||
 		c.Executor != nil && c.Executor.State.Terminal() || c.Kind == fsm.ChangeApp
 	if launched || freed {
-		p.leader.board.Follow()
+		p.leader.board.CatchUp()
 	}
 	switch {
-	case c.Kind == fsm.ChangeQuota, (freed || launched) && p.last.OverQuota > 0:
+	case c.Kind == fsm.ChangeQuota, (freed || launched) && p.last.NumOverLimit > 0:
 		p.last.stale = true
 		p.revive()
-	case (freed || launched) && p.last.Reserved > 0: // an executor that is launched is no longer owed
+	case (freed || launched) && p.last.NumBlocked > 0: // an executor that is launched is no longer owed
 		p.revive()
 	}
 }
@@ -172,7 +172,7 @@ func (p *driverPolicy) now() time.Time { return p.leader.svc.cfg.LogTime() }
 // they do not delay status updates and kills.
 func (p *driverPolicy) Place(ctx context.Context) (framework.Demand, error) {
 	p.lost.record(p.leader.svc)
-	if p.session.Reported() && p.leader.unreconciled.Load() != 0 {
+	if p.session.KnowsAllTasks() && p.leader.unreconciled.Load() != 0 {
 		seq := p.leader.unreconciled.Swap(0)
 		if _, err := p.leader.expireDue(ctx, p.session.Writer()); err != nil { // before a plan can launch them
 			p.leader.unreconciled.Store(seq)
@@ -195,8 +195,8 @@ func (p *driverPolicy) Place(ctx context.Context) (framework.Demand, error) {
 	if p.last.unfinished() {
 		return framework.DemandNow, nil
 	}
-	p.leader.board.Launched()
-	if p.last.stale = p.last.stale || p.last.More; p.last.stale || p.last.revived || p.last.Unplaced > 0 {
+	p.leader.board.EndRound()
+	if p.last.stale = p.last.stale || p.last.More; p.last.stale || p.last.revived || p.last.NumUnplaced > 0 {
 		return framework.DemandNow, nil
 	}
 	return framework.DemandLater, nil
@@ -220,7 +220,7 @@ func (p *driverPolicy) decide(ctx context.Context) framework.Demand {
 	offers, received := p.session.Offers(), p.session.OffersReceived()
 	if received != p.noted {
 		p.noted = received
-		p.leader.board.Offered(offers)
+		p.leader.board.ObserveOffers(offers)
 		p.leader.fresh.received()
 	}
 	refresh := p.leader.fresh.wanted.Swap(false)
@@ -229,7 +229,7 @@ func (p *driverPolicy) decide(ctx context.Context) framework.Demand {
 	}
 	counts := svc.state.Counts()
 	waiting := counts.Waiting + counts.Retrying
-	p.countUnplaced(min(p.last.Unplaced, waiting)) // some may have been killed since the last plan
+	p.countUnplaced(min(p.last.NumUnplaced, waiting)) // some may have been killed since the last plan
 	if waiting == 0 {
 		p.decline("no driver waits", framework.OfferIDs(offers))
 		if received == 0 || refresh || p.leader.board.WantsOffers() { // the offers show which agents exist; see Leader.explain
@@ -241,9 +241,9 @@ func (p *driverPolicy) decide(ctx context.Context) framework.Demand {
 		p.last.stale = true
 		p.revive()
 	}
-	if wait := p.last.Wake.Sub(now); wait > 0 {
+	if wait := p.last.ReplanAt.Sub(now); wait > 0 {
 		p.session.WakeIn(wait)
-	} else if !p.last.Wake.IsZero() {
+	} else if !p.last.ReplanAt.IsZero() {
 		p.last.stale = true
 		p.revive()
 	}
@@ -254,7 +254,7 @@ func (p *driverPolicy) decide(ctx context.Context) framework.Demand {
 	}
 	p.last.offers = received
 	offers = p.declineLeaving(offers)
-	if !p.last.stale && p.last.Hold.DriverID == "" && now.Sub(p.last.at) < recheckEvery && p.last.Least.FitsNowhere(offers) {
+	if !p.last.stale && p.last.Hold.DriverID == "" && now.Sub(p.last.at) < recheckEvery && p.last.MinNeed.FitsNowhere(offers) {
 		p.decline("no driver fits", framework.OfferIDs(offers))
 		return framework.DemandNow
 	}
@@ -263,7 +263,7 @@ func (p *driverPolicy) decide(ctx context.Context) framework.Demand {
 }
 
 func (p *driverPolicy) countUnplaced(n int) {
-	p.last.Unplaced = n
+	p.last.NumUnplaced = n
 	p.leader.m.unplaced.Set(float64(n))
 }
 

@@ -156,7 +156,7 @@ type explainer struct {
 }
 
 func (l *Leader) explainer() *explainer {
-	v, agents, plan := l.board.Explaining()
+	v, agents, plan := l.board.PlanForExplanation()
 	e := &explainer{view: v, now: l.svc.cfg.LogTime(), agents: l.answers.About(agents), plan: sync.OnceValue(plan)}
 	if hold := l.hold.Load(); hold != nil && hold.Until.After(e.now) {
 		e.hold = *hold

@@ -42,7 +42,7 @@ func (s *Service) checkWithoutBundles(d *launch.Description) error {
 	if !slices.ContainsFunc(d.Properties, uploads) || s.commandSet() >= commandset.BundlesSince {
 		return nil
 	}
-	if bundled, _ := fetch.Listed(d.Conf()).Split(); len(bundled) == 0 {
+	if bundled, _ := fetch.FromConf(d.Conf()).Split(); len(bundled) == 0 {
 		return nil
 	}
 	_, err := launch.Task(s.cfg.Launch, d, launch.Placement{FileServer: strings.Repeat("x", 72), FileToken: strings.Repeat("x", 128)})

@@ -50,7 +50,7 @@ func runsUnconfirmed(d *fsm.Driver) bool { return d != nil && d.Unconfirmed && d
 
 // confirmLaunches gives the drivers that run after a restore their identity back. A restore begins a new leadership.
 func (l *Leader) confirmLaunches(ctx context.Context, w *framework.Writer) {
-	feed, backoff := l.svc.state.Feed(), retry.Backoff{Least: 100 * time.Millisecond, Most: 10 * time.Second}
+	feed, backoff := l.svc.state.Feed(), retry.Backoff{Min: 100 * time.Millisecond, Max: 10 * time.Second}
 	for ctx.Err() == nil && l.svc.state.Framework().Restored {
 		seen, open := feed.Next(), make(map[string]bool)
 		for d := range l.svc.state.View().Active {

@@ -72,8 +72,8 @@ func NewLeader(s *Service) (*Leader, error) {
 	}
 	l.m, l.confirming = m, make(chan struct{}, confirmsAtOnce)
 	l.engine = framework.New(framework.Config{
-		Log: s.log, Feed: s.state.Feed(), Record: record{s}, Ready: l.ready, NewMesos: s.cfg.NewMesos, Vet: l.vetBootstrap,
-		Timing: s.cfg.Timing, Unreachable: s.cfg.Unreachable, Clock: s.cfg.Clock, Logger: l.logger, Metrics: m.Metrics, Failpoint: s.cfg.Failpoint,
+		Log: s.log, Feed: s.state.Feed(), Record: record{s}, Ready: l.ready, NewMesos: s.cfg.NewMesos, CheckStatus: l.vetBootstrap,
+		Timing: s.cfg.Timing, OnUnreachable: s.cfg.Unreachable, Clock: s.cfg.Clock, Logger: l.logger, Metrics: m.Metrics, Failpoint: s.cfg.Failpoint,
 		View:      s.state.View,
 		NewPolicy: func(session *framework.Session) framework.Policy { return newDriverPolicy(l, session) },
 	})
@@ -99,7 +99,7 @@ func (l *Leader) lead(ctx context.Context, term uint64) error {
 		return fmt.Errorf("commit the policy: %w", err)
 	}
 	l.hold.Store(nil)
-	end := l.board.Begin(ctx, w, false)
+	end := l.board.Lead(ctx, w, false)
 	// This covers the moment between the engine reporting a subscription and driverPolicy.Subscribed doing the same.
 	l.unreconciledRuns.reset(l.svc.state.View(), time.Time{})
 	l.logger.Info("leading", "term", term)
@@ -173,7 +173,7 @@ func (l *Leader) ready(ctx context.Context, w *framework.Writer) error {
 
 // settleWithoutMesos lets submissions go ahead after a restore, once a client has failed to reach Mesos.
 func (l *Leader) settleWithoutMesos(ctx context.Context, w *framework.Writer, m Mesos) {
-	for retry.Sleep(ctx, 100*time.Millisecond) && l.svc.state.Framework().Message == frameworkid.Unsettled {
+	for retry.Sleep(ctx, 100*time.Millisecond) && l.svc.state.Framework().Message == frameworkid.OwnerCheckMessage {
 		if why := m.Status().Err; why != nil {
 			event := &fsmpb.FrameworkEvent{Event: fsm.FrameworkDisconnect, Message: why.Error()}
 			_ = w.Do(ctx, fsm.NumberFrameworkEvent, event) // the loop tries again

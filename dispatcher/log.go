@@ -33,7 +33,7 @@ func (s *Service) write(ctx context.Context, n fsm.Number, stamp fsm.Stamp, body
 			return nil, err
 		}
 	}
-	r, err := propose.Until(ctx, s.log, n, stamp, body)
+	r, err := propose.WithRetry(ctx, s.log, n, stamp, body)
 	if r.GetMessage() == fsm.RetiredReason { // in command set 9, Apply knows no other reason
 		r.Message = s.state.View().WhyRetired()
 	}
@@ -64,7 +64,7 @@ func (s *Service) requireCommandSet(ctx context.Context, set uint32, what string
 
 // tooOld explains why the cluster lacks a command set; see hold.Obstacle.Refusal.
 func (s *Service) tooOld(set uint32, purpose string) string {
-	return hold.Below(set, s.state, s.log.Status().Members).Refusal(purpose)
+	return hold.BlockersOf(set, s.state, s.log.Status().Members).Refusal(purpose)
 }
 
 // do is write for requests that clients don't repeat. It returns refusals as errors.

@@ -36,16 +36,16 @@ func newNeeds(s *Service) *needs { return &needs{svc: s, byID: make(map[string]*
 func (l *Leader) Need(d *fsm.Driver) (*placement.Need, error) { return l.needs.of(d) }
 
 // forPlanner is like of, in the planner's terms.
-func (n *needs) forPlanner(d *fsm.Driver) (planner.Needs, error) {
+func (n *needs) forPlanner(d *fsm.Driver) (planner.DriverNeeds, error) {
 	need, err := n.of(d)
 	if err != nil {
-		return planner.Needs{}, err
+		return planner.DriverNeeds{}, err
 	}
 	return forPlanner(need), nil
 }
 
-func forPlanner(n *placement.Need) planner.Needs {
-	out := planner.Needs{Driver: onAgent(n).In("")}
+func forPlanner(n *placement.Need) planner.DriverNeeds {
+	out := planner.DriverNeeds{Driver: onAgent(n).In("")}
 	if e := n.Executor; e != nil {
 		out.Executor = new(onAgent(e).In(e.Role))
 	}

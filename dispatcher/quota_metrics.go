@@ -66,7 +66,7 @@ func (m *quotaMetrics) Describe(out chan<- *prometheus.Desc) {
 // Collect sends the metrics.
 func (m *quotaMetrics) Collect(out chan<- prometheus.Metric) {
 	v := m.state.View()
-	out <- prometheus.MustNewConstMetric(m.room, prometheus.GaugeValue, float64(max(int(v.Policy().MaxDrivers)-query.SharedAllowanceUsed(v), 0)))
+	out <- prometheus.MustNewConstMetric(m.room, prometheus.GaugeValue, float64(max(int(v.Policy().MaxDrivers)-query.CountTowardMaxDrivers(v), 0)))
 	usage := query.Usage(v)
 	queues := sort.Search(len(usage), func(i int) bool { return usage[i].User != "" })
 	for kind, all := range map[string][]api.Usage{"queue": usage[:queues], "user": usage[queues:]} {
@@ -87,7 +87,7 @@ func busiestAndRest(all []api.Usage) []api.Usage {
 	if len(all) <= namesInMetrics {
 		return all
 	}
-	slices.SortFunc(all, query.Busiest)
+	slices.SortFunc(all, query.CompareBusiest)
 	kept := slices.Clip(all[:namesInMetrics])
 	var rest api.Usage
 	for _, u := range all[namesInMetrics:] {

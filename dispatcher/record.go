@@ -15,7 +15,7 @@ type record struct{ svc *Service }
 func (r record) Framework() fsm.Framework { return r.svc.state.Framework() }
 func (r record) Unused() bool             { return r.svc.unregistered() }
 
-func (record) Event(e *fsmpb.FrameworkEvent) (fsm.Number, proto.Message) {
+func (record) EventCommand(e *fsmpb.FrameworkEvent) (fsm.Number, proto.Message) {
 	return fsm.NumberFrameworkEvent, e
 }
 
@@ -24,9 +24,9 @@ func (record) Event(e *fsmpb.FrameworkEvent) (fsm.Number, proto.Message) {
 // that breaks Mesos' executor.
 const maxFailedStarts = 5
 
-// Statuses builds the command that records statuses. It first rewrites those that would blame a driver for the
+// StatusCommand builds the command that records statuses. It first rewrites those that would blame a driver for the
 // loss of its agent or of the nodes.
-func (r record) Statuses(all []*fsm.Status) (fsm.Number, proto.Message) {
+func (r record) StatusCommand(all []*fsm.Status) (fsm.Number, proto.Message) {
 	r.svc.awaitExitStatuses(all)
 	for _, st := range all {
 		drained := hasReason(st, mesos.REASON_AGENT_DRAINING) && (st.State == int32(fsm.TaskKilled) || st.State == int32(fsm.TaskGoneByOperator))
@@ -84,7 +84,7 @@ func (r record) Task(id string) framework.Task {
 	return framework.Task{ID: id}
 }
 
-func (r record) Live(visit func(framework.Task) bool) {
+func (r record) VisitLiveTasks(visit func(framework.Task) bool) {
 	r.svc.state.View().Active(func(d *fsm.Driver) bool {
 		t, ok := taskOf(d)
 		return !ok || visit(t)
@@ -99,7 +99,7 @@ func (r record) TaskOf(c *fsm.Change) (framework.Task, bool) {
 	if !ok && c.TaskID != "" { // the attempt that changed has ended
 		return framework.Task{ID: c.TaskID}, true
 	}
-	t.Launched = c.Event == fsm.EventLaunch
+	t.JustLaunched = c.Event == fsm.EventLaunch
 	return t, ok
 }
 
@@ -111,7 +111,7 @@ func taskOf(d *fsm.Driver) (framework.Task, bool) {
 	}
 	t := framework.Task{ID: a.TaskID, AgentID: a.AgentID, State: framework.TaskLive}
 	if d.State == fsm.DriverKilling {
-		t.State = framework.TaskEnding
+		t.State = framework.TaskKilling
 	}
 	return t, true
 }

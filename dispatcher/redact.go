@@ -33,14 +33,14 @@ func SpecRedactor(pattern *regexp.Regexp) func(spec []byte, text string) string 
 // repeatedIn returns at least those parts of an encoded submission that WithoutSecrets examines for a text. Lists redact
 // texts for every driver, and would otherwise spend most of their time on decoding.
 func repeatedIn(spec []byte, text string) []byte {
-	if len(text) < redact.RepeatedLength {
+	if len(text) < redact.MinKnownSecretLen {
 		return nil
 	}
-	pieces := redact.PiecesOf(text)
+	pieces := redact.NewNGramFilter(text)
 	defer pieces.Release(text)
-	return specwire.Mentioning(spec, func(part []byte) bool {
+	return specwire.Filter(spec, func(part []byte) bool {
 		quoted := bytes.IndexByte(part, '"') >= 0 || bytes.IndexByte(part, '\'') >= 0 // Java options are also unquoted
-		return quoted || redact.MayRepeat(pieces, part)
+		return quoted || redact.MayContainSecret(pieces, part)
 	})
 }
 

@@ -17,7 +17,7 @@ import (
 func (s *Service) RunSchedule(ctx context.Context, name string, times []time.Time, req Request) (id string, err error) {
 	if len(times) == 0 {
 		now := s.scheduleTime()
-		if !scheduleoutcome.Extra(now.UnixMilli()) {
+		if !scheduleoutcome.IsExtraRun(now.UnixMilli()) {
 			now = now.Add(time.Millisecond)
 		}
 		return s.requestRuns(ctx, &fsmpb.RunSchedule{Name: name, Kind: string(fsm.RunRegular)}, req, now)

@@ -30,7 +30,7 @@ func daysWithoutRun(old *fsm.Schedule, next *schedule.Times, now time.Time) (fir
 	inPeriod := func(ms int64) bool { return periodOf(time.UnixMilli(ms).In(before.Zone())) == period }
 	hasRun := inPeriod(old.HandledMs) || old.NextMs <= now.UnixMilli() && inPeriod(old.NextMs) ||
 		slices.ContainsFunc(scheduleoutcome.Decode(old.Outcomes).Times, func(t scheduleoutcome.Time) bool {
-			return !scheduleoutcome.Extra(t.Ms) && inPeriod(t.Ms)
+			return !scheduleoutcome.IsExtraRun(t.Ms) && inPeriod(t.Ms)
 		})
 	if hasRun || periodOf(passed) < period || periodOf(coming) <= period {
 		return "", ""

@@ -41,7 +41,7 @@ func TestAChangeThatLeavesADayWithoutARunIsFound(t *testing.T) {
 		}
 		backfilled := new(scheduleoutcome.Record)
 		backfilled.Put(noon.Add(-time.Hour).UnixMilli(), scheduleoutcome.Rule{}).Outcome = scheduleoutcome.Succeeded
-		old.Outcomes = backfilled.Fit(nil)
+		old.Outcomes = backfilled.TrimAndEncode(nil)
 		if got, _ := daysWithoutRun(old, next, noon); got != "" {
 			t.Errorf("%+v: got %q, although it was backfilled", c, got)
 		}

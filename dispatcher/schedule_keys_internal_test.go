@@ -12,7 +12,7 @@ import (
 )
 
 func TestAKeyThatRepeatsASecretIsRestoredButNeverShown(t *testing.T) {
-	const mark = redact.Mark
+	const mark = redact.Mask
 	pattern := redact.DefaultPattern
 	stored := launch.Submission{Properties: map[string]string{"spark.password": "lake01", "spark.lake01.uri": "a"}}
 	exported := launch.Submission{Properties: launch.AsMap(textsOf(stored).Display(pattern).Properties)}

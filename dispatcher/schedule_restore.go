@@ -26,7 +26,7 @@ func unsettled(v *fsm.View, s *fsm.Schedule) bool {
 // settleRestore ends the runs from a backup that Mesos does not have.
 // It returns once they are settled, because the next restore begins a new leadership.
 func (l *Leader) settleRestore(ctx context.Context, w *framework.Writer) {
-	feed, backoff := l.svc.state.Feed(), retry.Backoff{Least: runRetryDelay, Most: time.Second}
+	feed, backoff := l.svc.state.Feed(), retry.Backoff{Min: runRetryDelay, Max: time.Second}
 	for ctx.Err() == nil {
 		seen, v := feed.Next(), l.svc.state.View()
 		open := slices.DeleteFunc(allSchedules(v), func(s *fsm.Schedule) bool { return !unsettled(v, s) })

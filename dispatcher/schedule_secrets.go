@@ -45,7 +45,7 @@ func redacted(pattern *regexp.Regexp, sub launch.Submission) launch.Submission {
 		shown.Environment[i].Key = p.Key
 	}
 	sub.ClientSparkVersion = d.WithoutSecrets(pattern, sub.ClientSparkVersion)
-	sub.AppResource, sub.MainClass, sub.Args = shown.AppResource, query.Text(d.WithoutSecrets(pattern, sub.MainClass)), shown.Args
+	sub.AppResource, sub.MainClass, sub.Args = shown.AppResource, query.Redact(d.WithoutSecrets(pattern, sub.MainClass)), shown.Args
 	sub.Properties, sub.Environment = launch.AsMap(shown.Properties), launch.AsMap(shown.Environment)
 	return sub
 }
@@ -188,7 +188,7 @@ func withStoredArgs(given, shown, stored []string) []string {
 	}
 	// An argument that is redacted from its start is identified by the one before it, such as --password.
 	identity := func(args []string, i int) string {
-		if i > 0 && strings.HasPrefix(args[i], redact.Mark) {
+		if i > 0 && strings.HasPrefix(args[i], redact.Mask) {
 			return args[i-1] + "\x00" + args[i]
 		}
 		return args[i]
@@ -214,7 +214,7 @@ func secretsOf(pattern *regexp.Regexp, subs ...launch.Submission) (secrets []str
 		secrets = append(secrets, textsOf(sub).Secrets(pattern)...)
 	}
 	slices.SortStableFunc(secrets, func(a, b string) int { return len(b) - len(a) })
-	return redact.Repeatable(secrets)
+	return redact.KnownSecrets(secrets)
 }
 
 // withoutSecrets redacts an error about a submission, which may quote stored values that the client has never seen.

@@ -241,9 +241,9 @@ func (d *scheduleDraft) submissionChange(pattern *regexp.Regexp) string {
 		case c.New == nil:
 			texts = append(texts, "removed "+field)
 		default:
-			texts = append(texts, field+"="+wording.Clip(*c.New))
+			texts = append(texts, field+"="+wording.Truncate(*c.New))
 		}
 	}
-	keys := redact.New(nil, secretsOf(pattern, d.sub, d.oldSub)) // the values are redacted already
-	return fsm.Clip(keys.Known(strings.Join(texts, ", ")), 2000) // the journal keeps no more
+	keys := redact.New(nil, secretsOf(pattern, d.sub, d.oldSub))       // the values are redacted already
+	return fsm.Clip(keys.TextIfKnown(strings.Join(texts, ", ")), 2000) // the journal keeps no more
 }

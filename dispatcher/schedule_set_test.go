@@ -22,7 +22,7 @@ import (
 var daily = dispatcher.ScheduleTimes{Cron: "@daily"}
 
 func TestARedactedSecretIsNeverStored(t *testing.T) {
-	const mark = redact.Mark
+	const mark = redact.Mask
 	application := func(resource string, properties map[string]string, args ...string) launch.Submission {
 		all := map[string]string{"spark.app.name": "report"}
 		maps.Copy(all, properties)

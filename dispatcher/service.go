@@ -82,8 +82,8 @@ func (s *Service) submit(ctx context.Context, d *launch.Description, warnings []
 	}
 	cmd.User, cmd.Repeats, cmd.Once, cmd.Replace = req.User, opts.repeats, opts.once, opts.replace
 	cmd.NamedRun, cmd.Supersede = opts.run, opts.supersede
-	if !framework.AwaitSettled(ctx, s.state) { // a copy would never run the driver
-		return Receipt{}, &fsm.RefusedError{Code: fsm.CodeNotReady, Message: frameworkid.Unsettled}
+	if !framework.AwaitOwnerCheck(ctx, s.state) { // a copy would never run the driver
+		return Receipt{}, &fsm.RefusedError{Code: fsm.CodeNotReady, Message: frameworkid.OwnerCheckMessage}
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.SubmitWait)
 	defer cancel()
@@ -157,7 +157,7 @@ func (s *Service) submissionWith(d *launch.Description, limits driverLimits) (*f
 		TimeLimits: limits.times,
 		IdPrefix:   "driver-" + s.cfg.Clock().In(s.cfg.Location).Format("20060102150405") + "-",
 		Name:       s.storedName(d),
-		MainClass:  wording.Clip(query.Text(d.WithoutSecrets(s.Redaction(), d.MainClass))),
+		MainClass:  wording.Truncate(query.Redact(d.WithoutSecrets(s.Redaction(), d.MainClass))),
 		Queue:      queue,
 		Priority:   priority,
 		Cores:      d.Cores,
@@ -173,7 +173,7 @@ func (s *Service) submissionWith(d *launch.Description, limits driverLimits) (*f
 
 // storedName returns a driver's name as the state has it, because lists show it for every driver.
 func (s *Service) storedName(d *launch.Description) string {
-	return wording.Clip(query.Text(d.DisplayName(s.Redaction())))
+	return wording.Truncate(query.Redact(d.DisplayName(s.Redaction())))
 }
 
 // fingerprint hashes a submission, so that its key cannot be used for a different one. It omits the id

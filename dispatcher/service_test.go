@@ -457,7 +457,7 @@ func TestTheNoteOfAPauseIsRedactedWithTheNodesPattern(t *testing.T) {
 	if err := svc.SetQuota(t.Context(), change, dispatcher.Request{}); err != nil {
 		t.Fatal(err)
 	}
-	if got, want := log.State.View().Quota("default", "").Note, "new pin="+redact.Mark; got != want {
+	if got, want := log.State.View().Quota("default", "").Note, "new pin="+redact.Mask; got != want {
 		t.Errorf("the stored note is %q, want %q", got, want)
 	}
 	for note, fits := range map[string]bool{strings.Repeat("pin=abc ", 490): true, "pin=" + strings.Repeat("x", 4000): false} {

@@ -27,5 +27,5 @@ func (s *Service) fileServer(d *fsm.Driver) string {
 // stillFetching reports whether, as far as the state shows, a task's agent is still fetching uploaded files.
 func (s *Service) stillFetching(task string) bool {
 	d, found := s.state.Driver(fsm.DriverOfTask(task))
-	return found && query.Fetching(d, task)
+	return found && query.MayFetchFiles(d, task)
 }

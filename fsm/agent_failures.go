@@ -39,10 +39,10 @@ func (t *txn) countEnd(e *Executor) {
 	}
 	a, _ := t.records.apps.Get(e.AppID)
 	backsOff := a.Options.GetMaxBackoffMs() > 0
-	switch cause := taskfault.Under(t.set, e.Last, e.StartedMs != 0); {
+	switch cause := taskfault.OfCommandSet(t.set, e.Last, e.StartedMs != 0); {
 	case cause.Fault == taskfault.Refusal:
 		t.delayLaunches(e, backoffMs, refusalWaitMaxMs, true)
-	case cause.Fault == taskfault.Infrastructure && (!cause.AgentUnfit || a.FineGrained): // only executors count as failures
+	case cause.Fault == taskfault.Infrastructure && (!cause.AgentSuspect || a.FineGrained): // only executors count as failures
 		if e.RunningMs == 0 { // it may happen to every launch
 			t.delayLaunches(e, dropWaitMs, dropWaitMaxMs, true)
 		}

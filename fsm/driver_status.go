@@ -106,7 +106,7 @@ func (t *txn) eventOf(d *Driver, a *Attempt, st *Status) string {
 	case state == TaskError:
 		return t.retryOr(d, a, state, EventError)
 	case state == TaskFailed && t.set >= commandset.FaultsSince &&
-		taskfault.Under(t.set, st, a.StartedMs != 0).Fault == taskfault.Infrastructure:
+		taskfault.OfCommandSet(t.set, st, a.StartedMs != 0).Fault == taskfault.Infrastructure:
 		return t.retryOr(d, a, state, EventLost)
 	case state == TaskFailed:
 		return t.retryOr(d, a, state, EventFailed)

@@ -191,7 +191,7 @@ func (t *txn) executorEventOf(e *Executor, st *Status) string {
 	case e.StartedMs == 0 && e.Uploads && taskfault.MayBeAFailedFetch(st): // a node may have been down
 		return EventDropped
 	case t.set >= commandset.FaultsSince:
-		if taskfault.Under(t.set, st, e.StartedMs != 0).Fault != taskfault.Infrastructure {
+		if taskfault.OfCommandSet(t.set, st, e.StartedMs != 0).Fault != taskfault.Infrastructure {
 			return EventFailed
 		}
 	case state == TaskFailed, state == TaskGone, state == TaskGoneByOperator: // as in Spark

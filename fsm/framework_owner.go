@@ -103,7 +103,7 @@ func (t *txn) reclaimApps() bool {
 func (s *State) markOwnershipPending(current *View) {
 	s.scalars.framework.goBack(current.Framework())
 	if fw := &s.scalars.framework; fw.subscribable() && fw.State != FrameworkNew && !fw.Retired {
-		fw.stayAway(frameworkid.Unsettled)
+		fw.stayAway(frameworkid.OwnerCheckMessage)
 	}
 	s.View().Apps(func(a *App) bool {
 		var now Framework

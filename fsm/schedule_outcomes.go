@@ -34,7 +34,7 @@ func (v *View) Outcomes(s *Schedule, nowMs int64) []byte {
 	if len(s.Outcomes) > 0 {
 		return s.Outcomes
 	}
-	return v.records.outcomes(s, nowMs).Fit(s.PendingMs())
+	return v.records.outcomes(s, nowMs).TrimAndEncode(s.PendingMs())
 }
 
 // outcomes returns a schedule's record. If it has none, it converts what earlier command sets have stored.
@@ -100,7 +100,7 @@ func (t *txn) record(s *Schedule, change func(*scheduleoutcome.Record)) {
 	}
 	r := t.records.outcomes(from, t.timeMs)
 	change(r)
-	s.Outcomes = r.Fit(s.PendingMs())
+	s.Outcomes = r.TrimAndEncode(s.PendingMs())
 	s.setUncertain(r.Flagged(scheduleoutcome.Undecided, MaxRuns))
 	if s.Backfill != nil {
 		b := *s.Backfill

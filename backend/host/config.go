@@ -121,7 +121,7 @@ func (c Config) withDefaults() (Config, error) {
 		return c, errors.New("host: Config.FailoverTimeout must lie between " + MinFailoverTimeout.String() + " and " + MaxFailoverTimeout.String())
 	case c.MaxApplications < 0:
 		return c, errors.New("host: Config.MaxApplications is negative")
-	case c.DefaultQueue != "" && query.Undeclared(c.DefaultQueue, c.Queues) != "":
+	case c.DefaultQueue != "" && query.UndeclaredQueueWarning(c.DefaultQueue, c.Queues) != "":
 		return c, errors.New(`host: Config.DefaultQueue must be "default" or one of Config.Queues`)
 	}
 	c.FailoverTimeout = cmp.Or(c.FailoverTimeout, backend.DefaultFailoverTimeout)
@@ -169,7 +169,7 @@ func (c *Config) tooOld(set uint32, purpose string) string {
 	if store, ok := c.Log.(statusLog); ok {
 		members = store.Status().Members
 	}
-	return hold.Below(set, c.State, members).Refusal(purpose)
+	return hold.BlockersOf(set, c.State, members).Refusal(purpose)
 }
 
 func (c *Config) newDriver(framework scheduler.Framework, credentials *mesosutil.Credentials, gate func(context.Context) error) (backend.Mesos, error) {

@@ -50,7 +50,7 @@ func (h *Host) placement(a *fsm.App) api.Placement {
 		largest = wording.Room(s.Largest.Cores, s.Largest.MemMiB, s.Largest.GPUs, s.Needs.GPUs > 0)
 	}
 	wait := h.board.WaitOf(a, s.OverLimit)
-	out := wording.Explain(s.Agents[""], heldBack(s, set, wait.By), largest)
+	out := wording.Explain(s.Agents[""], heldBack(s, set, wait.BlockedBy), largest)
 	if wait.Cause == planner.FirmGuarantee || wait.Cause == planner.ClaimedRoom && s.Agents[claimed] > 0 {
 		out.Reason = wait.String() + "; " + out.Reason
 	}

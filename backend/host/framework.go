@@ -24,7 +24,7 @@ func (h *Host) hostApp(ctx context.Context, c *fsmpb.HostApp, r api.Request, fin
 				return nil, err
 			}
 			v := h.cfg.State.View()
-			if err := query.UnconfirmedFramework(v, wanted); err != nil { // it would escape its driver's limits
+			if err := query.CheckFrameworkConfirmed(v, wanted); err != nil { // it would escape its driver's limits
 				return nil, err
 			}
 			c.App.FrameworkId, ofDriver = unusedFramework(v, wanted)

@@ -35,13 +35,13 @@ func (c *Config) newBoard() *board.Board {
 	}
 	rules := board.DefaultRules()
 	rules.Role = cmp.Or(c.Role, rules.Role)
-	return board.New(board.Config{Rules: rules, State: c.State, Clock: c.Clock, LogTime: c.LogTime, Logger: c.Logger, Turns: c.DriverTurns})
+	return board.New(board.Config{Rules: rules, State: c.State, Clock: c.Clock, LogTime: c.LogTime, Logger: c.Logger, NextInLine: c.DriverTurns})
 }
 
 // lead acts for the applications until ctx ends.
 func (h *Host) lead(ctx context.Context, term uint64) error {
 	l := &leading{host: h, term: term, running: make(map[string]*entry), ofAttempt: make(map[string]int), check: make(chan struct{}, 1)}
-	defer h.board.Begin(ctx, &framework.Writer{Log: h.cfg.Log, Term: term, Clock: h.cfg.Clock}, true)()
+	defer h.board.Lead(ctx, &framework.Writer{Log: h.cfg.Log, Term: term, Clock: h.cfg.Clock}, true)()
 	ctx = board.NewContext(ctx, h.board)
 	h.cfg.Logger.Info("hosting applications", "term", term)
 	l.work.Go(func() { l.follow(ctx) })
@@ -65,7 +65,7 @@ func (l *leading) follow(ctx context.Context) {
 			l.invalidateFeeds()
 			l.startAll(ctx)
 		}
-		l.host.board.Follow()
+		l.host.board.CatchUp()
 		for i := range changes {
 			l.dispatch(ctx, &changes[i])
 		}

@@ -25,7 +25,7 @@ func (c *Config) queueFor(named string) string {
 
 // checkQueue checks the queue of a new application in client mode, if it has one.
 func (c *Config) checkQueue(name string) error {
-	switch undeclared := query.Undeclared(name, c.Queues); {
+	switch undeclared := query.UndeclaredQueueWarning(name, c.Queues); {
 	case name == "":
 	case undeclared != "":
 		return wrongProperty(sparkconf.AppQueue.Name, undeclared)
@@ -65,5 +65,5 @@ func queueWarning(a *fsm.App) string {
 		where = "in " + fsm.Account{Queue: actual}.String()
 	}
 	return fmt.Sprintf("%s has no effect in client mode, so the application runs %s; set %s=%s instead",
-		sparkconf.Queue.Name, where, sparkconf.AppQueue.Name, wording.Clip(wanted))
+		sparkconf.Queue.Name, where, sparkconf.AppQueue.Name, wording.Truncate(wanted))
 }

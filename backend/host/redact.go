@@ -18,7 +18,7 @@ func (c *Config) secretsIn(properties map[string]string) redact.Redactor {
 	for key, value := range properties {
 		secrets = append(secrets, redact.Secrets(pattern, []string{key + "=" + value})...)
 	}
-	return redact.New(nil, redact.Repeatable(secrets))
+	return redact.New(nil, redact.KnownSecrets(secrets))
 }
 
 // redactor returns a function that redacts texts about an application, which may be nil. It decodes the
@@ -30,9 +30,9 @@ func (h *Host) redactor(a *fsm.App) func(string) string {
 		return h.cfg.secretsIn(spec.Properties)
 	})
 	return func(text string) string {
-		if a != nil && len(text) >= redact.RepeatedLength {
-			text = secrets().Known(text)
+		if a != nil && len(text) >= redact.MinKnownSecretLen {
+			text = secrets().TextIfKnown(text)
 		}
-		return query.Text(text)
+		return query.Redact(text)
 	}
 }

@@ -16,7 +16,7 @@ func TestAPropertyIsSecretWhateverTheOthersSay(t *testing.T) {
 	}
 	secrets := new(Config).secretsIn(properties)
 	for i := range 50 {
-		if got := secrets.Known(fmt.Sprintf("xyzzy-%02d", i)); got != redact.Mark {
+		if got := secrets.TextIfKnown(fmt.Sprintf("xyzzy-%02d", i)); got != redact.Mask {
 			t.Fatalf("the secret %q is shown", got)
 		}
 	}
@@ -24,7 +24,7 @@ func TestAPropertyIsSecretWhateverTheOthersSay(t *testing.T) {
 
 func TestASecretThatContainsAnotherIsHiddenEntirely(t *testing.T) {
 	app := &fsm.App{Spec: []byte(`{"properties": {"spark.db.password": "xyzzy/token=42"}}`)}
-	if got := new(Host).redactor(app)("xyzzy/token=42"); got != redact.Mark {
+	if got := new(Host).redactor(app)("xyzzy/token=42"); got != redact.Mask {
 		t.Errorf("the secret is shown as %q", got)
 	}
 }

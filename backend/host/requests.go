@@ -353,7 +353,7 @@ func (h *Host) change(ctx context.Context, kind, id string, r api.Request, n fsm
 func (h *Host) resolve(ctx context.Context, n fsm.Number, s fsm.Stamp, body proto.Message) (*fsmpb.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, h.cfg.RequestWait)
 	defer cancel()
-	res, err := propose.Until(ctx, h.cfg.Log, n, s, body)
+	res, err := propose.WithRetry(ctx, h.cfg.Log, n, s, body)
 	if err != nil {
 		return nil, fmt.Errorf("applications: %w", err)
 	}

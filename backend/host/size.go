@@ -17,7 +17,7 @@ func checkSize(s *completed, set *backend.Settings) error {
 	if err != nil {
 		return invalidFrom(err, "properties")
 	}
-	if t := mesossize.Start(task); !t.Fits() {
+	if t := mesossize.LargestExecArg(task); !t.Fits() {
 		return invalid("properties", "'properties': executors would be too large to start: %s. %s", t.Problem(), t.Largest.Remedy())
 	}
 	return nil

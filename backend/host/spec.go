@@ -63,7 +63,7 @@ func (c *Config) complete(a *api.Application) (*completed, error) {
 		home = ImageSparkHome
 	}
 	out.backend.Context = backend.Context{
-		AppName: query.Text(c.secretsIn(a.Properties).Known(a.Name)), User: out.user, SparkHome: home, SparkVersion: a.SparkVersion,
+		AppName: query.Redact(c.secretsIn(a.Properties).TextIfKnown(a.Name)), User: out.user, SparkHome: home, SparkVersion: a.SparkVersion,
 		WebUIURL: a.WebUIURL, DriverURL: a.DriverURL, Conf: props,
 	}
 	if on, _ := sparkconf.ShuffleService.Get(conf); on && c.Shuffle != nil {

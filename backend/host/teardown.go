@@ -28,7 +28,7 @@ func (l *leading) repeatTeardowns(ctx context.Context) {
 	var (
 		subscribedMs = int64(-1) // the subscription of the dispatcher for which pending was collected
 		pending      []*fsm.App
-		backoff      = retry.Backoff{Least: teardownCheck, Most: maxTeardownPause}
+		backoff      = retry.Backoff{Min: teardownCheck, Max: maxTeardownPause}
 		due          time.Time // of the next attempt; a new subscription does not wait for it
 	)
 	for retry.Sleep(ctx, teardownCheck) {
@@ -93,7 +93,7 @@ func needsAnotherTeardown(view *fsm.View, a *fsm.App) (needs bool) {
 	}
 	view.Executors(a.ID, func(e *fsm.Executor) bool {
 		unreported := !e.Dropped && (e.Last == nil || fsm.TaskState(e.Last.State).Alive())
-		needs = unreported || framework.MayReturn(e) || a.FineGrained // a fine-grained executor outlives its tasks
+		needs = unreported || framework.MayStillRun(e) || a.FineGrained // a fine-grained executor outlives its tasks
 		return !needs
 	})
 	return needs && !frameworkInUse(view, a.Framework.ID)

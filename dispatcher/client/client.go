@@ -78,7 +78,7 @@ func New(cfg Config) (*Client, error) {
 	}
 	c.http = &http.Client{
 		Transport: &http.Transport{
-			DialContext:           dial.Over(cfg.Dialer, net.Dialer{Timeout: 3 * time.Second}),
+			DialContext:           dial.ContextFunc(cfg.Dialer, net.Dialer{Timeout: 3 * time.Second}),
 			TLSClientConfig:       cfg.TLS.Clone(), // the transport changes it
 			TLSHandshakeTimeout:   5 * time.Second,
 			ExpectContinueTimeout: time.Second,

@@ -26,7 +26,7 @@ type search struct {
 }
 
 func (c *Client) search() *search {
-	s := &search{c: c, since: time.Now(), backoff: retry.Backoff{Least: 50 * time.Millisecond, Most: time.Second}}
+	s := &search{c: c, since: time.Now(), backoff: retry.Backoff{Min: 50 * time.Millisecond, Max: time.Second}}
 	s.refreshServers()
 	s.index = int(c.preferred.Load()) % len(s.servers)
 	s.serverSpecific = []int{http.StatusUnauthorized, http.StatusForbidden, http.StatusNotImplemented, http.StatusInternalServerError, http.StatusInsufficientStorage}

@@ -136,7 +136,7 @@ func (c *Client) UploadForUpdate(ctx context.Context, name string, u api.Schedul
 // addArchives returns the stored archives and the packed directories of spark.files, which replace only the
 // archives with the same names.
 func addArchives(stored map[string]string, directories string) (string, error) {
-	if strings.Contains(stored[sparkconf.Archives.Name], redact.Mark) {
+	if strings.Contains(stored[sparkconf.Archives.Name], redact.Mask) {
 		return "", errors.New("cannot add a directory to the schedule's stored archives, because their list contains a redacted secret; " +
 			"specify the archives again too")
 	}

@@ -223,7 +223,7 @@ func TestRefusalsOfContainersAndSecretsAreReadable(t *testing.T) {
 		"commas separate volumes":        {mesosutil.DockerVolumesKey: "/a:/b:ro,z"},
 	} {
 		_, _, err := Describe(home(t), inImage(p))
-		if text := fmt.Sprint(err); !strings.Contains(text, want) || strings.Contains(text, redact.Mark) {
+		if text := fmt.Sprint(err); !strings.Contains(text, want) || strings.Contains(text, redact.Mask) {
 			t.Errorf("no %q in %s", want, text)
 		}
 	}

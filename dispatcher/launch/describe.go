@@ -121,10 +121,10 @@ func (d *Description) tryTask(conf DispatcherConf, submitted sparkconf.Conf) ([]
 	fetching := conf
 	fetching.Plugin = nil
 	b := newBuilder(fetching, d, submitted, longPlacement)
-	_, err := b.build(mesossize.Text.Fits)
+	_, err := b.build(mesossize.ExecArg.Fits)
 	if err != nil && conf.UsesPlugin(d) { // perhaps only its URI is one too many
 		b = newBuilder(conf, d, submitted, longPlacement)
-		_, err = b.build(mesossize.Text.Fits)
+		_, err = b.build(mesossize.ExecArg.Fits)
 	}
 	if err != nil || !b.shortened {
 		return nil, err

@@ -106,7 +106,7 @@ func (d *Description) Display(pattern *regexp.Regexp) Display {
 	pairs := func(in []KV) []KV {
 		out := make([]KV, 0, len(in))
 		for _, p := range in {
-			out = append(out, KV{keys.Known(p.Key), redactor.Value(p.Key, p.Value)})
+			out = append(out, KV{keys.TextIfKnown(p.Key), redactor.Value(p.Key, p.Value)})
 		}
 		return out
 	}
@@ -122,10 +122,10 @@ var keyWords = regexp.MustCompile(`^(?:[a-z._-]+|[A-Z_]+|[A-Z]+\d?(?:_[A-Z]+\d?)
 
 // repeatedSecrets returns the secrets that are redacted wherever they appear.
 func (d *Description) repeatedSecrets(pattern *regexp.Regexp) []string {
-	return redact.Repeatable(d.Secrets(pattern))
+	return redact.KnownSecrets(d.Secrets(pattern))
 }
 
-const repeatedLength = redact.RepeatedLength
+const repeatedLength = redact.MinKnownSecretLen
 
 // Secrets returns the values that Display hides, the longest first, so that they can also be
 // redacted in what the driver prints.

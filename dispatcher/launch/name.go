@@ -25,15 +25,15 @@ func (d *Description) WithoutSecrets(pattern *regexp.Regexp, text string) string
 	if !strings.Contains(text, `\`) { // which may escape a part of a secret
 		d = d.repeatedIn(text)
 	}
-	return redact.New(nil, d.repeatedSecrets(pattern)).Known(text)
+	return redact.New(nil, d.repeatedSecrets(pattern)).TextIfKnown(text)
 }
 
 // repeatedIn returns the parts of the description from which a text may repeat a secret. Every submission and
 // launch needs the name, and searching all parts for secrets would double their cost.
 func (d *Description) repeatedIn(shown string) *Description {
-	pieces := redact.PiecesOf(shown)
+	pieces := redact.NewNGramFilter(shown)
 	defer pieces.Release(shown)
-	related := func(text string) bool { return redact.MayRepeat(pieces, text) }
+	related := func(text string) bool { return redact.MayContainSecret(pieces, text) }
 	out := &Description{Command: d.Command}
 	if slices.ContainsFunc(d.Args, related) {
 		out.Args = d.Args // one argument can make the next a secret

@@ -37,7 +37,7 @@ func TestTheNameIsRedactedAsIfAllPartsWereSearched(t *testing.T) {
 		if got := d.DisplayName(redact.DefaultPattern); got != want {
 			t.Fatalf("got %q, want %q for %+v", got, want, d)
 		}
-		if strings.Contains(want, redact.Mark) {
+		if strings.Contains(want, redact.Mask) {
 			redacted++
 		}
 	}

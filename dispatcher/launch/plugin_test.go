@@ -157,7 +157,7 @@ func TestTrialsAgreeWithTasksThatContainThePlugin(t *testing.T) {
 			d := describe(t, c, submission(props{"spark.mesos.executor.docker.image": "i", "spark.mesos.containerizer": containerizer}))
 			full := func(size int) error {
 				grow(d, strings.Repeat("x", size))
-				_, err := newBuilder(c, d, d.Conf(), longPlacement).build(mesossize.Text.Fits)
+				_, err := newBuilder(c, d, d.Conf(), longPlacement).build(mesossize.ExecArg.Fits)
 				return err
 			}
 			const step = 64 // less than the plug-in's URI takes

@@ -22,7 +22,7 @@ func TestTextsThatRepeatASecretAreRedacted(t *testing.T) {
 		{regexp.MustCompile("PIN"), "PIN", "123456", "123456:a", "#:a"},
 	} {
 		d := launch.Description{Environment: []launch.KV{{Key: c.key, Value: c.secret}}, Properties: []launch.KV{{Key: launch.KeyLabels, Value: c.text}}}
-		if got := strings.ReplaceAll(d.WithoutSecrets(c.pattern, c.text), redact.Mark, "#"); got != c.want {
+		if got := strings.ReplaceAll(d.WithoutSecrets(c.pattern, c.text), redact.Mask, "#"); got != c.want {
 			t.Errorf("%q with %s=%s: got %q, want %q", c.text, c.key, c.secret, got, c.want)
 		}
 	}

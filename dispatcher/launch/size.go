@@ -10,16 +10,16 @@ import (
 
 // fits returns an error unless c is small enough to start, with room for what the agent adds.
 func (b *builder) fits(c *mesos.CommandInfo) error {
-	return b.checkSize(c, mesossize.Text.Fits)
+	return b.checkSize(c, mesossize.ExecArg.Fits)
 }
 
 // checkSize returns an *InvalidError unless enough accepts the text needed to start c.
-func (b *builder) checkSize(c *mesos.CommandInfo, enough func(mesossize.Text) bool) error {
+func (b *builder) checkSize(c *mesos.CommandInfo, enough func(mesossize.ExecArg) bool) error {
 	container, err := b.container()
 	if err != nil {
 		return err
 	}
-	if t := mesossize.Start(&mesos.TaskInfo{Command: c, Container: container}); !enough(t) {
+	if t := mesossize.LargestExecArg(&mesos.TaskInfo{Command: c, Container: container}); !enough(t) {
 		return b.tooLarge(t.Largest, t.Problem())
 	}
 	longest := mesossize.Part{Kind: mesossize.CommandLine, Size: len(c.GetValue())}

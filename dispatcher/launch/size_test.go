@@ -57,7 +57,7 @@ func TestSubmissionsAreMeasuredAsMesosEncodesThem(t *testing.T) {
 
 // An earlier release has stored drivers that leave less room for the agent than is asked of new ones.
 func TestStoredDriversAreTriedIfTheyMayFit(t *testing.T) {
-	for size, tried := range map[int]bool{(mesossize.MaxArgument - mesossize.AgentShare) / 2: true, mesossize.MaxArgument / 2: false} {
+	for size, tried := range map[int]bool{(mesossize.MaxArgument - mesossize.AgentOverhead) / 2: true, mesossize.MaxArgument / 2: false} {
 		s := submission(nil)
 		d := describe(t, home(t), s)
 		s.Environment = props{"BIG": strings.Repeat("x", size)}

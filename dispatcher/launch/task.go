@@ -44,7 +44,7 @@ type builder struct {
 // dispatcher's configuration has changed since, or if an earlier release has accepted
 // a driver that no agent could start.
 func Task(conf DispatcherConf, d *Description, p Placement) (mesos.TaskInfo, error) {
-	task, err := newBuilder(conf, d, d.Conf(), p).build(mesossize.Text.MayFit)
+	task, err := newBuilder(conf, d, d.Conf(), p).build(mesossize.ExecArg.MayFit)
 	if err == nil {
 		task.Name = "Driver for " + d.DisplayName(conf.withDefaults().Redaction) // Mesos shows it to everyone
 	}
@@ -56,7 +56,7 @@ func newBuilder(conf DispatcherConf, d *Description, submitted sparkconf.Conf, p
 }
 
 // build builds a task without its name, which cannot make it fail.
-func (b *builder) build(enough func(mesossize.Text) bool) (mesos.TaskInfo, error) {
+func (b *builder) build(enough func(mesossize.ExecArg) bool) (mesos.TaskInfo, error) {
 	var err error
 	if b.hideSecrets, err = sparkconf.HideSecrets.GetOr(b.submitted, b.conf.HideSecrets); err != nil {
 		return mesos.TaskInfo{}, invalid(err, KeyHideSecrets)
@@ -96,7 +96,7 @@ func (b *builder) build(enough func(mesossize.Text) bool) (mesos.TaskInfo, error
 
 // command builds the driver's command. An unusually long submission may leave no room for the scripts that keep the
 // agent's settings and supervise the driver. It then runs without them.
-func (b *builder) command(enough func(mesossize.Text) bool) (*mesos.CommandInfo, error) {
+func (b *builder) command(enough func(mesossize.ExecArg) bool) (*mesos.CommandInfo, error) {
 	conf := b.conf
 	c, err := b.commandWithPlugin()
 	if err != nil || b.fits(c) == nil {

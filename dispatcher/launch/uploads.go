@@ -16,7 +16,7 @@ import (
 
 // splitUploads returns the listed uploads that come in the bundle, and the others.
 func (b *builder) splitUploads() (bundled, single fetch.Files) {
-	files := fetch.Listed(b.submitted)
+	files := fetch.FromConf(b.submitted)
 	if !b.p.FileBundles {
 		return nil, files
 	}

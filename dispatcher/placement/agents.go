@@ -15,15 +15,15 @@ import (
 // Agents remembers what each agent last offered: offers are declined at once, and people
 // ask later why a driver waits. It is not safe for concurrent use.
 type Agents struct {
-	agents  planner.Agents
+	agents  planner.AgentTracker
 	answers *driverplan.Answers
 	known   *Known
 }
 
-// NewAgents returns an Agents that initially knows only the agents that run the view's drivers,
+// NewAgentTracker returns an Agents that initially knows only the agents that run the view's drivers,
 // because a full agent sends no offers to a new leader.
 func NewAgents(v *fsm.View) *Agents {
-	return &Agents{agents: *planner.NewAgents(v, planner.Audience{})}
+	return &Agents{agents: *planner.NewAgentTracker(v, planner.OfferScope{})}
 }
 
 // Offered records all offers that the leader holds.
@@ -31,7 +31,7 @@ func (m *Agents) Offered(offers []mesos.Offer) { m.OfferedAt(offers, time.UnixMi
 
 // OfferedAt is Offered with the log time, which Known reports.
 func (m *Agents) OfferedAt(offers []mesos.Offer, now time.Time) {
-	m.agents.Offered(planner.Audience{}, offers, now)
+	m.agents.ObserveOffers(planner.OfferScope{}, offers, now)
 }
 
 // EndMaintenance forgets the maintenance windows that are over. now is the time of day, not the log time.
@@ -40,15 +40,15 @@ func (m *Agents) EndMaintenance(now time.Time) { m.agents.EndMaintenance(now) }
 // Used records what remains of the offers after a plan.
 func (m *Agents) Used(accepts []Accept) {
 	for i := range accepts {
-		m.agents.Left(accepts[i].AgentID, accepts[i].left)
+		m.agents.ObserveRemainder(accepts[i].AgentID, accepts[i].left)
 	}
 }
 
 // Lost forgets an agent, and returns its host if that was known.
-func (m *Agents) Lost(id string) (host string) { return m.agents.Lost(id) }
+func (m *Agents) Lost(id string) (host string) { return m.agents.Forget(id) }
 
 // Changed follows what happens on agents between their offers to the leader.
-func (m *Agents) Changed(c *fsm.Change) { m.agents.Changed(c, time.Time{}) }
+func (m *Agents) Changed(c *fsm.Change) { m.agents.ObserveChange(c, time.Time{}) }
 
 // Explain says how many agents could run a driver now, and for each of the others the first
 // requirement that it does not meet. hold is the current hold, if it is for another driver.
@@ -72,7 +72,7 @@ func (m *Agents) Known() *Known {
 	if m.answers == nil {
 		m.answers = new(driverplan.Answers)
 	}
-	if agents := m.answers.About(m.agents.Known()); m.known == nil || m.known.agents != agents {
+	if agents := m.answers.About(m.agents.Snapshot()); m.known == nil || m.known.agents != agents {
 		m.known = &Known{agents}
 	}
 	return m.known
@@ -84,7 +84,7 @@ func (k *Known) Explain(n *Need, hold Hold, now time.Time) api.Placement {
 }
 
 // Len returns the number of agents, except those that go down for maintenance.
-func (k *Known) Len() int { return k.agents.Inventory().Staying.Len() }
+func (k *Known) Len() int { return k.agents.Inventory().Schedulable.Len() }
 
 // Never reports whether no agent could ever run a driver. It is the Never of an explanation, at a fraction of
 // the cost.
@@ -96,7 +96,7 @@ func (k *Known) Never(n *Need) bool { return k.agents.Never(n.need()) }
 // So a quota is counted like any other limit, and the room on the agents is then taken from the master's list.
 type Roles struct {
 	own    string
-	master *planner.Master
+	master *planner.MasterState
 }
 
 // NewRoles returns the roles of a master that has just listed them. own is that of the drivers, and need is as in
@@ -105,8 +105,8 @@ func NewRoles(own string, list []operator.Role, agents []operator.Agent, v *fsm.
 	if v == nil {
 		v = fsm.New().View()
 	}
-	s := &planner.Snapshot{View: v, Clock: time.UnixMilli(v.TimeMs()), Driver: plannerNeeds(need)}
-	return &Roles{own, planner.NewMaster(own, planner.Answer{Roles: list, Agents: agents, Before: s, After: s})}
+	s := &planner.Snapshot{View: v, WallTime: time.UnixMilli(v.TimeMs()), Driver: plannerNeeds(need)}
+	return &Roles{own, planner.NewMasterState(own, planner.MasterResponse{Roles: list, Agents: agents, Before: s, After: s})}
 }
 
 // HasQuotas reports whether the cores or the memory of any role are limited.

@@ -13,10 +13,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
-// OffersCountFor is how long a declined offer still counts as room for executors. Mesos offers agents to
+// OfferTTL is how long a declined offer still counts as room for executors. Mesos offers agents to
 // several frameworks in turn, so the leader may never hold the offers of all of them at once. While
 // Plan.Reserved is not zero, revive offers more often than this.
-const OffersCountFor = planner.OffersCountFor
+const OffersCountFor = planner.OfferTTL
 
 // Claims is an opaque list of the room that is kept for waiting jobs.
 type Claims = claim.List
@@ -75,7 +75,7 @@ type Plan struct {
 	Wake time.Time
 	// Unplaced is the number of due drivers that did not fit.
 	Unplaced int
-	// OverQuota is the number of due drivers that wait for others of their queue or user to end.
+	// NumOverLimit is the number of due drivers that wait for others of their queue or user to end.
 	OverQuota int
 	// Reserved is how many of Unplaced wait for room for executors, for a claim or for a Mesos quota.
 	Reserved int
@@ -130,12 +130,12 @@ type Reject struct {
 func Decide(s Situation) Plan {
 	snapshot := s.snapshot(s.known())
 	snapshot.Round = &planner.Round{
-		Offers: s.Offers, MaxLaunches: s.MaxLaunches, Hold: planner.Hold(s.Hold), HoldsInTurn: s.Clock.IsZero() && s.Roles == nil,
+		Offers: s.Offers, MaxLaunches: s.MaxLaunches, Hold: planner.Hold(s.Hold), RotateHolds: s.Clock.IsZero() && s.Roles == nil,
 	}
 	p := planner.Make(snapshot)
 	out := Plan{
-		Declines: p.Declines, Wake: p.Wake, Unplaced: p.Unplaced, OverQuota: p.OverQuota, Reserved: p.Reserved,
-		More: p.More, Least: Least{p.Least}, Hold: Hold(p.Hold),
+		Declines: p.Declines, Wake: p.ReplanAt, Unplaced: p.NumUnplaced, OverQuota: p.NumOverLimit, Reserved: p.NumBlocked,
+		More: p.More, Least: Least{p.MinNeed}, Hold: Hold(p.Hold),
 	}
 	for i := range p.Accepts {
 		out.Accepts = append(out.Accepts, s.accept(&p.Accepts[i]))
@@ -147,13 +147,13 @@ func Decide(s Situation) Plan {
 		out.Claims = claim.ListOf(p.Jobs)
 	}
 	for _, c := range p.Claims {
-		if c.Stage != planner.Queued {
+		if c.Stage != planner.StageQueued {
 			continue
 		}
 		if out.Turns == nil {
 			out.Turns = make(map[fsm.Account]*fsm.Driver)
 		}
-		out.Turns[c.Lacks], _ = s.View.Driver(c.Driver)
+		out.Turns[c.LimitedBy], _ = s.View.Driver(c.Driver)
 	}
 	return out
 }
@@ -171,30 +171,30 @@ func (s *Situation) known() *Known {
 func (s *Situation) snapshot(known *Known) planner.Snapshot {
 	out := planner.Snapshot{
 		Rules: planner.Rules{HoldAfter: s.HoldAfter, HoldFor: s.HoldFor, LendsToPlainDrivers: true},
-		View:  s.View, Now: s.Now, Clock: s.Clock,
-		Agents: known.agents.Known, Driver: plannerNeeds(s.Need), Unreconciled: s.Unreconciled,
-		Previous: claim.In(s.Claims),
+		View:  s.View, Now: s.Now, WallTime: s.Clock,
+		Agents: known.agents.AgentSnapshot, Driver: plannerNeeds(s.Need), UnreconciledSeq: s.Unreconciled,
+		PreviousJobs: claim.In(s.Claims),
 	}
-	if out.Clock.IsZero() {
-		out.Clock = s.Now
+	if out.WallTime.IsZero() {
+		out.WallTime = s.Now
 	}
 	if s.Cache != nil {
 		out.Cache = &s.Cache.plans
 	}
 	unheard := func(o mesos.Offer) bool {
 		i, found := out.Agents.Position(o.AgentID.Value)
-		return !found || !out.Agents.All[i].Heard || out.Agents.All[i].Window != nil && o.Unavailability == nil
+		return !found || !out.Agents.All[i].Seen || out.Agents.All[i].Maintenance != nil && o.Unavailability == nil
 	}
 	if slices.ContainsFunc(s.Offers, unheard) {
-		agents := out.Agents.Edit()
-		agents.Offered(planner.Audience{}, s.Offers, s.Now)
-		out.Agents = agents.Known()
+		agents := out.Agents.Tracker()
+		agents.ObserveOffers(planner.OfferScope{}, s.Offers, s.Now)
+		out.Agents = agents.Snapshot()
 	}
 	if s.Roles != nil && s.Roles.master != nil {
 		out.Role, out.Master = s.Roles.own, s.Roles.master
-		agents := out.Agents.Edit()
-		if agents.Listed(out.Master, &out, s.Now.Add(OffersCountFor)) {
-			out.Agents = agents.Known()
+		agents := out.Agents.Tracker()
+		if agents.ObserveMaster(out.Master, &out, s.Now.Add(OffersCountFor)) {
+			out.Agents = agents.Snapshot()
 		}
 	}
 	return out
@@ -228,7 +228,7 @@ type Hold struct {
 // Least is a lower bound for what any waiting driver needs. With it, a full
 // cluster doesn't have to search its whole queue for each offer. The zero value
 // is always valid.
-type Least struct{ least planner.Least }
+type Least struct{ least planner.MinNeed }
 
 // With returns the bound after adding a driver.
 func (l Least) With(d *fsm.Driver) Least { return Least{l.least.With(d)} }

@@ -38,8 +38,8 @@ func (n *Need) need() driverplan.Need {
 	return driverplan.Need{Requirements: &n.Requirements, Shape: n.Shape}
 }
 
-func (n *Need) needs() planner.Needs {
-	out := planner.Needs{Driver: n.need().In("")}
+func (n *Need) needs() planner.DriverNeeds {
+	out := planner.DriverNeeds{Driver: n.need().In("")}
 	if e := n.Executor; e != nil {
 		out.Executor = new(e.need().In(e.Role))
 	}
@@ -47,14 +47,14 @@ func (n *Need) needs() planner.Needs {
 }
 
 // plannerNeeds converts Situation.Need.
-func plannerNeeds(need func(*fsm.Driver) (*Need, error)) func(*fsm.Driver) (planner.Needs, error) {
+func plannerNeeds(need func(*fsm.Driver) (*Need, error)) func(*fsm.Driver) (planner.DriverNeeds, error) {
 	if need == nil {
-		return func(*fsm.Driver) (planner.Needs, error) { return planner.Needs{}, nil }
+		return func(*fsm.Driver) (planner.DriverNeeds, error) { return planner.DriverNeeds{}, nil }
 	}
-	return func(w *fsm.Driver) (planner.Needs, error) {
+	return func(w *fsm.Driver) (planner.DriverNeeds, error) {
 		n, err := need(w)
 		if err != nil {
-			return planner.Needs{}, err
+			return planner.DriverNeeds{}, err
 		}
 		return n.needs(), nil
 	}

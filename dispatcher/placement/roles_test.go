@@ -69,7 +69,7 @@ func role(name string, limit, allocated float64) operator.Role {
 	return operator.Role{Name: name, Limit: map[string]float64{"cpus": limit}, Allocated: map[string]float64{"cpus": allocated}}
 }
 
-func (s *simulation) askMaster(at *planner.Snapshot) *planner.Master {
+func (s *simulation) askMaster(at *planner.Snapshot) *planner.MasterState {
 	var list []operator.Role
 	for _, name := range slices.Sorted(maps.Keys(s.quotas)) {
 		list = append(list, role(cmp.Or(name, ownRole), s.quotas[name], s.allocated(name)))
@@ -81,7 +81,7 @@ func (s *simulation) askMaster(at *planner.Snapshot) *planner.Master {
 			{Name: "mem", Role: "*", Total: m.total.MemMiB, Used: m.total.MemMiB - m.free.MemMiB},
 		}})
 	}
-	return planner.NewMaster(ownRole, planner.Answer{Before: at, After: at, Roles: list, Agents: agents})
+	return planner.NewMasterState(ownRole, planner.MasterResponse{Before: at, After: at, Roles: list, Agents: agents})
 }
 
 func TestEveryJobOfABurstFinishesUnderMesosQuotas(t *testing.T) {

@@ -45,7 +45,7 @@ type simulation struct {
 	check    func(*planner.Plan) // sees each plan before its launches; optional
 
 	// What the leader remembers.
-	agents *planner.Agents
+	agents *planner.AgentTracker
 	plan   *planner.Plan
 	seen   uint64 // changes
 }
@@ -222,7 +222,7 @@ func (s *simulation) start(j *job, p part) {
 
 // failOver makes the leader forget everything that is not in the log.
 func (s *simulation) failOver() {
-	s.agents = planner.NewAgents(s.state.View(), planner.Audience{})
+	s.agents = planner.NewAgentTracker(s.state.View(), planner.OfferScope{})
 	s.plan = new(planner.Plan)
 	s.seen = s.state.Feed().Next()
 	s.place(1)
@@ -233,36 +233,36 @@ func (s *simulation) place(n int) {
 	now := time.UnixMilli(s.nowMs)
 	changes, _, _ := s.state.Feed().Since(s.seen, 0)
 	for i := range changes {
-		s.agents.Changed(&changes[i], now)
+		s.agents.ObserveChange(&changes[i], now)
 	}
 	s.seen = s.state.Feed().Next()
 	var offers []mesos.Offer
 	for _, m := range s.machines {
-		if m.id == s.agents.Held || ((m.free.CPUs > 0 || m.free.MemMiB > 0) && s.IntN(n) == 0) {
+		if m.id == s.agents.HeldAgent || ((m.free.CPUs > 0 || m.free.MemMiB > 0) && s.IntN(n) == 0) {
 			offers = append(offers, m.offer())
 		}
 	}
 	offers = s.cutToQuota(offers)
-	s.agents.Offered(planner.Audience{}, offers, now)
+	s.agents.ObserveOffers(planner.OfferScope{}, offers, now)
 	snapshot := planner.Snapshot{
 		Rules: planner.Rules{Role: ownRole, HoldAfter: holdAfter, HoldFor: holdFor},
-		View:  s.state.View(), Now: now, Clock: now, Settled: true, Driver: placement.PlannerNeeds(s.need),
-		Previous: s.plan.Jobs, Round: &planner.Round{Offers: offers, Hold: s.plan.Hold},
+		View:  s.state.View(), Now: now, WallTime: now, AgentsKnown: true, Driver: placement.PlannerNeeds(s.need),
+		PreviousJobs: s.plan.Jobs, Round: &planner.Round{Offers: offers, Hold: s.plan.Hold},
 	}
 	snapshot.Master = s.askMaster(&snapshot)
-	s.agents.Listed(snapshot.Master, &snapshot, now.Add(planner.OffersCountFor))
-	snapshot.Agents = s.agents.Known()
+	s.agents.ObserveMaster(snapshot.Master, &snapshot, now.Add(planner.OfferTTL))
+	snapshot.Agents = s.agents.Snapshot()
 	s.plan = planner.Make(snapshot)
 	if s.check != nil {
 		s.check(s.plan)
 	}
-	s.agents.Held = ""
+	s.agents.HeldAgent = ""
 	if s.plan.Hold.Until.After(now) {
-		s.agents.Held = s.plan.Hold.AgentID
+		s.agents.HeldAgent = s.plan.Hold.AgentID
 	}
 	for _, a := range s.plan.Accepts {
 		for _, d := range a.Drivers {
-			s.agents.Used(a.AgentID, planner.SizeOfDriver(d))
+			s.agents.ObserveLaunch(a.AgentID, planner.SizeOfDriver(d))
 		}
 		for _, d := range a.Drivers {
 			j := s.jobs[slices.IndexFunc(s.jobs, func(j *job) bool { return j.id == d.ID })]
@@ -290,7 +290,7 @@ func (s *simulation) advance(j *job) bool {
 	}
 	if j.work > 0 {
 		for _, m := range s.machines {
-			if spark && m.id != s.agents.Held && m.suits(j.executor, s.freeFor(j, m)) && (j.greedy || len(j.parts) <= j.instances) {
+			if spark && m.id != s.agents.HeldAgent && m.suits(j.executor, s.freeFor(j, m)) && (j.greedy || len(j.parts) <= j.instances) {
 				s.tryExecutor(j, m)
 			}
 		}

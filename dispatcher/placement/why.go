@@ -44,12 +44,12 @@ func NewExplainer(s Situation, turns map[fsm.Account]*fsm.Driver) *Explainer {
 		return e
 	}
 	snapshot := s.snapshot(agents)
-	snapshot.ForExplaining, snapshot.Turns = true, make(map[string]fsm.Usage)
+	snapshot.IgnoreOfferTTL, snapshot.NextInLine = true, make(map[string]fsm.Usage)
 	for _, w := range turns {
-		snapshot.Turns[w.ID] = w.Usage()
+		snapshot.NextInLine[w.ID] = w.Usage()
 	}
 	e := &Explainer{s, agents, turns, agents, sync.OnceValue(func() *planner.Plan { return planner.Make(snapshot) })}
-	if snapshot.Agents != agents.agents.Known {
+	if snapshot.Agents != agents.agents.AgentSnapshot {
 		e.known = &Known{new(driverplan.Answers).About(snapshot.Agents)}
 	}
 	last.Explainer = e

@@ -157,7 +157,7 @@ func (x *exchange) saveSnapshot() {
 	w := &streamWriter{x: x}
 	save := func(w io.Writer) error { return x.writeBackup(a, w) }
 	if strings.HasPrefix(x.r.Header.Get("Accept"), checksummed.MediaType) {
-		w.mediaType, save = checksummed.MediaType, checksummed.Appending(save)
+		w.mediaType, save = checksummed.MediaType, checksummed.WithChecksum(save)
 	}
 	err := save(w)
 	switch {

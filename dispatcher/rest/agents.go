@@ -20,7 +20,7 @@ func (x *exchange) agents() {
 	parameters := x.r.URL.Query()
 	for name := range parameters {
 		if !slices.Contains([]string{"state", "q", "excluded", "limit", "cursor", "consistency"}, name) {
-			x.fail(badRequest("unknown parameter '%s'", wording.Clip(name)))
+			x.fail(badRequest("unknown parameter '%s'", wording.Truncate(name)))
 			return
 		}
 	}

@@ -52,7 +52,7 @@ func (x *exchange) auditTarget() string {
 			return ""
 		}
 	}
-	return wording.Clip(x.arg)
+	return wording.Truncate(x.arg)
 }
 
 func (x *exchange) writeAudit(message, action, target string, outcome api.Outcome, status int, more ...slog.Attr) {

@@ -35,7 +35,7 @@ func (x *exchange) listDrivers() {
 		return
 	}
 	if q.Stuck != nil {
-		*q.Stuck = query.Now{Ms: time.Now().UnixMilli(), Impossible: x.s.service.Reasons(x.r.Context(), nil), KillGrace: x.s.cfg.KillGracePeriod}
+		*q.Stuck = query.StuckCriteria{Ms: time.Now().UnixMilli(), Impossible: x.s.service.Reasons(x.r.Context(), nil), KillGrace: x.s.cfg.KillGracePeriod}
 	}
 	q.Redactor, q.Caller = x.redactor(), x.searcher()
 	list := x.driverList(v, q.Page(v))
@@ -62,13 +62,13 @@ func (x *exchange) explain(drivers []api.Summary) {
 	}
 }
 
-func parseListQuery(v url.Values) (q query.Drivers, f *failure) {
+func parseListQuery(v url.Values) (q query.DriverQuery, f *failure) {
 	for name := range v {
 		if !slices.Contains([]string{"state", "queue", "user", "label", "cause", "name", "q", "since", "until", "limit", "cursor", "why", "stuck", "consistency"}, name) {
-			return q, badRequest("unknown parameter '%s'", wording.Clip(name))
+			return q, badRequest("unknown parameter '%s'", wording.Truncate(name))
 		}
 	}
-	q, err := query.ParseDrivers(v)
+	q, err := query.ParseDriverQuery(v)
 	if err != nil {
 		return q, badRequest("%v", err)
 	}
@@ -188,7 +188,7 @@ func (x *exchange) replyCluster() {
 		return
 	}
 	if c.Framework.State != string(fsm.FrameworkSubscribed) && !c.Framework.Retired {
-		c.Framework.Problem = cmp.Or(query.Text(x.s.service.MesosProblem(x.r.Context())), c.Framework.Problem)
+		c.Framework.Problem = cmp.Or(query.Redact(x.s.service.MesosProblem(x.r.Context())), c.Framework.Problem)
 	}
 	if !x.role.Includes(fsm.RoleOperate) {
 		for i := range c.ExpiringTokens {

@@ -115,7 +115,7 @@ func (v clusterView) Beat(st *sse.Stream) {
 func event(c *fsm.Change, r query.Redactor) api.Event {
 	e := api.Event{
 		Type: changeTypes[c.Kind], Change: c.Number, Index: c.Index, At: query.Time(c.TimeMs), ID: c.ID,
-		Event: c.Event, From: c.From, To: c.To, TaskID: c.TaskID, Reason: query.Text(c.Reason),
+		Event: c.Event, From: c.From, To: c.To, TaskID: c.TaskID, Reason: query.Redact(c.Reason),
 	}
 	if c.Driver != nil {
 		s := query.Summary(c.Driver, r)

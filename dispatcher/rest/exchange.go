@@ -260,7 +260,7 @@ func (x *exchange) consistency() (dispatcher.Consistency, *failure) {
 	case "stale":
 		return dispatcher.Stale, nil
 	default:
-		return 0, badRequest("consistency must be 'linearizable' or 'stale', not '%s'", wording.Clip(v))
+		return 0, badRequest("consistency must be 'linearizable' or 'stale', not '%s'", wording.Truncate(v))
 	}
 }
 

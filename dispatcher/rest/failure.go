@@ -135,7 +135,7 @@ func classify(err error, write bool) *failure {
 	case errors.As(err, &plain):
 		return &failure{status: plain.Status, message: plain.Message}
 	case errors.As(err, &bad):
-		return &failure{status: http.StatusBadRequest, message: malformedPrefix + query.Text(bad.Error())}
+		return &failure{status: http.StatusBadRequest, message: malformedPrefix + query.Redact(bad.Error())}
 	case errors.As(err, &invalid):
 		return &failure{status: http.StatusBadRequest, message: malformedPrefix + invalid.Error()}
 	case errors.As(err, &notOwner):

@@ -27,8 +27,8 @@ func (c AuthConfig) checkHost(r *http.Request) *failure {
 	}
 	return &failure{
 		status: http.StatusForbidden, outcome: notExecuted,
-		message: "This node does not accept the host name '" + wording.Clip(name) + "'. If the name is right, start the node with " +
-			"'--allow-host " + wording.Clip(name) + "', or use its IP address.",
+		message: "This node does not accept the host name '" + wording.Truncate(name) + "'. If the name is right, start the node with " +
+			"'--allow-host " + wording.Truncate(name) + "', or use its IP address.",
 	}
 }
 

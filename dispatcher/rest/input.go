@@ -36,7 +36,7 @@ func (x *exchange) checkQuery() *failure {
 	if x.r.URL.RawQuery == "" || x.route.spark || x.route.role == rolePublic {
 		return nil
 	}
-	parameters, err := query.Parameters(x.r.URL.RawQuery)
+	parameters, err := query.ParseParameters(x.r.URL.RawQuery)
 	if err != nil {
 		return badRequest("%v", err)
 	}
@@ -45,7 +45,7 @@ func (x *exchange) checkQuery() *failure {
 	}
 	for _, name := range slices.Sorted(maps.Keys(parameters)) {
 		if !slices.Contains(x.route.parameters, name) && name != query.CacheBuster && name != "consistency" { // these two ask nothing of a write
-			return badRequest("unknown parameter '%s'; GET /v1/openapi.json lists the parameters of this request", wording.Clip(name))
+			return badRequest("unknown parameter '%s'; GET /v1/openapi.json lists the parameters of this request", wording.Truncate(name))
 		}
 	}
 	_, f := x.consistency()
@@ -81,13 +81,13 @@ func decodeStrictly(body []byte, v any) error {
 	var kind *json.UnmarshalTypeError
 	switch {
 	case errors.As(err, &kind) && kind.Field != "":
-		return fmt.Errorf("'%s' has an invalid value (a JSON %s)", wording.Clip(arrayIndex.ReplaceAllString(kind.Field, "$1")), firstWord(kind.Value))
+		return fmt.Errorf("'%s' has an invalid value (a JSON %s)", wording.Truncate(arrayIndex.ReplaceAllString(kind.Field, "$1")), firstWord(kind.Value))
 	case errors.As(err, &kind):
 		return errors.New("the body must be a JSON object")
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		return errors.New("the JSON text is truncated")
 	case err != nil:
-		return errors.New(wording.Clip(strings.TrimPrefix(err.Error(), "json: ")))
+		return errors.New(wording.Truncate(strings.TrimPrefix(err.Error(), "json: ")))
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
 		return errors.New("the body contains more than one value")

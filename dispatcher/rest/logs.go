@@ -46,7 +46,7 @@ func parseLogQuery(v url.Values, more ...string) (q logQuery, f *failure) {
 	known := append(more, "stream", "offset", "tail", "follow", "consistency")
 	for name := range v {
 		if !slices.Contains(known, name) {
-			return q, badRequest("unknown parameter '%s'", wording.Clip(name))
+			return q, badRequest("unknown parameter '%s'", wording.Truncate(name))
 		}
 	}
 	switch q.file = v.Get("stream"); q.file {
@@ -54,7 +54,7 @@ func parseLogQuery(v url.Values, more ...string) (q logQuery, f *failure) {
 		q.file = "stdout"
 	case "stdout", "stderr":
 	default:
-		return q, badRequest("stream must be 'stdout' or 'stderr', not '%s'", wording.Clip(q.file))
+		return q, badRequest("stream must be 'stdout' or 'stderr', not '%s'", wording.Truncate(q.file))
 	}
 	number := func(name string, least, otherwise int64) int64 {
 		text := v.Get(name)
@@ -63,7 +63,7 @@ func parseLogQuery(v url.Values, more ...string) (q logQuery, f *failure) {
 		}
 		n, err := strconv.ParseInt(text, 10, 64)
 		if err != nil || n < least || name == "attempt" && n > math.MaxUint32 {
-			f = badRequest("%s must be a number of at least %d, not '%s'", name, least, wording.Clip(text))
+			f = badRequest("%s must be a number of at least %d, not '%s'", name, least, wording.Truncate(text))
 		}
 		return n
 	}
@@ -74,7 +74,7 @@ func parseLogQuery(v url.Values, more ...string) (q logQuery, f *failure) {
 	if text := v.Get("follow"); text != "" {
 		var err error
 		if q.follow, err = strconv.ParseBool(text); err != nil {
-			return q, badRequest("follow must be 'true' or 'false', not '%s'", wording.Clip(text))
+			return q, badRequest("follow must be 'true' or 'false', not '%s'", wording.Truncate(text))
 		}
 	}
 	return q, f
@@ -105,7 +105,7 @@ func (x *exchange) logs(find func(*logStream, *fsm.View) (routing.Task, *failure
 	l.chunks = strings.Contains(x.r.Header.Get("Accept"), api.LogChunksType)
 	if text := x.r.Header.Get(api.HeaderPosition); text != "" {
 		if l.reader.At, l.placed = tasklog.ParsePosition(text); !l.placed {
-			x.fail(badRequest("%s must be a position from an earlier log chunk, not '%s'", api.HeaderPosition, wording.Clip(text)))
+			x.fail(badRequest("%s must be a position from an earlier log chunk, not '%s'", api.HeaderPosition, wording.Truncate(text)))
 			return
 		}
 	}

@@ -53,7 +53,7 @@ func (x *exchange) setQuota() {
 		return
 	}
 	list := query.Quotas(v)
-	if warning := query.Undeclared(c.Queue, x.s.cfg.Queues); c.Queue != "" && warning != "" {
+	if warning := query.UndeclaredQueueWarning(c.Queue, x.s.cfg.Queues); c.Queue != "" && warning != "" {
 		list.Warnings = []string{warning}
 	}
 	if c.AllowedUsers != nil {

@@ -31,7 +31,7 @@ func (x *exchange) answerID() []byte {
 
 // keepAnswer has the cluster keep the result of the request's command, and a draft of the response, for the route's replay.
 func (x *exchange) keepAnswer(draft []byte) {
-	x.command.Answer = &fsmpb.Answer{Id: x.answerID(), Draft: draft}
+	x.command.Response = &fsmpb.Answer{Id: x.answerID(), Draft: draft}
 }
 
 // replayed reports whether the request is a repetition whose answer is kept. If so, it has responded.

@@ -234,7 +234,7 @@ func (x *exchange) dispatch() {
 	}
 	x.fail(&failure{
 		status:  http.StatusMethodNotAllowed,
-		message: "Method " + wording.Clip(x.r.Method) + " is not allowed here; use " + x.route.allow + ".",
+		message: "Method " + wording.Truncate(x.r.Method) + " is not allowed here; use " + x.route.allow + ".",
 	})
 }
 
@@ -276,7 +276,7 @@ func (s *Server) pathFailure(path string) *failure {
 	default:
 		f.status = statusUnknownProtocol
 		f.highest = "v1"
-		f.message = "Unknown protocol version '" + wording.Clip(parts[0]) + "'." + hint
+		f.message = "Unknown protocol version '" + wording.Truncate(parts[0]) + "'." + hint
 	}
 	return f
 }

@@ -46,7 +46,7 @@ func (x *exchange) scheduleDefinition() {
 	x.w.Header().Set("ETag", strconv.Quote(strconv.FormatUint(s.Revision, 10)))
 	x.replyJSON(api.NewSchedule{ScheduleTimes: timesOfSchedule(s), Submission: api.CreateRequest{
 		Action: api.ActionCreate, ClientSparkVersion: d.WithoutSecrets(pattern, d.ClientSparkVersion),
-		AppResource: shown.AppResource, MainClass: query.Text(d.WithoutSecrets(pattern, d.MainClass)),
+		AppResource: shown.AppResource, MainClass: query.Redact(d.WithoutSecrets(pattern, d.MainClass)),
 		AppArgs: shown.Args, SparkProperties: launch.AsMap(shown.Properties), EnvironmentVariables: launch.AsMap(shown.Environment),
 	}})
 }
@@ -168,7 +168,7 @@ func updatedSubmission(d *launch.Description, u *api.ScheduleUpdate) (sub launch
 			case had:
 				delete(out, key)
 			default:
-				warnings = append(warnings, wording.Clip(query.Text(key))+": not set, so there is nothing to remove")
+				warnings = append(warnings, wording.Truncate(query.Redact(key))+": not set, so there is nothing to remove")
 			}
 		}
 		return out
@@ -207,7 +207,7 @@ func (x *exchange) giveSchedule(_ Schedules, r dispatcher.Request, to *api.Sched
 	}
 	var out api.ScheduleChange
 	if v, err := x.s.service.View(x.r.Context(), dispatcher.Stale); err == nil && x.s.auth.required && to.User != x.user && !hasToken(v, to.User, "") {
-		out.Warnings = []string{"'" + wording.Clip(to.User) + "' has no cluster token; check the name, unless this user authenticates in another way"}
+		out.Warnings = []string{"'" + wording.Truncate(to.User) + "' has no cluster token; check the name, unless this user authenticates in another way"}
 	}
 	x.replySchedule(out)
 }

@@ -55,7 +55,7 @@ func (x *exchange) describeSchedule(v *fsm.View, s *fsm.Schedule) (api.Schedule,
 		return out, err
 	}
 	shown := desc.Display(x.s.service.Redaction())
-	out.AppResource, out.AppArgs, out.MainClass, out.Properties = shown.AppResource, shown.Args, query.Text(s.Driver.MainClass), launch.AsMap(shown.Properties)
+	out.AppResource, out.AppArgs, out.MainClass, out.Properties = shown.AppResource, shown.Args, query.Redact(s.Driver.MainClass), launch.AsMap(shown.Properties)
 	out.Environment, out.Queue = launch.AsMap(shown.Environment), query.Queue(&fsm.Driver{Queue: s.Driver.Queue})
 	out.Cores, out.MemMiB, out.Supervise, out.MaxRetries = s.Driver.Cores, s.Driver.MemMib, s.Driver.Supervise, int(s.Driver.MaxRetries)
 	out.MaxRunTimeMs, out.MaxQueueTimeMs = s.Driver.TimeLimits.GetRunMs(), s.Driver.TimeLimits.GetQueueMs()

@@ -74,7 +74,7 @@ func (x *exchange) readSchedule() (*fsm.View, *fsm.Schedule, bool) {
 }
 
 func noSchedule(name string) *failure {
-	return &failure{status: http.StatusNotFound, outcome: notExecuted, message: "No schedule has the name '" + wording.Clip(name) + "'."}
+	return &failure{status: http.StatusNotFound, outcome: notExecuted, message: "No schedule has the name '" + wording.Truncate(name) + "'."}
 }
 
 // setSchedule handles PUT /v1/schedules/{id}.
@@ -123,7 +123,7 @@ func (x *exchange) readNewSchedule() (when dispatcher.ScheduleTimes, m *sparkwir
 		err = m.Validate()
 	}
 	if err == nil && len(m.Unknown) > 0 {
-		err = sparkwire.Malformed("unknown field '%s' in 'submission'", wording.Clip(m.Unknown[0]))
+		err = sparkwire.Malformed("unknown field '%s' in 'submission'", wording.Truncate(m.Unknown[0]))
 	}
 	if err != nil {
 		return when, nil, classify(err, true)

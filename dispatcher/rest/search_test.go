@@ -27,14 +27,14 @@ func withRepeatedSecret(t *testing.T, owner string) (n *node, id string) {
 		t.Fatal(err)
 	}
 	n = newNode()
-	submission := &fsmpb.SubmitDriver{IdPrefix: "driver-", User: owner, MainClass: "org." + redact.Mark + ".Main", Spec: spec}
+	submission := &fsmpb.SubmitDriver{IdPrefix: "driver-", User: owner, MainClass: "org." + redact.Mask + ".Main", Spec: spec}
 	id = n.apply("", fsm.NumberSubmitDriver, submission).DriverId
-	n.launchDriver(id, &fsm.Status{State: int32(fsm.TaskFailed), Message: "no volume " + redact.Mark + " on disk 3"})
+	n.launchDriver(id, &fsm.Status{State: int32(fsm.TaskFailed), Message: "no volume " + redact.Mask + " on disk 3"})
 	return n, id
 }
 
 func TestFiltersMatchSecretsOnlyForThoseWhoMayChangeTheDriver(t *testing.T) {
-	shown := url.QueryEscape(redact.Mark)
+	shown := url.QueryEscape(redact.Mask)
 	public := []string{"label=env:prod", "label=team:" + shown, "q=main", "cause=no+volume+" + shown + "+on+disk+7"}
 	secret := []string{
 		"label=team:billing2", "label=password:hunter", "label=team:billing2,team:" + shown,

@@ -49,7 +49,7 @@ func (x *exchange) checkSecret() (decided bool, f *failure) {
 	d, found := v.Driver(fsm.DriverOfTask(task))
 	// The secret contains the task id, so its hash also rules out other attempts.
 	if !found || !d.State.Active() || d.Current().TaskID != task || !secret.Matches(d.Current().SecretHash, text) {
-		if err := query.Unconfirmed(v, task); err != nil {
+		if err := query.CheckTaskConfirmed(v, task); err != nil {
 			return true, classifyApp(err, true)
 		}
 		return false, nil
@@ -96,7 +96,7 @@ func (x *exchange) checkFramework(a *api.Application) *failure {
 	if unknown != nil || owns(v) {
 		return unknown
 	}
-	if err := query.UnconfirmedFramework(v, id); err != nil {
+	if err := query.CheckFrameworkConfirmed(v, id); err != nil {
 		return classifyApp(err, true)
 	}
 	f.message = sparkconf.FrameworkID.Name + " does not belong to one of your running drivers: " +

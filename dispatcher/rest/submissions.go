@@ -146,7 +146,7 @@ func (x *exchange) readCreate() (*sparkwire.CreateRequest, *failure) {
 			message: "Received message of unexpected type " + m.Action + ".",
 		}
 	case m.Action != api.ActionCreate:
-		err = sparkwire.Malformed("unknown action '%s': here it must be '%s'", wording.Clip(m.Action), api.ActionCreate)
+		err = sparkwire.Malformed("unknown action '%s': here it must be '%s'", wording.Truncate(m.Action), api.ActionCreate)
 	default:
 		err = m.Validate()
 	}
@@ -353,5 +353,5 @@ func statusMessage(d *fsm.Driver) string {
 	if last != nil {
 		return sparkwire.StatusText(last)
 	}
-	return query.Text(d.Reason)
+	return query.Redact(d.Reason)
 }

@@ -39,7 +39,7 @@ func (x *exchange) fetchFile() {
 func (x *exchange) sendDriverFile(v *fsm.View, token string) bool {
 	task, _ := secret.FetcherTask(token)
 	d, found := v.Driver(fsm.DriverOfTask(task))
-	if !found || !query.Fetching(d, task) || !secret.Matches(d.Current().FetchHash, token) {
+	if !found || !query.MayFetchFiles(d, task) || !secret.Matches(d.Current().FetchHash, token) {
 		return false
 	}
 	x.caller = caller{user: d.User, auth: "driver " + d.ID}
@@ -48,7 +48,7 @@ func (x *exchange) sendDriverFile(v *fsm.View, token string) bool {
 		return true
 	}
 	desc, err := x.s.service.Description(d)
-	return err == nil && x.sendBundle(fetch.Listed(desc.Conf()))
+	return err == nil && x.sendBundle(fetch.FromConf(desc.Conf()))
 }
 
 // sendExecutorFile is like sendDriverFile, for an executor that has not started yet.

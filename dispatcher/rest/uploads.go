@@ -184,7 +184,7 @@ func (x *exchange) failUpload(err error) {
 	switch {
 	case errors.Is(err, upload.ErrLimit):
 		f.status = http.StatusRequestEntityTooLarge
-	case errors.Is(err, upload.ErrNoRoom):
+	case errors.Is(err, upload.ErrNoSpace):
 		f.status = http.StatusInsufficientStorage
 	case errors.Is(err, upload.ErrMismatch):
 		f.status = http.StatusBadRequest

@@ -82,7 +82,7 @@ func (v *pageRequest) keepFirst(l *lines, table string) {
 func (v *pageRequest) searchedText(a *api.AppStatus) string {
 	texts := []string{a.ID, a.Name, a.User, a.RegisteredBy}
 	if stored, found := v.view.App(a.ID); found && v.caller().MayChangeApp(stored) {
-		texts = append(texts, query.Text(stored.Name), query.Text(stored.RegisteredBy))
+		texts = append(texts, query.Redact(stored.Name), query.Redact(stored.RegisteredBy))
 	}
 	return strings.Join(texts, "\n")
 }
@@ -141,7 +141,7 @@ type appBody struct {
 
 func (v *pageRequest) app() (any, error) {
 	id := v.r.URL.Query().Get("id")
-	gone := &problem{Status: http.StatusNotFound, Text: "Cannot find application " + wording.Clip(id), Link: "apps", LinkTo: "All applications",
+	gone := &problem{Status: http.StatusNotFound, Text: "Cannot find application " + wording.Truncate(id), Link: "apps", LinkTo: "All applications",
 		Hint: "It was never registered, this node has not applied it yet, or it ended so long ago that it is no longer kept."}
 	if v.cfg.Applications == nil {
 		return nil, gone
@@ -180,7 +180,7 @@ func (v *pageRequest) app() (any, error) {
 	if chosen := v.r.URL.Query().Get("executor"); chosen != "" {
 		i := slices.IndexFunc(list.Executors, func(e api.AppExecutor) bool { return e.ID == chosen })
 		if i < 0 {
-			return nil, &problem{Status: http.StatusNotFound, Text: "Cannot find executor " + wording.Clip(chosen) + " of " + a.ID,
+			return nil, &problem{Status: http.StatusNotFound, Text: "Cannot find executor " + wording.Truncate(chosen) + " of " + a.ID,
 				Hint: "It never existed, or it ended so long ago that it is no longer kept.", Link: v.with("executor", ""), LinkTo: "All executors"}
 		}
 		body.Output = v.outputOf(&a, &list.Executors[i])

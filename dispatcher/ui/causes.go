@@ -64,12 +64,12 @@ func counted(n int, more bool) string {
 
 // causesOn groups the failures on a page. If they have too many causes, the page ends earlier.
 func causesOn(p *query.Page) []query.Group[*fsm.Driver] {
-	causes := query.Grouped(p.Drivers, query.Cause)
+	causes := query.GroupByCause(p.Drivers, query.FailureCause)
 	if len(causes) <= groupsShown {
 		return causes
 	}
 	end := causes[groupsShown].Drivers[0].Seq
-	p.Older, p.Cut = end+1, false
+	p.Older, p.Truncated = end+1, false
 	causes = causes[:groupsShown]
 	for i := range causes {
 		causes[i].Drivers = slices.DeleteFunc(causes[i].Drivers, func(d *fsm.Driver) bool { return d.Seq <= end })
@@ -78,7 +78,7 @@ func causesOn(p *query.Page) []query.Group[*fsm.Driver] {
 }
 
 // onlyFailures reports whether a list contains only drivers that have failed, for any reason.
-func onlyFailures(q *query.Drivers) bool {
+func onlyFailures(q *query.DriverQuery) bool {
 	return len(q.States) > 0 && q.Cause == "" && !slices.ContainsFunc(q.States, func(s fsm.DriverState) bool { return !failed(s) })
 }
 

@@ -137,11 +137,11 @@ func (v *pageRequest) framework(now time.Time) []pair {
 	fw := v.view.Framework()
 	out := []pair{
 		{Name: "Mesos Framework ID", Value: orDash(fw.ID)},
-		{Name: "Mesos master", Value: query.Text(orDash(fw.Master))},
+		{Name: "Mesos master", Value: query.Redact(orDash(fw.Master))},
 		{Name: "State since", At: v.at(fw.SinceMs)},
 	}
 	if fw.Message != "" {
-		out = append(out, pair{Name: "Message", Value: query.Text(fw.Message)})
+		out = append(out, pair{Name: "Message", Value: query.Redact(fw.Message)})
 	}
 	st := v.d.Status()
 	switch {
@@ -152,7 +152,7 @@ func (v *pageRequest) framework(now time.Time) []pair {
 	default:
 		out = append(out, pair{Name: "Subscription", Value: "this node is the leader and is trying to subscribe"})
 		if st.Err != nil {
-			out = append(out, pair{Name: "Last error", Value: query.Text(st.Err.Error())})
+			out = append(out, pair{Name: "Last error", Value: query.Redact(st.Err.Error())})
 		}
 	}
 	return out
@@ -165,7 +165,7 @@ func (v *pageRequest) policy() []pair {
 	if most := " of at most " + withCommas(int(p.MaxDrivers)); p.MaxDriversCountsLaunched {
 		launched += most
 	} else {
-		shared := query.SharedAllowanceUsed(v.view)
+		shared := query.CountTowardMaxDrivers(v.view)
 		queued = withCommas(shared) + most
 		if c.Waiting > shared {
 			queued += ", and " + withCommas(c.Waiting-shared) + " held back"

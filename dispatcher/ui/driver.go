@@ -79,12 +79,12 @@ func (v *pageRequest) driver() (any, error) {
 	}
 	d, found := v.view.Driver(id)
 	if !found {
-		return nil, &problem{Status: http.StatusNotFound, Text: "Cannot find driver " + wording.Clip(id),
+		return nil, &problem{Status: http.StatusNotFound, Text: "Cannot find driver " + wording.Truncate(id),
 			Hint: "It was never accepted, this node has not applied it yet, or it ended so long ago that it is no longer kept " +
 				"(spark.mesos.retainedDrivers).",
 			Link: "./", LinkTo: "Back to Drivers"}
 	}
-	d = query.Shown(d)
+	d = query.RedactedDriver(d)
 	name := v.nameOf(d)
 	v.title, v.about = fmt.Sprintf("%s %s – Details for Job %s", d.State, name, d.ID), d.ID
 	body := &driverBody{
@@ -149,7 +149,7 @@ func (v *pageRequest) waiting(body *driverBody, d *fsm.Driver, desc *launch.Desc
 		body.Needs += ", " + strconv.FormatInt(desc.GPUs, 10) + " gpus"
 	}
 	if desc.Constraints != "" {
-		body.Needs += ", with " + query.Text(desc.WithoutSecrets(v.d.Redaction(), desc.Constraints))
+		body.Needs += ", with " + query.Redact(desc.WithoutSecrets(v.d.Redaction(), desc.Constraints))
 	}
 	body.Needs += "."
 }
@@ -189,7 +189,7 @@ func (v *pageRequest) attempts(body *driverBody, d *fsm.Driver) {
 		}
 		row.Staged, row.Ran = place(a.LaunchedMs, cmp.Or(a.StartedMs, until)), place(a.StartedMs, until)
 		if a.Failure != nil {
-			body.Stderr = cmp.Or(body.Stderr, query.Text(a.Failure.Stderr))
+			body.Stderr = cmp.Or(body.Stderr, query.Redact(a.Failure.Stderr))
 		}
 		body.Attempts = append(body.Attempts, row)
 	}
@@ -211,7 +211,7 @@ func (v *pageRequest) attempt(a *fsm.Attempt) attempt {
 	case a.Dropped && a.StartedMs == 0:
 		row.Why = "Mesos did not start it."
 	case a.EndedMs != 0 && a.Last != nil && fsm.TaskState(a.Last.State) != fsm.TaskFinished:
-		row.Why = query.Failure(a)
+		row.Why = query.AttemptFailure(a)
 	}
 	return row
 }
@@ -288,7 +288,7 @@ func (v *pageRequest) properties(body *driverBody, d *fsm.Driver, desc *launch.D
 	if d.User != "" {
 		body.Properties = append(body.Properties, pair{Name: "Submitted by", Value: d.User, Link: v.driversWith("user", d.User)})
 	}
-	add("Constraints", query.Text(desc.WithoutSecrets(v.d.Redaction(), desc.Constraints)))
+	add("Constraints", query.Redact(desc.WithoutSecrets(v.d.Redaction(), desc.Constraints)))
 	if desc.GPUs > 0 {
 		add("GPUs", strconv.FormatInt(desc.GPUs, 10))
 	}

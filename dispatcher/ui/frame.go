@@ -102,12 +102,12 @@ func (v *pageRequest) mesosAlerts() []alert {
 	fw := v.view.Framework()
 	because := ""
 	if st := v.d.Status(); st.Leading && !st.Subscribed && st.Err != nil {
-		because = " Last error: " + query.Text(st.Err.Error()) + "."
+		because = " Last error: " + query.Redact(st.Err.Error()) + "."
 	} else if fw.Message != "" {
-		because = " Last error: " + query.Text(fw.Message) + "."
+		because = " Last error: " + query.Redact(fw.Message) + "."
 	}
 	if why := v.view.WhyRetired(); fw.Retired && why != fsm.RetiredReason {
-		return []alert{{Serious: true, Text: "Submissions are refused: " + query.Text(why) + "."}}
+		return []alert{{Serious: true, Text: "Submissions are refused: " + query.Redact(why) + "."}}
 	}
 	if fw.Retired {
 		return []alert{{Serious: true, Text: "This cluster was retired: Spark's dispatcher has its framework again.",

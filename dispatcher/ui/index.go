@@ -47,7 +47,7 @@ type welcome struct {
 }
 
 func (v *pageRequest) index() (any, error) {
-	trouble := query.TroubleIn(v.view, v.now())
+	trouble := query.FindProblemDrivers(v.view, v.now())
 	stuck := make(map[string]bool, len(trouble.Stuck))
 	stuckInQueue := 0
 	for _, d := range trouble.Stuck {
@@ -66,16 +66,16 @@ func (v *pageRequest) index() (any, error) {
 		})
 		return top
 	}
-	count := func(n int) string { return counted(n, trouble.Cut) }
+	count := func(n int) string { return counted(n, trouble.Truncated) }
 	counts := v.view.Counts()
-	groups, single := v.groups(query.Grouped(trouble.Failing, query.Cause), trouble.Cut)
+	groups, single := v.groups(query.GroupByCause(trouble.Failing, query.FailureCause), trouble.Truncated)
 	repeated := resubmitted(trouble.Failing)
 	failing := v.section("failing", "Failing Drivers", count(len(trouble.Failing)-repeated), single[:min(len(single), failingRows)], listOf(failed))
 	if repeated > 0 {
 		failing.About += " The total leaves out " + withCommas(repeated) + " already resubmitted."
 	}
 	failing.Groups = groups[:min(len(groups), failingGroups)]
-	failing.Complete = len(groups) <= failingGroups && len(single) <= failingRows && !trouble.Cut
+	failing.Complete = len(groups) <= failingGroups && len(single) <= failingRows && !trouble.Truncated
 	body := indexBody{Framework: v.view.Framework(), Sections: []section{
 		failing,
 		v.section("stuck", "Stuck Drivers", count(len(trouble.Stuck)), trouble.Stuck[:min(len(trouble.Stuck), indexRows)],

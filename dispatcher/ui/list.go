@@ -16,8 +16,8 @@ const maxSearch = 200
 
 // parseListQuery parses the parameters of the list. Links to other pages
 // contain a driver's position in the order of acceptance.
-func parseListQuery(v url.Values, r query.Redactor) (query.Drivers, error) {
-	q, err := query.ParseDrivers(v)
+func parseListQuery(v url.Values, r query.Redactor) (query.DriverQuery, error) {
+	q, err := query.ParseDriverQuery(v)
 	if err != nil {
 		return q, &problem{Status: http.StatusBadRequest, Text: "Invalid filter: " + err.Error() + ".",
 			Link: "drivers", LinkTo: "All drivers"}
@@ -89,9 +89,9 @@ func (v *pageRequest) drivers() (any, error) {
 	}
 	p := v.find(q)
 	body := listBody{
-		Query: q.Text, Cause: q.Cause, Stuck: q.Stuck != nil, AnyCause: listWith(params, "cause", ""), Total: v.view.Len(), Looked: p.Looked,
+		Query: q.Text, Cause: q.Cause, Stuck: q.Stuck != nil, AnyCause: listWith(params, "cause", ""), Total: v.view.Len(), Looked: p.Scanned,
 		Tags:    []field{{"queue", "Queue", q.Queue}, {"user", "User", q.User}, {"label", "Label", query.JoinLabels(q.Labels)}},
-		Choices: v.choices(q.States), Filtered: q.Filters(),
+		Choices: v.choices(q.States), Filtered: q.HasFilters(),
 	}
 	single := p.Drivers
 	switch {
@@ -104,9 +104,9 @@ func (v *pageRequest) drivers() (any, error) {
 	case failures:
 		body.Regroup = listWith(params, "group", "")
 	}
-	body.Lines, body.Cut = v.driverLines(single), p.Cut
+	body.Lines, body.Cut = v.driverLines(single), p.Truncated
 	switch {
-	case p.Cut:
+	case p.Truncated:
 		body.Lines.Partial = moreMayMatch
 	case p.Older > 0 || p.Newer > 0:
 		body.Lines.Partial = moreMatch
@@ -144,11 +144,11 @@ func (v *pageRequest) choices(chosen []fsm.DriverState) (choices []choice) {
 
 // find returns one page. If the text is the id of a driver or one of its tasks,
 // it returns only that driver, wherever it is.
-func (v *pageRequest) find(q query.Drivers) query.Page {
+func (v *pageRequest) find(q query.DriverQuery) query.Page {
 	if d, found := v.view.Driver(fsm.DriverOfTask(q.Text)); found {
 		others := q
 		if others.Text = ""; others.Matches(v.view, d) {
-			return query.Page{Drivers: []*fsm.Driver{d}, Looked: 1}
+			return query.Page{Drivers: []*fsm.Driver{d}, Scanned: 1}
 		}
 	}
 	return q.Page(v.view)

@@ -86,7 +86,7 @@ func (v *pageRequest) queues() (any, error) {
 		}
 		add(&body.Queues, q.Usage, about)
 	}
-	slices.SortFunc(usage, query.Busiest)
+	slices.SortFunc(usage, query.CompareBusiest)
 	for i := range usage {
 		if u := &usage[i]; u.User != "" && u.User != fsm.AnyUser {
 			add(&body.Users, u, limitOwner(u.Quota))
@@ -129,7 +129,7 @@ func (v *pageRequest) accountRow(u *api.Usage, about string) accountRow {
 	link := v.root() + "drivers?" + filter.Encode()
 	r := accountRow{
 		Name: u.Queue + u.User, About: about, Link: link, QueuedLink: link + "&state=QUEUED",
-		Paused: q.Paused, Note: query.Text(q.Note), Waiting: u.Waiting, Held: u.Held,
+		Paused: q.Paused, Note: query.Redact(q.Note), Waiting: u.Waiting, Held: u.Held,
 		Meters: []meter{
 			meterOf("Drivers", float64(u.Running), float64(q.Running), number),
 			meterOf("Driver cores", u.Cores, q.Cores, number),

@@ -108,7 +108,7 @@ func (v *pageRequest) read() (err error) {
 	if v.members, err = v.d.Cluster(ctx); err != nil {
 		return err
 	}
-	parameters, err := query.Parameters(v.r.URL.RawQuery)
+	parameters, err := query.ParseParameters(v.r.URL.RawQuery)
 	if err != nil {
 		return &problem{Status: http.StatusBadRequest, Text: "Invalid address: " + err.Error() + ".", Link: "./", LinkTo: "Back to Drivers"}
 	}
@@ -120,7 +120,7 @@ func (v *pageRequest) read() (err error) {
 		v.consistency = dispatcher.Linearizable
 	default:
 		return &problem{Status: http.StatusBadRequest,
-			Text: "consistency must be 'linearizable' or 'stale', not '" + wording.Clip(asked) + "'"}
+			Text: "consistency must be 'linearizable' or 'stale', not '" + wording.Truncate(asked) + "'"}
 	}
 	fresh, err := v.d.View(ctx, dispatcher.Linearizable)
 	if err != nil {
@@ -154,12 +154,12 @@ func (v *pageRequest) explain(err error) *problem {
 	case errors.Is(err, context.DeadlineExceeded):
 		return &problem{Status: http.StatusServiceUnavailable, Text: "This took too long: " + err.Error(), Hint: "Reload the page."}
 	}
-	v.cfg.Logger.Error("a page could not be shown", "path", wording.Clip(v.r.URL.Path), "error", err)
+	v.cfg.Logger.Error("a page could not be shown", "path", wording.Truncate(v.r.URL.Path), "error", err)
 	return &problem{Status: http.StatusInternalServerError, Text: err.Error(), Hint: "See the log of the node."}
 }
 
 func (v *pageRequest) notFound() (any, error) {
-	return nil, &problem{Status: http.StatusNotFound, Text: "There is no page " + wording.Clip(v.r.URL.Path),
+	return nil, &problem{Status: http.StatusNotFound, Text: "There is no page " + wording.Truncate(v.r.URL.Path),
 		Link: "./", LinkTo: "Back to Drivers"}
 }
 

@@ -90,7 +90,7 @@ func (v *pageRequest) driverLines(drivers []*fsm.Driver) lines {
 	out := lines{Heads: [6]string{"State", "Driver ID", "Name", "Details", "Driver Resources", "Since"}, Tags: &v.tagged}
 	why := v.reasons(drivers)
 	for _, d := range drivers {
-		d = query.Shown(d)
+		d = query.RedactedDriver(d)
 		out.Rows = append(out.Rows, row{
 			State: string(d.State), Link: v.root() + "driver?id=" + url.QueryEscape(d.ID), ID: d.ID, Name: v.nameOf(d),
 			Detail: cmp.Or(restyled(why[d.ID]), detail(d)), Run: d.Run.Schedule != "", cores: d.Cores, memMiB: d.MemMiB,
@@ -109,7 +109,7 @@ func (v *pageRequest) nameOf(d *fsm.Driver) string {
 	if d.Run.Schedule != "" && v.isUnnamedCommand(d) {
 		return d.Run.Schedule
 	}
-	return query.Shown(d).Name
+	return query.RedactedDriver(d).Name
 }
 
 func (v *pageRequest) isUnnamedCommand(d *fsm.Driver) bool {
@@ -151,7 +151,7 @@ func detail(d *fsm.Driver) string {
 	case d.State == fsm.DriverKilled:
 		return d.Reason
 	}
-	return query.Failed(d)
+	return query.LastFailure(d)
 }
 
 func resources(d *fsm.Driver) string { return room(d.Cores, d.MemMiB) }
@@ -183,8 +183,8 @@ func (v *pageRequest) reasons(drivers []*fsm.Driver) map[string]string {
 }
 
 // now returns the current time, and the drivers that the leader says could never be launched.
-func (v *pageRequest) now() query.Now {
-	now := query.Now{Ms: v.cfg.Clock().UnixMilli(), KillGrace: v.cfg.KillGracePeriod}
+func (v *pageRequest) now() query.StuckCriteria {
+	now := query.StuckCriteria{Ms: v.cfg.Clock().UnixMilli(), KillGrace: v.cfg.KillGracePeriod}
 	if v.members.Leader != "" && v.view.Counts().Waiting > 0 {
 		now.Impossible = v.impossibleDrivers(v.r.Context())
 	}

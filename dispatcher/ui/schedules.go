@@ -161,7 +161,7 @@ func (v *pageRequest) schedule() (any, error) {
 	name := v.r.URL.Query().Get("id")
 	s, found := v.view.Schedule(name)
 	if !found {
-		return nil, &problem{Status: http.StatusNotFound, Text: "Cannot find schedule " + wording.Clip(name), Link: "schedules", LinkTo: "All schedules"}
+		return nil, &problem{Status: http.StatusNotFound, Text: "Cannot find schedule " + wording.Truncate(name), Link: "schedules", LinkTo: "All schedules"}
 	}
 	v.title = "Schedule " + name
 	zone := zoneOf(s)
@@ -225,7 +225,7 @@ func length(ms int64) string {
 // submission adds what each run submits.
 func (v *pageRequest) submission(body *scheduleBody, s *fsm.Schedule) {
 	c := s.Driver
-	d := query.Shown(&fsm.Driver{ID: s.Name, Name: c.Name, MainClass: c.MainClass, Queue: c.Queue, MaxRetries: c.MaxRetries, Spec: c.Spec})
+	d := query.RedactedDriver(&fsm.Driver{ID: s.Name, Name: c.Name, MainClass: c.MainClass, Queue: c.Queue, MaxRetries: c.MaxRetries, Spec: c.Spec})
 	var shown driverBody
 	if desc, err := v.d.Description(d); err != nil {
 		body.Undecoded = err.Error()

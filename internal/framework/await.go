@@ -9,22 +9,22 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
-// Conclusive reports whether a status with this state and UUID is the last that is worth waiting for: either the
+// IsConclusive reports whether a status with this state and UUID is the last that is worth waiting for: either the
 // task's final update, or the master's word that it doesn't have the task or cannot reach it.
 //
 // A status without a UUID comes from the master and never has data. The master keeps a task until its final update
 // is acknowledged. So while it answers a reconciliation with a state in which executors end their tasks, the agent
 // is still going to resend that update.
-func Conclusive(state mesos.TaskState, uuid []byte) bool {
+func IsConclusive(state mesos.TaskState, uuid []byte) bool {
 	if state == mesos.TASK_FINISHED || state == mesos.TASK_FAILED || state == mesos.TASK_KILLED {
 		return len(uuid) > 0
 	}
 	return !fsm.TaskState(state).Alive()
 }
 
-// Await reconciles a task, with backoff, until this session records a Conclusive status of it. It does so even if
+// ReconcileUntilConclusive reconciles a task, with backoff, until this session records a Conclusive status of it. It does so even if
 // the task has ended in the log. agentID may be empty.
-func (s *Session) Await(task, agentID string) {
+func (s *Session) ReconcileUntilConclusive(task, agentID string) {
 	if p := &s.calls; p.awaited.get(task) == nil {
 		p.awaited.put(task, time.Time{}, pendingCall{agentID: agentID, wait: p.first(false)})
 	}

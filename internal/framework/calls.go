@@ -81,7 +81,7 @@ func (p *pendingCalls) awaitsList() bool {
 // startRound starts a round of reconciliation.
 func (p *pendingCalls) startRound(now time.Time) {
 	p.implicit, p.round = true, now.Add(p.session.engine.cfg.ReconcileEvery)
-	p.session.engine.cfg.Record.Live(func(t Task) bool {
+	p.session.engine.cfg.Record.VisitLiveTasks(func(t Task) bool {
 		if e := p.due.get(t.ID); e == nil || !e.value.kill {
 			p.put(t, now)
 		}
@@ -91,15 +91,15 @@ func (p *pendingCalls) startRound(now time.Time) {
 
 // rescan schedules calls after changes were missed. Any live task may have been launched by a missed change.
 func (p *pendingCalls) rescan() {
-	p.session.engine.cfg.Record.Live(func(t Task) bool {
-		t.Launched = true
+	p.session.engine.cfg.Record.VisitLiveTasks(func(t Task) bool {
+		t.JustLaunched = true
 		p.follow(t)
 		return true
 	})
 }
 
 func (p *pendingCalls) put(t Task, due time.Time) {
-	kill := t.State == TaskEnding
+	kill := t.State == TaskKilling
 	p.due.put(t.ID, due, pendingCall{agentID: t.AgentID, kill: kill, wait: p.first(kill)})
 }
 
@@ -116,15 +116,15 @@ func (p *pendingCalls) follow(t Task) {
 	cfg := &p.session.engine.cfg
 	e := p.due.get(t.ID)
 	switch {
-	case t.State == TaskOver:
+	case t.State == TaskEnded:
 		if e != nil && !e.value.unknown {
 			p.due.drop(t.ID)
 		}
-	case t.State == TaskEnding:
+	case t.State == TaskKilling:
 		if e == nil || !e.value.kill {
 			p.put(t, cfg.Clock())
 		}
-	case t.Launched && e == nil:
+	case t.JustLaunched && e == nil:
 		// Its ACCEPT may get lost in the master, or may never be sent.
 		p.put(t, cfg.Clock().Add(cfg.LaunchQuiet))
 	}
@@ -155,7 +155,7 @@ func (p *pendingCalls) run(ctx context.Context) error {
 	for _, d := range p.due.take(now) {
 		e, task := d.value, scheduler.Task{TaskID: d.task, AgentID: d.value.agentID}
 		switch t := cfg.Record.Task(d.task); {
-		case e.unknown && e.tries == unknownTries, !e.unknown && t.State == TaskOver && d.task != firstTask:
+		case e.unknown && e.tries == unknownTries, !e.unknown && t.State == TaskEnded && d.task != firstTask:
 			continue
 		case d.task == firstTask:
 			p.implicit = true

@@ -180,12 +180,12 @@ func TestARestoredStateIsCompleteOnceMesosKnowsAllAgents(t *testing.T) {
 		pass(time.Minute)
 		r.want("asked for all tasks", r.seconds("RECONCILE", ""), "[0 1 3 7 15 30]")
 		r.want("asked for the last task", r.seconds("RECONCILE", last), "[30]")
-		if s.Reported() {
+		if s.KnowsAllTasks() {
 			t.Error("complete before Mesos has reported all tasks")
 		}
 		m.Update(last, "", mesos.TASK_UNKNOWN)
 		pass(time.Second)
-		if !s.Reported() {
+		if !s.KnowsAllTasks() {
 			t.Error("not complete")
 		}
 	})
@@ -223,7 +223,7 @@ func TestATaskThatReturnsRightAfterItsEndIsKilledUntilItStops(t *testing.T) {
 			r.launch(0)
 		}, func(r *rig) {
 			m := r.subscribe()
-			r.write(r.cfg.Record.Statuses([]*fsm.Status{{TaskId: "0", State: int32(fsm.TaskUnreachable)}}))
+			r.write(r.cfg.Record.StatusCommand([]*fsm.Status{{TaskId: "0", State: int32(fsm.TaskUnreachable)}}))
 			m.Update("0", "agent", mesos.TASK_RUNNING)
 			pass(5 * time.Second)
 			r.want("killed", r.seconds("KILL", "0"), "[0 1 3]")

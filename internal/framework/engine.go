@@ -64,7 +64,7 @@ type Config struct {
 	// View returns the state, for its journal. Optional.
 	View func() *fsm.View
 	// Ready returns nil once the framework has a committed id to subscribe with.
-	// ErrOver ends Run, a *BlockedError waits for the state to change, and any other
+	// ErrFrameworkEnded ends Run, a *BlockedError waits for the state to change, and any other
 	// error is retried.
 	Ready func(context.Context, *Writer) error
 	// NewMesos creates the scheduler client of one subscription. It must call gate
@@ -72,37 +72,37 @@ type Config struct {
 	NewMesos func(frameworkID string, gate func(context.Context) error) (Mesos, error)
 	// NewPolicy creates the policy of one subscription.
 	NewPolicy func(*Session) Policy
-	// Vet returns nil, or a slow check that may rewrite the status before it is committed. The check runs on its
+	// CheckStatus returns nil, or a slow check that may rewrite the status before it is committed. The check runs on its
 	// own goroutine, and only later statuses of the same task wait for it. Optional.
-	Vet func(*fsm.Status) (check func(context.Context))
-	// MaxResult, unless it is 0, commits the data of each task's final update with it. A task with more bytes fails.
-	MaxResult int
+	CheckStatus func(*fsm.Status) (check func(context.Context))
+	// MaxResultBytes, unless it is 0, commits the data of each task's final update with it. A task with more bytes fails.
+	MaxResultBytes int
 	// AwaitFailures keeps a failure out of the log until the agent's own update arrives, because the answer to a
 	// reconciliation does not say whose fault it was. Optional.
 	AwaitFailures bool
 	// Stopped reports whether the framework should be torn down. Optional.
 	Stopped func() bool
-	// Vacant reports that Mesos cannot be running anything of the framework. Optional.
-	Vacant func() bool
-	// StopWithin is how long a stopped framework waits for its tasks to end.
-	StopWithin time.Duration
-	// Gone is called when Mesos has removed the framework or torn it down, after the session has ended and before
+	// NothingRunning reports that Mesos cannot be running anything of the framework. Optional.
+	NothingRunning func() bool
+	// StopTimeout is how long a stopped framework waits for its tasks to end.
+	StopTimeout time.Duration
+	// OnRemoved is called when Mesos has removed the framework or torn it down, after the session has ended and before
 	// that is committed. If this node dies in between, the next leader's is called. Optional.
-	Gone func()
+	OnRemoved func()
 
-	// Unreachable is called every few seconds while Mesos does not respond. It must
+	// OnUnreachable is called every few seconds while Mesos does not respond. It must
 	// not block. Optional.
-	Unreachable func(ctx context.Context, why error)
-	// Turns is a semaphore that limits how many engines subscribe at once. Without it, a thousand engines would
+	OnUnreachable func(ctx context.Context, why error)
+	// SubscribeSlots is a semaphore that limits how many engines subscribe at once. Without it, a thousand engines would
 	// overload the node after a failover. Optional.
-	Turns chan struct{}
+	SubscribeSlots chan struct{}
 
 	Timing
-	KillGrace *time.Duration // between SIGTERM and SIGKILL; nil means Mesos' default
-	Clock     func() time.Time
-	Logger    *slog.Logger
-	TaskLevel slog.Level // log level for routine task events. Optional.
-	Metrics   *Metrics
+	KillGrace    *time.Duration // between SIGTERM and SIGKILL; nil means Mesos' default
+	Clock        func() time.Time
+	Logger       *slog.Logger
+	TaskLogLevel slog.Level // log level for routine task events. Optional.
+	Metrics      *Metrics
 	// Failpoint is for tests: an error aborts the current operation. Optional.
 	Failpoint func(ctx context.Context, name string) error
 }
@@ -129,8 +129,8 @@ type Timing struct {
 	Resubscribe time.Duration
 }
 
-// Defaults returns t with its zero fields set to their defaults.
-func Defaults(t Timing) Timing {
+// TimingWithDefaults returns t with its zero fields set to their defaults.
+func TimingWithDefaults(t Timing) Timing {
 	return Timing{
 		KillAgain:      cmp.Or(t.KillAgain, 2*time.Second),
 		ReconcileAgain: cmp.Or(t.ReconcileAgain, time.Second),
@@ -152,8 +152,8 @@ const (
 	FailKillCommitted   = "kill-committed"   // before KILL or SHUTDOWN
 )
 
-// ErrOver means that a framework has ended permanently.
-var ErrOver = errors.New("the framework has ended")
+// ErrFrameworkEnded means that a framework has ended permanently.
+var ErrFrameworkEnded = errors.New("the framework has ended")
 
 // BlockedError explains why a framework cannot subscribe until its state changes.
 type BlockedError struct{ Err error }

@@ -152,9 +152,9 @@ type idle struct{}
 func (idle) Subscribed(context.Context) error                          { return nil }
 func (idle) Changed(context.Context, *fsm.Change) error                { return nil }
 func (idle) Rescan()                                                   {}
-func (idle) Recorded(*mesos.TaskStatus, *fsmpb.StatusResult)           {}
-func (idle) Failed(scheduler.EventFailure)                             {}
-func (idle) Leave(context.Context, map[string]time.Time) (bool, error) { return false, nil }
+func (idle) StatusCommitted(*mesos.TaskStatus, *fsmpb.StatusResult)    {}
+func (idle) HandleFailure(scheduler.EventFailure)                      {}
+func (idle) Drain(context.Context, map[string]time.Time) (bool, error) { return false, nil }
 func (idle) Place(context.Context) (framework.Demand, error)           { return framework.DemandNone, nil }
 func (idle) Close()                                                    {}
 
@@ -166,10 +166,10 @@ func (r appRecord) Framework() fsm.Framework {
 	return a.Framework
 }
 func (appRecord) Unused() bool { return false }
-func (appRecord) Event(e *fsmpb.FrameworkEvent) (fsm.Number, proto.Message) {
+func (appRecord) EventCommand(e *fsmpb.FrameworkEvent) (fsm.Number, proto.Message) {
 	return fsm.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{AppId: app, Event: e}
 }
-func (appRecord) Statuses(all []*fsm.Status) (fsm.Number, proto.Message) {
+func (appRecord) StatusCommand(all []*fsm.Status) (fsm.Number, proto.Message) {
 	return fsm.NumberRecordExecutorStatuses, &fsmpb.RecordExecutorStatuses{AppId: app, Statuses: all}
 }
 func (r appRecord) Task(id string) framework.Task {
@@ -179,7 +179,7 @@ func (r appRecord) Task(id string) framework.Task {
 	}
 	return task(e)
 }
-func (r appRecord) Live(visit func(framework.Task) bool) {
+func (r appRecord) VisitLiveTasks(visit func(framework.Task) bool) {
 	r.state.View().Live(app, func(e *fsm.Executor) bool { return visit(task(e)) })
 }
 func (appRecord) TaskOf(c *fsm.Change) (framework.Task, bool) {
@@ -187,7 +187,7 @@ func (appRecord) TaskOf(c *fsm.Change) (framework.Task, bool) {
 		return framework.Task{}, false
 	}
 	t := task(c.Executor)
-	t.Launched = c.Event == fsm.EventLaunch
+	t.JustLaunched = c.Event == fsm.EventLaunch
 	return t, true
 }
 
@@ -195,9 +195,9 @@ func task(e *fsm.Executor) framework.Task {
 	t := framework.Task{ID: e.TaskID(), AgentID: e.AgentID, State: framework.TaskLive}
 	switch {
 	case e.State.Terminal():
-		t.State = framework.TaskOver
+		t.State = framework.TaskEnded
 	case e.State == fsm.ExecutorDraining:
-		t.State = framework.TaskEnding
+		t.State = framework.TaskKilling
 	}
 	return t
 }

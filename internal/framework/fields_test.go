@@ -20,7 +20,7 @@ func TestEveryFieldOfAStatusIsRecorded(t *testing.T) {
 		AgentID: &mesos.AgentID{Value: want.AgentId}, ExecutorID: &mesos.ExecutorID{Value: want.ExecutorId},
 		Timestamp: &want.Timestamp, UUID: want.Uuid, Healthy: &want.Healthy,
 	}
-	want.Result = nil // the session adds it; see Config.MaxResult
+	want.Result = nil // the session adds it; see Config.MaxResultBytes
 	fill.Written(t, framework.StatusOf(st), "Result")
 	for _, omit := range []func(){
 		func() {},

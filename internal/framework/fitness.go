@@ -39,17 +39,17 @@ type Peers interface {
 
 var _ Peers = (*raftstore.Store)(nil)
 
-// Fitness tells whether this node could run a framework. Dispatcher nodes and backends both use it, for their health,
+// Eligibility tells whether this node could run a framework. Dispatcher nodes and backends both use it, for their health,
 // for handovers, and before they subscribe.
-type Fitness struct {
+type Eligibility struct {
 	Peers Peers
 	Topic string // names the framework on all nodes
 	// Master is the configured one, in the format of mesosutil.ParseMaster.
 	Master string
-	// Client returns the configuration with which this node would subscribe.
-	Client    func() (scheduler.Config, error)
-	Framework func() fsm.Framework
-	Status    func() Status
+	// ClientConfig returns the configuration with which this node would subscribe.
+	ClientConfig func() (scheduler.Config, error)
+	Framework    func() fsm.Framework
+	Status       func() Status
 
 	mu   sync.Mutex
 	own  setup
@@ -60,15 +60,15 @@ type Fitness struct {
 }
 
 // Announce tells the other nodes how this one is set up. Call it before anything else.
-func (f *Fitness) Announce() {
-	cfg, _ := f.Client() // Check reports the error
+func (f *Eligibility) Announce() {
+	cfg, _ := f.ClientConfig() // Check reports the error
 	f.publish(cfg, nil)
 }
 
 // Withdraw tells them that it no longer runs the framework.
-func (f *Fitness) Withdraw() { f.Peers.SetNote(f.Topic, "") }
+func (f *Eligibility) Withdraw() { f.Peers.SetNote(f.Topic, "") }
 
-func (f *Fitness) publish(cfg scheduler.Config, found map[string]string) {
+func (f *Eligibility) publish(cfg scheduler.Config, found map[string]string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	master, _ := mesosutil.ParseMaster(f.Master) // no node starts with an invalid one
@@ -83,7 +83,7 @@ func (f *Fitness) publish(cfg scheduler.Config, found map[string]string) {
 	f.Peers.SetNote(f.Topic, string(note))
 }
 
-func (f *Fitness) setups() setups {
+func (f *Eligibility) setups() setups {
 	notes := f.Peers.Notes(f.Topic)
 	f.mu.Lock()
 	v := setups{own: f.own, others: make(map[string]setup), voters: len(notes) + 1}
@@ -99,8 +99,8 @@ func (f *Fitness) setups() setups {
 }
 
 // Check returns nil if this node could subscribe, and would be allowed to. It changes nothing in Mesos.
-func (f *Fitness) Check(ctx context.Context) error {
-	cfg, err := f.Client()
+func (f *Eligibility) Check(ctx context.Context) error {
+	cfg, err := f.ClientConfig()
 	if err != nil {
 		return err
 	}
@@ -115,7 +115,7 @@ func (f *Fitness) Check(ctx context.Context) error {
 }
 
 // probe asks this node's Mesos, and tells the other nodes which master it has found.
-func (f *Fitness) probe(ctx context.Context, cfg scheduler.Config) (map[string]string, error) {
+func (f *Eligibility) probe(ctx context.Context, cfg scheduler.Config) (map[string]string, error) {
 	if cfg.Detector != nil && f.Status().Subscribed { // the subscription uses the detector, and outlasts its failures
 		cfg.Master, cfg.Detector = f.Framework().Master, nil
 	}
@@ -133,7 +133,7 @@ func (f *Fitness) probe(ctx context.Context, cfg scheduler.Config) (map[string]s
 }
 
 // compare returns an ErrOtherMesos if this node would not be allowed to subscribe at what its probe has found.
-func (f *Fitness) compare(ctx context.Context, found map[string]string) error {
+func (f *Eligibility) compare(ctx context.Context, found map[string]string) error {
 	f.mu.Lock()
 	seen := f.seen
 	f.mu.Unlock()
@@ -154,7 +154,7 @@ func (f *Fitness) compare(ctx context.Context, found map[string]string) error {
 }
 
 // candidate describes the leading master that this node has found through these masters.
-func (f *Fitness) candidate(name string, masters ...string) candidate {
+func (f *Eligibility) candidate(name string, masters ...string) candidate {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	c := candidate{name: name, followed: f.seen.followed[name]}
@@ -168,11 +168,11 @@ func (f *Fitness) candidate(name string, masters ...string) candidate {
 }
 
 // judge returns nil if this node may subscribe at c. It asks the master of the latest subscription if the nodes leave a doubt.
-func (f *Fitness) judge(ctx context.Context, v setups, c candidate) error {
+func (f *Eligibility) judge(ctx context.Context, v setups, c candidate) error {
 	url := f.Framework().Master
 	last := candidate{via: addresses(url)}
 	if url != "" && !v.backed(c) && !v.outvoted(c) && !v.stays(c, last) {
-		cfg, err := f.Client()
+		cfg, err := f.ClientConfig()
 		if err != nil {
 			return err
 		}
@@ -191,7 +191,7 @@ func (f *Fitness) judge(ctx context.Context, v setups, c candidate) error {
 }
 
 // refused returns why Mesos would refuse this node's subscription, although it accepts its credentials.
-func (f *Fitness) refused() error {
+func (f *Eligibility) refused() error {
 	v, status := f.setups(), f.Status()
 	id := f.Peers.LeaderID()
 	leader, accepted := v.others[id]
@@ -205,16 +205,16 @@ func (f *Fitness) refused() error {
 	case accepted && leader.Principal != v.own.Principal:
 		return fmt.Errorf("its Mesos principal is %q, but the framework's is %q, and Mesos allows no change; give it the principal of %s",
 			v.own.Principal, leader.Principal, id)
-	case Refused(status.Err) && 1+v.count(v.own.subscribesLike) == v.voters:
+	case IsSubscriptionRefused(status.Err) && 1+v.count(v.own.subscribesLike) == v.voters:
 		return fmt.Errorf("%w; %w", status.Err, errRefusesAll)
-	case Refused(status.Err):
+	case IsSubscriptionRefused(status.Err):
 		f.refusal = fmt.Errorf("%w; correct this node's settings or those of Mesos, and restart the node", status.Err)
 	}
 	return f.refusal
 }
 
 // Gate returns a scheduler.Config.Gate that keeps this node away from another Mesos, and then calls next.
-func (f *Fitness) Gate(next func(context.Context) error) func(context.Context) error {
+func (f *Eligibility) Gate(next func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
 		if err := f.admit(ctx); err != nil {
 			return err
@@ -224,7 +224,7 @@ func (f *Fitness) Gate(next func(context.Context) error) func(context.Context) e
 }
 
 // admit judges the master at which the client is about to subscribe.
-func (f *Fitness) admit(ctx context.Context) error {
+func (f *Eligibility) admit(ctx context.Context) error {
 	target, found := frameworklist.TargetOf(ctx)
 	if !found {
 		return nil
@@ -237,7 +237,7 @@ func (f *Fitness) admit(ctx context.Context) error {
 	if v.confirmed(c) || (!v.outvoted(c) && v.stays(c, candidate{via: addresses(f.Framework().Master)})) {
 		return nil // a new leader normally waits for nobody
 	}
-	cfg, err := f.Client()
+	cfg, err := f.ClientConfig()
 	if err != nil {
 		return err
 	}
@@ -257,7 +257,7 @@ func (f *Fitness) admit(ctx context.Context) error {
 
 // Watch calls handOver every second while Mesos refuses this node, or the cluster uses another Mesos. That can begin
 // after it has subscribed. Call it while the node leads.
-func (f *Fitness) Watch(ctx context.Context, handOver func(ctx context.Context, why error)) {
+func (f *Eligibility) Watch(ctx context.Context, handOver func(ctx context.Context, why error)) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for {
@@ -266,7 +266,7 @@ func (f *Fitness) Watch(ctx context.Context, handOver func(ctx context.Context, 
 		case <-ctx.Done():
 			return
 		}
-		if err := f.Status().Err; Refused(err) || errors.Is(err, ErrOtherMesos) {
+		if err := f.Status().Err; IsSubscriptionRefused(err) || errors.Is(err, ErrOtherMesos) {
 			handOver(ctx, err)
 		} else if v := f.setups(); v.own.Current && v.outvoted(v.own.candidate()) {
 			handOver(ctx, ErrOtherMesos)

@@ -45,7 +45,7 @@ func share(ctx context.Context, question any, ask func() (map[string]string, err
 }
 
 // askMesos is scheduler.Probe, shared among the node's frameworks that connect in the same way.
-func (f *Fitness) askMesos(ctx context.Context, c scheduler.Config) (map[string]string, error) {
+func (f *Eligibility) askMesos(ctx context.Context, c scheduler.Config) (map[string]string, error) {
 	question := struct{ node, master, detector, tls, dialer, principal, secret any }{
 		f.Peers, c.Master, c.Detector, c.TLS, c.Dialer, c.Credentials.Principal(), c.Credentials.Secret(),
 	}
@@ -53,7 +53,7 @@ func (f *Fitness) askMesos(ctx context.Context, c scheduler.Config) (map[string]
 }
 
 // askPeers has the other nodes probe their masters, once for all of this node's frameworks.
-func (f *Fitness) askPeers(ctx context.Context) error {
+func (f *Eligibility) askPeers(ctx context.Context) error {
 	_, err := share(ctx, f.Peers, func() (map[string]string, error) {
 		f.Peers.CheckMembers(ctx)
 		return nil, ctx.Err()

@@ -29,9 +29,9 @@ func (n *cutOff) Dial(context.Context, string) (net.Conn, error) {
 }
 
 func (n *cutOff) check(ctx context.Context, master string, fw fsm.Framework) error {
-	f := Fitness{
+	f := Eligibility{
 		Peers: n, Master: master, Framework: func() fsm.Framework { return fw },
-		Client: func() (scheduler.Config, error) { return scheduler.Config{Master: master, Dialer: n}, nil },
+		ClientConfig: func() (scheduler.Config, error) { return scheduler.Config{Master: master, Dialer: n}, nil },
 	}
 	return f.Check(ctx)
 }
@@ -69,37 +69,37 @@ func (*amongPeers) LeaderID() string                         { return "n1" }
 
 func TestARefusalIsRememberedUntilMesosMayHaveChangedItsMind(t *testing.T) {
 	for name, tc := range map[string]struct {
-		then      func(context.Context, *Fitness, *amongPeers)
+		then      func(context.Context, *Eligibility, *amongPeers)
 		forgotten bool
 	}{
-		"nothing happens": {func(context.Context, *Fitness, *amongPeers) {}, false},
-		"Mesos restarts": {func(ctx context.Context, f *Fitness, n *amongPeers) {
+		"nothing happens": {func(context.Context, *Eligibility, *amongPeers) {}, false},
+		"Mesos restarts": {func(ctx context.Context, f *Eligibility, n *amongPeers) {
 			_, _ = f.probe(ctx, scheduler.Config{Master: "a", Dialer: n})
 		}, true},
-		"a probe is canceled": {func(ctx context.Context, f *Fitness, n *amongPeers) {
+		"a probe is canceled": {func(ctx context.Context, f *Eligibility, n *amongPeers) {
 			ctx, cancel := context.WithCancel(ctx)
 			cancel()
 			_, _ = f.probe(ctx, scheduler.Config{Master: "a", Dialer: n})
 		}, false},
-		"it subscribes": {func(_ context.Context, f *Fitness, _ *amongPeers) {
+		"it subscribes": {func(_ context.Context, f *Eligibility, _ *amongPeers) {
 			f.Status = func() Status { return Status{Subscribed: true} }
 		}, true},
-		"a leader with its settings subscribes": {func(_ context.Context, _ *Fitness, n *amongPeers) {
+		"a leader with its settings subscribes": {func(_ context.Context, _ *Eligibility, n *amongPeers) {
 			n.notes["n1"] = raftstore.Note{Text: `{"master":"a"}`}
 		}, true},
-		"that leader uses another Mesos": {func(_ context.Context, _ *Fitness, n *amongPeers) {
+		"that leader uses another Mesos": {func(_ context.Context, _ *Eligibility, n *amongPeers) {
 			n.notes["n1"] = raftstore.Note{Text: `{"master":"b"}`}
 		}, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			n := &amongPeers{notes: map[string]raftstore.Note{"n1": {Text: `{"master":"a","user":"allowed"}`}}}
 			status := Status{Err: scheduler.ErrRefused}
-			f := &Fitness{
+			f := &Eligibility{
 				Peers: n, Master: "a", Status: func() Status { return status },
 				Framework: func() fsm.Framework { return fsm.Framework{State: fsm.FrameworkSubscribed} },
 			}
 			f.publish(scheduler.Config{}, nil)
-			if err := f.refused(); !Refused(err) {
+			if err := f.refused(); !IsSubscriptionRefused(err) {
 				t.Fatalf("got %v, want the refusal", err)
 			}
 			status = Status{}
@@ -113,7 +113,7 @@ func TestARefusalIsRememberedUntilMesosMayHaveChangedItsMind(t *testing.T) {
 
 func TestANodeThatIsDownDoesNotObjectToANewlyElectedMaster(t *testing.T) {
 	note := raftstore.Note{Text: `{"master":"a,b","leader":"a:5050","current":true}`, Down: true}
-	f := Fitness{Peers: &amongPeers{notes: map[string]raftstore.Note{"n1": note, "n2": {}}}}
+	f := Eligibility{Peers: &amongPeers{notes: map[string]raftstore.Note{"n1": note, "n2": {}}}}
 	if !f.setups().backed(f.candidate("b:5050", "b:5050")) {
 		t.Error("its last sighting counts against a master that it lists")
 	}
@@ -127,7 +127,7 @@ func TestFrameworksWithDifferentCredentialsDoNotShareAProbe(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			_, err = (&Fitness{Peers: n}).askMesos(t.Context(), scheduler.Config{Master: "a", Dialer: n, Credentials: credentials})
+			_, err = (&Eligibility{Peers: n}).askMesos(t.Context(), scheduler.Config{Master: "a", Dialer: n, Credentials: credentials})
 			if n.dials != i+1 {
 				t.Fatalf("%s has got another's answer: %v", login, err)
 			}
@@ -141,7 +141,7 @@ func (f dialingFunc) Dial(ctx context.Context, addr string) (net.Conn, error) { 
 
 func TestAProgramsDialerMayBeAFunction(t *testing.T) {
 	cfg := scheduler.Config{Master: "a", Dialer: dialingFunc(new(cutOff).Dial)}
-	if _, err := new(Fitness).askMesos(t.Context(), cfg); !errors.Is(err, syscall.ECONNREFUSED) {
+	if _, err := new(Eligibility).askMesos(t.Context(), cfg); !errors.Is(err, syscall.ECONNREFUSED) {
 		t.Errorf("got %v, want the dialer's error", err)
 	}
 }

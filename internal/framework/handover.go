@@ -25,11 +25,11 @@ type Handover struct {
 	Check func(context.Context) error
 	// Transfer hands leadership to a suitable node, or returns raftstore.ErrNoneAble.
 	Transfer func(context.Context) error
-	// Since returns the engine's Status.Since, which tells one outage from the next.
-	Since func() time.Time
-	// StayMessage is logged if there is no suitable node: as a warning once per outage.
-	StayMessage string
-	Logger      *slog.Logger
+	// StatusSince returns the engine's Status.Since, which tells one outage from the next.
+	StatusSince func() time.Time
+	// NoSuccessorMessage is logged if there is no suitable node: as a warning once per outage.
+	NoSuccessorMessage string
+	Logger             *slog.Logger
 
 	running atomic.Bool
 
@@ -46,7 +46,7 @@ func (h *Handover) Try(ctx context.Context, why error) bool {
 		return false
 	}
 	defer h.running.Store(false)
-	outage := h.Since()
+	outage := h.StatusSince()
 	probe, endProbe := context.WithTimeout(ctx, probeTimeout)
 	defer endProbe()
 	if err := h.Check(probe); err == nil || errors.Is(err, errRefusesAll) || ctx.Err() != nil {
@@ -72,12 +72,12 @@ func (h *Handover) stay(ctx context.Context, outage time.Time, why error) {
 	}
 	h.outage, h.why = outage, why
 	h.mu.Unlock()
-	h.Logger.Log(ctx, level, h.StayMessage, "error", why)
+	h.Logger.Log(ctx, level, h.NoSuccessorMessage, "error", why)
 }
 
-// Stuck returns why no other node can take over during the current outage, or nil.
-func (h *Handover) Stuck() error {
-	outage := h.Since()
+// BlockedReason returns why no other node can take over during the current outage, or nil.
+func (h *Handover) BlockedReason() error {
+	outage := h.StatusSince()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if !outage.Equal(h.outage) {

@@ -20,7 +20,7 @@ func TestLeadershipMovesOnceAndOnlyIfMesosIsOutOfReach(t *testing.T) {
 				transfers.Add(1)
 				return ctx.Err()
 			},
-			Since: time.Now, Logger: slog.New(slog.DiscardHandler),
+			StatusSince: time.Now, Logger: slog.New(slog.DiscardHandler),
 		}
 		if h.Try(t.Context(), errGone) {
 			t.Error("it handed over although Mesos responds")

@@ -12,8 +12,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
-// MesosDefault is the refusal duration that selects Mesos' default of 5 s.
-const MesosDefault time.Duration = -1
+// DefaultRefusal is the refusal duration that selects Mesos' default of 5 s.
+const DefaultRefusal time.Duration = -1
 
 // inverseRefuse is how long Mesos waits before it repeats an inverse offer to a framework that still has tasks on
 // the agent.
@@ -101,12 +101,12 @@ func (s *Session) OffersReceived() int { return s.received }
 // after Revive.
 func (s *Session) Decline(refuse time.Duration, ids ...string) {
 	s.offers.heldBack = s.offers.heldBack || refuse != 0 && len(ids) > 0
-	s.DeclineUnfit(refuse, ids...)
+	s.DeclineUnusable(refuse, ids...)
 }
 
-// DeclineUnfit is like Decline, for agents that the framework could not use even if they were idle. Revive does
+// DeclineUnusable is like Decline, for agents that the framework could not use even if they were idle. Revive does
 // not send a REVIVE if theirs are the only offers being withheld.
-func (s *Session) DeclineUnfit(refuse time.Duration, ids ...string) {
+func (s *Session) DeclineUnusable(refuse time.Duration, ids ...string) {
 	o := &s.offers
 	if len(ids) == 0 {
 		return
@@ -121,9 +121,9 @@ func (s *Session) DeclineUnfit(refuse time.Duration, ids ...string) {
 // Revive asks for the offers that Mesos withholds.
 func (s *Session) Revive() { s.offers.wanted = true }
 
-// Freed reports that resources have become free. Mesos offers them at its next allocation, up to a
+// ResourcesFreed reports that resources have become free. Mesos offers them at its next allocation, up to a
 // second later, or after a REVIVE.
-func (s *Session) Freed() { s.offers.wanted, s.offers.heldBack = true, true }
+func (s *Session) ResourcesFreed() { s.offers.wanted, s.offers.heldBack = true, true }
 
 // ReviveIn is like Revive, but takes effect after d.
 func (s *Session) ReviveIn(d time.Duration) { s.offers.reviveAt = s.engine.cfg.Clock().Add(d) }
@@ -231,7 +231,7 @@ func (s *Session) answerInverse(ctx context.Context) error {
 	}
 	answer := s.mesos.DeclineInverse
 	if len(near) > 0 {
-		leaves, err := s.policy.Leave(ctx, agents)
+		leaves, err := s.policy.Drain(ctx, agents)
 		if err != nil {
 			return err
 		}
@@ -250,7 +250,7 @@ type Accept struct {
 	OfferIDs      []string
 	AgentID, Host string
 	Tasks         []mesos.TaskInfo // intents already committed; if empty, the offers are declined
-	Refuse        time.Duration    // how long Mesos withholds the unused resources
+	RefuseFor     time.Duration    // how long Mesos withholds the unused resources
 	More          bool             // more tasks would fit on the agent, but not in the call
 }
 
@@ -268,16 +268,16 @@ func (s *Session) Launch(ctx context.Context, accepts []Accept) error {
 		}
 		s.offers.remove(a.OfferIDs...)
 		if a.More { // an offer can be accepted only once, so ask for a new one for the rest
-			a.Refuse = 0
-			s.Freed()
+			a.RefuseFor = 0
+			s.ResourcesFreed()
 		}
-		s.offers.heldBack = s.offers.heldBack || a.Refuse != 0
-		err := s.mesos.Accept(ctx, a.OfferIDs, a.Tasks, a.Refuse)
+		s.offers.heldBack = s.offers.heldBack || a.RefuseFor != 0
+		err := s.mesos.Accept(ctx, a.OfferIDs, a.Tasks, a.RefuseFor)
 		var call *mesosutil.CallError
 		switch {
 		case err == nil:
 			for i := range a.Tasks {
-				s.log.Log(ctx, s.engine.cfg.TaskLevel, "launched", "task", a.Tasks[i].TaskID.Value, "agent", a.AgentID, "host", a.Host)
+				s.log.Log(ctx, s.engine.cfg.TaskLogLevel, "launched", "task", a.Tasks[i].TaskID.Value, "agent", a.AgentID, "host", a.Host)
 			}
 			continue
 		case ctx.Err() != nil:
@@ -294,7 +294,7 @@ func (s *Session) Launch(ctx context.Context, accepts []Accept) error {
 		}
 	}
 	if len(dropped) > 0 {
-		n, body := s.engine.cfg.Record.Statuses(dropped)
+		n, body := s.engine.cfg.Record.StatusCommand(dropped)
 		if err := s.Writer().Do(ctx, n, body); err != nil {
 			return err
 		}

@@ -53,7 +53,7 @@ func TestOffersAreRevivedAtTheFirstDemandOfASubscription(t *testing.T) {
 
 func TestDeclinedOffersAreRevivedWhenTheyBecomeUseful(t *testing.T) {
 	run(t, func(r *rig) {
-		r.cfg.Timing = framework.Defaults(framework.Timing{})
+		r.cfg.Timing = framework.TimingWithDefaults(framework.Timing{})
 		r.failUntil(2*time.Second, errGone, "REVIVE")
 		r.onOffers(func(_ context.Context, s *framework.Session, ids []string) error {
 			s.Decline(time.Hour, ids...)

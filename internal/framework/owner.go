@@ -28,8 +28,8 @@ type yieldedError string
 func (e yieldedError) Error() string { return string(e) }
 func (yieldedError) Unwrap() error   { return ErrOtherOwner }
 
-// Yielded returns an ErrOtherOwner if the cluster stays away from the framework, or else nil.
-func (e *Engine) Yielded() error {
+// OwnershipErr returns an ErrOtherOwner if the cluster stays away from the framework, or else nil.
+func (e *Engine) OwnershipErr() error {
 	fw := e.cfg.Record.Framework()
 	if rival := e.rival.Load(); rival != nil && rival.framework == fw.ID {
 		return yieldedError(rival.advice())
@@ -100,12 +100,12 @@ func (l *leadership) ready(ctx context.Context) error {
 	if err := e.cfg.Ready(ctx, l.writer); err != nil {
 		return err
 	}
-	why := e.Yielded()
+	why := e.OwnershipErr()
 	switch {
 	case why == nil:
 		return nil
 	case e.stopped(): // its tasks belong to the other cluster
-		return cmp.Or(l.recordEnd(ctx, fsm.FrameworkTearDown, ""), ErrOver)
+		return cmp.Or(l.recordEnd(ctx, fsm.FrameworkTearDown, ""), ErrFrameworkEnded)
 	}
 	l.notSubscribed(ctx, why)
 	return &BlockedError{Err: why}
@@ -115,7 +115,7 @@ func (l *leadership) ready(ctx context.Context) error {
 // fails if another cluster has subscribed as that framework last.
 func unlessOwnedElsewhere(ctx context.Context, log Log, id string) context.Context {
 	return frameworklist.WithHook(ctx, func(ctx context.Context, m frameworklist.Master) ([]frameworklist.Label, error) {
-		found, err := frameworklist.Find(ctx, id, m.AmongAll, m.Alone)
+		found, err := frameworklist.Find(ctx, id, m.FromList, m.FromDetails)
 		if err != nil {
 			return nil, err
 		}
@@ -126,9 +126,9 @@ func unlessOwnedElsewhere(ctx context.Context, log Log, id string) context.Conte
 	})
 }
 
-// AwaitSettled waits while a restored or recovered cluster may turn out to be a copy. It reports whether that has ended in time.
-func AwaitSettled(ctx context.Context, state *fsm.State) bool {
-	for began := time.Now(); state.Framework().Message == frameworkid.Unsettled; {
+// AwaitOwnerCheck waits while a restored or recovered cluster may turn out to be a copy. It reports whether that has ended in time.
+func AwaitOwnerCheck(ctx context.Context, state *fsm.State) bool {
+	for began := time.Now(); state.Framework().Message == frameworkid.OwnerCheckMessage; {
 		if time.Since(began) > settleLimit || !retry.Sleep(ctx, 10*time.Millisecond) {
 			return false
 		}

@@ -23,11 +23,11 @@ const (
 	reconnectGrace = 12 * time.Second
 )
 
-// settleLimit is enough for AwaitSettled, unless Mesos or the cluster fails meanwhile.
+// settleLimit is enough for AwaitOwnerCheck, unless Mesos or the cluster fails meanwhile.
 const settleLimit = reconnectGrace + 3*time.Second
 
 // errChallenged ends a session that was only a challenge. Health shows it until the next one has subscribed.
-var errChallenged = errors.New(frameworkid.Unsettled)
+var errChallenged = errors.New(frameworkid.OwnerCheckMessage)
 
 // ownerCheck reads the framework's labels before each subscription of one leadership.
 type ownerCheck struct {
@@ -105,7 +105,7 @@ func (o *ownerCheck) patient(m frameworklist.Master) frameworklist.Master {
 	m.Call = func(ctx context.Context, master, path string, body []byte, into any) error {
 		for {
 			err := once(ctx, master, path, body, into)
-			if !errors.Is(err, frameworklist.ErrBlocked) {
+			if !errors.Is(err, frameworklist.ErrTemporarilyHidden) {
 				return err
 			}
 			o.blockedAt = cmp.Or(o.blockedAt, time.Now())
@@ -162,7 +162,7 @@ func (o *ownerCheck) awaitParent(ctx context.Context) error {
 // look asks Mesos who has the framework.
 func (o *ownerCheck) look(ctx context.Context, m frameworklist.Master, self claimant, fw fsm.Framework) (holder, error) {
 	// The dispatcher's framework has thousands of tasks, and an application can be one of a thousand.
-	sources := []frameworklist.Source{m.Alone, m.AmongAll}
+	sources := []frameworklist.Source{m.FromDetails, m.FromList}
 	switch {
 	case o.cfg.AppID == "":
 		slices.Reverse(sources)
@@ -174,7 +174,7 @@ func (o *ownerCheck) look(ctx context.Context, m frameworklist.Master, self clai
 		return holder{}, fmt.Errorf("find out which cluster owns the framework: %w", err)
 	}
 	if origin := o.cfg.origin(); found.ID == "" && fw.Owner.Pending && origin != "" { // the original may have started again
-		successor, err := frameworklist.Find(ctx, origin, m.Labeled(originLabel))
+		successor, err := frameworklist.Find(ctx, origin, m.ByLabel(originLabel))
 		if err != nil {
 			return holder{}, fmt.Errorf("look for a later framework of the application: %w", err)
 		}
@@ -191,7 +191,7 @@ func (o *ownerCheck) look(ctx context.Context, m frameworklist.Master, self clai
 // checkLastMaster is for a master that does not know the framework. It may belong to another Mesos, which would run the work again.
 func (o *ownerCheck) checkLastMaster(ctx context.Context, m frameworklist.Master, self claimant, fw fsm.Framework) error {
 	live := false
-	o.cfg.Record.Live(func(Task) bool {
+	o.cfg.Record.VisitLiveTasks(func(Task) bool {
 		live = true
 		return false
 	})
@@ -205,7 +205,7 @@ func (o *ownerCheck) checkLastMaster(ctx context.Context, m frameworklist.Master
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	m.URL = fw.Master
-	there, _ := frameworklist.Find(ctx, fw.ID, m.Alone, m.AmongAll) // that master may be gone for good
+	there, _ := frameworklist.Find(ctx, fw.ID, m.FromDetails, m.FromList) // that master may be gone for good
 	switch h := holderOf(there); {
 	case slices.Contains(self.replaces, h.cluster) && h.cluster != "": // an operator has said so
 	case h.connected && h.cluster != self.cluster:

@@ -29,8 +29,8 @@ type idleRecord struct {
 	fw fsm.Framework
 }
 
-func (r idleRecord) Framework() fsm.Framework { return r.fw }
-func (idleRecord) Live(func(Task) bool)       {}
+func (r idleRecord) Framework() fsm.Framework     { return r.fw }
+func (idleRecord) VisitLiveTasks(func(Task) bool) {}
 
 // replying is a master that sends these replies, and then knows nothing.
 func replying(replies ...string) frameworklist.Master {
@@ -112,7 +112,7 @@ func TestAProcessStaysAwayOnlyFromTheFrameworkThatItHasYielded(t *testing.T) {
 	for id, want := range map[string]error{"fw": ErrOtherOwner, "later": nil} {
 		e := &Engine{cfg: Config{Record: idleRecord{fw: fsm.Framework{ID: id}}, AppID: "app", Logger: slog.New(slog.DiscardHandler)}}
 		(&leadership{engine: e}).yield(t.Context(), &rivalError{framework: "fw"})
-		if err := e.Yielded(); !errors.Is(err, want) {
+		if err := e.OwnershipErr(); !errors.Is(err, want) {
 			t.Errorf("%s: Yielded = %v, want %v", id, err, want)
 		}
 	}

@@ -87,7 +87,7 @@ func TestWhenALeaderMaySubscribe(t *testing.T) {
 				reply := tc.replies[0]
 				tc.replies = tc.replies[1:]
 				if reply == "blocked" {
-					return frameworklist.ErrBlocked
+					return frameworklist.ErrTemporarilyHidden
 				}
 				return json.Unmarshal([]byte(reply), into)
 			}
@@ -96,7 +96,7 @@ func TestWhenALeaderMaySubscribe(t *testing.T) {
 				r.log.Cluster, r.cfg.AppID = "self", app
 				r.cfg.Parent = func() fsm.Framework { return tc.parent }
 				r.log.Clocked.Store(true)
-				r.write(r.cfg.Record.Event(&fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw", Master: "last"}))
+				r.write(r.cfg.Record.EventCommand(&fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw", Master: "last"}))
 				r.launch(0)
 				if tc.restored {
 					r.state.Recover(time.Now())

@@ -19,14 +19,14 @@ type Record interface {
 	// Unused reports whether nothing has ever run under the framework's id, so that it
 	// can be replaced.
 	Unused() bool
-	// Event returns the command that records an event of the framework.
-	Event(*fsmpb.FrameworkEvent) (fsm.Number, proto.Message)
-	// Statuses returns the command that records task statuses.
-	Statuses([]*fsm.Status) (fsm.Number, proto.Message)
+	// EventCommand returns the command that records an event of the framework.
+	EventCommand(*fsmpb.FrameworkEvent) (fsm.Number, proto.Message)
+	// StatusCommand returns the command that records task statuses.
+	StatusCommand([]*fsm.Status) (fsm.Number, proto.Message)
 	// Task returns the committed state of a task.
 	Task(id string) Task
-	// Live visits the tasks that have not ended until visit returns false.
-	Live(visit func(Task) bool)
+	// VisitLiveTasks visits the tasks that have not ended until visit returns false.
+	VisitLiveTasks(visit func(Task) bool)
 	// TaskOf returns the task that a change concerns. ok is false for other changes.
 	TaskOf(c *fsm.Change) (t Task, ok bool)
 }
@@ -35,8 +35,8 @@ type Record interface {
 type Task struct {
 	ID, AgentID string
 	State       TaskState
-	// Launched is true in the change that commits the intent to launch the task.
-	Launched bool
+	// JustLaunched is true in the change that commits the intent to launch the task.
+	JustLaunched bool
 }
 
 // TaskState is what should happen to a task.
@@ -44,9 +44,9 @@ type TaskState int
 
 // The states of a task.
 const (
-	TaskOver   TaskState = iota // ended or unknown
-	TaskLive                    // should be running
-	TaskEnding                  // should be killed
+	TaskEnded   TaskState = iota // ended or unknown
+	TaskLive                     // should be running
+	TaskKilling                  // should be killed
 )
 
 // Policy decides what a framework launches. Its methods are called on the session's
@@ -59,16 +59,16 @@ type Policy interface {
 	// Rescan tells the policy to read the state directly. It is called at the start, and after changes were
 	// missed.
 	Rescan()
-	// Recorded receives each status after it is committed and before it is
+	// StatusCommitted receives each status after it is committed and before it is
 	// acknowledged.
-	Recorded(*mesos.TaskStatus, *fsmpb.StatusResult)
-	// Failed reports that an executor has ended or, without an executor id, that an
+	StatusCommitted(*mesos.TaskStatus, *fsmpb.StatusResult)
+	// HandleFailure reports that an executor has ended or, without an executor id, that an
 	// agent is lost.
-	Failed(scheduler.EventFailure)
-	// Leave is given the IDs of agents whose maintenance starts within mesosutil.MaintenanceNotice, with the start
+	HandleFailure(scheduler.EventFailure)
+	// Drain is given the IDs of agents whose maintenance starts within mesosutil.MaintenanceNotice, with the start
 	// times. It reports whether their tasks will end before then. It is called again every few minutes while such
 	// agents remain.
-	Leave(ctx context.Context, agents map[string]time.Time) (bool, error)
+	Drain(ctx context.Context, agents map[string]time.Time) (bool, error)
 	// Place uses the available offers (see Session.Offers) and returns its demand. If
 	// an offer has an Unavailability, its agent should get no new tasks. Place is called in every step, so it must return at once if there is nothing to do.
 	Place(context.Context) (Demand, error)

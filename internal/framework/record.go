@@ -29,7 +29,7 @@ func (s *Session) record(ctx context.Context) error {
 		s.WakeIn(0)
 	}
 	for len(due) > 0 {
-		n := Fitting(due, len(due), func(u update) int { return proto.Size(u.stored) })
+		n := BatchLen(due, len(due), func(u update) int { return proto.Size(u.stored) })
 		if err := s.recordBatch(ctx, due[:n]); err != nil {
 			return err
 		}
@@ -50,7 +50,7 @@ func (s *Session) recordBatch(ctx context.Context, batch []update) error {
 		statuses[i] = u.stored
 	}
 	began := time.Now()
-	number, body := s.engine.cfg.Record.Statuses(statuses)
+	number, body := s.engine.cfg.Record.StatusCommand(statuses)
 	r, err := s.Writer().Write(ctx, number, body)
 	if err != nil {
 		// The updates stay unacknowledged, so Mesos resends them to the next leader.
@@ -78,15 +78,15 @@ func (s *Session) recorded(st *mesos.TaskStatus, res *fsmpb.StatusResult) {
 	case code == fsm.CodeDuplicate, code == fsm.CodeOK && st.GetReason() == mesos.REASON_RECONCILIATION:
 		level = slog.LevelDebug // arrives for every task in every round
 	case code == fsm.CodeOK && st.Reason == nil:
-		level = s.engine.cfg.TaskLevel
+		level = s.engine.cfg.TaskLogLevel
 	}
 	s.log.Log(context.Background(), level, "status", "task", task, "state", st.GetState().String(), "reason", reasonText(st),
 		"message", fsm.Clip(st.GetMessage(), messageLimit), "outcome", code.String())
-	s.policy.Recorded(st, res)
+	s.policy.StatusCommitted(st, res)
 	if len(st.UUID) > 0 && s.deferred != st {
 		s.acks.add(st)
 	}
-	if Conclusive(st.GetState(), st.UUID) {
+	if IsConclusive(st.GetState(), st.UUID) {
 		s.calls.awaited.drop(task)
 	}
 	// An unknown task must be killed now, because nothing else would ever stop it.

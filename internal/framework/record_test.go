@@ -22,7 +22,7 @@ func withResult(size int) func(*mesos.TaskStatus) {
 // The master's answer has no result, and the agent may die before it resends its own update.
 func TestATaskStaysLiveAndIsReconciledUntilItsResultArrives(t *testing.T) {
 	for _, end := range []mesos.TaskState{mesos.TASK_FINISHED, mesos.TASK_FAILED, mesos.TASK_KILLED} {
-		run(t, func(r *rig) { r.cfg.MaxResult = 10 }, func(r *rig) {
+		run(t, func(r *rig) { r.cfg.MaxResultBytes = 10 }, func(r *rig) {
 			m, task := r.subscribe(), r.launch(0)
 			m.Update(task, "agent", end, func(st *mesos.TaskStatus) { st.UUID = nil })
 			pass(5 * time.Second)
@@ -39,7 +39,7 @@ func TestATaskStaysLiveAndIsReconciledUntilItsResultArrives(t *testing.T) {
 func TestResultsStayWithinTheLimitOfALogEntry(t *testing.T) {
 	const limit = 300 << 10
 	run(t, func(r *rig) {
-		r.cfg.MaxResult = limit
+		r.cfg.MaxResultBytes = limit
 		r.cfg.Log = fake.Limited{Log: r.log, MaxBytes: 1 << 20}
 	}, func(r *rig) {
 		sizes := []int{limit, limit, limit, limit, limit + 1}
@@ -66,7 +66,7 @@ func TestResultsStayWithinTheLimitOfALogEntry(t *testing.T) {
 
 func TestAllStatusesBehindASlowCheckAreRecordedWhenItEnds(t *testing.T) {
 	run(t, func(r *rig) {
-		r.cfg.Vet = func(st *fsm.Status) func(context.Context) {
+		r.cfg.CheckStatus = func(st *fsm.Status) func(context.Context) {
 			if string(st.Uuid) != "0" {
 				return nil
 			}
@@ -88,7 +88,7 @@ func TestAllStatusesBehindASlowCheckAreRecordedWhenItEnds(t *testing.T) {
 // refusedStatuses is a record whose statuses the state refuses.
 type refusedStatuses struct{ appRecord }
 
-func (refusedStatuses) Statuses([]*fsm.Status) (fsm.Number, proto.Message) {
+func (refusedStatuses) StatusCommand([]*fsm.Status) (fsm.Number, proto.Message) {
 	return fsm.NumberStopApp, &fsmpb.StopApp{AppId: "none"}
 }
 

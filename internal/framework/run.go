@@ -18,9 +18,9 @@ import (
 var (
 	// errFence ends a session so that a new one starts. Mesos then rejects any delayed calls from the old one.
 	errFence = errors.New("subscribing again as a fence")
-	// ErrSubscribeAgain is returned by a policy to end the session and start a new one, with a new client from
+	// ErrResubscribe is returned by a policy to end the session and start a new one, with a new client from
 	// NewMesos.
-	ErrSubscribeAgain = errors.New("subscribing again with other capabilities")
+	ErrResubscribe = errors.New("subscribing again with other capabilities")
 	// errTornDown ends the session of a framework that has stopped.
 	errTornDown = errors.New("the framework was torn down")
 	// errEnded means that a scheduler client stopped without an error.
@@ -59,7 +59,7 @@ func (e *Engine) Run(ctx context.Context, term uint64) {
 		switch {
 		case err == nil:
 			l.session(ctx)
-		case errors.Is(err, ErrOver):
+		case errors.Is(err, ErrFrameworkEnded):
 			return
 		case errors.As(err, &blocked):
 			e.setStatus(Status{Leading: true, Err: blocked.Err})
@@ -116,7 +116,7 @@ func (l *leadership) session(ctx context.Context) {
 		l.notSubscribed(ctx, err)
 		retry.Sleep(ctx, subscribeLimit)
 		return
-	case errors.Is(err, errFence), errors.Is(err, errChallenged), errors.Is(err, ErrSubscribeAgain), errors.Is(err, scheduler.ErrGate):
+	case errors.Is(err, errFence), errors.Is(err, errChallenged), errors.Is(err, ErrResubscribe), errors.Is(err, scheduler.ErrGate):
 		retry.Sleep(ctx, 10*time.Millisecond)
 		return
 	case errors.Is(err, scheduler.ErrFailedOver) && l.shouldResubscribe(e.cfg.Clock().Sub(began)) && e.cfg.Log.VerifyLeader(ctx) == nil:
@@ -145,7 +145,7 @@ func (l *leadership) awaitRetry(ctx context.Context, err error) (over bool) {
 	defer cancel()
 	for pause.Err() == nil {
 		next := e.cfg.Feed.Next()
-		if e.needsNoTeardown() || Refused(err) && e.stopped() && e.cfg.Vacant != nil && e.cfg.Vacant() {
+		if e.needsNoTeardown() || IsSubscriptionRefused(err) && e.stopped() && e.cfg.NothingRunning != nil && e.cfg.NothingRunning() {
 			return true
 		}
 		e.awaitChange(pause, next)
@@ -153,14 +153,14 @@ func (l *leadership) awaitRetry(ctx context.Context, err error) (over bool) {
 	return false
 }
 
-// Refused reports whether err means that Mesos has refused a subscription.
-func Refused(err error) bool {
+// IsSubscriptionRefused reports whether err means that Mesos has refused a subscription.
+func IsSubscriptionRefused(err error) bool {
 	return errors.Is(err, scheduler.ErrRefused) || errors.Is(err, mesosutil.ErrUnauthorized)
 }
 
 // takeTurn waits until this engine may subscribe. It returns false if ctx is done first.
 func (l *leadership) takeTurn(ctx context.Context) bool {
-	turns := l.engine.cfg.Turns
+	turns := l.engine.cfg.SubscribeSlots
 	l.endTurn = func() {}
 	if turns == nil {
 		return true
@@ -199,7 +199,7 @@ func (e *Engine) needsNoTeardown() bool {
 	}
 	state := e.cfg.Record.Framework().State
 	if state == fsm.FrameworkNew { // after a restore or a recovery, it may have subscribed in the history that was lost
-		return e.cfg.Vacant == nil || e.cfg.Vacant()
+		return e.cfg.NothingRunning == nil || e.cfg.NothingRunning()
 	}
 	return state == fsm.FrameworkTornDown
 }
@@ -217,7 +217,7 @@ func (l *leadership) shouldResubscribe(lasted time.Duration) bool {
 
 // event commits an event of the framework.
 func (l *leadership) event(ctx context.Context, ev *fsmpb.FrameworkEvent) error {
-	n, body := l.engine.cfg.Record.Event(ev)
+	n, body := l.engine.cfg.Record.EventCommand(ev)
 	if err := l.writer.Do(ctx, n, body); err != nil {
 		return fmt.Errorf("commit framework event %q: %w", ev.Event, err)
 	}
@@ -227,7 +227,7 @@ func (l *leadership) event(ctx context.Context, ev *fsmpb.FrameworkEvent) error 
 // notSubscribed commits a disconnect event if the state still shows a subscription, such as the previous leader's.
 func (l *leadership) notSubscribed(ctx context.Context, why error) {
 	fw := l.engine.cfg.Record.Framework()
-	unsettled := fw.Message == frameworkid.Unsettled && !l.owner.deciding(why) // submissions must not wait for a Mesos that is down
+	unsettled := fw.Message == frameworkid.OwnerCheckMessage && !l.owner.deciding(why) // submissions must not wait for a Mesos that is down
 	// In any other state, Apply would refuse the event or only replace its message.
 	if fw.State != fsm.FrameworkSubscribed && !unsettled {
 		return
@@ -240,7 +240,7 @@ func (l *leadership) notSubscribed(ctx context.Context, why error) {
 // recordEnd commits that the framework is gone. If Mesos removed it and nothing has ever run under its ID, recordEnd also
 // resets it, so that it starts again with a new ID.
 func (l *leadership) recordEnd(ctx context.Context, event, message string) error {
-	if gone := l.engine.cfg.Gone; gone != nil {
+	if gone := l.engine.cfg.OnRemoved; gone != nil {
 		gone()
 	}
 	record := l.engine.cfg.Record

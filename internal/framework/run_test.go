@@ -131,7 +131,7 @@ func (p failing) in(method string) error {
 func (p failing) Subscribed(context.Context) error           { return p.in("Subscribed") }
 func (p failing) Changed(context.Context, *fsm.Change) error { return p.in("Changed") }
 
-func (p failing) Leave(context.Context, map[string]time.Time) (bool, error) {
+func (p failing) Drain(context.Context, map[string]time.Time) (bool, error) {
 	return true, p.in("Leave")
 }
 
@@ -173,14 +173,14 @@ func TestASessionEndsOnlyAfterItsBackgroundWork(t *testing.T) {
 			}
 		},
 		"a check": func(r *rig) {
-			r.cfg.Vet = func(*fsm.Status) func(context.Context) { return func(context.Context) { time.Sleep(time.Second) } }
+			r.cfg.CheckStatus = func(*fsm.Status) func(context.Context) { return func(context.Context) { time.Sleep(time.Second) } }
 		},
 	} {
 		run(t, slow, func(r *rig) {
 			m := r.subscribe()
 			m.Update("0", "agent", mesos.TASK_FAILED)
 			synctest.Wait()
-			m.End <- framework.ErrSubscribeAgain
+			m.End <- framework.ErrResubscribe
 			r.subscribe()
 			r.want("with "+name+", subscribed", r.seconds("RECONCILE", ""), "[0 1]")
 		})

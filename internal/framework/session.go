@@ -198,7 +198,7 @@ func (s *Session) handle(ctx context.Context, ev scheduler.Event) error {
 		if e.ExecutorID == "" {
 			s.log.Warn("mesos lost an agent", "agent", e.AgentID)
 		}
-		s.policy.Failed(e)
+		s.policy.HandleFailure(e)
 	case scheduler.EventError:
 		s.log.Error("mesos reported an error", "message", e.Message)
 	}
@@ -273,8 +273,8 @@ func (s *Session) late(ctx context.Context) {
 	why := cmp.Or(s.engine.Status().Err, errSilent)
 	s.lead.endTurn() // the other engines may have more luck
 	s.lead.notSubscribed(ctx, why)
-	if s.engine.cfg.Unreachable != nil {
-		s.engine.cfg.Unreachable(ctx, why)
+	if s.engine.cfg.OnUnreachable != nil {
+		s.engine.cfg.OnUnreachable(ctx, why)
 	}
 }
 
@@ -288,9 +288,9 @@ func (s *Session) finish(ctx context.Context) {
 	if s.lead.stoppedAt.IsZero() { // the timestamp in the log may come from another node's clock
 		s.lead.stoppedAt = now
 	}
-	left := s.lead.stoppedAt.Add(s.engine.cfg.StopWithin).Sub(now)
+	left := s.lead.stoppedAt.Add(s.engine.cfg.StopTimeout).Sub(now)
 	live := 0
-	s.engine.cfg.Record.Live(func(Task) bool { live++; return left <= 0 }) // only the warning needs the number
+	s.engine.cfg.Record.VisitLiveTasks(func(Task) bool { live++; return left <= 0 }) // only the warning needs the number
 	if live > 0 && left > 0 {
 		s.WakeIn(left)
 		return
@@ -323,9 +323,9 @@ func (s *Session) untilWake() time.Duration {
 // Writer returns the command writer for the current leadership term.
 func (s *Session) Writer() *Writer { return s.lead.writer }
 
-// Reported reports whether the state contains every running task. That is always so, except in a state restored
+// KnowsAllTasks reports whether the state contains every running task. That is always so, except in a state restored
 // from a backup, until Mesos has reported its tasks.
-func (s *Session) Reported() bool {
+func (s *Session) KnowsAllTasks() bool {
 	return !s.calls.awaitsList()
 }
 

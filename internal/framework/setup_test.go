@@ -61,7 +61,7 @@ func TestWhichMesosANodeMaySubscribeAt(t *testing.T) {
 }
 
 func TestAnElectionLeavesNoSuspicionOfAMixedList(t *testing.T) {
-	var f Fitness
+	var f Eligibility
 	f.seen.note(map[string]string{"a:5050": "a:5050", "c:5050": "a:5050"})
 	f.seen.note(map[string]string{"a:5050": "a:5050", "c:5050": "c:5050"})
 	f.seen.note(map[string]string{"c:5050": "c:5050"})

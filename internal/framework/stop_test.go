@@ -33,7 +33,7 @@ func stoppable(r *rig) {
 	r.cfg.Stopped = func() bool { return r.app().Stopped }
 	r.cfg.Ready = func(context.Context, *framework.Writer) error {
 		if r.app().Over() {
-			return framework.ErrOver
+			return framework.ErrFrameworkEnded
 		}
 		return nil
 	}
@@ -48,7 +48,7 @@ func TestATeardownWaitsForTasksAndIsRepeatedUntilMesosTakesIt(t *testing.T) {
 	for failing, want := range map[time.Duration]string{0: "[10]", 12 * time.Second: "[12]"} {
 		run(t, func(r *rig) {
 			stoppable(r)
-			r.cfg.StopWithin = 10 * time.Second
+			r.cfg.StopTimeout = 10 * time.Second
 			r.failUntil(failing, errGone, "TEARDOWN")
 		}, func(r *rig) {
 			r.subscribe()
@@ -68,7 +68,7 @@ func TestOnlyARefusedAndVacantFrameworkEndsWithoutATeardown(t *testing.T) {
 		for _, vacant := range []bool{true, false} {
 			run(t, func(r *rig) {
 				stoppable(r)
-				r.cfg.Vacant = func() bool { return vacant }
+				r.cfg.NothingRunning = func() bool { return vacant }
 			}, func(r *rig) {
 				m := <-r.sessions
 				m.End <- err

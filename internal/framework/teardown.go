@@ -9,8 +9,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
-// MayReturn reports whether an ended executor may still be running on an agent that Mesos cannot reach.
-func MayReturn(e *fsm.Executor) bool {
+// MayStillRun reports whether an ended executor may still be running on an agent that Mesos cannot reach.
+func MayStillRun(e *fsm.Executor) bool {
 	state := fsm.TaskState(e.Last.GetState())
 	return !e.Dropped && (state == fsm.TaskUnreachable || state == fsm.TaskLost || state == fsm.TaskUnknown)
 }

@@ -9,8 +9,8 @@ import (
 
 // An engine releases its turn when it is subscribed, or if Mesos does not respond.
 func TestEnginesSubscribeInTurn(t *testing.T) {
-	run(t, func(r *rig) { r.cfg.Turns = make(chan struct{}, 1) }, func(r *rig) {
-		turns := r.cfg.Turns
+	run(t, func(r *rig) { r.cfg.SubscribeSlots = make(chan struct{}, 1) }, func(r *rig) {
+		turns := r.cfg.SubscribeSlots
 		pass(time.Second)
 		if len(turns) != 1 {
 			t.Error("subscribed without a turn")
@@ -35,11 +35,11 @@ func TestEnginesSubscribeInTurn(t *testing.T) {
 }
 
 func TestARefusedEngineGivesUpItsTurn(t *testing.T) {
-	run(t, func(r *rig) { r.cfg.Turns = make(chan struct{}, 1) }, func(r *rig) {
+	run(t, func(r *rig) { r.cfg.SubscribeSlots = make(chan struct{}, 1) }, func(r *rig) {
 		m := <-r.sessions
 		m.End <- scheduler.ErrRefused
 		pass(time.Second)
-		if len(r.cfg.Turns) != 0 {
+		if len(r.cfg.SubscribeSlots) != 0 {
 			t.Error("no other engine can subscribe")
 		}
 	})

@@ -33,7 +33,7 @@ func (s *Session) receive(ctx context.Context, u update) {
 		return
 	}
 	var check func(context.Context)
-	if vet := s.engine.cfg.Vet; vet != nil {
+	if vet := s.engine.cfg.CheckStatus; vet != nil {
 		check = vet(u.stored)
 	}
 	if check == nil {

@@ -51,13 +51,13 @@ func isLogError(err error) bool {
 	return errors.Is(err, raftstore.ErrNoLeader) || errors.Is(err, raftstore.ErrNotLeader) || errors.Is(err, raftstore.ErrOutcomeUnknown)
 }
 
-// EntryBytes is the size at which a batch is split. It leaves room for encoding under raftstore's default limit.
-const EntryBytes = 512 << 10
+// MaxBatchBytes is the size at which a batch is split. It leaves room for encoding under raftstore's default limit.
+const MaxBatchBytes = 512 << 10
 
-// Fitting returns how many of the first items go into one log entry: at least one, and at most limit.
-func Fitting[T any](items []T, limit int, size func(T) int) (n int) {
+// BatchLen returns how many of the first items go into one log entry: at least one, and at most limit.
+func BatchLen[T any](items []T, limit int, size func(T) int) (n int) {
 	for total := 0; n < min(len(items), limit); n++ {
-		if total += size(items[n]); total > EntryBytes && n > 0 {
+		if total += size(items[n]); total > MaxBatchBytes && n > 0 {
 			break
 		}
 	}

@@ -15,8 +15,8 @@ func TestADriverIsRelaunchedIfItsAgentRestartsDuringTheFetchOnEachMesos(t *testi
 	subtest(t, "embedded", func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
 		interruptFetch(t, c, func(d *fsm.Driver) {
-			c.Do(c.Mesos.StopAgent(d.Current().AgentID))
-			c.Do(c.Mesos.StartAgent(d.Current().AgentID))
+			c.Must(c.Mesos.StopAgent(d.Current().AgentID))
+			c.Must(c.Mesos.StartAgent(d.Current().AgentID))
 		})
 	})
 	t.Run("real", func(t *testing.T) {
@@ -41,11 +41,11 @@ func interruptFetch(t *testing.T, c *testcluster.Cluster, restart func(*fsm.Driv
 		case <-r.Context().Done():
 		}
 	})
-	id := c.Submit(c.Ready(), testcluster.Submission{Key: "d", Command: "true", Conf: map[string]string{"spark.mesos.uris": files + "/file"}})
+	id := c.Submit(c.WaitReady(), testcluster.Submission{Key: "d", Command: "true", Conf: map[string]string{"spark.mesos.uris": files + "/file"}})
 	c.Until("the agent to fetch the file", func() bool { return len(asked) > 0 })
-	restart(c.In(id, fsm.DriverLaunching))
+	restart(c.WaitDriverState(id, fsm.DriverLaunching))
 	close(restarted)
-	d := c.Driver(id, func(d *fsm.Driver) bool { return d.State.Terminal() })
+	d := c.WaitDriver(id, func(d *fsm.Driver) bool { return d.State.Terminal() })
 	if d.State != fsm.DriverFinished {
 		t.Fatalf("the driver's state: got %s (%s), want %s", d.State, d.Reason, fsm.DriverFinished)
 	}

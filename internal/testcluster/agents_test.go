@@ -17,9 +17,9 @@ import (
 func TestAgentsAreListedWithoutALeaderAndWithoutMesos(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newHosting(t, testcluster.Options{})
-		leader := h.Ready()
-		id := h.Submit(leader, testcluster.Submission{Key: "d", Command: h.Journal.Until("d")})
-		h.In(id, fsm.DriverRunning)
+		leader := h.WaitReady()
+		id := h.Submit(leader, testcluster.Submission{Key: "d", Command: h.Journal.RunUntilEnd("d")})
+		h.WaitDriverState(id, fsm.DriverRunning)
 		h.register(application("app"))
 		h.scale("app", 2)
 		h.running("app", 2)
@@ -50,7 +50,7 @@ func TestAgentsAreListedWithoutALeaderAndWithoutMesos(t *testing.T) {
 		}
 		everywhere("the agents", served)
 		leader.Crash()
-		h.Ready().Crash()
+		h.WaitReady().Crash()
 		everywhere("the agents without a leader", served)
 		h.Mesos.StopMaster()
 		everywhere("the agents without Mesos", func(l *api.AgentList) bool { return l.Problem == "" || l.FromLog })

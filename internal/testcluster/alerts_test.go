@@ -37,12 +37,12 @@ func (r *recording) scrape(c *testcluster.Cluster) {
 		text := "up 0"
 		if n.Up() {
 			_, body, err := n.Get(c.Ctx(), "/metrics", true)
-			c.Do(err)
+			c.Must(err)
 			text = body + "\nup 1"
 		}
 		for _, parts := range sample.FindAllStringSubmatch(text, -1) {
 			value, err := strconv.ParseFloat(parts[3], 64)
-			c.Do(err)
+			c.Must(err)
 			r.add(parts[1], fmt.Sprintf(`{job="ha-dispatcher",instance=%q,%s}`, n.ID, parts[2]), value)
 		}
 	}
@@ -94,10 +94,10 @@ func TestRealPromtoolFindsNoAlertUntilANodeDies(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newHosting(t, testcluster.Options{})
 		rules, err := os.ReadFile("../../docs/monitoring/alerts.yml")
-		h.Do(err)
-		leader := h.Ready()
+		h.Must(err)
+		leader := h.WaitReady()
 		_, err = clientOf(t, h.Cluster).SetSchedule(h.Ctx(), "often", scheduled("@every 5s"), "")
-		h.Do(err)
+		h.Must(err)
 		time.Sleep(scrapeEvery)
 		r := &recording{rules: string(rules), began: time.Now(), series: make(map[string][]string)}
 		for i := range 10 {
@@ -106,7 +106,7 @@ func TestRealPromtoolFindsNoAlertUntilANodeDies(t *testing.T) {
 			h.scale(app, 1)
 			r.scrape(h.Cluster)
 			h.ok("DELETE", "/v1/apps/"+app, nil, nil)
-			h.In(h.Submit(leader, testcluster.Submission{Key: fmt.Sprint("d", i), Command: "true"}), fsm.DriverFinished)
+			h.WaitDriverState(h.Submit(leader, testcluster.Submission{Key: fmt.Sprint("d", i), Command: "true"}), fsm.DriverFinished)
 			r.scrape(h.Cluster)
 		}
 		healthy := r.expect()
@@ -114,7 +114,7 @@ func TestRealPromtoolFindsNoAlertUntilANodeDies(t *testing.T) {
 		for range 4 {
 			r.scrape(h.Cluster)
 		}
-		h.Do(r.write(dir, healthy, r.expect("NodeDown", "NodeUnhealthy", "NoRedundancy")))
+		h.Must(r.write(dir, healthy, r.expect("NodeDown", "NodeUnhealthy", "NoRedundancy")))
 	})
 	if out, err := exec.Command(promtool, "test", "rules", filepath.Join(dir, "test.yml")).CombinedOutput(); err != nil {
 		t.Errorf("promtool: %v\n%s", err, out)

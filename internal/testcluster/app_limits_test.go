@@ -21,12 +21,12 @@ import (
 func (h *hosting) scheduledRun(t *testing.T) (framework string) {
 	t.Helper()
 	cl, yearly := clientOf(t, h.Cluster), scheduled("@yearly")
-	yearly.Submission.SparkProperties["spark.mesos.dispatcher.command"] = h.Journal.Until("run")
+	yearly.Submission.SparkProperties["spark.mesos.dispatcher.command"] = h.Journal.RunUntilEnd("run")
 	_, err := cl.SetSchedule(h.Ctx(), "once-a-year", yearly, "")
-	h.Do(err)
+	h.Must(err)
 	_, err = cl.RunSchedule(h.Ctx(), "once-a-year")
-	h.Do(err)
-	h.Ready().WaitState("the run to start", func(s *fsm.State) bool {
+	h.Must(err)
+	h.WaitReady().WaitState("the run to start", func(s *fsm.State) bool {
 		s.View().Active(func(d *fsm.Driver) bool {
 			framework = d.Current().FrameworkID
 			return false
@@ -40,7 +40,7 @@ func (h *hosting) scheduledRun(t *testing.T) (framework string) {
 func TestApplicationsShareALimitWhileLeadersDie(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newHosting(t, testcluster.Options{TuneHost: echoExecutors})
-		h.Ready()
+		h.WaitReady()
 		framework := h.scheduledRun(t)
 		limit := func(cores float64) {
 			h.ok("POST", "/v1/quotas", api.QuotaChange{Queue: "default", TotalCores: &cores}, nil)
@@ -106,7 +106,7 @@ func TestApplicationsShareALimitWhileLeadersDie(t *testing.T) {
 		h.scale("coarse-1", 2)
 		h.running("coarse-1", 2)
 		h.scale("coarse-2", 2)
-		leader := h.Ready()
+		leader := h.WaitReady()
 		leader.Crash()
 		h.await("coarse-2", "the limit as the reason", func(st api.AppStatus) bool {
 			within(7.1)
@@ -118,11 +118,11 @@ func TestApplicationsShareALimitWhileLeadersDie(t *testing.T) {
 
 		// The applications end with their driver, and leave nothing in the account.
 		h.End("run", 0)
-		h.Ready().WaitState("the driver to end", func(s *fsm.State) bool { return s.View().Usage(fsm.Account{Queue: "default"}).Running == 0 })
+		h.WaitReady().WaitState("the driver to end", func(s *fsm.State) bool { return s.View().Usage(fsm.Account{Queue: "default"}).Running == 0 })
 		for _, id := range coarse {
 			h.await(id, "end", func(st api.AppStatus) bool { return st.State == api.AppStopped && st.Reason == "its driver has ended" })
 		}
-		h.Ready().WaitState("an empty account", func(s *fsm.State) bool { return s.View().Usage(fsm.Account{Queue: "default"}) == fsm.Usage{} })
+		h.WaitReady().WaitState("an empty account", func(s *fsm.State) bool { return s.View().Usage(fsm.Account{Queue: "default"}) == fsm.Usage{} })
 		h.Same()
 	})
 }
@@ -130,7 +130,7 @@ func TestApplicationsShareALimitWhileLeadersDie(t *testing.T) {
 func TestTheNodesSettingsLimitApplications(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newHosting(t, testcluster.Options{Conf: map[string]string{sparkconf.MaxApps.Name: "1", sparkconf.AppFailoverTimeout.Name: "77s"}})
-		leader := h.Ready()
+		leader := h.WaitReady()
 		if st := h.register(application("a")); st.FailoverTimeoutMs != 77_000 {
 			t.Errorf("the failover timeout is %d ms, want 77 s", st.FailoverTimeoutMs)
 		}

@@ -54,7 +54,7 @@ func newHosting(t testing.TB, opts testcluster.Options) *hosting {
 	h.Cluster = testcluster.New(t, opts)
 	h.Journal.Install("executor", func(p *localmesos.Process, args []string) int {
 		p.Println("stdout", p.PID)
-		return h.Journal.Drive(p, args[0])
+		return h.Journal.RunDriver(p, args[0])
 	})
 	h.Journal.Install("echo-executor", h.runEchoExecutor)
 	return h
@@ -80,10 +80,10 @@ func (h *hosting) ask(server, method, path string, in, out any) int {
 	h.tb.Helper()
 	var body bytes.Buffer
 	if in != nil {
-		h.Do(json.NewEncoder(&body).Encode(in))
+		h.Must(json.NewEncoder(&body).Encode(in))
 	}
 	req, err := http.NewRequestWithContext(h.tb.Context(), method, server+path, &body)
-	h.Do(err)
+	h.Must(err)
 	req.Header.Set("Content-Type", "application/json")
 	res, err := h.HTTP.Do(req)
 	if err != nil {
@@ -95,7 +95,7 @@ func (h *hosting) ask(server, method, path string, in, out any) int {
 		return 0
 	}
 	if out != nil && res.StatusCode < 300 {
-		h.Do(json.Unmarshal(data, out))
+		h.Must(json.Unmarshal(data, out))
 	} else if res.StatusCode >= 400 {
 		h.tb.Logf("%s %s: %d %s", method, path, res.StatusCode, data)
 	}
@@ -168,7 +168,7 @@ func (h *hosting) running(id string, n int) map[string]int {
 // one.
 func (h *hosting) pid(app, executor string) int {
 	h.tb.Helper()
-	runs := h.Runs(app+"-"+executor, 1)
+	runs := h.WaitRuns(app+"-"+executor, 1)
 	if len(runs) > 1 {
 		h.tb.Fatalf("executor %s of %s was started %d times", executor, app, len(runs))
 	}
@@ -201,7 +201,7 @@ func each(ids []string, do func(id string)) {
 func TestManyApplicationsOutliveTheLeader(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newHosting(t, testcluster.Options{})
-		leader := h.Ready()
+		leader := h.WaitReady()
 		var ids []string
 		for i := range 20 {
 			ids = append(ids, fmt.Sprintf("app-%02d", i))
@@ -251,7 +251,7 @@ func TestManyApplicationsOutliveTheLeader(t *testing.T) {
 func TestAnApplicationGetsItsWholeTimeoutAfterEachHeartbeat(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newHosting(t, testcluster.Options{})
-		server := h.Ready().Inside().RESTURL()
+		server := h.WaitReady().Inside().RESTURL()
 		a := application("a")
 		a.FailoverTimeoutMs = 8000
 		h.register(a)
@@ -275,7 +275,7 @@ func TestAnApplicationGetsItsWholeTimeoutAfterEachHeartbeat(t *testing.T) {
 func TestAnApplicationEndsWhenItsDriverSendsNoHeartbeats(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newHosting(t, testcluster.Options{})
-		h.Ready()
+		h.WaitReady()
 		stays, goes := application("stays"), application("goes")
 		stays.FailoverTimeoutMs, goes.FailoverTimeoutMs = 4000, 4000
 		drive := func(a api.Application) (stop func()) {
@@ -327,7 +327,7 @@ func TestAnApplicationEndsWhenItsDriverSendsNoHeartbeats(t *testing.T) {
 func TestAClusterOutageDoesNotCountTowardTheFailoverTimeout(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newHosting(t, testcluster.Options{})
-		h.Ready()
+		h.WaitReady()
 		a := application("app")
 		a.FailoverTimeoutMs = time.Minute.Milliseconds()
 		h.register(a)
@@ -358,7 +358,7 @@ func TestAClusterOutageDoesNotCountTowardTheFailoverTimeout(t *testing.T) {
 func TestOneApplicationDoesNotDisturbAnother(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newHosting(t, testcluster.Options{})
-		leader := h.Ready()
+		leader := h.WaitReady()
 		h.register(application("huge", "spark.executor.memory", "900g"))
 		h.register(application("taken", "spark.mesos.driver.frameworkId", "no-such-framework"))
 		h.scale("huge", 1)
@@ -367,7 +367,7 @@ func TestOneApplicationDoesNotDisturbAnother(t *testing.T) {
 		h.scale("good", 2)
 		h.running("good", 2)
 		h.Until("the reason why nothing starts", func() bool {
-			leader = h.Ready() // only the current leader knows it
+			leader = h.WaitReady() // only the current leader knows it
 			var st api.AppStatus
 			h.ask(leader.Inside().RESTURL(), "GET", "/v1/apps/huge", nil, &st)
 			return strings.Contains(st.Problem, "900") || strings.Contains(st.Problem, "MiB")
@@ -404,7 +404,7 @@ func TestANodeRecoversApplicationsFromASnapshot(t *testing.T) {
 		h := newHosting(t, testcluster.Options{Tune: func(_ *dispatcher.Config, r *raftstore.Config) {
 			r.SnapshotThreshold, r.SnapshotInterval, r.TrailingLogs = 20, 50*time.Millisecond, 5
 		}})
-		late := h.Others(h.Ready())[0]
+		late := h.Others(h.WaitReady())[0]
 		late.Crash()
 		before := make(map[string]map[string]int)
 		for _, id := range []string{"a", "b", "c"} {

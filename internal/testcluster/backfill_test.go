@@ -16,7 +16,7 @@ import (
 func TestABackfillAndItsRerunsOutliveTheirLeaders(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		c.Ready()
+		c.WaitReady()
 		cl, days := clientOf(t, c), make(chan string, 100)
 		yearly := scheduled("0 0 1 1 *")
 		yearly.Overlap, yearly.Timezone = fsm.OverlapForbid, "Europe/Berlin"
@@ -31,7 +31,7 @@ func TestABackfillAndItsRerunsOutliveTheirLeaders(t *testing.T) {
 			return 0
 		}) + " {{HA_DISPATCHER_SCHEDULED_DATE}}"
 		_, err := cl.SetSchedule(c.Ctx(), "years", yearly, "")
-		c.Do(err)
+		c.Must(err)
 		years := func(from, to int) api.ScheduleBackfill {
 			return api.ScheduleBackfill{From: time.Date(from-1, 12, 1, 0, 0, 0, 0, time.UTC), To: time.Date(to, 2, 1, 0, 0, 0, 0, time.UTC)}
 		}
@@ -45,7 +45,7 @@ func TestABackfillAndItsRerunsOutliveTheirLeaders(t *testing.T) {
 		}
 		ended := func() {
 			t.Helper()
-			leader := c.Ready()
+			leader := c.WaitReady()
 			c.Until("the backfill to end", func() bool {
 				s, _ := leader.State().View().Schedule("years")
 				return !s.Backfill.InProgress()
@@ -53,35 +53,35 @@ func TestABackfillAndItsRerunsOutliveTheirLeaders(t *testing.T) {
 		}
 
 		_, err = cl.PauseSchedule(c.Ctx(), "years", "")
-		c.Do(err)
+		c.Must(err)
 		duringPause := years(2020, 2022)
 		duringPause.IgnorePause = true
-		trap := c.Arm(dispatcher.FailIntentCommitted, testcluster.CrashThere)
+		trap := c.Arm(dispatcher.FailIntentCommitted, testcluster.ActionCrash)
 		first := backfill(duringPause, 3)
-		c.Snap(trap).Start()
+		c.WaitTriggered(trap).Start()
 		ended()
 		cl = clientOf(t, c) // nodes have new ports after a restart
 		_, err = cl.ResumeSchedule(c.Ctx(), "years")
-		c.Do(err)
+		c.Must(err)
 		backfill(api.ScheduleBackfill{Failed: true, DryRun: true}, 1)
 		backfill(api.ScheduleBackfill{Failed: true}, 1)
 		ended()
 
 		running := backfill(years(2010, 2015), 6)
-		c.In(running, fsm.DriverRunning)
+		c.WaitDriverState(running, fsm.DriverRunning)
 		_, err = cl.CancelBackfill(c.Ctx(), "years")
-		c.Do(err)
-		trap = c.Arm(dispatcher.FailSubmitted, testcluster.CrashThere)
+		c.Must(err)
+		trap = c.Arm(dispatcher.FailSubmitted, testcluster.ActionCrash)
 		again, err := cl.Resubmit(c.Ctx(), first, "again")
-		c.Do(err)
-		c.Snap(trap)
-		c.Ready()
+		c.Must(err)
+		c.WaitTriggered(trap)
+		c.WaitReady()
 		c.Until("the rerun to say what it waits for", func() bool {
 			d, err := cl.Get(c.Ctx(), again.ID)
 			return err == nil && d.Waiting != nil && strings.Contains(d.Waiting.Reason, running)
 		})
 		c.End("2010", 0)
-		c.In(again.ID, fsm.DriverFinished)
+		c.WaitDriverState(again.ID, fsm.DriverFinished)
 		ended()
 		const want = "2020-01-01/2019-01-01 2021-01-01/2020-01-01 2022-01-01/2021-01-01 2021-01-01/2020-01-01 2010-01-01/2009-01-01 2020-01-01/2019-01-01"
 		if got := received(days); got != want {

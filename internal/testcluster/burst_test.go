@@ -55,7 +55,7 @@ func newBurstOn(t *testing.T, master string, conf map[string]string) *burst {
 		},
 	})
 	b.Journal.Install("spark-submit", func(p *localmesos.Process, args []string) int { return b.Journal.Await(p, args[1]) })
-	b.Ready()
+	b.WaitReady()
 	return b
 }
 
@@ -73,13 +73,13 @@ func (b *burst) submit(n int) {
 // settled waits until this many drivers run, and the last one waits for the given reason.
 func (b *burst) settled(running int, reason string) {
 	b.tb.Helper()
-	b.In(b.ids[running-1], fsm.DriverRunning)
+	b.WaitDriverState(b.ids[running-1], fsm.DriverRunning)
 	b.Until("the reason "+reason, func() bool {
 		var d api.Driver
 		b.ok("GET", "/v1/drivers/"+b.ids[len(b.ids)-1], nil, &d)
 		return d.Waiting != nil && strings.Contains(d.Waiting.Reason, reason)
 	})
-	if n := b.Ready().State().Counts().Active; n != running {
+	if n := b.WaitReady().State().Counts().Active; n != running {
 		b.tb.Fatalf("%d drivers are launched, want %d", n, running)
 	}
 }
@@ -89,7 +89,7 @@ func (b *burst) finish(ids []string) {
 	b.tb.Helper()
 	registered := make(map[string]bool)
 	b.Until("all jobs", func() bool {
-		v, done := b.Ready().State().View(), true
+		v, done := b.WaitReady().State().View(), true
 		for _, id := range ids {
 			d, _ := v.Driver(id)
 			if done = done && d.State == fsm.DriverFinished; d.State != fsm.DriverRunning {
@@ -105,7 +105,7 @@ func (b *burst) finish(ids []string) {
 			v.Live(d.Name, func(e *fsm.Executor) bool {
 				if e.State == fsm.ExecutorRunning {
 					b.ok("DELETE", "/v1/apps/"+d.Name, nil, nil)
-					b.Do(os.WriteFile(filepath.Join(b.home, d.Name), nil, 0o644)) // for a real Mesos
+					b.Must(os.WriteFile(filepath.Join(b.home, d.Name), nil, 0o644)) // for a real Mesos
 					b.End(d.Name, 0)
 				}
 				return e.State != fsm.ExecutorRunning
@@ -120,14 +120,14 @@ func TestABurstOfDriversFinishesWhileLeadersDie(t *testing.T) {
 		b := newBurst(t, map[string]string{})
 		b.submit(10)
 		b.settled(4, "waiting for room for an executor: the driver fits, but not together with its first executor")
-		dead := b.Ready()
+		dead := b.WaitReady()
 		dead.Crash()
 		b.settled(4, "those of 4 launched drivers")
 		dead.Start()
 
-		trap := b.Arm(dispatcher.FailIntentCommitted, testcluster.CrashThere)
+		trap := b.Arm(dispatcher.FailIntentCommitted, testcluster.ActionCrash)
 		b.finish(b.ids[:1])
-		b.Snap(trap).Start()
+		b.WaitTriggered(trap).Start()
 		b.finish(b.ids)
 		b.Same()
 	})
@@ -139,10 +139,10 @@ func TestABurstOfDriversFinishesUnderALimit(t *testing.T) {
 		b.ok("POST", "/v1/quotas", api.QuotaChange{Queue: "default", TotalCores: new(5.0)}, nil)
 		b.submit(5)
 		b.settled(2, "queue 'default' uses 4 of 5 cores in total, and this driver with one executor needs 2")
-		if backlog := b.Ready().State().View().Backlog(); backlog.Shared > 1 {
+		if backlog := b.WaitReady().State().View().Backlog(); backlog.Shared > 1 {
 			t.Errorf("drivers without room for an executor don't count as held: %+v", backlog)
 		}
-		b.Ready().Crash()
+		b.WaitReady().Crash()
 		b.finish(b.ids)
 	})
 }

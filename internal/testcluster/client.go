@@ -21,8 +21,8 @@ type Submission struct {
 	Command   string // from Journal.Until or Journal.For
 	Supervise bool
 	Conf      map[string]string
-	// Idempotency is the optional Idempotency-Key.
-	Idempotency string
+	// IdempotencyKey is the optional Idempotency-Key.
+	IdempotencyKey string
 }
 
 // Outcome is what a client knows about the effect of its request.
@@ -35,8 +35,8 @@ const (
 	Unknown Outcome = "unknown"
 )
 
-// Answer is the response that a client got.
-type Answer struct {
+// Response is the response that a client got.
+type Response struct {
 	Outcome Outcome
 	HTTP    int // 0: no response
 	api.SubmissionResponse
@@ -44,7 +44,7 @@ type Answer struct {
 }
 
 // Submit submits a driver to one node and records it in the history.
-func (n *Node) Submit(ctx context.Context, s Submission) Answer {
+func (n *Node) Submit(ctx context.Context, s Submission) Response {
 	props := map[string]string{
 		"spark.app.name": s.Key, "spark.mesos.dispatcher.command": s.Command,
 		"spark.driver.supervise": fmt.Sprint(s.Supervise), "spark.driver.cores": "0.1", "spark.driver.memory": "32m",
@@ -56,20 +56,20 @@ func (n *Node) Submit(ctx context.Context, s Submission) Answer {
 		EnvironmentVariables: map[string]string{}, SparkProperties: props,
 	})
 	if err != nil {
-		return Answer{Outcome: Refused, Err: err}
+		return Response{Outcome: Refused, Err: err}
 	}
-	a := n.ask(ctx, http.MethodPost, "/v1/submissions/create", body, s.Idempotency)
-	n.c.History.add(Record{Node: n.ID, Submission: s, Answer: a})
+	a := n.ask(ctx, http.MethodPost, "/v1/submissions/create", body, s.IdempotencyKey)
+	n.c.History.add(Record{Node: n.ID, Submission: s, Response: a})
 	return a
 }
 
 // Kill asks one node to kill a driver.
-func (n *Node) Kill(ctx context.Context, id string) Answer {
+func (n *Node) Kill(ctx context.Context, id string) Response {
 	return n.ask(ctx, http.MethodPost, "/v1/submissions/kill/"+id, nil, "")
 }
 
 // Status asks one node for a driver's status; with stale, it needs no leader.
-func (n *Node) Status(ctx context.Context, id string, stale bool) Answer {
+func (n *Node) Status(ctx context.Context, id string, stale bool) Response {
 	path := "/v1/submissions/status/" + id
 	if stale {
 		path += "?consistency=stale"
@@ -96,13 +96,13 @@ func (n *Node) Get(ctx context.Context, path string, web bool) (status int, body
 	return resp.StatusCode, string(raw), err
 }
 
-func (n *Node) ask(ctx context.Context, method, path string, body []byte, key string) Answer {
+func (n *Node) ask(ctx context.Context, method, path string, body []byte, key string) Response {
 	if !n.Up() {
-		return Answer{Outcome: Refused, Err: errors.New(n.ID + " is down")} // its port may have been reused
+		return Response{Outcome: Refused, Err: errors.New(n.ID + " is down")} // its port may have been reused
 	}
 	req, err := http.NewRequestWithContext(ctx, method, n.Inside().RESTURL()+path, bytes.NewReader(body))
 	if err != nil {
-		return Answer{Outcome: Refused, Err: err}
+		return Response{Outcome: Refused, Err: err}
 	}
 	req.GetBody = nil // prevents net/http from repeating a submission by itself
 	req.Header.Set("Content-Type", "application/json;charset=utf-8")
@@ -111,16 +111,16 @@ func (n *Node) ask(ctx context.Context, method, path string, body []byte, key st
 	}
 	resp, err := n.c.HTTP.Do(req)
 	if errors.Is(err, syscall.ECONNREFUSED) {
-		return Answer{Outcome: Refused, Err: err}
+		return Response{Outcome: Refused, Err: err}
 	}
 	if err != nil {
-		return Answer{Outcome: Unknown, Err: err}
+		return Response{Outcome: Unknown, Err: err}
 	}
 	defer resp.Body.Close()
 	return readAnswer(resp)
 }
 
-func readAnswer(resp *http.Response) Answer {
+func readAnswer(resp *http.Response) Response {
 	var msg struct {
 		api.SubmissionResponse
 		Outcome api.Outcome `json:"outcome"`
@@ -130,9 +130,9 @@ func readAnswer(resp *http.Response) Answer {
 		err = json.Unmarshal(raw, &msg)
 	}
 	if err != nil {
-		return Answer{Outcome: Unknown, HTTP: resp.StatusCode, Err: fmt.Errorf("response %q: %w", raw, err)}
+		return Response{Outcome: Unknown, HTTP: resp.StatusCode, Err: fmt.Errorf("response %q: %w", raw, err)}
 	}
-	a := Answer{Outcome: Refused, HTTP: resp.StatusCode, SubmissionResponse: msg.SubmissionResponse}
+	a := Response{Outcome: Refused, HTTP: resp.StatusCode, SubmissionResponse: msg.SubmissionResponse}
 	switch {
 	case resp.StatusCode == http.StatusOK && msg.Success:
 		a.Outcome = Acked

@@ -26,22 +26,22 @@ func hoursApart(d *dispatcher.Config, r *raftstore.Config) {
 func TestClockSkewDoesNotDelayARetry(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{Tune: hoursApart})
-		c.Ready()
+		c.WaitReady()
 		for i, pair := range [][2]int{{0, 2}, {2, 0}, {0, 1}} {
 			from, to := c.Node(pair[0]), c.Node(pair[1])
 			from.Lead()
-			c.Ready()
+			c.WaitReady()
 			key := fmt.Sprint("driver", i)
 			id := c.Submit(from, testcluster.Submission{Key: key, Supervise: true})
-			c.In(id, fsm.DriverRunning)
+			c.WaitDriverState(id, fsm.DriverRunning)
 			c.End(id, 1) // the first attempt
-			c.In(id, fsm.DriverRetrying)
+			c.WaitDriverState(id, fsm.DriverRetrying)
 			to.Lead()
-			c.Runs(key, 2)
+			c.WaitRuns(key, 2)
 			c.End(fsm.TaskID(id, 1), 0)
-			c.In(id, fsm.DriverFinished)
+			c.WaitDriverState(id, fsm.DriverFinished)
 		}
-		c.Consistent()
+		c.CheckConsistent()
 	})
 }
 
@@ -53,7 +53,7 @@ func TestExclusionsLastWhateverTheClocksSay(t *testing.T) {
 		ahead, behind := h.Node(0), h.Node(1)
 		exclude := func(asked, leads *testcluster.Node, d time.Duration) {
 			leads.Lead()
-			h.Ready()
+			h.WaitReady()
 			h.Until("the exclusion", func() bool {
 				return h.ask(asked.Inside().RESTURL(), "POST", "/v1/apps/a/exclude", api.AppExclude{Host: "127.0.0.1", DurationMs: d.Milliseconds()}, nil) == http.StatusOK
 			})

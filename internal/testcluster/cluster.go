@@ -24,15 +24,15 @@ import (
 
 // Options configure a cluster. The zero value starts three nodes and a Mesos with two agents, all with the default timers.
 type Options struct {
-	// Before is called after Mesos has started and before the first node does.
-	Before func(*Cluster)
+	// BeforeNodesStart is called after Mesos has started and before the first node does.
+	BeforeNodesStart func(*Cluster)
 
 	// Mesos configures the embedded Mesos.
 	Mesos localmesos.Options
 	// Master is the host:port of a real Mesos. The cluster then runs in real time and over TCP, without Cluster.Mesos.
 	Master string
-	// Beside is a cluster whose Mesos and journal this one shares.
-	Beside *Cluster
+	// ShareMesosWith is a cluster whose Mesos and journal this one shares.
+	ShareMesosWith *Cluster
 	// Conf are spark.* properties of all nodes.
 	Conf map[string]string
 	// Backends enables hosting of applications in client mode. TuneHost changes its configuration.
@@ -79,15 +79,15 @@ func New(t storetest.TB, opts Options) *Cluster {
 		c.startMesos()
 		master, network.Loopback = c.Mesos.Addr(), c.Loopback
 	}
-	c.HTTP = &http.Client{Transport: &http.Transport{DialContext: dial.Over(c.Loopback, net.Dialer{}), MaxIdleConnsPerHost: 64}}
+	c.HTTP = &http.Client{Transport: &http.Transport{DialContext: dial.ContextFunc(c.Loopback, net.Dialer{}), MaxIdleConnsPerHost: 64}}
 	t.Cleanup(c.HTTP.CloseIdleConnections)
-	if opts.Before != nil {
-		opts.Before(c)
+	if opts.BeforeNodesStart != nil {
+		opts.BeforeNodesStart(c)
 	}
 	byID := make(map[string]*Node)
 	for _, id := range []string{"n1", "n2", "n3"} {
 		p, err := mesosproxy.New(master, c.Loopback)
-		c.Do(err)
+		c.Must(err)
 		t.Cleanup(p.Close)
 		byID[id] = &Node{c: c, mesos: p}
 	}
@@ -105,7 +105,7 @@ func New(t storetest.TB, opts Options) *Cluster {
 
 // startMesos starts a network and a Mesos in virtual time. By default, that has two agents with 16 CPUs.
 func (c *Cluster) startMesos() {
-	if first := c.opts.Beside; first != nil {
+	if first := c.opts.ShareMesosWith; first != nil {
 		c.Mesos, c.Journal = first.Mesos, first.Journal
 		c.Loopback = first.Loopback
 		return
@@ -122,11 +122,11 @@ func (c *Cluster) startMesos() {
 	o.Network, o.Program = c.Loopback, c.Journal.Execute
 	var err error
 	c.Mesos, err = localmesos.Start(c.t.Context(), o)
-	c.Do(err)
+	c.Must(err)
 	c.t.Cleanup(func() {
 		c.Mesos.SetFaults(localmesos.Faults{})
 		c.Mesos.Release()
-		c.Do(c.Mesos.Close())
+		c.Must(c.Mesos.Close())
 	})
 }
 
@@ -134,7 +134,7 @@ func (c *Cluster) startMesos() {
 func (c *Cluster) Serve(handler http.HandlerFunc) string {
 	c.t.Helper()
 	listener, err := c.Loopback.Listen("127.0.0.1:0")
-	c.Do(err)
+	c.Must(err)
 	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: handler}}
 	server.Start()
 	c.t.Cleanup(server.Close)

@@ -14,24 +14,24 @@ import (
 func TestDriversOutliveTheirLeader(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		leader := c.Ready()
+		leader := c.WaitReady()
 		before := c.Submit(leader, testcluster.Submission{Key: "before"})
-		c.In(before, fsm.DriverRunning)
-		run := c.Runs("before", 1)[0]
+		c.WaitDriverState(before, fsm.DriverRunning)
+		run := c.WaitRuns("before", 1)[0]
 		leader.Crash()
 		after := c.Submit(c.Running()[0], testcluster.Submission{Key: "after"})
 		c.End("before", 0)
 		c.End("after", 0)
 		for _, id := range []string{before, after} {
-			if d := c.In(id, fsm.DriverFinished); len(d.Attempts) != 1 {
+			if d := c.WaitDriverState(id, fsm.DriverFinished); len(d.Attempts) != 1 {
 				t.Errorf("%s took %d attempts, want 1", d.Name, len(d.Attempts))
 			}
 		}
-		runs := c.Runs("before", 1)
+		runs := c.WaitRuns("before", 1)
 		assert.Equal(t, "the number of runs", len(runs), 1)
 		assert.Equal(t, "the process after the crash", runs[0].PID, run.PID)
 		leader.Start()
-		c.Consistent()
+		c.CheckConsistent()
 	})
 }
 
@@ -48,28 +48,28 @@ func TestADriverRunsOnceWhereverTheLeaderCrashesInItsLaunch(t *testing.T) {
 	} {
 		subtest(t, place, func(t *testing.T) {
 			c := testcluster.New(t, testcluster.Options{})
-			leader := c.Ready()
-			trap := c.Arm(place, testcluster.CrashThere)
+			leader := c.WaitReady()
+			trap := c.Arm(place, testcluster.ActionCrash)
 			// The response may be lost with the leader.
-			a := leader.Submit(c.Ctx(), testcluster.Submission{Key: "d", Command: c.Journal.Until("d")})
+			a := leader.Submit(c.Ctx(), testcluster.Submission{Key: "d", Command: c.Journal.RunUntilEnd("d")})
 			if a.Outcome == testcluster.Refused {
 				t.Fatalf("refused: %+v", a)
 			}
-			crashed := c.Snap(trap)
-			next := c.Ready()
-			id := c.Only(next, "d")
-			c.In(id, fsm.DriverRunning)
+			crashed := c.WaitTriggered(trap)
+			next := c.WaitReady()
+			id := c.WaitOnlyDriver(next, "d")
+			c.WaitDriverState(id, fsm.DriverRunning)
 			c.End("d", 0)
-			d := c.In(id, fsm.DriverFinished)
-			if runs := c.Runs("d", 1); len(runs) != 1 {
+			d := c.WaitDriverState(id, fsm.DriverFinished)
+			if runs := c.WaitRuns("d", 1); len(runs) != 1 {
 				t.Errorf("%d processes: %+v", len(runs), runs)
 			}
 			if started := startedAttempts(d); started != 1 {
 				t.Errorf("%d attempts were started", started)
 			}
 			crashed.Start()
-			c.Consistent()
-			c.Acknowledged()
+			c.CheckConsistent()
+			c.WaitAcknowledged()
 		})
 	}
 }
@@ -91,18 +91,18 @@ func TestAFinalUpdateThatIsRepeatedAfterALeaderCrashIsHarmless(t *testing.T) {
 	for _, place := range []string{dispatcher.FailStatusReceived, dispatcher.FailStatusCommitted} {
 		subtest(t, place, func(t *testing.T) {
 			c := testcluster.New(t, testcluster.Options{})
-			leader := c.Ready()
+			leader := c.WaitReady()
 			id := c.Submit(leader, testcluster.Submission{Key: "d", Supervise: true})
-			c.In(id, fsm.DriverRunning)
-			c.Acknowledged()
-			trap := c.Arm(place, testcluster.CrashThere)
+			c.WaitDriverState(id, fsm.DriverRunning)
+			c.WaitAcknowledged()
+			trap := c.Arm(place, testcluster.ActionCrash)
 			c.End("d", 0)
-			crashed := c.Snap(trap)
-			c.In(id, fsm.DriverFinished)
+			crashed := c.WaitTriggered(trap)
+			c.WaitDriverState(id, fsm.DriverFinished)
 			crashed.Start()
-			c.Acknowledged()
-			c.Consistent()
-			if runs := c.Runs("d", 1); len(runs) != 1 {
+			c.WaitAcknowledged()
+			c.CheckConsistent()
+			if runs := c.WaitRuns("d", 1); len(runs) != 1 {
 				t.Errorf("%d processes", len(runs))
 			}
 		})
@@ -114,16 +114,16 @@ func TestAFinalUpdateThatIsRepeatedAfterALeaderCrashIsHarmless(t *testing.T) {
 func TestTheNextLeaderSendsACommittedKillOfADriver(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		leader := c.Ready()
+		leader := c.WaitReady()
 		id := c.Submit(leader, testcluster.Submission{Key: "d", Supervise: true})
-		c.Runs("d", 1)
-		trap := c.Arm(dispatcher.FailKillCommitted, testcluster.CrashThere)
+		c.WaitRuns("d", 1)
+		trap := c.Arm(dispatcher.FailKillCommitted, testcluster.ActionCrash)
 		leader.Kill(c.Ctx(), id)
-		crashed := c.Snap(trap)
-		c.In(id, fsm.DriverKilled)
+		crashed := c.WaitTriggered(trap)
+		c.WaitDriverState(id, fsm.DriverKilled)
 		crashed.Start()
-		c.Consistent()
-		if runs := c.Runs("d", 1); len(runs) != 1 || !runs[0].Killed {
+		c.CheckConsistent()
+		if runs := c.WaitRuns("d", 1); len(runs) != 1 || !runs[0].Killed {
 			t.Errorf("runs = %+v, want one that was killed", runs)
 		}
 	})

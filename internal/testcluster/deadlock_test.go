@@ -15,12 +15,12 @@ import (
 func TestADeadlockIsReportedUntilItIsResolved(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newHosting(t, testcluster.Options{})
-		leader := h.Ready()
+		leader := h.WaitReady()
 		var ids []string
 		var frameworks []string
 		for _, key := range []string{"first", "second"} {
 			id := h.Submit(leader, testcluster.Submission{Key: key, Conf: map[string]string{"spark.driver.cores": "255"}})
-			ids, frameworks = append(ids, id), append(frameworks, h.In(id, fsm.DriverRunning).Current().FrameworkID)
+			ids, frameworks = append(ids, id), append(frameworks, h.WaitDriverState(id, fsm.DriverRunning).Current().FrameworkID)
 		}
 		for i, app := range []string{"first", "second"} {
 			h.register(application(app, "spark.mesos.driver.frameworkId", frameworks[i], "spark.executor.cores", "2"))
@@ -50,7 +50,7 @@ func TestADeadlockIsReportedUntilItIsResolved(t *testing.T) {
 		}
 		reported()
 		leader.Crash()
-		next := h.Ready()
+		next := h.WaitReady()
 		reported()
 
 		h.Kill(next, ids[1])

@@ -20,12 +20,12 @@ func TestADefaultTimeLimitEndsADriverWhoseDownloadHangs(t *testing.T) {
 			case <-t.Context().Done():
 			}
 		})
-		leader := c.Ready()
+		leader := c.WaitReady()
 		conf := map[string]string{"spark.mesos.uris": silent + "/a.jar"}
 		id := c.Submit(leader, testcluster.Submission{Key: "hangs", Supervise: true, Conf: conf})
-		c.Driver(id, func(d *fsm.Driver) bool { return len(d.Attempts) > 0 })
+		c.WaitDriver(id, func(d *fsm.Driver) bool { return len(d.Attempts) > 0 })
 		leader.Crash()
-		if d := c.In(id, fsm.DriverKilled); !strings.Contains(d.Reason, "has not started within its maximum time of 2s") {
+		if d := c.WaitDriverState(id, fsm.DriverKilled); !strings.Contains(d.Reason, "has not started within its maximum time of 2s") {
 			t.Errorf("reason = %q, want it to say that the driver has not started within 2s", d.Reason)
 		}
 	})

@@ -28,13 +28,13 @@ func tell(c *testcluster.Cluster, events ...string) {
 func TestEveryNodeReportsTheEvents(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		old := c.Ready()
+		old := c.WaitReady()
 		tell(c, "leader elected: "+old.ID+", term ")
 		old.Crash()
 		tell(c, "leader elected: "+c.Leader().ID+", term ")
 		tell(c, "node unhealthy: "+old.ID)
 		old.Start()
 		tell(c, "node started: "+old.ID+", version test", "node unhealthy: "+old.ID)
-		c.Consistent()
+		c.CheckConsistent()
 	})
 }

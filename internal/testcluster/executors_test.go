@@ -14,7 +14,7 @@ import (
 func scaled(t *testing.T, n int64) (h *hosting, pids map[string]int) {
 	t.Helper()
 	h = newHosting(t, testcluster.Options{})
-	h.Ready()
+	h.WaitReady()
 	h.register(application("a"))
 	h.scale("a", n)
 	return h, h.running("a", int(n))
@@ -23,9 +23,9 @@ func scaled(t *testing.T, n int64) (h *hosting, pids map[string]int) {
 // crashes runs do, and waits until the leader has crashed at a failpoint.
 func (h *hosting) crashes(place string, do func()) (dead *testcluster.Node) {
 	h.tb.Helper()
-	trap := h.Arm("app-"+place, testcluster.CrashThere)
+	trap := h.Arm("app-"+place, testcluster.ActionCrash)
 	do()
-	return h.Snap(trap)
+	return h.WaitTriggered(trap)
 }
 
 // kept checks that these executors still have their processes.
@@ -42,7 +42,7 @@ func (h *hosting) kept(before, after map[string]int, executors ...string) {
 // failure.
 func (h *hosting) runs(executor string) {
 	h.tb.Helper()
-	h.Ready().WaitState("executor "+executor+" to run", func(s *fsm.State) bool {
+	h.WaitReady().WaitState("executor "+executor+" to run", func(s *fsm.State) bool {
 		e, _ := s.Executor("a", executor)
 		return e != nil && e.State == fsm.ExecutorRunning
 	})
@@ -85,8 +85,8 @@ func TestAnExecutorsFailureIsRecordedDespiteALeaderCrash(t *testing.T) {
 	for _, place := range []string{backend.FailStatusReceived, backend.FailStatusCommitted} {
 		subtest(t, place, func(t *testing.T) {
 			h, before := scaled(t, 2)
-			h.Acknowledged() // nothing is under way
-			dead := h.crashes(place, h.Runs("a-0", 1)[0].Kill)
+			h.WaitAcknowledged() // nothing is under way
+			dead := h.crashes(place, h.WaitRuns("a-0", 1)[0].Kill)
 			h.runs("2") // in its place
 			h.kept(before, h.running("a", 2), "1")
 			dead.Start()
@@ -111,10 +111,10 @@ func TestTheNextLeaderFinishesStoppingAnApplication(t *testing.T) {
 func TestAReplacedExecutorIsKilledWhenItsAgentReturns(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h, before := scaled(t, 1)
-		old, _ := h.Ready().State().Executor("a", "0")
-		h.Do(h.Mesos.LoseAgent(old.AgentID))
+		old, _ := h.WaitReady().State().Executor("a", "0")
+		h.Must(h.Mesos.LoseAgent(old.AgentID))
 		h.runs("1") // in its place
-		h.Do(h.Mesos.ReturnAgent(old.AgentID))
+		h.Must(h.Mesos.ReturnAgent(old.AgentID))
 		h.gone(before)
 	})
 }

@@ -10,12 +10,12 @@ type Action int
 
 // The actions.
 const (
-	CrashThere Action = iota // the node crashes and does nothing more
-	HoldThere                // it waits there until Trap.Release
+	ActionCrash Action = iota // the node crashes and does nothing more
+	ActionPause               // it waits there until Trap.Release
 )
 
-// Trap is an armed failpoint. It triggers once.
-type Trap struct {
+// Failpoint is an armed failpoint. It triggers once.
+type Failpoint struct {
 	name    string
 	action  Action
 	caught  chan struct{} // closed when a node arrives
@@ -26,10 +26,10 @@ type Trap struct {
 }
 
 // triggered reports whether a node has reached the failpoint and, with
-// CrashThere, is down.
-func (t *Trap) triggered() bool {
+// ActionCrash, is down.
+func (t *Failpoint) triggered() bool {
 	over := t.caught
-	if t.action == CrashThere {
+	if t.action == ActionCrash {
 		over = t.done
 	}
 	select {
@@ -41,19 +41,19 @@ func (t *Trap) triggered() bool {
 }
 
 // Release releases a held node.
-func (t *Trap) Release() { t.once.Do(func() { close(t.release) }) }
+func (t *Failpoint) Release() { t.once.Do(func() { close(t.release) }) }
 
 // traps are the armed failpoints of a cluster.
 type traps struct {
 	mu    sync.Mutex
-	armed []*Trap
-	all   []*Trap
+	armed []*Failpoint
+	all   []*Failpoint
 }
 
 // Arm arms a failpoint of package dispatcher for the first node that reaches
 // it.
-func (c *Cluster) Arm(name string, a Action) *Trap {
-	t := &Trap{
+func (c *Cluster) Arm(name string, a Action) *Failpoint {
+	t := &Failpoint{
 		name: name, action: a,
 		caught: make(chan struct{}), done: make(chan struct{}), release: make(chan struct{}),
 	}
@@ -64,7 +64,7 @@ func (c *Cluster) Arm(name string, a Action) *Trap {
 }
 
 // take returns and disarms the trap for n at name, or returns nil.
-func (ts *traps) take(n *Node, name string) *Trap {
+func (ts *traps) take(n *Node, name string) *Failpoint {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	for i, t := range ts.armed {
@@ -82,10 +82,10 @@ func (ts *traps) take(n *Node, name string) *Trap {
 func (ts *traps) releaseAll() {
 	ts.mu.Lock()
 	ts.armed = nil
-	var crashes []*Trap
+	var crashes []*Failpoint
 	for _, t := range ts.all {
 		t.Release()
-		if t.node != nil && t.action == CrashThere {
+		if t.node != nil && t.action == ActionCrash {
 			crashes = append(crashes, t)
 		}
 	}
@@ -103,7 +103,7 @@ func (ts *traps) pass(ctx context.Context, n *Node, name string) error {
 	}
 	n.c.Logger().Info("test: caught at a failpoint", "node", n.ID, "failpoint", name)
 	close(t.caught)
-	if t.action == CrashThere {
+	if t.action == ActionCrash {
 		go func() {
 			n.Crash()
 			close(t.done)

@@ -24,11 +24,11 @@ func failsWith(c *testcluster.Cluster, file, line string) string {
 func TestNextLeaderExplainsAFailure(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		leader := c.Ready()
-		trap := c.Arm(dispatcher.FailFailureRead, testcluster.CrashThere)
+		leader := c.WaitReady()
+		trap := c.Arm(dispatcher.FailFailureRead, testcluster.ActionCrash)
 		id := c.Submit(leader, testcluster.Submission{Key: "d", Command: failsWith(c, "stderr", "java.lang.Error: no input")})
-		c.Snap(trap)
-		d := c.Driver(id, func(d *fsm.Driver) bool { return d.State == fsm.DriverFailed && d.Current().Failure != nil })
+		c.WaitTriggered(trap)
+		d := c.WaitDriver(id, func(d *fsm.Driver) bool { return d.State == fsm.DriverFailed && d.Current().Failure != nil })
 		assert.Equal(t, "the reason of the failure", d.Current().Failure.Reason, "java.lang.Error: no input")
 		assert.Equal(t, "the number of attempts", len(d.Attempts), 1)
 		c.Same()
@@ -39,8 +39,8 @@ func TestNextLeaderExplainsAFailure(t *testing.T) {
 func TestTheReasonForAFailureIsAlsoFoundInStdout(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		id := c.Submit(c.Ready(), testcluster.Submission{Key: "d", Command: failsWith(c, "stdout", "ERROR: no database")})
-		d := c.Driver(id, func(d *fsm.Driver) bool { return d.State == fsm.DriverFailed && d.Current().Failure != nil })
+		id := c.Submit(c.WaitReady(), testcluster.Submission{Key: "d", Command: failsWith(c, "stdout", "ERROR: no database")})
+		d := c.WaitDriver(id, func(d *fsm.Driver) bool { return d.State == fsm.DriverFailed && d.Current().Failure != nil })
 		if why := d.Current().Failure.Reason; why != `the output ends with "ERROR: no database"` {
 			t.Errorf("reason = %q, want it to say that the output ends with %q", why, "ERROR: no database")
 		}
@@ -51,14 +51,14 @@ func TestEachFailedAttemptKeepsItsReasonAcrossAnOutage(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		const why, failures = "java.lang.Error: no input", 5
 		c := testcluster.New(t, testcluster.Options{})
-		leader := c.Ready()
-		trap := c.Arm(dispatcher.FailFailureRead, testcluster.CrashThere)
+		leader := c.WaitReady()
+		trap := c.Arm(dispatcher.FailFailureRead, testcluster.ActionCrash)
 		id := c.Submit(leader, testcluster.Submission{Key: "d", Supervise: true, Command: failsWith(c, "stderr", why)})
-		crashed := c.Snap(trap)
+		crashed := c.WaitTriggered(trap)
 		c.Others(crashed)[0].Crash()
 		time.Sleep(2 * time.Minute)
 		crashed.Start()
-		d := c.Driver(id, func(d *fsm.Driver) bool { return len(d.Attempts) > failures })
+		d := c.WaitDriver(id, func(d *fsm.Driver) bool { return len(d.Attempts) > failures })
 		for i, a := range d.Attempts[:failures] {
 			if got := a.Failure.GetReason(); got != why {
 				t.Errorf("the reason of attempt %d is %q, want %q", i, got, why)

@@ -23,7 +23,7 @@ import (
 func reportOn(c *testcluster.Cluster, asked, member *testcluster.Node) api.ClusterNode {
 	_, body, err := asked.Get(c.Ctx(), "/v1/cluster", false)
 	var cl api.Cluster
-	c.Do(errors.Join(err, json.Unmarshal([]byte(body), &cl)))
+	c.Must(errors.Join(err, json.Unmarshal([]byte(body), &cl)))
 	return cl.Nodes[slices.IndexFunc(cl.Nodes, func(n api.ClusterNode) bool { return n.ID == member.ID })]
 }
 
@@ -59,7 +59,7 @@ func TestALeaderThatMesosRefusesHandsOver(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
 				c := testcluster.New(t, authenticating)
-				leader := c.Ready()
+				leader := c.WaitReady()
 				odd := c.Others(leader)[0]
 				restartWith(odd, slip.change)
 				wantReported := func() {
@@ -102,7 +102,7 @@ func TestLeadershipDoesNotCircleIfMesosRefusesAllNodes(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
 				c := testcluster.New(t, authenticating)
-				c.Ready()
+				c.WaitReady()
 				for _, n := range c.Nodes() {
 					restartWith(n, slip)
 				}
@@ -127,7 +127,7 @@ func TestANodeStaysAwayFromAnotherMesos(t *testing.T) {
 				h := newHosting(t, testcluster.Options{})
 				c := h.Cluster
 				other := localmesos.ForTest(t, localmesos.Options{Network: c.Loopback, Program: c.Journal.Execute})
-				leader := c.Ready()
+				leader := c.WaitReady()
 				h.register(application("app"))
 				odd, third := c.Others(leader)[0], c.Others(leader)[1]
 				if situation == "one against one" {
@@ -144,7 +144,7 @@ func TestANodeStaysAwayFromAnotherMesos(t *testing.T) {
 				odd.Lead()
 				time.Sleep(15 * time.Second)
 				c.Heal()
-				if c.Ready() == odd {
+				if c.WaitReady() == odd {
 					t.Errorf("the leader: got %s, want another node", odd.ID)
 				} else if len(other.Frameworks()) > 0 {
 					t.Errorf("the frameworks of the other Mesos: got %v, want none", other.Frameworks())
@@ -158,7 +158,7 @@ func TestTheMasterCanBeChangedOneNodeAtATime(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
 		other := localmesos.ForTest(t, localmesos.Options{Network: c.Loopback, Program: c.Journal.Execute})
-		leader := c.Ready()
+		leader := c.WaitReady()
 		move := func(c *node.Config) { c.Master = other.Addr() }
 		for _, n := range c.Others(leader) {
 			restartWith(n, move)
@@ -178,7 +178,7 @@ func TestHealthOnlyWarnsOfADifferingProperty(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		const name, secret = "spark.mesos.dispatcher.driverDefault.spark.password", "hunter2"
 		c := testcluster.New(t, testcluster.Options{})
-		leader := c.Ready()
+		leader := c.WaitReady()
 		odd := c.Others(leader)[0]
 		if got := reportOn(c, leader, odd); got.CannotLead != "" || got.Warning != "" {
 			t.Errorf("got %+v in a new cluster, want a fit node", got)
@@ -209,7 +209,7 @@ func TestALeaderDoesNotDriftToAnotherMesosDuringAnOutage(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
 				c := testcluster.New(t, testcluster.Options{})
 				other := localmesos.ForTest(t, localmesos.Options{Network: c.Loopback, Program: c.Journal.Execute})
-				c.Ready()
+				c.WaitReady()
 				odd := c.Node(0)
 				var to atomic.Pointer[string]
 				restartWith(odd, func(c *node.Config) {
@@ -226,8 +226,8 @@ func TestALeaderDoesNotDriftToAnotherMesosDuringAnOutage(t *testing.T) {
 				to.Store(new(other.Addr()))
 				c.Mesos.StopMaster()
 				time.Sleep(15 * time.Second)
-				c.Do(c.Mesos.FailoverMaster(c.Ctx()))
-				c.Ready()
+				c.Must(c.Mesos.FailoverMaster(c.Ctx()))
+				c.WaitReady()
 				if all := other.Frameworks(); len(all) > 0 {
 					t.Errorf("the other Mesos has the frameworks %v", all)
 				}
@@ -243,9 +243,9 @@ func TestAFailoverOfMesosRaisesNoAlarm(t *testing.T) {
 		for _, n := range c.Nodes() {
 			restartWith(n, func(c *node.Config) { c.Master = strings.Join(masters, ",") })
 		}
-		leader := c.Ready()
+		leader := c.WaitReady()
 		for _, next := range masters[1:] {
-			c.Do(c.Mesos.FailoverTo(c.Ctx(), next))
+			c.Must(c.Mesos.FailoverTo(c.Ctx(), next))
 			for i := range 9 {
 				time.Sleep(250 * time.Millisecond)
 				if got := reportOn(c, leader, c.Node(i%3)); got.CannotLead != "" {

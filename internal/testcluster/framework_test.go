@@ -27,12 +27,12 @@ func frameworks(t *testing.T, c *testcluster.Cluster) {
 // Mesos knows the framework, but the leader dies before this is committed.
 func TestALeaderCrashDuringRegistrationLeavesOneFramework(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		var trap *testcluster.Trap
-		c := testcluster.New(t, testcluster.Options{Before: func(c *testcluster.Cluster) {
-			trap = c.Arm(dispatcher.FailSubscribed, testcluster.CrashThere)
+		var trap *testcluster.Failpoint
+		c := testcluster.New(t, testcluster.Options{BeforeNodesStart: func(c *testcluster.Cluster) {
+			trap = c.Arm(dispatcher.FailSubscribed, testcluster.ActionCrash)
 		}})
-		c.Snap(trap)
-		c.Ready()
+		c.WaitTriggered(trap)
+		c.WaitReady()
 		frameworks(t, c)
 	})
 }
@@ -41,16 +41,16 @@ func TestALeaderCrashDuringRegistrationLeavesOneFramework(t *testing.T) {
 func TestALeaderCrashWhileAnApplicationRegistersLeaksNoFramework(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newHosting(t, testcluster.Options{})
-		h.Ready()
-		trap := h.Arm("app-"+backend.FailSubscribed, testcluster.CrashThere)
+		h.WaitReady()
+		trap := h.Arm("app-"+backend.FailSubscribed, testcluster.ActionCrash)
 		h.register(application("a"))
-		h.Snap(trap).Start()
+		h.WaitTriggered(trap).Start()
 		h.scale("a", 1)
 		h.running("a", 1)
 		frameworks(t, h.Cluster)
-		trap = h.Arm("app-"+backend.FailSubscribed, testcluster.CrashThere)
+		trap = h.Arm("app-"+backend.FailSubscribed, testcluster.ActionCrash)
 		h.register(application("b"))
-		h.Snap(trap)
+		h.WaitTriggered(trap)
 		h.ok("DELETE", "/v1/apps/b", nil, nil)
 		h.await("b", "end", func(st api.AppStatus) bool { return st.State == api.AppStopped })
 		for _, f := range h.Mesos.Frameworks() {

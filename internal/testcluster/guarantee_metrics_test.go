@@ -45,13 +45,13 @@ func TestTheMetricsOfAGuaranteeSurviveARestartOfTheLeader(t *testing.T) {
 		b.Until("one preemption to be counted", func() bool { return sum(taken) == 1 && sum(lost) == 1 })
 
 		b.scale("report", 2) // the notebook keeps its last executor
-		leader, waited := b.Ready(), 0.0
+		leader, waited := b.WaitReady(), 0.0
 		b.Until("a wait", func() bool {
 			waited = b.metric(leader, wait)
 			return waited > 0
 		})
 		leader.Crash()
-		b.Ready()
+		b.WaitReady()
 		leader.Start()
 		for _, n := range b.Running() {
 			b.Until(n.ID+" to report the blocked job", func() bool {

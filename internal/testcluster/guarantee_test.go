@@ -41,10 +41,10 @@ func TestAGuaranteeIsMetWhileLeadersDie(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		b := borrowed(t)
 		crashAfter := func(what string, ok func(*fsm.View) bool) {
-			leader := b.Ready()
+			leader := b.WaitReady()
 			leader.WaitState(what, func(s *fsm.State) bool { return ok(s.View()) })
 			leader.Crash()
-			b.Ready()
+			b.WaitReady()
 			leader.Start()
 		}
 		anyExecutor := func(is func(*fsm.Executor) bool) func(*fsm.View) bool {
@@ -60,7 +60,7 @@ func TestAGuaranteeIsMetWhileLeadersDie(t *testing.T) {
 		crashAfter("a claim", func(v *fsm.View) bool { return len(v.Claims()) > 0 })
 		crashAfter("a notice", anyExecutor(func(e *fsm.Executor) bool { return e.PreemptedBy != "" }))
 		crashAfter("a kill", anyExecutor(func(e *fsm.Executor) bool { return e.State != fsm.ExecutorRunning }))
-		driver := b.In(b.ids[0], fsm.DriverRunning)
+		driver := b.WaitDriverState(b.ids[0], fsm.DriverRunning)
 		crashAfter("the driver", func(*fsm.View) bool { return true })
 		b.has("notebook", 6)
 		b.says("/v1/apps/notebook", "preempted for "+driver.ID)
@@ -81,7 +81,7 @@ func TestAGuaranteeIsMetWhileLeadersDie(t *testing.T) {
 				t.Errorf("executor %+v, want all but the oldest four to be preempted, through no fault of theirs", e)
 			}
 		}
-		b.Kill(b.Ready(), driver.ID)
+		b.Kill(b.WaitReady(), driver.ID)
 		b.has("notebook", 8)
 		b.Same()
 	})
@@ -108,7 +108,7 @@ func TestAFineGrainedBorrowerMakesRoomWithoutLosingAnExecutor(t *testing.T) {
 			TuneHost: echoExecutors, Mesos: localmesos.Options{Resources: "cpus:6;mem:16384"},
 			Conf: map[string]string{"spark.mesos.dispatcher.preemptAfter": "0s", "spark.mesos.dispatcher.preemptGrace": "0s"},
 		})
-		h.Ready()
+		h.WaitReady()
 		h.ok("POST", "/v1/quotas", api.QuotaChange{Queue: "default", GuaranteedCores: new(8.0)}, nil)
 		h.register(application("a", "spark.mesos.coarse", "false", "spark.dynamicAllocation.enabled", "false"))
 		d := &taskDriver{hosting: h, running: make(map[int64]string), done: make(map[string]int)}
@@ -140,8 +140,8 @@ func TestAFineGrainedBorrowerMakesRoomWithoutLosingAnExecutor(t *testing.T) {
 func TestANewLeaderDoesNotCallABorrowersExecutorsTooLarge(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		b := borrowed(t)
-		b.Ready().Crash()
-		leader := b.Ready()
+		b.WaitReady().Crash()
+		leader := b.WaitReady()
 		var body string
 		b.Until("a declined offer", func() bool {
 			_, body, _ = leader.Get(b.Ctx(), "/v1/apps/notebook", false)
@@ -185,12 +185,12 @@ func TestAGuaranteeIsMetUnderAQuotaOfTheRealMesos(t *testing.T) {
 	b.scale("notebook", 20)
 	b.has("notebook", 4)
 	b.submit(1)
-	driver := b.In(b.ids[0], fsm.DriverRunning)
-	b.Ready().Crash()
+	driver := b.WaitDriverState(b.ids[0], fsm.DriverRunning)
+	b.WaitReady().Crash()
 	b.register(application("job", "spark.mesos.driver.frameworkId", driver.Current().FrameworkID))
 	b.scale("job", 1)
 	b.has("job", 1)
-	if a, _ := b.Ready().State().App("notebook"); a.NextNumber != 4 {
+	if a, _ := b.WaitReady().State().App("notebook"); a.NextNumber != 4 {
 		t.Errorf("the notebook has had %d executors, want none beyond its first 4", a.NextNumber)
 	}
 }

@@ -22,7 +22,7 @@ func ready(t *testing.T, n *testcluster.Node) bool {
 func TestNoNodeIsReadyWithoutASubscription(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		leader := c.Ready()
+		leader := c.WaitReady()
 		others := c.Others(leader)
 		for _, n := range others {
 			c.Until("n to be ready", func() bool { return ready(t, n) })
@@ -38,7 +38,7 @@ func TestNoNodeIsReadyWithoutASubscription(t *testing.T) {
 		for _, n := range others {
 			n.HealMesos()
 		}
-		c.Ready()
+		c.WaitReady()
 		for _, n := range others {
 			c.Until("n to be ready again", func() bool { return ready(t, n) })
 		}
@@ -50,7 +50,7 @@ func TestNoNodeIsReadyWithoutASubscription(t *testing.T) {
 func TestANodeThatIsCutOffIsNotReady(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		follower := c.Others(c.Ready())[0]
+		follower := c.Others(c.WaitReady())[0]
 		c.Until("the follower to be ready", func() bool { return ready(t, follower) })
 		follower.Isolate()
 		if ready(t, follower) {
@@ -69,7 +69,7 @@ func TestANodeThatIsCutOffIsNotReady(t *testing.T) {
 func TestARestartedNodeReportsAHealthyCluster(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		leader := c.Ready()
+		leader := c.WaitReady()
 		follower := c.Others(leader)[0]
 		for range 3 {
 			follower.Crash()

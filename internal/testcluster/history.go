@@ -12,7 +12,7 @@ import (
 type Record struct {
 	Node string
 	Submission
-	Answer
+	Response
 }
 
 // History contains the observations of all clients.
@@ -51,7 +51,7 @@ func (h *History) byKey() map[string]*byKey {
 			out[r.Key] = k
 		}
 		k.asked++
-		k.keyed = k.keyed || r.Idempotency != ""
+		k.keyed = k.keyed || r.IdempotencyKey != ""
 		switch r.Outcome {
 		case Acked:
 			k.ids[r.SubmissionID] = true

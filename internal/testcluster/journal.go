@@ -41,7 +41,7 @@ func NewJournal() *Journal {
 		"true":      func(*localmesos.Process, []string) int { return 0 },
 		"false":     func(*localmesos.Process, []string) int { return 1 },
 		"sleep":     func(p *localmesos.Process, _ []string) int { return j.Await(p) },
-		"run-until": func(p *localmesos.Process, args []string) int { return j.Drive(p, args[0]) },
+		"run-until": func(p *localmesos.Process, args []string) int { return j.RunDriver(p, args[0]) },
 	}
 	return j
 }
@@ -80,11 +80,11 @@ func (j *Journal) Execute(p *localmesos.Process) int {
 	return 127
 }
 
-// Until returns the command of a driver that runs until End.
-func (j *Journal) Until(key string) string { return "run-until " + key }
+// RunUntilEnd returns the command of a driver that runs until End.
+func (j *Journal) RunUntilEnd(key string) string { return "run-until " + key }
 
-// For returns the command of a driver that runs for d and then exits with code.
-func (j *Journal) For(key string, d time.Duration, code int) string {
+// RunFor returns the command of a driver that runs for d and then exits with code.
+func (j *Journal) RunFor(key string, d time.Duration, code int) string {
 	return j.Script(func(p *localmesos.Process, _ []string) int {
 		defer j.record(p, key)()
 		retry.Sleep(p.Ctx, d)
@@ -92,8 +92,8 @@ func (j *Journal) For(key string, d time.Duration, code int) string {
 	})
 }
 
-// Drive is the program of Until.
-func (j *Journal) Drive(p *localmesos.Process, key string) int {
+// RunDriver is the program of Until.
+func (j *Journal) RunDriver(p *localmesos.Process, key string) int {
 	defer j.record(p, key)()
 	return j.Await(p, p.Getenv("MESOS_TASK_ID"), key)
 }

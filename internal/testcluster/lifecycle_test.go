@@ -14,7 +14,7 @@ import (
 func TestADriverCanBeKilledInEveryState(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		leader := c.Ready()
+		leader := c.WaitReady()
 		follower := c.Others(leader)[0]
 		kill := func(id, message string, outcome testcluster.Outcome) {
 			t.Helper()
@@ -31,36 +31,36 @@ func TestADriverCanBeKilledInEveryState(t *testing.T) {
 
 		queued := c.Submit(leader, testcluster.Submission{Key: "queued", Conf: huge})
 		kill(queued, "Removed driver while it's still pending", testcluster.Acked)
-		c.In(queued, fsm.DriverKilled)
+		c.WaitDriverState(queued, fsm.DriverKilled)
 		never("queued")
 
-		trap := c.Arm(dispatcher.FailIntentCommitted, testcluster.HoldThere)
+		trap := c.Arm(dispatcher.FailIntentCommitted, testcluster.ActionPause)
 		launching := c.Submit(leader, testcluster.Submission{Key: "launching"})
-		c.Snap(trap)
-		c.In(launching, fsm.DriverLaunching)
+		c.WaitTriggered(trap)
+		c.WaitDriverState(launching, fsm.DriverLaunching)
 		kill(launching, "Killing running driver", testcluster.Acked)
-		c.In(launching, fsm.DriverKilling)
+		c.WaitDriverState(launching, fsm.DriverKilling)
 		kill(launching, "Killing running driver", testcluster.Acked) // in KILLING
 		trap.Release()
-		d := c.In(launching, fsm.DriverKilled)
+		d := c.WaitDriverState(launching, fsm.DriverKilled)
 		if len(d.Attempts) != 1 {
 			t.Errorf("attempts of the driver that was killed during its launch = %s, want one", attempts(d))
 		}
 
 		running := c.Submit(leader, testcluster.Submission{Key: "running", Supervise: true})
-		c.Runs("running", 1)
+		c.WaitRuns("running", 1)
 		kill(running, "Killing running driver", testcluster.Acked)
-		c.In(running, fsm.DriverKilled)
+		c.WaitDriverState(running, fsm.DriverKilled)
 		kill(running, "Driver already terminated", testcluster.Refused)
 
 		retrying := c.Submit(leader, testcluster.Submission{Key: "retrying", Supervise: true})
 		c.End("retrying", 3)
-		c.In(retrying, fsm.DriverRetrying)
+		c.WaitDriverState(retrying, fsm.DriverRetrying)
 		kill(retrying, "Removed driver while it's being retried", testcluster.Acked)
-		c.In(retrying, fsm.DriverKilled)
+		c.WaitDriverState(retrying, fsm.DriverKilled)
 
 		kill("driver-unknown", "Cannot find driver", testcluster.Refused)
-		c.Consistent()
+		c.CheckConsistent()
 	})
 }
 
@@ -69,18 +69,18 @@ func TestADriverCanBeKilledInEveryState(t *testing.T) {
 func TestRetryOutlivesTheLeader(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		leader := c.Ready()
+		leader := c.WaitReady()
 		id := c.Submit(leader, testcluster.Submission{Key: "d", Supervise: true})
 		c.End(id, 1)
-		due := c.In(id, fsm.DriverRetrying).DueMs
+		due := c.WaitDriverState(id, fsm.DriverRetrying).DueMs
 		leader.Crash()
 		c.End(fsm.TaskID(id, 1), 0)
-		d := c.In(id, fsm.DriverFinished)
+		d := c.WaitDriverState(id, fsm.DriverFinished)
 		if got := d.Attempts[1].LaunchedClockMs; got < due {
 			t.Errorf("launched %d ms too early", due-got)
 		}
 		leader.Start()
-		c.Consistent()
+		c.CheckConsistent()
 	})
 }
 
@@ -91,13 +91,13 @@ func TestARemovedFrameworkRefusesSubmissionsUntilItIsReset(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{
 			Conf: map[string]string{"spark.mesos.dispatcher.failoverTimeout": "300ms"},
 		})
-		leader := c.Ready()
+		leader := c.WaitReady()
 		plain := c.Submit(leader, testcluster.Submission{Key: "plain"})
 		supervised := c.Submit(leader, testcluster.Submission{Key: "supervised", Supervise: true})
-		c.Runs("plain", 1)
-		c.Runs("supervised", 1)
-		c.In(plain, fsm.DriverRunning)
-		c.In(supervised, fsm.DriverRunning)
+		c.WaitRuns("plain", 1)
+		c.WaitRuns("supervised", 1)
+		c.WaitDriverState(plain, fsm.DriverRunning)
+		c.WaitDriverState(supervised, fsm.DriverRunning)
 		old := c.Mesos.Frameworks()[0].ID
 		for _, n := range c.Nodes() {
 			n.CutMesos()
@@ -110,25 +110,25 @@ func TestARemovedFrameworkRefusesSubmissionsUntilItIsReset(t *testing.T) {
 			})
 			c.Until("readyz to name the verb", func() bool {
 				status, body, err := n.Get(c.Ctx(), "/readyz", true)
-				c.Do(err)
+				c.Must(err)
 				return status == 503 && strings.Contains(body, "REMOVED") && strings.Contains(body, "reset-framework")
 			})
 		}
-		a := c.Node(0).Submit(c.Ctx(), testcluster.Submission{Key: "refused", Command: c.Journal.Until("refused")})
+		a := c.Node(0).Submit(c.Ctx(), testcluster.Submission{Key: "refused", Command: c.Journal.RunUntilEnd("refused")})
 		if a.Outcome != testcluster.Refused || !strings.Contains(a.Message, "reset-framework") {
 			t.Errorf("submission = %+v, want a refusal that mentions reset-framework", a)
 		}
-		c.Do(c.Node(1).Inside().Service().ResetFramework(c.Ctx()))
-		c.In(plain, fsm.DriverLost)
-		leader = c.Ready()
-		c.In(supervised, fsm.DriverRunning)
+		c.Must(c.Node(1).Inside().Service().ResetFramework(c.Ctx()))
+		c.WaitDriverState(plain, fsm.DriverLost)
+		leader = c.WaitReady()
+		c.WaitDriverState(supervised, fsm.DriverRunning)
 		after := c.Submit(leader, testcluster.Submission{Key: "after"})
-		c.In(after, fsm.DriverRunning)
+		c.WaitDriverState(after, fsm.DriverRunning)
 		if id := leader.State().Framework().ID; id == old || id == "" {
 			t.Errorf("the framework ID: got %q, want a new one in place of %q", id, old)
 		}
 		c.End("after", 0)
-		c.In(after, fsm.DriverFinished)
-		c.Consistent()
+		c.WaitDriverState(after, fsm.DriverFinished)
+		c.CheckConsistent()
 	})
 }

@@ -14,14 +14,14 @@ import (
 func TestLimitsOutliveTheirLeader(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		leader := c.Ready()
+		leader := c.WaitReady()
 		cl := clientOf(t, c)
 		one, none := uint32(1), uint32(0)
 		if _, err := cl.SetQuota(c.Ctx(), api.QuotaChange{Queue: "default", Running: &one}); err != nil {
 			t.Fatal(err)
 		}
 		short := c.Submit(leader, testcluster.Submission{Key: "short", Supervise: true, Conf: map[string]string{"spark.mesos.dispatcher.driver.maxRunTime": "3s"}})
-		c.In(short, fsm.DriverRunning)
+		c.WaitDriverState(short, fsm.DriverRunning)
 		second := c.Submit(leader, testcluster.Submission{Key: "second"})
 		bored, err := cl.Submit(c.Ctx(), api.CreateRequest{SparkProperties: map[string]string{
 			"spark.app.name": "bored", "spark.mesos.dispatcher.command": "true",
@@ -35,11 +35,11 @@ func TestLimitsOutliveTheirLeader(t *testing.T) {
 			return err == nil && d.Waiting != nil && strings.HasPrefix(d.Waiting.Reason, "queue 'default' runs 1 of 1 driver")
 		})
 		leader.Crash()
-		next := c.Ready()
-		killed := c.In(short, fsm.DriverKilled)
+		next := c.WaitReady()
+		killed := c.WaitDriverState(short, fsm.DriverKilled)
 		assert.Equal(t, "the attempts of the driver that ran too long", len(killed.Attempts), 1)
 		assert.Contains(t, killed.Reason, "maximum time of 3s")
-		c.In(second, fsm.DriverRunning)
+		c.WaitDriverState(second, fsm.DriverRunning)
 		next.WaitState("the driver that waited for too long to be forgotten", func(s *fsm.State) bool {
 			_, found := s.Driver(bored.SubmissionID)
 			return !found
@@ -48,11 +48,11 @@ func TestLimitsOutliveTheirLeader(t *testing.T) {
 		if _, err := cl.SetQuota(c.Ctx(), api.QuotaChange{Queue: "default", Running: &none}); err != nil {
 			t.Fatal(err)
 		}
-		c.In(third, fsm.DriverRunning)
+		c.WaitDriverState(third, fsm.DriverRunning)
 		c.End("second", 0)
 		c.End("third", 0)
-		c.In(third, fsm.DriverFinished)
+		c.WaitDriverState(third, fsm.DriverFinished)
 		leader.Start()
-		c.Consistent()
+		c.CheckConsistent()
 	})
 }

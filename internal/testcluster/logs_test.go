@@ -17,11 +17,11 @@ import (
 func TestLogsAreReportedAsUnavailableUntilTheAgentReturns(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		id := c.Submit(c.Ready(), testcluster.Submission{Key: "d", Command: c.Journal.Script(func(p *localmesos.Process, _ []string) int {
+		id := c.Submit(c.WaitReady(), testcluster.Submission{Key: "d", Command: c.Journal.Script(func(p *localmesos.Process, _ []string) int {
 			p.Println("stdout", "hello")
 			return c.Journal.Await(p)
 		})})
-		agent := c.In(id, fsm.DriverRunning).Current().AgentID
+		agent := c.WaitDriverState(id, fsm.DriverRunning).Current().AgentID
 		everywhere := func(status int, text string) {
 			t.Helper()
 			for _, n := range c.Nodes() {
@@ -35,9 +35,9 @@ func TestLogsAreReportedAsUnavailableUntilTheAgentReturns(t *testing.T) {
 			}
 		}
 		everywhere(200, "hello\n")
-		c.Do(c.Mesos.StopAgent(agent))
+		c.Must(c.Mesos.StopAgent(agent))
 		everywhere(504, "stdout of attempt 1 cannot be read now: agent "+agent)
-		c.Do(c.Mesos.StartAgent(agent))
+		c.Must(c.Mesos.StartAgent(agent))
 		everywhere(200, "hello\n")
 	})
 }
@@ -47,7 +47,7 @@ func TestLogsAreReportedAsUnavailableUntilTheAgentReturns(t *testing.T) {
 func TestTheOutputOfExecutorsOutlivesTheLeader(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newHosting(t, testcluster.Options{})
-		leader := h.Ready()
+		leader := h.WaitReady()
 		h.register(application("app"))
 		h.scale("app", 1)
 		pid := h.running("app", 1)["0"]

@@ -21,8 +21,8 @@ import (
 // connected by then, net/http sends the request again by itself.
 func clientThatLosesAResponse(t *testing.T, c *testcluster.Cluster, connected bool) *client.Client {
 	t.Helper()
-	node, err := url.Parse(c.Ready().Inside().RESTURL())
-	c.Do(err)
+	node, err := url.Parse(c.WaitReady().Inside().RESTURL())
+	c.Must(err)
 	proxy := httputil.NewSingleHostReverseProxy(node)
 	proxy.Transport = c.HTTP.Transport
 	var lost atomic.Bool
@@ -34,11 +34,11 @@ func clientThatLosesAResponse(t *testing.T, c *testcluster.Cluster, connected bo
 		proxy.ServeHTTP(w, r)
 	})
 	cl, err := client.New(client.Config{Dialer: c.Loopback, Servers: []string{server}})
-	c.Do(err)
+	c.Must(err)
 	t.Cleanup(cl.Close)
 	if connected {
 		_, err := cl.Cluster(c.Ctx())
-		c.Do(err)
+		c.Must(err)
 	}
 	return cl
 }
@@ -47,7 +47,7 @@ func clientThatLosesAResponse(t *testing.T, c *testcluster.Cluster, connected bo
 func TestARetriedBackfillDoesNotDenyItsRuns(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		c.Ready()
+		c.WaitReady()
 		cl, at := clientOf(t, c), time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 		for _, test := range []struct {
 			name      string
@@ -78,9 +78,9 @@ func TestARetriedBackfillDoesNotDenyItsRuns(t *testing.T) {
 			})
 			yearly.Submission.SparkProperties["spark.mesos.dispatcher.command"] = failsOnce
 			_, err := cl.SetSchedule(c.Ctx(), name, yearly, "")
-			c.Do(err)
+			c.Must(err)
 			_, err = cl.Backfill(c.Ctx(), name, api.ScheduleBackfill{From: at, To: at})
-			c.Do(err)
+			c.Must(err)
 			await(api.TimeFailed)
 
 			out, err := clientThatLosesAResponse(t, c, test.connected).Backfill(c.Ctx(), name, request)
@@ -105,7 +105,7 @@ func TestARetriedDeletionOfAScheduleDoesNotClaimToHaveFailed(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
 		cl := clientThatLosesAResponse(t, c, true)
 		_, err := clientOf(t, c).SetSchedule(c.Ctx(), "yearly", scheduled("0 0 1 1 *"), "")
-		c.Do(err)
+		c.Must(err)
 		if err := cl.DeleteSchedule(c.Ctx(), "yearly"); err != nil {
 			t.Errorf("DeleteSchedule returned %v, want the first answer", err)
 		}

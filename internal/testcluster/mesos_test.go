@@ -43,16 +43,16 @@ func TestADriverRunsOnceHoweverItsAcceptFails(t *testing.T) {
 	} {
 		subtest(t, name, func(t *testing.T) {
 			tc := testcluster.New(t, testcluster.Options{})
-			leader := tc.Ready()
+			leader := tc.WaitReady()
 			tc.Mesos.SetFaults(first(1, scheduler.Call_ACCEPT, c.action))
 			id := tc.Submit(leader, testcluster.Submission{Key: "d"})
-			tc.In(id, fsm.DriverRunning)
+			tc.WaitDriverState(id, fsm.DriverRunning)
 			tc.End("d", 0)
-			d := tc.In(id, fsm.DriverFinished)
+			d := tc.WaitDriverState(id, fsm.DriverFinished)
 			if len(d.Attempts) != c.attempts || startedAttempts(d) != 1 {
 				t.Errorf("%d attempts, want %d of which one ran: %+v", len(d.Attempts), c.attempts, d.Attempts)
 			}
-			tc.Consistent()
+			tc.CheckConsistent()
 		})
 	}
 }
@@ -61,15 +61,15 @@ func TestADriverRunsOnceHoweverItsAcceptFails(t *testing.T) {
 func TestADriverRunsOnceIfItsAcceptIsDelayed(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		leader := c.Ready()
+		leader := c.WaitReady()
 		c.Mesos.SetFaults(first(1, scheduler.Call_ACCEPT, localmesos.Hold))
 		id := c.Submit(leader, testcluster.Submission{Key: "d"})
-		c.In(id, fsm.DriverRunning) // after the fence, in another attempt
+		c.WaitDriverState(id, fsm.DriverRunning) // after the fence, in another attempt
 		c.Mesos.Release()
 		c.End("d", 0)
-		c.In(id, fsm.DriverFinished)
-		c.Consistent()
-		if runs := c.Runs("d", 1); len(runs) != 1 {
+		c.WaitDriverState(id, fsm.DriverFinished)
+		c.CheckConsistent()
+		if runs := c.WaitRuns("d", 1); len(runs) != 1 {
 			t.Errorf("runs = %+v, want one", runs)
 		}
 	})
@@ -80,21 +80,21 @@ func TestADriverRunsOnceIfItsAcceptIsDelayed(t *testing.T) {
 func TestADriverIsRelaunchedIfItsOfferIsGoneBeforeTheAccept(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{Mesos: localmesos.Options{Agents: 1}})
-		leader := c.Ready()
-		trap := c.Arm(dispatcher.FailIntentCommitted, testcluster.HoldThere)
+		leader := c.WaitReady()
+		trap := c.Arm(dispatcher.FailIntentCommitted, testcluster.ActionPause)
 		id := c.Submit(leader, testcluster.Submission{Key: "d"})
-		c.Snap(trap)
+		c.WaitTriggered(trap)
 		agent := c.Mesos.Agents()[0].ID
-		c.Do(c.Mesos.DisconnectAgent(agent))
-		c.Do(c.Mesos.ReturnAgent(agent))
+		c.Must(c.Mesos.DisconnectAgent(agent))
+		c.Must(c.Mesos.ReturnAgent(agent))
 		trap.Release()
-		c.In(id, fsm.DriverRunning)
+		c.WaitDriverState(id, fsm.DriverRunning)
 		c.End("d", 0)
-		d := c.In(id, fsm.DriverFinished)
+		d := c.WaitDriverState(id, fsm.DriverFinished)
 		if len(d.Attempts) < 2 || !d.Attempts[0].Dropped {
 			t.Errorf("attempts = %s, want a dropped one, then at least one more", attempts(d))
 		}
-		c.Consistent()
+		c.CheckConsistent()
 	})
 }
 
@@ -103,7 +103,7 @@ func TestADriverIsRelaunchedIfItsOfferIsGoneBeforeTheAccept(t *testing.T) {
 func TestDuplicateAndLateUpdatesAreHarmless(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		leader := c.Ready()
+		leader := c.WaitReady()
 		isUpdate := func(e *scheduler.Event, s mesos.TaskState) bool {
 			return e.Type == scheduler.Event_UPDATE && e.Update.Status.GetState() == s
 		}
@@ -117,19 +117,19 @@ func TestDuplicateAndLateUpdatesAreHarmless(t *testing.T) {
 			return localmesos.Pass
 		}})
 		id := c.Submit(leader, testcluster.Submission{Key: "d", Supervise: true})
-		c.In(id, fsm.DriverRunning) // TASK_STARTING is enough
-		c.Runs("d", 1)
+		c.WaitDriverState(id, fsm.DriverRunning) // TASK_STARTING is enough
+		c.WaitRuns("d", 1)
 		c.Mesos.SetFaults(localmesos.Faults{})
-		c.Acknowledged() // RUNNING was repeated, while older copies are on hold
+		c.WaitAcknowledged() // RUNNING was repeated, while older copies are on hold
 		c.End("d", 0)
-		c.In(id, fsm.DriverFinished)
+		c.WaitDriverState(id, fsm.DriverFinished)
 		c.Mesos.Release()
-		next := c.Submit(leader, testcluster.Submission{Key: "next", Command: c.Journal.For("next", 0, 0)})
-		c.In(next, fsm.DriverFinished) // the held updates have arrived by now
-		if d := c.In(id, fsm.DriverFinished); len(d.Attempts) != 1 {
+		next := c.Submit(leader, testcluster.Submission{Key: "next", Command: c.Journal.RunFor("next", 0, 0)})
+		c.WaitDriverState(next, fsm.DriverFinished) // the held updates have arrived by now
+		if d := c.WaitDriverState(id, fsm.DriverFinished); len(d.Attempts) != 1 {
 			t.Errorf("attempts = %s, want one", attempts(d))
 		}
-		c.Consistent()
+		c.CheckConsistent()
 	})
 }
 
@@ -137,13 +137,13 @@ func TestDuplicateAndLateUpdatesAreHarmless(t *testing.T) {
 func TestLostKillIsSentAgain(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		leader := c.Ready()
+		leader := c.WaitReady()
 		id := c.Submit(leader, testcluster.Submission{Key: "d"})
-		c.Runs("d", 1)
+		c.WaitRuns("d", 1)
 		c.Mesos.SetFaults(first(2, scheduler.Call_KILL, localmesos.Drop))
 		c.Kill(leader, id)
-		c.In(id, fsm.DriverKilled)
-		c.Consistent()
+		c.WaitDriverState(id, fsm.DriverKilled)
+		c.CheckConsistent()
 	})
 }
 
@@ -171,32 +171,32 @@ func TestDriversOnAnUnreachableAgentFollowTheConfiguredPolicy(t *testing.T) {
 	} {
 		subtest(t, tc.name, func(t *testing.T) {
 			c := testcluster.New(t, testcluster.Options{Conf: map[string]string{wait: tc.policy}})
-			leader := c.Ready()
+			leader := c.WaitReady()
 			id := c.Submit(leader, testcluster.Submission{Key: "d", Supervise: tc.supervise})
-			c.Runs("d", 1)
-			d := c.In(id, fsm.DriverRunning)
+			c.WaitRuns("d", 1)
+			d := c.WaitDriverState(id, fsm.DriverRunning)
 			agent := d.Current().AgentID
-			c.Do(c.Mesos.LoseAgent(agent))
+			c.Must(c.Mesos.LoseAgent(agent))
 			relaunched := tc.policy == "relaunch" && tc.supervise
 			if relaunched {
-				c.Runs("d", 2)
+				c.WaitRuns("d", 2)
 			}
-			c.Driver(id, func(d *fsm.Driver) bool { // a node that lags behind may have no attempts yet
+			c.WaitDriver(id, func(d *fsm.Driver) bool { // a node that lags behind may have no attempts yet
 				if d.State != tc.lost || len(d.Attempts) == 0 || d.Attempts[0].Last == nil {
 					return false
 				}
 				return fsm.TaskState(d.Attempts[0].Last.State) == fsm.TaskUnreachable
 			})
-			c.Do(c.Mesos.ReturnAgent(agent))
+			c.Must(c.Mesos.ReturnAgent(agent))
 			if tc.policy == "relaunch" {
 				c.Until("the old attempt to be killed", func() bool {
 					runs := c.Journal.RunsOf("d")
 					return runs[0].Killed
 				})
-				d = c.Driver(id, func(d *fsm.Driver) bool {
+				d = c.WaitDriver(id, func(d *fsm.Driver) bool {
 					return len(d.Attempts) > 0 && d.Attempts[0].Last != nil && fsm.TaskState(d.Attempts[0].Last.State) == fsm.TaskKilled
 				})
-				if why := query.Failure(d.Attempts[0]); !strings.HasPrefix(why, "Mesos lost agent ") {
+				if why := query.AttemptFailure(d.Attempts[0]); !strings.HasPrefix(why, "Mesos lost agent ") {
 					t.Errorf("the first attempt ended because of %q", why)
 				}
 				if why := query.Reason(d); d.State == fsm.DriverLost && !strings.HasPrefix(why, "Mesos lost agent ") {
@@ -205,7 +205,7 @@ func TestDriversOnAnUnreachableAgentFollowTheConfiguredPolicy(t *testing.T) {
 			}
 			if tc.lost != fsm.DriverLost {
 				c.End("d", 0)
-				d = c.In(id, fsm.DriverFinished)
+				d = c.WaitDriverState(id, fsm.DriverFinished)
 				want := 1
 				if relaunched {
 					want = 2
@@ -215,7 +215,7 @@ func TestDriversOnAnUnreachableAgentFollowTheConfiguredPolicy(t *testing.T) {
 				}
 			}
 			c.Same()
-			c.Do(c.Check(leader, relaunched))
+			c.Must(c.Check(leader, relaunched))
 		})
 	}
 }
@@ -223,13 +223,13 @@ func TestDriversOnAnUnreachableAgentFollowTheConfiguredPolicy(t *testing.T) {
 func TestTheTaskOfAForgottenDriverIsKilledWhenItsAgentReturns(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		leader := c.Ready()
+		leader := c.WaitReady()
 		id := c.Submit(leader, testcluster.Submission{Key: "d", Conf: map[string]string{"spark.mesos.dispatcher.driver.keepFor": "2s"}})
-		agent := c.In(id, fsm.DriverRunning).Current().AgentID
-		c.Do(c.Mesos.LoseAgent(agent))
+		agent := c.WaitDriverState(id, fsm.DriverRunning).Current().AgentID
+		c.Must(c.Mesos.LoseAgent(agent))
 		leader.WaitState("the driver to be forgotten", func(s *fsm.State) bool { return s.View().Len() == 0 })
-		c.Do(c.Mesos.ReturnAgent(agent))
-		c.Until("its process to be killed", func() bool { return c.Runs("d", 1)[0].Killed })
+		c.Must(c.Mesos.ReturnAgent(agent))
+		c.Until("its process to be killed", func() bool { return c.WaitRuns("d", 1)[0].Killed })
 	})
 }
 
@@ -238,20 +238,20 @@ func TestTheTaskOfAForgottenDriverIsKilledWhenItsAgentReturns(t *testing.T) {
 func TestAReplacedAttemptIsKilledWhenItsAgentIsLateAtANewMaster(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{Conf: map[string]string{"spark.mesos.dispatcher.unreachable": "relaunch"}})
-		id := c.Submit(c.Ready(), testcluster.Submission{Key: "d", Supervise: true})
-		late := c.In(id, fsm.DriverRunning).Current().AgentID
-		c.Acknowledged()
-		c.Do(c.Mesos.LoseAgent(late))
-		c.Runs("d", 2)
-		absent := c.In(id, fsm.DriverRunning).Current().AgentID
+		id := c.Submit(c.WaitReady(), testcluster.Submission{Key: "d", Supervise: true})
+		late := c.WaitDriverState(id, fsm.DriverRunning).Current().AgentID
+		c.WaitAcknowledged()
+		c.Must(c.Mesos.LoseAgent(late))
+		c.WaitRuns("d", 2)
+		absent := c.WaitDriverState(id, fsm.DriverRunning).Current().AgentID
 
 		c.Mesos.CutStreams()
-		c.Do(errors.Join(c.Mesos.ReturnAgent(late), c.Mesos.DisconnectAgent(late), c.Mesos.DisconnectAgent(absent)))
-		c.Do(c.Mesos.FailoverMaster(t.Context()))
+		c.Must(errors.Join(c.Mesos.ReturnAgent(late), c.Mesos.DisconnectAgent(late), c.Mesos.DisconnectAgent(absent)))
+		c.Must(c.Mesos.FailoverMaster(t.Context()))
 		time.Sleep(5 * time.Second)
-		c.Do(c.Mesos.ReturnAgent(late))
+		c.Must(c.Mesos.ReturnAgent(late))
 		time.Sleep(10 * time.Second)
-		if runs := c.Runs("d", 2); !runs[0].Killed || runs[1].Killed {
+		if runs := c.WaitRuns("d", 2); !runs[0].Killed || runs[1].Killed {
 			t.Errorf("the processes are %+v, want only the first one killed", runs)
 		}
 	})

@@ -16,7 +16,7 @@ func TestEachUserHasTheirOwnRunsAcrossAFailover(t *testing.T) {
 			"spark.app.name": "too large to start", "spark.mesos.dispatcher.command": "true", "spark.driver.cores": "999",
 		}}
 		for _, want := range []api.RunDecision{api.RunStarted, api.RunAttached} {
-			leader := c.Ready()
+			leader := c.WaitReady()
 			for user, name := range map[string]string{"ann": "etl", "bob": "etl", "anne": "tl", "": "etl"} {
 				op := dispatcher.Operation{NamedRun: &dispatcher.NamedRun{Run: api.NamedRun{Name: name}, Submission: job}}
 				got, err := leader.Inside().Service().Perform(c.Ctx(), op, dispatcher.Request{User: user})

@@ -94,8 +94,8 @@ func (n *Node) CutMesos() { n.mesos.Set(mesosproxy.Refuse) }
 // stay open. HealMesos delivers the delayed data.
 func (n *Node) SilenceMesos() { n.mesos.Set(mesosproxy.Silent) }
 
-// HeldBack returns how many connections have data delayed by SilenceMesos.
-func (n *Node) HeldBack() int { return n.mesos.HeldBack() }
+// DelayedConns returns how many connections have data delayed by SilenceMesos.
+func (n *Node) DelayedConns() int { return n.mesos.HeldBack() }
 
 // HealMesos ends CutMesos and SilenceMesos.
 func (n *Node) HealMesos() { n.mesos.Set(mesosproxy.Open) }

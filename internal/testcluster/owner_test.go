@@ -29,11 +29,11 @@ type site struct {
 
 func newSite(t *testing.T, conf map[string]string) *site {
 	s := &site{hosting: newHosting(t, testcluster.Options{Conf: conf}), conf: conf}
-	s.Ready()
+	s.WaitReady()
 	s.register(application("app"))
 	s.addWork("old", 1)
 	var backup bytes.Buffer
-	s.Do(clientOf(t, s.Cluster).SaveSnapshot(s.Ctx(), &backup))
+	s.Must(clientOf(t, s.Cluster).SaveSnapshot(s.Ctx(), &backup))
 	s.backup = backup.Bytes()
 	s.addWork("new", 2)
 	return s
@@ -41,21 +41,21 @@ func newSite(t *testing.T, conf map[string]string) *site {
 
 // addWork starts a driver, and brings the application to a number of executors.
 func (h *hosting) addWork(driver string, executors int) {
-	h.In(h.Submit(h.Ready(), testcluster.Submission{Key: driver}), fsm.DriverRunning)
+	h.WaitDriverState(h.Submit(h.WaitReady(), testcluster.Submission{Key: driver}), fsm.DriverRunning)
 	h.scale("app", int64(executors))
 	h.await("app", "its executors", func(st api.AppStatus) bool { return st.Running == executors })
 }
 
 // restored returns a new cluster with the backup.
 func (s *site) restored(t *testing.T) *hosting {
-	c := newHosting(t, testcluster.Options{Beside: s.Cluster, Conf: s.conf})
-	c.Ready()
+	c := newHosting(t, testcluster.Options{ShareMesosWith: s.Cluster, Conf: s.conf})
+	c.WaitReady()
 	s.restoreInto(t, c)
 	return c
 }
 
 func (s *site) restoreInto(t *testing.T, c *hosting) {
-	c.Do(clientOf(t, c.Cluster).RestoreSnapshot(c.Ctx(), bytes.NewReader(s.backup)))
+	c.Must(clientOf(t, c.Cluster).RestoreSnapshot(c.Ctx(), bytes.NewReader(s.backup)))
 	if fw := c.Leader().State().Framework(); s.conf == nil && !fw.Retired && (fw.Owner.Pending || fw.State != fsm.FrameworkSubscribed) {
 		t.Errorf("the restore has returned while the framework is %+v", fw)
 	}
@@ -169,7 +169,7 @@ func TestAnOperatorChoosesBetweenTwoConnectedClusters(t *testing.T) {
 		chosen, other := s.restored(t), s.hosting
 		for round := range 2 {
 			_, err := clientOf(t, chosen.Cluster).Reinstate(chosen.Ctx())
-			chosen.Do(err)
+			chosen.Must(err)
 			time.Sleep(3 * time.Second)
 			other.wantYieldedTo(chosen.id())
 			chosen.addWork(fmt.Sprint("later-", round), 3+round)
@@ -182,8 +182,8 @@ func TestAnApplicationWithAnotherClustersFrameworkDisturbsNeither(t *testing.T) 
 	inVirtualTime(t, func(t *testing.T) {
 		s := newSite(t, nil)
 		undisturbed := s.keepsTasks()
-		other := newHosting(t, testcluster.Options{Beside: s.Cluster})
-		other.Ready()
+		other := newHosting(t, testcluster.Options{ShareMesosWith: s.Cluster})
+		other.WaitReady()
 		other.register(application("twin", sparkconf.FrameworkID.Name, s.status("app").ApplicationID))
 		other.await("twin", "the reason", func(st api.AppStatus) bool { return strings.Contains(fmt.Sprint(st), s.id()) })
 		var health api.Cluster
@@ -194,13 +194,13 @@ func TestAnApplicationWithAnotherClustersFrameworkDisturbsNeither(t *testing.T) 
 		other.ok("DELETE", "/v1/apps/twin", nil, nil)
 		other.await("twin", "its end", func(st api.AppStatus) bool { return st.State == api.AppStopped })
 		undisturbed()
-		other.In(other.Submit(other.Ready(), testcluster.Submission{Key: "own"}), fsm.DriverRunning)
+		other.WaitDriverState(other.Submit(other.WaitReady(), testcluster.Submission{Key: "own"}), fsm.DriverRunning)
 	})
 }
 
 // recoverAlone makes a stopped node a cluster of its own.
 func (h *hosting) recoverAlone(n *testcluster.Node) {
-	h.Do(raftstore.RecoverPeers(n.Dir, "", node.EmptyMachine(), []raftstore.Peer{{ID: n.ID, Addr: n.Addr}}))
+	h.Must(raftstore.RecoverPeers(n.Dir, "", node.EmptyMachine(), []raftstore.Peer{{ID: n.ID, Addr: n.Addr}}))
 	n.Start()
 }
 
@@ -208,7 +208,7 @@ func TestARecoveredClusterReplacesAPredecessorThatLooksConnected(t *testing.T) {
 	for name, conf := range map[string]map[string]string{"upgraded": nil, "held": heldAt9} {
 		subtest(t, name, func(t *testing.T) {
 			s := newSite(t, conf)
-			lost := s.Ready()
+			lost := s.WaitReady()
 			survivor := s.Others(lost)[0]
 			s.lingerAs(s.id(), lost.State().Framework().ID)
 			s.recoverAlone(survivor)
@@ -221,14 +221,14 @@ func TestARecoveredClusterReplacesAPredecessorThatLooksConnected(t *testing.T) {
 func (h *hosting) lingerAs(cluster, framework string) {
 	h.halt()
 	info, err := scheduler.Framework{ID: framework, Name: "lost", FailoverTimeout: time.Hour}.Info()
-	h.Do(err)
+	h.Must(err)
 	info.Labels = &mesos.Labels{Labels: []mesos.Label{
 		{Key: "ha-dispatcher.cluster", Value: &cluster}, {Key: "ha-dispatcher.generation", Value: new("0")},
 	}}
 	m, err := scheduler.New(scheduler.Config{
 		Master: h.Mesos.Addr(), Dialer: h.Loopback, Framework: info, Suppressed: true, Logger: h.Logger(),
 	})
-	h.Do(err)
+	h.Must(err)
 	go func() { _ = m.Run(h.tb.Context()) }() // until it is displaced
 	time.Sleep(5 * time.Second)
 	if st := m.Status(); !st.Subscribed {
@@ -239,7 +239,7 @@ func (h *hosting) lingerAs(cluster, framework string) {
 func TestAMistakenRecoveryLeavesTheWorkToTheMajority(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		s := newSite(t, nil)
-		leader := s.Ready()
+		leader := s.WaitReady()
 		stray := s.Others(leader)[0]
 		stray.Crash()
 		s.addWork("later", 3)
@@ -263,7 +263,7 @@ func TestAMistakenRecoveryLeavesTheWorkToTheMajority(t *testing.T) {
 func TestAMistakenRecoveryLeavesTheWorkToAMajorityThatIsBrieflyDown(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		s := newSite(t, nil)
-		leader := s.Ready()
+		leader := s.WaitReady()
 		stray := s.Others(leader)[0]
 		stray.Crash()
 		s.addWork("later", 3)
@@ -282,15 +282,15 @@ func TestACopyThatRestoresAnotherBackupDoesNotTearProductionDown(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		s := newSite(t, heldAt9) // or the state would say that the framework is not its own
 		undisturbed := s.keepsTasks()
-		spare := newHosting(t, testcluster.Options{Beside: s.Cluster, Conf: heldAt9})
-		spare.Ready()
+		spare := newHosting(t, testcluster.Options{ShareMesosWith: s.Cluster, Conf: heldAt9})
+		spare.WaitReady()
 		var own bytes.Buffer
-		s.Do(clientOf(t, spare.Cluster).SaveSnapshot(s.Ctx(), &own))
+		s.Must(clientOf(t, spare.Cluster).SaveSnapshot(s.Ctx(), &own))
 		s.restoreInto(t, spare)
 		s.backup = own.Bytes()
 		s.restoreInto(t, spare)
 		_, err := clientOf(t, spare.Cluster).Reinstate(s.Ctx())
-		s.Do(err)
+		s.Must(err)
 		time.Sleep(3 * time.Second)
 		undisturbed()
 	})
@@ -299,11 +299,11 @@ func TestACopyThatRestoresAnotherBackupDoesNotTearProductionDown(t *testing.T) {
 func TestARestoreDoesNotWaitForAMesosThatIsDown(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		s := newSite(t, nil)
-		heir := newHosting(t, testcluster.Options{Beside: s.Cluster})
-		heir.Ready()
+		heir := newHosting(t, testcluster.Options{ShareMesosWith: s.Cluster})
+		heir.WaitReady()
 		s.Mesos.StopMaster()
 		began := time.Now()
-		s.Do(clientOf(t, heir.Cluster).RestoreSnapshot(s.Ctx(), bytes.NewReader(s.backup)))
+		s.Must(clientOf(t, heir.Cluster).RestoreSnapshot(s.Ctx(), bytes.NewReader(s.backup)))
 		if took := time.Since(began); took > time.Second {
 			t.Errorf("the restore took %v", took)
 		}
@@ -314,10 +314,10 @@ func TestRestoringTheEmptyStateOfAnHeirIsRefused(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		s := newSite(t, nil)
 		s.halt()
-		heir := newHosting(t, testcluster.Options{Beside: s.Cluster})
-		heir.Ready()
+		heir := newHosting(t, testcluster.Options{ShareMesosWith: s.Cluster})
+		heir.WaitReady()
 		var empty bytes.Buffer
-		s.Do(clientOf(t, heir.Cluster).SaveSnapshot(s.Ctx(), &empty))
+		s.Must(clientOf(t, heir.Cluster).SaveSnapshot(s.Ctx(), &empty))
 		s.restoreInto(t, heir)
 		if err := clientOf(t, heir.Cluster).RestoreSnapshot(s.Ctx(), &empty); !strings.Contains(fmt.Sprint(err), "would kill all running") {
 			t.Errorf("got %v, want a refusal", err)
@@ -333,7 +333,7 @@ func TestAHeldHeirIsReinstatedAlthoughTheLostClusterLooksConnected(t *testing.T)
 		heir := s.restored(t)
 		heir.wantYieldedTo(lost)
 		_, err := clientOf(t, heir.Cluster).Reinstate(s.Ctx())
-		s.Do(err)
+		s.Must(err)
 		heir.addWork("later", 3)
 	})
 }
@@ -342,7 +342,7 @@ func TestARecoveredNodeAcceptsNothingWhileItMayBeACopyUnlessMesosIsDown(t *testi
 	for name, down := range map[string]bool{"contested": false, "without Mesos": true} {
 		subtest(t, name, func(t *testing.T) {
 			s := newSite(t, nil)
-			survivor := s.Ready()
+			survivor := s.WaitReady()
 			s.lingerAs(s.id(), survivor.State().Framework().ID)
 			if down {
 				survivor.CutMesos()

@@ -19,15 +19,15 @@ import (
 func TestALeaderInTheMinorityAcceptsNothingAndStepsDown(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		old := c.Ready()
+		old := c.WaitReady()
 		id := c.Submit(old, testcluster.Submission{Key: "before"})
-		c.In(id, fsm.DriverRunning)
+		c.WaitDriverState(id, fsm.DriverRunning)
 		c.Applied()
 		old.Isolate()
-		if a := old.Submit(c.Ctx(), testcluster.Submission{Key: "lost", Command: c.Journal.Until("lost")}); a.Outcome == testcluster.Acked {
+		if a := old.Submit(c.Ctx(), testcluster.Submission{Key: "lost", Command: c.Journal.RunUntilEnd("lost")}); a.Outcome == testcluster.Acked {
 			t.Errorf("acknowledged without a majority: %+v", a)
 		}
-		next := c.Ready()
+		next := c.WaitReady()
 		if next == old {
 			t.Fatal("the leader in the minority still leads")
 		}
@@ -49,13 +49,13 @@ func TestALeaderInTheMinorityAcceptsNothingAndStepsDown(t *testing.T) {
 			t.Errorf("a stale response is not marked as stale: %+v", a)
 		}
 		after := c.Submit(next, testcluster.Submission{Key: "after"})
-		c.In(after, fsm.DriverRunning)
+		c.WaitDriverState(after, fsm.DriverRunning)
 		c.Heal()
 		c.End("before", 0)
 		c.End("after", 0)
-		c.In(id, fsm.DriverFinished)
-		c.In(after, fsm.DriverFinished)
-		c.Consistent()
+		c.WaitDriverState(id, fsm.DriverFinished)
+		c.WaitDriverState(after, fsm.DriverFinished)
+		c.CheckConsistent()
 		if runs := c.Journal.RunsOf("lost"); len(runs) > 0 {
 			t.Errorf("a submission ran that no majority had accepted: %+v", runs)
 		}
@@ -67,15 +67,15 @@ func TestALeaderInTheMinorityAcceptsNothingAndStepsDown(t *testing.T) {
 func TestLateCallsOfADeposedLeaderHaveNoEffect(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		c.In(c.Submit(c.Ready(), testcluster.Submission{Key: "warm", Command: c.Journal.For("warm", 0, 0)}), fsm.DriverFinished)
-		trap := c.Arm(dispatcher.FailIntentCommitted, testcluster.HoldThere)
-		id := c.Submit(c.Ready(), testcluster.Submission{Key: "d"})
-		old := c.Snap(trap)
+		c.WaitDriverState(c.Submit(c.WaitReady(), testcluster.Submission{Key: "warm", Command: c.Journal.RunFor("warm", 0, 0)}), fsm.DriverFinished)
+		trap := c.Arm(dispatcher.FailIntentCommitted, testcluster.ActionPause)
+		id := c.Submit(c.WaitReady(), testcluster.Submission{Key: "d"})
+		old := c.WaitTriggered(trap)
 		old.SilenceMesos() // its ACCEPT is sent, but does not arrive
-		c.Until("heartbeats to be held back", func() bool { return old.HeldBack() > 0 })
-		before := old.HeldBack()
+		c.Until("heartbeats to be held back", func() bool { return old.DelayedConns() > 0 })
+		before := old.DelayedConns()
 		trap.Release()
-		c.Until("the ACCEPT to be held back", func() bool { return old.HeldBack() > before })
+		c.Until("the ACCEPT to be held back", func() bool { return old.DelayedConns() > before })
 		old.Isolate()
 		c.Until("another leader", func() bool {
 			for _, n := range c.Others(old) {
@@ -85,12 +85,12 @@ func TestLateCallsOfADeposedLeaderHaveNoEffect(t *testing.T) {
 			}
 			return false
 		})
-		c.In(id, fsm.DriverRunning)
+		c.WaitDriverState(id, fsm.DriverRunning)
 		c.Heal() // now it arrives
 		c.End("d", 0)
-		c.In(id, fsm.DriverFinished)
-		c.Consistent()
-		if runs := c.Runs("d", 1); len(runs) != 1 {
+		c.WaitDriverState(id, fsm.DriverFinished)
+		c.CheckConsistent()
+		if runs := c.WaitRuns("d", 1); len(runs) != 1 {
 			t.Errorf("%d processes: %+v", len(runs), runs)
 		}
 	})
@@ -101,31 +101,31 @@ func TestLateCallsOfADeposedLeaderHaveNoEffect(t *testing.T) {
 func TestTheLeaderResubscribesAfterALateSubscribeOfItsPredecessor(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		old := c.Ready()
+		old := c.WaitReady()
 		old.CutMesos()
 		c.Until("the subscription to end", func() bool { return !old.Inside().LeaderStatus().Subscribed })
 		old.SilenceMesos()
-		c.Until("a SUBSCRIBE on its way", func() bool { return old.HeldBack() > 0 })
+		c.Until("a SUBSCRIBE on its way", func() bool { return old.DelayedConns() > 0 })
 		old.Isolate()
-		next := c.Ready()
+		next := c.WaitReady()
 		if next == old {
 			t.Fatal("the isolated leader leads")
 		}
 		first := c.Submit(next, testcluster.Submission{Key: "first"})
-		c.In(first, fsm.DriverRunning)
+		c.WaitDriverState(first, fsm.DriverRunning)
 		old.HealMesos() // now it arrives
 		second := c.Submit(next, testcluster.Submission{Key: "second"})
-		c.In(second, fsm.DriverRunning)
+		c.WaitDriverState(second, fsm.DriverRunning)
 		c.Heal()
 		c.Until("a subscription that stays", func() bool {
 			fw := c.Mesos.Frameworks()
-			return len(fw) == 1 && fw[0].Connected && c.Ready().Leads()
+			return len(fw) == 1 && fw[0].Connected && c.WaitReady().Leads()
 		})
 		c.End("first", 0)
 		c.End("second", 0)
-		c.In(first, fsm.DriverFinished)
-		c.In(second, fsm.DriverFinished)
-		c.Consistent()
+		c.WaitDriverState(first, fsm.DriverFinished)
+		c.WaitDriverState(second, fsm.DriverFinished)
+		c.CheckConsistent()
 	})
 }
 
@@ -133,17 +133,17 @@ func TestTheLeaderResubscribesAfterALateSubscribeOfItsPredecessor(t *testing.T) 
 func TestALeaderThatCannotReachMesosHandsOver(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		leader := c.Ready()
+		leader := c.WaitReady()
 		id := c.Submit(leader, testcluster.Submission{Key: "d"})
-		c.In(id, fsm.DriverRunning)
+		c.WaitDriverState(id, fsm.DriverRunning)
 		leader.CutMesos()
-		c.In(c.Submit(leader, testcluster.Submission{Key: "queued"}), fsm.DriverRunning)
+		c.WaitDriverState(c.Submit(leader, testcluster.Submission{Key: "queued"}), fsm.DriverRunning)
 		if now := c.Leader(); now == leader {
 			t.Error("it still leads")
 		}
 		c.End("d", 0)
-		c.In(id, fsm.DriverFinished)
-		c.Consistent()
+		c.WaitDriverState(id, fsm.DriverFinished)
+		c.CheckConsistent()
 	})
 }
 
@@ -151,14 +151,14 @@ func TestALeaderThatCannotReachMesosHandsOver(t *testing.T) {
 func TestTheLeaderStaysIfNoNodeCanReachMesos(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		leader := c.Ready()
+		leader := c.WaitReady()
 		_, term, _ := leader.Store().Leader()
 		for _, n := range c.Nodes() {
 			n.CutMesos()
 		}
 		c.Until("readyz to tell", func() bool {
 			status, body, err := leader.Get(c.Ctx(), "/readyz", true)
-			c.Do(err)
+			c.Must(err)
 			return status == 503 && strings.Contains(body, "mesos")
 		})
 		queued := c.Submit(leader, testcluster.Submission{Key: "queued"})
@@ -169,8 +169,8 @@ func TestTheLeaderStaysIfNoNodeCanReachMesos(t *testing.T) {
 		for _, n := range c.Nodes() {
 			n.HealMesos()
 		}
-		c.In(queued, fsm.DriverRunning)
-		c.Consistent()
+		c.WaitDriverState(queued, fsm.DriverRunning)
+		c.CheckConsistent()
 	})
 }
 
@@ -179,13 +179,13 @@ func TestTheLeaderStaysIfNoNodeCanReachMesos(t *testing.T) {
 func TestSubmissionsSucceedWhileTheLeaderKeepsChanging(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		c.Ready()
+		c.WaitReady()
 		done := make(chan []string)
 		go func() {
 			var ids []string
 			for i := range 20 {
 				key := fmt.Sprintf("d%d", i)
-				a := c.Node(i%3).Submit(c.Ctx(), testcluster.Submission{Key: key, Command: c.Journal.For(key, 0, 0), Idempotency: key})
+				a := c.Node(i%3).Submit(c.Ctx(), testcluster.Submission{Key: key, Command: c.Journal.RunFor(key, 0, 0), IdempotencyKey: key})
 				if a.Outcome != testcluster.Acked {
 					t.Errorf("submission %s = %+v, want it acknowledged", key, a)
 				}
@@ -200,9 +200,9 @@ func TestSubmissionsSucceedWhileTheLeaderKeepsChanging(t *testing.T) {
 			}
 		}
 		for _, id := range <-done {
-			c.In(id, fsm.DriverFinished)
+			c.WaitDriverState(id, fsm.DriverFinished)
 		}
-		c.Consistent()
+		c.CheckConsistent()
 	})
 }
 
@@ -217,13 +217,13 @@ func TestNoSubmissionIsLostWhenTheLeadersDiskFails(t *testing.T) {
 	} {
 		subtest(t, name, func(t *testing.T) {
 			c := testcluster.New(t, testcluster.Options{})
-			leader := c.Ready()
+			leader := c.WaitReady()
 			other := c.Others(leader)[0]
 			before := c.Submit(leader, testcluster.Submission{Key: "before"})
-			c.In(before, fsm.DriverRunning)
+			c.WaitDriverState(before, fsm.DriverRunning)
 			harm(leader)
-			after := c.Submit(other, testcluster.Submission{Key: "after", Idempotency: "after"})
-			c.In(after, fsm.DriverRunning)
+			after := c.Submit(other, testcluster.Submission{Key: "after", IdempotencyKey: "after"})
+			c.WaitDriverState(after, fsm.DriverRunning)
 			leader.Disk.Heal()
 			if name == "fails" { // the data on a failed disk cannot be trusted
 				leader.Crash()
@@ -231,9 +231,9 @@ func TestNoSubmissionIsLostWhenTheLeadersDiskFails(t *testing.T) {
 			}
 			c.End("before", 0)
 			c.End("after", 0)
-			c.In(before, fsm.DriverFinished)
-			c.In(after, fsm.DriverFinished)
-			c.Consistent()
+			c.WaitDriverState(before, fsm.DriverFinished)
+			c.WaitDriverState(after, fsm.DriverFinished)
+			c.CheckConsistent()
 		})
 	}
 }

@@ -29,7 +29,7 @@ func TestPlacementRespectsEveryKindOfResource(t *testing.T) {
 				{Resources: "cpus:4;mem:4096;gpus:1;ports:[32000-32009,33000-33000]", Attributes: "rack:b;level:5;slots:[10-20]"},
 			}},
 		})
-		leader := c.Ready()
+		leader := c.WaitReady()
 		agents, tasks := c.Mesos.Agents(), record(c.Mesos)
 		for name, tc := range map[string]struct {
 			conf  map[string]string
@@ -49,8 +49,8 @@ func TestPlacementRespectsEveryKindOfResource(t *testing.T) {
 			t.Log(name)
 			key := strings.ReplaceAll(name, " ", "-")
 			id := c.Submit(leader, testcluster.Submission{Key: key, Conf: tc.conf})
-			d := c.In(id, fsm.DriverRunning)
-			c.Runs(key, 1)
+			d := c.WaitDriverState(id, fsm.DriverRunning)
+			c.WaitRuns(key, 1)
 			if d.Current().AgentID != agents[tc.agent].ID {
 				t.Errorf("runs on %s", d.Current().AgentID)
 			}
@@ -64,9 +64,9 @@ func TestPlacementRespectsEveryKindOfResource(t *testing.T) {
 				t.Errorf("ports %v", ports)
 			}
 			c.Kill(leader, id)
-			c.In(id, fsm.DriverKilled)
+			c.WaitDriverState(id, fsm.DriverKilled)
 		}
-		c.Consistent()
+		c.CheckConsistent()
 	})
 }
 
@@ -111,39 +111,39 @@ func TestADriverRunsOnceIfTheMasterFailsOverDuringItsLaunch(t *testing.T) {
 	t.Parallel()
 	for name, fail := range map[string]func(*testcluster.Cluster, *testcluster.Node) string{
 		"before the ACCEPT": func(c *testcluster.Cluster, leader *testcluster.Node) string {
-			trap := c.Arm(dispatcher.FailIntentCommitted, testcluster.HoldThere)
+			trap := c.Arm(dispatcher.FailIntentCommitted, testcluster.ActionPause)
 			id := c.Submit(leader, testcluster.Submission{Key: "d"})
-			c.Snap(trap)
-			c.Do(c.Mesos.FailoverMaster(c.Ctx()))
+			c.WaitTriggered(trap)
+			c.Must(c.Mesos.FailoverMaster(c.Ctx()))
 			trap.Release()
 			return id
 		},
 		"with the ACCEPT": func(c *testcluster.Cluster, leader *testcluster.Node) string {
 			c.Mesos.SetFaults(first(1, scheduler.Call_ACCEPT, localmesos.Drop))
 			id := c.Submit(leader, testcluster.Submission{Key: "d"})
-			c.In(id, fsm.DriverLaunching)
-			c.Do(c.Mesos.FailoverMaster(c.Ctx()))
+			c.WaitDriverState(id, fsm.DriverLaunching)
+			c.Must(c.Mesos.FailoverMaster(c.Ctx()))
 			return id
 		},
 		"after the ACCEPT": func(c *testcluster.Cluster, leader *testcluster.Node) string {
-			trap := c.Arm(dispatcher.FailAccepted, testcluster.HoldThere)
+			trap := c.Arm(dispatcher.FailAccepted, testcluster.ActionPause)
 			id := c.Submit(leader, testcluster.Submission{Key: "d"})
-			c.Snap(trap)
-			c.Do(c.Mesos.FailoverMaster(c.Ctx()))
+			c.WaitTriggered(trap)
+			c.Must(c.Mesos.FailoverMaster(c.Ctx()))
 			trap.Release()
 			return id
 		},
 	} {
 		subtest(t, name, func(t *testing.T) {
 			c := testcluster.New(t, testcluster.Options{})
-			id := fail(c, c.Ready())
-			c.In(id, fsm.DriverRunning)
-			c.Runs("d", 1)
+			id := fail(c, c.WaitReady())
+			c.WaitDriverState(id, fsm.DriverRunning)
+			c.WaitRuns("d", 1)
 			c.End("d", 0)
-			if d := c.In(id, fsm.DriverFinished); startedAttempts(d) != 1 {
+			if d := c.WaitDriverState(id, fsm.DriverFinished); startedAttempts(d) != 1 {
 				t.Errorf("attempts = %s, want exactly one to have started", attempts(d))
 			}
-			c.Consistent()
+			c.CheckConsistent()
 		})
 	}
 }
@@ -156,23 +156,23 @@ func TestASupervisedDriverMovesOffAnAgentThatIsGone(t *testing.T) {
 			c := testcluster.New(t, testcluster.Options{
 				Conf: map[string]string{"spark.mesos.dispatcher.unreachable": policy}, Mesos: localmesos.Options{Agents: 3},
 			})
-			leader := c.Ready()
+			leader := c.WaitReady()
 			plain := c.Submit(leader, testcluster.Submission{Key: "plain"})
 			supervised := c.Submit(leader, testcluster.Submission{Key: "supervised", Supervise: true})
-			c.Runs("plain", 1)
-			c.Runs("supervised", 1)
+			c.WaitRuns("plain", 1)
+			c.WaitRuns("supervised", 1)
 			gone := map[string]bool{
-				c.In(plain, fsm.DriverRunning).Current().AgentID: true, c.In(supervised, fsm.DriverRunning).Current().AgentID: true,
+				c.WaitDriverState(plain, fsm.DriverRunning).Current().AgentID: true, c.WaitDriverState(supervised, fsm.DriverRunning).Current().AgentID: true,
 			}
 			if len(gone) == len(c.Mesos.Agents()) {
 				t.Fatal("no agent would be left")
 			}
 			for agent := range gone {
-				c.Do(c.Mesos.RemoveAgent(agent))
+				c.Must(c.Mesos.RemoveAgent(agent))
 			}
-			c.In(plain, fsm.DriverLost)
-			c.Runs("supervised", 2)
-			d := c.Driver(supervised, func(d *fsm.Driver) bool { return d.State == fsm.DriverRunning && len(d.Attempts) == 2 })
+			c.WaitDriverState(plain, fsm.DriverLost)
+			c.WaitRuns("supervised", 2)
+			d := c.WaitDriver(supervised, func(d *fsm.Driver) bool { return d.State == fsm.DriverRunning && len(d.Attempts) == 2 })
 			if gone[d.Current().AgentID] {
 				t.Errorf("second attempt = %+v, want it on an agent that is not gone", d.Current())
 			}
@@ -194,7 +194,7 @@ func TestAKillHonorsTheGracePeriod(t *testing.T) {
 	} {
 		subtest(t, name, func(t *testing.T) {
 			c := testcluster.New(t, testcluster.Options{})
-			leader := c.Ready()
+			leader := c.WaitReady()
 			id := c.Submit(leader, testcluster.Submission{
 				Key: "d", Conf: map[string]string{"spark.mesos.dispatcher.driver.killGracePeriod": tc.grace},
 				Command: c.Journal.Script(func(p *localmesos.Process, _ []string) int {
@@ -206,9 +206,9 @@ func TestAKillHonorsTheGracePeriod(t *testing.T) {
 					return 7
 				}),
 			})
-			c.In(id, fsm.DriverRunning)
+			c.WaitDriverState(id, fsm.DriverRunning)
 			c.Kill(leader, id)
-			if st := c.In(id, fsm.DriverKilled).LastStatus(); st.Message != tc.killed {
+			if st := c.WaitDriverState(id, fsm.DriverKilled).LastStatus(); st.Message != tc.killed {
 				t.Errorf("message of the killed driver = %q, want %q", st.Message, tc.killed)
 			}
 		})

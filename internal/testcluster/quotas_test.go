@@ -19,7 +19,7 @@ import (
 func TestAConcurrentPauseAndLimitBothHold(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		leader := c.Ready()
+		leader := c.WaitReady()
 		cl := clientOf(t, c)
 		set := func(q api.QuotaChange) {
 			q.Queue = "default"
@@ -38,7 +38,7 @@ func TestAConcurrentPauseAndLimitBothHold(t *testing.T) {
 			}
 			changes.Wait()
 			list, err := cl.Quotas(c.Ctx())
-			c.Do(err)
+			c.Must(err)
 			what := fmt.Sprintf("round %d: ", round)
 			q := list.Quotas[0]
 			assert.Equal(t, what+"whether the queue is paused", q.Paused, true)
@@ -54,7 +54,7 @@ func TestQuotaChangesAreCheckedAndRefusalsNameTheLimit(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{Conf: map[string]string{
 			"spark.mesos.maxDrivers": "1", "spark.mesos.dispatcher.queue.etl": "1",
 		}})
-		c.Ready()
+		c.WaitReady()
 		cl := clientOf(t, c)
 		for _, bad := range []api.QuotaChange{
 			{Running: new(uint32(1))}, {Queue: "etl", User: "ann"}, {Queue: "etl", TotalCores: new(-1.0)}, {User: "*", TotalMemoryMiB: new(int64(-1))},
@@ -68,7 +68,7 @@ func TestQuotaChangesAreCheckedAndRefusalsNameTheLimit(t *testing.T) {
 			"default": nil, "etl": nil, "elt": {"queue 'elt' is not declared, so no driver can be submitted to it; the queues are: default, etl"},
 		} {
 			list, err := cl.SetQuota(c.Ctx(), api.QuotaChange{Queue: queue, Paused: new(true)})
-			c.Do(err)
+			c.Must(err)
 			if !slices.Equal(list.Warnings, want) {
 				t.Errorf("warnings for queue %s = %q, want %q", queue, list.Warnings, want)
 			}
@@ -80,7 +80,7 @@ func TestQuotaChangesAreCheckedAndRefusalsNameTheLimit(t *testing.T) {
 		const pause = "the pause of queue 'default'"
 		yearly := scheduled("0 0 1 1 *")
 		held, err := cl.Submit(c.Ctx(), yearly.Submission, "")
-		c.Do(err)
+		c.Must(err)
 		_, submitted := cl.Submit(c.Ctx(), yearly.Submission, "")
 		_, resubmitted := cl.Resubmit(c.Ctx(), held.SubmissionID, client.NewKey())
 		for _, err := range []error{submitted, resubmitted} {
@@ -90,16 +90,16 @@ func TestQuotaChangesAreCheckedAndRefusalsNameTheLimit(t *testing.T) {
 			}
 		}
 		_, err = cl.SetSchedule(c.Ctx(), "yearly", yearly, "")
-		c.Do(err)
+		c.Must(err)
 		_, err = cl.RunSchedule(c.Ctx(), "yearly")
-		c.Do(err)
+		c.Must(err)
 		s, err := cl.Schedule(c.Ctx(), "yearly")
-		c.Do(err)
+		c.Must(err)
 		if !strings.Contains(s.Problem, pause) {
 			t.Errorf("the schedule says %q", s.Problem)
 		}
 		list, err := cl.Quotas(c.Ctx())
-		c.Do(err)
+		c.Must(err)
 		if u := list.Usage[0]; u.Queue != "default" || u.Held != 1 || u.WaitingSince == nil {
 			t.Errorf("usage = %+v, want the default queue with 1 held driver and WaitingSince set", u)
 		}
@@ -109,7 +109,7 @@ func TestQuotaChangesAreCheckedAndRefusalsNameTheLimit(t *testing.T) {
 func TestQueuesOfApplicationsAndRestrictionsOutliveTheLeader(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newHosting(t, testcluster.Options{Conf: map[string]string{"spark.mesos.dispatcher.queue.etl": "1"}})
-		leader, cl := h.Ready(), clientOf(t, h.Cluster)
+		leader, cl := h.WaitReady(), clientOf(t, h.Cluster)
 		in := func(queue, id string) api.Application {
 			a := application(id)
 			a.Properties["spark.mesos.dispatcher.app.queue"] = queue
@@ -123,7 +123,7 @@ func TestQueuesOfApplicationsAndRestrictionsOutliveTheLeader(t *testing.T) {
 		yearly := scheduled("@yearly")
 		yearly.Submission.SparkProperties["spark.mesos.dispatcher.queue"] = "etl"
 		_, err := cl.SetSchedule(h.Ctx(), "yearly", yearly, "")
-		h.Do(err)
+		h.Must(err)
 
 		var change sync.WaitGroup
 		change.Go(func() {
@@ -137,7 +137,7 @@ func TestQueuesOfApplicationsAndRestrictionsOutliveTheLeader(t *testing.T) {
 		h.running("inside", 1)
 		h.running("outside", 2)
 		list, err := cl.Queues(h.Ctx())
-		h.Do(err)
+		h.Must(err)
 		if etl, outside := list.Queues[0].Usage, list.Queues[1].OutsideQueues; etl.TotalCores != 1 || outside == nil || outside.TotalCores != 2 {
 			t.Errorf("etl holds %+v, and %+v is outside the queues; want 1 and 2 cores", etl, outside)
 		}
@@ -161,6 +161,6 @@ func TestQueuesOfApplicationsAndRestrictionsOutliveTheLeader(t *testing.T) {
 		}
 		h.ok("POST", "/v1/quotas", api.QuotaChange{Queue: "etl", AllowedUsers: &[]string{}}, nil)
 		_, err = cl.Submit(h.Ctx(), yearly.Submission, key)
-		h.Do(err)
+		h.Must(err)
 	})
 }

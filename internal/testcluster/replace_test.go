@@ -17,7 +17,7 @@ import (
 func slowToStop(c *testcluster.Cluster, name string) api.CreateRequest {
 	c.Journal.Install("slow-to-stop", func(p *localmesos.Process, _ []string) int {
 		p.CatchTerm()
-		return c.Journal.Drive(p, "stream")
+		return c.Journal.RunDriver(p, "stream")
 	})
 	return api.CreateRequest{SparkProperties: map[string]string{
 		"spark.app.name": name, "spark.mesos.dispatcher.command": "slow-to-stop",
@@ -34,21 +34,21 @@ func TestOnlyTheLastOfConcurrentReplacementsRunsWhereverTheLeaderCrashes(t *test
 	} {
 		subtest(t, place, func(t *testing.T) {
 			c := testcluster.New(t, testcluster.Options{})
-			leader := c.Ready()
+			leader := c.WaitReady()
 			servers := []string{leader.Inside().RESTURL()} // first, so that it is the one to crash
 			for _, n := range c.Others(leader) {
 				servers = append(servers, n.Inside().RESTURL())
 			}
 			cl, err := client.New(client.Config{Dialer: c.Loopback, Servers: servers})
-			c.Do(err)
+			c.Must(err)
 			defer cl.Close()
 			first, err := cl.Submit(c.Ctx(), slowToStop(c, "stream"), client.NewKey())
-			c.Do(err)
-			old := c.In(first.SubmissionID, fsm.DriverRunning)
-			c.Runs("stream", 1)
-			var trap *testcluster.Trap
+			c.Must(err)
+			old := c.WaitDriverState(first.SubmissionID, fsm.DriverRunning)
+			c.WaitRuns("stream", 1)
+			var trap *testcluster.Failpoint
 			if early {
-				trap = c.Arm(place, testcluster.CrashThere)
+				trap = c.Arm(place, testcluster.ActionCrash)
 			}
 			var deployments sync.WaitGroup
 			for range 3 {
@@ -60,36 +60,36 @@ func TestOnlyTheLastOfConcurrentReplacementsRunsWhereverTheLeaderCrashes(t *test
 			}
 			deployments.Wait()
 			if early {
-				c.Snap(trap)
+				c.WaitTriggered(trap)
 			}
-			c.Ready()
+			c.WaitReady()
 			var ids []string // latest first
 			for d, err := range cl.Drivers(c.Ctx(), client.ListOptions{}) {
-				c.Do(err)
+				c.Must(err)
 				ids = append(ids, d.ID)
 			}
 			d, err := cl.Get(c.Ctx(), ids[0])
-			c.Do(err)
+			c.Must(err)
 			if len(ids) != 4 || !d.Replacing || !strings.Contains(d.Waiting.Reason, old.ID) {
 				t.Errorf("the latest of %d drivers is %s, waiting: %+v; want the latest of 4 to wait for %s", len(ids), d.State, d.Waiting, old.ID)
 			}
 			if !early {
-				trap = c.Arm(place, testcluster.CrashThere)
+				trap = c.Arm(place, testcluster.ActionCrash)
 			}
 			c.End(old.Current().TaskID, 1)
 			if !early {
-				c.Snap(trap)
+				c.WaitTriggered(trap)
 			}
-			c.In(d.ID, fsm.DriverRunning)
+			c.WaitDriverState(d.ID, fsm.DriverRunning)
 			for _, id := range ids[1:] {
-				c.In(id, fsm.DriverKilled)
+				c.WaitDriverState(id, fsm.DriverKilled)
 			}
-			if runs := c.Runs("stream", 2); len(runs) != 2 || runs[1].Overlap {
+			if runs := c.WaitRuns("stream", 2); len(runs) != 2 || runs[1].Overlap {
 				t.Errorf("runs = %+v, want two, one after the other", runs)
 			}
 			c.End("stream", 0)
-			c.In(d.ID, fsm.DriverFinished)
-			c.Consistent()
+			c.WaitDriverState(d.ID, fsm.DriverFinished)
+			c.CheckConsistent()
 		})
 	}
 }

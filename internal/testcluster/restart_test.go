@@ -22,14 +22,14 @@ func TestDriversSurviveARestartOfAllNodes(t *testing.T) {
 	for _, crash := range []bool{true, false} {
 		subtest(t, fmt.Sprintf("crash=%v", crash), func(t *testing.T) {
 			c := testcluster.New(t, testcluster.Options{})
-			leader := c.Ready()
+			leader := c.WaitReady()
 			running := c.Submit(leader, testcluster.Submission{Key: "running"})
 			queued := c.Submit(leader, testcluster.Submission{Key: "queued", Conf: huge})
 			retrying := c.Submit(leader, testcluster.Submission{Key: "retrying", Supervise: true})
-			run := c.Runs("running", 1)[0]
-			c.In(running, fsm.DriverRunning)
+			run := c.WaitRuns("running", 1)[0]
+			c.WaitDriverState(running, fsm.DriverRunning)
 			c.End(retrying, 1) // the first attempt
-			c.In(retrying, fsm.DriverRetrying)
+			c.WaitDriverState(retrying, fsm.DriverRetrying)
 			var wg sync.WaitGroup
 			for _, n := range c.Nodes() {
 				if crash {
@@ -42,18 +42,18 @@ func TestDriversSurviveARestartOfAllNodes(t *testing.T) {
 			for _, n := range c.Nodes() {
 				n.Start()
 			}
-			c.Ready()
+			c.WaitReady()
 			c.End("running", 0)
 			c.End("retrying", 0) // any later attempt: the crash may have cut off the launch of one
-			c.In(running, fsm.DriverFinished)
-			c.In(retrying, fsm.DriverFinished)
-			c.In(queued, fsm.DriverQueued)
+			c.WaitDriverState(running, fsm.DriverFinished)
+			c.WaitDriverState(retrying, fsm.DriverFinished)
+			c.WaitDriverState(queued, fsm.DriverQueued)
 			c.Kill(c.Node(0), queued)
-			c.In(queued, fsm.DriverKilled)
-			if runs := c.Runs("running", 1); len(runs) != 1 || runs[0].PID != run.PID {
+			c.WaitDriverState(queued, fsm.DriverKilled)
+			if runs := c.WaitRuns("running", 1); len(runs) != 1 || runs[0].PID != run.PID {
 				t.Errorf("runs after the restart = %+v, want only process %d", runs, run.PID)
 			}
-			c.Consistent()
+			c.CheckConsistent()
 		})
 	}
 }
@@ -67,7 +67,7 @@ func TestALaggingNodeCatchesUpFromASnapshot(t *testing.T) {
 			r.SnapshotThreshold, r.SnapshotInterval, r.TrailingLogs = 20, 50*time.Millisecond, 5
 		}
 		c := testcluster.New(t, opts)
-		leader := c.Ready()
+		leader := c.WaitReady()
 		away := c.Others(leader)[0]
 		away.Crash()
 		running := c.Submit(leader, testcluster.Submission{Key: "running"})
@@ -80,22 +80,22 @@ func TestALaggingNodeCatchesUpFromASnapshot(t *testing.T) {
 		c.Same()
 		away.Lead()
 		c.End("running", 0)
-		c.In(running, fsm.DriverFinished)
-		c.Consistent()
+		c.WaitDriverState(running, fsm.DriverFinished)
+		c.CheckConsistent()
 	})
 }
 
 func TestStoppingTheLeaderFailsNoRequestAtTheOtherNodes(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		leader := c.Ready()
+		leader := c.WaitReady()
 		others := c.Others(leader)
 		var clients sync.WaitGroup
 		for i := range 40 {
 			clients.Go(func() {
 				time.Sleep(time.Duration(i) * 200 * time.Microsecond)
 				key := fmt.Sprint("d", i)
-				a := others[i%2].Submit(t.Context(), testcluster.Submission{Key: key, Command: c.Journal.Until(key)})
+				a := others[i%2].Submit(t.Context(), testcluster.Submission{Key: key, Command: c.Journal.RunUntilEnd(key)})
 				if a.Outcome != testcluster.Acked {
 					t.Errorf("submission %d: %+v, want it acknowledged", i, a)
 				}

@@ -24,43 +24,43 @@ import (
 func TestAnAdoptedDriverKeepsItsIdentityAndItsQueue(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{Backends: true})
-		leader, cl := c.Ready(), clientOf(t, c)
+		leader, cl := c.WaitReady(), clientOf(t, c)
 		pause := func(paused bool) {
 			_, err := cl.SetQuota(c.Ctx(), api.QuotaChange{Queue: "default", Paused: &paused})
-			c.Do(err)
+			c.Must(err)
 		}
 		pause(true)
 		id := c.Submit(leader, testcluster.Submission{
-			Key: "job", Command: c.Journal.Until("job"), Conf: map[string]string{sparkconf.DriverLabels.Name: "ha-dispatcher.identity:-AAAAAAAA"},
+			Key: "job", Command: c.Journal.RunUntilEnd("job"), Conf: map[string]string{sparkconf.DriverLabels.Name: "ha-dispatcher.identity:-AAAAAAAA"},
 		})
 		var backup bytes.Buffer
-		c.Do(cl.SaveSnapshot(c.Ctx(), &backup))
+		c.Must(cl.SaveSnapshot(c.Ctx(), &backup))
 		restore := func() {
-			c.Do(cl.RestoreSnapshot(c.Ctx(), bytes.NewReader(backup.Bytes())))
+			c.Must(cl.RestoreSnapshot(c.Ctx(), bytes.NewReader(backup.Bytes())))
 		}
 		restore()
 		pause(false)
-		want := c.In(id, fsm.DriverRunning).Current()
-		trap := c.Arm(dispatcher.FailLaunchesRead, testcluster.HoldThere) // a crash there could cut off the response
+		want := c.WaitDriverState(id, fsm.DriverRunning).Current()
+		trap := c.Arm(dispatcher.FailLaunchesRead, testcluster.ActionPause) // a crash there could cut off the response
 		restore()
-		c.Snap(trap).Crash()
+		c.WaitTriggered(trap).Crash()
 
 		// The client retries until the next leader knows the driver.
 		app, _, err := clientOf(t, c).RegisterApp(c.Ctx(), api.Application{
 			Name: "app", DriverURL: "spark://CoarseGrainedScheduler@127.0.0.1:1", SparkHome: "/spark",
 			Properties: map[string]string{sparkconf.FrameworkID.Name: want.FrameworkID},
 		}, "key", 0)
-		c.Do(err)
-		c.Ready().WaitState("the application to count for the driver's queue", func(s *fsm.State) bool {
+		c.Must(err)
+		c.WaitReady().WaitState("the application to count for the driver's queue", func(s *fsm.State) bool {
 			a, found := s.App(app.ID)
 			return found && a.Owner.GetQueue() == "default" && a.Owner.GetTaskId() == id
 		})
-		got := c.In(id, fsm.DriverRunning).Current()
+		got := c.WaitDriverState(id, fsm.DriverRunning).Current()
 		if got.FrameworkID != want.FrameworkID || got.AgentHost != want.AgentHost || len(got.SecretHash) == 0 || !bytes.Equal(got.SecretHash, want.SecretHash) {
 			t.Errorf("the attempt is %+v, and was %+v", got, want)
 		}
-		c.Runs("job", 1)
-		c.Consistent()
+		c.WaitRuns("job", 1)
+		c.CheckConsistent()
 	})
 }
 
@@ -72,31 +72,31 @@ func TestAnOldBackupTimesOutOnlyTheDriversThatStillWait(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{Tune: func(d *dispatcher.Config, _ *raftstore.Config) {
 			d.Clock = func() time.Time { return time.Now().Add(time.Duration(passed.Load())) }
 		}})
-		leader, cl := c.Ready(), clientOf(t, c)
+		leader, cl := c.WaitReady(), clientOf(t, c)
 		_, err := cl.SetQuota(c.Ctx(), api.QuotaChange{Queue: "default", Paused: new(true)})
-		c.Do(err)
+		c.Must(err)
 		submit := func(key string) string {
 			return c.Submit(leader, testcluster.Submission{Key: key, Conf: map[string]string{sparkconf.MaxQueueTime.Name: "1h"}})
 		}
 		launched, waiting := submit("launched"), submit("waiting")
 		var backup bytes.Buffer
-		c.Do(cl.SaveSnapshot(c.Ctx(), &backup))
+		c.Must(cl.SaveSnapshot(c.Ctx(), &backup))
 		_, err = cl.SetQuota(c.Ctx(), api.QuotaChange{Queue: "default", Paused: new(false), Running: new(uint32(1))})
-		c.Do(err)
-		c.In(launched, fsm.DriverRunning)
+		c.Must(err)
+		c.WaitDriverState(launched, fsm.DriverRunning)
 		passed.Store(int64(2 * time.Hour))
-		trap := c.Arm(dispatcher.FailSubscribed, testcluster.CrashThere)
+		trap := c.Arm(dispatcher.FailSubscribed, testcluster.ActionCrash)
 		if err := cl.RestoreSnapshot(c.Ctx(), &backup); !errors.Is(err, client.ErrOutcomeUnknown) { // the crash may cut off the response
-			c.Do(err)
+			c.Must(err)
 		}
-		c.Snap(trap)
+		c.WaitTriggered(trap)
 
-		c.In(waiting, fsm.DriverKilled)
-		if d := c.Driver(launched, func(d *fsm.Driver) bool { return d.State != fsm.DriverQueued }); d.State != fsm.DriverRunning {
+		c.WaitDriverState(waiting, fsm.DriverKilled)
+		if d := c.WaitDriver(launched, func(d *fsm.Driver) bool { return d.State != fsm.DriverQueued }); d.State != fsm.DriverRunning {
 			t.Fatalf("the launched driver is %s (%s), want it to keep running", d.State, d.Reason)
 		}
-		c.Runs("launched", 1)
-		c.Consistent()
+		c.WaitRuns("launched", 1)
+		c.CheckConsistent()
 	})
 }
 
@@ -104,12 +104,12 @@ func TestARetiredClusterStaysAwayFromMesosThroughRestarts(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{Backends: true})
 		cl := clientOf(t, c)
-		leader := c.Ready()
+		leader := c.WaitReady()
 		if _, err := cl.Retire(c.Ctx(), false); err == nil {
 			t.Fatal("a connected cluster was retired without force")
 		}
 		_, err := cl.Retire(c.Ctx(), true)
-		c.Do(err)
+		c.Must(err)
 		leader.Crash()
 		for _, n := range c.Others(leader) {
 			n.Crash()
@@ -130,7 +130,7 @@ func TestARetiredClusterStaysAwayFromMesosThroughRestarts(t *testing.T) {
 			t.Errorf("the retired leader is subscribed, want it unsubscribed: %+v", checks)
 		}
 		_, err = clientOf(t, c).Reinstate(c.Ctx())
-		c.Do(err)
-		c.Ready()
+		c.Must(err)
+		c.WaitReady()
 	})
 }

@@ -15,15 +15,15 @@ import (
 func TestConcurrentSelectionsResubmitADriverOnce(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		c.Ready()
+		c.WaitReady()
 		cl := clientOf(t, c)
 		job := scheduled("@daily").Submission
 		job.SparkProperties["spark.mesos.dispatcher.command"] = "false"
 		first, err := cl.Submit(c.Ctx(), job, client.NewKey())
-		c.Do(err)
-		c.In(first.SubmissionID, fsm.DriverFailed)
+		c.Must(err)
+		c.WaitDriverState(first.SubmissionID, fsm.DriverFailed)
 
-		trap := c.Arm(dispatcher.FailSubmitted, testcluster.CrashThere)
+		trap := c.Arm(dispatcher.FailSubmitted, testcluster.ActionCrash)
 		ids, submitted := make([]string, 4), make(chan string, 4)
 		var wg sync.WaitGroup
 		for i := range ids {
@@ -38,11 +38,11 @@ func TestConcurrentSelectionsResubmitADriverOnce(t *testing.T) {
 				}
 			})
 		}
-		c.Snap(trap)
+		c.WaitTriggered(trap)
 		wg.Wait()
-		c.Ready()
+		c.WaitReady()
 		list, err := cl.List(c.Ctx(), client.ListOptions{})
-		c.Do(err)
+		c.Must(err)
 		if len(list.Drivers) != 2 {
 			t.Fatalf("the drivers: got %+v, want 2", list.Drivers)
 		}

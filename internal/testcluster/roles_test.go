@@ -26,7 +26,7 @@ func TestABurstFinishesUnderAQuotaOfTheRealMesos(t *testing.T) {
 	b.submit(4)
 	const reason = "Mesos role 'batch' uses 4 of 4 cores in total, and this driver with one executor needs 2"
 	b.settled(2, reason)
-	b.Ready().Crash()
+	b.WaitReady().Crash()
 	b.settled(2, reason)
 	b.finish(b.ids)
 }
@@ -42,9 +42,9 @@ func TestAnApplicationSaysThatDriversFillItsQuotaOnTheRealMesos(t *testing.T) {
 	b := underQuota(t, map[string]string{"spark.mesos.dispatcher.reserveForExecutors": "false"})
 	b.submit(4)
 	for _, id := range b.ids {
-		b.In(id, fsm.DriverRunning)
+		b.WaitDriverState(id, fsm.DriverRunning)
 	}
-	d, _ := b.Ready().State().Driver(b.ids[3])
+	d, _ := b.WaitReady().State().Driver(b.ids[3])
 	a := application(d.Name, "spark.mesos.driver.frameworkId", d.Current().FrameworkID)
 	delete(a.Properties, "spark.dynamicAllocation.enabled")
 	b.register(a)

@@ -40,9 +40,9 @@ func crowd(t *testing.T, d scale.Drivers, agents, driversPerAgent int) (*testclu
 	c := testcluster.New(t, testcluster.Options{
 		Mesos: localmesos.Options{Agents: agents, Simulated: true,
 			Resources: fmt.Sprintf("cpus:%d;mem:%d;disk:8192", driversPerAgent*scale.Cores, driversPerAgent*scale.MemMiB)},
-		Before: func(c *testcluster.Cluster) {
+		BeforeNodesStart: func(c *testcluster.Cluster) {
 			for _, a := range c.Mesos.Agents() {
-				c.Do(c.Mesos.LoseAgent(a.ID))
+				c.Must(c.Mesos.LoseAgent(a.ID))
 			}
 		},
 		// Disable holding: an agent held for a long-waiting driver would have an
@@ -57,7 +57,7 @@ func crowd(t *testing.T, d scale.Drivers, agents, driversPerAgent int) (*testclu
 			}
 		},
 	})
-	c.Do(c.Ready().Store().RestoreSnapshot(c.Ctx(), &archive))
+	c.Must(c.WaitReady().Store().RestoreSnapshot(c.Ctx(), &archive))
 	return c, c.Mesos
 }
 
@@ -82,7 +82,7 @@ func largeStateSurvives(t *testing.T, d scale.Drivers, agents int) {
 				return s.Counts() == fsm.Counts{Waiting: d.Queued, Finished: d.Finished}
 			})
 		}
-		leader := c.Ready()
+		leader := c.WaitReady()
 		if got := leader.Inside().Store().Status().Members; len(got) != 3 {
 			t.Fatalf("members = %+v, want 3", got)
 		}
@@ -106,7 +106,7 @@ func largeStateSurvives(t *testing.T, d scale.Drivers, agents int) {
 			return localmesos.Pass
 		}})
 		for _, a := range mesos.Agents() {
-			c.Do(mesos.ReturnAgent(a.ID))
+			c.Must(mesos.ReturnAgent(a.ID))
 		}
 		want := fsm.Counts{Active: queued, Finished: d.Finished}
 		leader.WaitState("all to run", func(s *fsm.State) bool {
@@ -124,11 +124,11 @@ func largeStateSurvives(t *testing.T, d scale.Drivers, agents int) {
 			t.Errorf("ACCEPTs for %d agents: got %d, want at most %d", agents, accepts.Load(), agents+2)
 		}
 
-		c.Acknowledged() // a repeated update would answer the next leader before it asks
+		c.WaitAcknowledged() // a repeated update would answer the next leader before it asks
 		leader.Crash()
 		leader.Start()
 		leader.WaitState("what was there before the crash", func(s *fsm.State) bool { return s.Counts() == want })
-		next := c.Ready()
+		next := c.WaitReady()
 		c.Until("the next leader to ask about every task", func() bool { return asked.Load() >= int64(queued) })
 		c.Same()
 		if got := next.State().Counts(); got != want {

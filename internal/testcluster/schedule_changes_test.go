@@ -14,7 +14,7 @@ import (
 func TestNoUpdateOfAScheduleIsLostWhenTheLeaderDies(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		c.Ready()
+		c.WaitReady()
 		cl := clientOf(t, c)
 		s := scheduled("@every 1s")
 		s.Submission.SparkProperties["spark.db.password"] = "hunter2"
@@ -47,11 +47,11 @@ func TestNoUpdateOfAScheduleIsLostWhenTheLeaderDies(t *testing.T) {
 			now, err := cl.ScheduleDefinition(c.Ctx(), "n")
 			return err == nil && len(now.Submission.SparkProperties) > len(s.Submission.SparkProperties)+3
 		})
-		trap := c.Arm(dispatcher.FailIntentCommitted, testcluster.CrashThere)
+		trap := c.Arm(dispatcher.FailIntentCommitted, testcluster.ActionCrash)
 		if _, err := cl.RunSchedule(c.Ctx(), "n"); err != nil {
 			t.Error(err)
 		}
-		c.Snap(trap)
+		c.WaitTriggered(trap)
 		close(died)
 		clients.Wait()
 

@@ -19,7 +19,7 @@ import (
 func TestABackfillOfMissingTimesSparesRunsThatWereLiveInABackup(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		c.Ready()
+		c.WaitReady()
 		cl, years := clientOf(t, c), make(chan string, 100)
 		var mended atomic.Bool
 		yearly := scheduled("0 0 1 1 *")
@@ -33,7 +33,7 @@ func TestABackfillOfMissingTimesSparesRunsThatWereLiveInABackup(t *testing.T) {
 			return 1
 		})
 		_, err := cl.SetSchedule(c.Ctx(), "years", yearly, "")
-		c.Do(err)
+		c.Must(err)
 		year := func(y int) time.Time { return time.Date(y, 1, 1, 0, 0, 0, 0, time.UTC) }
 		await := func(want string) {
 			t.Helper()
@@ -50,20 +50,20 @@ func TestABackfillOfMissingTimesSparesRunsThatWereLiveInABackup(t *testing.T) {
 			})
 		}
 		first, err := cl.Backfill(c.Ctx(), "years", api.ScheduleBackfill{From: year(2020), To: year(2023)})
-		c.Do(err)
+		c.Must(err)
 		await("unknown failed failed running waiting")
 		_, err = cl.Resubmit(c.Ctx(), first.DriverID, "again")
-		c.Do(err)
+		c.Must(err)
 		var backup bytes.Buffer
-		c.Do(c.Ready().Inside().WriteBackup(c.Ctx(), &backup, false))
+		c.Must(c.WaitReady().Inside().WriteBackup(c.Ctx(), &backup, false))
 		mended.Store(true)
 		c.End("mended", 0)
 		await("unknown succeeded failed succeeded succeeded")
 		leader := leaderClient(t, c)
-		c.Do(leader.RestoreSnapshot(c.Ctx(), bytes.NewReader(backup.Bytes())))
+		c.Must(leader.RestoreSnapshot(c.Ctx(), bytes.NewReader(backup.Bytes())))
 		await("unknown uncertain failed uncertain uncertain")
 
-		trap := c.Arm(dispatcher.FailIntentCommitted, testcluster.HoldThere) // a crash could lose the response
+		trap := c.Arm(dispatcher.FailIntentCommitted, testcluster.ActionPause) // a crash could lose the response
 		out, err := cl.Backfill(c.Ctx(), "years", api.ScheduleBackfill{From: year(2019), To: year(2023), Missing: true})
 		if err != nil || len(out.Uncertain) != 3 || len(out.Unknown) != 1 {
 			t.Fatalf("Backfill = %+v, %v; want it to name 3 uncertain times and an unknown one", out, err)
@@ -71,7 +71,7 @@ func TestABackfillOfMissingTimesSparesRunsThatWereLiveInABackup(t *testing.T) {
 		if len(out.BeforeRestore) != 1 || !out.BeforeRestore[0].Equal(year(2021)) {
 			t.Errorf("it warns about %v, want the failure from before the restore", out.BeforeRestore)
 		}
-		c.Snap(trap).Crash()
+		c.WaitTriggered(trap).Crash()
 		await("unknown uncertain succeeded uncertain uncertain")
 		if got, want := received(years), "2020 2021 2022 2020 2023 2021"; got != want {
 			t.Errorf("the runs were for %s, want %s", got, want)
@@ -82,7 +82,7 @@ func TestABackfillOfMissingTimesSparesRunsThatWereLiveInABackup(t *testing.T) {
 func TestTimesCanBeFoundAndRepeatedAfterTheExpressionAndZoneChange(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		c.Ready()
+		c.WaitReady()
 		cl, at := clientOf(t, c), time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 		set := func(cron, zone string) {
 			s, revision := scheduled(cron), ""
@@ -91,12 +91,12 @@ func TestTimesCanBeFoundAndRepeatedAfterTheExpressionAndZoneChange(t *testing.T)
 				revision = old.Revision
 			}
 			_, err := cl.SetSchedule(c.Ctx(), "s", s, revision)
-			c.Do(err)
+			c.Must(err)
 		}
 		run := func(wantDate string) {
 			t.Helper()
 			started, err := cl.Backfill(c.Ctx(), "s", api.ScheduleBackfill{From: at, To: at})
-			c.Do(err)
+			c.Must(err)
 			c.Try("the outcome", func(ctx context.Context) error {
 				out, err := cl.ScheduleOutcomes(ctx, "s", at, at, 0)
 				if err != nil {
@@ -121,14 +121,14 @@ func TestTimesCanBeFoundAndRepeatedAfterTheExpressionAndZoneChange(t *testing.T)
 func TestAnExtraRunIsNeverMissing(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		c.Ready()
+		c.WaitReady()
 		cl, failing := clientOf(t, c), scheduled("0 0 29 2 *")
 		failing.Submission.SparkProperties["spark.mesos.dispatcher.command"] = "false"
 		_, err := cl.SetSchedule(c.Ctx(), "leap", failing, "")
-		c.Do(err)
+		c.Must(err)
 		run, err := cl.RunSchedule(c.Ctx(), "leap")
-		c.Do(err)
-		at := time.UnixMilli(c.In(run.DriverID, fsm.DriverFailed).Run.TimeMs)
+		c.Must(err)
+		at := time.UnixMilli(c.WaitDriverState(run.DriverID, fsm.DriverFailed).Run.TimeMs)
 		from, to := at.Add(-time.Second), at.Add(time.Second)
 		listed, err := cl.ScheduleOutcomes(c.Ctx(), "leap", from, to, 0)
 		if err != nil || len(listed.Times) != 1 || !listed.Times[0].Extra {

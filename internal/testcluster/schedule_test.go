@@ -68,24 +68,24 @@ func endedRuns(n *testcluster.Node) (runs int) {
 func TestEachScheduledTimeRunsOnceWhicheverNodeDies(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		c.Ready()
+		c.WaitReady()
 		cl := clientOf(t, c)
 		seconds := scheduled("@every 1s")
-		seconds.Submission.SparkProperties["spark.mesos.dispatcher.command"] = c.Journal.For("run", 0, 0)
+		seconds.Submission.SparkProperties["spark.mesos.dispatcher.command"] = c.Journal.RunFor("run", 0, 0)
 		if _, err := cl.SetSchedule(c.Ctx(), "seconds", seconds, ""); err != nil {
 			t.Fatal(err)
 		}
 		for _, place := range []string{dispatcher.FailRunDue, dispatcher.FailRunCommitted, dispatcher.FailRunDue, dispatcher.FailIntentCommitted} {
-			before := len(timesOf(c.Ready(), "seconds"))
-			crashed := c.Snap(c.Arm(place, testcluster.CrashThere))
-			leader := c.Ready()
+			before := len(timesOf(c.WaitReady(), "seconds"))
+			crashed := c.WaitTriggered(c.Arm(place, testcluster.ActionCrash))
+			leader := c.WaitReady()
 			c.Until("runs under the next leader", func() bool { return len(timesOf(leader, "seconds")) > before+2 })
 			crashed.Start()
 		}
 		if _, err := clientOf(t, c).PauseSchedule(c.Ctx(), "seconds", "enough"); err != nil { // nodes have new ports after a restart
 			t.Fatal(err)
 		}
-		leader := c.Ready()
+		leader := c.WaitReady()
 		times := timesOf(leader, "seconds")
 		if !slices.IsSorted(times) || len(slices.Compact(slices.Clone(times))) != len(times) {
 			t.Errorf("scheduled times of the runs = %v, want them strictly increasing", times)
@@ -96,7 +96,7 @@ func TestEachScheduledTimeRunsOnceWhicheverNodeDies(t *testing.T) {
 		}
 		c.Until("the runs to finish", func() bool { return endedRuns(leader) == len(times) })
 		c.Same()
-		c.Do(c.Check(leader, true)) // runs for different times may overlap
+		c.Must(c.Check(leader, true)) // runs for different times may overlap
 	})
 }
 
@@ -106,7 +106,7 @@ func TestAScheduleCatchesUpWithOneRunAfterAnOutage(t *testing.T) {
 		var away atomic.Int64
 		clock := func() time.Time { return time.Now().Add(time.Duration(away.Load())) }
 		c := testcluster.New(t, testcluster.Options{Tune: func(d *dispatcher.Config, _ *raftstore.Config) { d.Clock = clock }})
-		c.Ready()
+		c.WaitReady()
 		minute := scheduled("* * * * *")
 		if _, err := clientOf(t, c).SetSchedule(c.Ctx(), "minutes", minute, ""); err != nil {
 			t.Fatal(err)
@@ -130,7 +130,7 @@ func TestAScheduleCatchesUpWithOneRunAfterAnOutage(t *testing.T) {
 		for _, n := range c.Nodes() {
 			n.Start()
 		}
-		leader := c.Ready()
+		leader := c.WaitReady()
 		c.Until("the run", func() bool { return len(timesOf(leader, "minutes")) > runs && next(leader) > clock().UnixMilli() })
 		times := timesOf(leader, "minutes")
 		if len(times) > runs+2 { // the second run is that of a new minute
@@ -153,14 +153,14 @@ func TestScheduledRunsStayInOrderUnderLeadersWithWrongClocks(t *testing.T) {
 		}})
 		right, ahead, behind := c.Node(0), c.Node(1), c.Node(2)
 		right.Lead()
-		c.Ready()
+		c.WaitReady()
 		cl := clientOf(t, c)
 		if _, err := cl.SetSchedule(c.Ctx(), "seconds", scheduled("@every 1s"), ""); err != nil {
 			t.Fatal(err)
 		}
 		for _, leader := range []*testcluster.Node{right, ahead, behind} {
 			leader.Lead()
-			c.Ready()
+			c.WaitReady()
 			known := len(timesOf(leader, "seconds"))
 			c.Until("more runs", func() bool { return len(timesOf(leader, "seconds")) > known+2 })
 			times := timesOf(leader, "seconds")
@@ -188,7 +188,7 @@ func TestManySchedulesThatAreDueTogetherEachRunOnce(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{Conf: conf, Tune: func(d *dispatcher.Config, _ *raftstore.Config) {
 			d.Clock = func() time.Time { return time.Now().Add(time.Duration(away.Load())) }
 		}})
-		leader := c.Ready()
+		leader := c.WaitReady()
 		cl := clientOf(t, c)
 		daily := scheduled("0 0 * * *")
 		daily.Overlap = fsm.OverlapForbid
@@ -214,7 +214,7 @@ func TestManySchedulesThatAreDueTogetherEachRunOnce(t *testing.T) {
 			})
 		})
 		leader.Crash() // the next one looks at its clock at once
-		next := c.Ready()
+		next := c.WaitReady()
 		c.Until("all runs", func() bool { return endedRuns(next) == schedules })
 		next.State().View().Schedules(func(s *fsm.Schedule) bool {
 			if len(s.Runs) != 1 || s.Skipped+s.Missed > 0 {

@@ -17,30 +17,30 @@ import (
 // attempt, also if the leader dies between the two.
 func TestLargeDriversAreSpreadOverSeveralAccepts(t *testing.T) {
 	t.Parallel()
-	const size, perAccept = 110_000, mesossize.Batch / 110_000
+	const size, perAccept = 110_000, mesossize.MaxBatch / 110_000
 	for rule, crash := range map[string]bool{"one leader": false, "leader dies": true} {
 		subtest(t, rule, func(t *testing.T) {
 			c := testcluster.New(t, testcluster.Options{Mesos: localmesos.Options{Agents: 1, Resources: "cpus:64;mem:65536", Simulated: true}})
-			leader, agent := c.Ready(), c.Mesos.Agents()[0].ID
-			c.Do(c.Mesos.StopAgent(agent))
+			leader, agent := c.WaitReady(), c.Mesos.Agents()[0].ID
+			c.Must(c.Mesos.StopAgent(agent))
 			var ids []string
 			for i := range perAccept + 5 {
 				ids = append(ids, c.Submit(leader, testcluster.Submission{Key: fmt.Sprint("d", i), Command: ": " + strings.Repeat("x", size)}))
 			}
 			state := leader.State()
-			var trap *testcluster.Trap
+			var trap *testcluster.Failpoint
 			if crash {
-				trap = c.Arm(dispatcher.FailAccepted, testcluster.CrashThere)
+				trap = c.Arm(dispatcher.FailAccepted, testcluster.ActionCrash)
 			}
-			c.Do(c.Mesos.StartAgent(agent))
+			c.Must(c.Mesos.StartAgent(agent))
 			if crash {
-				c.Snap(trap)
+				c.WaitTriggered(trap)
 				if waiting := state.Counts().Waiting; waiting < 5 || waiting == len(ids) {
 					t.Errorf("the drivers that wait after the first ACCEPT: got %d, want at least 5 but not all %d", waiting, len(ids))
 				}
 			}
 			for _, id := range ids {
-				if d := c.In(id, fsm.DriverRunning); len(d.Attempts) != 1 {
+				if d := c.WaitDriverState(id, fsm.DriverRunning); len(d.Attempts) != 1 {
 					t.Errorf("%s has %d attempts", id, len(d.Attempts))
 				}
 			}
@@ -58,7 +58,7 @@ func TestADriverAboveTheLibrarysLimitOnCommandsIsImported(t *testing.T) {
 		large := dispatcher.ImportedDriver{ID: id, TaskID: id, AgentID: "a", State: fsm.DriverRunning}
 		large.Submission.Args = []string{strings.Repeat("x", 1<<20)}
 		out, err := c.Leader().Inside().Service().Import(c.Ctx(), "fw", []dispatcher.ImportedDriver{large}, false)
-		c.Do(err)
-		c.Do(out[0].Err)
+		c.Must(err)
+		c.Must(out[0].Err)
 	})
 }

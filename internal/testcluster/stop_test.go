@@ -10,13 +10,13 @@ import (
 func TestANodeThatStopsAnswersTheRequestsThatItHas(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		follower := c.Others(c.Ready())[0]
+		follower := c.Others(c.WaitReady())[0]
 		for _, n := range c.Nodes() {
 			n.Disk.Slow(50 * time.Millisecond)
 		}
-		answer := make(chan testcluster.Answer)
+		answer := make(chan testcluster.Response)
 		go func() {
-			answer <- follower.Submit(t.Context(), testcluster.Submission{Key: "d", Command: c.Journal.Until("d")})
+			answer <- follower.Submit(t.Context(), testcluster.Submission{Key: "d", Command: c.Journal.RunUntilEnd("d")})
 		}()
 		time.Sleep(25 * time.Millisecond)
 		follower.Stop()
@@ -29,7 +29,7 @@ func TestANodeThatStopsAnswersTheRequestsThatItHas(t *testing.T) {
 func TestATransferToAnUnknownNodeFails(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		c.Ready()
+		c.WaitReady()
 		if _, err := clientOf(t, c).Transfer(c.Ctx(), "nobody"); err == nil {
 			t.Error("it is reported as a success")
 		}

@@ -19,7 +19,7 @@ func TestAKilledDriverIsStuckOnlyAfterItsGracePeriod(t *testing.T) {
 	} {
 		subtest(t, name, func(t *testing.T) {
 			c := testcluster.New(t, testcluster.Options{Conf: tc.nodes})
-			leader := c.Ready()
+			leader := c.WaitReady()
 			id := c.Submit(leader, testcluster.Submission{
 				Key: "d", Conf: tc.driver,
 				Command: c.Journal.Script(func(p *localmesos.Process, _ []string) int {
@@ -27,7 +27,7 @@ func TestAKilledDriverIsStuckOnlyAfterItsGracePeriod(t *testing.T) {
 					return 0
 				}),
 			})
-			c.In(id, fsm.DriverRunning)
+			c.WaitDriverState(id, fsm.DriverRunning)
 			for _, n := range c.Nodes() {
 				n.CutMesos()
 			}
@@ -36,7 +36,7 @@ func TestAKilledDriverIsStuckOnlyAfterItsGracePeriod(t *testing.T) {
 				t.Helper()
 				for path, web := range map[string]bool{"/v1/drivers?stuck=true": false, "/drivers?stuck=true": true} {
 					_, body, err := c.Leader().Get(c.Ctx(), path, web)
-					c.Do(err)
+					c.Must(err)
 					if got := strings.Contains(body, id); got != want {
 						t.Errorf("%s lists the driver: %v, want %v", path, got, want)
 					}

@@ -32,7 +32,7 @@ func (h *hosting) restartInTurn(nodes ...*testcluster.Node) {
 	for _, n := range nodes {
 		n.Stop()
 		n.Start()
-		h.Ready()
+		h.WaitReady()
 	}
 }
 
@@ -57,12 +57,12 @@ func (h *hosting) wantUser(frameworkID, id, want string) {
 }
 
 func (h *hosting) submitWith(key string, conf map[string]string) string {
-	return h.Submit(h.Ready(), testcluster.Submission{Key: key, Command: h.Journal.Until(key), Conf: conf})
+	return h.Submit(h.WaitReady(), testcluster.Submission{Key: key, Command: h.Journal.RunUntilEnd(key), Conf: conf})
 }
 
 func (h *hosting) wantDriverUser(id, want string) {
 	h.tb.Helper()
-	h.wantUser(h.Ready().State().Framework().ID, h.In(id, fsm.DriverRunning).Current().TaskID, want)
+	h.wantUser(h.WaitReady().State().Framework().ID, h.WaitDriverState(id, fsm.DriverRunning).Current().TaskID, want)
 }
 
 // runFineTasks registers the fine-grained application "a", and launches tasks for a few seconds, or until stop is called.
@@ -77,7 +77,7 @@ func TestHealthWarnsWhileDriversKeepTheFirstUserOfTheCluster(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		user, conf := "root", map[string]string{}
 		h := newHosting(t, testcluster.Options{Conf: conf, User: func() string { return user }})
-		h.Ready()
+		h.WaitReady()
 		if got := h.settledWarnings(); strings.Contains(got, "drivers run as") {
 			t.Errorf("a false alarm: %s", got)
 		}
@@ -121,7 +121,7 @@ func TestNoJobEscapesTheTaskUser(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newHosting(t, withTaskUser())
 		docker := testcluster.Submission{Key: "docker", Command: "true", Conf: map[string]string{sparkconf.DockerImage.Name: "spark"}}
-		if a := h.Ready().Submit(h.Ctx(), docker); a.Outcome != testcluster.Refused || !strings.Contains(a.Message, "containerizer=mesos") {
+		if a := h.WaitReady().Submit(h.Ctx(), docker); a.Outcome != testcluster.Refused || !strings.Contains(a.Message, "containerizer=mesos") {
 			t.Errorf("a driver in Docker: got %+v, want a refusal", a)
 		}
 		as := func(user string) api.Application {
@@ -148,7 +148,7 @@ func TestAUserThatAllAgentsLackIsReported(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newHosting(t, withTaskUser(withoutJobsUser))
 		var d api.Driver
-		h.ok("GET", "/v1/drivers/"+h.In(h.submitWith("d", nil), fsm.DriverFailed).ID, nil, &d)
+		h.ok("GET", "/v1/drivers/"+h.WaitDriverState(h.submitWith("d", nil), fsm.DriverFailed).ID, nil, &d)
 		if !strings.Contains(d.Reason, lacksJobsUser) {
 			t.Errorf("the driver's reason is %q", d.Reason)
 		}
@@ -190,8 +190,8 @@ func TestDuringAHoldUsersAreTreatedAsByTheOldRelease(t *testing.T) {
 		h := newHosting(t, opts)
 		h.register(application("a"))
 		h.scale("a", 1)
-		h.Driver(h.submitWith("d", nil), func(d *fsm.Driver) bool { return d.Drops > 6 })
-		if e, _ := h.Ready().State().Executor("a", "0"); !e.Dropped || e.Reason != e.Last.Message {
+		h.WaitDriver(h.submitWith("d", nil), func(d *fsm.Driver) bool { return d.Drops > 6 })
+		if e, _ := h.WaitReady().State().Executor("a", "0"); !e.Dropped || e.Reason != e.Last.Message {
 			t.Errorf("got %+v, want a dropped executor with Mesos' message", e)
 		}
 

@@ -236,7 +236,7 @@ func (d *taskDriver) logUnfinished() {
 func TestTheDriversTasksOutliveTheLeaderWhereverItDies(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newHosting(t, testcluster.Options{TuneHost: echoExecutors})
-		h.Ready()
+		h.WaitReady()
 		h.register(application("a", "spark.mesos.coarse", "false", "spark.dynamicAllocation.enabled", "false"))
 		d := &taskDriver{hosting: h, running: make(map[int64]string), done: make(map[string]int)}
 		ctx, cancel := context.WithCancel(t.Context())

@@ -22,7 +22,7 @@ import (
 // endBehindAnAgent ends the application a while the agent of its executor is cut off, and replaces the master. That one has
 // never heard of the teardown.
 func (h *hosting) endBehindAnAgent(a api.Application, cutOff func(agent string) error) (pids map[string]int, agent string) {
-	h.Ready()
+	h.WaitReady()
 	h.register(a)
 	h.scale(a.ID, 1)
 	pids, agent = h.running(a.ID, 1), h.Mesos.Agents()[0].ID
@@ -73,18 +73,18 @@ func TestARepeatedTeardownSparesAnotherApplicationWithTheSameFramework(t *testin
 func TestAnApplicationThatStopsRightAfterARestoreLeavesNoExecutor(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newHosting(t, testcluster.Options{})
-		h.Ready()
+		h.WaitReady()
 		h.Mesos.StopMaster()
 		h.register(application("a"))
 		time.Sleep(time.Second)
 		var backup bytes.Buffer
-		h.Do(clientOf(t, h.Cluster).SaveSnapshot(h.Ctx(), &backup))
+		h.Must(clientOf(t, h.Cluster).SaveSnapshot(h.Ctx(), &backup))
 		assert.NoError(t, h.Mesos.FailoverMaster(t.Context()))
 		h.scale("a", 1)
 		pids := h.running("a", 1)
 
 		h.Mesos.StopMaster()
-		h.Do(clientOf(t, h.Cluster).RestoreSnapshot(h.Ctx(), &backup))
+		h.Must(clientOf(t, h.Cluster).RestoreSnapshot(h.Ctx(), &backup))
 		h.ok("DELETE", "/v1/apps/a", nil, nil)
 		time.Sleep(time.Minute)
 		assert.NoError(t, h.Mesos.FailoverMaster(t.Context()))
@@ -162,7 +162,7 @@ func TestATeardownThatKeepsFailingDelaysNoOther(t *testing.T) {
 func TestAnIdleFineGrainedExecutorDoesNotOutliveItsApplication(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newHosting(t, testcluster.Options{Mesos: localmesos.Options{Agents: 1}, TuneHost: echoExecutors})
-		h.Ready()
+		h.WaitReady()
 		h.register(application("a", "spark.mesos.coarse", "false", "spark.dynamicAllocation.enabled", "false"))
 		d := &taskDriver{hosting: h, running: map[int64]string{}, done: map[string]int{}, todo: []string{"the job"}, stopped: true}
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
@@ -180,7 +180,7 @@ func TestAnIdleFineGrainedExecutorDoesNotOutliveItsApplication(t *testing.T) {
 func TestATeardownThatMesosRemembersIsNoError(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newHosting(t, testcluster.Options{Mesos: localmesos.Options{Agents: 1}})
-		h.Ready()
+		h.WaitReady()
 		h.register(application("a"))
 		h.scale("a", 1)
 		h.running("a", 1)

@@ -48,7 +48,7 @@ func (f userFile) send(ctx context.Context, n *testcluster.Node, r io.Reader) er
 }
 
 func (f userFile) upload(c *testcluster.Cluster) {
-	c.Do(f.send(c.Ctx(), c.Running()[0], strings.NewReader(string(f))))
+	c.Must(f.send(c.Ctx(), c.Running()[0], strings.NewReader(string(f))))
 }
 
 func (f userFile) read(ctx context.Context, n *testcluster.Node) error {
@@ -70,7 +70,7 @@ func (f userFile) begin(c *testcluster.Cluster, n *testcluster.Node) (finish fun
 	done, ctx := make(chan error, 1), c.Ctx()
 	go func() { err := f.send(ctx, n, r); r.CloseWithError(err); done <- err }()
 	_, err := io.WriteString(w, string(f[:len(f)/2]))
-	c.Do(err)
+	c.Must(err)
 	awaitStored(c, "*.partial", 1)
 	return func(err error) error {
 		if err == nil {
@@ -91,8 +91,8 @@ func awaitStored(c *testcluster.Cluster, pattern string, want int) {
 }
 
 func leaderClient(t *testing.T, c *testcluster.Cluster) *client.Client {
-	cl, err := client.New(client.Config{Dialer: c.Loopback, Servers: []string{c.Ready().Inside().RESTURL()}})
-	c.Do(err)
+	cl, err := client.New(client.Config{Dialer: c.Loopback, Servers: []string{c.WaitReady().Inside().RESTURL()}})
+	c.Must(err)
 	t.Cleanup(func() { cl.Close() })
 	return cl
 }
@@ -100,19 +100,19 @@ func leaderClient(t *testing.T, c *testcluster.Cluster) *client.Client {
 func TestUploadSurvivesTheLeadersDeathAndIsRepaired(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		leader := c.Ready()
+		leader := c.WaitReady()
 		finish := jobFile.begin(c, c.Others(leader)[0])
 		leader.Crash()
-		c.Do(finish(nil))
+		c.Must(finish(nil))
 		leader.Start()
 		awaitStored(c, jobFile.hash(), 1)
 		awaitStored(c, "*", 1)
 
-		c.Do(os.WriteFile(jobFile.path(leader), make([]byte, 2*len(jobFile)), 0o600))
+		c.Must(os.WriteFile(jobFile.path(leader), make([]byte, 2*len(jobFile)), 0o600))
 		if err := jobFile.read(c.Ctx(), leader); !errors.Is(err, upload.ErrMismatch) {
 			t.Errorf("reading a damaged copy: %v, want a mismatch", err)
 		}
-		c.Do(jobFile.read(c.Ctx(), leader)) // another copy
+		c.Must(jobFile.read(c.Ctx(), leader)) // another copy
 		awaitStored(c, jobFile.hash(), 1)
 	})
 }
@@ -121,7 +121,7 @@ func TestInterruptedUploadLeavesNothingBehind(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
 		for _, crash := range [][]int{nil, {0}, {1, 2}} {
-			c.Ready()
+			c.WaitReady()
 			finish, gone := jobFile.begin(c, c.Node(0)), io.ErrUnexpectedEOF
 			for _, i := range crash {
 				c.Node(i).Crash()
@@ -131,7 +131,7 @@ func TestInterruptedUploadLeavesNothingBehind(t *testing.T) {
 			}
 			awaitStored(c, "*", 0)
 			for _, i := range crash {
-				c.Do(os.WriteFile(filepath.Join(c.Node(i).Dir, "files", "killed.partial"), nil, 0o600))
+				c.Must(os.WriteFile(filepath.Join(c.Node(i).Dir, "files", "killed.partial"), nil, 0o600))
 				c.Node(i).Start()
 			}
 			awaitStored(c, "*", 0)
@@ -144,26 +144,26 @@ func TestUploadNeedsAMajorityAndHealthNamesTheNodeWithoutACopy(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
 		cl := leaderClient(t, c)
 		dir := func(i int) string { return filepath.Join(c.Node(i).Dir, "files") }
-		c.Do(errors.Join(os.Symlink("unmounted", dir(1)), os.Symlink("unmounted", dir(2))))
+		c.Must(errors.Join(os.Symlink("unmounted", dir(1)), os.Symlink("unmounted", dir(2))))
 		if err := jobFile.send(c.Ctx(), c.Node(0), strings.NewReader(string(jobFile))); !errors.Is(err, upload.ErrUnavailable) {
 			t.Fatalf("with one disk: %v, want it unavailable", err)
 		}
-		c.Do(os.Remove(dir(1)))
+		c.Must(os.Remove(dir(1)))
 		jobFile.upload(c)
 		warning := func() string {
 			cluster, err := cl.Cluster(c.Ctx())
-			c.Do(err)
+			c.Must(err)
 			return cluster.Nodes[2].Warning
 		}
 		c.Until("a warning", func() bool { return strings.Contains(warning(), "too few copies") })
 		cluster, err := cl.Cluster(c.Ctx())
-		c.Do(err)
+		c.Must(err)
 		assert.Equal(t, "the nodes that the cluster can lose", node.ViewOf(cluster).Health().CanLose, 0)
 		assert.Equal(t, "the files that the third node lacks", cluster.Nodes[2].LacksFiles, 1)
 		if cluster.Nodes[2].Problem == "" {
 			t.Errorf("the problem of the third node: got none in %+v, want one", cluster.Nodes[2])
 		}
-		c.Do(os.Remove(dir(2)))
+		c.Must(os.Remove(dir(2)))
 		c.Until("no warning", func() bool { return warning() == "" })
 	})
 }
@@ -173,7 +173,7 @@ func TestTheOnlyHolderOfAFileIsRemovedOnlyByForce(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
 		cl := leaderClient(t, c)
 		jobFile.upload(c)
-		holder := c.Others(c.Ready())[0]
+		holder := c.Others(c.WaitReady())[0]
 		for _, n := range c.Others(holder) {
 			dir := filepath.Dir(jobFile.path(n))
 			c.Try("a lost disk", func(context.Context) error { return errors.Join(os.RemoveAll(dir), os.Symlink("unmounted", dir)) })
@@ -186,7 +186,7 @@ func TestTheOnlyHolderOfAFileIsRemovedOnlyByForce(t *testing.T) {
 			t.Fatalf("while it is down, the removal returned %v, want a refusal", err)
 		}
 		_, err := cl.ForceRemove(c.Ctx(), holder.ID)
-		c.Do(err)
+		c.Must(err)
 	})
 }
 
@@ -196,7 +196,7 @@ func TestUnusedFileIsDeletedByTheNextLeader(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{Tune: func(d *dispatcher.Config, _ *raftstore.Config) {
 			d.Clock = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
 		}})
-		leader := c.Ready()
+		leader := c.WaitReady()
 		jobFile.upload(c)
 		userFile("").upload(c)
 		scheduleWith(c, jobFile)
@@ -211,7 +211,7 @@ func TestUnusedFileIsDeletedByTheNextLeader(t *testing.T) {
 func TestLaunchWaitsForTheNodeWithTheLastCopy(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		keeper := c.Others(c.Ready())[0]
+		keeper := c.Others(c.WaitReady())[0]
 		jobFile.upload(c)
 		scheduleWith(c, jobFile)
 		awaitStored(c, jobFile.hash(), 1)
@@ -219,7 +219,7 @@ func TestLaunchWaitsForTheNodeWithTheLastCopy(t *testing.T) {
 		var file fsm.File
 		c.Until("the file is missed", func() bool {
 			for _, n := range c.Running() { // repeatedly, because they repair each other
-				c.Do(os.RemoveAll(jobFile.path(n)))
+				c.Must(os.RemoveAll(jobFile.path(n)))
 			}
 			file, _ = c.Leader().State().View().AnyFile(jobFile.hash())
 			return file.Lost || file.Offline
@@ -227,72 +227,72 @@ func TestLaunchWaitsForTheNodeWithTheLastCopy(t *testing.T) {
 		if file.Lost {
 			t.Fatalf("got %+v, want it offline", file)
 		}
-		id, err := c.Ready().Inside().Service().RunSchedule(c.Ctx(), "leap", []time.Time{time.Now()}, dispatcher.Request{})
-		c.Do(err)
-		if err := c.Ready().Inside().WriteBackup(c.Ctx(), io.Discard, true); !errors.Is(err, upload.ErrUnavailable) {
+		id, err := c.WaitReady().Inside().Service().RunSchedule(c.Ctx(), "leap", []time.Time{time.Now()}, dispatcher.Request{})
+		c.Must(err)
+		if err := c.WaitReady().Inside().WriteBackup(c.Ctx(), io.Discard, true); !errors.Is(err, upload.ErrUnavailable) {
 			t.Errorf("a backup with files: %v, want the file unavailable", err)
 		}
-		c.In(c.Submit(c.Ready(), testcluster.Submission{Key: "later", Command: "true"}), fsm.DriverFinished)
-		if d := c.In(id, fsm.DriverQueued); d.NextAttempt != 0 {
+		c.WaitDriverState(c.Submit(c.WaitReady(), testcluster.Submission{Key: "later", Command: "true"}), fsm.DriverFinished)
+		if d := c.WaitDriverState(id, fsm.DriverQueued); d.NextAttempt != 0 {
 			t.Errorf("got %+v, want no attempt while a later driver has run", d)
 		}
 		keeper.Start() // on another port, so an attempt may be dropped before the node has announced that
-		if d := c.Driver(id, func(d *fsm.Driver) bool { return d.State.Terminal() }); d.Failed() {
+		if d := c.WaitDriver(id, func(d *fsm.Driver) bool { return d.State.Terminal() }); d.Failed() {
 			t.Errorf("got %+v, want it to succeed", d)
 		}
 	})
 }
 
 func scheduleWith(c *testcluster.Cluster, f userFile) {
-	_, err := c.Ready().Inside().Service().SetSchedule(c.Ctx(), "leap", dispatcher.ScheduleTimes{Cron: "0 0 29 2 *"}, launch.Submission{
+	_, err := c.WaitReady().Inside().Service().SetSchedule(c.Ctx(), "leap", dispatcher.ScheduleTimes{Cron: "0 0 29 2 *"}, launch.Submission{
 		Properties: map[string]string{"spark.app.name": "leap", "spark.mesos.dispatcher.command": "true", "spark.mesos.uris": "upload://" + f.hash() + "/job"},
 	}, 0, dispatcher.Request{})
-	c.Do(err)
+	c.Must(err)
 }
 
 func TestEncryptedFilesSurviveANewKeyAndABackup(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		keys, oldKey, newKey := filepath.Join(t.TempDir(), "keys"), strings.Repeat("A", 43)+"=\n", strings.Repeat("Q", 43)+"=\n"
 		c := testcluster.New(t, testcluster.Options{
-			Before: func(c *testcluster.Cluster) { c.Do(os.WriteFile(keys, []byte(oldKey), 0o600)) },
-			Tune:   func(_ *dispatcher.Config, r *raftstore.Config) { r.EncryptionKeyFile = keys },
+			BeforeNodesStart: func(c *testcluster.Cluster) { c.Must(os.WriteFile(keys, []byte(oldKey), 0o600)) },
+			Tune:             func(_ *dispatcher.Config, r *raftstore.Config) { r.EncryptionKeyFile = keys },
 		})
-		c.Ready()
+		c.WaitReady()
 		jobFile.upload(c)
 		scheduleWith(c, jobFile)
 		var with, without bytes.Buffer
-		c.Do(leaderClient(t, c).SaveSnapshotWithFiles(c.Ctx(), &with))
-		c.Do(c.Node(1).Inside().WriteBackup(c.Ctx(), &without, false))
+		c.Must(leaderClient(t, c).SaveSnapshotWithFiles(c.Ctx(), &with))
+		c.Must(c.Node(1).Inside().WriteBackup(c.Ctx(), &without, false))
 		awaitStored(c, jobFile.hash(), 1)
-		stored := func() []byte { b, err := os.ReadFile(jobFile.path(c.Node(0))); c.Do(err); return b }
+		stored := func() []byte { b, err := os.ReadFile(jobFile.path(c.Node(0))); c.Must(err); return b }
 		before := stored()
 		if bytes.Contains(slices.Concat(before, with.Bytes()), []byte("confidential")) {
 			t.Error("the file or its backup is not encrypted")
 		}
 		_, err := raftstore.ReadArchive(bytes.NewReader(with.Bytes()), io.Discard, "", keys) // as earlier releases do
-		c.Do(err)
-		c.Do(os.WriteFile(keys, []byte(newKey+oldKey), 0o600))
+		c.Must(err)
+		c.Must(os.WriteFile(keys, []byte(newKey+oldKey), 0o600))
 		c.Node(0).Crash()
 		c.Node(0).Start()
 		c.Until("the file has the new key", func() bool { return !bytes.Equal(before, stored()) })
 
 		for _, n := range c.Nodes() {
 			n.Crash()
-			c.Do(os.Remove(jobFile.path(n)))
+			c.Must(os.Remove(jobFile.path(n)))
 		}
 		for _, n := range c.Nodes() {
 			n.Start()
 		}
 		cl := leaderClient(t, c)
 		restore := func(b []byte) {
-			c.Do(cl.RestoreSnapshot(c.Ctx(), bytes.NewReader(b)))
+			c.Must(cl.RestoreSnapshot(c.Ctx(), bytes.NewReader(b)))
 		}
 		lost := func() bool { return query.LostFile(c.Leader().State().View(), "", nil, []string{jobFile.hash()}) != "" }
 		restore(without.Bytes())
 		c.Until("the file is reported as lost", lost)
-		id, err := c.Ready().Inside().Service().RunSchedule(c.Ctx(), "leap", []time.Time{time.Now()}, dispatcher.Request{})
-		c.Do(err)
-		c.Driver(id, func(d *fsm.Driver) bool { return d.Failed() && strings.Contains(d.Reason, "backup without files") })
+		id, err := c.WaitReady().Inside().Service().RunSchedule(c.Ctx(), "leap", []time.Time{time.Now()}, dispatcher.Request{})
+		c.Must(err)
+		c.WaitDriver(id, func(d *fsm.Driver) bool { return d.Failed() && strings.Contains(d.Reason, "backup without files") })
 		if err := cl.RestoreSnapshot(c.Ctx(), bytes.NewReader(with.Bytes()[:with.Len()/2])); err == nil || !lost() {
 			t.Errorf("restoring half a backup: %v, want an error and no change", err)
 		}
@@ -305,10 +305,10 @@ func TestEncryptedFilesSurviveANewKeyAndABackup(t *testing.T) {
 func TestUploadsLeaveTheLogItsDiskSpace(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{Conf: map[string]string{"spark.mesos.dispatcher.upload.minFreeDisk": "200t"}})
-		n := c.Ready()
+		n := c.WaitReady()
 		_, err := n.Inside().Uploads().Check(c.Ctx(), "", map[string]int64{jobFile.hash(): 1})
 		for _, err := range []error{err, jobFile.send(c.Ctx(), n, iotest.ErrReader(errors.New("it was read")))} {
-			if !errors.Is(err, upload.ErrNoRoom) {
+			if !errors.Is(err, upload.ErrNoSpace) {
 				t.Errorf("got %v, want no room", err)
 			}
 		}
@@ -335,15 +335,15 @@ func TestFileRoutesKeepUsersApartAndWithinLimits(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{Conf: map[string]string{
 			"spark.mesos.dispatcher.upload.maxFileSize": "8b", "spark.mesos.dispatcher.upload.maxPerUser": "10b",
 		}})
-		n, file := c.Ready().Inside(), filepath.Join(t.TempDir(), "tokens")
+		n, file := c.WaitReady().Inside(), filepath.Join(t.TempDir(), "tokens")
 		tokens := map[string]string{"root": "0123456789abcdefghijklmnopqrstuv"}
-		c.Do(os.WriteFile(file, []byte("root:"+tokens["root"]), 0o600))
+		c.Must(os.WriteFile(file, []byte("root:"+tokens["root"]), 0o600))
 		server, err := rest.New(rest.Config{Addr: "127.0.0.1:0", Auth: rest.AuthConfig{TokenFile: file}}, serviceWithUploads{n.Service(), n.Uploads()}, c.Logger(), prometheus.NewRegistry())
-		c.Do(err)
+		c.Must(err)
 		defer server.Close()
 		for _, user := range []string{"ann", "bob"} {
 			tokens[user], err = n.Service().CreateToken(c.Ctx(), &fsm.Token{Name: user, Role: "submit"}, 0)
-			c.Do(err)
+			c.Must(err)
 		}
 		hash, other := userFile("hello").hash(), userFile("goodbye").hash()
 		check := func(hash string, size int) string {
@@ -388,11 +388,11 @@ func TestFileRoutesKeepUsersApartAndWithinLimits(t *testing.T) {
 func TestDamagedCopyIsReplacedBeforeAnybodyReadsIt(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		n := c.Others(c.Ready())[0]
+		n := c.Others(c.WaitReady())[0]
 		jobFile.upload(c)
 		awaitStored(c, jobFile.hash(), 1)
 		n.Crash()
-		c.Do(os.Truncate(jobFile.path(n), 100))
+		c.Must(os.Truncate(jobFile.path(n), 100))
 		n.Start()
 		c.Until("the copy is whole", func() bool {
 			b, err := os.ReadFile(jobFile.path(n))
@@ -404,12 +404,12 @@ func TestDamagedCopyIsReplacedBeforeAnybodyReadsIt(t *testing.T) {
 func TestUnreadableCopyIsReplaced(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		n := c.Others(c.Ready())[0]
+		n := c.Others(c.WaitReady())[0]
 		jobFile.upload(c)
 		awaitStored(c, jobFile.hash(), 1)
 		broken := filepath.Join(n.Dir, "broken") // even root cannot read a directory
-		c.Do(errors.Join(os.Symlink(t.TempDir(), broken), os.Rename(broken, jobFile.path(n))))
-		c.Do(n.Inside().WriteBackup(c.Ctx(), io.Discard, true))
+		c.Must(errors.Join(os.Symlink(t.TempDir(), broken), os.Rename(broken, jobFile.path(n))))
+		c.Must(n.Inside().WriteBackup(c.Ctx(), io.Discard, true))
 		c.Until("the copy is whole", func() bool {
 			b, err := os.ReadFile(jobFile.path(n))
 			return err == nil && bytes.HasSuffix(b, []byte(jobFile))
@@ -421,10 +421,10 @@ func TestRestoreNeedsNoRoomForFilesThatTheNodesHave(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		conf := map[string]string{}
 		c := testcluster.New(t, testcluster.Options{Conf: conf})
-		n := c.Ready()
+		n := c.WaitReady()
 		jobFile.upload(c)
 		var backup bytes.Buffer
-		c.Do(n.Inside().WriteBackup(c.Ctx(), &backup, true))
+		c.Must(n.Inside().WriteBackup(c.Ctx(), &backup, true))
 		awaitStored(c, jobFile.hash(), 1)
 		for _, n := range c.Nodes() {
 			n.Crash()
@@ -433,10 +433,10 @@ func TestRestoreNeedsNoRoomForFilesThatTheNodesHave(t *testing.T) {
 		for _, n := range c.Nodes() {
 			n.Start()
 		}
-		if err := jobFile.send(c.Ctx(), c.Ready(), strings.NewReader(string(jobFile))); !errors.Is(err, upload.ErrNoRoom) {
+		if err := jobFile.send(c.Ctx(), c.WaitReady(), strings.NewReader(string(jobFile))); !errors.Is(err, upload.ErrNoSpace) {
 			t.Fatalf("an upload: %v, want no room", err)
 		}
 		cl := leaderClient(t, c)
-		c.Do(cl.RestoreSnapshot(c.Ctx(), bytes.NewReader(backup.Bytes())))
+		c.Must(cl.RestoreSnapshot(c.Ctx(), bytes.NewReader(backup.Bytes())))
 	})
 }

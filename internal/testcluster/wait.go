@@ -10,16 +10,16 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// Do fails the test on an error.
-func (c *Cluster) Do(err error) {
+// Must fails the test on an error.
+func (c *Cluster) Must(err error) {
 	c.t.Helper()
 	if err != nil {
 		c.t.Fatal(err)
 	}
 }
 
-// Ready waits for a leader that is subscribed to Mesos.
-func (c *Cluster) Ready() (leader *Node) {
+// WaitReady waits for a leader that is subscribed to Mesos.
+func (c *Cluster) WaitReady() (leader *Node) {
 	c.t.Helper()
 	c.Try("a leader that is subscribed", func(ctx context.Context) error {
 		for _, n := range c.Running() {
@@ -37,10 +37,10 @@ func (c *Cluster) Ready() (leader *Node) {
 func (c *Cluster) Submit(n *Node, s Submission) string {
 	c.t.Helper()
 	if s.Command == "" {
-		s.Command = c.Journal.Until(s.Key)
+		s.Command = c.Journal.RunUntilEnd(s.Key)
 	}
-	s.Idempotency = s.Key
-	var a Answer
+	s.IdempotencyKey = s.Key
+	var a Response
 	c.Try("an acknowledgement of "+s.Key, func(ctx context.Context) error {
 		a = n.Submit(ctx, s)
 		if a.Outcome == Unknown && c.Mesos != nil { // in virtual time
@@ -68,9 +68,9 @@ func (n *Node) WaitState(what string, ok func(*fsm.State) bool) {
 	n.c.Until(what+" on "+n.ID, func() bool { return ok(n.State()) })
 }
 
-// Driver waits until a driver satisfies ok on any running node, because one may
+// WaitDriver waits until a driver satisfies ok on any running node, because one may
 // be cut off. It returns the driver.
-func (c *Cluster) Driver(id string, ok func(*fsm.Driver) bool) (d *fsm.Driver) {
+func (c *Cluster) WaitDriver(id string, ok func(*fsm.Driver) bool) (d *fsm.Driver) {
 	c.t.Helper()
 	c.Try("driver "+id, func(context.Context) error {
 		for _, n := range c.Running() {
@@ -88,10 +88,10 @@ func (c *Cluster) Driver(id string, ok func(*fsm.Driver) bool) (d *fsm.Driver) {
 	return d
 }
 
-// In waits until a driver is in this state.
-func (c *Cluster) In(id string, state fsm.DriverState) *fsm.Driver {
+// WaitDriverState waits until a driver is in this state.
+func (c *Cluster) WaitDriverState(id string, state fsm.DriverState) *fsm.Driver {
 	c.t.Helper()
-	return c.Driver(id, func(d *fsm.Driver) bool { return d.State == state })
+	return c.WaitDriver(id, func(d *fsm.Driver) bool { return d.State == state })
 }
 
 // End makes a driver exit with code.
@@ -99,8 +99,8 @@ func (c *Cluster) End(keyOrTask string, code int) {
 	c.Journal.End(keyOrTask, code)
 }
 
-// Runs waits until a driver has been started n times.
-func (c *Cluster) Runs(key string, n int) (runs []Run) {
+// WaitRuns waits until a driver has been started n times.
+func (c *Cluster) WaitRuns(key string, n int) (runs []Run) {
 	c.t.Helper()
 	c.Until("a process of "+key, func() bool {
 		runs = c.Journal.RunsOf(key)
@@ -109,8 +109,8 @@ func (c *Cluster) Runs(key string, n int) (runs []Run) {
 	return runs
 }
 
-// Consistent checks that all running nodes have byte-identical state, and that clients, state and journal agree.
-func (c *Cluster) Consistent() {
+// CheckConsistent checks that all running nodes have byte-identical state, and that clients, state and journal agree.
+func (c *Cluster) CheckConsistent() {
 	c.t.Helper()
 	c.Same()
 	c.Try("the nodes to compare their states", func(ctx context.Context) error {
@@ -120,19 +120,19 @@ func (c *Cluster) Consistent() {
 		}
 		return err
 	})
-	c.Do(c.Check(c.Running()[0], false))
+	c.Must(c.Check(c.Running()[0], false))
 }
 
-// Snap waits until a trap has caught a node, and returns it. With CrashThere, the node is down by then.
-func (c *Cluster) Snap(trap *Trap) *Node {
+// WaitTriggered waits until a trap has caught a node, and returns it. With ActionCrash, the node is down by then.
+func (c *Cluster) WaitTriggered(trap *Failpoint) *Node {
 	c.t.Helper()
 	c.Until("a node to reach "+trap.name, trap.triggered)
 	return trap.node
 }
 
-// Only waits for the driver with this key on n, and checks that there is no
+// WaitOnlyDriver waits for the driver with this key on n, and checks that there is no
 // other.
-func (c *Cluster) Only(n *Node, key string) string {
+func (c *Cluster) WaitOnlyDriver(n *Node, key string) string {
 	c.t.Helper()
 	var ids []string
 	n.WaitState("driver "+key, func(s *fsm.State) bool {
@@ -151,8 +151,8 @@ func (c *Cluster) Only(n *Node, key string) string {
 	return ids[0]
 }
 
-// Acknowledged waits until Mesos has no unacknowledged updates.
-func (c *Cluster) Acknowledged() {
+// WaitAcknowledged waits until Mesos has no unacknowledged updates.
+func (c *Cluster) WaitAcknowledged() {
 	c.t.Helper()
 	c.Until("all updates to be acknowledged", func() bool {
 		for _, v := range c.Mesos.Tasks() {

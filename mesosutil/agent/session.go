@@ -170,7 +170,7 @@ func (s *session) refuseGroup(g *executor.Event_LaunchGroup) error {
 // send sends updates to the agent, one at a time, while the subscription lasts.
 func (s *session) send() {
 	c := s.client
-	backoff := retry.Backoff{Least: minPause, Most: time.Second}
+	backoff := retry.Backoff{Min: minPause, Max: time.Second}
 	for {
 		u, wait := c.outbox.next()
 		if u == nil {

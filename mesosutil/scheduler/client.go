@@ -134,7 +134,7 @@ func (d *Client) Run(ctx context.Context) error {
 		return ErrUsed
 	}
 	defer d.stop()
-	backoff := retry.Backoff{Least: d.cfg.BackoffMin, Most: d.cfg.BackoffMax}
+	backoff := retry.Backoff{Min: d.cfg.BackoffMin, Max: d.cfg.BackoffMax}
 	lastLogged := "" // a repeat of this error is logged at debug level
 	for {
 		began := time.Now()

@@ -43,7 +43,7 @@ func (d *Client) read(ctx context.Context, master, path string, body []byte, int
 		return err
 	}
 	if err = d.readOnce(ctx, master, path, body, into); err != nil && d.responds(ctx, master) {
-		return fmt.Errorf("%w: %w", frameworklist.ErrBlocked, err)
+		return fmt.Errorf("%w: %w", frameworklist.ErrTemporarilyHidden, err)
 	}
 	return err
 }

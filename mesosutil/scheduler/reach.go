@@ -26,7 +26,7 @@ func Reach(ctx context.Context, c Config) error {
 		return fmt.Errorf("find the mesos masters: %w", err)
 	}
 	client := http.Client{Transport: &http.Transport{
-		DialContext: dial.Over(c.Dialer, net.Dialer{}), TLSClientConfig: mesostls.Compatible(c.TLS),
+		DialContext: dial.ContextFunc(c.Dialer, net.Dialer{}), TLSClientConfig: mesostls.Compatible(c.TLS),
 		DisableKeepAlives: true, ForceAttemptHTTP2: c.TLS == nil,
 	}}
 	at := masters{scheme: scheme}

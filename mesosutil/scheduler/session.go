@@ -203,7 +203,7 @@ func (d *Client) follow(ctx context.Context, s *subscription, masters []string) 
 
 // watchMasters ends the stream when the detector reports another leader.
 func (d *Client) watchMasters(s *subscription, masters []string) {
-	backoff := retry.Backoff{Least: d.cfg.BackoffMin, Most: d.cfg.BackoffMax}
+	backoff := retry.Backoff{Min: d.cfg.BackoffMin, Max: d.cfg.BackoffMax}
 	for s.ctx.Err() == nil {
 		now, err := d.detector.Detect(s.ctx, masters)
 		switch {

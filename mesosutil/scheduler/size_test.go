@@ -33,7 +33,7 @@ func TestCallsAreLimitedInBytes(t *testing.T) {
 	items := 0
 	for _, seen := range m.seen() {
 		c := seen.call
-		if c.Size() > mesossize.Batch {
+		if c.Size() > mesossize.MaxBatch {
 			t.Errorf("%s has %d bytes", c.Type, c.Size())
 		}
 		items += len(c.GetDecline().GetOfferIDs()) + len(c.GetReconcile().GetTasks()) +

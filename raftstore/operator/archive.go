@@ -16,7 +16,7 @@ func (h *handler) backup(w http.ResponseWriter, r *http.Request) {
 	out := &archiveWriter{w: w}
 	save := func(w io.Writer) error { return h.node.SaveSnapshot(r.Context(), w) }
 	if r.URL.Query().Has(withChecksum) {
-		save = checksummed.Appending(save)
+		save = checksummed.WithChecksum(save)
 	}
 	err := save(out)
 	h.audit(r, "", err)

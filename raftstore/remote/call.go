@@ -70,7 +70,7 @@ func (c *call) retry(ctx context.Context, try func(attempt) *httpwire.Failure) *
 	defer cancel()
 	deadline, _ := trying.Deadline()
 	failures := make([]*httpwire.Failure, len(c.servers))
-	backoff := retry.Backoff{Least: 50 * time.Millisecond, Most: time.Second}
+	backoff := retry.Backoff{Min: 50 * time.Millisecond, Max: time.Second}
 	for first := int(c.current.Load()); trying.Err() == nil; backoff.Wait(trying) {
 		for i := 0; i < len(c.servers) && trying.Err() == nil; i++ {
 			server := (first + i) % len(c.servers)

@@ -74,9 +74,9 @@ func Simulate[S, C, R any](t *testing.T, s Simulation[S, C, R]) {
 	var outcomes tally
 	for i := range uint64(cmp.Or(s.Runs, defaultRuns)) {
 		seed := cmp.Or(s.Seed, 1) + i
-		plan := sim.Plan{
+		plan := sim.Trial{
 			Seed: seed, Start: firstDate.AddDate(0, 6, 0), NoDataLoss: s.NoDataLoss,
-			Rounds: roundsPerRun, Finale: []string{"blackout", "recovery", "restore"},
+			Rounds: roundsPerRun, FinalFaults: []string{"blackout", "recovery", "restore"},
 		}
 		failure := failureOf(t, plan, func(w *sim.World) sim.Program { return newSimulated(s, w, calendar, &outcomes) })
 		if failure != "" {
@@ -108,7 +108,7 @@ func (s Simulation[S, C, R]) check() error {
 }
 
 // failureOf makes one run, and returns its first failure, or "".
-func failureOf(t *testing.T, plan sim.Plan, program func(*sim.World) sim.Program) (failure string) {
+func failureOf(t *testing.T, plan sim.Trial, program func(*sim.World) sim.Program) (failure string) {
 	var first sync.Once
 	plan.Report = func(message string) { first.Do(func() { failure = message }) }
 	defer func() {

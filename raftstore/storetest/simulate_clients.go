@@ -13,18 +13,18 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// Work sends commands to random nodes, without waiting for earlier ones, so that no stuck node holds up the others.
-func (s *simulated[S, C, R]) Work(ctx context.Context) {
+// RunWorkload sends commands to random nodes, without waiting for earlier ones, so that no stuck node holds up the others.
+func (s *simulated[S, C, R]) RunWorkload(ctx context.Context) {
 	var requests sync.WaitGroup
 	defer requests.Wait()
-	d := s.Dice("clients")
-	for retry.Sleep(ctx, d.Between(time.Millisecond, time.Second)) {
-		h, limit := sim.Pick(d, s.Hosts()...), d.Patience()
+	d := s.NewRNG("clients")
+	for retry.Sleep(ctx, d.LogUniform(time.Millisecond, time.Second)) {
+		h, limit := sim.Pick(d, s.Hosts()...), d.ClientTimeout()
 		requests.Go(func() { _ = s.Call(h, "Do", limit, s.send) }) // faults make it fail
 	}
 }
 
-func (s *simulated[S, C, R]) Serve(ctx context.Context, p *sim.Process) error {
+func (s *simulated[S, C, R]) Probe(ctx context.Context, p *sim.Process) error {
 	if err := s.send(ctx, p); err != nil {
 		return fmt.Errorf("write: %w", err)
 	}

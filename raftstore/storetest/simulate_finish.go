@@ -23,11 +23,11 @@ const (
 	busyJump = 500
 )
 
-// Finish waits for Simulation.Eventually, and fires the remaining timers. Those come second, because an expiry can
+// FinalCheck waits for Simulation.Eventually, and fires the remaining timers. Those come second, because an expiry can
 // remove what Eventually looks for.
-func (s *simulated[S, C, R]) Finish() {
+func (s *simulated[S, C, R]) FinalCheck() {
 	for range fewestCommands - s.executed.Load() {
-		_ = s.Call(s.LeadingHost(), "Do", sim.ServeLimit, s.send) // the tally has its outcome
+		_ = s.Call(s.LeadingHost(), "Do", sim.ServeTimeout, s.send) // the tally has its outcome
 	}
 	unmet := s.awaitEventually()
 	for length := time.Second; length <= longestJump && s.hasTimers(); length *= 2 {
@@ -61,7 +61,7 @@ func (s *simulated[S, C, R]) awaitEventually() error {
 		if err == nil || waited > eventuallyLimit || !s.Sleep(max(50*time.Millisecond, waited/100)) {
 			return err
 		}
-		s.Notef("Eventually: %v", err)
+		s.Debugf("Eventually: %v", err)
 	}
 }
 
@@ -74,13 +74,13 @@ func (s *simulated[S, C, R]) eventually() error {
 }
 
 func (s *simulated[S, C, R]) read(visit func(*S)) error {
-	return s.Call(s.LeadingHost(), "Read", sim.ServeLimit, func(ctx context.Context, p *sim.Process) error {
+	return s.Call(s.LeadingHost(), "Read", sim.ServeTimeout, func(ctx context.Context, p *sim.Process) error {
 		return s.nodeOf(p).Read(ctx, visit)
 	})
 }
 
 func (s *simulated[S, C, R]) hasTimers() (pending bool) {
-	s.Until(time.Minute, "a read of the timers", func() error {
+	s.WaitFor(time.Minute, "a read of the timers", func() error {
 		return s.read(func(state *S) { pending = countTimers[C](reflect.ValueOf(state).Elem()) > 0 })
 	})
 	return pending && !s.Failed()
@@ -103,7 +103,7 @@ func (s *simulated[S, C, R]) jump(length time.Duration) int64 {
 	s.Logf("the clocks jump by %v", length)
 	before := s.executed.Load()
 	s.skipped.Add(int64(length))
-	s.Until(time.Minute, "the timers to fire", func() error { return s.Call(s.LeadingHost(), "Propose", sim.ServeLimit, fireTimers) })
+	s.WaitFor(time.Minute, "the timers to fire", func() error { return s.Call(s.LeadingHost(), "Propose", sim.ServeTimeout, fireTimers) })
 	s.Sleep(time.Second) // for the followers and Worker
 	return s.executed.Load() - before
 }

@@ -24,7 +24,7 @@ type simulated[S, C, R any] struct {
 	skipped   atomic.Int64 // the time.Duration by which the nodes' clocks have jumped
 
 	turn     longlock.Mutex // held during the user's callbacks; guards the rest
-	commands sim.Dice
+	commands sim.RNG
 	outcomes *tally
 }
 
@@ -35,9 +35,9 @@ type era struct {
 }
 
 func newSimulated[S, C, R any](user Simulation[S, C, R], w *sim.World, calendar *sim.Calendar, outcomes *tally) sim.Program {
-	s := &simulated[S, C, R]{World: w, user: user, commands: w.Dice("commands"), outcomes: outcomes}
-	s.rehearsal = &rehearsal{calendar: calendar, dice: w.Dice("rehearsals")}
-	s.tune, s.keyFile = w.AnySettings()
+	s := &simulated[S, C, R]{World: w, user: user, commands: w.NewRNG("commands"), outcomes: outcomes}
+	s.rehearsal = &rehearsal{calendar: calendar, dice: w.NewRNG("rehearsals")}
+	s.tune, s.keyFile = w.RandomSettings()
 	s.era.Store(new(era))
 	if user.Begin != nil {
 		s.inTurn("Begin", user.Begin)
@@ -112,15 +112,15 @@ func (s *simulated[S, C, R]) Faults() []sim.Fault {
 }
 
 // restore takes a backup, goes on, and restores it.
-func (s *simulated[S, C, R]) restore(strike sim.Strike) {
+func (s *simulated[S, C, R]) restore(strike sim.Injection) {
 	var archive bytes.Buffer
-	err := s.Operate(sim.Pick(strike.Dice, s.Hosts()...), "backup", 5*time.Second, func(ctx context.Context, p *sim.Process) error {
+	err := s.OperatorCall(sim.Pick(strike.RNG, s.Hosts()...), "backup", 5*time.Second, func(ctx context.Context, p *sim.Process) error {
 		return p.Store.SaveSnapshot(ctx, &archive)
 	})
 	if err != nil {
 		return
 	}
-	s.Sleep(time.Second + strike.Lasts)
+	s.Sleep(time.Second + strike.Duration)
 	_ = strike.Restore(&archive) // the program must be right whether or not it takes effect
 	s.CheckServing(2*time.Minute, strike.Victim)
 	s.Sleep(time.Second)

@@ -31,7 +31,7 @@ type rehearsal struct {
 	calendar *sim.Calendar
 
 	busy    sync.Mutex // held during a check; guards dice and earlier
-	dice    sim.Dice
+	dice    sim.RNG
 	earlier [16]func() // see disturb
 
 	mu        sync.Mutex

@@ -45,7 +45,7 @@ func (q *Queue) groupsIn(v *fsm.View) []group {
 	if at := [2]uint64{v.Index(), v.NextChange()}; q.at != at {
 		q.at, q.groups = at, nil
 		for first, size := range v.UnpausedGroups {
-			q.groups = append(q.groups, group{planner.Cursor{Next: first, Left: size, Tries: planner.LookAheadBy}, heldBy(v, first)})
+			q.groups = append(q.groups, group{planner.Cursor{Next: first, Remaining: size, Tries: planner.MaxLookAhead}, heldBy(v, first)})
 		}
 	}
 	return q.groups
@@ -60,17 +60,17 @@ func (q *Queue) Ahead(v *fsm.View, w *fsm.Driver, now time.Time) (n int, text st
 			same++
 		}
 	}
-	inQueue := func(d *fsm.Driver) planner.Verdict {
-		if !planner.Before(d, w) || n == aheadLimit {
-			return planner.Stop
+	inQueue := func(d *fsm.Driver) planner.WalkAction {
+		if !planner.LaunchesBefore(d, w) || n == aheadLimit {
+			return planner.WalkStop
 		}
 		count(d)
-		return planner.GoOn
+		return planner.WalkContinue
 	}
 	if !v.HasQuotas() {
 		planner.Walk(v, inQueue)
 	} else {
-		var counted planner.Cursors
+		var counted planner.CursorHeap
 		for _, g := range q.groupsIn(v) {
 			if slices.Contains(own, g.heldBy) {
 				counted = append(counted, g.Cursor)
@@ -82,7 +82,7 @@ func (q *Queue) Ahead(v *fsm.View, w *fsm.Driver, now time.Time) (n int, text st
 		if d.Due() > now.UnixMilli() || n == aheadLimit {
 			break
 		}
-		if !d.Held() && planner.Before(d, w) && slices.Contains(own, heldBy(v, d)) {
+		if !d.Held() && planner.LaunchesBefore(d, w) && slices.Contains(own, heldBy(v, d)) {
 			count(d)
 		}
 	}

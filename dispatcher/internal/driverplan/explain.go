@@ -20,7 +20,7 @@ const oldOffer = 30 * time.Second
 
 // Agents says which agents could run a driver, and what the others lack. It is safe for concurrent use.
 type Agents struct {
-	*planner.Known
+	*planner.AgentSnapshot
 	lasting func() *lasting
 	current *current
 	oldest  func() []time.Time // the earliest offer in each block of agents
@@ -48,18 +48,18 @@ type Answers struct {
 }
 
 // About returns the answers for a snapshot.
-func (c *Answers) About(k *planner.Known) *Agents {
+func (c *Answers) About(k *planner.AgentSnapshot) *Agents {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	last := c.latest
-	if last != nil && last.Known == k {
+	if last != nil && last.AgentSnapshot == k {
 		return last
 	}
 	c.latest = &Agents{
-		Known: k, current: new(current), lasting: sync.OnceValue(func() *lasting { return c.lastingFor(k.Inventory()) }),
+		AgentSnapshot: k, current: new(current), lasting: sync.OnceValue(func() *lasting { return c.lastingFor(k.Inventory()) }),
 		oldest: sync.OnceValue(func() []time.Time { return oldestOffers(k.All) }),
 	}
-	if last != nil && last.Vacancies == k.Vacancies {
+	if last != nil && last.FreeRoom == k.FreeRoom {
 		c.latest.current = last.current
 	}
 	return c.latest
@@ -75,10 +75,10 @@ func (c *Answers) lastingFor(r *planner.Inventory) *lasting {
 }
 
 func oldestOffers(agents []*planner.Agent) []time.Time {
-	oldest := make([]time.Time, index.Blocks(len(agents)))
+	oldest := make([]time.Time, index.NumBlocks(len(agents)))
 	for i, a := range agents {
-		if at := &oldest[i/index.Block]; a.Heard && (at.IsZero() || a.HeardAt.Before(*at)) {
-			*at = a.HeardAt
+		if at := &oldest[i/index.BlockSize]; a.Seen && (at.IsZero() || a.SeenAt.Before(*at)) {
+			*at = a.SeenAt
 		}
 	}
 	return oldest
@@ -87,10 +87,10 @@ func oldestOffers(agents []*planner.Agent) []time.Time {
 // Never reports whether no agent could ever run a driver. It is the Never of an explanation, at a fraction of the cost.
 func (k *Agents) Never(n Need) bool {
 	r := k.Inventory()
-	return r.Silent == 0 && !k.lasting().hosted.Get(n.Shape, len(n.Shape), func() bool {
+	return r.NumUnseen == 0 && !k.lasting().hosted.Get(n.Shape, len(n.Shape), func() bool {
 		need := n.In("")
-		need.Audience = k.Drivers
-		for range r.Hosts(&need, r.ForDrivers) {
+		need.OfferScope = k.DriverScope
+		for range r.FeasibleAgents(&need, r.ForDrivers) {
 			return true
 		}
 		return r.ForDrivers.Len() == 0
@@ -120,7 +120,7 @@ func (k *Agents) Explain(n Need, hold planner.Hold, now time.Time) api.Placement
 // SawRoomSince reports whether any agent that could run a driver has been offered or listed since a time.
 func (k *Agents) SawRoomSince(n Need, hold planner.Hold, since time.Time) bool {
 	for i := range k.explanationOf(n, hold).fitting.All() {
-		if !k.All[i].HeardAt.Before(since) {
+		if !k.All[i].SeenAt.Before(since) {
 			return true
 		}
 	}
@@ -140,7 +140,7 @@ func (k *Agents) oldestOffer(agents index.Set, limit time.Time) time.Time {
 			continue
 		}
 		for i := range agents[b : b+1].All() {
-			if at := k.All[b*index.Block+i].HeardAt; at.Before(limit) {
+			if at := k.All[b*index.BlockSize+i].SeenAt; at.Before(limit) {
 				limit = at
 			}
 		}
@@ -158,24 +158,24 @@ func (k *Agents) explain(n Need, hold planner.Hold) *explanation {
 	}
 	s.heldBack = slices.Clip(s.heldBack)
 	s.besides(k, hold)
-	if r.Silent > 0 {
-		s.heldBack = append(s.heldBack, api.HeldBack{Rule: wording.RuleOffer, Agents: r.Silent})
+	if r.NumUnseen > 0 {
+		s.heldBack = append(s.heldBack, api.HeldBack{Rule: wording.RuleOffer, Agents: r.NumUnseen})
 	}
 	largest := ""
 	if s.count == 0 {
 		largest = largestFor(n, k.current.largest.Get(s.constraints, len(s.constraints), func() []room.Size {
-			return k.Vacancies.ForDrivers().Largest(s.matching)
+			return k.FreeRoom.ForDrivers().Maximal(s.matching)
 		}))
 	}
 	e := &explanation{wording.Explain(s.count, s.heldBack, largest), s.left}
 	e.Never = never
 	if s.count == 0 && !never {
 		need := n.In("")
-		need.Audience = k.Drivers
-		if count := r.Withheld(&need); count > 0 {
-			e.Reason = fmt.Sprintf("Mesos does not offer the room that is free on %d of %d agents; %s", count, e.Agents, planner.CheckOffers)
-			offered := r.Offered(r.ForDrivers)
-			silent := api.HeldBack{Rule: wording.RuleOffer, Agents: r.Silent + r.ForDrivers.Len() - offered.Len()}
+		need.OfferScope = k.DriverScope
+		if count := r.CountWithheld(&need); count > 0 {
+			e.Reason = fmt.Sprintf("Mesos does not offer the room that is free on %d of %d agents; %s", count, e.Agents, planner.WithheldOffersAdvice)
+			offered := r.NotWithheld(r.ForDrivers)
+			silent := api.HeldBack{Rule: wording.RuleOffer, Agents: r.NumUnseen + r.ForDrivers.Len() - offered.Len()}
 			e.HeldBack = append(k.applyRequirements(n, offered, false).besides(k, hold).heldBack, silent)
 		}
 	}
@@ -213,19 +213,19 @@ func (s *filter) besides(k *Agents, hold planner.Hold) *filter {
 // applyRequirements applies the requirements of a need: to the sizes of the agents if it can never run, and otherwise to what
 // is free.
 func (k *Agents) applyRequirements(n Need, among index.Set, never bool) *filter {
-	r, amounts := k.Inventory(), k.Vacancies.ForDrivers()
+	r, amounts := k.Inventory(), k.FreeRoom.ForDrivers()
 	if never {
-		amounts = r.Sizes
+		amounts = r.Capacities
 	}
 	s := &filter{left: among, count: among.Len(), matching: among}
-	s.keep(wording.RuleMaintenance, wording.NoMaintenance, s.left.And(r.Staying))
+	s.keep(wording.RuleMaintenance, wording.NoMaintenance, s.left.And(r.Schedulable))
 	for i, req := range n.List() {
 		var left index.Set
 		switch {
 		case i < len(n.Constraints):
 			left = s.left.And(r.Attributes.Matching(n.Constraints[i : i+1]))
 		case req.Amounts != launch.Amounts{}:
-			left = amounts.Holding(s.left, sizeOf(req.Amounts))
+			left = amounts.AtLeast(s.left, sizeOf(req.Amounts))
 		default:
 			left = s.left.Where(func(i int) bool { return req.Met(forLaunch(k.All[i], k.All[i].Resources)) })
 		}
@@ -248,7 +248,7 @@ func largestFor(n Need, free []room.Size) string {
 		return ""
 	}
 	size := sizeOf(n.Amounts())
-	most := slices.MaxFunc(free, func(a, b room.Size) int { return cmp.Or(cmp.Compare(a.Covers(size), b.Covers(size)), a.Compare(b)) })
+	most := slices.MaxFunc(free, func(a, b room.Size) int { return cmp.Or(cmp.Compare(a.Coverage(size), b.Coverage(size)), a.Compare(b)) })
 	return describe(most, n.GPUs > 0)
 }
 

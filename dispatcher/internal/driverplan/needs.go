@@ -23,10 +23,10 @@ func sizeOf(a launch.Amounts) room.Size { return room.Of(a.CPUs, a.MemMiB, a.GPU
 // In returns the need as the planner takes it, for a framework with this role.
 func (n Need) In(role string) planner.Need {
 	out := planner.Need{
-		Size: sizeOf(n.Amounts()), Audience: planner.Audience{Role: role}, Constraints: n.Constraints, Ports: n.Ports, Shape: n.Shape,
+		Size: sizeOf(n.Amounts()), OfferScope: planner.OfferScope{Role: role}, Constraints: n.Constraints, Ports: n.Ports, EquivalenceKey: n.Shape,
 	}
 	if others := n.Others(); len(others) > 0 {
-		out.Meets = func(a *planner.Agent, free []mesos.Resource) bool {
+		out.Predicate = func(a *planner.Agent, free []mesos.Resource) bool {
 			fails := func(r launch.Requirement) bool { return (free != nil || !r.Passing) && !r.Met(forLaunch(a, free)) }
 			return !slices.ContainsFunc(others, fails)
 		}

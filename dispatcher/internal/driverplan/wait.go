@@ -31,7 +31,7 @@ func OverLimit(v *fsm.View, w *fsm.Driver) string {
 }
 
 // UnderLimit puts a wait into words if it is for room under a limit or a quota, and otherwise returns "".
-func UnderLimit(v *fsm.View, w *fsm.Driver, n *planner.Needs, wait planner.Wait) string {
+func UnderLimit(v *fsm.View, w *fsm.Driver, n *planner.DriverNeeds, wait planner.Wait) string {
 	what, both := "this driver", w.Usage()
 	if n.Executor != nil {
 		both = both.Plus(n.Executor.Usage())
@@ -57,30 +57,30 @@ func UnderLimit(v *fsm.View, w *fsm.Driver, n *planner.Needs, wait planner.Wait)
 		return ""
 	}
 	switch {
-	case wait.By != nil:
-		return name + " is near its limit, and it is the turn of " + wait.By.String()
-	case wait.Owed == 0 && (wait.Cause == planner.MesosQuota || n.Executor == nil):
+	case wait.BlockedBy != nil:
+		return name + " is near its limit, and it is the turn of " + wait.BlockedBy.String()
+	case wait.PendingFirstExecutors == 0 && (wait.Cause == planner.MesosQuota || n.Executor == nil):
 		return why
 	}
 	return "waiting for room for an executor: counting the first executors that its launched drivers are owed, " + why
 }
 
 // OnAgents puts a wait into words if the driver would fit an agent, and otherwise returns "".
-func OnAgents(n *planner.Needs, wait planner.Wait) string {
+func OnAgents(n *planner.DriverNeeds, wait planner.Wait) string {
 	switch {
 	case wait.Cause != planner.ClaimedRoom && wait.Cause != planner.FirstExecutor:
 		return ""
-	case wait.By != nil && n.Executor == nil:
+	case wait.BlockedBy != nil && n.Executor == nil:
 		return wait.String()
-	case wait.By != nil:
-		return "waiting for room for executors: it is the turn of " + wait.By.String()
+	case wait.BlockedBy != nil:
+		return "waiting for room for executors: it is the turn of " + wait.BlockedBy.String()
 	case n.Executor == nil:
 		return "the free resources are set aside for the first executors of launched drivers"
 	}
 	why := fmt.Sprintf("waiting for room for an executor: the driver fits, but not together with its first executor (%s)",
 		describe(n.Executor.Size, n.Executor.GPUs > 0))
-	if wait.Owed > 0 {
-		why += " and those of " + wording.Count(float64(wait.Owed), "launched driver")
+	if wait.PendingFirstExecutors > 0 {
+		why += " and those of " + wording.Count(float64(wait.PendingFirstExecutors), "launched driver")
 	}
 	return why
 }

@@ -78,7 +78,7 @@ func Outcomes(v *fsm.View, s *fsm.Schedule, p Period, now time.Time) (api.Schedu
 	for _, ms := range order {
 		t := all[ms]
 		t.Time, t.Outcome = time.UnixMilli(ms).In(zone), cmp.Or(t.Outcome, api.TimeUnknown)
-		t.Extra = scheduleoutcome.Extra(ms)
+		t.Extra = scheduleoutcome.IsExtraRun(ms)
 		out.Times = append(out.Times, t)
 	}
 	addScheduledDates(out.Times, r, s.Timezone)
@@ -158,7 +158,7 @@ func supersededDays(s *fsm.Schedule, r *scheduleoutcome.Record, zone *time.Locat
 	}
 	for _, t := range r.Times {
 		listed := len(days) > 0 && t.Ms <= days[len(days)-1].lastMs
-		if listed || t.Ms > r.Forgotten.ToMs || t.Outcome == scheduleoutcome.Unknown || r.Rule(t.Ms) != current || scheduleoutcome.Extra(t.Ms) {
+		if listed || t.Ms > r.Forgotten.ToMs || t.Outcome == scheduleoutcome.Unknown || r.Rule(t.Ms) != current || scheduleoutcome.IsExtraRun(t.Ms) {
 			continue
 		}
 		first, last := period.Day(time.UnixMilli(t.Ms).In(zone))
@@ -242,7 +242,7 @@ func FailedBetween(v *fsm.View, s *fsm.Schedule, fromMs, toMs int64) (selected [
 	})
 	for ms, t := range all {
 		_, found := slices.BinarySearch(selected, ms)
-		if !found && t.Outcome == api.TimeFailed && fromMs <= ms && ms <= toMs && !scheduleoutcome.Extra(ms) {
+		if !found && t.Outcome == api.TimeFailed && fromMs <= ms && ms <= toMs && !scheduleoutcome.IsExtraRun(ms) {
 			older++
 		}
 	}

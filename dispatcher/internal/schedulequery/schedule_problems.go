@@ -113,7 +113,7 @@ func problems(v *fsm.View, s *fsm.Schedule) (all []string) {
 	if id, ms := failedRun(v, s); ms != 0 {
 		why := ""
 		if d, found := v.Driver(id); found {
-			why = ": " + cmp.Or(query.Cause(d), query.Reason(d), string(d.State))
+			why = ": " + cmp.Or(query.FailureCause(d), query.Reason(d), string(d.State))
 		}
 		add("%s failed%s", run(id, ms), why)
 		failed := scheduleoutcome.Decode(s.Outcomes).Flagged(scheduleoutcome.Failing, scheduleoutcome.MaxBytes)
@@ -122,7 +122,7 @@ func problems(v *fsm.View, s *fsm.Schedule) (all []string) {
 		}
 	}
 	if d := retriedRun(v, s); d != nil {
-		add("%s failed: %s (it is being retried)", run(d.ID, d.Run.TimeMs), cmp.Or(query.Cause(d), "no cause is known"))
+		add("%s failed: %s (it is being retried)", run(d.ID, d.Run.TimeMs), cmp.Or(query.FailureCause(d), "no cause is known"))
 	}
 	if n := len(FailedInBackfill(s)); n > 0 {
 		add("%s of a backfill failed; retry with 'ha-dispatcher schedule backfill %s --failed'", wording.Count(float64(n), "run"), s.Name)
@@ -142,7 +142,7 @@ func problems(v *fsm.View, s *fsm.Schedule) (all []string) {
 			len(uncertain), utc(uncertain[0]), utc(uncertain[len(uncertain)-1]), s.Name)
 	}
 	if lockedOut(v, s) {
-		add(wording.LockedOut + "; allow the owner with 'ha-dispatcher queue allow', " +
+		add(wording.QueueDeniedProblem + "; allow the owner with 'ha-dispatcher queue allow', " +
 			"give it to another user with 'ha-dispatcher schedule give', or change its queue")
 	} else if n := oftenSkipped(s); n > 0 {
 		advice := "run it less often, or change its overlap rule"
@@ -225,7 +225,7 @@ func LockedOutOf(v *fsm.View, queue string) string {
 		return ""
 	}
 	return fmt.Sprintf("the runs of %s will be skipped, because the owner may not use this queue: %s",
-		wording.Count(float64(len(names)), "schedule"), wording.Clip(strings.Join(names, ", ")))
+		wording.Count(float64(len(names)), "schedule"), wording.Truncate(strings.Join(names, ", ")))
 }
 
 // whyBlocked explains why the runs of a blocked schedule are not accepted into the queue.

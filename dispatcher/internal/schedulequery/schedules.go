@@ -19,10 +19,10 @@ func Schedule(v *fsm.View, s *fsm.Schedule, r query.Redactor) api.Schedule {
 	out := api.Schedule{
 		Name: s.Name, Revision: strconv.FormatUint(s.Revision, 10), User: s.Driver.User, ChangedBy: s.User, ChangedAt: query.Time(s.ChangedMs),
 		ScheduleTimes: api.ScheduleTimes{Cron: s.Cron, Timezone: s.Timezone, Overlap: s.Overlap, CatchUpMs: &s.CatchUpMs, JitterMs: s.JitterMs, Keep: int(s.Keep)},
-		Paused:        s.Paused, Note: query.Text(r.Text(s.Driver.Spec, s.Note)), NextAt: query.OptionalTime(s.NextMs),
+		Paused:        s.Paused, Note: query.Redact(r.Redact(s.Driver.Spec, s.Note)), NextAt: query.OptionalTime(s.NextMs),
 		LastSuccessAt: query.OptionalTime(s.SuccessMs), Missed: s.Missed, Skipped: s.Skipped, Refused: s.Refused,
 		LastMissedAt: query.OptionalTime(s.MissedMs), DoubtfulAt: query.OptionalTime(s.DoubtfulMs),
-		AppName: query.Text(s.Driver.Name), Failures: s.Failures, OwnerRevoked: s.OwnerRevoked, Uncertain: times(Uncertain(s)),
+		AppName: query.Redact(s.Driver.Name), Failures: s.Failures, OwnerRevoked: s.OwnerRevoked, Uncertain: times(Uncertain(s)),
 		Waiting: times(slices.Concat(s.DelayedMs, []int64{s.QueuedMs}, s.WaitingMs)), Problems: problems(v, s),
 	}
 	out.Problem = strings.Join(out.Problems, "; also, ")
@@ -108,7 +108,7 @@ func (q Schedules) Find(v *fsm.View) (page SchedulePage) {
 	var earlier []string
 	v.Schedules(func(s *fsm.Schedule) bool {
 		// A search must not reveal a secret in the application's name. Redacting is slow, so it comes last.
-		matches := wanted == "" || has(s.Name) || has(s.Driver.User) || has(s.Driver.Name) && has(query.Text(s.Driver.Name))
+		matches := wanted == "" || has(s.Name) || has(s.Driver.User) || has(s.Driver.Name) && has(query.Redact(s.Driver.Name))
 		if !matches || q.Troubled && !hasProblems(v, s) {
 			return true
 		}

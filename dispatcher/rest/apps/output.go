@@ -39,7 +39,7 @@ func findExecutor(appID, id string) routing.FindTask {
 		}
 		if !found {
 			return routing.Task{}, &routing.Error{Status: http.StatusNotFound, Message: fmt.Sprintf(
-				"%s has no executor %s, or it ended so long ago that it is no longer kept.", a.ID, wording.Clip(id))}
+				"%s has no executor %s, or it ended so long ago that it is no longer kept.", a.ID, wording.Truncate(id))}
 		}
 		executor := e.TaskID()
 		if a.FineGrained { // all tasks on an agent share one executor
@@ -79,7 +79,7 @@ func (s *Service) executorFailure(x serverExchange) error {
 			return nil, err
 		}
 		why := diagnose.Stderr(redact.Text(s.server.Redaction(), string(end), secrets...))
-		return api.Failure{Reason: query.Text(why.Reason), Stderr: query.Text(why.Stderr)}, nil
+		return api.Failure{Reason: query.Redact(why.Reason), Stderr: query.Redact(why.Stderr)}, nil
 	})
 }
 

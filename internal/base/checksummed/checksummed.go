@@ -13,8 +13,8 @@ import (
 // MediaType names this format in the headers Accept and Content-Type.
 const MediaType = "application/vnd.ha-dispatcher.archive-sha256"
 
-// Appending returns a function that writes what save does, and then its SHA-256.
-func Appending(save func(io.Writer) error) func(io.Writer) error {
+// WithChecksum returns a function that writes what save does, and then its SHA-256.
+func WithChecksum(save func(io.Writer) error) func(io.Writer) error {
 	return func(to io.Writer) error {
 		sum := sha256.New()
 		if err := save(io.MultiWriter(to, sum)); err != nil {

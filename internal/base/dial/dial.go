@@ -12,8 +12,8 @@ type Dialer interface {
 	Dial(ctx context.Context, addr string) (net.Conn, error)
 }
 
-// Over returns an http.Transport.DialContext that uses d, or tcp if d is nil. The timeout of tcp applies to both.
-func Over(d Dialer, tcp net.Dialer) func(ctx context.Context, network, addr string) (net.Conn, error) {
+// ContextFunc returns an http.Transport.DialContext that uses d, or tcp if d is nil. The timeout of tcp applies to both.
+func ContextFunc(d Dialer, tcp net.Dialer) func(ctx context.Context, network, addr string) (net.Conn, error) {
 	if d == nil {
 		return tcp.DialContext
 	}

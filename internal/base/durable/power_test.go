@@ -16,9 +16,9 @@ import (
 func TestAPowerFailureLeavesNoPartialFileAndLosesNoWrittenOne(t *testing.T) {
 	for failing, more := 1, true; more; failing++ {
 		var disk *simdisk.Disk
-		var trap simdisk.Trap
+		var trap simdisk.Failpoint
 		check := func(written bool) {
-			outcomes, err := disk.Outcomes()
+			outcomes, err := disk.CrashStates()
 			assert.NoError(t, err)
 			for _, files := range outcomes {
 				if got, err := files.ReadFile("a/b/file"); string(got) != "whole" && (written || err == nil) {
@@ -32,10 +32,10 @@ func TestAPowerFailureLeavesNoPartialFileAndLosesNoWrittenOne(t *testing.T) {
 		}})
 		assert.NoError(t, err)
 		t.Cleanup(disk.Close)
-		trap.Set(failing, disk.FailNextSync)
+		trap.Arm(failing, disk.FailNextSync)
 		dir := filepath.Join(disk.Dir(), "a", "b")
 		err = errors.Join(durable.MkdirAll(dir, 0o700), durable.WriteFile(filepath.Join(dir, "file"), []byte("whole"), 0o600))
-		more = trap.Sprung() != ""
+		more = trap.TriggeredPath() != ""
 		check(err == nil || !more)
 	}
 }

@@ -12,8 +12,8 @@ import (
 // ErrHidden means that a master has responded, but not with its frameworks. Asking again would not help.
 var ErrHidden = errors.New("the Mesos master does not list its frameworks")
 
-// ErrBlocked is an ErrHidden that may pass: the request has failed, although the scheduler API responds.
-var ErrBlocked = fmt.Errorf("%w at the moment", ErrHidden)
+// ErrTemporarilyHidden is an ErrHidden that may pass: the request has failed, although the scheduler API responds.
+var ErrTemporarilyHidden = fmt.Errorf("%w at the moment", ErrHidden)
 
 // Framework is what a master knows about a framework. It is zero if the master does not know it, or hides it from the caller.
 type Framework struct {
@@ -44,13 +44,13 @@ type Master struct {
 	Call func(ctx context.Context, master, path string, body []byte, into any) error
 }
 
-// AmongAll reads the list of all frameworks, which leaves out their tasks.
-func (m Master) AmongAll(ctx context.Context, id string) (Framework, error) {
+// FromList reads the list of all frameworks, which leaves out their tasks.
+func (m Master) FromList(ctx context.Context, id string) (Framework, error) {
 	return m.first(ctx, func(f Framework) bool { return f.ID == id })
 }
 
-// Labeled is like AmongAll, but finds a connected framework by the value of a label.
-func (m Master) Labeled(key string) Source {
+// ByLabel is like FromList, but finds a connected framework by the value of a label.
+func (m Master) ByLabel(key string) Source {
 	return func(ctx context.Context, value string) (Framework, error) {
 		return m.first(ctx, func(f Framework) bool { return f.Connected && f.Label(key) == value })
 	}
@@ -82,8 +82,8 @@ func (m Master) first(ctx context.Context, wanted func(Framework) bool) (Framewo
 	return Framework{}, err
 }
 
-// Alone reads only this framework, but with its tasks.
-func (m Master) Alone(ctx context.Context, id string) (Framework, error) {
+// FromDetails reads only this framework, but with its tasks.
+func (m Master) FromDetails(ctx context.Context, id string) (Framework, error) {
 	var reply struct{ Frameworks []Framework }
 	err := m.Call(ctx, m.URL, "/frameworks?framework_id="+url.QueryEscape(id), nil, &reply)
 	for _, f := range reply.Frameworks {
@@ -94,7 +94,7 @@ func (m Master) Alone(ctx context.Context, id string) (Framework, error) {
 	return Framework{}, err
 }
 
-// Source is Master.AmongAll or Master.Alone. Mesos authenticates the two separately, so either may hide what the other shows.
+// Source is Master.FromList or Master.Alone. Mesos authenticates the two separately, so either may hide what the other shows.
 type Source = func(ctx context.Context, id string) (Framework, error)
 
 // Find asks the sources in turn, until one has the framework or fails to respond.

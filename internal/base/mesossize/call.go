@@ -10,9 +10,9 @@ const (
 	// MaxCall is the size of the largest call that is ever sent, in bytes on the wire. It is
 	// the traditional limit of protobuf's parsers.
 	MaxCall = 64 << 20
-	// Batch limits a call whose items can be split across several calls, in bytes of protobuf. A master does
+	// MaxBatch limits a call whose items can be split across several calls, in bytes of protobuf. A master does
 	// nothing else while it reads a call.
-	Batch = 4 << 20
+	MaxBatch = 4 << 20
 
 	// framing is an upper bound on protobuf's overhead for each list item.
 	framing = 16
@@ -23,14 +23,14 @@ const (
 // Task returns what a task adds to an ACCEPT, in bytes.
 func Task(task *mesos.TaskInfo) int { return task.Size() + framing }
 
-// Room tracks the space left in a call. The first item always fits.
-type Room struct {
+// Budget tracks the space left in a call. The first item always fits.
+type Budget struct {
 	Limit int // in bytes
 	used  int
 }
 
 // Take reports whether there is room for an item of this size, and if so, takes it.
-func (r *Room) Take(size int) bool {
+func (r *Budget) Take(size int) bool {
 	if r.used > 0 && r.used+size > r.Limit {
 		return false
 	}
@@ -41,11 +41,11 @@ func (r *Room) Take(size int) bool {
 // Split divides items into batches. size returns the total length of an item's strings. An empty list yields one
 // empty batch.
 func Split[T any](items []T, size func(T) int) (batches [][]T) {
-	room, first := Room{Limit: Batch}, 0
+	room, first := Budget{Limit: MaxBatch}, 0
 	for i, item := range items {
 		if n := size(item) + framing; !room.Take(n) {
 			batches = append(batches, items[first:i])
-			room, first = Room{Limit: Batch, used: n}, i
+			room, first = Budget{Limit: MaxBatch, used: n}, i
 		}
 	}
 	return append(batches, items[first:])

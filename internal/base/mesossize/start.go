@@ -10,9 +10,9 @@ import (
 const (
 	// MaxArgument is the length of the longest argument or variable that Linux accepts, in bytes.
 	MaxArgument = 128<<10 - 1
-	// AgentShare is the allowance for what an agent adds to such an argument, in bytes. The agent's own variables
+	// AgentOverhead is the allowance for what an agent adds to such an argument, in bytes. The agent's own variables
 	// and paths take about 2 KiB, plus any variables for TLS, from the image and from the operator.
-	AgentShare = 4 << 10
+	AgentOverhead = 4 << 10
 )
 
 // Kind identifies a part of a command.
@@ -54,37 +54,37 @@ func (p Part) Remedy() string {
 	return "Put large values into a file, and list it in spark.mesos.uris"
 }
 
-// Text is an argument or environment variable that an agent passes to a process, excluding what the agent adds.
-type Text struct {
+// ExecArg is an argument or environment variable that an agent passes to a process, excluding what the agent adds.
+type ExecArg struct {
 	Size    int // in bytes
 	Largest Part
 	share   int // bytes that the agent adds
 }
 
 // Fits reports whether there is room for the agent's share.
-func (t Text) Fits() bool { return t.Size+t.share <= MaxArgument }
+func (t ExecArg) Fits() bool { return t.Size+t.share <= MaxArgument }
 
 // MayFit reports whether an agent that adds next to nothing could start the process.
-func (t Text) MayFit() bool { return t.Size <= MaxArgument }
+func (t ExecArg) MayFit() bool { return t.Size <= MaxArgument }
 
 // Problem describes a text that does not fit.
-func (t Text) Problem() string {
+func (t ExecArg) Problem() string {
 	return fmt.Sprintf("Mesos would pass %d bytes in one argument, but at most %d are allowed; %s takes %d of them",
 		t.Size, MaxArgument-t.share, t.Largest, t.Largest.Size)
 }
 
-// Start returns the text that is closest to the limit, among those that an agent uses to start a task, or its
+// LargestExecArg returns the text that is closest to the limit, among those that an agent uses to start a task, or its
 // executor if it has one. For secret references, only their names are counted.
-func Start(task *mesos.TaskInfo) Text {
-	command, container, passed := task.Command, task.Container, []func(*mesos.CommandInfo) Text{commandExecutor, aroundCommandExecutor}
+func LargestExecArg(task *mesos.TaskInfo) ExecArg {
+	command, container, passed := task.Command, task.Container, []func(*mesos.CommandInfo) ExecArg{commandExecutor, aroundCommandExecutor}
 	if task.Executor != nil {
-		command, container, passed = task.Executor.Command, task.Executor.Container, []func(*mesos.CommandInfo) Text{customExecutor}
+		command, container, passed = task.Executor.Command, task.Executor.Container, []func(*mesos.CommandInfo) ExecArg{customExecutor}
 	}
 	if command == nil {
-		return Text{}
+		return ExecArg{}
 	}
 	if container != nil && container.GetType() == mesos.ContainerInfo_DOCKER {
-		passed = []func(*mesos.CommandInfo) Text{docker}
+		passed = []func(*mesos.CommandInfo) ExecArg{docker}
 	}
 	worst := fetcher(command)
 	for _, measure := range passed {
@@ -96,7 +96,7 @@ func Start(task *mesos.TaskInfo) Text {
 }
 
 // commandExecutor measures the argument with which Mesos' command executor starts the task.
-func commandExecutor(c *mesos.CommandInfo) Text {
+func commandExecutor(c *mesos.CommandInfo) ExecArg {
 	last := make(map[string]int) // in the second copy, a repeated name occurs once
 	for i, v := range c.GetEnvironment().GetVariables() {
 		last[v.Name] = i
@@ -120,7 +120,7 @@ func commandExecutor(c *mesos.CommandInfo) Text {
 
 // aroundCommandExecutor measures the variable with which the agent starts the command executor. It contains each
 // secret three times, once as JSON within JSON.
-func aroundCommandExecutor(c *mesos.CommandInfo) Text {
+func aroundCommandExecutor(c *mesos.CommandInfo) ExecArg {
 	return text(launchInfoVariable, c, func(_ int, v *mesos.Environment_Variable) int {
 		if v.Secret == nil {
 			return resolved(v)
@@ -131,7 +131,7 @@ func aroundCommandExecutor(c *mesos.CommandInfo) Text {
 }
 
 // customExecutor measures the variable with which the agent starts any other executor.
-func customExecutor(c *mesos.CommandInfo) Text {
+func customExecutor(c *mesos.CommandInfo) ExecArg {
 	return text(launchInfoVariable, c, func(_ int, v *mesos.Environment_Variable) int {
 		if v.Secret == nil {
 			return resolved(v)
@@ -141,7 +141,7 @@ func customExecutor(c *mesos.CommandInfo) Text {
 }
 
 // fetcher measures the variable with which the agent starts the fetcher.
-func fetcher(c *mesos.CommandInfo) Text {
+func fetcher(c *mesos.CommandInfo) ExecArg {
 	uris := Part{Kind: URIs}
 	for i := range c.URIs {
 		u := &c.URIs[i]
@@ -151,11 +151,11 @@ func fetcher(c *mesos.CommandInfo) Text {
 			uris.Size += len(`"cache_filename":"c1000-",`) + len("RETRIEVE_FROM_CACHE") - len("BYPASS_CACHE") + longestName
 		}
 	}
-	return Text{Size: len(`MESOS_FETCHER_INFO={"items":[]}`) + uris.Size, Largest: uris, share: AgentShare}
+	return ExecArg{Size: len(`MESOS_FETCHER_INFO={"items":[]}`) + uris.Size, Largest: uris, share: AgentOverhead}
 }
 
 // docker measures the longest argument of `docker run`, to which the agent adds nothing.
-func docker(c *mesos.CommandInfo) Text {
+func docker(c *mesos.CommandInfo) ExecArg {
 	longest := Part{Kind: CommandLine, Size: len(c.GetValue())}
 	for _, a := range c.Arguments {
 		longest.Size = max(longest.Size, len(a))
@@ -165,11 +165,11 @@ func docker(c *mesos.CommandInfo) Text {
 			longest = Part{Variable, v.Name, n}
 		}
 	}
-	return Text{Size: longest.Size, Largest: longest}
+	return ExecArg{Size: longest.Size, Largest: longest}
 }
 
 // text adds up a frame, the variables of c as measured by size, and other parts.
-func text(frame string, c *mesos.CommandInfo, size func(int, *mesos.Environment_Variable) int, parts ...Part) Text {
+func text(frame string, c *mesos.CommandInfo, size func(int, *mesos.Environment_Variable) int, parts ...Part) ExecArg {
 	all, one := Part{Kind: Environment}, Part{Kind: Variable}
 	variables := c.GetEnvironment().GetVariables()
 	for i := range variables {
@@ -178,7 +178,7 @@ func text(frame string, c *mesos.CommandInfo, size func(int, *mesos.Environment_
 			one.Name, one.Size = variables[i].Name, n
 		}
 	}
-	t := Text{Size: len(frame) + all.Size, Largest: all, share: AgentShare}
+	t := ExecArg{Size: len(frame) + all.Size, Largest: all, share: AgentOverhead}
 	for _, p := range parts {
 		if t.Size += p.Size; p.Size > t.Largest.Size {
 			t.Largest = p

@@ -14,7 +14,7 @@
 //
 // [Text] redacts free text, and [Value] redacts the value of a property or an environment variable. A [Redactor]
 // does the same for many texts with the same known secrets. To learn those of a submission, pass the result of
-// [Secrets] through [Repeatable]. That is slow, so callers first ask [MayRepeat] whether a text shares any
+// [Secrets] through [Repeatable]. That is slow, so callers first ask [MayContainSecret] whether a text shares any
 // [Pieces] with the submission.
 //
 // The package does no I/O. docs/security.md describes redaction for users.

@@ -22,7 +22,7 @@ func newDictionary(secrets []string, longestText int) dictionary {
 	}
 	d := make(dictionary, 1, 64)
 	for _, secret := range secrets {
-		if len(secret) > longestText || strings.Contains(Mark, secret) {
+		if len(secret) > longestText || strings.Contains(Mask, secret) {
 			continue
 		}
 		var at, length int32
@@ -82,16 +82,16 @@ func (d dictionary) find(text string) (secrets []span) {
 	return secrets
 }
 
-// RepeatedLength is the minimum length of a secret that is also redacted wherever else it appears. A shorter
+// MinKnownSecretLen is the minimum length of a secret that is also redacted wherever else it appears. A shorter
 // one may be an ordinary word.
-const RepeatedLength = 6
+const MinKnownSecretLen = 6
 
 var labelEscaper = strings.NewReplacer(",", `\,`, ":", `\:`)
 
-// Repeatable returns those secrets that are redacted wherever they appear, also as they are written in a label.
-func Repeatable(secrets []string) (out []string) {
+// KnownSecrets returns those secrets that are redacted wherever they appear, also as they are written in a label.
+func KnownSecrets(secrets []string) (out []string) {
 	for _, secret := range secrets {
-		if len(secret) < RepeatedLength {
+		if len(secret) < MinKnownSecretLen {
 			continue
 		}
 		out = append(out, secret)
@@ -102,9 +102,9 @@ func Repeatable(secrets []string) (out []string) {
 	return out
 }
 
-// Known redacts a text only if it has known secrets. It then hides the usual ones too: a known secret such as "password" may
+// TextIfKnown redacts a text only if it has known secrets. It then hides the usual ones too: a known secret such as "password" may
 // be the name by which a later search would have found them.
-func (r Redactor) Known(text string) string {
+func (r Redactor) TextIfKnown(text string) string {
 	known := r.known.find(text)
 	if len(known) == 0 {
 		return text

@@ -28,7 +28,7 @@ func TestADictionaryAgreesWithSearchingForEachSecret(t *testing.T) {
 
 func TestOverlappingSecretsAreHiddenCompletely(t *testing.T) {
 	known := []string{"fox-jumps-high", "brown-fox", "", "redacted"}
-	const want = "a " + Mark + " b"
+	const want = "a " + Mask + " b"
 	for _, text := range []string{"a brown-fox-jumps-high b", want} {
 		if got := Text(DefaultPattern, text, known...); got != want {
 			t.Errorf("%q became %q", text, got)
@@ -38,7 +38,7 @@ func TestOverlappingSecretsAreHiddenCompletely(t *testing.T) {
 
 func TestHidingAKnownSecretDoesNotRevealAnother(t *testing.T) {
 	redactor := New(DefaultPattern, []string{"etl-service-admin", "admin-password"})
-	const text, want = "--etl-service-admin-password=x9k2z", "--" + Mark + "=" + Mark
+	const text, want = "--etl-service-admin-password=x9k2z", "--" + Mask + "=" + Mask
 	for _, got := range []string{redactor.Text(text), redactor.Words([]string{text})[0]} {
 		if got != want {
 			t.Errorf("got %q, want %q", got, want)

@@ -18,7 +18,7 @@ var (
 	// className matches a Java class with its package.
 	className = regexp.MustCompile(`^(?:[\w$]+\.)+[A-Z][\w$]*$`)
 	// harmless matches values that are never secret, whatever their name, and placeholders for variables.
-	harmless = regexp.MustCompile(`(?i)^(?:true|false|null|none|nil|yes|no|\{\{\w+\}\}|` + regexp.QuoteMeta(Mark) + `)$`)
+	harmless = regexp.MustCompile(`(?i)^(?:true|false|null|none|nil|yes|no|\{\{\w+\}\}|` + regexp.QuoteMeta(Mask) + `)$`)
 	variable = regexp.MustCompile(`^\$(?:\{\w+\}|\w+)$`)
 	number   = regexp.MustCompile(`^[\d.]+(?:[,\s].*)?$`)
 )

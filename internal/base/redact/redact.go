@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// Mark replaces a hidden value, as in Spark.
-const Mark = "*********(redacted)"
+// Mask replaces a hidden value, as in Spark.
+const Mask = "*********(redacted)"
 
 // DefaultPattern is Spark's default pattern for the names of secrets. This package extends it to all common
 // names, such as DB_PASS and api-key; see secretName.
@@ -55,7 +55,7 @@ func (r Redactor) redact(text string, words bool) string {
 // Value is like the function Value.
 func (r Redactor) Value(key, value string) string {
 	if value != "" && !isOff(r.pattern) && secretKey(r.pattern, key) {
-		return Mark
+		return Mask
 	}
 	return r.Words([]string{value})[0]
 }
@@ -111,7 +111,7 @@ func hide(text string, secrets []span) string {
 	shown := 0
 	for _, s := range merged(secrets) {
 		out.WriteString(text[shown:s.from])
-		out.WriteString(Mark)
+		out.WriteString(Mask)
 		shown = s.to
 	}
 	return out.String() + text[shown:]

@@ -8,7 +8,7 @@ import (
 )
 
 func TestSecretsInTextAreHidden(t *testing.T) {
-	const hidden = Mark
+	const hidden = Mask
 	for text, want := range map[string]string{
 		"":                           "",
 		"no  secrets\n\there: x=1":   "no  secrets\n\there: x=1",
@@ -93,7 +93,7 @@ func TestOrdinaryTextIsUnchanged(t *testing.T) {
 }
 
 func TestPasswordsAndSignaturesOfURLsAreHidden(t *testing.T) {
-	const hidden = Mark
+	const hidden = Mask
 	for text, want := range map[string]string{
 		"http://u:p@h/a?q=1": "http://" + hidden + "@h/a?q=1",
 		"http://:p@h/a":      "http://" + hidden + "@h/a",
@@ -120,7 +120,7 @@ func TestPasswordsAndSignaturesOfURLsAreHidden(t *testing.T) {
 }
 
 func TestSecretsInCommandLinesAreHidden(t *testing.T) {
-	const hidden = Mark
+	const hidden = Mask
 	for line, want := range map[string]string{
 		"":                                 "",
 		"a|b":                              "a|b",
@@ -154,7 +154,7 @@ func TestRedactHidesByKeyAndByValue(t *testing.T) {
 		"spark.hadoop.fs.azure.account.key.a.dfs.core.windows.net": "x", "spark.hadoop.fs.gs.auth.service.account.private.key": "x",
 		"spark.a": "my-token", "spark.ok": "fine",
 	} {
-		if v = Value(DefaultPattern, k, v); (v == Mark) == (k == "spark.ok") {
+		if v = Value(DefaultPattern, k, v); (v == Mask) == (k == "spark.ok") {
 			t.Errorf("redacted value of %s = %q, want all values hidden except that of spark.ok", k, v)
 		}
 	}
@@ -182,7 +182,7 @@ func TestOptionsOfOtherProgramsAndSentencesStayVisible(t *testing.T) {
 	} {
 		want := text
 		if secret != "" {
-			want = strings.Replace(text, secret, Mark, 1)
+			want = strings.Replace(text, secret, Mask, 1)
 		}
 		if got := Text(DefaultPattern, text); got != want {
 			t.Errorf("got %q, want %q", got, want)

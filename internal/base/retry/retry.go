@@ -21,17 +21,17 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 // to min(Most, Least·2ⁿ). Using the whole range ("full jitter") prevents all
 // clients from connecting to a restarted server at once.
 type Backoff struct {
-	Least, Most time.Duration
-	Attempt     int
+	Min, Max time.Duration
+	Attempt  int
 }
 
 // Next returns the next pause.
 func (b *Backoff) Next() time.Duration {
-	ceiling := b.Most
+	ceiling := b.Max
 	// 2^attempt must not overflow; after 30 doublings, every ceiling is
 	// reached.
 	if b.Attempt < 30 {
-		if grown := b.Least << b.Attempt; grown > 0 && grown < b.Most {
+		if grown := b.Min << b.Attempt; grown > 0 && grown < b.Max {
 			ceiling = grown
 		}
 	}

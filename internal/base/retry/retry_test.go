@@ -8,7 +8,7 @@ import (
 )
 
 func TestBackoffStaysInBounds(t *testing.T) {
-	b := Backoff{Least: time.Millisecond, Most: time.Second}
+	b := Backoff{Min: time.Millisecond, Max: time.Second}
 	var drawn []time.Duration
 	for n := range 200 {
 		ceiling := time.Second
@@ -37,7 +37,7 @@ func TestBackoffStaysInBounds(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	if (&Backoff{Least: time.Hour, Most: time.Hour}).Wait(ctx) {
+	if (&Backoff{Min: time.Hour, Max: time.Hour}).Wait(ctx) {
 		t.Fatal("slept although the context had ended")
 	}
 }

@@ -35,8 +35,8 @@ func (o Outcome) String() string {
 // Missing reports whether the work of a time is known not to be done.
 func (o Outcome) Missing() bool { return o >= Failed && o <= Paused }
 
-// Extra reports whether a time is that of an extra run, which somebody has started by hand. Scheduled times are whole seconds.
-func Extra(ms int64) bool { return ms%1000 != 0 }
+// IsExtraRun reports whether a time is that of an extra run, which somebody has started by hand. Scheduled times are whole seconds.
+func IsExtraRun(ms int64) bool { return ms%1000 != 0 }
 
 // Flags say why a time needs attention. Dismissing them leaves its outcome as it is. The values are stored.
 type Flags uint8
@@ -212,9 +212,9 @@ const MaxBytes = 4096
 // recent is how many of the latest times are as important as failures, so that old failures cannot hide the present.
 const recent = 32
 
-// Fit forgets times until the record fits into MaxBytes, and returns it encoded. The oldest go first, but failed and flagged
+// TrimAndEncode forgets times until the record fits into MaxBytes, and returns it encoded. The oldest go first, but failed and flagged
 // ones only after the others. The very last are the pending times, which are sorted, because their runs still need the rule.
-func (r *Record) Fit(pending []int64) []byte {
+func (r *Record) TrimAndEncode(pending []int64) []byte {
 	data := r.encode()
 	for rank := 0; len(data) > MaxBytes; data = r.encode() {
 		quota, i := 1+(len(data)-MaxBytes)/8, 0
@@ -246,7 +246,7 @@ func (r *Record) Fit(pending []int64) []byte {
 
 func (r *Record) forget(s Span) {
 	if f := &r.Forgotten; s.ToMs > f.ToMs {
-		if f.ToMs = s.ToMs; !Extra(s.PhaseMs) { // an extra run says nothing about the phase
+		if f.ToMs = s.ToMs; !IsExtraRun(s.PhaseMs) { // an extra run says nothing about the phase
 			f.Rule, f.PhaseMs = s.Rule, s.PhaseMs
 		}
 	}

@@ -19,7 +19,7 @@ func TestARecordHoldsAYearOfATroubledNightlyJob(t *testing.T) {
 			r.Put(ms, nightly).Outcome = Failed
 		}
 	}
-	if r = Decode(r.Fit(nil)); len(r.Times)+len(r.Spans) != 366 {
+	if r = Decode(r.TrimAndEncode(nil)); len(r.Times)+len(r.Spans) != 366 {
 		t.Errorf("got %d times and %d spans, want 366 in all", len(r.Times), len(r.Spans))
 	}
 }
@@ -37,7 +37,7 @@ func TestAFullRecordForgetsOldTimesAndFailuresLast(t *testing.T) {
 				r.Put(ms, nightly).Outcome = want[ms]
 			}
 			if i%50 == 49 {
-				data := r.Fit([]int64{1})
+				data := r.TrimAndEncode([]int64{1})
 				if r = Decode(data); len(data) > MaxBytes {
 					t.Fatalf("seed %d: got %d bytes, want at most %d", seed, len(data), MaxBytes)
 				}
@@ -60,9 +60,9 @@ func TestAFullRecordForgetsOldTimesAndFailuresLast(t *testing.T) {
 func TestTruncatedRecordsAndHugeRulesStillFit(t *testing.T) {
 	r := &Record{Forgotten: Span{Rule: Rule{Cron: strings.Repeat("1,", MaxBytes)}}}
 	r.MarkUncertain(startMs, nightly)
-	data := r.Fit(nil)
+	data := r.TrimAndEncode(nil)
 	for n := range len(data) + 1 {
-		if got := len(Decode(data[:n]).Fit(nil)); got > len(data) || got > MaxBytes {
+		if got := len(Decode(data[:n]).TrimAndEncode(nil)); got > len(data) || got > MaxBytes {
 			t.Errorf("the first %d bytes became %d, want at most %d", n, got, min(len(data), MaxBytes))
 		}
 	}

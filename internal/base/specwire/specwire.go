@@ -70,9 +70,9 @@ func AppendSettings(to, spec []byte, omit string) []byte {
 	return to
 }
 
-// Mentioning returns a spec with only the texts that match: the resource, environment variables and properties one by
+// Filter returns a spec with only the texts that match: the resource, environment variables and properties one by
 // one, and the arguments together. The command is always kept. It returns spec itself if that is malformed.
-func Mentioning(spec []byte, matches func(text []byte) bool) (kept []byte) {
+func Filter(spec []byte, matches func(text []byte) bool) (kept []byte) {
 	keepArgs := false
 	for rest := spec; len(rest) > 0; {
 		number, content, size := next(rest)

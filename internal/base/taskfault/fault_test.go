@@ -59,10 +59,10 @@ func TestEachEndHasItsFault(t *testing.T) {
 func TestABrokenAgentIsToBlameFromCommandSet10(t *testing.T) {
 	st := &fsmpb.Status{State: stateFailed, HasReason: true, Reason: reasonLaunchFailed, Message: "Failed to launch container: Failed to fork"}
 	for set, want := range map[uint32]Cause{
-		9:  {Fault: Task, Stated: true, ExecutorEnded: true},
-		10: {Fault: Infrastructure, Stated: true, ExecutorEnded: true, AgentUnfit: true},
+		9:  {Fault: Task, Explicit: true, ExecutorEnded: true},
+		10: {Fault: Infrastructure, Explicit: true, ExecutorEnded: true, AgentSuspect: true},
 	} {
-		if got := Under(set, st, false); got != want {
+		if got := OfCommandSet(set, st, false); got != want {
 			t.Errorf("command set %d: %+v, want %+v", set, got, want)
 		}
 	}

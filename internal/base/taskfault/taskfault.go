@@ -27,12 +27,12 @@ const (
 // Cause is what a status reveals about the end of a task.
 type Cause struct {
 	Fault Fault
-	// Stated reports that Mesos has named the fault. Otherwise, a failure is presumed to be the task's.
-	Stated bool
+	// Explicit reports that Mesos has named the fault. Otherwise, a failure is presumed to be the task's.
+	Explicit bool
 	// ExecutorEnded reports that the task's executor has ended too, or cannot be reached.
 	ExecutorEnded bool
-	// AgentUnfit reports that the agent is up, but may do the same to every task.
-	AgentUnfit bool
+	// AgentSuspect reports that the agent is up, but may do the same to every task.
+	AgentSuspect bool
 }
 
 // The states in mesos.proto that need not be the infrastructure's fault. The others are LOST, UNREACHABLE, GONE,
@@ -57,70 +57,70 @@ const (
 // reasons has a row for each reason in mesos.proto. Its Fault applies to TASK_FAILED, and None means that Mesos never
 // sends that reason with this state.
 var reasons = map[int32]Cause{
-	0:  {Fault: Task},                                                  // COMMAND_EXECUTOR_FAILED
-	1:  {Fault: Task, ExecutorEnded: true},                             // EXECUTOR_TERMINATED; but see Rebooted
-	2:  {},                                                             // EXECUTOR_UNREGISTERED
-	3:  {},                                                             // FRAMEWORK_REMOVED
-	4:  {},                                                             // GC_ERROR
-	5:  {},                                                             // INVALID_FRAMEWORKID
-	6:  {},                                                             // INVALID_OFFERS
-	7:  {},                                                             // MASTER_DISCONNECTED
-	8:  {Fault: Task, Stated: true, ExecutorEnded: true},               // CONTAINER_LIMITATION_MEMORY
-	9:  {Fault: Task},                                                  // RECONCILIATION, which hides the real reason
-	10: {ExecutorEnded: true},                                          // AGENT_DISCONNECTED
-	11: {ExecutorEnded: true},                                          // AGENT_REMOVED
-	12: {},                                                             // AGENT_RESTARTED
-	13: {ExecutorEnded: true},                                          // AGENT_UNKNOWN
-	14: {},                                                             // TASK_INVALID
-	15: {},                                                             // TASK_UNAUTHORIZED
-	16: {},                                                             // TASK_UNKNOWN
-	17: {ExecutorEnded: true, AgentUnfit: true},                        // CONTAINER_PREEMPTED
-	18: {},                                                             // RESOURCES_UNKNOWN
-	19: {Fault: Task, Stated: true, ExecutorEnded: true},               // CONTAINER_LIMITATION
-	20: {Fault: Task, Stated: true, ExecutorEnded: true},               // CONTAINER_LIMITATION_DISK
-	21: {Fault: Task, Stated: true, ExecutorEnded: true},               // CONTAINER_LAUNCH_FAILED; but see AgentBroken
-	22: {ExecutorEnded: true, AgentUnfit: true},                        // CONTAINER_UPDATE_FAILED
-	23: {Fault: Task, ExecutorEnded: true},                             // EXECUTOR_REGISTRATION_TIMEOUT
-	24: {ExecutorEnded: true},                                          // EXECUTOR_REREGISTRATION_TIMEOUT
-	25: {},                                                             // TASK_GROUP_INVALID
-	26: {},                                                             // TASK_GROUP_UNAUTHORIZED
-	27: {Fault: Infrastructure, ExecutorEnded: true, AgentUnfit: true}, // IO_SWITCHBOARD_EXITED
-	28: {},                                                             // TASK_CHECK_STATUS_UPDATED
-	29: {},                                                             // TASK_HEALTH_CHECK_STATUS_UPDATED
-	30: {},                                                             // TASK_KILLED_DURING_LAUNCH
-	31: {ExecutorEnded: true},                                          // AGENT_REMOVED_BY_OPERATOR
-	32: {Fault: Task},                                                  // AGENT_REREGISTERED, which hides the real reason
-	33: {Fault: Task, Stated: true},                                    // MAX_COMPLETION_TIME_REACHED
-	34: {ExecutorEnded: true},                                          // AGENT_DRAINING
+	0:  {Fault: Task},                                                    // COMMAND_EXECUTOR_FAILED
+	1:  {Fault: Task, ExecutorEnded: true},                               // EXECUTOR_TERMINATED; but see Rebooted
+	2:  {},                                                               // EXECUTOR_UNREGISTERED
+	3:  {},                                                               // FRAMEWORK_REMOVED
+	4:  {},                                                               // GC_ERROR
+	5:  {},                                                               // INVALID_FRAMEWORKID
+	6:  {},                                                               // INVALID_OFFERS
+	7:  {},                                                               // MASTER_DISCONNECTED
+	8:  {Fault: Task, Explicit: true, ExecutorEnded: true},               // CONTAINER_LIMITATION_MEMORY
+	9:  {Fault: Task},                                                    // RECONCILIATION, which hides the real reason
+	10: {ExecutorEnded: true},                                            // AGENT_DISCONNECTED
+	11: {ExecutorEnded: true},                                            // AGENT_REMOVED
+	12: {},                                                               // AGENT_RESTARTED
+	13: {ExecutorEnded: true},                                            // AGENT_UNKNOWN
+	14: {},                                                               // TASK_INVALID
+	15: {},                                                               // TASK_UNAUTHORIZED
+	16: {},                                                               // TASK_UNKNOWN
+	17: {ExecutorEnded: true, AgentSuspect: true},                        // CONTAINER_PREEMPTED
+	18: {},                                                               // RESOURCES_UNKNOWN
+	19: {Fault: Task, Explicit: true, ExecutorEnded: true},               // CONTAINER_LIMITATION
+	20: {Fault: Task, Explicit: true, ExecutorEnded: true},               // CONTAINER_LIMITATION_DISK
+	21: {Fault: Task, Explicit: true, ExecutorEnded: true},               // CONTAINER_LAUNCH_FAILED; but see AgentBroken
+	22: {ExecutorEnded: true, AgentSuspect: true},                        // CONTAINER_UPDATE_FAILED
+	23: {Fault: Task, ExecutorEnded: true},                               // EXECUTOR_REGISTRATION_TIMEOUT
+	24: {ExecutorEnded: true},                                            // EXECUTOR_REREGISTRATION_TIMEOUT
+	25: {},                                                               // TASK_GROUP_INVALID
+	26: {},                                                               // TASK_GROUP_UNAUTHORIZED
+	27: {Fault: Infrastructure, ExecutorEnded: true, AgentSuspect: true}, // IO_SWITCHBOARD_EXITED
+	28: {},                                                               // TASK_CHECK_STATUS_UPDATED
+	29: {},                                                               // TASK_HEALTH_CHECK_STATUS_UPDATED
+	30: {},                                                               // TASK_KILLED_DURING_LAUNCH
+	31: {ExecutorEnded: true},                                            // AGENT_REMOVED_BY_OPERATOR
+	32: {Fault: Task},                                                    // AGENT_REREGISTERED, which hides the real reason
+	33: {Fault: Task, Explicit: true},                                    // MAX_COMPLETION_TIME_REACHED
+	34: {ExecutorEnded: true},                                            // AGENT_DRAINING
 }
 
 // Of returns the cause of the end that st reports. started reports that the task's process had been started.
-func Of(st *fsmpb.Status, started bool) Cause { return Under(math.MaxUint32, st, started) }
+func Of(st *fsmpb.Status, started bool) Cause { return OfCommandSet(math.MaxUint32, st, started) }
 
-// Under is like Of, by the rules of a command set. Apply must use it.
-func Under(set uint32, st *fsmpb.Status, started bool) Cause {
+// OfCommandSet is like Of, by the rules of a command set. Apply must use it.
+func OfCommandSet(set uint32, st *fsmpb.Status, started bool) Cause {
 	var c Cause
 	if st.GetHasReason() {
 		c = reasons[st.Reason]
 	}
 	switch st.GetState() {
 	case stateStaging, stateStarting, stateRunning, stateKilling, stateFinished, stateKilled:
-		c.Fault, c.Stated = None, false
+		c.Fault, c.Explicit = None, false
 	case stateFailed:
 		if Rebooted(st, started) {
-			c.Fault, c.Stated = Infrastructure, true
+			c.Fault, c.Explicit = Infrastructure, true
 		} else if set >= commandset.BrokenAgentsSince && AgentBroken(st) {
-			c.Fault, c.AgentUnfit = Infrastructure, true
+			c.Fault, c.AgentSuspect = Infrastructure, true
 		} else if c.Fault == None {
 			c.Fault = Task
 		}
 	case stateError:
-		c.Fault, c.Stated = Refusal, true
+		c.Fault, c.Explicit = Refusal, true
 		if executorChanged(st.Message) || authorizerFailed(st.Message) {
 			c.Fault = Infrastructure
 		}
 	default:
-		c.Fault, c.Stated = Infrastructure, true
+		c.Fault, c.Explicit = Infrastructure, true
 		if LacksUser(st, started) {
 			c.Fault = Refusal
 		}
@@ -170,7 +170,7 @@ func ExplainUser(st *fsmpb.Status, host string) string {
 // Mesos has no reason for that, but a limit that the container has exceeded rules it out.
 func MayBeAFailedFetch(st *fsmpb.Status) bool {
 	c := Of(st, false)
-	exceededLimit := c.Fault == Task && c.Stated && st.GetReason() != reasonLaunchFailed
+	exceededLimit := c.Fault == Task && c.Explicit && st.GetReason() != reasonLaunchFailed
 	return st.GetState() == stateFailed && c.ExecutorEnded && !exceededLimit
 }
 

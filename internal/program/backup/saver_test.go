@@ -227,7 +227,7 @@ func TestABackupIsPrivateAndSurvivesAPowerFailure(t *testing.T) {
 	defer disk.Close()
 	s, source := newSaver(filepath.Join(disk.Dir(), "backups"))
 	roundErr := s.round(t.Context())
-	outcomes, err := disk.Outcomes()
+	outcomes, err := disk.CrashStates()
 	if err := errors.Join(roundErr, err); err != nil {
 		t.Fatal(err)
 	}

@@ -44,7 +44,7 @@ func startGuarded(t *testing.T, change func(*node.Config)) *guardedNode {
 	cfg.Network, cfg.PublicHost = network, "127.0.0.1"
 	cfg.REST.Auth.TokenFile = privateFile(t, []byte("ann:"+annsSecret+"\nbob:"+bobsSecret))
 	change(&cfg)
-	n := &guardedNode{start(t, cfg), t, http.Client{Transport: &http.Transport{DialContext: dial.Over(network, net.Dialer{})}}}
+	n := &guardedNode{start(t, cfg), t, http.Client{Transport: &http.Transport{DialContext: dial.ContextFunc(network, net.Dialer{})}}}
 	time.Sleep(5 * time.Second) // it leads, and has announced itself
 	return n
 }

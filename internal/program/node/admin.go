@@ -15,7 +15,7 @@ import (
 func Program() nodeadmin.Program {
 	return nodeadmin.Program{
 		MachineName: MachineName, Version: fsm.CommandVersion,
-		Machine: func() raftstore.Machine { return EmptyMachine() }, Trailer: upload.Inspecting(func(string) {}),
+		Machine: func() raftstore.Machine { return EmptyMachine() }, Trailer: upload.VerifyTrailer(func(string) {}),
 		Contents: func(archive io.Reader, keyFile string) (raftstore.ArchiveContents, error) {
 			meta, _, err := ReadBackup(archive, keyFile)
 			return meta.Contents, err
@@ -33,14 +33,14 @@ func ReadBackup(archive io.Reader, keyFile string) (raftstore.ArchiveMeta, *fsm.
 		read <- err
 	}()
 	files := map[string]bool{}
-	trailer := upload.Inspecting(func(hash string) { files[hash] = true })
+	trailer := upload.VerifyTrailer(func(hash string) { files[hash] = true })
 	meta, err := raftstore.ReadArchiveWithTrailer(archive, w, MachineName, keyFile, trailer)
 	w.CloseWithError(err)
 	if err := cmp.Or(err, <-read); err != nil {
 		return meta, nil, err
 	}
 	v := state.View()
-	meta.Contents = upload.Count(v, func(f fsm.File) bool { return files[f.SHA256] })
+	meta.Contents = upload.BackupContents(v, func(f fsm.File) bool { return files[f.SHA256] })
 	meta.Contents.Files, meta.Contents.Empty = len(files), !hasWork(v)
 	return meta, v, nil
 }

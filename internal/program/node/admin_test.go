@@ -76,7 +76,7 @@ func TestHealthNoLongerCallsARestoredClusterEmpty(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		old := startSaving(t, 1, t.TempDir(), func(*node.Config) {})
 		time.Sleep(5 * time.Second)
-		_, err := propose.Until(old.Ctx(), old.Leader().Store(), fsm.NumberRegisterApp, propose.Stamp(time.Now(), "", ""),
+		_, err := propose.WithRetry(old.Ctx(), old.Leader().Store(), fsm.NumberRegisterApp, propose.Stamp(time.Now(), "", ""),
 			&fsmpb.RegisterApp{AppId: "a"})
 		assert.NoError(t, err)
 		var saved bytes.Buffer

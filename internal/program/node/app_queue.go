@@ -8,7 +8,7 @@ import (
 // appQueue returns the default queue of applications in client mode, or "" if it is not set or not declared.
 func (c *Config) appQueue(declared map[string]float64) string {
 	name := sparkconf.AppQueue.Get(c.Spark)
-	if query.Undeclared(name, declared) != "" {
+	if query.UndeclaredQueueWarning(name, declared) != "" {
 		return ""
 	}
 	return name

@@ -202,12 +202,12 @@ func (r restDispatcher) RestoreSnapshot(ctx context.Context, in io.Reader) error
 }
 
 func (r restDispatcher) RestoreWithFiles(ctx context.Context, in io.Reader, accepted func(size int64)) error {
-	err := r.store.Sidecar().RestoreSnapshot(ctx, in, r.node.uploads.Restoring(ctx, accepted))
+	err := r.store.Sidecar().RestoreSnapshot(ctx, in, r.node.uploads.RestoreTrailer(ctx, accepted))
 	if errors.As(err, new(*raftstore.KeyError)) {
 		return fmt.Errorf("%w; nothing has changed. 'ha-dispatcher cluster snapshot restore --encryption-key-file FILE' decrypts it for the cluster", err)
 	}
 	if err == nil { // so that the next command of a script finds the outcome
-		framework.AwaitSettled(ctx, r.node.state)
+		framework.AwaitOwnerCheck(ctx, r.node.state)
 	}
 	return r.node.explainHeldRestore(err)
 }

@@ -152,7 +152,7 @@ func TestANewClusterSavesBackupsBesideAnothersOnceItIsUsed(t *testing.T) {
 			return n.Service().Submit(ctx, job, dispatcher.Request{})
 		},
 		"an application": func(ctx context.Context, n *node.Node) (any, error) {
-			return propose.Until(ctx, n.Store(), fsm.NumberRegisterApp, propose.Stamp(time.Now(), "", ""), &fsmpb.RegisterApp{AppId: "a"})
+			return propose.WithRetry(ctx, n.Store(), fsm.NumberRegisterApp, propose.Stamp(time.Now(), "", ""), &fsmpb.RegisterApp{AppId: "a"})
 		},
 		"a quota": func(ctx context.Context, n *node.Node) (any, error) {
 			return nil, n.Service().SetQuota(ctx, api.QuotaChange{User: "ann", Running: new(uint32(1))}, dispatcher.Request{})
@@ -171,7 +171,7 @@ func TestANewClusterSavesBackupsBesideAnothersOnceItIsUsed(t *testing.T) {
 			c.wantSaving("n1", "while it is empty", false)
 			id := cmp.Or(c.Leader().Inside().State().Framework().ID, "framework")
 			subscribed := &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: id, Master: "master"}
-			_, err := propose.Until(c.Ctx(), c.Leader().Store(), fsm.NumberFrameworkEvent, propose.Stamp(time.Now(), "", ""), subscribed)
+			_, err := propose.WithRetry(c.Ctx(), c.Leader().Store(), fsm.NumberFrameworkEvent, propose.Stamp(time.Now(), "", ""), subscribed)
 			assert.NoError(t, err)
 			_, err = use(c.Ctx(), c.Leader().Inside())
 			assert.NoError(t, err)

@@ -38,7 +38,7 @@ func startAtSet(t *testing.T, set uint32, change func(*node.Config)) *guardedNod
 
 func (n *guardedNode) commit(number fsm.Number, body proto.Message) {
 	n.t.Helper()
-	r, err := propose.Until(n.t.Context(), n.Store(), number, propose.Stamp(time.Now(), "", ""), body)
+	r, err := propose.WithRetry(n.t.Context(), n.Store(), number, propose.Stamp(time.Now(), "", ""), body)
 	assert.NoError(n.t, err)
 	assert.NoError(n.t, fsm.ResultError(r))
 }

@@ -118,7 +118,7 @@ func (n *Node) queryDeadlocks(ctx context.Context) (report deadlockReport) {
 type deadlockSearch struct {
 	subscribed time.Time
 	watch      deadlock.Watch
-	idle       *planner.Idle
+	idle       *planner.IdleCluster
 	askedAt    time.Time
 	listedAt   time.Time
 }
@@ -131,7 +131,7 @@ func (s *deadlockSearch) run(ctx context.Context, n *Node, after time.Duration) 
 	}
 	if s.idle == nil || now.Sub(s.askedAt) >= after { // the list is expensive for the master, and capacities rarely change
 		s.askedAt = now
-		if idle, listed := n.board().Idle(ctx); listed {
+		if idle, listed := n.board().FetchIdleCluster(ctx); listed {
 			s.idle, s.listedAt = idle, now
 		} else if now.Sub(s.listedAt) > deadlockListKeptFor {
 			s.idle = idle

@@ -19,8 +19,8 @@ func (n *Node) announceSetup() {
 	if n.cfg.Master == "" { // a test provides its own clients
 		return
 	}
-	n.fitness = &framework.Fitness{
-		Peers: n.store, Topic: "mesos", Master: n.cfg.Master, Client: n.cfg.probeConfig, Framework: n.state.Framework, Status: n.LeaderStatus,
+	n.fitness = &framework.Eligibility{
+		Peers: n.store, Topic: "mesos", Master: n.cfg.Master, ClientConfig: n.cfg.probeConfig, Framework: n.state.Framework, Status: n.LeaderStatus,
 	}
 	n.fitness.Announce()
 }

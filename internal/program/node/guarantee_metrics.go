@@ -59,7 +59,7 @@ func (claimMetrics) Describe(out chan<- *prometheus.Desc) { out <- claims }
 
 // Collect sends the metric.
 func (m claimMetrics) Collect(out chan<- prometheus.Metric) {
-	var count [planner.Queued + 1]float64
+	var count [planner.StageQueued + 1]float64
 	for _, c := range m.board.Claims() {
 		count[c.Stage]++
 	}

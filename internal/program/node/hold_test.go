@@ -124,7 +124,7 @@ func TestOneNodeHoldsTheClusterEvenWhileItIsDown(t *testing.T) {
 		c := startHeld(t, 3, map[string]string{"n2": fmt.Sprint(fsm.CommandVersion), "n3": "8"})
 		holder := c.Nodes[2]
 		c.awaitHolders("n3")
-		browser := http.Client{Transport: &http.Transport{DialContext: dial.Over(c.network, net.Dialer{})}}
+		browser := http.Client{Transport: &http.Transport{DialContext: dial.ContextFunc(c.network, net.Dialer{})}}
 		resp, err := browser.Get(c.Nodes[0].Inside().WebURL() + "/cluster")
 		assert.NoError(t, err)
 		defer resp.Body.Close()

@@ -69,7 +69,7 @@ type Node struct {
 	cancel   context.CancelFunc
 	workers  *errgroup.Group
 	handover framework.Handover
-	fitness  *framework.Fitness // nil without Config.Master
+	fitness  *framework.Eligibility // nil without Config.Master
 	closing  atomic.Bool
 	closed   chan struct{}
 }
@@ -160,8 +160,8 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 		return nil, err
 	}
 	n.handover = framework.Handover{
-		Check: n.able, Transfer: n.store.HandOver, Since: func() time.Time { return n.leader.Status().Since },
-		StayMessage: "no node can reach mesos; this one remains the leader", Logger: cfg.Logger,
+		Check: n.able, Transfer: n.store.HandOver, StatusSince: func() time.Time { return n.leader.Status().Since },
+		NoSuccessorMessage: "no node can reach mesos; this one remains the leader", Logger: cfg.Logger,
 	}
 	dc.Master = n.master
 	dc.Unreachable = n.transferLeadership
@@ -235,7 +235,7 @@ func (n *Node) transferLeadership(ctx context.Context, why error) {
 	switch {
 	case errors.Is(why, framework.ErrOtherMesos):
 		cause = " has another Mesos master than the cluster"
-	case framework.Refused(why):
+	case framework.IsSubscriptionRefused(why):
 		cause = " is refused by Mesos"
 	}
 	n.workers.Go(func() error {

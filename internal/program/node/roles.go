@@ -25,7 +25,7 @@ type appExplainer struct {
 	node *Node
 
 	mu      longlock.Mutex
-	answer  *planner.Answer
+	answer  *planner.MasterResponse
 	askedAt time.Time
 }
 
@@ -49,12 +49,12 @@ func (e *appExplainer) explain(id string) (api.Placement, error) {
 }
 
 // overQuota says that the quota of a role has no room for an executor, or returns "".
-func overQuota(master *planner.Answer, role string, needs map[string]float64) string {
+func overQuota(master *planner.MasterResponse, role string, needs map[string]float64) string {
 	for _, r := range master.Roles {
 		if r.Name != role {
 			continue
 		}
-		stranded := byName(master.Stranded(&r))
+		stranded := byName(master.StrandedReservations(&r))
 		for _, name := range slices.Sorted(maps.Keys(r.Limit)) {
 			used := r.Allocated[name] + stranded[name]
 			if needs[name] == 0 || used+needs[name] <= r.Limit[name] {
@@ -74,7 +74,7 @@ func byName(s room.Size) map[string]float64 {
 	return map[string]float64{"cpus": s.Cores(), "mem": float64(s.MemMiB), "gpus": float64(s.GPUs)}
 }
 
-func (e *appExplainer) latest() *planner.Answer {
+func (e *appExplainer) latest() *planner.MasterResponse {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if time.Since(e.askedAt) >= rolesKeptFor {
@@ -87,8 +87,8 @@ func (e *appExplainer) latest() *planner.Answer {
 }
 
 // askAboutQuotas ignores errors, because the rest of an explanation is still true.
-func askAboutQuotas(ctx context.Context, master *operator.Client) *planner.Answer {
-	var a planner.Answer
+func askAboutQuotas(ctx context.Context, master *operator.Client) *planner.MasterResponse {
+	var a planner.MasterResponse
 	a.Roles, _ = master.Roles(ctx)
 	if slices.ContainsFunc(a.Roles, isChargedForUnusedRoom) { // only the agents show whether the role can use it
 		a.Agents, _ = master.Agents(ctx)

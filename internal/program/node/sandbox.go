@@ -27,7 +27,7 @@ func (n *Node) sandboxes() (*sandbox.Reader, error) {
 		Credentials: credentials,
 		// Limit idle connections: requests may go to any of thousands of agents, and to some of them constantly.
 		Client: &http.Client{Transport: &http.Transport{
-			DialContext:     dial.Over(n.cfg.Network, net.Dialer{}),
+			DialContext:     dial.ContextFunc(n.cfg.Network, net.Dialer{}),
 			TLSClientConfig: mesostls.Compatible(secure), MaxIdleConns: 100, IdleConnTimeout: 5 * time.Second,
 			ForceAttemptHTTP2: secure == nil,
 		}},

@@ -56,7 +56,7 @@ func (n *Node) userWarnings(set uint32) []string {
 // it silently ignores the one in a later subscription, unless a new master has forgotten the framework.
 func (n *Node) watchFrameworkUser(ctx context.Context) {
 	var answered fsm.Framework
-	backoff := retry.Backoff{Least: time.Second, Most: time.Minute}
+	backoff := retry.Backoff{Min: time.Second, Max: time.Minute}
 	for retry.Sleep(ctx, announceInterval/2) {
 		fw := n.state.Framework()
 		if fw.State != fsm.FrameworkSubscribed || (fw.SinceMs == answered.SinceMs && fw.Master == answered.Master) {
@@ -84,7 +84,7 @@ func (n *Node) readFrameworkUser(ctx context.Context, id string) error {
 		}
 		return err
 	}}
-	f, err := frameworklist.Find(ctx, id, m.AmongAll, m.Alone)
+	f, err := frameworklist.Find(ctx, id, m.FromList, m.FromDetails)
 	n.frameworkHidden.Store(err == nil && f.ID == "")
 	if f.ID == "" {
 		return cmp.Or(err, frameworklist.ErrHidden)

@@ -102,7 +102,7 @@ func (n *Node) markTokens(ctx context.Context, hashes [][]byte) bool {
 	if n.commandSet() < fsm.NumberMarkTokens.Since() {
 		return false
 	}
-	r, err := propose.Until(ctx, n.store, fsm.NumberMarkTokens, propose.Stamp(time.Now(), "", ""), &fsmpb.MarkTokens{Hashes: hashes})
+	r, err := propose.WithRetry(ctx, n.store, fsm.NumberMarkTokens, propose.Stamp(time.Now(), "", ""), &fsmpb.MarkTokens{Hashes: hashes})
 	return err == nil && fsm.ResultError(r) == nil
 }
 

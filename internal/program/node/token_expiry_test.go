@@ -46,7 +46,7 @@ func TestTheWarningAboutATokenOutlivesTheNodeThatServedIt(t *testing.T) {
 	const day = 24 * time.Hour
 	for name, left := range map[string]time.Duration{"nightly": day, "unused": day, "lasting": 40 * day} {
 		hash := sha256.Sum256([]byte(api.TokenPrefix + name))
-		_, err := propose.Until(t.Context(), served.Store(), fsm.NumberCreateToken, propose.Stamp(time.Now().Add(-365*day), "", ""),
+		_, err := propose.WithRetry(t.Context(), served.Store(), fsm.NumberCreateToken, propose.Stamp(time.Now().Add(-365*day), "", ""),
 			&fsmpb.CreateToken{Token: &fsm.Token{Name: name, Role: "read", Hash: hash[:]}, ValidMs: left.Milliseconds()})
 		assert.NoError(t, err)
 	}

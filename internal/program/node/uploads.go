@@ -31,7 +31,7 @@ func (n *Node) openUploads(dataDir string, clock func() time.Time) error {
 	if err != nil {
 		return err
 	}
-	return n.uploads.Register(n.cfg.Registry)
+	return n.uploads.RegisterMetrics(n.cfg.Registry)
 }
 
 // Uploads returns the store of uploaded files.
@@ -48,12 +48,12 @@ func (n *Node) WriteBackup(ctx context.Context, w io.Writer, withFiles bool) err
 			return err
 		}
 	}
-	return n.store.Sidecar().SaveDescribed(ctx, w, n.uploads.Saving(ctx, withFiles, hasWork))
+	return n.store.Sidecar().SaveDescribed(ctx, w, n.uploads.BackupDescriber(ctx, withFiles, hasWork))
 }
 
 // reportUploads adds to each member what is wrong with its copies.
 func (n *Node) reportUploads(ctx context.Context, members []api.ClusterNode) {
-	lacking := n.uploads.Lacking(ctx)
+	lacking := n.uploads.MissingByMember(ctx)
 	for i := range members {
 		m := &members[i]
 		if m.LacksFiles = lacking[m.ID]; m.LacksFiles > 0 {

@@ -18,11 +18,11 @@ func Announced(n *fsm.Node) bool {
 // Warning begins the warning of a node that has a hold. Released nodes announce the same words.
 const Warning = "it holds the cluster at command set"
 
-// Obstacle lists the members that keep the cluster below a command set.
-type Obstacle struct{ held, old []string }
+// Blockers lists the members that keep the cluster below a command set.
+type Blockers struct{ held, old []string }
 
-// Below returns what keeps the cluster below set. It needs the members, because the state also has nodes that were removed.
-func Below(set uint32, state *fsm.State, members []raftstore.Member) (o Obstacle) {
+// BlockersOf returns what keeps the cluster below set. It needs the members, because the state also has nodes that were removed.
+func BlockersOf(set uint32, state *fsm.State, members []raftstore.Member) (o Blockers) {
 	for _, m := range members {
 		switch n, found := state.Node(m.ID); {
 		case !found || n.CommandVersion >= set:
@@ -36,10 +36,10 @@ func Below(set uint32, state *fsm.State, members []raftstore.Member) (o Obstacle
 }
 
 // Held reports whether a hold is in the way.
-func (o Obstacle) Held() bool { return len(o.held) > 0 }
+func (o Blockers) Held() bool { return len(o.held) > 0 }
 
 // Refusal says why a feature is unavailable, and what to do. purpose follows "too old", as in "for run names".
-func (o Obstacle) Refusal(purpose string) string {
+func (o Blockers) Refusal(purpose string) string {
 	if !o.Held() {
 		return "a node of the cluster is too old " + purpose + "; upgrade all nodes first"
 	}

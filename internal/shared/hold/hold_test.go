@@ -24,7 +24,7 @@ func TestARefusalNamesOnlyTheMembersThatAreInTheWay(t *testing.T) {
 		"roll back, restart held without":           {{ID: "new"}, {ID: "held"}, {ID: "joining"}},
 		"upgrade old and restart held without":      {{ID: "old"}, {ID: "held"}},
 	} {
-		if got := Below(10, n.State, members).Refusal("for this"); !strings.Contains(got, want) {
+		if got := BlockersOf(10, n.State, members).Refusal("for this"); !strings.Contains(got, want) {
 			t.Errorf("got %q, want it to say %q", got, want)
 		}
 	}

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// OffersCountFor is how long room counts as free after Mesos has offered it.
-	OffersCountFor = 15 * time.Second
+	// OfferTTL is how long room counts as free after Mesos has offered it.
+	OfferTTL = 15 * time.Second
 	// splitFor is how long offers and the log may disagree about the end of our work. An earlier offer may include its
 	// room already. A later one may lack the rest of the free room, which another framework is just being offered.
 	splitFor = 2 * time.Second
@@ -23,20 +23,20 @@ const (
 	maxAgents = 20_000
 )
 
-// Audience is what decides which free room Mesos offers to a framework.
-type Audience struct {
+// OfferScope is what decides which free room Mesos offers to a framework.
+type OfferScope struct {
 	Role        string // empty for that of the drivers
 	AcceptsGPUs bool
 }
 
 // Agent is what is known of an agent. It is replaced, never changed.
 type Agent struct {
-	ID, Host   string
-	Attributes []mesos.Attribute
-	Resources  []mesos.Resource      // of its latest offer; nil if it has made none
-	Window     *mesos.Unavailability // its imminent or current maintenance; nil if there is none
-	Heard      bool                  // it has made an offer, or the master has listed it
-	HeardAt    time.Time
+	ID, Host    string
+	Attributes  []mesos.Attribute
+	Resources   []mesos.Resource      // of its latest offer; nil if it has made none
+	Maintenance *mesos.Unavailability // its imminent or current maintenance; nil if there is none
+	Seen        bool                  // it has made an offer, or the master has listed it
+	SeenAt      time.Time
 
 	open     share     // what any role can have
 	reserved []share   // what the roles with reservations can have, including the open room
@@ -66,7 +66,7 @@ type share struct {
 // add changes the free room. The result does not depend on the order of launches and ends.
 func (s *share) add(size room.Size) {
 	balance := s.free.Minus(s.overdrawn).Plus(size)
-	s.free, s.overdrawn = balance.Max(room.Size{}), room.Size{}.Beyond(balance)
+	s.free, s.overdrawn = balance.Max(room.Size{}), room.Size{}.Excess(balance)
 }
 
 // covers reports whether a role is the other one, or is nested in it.
@@ -77,7 +77,7 @@ func covers(parent, role string) bool {
 // onlyForGPUs reports whether Mesos keeps the agent for the frameworks that accept GPUs, as it does by default.
 func (a *Agent) onlyForGPUs() bool { return a.hasGPUs && !a.offeredToAll }
 
-func (a *Agent) shareOf(to Audience) (best share) {
+func (a *Agent) shareOf(to OfferScope) (best share) {
 	if a.inactive || a.onlyForGPUs() && !to.AcceptsGPUs {
 		return best
 	}
@@ -91,16 +91,16 @@ func (a *Agent) shareOf(to Audience) (best share) {
 }
 
 // Free returns what Mesos would offer of the agent, as far as is known.
-func (a *Agent) Free(to Audience) room.Size { return a.shareOf(to).free }
+func (a *Agent) Free(to OfferScope) room.Size { return a.shareOf(to).free }
 
-// Size returns what it would offer if the agent were idle.
-func (a *Agent) Size(to Audience) room.Size { return a.shareOf(to).size }
+// Capacity returns what it would offer if the agent were idle.
+func (a *Agent) Capacity(to OfferScope) room.Size { return a.shareOf(to).size }
 
 // reservesFor reports whether a role can have more of the agent than its open room. Any work of that role may then hold the
 // reservation, because the state does not say which does. After a wrong guess, a victim's replacement would take the same
 // reservation, and be preempted in turn.
 func (a *Agent) reservesFor(role string) bool {
-	return len(a.reserved) > 0 && !a.open.size.Holds(a.Size(Audience{role, true}))
+	return len(a.reserved) > 0 && !a.open.size.Contains(a.Capacity(OfferScope{role, true}))
 }
 
 // most returns the most that any audience can have.
@@ -118,9 +118,9 @@ func (a *Agent) free(size room.Size) {
 	for i := range a.reserved {
 		a.reserved[i].add(size)
 	}
-	if !a.Heard {
+	if !a.Seen {
 		a.open.overdrawn = room.Size{} // its free room was unknown
-		a.ours = a.ours.Beyond(size)
+		a.ours = a.ours.Excess(size)
 		a.open.size = a.open.size.Max(a.ours)
 	}
 }
@@ -134,8 +134,8 @@ func (a *Agent) offered(role string, partial bool) {
 		s.free, s.size = free, s.size.Max(free.Plus(a.ours))
 		s.overdrawn = room.Size{}
 	}
-	all := room.In(a.Resources)
-	open := all.Minus(room.ReservedIn(a.Resources))
+	all := room.OfResources(a.Resources)
+	open := all.Minus(room.OfReserved(a.Resources))
 	set(&a.open, open)
 	if i := slices.IndexFunc(a.reserved, func(s share) bool { return s.role == role }); i >= 0 {
 		set(&a.reserved[i], all)
@@ -150,19 +150,19 @@ func (a *Agent) gained(size room.Size, now time.Time) {
 	if !now.Before(a.gainedUntil) {
 		a.gain = room.Size{}
 	}
-	size, a.withheld = size.Beyond(a.withheld), room.Size{} // the earlier gain was something else
-	if a.Heard && size != (room.Size{}) {
+	size, a.withheld = size.Excess(a.withheld), room.Size{} // the earlier gain was something else
+	if a.Seen && size != (room.Size{}) {
 		a.gain, a.gainedUntil = a.gain.Plus(size), now.Add(splitFor)
 	}
 }
 
-// Agents remembers the free room on the agents. It learns it from offers and from the master, and follows the starts
+// AgentTracker remembers the free room on the agents. It learns it from offers and from the master, and follows the starts
 // and ends of our work in between. It is not safe for concurrent use.
-type Agents struct {
-	// Held is the agent of which the dispatcher keeps offers. Other offers show only the rest of its free room.
-	Held string
+type AgentTracker struct {
+	// HeldAgent is the agent of which the dispatcher keeps offers. Other offers show only the rest of its free room.
+	HeldAgent string
 
-	drivers     Audience
+	drivers     OfferScope
 	agents      []*Agent       // by id
 	places      map[string]int // where each was last found in agents
 	now         time.Time
@@ -171,15 +171,15 @@ type Agents struct {
 	requests
 
 	// The latest snapshot and its parts; nil if they are out of date.
-	known     *Known
+	known     *AgentSnapshot
 	inventory func() *Inventory
-	free      *Vacancies
+	free      *FreeRoomIndex
 }
 
-// NewAgents returns an Agents that initially knows only the agents that run our work, because a full agent sends
+// NewAgentTracker returns an Agents that initially knows only the agents that run our work, because a full agent sends
 // no offers to a new leader.
-func NewAgents(v *fsm.View, drivers Audience) *Agents {
-	m := &Agents{drivers: drivers}
+func NewAgentTracker(v *fsm.View, drivers OfferScope) *AgentTracker {
+	m := &AgentTracker{drivers: drivers}
 	for h := range holdingsIn(&Snapshot{View: v}) {
 		m.launched(h.agent, h.host, h.Size)
 	}
@@ -187,7 +187,7 @@ func NewAgents(v *fsm.View, drivers Audience) *Agents {
 }
 
 // position returns where an agent is, or where it belongs. A round of offers looks up every agent, and they rarely move.
-func (m *Agents) position(id string) (int, bool) {
+func (m *AgentTracker) position(id string) (int, bool) {
 	if i := m.places[id]; i < len(m.agents) && m.agents[i].ID == id {
 		return i, true
 	}
@@ -202,7 +202,7 @@ func (m *Agents) position(id string) (int, bool) {
 }
 
 // edit returns a copy of an agent's record, or a new one, to be changed and passed to put.
-func (m *Agents) edit(id string) *Agent {
+func (m *AgentTracker) edit(id string) *Agent {
 	a := Agent{ID: id}
 	if i, found := m.position(id); found {
 		a = *m.agents[i]
@@ -212,12 +212,12 @@ func (m *Agents) edit(id string) *Agent {
 }
 
 // put stores a record, unless there are too many, and discards the indexes that it makes untrue.
-func (m *Agents) put(a *Agent) {
+func (m *AgentTracker) put(a *Agent) {
 	i, found := m.position(a.ID)
 	switch {
 	case found:
 		old := m.agents[i]
-		if old.Window != nil {
+		if old.Maintenance != nil {
 			m.leaving--
 		}
 		if !sameInInventory(old, a) {
@@ -233,15 +233,15 @@ func (m *Agents) put(a *Agent) {
 		return
 	}
 	m.known = nil
-	if a.Window != nil {
+	if a.Maintenance != nil {
 		m.leaving++
 	}
 }
 
 func sameInInventory(a, b *Agent) bool {
 	same := a.open.size == b.open.size && slices.EqualFunc(a.reserved, b.reserved, func(x, y share) bool { return x.size == y.size }) &&
-		a.Heard == b.Heard && a.onlyForGPUs() == b.onlyForGPUs() && a.inactive == b.inactive && a.unoffered == b.unoffered &&
-		(a.Window == nil) == (b.Window == nil) && a.Host == b.Host && len(a.Attributes) == len(b.Attributes)
+		a.Seen == b.Seen && a.onlyForGPUs() == b.onlyForGPUs() && a.inactive == b.inactive && a.unoffered == b.unoffered &&
+		(a.Maintenance == nil) == (b.Maintenance == nil) && a.Host == b.Host && len(a.Attributes) == len(b.Attributes)
 	for i := 0; same && i < len(a.Attributes); i++ {
 		same = a.Attributes[i].Equal(&b.Attributes[i])
 	}
@@ -256,22 +256,22 @@ func sameVacancy(a, b *Agent) bool {
 	return same
 }
 
-// Offered records all offers that a framework holds. now is the log time.
-func (m *Agents) Offered(to Audience, offers []mesos.Offer, now time.Time) {
+// ObserveOffers records all offers that a framework holds. now is the log time.
+func (m *AgentTracker) ObserveOffers(to OfferScope, offers []mesos.Offer, now time.Time) {
 	m.now = now
 	for _, o := range merge(offers) {
 		a := m.edit(o.AgentID)
-		listed := a.Heard && !a.inactive && !a.isWithheld() && now.Before(m.listedUntil)
+		listed := a.Seen && !a.inactive && !a.isWithheld() && now.Before(m.listedUntil)
 		a.Host, a.Attributes = o.Host, o.attributes
-		a.Resources, a.Window = o.Resources, o.window
-		a.hasGPUs = a.hasGPUs || room.In(o.Resources).GPUs > 0
+		a.Resources, a.Maintenance = o.Resources, o.window
+		a.hasGPUs = a.hasGPUs || room.OfResources(o.Resources).GPUs > 0
 		a.offeredToAll = a.offeredToAll || !to.AcceptsGPUs
 		if before := a.most().free; !listed {
-			a.offered(to.Role, a.ID == m.Held || now.Before(a.splitUntil))
-			a.gained(a.most().free.Beyond(before), now)
+			a.offered(to.Role, a.ID == m.HeldAgent || now.Before(a.splitUntil))
+			a.gained(a.most().free.Excess(before), now)
 		}
-		a.Heard, a.HeardAt = true, now
-		a.inactive, a.until = false, latest(a.until, now.Add(OffersCountFor))
+		a.Seen, a.SeenAt = true, now
+		a.inactive, a.until = false, latest(a.until, now.Add(OfferTTL))
 		a.quietSince, a.unoffered = now, room.Size{}
 		m.put(a)
 	}
@@ -287,15 +287,15 @@ func latest(a, b time.Time) time.Time {
 	return b
 }
 
-// Used records a launch of this size that Changed does not follow.
-func (m *Agents) Used(id string, size room.Size) {
+// ObserveLaunch records a launch of this size that Changed does not follow.
+func (m *AgentTracker) ObserveLaunch(id string, size room.Size) {
 	if _, found := m.position(id); found {
 		m.launched(id, "", size)
 	}
 }
 
-// Left records what remains of the drivers' offers of an agent.
-func (m *Agents) Left(id string, resources []mesos.Resource) {
+// ObserveRemainder records what remains of the drivers' offers of an agent.
+func (m *AgentTracker) ObserveRemainder(id string, resources []mesos.Resource) {
 	if _, found := m.position(id); found {
 		a := m.edit(id)
 		a.Resources = resources
@@ -304,8 +304,8 @@ func (m *Agents) Left(id string, resources []mesos.Resource) {
 	}
 }
 
-// Changed follows the ends of our work, and the launches of applications. now is the log time, or zero if it is unknown.
-func (m *Agents) Changed(c *fsm.Change, now time.Time) {
+// ObserveChange follows the ends of our work, and the launches of applications. now is the log time, or zero if it is unknown.
+func (m *AgentTracker) ObserveChange(c *fsm.Change, now time.Time) {
 	m.now = latest(m.now, now)
 	m.noteNewJob(c)
 	switch e, d := c.Executor, c.Driver; {
@@ -318,50 +318,50 @@ func (m *Agents) Changed(c *fsm.Change, now time.Time) {
 	}
 }
 
-func (m *Agents) launched(id, host string, size room.Size) {
+func (m *AgentTracker) launched(id, host string, size room.Size) {
 	a := m.edit(id)
-	if !a.Heard {
+	if !a.Seen {
 		a.Host = cmp.Or(host, a.Host)
 	}
 	a.free(size.Times(-1))
 	m.put(a)
 }
 
-func (m *Agents) ended(id string, size room.Size, now time.Time) {
+func (m *AgentTracker) ended(id string, size room.Size, now time.Time) {
 	if _, found := m.position(id); found {
 		a := m.edit(id)
-		if a.Heard && !now.IsZero() && now.Before(a.gainedUntil) { // an offer may have shown this end already
+		if a.Seen && !now.IsZero() && now.Before(a.gainedUntil) { // an offer may have shown this end already
 			a.withheld = a.withheld.Plus(size.Min(a.gain))
-			size, a.gain = size.Beyond(a.gain), a.gain.Beyond(size)
+			size, a.gain = size.Excess(a.gain), a.gain.Excess(size)
 		}
 		a.free(size)
-		a.until, a.splitUntil = latest(a.until, m.now.Add(OffersCountFor)), now.Add(splitFor)
+		a.until, a.splitUntil = latest(a.until, m.now.Add(OfferTTL)), now.Add(splitFor)
 		m.put(a)
 	}
 }
 
 // EndMaintenance forgets the maintenance windows that are over. now is the time of day, not the log time.
-func (m *Agents) EndMaintenance(now time.Time) {
+func (m *AgentTracker) EndMaintenance(now time.Time) {
 	if m.leaving == 0 {
 		return
 	}
 	for _, a := range m.agents {
-		if a.Window != nil && !mesosutil.InMaintenance(a.Window, now) {
+		if a.Maintenance != nil && !mesosutil.InMaintenance(a.Maintenance, now) {
 			back := *a
-			back.Window = nil
+			back.Maintenance = nil
 			m.put(&back)
 		}
 	}
 }
 
-// Lost forgets an agent, and returns its host if that was known.
-func (m *Agents) Lost(id string) (host string) {
+// Forget forgets an agent, and returns its host if that was known.
+func (m *AgentTracker) Forget(id string) (host string) {
 	i, found := m.position(id)
 	if !found {
 		return ""
 	}
 	a := m.agents[i]
-	if a.Window != nil {
+	if a.Maintenance != nil {
 		m.leaving--
 	}
 	m.agents = slices.Delete(m.agents, i, i+1)

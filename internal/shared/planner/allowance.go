@@ -18,9 +18,9 @@ type Allowance struct {
 	Limits []Wait
 	// Claimed returns how much of an agent's offer is left to other jobs, and one of their claims. It may be nil.
 	Claimed func(agent string, offered room.Size) (room.Size, *Claim)
-	// Fixed returns the most that it may add on an agent to the work that is never preempted: its first executor or,
+	// MaxNonPreemptible returns the most that it may add on an agent to the work that is never preempted: its first executor or,
 	// in fine-grained mode, its Mesos executors. It is nil if there is no such limit.
-	Fixed func(agent string) room.Size
+	MaxNonPreemptible func(agent string) room.Size
 	// EqualSizes means that an executor without a fixed size must not be larger than the application's others. It could
 	// otherwise borrow the room of a firm guarantee, and then become the last one.
 	EqualSizes bool
@@ -29,15 +29,15 @@ type Allowance struct {
 	borrowable func(agent string) (room.Size, bool)
 }
 
-// Lacks returns the first limit that has no room for launches of this size in total, or nil.
-func (a Allowance) Lacks(more fsm.Usage) *Wait {
+// ExceededLimit returns the first limit that has no room for launches of this size in total, or nil.
+func (a Allowance) ExceededLimit(more fsm.Usage) *Wait {
 	for i := range a.Limits {
 		if a.Limits[i].Used.Exceeds(a.Limits[i].Quota, more) == "" {
 			continue
 		}
 		w := a.Limits[i]
 		if minus(w.Used, w.claimed).Exceeds(w.Quota, more) != "" {
-			w.By = nil
+			w.BlockedBy = nil
 		}
 		return &w
 	}
@@ -45,25 +45,25 @@ func (a Allowance) Lacks(more fsm.Usage) *Wait {
 }
 
 // Allows reports whether launches of this size in total stay within the limits.
-func (a Allowance) Allows(more fsm.Usage) bool { return a.Lacks(more) == nil }
+func (a Allowance) Allows(more fsm.Usage) bool { return a.ExceededLimit(more) == nil }
 
-// AllowsFixed reports whether it may add this much work that is never preempted.
-func (a Allowance) AllowsFixed(agent string, more fsm.Usage) bool {
-	return a.Fixed == nil || a.Fixed(agent).Holds(room.OfUsage(more))
+// AllowsNonPreemptible reports whether it may add this much work that is never preempted.
+func (a Allowance) AllowsNonPreemptible(agent string, more fsm.Usage) bool {
+	return a.MaxNonPreemptible == nil || a.MaxNonPreemptible(agent).Contains(room.OfUsage(more))
 }
 
-// Lent returns the most that firm guarantees let it take of an agent's offered resources, in addition to planned.
-func (a Allowance) Lent(agent string, offered []mesos.Resource, planned fsm.Usage) room.Size {
+// MaxBorrowable returns the most that firm guarantees let it take of an agent's offered resources, in addition to planned.
+func (a Allowance) MaxBorrowable(agent string, offered []mesos.Resource, planned fsm.Usage) room.Size {
 	if a.borrowable != nil {
 		if most, limited := a.borrowable(agent); limited {
-			return most.Beyond(room.OfUsage(planned)).Plus(room.ReservedIn(offered))
+			return most.Excess(room.OfUsage(planned)).Plus(room.OfReserved(offered))
 		}
 	}
 	return room.Size{}.AsLimit()
 }
 
-// Cores returns how many whole cores the limits allow in addition to planned.
-func (a Allowance) Cores(planned fsm.Usage) int64 {
+// MaxCores returns how many whole cores the limits allow in addition to planned.
+func (a Allowance) MaxCores(planned fsm.Usage) int64 {
 	most := float64(math.MaxInt32)
 	for _, l := range a.Limits {
 		if limit := l.Quota.GetTotalCores(); limit > 0 {
@@ -73,12 +73,12 @@ func (a Allowance) Cores(planned fsm.Usage) int64 {
 	return int64(max(most, 0))
 }
 
-// Kept returns how much of an agent's offered resources is left to other jobs, and one of their claims.
-func (a Allowance) Kept(agent string, offered []mesos.Resource) (room.Size, *Claim) {
+// ClaimedByOthers returns how much of an agent's offered resources is left to other jobs, and one of their claims.
+func (a Allowance) ClaimedByOthers(agent string, offered []mesos.Resource) (room.Size, *Claim) {
 	if a.Claimed == nil {
 		return room.Size{}, nil
 	}
-	return a.Claimed(agent, room.In(offered))
+	return a.Claimed(agent, room.OfResources(offered))
 }
 
 // Unclaimed returns the resources of an agent without those that are left to other jobs.
@@ -89,7 +89,7 @@ func (a Allowance) Unclaimed(agent string, resources []mesos.Resource) []mesos.R
 			resources, _ = mesosutil.PartitionResources(resources, name, claimed, mesosutil.ReservedFirst)
 		}
 	}
-	kept, _ := a.Kept(agent, resources)
+	kept, _ := a.ClaimedByOthers(agent, resources)
 	without("cpus", kept.Cores())
 	without("mem", float64(kept.MemMiB))
 	without("gpus", float64(kept.GPUs))
@@ -127,13 +127,13 @@ func (p *planning) listClaims() *claimed {
 				}
 			}
 		}
-		if w, found := p.View.Driver(j.Driver); found && j.Stage == Guaranteed && w.State == fsm.DriverLaunching {
+		if w, found := p.View.Driver(j.Driver); found && j.Stage == StageGuaranteed && w.State == fsm.DriverLaunching {
 			id := w.Current().AgentID // the launch may never arrive
 			c.agents[id] = append(c.agents[id], stake{j.Claim, SizeOfDriver(w)})
 		}
 	}
 	if l := p.firm; l != nil {
-		c.outside = totalsOf(l.quota).Beyond(room.OfUsage(l.used.Plus(l.claimed)))
+		c.outside = totalsOf(l.quota).Excess(room.OfUsage(l.used.Plus(l.claimed)))
 	}
 	return c
 }
@@ -165,10 +165,12 @@ func keptFrom(own *Claim, used bool, free room.Size, stakes []stake) (kept room.
 			kept, by = kept.Plus(s.size), cmp.Or(by, s.claim)
 		}
 	}
-	return kept.Plus(later.Min(free.Beyond(kept.Plus(mine)))), by
+	return kept.Plus(later.Min(free.Excess(kept.Plus(mine)))), by
 }
 
-func (c *Claim) onlyHopes() bool { return c.Stage != Guaranteed && !c.Vacant && c.promise == promise{} }
+func (c *Claim) onlyHopes() bool {
+	return c.Stage != StageGuaranteed && !c.Satisfied && c.promise == promise{}
+}
 
 // ClaimOf returns the claim of an application or of its driver, or nil.
 func (p *Plan) ClaimOf(v *fsm.View, a *fsm.App) *Claim {
@@ -182,7 +184,7 @@ func (p *Plan) Allowance(v *fsm.View, a *fsm.App, role string, u Uncommitted) (o
 	used := own != nil && own.launches != a.NextNumber
 	limit := func(w Wait, stakes []stake) {
 		kept, by := keptFrom(own, used, totalsOf(w.Quota).Minus(room.OfUsage(w.Used)), stakes)
-		w.claimed, w.By = kept.Usage(), by
+		w.claimed, w.BlockedBy = kept.Usage(), by
 		if w.Used = w.Used.Plus(w.claimed); by != nil || w.Cause == AccountLimit { // Mesos enforces its quotas
 			out.Limits = append(out.Limits, w)
 		}
@@ -210,8 +212,8 @@ func (p *Plan) Allowance(v *fsm.View, a *fsm.App, role string, u Uncommitted) (o
 	}
 	queue := fsm.Account{Queue: a.Owner.GetQueue()}
 	g := p.planning.guarantees[queue.Queue]
-	outside := all.outside.Plus(g.kept.Beyond(room.OfUsage(v.Usage(queue).Plus(u.usage[queue])))) // of the other queues' guarantees
-	out.Fixed, out.EqualSizes = p.fixedFor(v, a, role, first, outside), !g.firm
+	outside := all.outside.Plus(g.kept.Excess(room.OfUsage(v.Usage(queue).Plus(u.usage[queue])))) // of the other queues' guarantees
+	out.MaxNonPreemptible, out.EqualSizes = p.fixedFor(v, a, role, first, outside), !g.firm
 	most := outside.Max(all.outside.Plus(first))
 	out.borrowable = func(agent string) (room.Size, bool) { return most, p.planning.cannotTakeBack(agent, role) }
 	return out
@@ -220,6 +222,6 @@ func (p *Plan) Allowance(v *fsm.View, a *fsm.App, role string, u Uncommitted) (o
 // HasSameClaims reports whether two plans keep the same room for the same jobs.
 func (p *Plan) HasSameClaims(other *Plan) bool {
 	return slices.EqualFunc(p.Claims, other.Claims, func(a, b *Claim) bool {
-		return a.key() == b.key() && a.Stage == b.Stage && a.Usage == b.Usage && a.Vacant == b.Vacant && slices.Equal(a.Rooms, b.Rooms)
+		return a.key() == b.key() && a.Stage == b.Stage && a.Usage == b.Usage && a.Satisfied == b.Satisfied && slices.Equal(a.Rooms, b.Rooms)
 	})
 }

@@ -140,13 +140,13 @@ type classKey struct {
 // claimed, unless one has waited longer.
 type class struct {
 	group *group
-	needs *Needs // nil if it is invalid or has not been read
+	needs *DriverNeeds // nil if it is invalid or has not been read
 
 	// About the driver that was placed last.
 	walk, changes int
 	sinceMs       int64
 	outcome       outcome
-	verdict       Verdict
+	verdict       WalkAction
 }
 
 func (c *Cache) classify(s *Snapshot, w *fsm.Driver) queued {
@@ -159,8 +159,8 @@ func (c *Cache) classify(s *Snapshot, w *fsm.Driver) queued {
 	}
 	key := classKey{group: c.groups[g]}
 	needs, err := s.Driver(w)
-	if key.driver = needs.Driver.Shape; needs.Executor != nil {
-		key.executor, key.role = needs.Executor.Shape, needs.Executor.Role
+	if key.driver = needs.Driver.EquivalenceKey; needs.Executor != nil {
+		key.executor, key.role = needs.Executor.EquivalenceKey, needs.Executor.Role
 	}
 	if key.invalid = err != nil; c.classes[key] == nil {
 		c.classes[key] = &class{group: key.group}
@@ -191,14 +191,14 @@ func (p *planning) walkClasses() (skipped int) {
 		c.queue = mirror[queued]{}
 		c.classes, c.groups = make(map[classKey]*class), make(map[groupKey]*group)
 	}
-	c.queue.update(p.View, p.View.Waiting, Before, func(w *fsm.Driver) queued { return c.classify(p.Snapshot, w) })
+	c.queue.update(p.View, p.View.Waiting, LaunchesBefore, func(w *fsm.Driver) queued { return c.classify(p.Snapshot, w) })
 	limited := p.View.HasQuotas()
 	for _, r := range c.queue.rows {
 		w, k := r.driver, r.value.class
 		if k != nil && k.walk != c.walks {
 			k.walk, k.outcome = c.walks, launched
 			if k.group.walk != c.walks {
-				if *k.group = (group{c.walks, LookAheadBy}); limited && p.isPaused(ownerOf(w).queue) {
+				if *k.group = (group{c.walks, MaxLookAhead}); limited && p.isPaused(ownerOf(w).queue) {
 					k.group.tries = 0
 				}
 			}
@@ -217,16 +217,16 @@ func (p *planning) walkClasses() (skipped int) {
 		case p.out.More: // the plan is full, and only the skipped drivers are still counted
 			continue
 		case k.outcome != launched && (k.changes == p.changes || k.outcome == noRoom && !limited) &&
-			k.sinceMs <= r.value.sinceMs && r.value.sinceMs <= p.nowMs && (p.Unreconciled == 0 || w.Seq > p.Unreconciled) &&
-			(len(p.retries) == 0 || !Before(p.retries[0], w)) && !p.isFull():
+			k.sinceMs <= r.value.sinceMs && r.value.sinceMs <= p.nowMs && (p.UnreconciledSeq == 0 || w.Seq > p.UnreconciledSeq) &&
+			(len(p.retries) == 0 || !LaunchesBefore(p.retries[0], w)) && !p.isFull():
 			p.count(k.outcome)
 		default:
 			v = p.visit(w, k)
 		}
 		switch v {
-		case SkipGroup:
+		case WalkSkipGroup:
 			k.group.tries = 0
-		case LookAhead:
+		case WalkLookAhead:
 			k.group.tries--
 		}
 	}

@@ -27,15 +27,15 @@ func (p *planning) begin(j *job, stage Stage, before *Claim) {
 	}
 	j.previous = before.Rooms
 	againAfter := claimsAgainAfter
-	if stage == Guaranteed {
+	if stage == StageGuaranteed {
 		againAfter = preemptsAgainAfter
 	}
 	// It may not have had offers before this leader was connected.
-	counts := before.freeMs >= p.Connected.UnixMilli() || before.problem == unused
+	counts := before.freeMs >= p.ConnectedSince.UnixMilli() || before.problem == unused
 	if counts && j.asks && before.Stage == stage && before.launches == j.launches && p.since(before.freeMs) < againAfter {
 		j.freeMs = before.freeMs
 	}
-	if last := p.before(j); last != nil && last.Vacant && j.queued == nil && (j.freeMs == 0 || p.since(j.freeMs) < OffersCountFor) {
+	if last := p.before(j); last != nil && last.Satisfied && j.queued == nil && (j.freeMs == 0 || p.since(j.freeMs) < OfferTTL) {
 		// Nobody need have asked for offers while its driver started.
 		if in := p.agentByID(last.Rooms[len(last.Rooms)-1].Agent); in != nil {
 			in.fresh = true
@@ -52,16 +52,16 @@ func (p *planning) leavesRoomUnused(j *job) bool {
 func (p *planning) adopt(j *job, o *option) {
 	p.apply(o, 1)
 	if len(j.spots) == 0 {
-		j.Vacant = len(o.taken) == 0 && (&search{planning: p}).fitsAll(o.spots)
+		j.Satisfied = len(o.taken) == 0 && (&search{planning: p}).fitsAll(o.spots)
 		j.freeMs = cmp.Or(j.freeMs, p.nowMs)
-		if !j.Vacant || !j.asks {
+		if !j.Satisfied || !j.asks {
 			j.freeMs = 0
 		}
 	}
 	var needs fsm.Usage
 	for i := range o.spots {
 		at := &o.spots[i]
-		if at.elastic && (j.Stage == Guaranteed || p.firm != nil) {
+		if at.elastic && (j.Stage == StageGuaranteed || p.firm != nil) {
 			p.widen(j, at)
 		}
 		r := at.room()
@@ -96,7 +96,7 @@ func (j *job) use(r Room) {
 	case i > 0:
 		j.previous = slices.Concat(j.previous[:i], j.previous[i+1:])
 	}
-	if j.app != nil && j.Stage == Guaranteed {
+	if j.app != nil && j.Stage == StageGuaranteed {
 		if j.onAgent == nil {
 			j.onAgent = make(map[string]int)
 		}
@@ -120,12 +120,12 @@ func (p *planning) reindexAll(o *option) {
 
 // widen gives an executor without a fixed size the cores that it will find on its agent.
 func (p *planning) widen(j *job, at *spot) {
-	core := spot{launch: launch{Need: Need{Size: room.Size{MilliCores: 1000}, Audience: at.Audience}}, pools: at.pools}
+	core := spot{launch: launch{Need: Need{Size: room.Size{MilliCores: 1000}, OfferScope: at.OfferScope}}, pools: at.pools}
 	s := search{planning: p, reach: leaving}
 	for at.agent != nil {
 		wider := launch{Need: Need{Size: at.Plus(core.Size)}}
 		if p.lacksUnder(j, wider.Usage()) != nil || !j.settings.allows(j.size.Plus(wider.Size)) ||
-			j.Stage == Guaranteed && !p.isWithinGuarantee(j, wider.Usage()) {
+			j.Stage == StageGuaranteed && !p.isWithinGuarantee(j, wider.Usage()) {
 			return
 		}
 		core.reserve(1)
@@ -146,10 +146,10 @@ func (p *planning) claimLimit(j *job, lacks *limit) bool {
 	}
 	// Offers may be old, because a job that a limit holds back gets few.
 	s := search{planning: p, job: j, reach: mayEnd, stale: true}
-	if p.Agents.Inventory().Silent == 0 && p.prospects.looked <= searchBudget && s.best(p.onAgentsFor(j)) == nil {
+	if p.Agents.Inventory().NumUnseen == 0 && p.prospects.looked <= searchBudget && s.best(p.onAgentsFor(j)) == nil {
 		return false
 	}
-	j.Lacks = lacks.account
+	j.LimitedBy = lacks.account
 	p.claimUnder(j, usageOf(j.start...), lacks)
 	return true
 }

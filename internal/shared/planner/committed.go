@@ -49,7 +49,7 @@ func (e *enforcement) readCommitted(running []*job) {
 			c.Rooms = append(c.Rooms, Room{sizeOfRoom(at), at.AgentId, e.RoleOf(at.Role), at.Driver})
 		}
 		e.followDriver(c)
-		if last := e.Previous[c.key()]; len(c.Rooms) == 0 && c.problem == "" && last != nil && last.Stage == Guaranteed {
+		if last := e.PreviousJobs[c.key()]; len(c.Rooms) == 0 && c.problem == "" && last != nil && last.Stage == StageGuaranteed {
 			c.Rooms = last.Rooms // there were too many to commit
 		}
 		if e.committed[[2]string{c.Driver, c.App}] = c; len(c.Rooms) > 0 {
@@ -73,7 +73,7 @@ func (e *enforcement) followDriver(c *Claim) {
 		return
 	}
 	driver, executor := &c.Rooms[0], &c.Rooms[1]
-	if executor.Agent == w.Current().AgentID && driver.Holds(executor.Size) {
+	if executor.Agent == w.Current().AgentID && driver.Contains(executor.Size) {
 		driver.Agent, executor.Agent = executor.Agent, driver.Agent
 	}
 }
@@ -91,22 +91,22 @@ func (e *enforcement) stays(c *Claim, j *job) bool {
 	if _, guaranteed := e.guarantees[c.Queue]; !guaranteed {
 		return false
 	}
-	isNewLeader := e.Now.Sub(e.Connected) < reconnectsWithin
+	isNewLeader := e.Now.Sub(e.ConnectedSince) < reconnectsWithin
 	if c.App == "" {
 		w, found := e.View.Driver(c.Driver)
 		if !found || w.State.Terminal() {
 			return false
 		}
-		if isNewLeader && !w.State.Active() && w.Seq <= e.Unreconciled {
+		if isNewLeader && !w.State.Active() && w.Seq <= e.UnreconciledSeq {
 			return true
 		}
-		return !e.Settled || !e.runs("") && (j == nil || j.App == "")
+		return !e.AgentsKnown || !e.runs("") && (j == nil || j.App == "")
 	}
 	a, found := e.View.App(c.App)
 	if !found || a.Stopped {
 		return false
 	}
-	if !e.Settled || !e.runs(c.App) {
+	if !e.AgentsKnown || !e.runs(c.App) {
 		return true
 	}
 	return isNewLeader && (e.App(a) == nil || a.FineGrained && j == nil)
@@ -134,7 +134,7 @@ func (e *enforcement) keepAsItIs(c *Claim, j *job) {
 	if j == nil {
 		j = &job{Claim: new(*c), owner: ownerOf(w)}
 	}
-	e.begin(j, Guaranteed, nil)
+	e.begin(j, StageGuaranteed, nil)
 	j.SinceMs = c.SinceMs
 	if j.queued != nil {
 		e.planned[j.Driver] = true
@@ -166,7 +166,7 @@ func (e *enforcement) unusedRooms(c *Claim, a *fsm.App) []Room {
 func (e *enforcement) keep(j *job, rooms []Room) {
 	o := new(option)
 	for _, r := range rooms {
-		l := &launch{Need: Need{Size: r.Size, Audience: Audience{r.Role, true}}, driver: r.Driver}
+		l := &launch{Need: Need{Size: r.Size, OfferScope: OfferScope{r.Role, true}}, driver: r.Driver}
 		if r.Driver && j.queued != nil {
 			l = &j.start[0]
 		}
@@ -208,7 +208,7 @@ func (e *enforcement) othersGrew(j *job) bool {
 	e.readHoldings()
 	return slices.ContainsFunc(j.others, func(r *fsmpb.Room) bool {
 		grew := func(in *pool) bool {
-			return in != nil && in.othersToCommit().Role == r.Role && !sizeOfRoom(r).Holds(in.others())
+			return in != nil && in.othersToCommit().Role == r.Role && !sizeOfRoom(r).Contains(in.others())
 		}
 		return grew(e.agentByID(r.AgentId)) || r.AgentId == "" && slices.ContainsFunc(e.quotas, grew)
 	})
@@ -261,8 +261,8 @@ func (e *enforcement) record() {
 			out.Preemptions = append(out.Preemptions, preemption)
 		}
 	}
-	e.out.Pending = e.out.Pending || len(out.Claims)+len(e.View.Claims()) > 0
-	if len(out.Overdue)+len(out.Preemptions) > 0 || (e.Settled || len(e.guarantees) == 0) && !sameClaims(out.Claims, e.View.Claims()) {
+	e.out.TimeDependent = e.out.TimeDependent || len(out.Claims)+len(e.View.Claims()) > 0
+	if len(out.Overdue)+len(out.Preemptions) > 0 || (e.AgentsKnown || len(e.guarantees) == 0) && !sameClaims(out.Claims, e.View.Claims()) {
 		e.out.Enforce = out
 	}
 }
@@ -290,7 +290,7 @@ func (p *planning) overdue() (due []*fsmpb.ExecutorRef) {
 		spared := p.spared(a)
 		p.View.Live(a.ID, func(e *fsm.Executor) bool {
 			if e.PreemptedBy != "" && e.State != fsm.ExecutorDraining {
-				if p.out.Pending = true; e.KillClockMs <= p.nowMs && e != spared {
+				if p.out.TimeDependent = true; e.KillClockMs <= p.nowMs && e != spared {
 					due = append(due, refOf(e))
 				}
 			}

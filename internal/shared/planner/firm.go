@@ -21,20 +21,20 @@ func (p *planning) readFirmRoom() {
 	var all, used room.Size
 	for i, a := range p.Agents.All {
 		in := p.agentAt(i)
-		free := in.known(p.Agents.Drivers)
+		free := in.known(p.Agents.DriverScope)
 		// Mesos may never offer it, and what is lent by mistake cannot be taken back.
 		if a.Resources == nil && free != (room.Size{}) {
 			free, p.out.WantsOffers = room.Size{}, true
 		}
-		if a.Window == nil {
-			all = all.Plus(free.Plus(in.ours).Min(a.Size(p.Agents.Drivers)))
+		if a.Maintenance == nil {
+			all = all.Plus(free.Plus(in.ours).Min(a.Capacity(p.Agents.DriverScope)))
 		}
 	}
 	for _, in := range p.quotasOf("") {
 		all = all.Min(in.quota.limit.Minus(in.quota.others))
 	}
 	for queue, size := range p.fixedByQueue() {
-		used = used.Plus(size.Beyond(p.guarantees[queue].kept))
+		used = used.Plus(size.Excess(p.guarantees[queue].kept))
 	}
 	p.firm = &limit{quota: onlyOf(all.Minus(firm), firm).Quota(), used: used.Usage()}
 	p.first = make(map[string]room.Size)
@@ -52,13 +52,13 @@ func (p *planning) fixedByQueue() map[string]room.Size {
 		size := h.Size
 		if in := p.agentByID(h.agent); in != nil && h.kind != aDriver {
 			key := [2]string{h.agent, h.role}
-			size = size.Beyond(in.agent.Size(Audience{h.role, true}).Beyond(in.agent.Size(p.Agents.Drivers)).Beyond(apart[key]))
+			size = size.Excess(in.agent.Capacity(OfferScope{h.role, true}).Excess(in.agent.Capacity(p.Agents.DriverScope)).Excess(apart[key]))
 			apart[key] = apart[key].Plus(h.Size)
 		}
 		fixed[h.queue], served[h.job] = fixed[h.queue].Plus(size), served[h.job] || h.kind != aDriver
 	}
 	apartJobs := make(map[string]bool)
-	for _, c := range p.Previous {
+	for _, c := range p.PreviousJobs {
 		apartJobs[c.Driver] = apartJobs[c.Driver] || c.apart
 	}
 	for _, d := range p.launchedDrivers().withExecutors {
@@ -79,13 +79,13 @@ func (p *planning) cannotTakeBack(agent, role string) bool {
 		return false
 	}
 	a := p.Agents.All[i]
-	return a.reservesFor(role) && a.Size(p.Agents.Drivers) != room.Size{}
+	return a.reservesFor(role) && a.Capacity(p.Agents.DriverScope) != room.Size{}
 }
 
 // apart returns the unclaimed room on an agent that an audience can have, and the drivers cannot: a reservation, or an
 // agent with GPUs. Such room is outside every guarantee.
-func (p *planning) apart(in *pool, to Audience) room.Size {
-	return in.vacant(to).Beyond(in.vacant(p.Agents.Drivers).Max(room.Size{}))
+func (p *planning) apart(in *pool, to OfferScope) room.Size {
+	return in.vacant(to).Excess(in.vacant(p.Agents.DriverScope).Max(room.Size{}))
 }
 
 // canRunApart reports whether a queued driver's executor has such room.
@@ -93,8 +93,8 @@ func (p *planning) canRunApart(l *launch) bool {
 	if p.firm == nil || l.Role == "" && l.GPUs == 0 {
 		return false
 	}
-	for a := range p.Agents.Inventory().Hosts(&l.Need, p.Agents.Inventory().Staying) {
-		if p.apart(p.agentByID(a.ID), l.Audience).Holds(l.Size) {
+	for a := range p.Agents.Inventory().FeasibleAgents(&l.Need, p.Agents.Inventory().Schedulable) {
+		if p.apart(p.agentByID(a.ID), l.OfferScope).Contains(l.Size) {
 			return true
 		}
 	}
@@ -103,7 +103,7 @@ func (p *planning) canRunApart(l *launch) bool {
 
 // wasApart reports whether the last plan had such room for a job's first executor.
 func (p *planning) wasApart(ids ...string) bool {
-	return slices.ContainsFunc(ids, func(id string) bool { return p.Previous[id] != nil && p.Previous[id].apart })
+	return slices.ContainsFunc(ids, func(id string) bool { return p.PreviousJobs[id] != nil && p.PreviousJobs[id].apart })
 }
 
 // isCharged reports whether the launch of a running job's driver has counted its first executor as fixed work.
@@ -116,15 +116,15 @@ func (p *planning) outsideGuarantee(j *job, needs fsm.Usage) fsm.Usage {
 	size := room.OfUsage(needs)
 	switch {
 	case j.app != nil && j.app.FineGrained && len(j.app.AgentExecutors) > 0: // tasks may borrow, but not their executors
-		size = size.Beyond(j.settings.Task)
+		size = size.Excess(j.settings.Task)
 	case len(j.start) == 0 || len(j.spots) > 0: // further executors may borrow
 		return fsm.Usage{}
 	case j.start[len(j.start)-1].apart, p.isCharged(j):
-		size = size.Beyond(j.start[len(j.start)-1].Size)
+		size = size.Excess(j.start[len(j.start)-1].Size)
 	}
 	if g := p.guarantees[j.queue]; g.firm {
 		queue := p.limitOf(fsm.Account{Queue: j.queue})
-		size = size.Beyond(g.kept.Beyond(room.OfUsage(queue.used.Plus(queue.claimed))))
+		size = size.Excess(g.kept.Excess(room.OfUsage(queue.used.Plus(queue.claimed))))
 	}
 	return size.Usage()
 }
@@ -141,7 +141,7 @@ func (p *Plan) fixedFor(v *fsm.View, a *fsm.App, role string, first, outside roo
 	agents := p.planning.Agents
 	return func(id string) room.Size {
 		if i, found := agents.Position(id); found {
-			return most.Max(agents.All[i].Free(Audience{role, true}).Beyond(agents.All[i].Free(agents.Drivers)))
+			return most.Max(agents.All[i].Free(OfferScope{role, true}).Excess(agents.All[i].Free(agents.DriverScope)))
 		}
 		return most
 	}
@@ -160,9 +160,9 @@ func hasExecutor(v *fsm.View, a *fsm.App) (found bool) {
 func (p *Plan) FirmWait(a *fsm.App, allowed Allowance, left []string, enough func(room.Size) bool) Wait {
 	w := Wait{Cause: FirmGuarantee, firm: p.planning.firmQueues()}
 	isOutside := func(agent string) bool {
-		return len(a.AgentExecutors) > 0 && a.OnAgent(agent) == nil && allowed.Fixed != nil
+		return len(a.AgentExecutors) > 0 && a.OnAgent(agent) == nil && allowed.MaxNonPreemptible != nil
 	}
-	isNotLent := func(agent string) bool { return !enough(allowed.Lent(agent, nil, fsm.Usage{})) }
+	isNotLent := func(agent string) bool { return !enough(allowed.MaxBorrowable(agent, nil, fsm.Usage{})) }
 	switch c := p.Jobs[a.ID]; {
 	case c != nil && c.problem == outside, slices.ContainsFunc(left, isOutside):
 	case slices.ContainsFunc(left, isNotLent):

@@ -37,7 +37,7 @@ func (p *planning) planFirstExecutors(running []*job) {
 // guarantees claim room. Elsewhere, the room must be missing for a while, because the offer that showed it may have been ahead of the
 // log and of the master's list.
 func (p *planning) keepPromise(j *job, guaranteed map[*pool]bool) {
-	p.begin(j, Running, p.before(j))
+	p.begin(j, StageRunning, p.before(j))
 	if p.leavesRoomUnused(j) || p.lacksUnder(j, usageOf(j.start...)) != nil {
 		return
 	}
@@ -46,7 +46,7 @@ func (p *planning) keepPromise(j *job, guaranteed map[*pool]bool) {
 	gone := !allowed || at.agent.place < 0 || !at.Constraints.Match(at.agent.agent.Attributes)
 	missing := gone || !at.suits(at.agent)
 	for _, in := range at.pools {
-		if !s.room(in, at.Audience).Holds(at.Size) {
+		if !s.room(in, at.OfferScope).Contains(at.Size) {
 			missing, gone = true, gone || guaranteed[in]
 		}
 	}
@@ -54,8 +54,8 @@ func (p *planning) keepPromise(j *job, guaranteed map[*pool]bool) {
 	switch {
 	case !missing:
 		j.promise.missingMs = 0
-		p.out.WantsAgents = p.out.WantsAgents || p.Now.Sub(at.agent.agent.HeardAt) >= OffersCountFor/3 // no offer says that it has been drained
-	case p.Settled && (gone || p.since(j.promise.missingMs) >= OffersCountFor):
+		p.out.WantsAgents = p.out.WantsAgents || p.Now.Sub(at.agent.agent.SeenAt) >= OfferTTL/3 // no offer says that it has been drained
+	case p.AgentsKnown && (gone || p.since(j.promise.missingMs) >= OfferTTL):
 		return
 	default:
 		p.out.WantsAgents = true
@@ -66,7 +66,7 @@ func (p *planning) keepPromise(j *job, guaranteed map[*pool]bool) {
 
 // planRunning lets a running job claim room for its first executor.
 func (p *planning) planRunning(j *job) {
-	p.begin(j, Running, p.before(j))
+	p.begin(j, StageRunning, p.before(j))
 	p.out.Jobs[j.key()] = j.Claim
 	j.promise = promise{}
 	lacks := p.lacksUnder(j, usageOf(j.start...))
@@ -92,7 +92,7 @@ func (p *planning) planRunning(j *job) {
 			return
 		}
 		p.adopt(j, o)
-		if j.Vacant && j.isOwed() && j.launches == 0 {
+		if j.Satisfied && j.isOwed() && j.launches == 0 {
 			j.promise.agent = j.Rooms[0].Agent
 		}
 		p.unlisted = append(p.unlisted, j)
@@ -116,8 +116,8 @@ func (p *planning) lend(j *job) {
 	}
 }
 
-// OwesExecutors reports whether a launched driver lacks its first executor.
-func (p *Plan) OwesExecutors() bool {
+// HasPendingFirstExecutors reports whether a launched driver lacks its first executor.
+func (p *Plan) HasPendingFirstExecutors() bool {
 	for _, j := range p.planning.lacking {
 		if j.Driver != "" {
 			return true

@@ -32,7 +32,7 @@ func UncommittedIn(v *fsm.View, grants map[string]Grant, drivers []*fsm.Driver) 
 	u := Uncommitted{map[string]Grant{}, map[string]Grant{}, map[fsm.Account]fsm.Usage{}, map[fsm.Account]fsm.Usage{}}
 	for id, g := range grants {
 		a, found := v.App(id)
-		if !found || g.IsIn(a) {
+		if !found || g.IsCommitted(a) {
 			continue
 		}
 		g.Launches = slices.DeleteFunc(slices.Clone(g.Launches), func(l *fsmpb.ExecutorLaunch) bool { return l.Number < a.NextNumber })
@@ -59,8 +59,8 @@ func addTo(sums map[fsm.Account]fsm.Usage, accounts []fsm.Account, more fsm.Usag
 	}
 }
 
-// IsIn reports whether an application's record reflects the whole grant.
-func (g Grant) IsIn(a *fsm.App) bool {
+// IsCommitted reports whether an application's record reflects the whole grant.
+func (g Grant) IsCommitted(a *fsm.App) bool {
 	return len(g.Launches) == 0 || g.Launches[len(g.Launches)-1].Number < a.NextNumber
 }
 
@@ -120,7 +120,7 @@ func (s *Snapshot) live(app string, visit func(*fsm.Executor) bool) {
 	})
 	for _, l := range g.Launches {
 		e := recordOf(l)
-		e.AppID, e.LaunchedMs = app, s.Clock.UnixMilli()
+		e.AppID, e.LaunchedMs = app, s.WallTime.UnixMilli()
 		more = more && visit(e)
 	}
 }
@@ -141,7 +141,7 @@ func (p *planning) readGrants() {
 func (p *Plan) Charge(role string, g Grant) {
 	left := p.claimed()
 	left.charged = left.charged.Plus(g.size())
-	left.outside = left.outside.Beyond(p.planning.fixedIn(g, role))
+	left.outside = left.outside.Excess(p.planning.fixedIn(g, role))
 }
 
 // fixedIn returns how much of a grant no firm guarantee could take back, apart from a first executor.

@@ -58,7 +58,7 @@ func (p *planning) planGuarantees(running []*job) {
 		e.readCommitted(running)
 		p.out.WantsAgents = p.out.WantsAgents || e.anyWaits(running)
 	}
-	if p.Settled && len(p.guarantees) > 0 {
+	if p.AgentsKnown && len(p.guarantees) > 0 {
 		e.planStarts(running)
 		for _, j := range e.entitled {
 			for j.problem == "" && len(j.more) > 0 && e.claim(j, j.more.next()) {
@@ -68,7 +68,7 @@ func (p *planning) planGuarantees(running []*job) {
 	for _, j := range p.claimants {
 		if j.queued != nil && !j.Launched {
 			p.count(keptOut)
-			p.out.Least = p.out.Least.With(j.queued)
+			p.out.MinNeed = p.out.MinNeed.With(j.queued)
 			p.wakeAt(p.nowMs + reviewEvery.Milliseconds())
 		}
 	}
@@ -126,22 +126,22 @@ func (e *enforcement) startQueued(claiming map[string]bool) {
 	if e.Driver == nil {
 		return
 	}
-	visit := func(w *fsm.Driver) Verdict {
+	visit := func(w *fsm.Driver) WalkAction {
 		j := e.queuedUnderGuarantee(w.ID, false)
 		switch {
 		case j == nil || claiming[w.ID]:
-			return LookAhead
+			return WalkLookAhead
 		case !e.start(j) && j.problem == "":
-			return SkipGroup
+			return WalkSkipGroup
 		case !j.hasClaim:
-			return LookAhead
+			return WalkLookAhead
 		}
-		return GoOn
+		return WalkContinue
 	}
 	for _, r := range e.dueRetries() {
 		visit(r)
 	}
-	var groups Cursors
+	var groups CursorHeap
 	for first, size := range e.View.UnpausedGroups {
 		if _, guaranteed := e.guarantees[ownerOf(first).queue]; guaranteed {
 			groups = append(groups, Cursor{first, size, blockedPerGroup + len(claiming)})
@@ -175,7 +175,7 @@ func (e *enforcement) committedTo(j *job) *Claim {
 // start claims what a job needs to run, and launches its driver if it can. It reports whether the job has that room.
 func (e *enforcement) start(j *job) bool {
 	before := e.committedTo(j)
-	e.begin(j, Guaranteed, before)
+	e.begin(j, StageGuaranteed, before)
 	j.SinceMs, j.firm = e.nowMs, e.guarantees[j.queue].firm
 	if before != nil {
 		j.SinceMs, j.others = cmp.Or(before.SinceMs, e.nowMs), slices.Clone(before.others)
@@ -232,7 +232,7 @@ func (e *enforcement) roomOnOffer(j *job) *option {
 // launchOnClaim launches a driver in the room that it has claimed, if that is free and on offer.
 func (e *enforcement) launchOnClaim(j *job) {
 	isFree := func() bool { return j.isWithinLimits() && (&search{planning: e.planning}).fitsAll(j.spots) }
-	if at := &j.spots[0]; j.Vacant && e.mayLaunch(j) && at.agent.offer.holds(&at.Need) && e.besideTentative(isFree) {
+	if at := &j.spots[0]; j.Satisfied && e.mayLaunch(j) && at.agent.offer.holds(&at.Need) && e.besideTentative(isFree) {
 		e.accept(j)
 	}
 }
@@ -274,7 +274,7 @@ func (p *planning) isWithinGuarantee(j *job, more fsm.Usage) bool {
 	if len(j.previous) == 0 {
 		more = more.Plus(g.awaited)
 	}
-	return g.AsLimit().Holds(room.OfUsage(queue.used.Plus(queue.claimed).Plus(more)))
+	return g.AsLimit().Contains(room.OfUsage(queue.used.Plus(queue.claimed).Plus(more)))
 }
 
 // awaitGuarantee gives a job its turn if it only lacks room within the guarantee, and can expect that. Later jobs of its
@@ -303,7 +303,7 @@ func (e *enforcement) awaitGuarantee(j *job) {
 func (e *enforcement) claim(j *job, launches []launch) bool {
 	needs := usageOf(launches...)
 	switch {
-	case j.size == room.Size{} && j.asks && !e.guarantees[j.queue].AsLimit().Holds(room.OfUsage(needs)):
+	case j.size == room.Size{} && j.asks && !e.guarantees[j.queue].AsLimit().Contains(room.OfUsage(needs)):
 		j.problem, j.SinceMs = tooLarge, 0
 	case !e.isCovered(j, launches):
 		e.awaitGuarantee(j)
@@ -321,7 +321,7 @@ func (e *enforcement) claim(j *job, launches []launch) bool {
 func (e *enforcement) findRoom(j *job, launches []launch) bool {
 	e.readHoldings()
 	o, by := e.cheapestRoom(j, launches, false)
-	if o == nil && slices.ContainsFunc(launches, func(l launch) bool { return l.Meets != nil }) {
+	if o == nil && slices.ContainsFunc(launches, func(l launch) bool { return l.Predicate != nil }) {
 		o, by = e.cheapestRoom(j, launches, true) // a victim may hold the port
 	}
 	if o != nil && by == leaving {

@@ -39,8 +39,8 @@ func TestBothDelaysSurviveASnapshotAndThePlanThenRests(t *testing.T) {
 	w.run(4)
 	w.wantLive("job", 1)
 	w.wantPreempted("bob/3", "ann/3")
-	if p := Make(w.situation()); p.Enforce != nil || p.Pending {
-		t.Errorf("decision = %v, pending = %v, want nothing left to do", p.Enforce, p.Pending)
+	if p := Make(w.situation()); p.Enforce != nil || p.TimeDependent {
+		t.Errorf("decision = %v, pending = %v, want nothing left to do", p.Enforce, p.TimeDependent)
 	}
 }
 
@@ -121,7 +121,7 @@ func TestAFineGrainedSessionKeepsItsClaimWhileItReconnects(t *testing.T) {
 	s := w.situation()
 	c := Make(s).Enforce
 	w.do(fsm.NumberEnforceGuarantees, c)
-	s.View, s.Connected = w.state.View(), s.Now
+	s.View, s.ConnectedSince = w.state.View(), s.Now
 	w.apps["session"].HasTasks = false
 	if c := Make(s).Enforce; c != nil {
 		t.Errorf("the new leader decides %v, want no change", c)
@@ -198,8 +198,8 @@ func (w *world) round() (launched []*fsm.Driver) {
 	s := w.situation()
 	resources := []mesos.Resource{mesosutil.NewScalarResource("cpus", 8, "", nil), mesosutil.NewScalarResource("mem", 8192, "", nil)}
 	s.Round = &Round{Offers: []mesos.Offer{{AgentID: mesos.AgentID{Value: "0"}, Resources: resources}}}
-	s.Driver = func(*fsm.Driver) (Needs, error) {
-		return Needs{Driver: Need{Size: cores(1), Ports: []uint64{80}, Meets: func(*Agent, []mesos.Resource) bool { return true }}}, nil
+	s.Driver = func(*fsm.Driver) (DriverNeeds, error) {
+		return DriverNeeds{Driver: Need{Size: cores(1), Ports: []uint64{80}, Predicate: func(*Agent, []mesos.Resource) bool { return true }}}, nil
 	}
 	for _, a := range Make(s).Accepts {
 		launched = append(launched, a.Drivers...)
@@ -237,11 +237,11 @@ func TestANewLeaderKeepsTheClaimOfADriverThatItCannotLaunchYet(t *testing.T) {
 	w.run(delay + 1)
 	w.failOver()
 	s := w.situation()
-	s.Connected, s.Unreconciled = s.Now, math.MaxUint64
+	s.ConnectedSince, s.UnreconciledSeq = s.Now, math.MaxUint64
 	if p := Make(s); len(p.Claims) != 1 || p.Enforce != nil {
 		t.Errorf("claims = %v, decision = %v, want the claim to stay as it is", p.Claims, p.Enforce)
 	}
-	s.Connected = s.Now.Add(-reconnectsWithin)
+	s.ConnectedSince = s.Now.Add(-reconnectsWithin)
 	if p := Make(s); len(p.Claims) != 0 {
 		t.Errorf("claims = %v, want none if Mesos takes that long", p.Claims)
 	}

@@ -61,7 +61,7 @@ func SizeOfAgentExecutor(x *fsm.AgentExecutor) room.Size {
 
 // logTime returns a time from the state in log time. Older records have only the time of day.
 func (s *Snapshot) logTime(clockMs, timeOfDayMs int64) int64 {
-	return cmp.Or(clockMs, s.Now.UnixMilli()-max(s.Clock.UnixMilli()-timeOfDayMs, 0))
+	return cmp.Or(clockMs, s.Now.UnixMilli()-max(s.WallTime.UnixMilli()-timeOfDayMs, 0))
 }
 
 // endsWithin is how long work may take to end when it is killed. After that, nobody counts on its room.

@@ -7,17 +7,17 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
 
-// Idle is the cluster as it would be once all work has ended, ours and that of other frameworks. It is immutable.
-type Idle struct{ snapshot Snapshot }
+// IdleCluster is the cluster as it would be once all work has ended, ours and that of other frameworks. It is immutable.
+type IdleCluster struct{ snapshot Snapshot }
 
-// NewIdle completes the agents of a snapshot with the master's answer, and empties them. It has no agents unless the
+// NewIdleCluster completes the agents of a snapshot with the master's answer, and empties them. It has no agents unless the
 // answer lists them all: offers don't show the full ones, and a new master may still be waiting for some.
-func NewIdle(s Snapshot, answer Answer) *Idle {
+func NewIdleCluster(s Snapshot, answer MasterResponse) *IdleCluster {
 	answer.Before, answer.After = &s, &s
-	master, known := NewMaster(s.Role, answer), s.Agents.Edit()
-	idle := &Agents{drivers: s.Agents.Drivers}
+	master, known := NewMasterState(s.Role, answer), s.Agents.Tracker()
+	idle := &AgentTracker{drivers: s.Agents.DriverScope}
 	recovering := slices.ContainsFunc(answer.Agents, func(a operator.Agent) bool { return a.State == operator.Recovering })
-	if !recovering && known.Listed(master, &s, s.Now) {
+	if !recovering && known.ObserveMaster(master, &s, s.Now) {
 		for _, listed := range known.agents {
 			a := listed.withOnly(nil)
 			// An agent is not known to be kept for GPUs if something else explains the lack of offers.
@@ -26,9 +26,9 @@ func NewIdle(s Snapshot, answer Answer) *Idle {
 			idle.put(a)
 		}
 	}
-	limits := &Master{quotas: slices.DeleteFunc(master.quotas, func(q quota) bool { return q.leftover })}
-	return &Idle{Snapshot{
-		Rules: s.Rules, Now: s.Now, Clock: s.Clock, Driver: s.Driver, Agents: idle.Known(), Master: limits, ForExplaining: true,
+	limits := &MasterState{quotas: slices.DeleteFunc(master.quotas, func(q quota) bool { return q.leftover })}
+	return &IdleCluster{Snapshot{
+		Rules: s.Rules, Now: s.Now, WallTime: s.WallTime, Driver: s.Driver, Agents: idle.Snapshot(), Master: limits, IgnoreOfferTTL: true,
 	}}
 }
 
@@ -38,11 +38,11 @@ func (a *Agent) withOnly(byRole map[string]room.Size) *Agent {
 	left := func(s share) share {
 		s.free = s.size
 		for role, held := range byRole {
-			theirs, common := a.shareOf(Audience{role, true}), a.open.size
+			theirs, common := a.shareOf(OfferScope{role, true}), a.open.size
 			if covers(s.role, theirs.role) || covers(theirs.role, s.role) {
 				common = s.size
 			}
-			s.free = s.free.Beyond(held.Beyond(theirs.size.Beyond(common)))
+			s.free = s.free.Excess(held.Excess(theirs.size.Excess(common)))
 		}
 		return s
 	}

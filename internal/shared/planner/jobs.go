@@ -84,11 +84,11 @@ func (n *Need) suits(in *pool) bool {
 func (s *search) sizeOn(in *pool, l *launch) (room.Size, bool) {
 	a, j := in.agent, s.job
 	switch {
-	case a.Window != nil, a.inactive, !a.isFor(l.Audience), j.app != nil && j.app.Excluded(a.ID, a.Host, s.nowMs) != nil:
+	case a.Maintenance != nil, a.inactive, !a.isFor(l.OfferScope), j.app != nil && j.app.Excluded(a.ID, a.Host, s.nowMs) != nil:
 		return room.Size{}, false
 	case s.reach > free && a.isWithheld(): // Mesos would not offer what becomes free there either
 		return room.Size{}, false
-	case l.apart && !s.apart(in, l.Audience).Holds(l.Size):
+	case l.apart && !s.apart(in, l.OfferScope).Contains(l.Size):
 		return room.Size{}, false
 	case j.app == nil, j.app.OnAgent(a.ID) != nil:
 		return l.Size, true
@@ -101,11 +101,11 @@ func (s *search) sizeOn(in *pool, l *launch) (room.Size, bool) {
 }
 
 // queuedJob returns the job of a queued driver.
-func (p *planning) queuedJob(w *fsm.Driver, n *Needs) *job {
+func (p *planning) queuedJob(w *fsm.Driver, n *DriverNeeds) *job {
 	j := &job{owner: ownerOf(w), queued: w, priority: w.Priority, seq: w.Seq, beganMs: w.WaitingSince(), asks: w.Due() <= p.nowMs}
 	j.Claim = &Claim{Driver: w.ID, Queue: j.queue}
 	j.start = append(make([]launch, 0, 2), launch{Need: n.Driver, driver: true})
-	j.start[0].Audience = p.Agents.Drivers
+	j.start[0].OfferScope = p.Agents.DriverScope
 	if n.Executor != nil {
 		j.start = append(j.start, p.firstExecutor(n.Executor))
 		j.start[1].apart = p.canRunApart(&j.start[1])
@@ -118,7 +118,7 @@ func (p *planning) queuedJob(w *fsm.Driver, n *Needs) *job {
 func (p *planning) firstExecutor(n *Need) launch {
 	l := launch{Need: *n}
 	listed := p.Now.Before(p.Agents.listedUntil)
-	l.AcceptsGPUs = p.Agents.Drivers.AcceptsGPUs || listed && l.GPUs > 0
+	l.AcceptsGPUs = p.Agents.DriverScope.AcceptsGPUs || listed && l.GPUs > 0
 	l.unseen = !listed && l.Role != "" && (p.Master == nil || p.Master.isExclusive(l.Role) || len(p.quotasOf("")) > 0)
 	p.out.WantsAgents = p.out.WantsAgents || l.GPUs > 0 || l.Role != "" && (listed || l.unseen)
 	return l
@@ -135,7 +135,7 @@ func (p *planning) isOversized(driver room.Size, executor *launch) bool {
 		if slices.Contains(p.quotasOf(""), in) {
 			size = size.Plus(driver)
 		}
-		return !in.quota.leftover && !in.quota.limit.Holds(size)
+		return !in.quota.leftover && !in.quota.limit.Contains(size)
 	})
 }
 
@@ -173,7 +173,7 @@ func (p *planning) runningJobs() (jobs []*job) {
 			p.lacking[j.Name()] = j
 			j.start[0].apart = p.firm != nil && p.wasApart(j.Driver, j.App) && p.canRunApart(&j.start[0])
 		}
-		if before := p.before(j); before != nil && before.Stage != Queued {
+		if before := p.before(j); before != nil && before.Stage != StageQueued {
 			j.beganMs = min(j.beganMs, before.SinceMs)
 			j.promise = before.promise
 		}
@@ -283,13 +283,13 @@ func lacking(a *fsm.App, settings *App, live map[uint32]int64) (all launches) {
 		if len(a.AgentExecutors) > 0 {
 			task = Need{Constraints: task.Constraints}
 		}
-		task.Size, task.Audience = task.Plus(settings.Task), settings.Audience
+		task.Size, task.OfferScope = task.Plus(settings.Task), settings.OfferScope
 		all = launches{{launch{Need: task}, 1}}
 	case !a.FineGrained && !settings.Refused:
 		for _, t := range a.Totals {
 			if n := t.Total - live[t.Profile]; n > 0 {
 				executor, elastic := settings.Executor(t)
-				executor.Audience = settings.Audience
+				executor.OfferScope = settings.OfferScope
 				if settings.allows(executor.Size) {
 					all = append(all, repeated{launch{Need: executor, elastic: elastic}, n})
 				}
@@ -306,7 +306,7 @@ func (a *App) allows(size room.Size) bool {
 
 // before returns what the last plan knew about a job's wait, or nil. An application inherits the claim of its driver.
 func (p *planning) before(j *job) *Claim {
-	c := cmp.Or(p.Previous[j.key()], p.Previous[j.Driver])
+	c := cmp.Or(p.PreviousJobs[j.key()], p.PreviousJobs[j.Driver])
 	if c == nil || c.launches != j.launches && c.App != "" {
 		return nil
 	}

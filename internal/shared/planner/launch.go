@@ -13,7 +13,7 @@ import (
 const (
 	// reviewEvery is how often a round is due for a driver that may claim room. Work grows old as time passes, and
 	// offers stop counting.
-	reviewEvery = OffersCountFor * 2 / 3
+	reviewEvery = OfferTTL * 2 / 3
 	// recheckFilesMs is how soon a driver that awaits a file is considered again.
 	recheckFilesMs = 2000
 )
@@ -36,12 +36,12 @@ func (p *planning) planQueue() {
 	}
 	p.retries = p.dueRetries()
 	if !p.cached || mostlyPaused(p.View) {
-		p.out.OverQuota += Walk(p.View, func(w *fsm.Driver) Verdict { return p.visit(w, new(class)) })
+		p.out.NumOverLimit += Walk(p.View, func(w *fsm.Driver) WalkAction { return p.visit(w, new(class)) })
 	} else {
-		p.out.OverQuota += p.walkClasses()
+		p.out.NumOverLimit += p.walkClasses()
 	}
 	for _, r := range p.retries {
-		if p.place(r, new(class)) == Stop {
+		if p.place(r, new(class)) == WalkStop {
 			break
 		}
 	}
@@ -49,9 +49,9 @@ func (p *planning) planQueue() {
 
 // reviewTurns renews the claims of queued drivers.
 func (p *planning) reviewTurns() {
-	ids := slices.Collect(maps.Keys(p.Turns))
-	for id, c := range p.Previous {
-		if _, given := p.Turns[id]; c.Stage == Queued && !given && p.Driver != nil {
+	ids := slices.Collect(maps.Keys(p.NextInLine))
+	for id, c := range p.PreviousJobs {
+		if _, given := p.NextInLine[id]; c.Stage == StageQueued && !given && p.Driver != nil {
 			ids = append(ids, id)
 		}
 	}
@@ -61,15 +61,15 @@ func (p *planning) reviewTurns() {
 			drivers = append(drivers, w)
 		}
 	}
-	slices.SortFunc(drivers, InLaunchOrder)
+	slices.SortFunc(drivers, CompareLaunchOrder)
 	for _, w := range drivers {
 		if p.Driver != nil {
 			p.place(w, new(class))
 			continue
 		}
-		j := p.queuedJob(w, &Needs{Driver: Need{Size: room.OfUsage(p.Turns[w.ID])}})
+		j := p.queuedJob(w, &DriverNeeds{Driver: Need{Size: room.OfUsage(p.NextInLine[w.ID])}})
 		j.start[0].driver = false // another planner counts the drivers, and finds their agents
-		p.begin(j, Queued, nil)
+		p.begin(j, StageQueued, nil)
 		if p.wouldFitUnder(j) {
 			p.claimUnder(j, usageOf(j.start...), nil)
 		}
@@ -80,7 +80,7 @@ func (p *planning) reviewTurns() {
 func (p *planning) isDue(w *fsm.Driver) bool { return p.isQueued(w) && w.Due() <= p.nowMs }
 
 func (p *planning) isQueued(w *fsm.Driver) bool {
-	return (w.State == fsm.DriverQueued || w.State == fsm.DriverRetrying) && !w.Held() && w.Seq > p.Unreconciled && !p.awaitsFile(w)
+	return (w.State == fsm.DriverQueued || w.State == fsm.DriverRetrying) && !w.Held() && w.Seq > p.UnreconciledSeq && !p.awaitsFile(w)
 }
 
 // awaitsFile reports whether a driver needs an uploaded file that no reachable node has.
@@ -97,29 +97,29 @@ func (p *planning) dueRetries() (due []*fsm.Driver) {
 			p.wakeAt(r.Due())
 			break
 		}
-		if r.Seq > p.Unreconciled && !r.Held() {
+		if r.Seq > p.UnreconciledSeq && !r.Held() {
 			due = append(due, r)
 		}
 	}
-	slices.SortFunc(due, InLaunchOrder)
+	slices.SortFunc(due, CompareLaunchOrder)
 	return due
 }
 
 // visit places a queued driver, after the retries that precede it.
-func (p *planning) visit(w *fsm.Driver, c *class) Verdict {
-	for len(p.retries) > 0 && Before(p.retries[0], w) {
-		if p.place(p.retries[0], new(class)) == Stop {
-			return Stop
+func (p *planning) visit(w *fsm.Driver, c *class) WalkAction {
+	for len(p.retries) > 0 && LaunchesBefore(p.retries[0], w) {
+		if p.place(p.retries[0], new(class)) == WalkStop {
+			return WalkStop
 		}
 		p.retries = p.retries[1:]
 	}
-	if w.Seq <= p.Unreconciled {
-		return GoOn
+	if w.Seq <= p.UnreconciledSeq {
+		return WalkContinue
 	}
 	if w.Due() > p.nowMs {
 		p.wakeAt(w.Due())
-		p.out.Least = p.out.Least.With(w)
-		return GoOn
+		p.out.MinNeed = p.out.MinNeed.With(w)
+		return WalkContinue
 	}
 	return p.place(w, c)
 }
@@ -127,30 +127,30 @@ func (p *planning) visit(w *fsm.Driver, c *class) Verdict {
 func (p *planning) isFull() bool { return p.MaxLaunches > 0 && p.launched >= p.MaxLaunches }
 
 // place launches a driver or counts it as waiting, and notes the outcome in its class.
-func (p *planning) place(w *fsm.Driver, c *class) Verdict {
+func (p *planning) place(w *fsm.Driver, c *class) WalkAction {
 	switch {
 	case p.isFull():
-		p.out.More, p.out.Least = true, Least{}
-		return Stop
+		p.out.More, p.out.MinNeed = true, MinNeed{}
+		return WalkStop
 	case p.planned[w.ID]:
-		return GoOn
+		return WalkContinue
 	case p.awaitsFile(w):
 		p.wakeAt(p.nowMs + recheckFilesMs)
-		return GoOn
+		return WalkContinue
 	case c.needs == nil:
 		needs, err := p.Driver(w)
 		if err != nil {
 			p.out.Rejects = append(p.out.Rejects, Reject{w.ID, err.Error()})
-			return GoOn
+			return WalkContinue
 		}
 		c.needs = &needs
 	}
 	c.changes, c.sinceMs = p.changes, w.WaitingSince()
-	if c.outcome, c.verdict = noRoom, GoOn; p.View.HasQuotas() || p.Agents.Inventory().mayMatch(&c.needs.Driver) {
+	if c.outcome, c.verdict = noRoom, WalkContinue; p.View.HasQuotas() || p.Agents.Inventory().mayMatch(&c.needs.Driver) {
 		c.outcome, c.verdict = p.tryQueued(p.queuedJob(w, c.needs))
 	}
 	if c.outcome == noRoom || c.outcome == keptOut {
-		p.out.Least = p.out.Least.With(w)
+		p.out.MinNeed = p.out.MinNeed.With(w)
 	}
 	p.count(c.outcome)
 	return c.verdict
@@ -159,45 +159,45 @@ func (p *planning) place(w *fsm.Driver, c *class) Verdict {
 func (p *planning) count(o outcome) {
 	switch o {
 	case noRoom:
-		p.out.Unplaced++
+		p.out.NumUnplaced++
 	case keptOut:
-		p.out.Unplaced++
-		p.out.Reserved++
+		p.out.NumUnplaced++
+		p.out.NumBlocked++
 	case overLimit:
-		p.out.OverQuota++
+		p.out.NumOverLimit++
 	}
 }
 
 // tryQueued launches a job if it has room, and otherwise lets it claim that.
-func (p *planning) tryQueued(j *job) (outcome, Verdict) {
-	p.begin(j, Queued, p.before(j))
+func (p *planning) tryQueued(j *job) (outcome, WalkAction) {
+	p.begin(j, StageQueued, p.before(j))
 	if l, needs := p.lacksToLaunch(j); l != nil {
 		kind := l.isExceededBy(needs)
 		if kind == fsm.LimitPause || kind == fsm.LimitRunning && l == p.limitsOf(j.owner)[0] {
-			return overLimit, SkipGroup // no later driver can overtake it
+			return overLimit, WalkSkipGroup // no later driver can overtake it
 		}
 		p.claimQueued(j, l)
 		switch {
 		case l == p.firm:
-			return keptOut, GoOn
+			return keptOut, WalkContinue
 		case l.used.Exceeds(l.quota, usageOf(j.start[0])) != "":
-			return overLimit, SkipGroup
+			return overLimit, WalkSkipGroup
 		}
-		return overLimit, LookAhead
+		return overLimit, WalkLookAhead
 	}
 	result := noRoom
-	if slices.ContainsFunc(p.quotasOf(""), func(in *pool) bool { return !in.vacant(Audience{}).Holds(j.start[0].Size) }) {
+	if slices.ContainsFunc(p.quotasOf(""), func(in *pool) bool { return !in.vacant(OfferScope{}).Contains(j.start[0].Size) }) {
 		result = keptOut // the offers are cut down to the quota
 	}
 	if p.isOffered(&j.start[0].Need) {
 		if o := p.roomToLaunch(j, true); o != nil {
 			p.launch(j, o)
-			return launched, GoOn
+			return launched, WalkContinue
 		}
 		result = keptOut
 	}
 	p.claimQueued(j, nil)
-	return result, GoOn
+	return result, WalkContinue
 }
 
 // roomToLaunch returns free room for a driver and its first executor, or nil. If the driver may start without room
@@ -219,7 +219,7 @@ func (p *planning) roomToLaunch(j *job, onOffer bool) *option {
 
 // launch adds a driver to the plan. The job goes on to claim the room for its executor.
 func (p *planning) launch(j *job, o *option) {
-	if len(j.start) == 1 && j.Stage == Queued && p.Previous[j.Driver] == nil { // it needs no claim
+	if len(j.start) == 1 && j.Stage == StageQueued && p.PreviousJobs[j.Driver] == nil { // it needs no claim
 		p.apply(o, 1)
 		for _, in := range o.spots[0].pools {
 			in.started = in.started.Plus(o.spots[0].Size)
@@ -256,8 +256,8 @@ func (p *planning) accept(j *job) {
 	}
 	offer.ExecutorAgents = append(offer.ExecutorAgents, j.promise.agent)
 	p.oversized = p.oversized || len(j.spots) < len(j.start)
-	if j.Stage == Queued {
-		j.Stage, j.SinceMs = Running, p.nowMs
+	if j.Stage == StageQueued {
+		j.Stage, j.SinceMs = StageRunning, p.nowMs
 		p.unlisted = append(p.unlisted, j)
 		if len(j.spots) == 2 {
 			p.lend(j)
@@ -286,7 +286,7 @@ func (p *planning) claimQueued(j *job, lacks *limit) {
 		lacks.inTurn = p.claimLimit(j, lacks)
 	case p.wouldFitUnder(j):
 		o := (&search{planning: p, job: j, reach: mayEnd}).best(wanted)
-		if o == nil && p.HoldsInTurn {
+		if o == nil && p.RotateHolds {
 			o = p.holdInTurn(j)
 		}
 		if o != nil {
@@ -306,24 +306,24 @@ func (p *planning) mayRun(j *job) bool {
 	return !slices.ContainsFunc(p.limitsOf(j.owner), func(l *limit) bool { return l.isTooSmall(usageOf(j.start...)) })
 }
 
-// Least is a lower bound for what any waiting driver needs. With it, a full cluster doesn't have to search its whole
+// MinNeed is a lower bound for what any waiting driver needs. With it, a full cluster doesn't have to search its whole
 // queue for each offer. The zero value is always valid.
-type Least struct{ size room.Size }
+type MinNeed struct{ size room.Size }
 
 // noDriver is the bound while no driver is waiting.
-var noDriver = Least{room.Size{MilliCores: room.Unlimited, MemMiB: room.Unlimited}}
+var noDriver = MinNeed{room.Size{MilliCores: room.Unlimited, MemMiB: room.Unlimited}}
 
 // With returns the bound after adding a driver.
-func (l Least) With(d *fsm.Driver) Least { return Least{l.size.Min(SizeOfDriver(d))} }
+func (l MinNeed) With(d *fsm.Driver) MinNeed { return MinNeed{l.size.Min(SizeOfDriver(d))} }
 
 // FitsNowhere reports whether no agent offers this much.
-func (l Least) FitsNowhere(offers []mesos.Offer) bool {
+func (l MinNeed) FitsNowhere(offers []mesos.Offer) bool {
 	var most room.Size
 	byAgent := make(map[string]room.Size)
-	for i := 0; i < len(offers) && !most.Holds(l.size); i++ {
+	for i := 0; i < len(offers) && !most.Contains(l.size); i++ {
 		id := offers[i].AgentID.Value
-		byAgent[id] = byAgent[id].Plus(room.In(offers[i].Resources))
+		byAgent[id] = byAgent[id].Plus(room.OfResources(offers[i].Resources))
 		most = most.Max(byAgent[id])
 	}
-	return !most.Holds(l.size)
+	return !most.Contains(l.size)
 }

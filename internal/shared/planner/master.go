@@ -15,8 +15,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
 
-// Master is what the Mesos master has said, as if we had launched nothing. It is immutable.
-type Master struct {
+// MasterState is what the Mesos master has said, as if we had launched nothing. It is immutable.
+type MasterState struct {
 	own       string // the role of the drivers
 	quotas    []quota
 	exclusive []string // roles with reservations or a guarantee
@@ -37,8 +37,8 @@ func (q *quota) isLeftTo(role string) bool {
 	return q.role == role || (strings.HasSuffix(q.role, "/") && strings.HasPrefix(role, q.role))
 }
 
-// Answer is what a master has answered, and what was ours in the meantime.
-type Answer struct {
+// MasterResponse is what a master has answered, and what was ours in the meantime.
+type MasterResponse struct {
 	Roles  []operator.Role
 	Agents []operator.Agent // optional
 	// Partial means that the agents lack their maintenance windows, which only the master's registry has.
@@ -49,7 +49,7 @@ type Answer struct {
 }
 
 // ours returns the most that our work can have held while the master answered, by the key of each holding.
-func (a *Answer) ours(key func(*holding) string) map[string]room.Size {
+func (a *MasterResponse) ours(key func(*holding) string) map[string]room.Size {
 	sum, after := heldBy(a.Before, key), heldBy(a.After, key)
 	for i := range a.Between {
 		if h, found := a.After.launchIn(&a.Between[i]); found {
@@ -62,9 +62,9 @@ func (a *Answer) ours(key func(*holding) string) map[string]room.Size {
 	return sum
 }
 
-// NewMaster tells our work from that of other frameworks in an answer. own is the role of the drivers.
-func NewMaster(own string, a Answer) *Master {
-	m := &Master{own: own, partial: a.Partial}
+// NewMasterState tells our work from that of other frameworks in an answer. own is the role of the drivers.
+func NewMasterState(own string, a MasterResponse) *MasterState {
+	m := &MasterState{own: own, partial: a.Partial}
 	var byRole map[string]room.Size
 	for _, r := range a.Roles {
 		if r.Exclusive {
@@ -76,20 +76,20 @@ func NewMaster(own string, a Answer) *Master {
 		if byRole == nil {
 			byRole = a.ours(func(h *holding) string { return cmp.Or(h.role, own) })
 		}
-		others := room.Sum(r.Allocated, 0)
+		others := room.OfScalars(r.Allocated, 0)
 		for role, size := range byRole {
 			if covers(r.Name, role) {
-				others = others.Beyond(size)
+				others = others.Excess(size)
 			}
 		}
-		others = others.Plus(a.Stranded(&r))
-		m.quotas = append(m.quotas, quota{role: r.Name, limit: room.Sum(r.Limit, room.Unlimited), others: others})
+		others = others.Plus(a.StrandedReservations(&r))
+		m.quotas = append(m.quotas, quota{role: r.Name, limit: room.OfScalars(r.Limit, room.Unlimited), others: others})
 	}
 	if len(a.Agents) > 0 {
 		ours := a.ours(func(h *holding) string { return h.agent })
 		for i := range a.Agents {
 			if listed := &a.Agents[i]; listed.ID != "" {
-				m.agents = append(m.agents, m.agent(listed, ours[listed.ID], a.After.Clock))
+				m.agents = append(m.agents, m.agent(listed, ours[listed.ID], a.After.WallTime))
 			}
 		}
 		slices.SortFunc(m.agents, func(a, b *Agent) int { return strings.Compare(a.ID, b.ID) })
@@ -98,17 +98,17 @@ func NewMaster(own string, a Answer) *Master {
 	return m
 }
 
-// Stranded returns the unused reservations that Mesos charges to the quota of a role, but does not offer to that role.
+// StrandedReservations returns the unused reservations that Mesos charges to the quota of a role, but does not offer to that role.
 // They only cost it unreserved room, because Mesos offers a role its own reservations even beyond its limit.
-func (a *Answer) Stranded(role *operator.Role) room.Size {
+func (a *MasterResponse) StrandedReservations(role *operator.Role) room.Size {
 	var sum room.Size
-	unreserved := room.Sum(role.Limit, room.Unlimited).Beyond(room.Sum(role.Allocated, 0))
+	unreserved := room.OfScalars(role.Limit, room.Unlimited).Excess(room.OfScalars(role.Allocated, 0))
 	for i := range a.Agents {
 		for _, r := range a.Agents[i].Resources {
 			switch {
 			case r.Role == "*" || !covers(role.Name, r.Role):
 			case r.Role == role.Name && a.Agents[i].State == operator.Active:
-				unreserved = unreserved.Beyond(unusedOf(r))
+				unreserved = unreserved.Excess(unusedOf(r))
 			default:
 				sum = sum.Plus(unusedOf(r))
 			}
@@ -117,30 +117,30 @@ func (a *Answer) Stranded(role *operator.Role) room.Size {
 	return sum.Min(unreserved)
 }
 
-func unusedOf(r operator.Resource) room.Size { return room.Named(r.Name, max(r.Total-r.Used, 0)) }
+func unusedOf(r operator.Resource) room.Size { return room.OfScalar(r.Name, max(r.Total-r.Used, 0)) }
 
 // freeOn returns what is free on an agent for a role, what is there in all, and what anybody uses of the agent.
 func freeOn(a *operator.Agent, role string) (free, total, used room.Size) {
 	for _, r := range a.Resources {
-		used = used.Plus(room.Named(r.Name, r.Used))
+		used = used.Plus(room.OfScalar(r.Name, r.Used))
 		if r.OpenTo(role) {
-			free, total = free.Plus(unusedOf(r)), total.Plus(room.Named(r.Name, r.Total))
+			free, total = free.Plus(unusedOf(r)), total.Plus(room.OfScalar(r.Name, r.Total))
 		}
 	}
 	for _, r := range a.Refined { // our frameworks lack the capability
 		if r.OpenTo(role) {
-			free, total = free.Beyond(unusedOf(r)), total.Beyond(room.Named(r.Name, r.Total))
+			free, total = free.Excess(unusedOf(r)), total.Excess(room.OfScalar(r.Name, r.Total))
 		}
 	}
 	return free, total, used
 }
 
-func (m *Master) agent(listed *operator.Agent, ours room.Size, clock time.Time) *Agent {
+func (m *MasterState) agent(listed *operator.Agent, ours room.Size, clock time.Time) *Agent {
 	shareOf := func(key, role string) share {
 		free, total, used := freeOn(listed, role)
 		return share{role: key, free: free.Plus(ours.Min(used)), size: total}
 	}
-	a := &Agent{ID: listed.ID, Host: listed.Host, Heard: true, open: shareOf("", "*"), inactive: listed.State != operator.Active}
+	a := &Agent{ID: listed.ID, Host: listed.Host, Seen: true, open: shareOf("", "*"), inactive: listed.State != operator.Active}
 	for name, value := range listed.Attributes {
 		a.Attributes = append(a.Attributes, operator.Attribute(name, fmt.Sprint(value)))
 	}
@@ -160,7 +160,7 @@ func (m *Master) agent(listed *operator.Agent, ours room.Size, clock time.Time) 
 			window.Duration = &mesos.DurationInfo{Nanoseconds: w.End.Sub(w.Begin).Nanoseconds()}
 		}
 		if mesosutil.InMaintenance(window, clock) {
-			a.Window = window
+			a.Maintenance = window
 		}
 	}
 	return a
@@ -168,7 +168,7 @@ func (m *Master) agent(listed *operator.Agent, ours room.Size, clock time.Time) 
 
 // addLeftovers follows Mesos' allocator, which holds back as much unreserved room as the top-level roles still lack of
 // their guarantees. That room may be on any agent, and is held back even from the roles that are nested in them.
-func (m *Master) addLeftovers(a *Answer, ours map[string]room.Size) {
+func (m *MasterState) addLeftovers(a *MasterResponse, ours map[string]room.Size) {
 	roles := []string{""}
 	for _, role := range m.exclusive {
 		roles = append(roles, role, role+"/")
@@ -176,7 +176,7 @@ func (m *Master) addLeftovers(a *Answer, ours map[string]room.Size) {
 	for _, role := range roles {
 		var kept, own, open, reserved, held room.Size
 		for _, r := range a.Roles {
-			switch unmet := room.Sum(r.Guarantee, 0).Beyond(room.Sum(r.Consumed, 0)); {
+			switch unmet := room.OfScalars(r.Guarantee, 0).Excess(room.OfScalars(r.Consumed, 0)); {
 			case strings.Contains(r.Name, "/"):
 			case r.Name == role:
 				own = unmet
@@ -215,24 +215,24 @@ func onlyOf(limit, these room.Size) room.Size {
 }
 
 // HasQuotas reports whether Mesos limits any role. m may be nil.
-func (m *Master) HasQuotas() bool { return m != nil && len(m.quotas) > 0 }
+func (m *MasterState) HasQuotas() bool { return m != nil && len(m.quotas) > 0 }
 
 // isExclusive reports whether a role has room that is not offered to the drivers.
-func (m *Master) isExclusive(role string) bool {
+func (m *MasterState) isExclusive(role string) bool {
 	return slices.ContainsFunc(m.exclusive, func(r string) bool { return covers(r, role) && !covers(r, m.own) })
 }
 
-// Listed replaces the free room by what the master has listed, less what our work holds in the snapshot. Offers don't
+// ObserveMaster replaces the free room by what the master has listed, less what our work holds in the snapshot. Offers don't
 // change it until the given time, because a quota cuts them down and they race with the log. It reports whether
 // there is a list.
-func (m *Agents) Listed(master *Master, s *Snapshot, until time.Time) bool {
+func (m *AgentTracker) ObserveMaster(master *MasterState, s *Snapshot, until time.Time) bool {
 	if master.agents == nil {
 		return false
 	}
 	ours := heldBy(s, func(h *holding) string { return h.agent })
 	for _, old := range slices.Clone(m.agents) {
 		if _, listed := position(master.agents, old.ID); !listed && old.inactive {
-			m.Lost(old.ID)
+			m.Forget(old.ID)
 		} else if !listed {
 			gone := *old
 			gone.inactive = true
@@ -243,14 +243,14 @@ func (m *Agents) Listed(master *Master, s *Snapshot, until time.Time) bool {
 		a, old := *listed, m.edit(listed.ID)
 		a.reserved = slices.Clone(a.reserved)
 		a.free(ours[a.ID].Times(-1))
-		a.HeardAt, a.until = s.Now, until
+		a.SeenAt, a.until = s.Now, until
 		a.Host = cmp.Or(a.Host, old.Host)
 		if old.Resources != nil { // an offer has the exact attributes
 			a.Resources, a.Attributes = old.Resources, old.Attributes
 		}
 		a.offeredToAll = old.offeredToAll
 		if master.partial {
-			a.Window = old.Window
+			a.Maintenance = old.Maintenance
 		}
 		a.stayQuiet(old, ours[a.ID], s.Now)
 		m.put(&a)

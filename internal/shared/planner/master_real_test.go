@@ -29,13 +29,13 @@ type comparison struct {
 	t      *testing.T
 	role   string
 	client operator.Client
-	agents *Agents
+	agents *AgentTracker
 	now    time.Time
 }
 
 func newComparison(t *testing.T, role string, options realmesos.Options) *comparison {
 	m := realmesos.Require(t, options)
-	agents := NewAgents(fsm.New().View(), Audience{})
+	agents := NewAgentTracker(fsm.New().View(), OfferScope{})
 	return &comparison{Mesos: m, t: t, role: role, client: operator.Client{Master: m.URL}, agents: agents, now: time.Now()}
 }
 
@@ -72,29 +72,29 @@ func (c *comparison) firstOffers() []mesos.Offer {
 	if first == nil {
 		c.t.Fatal("Mesos has made no offer")
 	}
-	c.agents.Offered(Audience{}, first, c.now)
+	c.agents.ObserveOffers(OfferScope{}, first, c.now)
 	return first
 }
 
 // counted asks the master, and returns the cores that a plan then counts on.
 func (c *comparison) counted() float64 {
-	s := &Snapshot{Rules: Rules{Role: c.role}, View: fsm.New().View(), Now: c.now, Clock: time.Now()}
+	s := &Snapshot{Rules: Rules{Role: c.role}, View: fsm.New().View(), Now: c.now, WallTime: time.Now()}
 	roles, err := c.client.Roles(c.t.Context())
 	c.must(err)
 	listed, err := c.client.Agents(c.t.Context())
 	if len(listed) == 0 {
 		c.t.Fatalf("no agents are listed: %v", err)
 	}
-	s.Master = NewMaster(c.role, Answer{Roles: roles, Agents: listed, Partial: err != nil, Before: s, After: s})
-	c.agents.Listed(s.Master, s, c.now.Add(time.Minute))
-	s.Agents = c.agents.Known()
+	s.Master = NewMasterState(c.role, MasterResponse{Roles: roles, Agents: listed, Partial: err != nil, Before: s, After: s})
+	c.agents.ObserveMaster(s.Master, s, c.now.Add(time.Minute))
+	s.Agents = c.agents.Snapshot()
 	p := newPlanning(s)
 	var sum room.Size
-	for i := range s.Agents.Inventory().Staying.All() {
-		sum = sum.Plus(p.agentAt(i).free(Audience{}))
+	for i := range s.Agents.Inventory().Schedulable.All() {
+		sum = sum.Plus(p.agentAt(i).free(OfferScope{}))
 	}
 	for _, in := range p.quotasOf("") {
-		sum = sum.Min(in.free(Audience{}))
+		sum = sum.Min(in.free(OfferScope{}))
 	}
 	return sum.Cores()
 }
@@ -105,9 +105,9 @@ func (c *comparison) wantCores(want float64) {
 	c.counted()
 	var offered room.Size
 	for _, o := range c.firstOffers() {
-		offered = offered.Plus(room.In(o.Resources))
+		offered = offered.Plus(room.OfResources(o.Resources))
 	}
-	c.now = c.now.Add(OffersCountFor)
+	c.now = c.now.Add(OfferTTL)
 	if counted := c.counted(); counted != want || offered.Cores() != want {
 		c.t.Errorf("Mesos offers %g cores and the planner counts on %g, want %g", offered.Cores(), counted, want)
 	}

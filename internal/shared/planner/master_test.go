@@ -19,7 +19,7 @@ func listedWithCores(id string, state operator.State, role string, cores float64
 func TestAStrandedReservationDoesNotTakeAwayOneThatMesosOffers(t *testing.T) {
 	for limit, want := range map[float64]float64{8: 8, 12: 8, 20: 12} {
 		s := &Snapshot{View: fsm.New().View()}
-		m := NewMaster("batch", Answer{
+		m := NewMasterState("batch", MasterResponse{
 			Before: s, After: s,
 			Roles:  []operator.Role{{Name: "batch", Limit: map[string]float64{"cpus": limit}}},
 			Agents: []operator.Agent{listedWithCores("old", operator.Drained, "batch", 8), listedWithCores("new", operator.Active, "batch", 8)},
@@ -32,19 +32,19 @@ func TestAStrandedReservationDoesNotTakeAwayOneThatMesosOffers(t *testing.T) {
 
 func TestAnAgentThatIsNeverOfferedEndsNoDeadlock(t *testing.T) {
 	s := &Snapshot{View: fsm.New().View(), Now: time.Unix(1000, 0)}
-	answer := Answer{Before: s, After: s, Agents: []operator.Agent{
+	answer := MasterResponse{Before: s, After: s, Agents: []operator.Agent{
 		listedWithCores("offered", operator.Active, "*", 2), listedWithCores("silent", operator.Active, "*", 8),
 	}}
-	agents := NewAgents(s.View, Audience{})
+	agents := NewAgentTracker(s.View, OfferScope{})
 	offer := mesos.Offer{AgentID: mesos.AgentID{Value: "offered"}}
 	offer.Resources = []mesos.Resource{mesosutil.NewScalarResource("cpus", 2, "", nil)}
 	for i, want := range []bool{true, true, false} {
-		agents.Listed(NewMaster("", answer), s, s.Now.Add(OffersCountFor))
-		agents.Offered(Audience{}, []mesos.Offer{offer}, s.Now)
-		s.Agents = agents.Known()
+		agents.ObserveMaster(NewMasterState("", answer), s, s.Now.Add(OfferTTL))
+		agents.ObserveOffers(OfferScope{}, []mesos.Offer{offer}, s.Now)
+		s.Agents = agents.Snapshot()
 
 		waiter := &Waiter{App: new(fsm.App), Executor: Need{Size: room.Of(3, 0, 0)}}
-		if _, fits := NewIdle(*s, answer).Standstill(s.View).Next(waiter); fits != want {
+		if _, fits := NewIdleCluster(*s, answer).DeadlockModel(s.View).NextNeed(waiter); fits != want {
 			t.Errorf("after %d s, the executor could fit: %t, want %t", 10*i, fits, want)
 		}
 		s.Now = s.Now.Add(10 * time.Second)

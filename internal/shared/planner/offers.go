@@ -34,7 +34,7 @@ type offer struct {
 
 // holds reports whether a driver can be launched on an offer, beside those of the plan. o may be nil.
 func (o *offer) holds(n *Need) bool {
-	return o != nil && o.left.Holds(n.Size) && !overlap(n.Ports, o.ports) && n.isMet(o.pool.agent, o.Resources)
+	return o != nil && o.left.Contains(n.Size) && !overlap(n.Ports, o.ports) && n.isMet(o.pool.agent, o.Resources)
 }
 
 func overlap(a, b []uint64) bool {
@@ -73,7 +73,7 @@ type offers struct {
 func (p *planning) readOffers() {
 	all := merge(p.Offers)
 	for _, o := range all {
-		o.size = room.In(o.Resources)
+		o.size = room.OfResources(o.Resources)
 		o.left, o.pool = o.size, p.agentByID(o.AgentID)
 		if o.pool == nil { // it has been lost since, or there are too many
 			o.pool = &pool{agent: &Agent{ID: o.AgentID, Host: o.Host}, place: -1}
@@ -89,7 +89,7 @@ func (p *planning) readOffers() {
 // roomy returns the index of the room on all agents. It may overstate that.
 func (p *planning) roomy() *index.Amounts {
 	if p.index == nil {
-		p.index = p.Agents.Vacancies.most().Clone()
+		p.index = p.Agents.FreeRoom.most().Clone()
 		for _, o := range p.offers.all {
 			if place := o.pool.place; place >= 0 {
 				p.index.Put(place, p.index.Of(place).Max(o.size))
@@ -148,7 +148,7 @@ func (p *planning) holdOffers() *offer {
 			own = own.Plus(j.spots[i].Size)
 		}
 	}
-	if in.offer == nil || in.reserved != own || in.offer.size.Holds(j.spots[0].Size) { // an earlier job needs them, or they suffice
+	if in.offer == nil || in.reserved != own || in.offer.size.Contains(j.spots[0].Size) { // an earlier job needs them, or they suffice
 		p.out.Hold.AgentID = ""
 		return nil
 	}
@@ -157,11 +157,11 @@ func (p *planning) holdOffers() *offer {
 		p.out.Hold.Until = p.Now.Add(p.HoldFor)
 	}
 	p.wakeAt(p.out.Hold.Until.UnixMilli() + 1)
-	p.out.Held = in.offer.size
+	p.out.HeldRoom = in.offer.size
 	return in.offer
 }
 
-// holdInTurn finds an agent to hold for a driver, whatever runs there; see Round.HoldsInTurn.
+// holdInTurn finds an agent to hold for a driver, whatever runs there; see Round.RotateHolds.
 func (p *planning) holdInTurn(j *job) *option {
 	own, lasts := j.Driver == p.Hold.DriverID, p.Now.Before(p.Hold.Until)
 	next := p.Hold.Until.Add(p.HoldFor)

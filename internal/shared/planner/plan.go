@@ -17,9 +17,9 @@ type Stage int
 
 // The stages, in the order in which they get room.
 const (
-	Guaranteed Stage = iota // its queue is below its guarantee
-	Running                 // it runs, but has no executor or task
-	Queued                  // its driver has not been launched
+	StageGuaranteed Stage = iota // its queue is below its guarantee
+	StageRunning                 // it runs, but has no executor or task
+	StageQueued                  // its driver has not been launched
 )
 
 func (s Stage) String() string { return [...]string{"guaranteed", "running", "queued"}[s] }
@@ -31,10 +31,10 @@ type Claim struct {
 	Stage       Stage
 	Rooms       []Room    // whether they are free yet or not; that of a queued driver comes first
 	Usage       fsm.Usage // under its limits
-	Vacant      bool      // the room for its next launch is free
+	Satisfied   bool      // the room for its next launch is free
 	Launched    bool      // the plan launches its driver
-	// Lacks is the account under whose limit it lacks room, if it does.
-	Lacks fsm.Account
+	// LimitedBy is the account under whose limit it lacks room, if it does.
+	LimitedBy fsm.Account
 
 	rank  int  // in Plan.Claims
 	apart bool // its first executor has room outside every guarantee
@@ -66,9 +66,9 @@ func (c *Claim) key() string { return cmp.Or(c.App, c.Driver) }
 // String names the job, and says why it goes first.
 func (c *Claim) String() string {
 	switch c.Stage {
-	case Guaranteed:
+	case StageGuaranteed:
 		return fmt.Sprintf("%s, which has the guarantee of queue '%s'", c.Name(), c.Queue)
-	case Running:
+	case StageRunning:
 		return c.Name() + ", which has no executor"
 	}
 	return c.Name() + ", which has waited longer"
@@ -76,15 +76,15 @@ func (c *Claim) String() string {
 
 // Plan says who gets room. Its methods are safe for concurrent use.
 type Plan struct {
-	Launches
+	DriverDecisions
 	// Claims are in the order of precedence.
 	Claims []*Claim
 	// Jobs has the claims, and the waiting jobs without any of which the next plan needs to know.
 	Jobs map[string]*Claim
 	// Enforce changes the committed claims of guarantees, and preempts executors. It is nil if nothing changes.
 	Enforce *fsmpb.EnforceGuarantees
-	// Pending means that the plan goes out of date as time passes.
-	Pending bool
+	// TimeDependent means that the plan goes out of date as time passes.
+	TimeDependent bool
 	// WantsAgents means that the master's list of agents would make the next plan better.
 	WantsAgents bool
 	// WantsOffers means that the dispatcher should take offers even if no driver waits, to see whether Mesos offers an agent at all.
@@ -95,22 +95,22 @@ type Plan struct {
 	claimed  func() *claimed
 }
 
-// Launches is what the dispatcher should do with its offers, in this order: reject, commit the launches, accept, decline.
-type Launches struct {
+// DriverDecisions is what the dispatcher should do with its offers, in this order: reject, commit the launches, accept, decline.
+type DriverDecisions struct {
 	Accepts  []Accept
 	Declines []string // ids of unused offers
 	Rejects  []Reject
 	Hold     Hold      // the offers of its agent are not declined
-	Held     room.Size // of those offers
+	HeldRoom room.Size // of those offers
 	// Unclaimed has the accepted drivers that count toward a limit, and for which no claim stands in until they are in the state.
 	Unclaimed []*fsm.Driver
 
-	Wake      time.Time // when to plan again; zero: only after a change
-	More      bool      // the plan ended at MaxLaunches
-	Unplaced  int       // due drivers that did not fit
-	Reserved  int       // those of them that wait for room for executors, for a claim or for a Mesos quota
-	OverQuota int       // due drivers that a limit holds back
-	Least     Least
+	ReplanAt     time.Time // when to plan again; zero: only after a change
+	More         bool      // the plan ended at MaxLaunches
+	NumUnplaced  int       // due drivers that did not fit
+	NumBlocked   int       // those of them that wait for room for executors, for a claim or for a Mesos quota
+	NumOverLimit int       // due drivers that a limit holds back
+	MinNeed      MinNeed
 }
 
 // Reject ends a driver that can never be launched.
@@ -180,11 +180,11 @@ func Make(s Snapshot) *Plan {
 	for i, j := range p.claimants {
 		j.rank = i
 		out.Claims, out.Jobs[j.key()] = append(out.Claims, j.Claim), j.Claim
-		out.WantsAgents = out.WantsAgents || !j.Vacant
+		out.WantsAgents = out.WantsAgents || !j.Satisfied
 	}
-	out.Pending = out.Pending || len(out.Jobs) > 0
-	if p.wakeMs > 0 && (out.Unplaced+out.OverQuota > 0 || p.View.Counts().Waiting+p.View.Counts().Retrying > p.launched) {
-		out.Wake = time.UnixMilli(p.wakeMs)
+	out.TimeDependent = out.TimeDependent || len(out.Jobs) > 0
+	if p.wakeMs > 0 && (out.NumUnplaced+out.NumOverLimit > 0 || p.View.Counts().Waiting+p.View.Counts().Retrying > p.launched) {
+		out.ReplanAt = time.UnixMilli(p.wakeMs)
 	}
 	out.claimed = sync.OnceValue(func() *claimed {
 		out.mu.Lock()
@@ -204,7 +204,7 @@ func newPlanning(s *Snapshot) *planning {
 	if p.cached = s.Cache != nil; !p.cached {
 		s.Cache = new(Cache)
 	}
-	p.out = &Plan{Launches: Launches{Least: noDriver}, Jobs: make(map[string]*Claim), planning: p}
+	p.out = &Plan{DriverDecisions: DriverDecisions{MinNeed: noDriver}, Jobs: make(map[string]*Claim), planning: p}
 	if p.launches = s.Round != nil; !p.launches {
 		s.Round = new(Round)
 	}

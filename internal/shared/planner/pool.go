@@ -34,11 +34,11 @@ type pool struct {
 }
 
 // known returns what is free in a pool before the plan, however long ago that was seen.
-func (in *pool) known(to Audience) room.Size {
+func (in *pool) known(to OfferScope) room.Size {
 	if in.agent == nil {
 		return in.quota.limit.Minus(in.quota.others).Minus(in.ours)
 	}
-	free := in.agent.Free(to).Beyond(in.granted)
+	free := in.agent.Free(to).Excess(in.granted)
 	if in.offer != nil && to.Role == "" && (to.AcceptsGPUs || !in.agent.onlyForGPUs()) {
 		free = free.Max(in.offer.size)
 	}
@@ -46,7 +46,7 @@ func (in *pool) known(to Audience) room.Size {
 }
 
 // free is like known, but counts only what has been seen lately.
-func (in *pool) free(to Audience) room.Size {
+func (in *pool) free(to OfferScope) room.Size {
 	if !in.fresh {
 		return room.Size{}
 	}
@@ -54,7 +54,7 @@ func (in *pool) free(to Audience) room.Size {
 }
 
 // vacant returns the free room that the plan has not given away.
-func (in *pool) vacant(to Audience) room.Size { return in.free(to).Minus(in.reserved) }
+func (in *pool) vacant(to OfferScope) room.Size { return in.free(to).Minus(in.reserved) }
 
 // others returns what other frameworks hold.
 func (in *pool) others() room.Size {
@@ -65,14 +65,14 @@ func (in *pool) others() room.Size {
 	if !in.fresh {
 		most.free = room.Size{}
 	}
-	return most.size.Beyond(most.free.Beyond(in.granted).Plus(in.ours))
+	return most.size.Excess(most.free.Excess(in.granted).Plus(in.ours))
 }
 
 // agentAt returns the pool of the agent at a position.
 func (p *planning) agentAt(place int) *pool {
 	if p.agents[place] == nil {
 		a := p.Agents.All[place]
-		p.agents[place] = &pool{agent: a, place: place, fresh: p.ForExplaining || p.Now.Before(a.until)}
+		p.agents[place] = &pool{agent: a, place: place, fresh: p.IgnoreOfferTTL || p.Now.Before(a.until)}
 		p.agents[place].alone[0] = p.agents[place]
 	}
 	return p.agents[place]
@@ -119,9 +119,9 @@ func (p *planning) reindex(in *pool) {
 	}
 	if o := in.offer; o != nil {
 		most = most.Max(o.size)
-		p.offers.usable.Put(o.place, o.left.Min(in.vacant(p.Agents.Drivers)).Max(room.Size{}))
+		p.offers.usable.Put(o.place, o.left.Min(in.vacant(p.Agents.DriverScope)).Max(room.Size{}))
 	}
-	if most = most.Plus(in.gone).Beyond(in.reserved); in.place >= 0 && most != p.roomy().Of(in.place) {
+	if most = most.Plus(in.gone).Excess(in.reserved); in.place >= 0 && most != p.roomy().Of(in.place) {
 		p.roomy().Put(in.place, most)
 	}
 }

@@ -19,7 +19,7 @@ type prospects struct {
 
 // viewpoint identifies the searches that see the same free room.
 type viewpoint struct {
-	Audience
+	OfferScope
 	stale bool
 }
 
@@ -43,7 +43,7 @@ func (b *bound) note(agent int, expected room.Size, sinceMs int64) {
 
 // mayHold returns the agents of a set on which a job that has waited since a time may find a size.
 func (b *bound) mayHold(among index.Set, size room.Size, sinceMs int64) index.Set {
-	agents := b.most.Holding(among, size)
+	agents := b.most.AtLeast(among, size)
 	if sinceMs >= b.latestMs {
 		return agents
 	}
@@ -61,18 +61,18 @@ func (s *search) withEndingWork(l *launch, among index.Set, first bool) iter.Seq
 		if s.prospects.looked > searchBudget {
 			return
 		}
-		b := s.boundFor(l.Audience)
+		b := s.boundFor(l.OfferScope)
 		if b != nil {
 			among = b.mayHold(among, l.Size, s.job.SinceMs)
 		}
 		for i := range among.All() {
 			in := s.agentAt(i)
-			expected := s.expected(in, l.Audience)
+			expected := s.expected(in, l.OfferScope)
 			s.prospects.looked += 1 + len(in.holdings)
 			if b != nil && first && s.job.holdsNothing() { // or else it expects less than other jobs can
 				b.note(i, expected, s.job.SinceMs)
 			}
-			if expected.Holds(l.Size) && !yield(in) {
+			if expected.Contains(l.Size) && !yield(in) {
 				return
 			}
 		}
@@ -80,8 +80,8 @@ func (s *search) withEndingWork(l *launch, among index.Set, first bool) iter.Seq
 }
 
 // boundFor returns the bound for the search, or nil if it counts on more than the work that ends by itself.
-func (s *search) boundFor(to Audience) *bound {
-	if s.reach != mayEnd || s.job.Stage == Guaranteed {
+func (s *search) boundFor(to OfferScope) *bound {
+	if s.reach != mayEnd || s.job.Stage == StageGuaranteed {
 		return nil
 	}
 	if s.prospects.bounds == nil {

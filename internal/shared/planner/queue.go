@@ -7,60 +7,60 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
-// Verdict says how a walk through the queue continues after a driver.
-type Verdict int
+// WalkAction says how a walk through the queue continues after a driver.
+type WalkAction int
 
 // The verdicts.
 const (
-	GoOn      Verdict = iota
-	SkipGroup         // a quota holds back the driver's whole group; see fsm.View.Groups
-	LookAhead         // it may hold back the others too, so only a few more are visited
-	Stop
+	WalkContinue  WalkAction = iota
+	WalkSkipGroup            // a quota holds back the driver's whole group; see fsm.View.Groups
+	WalkLookAhead            // it may hold back the others too, so only a few more are visited
+	WalkStop
 )
 
-// LookAheadBy is how many drivers of a group may get the verdict LookAhead before the group is skipped.
-const LookAheadBy = 32
+// MaxLookAhead is how many drivers of a group may get the verdict WalkLookAhead before the group is skipped.
+const MaxLookAhead = 32
 
-// InLaunchOrder orders drivers by priority, and then by acceptance.
-func InLaunchOrder(a, b *fsm.Driver) int {
+// CompareLaunchOrder orders drivers by priority, and then by acceptance.
+func CompareLaunchOrder(a, b *fsm.Driver) int {
 	return cmp.Or(cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.Seq, b.Seq))
 }
 
-// Before reports whether a is launched before b.
-func Before(a, b *fsm.Driver) bool { return InLaunchOrder(a, b) < 0 }
+// LaunchesBefore reports whether a is launched before b.
+func LaunchesBefore(a, b *fsm.Driver) bool { return CompareLaunchOrder(a, b) < 0 }
 
 // Walk visits the queued drivers in launch order, and returns how many it has skipped. A skipped group
 // costs the same whatever its size.
-func Walk(v *fsm.View, visit func(*fsm.Driver) Verdict) (skipped int) {
+func Walk(v *fsm.View, visit func(*fsm.Driver) WalkAction) (skipped int) {
 	if !v.HasQuotas() {
-		v.Waiting(func(d *fsm.Driver) bool { return d.Held() || visit(d) != Stop })
+		v.Waiting(func(d *fsm.Driver) bool { return d.Held() || visit(d) != WalkStop })
 		return 0
 	}
-	var groups Cursors
+	var groups CursorHeap
 	skipped = v.Counts().Waiting
 	v.UnpausedGroups(func(first *fsm.Driver, size int) bool {
 		skipped -= size
-		groups = append(groups, Cursor{first, size, LookAheadBy})
+		groups = append(groups, Cursor{first, size, MaxLookAhead})
 		return true
 	})
 	return skipped + groups.Walk(v, visit)
 }
 
 // Walk visits the drivers of these groups in launch order, and returns how many it has skipped. It consumes h.
-func (h *Cursors) Walk(v *fsm.View, visit func(*fsm.Driver) Verdict) (skipped int) {
+func (h *CursorHeap) Walk(v *fsm.View, visit func(*fsm.Driver) WalkAction) (skipped int) {
 	for heap.Init(h); len(*h) > 0; {
 		c := &(*h)[0]
-		c.Left--
+		c.Remaining--
 		switch visit(c.Next) {
-		case Stop:
+		case WalkStop:
 			return skipped
-		case SkipGroup:
+		case WalkSkipGroup:
 			c.Tries = 0
-		case LookAhead:
+		case WalkLookAhead:
 			c.Tries--
 		}
-		if c.Left == 0 || c.Tries == 0 {
-			skipped += c.Left
+		if c.Remaining == 0 || c.Tries == 0 {
+			skipped += c.Remaining
 			heap.Pop(h)
 			continue
 		}
@@ -72,20 +72,20 @@ func (h *Cursors) Walk(v *fsm.View, visit func(*fsm.Driver) Verdict) (skipped in
 
 // Cursor is the position of a walk in one group.
 type Cursor struct {
-	Next        *fsm.Driver
-	Left, Tries int
+	Next             *fsm.Driver
+	Remaining, Tries int
 }
 
-// Cursors is a heap, by launch order.
-type Cursors []Cursor
+// CursorHeap is a heap, by launch order.
+type CursorHeap []Cursor
 
-func (h Cursors) Len() int           { return len(h) }
-func (h Cursors) Less(i, j int) bool { return Before(h[i].Next, h[j].Next) }
-func (h Cursors) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
-func (h *Cursors) Push(c any)        { *h = append(*h, c.(Cursor)) }
+func (h CursorHeap) Len() int           { return len(h) }
+func (h CursorHeap) Less(i, j int) bool { return LaunchesBefore(h[i].Next, h[j].Next) }
+func (h CursorHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
+func (h *CursorHeap) Push(c any)        { *h = append(*h, c.(Cursor)) }
 
 // Pop implements heap.Interface.
-func (h *Cursors) Pop() any {
+func (h *CursorHeap) Pop() any {
 	*h = (*h)[:len(*h)-1]
 	return nil
 }

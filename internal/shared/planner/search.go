@@ -101,7 +101,7 @@ func (s *spot) reserve(sign int64) {
 
 // fits reports whether the search has room for a reserved spot.
 func (s *search) fits(at *spot) bool {
-	return !slices.ContainsFunc(at.pools, func(in *pool) bool { return !s.room(in, at.Audience).Plus(at.Size).Holds(at.Size) })
+	return !slices.ContainsFunc(at.pools, func(in *pool) bool { return !s.room(in, at.OfferScope).Plus(at.Size).Contains(at.Size) })
 }
 
 func (s *search) fitsAll(spots []spot) bool {
@@ -109,7 +109,7 @@ func (s *search) fitsAll(spots []spot) bool {
 }
 
 // room returns what the search can have of a pool without taking more.
-func (s *search) room(in *pool, to Audience) room.Size {
+func (s *search) room(in *pool, to OfferScope) room.Size {
 	left := in.vacant(to)
 	if s.stale {
 		left = in.known(to).Minus(in.reserved)
@@ -173,7 +173,7 @@ func (s *search) inOrder(launches []launch) *option {
 			s.reindexAll(vacated)
 		}
 		at := spot{launch: l, pools: s.quotasOf(l.Role)}
-		if slices.ContainsFunc(at.pools, func(in *pool) bool { return !s.mayHold(in, l.Audience, l.Size) }) {
+		if slices.ContainsFunc(at.pools, func(in *pool) bool { return !s.mayHold(in, l.OfferScope, l.Size) }) {
 			return nil
 		}
 		if !l.unseen {
@@ -183,7 +183,7 @@ func (s *search) inOrder(launches []launch) *option {
 			at.addAgent(at.agent)
 		}
 		for _, in := range at.pools {
-			taken, ok := s.makeRoom(in, l.Audience, at.Size)
+			taken, ok := s.makeRoom(in, l.OfferScope, at.Size)
 			if o.taken = append(o.taken, taken...); !ok {
 				return nil
 			}
@@ -216,7 +216,7 @@ func (s *search) try(in *pool, l *launch, lax bool) candidate {
 	if !allowed || in.agent.ID == s.avoid || !lax && !l.suits(in) {
 		return candidate{}
 	}
-	taken, ok := s.makeRoom(in, l.Audience, size)
+	taken, ok := s.makeRoom(in, l.OfferScope, size)
 	if s.giveBack(taken...); !ok {
 		return candidate{}
 	}
@@ -240,7 +240,7 @@ func (s *search) bestAgent(l *launch, first bool) (*pool, room.Size) {
 		if !in.fresh && s.roomy().Of(i) != in.gone { // spare the next search
 			s.roomy().Put(i, in.gone)
 		}
-		if s.room(in, l.Audience).Holds(l.Size) {
+		if s.room(in, l.OfferScope).Contains(l.Size) {
 			if c := s.try(in, l, s.lax); c.agent != nil && len(c.taken) == 0 {
 				return c.agent, c.size
 			}
@@ -260,7 +260,7 @@ func (s *search) firstOffer(l *launch) (lastResort *pool) {
 		usable = s.offers.left
 	}
 	for i := usable.Next(among, 0, l.Size); i >= 0; i = usable.Next(among, i+1, l.Size) {
-		if in := s.offers.all[i].pool; in.agent.ID != s.avoid && l.suits(in) && in.offer.holds(&l.Need) && s.room(in, l.Audience).Holds(l.Size) {
+		if in := s.offers.all[i].pool; in.agent.ID != s.avoid && l.suits(in) && in.offer.holds(&l.Need) && s.room(in, l.OfferScope).Contains(l.Size) {
 			if !lackedUser(s.job.queued, in.agent.ID) {
 				return in
 			}
@@ -309,7 +309,7 @@ func (s *search) cheapest(l *launch, among index.Set, best candidate, first bool
 			continue
 		case best.agent == nil,
 			s.reach.preempts() && compareLosses(c.taken, best.taken) < 0,
-			!s.reach.preempts() && s.room(in, l.Audience).Covers(c.size) > s.room(best.agent, l.Audience).Covers(best.size):
+			!s.reach.preempts() && s.room(in, l.OfferScope).Coverage(c.size) > s.room(best.agent, l.OfferScope).Coverage(best.size):
 			best = c
 		}
 		seen++
@@ -323,7 +323,7 @@ func (s *search) cheapest(l *launch, among index.Set, best candidate, first bool
 // exhausted identifies searches for which the same agents are too small.
 type exhausted struct {
 	room.Size
-	Audience
+	OfferScope
 	reach
 	firm bool
 }
@@ -333,7 +333,7 @@ func (s *search) occupied(l *launch, among index.Set, first bool, best *candidat
 	if s.reach >= mayEnd {
 		return s.withEndingWork(l, among, first)
 	}
-	key := exhausted{l.Size, l.Audience, s.reach, s.job.firm}
+	key := exhausted{l.Size, l.OfferScope, s.reach, s.job.firm}
 	agents := func(yield func(*pool) bool) {
 		for i := range among.All() {
 			if s.agents[i] != nil && !yield(s.agents[i]) {
@@ -350,7 +350,7 @@ func (s *search) occupied(l *launch, among index.Set, first bool, best *candidat
 		for in := range agents {
 			switch {
 			case small.Has(in.place):
-			case !s.mayHold(in, l.Audience, l.Size):
+			case !s.mayHold(in, l.OfferScope, l.Size):
 				if first {
 					small.Add(in.place)
 				}
@@ -362,7 +362,7 @@ func (s *search) occupied(l *launch, among index.Set, first bool, best *candidat
 }
 
 // expected returns the most that the search can have of a pool.
-func (s *search) expected(in *pool, to Audience) room.Size {
+func (s *search) expected(in *pool, to OfferScope) room.Size {
 	most := s.room(in, to)
 	if s.reach > leaving {
 		for _, h := range in.holdings {
@@ -375,6 +375,6 @@ func (s *search) expected(in *pool, to Audience) room.Size {
 }
 
 // mayHold is a quick test that is false only if makeRoom would fail.
-func (s *search) mayHold(in *pool, to Audience, size room.Size) bool {
-	return s.room(in, to).Holds(size) || in.agent == nil && s.reach.preempts() || s.expected(in, to).Holds(size)
+func (s *search) mayHold(in *pool, to OfferScope, size room.Size) bool {
+	return s.room(in, to).Contains(size) || in.agent == nil && s.reach.preempts() || s.expected(in, to).Contains(size)
 }

@@ -15,37 +15,37 @@ import (
 // Snapshot contains everything that a plan depends on. Times are in log time.
 type Snapshot struct {
 	Rules
-	View   *fsm.View
-	Now    time.Time
-	Clock  time.Time // the time of day
-	Agents *Known
-	Master *Master // optional
+	View     *fsm.View
+	Now      time.Time
+	WallTime time.Time // the time of day
+	Agents   *AgentSnapshot
+	Master   *MasterState // optional
 
 	// Driver returns what a driver needs. An error means that it can never be launched. It is nil if the program
 	// runs no drivers.
-	Driver func(*fsm.Driver) (Needs, error)
+	Driver func(*fsm.Driver) (DriverNeeds, error)
 	// App describes a hosted application, or returns nil if this leader does not run it. It is nil if the program
 	// hosts none.
 	App func(*fsm.App) *App
-	// Unreconciled is the Seq of the latest driver that must not be launched yet, nor any earlier one; 0: none.
-	Unreconciled uint64
+	// UnreconciledSeq is the Seq of the latest driver that must not be launched yet, nor any earlier one; 0: none.
+	UnreconciledSeq uint64
 
-	// Previous is Jobs of the last plan.
-	Previous map[string]*Claim
+	// PreviousJobs is Jobs of the last plan.
+	PreviousJobs map[string]*Claim
 	// Uncommitted is as of View.
 	Uncommitted Uncommitted
-	// Connected is since when the leader has been in touch with Mesos. Until it also knows the agents, and so has Settled, it
+	// ConnectedSince is since when the leader has been in touch with Mesos. Until it also knows the agents, and so has Settled, it
 	// moves none of the claims that the log records: those of guarantees, and those for the first executors of launched drivers.
-	Connected time.Time
-	Settled   bool
+	ConnectedSince time.Time
+	AgentsKnown    bool
 
 	// Round is set if the plan is to launch drivers. Otherwise, it only looks at the queued drivers that have a claim or
 	// a guarantee, and at those in Turns.
 	*Round
-	// Turns has the room that queued drivers need under their limits, if it is known to be their turn.
-	Turns map[string]fsm.Usage
-	// ForExplaining means that free room counts however long ago it was seen.
-	ForExplaining bool
+	// NextInLine has the room that queued drivers need under their limits, if it is known to be their turn.
+	NextInLine map[string]fsm.Usage
+	// IgnoreOfferTTL means that free room counts however long ago it was seen.
+	IgnoreOfferTTL bool
 
 	// Cache makes a series of plans cheaper. It is optional. With a Cache, Driver must always give the same answer
 	// for a driver.
@@ -71,27 +71,29 @@ type Round struct {
 	Offers      []mesos.Offer // in the order of arrival
 	MaxLaunches int           // 0: no limit
 	Hold        Hold          // of the last round
-	// HoldsInTurn is for callers that cannot tell how old their work is. An agent is then also held for a driver
+	// RotateHolds is for callers that cannot tell how old their work is. An agent is then also held for a driver
 	// that would fit once all our work there has ended. Such holds rotate among the drivers and agents.
-	HoldsInTurn bool
+	RotateHolds bool
 }
 
 // Need is what one launch needs.
 type Need struct {
 	room.Size
-	Audience
+	OfferScope
 	Constraints mesosutil.Constraints
 	Ports       []uint64
-	// Meets checks any further requirements, and is optional. The agent's free resources are nil if they don't count.
-	Meets func(a *Agent, free []mesos.Resource) bool
-	// Shape is equal for needs that the same agents can satisfy. Only those of drivers and their executors have one.
-	Shape string
+	// Predicate checks any further requirements, and is optional. The agent's free resources are nil if they don't count.
+	Predicate func(a *Agent, free []mesos.Resource) bool
+	// EquivalenceKey is equal for needs that the same agents can satisfy. Only those of drivers and their executors have one.
+	EquivalenceKey string
 }
 
-func (n *Need) isMet(a *Agent, free []mesos.Resource) bool { return n.Meets == nil || n.Meets(a, free) }
+func (n *Need) isMet(a *Agent, free []mesos.Resource) bool {
+	return n.Predicate == nil || n.Predicate(a, free)
+}
 
-// Needs is what a driver needs.
-type Needs struct {
+// DriverNeeds is what a driver needs.
+type DriverNeeds struct {
 	Driver Need
 	// Executor is the smallest executor of a driver that gets its executors from the nodes, and otherwise nil.
 	Executor *Need
@@ -99,7 +101,7 @@ type Needs struct {
 
 // App describes an application.
 type App struct {
-	Audience
+	OfferScope
 	// Executor returns the smallest executor of a profile, and whether it takes all free cores of its agent. In
 	// fine-grained mode, the profile is nil and the size excludes tasks.
 	Executor          func(*fsm.ProfileTotal) (n Need, elastic bool)
@@ -121,7 +123,7 @@ func (s *Snapshot) describe(a *fsm.App) *App {
 	}
 	if d, found := s.View.Driver(driverOf(s.View, a)); found && s.Driver != nil {
 		if n, err := s.Driver(d); err == nil && n.Executor != nil {
-			return &App{Audience: n.Executor.Audience, Executor: func(*fsm.ProfileTotal) (Need, bool) { return *n.Executor, false }}
+			return &App{OfferScope: n.Executor.OfferScope, Executor: func(*fsm.ProfileTotal) (Need, bool) { return *n.Executor, false }}
 		}
 	}
 	return nil

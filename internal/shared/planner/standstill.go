@@ -16,9 +16,9 @@ type Waiter struct {
 	Task     room.Size // in fine-grained mode, what a task needs in addition
 }
 
-// Standstill tells whether a job could ever have room: it is a cluster in which all work has ended, except that of
+// DeadlockModel tells whether a job could ever have room: it is a cluster in which all work has ended, except that of
 // the waiters that stay. It is not safe for concurrent use.
-type Standstill struct {
+type DeadlockModel struct {
 	search  search
 	byJob   map[string][]*holding
 	onAgent map[*pool]map[string]room.Size // by role
@@ -29,19 +29,19 @@ type Standstill struct {
 // waiterShape is equal for waiters that fit the same agents.
 type waiterShape struct {
 	room.Size
-	Audience
+	OfferScope
 	constraints string
 }
 
-// Standstill returns one in which nobody stays yet.
-func (i *Idle) Standstill(v *fsm.View) *Standstill {
+// DeadlockModel returns one in which nobody stays yet.
+func (i *IdleCluster) DeadlockModel(v *fsm.View) *DeadlockModel {
 	snapshot := i.snapshot
 	snapshot.View = v
 	p := &planning{Snapshot: &snapshot, agents: make([]*pool, len(snapshot.Agents.All))}
 	for _, q := range p.Master.quotas {
 		p.quotas = append(p.quotas, &pool{quota: &q})
 	}
-	s := &Standstill{
+	s := &DeadlockModel{
 		search:  search{planning: p, job: new(job)}, // exclusions expire
 		untried: make(map[waiterShape]index.Set),
 		byJob:   make(map[string][]*holding), onAgent: make(map[*pool]map[string]room.Size), used: make(map[fsm.Account]room.Size),
@@ -54,24 +54,24 @@ func (i *Idle) Standstill(v *fsm.View) *Standstill {
 	return s
 }
 
-func (s *Standstill) holdingsOf(w *Waiter) []*holding {
+func (s *DeadlockModel) holdingsOf(w *Waiter) []*holding {
 	return s.byJob[cmp.Or(driverOf(s.search.View, w.App), w.App.ID)]
 }
 
-func (s *Standstill) roleOf(w *Waiter, h *holding) string {
+func (s *DeadlockModel) roleOf(w *Waiter, h *holding) string {
 	if h.kind == aDriver {
 		return s.search.Role
 	}
 	return w.Executor.Role
 }
 
-// Stay assumes that a waiter keeps what it holds.
-func (s *Standstill) Stay(w *Waiter) { s.count(w, 1) }
+// AddWaiter assumes that a waiter keeps what it holds.
+func (s *DeadlockModel) AddWaiter(w *Waiter) { s.count(w, 1) }
 
-// End undoes Stay.
-func (s *Standstill) End(w *Waiter) { s.count(w, -1) }
+// RemoveWaiter undoes Stay.
+func (s *DeadlockModel) RemoveWaiter(w *Waiter) { s.count(w, -1) }
 
-func (s *Standstill) count(w *Waiter, sign int64) {
+func (s *DeadlockModel) count(w *Waiter, sign int64) {
 	for _, h := range s.holdingsOf(w) {
 		size, role := h.Times(sign), s.roleOf(w, h)
 		for _, a := range w.App.Accounts() {
@@ -96,8 +96,8 @@ func (s *Standstill) count(w *Waiter, sign int64) {
 	}
 }
 
-// Holds reports whether a waiter holds any room in the place of a wait.
-func (s *Standstill) Holds(w *Waiter, place Wait) bool {
+// Occupies reports whether a waiter holds any room in the place of a wait.
+func (s *DeadlockModel) Occupies(w *Waiter, place Wait) bool {
 	if place.Cause == AccountLimit && !slices.Contains(w.App.Accounts(), place.Account) {
 		return false
 	}
@@ -106,9 +106,9 @@ func (s *Standstill) Holds(w *Waiter, place Wait) bool {
 	})
 }
 
-// Next returns the least that a waiter needs to go on, and whether an agent has room for that. Unknown agents may.
-func (s *Standstill) Next(w *Waiter) (size room.Size, fits bool) {
-	unknown := s.search.Agents.Inventory().Staying.Len() == 0
+// NextNeed returns the least that a waiter needs to go on, and whether an agent has room for that. Unknown agents may.
+func (s *DeadlockModel) NextNeed(w *Waiter) (size room.Size, fits bool) {
+	unknown := s.search.Agents.Inventory().Schedulable.Len() == 0
 	l := launch{Need: w.Executor}
 	l.Size = w.Task
 	for _, x := range w.App.AgentExecutors { // a task needs no new executor there
@@ -121,15 +121,15 @@ func (s *Standstill) Next(w *Waiter) (size room.Size, fits bool) {
 }
 
 // fits reports whether any agent has room for a launch. Ports don't count, because they are freed too.
-func (s *Standstill) fits(l *launch) bool {
-	shape := waiterShape{l.Size, l.Audience, l.Constraints.String()}
+func (s *DeadlockModel) fits(l *launch) bool {
+	shape := waiterShape{l.Size, l.OfferScope, l.Constraints.String()}
 	if s.untried[shape] == nil {
-		s.untried[shape] = s.search.roomy().Holding(index.First(len(s.search.agents)), l.Size)
+		s.untried[shape] = s.search.roomy().AtLeast(index.FirstN(len(s.search.agents)), l.Size)
 	}
 	agents := s.untried[shape]
 	for i := range agents.All() {
 		in := s.search.agentAt(i)
-		if in.agent.Free(l.Audience).Holds(l.Size) && l.Constraints.Match(in.agent.Attributes) && s.search.try(in, l, true).agent != nil {
+		if in.agent.Free(l.OfferScope).Contains(l.Size) && l.Constraints.Match(in.agent.Attributes) && s.search.try(in, l, true).agent != nil {
 			return true
 		}
 		agents.Remove(i)
@@ -138,7 +138,7 @@ func (s *Standstill) fits(l *launch) bool {
 }
 
 // WaitOf returns where a waiter has no room. The cause is FirstExecutor for the agents, and NoWait if it has room.
-func (s *Standstill) WaitOf(w *Waiter) Wait {
+func (s *DeadlockModel) WaitOf(w *Waiter) Wait {
 	var limits []Wait
 	for _, a := range w.App.Accounts() {
 		limits = append(limits, Wait{Cause: AccountLimit, Account: a, Quota: s.search.View.QuotaOf(a), Used: s.used[a].Usage()})
@@ -146,7 +146,7 @@ func (s *Standstill) WaitOf(w *Waiter) Wait {
 	for _, in := range s.search.quotasOf(w.Executor.Role) {
 		limits = append(limits, in.quota.wait(in.ours))
 	}
-	size, fits := s.Next(w)
+	size, fits := s.NextNeed(w)
 	for _, l := range limits {
 		l.Needs = size.Usage()
 		if l.Used.Exceeds(l.Quota, l.Needs) != "" {

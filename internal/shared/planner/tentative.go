@@ -17,7 +17,7 @@ func (p *planning) chargeTentative(sign int64) {
 		}
 		if j := p.sessions[id]; j != nil { // its claim is counted already
 			for _, r := range j.Rooms {
-				byAgent[r.Agent], sum = byAgent[r.Agent].Beyond(r.Size), sum.Beyond(r.Size)
+				byAgent[r.Agent], sum = byAgent[r.Agent].Excess(r.Size), sum.Excess(r.Size)
 			}
 		}
 		for agent, size := range byAgent {

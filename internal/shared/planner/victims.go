@@ -10,7 +10,7 @@ import (
 )
 
 // mayTake reports whether a search may count on the end of a holding.
-func (s *search) mayTake(h *holding, to Audience) bool {
+func (s *search) mayTake(h *holding, to OfferScope) bool {
 	if h.taken || h.job == s.job.Name() {
 		return false
 	}
@@ -21,7 +21,7 @@ func (s *search) mayTake(h *holding, to Audience) bool {
 	if s.reach == everything || s.reach == mayEnd && s.waitsFor(h) {
 		return true
 	}
-	if s.job.Stage != Guaranteed || !sameRole && !s.job.firm {
+	if s.job.Stage != StageGuaranteed || !sameRole && !s.job.firm {
 		return false
 	}
 	spare := h.borrower != nil && !h.granted && !h.isLast()
@@ -56,8 +56,8 @@ func (p *planning) isBorrowed(h *holding) bool {
 }
 
 // makeRoom takes holdings until a pool has room. If that is impossible, it takes none.
-func (s *search) makeRoom(in *pool, to Audience, size room.Size) (taken []*holding, ok bool) {
-	enough := func() bool { return s.room(in, to).Holds(size) }
+func (s *search) makeRoom(in *pool, to OfferScope, size room.Size) (taken []*holding, ok bool) {
+	enough := func() bool { return s.room(in, to).Contains(size) }
 	if ok = enough(); ok || s.reach <= leaving {
 		return nil, ok
 	}
@@ -98,7 +98,7 @@ func (s *search) spare(taken []*holding, enough func() bool) []*holding {
 
 // victimsIn visits the executors in a pool that may be taken. Each is the newest one of the application that holds
 // most, provided that the caller takes them.
-func (s *search) victimsIn(in *pool, to Audience) iter.Seq[*holding] {
+func (s *search) victimsIn(in *pool, to OfferScope) iter.Seq[*holding] {
 	next := func() (best *holding) {
 		if in.agent == nil { // a quota has too many to compare them all
 			for h := range s.richestFirst() {

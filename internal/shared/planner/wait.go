@@ -8,27 +8,27 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 )
 
-// Cause says where a job lacks room.
-type Cause int
+// WaitCause says where a job lacks room.
+type WaitCause int
 
 // The causes.
 const (
-	NoWait        Cause = iota // it has room, or only lacks it on the agents
-	AccountLimit               // the limit of its queue or user, or a pause
-	FirmGuarantee              // outside the firm guarantees of other queues
-	MesosQuota                 // the quota of a role
-	OtherRoles                 // Mesos keeps the free room for the guarantees of other roles
-	ClaimedRoom                // the free room is claimed
-	FirstExecutor              // the driver has room, but its first executor does not
+	NoWait        WaitCause = iota // it has room, or only lacks it on the agents
+	AccountLimit                   // the limit of its queue or user, or a pause
+	FirmGuarantee                  // outside the firm guarantees of other queues
+	MesosQuota                     // the quota of a role
+	OtherRoles                     // Mesos keeps the free room for the guarantees of other roles
+	ClaimedRoom                    // the free room is claimed
+	FirstExecutor                  // the driver has room, but its first executor does not
 )
 
 // Wait says why a job has no room.
 type Wait struct {
-	Cause Cause
-	// By is the claim without which there would be room, if there is one.
-	By *Claim
-	// Owed counts the launched drivers whose first executors take room there.
-	Owed int
+	Cause WaitCause
+	// BlockedBy is the claim without which there would be room, if there is one.
+	BlockedBy *Claim
+	// PendingFirstExecutors counts the launched drivers whose first executors take room there.
+	PendingFirstExecutors int
 
 	// The figures of a limit or a quota. Used includes the first executors that are owed.
 	Account     fsm.Account
@@ -60,15 +60,15 @@ func (w Wait) String() string {
 	default:
 		why, and = "the free room is claimed", ": "
 	}
-	if w.By != nil {
-		why += and + "it is the turn of " + w.By.String()
+	if w.BlockedBy != nil {
+		why += and + "it is the turn of " + w.BlockedBy.String()
 	}
 	return why
 }
 
 // WaitOf returns why the plan has no room for a driver, which need not be in the queue. A plan passes over most of a
 // long queue, so this repeats the steps that it takes for one driver.
-func (p *Plan) WaitOf(w *fsm.Driver, n *Needs) Wait {
+func (p *Plan) WaitOf(w *fsm.Driver, n *DriverNeeds) Wait {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	j := p.planning.queuedJob(w, n)
@@ -80,7 +80,7 @@ func (p *Plan) WaitOf(w *fsm.Driver, n *Needs) Wait {
 func (p *planning) withoutLaterClaims(j *job) (restore func()) {
 	all := p.claimants
 	first := slices.IndexFunc(all, func(c *job) bool {
-		return c.Driver == j.Driver && j.Driver != "" || c.Stage == Queued && !Before(c.queued, j.queued)
+		return c.Driver == j.Driver && j.Driver != "" || c.Stage == StageQueued && !LaunchesBefore(c.queued, j.queued)
 	})
 	if first < 0 {
 		return func() {}
@@ -145,20 +145,20 @@ func (p *planning) waitOf(j *job) Wait {
 			w.Cause = ClaimedRoom
 		}
 		if c.isOwed() {
-			w.Owed++
+			w.PendingFirstExecutors++
 		} else {
-			w.By = c.Claim
+			w.BlockedBy = c.Claim
 		}
 	}
 	return w
 }
 
 // isOwed reports whether a job is a launched driver that claims its first executor.
-func (j *job) isOwed() bool { return j.Stage == Running && j.Driver != "" }
+func (j *job) isOwed() bool { return j.Stage == StageRunning && j.Driver != "" }
 
 // fitsFreeRoom reports whether a need would fit an agent if nothing were claimed there.
 func (n *Need) fitsFreeRoom(in *pool) bool {
-	return in.free(n.Audience).Holds(n.Size) && n.Constraints.Match(in.agent.Attributes) && n.isMet(in.agent, in.agent.Resources)
+	return in.free(n.OfferScope).Contains(n.Size) && n.Constraints.Match(in.agent.Attributes) && n.isMet(in.agent, in.agent.Resources)
 }
 
 // blame finds the claim that leaves no room under a limit.
@@ -166,12 +166,12 @@ func (w *Wait) blame(claims []part) {
 	for _, c := range claims {
 		if c.job.isOwed() {
 			w.Used = w.Used.Plus(c.usage)
-			w.Owed++
+			w.PendingFirstExecutors++
 		}
 	}
 	i := slices.IndexFunc(claims, func(c part) bool { return !c.job.isOwed() })
 	if i >= 0 && w.Used.Exceeds(w.Quota, w.Needs) == "" {
-		w.By = claims[i].job.Claim
+		w.BlockedBy = claims[i].job.Claim
 	}
 }
 

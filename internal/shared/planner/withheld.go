@@ -23,7 +23,7 @@ const offeredWithin = 3 * time.Second
 
 // request says that a framework has wanted offers.
 type request struct {
-	Audience
+	OfferScope
 	at      time.Time
 	revived time.Time // it refuses no agent that has been quiet since before then
 	size    room.Size // zero if it is unknown
@@ -32,13 +32,13 @@ type request struct {
 
 // requests is what offers and new jobs have shown since the last list.
 type requests struct {
-	pending    map[Audience]request
+	pending    map[OfferScope]request
 	dispatcher string // the ID of its framework
 	newest     string // the framework of the latest job, which begins without refusals
 	arrived    time.Time
 }
 
-func (m *Agents) noteNewJob(c *fsm.Change) {
+func (m *AgentTracker) noteNewJob(c *fsm.Change) {
 	switch d := c.Driver; {
 	case c.App != nil && c.Event == fsm.FrameworkSubscribe:
 		m.newest, m.arrived = c.App.Framework.ID, m.now
@@ -48,11 +48,11 @@ func (m *Agents) noteNewJob(c *fsm.Change) {
 }
 
 // noteRequest takes an offer as proof that its framework wants offers.
-func (m *Agents) noteRequest(framework string, to Audience) {
+func (m *AgentTracker) noteRequest(framework string, to OfferScope) {
 	if _, found := m.pending[to]; found || m.pending == nil || !m.now.Before(m.listedUntil) {
 		return
 	}
-	r := request{Audience: to, at: m.now}
+	r := request{OfferScope: to, at: m.now}
 	if framework == m.newest {
 		r.revived = m.arrived.Add(-splitFor) // a later offer may have been refused again
 	}
@@ -60,10 +60,10 @@ func (m *Agents) noteRequest(framework string, to Audience) {
 }
 
 // takeRequests returns the requests that Mesos has had time to answer.
-func (m *Agents) takeRequests(s *Snapshot) (due []request) {
+func (m *AgentTracker) takeRequests(s *Snapshot) (due []request) {
 	m.dispatcher = s.View.Framework().ID
 	if m.pending == nil || s.Now.After(m.listedUntil) { // nobody knows what was free in the meantime
-		m.pending = make(map[Audience]request)
+		m.pending = make(map[OfferScope]request)
 	}
 	for to, r := range m.pending {
 		if s.Now.Sub(r.at) >= offeredWithin {
@@ -76,11 +76,11 @@ func (m *Agents) takeRequests(s *Snapshot) (due []request) {
 			due = append(due, r)
 		}
 	}
-	for _, c := range s.Previous {
+	for _, c := range s.PreviousJobs {
 		i, found := m.position(c.promise.agent)
 		if found && len(c.Rooms) > 0 && m.agents[i].Resources == nil && s.isLongFree(c.freeMs) {
 			r := c.Rooms[len(c.Rooms)-1]
-			due = append(due, request{Audience: Audience{r.Role, r.GPUs > 0}, at: s.Now, size: r.Size, agent: r.Agent})
+			due = append(due, request{OfferScope: OfferScope{r.Role, r.GPUs > 0}, at: s.Now, size: r.Size, agent: r.Agent})
 		}
 	}
 	return due
@@ -89,18 +89,18 @@ func (m *Agents) takeRequests(s *Snapshot) (due []request) {
 // isLongFree reports whether a claim's room has been free for so long that its job, which keeps reviving offers, should have had one.
 // That covers a cluster that makes no offers at all.
 func (s *Snapshot) isLongFree(freeMs int64) bool {
-	return freeMs != 0 && s.Now.Sub(time.UnixMilli(freeMs)) >= OffersCountFor
+	return freeMs != 0 && s.Now.Sub(time.UnixMilli(freeMs)) >= OfferTTL
 }
 
 // requestOf returns the request of a guaranteed job.
-func (m *Agents) requestOf(c *fsm.Claim, s *Snapshot) (request, bool) {
+func (m *AgentTracker) requestOf(c *fsm.Claim, s *Snapshot) (request, bool) {
 	if len(c.Rooms) == 0 || !s.isLongFree(c.FreeMs) {
 		return request{}, false
 	}
 	next := c.Rooms[0]
-	r := request{Audience: m.drivers, at: s.Now, revived: s.Now, size: sizeOfRoom(next)}
+	r := request{OfferScope: m.drivers, at: s.Now, revived: s.Now, size: sizeOfRoom(next)}
 	if app, found := s.View.App(c.AppId); found {
-		r.Audience = Audience{s.RoleOf(next.Role), next.Gpus > 0}
+		r.OfferScope = OfferScope{s.RoleOf(next.Role), next.Gpus > 0}
 		r.agent = next.AgentId // it may go on refusing the agents that it could never use
 		return r, app.Framework.State == fsm.FrameworkSubscribed
 	}
@@ -114,22 +114,22 @@ func (r *request) isFor(a *Agent, ours room.Size) bool {
 	}
 	welcome := a.Resources == nil || a.quietSince.Before(r.revived)
 	// Mesos does not offer scraps, and its minimum is unknown. But it has offered what our work holds.
-	free := a.Free(r.Audience)
-	return welcome && free.MilliCores > 0 && free.Holds(cmp.Or(r.size, ours))
+	free := a.Free(r.OfferScope)
+	return welcome && free.MilliCores > 0 && free.Contains(cmp.Or(r.size, ours))
 }
 
 // findWithheld applies the rule to a new list. ours is what our work holds on each agent.
-func (m *Agents) findWithheld(master *Master, s *Snapshot, ours map[string]room.Size) {
+func (m *AgentTracker) findWithheld(master *MasterState, s *Snapshot, ours map[string]room.Size) {
 	var withheld []string
 	for _, r := range m.takeRequests(s) {
 		var owed []string
 		var first room.Size // Mesos may spend a quota on this before it gets to the owed agents
 		for _, a := range m.agents {
 			first = first.Plus(ours[a.ID])
-			if s.Now.Sub(a.quietSince) >= OffersCountFor && r.isFor(a, ours[a.ID]) {
+			if s.Now.Sub(a.quietSince) >= OfferTTL && r.isFor(a, ours[a.ID]) {
 				owed = append(owed, a.ID)
 			} else {
-				first = first.Plus(a.Free(r.Audience))
+				first = first.Plus(a.Free(r.OfferScope))
 			}
 		}
 		if master.allowsMoreThan(first, r.Role) {
@@ -145,12 +145,12 @@ func (m *Agents) findWithheld(master *Master, s *Snapshot, ours map[string]room.
 }
 
 // allowsMoreThan reports whether the quotas leave a role enough for an offer if our frameworks have this much.
-func (m *Master) allowsMoreThan(ours room.Size, role string) bool {
+func (m *MasterState) allowsMoreThan(ours room.Size, role string) bool {
 	role = cmp.Or(role, m.own)
 	ordinary := !slices.ContainsFunc(m.exclusive, func(r string) bool { return covers(r, role) })
 	return !slices.ContainsFunc(m.quotas, func(q quota) bool {
 		applies := q.isLeftTo(role) || (q.role == "" && ordinary)
-		return applies && !q.limit.Minus(q.others).Beyond(ours).Holds(room.Size{MilliCores: 1000, MemMiB: 32})
+		return applies && !q.limit.Minus(q.others).Excess(ours).Contains(room.Size{MilliCores: 1000, MemMiB: 32})
 	})
 }
 
@@ -169,7 +169,7 @@ func (a *Agent) stayQuiet(old *Agent, ours room.Size, now time.Time) {
 		return
 	}
 	a.quietSince = cmp.Or(old.quietSince, now)
-	if old.isWithheld() && free.Holds(old.unoffered.Min(ours)) {
+	if old.isWithheld() && free.Contains(old.unoffered.Min(ours)) {
 		a.withhold()
 	}
 }

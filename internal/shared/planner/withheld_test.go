@@ -22,7 +22,7 @@ type silence struct {
 	offeredOnce  bool        // the large agent was, so it may have been refused
 	change       *fsm.Change // happens before the offer of the small agent
 	framework    string      // gets that offer; the dispatcher's ID is empty
-	to           Audience
+	to           OfferScope
 	suppressed   bool // there is no such offer
 	wantWithheld bool
 }
@@ -47,9 +47,9 @@ func TestAnAgentCountsAsFullOnlyWhileMesosOwesAnOfferOfIt(t *testing.T) {
 		"quota of another role":             {roles: limit("web", 1), wantWithheld: true},
 		"small guarantee of another role":   {roles: keep(1), wantWithheld: true},
 		"kept for another role's guarantee": {roles: keep(8)},
-		"reserved for the role that asks":   {reserved: "web", to: Audience{Role: "web"}, wantWithheld: true},
+		"reserved for the role that asks":   {reserved: "web", to: OfferScope{Role: "web"}, wantWithheld: true},
 		"reserved for another role":         {reserved: "web"},
-		"GPUs that are accepted":            {gpus: 1, to: Audience{AcceptsGPUs: true}, wantWithheld: true},
+		"GPUs that are accepted":            {gpus: 1, to: OfferScope{AcceptsGPUs: true}, wantWithheld: true},
 		"GPUs that are not":                 {gpus: 1},
 	} {
 		t.Run(name, c.check)
@@ -61,23 +61,23 @@ func (c silence) check(t *testing.T) {
 	large := listedWithCores("large", operator.Active, cmp.Or(c.reserved, "*"), 8)
 	large.Resources = append(large.Resources, operator.Resource{Name: "gpus", Role: "*", Total: c.gpus})
 	listed := []operator.Agent{large, listedWithCores("small", operator.Active, "*", 2)}
-	master := NewMaster("batch", Answer{Before: s, After: s, Roles: c.roles, Agents: listed})
-	agents := NewAgents(s.View, Audience{})
+	master := NewMasterState("batch", MasterResponse{Before: s, After: s, Roles: c.roles, Agents: listed})
+	agents := NewAgentTracker(s.View, OfferScope{})
 	offerCores := func(id string, cores float64) {
-		agents.Offered(c.to, []mesos.Offer{{
+		agents.ObserveOffers(c.to, []mesos.Offer{{
 			FrameworkID: mesos.FrameworkID{Value: c.framework}, AgentID: mesos.AgentID{Value: id},
 			Resources: []mesos.Resource{mesosutil.NewScalarResource("cpus", cores, "", nil)},
 		}}, s.Now)
 	}
 	wait := func() {
 		for range 3 {
-			s.Now = s.Now.Add(OffersCountFor)
-			agents.Listed(master, s, s.Now.Add(OffersCountFor))
+			s.Now = s.Now.Add(OfferTTL)
+			agents.ObserveMaster(master, s, s.Now.Add(OfferTTL))
 		}
 	}
-	anybody := Audience{"web", true}
+	anybody := OfferScope{"web", true}
 	wantFull := func(when string, want bool) {
-		if free := agents.Known().All[0].Free(anybody).Cores(); (free == 0) != want {
+		if free := agents.Snapshot().All[0].Free(anybody).Cores(); (free == 0) != want {
 			t.Errorf("%s, %v cores are free; want a full agent: %v", when, free, want)
 		}
 	}
@@ -87,7 +87,7 @@ func (c silence) check(t *testing.T) {
 	}
 	wait()
 	if c.change != nil {
-		agents.Changed(c.change, s.Now)
+		agents.ObserveChange(c.change, s.Now)
 	}
 	if !c.suppressed {
 		offerCores("small", 2)
@@ -95,7 +95,7 @@ func (c silence) check(t *testing.T) {
 	wantFull("before an offer is due", false)
 	wait()
 	wantFull("without an offer", c.wantWithheld)
-	if !agents.Known().Inventory().mayFit(&Need{Size: room.Of(4, 0, 0), Audience: anybody}) {
+	if !agents.Snapshot().Inventory().mayFit(&Need{Size: room.Of(4, 0, 0), OfferScope: anybody}) {
 		t.Error("a job that fits only the large agent counts as impossible")
 	}
 	offerCores("large", 8)
@@ -106,14 +106,14 @@ func (c silence) check(t *testing.T) {
 
 func BenchmarkOneOfferAmongManyListedAgents(b *testing.B) {
 	s := &Snapshot{View: fsm.New().View(), Now: time.Unix(1000, 0)}
-	answer := Answer{Before: s, After: s}
+	answer := MasterResponse{Before: s, After: s}
 	for i := range 10_000 {
 		answer.Agents = append(answer.Agents, listedWithCores(strconv.Itoa(i), operator.Active, "*", 8))
 	}
-	agents := NewAgents(s.View, Audience{})
-	agents.Listed(NewMaster("batch", answer), s, s.Now.Add(time.Hour))
+	agents := NewAgentTracker(s.View, OfferScope{})
+	agents.ObserveMaster(NewMasterState("batch", answer), s, s.Now.Add(time.Hour))
 	offers := []mesos.Offer{{AgentID: mesos.AgentID{Value: "0"}, Resources: []mesos.Resource{mesosutil.NewScalarResource("cpus", 8, "", nil)}}}
 	for b.Loop() {
-		agents.Offered(Audience{}, offers, s.Now)
+		agents.ObserveOffers(OfferScope{}, offers, s.Now)
 	}
 }

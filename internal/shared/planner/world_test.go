@@ -87,13 +87,13 @@ func (w *world) submit(id, queue string, executors, size int64) {
 func (w *world) situation() Snapshot {
 	s := Snapshot{
 		Rules: Rules{Role: "*", HoldFor: time.Minute, PreemptAfter: delay * time.Second, PreemptGrace: delay * time.Second},
-		View:  w.state.View(), Now: w.now, Clock: w.now.Add(time.Hour), Settled: true,
+		View:  w.state.View(), Now: w.now, WallTime: w.now.Add(time.Hour), AgentsKnown: true,
 		App: func(a *fsm.App) *App { return w.apps[a.ID] },
-		Driver: func(d *fsm.Driver) (Needs, error) {
-			return Needs{Need{Size: cores(1)}, &Need{Size: cores(int64(d.ExecutorCores))}}, nil
+		Driver: func(d *fsm.Driver) (DriverNeeds, error) {
+			return DriverNeeds{Need{Size: cores(1)}, &Need{Size: cores(int64(d.ExecutorCores))}}, nil
 		},
 	}
-	answer, free := Answer{Before: &s, After: &s}, w.free()
+	answer, free := MasterResponse{Before: &s, After: &s}, w.free()
 	for i, n := range w.agents {
 		id := fmt.Sprint(i)
 		total, used := float64(n), float64(n-free[id])
@@ -106,10 +106,10 @@ func (w *world) situation() Snapshot {
 		limit := map[string]float64{"cpus": float64(w.quota)}
 		answer.Roles = []operator.Role{{Name: "*", Limit: limit, Allocated: map[string]float64{"cpus": used}}}
 	}
-	agents := NewAgents(s.View, Audience{})
-	s.Master = NewMaster("*", answer)
-	agents.Listed(s.Master, &s, w.now.Add(time.Minute))
-	s.Agents = agents.Known()
+	agents := NewAgentTracker(s.View, OfferScope{})
+	s.Master = NewMasterState("*", answer)
+	agents.ObserveMaster(s.Master, &s, w.now.Add(time.Minute))
+	s.Agents = agents.Snapshot()
 	return s
 }
 

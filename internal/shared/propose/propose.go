@@ -21,13 +21,13 @@ type Log interface {
 	WaitLeader(ctx context.Context) error
 }
 
-// Until proposes a command and retries, across elections and lost responses, until the outcome is known. It gives
+// WithRetry proposes a command and retries, across elections and lost responses, until the outcome is known. It gives
 // up when ctx is done, with raftstore.ErrOutcomeUnknown if the command may have been applied. The result may be a
 // rejection.
-func Until(ctx context.Context, log Log, n fsm.Number, s fsm.Stamp, body proto.Message) (*fsmpb.Result, error) {
+func WithRetry(ctx context.Context, log Log, n fsm.Number, s fsm.Stamp, body proto.Message) (*fsmpb.Result, error) {
 	trace, traced := ctx.Value(traceKey{}).(*Trace)
-	if traced && trace.Answer != nil {
-		s.Answer = trace.Answer
+	if traced && trace.Response != nil {
+		s.Answer = trace.Response
 	}
 	data, err := fsm.Encode(n, s, body)
 	if err != nil {

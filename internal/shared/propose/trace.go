@@ -9,8 +9,8 @@ import (
 // Trace connects the handler of a request to the command that is written for it. It travels in the context, because
 // the exported interfaces between them cannot change.
 type Trace struct {
-	// Answer, if set, becomes the command's fsm.Stamp.Answer.
-	Answer *fsmpb.Answer
+	// Response, if set, becomes the command's fsm.Stamp.Answer.
+	Response *fsmpb.Answer
 	// Result is nil until a command has one.
 	Result *fsmpb.Result
 }

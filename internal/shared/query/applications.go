@@ -20,9 +20,9 @@ func Applications(v *fsm.View, attempt *fsm.Attempt) (apps []*fsm.App) {
 	return apps
 }
 
-// Unconfirmed returns a temporary refusal if the driver of a task may run with an identity that the state has yet
+// CheckTaskConfirmed returns a temporary refusal if the driver of a task may run with an identity that the state has yet
 // to learn after a restore, or else nil.
-func Unconfirmed(v *fsm.View, taskID string) error {
+func CheckTaskConfirmed(v *fsm.View, taskID string) error {
 	if d, found := v.Driver(fsm.DriverOfTask(taskID)); !found || !d.Unconfirmed || d.State.Terminal() {
 		return nil
 	}
@@ -30,13 +30,13 @@ func Unconfirmed(v *fsm.View, taskID string) error {
 		"try again, and if this lasts, see the leader's log"}
 }
 
-// UnconfirmedFramework is Unconfirmed for a framework id that belongs to no known attempt.
-func UnconfirmedFramework(v *fsm.View, id string) error {
+// CheckFrameworkConfirmed is Unconfirmed for a framework id that belongs to no known attempt.
+func CheckFrameworkConfirmed(v *fsm.View, id string) error {
 	if d, _ := v.DriverOfFramework(id); d != nil {
 		return nil
 	}
 	for task := range frameworkid.TaskIDs(id) {
-		if err := Unconfirmed(v, task); err != nil {
+		if err := CheckTaskConfirmed(v, task); err != nil {
 			return err
 		}
 	}

@@ -7,9 +7,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
-// Cause returns the reason for a driver's last failure, without the details that vary between similar failures:
+// FailureCause returns the reason for a driver's last failure, without the details that vary between similar failures:
 // IDs, hosts, numbers and times. It returns "" whenever Failed does.
-func Cause(d *fsm.Driver) string {
+func FailureCause(d *fsm.Driver) string {
 	text, a := failed(d)
 	if text == "" {
 		return ""
@@ -21,12 +21,12 @@ func Cause(d *fsm.Driver) string {
 			text = strings.ReplaceAll(text, "agent "+name, "agent "+placeholder)
 		}
 	}
-	return Alike(text)
+	return NormalizeCause(text)
 }
 
-// Failed returns a short reason for a driver's last failure, even if it has been restarted since. It returns "" if
+// LastFailure returns a short reason for a driver's last failure, even if it has been restarted since. It returns "" if
 // the driver has not failed, or has since finished or been killed.
-func Failed(d *fsm.Driver) string {
+func LastFailure(d *fsm.Driver) string {
 	text, _ := failed(d)
 	return text
 }
@@ -35,13 +35,13 @@ func failed(d *fsm.Driver) (string, *fsm.Attempt) {
 	switch {
 	case d.State == fsm.DriverRetrying, d.State.Terminal() && d.State != fsm.DriverFinished && d.State != fsm.DriverKilled:
 		if a := d.Current(); endReported(a) && (d.Reason == "" || strings.HasSuffix(d.Reason, a.Last.Message)) {
-			return Failure(a), a
+			return AttemptFailure(a), a
 		}
-		return Text(d.Reason), &fsm.Attempt{}
+		return Redact(d.Reason), &fsm.Attempt{}
 	case d.State.Active() && d.Retries > 0:
 		for _, a := range slices.Backward(d.Attempts) {
 			if endReported(a) {
-				return Failure(a), a
+				return AttemptFailure(a), a
 			}
 		}
 	}
@@ -54,8 +54,8 @@ type Group[D any] struct {
 	Drivers []D    `json:"drivers"`
 }
 
-// Grouped groups drivers by cause. Groups are ordered by their first driver.
-func Grouped[D any](drivers []D, cause func(D) string) []Group[D] {
+// GroupByCause groups drivers by cause. Groups are ordered by their first driver.
+func GroupByCause[D any](drivers []D, cause func(D) string) []Group[D] {
 	groups, at := []Group[D]{}, make(map[string]int)
 	for _, d := range drivers {
 		text := cause(d)
@@ -75,9 +75,9 @@ const placeholder = "…"
 // codeLabels is the set of words that introduce a meaningful number, such as an exit status.
 var codeLabels = map[string]bool{"status": true, "code": true, "signal": true, "errno": true, "http": true}
 
-// Alike normalizes a message by masking numbers and the words that contain them, except for numbers that identify
+// NormalizeCause normalizes a message by masking numbers and the words that contain them, except for numbers that identify
 // the error, as in "exited with status 137". It is idempotent.
-func Alike(text string) string {
+func NormalizeCause(text string) string {
 	var out strings.Builder
 	before, gap, varied := "", "", false // the previous word, what follows it, and whether it varies
 	for text != "" {

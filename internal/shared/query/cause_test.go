@@ -21,8 +21,8 @@ func TestFailuresWithTheSameCauseAreAlike(t *testing.T) {
 		"ошибка …":                     {"ошибка 5", "ошибка 17"},
 	} {
 		for _, text := range texts {
-			if got := Alike(text); got != want || Alike(got) != got {
-				t.Errorf("%s\nis  %s\nnot %s\nand %s", text, got, want, Alike(got))
+			if got := NormalizeCause(text); got != want || NormalizeCause(got) != got {
+				t.Errorf("%s\nis  %s\nnot %s\nand %s", text, got, want, NormalizeCause(got))
 			}
 		}
 	}
@@ -47,7 +47,7 @@ func TestADriverKeepsTheCauseOfItsLastFailure(t *testing.T) {
 		"refused by Mesos":  {fsm.Driver{State: fsm.DriverError, Reason: "needs 3 ports"}, "needs … ports"},
 		"without framework": {fsm.Driver{State: fsm.DriverLost, Reason: "the framework was removed", Attempts: []*fsm.Attempt{running}}, "the framework was removed"},
 	} {
-		if got := Cause(&c.d); got != c.want {
+		if got := FailureCause(&c.d); got != c.want {
 			t.Errorf("%s: %q, not %q", name, got, c.want)
 		}
 	}

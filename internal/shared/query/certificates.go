@@ -30,8 +30,8 @@ func Certificates(n *fsm.Node, addr string, now time.Time) (all []api.Certificat
 	return all
 }
 
-// Warning joins the warnings that a node has announced and the one that was observed about it, if any.
-func Warning(n *fsm.Node, observed string) string {
+// NodeWarning joins the warnings that a node has announced and the one that was observed about it, if any.
+func NodeWarning(n *fsm.Node, observed string) string {
 	all := slices.Clone(n.Warnings)
 	if observed != "" {
 		all = append(all, observed)

@@ -11,13 +11,13 @@ import (
 
 // Summary returns a driver as shown in lists.
 func Summary(d *fsm.Driver, r Redactor) api.Summary {
-	d = Shown(d)
+	d = RedactedDriver(d)
 	s := api.Summary{
 		ID: d.ID, State: string(d.State), SparkState: d.State.Spark(), Name: d.Name, MainClass: d.MainClass,
 		Queue: d.Queue, Priority: d.Priority, Cores: d.Cores, MemMiB: d.MemMiB, Supervise: d.Supervise, User: d.User, Labels: JoinLabels(Labels(d, r)),
 		SubmittedAt: Time(d.SubmittedMs), ChangedAt: Time(d.ChangedMs), FinishedAt: OptionalTime(d.FinishedMs),
 		AttemptCount: int(d.NextAttempt), Retries: int(d.Retries), NextRetryAt: OptionalTime(d.NotBeforeMs),
-		Reason: Reason(d), Cause: Cause(d), ScheduledFor: OptionalTime(d.Run.TimeMs), RunKind: string(d.Run.Kind), Held: d.Run.Held && !d.State.Terminal(),
+		Reason: Reason(d), Cause: FailureCause(d), ScheduledFor: OptionalTime(d.Run.TimeMs), RunKind: string(d.Run.Kind), Held: d.Run.Held && !d.State.Terminal(),
 		ResubmissionOf: d.ResubmissionOf, ResubmittedAs: d.ResubmittedAs, Replacing: d.Replacing,
 	}
 	if !d.Run.Detached {
@@ -44,7 +44,7 @@ func Driver(d *fsm.Driver, r Redactor) api.Driver {
 	for _, a := range d.Attempts {
 		reason := ""
 		if a.EndedMs != 0 && endReported(a) && fsm.TaskState(a.Last.State) != fsm.TaskFinished {
-			reason = Text(end(a))
+			reason = Redact(end(a))
 		}
 		out.Attempts = append(out.Attempts, api.Attempt{
 			Number: int(a.Number) + 1, TaskID: a.TaskID, AgentID: a.AgentID, AgentHost: a.AgentHost,
@@ -67,7 +67,7 @@ func failure(f *fsm.Failure) *api.Failure {
 	if f == nil {
 		return nil
 	}
-	return &api.Failure{Reason: Text(f.Reason), Stderr: Text(f.Stderr)}
+	return &api.Failure{Reason: Redact(f.Reason), Stderr: Redact(f.Stderr)}
 }
 
 // LaunchedBy returns the ID of the framework that launched an attempt, which differs from current if the framework

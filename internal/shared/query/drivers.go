@@ -15,31 +15,31 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/specwire"
 )
 
-// Drivers selects the drivers to list. Zero values do not filter.
-type Drivers struct {
+// DriverQuery selects the drivers to list. Zero values do not filter.
+type DriverQuery struct {
 	States        []fsm.DriverState
 	Queue, Name   string
 	User          string
-	Labels        []string // all must match; each is key:value, or just a key
-	Redactor      Redactor // as for Summary, so that filters match what is shown
-	Caller        Caller   // in drivers that they may change, filters also match what is redacted
-	Cause         string   // see Cause
-	Text          string   // substring of the ID, name, main class or user; case-insensitive
-	SinceMs       int64    // submitted at this time or later
-	UntilMs       int64    // submitted before this time
-	Before, After uint64   // positions in acceptance order (see Page); set at most one
-	Limit         int      // maximum number of drivers on a page; at least 1
-	Why           bool     // also explain what queued drivers are waiting for
-	Stuck         *Now     // if set, only drivers that are stuck at that time
+	Labels        []string       // all must match; each is key:value, or just a key
+	Redactor      Redactor       // as for Summary, so that filters match what is shown
+	Caller        Caller         // in drivers that they may change, filters also match what is redacted
+	Cause         string         // see Cause
+	Text          string         // substring of the ID, name, main class or user; case-insensitive
+	SinceMs       int64          // submitted at this time or later
+	UntilMs       int64          // submitted before this time
+	Before, After uint64         // positions in acceptance order (see Page); set at most one
+	Limit         int            // maximum number of drivers on a page; at least 1
+	Why           bool           // also explain what queued drivers are waiting for
+	Stuck         *StuckCriteria // if set, only drivers that are stuck at that time
 
 	givenCause string // before Alike, which would disguise a secret that has digits
 }
 
-// ParseDrivers parses the URL parameters state, queue, user, label, cause, name, q, since, until, limit, why and
+// ParseDriverQuery parses the URL parameters state, queue, user, label, cause, name, q, since, until, limit, why and
 // stuck. If the result's Stuck is not nil, the caller must fill it in.
-func ParseDrivers(v url.Values) (Drivers, error) {
-	q := Drivers{
-		Queue: v.Get("queue"), Name: v.Get("name"), User: v.Get("user"), Cause: Alike(v.Get("cause")), Text: strings.TrimSpace(v.Get("q")), Limit: 100,
+func ParseDriverQuery(v url.Values) (DriverQuery, error) {
+	q := DriverQuery{
+		Queue: v.Get("queue"), Name: v.Get("name"), User: v.Get("user"), Cause: NormalizeCause(v.Get("cause")), Text: strings.TrimSpace(v.Get("q")), Limit: 100,
 	}
 	q.givenCause = v.Get("cause")
 	for _, list := range v["label"] {
@@ -77,13 +77,13 @@ func ParseDrivers(v url.Values) (Drivers, error) {
 		}
 	}
 	if stuck {
-		q.Stuck = new(Now)
+		q.Stuck = new(StuckCriteria)
 	}
 	return q, nil
 }
 
-// Filters reports whether q has any filter set.
-func (q Drivers) Filters() bool {
+// HasFilters reports whether q has any filter set.
+func (q DriverQuery) HasFilters() bool {
 	return len(q.States)+len(q.Labels) > 0 || q.Stuck != nil || q.Queue+q.Name+q.User+q.Cause+q.Text != "" || q.SinceMs != 0 || q.UntilMs != 0
 }
 
@@ -107,17 +107,17 @@ const scanBudget = 50_000
 // Page is one page of drivers, newest first. Its cursors are positions in acceptance order, which stay valid as
 // drivers are submitted or removed.
 type Page struct {
-	Drivers []*fsm.Driver
-	Older   uint64 // the Before value for the next older page, or 0 if there is none
-	Newer   uint64 // the After value for the next newer page, or 0 if there is none
-	Looked  int    // number of drivers examined
-	Cut     bool   // the page ended early because the scan budget ran out
+	Drivers   []*fsm.Driver
+	Older     uint64 // the Before value for the next older page, or 0 if there is none
+	Newer     uint64 // the After value for the next newer page, or 0 if there is none
+	Scanned   int    // number of drivers examined
+	Truncated bool   // the page ended early because the scan budget ran out
 }
 
 // Page returns one page.
-func (q Drivers) Page(v *fsm.View) Page { return q.page(v, scanBudget) }
+func (q DriverQuery) Page(v *fsm.View) Page { return q.page(v, scanBudget) }
 
-func (q Drivers) page(v *fsm.View, budget int) Page {
+func (q DriverQuery) page(v *fsm.View, budget int) Page {
 	q.Text = strings.ToLower(q.Text)
 	if q.Stuck != nil && len(q.States) == 0 {
 		q.States = []fsm.DriverState{fsm.DriverQueued, fsm.DriverLaunching, fsm.DriverKilling}
@@ -127,22 +127,22 @@ func (q Drivers) page(v *fsm.View, budget int) Page {
 		return q.scan(v, budget)
 	}
 	// The newest drivers are probably the active ones, in which case a short scan is fastest.
-	if p := q.scan(v, alive); !p.Cut {
+	if p := q.scan(v, alive); !p.Truncated {
 		return p
 	}
 	return q.gather(v, parts)
 }
 
 // scan examines drivers in order.
-func (q Drivers) scan(v *fsm.View, budget int) Page {
+func (q DriverQuery) scan(v *fsm.View, budget int) Page {
 	var p Page
 	var last, next uint64
 	visit := func(d *fsm.Driver) bool {
-		if full := len(p.Drivers) == q.Limit; full || p.Looked == budget {
-			next, p.Cut = last, !full
+		if full := len(p.Drivers) == q.Limit; full || p.Scanned == budget {
+			next, p.Truncated = last, !full
 			return false
 		}
-		p.Looked++
+		p.Scanned++
 		last = d.Seq
 		if q.Matches(v, d) {
 			p.Drivers = append(p.Drivers, d)
@@ -162,7 +162,7 @@ type drivers func(visit func(*fsm.Driver) bool)
 
 // alive returns the indexes that contain all drivers in the requested states, and
 // their size; nil if a requested state has no index.
-func (q Drivers) alive(v *fsm.View) (parts []drivers, n int) {
+func (q DriverQuery) alive(v *fsm.View) (parts []drivers, n int) {
 	if slices.ContainsFunc(q.States, fsm.DriverState.Terminal) {
 		return nil, 0
 	}
@@ -184,7 +184,7 @@ func (q Drivers) alive(v *fsm.View) (parts []drivers, n int) {
 }
 
 // gather builds the page from the indexes, because active drivers may be very old, behind 100,000 finished ones.
-func (q Drivers) gather(v *fsm.View, parts []drivers) Page {
+func (q DriverQuery) gather(v *fsm.View, parts []drivers) Page {
 	var p Page
 	most := q.Limit + 1 // one more shows that there is another page
 	cut := func() {
@@ -198,7 +198,7 @@ func (q Drivers) gather(v *fsm.View, parts []drivers) Page {
 	}
 	for _, part := range parts {
 		part(func(d *fsm.Driver) bool {
-			p.Looked++
+			p.Scanned++
 			if (q.Before == 0 || d.Seq < q.Before) && d.Seq > q.After && q.Matches(v, d) {
 				if p.Drivers = append(p.Drivers, d); len(p.Drivers) >= 2*most {
 					cut()
@@ -217,7 +217,7 @@ func (q Drivers) gather(v *fsm.View, parts []drivers) Page {
 
 // link orders a page newest first and sets its cursors. next is where the search continues, or 0 if it is
 // complete.
-func (q Drivers) link(p Page, next uint64) Page {
+func (q DriverQuery) link(p Page, next uint64) Page {
 	if q.After > 0 {
 		slices.Reverse(p.Drivers)
 		p.Newer, p.Older = next, q.After+1
@@ -236,7 +236,7 @@ func (q Drivers) link(p Page, next uint64) Page {
 }
 
 // Matches reports whether a driver passes q's filters.
-func (q Drivers) Matches(v *fsm.View, d *fsm.Driver) bool {
+func (q DriverQuery) Matches(v *fsm.View, d *fsm.Driver) bool {
 	switch {
 	case len(q.States) > 0 && !slices.Contains(q.States, d.State),
 		q.Queue != "" && q.Queue != Queue(d),
@@ -254,26 +254,26 @@ func (q Drivers) Matches(v *fsm.View, d *fsm.Driver) bool {
 
 // matchesCause reports whether a driver has failed for the wanted reason. Messages are redacted before they are stored,
 // so a real cause is compared by redacting it in the same way.
-func (q Drivers) matchesCause(d *fsm.Driver) bool {
+func (q DriverQuery) matchesCause(d *fsm.Driver) bool {
 	if q.Cause == "" {
 		return true
 	}
-	cause := Cause(d)
+	cause := FailureCause(d)
 	if cause == q.Cause {
 		return true
 	}
-	if !strings.Contains(cause, redact.Mark) || !q.Caller.MayChange(d) {
+	if !strings.Contains(cause, redact.Mask) || !q.Caller.MayChange(d) {
 		return false
 	}
-	return cause == Alike(q.Redactor.Text(d.Spec, cmp.Or(q.givenCause, q.Cause)))
+	return cause == NormalizeCause(q.Redactor.Redact(d.Spec, cmp.Or(q.givenCause, q.Cause)))
 }
 
 // inMainClass reports whether a driver's main class has the wanted text. Only its submission has the real one.
-func (q Drivers) inMainClass(d *fsm.Driver) bool {
+func (q DriverQuery) inMainClass(d *fsm.Driver) bool {
 	if q.in(d.MainClass) {
 		return true
 	}
-	return strings.Contains(d.MainClass, redact.Mark) && q.Caller.MayChange(d) && q.in(Text(string(specwire.MainClass(d.Spec))))
+	return strings.Contains(d.MainClass, redact.Mask) && q.Caller.MayChange(d) && q.in(Redact(string(specwire.MainClass(d.Spec))))
 }
 
-func (q Drivers) in(s string) bool { return strings.Contains(strings.ToLower(s), q.Text) }
+func (q DriverQuery) in(s string) bool { return strings.Contains(strings.ToLower(s), q.Text) }

@@ -30,7 +30,7 @@ func TestPagesByStateListMatchingDriversNewestFirst(t *testing.T) {
 			}
 		}
 		slices.Reverse(want)
-		q := Drivers{States: asked, Limit: rapid.IntRange(1, 6).Draw(rt, "limit")}
+		q := DriverQuery{States: asked, Limit: rapid.IntRange(1, 6).Draw(rt, "limit")}
 		budget := rapid.SampledFrom([]int{3, 20, scanBudget}).Draw(rt, "budget")
 		var got []string
 		var last Page
@@ -73,7 +73,7 @@ func TestOldDriversThatAreAliveAreOnTheFirstPage(t *testing.T) {
 		for range 2 * budget {
 			n.In(fsm.DriverKilled)
 		}
-		p := Drivers{Limit: 10, States: []fsm.DriverState{state}}.page(n.State.View(), budget)
+		p := DriverQuery{Limit: 10, States: []fsm.DriverState{state}}.page(n.State.View(), budget)
 		if got := ids(p); !slices.Equal(got, want) || p.Older != 0 {
 			t.Errorf("%s: %v, then %d; want %v", state, got, p.Older, want)
 		}
@@ -94,7 +94,7 @@ func TestAPageEndsWhereItsScanBudgetDoes(t *testing.T) {
 	for range 3 {
 		n.In(fsm.DriverQueued)
 	}
-	q := Drivers{Limit: 1, Name: "none"}
+	q := DriverQuery{Limit: 1, Name: "none"}
 	for i, more := range []bool{true, false} {
 		p := q.page(n.State.View(), 2)
 		if len(p.Drivers) != 0 {
@@ -103,8 +103,8 @@ func TestAPageEndsWhereItsScanBudgetDoes(t *testing.T) {
 		if (p.Older != 0) != more {
 			t.Errorf("page %d: got the cursor %d for older drivers, want one: %t", i, p.Older, more)
 		}
-		if p.Cut != more {
-			t.Errorf("page %d: the page is cut: got %v, want %v", i, p.Cut, more)
+		if p.Truncated != more {
+			t.Errorf("page %d: the page is cut: got %v, want %v", i, p.Truncated, more)
 		}
 		q.Before = p.Older
 	}
@@ -119,19 +119,19 @@ func TestPagesCostTheSameAtAnySize(t *testing.T) {
 		n.In([]fsm.DriverState{fsm.DriverKilled, fsm.DriverQueued}[i%2])
 	}
 	for name, c := range map[string]struct {
-		query         Drivers
+		query         DriverQuery
 		shown, looked int
 	}{
-		"the latest":             {Drivers{}, 100, 100},
-		"the middle":             {Drivers{Before: 300}, 100, 100},
-		"back":                   {Drivers{After: 300}, 100, 100},
-		"few behind many others": {Drivers{States: []fsm.DriverState{fsm.DriverLaunching}}, 1, 1},
-		"none":                   {Drivers{States: []fsm.DriverState{fsm.DriverRetrying}}, 0, 0},
-		"many among others":      {Drivers{States: []fsm.DriverState{fsm.DriverQueued}}, 100, 250},
+		"the latest":             {DriverQuery{}, 100, 100},
+		"the middle":             {DriverQuery{Before: 300}, 100, 100},
+		"back":                   {DriverQuery{After: 300}, 100, 100},
+		"few behind many others": {DriverQuery{States: []fsm.DriverState{fsm.DriverLaunching}}, 1, 1},
+		"none":                   {DriverQuery{States: []fsm.DriverState{fsm.DriverRetrying}}, 0, 0},
+		"many among others":      {DriverQuery{States: []fsm.DriverState{fsm.DriverQueued}}, 100, 250},
 	} {
 		c.query.Limit = 100
-		if p := c.query.Page(n.State.View()); p.Looked > c.looked || len(p.Drivers) != c.shown {
-			t.Errorf("%s: examined %d drivers and shows %d; want %d and %d", name, p.Looked, len(p.Drivers), c.looked, c.shown)
+		if p := c.query.Page(n.State.View()); p.Scanned > c.looked || len(p.Drivers) != c.shown {
+			t.Errorf("%s: examined %d drivers and shows %d; want %d and %d", name, p.Scanned, len(p.Drivers), c.looked, c.shown)
 		}
 	}
 }

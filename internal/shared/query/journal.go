@@ -23,8 +23,8 @@ func Journal(v *fsm.View, operator bool) []api.ClusterEvent {
 
 func clusterEvent(e *fsm.ClusterEvent) api.ClusterEvent {
 	out := api.ClusterEvent{
-		At: Time(e.LastMs), Event: e.What, Node: e.Node, Subject: Text(e.Subject), User: e.User, Message: Text(e.Message), Count: int(e.Count),
-		Change: Text(e.Change),
+		At: Time(e.LastMs), Event: e.What, Node: e.Node, Subject: Redact(e.Subject), User: e.User, Message: Redact(e.Message), Count: int(e.Count),
+		Change: Redact(e.Change),
 	}
 	if e.Count > 1 {
 		out.Since = OptionalTime(e.FirstMs)

@@ -17,7 +17,7 @@ const LabelsKey = "spark.mesos.driver.labels"
 // Labels returns the labels of a driver's task, each as key:value.
 func Labels(d *fsm.Driver, r Redactor) []string {
 	if value := labelsProperty(d); len(value) > 0 {
-		return LabelsIn(r.Text(d.Spec, string(value)))
+		return LabelsIn(r.Redact(d.Spec, string(value)))
 	}
 	return nil
 }
@@ -25,7 +25,7 @@ func Labels(d *fsm.Driver, r Redactor) []string {
 // LabelsIn returns the labels in the value of LabelsKey.
 func LabelsIn(value string) (labels []string) {
 	for _, l := range realLabelsIn(value) {
-		labels = append(labels, Text(l))
+		labels = append(labels, Redact(l))
 	}
 	return labels
 }
@@ -50,7 +50,7 @@ func splitLabels(list string) (labels []string) {
 	return labels
 }
 
-// JoinLabels formats labels in the syntax that ParseDrivers reads.
+// JoinLabels formats labels in the syntax that ParseDriverQuery reads.
 func JoinLabels(labels []string) string {
 	escaped := make([]string, len(labels))
 	for i, l := range labels {
@@ -70,13 +70,13 @@ func HasLabels(labels, wanted []string) bool {
 }
 
 // matchesLabels reports whether a driver has all wanted labels. It parses them only if they could match.
-func (q Drivers) matchesLabels(d *fsm.Driver) bool {
+func (q DriverQuery) matchesLabels(d *fsm.Driver) bool {
 	if len(q.Labels) == 0 {
 		return true
 	}
 	value := labelsProperty(d)
 	for _, w := range q.Labels {
-		if escaped := bytes.IndexByte(value, '\\') >= 0; !escaped && !bytes.Contains(value, []byte(w)) && !strings.Contains(w, redact.Mark) {
+		if escaped := bytes.IndexByte(value, '\\') >= 0; !escaped && !bytes.Contains(value, []byte(w)) && !strings.Contains(w, redact.Mask) {
 			return false
 		}
 	}

@@ -13,7 +13,7 @@ import (
 func OverLimit(a fsm.Account, q *fsm.Quota, used, more fsm.Usage, what string) string {
 	switch used.Exceeds(q, more) {
 	case fsm.LimitPause:
-		return strings.TrimSuffix(a.String()+" is paused: "+Text(q.Note), ": ")
+		return strings.TrimSuffix(a.String()+" is paused: "+Redact(q.Note), ": ")
 	case fsm.LimitRunning:
 		return fmt.Sprintf("%s runs %d of %s", a, used.Running, wording.Count(float64(q.Running), "driver"))
 	case fsm.LimitCores:

@@ -67,7 +67,7 @@ func webLink(address string) string {
 		return ""
 	}
 	u.User = nil
-	if Text(u.RawQuery) != u.RawQuery {
+	if Redact(u.RawQuery) != u.RawQuery {
 		u.RawQuery = ""
 	}
 	return u.String()

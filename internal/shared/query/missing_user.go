@@ -41,5 +41,5 @@ func MissingUser(v *fsm.View, now time.Time) (warning string) {
 		})
 		return budget > 0
 	})
-	return Text(warning)
+	return Redact(warning)
 }

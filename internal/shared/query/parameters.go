@@ -11,9 +11,9 @@ import (
 // CacheBuster is the parameter that HTTP libraries add to get past caches. It has no meaning.
 const CacheBuster = "_"
 
-// Parameters parses the query of a URL. It returns an error where url.URL.Query and url.Values.Get would drop
+// ParseParameters parses the query of a URL. It returns an error where url.URL.Query and url.Values.Get would drop
 // a value, because a list without its filter shows more than was meant.
-func Parameters(raw string) (url.Values, error) {
+func ParseParameters(raw string) (url.Values, error) {
 	all, err := url.ParseQuery(raw)
 	if err != nil {
 		return nil, errors.New("cannot parse the query: separate parameters with &, and write % as %25 and ; as %3B")

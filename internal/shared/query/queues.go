@@ -19,13 +19,13 @@ func isDeclared(name string, declared map[string]float64) bool {
 	return found || name == defaultQueue
 }
 
-// Undeclared returns a warning that lists the queues if name is not one of them, or else "".
-func Undeclared(name string, declared map[string]float64) string {
+// UndeclaredQueueWarning returns a warning that lists the queues if name is not one of them, or else "".
+func UndeclaredQueueWarning(name string, declared map[string]float64) string {
 	if isDeclared(name, declared) {
 		return ""
 	}
 	names := append([]string{defaultQueue}, slices.Sorted(maps.Keys(declared))...)
-	return "queue '" + wording.Clip(name) + "' is not declared, so no driver can be submitted to it; the queues are: " + strings.Join(names, ", ")
+	return "queue '" + wording.Truncate(name) + "' is not declared, so no driver can be submitted to it; the queues are: " + strings.Join(names, ", ")
 }
 
 // OutsideQueues describes what applications without a queue hold.

@@ -24,7 +24,7 @@ func Quotas(v *fsm.View) api.QuotaList {
 func quota(q *fsm.Quota) api.Quota {
 	out := api.Quota{
 		Queue: q.Queue, User: q.User, Running: q.Running, Cores: q.Cores, TotalCores: q.TotalCores, TotalMemoryMiB: q.TotalMemMib,
-		Paused: q.Paused, Note: Text(q.Note), ChangedBy: q.ChangedBy, ChangedAt: Time(q.ChangedMs),
+		Paused: q.Paused, Note: Redact(q.Note), ChangedBy: q.ChangedBy, ChangedAt: Time(q.ChangedMs),
 		GuaranteedCores: q.GuaranteedCores, GuaranteedMemoryMiB: q.GuaranteedMemMib, Firm: q.Firm,
 	}
 	if len(q.AllowedUsers) > 0 {
@@ -111,9 +111,9 @@ func (t *tally) usage(v *fsm.View, a fsm.Account) api.Usage {
 	return u
 }
 
-// Busiest orders queues and users for lists that cannot show them all: by held drivers, pauses, cores and
+// CompareBusiest orders queues and users for lists that cannot show them all: by held drivers, pauses, cores and
 // queued drivers, and then by name.
-func Busiest(a, b api.Usage) int {
+func CompareBusiest(a, b api.Usage) int {
 	paused := func(u *api.Usage) int {
 		if u.Quota != nil && u.Quota.Paused {
 			return 1
@@ -128,7 +128,7 @@ func Busiest(a, b api.Usage) int {
 func Limits(q *fsm.Quota) string {
 	var all []string
 	if q.GetPaused() {
-		all = append(all, strings.TrimSuffix("paused: "+Text(q.Note), ": "))
+		all = append(all, strings.TrimSuffix("paused: "+Redact(q.Note), ": "))
 	}
 	if n := q.GetRunning(); n > 0 {
 		all = append(all, wording.Count(float64(n), "driver"))

@@ -62,18 +62,18 @@ func TestPausedDriversAreNotStuckAndHideNoOthers(t *testing.T) {
 	want = append([]string{nowhere}, append(want, n.Queue(1, "", "bob")...)...)
 	n.Queue(50, "", "ann")
 	v := n.State.View()
-	now := Now{Ms: v.TimeMs() + time.Hour.Milliseconds(), Impossible: map[string]string{nowhere: "0 of 3 agents have rack:z"}}
-	if got := TroubleIn(v, now); !slices.Equal(ids(Page{Drivers: got.Stuck}), want) || got.Cut {
-		t.Errorf("%d are stuck, want %v; cut: %t", len(got.Stuck), want, got.Cut)
+	now := StuckCriteria{Ms: v.TimeMs() + time.Hour.Milliseconds(), Impossible: map[string]string{nowhere: "0 of 3 agents have rack:z"}}
+	if got := FindProblemDrivers(v, now); !slices.Equal(ids(Page{Drivers: got.Stuck}), want) || got.Truncated {
+		t.Errorf("%d are stuck, want %v; cut: %t", len(got.Stuck), want, got.Truncated)
 	}
-	if p := (Drivers{Stuck: &now, Limit: 10}).page(v, 20); !slices.Equal(ids(p), []string{want[2], want[0], want[1]}) || p.Cut {
-		t.Errorf("listed %v, want %v; cut: %t", ids(p), want, p.Cut)
+	if p := (DriverQuery{Stuck: &now, Limit: 10}).page(v, 20); !slices.Equal(ids(p), []string{want[2], want[0], want[1]}) || p.Truncated {
+		t.Errorf("listed %v, want %v; cut: %t", ids(p), want, p.Truncated)
 	}
 
 	// Drivers behind a limit are stuck, but hide no others either.
 	n.Limit(&fsm.Quota{Queue: "etl", Running: 1})
-	if got := TroubleIn(n.State.View(), now); !slices.Contains(ids(Page{Drivers: got.Stuck}), want[2]) || !got.Cut {
-		t.Errorf("%s is not among the %d stuck drivers; cut: %t", want[2], len(got.Stuck), got.Cut)
+	if got := FindProblemDrivers(n.State.View(), now); !slices.Contains(ids(Page{Drivers: got.Stuck}), want[2]) || !got.Truncated {
+		t.Errorf("%s is not among the %d stuck drivers; cut: %t", want[2], len(got.Stuck), got.Truncated)
 	}
 }
 

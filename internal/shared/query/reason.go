@@ -19,13 +19,13 @@ var killed = regexp.MustCompile(`signal Killed$|status 137$`)
 func Reason(d *fsm.Driver) string {
 	a := d.Current()
 	if !endReported(a) || d.State != fsm.DriverFailed && d.State != fsm.DriverRetrying && d.State != fsm.DriverLost {
-		return Text(d.Reason)
+		return Redact(d.Reason)
 	}
 	before, found := strings.CutSuffix(d.Reason, a.Last.Message)
 	if !found && d.Reason != "" {
-		return Text(d.Reason)
+		return Redact(d.Reason)
 	}
-	return Text(before + end(a))
+	return Redact(before + end(a))
 }
 
 // endReported reports whether Mesos has reported the end of an attempt. It never will if it has removed the framework.
@@ -42,10 +42,10 @@ func end(a *fsm.Attempt) string {
 	return status
 }
 
-// Failure returns a short reason for an attempt's failure, preferring the driver's own error message.
-func Failure(a *fsm.Attempt) string {
+// AttemptFailure returns a short reason for an attempt's failure, preferring the driver's own error message.
+func AttemptFailure(a *fsm.Attempt) string {
 	status, said := ended(a)
-	return Text(cmp.Or(said, status))
+	return Redact(cmp.Or(said, status))
 }
 
 // ended returns Mesos' and the driver's explanations of why an attempt ended. If the driver was not at fault, its
@@ -58,7 +58,7 @@ func ended(a *fsm.Attempt) (status, said string) {
 	case st.State == mesos.TASK_FAILED.String() && killed.MatchString(status):
 		return status + "; perhaps its host ran out of memory", ""
 	case taskfault.LacksUser(a.Last, a.StartedMs != 0):
-		return Text(taskfault.ExplainUser(a.Last, agent)), ""
+		return Redact(taskfault.ExplainUser(a.Last, agent)), ""
 	case taskfault.Rebooted(a.Last, a.StartedMs != 0):
 		return "the host of agent " + agent + " rebooted: " + status, ""
 	case st.State == mesos.TASK_UNKNOWN.String():

@@ -36,7 +36,7 @@ func TestAFailedAttemptHasAShortAndALongReason(t *testing.T) {
 		}
 		a := &fsm.Attempt{AgentHost: "h1", Failure: c.failure, Last: &fsm.Status{State: int32(c.state), Message: c.message, HasReason: true, Reason: int32(c.reason)}}
 		d := &fsm.Driver{State: fsm.DriverFailed, Reason: c.before + c.message, Attempts: []*fsm.Attempt{a}, NextAttempt: 1}
-		short, long := Failure(a), Reason(d)
+		short, long := AttemptFailure(a), Reason(d)
 		if short != c.short {
 			t.Errorf("%s: Failure = %q, want %q", name, short, c.short)
 		}

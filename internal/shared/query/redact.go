@@ -5,14 +5,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
 )
 
-// Text redacts the secrets in a text from a submission, a driver or Mesos. All text about drivers and
+// Redact redacts the secrets in a text from a submission, a driver or Mesos. All text about drivers and
 // applications passes through it before it is shown, except for the submission itself, which has its own
 // pattern; see launch.Description.Display.
-func Text(text string) string { return redact.Text(redact.DefaultPattern, text) }
+func Redact(text string) string { return redact.Text(redact.DefaultPattern, text) }
 
-// Shown returns a driver without secrets in its name, main class and reason.
-func Shown(d *fsm.Driver) *fsm.Driver {
-	name, class, reason := Text(d.Name), Text(d.MainClass), Text(d.Reason)
+// RedactedDriver returns a driver without secrets in its name, main class and reason.
+func RedactedDriver(d *fsm.Driver) *fsm.Driver {
+	name, class, reason := Redact(d.Name), Redact(d.MainClass), Redact(d.Reason)
 	if name == d.Name && class == d.MainClass && reason == d.Reason {
 		return d
 	}
@@ -25,8 +25,8 @@ func Shown(d *fsm.Driver) *fsm.Driver {
 // Text cannot recognize those. A nil Redactor knows none.
 type Redactor func(spec []byte, text string) string
 
-// Text redacts the secrets of spec in a text.
-func (r Redactor) Text(spec []byte, text string) string {
+// Redact redacts the secrets of spec in a text.
+func (r Redactor) Redact(spec []byte, text string) string {
 	if r == nil {
 		return text
 	}

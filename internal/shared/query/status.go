@@ -13,7 +13,7 @@ func Status(st *fsm.Status) *api.TaskStatus {
 		return nil
 	}
 	out := &api.TaskStatus{
-		State: mesos.TaskState(st.State).String(), Message: Text(st.Message), AgentID: st.AgentId,
+		State: mesos.TaskState(st.State).String(), Message: Redact(st.Message), AgentID: st.AgentId,
 	}
 	const year10000 = 253402300800 // JSON timestamps cannot represent it
 	if st.Timestamp > 0 && st.Timestamp < year10000 {

@@ -22,8 +22,8 @@ const (
 	troubleBudget = 2000
 )
 
-// SharedAllowanceUsed returns the number of drivers that count against everybody's spark.mesos.maxDrivers.
-func SharedAllowanceUsed(v *fsm.View) int {
+// CountTowardMaxDrivers returns the number of drivers that count against everybody's spark.mesos.maxDrivers.
+func CountTowardMaxDrivers(v *fsm.View) int {
 	if v.Policy().MaxDriversCountsLaunched {
 		return v.Counts().Active
 	}
@@ -36,7 +36,7 @@ func QueueFull(v *fsm.View) string {
 	if v.Counts().Limited(p) < int(p.MaxDrivers) { // avoids looking at each group
 		return ""
 	}
-	n := SharedAllowanceUsed(v)
+	n := CountTowardMaxDrivers(v)
 	if n < int(p.MaxDrivers) {
 		return ""
 	}
@@ -47,25 +47,27 @@ func QueueFull(v *fsm.View) string {
 	return wording.Count(float64(n), "driver") + " " + what + ", the most that spark.mesos.maxDrivers allows"
 }
 
-// Trouble lists the drivers that need attention.
-type Trouble struct {
-	Failing []*fsm.Driver // failed recently or repeatedly; newest first
-	Stuck   []*fsm.Driver // overdue to launch, start or stop; impossible ones first, then by age
-	Cut     bool          // there were too many drivers to examine them all
+// ProblemDrivers lists the drivers that need attention.
+type ProblemDrivers struct {
+	Failing   []*fsm.Driver // failed recently or repeatedly; newest first
+	Stuck     []*fsm.Driver // overdue to launch, start or stop; impossible ones first, then by age
+	Truncated bool          // there were too many drivers to examine them all
 }
 
-// Now holds the inputs, other than the state, that determine which drivers are stuck.
-type Now struct {
+// StuckCriteria holds the inputs, other than the state, that determine which drivers are stuck.
+type StuckCriteria struct {
 	Ms         int64             // Unix milliseconds
 	Impossible map[string]string // the drivers that no known agent could ever run, or that are larger than a limit
 	KillGrace  time.Duration     // of the drivers that set none
 }
 
-func (n Now) within(ms int64, limit time.Duration) bool { return n.Ms-ms < limit.Milliseconds() }
+func (n StuckCriteria) within(ms int64, limit time.Duration) bool {
+	return n.Ms-ms < limit.Milliseconds()
+}
 
 // stuck reports whether a driver should have launched, started or ended by now. A paused or held driver is not
 // expected to launch, so it is stuck only if it couldn't launch without the pause either.
-func (n Now) stuck(v *fsm.View, d *fsm.Driver) bool {
+func (n StuckCriteria) stuck(v *fsm.View, d *fsm.Driver) bool {
 	switch d.State {
 	case fsm.DriverQueued:
 		return n.Impossible[d.ID] != "" || !n.within(d.ChangedMs, queuedWithin) && !d.Held() && !paused(v, d)
@@ -78,7 +80,7 @@ func (n Now) stuck(v *fsm.View, d *fsm.Driver) bool {
 }
 
 // killGrace returns how long a driver may take to end after SIGTERM.
-func (n Now) killGrace(d *fsm.Driver) time.Duration {
+func (n StuckCriteria) killGrace(d *fsm.Driver) time.Duration {
 	value, _ := specwire.Property(d.Spec, sparkconf.KillGracePeriod.Name)
 	if grace, ok := sparkconf.KillGracePeriod.Parse(string(value)); ok {
 		return grace
@@ -93,7 +95,7 @@ func paused(v *fsm.View, d *fsm.Driver) bool {
 
 // queued returns the queued drivers that may be stuck, in two parts: the impossible ones, and the others that
 // are not paused.
-func (n Now) queued(v *fsm.View) []drivers {
+func (n StuckCriteria) queued(v *fsm.View) []drivers {
 	impossible := func(visit func(*fsm.Driver) bool) {
 		for id, why := range n.Impossible {
 			if d, found := v.Driver(id); found && why != "" && d.State == fsm.DriverQueued && !visit(d) {
@@ -143,14 +145,14 @@ func countUnpaused(v *fsm.View) int {
 	return n
 }
 
-// TroubleIn finds the drivers that are failing or stuck.
-func TroubleIn(v *fsm.View, now Now) Trouble {
-	var t Trouble
+// FindProblemDrivers finds the drivers that are failing or stuck.
+func FindProblemDrivers(v *fsm.View, now StuckCriteria) ProblemDrivers {
+	var t ProblemDrivers
 	look := func(part drivers, each func(*fsm.Driver) bool) {
 		looked := 0
 		part(func(d *fsm.Driver) bool {
 			if looked++; looked > troubleBudget {
-				t.Cut = true
+				t.Truncated = true
 				return false
 			}
 			return each(d)

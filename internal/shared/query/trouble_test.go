@@ -30,7 +30,7 @@ func TestTroubleListsFailingAndStuckDrivers(t *testing.T) {
 		{2 * time.Minute, nil, []string{failed, of[fsm.DriverRetrying]}, []string{of[fsm.DriverLaunching], of[fsm.DriverKilling]}},
 		{2 * time.Hour, nil, []string{of[fsm.DriverRetrying]}, []string{of[fsm.DriverQueued], of[fsm.DriverLaunching], of[fsm.DriverKilling]}},
 	} {
-		got := TroubleIn(n.State.View(), Now{Ms: now + tc.after.Milliseconds(), Impossible: tc.impossible})
+		got := FindProblemDrivers(n.State.View(), StuckCriteria{Ms: now + tc.after.Milliseconds(), Impossible: tc.impossible})
 		failing, stuck := ids(Page{Drivers: got.Failing}), ids(Page{Drivers: got.Stuck})
 		if !slices.Equal(failing, tc.failing) {
 			t.Errorf("after %v: the failing drivers: got %v, want %v", tc.after, failing, tc.failing)
@@ -38,10 +38,10 @@ func TestTroubleListsFailingAndStuckDrivers(t *testing.T) {
 		if !slices.Equal(stuck, tc.stuck) {
 			t.Errorf("after %v: the stuck drivers: got %v, want %v", tc.after, stuck, tc.stuck)
 		}
-		if got.Cut {
+		if got.Truncated {
 			t.Errorf("after %v: the lists are cut: got true, want false", tc.after)
 		}
-		p := Drivers{Stuck: &Now{Ms: now + tc.after.Milliseconds(), Impossible: tc.impossible}, Limit: 10}.Page(n.State.View())
+		p := DriverQuery{Stuck: &StuckCriteria{Ms: now + tc.after.Milliseconds(), Impossible: tc.impossible}, Limit: 10}.Page(n.State.View())
 		listed := ids(p)
 		if len(listed) != len(tc.stuck) {
 			t.Fatalf("after %v: the listed drivers: got %v, want as many as %v", tc.after, listed, tc.stuck)
@@ -54,7 +54,7 @@ func TestTroubleListsFailingAndStuckDrivers(t *testing.T) {
 
 func TestHeldRunsAreNotStuckAndDetachedOnesHaveNoSchedule(t *testing.T) {
 	d := &fsm.Driver{State: fsm.DriverQueued, Run: fsm.Run{Schedule: "job", TimeMs: 1000, Held: true}}
-	assert.Equal(t, "a held run is stuck", (Now{Ms: 1 << 40}).stuck(fsm.New().View(), d), false)
+	assert.Equal(t, "a held run is stuck", (StuckCriteria{Ms: 1 << 40}).stuck(fsm.New().View(), d), false)
 	assert.Equal(t, "a held run is shown as held", Summary(d, nil).Held, true)
 	if d.Run.Detached = true; Summary(d, nil).Schedule != "" {
 		t.Error("a detached run belongs to a schedule")

@@ -47,7 +47,7 @@ func WithFileName(refusal string, spec []byte) string {
 	}
 	for _, r := range references(spec) {
 		if strings.Contains(refusal, uploadref.Prefix+r.SHA256) {
-			return refusal + ". Its name is " + Text(r.Name)
+			return refusal + ". Its name is " + Redact(r.Name)
 		}
 	}
 	return refusal

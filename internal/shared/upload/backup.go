@@ -21,8 +21,8 @@ const (
 	endEntry     = "end"
 )
 
-// Count describes a backup of a state that includes some of its files.
-func Count(v *fsm.View, included func(fsm.File) bool) raftstore.ArchiveContents {
+// BackupContents describes a backup of a state that includes some of its files.
+func BackupContents(v *fsm.View, included func(fsm.File) bool) raftstore.ArchiveContents {
 	c, previous := raftstore.ArchiveContents{Counted: true}, ""
 	for f := range v.Files {
 		switch {
@@ -38,8 +38,8 @@ func Count(v *fsm.View, included func(fsm.File) bool) raftstore.ArchiveContents 
 	return c
 }
 
-// Saving describes a backup. withFiles adds all files to it, except those that are lost.
-func (s *Store) Saving(ctx context.Context, withFiles bool, hasWork func(*fsm.View) bool) raftstore.ArchiveDescriber {
+// BackupDescriber describes a backup. withFiles adds all files to it, except those that are lost.
+func (s *Store) BackupDescriber(ctx context.Context, withFiles bool, hasWork func(*fsm.View) bool) raftstore.ArchiveDescriber {
 	return func(fetched []byte) (c raftstore.ArchiveContents, trailer raftstore.TrailerWriter, _ error) {
 		state := s.cfg.State
 		if fetched != nil {
@@ -50,7 +50,7 @@ func (s *Store) Saving(ctx context.Context, withFiles bool, hasWork func(*fsm.Vi
 		}
 		// This view is later than the backup's state, but a file outlives its last reference by an hour, unless it is pruned.
 		v := state.View()
-		c = Count(v, func(f fsm.File) bool { return withFiles && !f.Lost })
+		c = BackupContents(v, func(f fsm.File) bool { return withFiles && !f.Lost })
 		c.Empty = !hasWork(v)
 		if withFiles {
 			trailer = s.trailerOf(ctx, state, contents(v))
@@ -89,17 +89,17 @@ func (s *Store) save(ctx context.Context, out *tar.Writer, state *fsm.State, f f
 	return err
 }
 
-// Restoring returns a trailer that gives a majority the backup's files before the state changes.
+// RestoreTrailer returns a trailer that gives a majority the backup's files before the state changes.
 // It calls accepted with the size of each entry before it reads it.
-func (s *Store) Restoring(ctx context.Context, accepted func(size int64)) raftstore.TrailerReader {
+func (s *Store) RestoreTrailer(ctx context.Context, accepted func(size int64)) raftstore.TrailerReader {
 	return readTrailer(func(h *tar.Header, r io.Reader) error {
 		accepted(h.Size)
 		return s.replicate(ctx, request{opRestore, h.Name, h.Size, restoreHold}, r)
 	})
 }
 
-// Inspecting returns a trailer that verifies the backup's files and reports each.
-func Inspecting(found func(hash string)) raftstore.TrailerReader {
+// VerifyTrailer returns a trailer that verifies the backup's files and reports each.
+func VerifyTrailer(found func(hash string)) raftstore.TrailerReader {
 	return readTrailer(func(h *tar.Header, r io.Reader) error {
 		found(h.Name)
 		_, err := io.Copy(io.Discard, verify(r, h.Name, h.Size))

@@ -24,12 +24,12 @@ func TestTruncatedOrDamagedTrailerIsRefused(t *testing.T) {
 	headerErr := w.WriteHeader(&tar.Header{Name: fmt.Sprintf("%x", sha256.Sum256(contents)), Size: int64(len(contents))})
 	_, err := w.Write(contents)
 	inspect := func(b []byte) error {
-		return Inspecting(func(string) {})(bytes.NewReader(b))
+		return VerifyTrailer(func(string) {})(bytes.NewReader(b))
 	}
 	if err := errors.Join(headerErr, err, w.WriteHeader(&tar.Header{Name: endEntry}), inspect(b.Bytes()), inspect(nil)); err != nil {
 		t.Fatal(err)
 	}
-	assert.ErrorIs(t, "an unreadable trailer", Inspecting(nil)(iotest.ErrReader(syscall.EIO)), syscall.EIO)
+	assert.ErrorIs(t, "an unreadable trailer", VerifyTrailer(nil)(iotest.ErrReader(syscall.EIO)), syscall.EIO)
 	assert.ErrorIs(t, "padding in place of a trailer", inspect(make([]byte, 100)), nil)
 	for n := 1; n < b.Len(); n++ {
 		if inspect(b.Bytes()[:n]) == nil {
@@ -48,9 +48,9 @@ func TestABackupHasTheFilesOfTheStateThatItSaves(t *testing.T) {
 		lagging := c.store(2)
 		c.Until("the node to notice its disk", lagging.host.CannotWrite)
 		var archive bytes.Buffer
-		assert.NoError(t, lagging.host.SaveDescribed(c.Ctx(), &archive, lagging.Saving(c.Ctx(), true, func(*fsm.View) bool { return true })))
+		assert.NoError(t, lagging.host.SaveDescribed(c.Ctx(), &archive, lagging.BackupDescriber(c.Ctx(), true, func(*fsm.View) bool { return true })))
 		files := 0
-		_, err := raftstore.ReadArchiveWithTrailer(&archive, io.Discard, "", "", Inspecting(func(string) { files++ }))
+		_, err := raftstore.ReadArchiveWithTrailer(&archive, io.Discard, "", "", VerifyTrailer(func(string) { files++ }))
 		if err != nil || files != 1 {
 			t.Errorf("got %d files and %v, want the one that the leader has recorded", files, err)
 		}
@@ -82,7 +82,7 @@ func TestARestoreWithoutRoomVerifiesAndHoldsTheCopiesThatItKeeps(t *testing.T) {
 func TestATrailerMayNameOnlyHashes(t *testing.T) {
 	b := bytes.NewBufferString(trailerMagic)
 	assert.NoError(t, tar.NewWriter(b).WriteHeader(&tar.Header{Name: "node.json"}))
-	if Inspecting(func(name string) { t.Errorf("%s is taken for an uploaded file", name) })(b) == nil {
+	if VerifyTrailer(func(name string) { t.Errorf("%s is taken for an uploaded file", name) })(b) == nil {
 		t.Error("the trailer is accepted")
 	}
 }

@@ -59,9 +59,9 @@ func (s *Store) basis() string {
 	return b.String()
 }
 
-// Lacking returns, by member, how many files it lacks that another member has. If the latest count may be outdated, it
+// MissingByMember returns, by member, how many files it lacks that another member has. If the latest count may be outdated, it
 // counts again, unless ctx is done. The map must not be changed.
-func (s *Store) Lacking(ctx context.Context) map[string]int {
+func (s *Store) MissingByMember(ctx context.Context) map[string]int {
 	if ctx.Err() != nil {
 		return s.health.Load().lacking
 	}

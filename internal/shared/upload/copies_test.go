@@ -21,7 +21,7 @@ func TestHealthCountsOnlyCopiesThatCanBeReadNow(t *testing.T) {
 		s := c.store(0)
 		wantLacking := func(when, want string) {
 			t.Helper()
-			if got := fmt.Sprint(s.Lacking(c.Ctx())); got != want {
+			if got := fmt.Sprint(s.MissingByMember(c.Ctx())); got != want {
 				t.Errorf("%s: got %s, want %s", when, got, want)
 			}
 		}

@@ -53,15 +53,15 @@ func (d *disk) add(contents string, hold time.Duration) error {
 
 func TestAStoredFileIsPrivateAndSurvivesAPowerFailure(t *testing.T) {
 	for failing, more := 1, true; more; failing++ {
-		var trap simdisk.Trap
+		var trap simdisk.Failpoint
 		device := simulatedDisk(t, trap.OnSync)
-		trap.Set(failing, device.FailNextSync)
+		trap.Arm(failing, device.FailNextSync)
 		d := diskIn(t, device.Dir())
 		err := d.add("hello", 0)
-		if more = trap.Sprung() != ""; more && err != nil {
+		if more = trap.TriggeredPath() != ""; more && err != nil {
 			continue
 		}
-		outcomes, err := device.Outcomes()
+		outcomes, err := device.CrashStates()
 		assert.NoError(t, err)
 		if got, err := outcomes[0].ReadFile("files/" + hashOf("hello")); string(got) != fileMagic+"hello" {
 			t.Errorf("if sync %d fails, a power failure leaves %q, %v", failing, got, err)
@@ -78,10 +78,10 @@ func TestALargeFileFailsIfAnyOfItsSyncsHas(t *testing.T) {
 		device, contents := simulatedDisk(t, nil), strings.Repeat("x", syncEvery+1)
 		in, err := diskIn(t, device.Dir()).reserve(hashOf(contents), syncEvery+1)
 		assert.NoError(t, err)
-		device.Change(func(d *simdisk.Condition) { d.Full = true })
+		device.UpdateCondition(func(d *simdisk.Condition) { d.Full = true })
 		r, w := io.Pipe()
 		time.AfterFunc(time.Second, func() {
-			device.Change(func(d *simdisk.Condition) { d.Full = false })
+			device.UpdateCondition(func(d *simdisk.Condition) { d.Full = false })
 			io.WriteString(w, "x")
 		})
 		assert.ErrorIs(t, "storing it", in.store(io.MultiReader(strings.NewReader(contents[1:]), r), 0), syscall.ENOSPC)
@@ -95,7 +95,7 @@ func TestFilesOnTheirWayCountAgainstTheFreeSpace(t *testing.T) {
 	first, err := d.reserve(hashOf("first"), 2*huge)
 	assert.NoError(t, err)
 	_, err = d.reserve(hashOf("second"), 2*huge)
-	assert.ErrorIs(t, "a second file", err, ErrNoRoom)
+	assert.ErrorIs(t, "a second file", err, ErrNoSpace)
 	first.release()
 	_, err = d.reserve(hashOf("second"), 2*huge)
 	assert.ErrorIs(t, "the second file alone", err, nil)
@@ -103,7 +103,7 @@ func TestFilesOnTheirWayCountAgainstTheFreeSpace(t *testing.T) {
 	small, err := d.reserve(hashOf("hello"), 5)
 	assert.NoError(t, err)
 	d.minFree = huge
-	assert.ErrorIs(t, "a file for which the space runs out", small.store(strings.NewReader("hello"), 0), ErrNoRoom)
+	assert.ErrorIs(t, "a file for which the space runs out", small.store(strings.NewReader("hello"), 0), ErrNoSpace)
 }
 
 func TestOnlyACopyThatIsKnownToBeWrongIsDeleted(t *testing.T) {

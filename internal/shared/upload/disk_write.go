@@ -42,7 +42,7 @@ func (in *incoming) expect(left int64) error {
 	in.disk.mu.Unlock()
 	room, err := in.disk.room()
 	if err == nil && room < 0 {
-		return ErrNoRoom
+		return ErrNoSpace
 	}
 	return err
 }

@@ -126,8 +126,8 @@ func (s *Store) Warnings(node string) []string {
 	return out
 }
 
-// Register adds the store's metrics.
-func (s *Store) Register(r prometheus.Registerer) error {
+// RegisterMetrics adds the store's metrics.
+func (s *Store) RegisterMetrics(r prometheus.Registerer) error {
 	for _, g := range []struct {
 		name, help string
 		value      func(*health) int64

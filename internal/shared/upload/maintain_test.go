@@ -42,7 +42,7 @@ func TestASweepSparesFilesWhoseRecordsMayYetCome(t *testing.T) {
 		wantAfter(2*time.Hour, "long after it", false)
 
 		var accepted int64 // the server allows for this much more than its limit
-		if err := s.Restoring(c.Ctx(), func(size int64) { accepted += size })(&files); err != nil || accepted != 5 {
+		if err := s.RestoreTrailer(c.Ctx(), func(size int64) { accepted += size })(&files); err != nil || accepted != 5 {
 			t.Fatalf("the restore has accepted %d bytes, want 5: %v", accepted, err)
 		}
 		wantAfter(time.Hour/2, "while a backup's files wait for its state", true)

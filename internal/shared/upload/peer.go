@@ -94,7 +94,7 @@ func (p *peer) receive(message any) error {
 
 // answer sends an outcome, and returns it or the connection's error.
 func (p *peer) answer(err error) error {
-	r := reply{NoRoom: errors.Is(err, ErrNoRoom), Mismatch: errors.Is(err, ErrMismatch)}
+	r := reply{NoRoom: errors.Is(err, ErrNoSpace), Mismatch: errors.Is(err, ErrMismatch)}
 	if err != nil {
 		r.Error = err.Error()
 	}
@@ -104,7 +104,7 @@ func (p *peer) answer(err error) error {
 func (p *peer) awaitReply() (r reply, err error) {
 	switch err = p.receive(&r); {
 	case r.NoRoom:
-		err = ErrNoRoom
+		err = ErrNoSpace
 	case r.Mismatch:
 		err = ErrMismatch
 	case r.Error != "":
@@ -192,7 +192,7 @@ func (s *Store) serveGet(p *peer, q request) error {
 
 func (s *Store) servePut(p *peer, q request) error {
 	in, err := s.disk.reserve(q.SHA256, q.Size)
-	if errors.Is(err, ErrNoRoom) && q.Op == opRestore && s.disk.has(q.SHA256) {
+	if errors.Is(err, ErrNoSpace) && q.Op == opRestore && s.disk.has(q.SHA256) {
 		return s.keepCopy(p, q)
 	}
 	if err != nil {

@@ -23,7 +23,7 @@ func (s *Store) Prune(ctx context.Context, user, key string) ([]fsm.File, error)
 	defer cancel()
 	stamp := propose.Stamp(s.cfg.Clock(), "prune files", key)
 	stamp.Answer = &fsmpb.Answer{Id: stamp.RequestID[:]}
-	r, err := propose.Until(ctx, s.cfg.Log, fsm.NumberPruneFiles, stamp, &fsmpb.PruneFiles{User: user})
+	r, err := propose.WithRetry(ctx, s.cfg.Log, fsm.NumberPruneFiles, stamp, &fsmpb.PruneFiles{User: user})
 	if err != nil {
 		return nil, err
 	}

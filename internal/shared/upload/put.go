@@ -18,7 +18,7 @@ import (
 const uploadHold = time.Minute
 
 // Check returns the hashes of the files that a user must upload, and keeps the others for another hour. sizes
-// is by hash. It returns ErrLimit or ErrNoRoom if the uploads would be refused.
+// is by hash. It returns ErrLimit or ErrNoSpace if the uploads would be refused.
 func (s *Store) Check(ctx context.Context, user string, sizes map[string]int64) ([]string, error) {
 	v, err := s.view(ctx)
 	if err != nil {
@@ -57,7 +57,7 @@ func (s *Store) Check(ctx context.Context, user string, sizes map[string]int64) 
 
 func noRoom(size int64) error {
 	return fmt.Errorf("%w: %s would leave the nodes less than %s; %s, or ask an operator to free some space",
-		ErrNoRoom, units.FormatSize(size), sparkconf.UploadMinFreeDisk.Name, elsewhere)
+		ErrNoSpace, units.FormatSize(size), sparkconf.UploadMinFreeDisk.Name, elsewhere)
 }
 
 // Put stores a user's file on a majority of the nodes, and records it. It checks the limits before it reads

@@ -43,9 +43,9 @@ func TestAnUploadWaitsForTheSyncsOfAMajority(t *testing.T) {
 		assert.ErrorIs(t, "with two failed syncs", c.put("ann", "hello"), ErrUnavailable)
 		assert.ErrorIs(t, "reading the refused file", c.read(0, "hello"), ErrNotFound)
 
-		c.disks["n3"].Change(func(d *simdisk.Condition) { d.Hung = true })
+		c.disks["n3"].UpdateCondition(func(d *simdisk.Condition) { d.Hung = true })
 		assert.ErrorIs(t, "with one hung disk", c.put("ann", "hello"), nil)
-		c.disks["n3"].Change(func(d *simdisk.Condition) { d.Hung = false })
+		c.disks["n3"].UpdateCondition(func(d *simdisk.Condition) { d.Hung = false })
 	})
 }
 
@@ -104,7 +104,7 @@ func TestAnUploadThatCannotSucceedEndsAtOnce(t *testing.T) {
 		synctest.Wait()
 		c.store(1).disk.minFree, c.store(2).disk.minFree = 1<<56, 1<<56
 		contents := strings.NewReader("hello")
-		if err := put(contents); !errors.Is(err, ErrNoRoom) || contents.Len() != 5 {
+		if err := put(contents); !errors.Is(err, ErrNoSpace) || contents.Len() != 5 {
 			t.Errorf("got %v with %d bytes unread, want ErrNoRoom before the client sends any", err, contents.Len())
 		}
 	})

@@ -96,7 +96,7 @@ func (f *fanOut) err() error {
 		switch {
 		case errors.Is(t.err, ErrMismatch):
 			return ErrMismatch
-		case errors.Is(t.err, ErrNoRoom):
+		case errors.Is(t.err, ErrNoSpace):
 			return noRoom(f.size)
 		case t.err != nil:
 			reasons = append(reasons, t.ID+": "+t.err.Error())

@@ -25,7 +25,7 @@ import (
 // The errors of a Store, besides those of the log.
 var (
 	ErrLimit       = errors.New("over the limit for uploads")
-	ErrNoRoom      = errors.New("not enough disk space for uploads")
+	ErrNoSpace     = errors.New("not enough disk space for uploads")
 	ErrMismatch    = errors.New("the contents do not match the file's SHA-256 and size")
 	ErrNotFound    = errors.New("no such uploaded file")
 	ErrUnavailable = errors.New("the nodes cannot store or provide the file")
@@ -82,7 +82,7 @@ func (s *Store) view(ctx context.Context) (*fsm.View, error) {
 		return nil, err
 	}
 	if s.cfg.Log.MinVersion() < commandset.UploadsSince {
-		obstacle := hold.Below(commandset.UploadsSince, s.cfg.State, s.cfg.Log.Status().Members)
+		obstacle := hold.BlockersOf(commandset.UploadsSince, s.cfg.State, s.cfg.Log.Status().Members)
 		return nil, &fsm.RefusedError{Code: fsm.CodeConflict, Message: obstacle.Refusal("for uploaded files")}
 	}
 	return s.cfg.State.View(), nil
@@ -91,7 +91,7 @@ func (s *Store) view(ctx context.Context) (*fsm.View, error) {
 func (s *Store) propose(ctx context.Context, n fsm.Number, body proto.Message) error {
 	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()
-	r, err := propose.Until(ctx, s.cfg.Log, n, propose.Stamp(s.cfg.Clock(), "", ""), body)
+	r, err := propose.WithRetry(ctx, s.cfg.Log, n, propose.Stamp(s.cfg.Clock(), "", ""), body)
 	if err != nil {
 		return err
 	}

@@ -2,8 +2,8 @@ package wording
 
 import "strings"
 
-// Clip shortens text from a request so that a reply can quote it.
-func Clip(text string) string {
+// Truncate shortens text from a request so that a reply can quote it.
+func Truncate(text string) string {
 	const most = 200 // bytes
 	if len(text) <= most {
 		return text

@@ -1,4 +1,4 @@
 package wording
 
-// RepairDifference is the advice for a node whose state differs.
-const RepairDifference = `follow the runbook "Repair a node whose state differs"`
+// StateDiffersAdvice is the advice for a node whose state differs.
+const StateDiffersAdvice = `follow the runbook "Repair a node whose state differs"`

@@ -9,8 +9,8 @@ import (
 func TestSkippedRunsNameAQueueThatRefusesThem(t *testing.T) {
 	const released = "1 missed, 2 skipped because an earlier run was in progress"
 	for problem, want := range map[string]string{
-		"the latest run failed":         released,
-		LockedOut + "; allow the owner": released + " or the queue refused them",
+		"the latest run failed":                  released,
+		QueueDeniedProblem + "; allow the owner": released + " or the queue refused them",
 	} {
 		if got := NotStarted(&api.Schedule{Missed: 1, Skipped: 2, Problem: problem}); got != want {
 			t.Errorf("with the problem %q: got %q, want %q", problem, got, want)

@@ -132,7 +132,7 @@ func TestExportedDefaultsMatchTheDeclarations(t *testing.T) {
 		sparkconf.RejectOffer.Name:            {sparkconf.RejectOffer.DefaultValue(), mesosutil.DefaultRefuse},
 		sparkconf.DriverOverheadFactor.Name:   {sparkconf.DriverOverheadFactor.DefaultValue(), mesosutil.DefaultMemoryOverheadFactor},
 		sparkconf.ExecutorOverheadFactor.Name: {sparkconf.ExecutorOverheadFactor.DefaultValue(), mesosutil.DefaultMemoryOverheadFactor},
-		sparkconf.ReconcileInterval.Name:      {sparkconf.ReconcileInterval.DefaultValue(), framework.Defaults(framework.Timing{}).ReconcileEvery},
+		sparkconf.ReconcileInterval.Name:      {sparkconf.ReconcileInterval.DefaultValue(), framework.TimingWithDefaults(framework.Timing{}).ReconcileEvery},
 		sparkconf.MaxDrivers.Name:             {sparkconf.MaxDrivers.DefaultValue(), int64(policy.MaxDrivers)},
 		sparkconf.RetainedDrivers.Name:        {sparkconf.RetainedDrivers.DefaultValue(), int64(policy.RetainedDrivers)},
 		sparkconf.RetryWaitMax.Name:           {sparkconf.RetryWaitMax.DefaultValue(), int64(policy.RetryWaitMaxS)},

@@ -19,7 +19,7 @@ func (w *World) Call(h *Host, what string, limit time.Duration, call func(contex
 		return ErrDown
 	}
 	intact := h.Intact()
-	ctx, cancel := w.Within(limit)
+	ctx, cancel := w.WithTimeout(limit)
 	defer cancel()
 	overdue := time.AfterFunc(limit+time.Millisecond, func() {
 		if !p.dead.Load() {
@@ -38,8 +38,8 @@ func (w *World) Call(h *Host, what string, limit time.Duration, call func(contex
 	return err
 }
 
-// Operate is Call for an operator's action, which appears in the trace.
-func (w *World) Operate(h *Host, what string, limit time.Duration, call func(context.Context, *Process) error) error {
+// OperatorCall is Call for an operator's action, which appears in the trace.
+func (w *World) OperatorCall(h *Host, what string, limit time.Duration, call func(context.Context, *Process) error) error {
 	err := w.Call(h, what, limit, call)
 	w.Logf("%s on %s: %v", what, h, cmp.Or[any](err, "done"))
 	return err

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// ServeLimit is how soon every node must serve after a single fault has ended, and a majority after it has begun.
-	ServeLimit = 3 * time.Second
+	// ServeTimeout is how soon every node must serve after a single fault has ended, and a majority after it has begun.
+	ServeTimeout = 3 * time.Second
 	// compoundLimit is the same for several faults at once, after which elections may have slowed down.
 	compoundLimit = 15 * time.Second
 
@@ -23,9 +23,9 @@ const (
 	lastingRounds = 4
 )
 
-// Campaigns runs a campaign of random faults for each of the seeds from 1 to n. The environment can choose others:
+// RunSeeds runs a campaign of random faults for each of the seeds from 1 to n. The environment can choose others:
 // SEED is the only one, or with TIME the first; TIME alone draws new ones for that long.
-func Campaigns(t *testing.T, n int, program func(*World) Program) {
+func RunSeeds(t *testing.T, n int, program func(*World) Program) {
 	first, more := uint64(1), func(done int) bool { return done < n }
 	if limit := os.Getenv("TIME"); limit != "" {
 		d, err := time.ParseDuration(limit)
@@ -47,7 +47,7 @@ func Campaigns(t *testing.T, n int, program func(*World) Program) {
 		ran := false // -failfast and -run can skip it
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			ran = true
-			Plan{Seed: seed, Rounds: rounds, Lasting: lastingRounds}.Run(t, program)
+			Trial{Seed: seed, Rounds: rounds, PersistentRounds: lastingRounds}.Run(t, program)
 		})
 		if !ran && t.Failed() {
 			return
@@ -55,33 +55,33 @@ func Campaigns(t *testing.T, n int, program func(*World) Program) {
 	}
 }
 
-// Plan describes one campaign.
-type Plan struct {
-	Seed       uint64
-	Start      time.Time // in virtual time; optional
-	Rounds     int       // of random faults
-	Lasting    int       // further rounds, in which a minority stays sick
-	Finale     []string  // the names of faults that follow those, each in a round of its own
-	NoDataLoss bool      // leave out the faults that lose acknowledged commands
+// Trial describes one campaign.
+type Trial struct {
+	Seed             uint64
+	Start            time.Time // in virtual time; optional
+	Rounds           int       // of random faults
+	PersistentRounds int       // further rounds, in which a minority stays sick
+	FinalFaults      []string  // the names of faults that follow those, each in a round of its own
+	NoDataLoss       bool      // leave out the faults that lose acknowledged commands
 	// Report gets the failure, which then neither fails the test nor prints the trace. Optional.
 	Report func(failure string)
 }
 
 // Run runs the campaign on hardware that the seed chooses.
-func (p Plan) Run(t *testing.T, program func(*World) Program) {
+func (p Trial) Run(t *testing.T, program func(*World) Program) {
 	setup := randomSetup(p.Seed)
-	if p.Lasting > 0 && NewDice(p.Seed, "even").OneIn(3) {
+	if p.PersistentRounds > 0 && NewRNG(p.Seed, "even").OneIn(3) {
 		setup.Nodes = 4
 	}
 	p.run(t, setup, program, (*World).campaign)
 }
 
-func randomSetup(seed uint64) Setup {
-	d := NewDice(seed, "setup")
-	return Setup{
+func randomSetup(seed uint64) Hardware {
+	d := NewRNG(seed, "setup")
+	return Hardware{
 		Nodes:       Pick(d, 3, 3, 5),
-		Latency:     d.Between(50*time.Microsecond, 2*time.Millisecond),
-		SyncTime:    d.Between(100*time.Microsecond, 10*time.Millisecond),
+		Latency:     d.LogUniform(50*time.Microsecond, 2*time.Millisecond),
+		SyncTime:    d.LogUniform(100*time.Microsecond, 10*time.Millisecond),
 		SegmentSize: Pick(d, 0, 8<<10, 64<<10),
 	}
 }
@@ -89,49 +89,49 @@ func randomSetup(seed uint64) Setup {
 // Inject runs the fault of that name, and returns once it has ended.
 func (w *World) Inject(name string, victim *Host, lasts time.Duration) {
 	if !w.Failed() {
-		Strike{World: w, Victim: victim, Lasts: lasts, Dice: w.Dice(fmt.Sprint(name, w.injected.Add(1)))}.run(name)
+		Injection{World: w, Victim: victim, Duration: lasts, RNG: w.NewRNG(fmt.Sprint(name, w.injected.Add(1)))}.run(name)
 	}
 }
 
-func (s Strike) run(name string) {
+func (s Injection) run(name string) {
 	i := slices.IndexFunc(s.catalog, func(f Fault) bool { return f.Name == name })
 	if i < 0 {
 		s.Failf("there is no fault %q", name)
 		return
 	}
-	s.Logf("%s: %s, %v", name, s.Victim, s.Lasts)
+	s.Logf("%s: %s, %v", name, s.Victim, s.Duration)
 	s.catalog[i].Inject(s)
 	s.Logf("%s has ended: %s", name, s.Victim)
 }
 
 func (w *World) campaign() {
-	d := w.Dice("faults")
+	d := w.NewRNG("faults")
 	if d.OneIn(2) {
 		w.Logf("round 0: founding")
 		w.beside(d, 1+d.IntN(3), func() { w.Sleep(time.Second) })
 	}
-	w.Settle()
-	for i := 1; i <= w.plan.Rounds+w.plan.Lasting && !w.Failed(); i++ {
+	w.AwaitHealthy()
+	for i := 1; i <= w.plan.Rounds+w.plan.PersistentRounds && !w.Failed(); i++ {
 		w.Logf("round %d", i)
 		if i <= w.plan.Rounds {
 			w.round(d.Fork())
 		} else {
 			w.lastingRound(d.Fork())
 		}
-		w.Settle()
+		w.AwaitHealthy()
 	}
 	for _, fault := range w.catalog {
-		if slices.Contains(w.plan.Finale, fault.Name) && !w.Failed() {
+		if slices.Contains(w.plan.FinalFaults, fault.Name) && !w.Failed() {
 			w.Logf("round of the finale")
 			w.strike(d.Fork()).run(fault.Name)
-			w.Settle()
+			w.AwaitHealthy()
 		}
 	}
 }
 
 // round injects one fault into a sound cluster, often with others beside it, and checks that the cluster recovers.
-func (w *World) round(d Dice) {
-	w.Sleep(d.Between(10*time.Millisecond, time.Second))
+func (w *World) round(d RNG) {
+	w.Sleep(d.LogUniform(10*time.Millisecond, time.Second))
 	if d.OneIn(8) {
 		w.loseMinority(d)
 		return
@@ -139,32 +139,32 @@ func (w *World) round(d Dice) {
 	fault := w.pickFault(d, d.OneIn(2))
 	s := w.strike(d.Fork())
 	extra := Pick(d, 0, 1, 2, 4)
-	if fault.Alone {
+	if fault.Exclusive {
 		extra = 0
 	}
 	if extra == 0 && d.OneIn(3) { // long enough for any backoff to reach its limit
-		s.Lasts = d.Between(10*time.Second, 40*time.Second)
+		s.Duration = d.LogUniform(10*time.Second, 40*time.Second)
 	}
 	w.beside(d, extra, func() { s.run(fault.Name) })
-	limit := ServeLimit
+	limit := ServeTimeout
 	if extra > 0 {
 		limit = compoundLimit
 	}
 	w.CheckServing(max(limit, time.Duration(w.allowance.Swap(0))), slices.DeleteFunc(w.Hosts(), (*Host).Leaving)...)
 }
 
-// AllowToServe gives the nodes longer to serve at the end of this round, for a fault that has a promise of its own.
-func (w *World) AllowToServe(limit time.Duration) { w.allowance.Store(int64(limit)) }
+// SetServeTimeout gives the nodes longer to serve at the end of this round, for a fault that has a promise of its own.
+func (w *World) SetServeTimeout(limit time.Duration) { w.allowance.Store(int64(limit)) }
 
-func (w *World) pickFault(d Dice, procedure bool) Fault {
+func (w *World) pickFault(d RNG, procedure bool) Fault {
 	return Pick(d, slices.DeleteFunc(slices.Clone(w.catalog), func(f Fault) bool { return f.Procedure != procedure })...)
 }
 
 // strike picks a duration and a victim, which is often the leader.
-func (w *World) strike(d Dice) Strike {
-	s := Strike{World: w, Dice: d.Fork(), Lasts: d.Between(20*time.Millisecond, 5*time.Second)}
+func (w *World) strike(d RNG) Injection {
+	s := Injection{World: w, RNG: d.Fork(), Duration: d.LogUniform(20*time.Millisecond, 5*time.Second)}
 	if d.OneIn(20) {
-		s.Lasts = d.Between(5*time.Second, 40*time.Second)
+		s.Duration = d.LogUniform(5*time.Second, 40*time.Second)
 	}
 	onLeader := d.OneIn(3)
 	s.Victim = Pick(d, w.Hosts()...)
@@ -175,7 +175,7 @@ func (w *World) strike(d Dice) Strike {
 }
 
 // beside runs main, and up to n accidents during it or just after it. Most of those wait for a delicate moment.
-func (w *World) beside(d Dice, n int, main func()) {
+func (w *World) beside(d RNG, n int, main func()) {
 	ctx, cancel := context.WithCancel(w.ctx)
 	defer cancel()
 	var running sync.WaitGroup
@@ -188,15 +188,15 @@ func (w *World) beside(d Dice, n int, main func()) {
 	running.Wait()
 }
 
-func (w *World) accident(ctx context.Context, d Dice) {
+func (w *World) accident(ctx context.Context, d RNG) {
 	fault := w.pickFault(d, false)
 	if d.OneIn(4) {
-		w.Sleep(d.Between(time.Millisecond, 2*time.Second))
+		w.Sleep(d.LogUniform(time.Millisecond, 2*time.Second))
 		w.strike(d).run(fault.Name)
 		return
 	}
 	moment := Pick(d, moments...) + "|" + Pick(d, moments...)
-	h := w.Await(ctx, moment, nil)
+	h := w.AwaitEvent(ctx, moment, nil)
 	if h == nil {
 		return
 	}
@@ -209,24 +209,24 @@ func (w *World) accident(ctx context.Context, d Dice) {
 }
 
 // loseMinority checks that the other nodes serve while a minority is out of order.
-func (w *World) loseMinority(d Dice) {
+func (w *World) loseMinority(d RNG) {
 	var victims []*Host
 	var faults sync.WaitGroup
 	defer faults.Wait()
 	for range (len(w.Hosts()) - len(w.nonVoters()) - 1) / 2 {
 		s := w.strike(d.Fork())
-		s.Lasts = 2 * ServeLimit
+		s.Duration = 2 * ServeTimeout
 		name := Pick(d, "kill", "power", "freeze", "isolate", "deaf", "mute", "hung-disk", "full-disk")
 		victims = append(victims, s.Victim)
 		faults.Go(func() { s.run(name) })
 	}
 	w.Sleep(time.Millisecond)
-	w.CheckServing(time.Duration(len(victims))*ServeLimit, w.Others(victims...)...)
+	w.CheckServing(time.Duration(len(victims))*ServeTimeout, w.Others(victims...)...)
 }
 
 // CheckServing fails the simulation unless each host serves a write and a read within the limit.
 func (w *World) CheckServing(limit time.Duration, hosts ...*Host) {
-	w.checkEach(limit, "to serve", hosts, w.program.Serve)
+	w.checkEach(limit, "to serve", hosts, w.program.Probe)
 }
 
 func (w *World) checkEach(limit time.Duration, what string, hosts []*Host, serve func(context.Context, *Process) error) {
@@ -234,7 +234,7 @@ func (w *World) checkEach(limit time.Duration, what string, hosts []*Host, serve
 	var calls sync.WaitGroup
 	for _, h := range hosts {
 		calls.Go(func() {
-			w.Until(limit, h.ID+" "+what, func() error { return w.Call(h, "a request", time.Until(deadline), serve) })
+			w.WaitFor(limit, h.ID+" "+what, func() error { return w.Call(h, "a request", time.Until(deadline), serve) })
 		})
 	}
 	calls.Wait()

@@ -62,11 +62,11 @@ func (w *World) addHost(founders []raftstore.Peer) *Host {
 	h := &Host{Peer: peerNumber(w.added), world: w, founders: founders}
 	var err error
 	h.Disk, err = simdisk.New(filepath.Join(w.dir, h.ID), simdisk.Options{
-		Seed: w.Dice(h.ID).Uint64(), SegmentSize: w.setup.SegmentSize,
-		OnSync: func(path string) { w.Happened(h, "sync "+path) },
+		Seed: w.NewRNG(h.ID).Uint64(), SegmentSize: w.setup.SegmentSize,
+		OnSync: func(path string) { w.Emit(h, "sync "+path) },
 	})
 	w.must(err)
-	h.Disk.Change(func(c *simdisk.Condition) { c.Latency = w.setup.SyncTime })
+	h.Disk.UpdateCondition(func(c *simdisk.Condition) { c.Latency = w.setup.SyncTime })
 	w.hosts = append(w.hosts, h)
 	w.running.Go(h.supervise)
 	return h
@@ -142,7 +142,7 @@ func (p *Process) run() {
 	cfg := raftstore.Config{NodeID: h.ID, DataDir: h.DataDir(), AdvertiseAddr: h.Addr, Transport: p.Net, Logger: slog.New(nodeLog{p})}
 	h.locked(func() { cfg.Peers = h.founders })
 	cfg.Hooks.Disk = func(op raftstore.DiskOp, write func() error) error {
-		w.Happened(h, "write "+op.Kind)
+		w.Emit(h, "write "+op.Kind)
 		if op.Kind == "append" && h.logFull.Load() {
 			time.Sleep(w.setup.SyncTime)
 			return syscall.ENOSPC
@@ -150,7 +150,7 @@ func (p *Process) run() {
 		return write()
 	}
 	w.trace.add(h.ID, "starts")
-	w.Happened(h, "starts")
+	w.Emit(h, "starts")
 	node, err := w.program.Start(p, cfg)
 	if err == nil {
 		p.Node = node
@@ -205,18 +205,18 @@ func (p *Process) kill(power bool) {
 	p.cancel()
 }
 
-// Ending is a way in which a process ends.
-type Ending int
+// StopMode is a way in which a process ends.
+type StopMode int
 
 // The endings.
 const (
-	Shutdown Ending = iota
+	Shutdown StopMode = iota
 	Kill
 	PowerLoss
 )
 
 // Stop ends the nodes of some hosts at the same instant, and keeps them down until restart is called.
-func (w *World) Stop(how Ending, hosts ...*Host) (restart func()) {
+func (w *World) Stop(how StopMode, hosts ...*Host) (restart func()) {
 	var stopped []*Process
 	for _, h := range hosts {
 		h.locked(func() {

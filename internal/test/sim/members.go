@@ -77,22 +77,22 @@ func (m members) with(h *Host, role Role) members {
 }
 
 // changeMembers adds or removes a node, with a single attempt.
-func changeMembers(s Strike) {
+func changeMembers(s Injection) {
 	h, role := s.pickChange()
-	_ = s.Assign(s.Victim, h, role) // it may fail
+	_ = s.AssignRole(s.Victim, h, role) // it may fail
 }
 
 // pickChange returns a member to remove or a new host to add, so that three to five voters remain.
-func (s Strike) pickChange() (*Host, Role) {
+func (s Injection) pickChange() (*Host, Role) {
 	size := len(s.Hosts())
 	removable := s.Hosts()
 	if size-len(s.nonVoters()) <= 3 {
 		removable = s.nonVoters()
 	}
-	if size >= 5 || (len(removable) > 0 && s.Dice.OneIn(2)) {
-		return Pick(s.Dice, removable...), Removed
+	if size >= 5 || (len(removable) > 0 && s.RNG.OneIn(2)) {
+		return Pick(s.RNG, removable...), Removed
 	}
-	return s.AddHost(), Pick(s.Dice, Voter, NonVoter)
+	return s.AddHost(), Pick(s.RNG, Voter, NonVoter)
 }
 
 // AddHost starts a node that waits to be joined.
@@ -104,12 +104,12 @@ func (w *World) AddHost() *Host {
 // changeLimit is the timeout of an operator's call that changes the members. The leader gives up after that long too.
 const changeLimit = 5 * time.Second
 
-// Assign makes one attempt to give a host a role. Only that change may happen until the cluster has settled again.
-func (w *World) Assign(through, h *Host, role Role) (err error) {
+// AssignRole makes one attempt to give a host a role. Only that change may happen until the cluster has settled again.
+func (w *World) AssignRole(through, h *Host, role Role) (err error) {
 	before := w.members()
 	if role == Removed {
 		h.locked(func() { h.leaving = true })
-		err = w.Operate(through, "remove "+h.ID, changeLimit, func(ctx context.Context, p *Process) error {
+		err = w.OperatorCall(through, "remove "+h.ID, changeLimit, func(ctx context.Context, p *Process) error {
 			return p.Store.Remove(ctx, h.ID)
 		})
 	} else {
@@ -127,27 +127,27 @@ func (w *World) Assign(through, h *Host, role Role) (err error) {
 
 func (w *World) join(through, h *Host, voter bool) error {
 	what := fmt.Sprintf("join %s (voter: %v)", h, voter)
-	return w.Operate(through, what, changeLimit, func(ctx context.Context, p *Process) error {
+	return w.OperatorCall(through, what, changeLimit, func(ctx context.Context, p *Process) error {
 		return p.Store.Join(ctx, h.Peer, voter)
 	})
 }
 
 // Demote has a node of a sound cluster give up its vote.
 func (w *World) Demote(h *Host) {
-	if err := w.Assign(h, h, NonVoter); err != nil {
+	if err := w.AssignRole(h, h, NonVoter); err != nil {
 		w.Failf("%s cannot give up its vote: %v", h, err)
 	}
 }
 
 // failedChange makes the leader's disk fail while it writes a change of members.
-func failedChange(s Strike) {
-	how := Pick(s.Dice, full, hung, flaky)
-	ctx, cancel := s.Within(10 * time.Second)
+func failedChange(s Injection) {
+	how := Pick(s.RNG, full, hung, flaky)
+	ctx, cancel := s.WithTimeout(10 * time.Second)
 	var breaking sync.WaitGroup
 	breaking.Go(func() {
-		if leader := s.Await(ctx, "updating configuration", nil); leader != nil {
+		if leader := s.AwaitEvent(ctx, "updating configuration", nil); leader != nil {
 			s.Logf("the disk of %s fails", leader)
-			s.For(leader.breakDisk(how))
+			s.SleepThenHeal(leader.breakDisk(how))
 		}
 	})
 	changeMembers(s)
@@ -156,7 +156,7 @@ func failedChange(s Strike) {
 }
 
 // missedChange adds two voters while a node is down. When that returns, it is left with those whom it does not know.
-func missedChange(s Strike) {
+func missedChange(s Injection) {
 	old := s.Others(s.Victim)
 	if len(old) > 2 {
 		changeMembers(s)
@@ -169,19 +169,19 @@ func missedChange(s Strike) {
 	s.allow(voters(s.Hosts()))
 	s.CheckServing(settleLimit, s.Others(s.Victim)...)
 	down := old
-	if s.Dice.OneIn(2) { // one of the others is there, but knows no more than the victim
+	if s.RNG.OneIn(2) { // one of the others is there, but knows no more than the victim
 		down = old[1:]
-		newDisk(Strike{World: s.World, Victim: old[0], Lasts: maxVoteAge})
-		s.AwaitOn(old[0], "admitted to the cluster", 5*time.Second)
+		newDisk(Injection{World: s.World, Victim: old[0], Duration: maxVoteAge})
+		s.AwaitEventOn(old[0], "admitted to the cluster", 5*time.Second)
 	}
-	defer s.Stop(Pick(s.Dice, Kill, PowerLoss), down...)()
+	defer s.Stop(Pick(s.RNG, Kill, PowerLoss), down...)()
 	restart()
 	s.CheckServing(2*settleLimit, s.Others(old...)...) // accidents may be under way
 }
 
 // joinInTheEnd adds a voter, however many attempts that takes.
 func (w *World) joinInTheEnd(through, h *Host) {
-	w.Until(3*time.Minute, h.ID+" to join", func() error {
+	w.WaitFor(3*time.Minute, h.ID+" to join", func() error {
 		w.Sleep(time.Second / 2)
 		return w.join(through, h, true)
 	})
@@ -190,8 +190,8 @@ func (w *World) joinInTheEnd(through, h *Host) {
 // settleLimit is how long a cluster without faults may take to become entirely sound.
 const settleLimit = time.Minute
 
-// Settle waits until all members are healthy and agree on who they are. It retires the hosts that are not among them.
-func (w *World) Settle() {
+// AwaitHealthy waits until all members are healthy and agree on who they are. It retires the hosts that are not among them.
+func (w *World) AwaitHealthy() {
 	sound := w.awaitAgreement()
 	if len(w.outcomes()) > 1 && !w.Failed() {
 		// A change whose outcome is unknown may still arrive, or wait at the leader, and rightly be carried out.
@@ -222,7 +222,7 @@ func (w *World) Settle() {
 
 // awaitAgreement returns the leader's status once the cluster has settled.
 func (w *World) awaitAgreement() (sound raftstore.Status) {
-	w.Until(settleLimit, "the cluster to settle", func() (err error) {
+	w.WaitFor(settleLimit, "the cluster to settle", func() (err error) {
 		sound, err = w.agreement()
 		return err
 	})

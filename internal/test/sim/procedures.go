@@ -57,19 +57,19 @@ func (h *Host) CopyLog(file string) (goBack func()) {
 	}
 }
 
-func newDisk(s Strike) {
+func newDisk(s Injection) {
 	restart := s.Stop(PowerLoss, s.Victim)
 	s.Victim.replaceDisk()
-	s.For(restart)
+	s.SleepThenHeal(restart)
 }
 
 // firstStart interrupts a node while it creates its files.
-func firstStart(s Strike) {
+func firstStart(s Injection) {
 	newDisk(s)
 	for _, file := range []string{`node\.json`, `votes\.db`, `wal|log\.db`} {
 		for range 4 {
-			for range Pick(s.Dice, 1, 2, 2, 2) { // bbolt writes between two syncs
-				s.AwaitOn(s.Victim, "^sync .*("+file+")", 3*restartDelay)
+			for range Pick(s.RNG, 1, 2, 2, 2) { // bbolt writes between two syncs
+				s.AwaitEventOn(s.Victim, "^sync .*("+file+")", 3*restartDelay)
 			}
 			restart := s.Stop(PowerLoss, s.Victim)
 			restart()
@@ -80,28 +80,28 @@ func firstStart(s Strike) {
 
 // stranded gives a node a new disk, and cuts it off while it catches up. Its members are then those of the past. If the
 // cluster can spare one, it is left with a node that has missed all of this, and asks for its vote.
-func stranded(s Strike) {
+func stranded(s Injection) {
 	group := []*Host{s.Victim}
 	heal := func() {}
 	if len(s.Hosts())-len(s.nonVoters()) == 5 {
 		group = append(group, s.another())
 		heal = s.Isolate(group[1])
 	}
-	s.Lasts += maxVoteAge
+	s.Duration += maxVoteAge
 	newDisk(s)
-	s.AwaitOn(s.Victim, Pick(s.Dice, "admitted to the cluster", "Installed remote snapshot"), 5*time.Second)
+	s.AwaitEventOn(s.Victim, Pick(s.RNG, "admitted to the cluster", "Installed remote snapshot"), 5*time.Second)
 	s.Logf("%v are cut off", group)
 	heal()
-	s.For(s.Isolate(group...))
+	s.SleepThenHeal(s.Isolate(group...))
 }
 
 // badSector damages a stopped node's files. Unless that is harmless, the node must refuse to start; see repairIfDamaged.
-func badSector(s Strike) {
+func badSector(s Injection) {
 	h := s.Victim
-	defer s.For(s.Stop(Pick(s.Dice, Shutdown, Kill), h))
-	only := Pick(s.Dice, ".wal", ".wal", ".db", "")
+	defer s.SleepThenHeal(s.Stop(Pick(s.RNG, Shutdown, Kill), h))
+	only := Pick(s.RNG, ".wal", ".wal", ".db", "")
 	h.locked(func() { h.damaged = true })
-	done, err := h.Disk.Damage(func(path string) bool { return strings.HasSuffix(path, only) })
+	done, err := h.Disk.CorruptSector(func(path string) bool { return strings.HasSuffix(path, only) })
 	s.must(err)
 	s.Logf("%s has %s", h, cmp.Or(done, "no sector to damage"))
 }
@@ -119,7 +119,7 @@ func (h *Host) repairIfDamaged(err error) (damaged bool) {
 
 // offline repeats an operation on a stopped node for as long as accidents make it fail.
 func (w *World) offline(h *Host, what string, operation func() error) {
-	w.Until(2*time.Minute, what+" of "+h.ID, func() error {
+	w.WaitFor(2*time.Minute, what+" of "+h.ID, func() error {
 		dir := h.DataDir()
 		err := operation()
 		w.trace.add(h.ID, fmt.Sprintf("%s: %v", what, cmp.Or[any](err, "done")))
@@ -131,14 +131,14 @@ func (w *World) offline(h *Host, what string, operation func() error) {
 }
 
 // recovery loses all but one or two nodes for good, recovers those, and joins the others again with new disks.
-func recovery(s Strike) {
+func recovery(s Injection) {
 	survivors := []*Host{s.Victim}
-	if s.Dice.OneIn(3) {
+	if s.RNG.OneIn(3) {
 		survivors = append(survivors, s.another())
 	}
 	lost := s.Others(survivors...)
-	s.For(s.Isolate(s.Victim)) // so that the survivors differ
-	restart := s.Stop(Pick(s.Dice, Kill, PowerLoss), s.Hosts()...)
+	s.SleepThenHeal(s.Isolate(s.Victim)) // so that the survivors differ
+	restart := s.Stop(Pick(s.RNG, Kill, PowerLoss), s.Hosts()...)
 	s.Logf("only %v survive", survivors)
 	for _, h := range lost {
 		h.replaceDisk()
@@ -158,35 +158,35 @@ func recovery(s Strike) {
 		s.joinInTheEnd(s.Victim, h)
 	}
 	s.allow(voters(s.Hosts()))
-	if s.Dice.OneIn(2) { // its snapshot has only the survivors as members
-		s.Settle()
+	if s.RNG.OneIn(2) { // its snapshot has only the survivors as members
+		s.AwaitHealthy()
 		stranded(s)
 	}
 }
 
 // overwritten leaves the leader with entries that the next leader replaces, and strikes while it deletes them.
-func overwritten(s Strike) {
+func overwritten(s Injection) {
 	s.Victim = s.LeadingHost()
 	heal := s.Isolate(s.Victim)
-	_ = s.Call(s.Victim, "a request", time.Second, s.program.Serve) // it cannot be committed
+	_ = s.Call(s.Victim, "a request", time.Second, s.program.Probe) // it cannot be committed
 	s.Sleep(time.Second)
 	healRest := s.separate([]*Host{s.Victim}, []*Host{s.LeadingHost()})
 	heal()
 	s.Sleep(2 * time.Second) // the followers see how far its log has got
 	healRest()
-	if !s.AwaitOn(s.Victim, "clearing log suffix", 5*time.Second) {
+	if !s.AwaitEventOn(s.Victim, "clearing log suffix", 5*time.Second) {
 		return
 	}
-	if s.Dice.OneIn(2) {
-		s.AwaitOn(s.Victim, "write append", time.Second)
+	if s.RNG.OneIn(2) {
+		s.AwaitEventOn(s.Victim, "write append", time.Second)
 	} else {
-		s.Sleep(time.Duration(s.Dice.IntN(15)) * s.setup.SyncTime)
+		s.Sleep(time.Duration(s.RNG.IntN(15)) * s.setup.SyncTime)
 	}
-	s.run(Pick(s.Dice, "kill", "power", "power", "full-disk", "failed-syncs"))
+	s.run(Pick(s.RNG, "kill", "power", "power", "full-disk", "failed-syncs"))
 }
 
 // deposed has one leader after another replaced before it knows, while answers to it are still on their way.
-func deposed(s Strike) {
+func deposed(s Injection) {
 	for range 4 {
 		s.Victim = s.LeadingHost()
 		successor := s.another()
@@ -195,7 +195,7 @@ func deposed(s Strike) {
 		s.Sleep(50 * time.Millisecond)
 		var handover sync.WaitGroup
 		handover.Go(func() { s.transfer(s.Victim, successor.ID, time.Second) })
-		s.AwaitOn(successor, "entering candidate state", time.Second)
+		s.AwaitEventOn(successor, "entering candidate state", time.Second)
 		reconnect := s.Isolate(s.Victim)
 		heal()
 		s.Sleep(time.Second / 2)
@@ -215,14 +215,14 @@ func (w *World) FallBehind(h *Host, d time.Duration) {
 }
 
 // lagging strikes while a node gets a snapshot.
-func lagging(s Strike) {
-	s.FallBehind(s.Victim, time.Second+s.Lasts)
-	if !s.AwaitOn(s.Victim, Pick(s.Dice, "write snapshot", "copied to local snapshot", "Installed remote snapshot"), 3*time.Second) {
+func lagging(s Injection) {
+	s.FallBehind(s.Victim, time.Second+s.Duration)
+	if !s.AwaitEventOn(s.Victim, Pick(s.RNG, "write snapshot", "copied to local snapshot", "Installed remote snapshot"), 3*time.Second) {
 		return
 	}
-	s.Sleep(time.Duration(s.Dice.IntN(4)) * s.setup.SyncTime)
-	if s.Dice.OneIn(3) {
+	s.Sleep(time.Duration(s.RNG.IntN(4)) * s.setup.SyncTime)
+	if s.RNG.OneIn(3) {
 		s.Victim = s.LeadingHost()
 	}
-	s.run(Pick(s.Dice, "reset", "mute", "power", "full-disk"))
+	s.run(Pick(s.RNG, "reset", "mute", "power", "full-disk"))
 }

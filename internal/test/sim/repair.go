@@ -9,9 +9,9 @@ import (
 )
 
 // undoneRepair repairs a sound node by mistake, and puts its data back. The checks go on holding it to all that it has acknowledged.
-func undoneRepair(s Strike) {
+func undoneRepair(s Injection) {
 	h := s.Victim
-	defer s.For(s.Stop(Pick(s.Dice, Shutdown, Kill, PowerLoss), h))
+	defer s.SleepThenHeal(s.Stop(Pick(s.RNG, Shutdown, Kill, PowerLoss), h))
 	dir, undone := h.DataDir(), false
 	earlier, _ := raftstore.SetAsideCopies(dir) // it fails after an accident, as below
 	var damaged bool

@@ -9,10 +9,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// AnySettings lets the seed choose the nodes' clocks, log stores, snapshots and encryption. tune applies those to a Config
+// RandomSettings lets the seed choose the nodes' clocks, log stores, snapshots and encryption. tune applies those to a Config
 // that has its NodeID. keyFile is empty if nothing is encrypted.
-func (w *World) AnySettings() (tune func(*raftstore.Config), keyFile string) {
-	d := w.Dice("settings")
+func (w *World) RandomSettings() (tune func(*raftstore.Config), keyFile string) {
+	d := w.NewRNG("settings")
 	if d.OneIn(4) {
 		return func(*raftstore.Config) {}, ""
 	}
@@ -25,7 +25,7 @@ func (w *World) AnySettings() (tune func(*raftstore.Config), keyFile string) {
 	background := d.OneIn(3)
 	w.Logf("trailing entries: %d, snapshot interval: %v, in the background: %v, keys: %v", trailing, interval, background, keyFile != "")
 	return func(cfg *raftstore.Config) {
-		own := w.Dice("settings of " + cfg.NodeID)
+		own := w.NewRNG("settings of " + cfg.NodeID)
 		ahead := time.Duration(own.IntN(7200)-3600) * time.Second
 		cfg.Clock = func() time.Time { return time.Now().Add(ahead) }
 		cfg.LogStore = Pick(own, raftstore.WAL, raftstore.WAL, raftstore.WAL, raftstore.Bolt)

@@ -12,8 +12,8 @@ import (
 // slips are an operator's mistakes that could leave two clusters, or a node without its files.
 var slips = []Fault{
 	{Name: "emptied", Procedure: true, Inject: emptied},
-	{Name: "old-nodes", Procedure: true, Alone: true, LosesData: true, Inject: oldNodes},
-	{Name: "sole-founder", Procedure: true, Alone: true, Inject: soleFounder},
+	{Name: "old-nodes", Procedure: true, Exclusive: true, LosesData: true, Inject: oldNodes},
+	{Name: "sole-founder", Procedure: true, Exclusive: true, Inject: soleFounder},
 }
 
 // expectStop allows the host's node to stop with an error, or with nil no longer.
@@ -25,7 +25,7 @@ func (h *Host) expects(err error) (expected bool) {
 }
 
 // emptied deletes files of a running node, which must stop.
-func emptied(s Strike) {
+func emptied(s Injection) {
 	h := s.Victim
 	p := h.Process()
 	if p == nil {
@@ -36,7 +36,7 @@ func emptied(s Strike) {
 	h.expectStop(raftstore.ErrDataDirGone)
 	defer h.expectStop(nil)
 	h.loseData()
-	name := Pick(s.Dice, "", "", "votes.db", "node.json")
+	name := Pick(s.RNG, "", "", "votes.db", "node.json")
 	s.atOnce(func() { s.must(os.RemoveAll(filepath.Join(h.DataDir(), name))) })
 	if s.Sleep(2*time.Second) && !p.Stopping() {
 		s.Failf("%s goes on without its files", h)
@@ -45,10 +45,10 @@ func emptied(s Strike) {
 }
 
 // oldNodes recovers one node, and then lets the others return with their data. They must stop, and stay stopped without it.
-func oldNodes(s Strike) {
+func oldNodes(s Injection) {
 	old := s.Others(s.Victim)
-	s.For(s.Isolate(s.Victim))
-	restartOld := s.Stop(Pick(s.Dice, Kill, PowerLoss), old...)
+	s.SleepThenHeal(s.Isolate(s.Victim))
+	restartOld := s.Stop(Pick(s.RNG, Kill, PowerLoss), old...)
 	restart := s.Stop(Kill, s.Victim)
 	for _, h := range s.Hosts() {
 		h.locked(func() { h.founders, s.elections = nil, newElections() })
@@ -82,13 +82,13 @@ func oldNodes(s Strike) {
 }
 
 // soleFounder replaces the disk of a node that lists only itself as a founder. It must rejoin.
-func soleFounder(s Strike) {
+func soleFounder(s Injection) {
 	h := s.Victim
 	restart := s.Stop(Kill, h)
 	h.replaceDisk()
 	h.locked(func() { h.founders = []raftstore.Peer{h.Peer} })
-	s.For(restart)
-	if s.AwaitOn(h, "founded a cluster", 2*time.Second) {
+	s.SleepThenHeal(restart)
+	if s.AwaitEventOn(h, "founded a cluster", 2*time.Second) {
 		s.Failf("%s has founded a second cluster", h)
 	}
 	h.locked(func() { h.founders = nil })

@@ -139,6 +139,6 @@ func (l nodeLog) Handle(_ context.Context, r slog.Record) error {
 	w := l.Host.world
 	w.trace.add(l.Host.ID, strings.ReplaceAll(text, w.dir, ""))
 	l.checkMessage(r.Message, values)
-	w.Happened(l.Host, r.Message)
+	w.Emit(l.Host, r.Message)
 	return nil
 }

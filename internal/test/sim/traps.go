@@ -34,9 +34,9 @@ type trap struct {
 	sprung  chan *Host
 }
 
-// Await waits for an event that matches a pattern, on one host or on any if that is nil. It returns at the same virtual
+// AwaitEvent waits for an event that matches a pattern, on one host or on any if that is nil. It returns at the same virtual
 // instant, with the host of the event. If ctx ends first, it returns nil.
-func (w *World) Await(ctx context.Context, pattern string, on *Host) *Host {
+func (w *World) AwaitEvent(ctx context.Context, pattern string, on *Host) *Host {
 	t := &trap{pattern: regexp.MustCompile(pattern), host: on, sprung: make(chan *Host, 1)}
 	w.mu.Lock()
 	w.traps[t] = true
@@ -52,15 +52,15 @@ func (w *World) Await(ctx context.Context, pattern string, on *Host) *Host {
 	}
 }
 
-// AwaitOn is Await with a time limit. It reports whether the event has happened.
-func (w *World) AwaitOn(h *Host, pattern string, limit time.Duration) bool {
-	ctx, cancel := w.Within(limit)
+// AwaitEventOn is Await with a time limit. It reports whether the event has happened.
+func (w *World) AwaitEventOn(h *Host, pattern string, limit time.Duration) bool {
+	ctx, cancel := w.WithTimeout(limit)
 	defer cancel()
-	return w.Await(ctx, pattern, h) != nil
+	return w.AwaitEvent(ctx, pattern, h) != nil
 }
 
-// Happened announces an event to the callers of Await.
-func (w *World) Happened(h *Host, event string) {
+// Emit announces an event to the callers of Await.
+func (w *World) Emit(h *Host, event string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for t := range w.traps {

@@ -7,7 +7,7 @@ import (
 )
 
 // unwritten strikes leaders that have sent entries which their own disks lack.
-func unwritten(s Strike) {
+func unwritten(s Injection) {
 	for range 6 {
 		s.Victim = s.LeadingHost()
 		strikeUnwritten(s)
@@ -17,24 +17,24 @@ func unwritten(s Strike) {
 
 // strikeUnwritten lets only a bare majority get the entries, with the leader. Then the power fails, and the leader comes
 // back with those that have missed them. So whatever was committed without the leader's disk is lost.
-func strikeUnwritten(s Strike) {
+func strikeUnwritten(s Injection) {
 	others := s.Others(s.Victim)
 	informed, ignorant := others[:(len(others)+1)/2], others[(len(others)+1)/2:]
 	heal := s.Isolate(ignorant...)
 	mend := s.holdUpLog()
-	if s.Dice.OneIn(2) { // raft then sends without its pipeline
+	if s.RNG.OneIn(2) { // raft then sends without its pipeline
 		s.Net.Reset(s.Victim.ID)
 	}
 	var requests sync.WaitGroup
 	defer requests.Wait()
-	if s.Dice.OneIn(3) && slices.ContainsFunc(s.catalog, func(f Fault) bool { return f.Name == "flood" }) {
+	if s.RNG.OneIn(3) && slices.ContainsFunc(s.catalog, func(f Fault) bool { return f.Name == "flood" }) {
 		requests.Go(func() { s.Inject("flood", s.Victim, time.Second) }) // a full entry does not wait for the previous one
 	}
 	for range 3 {
-		requests.Go(func() { _ = s.Call(s.Victim, "a request", time.Second, s.program.Serve) }) // it may fail
+		requests.Go(func() { _ = s.Call(s.Victim, "a request", time.Second, s.program.Probe) }) // it may fail
 	}
-	s.Sleep(Pick(s.Dice, 100*time.Millisecond, 1200*time.Millisecond, 3*time.Second)) // for a commit, a poll or an election
-	switch s.Dice.IntN(4) {
+	s.Sleep(Pick(s.RNG, 100*time.Millisecond, 1200*time.Millisecond, 3*time.Second)) // for a commit, a poll or an election
+	switch s.RNG.IntN(4) {
 	case 0: // the write ends after all
 	case 1: // the others remember what the leader has reported
 		defer s.Stop(PowerLoss, s.Victim)()
@@ -49,9 +49,9 @@ func strikeUnwritten(s Strike) {
 }
 
 // holdUpLog makes the victim's appends slow, hang or fail.
-func (s Strike) holdUpLog() (mend func()) {
+func (s Injection) holdUpLog() (mend func()) {
 	h := s.Victim
-	how := Pick(s.Dice, "slow", "hung", "full", "full, except for votes", "full, except for votes")
+	how := Pick(s.RNG, "slow", "hung", "full", "full, except for votes", "full, except for votes")
 	s.Logf("the disk of %s is %s", h, how)
 	switch how {
 	case "slow":

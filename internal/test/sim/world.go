@@ -23,16 +23,16 @@ import (
 type Program interface {
 	// Start opens a node. It may change cfg first.
 	Start(p *Process, cfg raftstore.Config) (Node, error)
-	// Work runs the clients until ctx ends.
-	Work(ctx context.Context)
-	// Serve does a write and a read on a node, and fails unless both succeed before ctx ends.
-	Serve(ctx context.Context, p *Process) error
+	// RunWorkload runs the clients until ctx ends.
+	RunWorkload(ctx context.Context)
+	// Probe does a write and a read on a node, and fails unless both succeed before ctx ends.
+	Probe(ctx context.Context, p *Process) error
 	// Recover calls raftstore.RecoverPeers for a stopped node.
 	Recover(h *Host, peers []raftstore.Peer) error
 	// Faults returns the faults that are particular to the program.
 	Faults() []Fault
-	// Finish makes the last checks, once the clients have stopped and the cluster is sound.
-	Finish()
+	// FinalCheck makes the last checks, once the clients have stopped and the cluster is sound.
+	FinalCheck()
 }
 
 // Node is a running node of a Program.
@@ -48,15 +48,15 @@ type World struct {
 	T   *testing.T
 	Net *simnet.Network
 
-	plan      Plan
-	setup     Setup
+	plan      Trial
+	setup     Hardware
 	program   Program
 	catalog   []Fault
 	dir       string
 	trace     *trace
 	ctx       context.Context // ends with the first failure
 	cancel    context.CancelFunc
-	allowance atomic.Int64   // see AllowToServe
+	allowance atomic.Int64   // see SetServeTimeout
 	narrowed  atomic.Bool    // see Ballast
 	running   sync.WaitGroup // the hosts' supervisors
 	injected  atomic.Int64   // calls of Inject
@@ -71,23 +71,23 @@ type World struct {
 	allowed   []members        // the memberships that the operator's calls can have led to since
 }
 
-// Setup describes a cluster's hardware.
-type Setup struct {
+// Hardware describes a cluster's hardware.
+type Hardware struct {
 	Nodes       int
 	Latency     time.Duration // of a packet
 	SyncTime    time.Duration
 	SegmentSize int // 0 means the usual size
 }
 
-// Usual is a cluster of three nodes in one data center.
-var Usual = Setup{Nodes: 3, Latency: 200 * time.Microsecond, SyncTime: time.Millisecond}
+// DefaultHardware is a cluster of three nodes in one data center.
+var DefaultHardware = Hardware{Nodes: 3, Latency: 200 * time.Microsecond, SyncTime: time.Millisecond}
 
 // Run creates a world in virtual time, and calls script with it. The nodes are starting by then.
-func Run(t *testing.T, seed uint64, setup Setup, program func(*World) Program, script func(*World)) {
-	Plan{Seed: seed}.run(t, setup, program, script)
+func Run(t *testing.T, seed uint64, setup Hardware, program func(*World) Program, script func(*World)) {
+	Trial{Seed: seed}.run(t, setup, program, script)
 }
 
-func (p Plan) run(t *testing.T, setup Setup, program func(*World) Program, script func(*World)) {
+func (p Trial) run(t *testing.T, setup Hardware, program func(*World) Program, script func(*World)) {
 	trace := &trace{seed: p.Seed}
 	defer trace.watchForHangs()()
 	synctest.Test(t, func(t *testing.T) {
@@ -103,12 +103,12 @@ func (p Plan) run(t *testing.T, setup Setup, program func(*World) Program, scrip
 		w.found()
 		clients, stopClients := context.WithCancel(w.ctx)
 		var working sync.WaitGroup
-		working.Go(func() { w.program.Work(clients) })
+		working.Go(func() { w.program.RunWorkload(clients) })
 		script(w)
 		stopClients()
 		working.Wait()
 		if !w.Failed() {
-			w.program.Finish()
+			w.program.FinalCheck()
 		}
 	})
 }
@@ -166,19 +166,19 @@ func (w *World) must(err error) {
 // Logf adds a line to the trace.
 func (w *World) Logf(format string, args ...any) { w.trace.add("", fmt.Sprintf(format, args...)) }
 
-// Notef adds a detail to the trace. As with the nodes' messages, a failure prints only the latest.
-func (w *World) Notef(format string, args ...any) { w.trace.add("--", fmt.Sprintf(format, args...)) }
+// Debugf adds a detail to the trace. As with the nodes' messages, a failure prints only the latest.
+func (w *World) Debugf(format string, args ...any) { w.trace.add("--", fmt.Sprintf(format, args...)) }
 
 // Sleep waits, and returns false if the simulation ends first.
 func (w *World) Sleep(d time.Duration) bool { return retry.Sleep(w.ctx, d) }
 
-// Within returns a context that ends after d, or with the simulation.
-func (w *World) Within(d time.Duration) (context.Context, context.CancelFunc) {
+// WithTimeout returns a context that ends after d, or with the simulation.
+func (w *World) WithTimeout(d time.Duration) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(w.ctx, d)
 }
 
-// Until fails the simulation unless try returns nil within the limit.
-func (w *World) Until(limit time.Duration, what string, try func() error) {
+// WaitFor fails the simulation unless try returns nil within the limit.
+func (w *World) WaitFor(limit time.Duration, what string, try func() error) {
 	began := time.Now()
 	for err := try(); err != nil && w.Sleep(50*time.Millisecond); err = try() {
 		if time.Since(began) > limit {

@@ -40,9 +40,9 @@ func (p *program) ask(ctx context.Context, h *sim.Host, r request) error {
 }
 
 // insist repeats a request until a node accepts it.
-func (p *program) insist(d sim.Dice, what string, r request) {
-	p.Until(10*time.Minute, what, func() error {
-		ctx, cancel := p.Within(5 * time.Second)
+func (p *program) insist(d sim.RNG, what string, r request) {
+	p.WaitFor(10*time.Minute, what, func() error {
+		ctx, cancel := p.WithTimeout(5 * time.Second)
 		defer cancel()
 		err := p.ask(ctx, sim.Pick(d, p.Hosts()...), r)
 		if err != nil {
@@ -92,8 +92,8 @@ func (p *program) read(j *job) request {
 	}
 }
 
-func (p *program) Serve(ctx context.Context, process *sim.Process) error {
-	j := p.ledger.add(&job{takes: 100 * time.Millisecond, ballast: p.Ballast()})
+func (p *program) Probe(ctx context.Context, process *sim.Process) error {
+	j := p.ledger.add(&job{takes: 100 * time.Millisecond, ballast: p.Padding()})
 	if err := p.ask(ctx, process.Host, p.submit(j, "")); err != nil {
 		if strings.Contains(err.Error(), "Scheduler is not ready") && nodeOf(process).State().Framework().Master == "" {
 			return nil // that is the right answer until the first subscription
@@ -103,15 +103,15 @@ func (p *program) Serve(ctx context.Context, process *sim.Process) error {
 	return p.ask(ctx, process.Host, p.read(j))
 }
 
-func (p *program) Work(ctx context.Context) {
+func (p *program) RunWorkload(ctx context.Context) {
 	var users sync.WaitGroup
 	defer users.Wait()
-	d := p.Dice("clients")
+	d := p.NewRNG("clients")
 	p.setUp(d)
 	for range 2 {
 		p.startStream(d)
 	}
-	for retry.Sleep(ctx, d.Between(100*time.Millisecond, 4*time.Second)) {
+	for retry.Sleep(ctx, d.LogUniform(100*time.Millisecond, 4*time.Second)) {
 		own := d.Fork()
 		use := sim.Pick(d, p.submitOnce, p.submitOnce, p.submitWithKey, p.submitWithKey, p.submitAndKill, p.submitAndKill, p.resize)
 		if d.OneIn(8) {
@@ -125,7 +125,7 @@ func (p *program) Work(ctx context.Context) {
 }
 
 // setUp creates the guarantee, the schedule and the notebook. It can be repeated.
-func (p *program) setUp(d sim.Dice) {
+func (p *program) setUp(d sim.RNG) {
 	p.insist(d, "the guarantee and the schedule", func(ctx context.Context, c *client.Client) error {
 		if _, err := c.SetQuota(ctx, api.QuotaChange{Queue: "default", GuaranteedCores: new(float64(guaranteedCores))}); err != nil {
 			return err
@@ -138,40 +138,40 @@ func (p *program) setUp(d sim.Dice) {
 }
 
 // startStream submits a supervised job that never ends by itself.
-func (p *program) startStream(d sim.Dice) *job {
+func (p *program) startStream(d sim.RNG) *job {
 	j := p.ledger.add(&job{supervised: true})
 	p.insist(d, "a stream's submission", p.submit(j, j.name))
 	return j
 }
 
-func (p *program) newJob(d sim.Dice) *job {
-	return p.ledger.add(&job{takes: d.Between(time.Millisecond, 8*time.Second), code: sim.Pick(d, 0, 0, 1)})
+func (p *program) newJob(d sim.RNG) *job {
+	return p.ledger.add(&job{takes: d.LogUniform(time.Millisecond, 8*time.Second), code: sim.Pick(d, 0, 0, 1)})
 }
 
-func (p *program) submitOnce(d sim.Dice) {
+func (p *program) submitOnce(d sim.RNG) {
 	j := p.newJob(d)
-	ctx, cancel := p.Within(sim.Pick(d, 20*time.Second, d.Between(time.Millisecond, time.Second)))
+	ctx, cancel := p.WithTimeout(sim.Pick(d, 20*time.Second, d.LogUniform(time.Millisecond, time.Second)))
 	defer cancel()
 	if p.ask(ctx, sim.Pick(d, p.Hosts()...), p.submit(j, "")) == nil {
 		_ = p.ask(ctx, sim.Pick(d, p.Hosts()...), p.read(j)) // read checks the error
 	}
 }
 
-func (p *program) submitWithKey(d sim.Dice) {
+func (p *program) submitWithKey(d sim.RNG) {
 	j := p.newJob(d)
 	for range 2 {
 		p.insist(d, "the submission of "+j.name, p.submit(j, j.name))
 	}
 }
 
-func (p *program) submitAndKill(d sim.Dice) {
+func (p *program) submitAndKill(d sim.RNG) {
 	j := p.ledger.add(&job{supervised: d.OneIn(2), killed: true})
 	p.insist(d, "the submission of "+j.name, p.submit(j, j.name))
-	p.Sleep(d.Between(time.Millisecond, 8*time.Second))
+	p.Sleep(d.LogUniform(time.Millisecond, 8*time.Second))
 	p.kill(d, j.id)
 }
 
-func (p *program) kill(d sim.Dice, id string) {
+func (p *program) kill(d sim.RNG, id string) {
 	p.insist(d, "the kill of "+id, func(ctx context.Context, c *client.Client) error {
 		_, err := c.Kill(ctx, id, "")
 		if refusal, ok := errors.AsType[*client.APIError](err); ok && refusal.Status == http.StatusOK {
@@ -182,7 +182,7 @@ func (p *program) kill(d sim.Dice, id string) {
 }
 
 // scale registers an application unless it is known, and asks for executors.
-func (p *program) scale(d sim.Dice, id string, executors int) {
+func (p *program) scale(d sim.RNG, id string, executors int) {
 	app := api.Application{
 		ID: id, Name: id, DriverURL: "spark://CoarseGrainedScheduler@" + clientHost + ":7000", SparkHome: "/opt/spark",
 		FailoverTimeoutMs: (2 * time.Hour).Milliseconds(),
@@ -197,16 +197,16 @@ func (p *program) scale(d sim.Dice, id string, executors int) {
 }
 
 // resize leaves the drivers some room. Finish tests what happens without.
-func (p *program) resize(d sim.Dice) { p.scale(d, notebook, d.IntN(allExecutors-1)) }
+func (p *program) resize(d sim.RNG) { p.scale(d, notebook, d.IntN(allExecutors-1)) }
 
-func (p *program) runApplication(d sim.Dice) {
+func (p *program) runApplication(d sim.RNG) {
 	id := fmt.Sprint("app", d.Uint32())
 	p.scale(d, id, 1+d.IntN(2))
-	p.Sleep(d.Between(time.Millisecond, 10*time.Second))
+	p.Sleep(d.LogUniform(time.Millisecond, 10*time.Second))
 	p.stop(d, id)
 }
 
-func (p *program) stop(d sim.Dice, id string) {
+func (p *program) stop(d sim.RNG, id string) {
 	p.insist(d, "the stop of "+id, func(ctx context.Context, c *client.Client) error {
 		err := c.StopApp(ctx, id, "done")
 		if errors.Is(err, client.ErrNotFound) && p.ledger.era.Load() > 0 {

@@ -25,22 +25,22 @@ import (
 )
 
 // spareCopy restores a backup on a spare node, and restarts that while the cluster is down. It must never subscribe.
-func (p *program) spareCopy(s sim.Strike) {
-	p.Until(calmLimit, "the first subscription", func() error { // a copy of an earlier backup would not share the framework
+func (p *program) spareCopy(s sim.Injection) {
+	p.WaitFor(calmLimit, "the first subscription", func() error { // a copy of an earlier backup would not share the framework
 		if fw := p.view().Framework(); fw.Master == "" {
 			return fmt.Errorf("the framework is %+v", fw)
 		}
 		return nil
 	})
 	var backup bytes.Buffer
-	p.insist(s.Dice, "a backup", func(ctx context.Context, c *client.Client) error {
+	p.insist(s.RNG, "a backup", func(ctx context.Context, c *client.Client) error {
 		backup.Reset()
 		return c.SaveSnapshot(ctx, &backup)
 	})
 	network := p.Net.Start("spare")
 	defer network.PowerOff()
 	master := &watchedMaster{program: p, framework: p.view().Framework().ID}
-	master.mesos.HTTP = &http.Client{Transport: &http.Transport{DialContext: dial.Over(network, net.Dialer{}), DisableKeepAlives: true}}
+	master.mesos.HTTP = &http.Client{Transport: &http.Transport{DialContext: dial.ContextFunc(network, net.Dialer{}), DisableKeepAlives: true}}
 	var invalid error
 	master.mesos.Credentials, invalid = mesosutil.NewCredentials("spark", credentials["spark"])
 	listener, err := network.Listen("spare:5050")
@@ -52,7 +52,7 @@ func (p *program) spareCopy(s sim.Strike) {
 	go func() { _ = server.Serve(listener) }()
 	defer server.Close()
 
-	ctx, cancel := p.Within(20 * time.Minute)
+	ctx, cancel := p.WithTimeout(20 * time.Minute)
 	defer cancel()
 	cfg := node.Config{
 		RESTAddr: "spare:7077", WebUIAddr: "spare:8081", Master: "spare:5050", Network: network, Backends: true,
@@ -71,8 +71,8 @@ func (p *program) spareCopy(s sim.Strike) {
 		use(spare)
 	}
 	withSpare(func(spare *node.Node) {
-		p.Until(time.Minute, "the restore", func() error { return spare.Store().RestoreSnapshot(ctx, bytes.NewReader(backup.Bytes())) })
-		p.Until(calmLimit, "the copy to yield", func() error {
+		p.WaitFor(time.Minute, "the restore", func() error { return spare.Store().RestoreSnapshot(ctx, bytes.NewReader(backup.Bytes())) })
+		p.WaitFor(calmLimit, "the copy to yield", func() error {
 			if fw := spare.State().Framework(); !fw.Retired {
 				return fmt.Errorf("its framework is %+v", fw)
 			}
@@ -106,7 +106,7 @@ func (m *watchedMaster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	relay := frameworklist.Master{Call: func(ctx context.Context, _, path string, call []byte, into any) error {
 		return errors.Join(m.mesos.Call(ctx, "http://"+m.program.mesos.Addr()+path, call, &reply), json.Unmarshal(reply, into))
 	}}
-	f, err := relay.AmongAll(r.Context(), m.framework)
+	f, err := relay.FromList(r.Context(), m.framework)
 	if r.URL.Path != "/api/v1" || err != nil || (!f.Connected && !m.seen.Load()) {
 		w.WriteHeader(http.StatusServiceUnavailable)
 		return

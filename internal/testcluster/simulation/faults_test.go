@@ -29,8 +29,8 @@ func (p *program) Faults() []sim.Fault {
 		{Name: "lost-agent", Inject: p.onAgent(p.mesos.LoseAgent, p.mesos.ReturnAgent)},
 		{Name: "silent-agent", Inject: p.onAgent(p.mesos.DisconnectAgent, p.mesos.ReturnAgent)},
 		{Name: "stopped-agent", Inject: p.onAgent(p.mesos.StopAgent, p.mesos.StartAgent)},
-		{Name: "cut-streams", Inject: func(sim.Strike) { p.mesos.CutStreams() }},
-		{Name: "no-mesos", Inject: func(s sim.Strike) { s.For(p.cutFromMesos(s.Victim)) }},
+		{Name: "cut-streams", Inject: func(sim.Injection) { p.mesos.CutStreams() }},
+		{Name: "no-mesos", Inject: func(s sim.Injection) { s.SleepThenHeal(p.cutFromMesos(s.Victim)) }},
 		{Name: "flaky-mesos", Inject: p.flakyMesos},
 		{Name: "handover", Procedure: true, Inject: p.handover},
 		{Name: "failpoints", Procedure: true, Inject: p.strikeAtFailpoints},
@@ -54,19 +54,19 @@ var failpoints = []string{
 }
 
 // strikeAtFailpoint injects a fault between two steps of a leader.
-func (p *program) strikeAtFailpoint(s sim.Strike) {
-	place := sim.Pick(s.Dice, failpoints...)
-	fault := sim.Pick(s.Dice, "kill", "kill", "power", "freeze", "isolate", "no-mesos", "new-master", "lost-agent")
-	ctx, cancel := p.Within(5 * time.Second)
+func (p *program) strikeAtFailpoint(s sim.Injection) {
+	place := sim.Pick(s.RNG, failpoints...)
+	fault := sim.Pick(s.RNG, "kill", "kill", "power", "freeze", "isolate", "no-mesos", "new-master", "lost-agent")
+	ctx, cancel := p.WithTimeout(5 * time.Second)
 	defer cancel()
-	if h := p.Await(ctx, "^failpoint "+place, nil); h != nil {
+	if h := p.AwaitEvent(ctx, "^failpoint "+place, nil); h != nil {
 		p.Logf("%s is at %s", h, place)
-		p.Inject(fault, h, s.Lasts)
+		p.Inject(fault, h, s.Duration)
 	}
 }
 
-func (p *program) strikeAtFailpoints(s sim.Strike) {
-	s.Lasts = min(s.Lasts, 3*time.Second)
+func (p *program) strikeAtFailpoints(s sim.Injection) {
+	s.Duration = min(s.Duration, 3*time.Second)
 	for range 3 {
 		p.Sleep(2 * time.Second)
 		p.strikeAtFailpoint(s)
@@ -74,20 +74,20 @@ func (p *program) strikeAtFailpoints(s sim.Strike) {
 }
 
 // outage has a part of Mesos fail for the strike's time, unless it has failed already.
-func (p *program) outage(s sim.Strike, part string, begin, end func() error) {
+func (p *program) outage(s sim.Injection, part string, begin, end func() error) {
 	if _, busy := p.busy.LoadOrStore(part, true); busy {
 		return
 	}
 	defer p.busy.Delete(part)
 	p.Logf("%s fails", part)
 	err := begin()
-	p.Sleep(s.Lasts)
+	p.Sleep(s.Duration)
 	if err := errors.Join(err, end()); err != nil {
 		p.Failf("the outage of %s: %v", part, err)
 	}
 }
 
-func (p *program) newMaster(s sim.Strike) {
+func (p *program) newMaster(s sim.Injection) {
 	stop := func() error {
 		p.mesos.StopMaster()
 		return nil
@@ -96,7 +96,7 @@ func (p *program) newMaster(s sim.Strike) {
 }
 
 // lateAgent has a lost agent return to a master that is about to fail, and reach the next one after the leader does.
-func (p *program) lateAgent(s sim.Strike) {
+func (p *program) lateAgent(s sim.Injection) {
 	p.onAgent(p.mesos.LoseAgent, func(id string) error {
 		p.mesos.CutStreams()
 		err := errors.Join(p.mesos.ReturnAgent(id), p.mesos.DisconnectAgent(id))
@@ -106,17 +106,17 @@ func (p *program) lateAgent(s sim.Strike) {
 	})(s)
 }
 
-func (p *program) onAgent(begin, end func(id string) error) func(sim.Strike) {
-	return func(s sim.Strike) {
-		id := sim.Pick(s.Dice, p.mesos.Agents()...).ID
+func (p *program) onAgent(begin, end func(id string) error) func(sim.Injection) {
+	return func(s sim.Injection) {
+		id := sim.Pick(s.RNG, p.mesos.Agents()...).ID
 		p.outage(s, id, func() error { return begin(id) }, func() error { return end(id) })
 	}
 }
 
 func (p *program) cutFromMesos(h *sim.Host) (heal func()) {
 	add := func(cuts int) {
-		p.Net.Change(h.ID, mesosHost, func(l *simnet.Link) { l.Cuts += cuts })
-		p.Net.Change(mesosHost, h.ID, func(l *simnet.Link) { l.Cuts += cuts })
+		p.Net.UpdateLink(h.ID, mesosHost, func(l *simnet.Link) { l.Cuts += cuts })
+		p.Net.UpdateLink(mesosHost, h.ID, func(l *simnet.Link) { l.Cuts += cuts })
 	}
 	add(1)
 	return func() { add(-1) }
@@ -126,7 +126,7 @@ func (p *program) cutFromMesos(h *sim.Host) (heal func()) {
 type flakiness struct {
 	faults atomic.Int32 // that are under way
 	mu     sync.Mutex
-	dice   sim.Dice
+	dice   sim.RNG
 }
 
 func (f *flakiness) pick(harms ...localmesos.Action) localmesos.Action {
@@ -138,10 +138,10 @@ func (f *flakiness) pick(harms ...localmesos.Action) localmesos.Action {
 	return sim.Pick(f.dice, harms...)
 }
 
-func (p *program) flakyMesos(s sim.Strike) {
+func (p *program) flakyMesos(s sim.Injection) {
 	p.flaky.faults.Add(1)
 	defer p.flaky.faults.Add(-1)
-	p.Sleep(max(s.Lasts, 4*time.Second))
+	p.Sleep(max(s.Duration, 4*time.Second))
 }
 
 func (p *program) onCall(call *scheduler.Call) localmesos.Action {

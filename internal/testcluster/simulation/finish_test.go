@@ -18,9 +18,9 @@ import (
 // reconciliations, which would hide a forgotten task.
 const calmLimit = 10 * time.Minute
 
-// Finish lets all work end, step by step, and compares the state with what has really happened.
-func (p *program) Finish() {
-	d := p.Dice("finish")
+// FinalCheck lets all work end, step by step, and compares the state with what has really happened.
+func (p *program) FinalCheck() {
+	d := p.NewRNG("finish")
 	if p.ledger.era.Load() > 0 {
 		p.repeatLostRequests(d)
 	}
@@ -58,7 +58,7 @@ func (p *program) Finish() {
 // view returns the current state.
 func (p *program) view() *fsm.View {
 	v := fsm.New().View()
-	p.Until(time.Minute, "a read", func() error {
+	p.WaitFor(time.Minute, "a read", func() error {
 		return p.Call(p.LeadingHost(), "Linearize", time.Second, func(ctx context.Context, process *sim.Process) error {
 			_, err := process.Store.Linearize(ctx)
 			v = nodeOf(process).State().View()
@@ -70,14 +70,14 @@ func (p *program) view() *fsm.View {
 
 func (p *program) await(what string, check func(*fsm.View) error) {
 	p.Logf("waiting for %s", what)
-	p.Until(calmLimit, what, func() error {
+	p.WaitFor(calmLimit, what, func() error {
 		p.Sleep(time.Second / 2)
 		return check(p.view())
 	})
 }
 
 // repeatLostRequests does what users must do after a recovery.
-func (p *program) repeatLostRequests(d sim.Dice) {
+func (p *program) repeatLostRequests(d sim.RNG) {
 	p.setUp(d)
 	v := p.view()
 	v.After(0, func(driver *fsm.Driver) bool {
@@ -130,7 +130,7 @@ func noDrivers(v *fsm.View) error {
 }
 
 // reclaimGuarantee has the notebook take all cores. A job must run all the same, although the leader dies meanwhile.
-func (p *program) reclaimGuarantee(d sim.Dice) {
+func (p *program) reclaimGuarantee(d sim.RNG) {
 	p.scale(d, notebook, allExecutors+1)
 	p.await("the notebook to fill the cluster", func(v *fsm.View) error {
 		app, _ := v.App(notebook)
@@ -140,7 +140,7 @@ func (p *program) reclaimGuarantee(d sim.Dice) {
 		return nil
 	})
 	p.submitWithKey(d)
-	p.Sleep(d.Between(time.Second, time.Minute))
+	p.Sleep(d.LogUniform(time.Second, time.Minute))
 	p.Inject("kill", p.LeadingHost(), time.Second)
 	p.await("a job to get its guaranteed room", noDrivers)
 }

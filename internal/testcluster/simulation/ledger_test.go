@@ -115,8 +115,8 @@ func (l *ledger) once(what string) {
 // live keeps a process alive for some time, or with 0 for ever. It returns false if the process is killed.
 func (l *ledger) live(p *localmesos.Process, owner string, d time.Duration) bool {
 	task := p.Getenv("MESOS_TASK_ID")
-	l.Notef("task %s of %s starts on %s", task, owner, p.Getenv("MESOS_AGENT_ID"))
-	defer l.Notef("task %s of %s ends", task, owner)
+	l.Debugf("task %s of %s starts on %s", task, owner, p.Getenv("MESOS_AGENT_ID"))
+	defer l.Debugf("task %s of %s ends", task, owner)
 	l.once("task " + task + " of " + owner)
 	l.locked(func() { l.alive[p] = owner })
 	defer l.locked(func() { delete(l.alive, p) })

@@ -19,12 +19,12 @@ import (
 
 // restore takes the cluster back to a backup. What was acknowledged before it must remain. Finish checks that a
 // later stream is killed.
-func (p *program) restore(s sim.Strike) {
-	p.startStream(s.Dice)
+func (p *program) restore(s sim.Injection) {
+	p.startStream(s.RNG)
 	kept := p.ledger.acknowledged()
 	var backup bytes.Buffer
 	save := func() (meta raftstore.ArchiveMeta) {
-		p.insist(s.Dice, "a backup", func(ctx context.Context, c *client.Client) (err error) {
+		p.insist(s.RNG, "a backup", func(ctx context.Context, c *client.Client) (err error) {
 			backup.Reset()
 			if err = c.SaveSnapshot(ctx, &backup); err == nil {
 				meta, err = raftstore.DescribeArchive(bytes.NewReader(backup.Bytes()), "")
@@ -34,16 +34,16 @@ func (p *program) restore(s sim.Strike) {
 		return meta
 	}
 	before := save()
-	dropped := p.startStream(s.Dice)
-	p.Sleep(s.Lasts)
+	dropped := p.startStream(s.RNG)
+	p.Sleep(s.Duration)
 	p.checkJobs(p.view(), false)
 
 	p.ledger.nextEra()
-	ctx, cancel := p.Within(5 * time.Minute)
+	ctx, cancel := p.WithTimeout(5 * time.Minute)
 	defer cancel()
 	err := p.ask(ctx, p.LeadingHost(), func(ctx context.Context, c *client.Client) error { return c.RestoreSnapshot(ctx, &backup) })
 	p.Logf("the restore has returned %v", err)
-	p.Settle()
+	p.AwaitHealthy()
 	v := p.view()
 	p.orphans = p.mesos.Frameworks()
 	p.ledger.nextEra()
@@ -62,10 +62,10 @@ func (p *program) restore(s sim.Strike) {
 }
 
 // upload checks that an acknowledged file survives a blackout, and the loss of the disk to which it was sent.
-func (p *program) upload(s sim.Strike) {
-	contents := bytes.Repeat(fmt.Append(nil, s.Dice.Uint64()), 500)
+func (p *program) upload(s sim.Injection) {
+	contents := bytes.Repeat(fmt.Append(nil, s.RNG.Uint64()), 500)
 	hash := fmt.Sprintf("%x", sha256.Sum256(contents))
-	err := p.Operate(s.Victim, "upload", time.Minute, func(ctx context.Context, process *sim.Process) error {
+	err := p.OperatorCall(s.Victim, "upload", time.Minute, func(ctx context.Context, process *sim.Process) error {
 		return nodeOf(process).Uploads().Put(ctx, "", hash, int64(len(contents)), bytes.NewReader(contents))
 	})
 	if err != nil {
@@ -74,7 +74,7 @@ func (p *program) upload(s sim.Strike) {
 	restart := p.Stop(sim.PowerLoss, p.Hosts()...)
 	p.Inject("new-disk", s.Victim, 0)
 	restart()
-	p.Until(5*time.Minute, "the uploaded file", func() error {
+	p.WaitFor(5*time.Minute, "the uploaded file", func() error {
 		return p.Call(s.Victim, "download", time.Minute, func(ctx context.Context, process *sim.Process) error {
 			r, _, err := nodeOf(process).Uploads().Open(ctx, hash)
 			if err != nil {
@@ -91,9 +91,9 @@ func (p *program) upload(s sim.Strike) {
 }
 
 // unhealthy checks that no node calls another one healthy that has been out of order for a while.
-func (p *program) unhealthy(s sim.Strike) {
+func (p *program) unhealthy(s sim.Injection) {
 	const noticed = 10 * time.Second
-	fault := sim.Pick(s.Dice, "kill", "power", "freeze", "isolate", "deaf", "mute")
+	fault := sim.Pick(s.RNG, "kill", "power", "freeze", "isolate", "deaf", "mute")
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	calls.Go(func() { p.Inject(fault, s.Victim, noticed+3*time.Second) })
@@ -110,7 +110,7 @@ func (p *program) unhealthy(s sim.Strike) {
 	}
 	for _, h := range p.Hosts() {
 		calls.Go(func() {
-			ctx, cancel := p.Within(2 * time.Second)
+			ctx, cancel := p.WithTimeout(2 * time.Second)
 			defer cancel()
 			_ = p.ask(ctx, h, check) // a node that does not answer reports nothing wrong
 		})
@@ -118,11 +118,11 @@ func (p *program) unhealthy(s sim.Strike) {
 }
 
 // handover checks that a leader that cannot reach Mesos makes way for another.
-func (p *program) handover(sim.Strike) {
+func (p *program) handover(sim.Injection) {
 	h := p.LeadingHost()
 	p.mesos.CutStreams() // or it would wait for several heartbeats first
 	defer p.cutFromMesos(h)()
-	p.Until(5*time.Minute, h.ID+" to hand over", func() error {
+	p.WaitFor(5*time.Minute, h.ID+" to hand over", func() error {
 		if leader := p.Leader(); leader == nil || leader.Host == h {
 			return errors.New("no other node leads")
 		}
@@ -132,17 +132,17 @@ func (p *program) handover(sim.Strike) {
 }
 
 // unanswered keeps a leader from learning that a submission was committed, for longer than a request may wait.
-func (p *program) unanswered(s sim.Strike) {
-	h, j := p.LeadingHost(), p.newJob(s.Dice)
+func (p *program) unanswered(s sim.Injection) {
+	h, j := p.LeadingHost(), p.newJob(s.RNG)
 	var user sync.WaitGroup
 	defer user.Wait()
 	user.Go(func() { _ = p.ask(context.Background(), h, p.submit(j, "")) }) // the ledger has the outcome
-	p.AwaitOn(h, "write append", time.Second)
+	p.AwaitEventOn(h, "write append", time.Second)
 	p.Inject("deaf", h, 12*time.Second)
 }
 
 // forgetfulRecovery starts a stream while the node that will survive is cut off.
-func (p *program) forgetfulRecovery(s sim.Strike) {
+func (p *program) forgetfulRecovery(s sim.Injection) {
 	other, j := p.Others(s.Victim)[0], p.ledger.add(&job{supervised: true})
 	var user sync.WaitGroup
 	defer user.Wait()

@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-func TestSimulation(t *testing.T) { sim.Campaigns(t, slow.Sample(1, 2), newProgram) }
+func TestSimulation(t *testing.T) { sim.RunSeeds(t, slow.Sample(1, 2), newProgram) }
 
 // A few seeds would leave out some of the faults.
 func TestWorkSurvivesEachFaultOfTheDispatcher(t *testing.T) {
@@ -41,13 +41,13 @@ func TestWorkSurvivesEachFaultOfTheDispatcher(t *testing.T) {
 		"lost-agent flaky-mesos new-master handover", "unanswered failpoints upload unhealthy", "forgetful-recovery", "spare-copy restore",
 	} {
 		t.Run(faults, func(t *testing.T) {
-			sim.Run(t, 1, sim.Usual, newProgram, func(w *sim.World) {
+			sim.Run(t, 1, sim.DefaultHardware, newProgram, func(w *sim.World) {
 				for _, fault := range slices.Repeat(strings.Fields(faults), slow.Sample(1, 2)) {
-					w.Settle()
+					w.AwaitHealthy()
 					w.Sleep(2 * time.Second)
 					w.Inject(fault, w.Follower(), 8*time.Second)
 				}
-				w.Settle()
+				w.AwaitHealthy()
 			})
 		})
 	}
@@ -81,7 +81,7 @@ type program struct {
 
 func newProgram(w *sim.World) sim.Program {
 	p := &program{World: w, clients: w.Net.Start(clientHost), ledger: newLedger(w)}
-	p.flaky.dice = w.Dice("messages")
+	p.flaky.dice = w.NewRNG("messages")
 	network := w.Net.Start(mesosHost)
 	p.mesosNet = network
 	w.T.Cleanup(func() {
@@ -106,13 +106,13 @@ func nodeOf(p *sim.Process) *node.Node { return p.Value.(*node.Node) }
 
 func (p *program) Start(process *sim.Process, cfg raftstore.Config) (sim.Node, error) {
 	h := process.Host
-	if p.Dice("settings").OneIn(2) {
+	if p.NewRNG("settings").OneIn(2) {
 		cfg.SnapshotInterval, cfg.SnapshotThreshold = 2*time.Second, 50
 		cfg.TrailingLogs = 10
 	}
 	failpoint := func(ctx context.Context, name string) error {
 		p.ledger.keepStates()
-		p.Happened(h, "failpoint "+name)
+		p.Emit(h, "failpoint "+name)
 		retry.Sleep(ctx, time.Microsecond) // so that a fault strikes before the next step
 		return nil
 	}
@@ -151,6 +151,6 @@ func (p *program) Recover(h *sim.Host, peers []raftstore.Peer) error {
 	p.ledger.nextEra()
 	defer p.ledger.nextEra()
 	p.orphans = p.mesos.Frameworks()
-	p.AllowToServe(ownerLimit)
+	p.SetServeTimeout(ownerLimit)
 	return raftstore.RecoverPeers(h.DataDir(), "", node.EmptyMachine(), peers)
 }

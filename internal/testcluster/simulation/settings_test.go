@@ -24,11 +24,11 @@ func (p *program) configure(h *sim.Host, c node.Config) node.Config {
 	return c
 }
 
-func (p *program) oldSecret(s sim.Strike) {
+func (p *program) oldSecret(s sim.Injection) {
 	p.misconfigure(s, "secret", func(c *node.Config) { c.Spark = c.Spark.With(map[string]string{"spark.mesos.secret": "old"}) })
 }
 
-func (p *program) otherMaster(s sim.Strike) {
+func (p *program) otherMaster(s sim.Injection) {
 	other := localmesos.ForTest(p.T, localmesos.Options{Network: p.mesosNet, Program: func(*localmesos.Process) int { return 0 }})
 	p.misconfigure(s, other.Addr(), func(c *node.Config) { c.Master = other.Addr() })
 	if all := other.Frameworks(); len(all) > 0 {
@@ -37,7 +37,7 @@ func (p *program) otherMaster(s sim.Strike) {
 }
 
 // misconfigure restarts a node with a wrong setting, and makes it the leader. It must hand over, and health must name the cause.
-func (p *program) misconfigure(s sim.Strike, cause string, slip func(*node.Config)) {
+func (p *program) misconfigure(s sim.Injection, cause string, slip func(*node.Config)) {
 	h := s.Victim
 	if leader := p.Leader(); leader == nil || !leader.Store.ShouldVote(h.ID) { // only voters check whether they could lead
 		h = p.LeadingHost()
@@ -51,11 +51,11 @@ func (p *program) misconfigure(s sim.Strike, cause string, slip func(*node.Confi
 		}
 		return nil
 	}
-	p.Until(5*time.Minute, "health to name "+cause, noticed)
+	p.WaitFor(5*time.Minute, "health to name "+cause, noticed)
 	elect := func(ctx context.Context, process *sim.Process) error { return process.Store.Transfer(ctx, h.ID) }
 	p.Logf("the transfer has returned %v", p.Call(h, "transfer", 5*time.Second, elect))
 	p.Sleep(time.Second)
-	p.Until(5*time.Minute, h.ID+" to hand over", noticed)
+	p.WaitFor(5*time.Minute, h.ID+" to hand over", noticed)
 	p.slips.Delete(h)
 	p.Stop(sim.Shutdown, h)()
 }

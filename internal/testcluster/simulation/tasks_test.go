@@ -14,7 +14,7 @@ import (
 
 // runTask has several workers of a scheduler ask for the same named run, again and again. Its records are deleted soon after their
 // end, so later requests depend on outcomes. Every driver but the last must have ended without success.
-func (p *program) runTask(d sim.Dice) {
+func (p *program) runTask(d sim.RNG) {
 	run, era := api.NamedRun{Name: fmt.Sprint("task", d.Uint32())}, p.ledger.era.Load()
 	var named sync.Map // the drivers in all responses
 	var workers sync.WaitGroup
@@ -31,7 +31,7 @@ func (p *program) runTask(d sim.Dice) {
 					}
 					return err
 				})
-				p.Sleep(d.Between(time.Millisecond, 6*time.Second))
+				p.Sleep(d.LogUniform(time.Millisecond, 6*time.Second))
 			}
 		})
 	}

@@ -57,7 +57,7 @@ func New(o Options) (*HTTP, error) {
 		return nil, fmt.Errorf("codec %q is neither %q nor %q", o.Codec, mesosutil.CodecProtobuf, mesosutil.CodecJSON)
 	}
 	transport := &http.Transport{
-		DialContext:         dial.Over(o.Dialer, net.Dialer{Timeout: o.Timeout, KeepAlive: 15 * time.Second}),
+		DialContext:         dial.ContextFunc(o.Dialer, net.Dialer{Timeout: o.Timeout, KeepAlive: 15 * time.Second}),
 		TLSHandshakeTimeout: o.Timeout,
 		MaxIdleConnsPerHost: 16, // lets concurrent calls reuse connections
 		IdleConnTimeout:     90 * time.Second,

@@ -252,17 +252,17 @@ func TestAnInterruptedRecoveryCanBeRepeated(t *testing.T) {
 // It describes what is left after a power failure.
 func recoverACopy(t *testing.T, dir string, peers []raftstore.Peer, fault simdisk.Fault, at, times int) (result string, struck bool) {
 	t.Helper()
-	var trap simdisk.Trap
+	var trap simdisk.Failpoint
 	disk, err := simdisk.New(t.TempDir(), simdisk.Options{Seed: uint64(at), SegmentSize: 4096, OnSync: trap.OnSync})
 	assert.ErrorIs(t, "the disk", err, nil)
 	defer disk.Close()
 	assert.ErrorIs(t, "the copy", os.CopyFS(disk.Dir(), os.DirFS(dir)), nil)
 	assert.ErrorIs(t, "its sync", disk.Flush(), nil)
 
-	trap.Set(at, func() { assert.ErrorIs(t, fault.Name, fault.Strike(disk), nil) })
+	trap.Arm(at, func() { assert.ErrorIs(t, fault.Name, fault.Inject(disk), nil) })
 	for range times {
 		err := raftstore.RecoverPeers(disk.Dir(), "", &markedList{}, peers)
-		if err != nil && trap.Sprung() != "" && !errors.As(err, new(*raftstore.DamagedError)) {
+		if err != nil && trap.TriggeredPath() != "" && !errors.As(err, new(*raftstore.DamagedError)) {
 			err = raftstore.RecoverPeers(disk.Dir(), "", &markedList{}, peers)
 		}
 		assert.ErrorIs(t, fmt.Sprintf("the recovery after a %s at sync %d", fault.Name, at), err, nil)
@@ -278,7 +278,7 @@ func recoverACopy(t *testing.T, dir string, peers []raftstore.Peer, fault simdis
 		info.Cluster = fmt.Sprint("new: ", info.Cluster != old.Cluster)
 		info.SnapshotIndex = min(info.SnapshotIndex, 1e12)
 	}
-	return fmt.Sprintf("%+v %s", info, state.All()), trap.Sprung() != ""
+	return fmt.Sprintf("%+v %s", info, state.All()), trap.TriggeredPath() != ""
 }
 
 var errMachine = errors.New("the machine has failed")

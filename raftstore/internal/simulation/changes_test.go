@@ -45,7 +45,7 @@ type interruption struct {
 	informed uint // the followers that the leader still reaches
 	answered bool // their answers reach it too, so it may go on
 	victims  uint
-	how      sim.Ending
+	how      sim.StopMode
 }
 
 const (
@@ -72,7 +72,7 @@ func interruptions(steps, nodes int) (all []interruption) {
 				if victims > everyone {
 					continue
 				}
-				how := []sim.Ending{sim.Kill, sim.PowerLoss}[len(all)%2]
+				how := []sim.StopMode{sim.Kill, sim.PowerLoss}[len(all)%2]
 				all = append(all, interruption{step, informed, false, victims, how})
 				if informed != 0 && victims == theLeader {
 					all = append(all, interruption{step, informed, true, victims, how})
@@ -129,7 +129,7 @@ type change struct {
 // runChange returns how many entries the leaders have written until the first attempt ended, and how many nodes took part.
 func runChange(t *testing.T, kind changeKind, voters int, at interruption) (steps, nodes int) {
 	c := &change{changeKind: kind, at: at}
-	setup := sim.Usual
+	setup := sim.DefaultHardware
 	setup.Nodes = voters
 	sim.Run(t, 1, setup, c.program, func(w *sim.World) {
 		c.prepare()
@@ -138,7 +138,7 @@ func runChange(t *testing.T, kind changeKind, voters int, at interruption) (step
 		var operator sync.WaitGroup
 		defer operator.Wait()
 		operator.Go(func() {
-			err := w.Assign(w.LeadingHost(), c.subject, c.to)
+			err := w.AssignRole(w.LeadingHost(), c.subject, c.to)
 			if steps = int(c.steps.Load()); steps < at.step || (at.step == 0 && err != nil) {
 				w.Failf("the change has ended after %d steps: %v", steps, err)
 				close(c.reached)
@@ -148,8 +148,8 @@ func runChange(t *testing.T, kind changeKind, voters int, at interruption) (step
 			c.interrupt(&operator)
 		}
 		operator.Wait()
-		w.Settle()
-		w.CheckServing(sim.ServeLimit, w.Hosts()...)
+		w.AwaitHealthy()
+		w.CheckServing(sim.ServeTimeout, w.Hosts()...)
 	})
 	return steps, nodes
 }
@@ -171,7 +171,7 @@ func (c *change) program(w *sim.World) sim.Program {
 
 // prepare chooses the subject, and gives it the role that it has before the change.
 func (c *change) prepare() {
-	c.Settle()
+	c.AwaitHealthy()
 	switch {
 	case c.from != sim.Voter:
 		c.subject = c.AddHost()
@@ -181,10 +181,10 @@ func (c *change) prepare() {
 		c.subject = c.Follower()
 	}
 	if c.from == sim.NonVoter {
-		if err := c.Assign(c.LeadingHost(), c.subject, sim.NonVoter); err != nil {
+		if err := c.AssignRole(c.LeadingHost(), c.subject, sim.NonVoter); err != nil {
 			c.Failf("%s cannot join: %v", c.subject, err)
 		}
-		c.Settle()
+		c.AwaitHealthy()
 	}
 	if c.moves {
 		restart := c.Stop(sim.Shutdown, c.subject)
@@ -211,10 +211,10 @@ func (c *change) cutLinks(nodes []*sim.Host, cuts int) {
 	cut := func(l *simnet.Link) { l.Cuts += cuts }
 	for i, h := range nodes[1:] {
 		if c.at.informed&(theSubject<<i) == 0 {
-			c.Net.Change(nodes[0].ID, h.ID, cut)
+			c.Net.UpdateLink(nodes[0].ID, h.ID, cut)
 		}
 		if !c.at.answered {
-			c.Net.Change(h.ID, nodes[0].ID, cut)
+			c.Net.UpdateLink(h.ID, nodes[0].ID, cut)
 		}
 	}
 }
@@ -266,11 +266,11 @@ func (c *change) interrupt(operator *sync.WaitGroup) {
 		revive()
 	}
 	operator.Wait()
-	c.Until(afterOverlappingFaults, "the change to be finished", func() error {
-		if err := c.Assign(sound[0], c.subject, c.to); c.to != sim.Removed || !errors.Is(err, raftstore.ErrUnknownMember) {
+	c.WaitFor(afterOverlappingFaults, "the change to be finished", func() error {
+		if err := c.AssignRole(sound[0], c.subject, c.to); c.to != sim.Removed || !errors.Is(err, raftstore.ErrUnknownMember) {
 			return err
 		}
 		return nil // the first attempt has removed it
 	})
-	c.CheckServing(sim.ServeLimit, sound...)
+	c.CheckServing(sim.ServeTimeout, sound...)
 }

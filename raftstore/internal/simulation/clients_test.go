@@ -17,13 +17,13 @@ const maxReminder = 3 * time.Second
 
 func (p *program) newCommand() command { return command{order{ID: fmt.Sprint("c", p.commands.Add(1))}} }
 
-// Work starts requests on random nodes, without waiting for earlier ones, so that no stuck node holds up the others.
-func (p *program) Work(ctx context.Context) {
+// RunWorkload starts requests on random nodes, without waiting for earlier ones, so that no stuck node holds up the others.
+func (p *program) RunWorkload(ctx context.Context) {
 	var requests sync.WaitGroup
 	defer requests.Wait()
 	requests.Go(func() { p.testDeposedLeaders(ctx) })
-	d := p.Dice("clients")
-	for retry.Sleep(ctx, d.Between(time.Millisecond, 300*time.Millisecond)) {
+	d := p.NewRNG("clients")
+	for retry.Sleep(ctx, d.LogUniform(time.Millisecond, 300*time.Millisecond)) {
 		request := sim.Pick(d, p.sendOne, p.sendOne, p.sendOne, p.sendMany, p.sendWithKey, p.readOnce, p.readOnce, p.watch)
 		own := d.Fork()
 		requests.Go(func() { request(sim.Pick(own, p.Hosts()...), own) })
@@ -36,13 +36,13 @@ func (p *program) testDeposedLeaders(ctx context.Context) {
 	var requests sync.WaitGroup
 	defer requests.Wait()
 	for {
-		winner := p.Await(ctx, "entering leader state", nil)
+		winner := p.AwaitEvent(ctx, "entering leader state", nil)
 		if winner == nil {
 			return
 		}
 		requests.Go(func() { p.call(winner, "Read", time.Second, p.read) })
 		requests.Go(func() {
-			p.call(winner, "Do and Read", time.Second, p.Serve)
+			p.call(winner, "Do and Read", time.Second, p.Probe)
 			for _, h := range p.Others(winner) {
 				requests.Go(func() { p.call(h, "Read", time.Second, p.read) })
 			}
@@ -76,33 +76,33 @@ func (p *program) read(ctx context.Context, process *sim.Process) error {
 	return nodeOf(process).Read(ctx, func(s *state) { check(s.Digest) })
 }
 
-func (p *program) readOnce(h *sim.Host, d sim.Dice) { p.call(h, "Read", d.Patience(), p.read) }
+func (p *program) readOnce(h *sim.Host, d sim.RNG) { p.call(h, "Read", d.ClientTimeout(), p.read) }
 
 // sendOne sends a command, and reads from any node as soon as it is acknowledged.
-func (p *program) sendOne(h *sim.Host, d sim.Dice) {
+func (p *program) sendOne(h *sim.Host, d sim.RNG) {
 	c := p.newCommand()
 	c.Ballast = strings.Repeat("b", sim.Pick(d, 0, 0, 1500)) // a write of several sectors can tear
 	if d.OneIn(4) {
-		c.Remind = d.Between(time.Millisecond, maxReminder)
+		c.Remind = d.LogUniform(time.Millisecond, maxReminder)
 	}
-	p.call(h, "Do", d.Patience(), func(ctx context.Context, process *sim.Process) error {
+	p.call(h, "Do", d.ClientTimeout(), func(ctx context.Context, process *sim.Process) error {
 		_, err := p.do(ctx, process, c)
 		return err
 	})
 	p.readOnce(sim.Pick(d, p.Hosts()...), d)
 }
 
-func (p *program) sendMany(h *sim.Host, d sim.Dice) { p.doAll(h, d.Patience(), 2+d.IntN(5), 0) }
+func (p *program) sendMany(h *sim.Host, d sim.RNG) { p.doAll(h, d.ClientTimeout(), 2+d.IntN(5), 0) }
 
 // flood fills several batches at once, by their bytes or by their number of commands.
-func (p *program) flood(s sim.Strike) {
+func (p *program) flood(s sim.Injection) {
 	count, size := 4, 200_000
-	if s.Dice.OneIn(4) {
+	if s.RNG.OneIn(4) {
 		count, size = 1500, 0
 	}
 	var callers sync.WaitGroup
 	for range 4 {
-		callers.Go(func() { p.doAll(s.Victim, s.Lasts, count, size) })
+		callers.Go(func() { p.doAll(s.Victim, s.Duration, count, size) })
 	}
 	callers.Wait()
 }
@@ -137,17 +137,17 @@ func (p *program) restoredSince(restores int64) bool {
 }
 
 // sendWithKey repeats a command on several nodes. The history notices if it is executed twice.
-func (p *program) sendWithKey(h *sim.Host, d sim.Dice) {
+func (p *program) sendWithKey(h *sim.Host, d sim.RNG) {
 	c := p.newCommand()
 	for range 2 {
-		p.call(h, "DoWithKey", d.Patience(), func(ctx context.Context, process *sim.Process) error {
+		p.call(h, "DoWithKey", d.ClientTimeout(), func(ctx context.Context, process *sim.Process) error {
 			t, err := nodeOf(process).DoWithKey(ctx, c.ID, c)
 			if err == nil {
 				p.history.answered(c.ID, t, nil)
 			}
 			return err
 		})
-		p.Sleep(d.Between(time.Millisecond, 3*time.Second))
+		p.Sleep(d.LogUniform(time.Millisecond, 3*time.Second))
 		h = sim.Pick(d, p.Hosts()...)
 	}
 }

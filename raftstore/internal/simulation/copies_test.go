@@ -29,13 +29,13 @@ func startFromACopy(t *testing.T, store raftstore.LogStore, file string, missing
 		p.tune = func(cfg *raftstore.Config) { cfg.LogStore = store }
 		return idle{p}
 	}
-	sim.Run(t, 1, sim.Usual, withStore, func(w *sim.World) {
-		w.Settle()
+	sim.Run(t, 1, sim.DefaultHardware, withStore, func(w *sim.World) {
+		w.AwaitHealthy()
 		leader, victim := w.LeadingHost(), w.Follower()
 		startBehind := w.Stop(sim.Kill, w.Others(leader, victim)...)
 		goBack := victim.CopyLog(file)
 		for range missing {
-			w.CheckServing(sim.ServeLimit, leader)
+			w.CheckServing(sim.ServeTimeout, leader)
 		}
 		startLeader, startVictim := w.Stop(sim.Kill, leader), w.Stop(sim.Kill, victim)
 		goBack()
@@ -43,13 +43,13 @@ func startFromACopy(t *testing.T, store raftstore.LogStore, file string, missing
 		startVictim()
 		w.Sleep(5 * time.Second)
 		startLeader()
-		w.Settle()
+		w.AwaitHealthy()
 	})
 }
 
 func TestANodeWithoutALogOrASnapshotCannotBeRecovered(t *testing.T) {
-	sim.Run(t, 1, sim.Usual, withoutClients, func(w *sim.World) {
-		w.Settle()
+	sim.Run(t, 1, sim.DefaultHardware, withoutClients, func(w *sim.World) {
+		w.AwaitHealthy()
 		h, dir := w.Follower(), t.TempDir()
 		defer w.Stop(sim.Shutdown, h)()
 		if err := errors.Join(os.CopyFS(dir, os.DirFS(h.DataDir())), os.RemoveAll(filepath.Join(dir, "wal"))); err != nil {

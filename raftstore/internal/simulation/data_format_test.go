@@ -15,13 +15,13 @@ import (
 )
 
 // switchDataFormat restarts each node with Config.DataFormat 2, the victim last. All must then complete the switch.
-func (p *program) switchDataFormat(s sim.Strike) {
+func (p *program) switchDataFormat(s sim.Injection) {
 	p.dataFormat.Store(2)
 	for _, h := range append(p.Others(s.Victim), s.Victim) {
-		p.Sleep(min(s.Lasts, time.Second))
+		p.Sleep(min(s.Duration, time.Second))
 		p.Stop(sim.Shutdown, h)()
 	}
-	p.Until(5*time.Minute, "the switch of data formats", func() error {
+	p.WaitFor(5*time.Minute, "the switch of data formats", func() error {
 		for _, h := range p.Hosts() {
 			process := h.Process()
 			if process == nil {
@@ -45,19 +45,19 @@ func TestASwitchOfDataFormatsSurvivesAFaultAtEachStep(t *testing.T) {
 	for _, moment := range []string{"switching to data format 2", "write snapshot", "switched to data format 2"} {
 		for seed, fault := range []string{"kill", "power", "full-disk", "new-disk"} {
 			t.Run(fault+" at "+moment, func(t *testing.T) {
-				sim.Run(t, uint64(seed), sim.Usual, inFormat1, func(w *sim.World) {
-					w.Settle()
+				sim.Run(t, uint64(seed), sim.DefaultHardware, inFormat1, func(w *sim.World) {
+					w.AwaitHealthy()
 					var procedure sync.WaitGroup
 					procedure.Go(func() { w.Inject("data-format", w.Follower(), 300*time.Millisecond) })
-					ctx, cancel := w.Within(10 * time.Second)
+					ctx, cancel := w.WithTimeout(10 * time.Second)
 					defer cancel()
-					if h := w.Await(ctx, moment, nil); h != nil {
+					if h := w.AwaitEvent(ctx, moment, nil); h != nil {
 						w.Inject(fault, h, time.Second)
 					} else {
 						w.Failf("the moment never came")
 					}
 					procedure.Wait()
-					w.Settle()
+					w.AwaitHealthy()
 					for _, h := range w.Hosts() {
 						if p := h.Process(); p != nil && p.Store.Status().SnapshotAt == 0 {
 							w.Failf("%s has no snapshot", h)
@@ -91,17 +91,17 @@ func TestARestoreThatRacesTheSwitchIsRefused(t *testing.T) {
 			cfg.Logger = slog.New(lateSwitch{cfg.Logger.Handler(), func() {
 				for _, h := range w.Hosts() {
 					if h.ID == cfg.NodeID {
-						w.Happened(h, "about to switch")
-						w.AwaitOn(h, "^write ", time.Second)
+						w.Emit(h, "about to switch")
+						w.AwaitEventOn(h, "^write ", time.Second)
 					}
 				}
 			}})
 		}
 		return p
 	}
-	sim.Run(t, 1, sim.Usual, racing, func(w *sim.World) {
-		w.Settle()
-		ctx, cancel := w.Within(time.Minute)
+	sim.Run(t, 1, sim.DefaultHardware, racing, func(w *sim.World) {
+		w.AwaitHealthy()
+		ctx, cancel := w.WithTimeout(time.Minute)
 		defer cancel()
 		var archive bytes.Buffer
 		if err := w.Follower().Process().Store.SaveSnapshot(ctx, &archive); err != nil {
@@ -109,7 +109,7 @@ func TestARestoreThatRacesTheSwitchIsRefused(t *testing.T) {
 		}
 		var procedure sync.WaitGroup
 		procedure.Go(func() { w.Inject("data-format", w.Follower(), time.Second) })
-		if h := w.Await(ctx, "about to switch", nil); h == nil {
+		if h := w.AwaitEvent(ctx, "about to switch", nil); h == nil {
 			w.Failf("the moment never came")
 		} else {
 			w.Sleep(time.Microsecond) // until the node waits for the write
@@ -118,6 +118,6 @@ func TestARestoreThatRacesTheSwitchIsRefused(t *testing.T) {
 			}
 		}
 		procedure.Wait()
-		w.Settle()
+		w.AwaitHealthy()
 	})
 }

@@ -40,13 +40,13 @@ func withDefaults(w *sim.World) sim.Program {
 // withAnySettings returns a program with settings that the seed chooses. The timers are always the default ones.
 func withAnySettings(w *sim.World) sim.Program {
 	p := withDefaults(w).(*program)
-	if w.Dice("data format").OneIn(2) {
+	if w.NewRNG("data format").OneIn(2) {
 		p.dataFormat.Store(1)
 	}
-	if w.Dice("releases").OneIn(2) {
+	if w.NewRNG("releases").OneIn(2) {
 		p.changeRelease("n2")
 	}
-	p.tune, p.keyFile = w.AnySettings()
+	p.tune, p.keyFile = w.RandomSettings()
 	return p
 }
 
@@ -71,9 +71,9 @@ func (p *program) Start(process *sim.Process, cfg raftstore.Config) (sim.Node, e
 	return sim.Node{Store: node.Store, Close: node.Close, Crash: node.Crash, Value: node}, nil
 }
 
-func (p *program) Serve(ctx context.Context, process *sim.Process) error {
+func (p *program) Probe(ctx context.Context, process *sim.Process) error {
 	c := p.newCommand()
-	c.Ballast = p.Ballast()
+	c.Ballast = p.Padding()
 	if _, err := p.do(ctx, process, c); err != nil {
 		return fmt.Errorf("write: %w", err)
 	}
@@ -105,7 +105,7 @@ func (p *program) Faults() []sim.Fault {
 	return []sim.Fault{
 		{Name: "slow-replay", Procedure: true, Inject: p.slowReplay},
 		{Name: "restore", Procedure: true, LosesData: true, Inject: p.restore},
-		{Name: "mistaken-recovery", Procedure: true, Alone: true, Inject: p.mistakenRecovery},
+		{Name: "mistaken-recovery", Procedure: true, Exclusive: true, Inject: p.mistakenRecovery},
 		{Name: "data-format", Procedure: true, Inject: p.switchDataFormat},
 		{Name: "rollout", Procedure: true, Inject: p.rollOut},
 		{Name: "flood", Inject: p.flood},
@@ -113,11 +113,11 @@ func (p *program) Faults() []sim.Fault {
 }
 
 // restore takes a backup, goes on, and restores it. Its caller often gives up halfway.
-func (p *program) restore(s sim.Strike) {
+func (p *program) restore(s sim.Injection) {
 	var archive bytes.Buffer
 	var saved digest
 	var later transition
-	err := p.Operate(sim.Pick(s.Dice, p.Hosts()...), "backup", 5*time.Second, func(ctx context.Context, process *sim.Process) (err error) {
+	err := p.OperatorCall(sim.Pick(s.RNG, p.Hosts()...), "backup", 5*time.Second, func(ctx context.Context, process *sim.Process) (err error) {
 		check := p.history.beginRead("the backup of " + process.Host.ID)
 		if err := process.Store.SaveSnapshot(ctx, &archive); err != nil {
 			return err
@@ -130,14 +130,14 @@ func (p *program) restore(s sim.Strike) {
 	if err != nil {
 		return
 	}
-	p.Sleep(s.Lasts)
+	p.Sleep(s.Duration)
 	p.restores.Add(1)
 	defer p.restores.Add(1)
 	p.history.mayReturnTo(saved, true)
 	defer p.history.mayReturnTo(saved, false)
 	err = s.Restore(&archive)
 	var now transition
-	p.Until(2*time.Minute, "a command after the restore", func() error {
+	p.WaitFor(2*time.Minute, "a command after the restore", func() error {
 		return p.Call(s.Victim, "Do", time.Second, func(ctx context.Context, process *sim.Process) (err error) {
 			now, err = p.do(ctx, process, p.newCommand())
 			return err
@@ -158,7 +158,7 @@ func (p *program) stateIn(archive []byte) digest {
 	return *saved
 }
 
-func (p *program) Finish() {
-	p.Until(maxReminder+sim.ServeLimit, "all timers", p.history.unfiredTimer)
-	p.CheckServing(sim.ServeLimit, p.Hosts()...)
+func (p *program) FinalCheck() {
+	p.WaitFor(maxReminder+sim.ServeTimeout, "all timers", p.history.unfiredTimer)
+	p.CheckServing(sim.ServeTimeout, p.Hosts()...)
 }

@@ -50,27 +50,27 @@ func (p *program) changeRelease(id string) {
 }
 
 // rollOut restarts each node with the other release, and then takes that back on one or more.
-func (p *program) rollOut(s sim.Strike) {
+func (p *program) rollOut(s sim.Injection) {
 	hosts := append(p.Others(s.Victim), s.Victim)
-	for _, h := range append(hosts, hosts[s.Dice.IntN(len(hosts)):]...) {
+	for _, h := range append(hosts, hosts[s.RNG.IntN(len(hosts)):]...) {
 		p.changeRelease(h.ID)
-		p.Stop(sim.Pick(s.Dice, sim.Shutdown, sim.Kill), h)()
-		p.Sleep(min(s.Lasts, time.Second))
+		p.Stop(sim.Pick(s.RNG, sim.Shutdown, sim.Kill), h)()
+		p.Sleep(min(s.Duration, time.Second))
 	}
 }
 
 func TestAReleaseIsRolledOutAndBackDuringFaults(t *testing.T) {
 	for name, program := range map[string]func(*sim.World) sim.Program{"format=1": inFormat1, "format=2": withShortLog} {
 		t.Run(name, func(t *testing.T) {
-			sim.Run(t, 1, sim.Usual, program, func(w *sim.World) {
-				w.Settle()
+			sim.Run(t, 1, sim.DefaultHardware, program, func(w *sim.World) {
+				w.AwaitHealthy()
 				for _, fault := range []string{"snapshot", "power", "restore"} {
 					var procedure sync.WaitGroup
 					procedure.Go(func() { w.Inject("rollout", w.LeadingHost(), time.Second) })
 					w.Sleep(1500 * time.Millisecond)
 					w.Inject(fault, w.LeadingHost(), time.Second)
 					procedure.Wait()
-					w.Settle()
+					w.AwaitHealthy()
 				}
 			})
 		})

@@ -11,7 +11,7 @@ func TestARepairThatIsUndoneLosesNothing(t *testing.T) {
 	scenario(t, "undone-repair", func(w *sim.World) {
 		for _, h := range w.Hosts() {
 			w.Inject("undone-repair", h, time.Second)
-			w.Settle()
+			w.AwaitHealthy()
 		}
 	})
 }

@@ -15,7 +15,7 @@ func TestTheWaitOfARollingRestartOutlastsTheReplay(t *testing.T) {
 }
 
 // slowReplay restarts a node whose replay takes a while. The leader must not vouch for it before that has ended.
-func (p *program) slowReplay(s sim.Strike) {
+func (p *program) slowReplay(s sim.Injection) {
 	h := s.Victim
 	restart := p.Stop(sim.Shutdown, h)
 	p.Sleep(5 * time.Second)
@@ -23,10 +23,10 @@ func (p *program) slowReplay(s sim.Strike) {
 	if leader := p.Leader(); leader != nil {
 		committed = leader.Store.AppliedIndex()
 	}
-	p.replayEnds.Store(h, time.Now().Add(min(s.Lasts, 3*time.Second)))
+	p.replayEnds.Store(h, time.Now().Add(min(s.Duration, 3*time.Second)))
 	restart()
 	fit := func(m raftstore.Member) bool { return m.ID == h.ID && m.Healthy && m.CannotLead == "" }
-	p.Until(5*time.Minute, h.ID+" to be fit", func() error {
+	p.WaitFor(5*time.Minute, h.ID+" to be fit", func() error {
 		if leader := p.Leader(); leader == nil || !slices.ContainsFunc(leader.Store.Status().Members, fit) {
 			return fmt.Errorf("no leader vouches for %s", h)
 		}

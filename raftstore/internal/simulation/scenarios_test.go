@@ -17,10 +17,10 @@ import (
 // scenario runs a script on three sound nodes with the default settings, under all checks of the simulation.
 func scenario(t *testing.T, name string, script func(w *sim.World)) {
 	t.Run(name, func(t *testing.T) {
-		sim.Run(t, 1, sim.Usual, withDefaults, func(w *sim.World) {
-			w.Settle()
+		sim.Run(t, 1, sim.DefaultHardware, withDefaults, func(w *sim.World) {
+			w.AwaitHealthy()
 			script(w)
-			w.Settle()
+			w.AwaitHealthy()
 		})
 	})
 }
@@ -30,15 +30,15 @@ func TestAllNodesServeSoonAfterALongFault(t *testing.T) {
 	for _, fault := range []string{"switch", "power", "full-disk", "new-disk"} {
 		scenario(t, fault, func(w *sim.World) {
 			w.Inject(fault, w.Follower(), 27*time.Second)
-			w.CheckServing(sim.ServeLimit, w.Hosts()...)
+			w.CheckServing(sim.ServeTimeout, w.Hosts()...)
 		})
 	}
 }
 
 // The host is up only between the kernel's attempts to send it the forwarded commands. It is never silent for long.
 func TestFollowersForwardToALeaderWhoseHostHasRebooted(t *testing.T) {
-	sim.Run(t, 1, sim.Usual, withoutClients, func(w *sim.World) {
-		w.Settle()
+	sim.Run(t, 1, sim.DefaultHardware, withoutClients, func(w *sim.World) {
+		w.AwaitHealthy()
 		h := w.LeadingHost()
 		var faults sync.WaitGroup
 		faults.Go(func() {
@@ -47,10 +47,10 @@ func TestFollowersForwardToALeaderWhoseHostHasRebooted(t *testing.T) {
 			w.Inject("power", h, 400*time.Millisecond)
 		})
 		w.Sleep(time.Millisecond)
-		w.CheckServing(sim.ServeLimit, w.Others(h)...)
+		w.CheckServing(sim.ServeTimeout, w.Others(h)...)
 		faults.Wait()
 		w.Sleep(liveness.EchoEvery) // the others notice the reboot by then
-		w.Settle()
+		w.AwaitHealthy()
 		handOver(w, h)
 		w.CheckServing(500*time.Millisecond, w.Hosts()...)
 	})
@@ -58,7 +58,7 @@ func TestFollowersForwardToALeaderWhoseHostHasRebooted(t *testing.T) {
 
 func handOver(w *sim.World, to *sim.Host) {
 	transfer := func(ctx context.Context, p *sim.Process) error { return p.Store.Transfer(ctx, to.ID) }
-	if err := w.Operate(w.LeadingHost(), "transfer", time.Second, transfer); err != nil {
+	if err := w.OperatorCall(w.LeadingHost(), "transfer", time.Second, transfer); err != nil {
 		w.Failf("%s does not take over: %v", to, err)
 	}
 }
@@ -67,7 +67,7 @@ func TestADeposedLeaderServesNoStaleRead(t *testing.T) {
 	scenario(t, "deposed", func(w *sim.World) {
 		for range 3 {
 			w.Inject("deposed", w.LeadingHost(), 0)
-			w.Settle()
+			w.AwaitHealthy()
 		}
 	})
 }
@@ -76,7 +76,7 @@ func TestNodesAgreeOnTheMembersAfterAFailedChange(t *testing.T) {
 	scenario(t, "failed-change", func(w *sim.World) {
 		for range 4 {
 			w.Inject("failed-change", w.LeadingHost(), 2*time.Second)
-			w.Settle()
+			w.AwaitHealthy()
 		}
 	})
 }
@@ -85,7 +85,7 @@ func TestAFaultDuringATruncationLosesNoData(t *testing.T) {
 	scenario(t, "overwritten", func(w *sim.World) {
 		for range 5 {
 			w.Inject("overwritten", w.LeadingHost(), 100*time.Millisecond)
-			w.Settle()
+			w.AwaitHealthy()
 		}
 	})
 }
@@ -94,17 +94,17 @@ func TestALeaderThatHasSentMoreThanItHasWrittenLosesNothing(t *testing.T) {
 	scenario(t, "unwritten", func(w *sim.World) {
 		for range 2 {
 			w.Inject("unwritten", w.LeadingHost(), 0)
-			w.Settle()
+			w.AwaitHealthy()
 		}
 	})
 }
 
 func TestANodeThatHasMissedAChangeVotesForTheNewMembers(t *testing.T) {
 	for seed := range uint64(4) {
-		sim.Run(t, seed, sim.Usual, withDefaults, func(w *sim.World) {
-			w.Settle()
+		sim.Run(t, seed, sim.DefaultHardware, withDefaults, func(w *sim.World) {
+			w.AwaitHealthy()
 			w.Inject("missed-change", w.Follower(), 0)
-			w.Settle()
+			w.AwaitHealthy()
 		})
 	}
 }
@@ -113,8 +113,8 @@ func TestANodeServesSoonAfterAnInterruptedFirstStart(t *testing.T) {
 	scenario(t, "first-start", func(w *sim.World) {
 		for range 4 {
 			w.Inject("first-start", w.Follower(), 100*time.Millisecond)
-			w.CheckServing(sim.ServeLimit, w.Hosts()...)
-			w.Settle()
+			w.CheckServing(sim.ServeTimeout, w.Hosts()...)
+			w.AwaitHealthy()
 		}
 	})
 }
@@ -123,22 +123,22 @@ func TestALeaderGivesUpItsVoteAndGetsItBackFromARecovery(t *testing.T) {
 	scenario(t, "recovery", func(w *sim.World) {
 		h := w.LeadingHost()
 		w.Demote(h)
-		w.Settle()
+		w.AwaitHealthy()
 		w.Inject("recovery", h, 100*time.Millisecond)
-		w.Settle()
+		w.AwaitHealthy()
 		w.Inject("kill", h, time.Second) // only another leader would take the vote away again
 		w.Sleep(time.Second)
 	})
 }
 
 func TestACandidateThatHasLostFollowsTheWinner(t *testing.T) {
-	five := sim.Usual
+	five := sim.DefaultHardware
 	five.Nodes = 5
 	sim.Run(t, 1, five, withDefaults, func(w *sim.World) {
-		w.Settle()
+		w.AwaitHealthy()
 		var faults sync.WaitGroup
 		faults.Go(func() { w.Inject("kill", w.LeadingHost(), time.Second) })
-		loser := w.Await(w.T.Context(), "entering candidate state", nil)
+		loser := w.AwaitEvent(w.T.Context(), "entering candidate state", nil)
 		w.Inject("hung-disk", loser, 4*time.Second)
 		faults.Wait()
 		w.Sleep(time.Second)
@@ -163,12 +163,12 @@ func TestALeaderThatCannotWriteAChangeForwardsToItsSuccessor(t *testing.T) {
 // idle is a program without clients.
 type idle struct{ sim.Program }
 
-func (idle) Work(context.Context) {}
+func (idle) RunWorkload(context.Context) {}
 
 func withoutClients(w *sim.World) sim.Program { return idle{withDefaults(w)} }
 func TestMessagesDoNotPileUpWhileADiskHangs(t *testing.T) {
-	sim.Run(t, 1, sim.Usual, withoutClients, func(w *sim.World) {
-		w.Settle()
+	sim.Run(t, 1, sim.DefaultHardware, withoutClients, func(w *sim.World) {
+		w.AwaitHealthy()
 		h := w.Follower()
 		var faults sync.WaitGroup
 		defer faults.Wait()
@@ -187,7 +187,7 @@ func TestMessagesDoNotPileUpWhileADiskHangs(t *testing.T) {
 func TestALeaderIsConfirmedThroughoutARestore(t *testing.T) {
 	scenario(t, "restore", func(w *sim.World) {
 		leader := w.Leader()
-		ctx, stop := w.Within(time.Minute)
+		ctx, stop := w.WithTimeout(time.Minute)
 		defer stop()
 		go func() {
 			for ctx.Err() == nil {
@@ -203,10 +203,10 @@ func TestALeaderIsConfirmedThroughoutARestore(t *testing.T) {
 }
 
 func TestARestoreDoesNotWaitForATaskThatHasPanicked(t *testing.T) {
-	sim.Run(t, 1, sim.Usual, withoutClients, func(w *sim.World) {
-		w.Settle()
+	sim.Run(t, 1, sim.DefaultHardware, withoutClients, func(w *sim.World) {
+		w.AwaitHealthy()
 		store := w.Leader().Store
-		ctx, stop := w.Within(sim.ServeLimit)
+		ctx, stop := w.WithTimeout(sim.ServeTimeout)
 		defer stop()
 		func() {
 			defer func() { _ = recover() }()
@@ -220,19 +220,19 @@ func TestARestoreDoesNotWaitForATaskThatHasPanicked(t *testing.T) {
 }
 
 func TestANodeCatchesUpQuicklyAlthoughCommandsMayBeLarge(t *testing.T) {
-	slowDisks := sim.Usual
+	slowDisks := sim.DefaultHardware
 	slowDisks.SyncTime = 10 * time.Millisecond
 	sim.Run(t, 1, slowDisks, func(w *sim.World) sim.Program {
 		p := withDefaults(w).(*program)
 		p.tune = func(cfg *raftstore.Config) { cfg.MaxCommandBytes = 16 << 20 } // as in the dispatcher
 		return idle{p}
 	}, func(w *sim.World) {
-		w.Settle()
+		w.AwaitHealthy()
 		restart := w.Stop(sim.Kill, w.Follower())
 		for range 1000 {
-			w.CheckServing(sim.ServeLimit, w.LeadingHost())
+			w.CheckServing(sim.ServeTimeout, w.LeadingHost())
 		}
 		restart()
-		w.CheckServing(sim.ServeLimit, w.Hosts()...)
+		w.CheckServing(sim.ServeTimeout, w.Hosts()...)
 	})
 }

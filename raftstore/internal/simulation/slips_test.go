@@ -11,7 +11,7 @@ import (
 
 // mistakenRecovery recovers a node while the others serve, and then restarts those. None of them may stop. The
 // recovered node has no clients.
-func (p *program) mistakenRecovery(s sim.Strike) {
+func (p *program) mistakenRecovery(s sim.Injection) {
 	h, others := s.Victim, p.Others(s.Victim)
 	defer p.Stop(sim.Shutdown, h)()
 	defer p.Inject("new-disk", h, 0)
@@ -26,20 +26,20 @@ func (p *program) mistakenRecovery(s sim.Strike) {
 		p.Failf("the recovery of %s: %v", h, err)
 	}
 	restart := func() {}
-	if s.Dice.OneIn(2) { // they hear of it only after an outage
-		p.Sleep(sim.ServeLimit)
+	if s.RNG.OneIn(2) { // they hear of it only after an outage
+		p.Sleep(sim.ServeTimeout)
 		restart = p.Stop(sim.Kill, others...)
 	}
 	node, err := raftstore.Replicate(p.T.Context(), cfg, apply)
-	s.For(restart)
+	s.SleepThenHeal(restart)
 	if err != nil {
 		p.Failf("the start of %s: %v", h, err)
 		return
 	}
 	defer node.Crash()
-	p.Sleep(sim.ServeLimit)
-	s.For(p.Stop(sim.Pick(s.Dice, sim.Shutdown, sim.PowerLoss), others...))
-	p.CheckServing(2*sim.ServeLimit, others...)
+	p.Sleep(sim.ServeTimeout)
+	s.SleepThenHeal(p.Stop(sim.Pick(s.RNG, sim.Shutdown, sim.PowerLoss), others...))
+	p.CheckServing(2*sim.ServeTimeout, others...)
 }
 
 func TestOneClusterRemainsAfterASlip(t *testing.T) {
@@ -47,7 +47,7 @@ func TestOneClusterRemainsAfterASlip(t *testing.T) {
 		scenario(t, slip, func(w *sim.World) {
 			for _, victim := range []func() *sim.Host{w.LeadingHost, w.Follower} {
 				w.Inject(slip, victim(), time.Second)
-				w.Settle()
+				w.AwaitHealthy()
 			}
 		})
 	}

@@ -20,15 +20,15 @@ func withShortLog(w *sim.World) sim.Program {
 
 // duringSnapshot calls script when a follower has begun to receive a snapshot.
 func duringSnapshot(t *testing.T, script func(w *sim.World, follower *sim.Host)) {
-	sim.Run(t, 1, sim.Usual, withShortLog, func(w *sim.World) {
-		w.Settle()
+	sim.Run(t, 1, sim.DefaultHardware, withShortLog, func(w *sim.World) {
+		w.AwaitHealthy()
 		follower := w.Follower()
 		w.FallBehind(follower, 2*time.Second)
-		if !w.AwaitOn(follower, "write snapshot", 3*time.Second) {
+		if !w.AwaitEventOn(follower, "write snapshot", 3*time.Second) {
 			w.Failf("%s got no snapshot", follower)
 		}
 		script(w, follower)
-		w.CheckServing(sim.ServeLimit, w.Hosts()...)
+		w.CheckServing(sim.ServeTimeout, w.Hosts()...)
 	})
 }
 
@@ -36,7 +36,7 @@ func TestAMajorityServesIfTheLeaderVanishesDuringASnapshot(t *testing.T) {
 	duringSnapshot(t, func(w *sim.World, _ *sim.Host) {
 		leader := w.LeadingHost()
 		defer w.Stop(sim.PowerLoss, leader)()
-		w.CheckServing(sim.ServeLimit, w.Others(leader)...)
+		w.CheckServing(sim.ServeTimeout, w.Others(leader)...)
 	})
 }
 
@@ -50,16 +50,16 @@ func TestALeaderReplacesASnapshotThatItCannotRead(t *testing.T) {
 		"deleted": os.RemoveAll,
 	} {
 		t.Run(name, func(t *testing.T) {
-			sim.Run(t, 1, sim.Usual, withShortLog, func(w *sim.World) {
-				w.Settle()
+			sim.Run(t, 1, sim.DefaultHardware, withShortLog, func(w *sim.World) {
+				w.AwaitHealthy()
 				w.FallBehind(w.Follower(), 2*time.Second)
 				dirs, _ := filepath.Glob(filepath.Join(w.LeadingHost().DataDir(), "snapshots", "*")) // the pattern is valid
 				if len(dirs) != 1 || spoil(dirs[0]) != nil {
 					w.Failf("cannot spoil the snapshot among %v", dirs)
 				}
-				w.CheckServing(sim.ServeLimit, w.Hosts()...)
+				w.CheckServing(sim.ServeTimeout, w.Hosts()...)
 				w.Inject("shutdown", w.LeadingHost(), 0)
-				w.Settle()
+				w.AwaitHealthy()
 			})
 		})
 	}
@@ -71,11 +71,11 @@ func TestACompactionKeepsWhatFollowsASnapshotThatIsBeingInstalled(t *testing.T) 
 		defer faults.Wait()
 		faults.Go(func() { w.Inject("hung-disk", follower, time.Second) })
 		for range 3 {
-			w.CheckServing(sim.ServeLimit, w.LeadingHost())
+			w.CheckServing(sim.ServeTimeout, w.LeadingHost())
 		}
 		w.Inject("snapshot", w.LeadingHost(), 0)
 		installed := 0
-		for w.AwaitOn(follower, "Installed remote snapshot", 3*time.Second) {
+		for w.AwaitEventOn(follower, "Installed remote snapshot", 3*time.Second) {
 			installed++
 		}
 		if installed != 1 {

@@ -39,15 +39,15 @@ func (p *program) keepCursor(c cursor) {
 	}
 }
 
-func (c *cursors) pick(d sim.Dice) cursor {
+func (c *cursors) pick(d sim.RNG) cursor {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return sim.Pick(d, c.list...)
 }
 
 // watch follows a node for a while, from its current state or from where any watcher has been.
-func (p *program) watch(h *sim.Host, d sim.Dice) {
-	p.call(h, "Watch", d.Between(100*time.Millisecond, 5*time.Second), func(ctx context.Context, process *sim.Process) (err error) {
+func (p *program) watch(h *sim.Host, d sim.RNG) {
+	p.call(h, "Watch", d.LogUniform(100*time.Millisecond, 5*time.Second), func(ctx context.Context, process *sim.Process) (err error) {
 		var at cursor
 		check := p.history.beginRead(h.ID)
 		if at.index, err = nodeOf(process).ReadWithIndex(ctx, func(s *state) { at.state = s.Digest }); err != nil {
@@ -92,7 +92,7 @@ func TestNoWatcherIsMisledByARecovery(t *testing.T) {
 	scenario(t, "recovery", func(w *sim.World) {
 		for range 3 {
 			w.Inject("recovery", w.Follower(), 3*time.Second)
-			w.Settle()
+			w.AwaitHealthy()
 			w.Sleep(3 * time.Second)
 		}
 	})

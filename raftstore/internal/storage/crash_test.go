@@ -67,7 +67,7 @@ var life = []step{
 type crashingNode struct {
 	*node
 	disk  *simdisk.Disk
-	trap  simdisk.Trap
+	trap  simdisk.Failpoint
 	watch func(path string) // called during each sync; may be nil
 }
 
@@ -118,7 +118,7 @@ func atEachSync(t *testing.T, sample int, test func(c *crashingNode, arm func(),
 				for at, more := 1+i%sample, true; more; at += sample {
 					synctest.Test(t, func(t *testing.T) {
 						c := newCrashingNode(t, kind, at, 1024)
-						more = test(c, func() { c.trap.Set(at, func() { assert.NoError(t, fault.Strike(c.disk)) }) }, at)
+						more = test(c, func() { c.trap.Arm(at, func() { assert.NoError(t, fault.Inject(c.disk)) }) }, at)
 					})
 				}
 			})
@@ -141,11 +141,11 @@ func interruptLife(t *testing.T, sample int) {
 		arm()
 		for i, s := range life {
 			err := c.do(s)
-			if c.trap.Sprung() == "" {
+			if c.trap.TriggeredPath() == "" {
 				assert.NoError(c.t, err)
 				continue
 			}
-			when := fmt.Sprintf("sync %d, of %s, during %s", seed, c.trap.Sprung(), s.name)
+			when := fmt.Sprintf("sync %d, of %s, during %s", seed, c.trap.TriggeredPath(), s.name)
 			allowed := []string{after[i]}
 			if isDamage(err) {
 				c.t.Fatalf("%s: got %v, although nothing is damaged", when, err)
@@ -153,7 +153,7 @@ func interruptLife(t *testing.T, sample int) {
 				allowed = append(allowed, after[i-1])
 			}
 			if seed%3 == 0 { // the power fails during the restart
-				c.trap.Set(1+seed/3%8, func() { assert.NoError(c.t, c.disk.PowerOff()) })
+				c.trap.Arm(1+seed/3%8, func() { assert.NoError(c.t, c.disk.PowerOff()) })
 				_ = c.restart()
 			}
 			// raft acknowledges what it finds at startup without writing it again.
@@ -181,13 +181,13 @@ func TestARunningNodeGoesOnAfterAFailedSync(t *testing.T) {
 				c := newCrashingNode(t, kind, at, 1024)
 				assert.NoError(t, c.restart())
 				c.Dir.Retrier.Start(quiet, nil)
-				c.trap.Set(at, c.disk.FailNextSync)
+				c.trap.Arm(at, c.disk.FailNextSync)
 				for _, s := range life[1:slices.IndexFunc(life, func(s step) bool { return s.name == "a restart" })] {
 					if c.do(s) != nil {
 						assert.NoError(t, c.do(s))
 					}
 					time.Sleep(time.Second) // a rotation is repeated in the background
-					if more = c.trap.Sprung() != ""; more {
+					if more = c.trap.TriggeredPath() != ""; more {
 						want := c.contents()
 						assert.NoError(t, c.disk.PowerOff())
 						c.wantAfterRestart(fmt.Sprintf("sync %d, during %s", at, s.name), want)
@@ -207,8 +207,8 @@ func TestAnInterruptedRepairCanBeRepeated(t *testing.T) {
 		c.stop()
 		arm()
 		err := EmptyDir(c.path(), "n1")
-		interrupted := c.trap.Sprung() != ""
-		c.trap.Set(0, nil)
+		interrupted := c.trap.TriggeredPath() != ""
+		c.trap.Arm(0, nil)
 		if err != nil {
 			assert.NoError(c.t, c.restart())
 			if c.Dir.Info().Status() == Member && c.contents() != before {
@@ -234,7 +234,7 @@ func interruptConversion(t *testing.T, sample int) {
 		c.found()
 		want := c.contents()
 		arm()
-		if err := c.restart(); c.trap.Sprung() == "" {
+		if err := c.restart(); c.trap.TriggeredPath() == "" {
 			assert.NoError(c.t, err)
 			return false
 		}
@@ -249,7 +249,7 @@ func TestAFailedChangeOfTheNodeFileCanBeUndone(t *testing.T) {
 	c := newCrashingNode(t, WAL, 0, 1024)
 	c.found()
 	want := c.contents()
-	c.trap.Set(2, c.disk.FailNextSync) // after the rename
+	c.trap.Arm(2, c.disk.FailNextSync) // after the rename
 	if err := c.Dir.Update(func(m *NodeInfo) { m.Cluster = "other" }); err == nil {
 		t.Fatal("the update has succeeded")
 	}

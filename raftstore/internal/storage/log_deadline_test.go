@@ -230,14 +230,14 @@ func TestAHungWriteKeepsTheDirectoryLocked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCrashingNode(t, WAL, 0, 1024)
 		c.found()
-		c.disk.Change(func(d *simdisk.Condition) { d.Hung = true })
+		c.disk.UpdateCondition(func(d *simdisk.Condition) { d.Hung = true })
 		go c.append(1, 2, 2, 10)
 		synctest.Wait()
 		c.stop()
 		if _, err := OpenDir(c.path(), "n1", c.keys); !errors.Is(err, errs.ErrLocked) {
 			t.Errorf("got %v, want ErrLocked", err)
 		}
-		c.disk.Change(func(d *simdisk.Condition) { d.Hung = false })
+		c.disk.UpdateCondition(func(d *simdisk.Condition) { d.Hung = false })
 		synctest.Wait()
 		assert.NoError(t, c.restart())
 	})
@@ -254,7 +254,7 @@ func TestAFailingDiskIsAProblemUntilItWorksAgain(t *testing.T) {
 			assert.NoError(t, c.append(1, 2, 2, 10))
 			c.Dir.Retrier.Start(quiet, nil)
 			for _, full := range []bool{true, false} {
-				c.disk.Change(func(d *simdisk.Condition) { d.Full = full })
+				c.disk.UpdateCondition(func(d *simdisk.Condition) { d.Full = full })
 				go write(c.node)
 				time.Sleep(time.Second)
 				synctest.Wait()

@@ -61,7 +61,7 @@ func lifeUntil(name string) []step {
 }
 
 func (c *crashingNode) outcomes() []fstest.MapFS {
-	all, err := c.disk.Outcomes()
+	all, err := c.disk.CrashStates()
 	if err != nil {
 		c.t.Error(err) // this may be the goroutine that writes the log
 	}
@@ -158,9 +158,9 @@ func failEachSync(t *testing.T, kind LogKind, before fstest.MapFS, s step) (afte
 			if before != nil && !converts { // otherwise, the step starts the node
 				assert.NoError(t, c.restart())
 			}
-			c.trap.Set(at, c.disk.FailNextSync)
+			c.trap.Arm(at, c.disk.FailNextSync)
 			err := c.do(s)
-			failed := c.trap.Sprung()
+			failed := c.trap.TriggeredPath()
 			switch when := fmt.Sprintf("%s, whose sync of %s has failed", s.name, failed); {
 			case failed == "":
 				assert.NoError(t, err)
@@ -294,10 +294,10 @@ func TestNoBoltTransactionBuildsOnWhatAFailedOneHasLeftUnsynced(t *testing.T) {
 		_ = durable.Sync(f)
 		assert.NoError(t, errors.Join(err, f.Close()))
 		commits := boltCommits{path: f.Name(), synced: true}
-		c.disk.Change(func(d *simdisk.Condition) { d.Full = full })
+		c.disk.UpdateCondition(func(d *simdisk.Condition) { d.Full = full })
 		_ = commits.run(func() error { return syscall.EIO })
 		if full {
-			c.disk.Change(func(d *simdisk.Condition) { d.Full = false })
+			c.disk.UpdateCondition(func(d *simdisk.Condition) { d.Full = false })
 			assert.NoError(t, commits.run(func() error { return nil }))
 		}
 		if got, err := c.outcomes()[0].ReadFile("file"); string(got) != "meta" {

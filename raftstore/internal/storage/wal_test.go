@@ -93,17 +93,17 @@ func TestLeftoversOfFailedAppendsAreNotDamage(t *testing.T) {
 			c.found()
 			dice := rand.New(rand.NewPCG(uint64(seed), 0))
 			for attempts, acknowledged := 0, uint64(1); attempts < 6; attempts++ {
-				c.trap.Set(1+dice.IntN(5), c.disk.FailNextSync)
+				c.trap.Arm(1+dice.IntN(5), c.disk.FailNextSync)
 				next := extent(c.Log).last + 1
 				if c.Log.StoreLog(&raft.Log{Index: next, Term: 1, Data: command[:dice.IntN(1200)]}) == nil {
 					acknowledged = next
 				}
-				c.trap.Set(1+dice.IntN(12), func() { assert.NoError(t, simdisk.Faults[dice.IntN(2)].Strike(c.disk)) })
+				c.trap.Arm(1+dice.IntN(12), func() { assert.NoError(t, simdisk.Faults[dice.IntN(2)].Inject(c.disk)) })
 				next = extent(c.Log).last + 1
 				if c.append(1, next, next, 10) == nil {
 					acknowledged = next
 				}
-				c.trap.Set(0, nil)
+				c.trap.Arm(0, nil)
 				assert.NoError(t, c.restart())
 				if last := extent(c.Log).last; last < acknowledged {
 					t.Fatalf("seed %d: the log ends at %d, want at least %d", seed, last, acknowledged)
@@ -233,7 +233,7 @@ func TestWritesWaitForARotationAndFailWithIt(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			c := newCrashingNode(t, WAL, 0, 1024)
 			c.found()
-			c.disk.Change(func(d *simdisk.Condition) { d.Latency = time.Second })
+			c.disk.UpdateCondition(func(d *simdisk.Condition) { d.Latency = time.Second })
 			assert.NoError(t, c.append(1, 2, 2, 2000))
 			synctest.Wait()
 			c.disk.FailNextSync()

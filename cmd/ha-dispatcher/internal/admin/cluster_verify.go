@@ -59,7 +59,7 @@ func verificationOf(v *api.Verification) raftstore.Verification {
 
 // verificationError returns nil if all nodes agree.
 func verificationError(v *api.Verification) error {
-	differs, err := nodeadmin.CheckVerification(verificationOf(v), wording.RepairDifference)
+	differs, err := nodeadmin.CheckVerification(verificationOf(v), wording.StateDiffersAdvice)
 	switch {
 	case differs:
 		return cli.WithExitCode(cli.ExitFailed, err)

@@ -90,7 +90,7 @@ func TestASavedBackupIsPrivateAndDurableAndHasItsFiles(t *testing.T) {
 	defer disk.Close()
 	path := filepath.Join(disk.Dir(), "backup")
 	_, out := command(t, "cluster", "snapshot", "save", backupServer(t, nil), "--with-files", path)
-	outcomes, err := disk.Outcomes()
+	outcomes, err := disk.CrashStates()
 	assert.NoError(t, err)
 	if got, err := outcomes[0].ReadFile("backup"); !strings.Contains(string(got), "files=true") {
 		t.Errorf("a power failure leaves %q, %v; want a backup with files\n%s", got, err, out)

@@ -61,7 +61,7 @@ func newList() *cobra.Command {
 				case err != nil:
 					return err
 				case group:
-					return printGroups(os.Stdout, query.Grouped(drivers, causeOf), cf.JSON)
+					return printGroups(os.Stdout, query.GroupByCause(drivers, causeOf), cf.JSON)
 				case cf.JSON:
 					return cli.PrintJSON(os.Stdout, drivers)
 				case quiet:
@@ -112,7 +112,7 @@ func printDrivers(out *os.File, drivers []api.Summary, wide bool) error {
 
 // causeOf returns a driver's failure cause, with a fallback for earlier releases, which report none.
 func causeOf(d api.Summary) string {
-	return cmp.Or(d.Cause, query.Alike(cli.FirstLine(d.Reason)), d.State)
+	return cmp.Or(d.Cause, query.NormalizeCause(cli.FirstLine(d.Reason)), d.State)
 }
 
 func printGroups(out io.Writer, groups []query.Group[api.Summary], asJSON bool) error {

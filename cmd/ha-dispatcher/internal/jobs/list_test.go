@@ -40,7 +40,7 @@ func TestGroupsSayHowManyWereResubmitted(t *testing.T) {
 	for again, want := range map[string][2]string{"": {"CAUSE", "down"}, "c": {"CAUSE  RESUBMITTED", "down   1"}} {
 		var out strings.Builder
 		drivers := []api.Summary{{ID: "a", Cause: "down"}, {ID: "b", Cause: "down", ResubmittedAs: again}}
-		if err := printGroups(&out, query.Grouped(drivers, causeOf), false); err != nil {
+		if err := printGroups(&out, query.GroupByCause(drivers, causeOf), false); err != nil {
 			t.Fatal(err)
 		}
 		if got := out.String(); !strings.Contains(got, want[0]+"\n") || !strings.HasSuffix(got, want[1]+"\n") {

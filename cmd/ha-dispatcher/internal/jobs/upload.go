@@ -34,7 +34,7 @@ func (s *DriverFlags) WithUploads(ctx context.Context, c *cobra.Command, cl *cli
 
 // warnOfLocalFiles points to --upload if a submission names files on this machine, unless the user has turned it off.
 func (s *DriverFlags) warnOfLocalFiles(c *cobra.Command, resource string, properties map[string]string) {
-	paths := local.Existing(resource, properties)
+	paths := local.ExistingPaths(resource, properties)
 	if len(paths) == 0 || s.flags.Changed("upload") {
 		return
 	}

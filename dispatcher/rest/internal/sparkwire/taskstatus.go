@@ -25,7 +25,7 @@ func StatusText(st *fsm.Status) string {
 	b = append(b, v0Name(mesos.TaskState(st.State))...)
 	b = append(b, '\n')
 	if st.Message != "" {
-		b = appendQuoted(b, "message", query.Text(st.Message))
+		b = appendQuoted(b, "message", query.Redact(st.Message))
 	}
 	if st.AgentId != "" {
 		b = appendNested(b, "slave_id", st.AgentId)

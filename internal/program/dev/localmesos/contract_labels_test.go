@@ -19,7 +19,7 @@ func TestTheMasterListsTheLabelsOfTheLatestSubscriptionOnEachMesos(t *testing.T)
 			master.Call = func(ctx context.Context, master, path string, body []byte, into any) error {
 				return new(operator.Client).Call(ctx, master+path, body, into)
 			}
-			for _, source := range []frameworklist.Source{master.AmongAll, master.Alone} {
+			for _, source := range []frameworklist.Source{master.FromList, master.FromDetails} {
 				got, err := source(t.Context(), f.id)
 				assert.NoError(t, err)
 				if got.Label("owner") != label || got.Connected != connected || got.User != f.info.User || got.Recovered {

@@ -47,10 +47,10 @@ func TestOnlyTasksWithinTheArgumentLimitStartOnEachMesos(t *testing.T) {
 				c.put(command, strings.Repeat(`{"path":"/é\\","tab":"`+"\t\x01"+`<>&"}`, n))
 				return task
 			}
-			first := func(enough func(mesossize.Text) bool) int { // that is too large
-				return sort.Search(10_000, func(n int) bool { return !enough(mesossize.Start(new(task(n)))) })
+			first := func(enough func(mesossize.ExecArg) bool) int { // that is too large
+				return sort.Search(10_000, func(n int) bool { return !enough(mesossize.LargestExecArg(new(task(n)))) })
 			}
-			fits, tooLarge := task(first(mesossize.Text.Fits)-1), task(first(mesossize.Text.MayFit))
+			fits, tooLarge := task(first(mesossize.ExecArg.Fits)-1), task(first(mesossize.ExecArg.MayFit))
 			f.launch(fits)
 			f.reaches(fits.TaskID.Value, mesos.TASK_FINISHED)
 			f.launch(tooLarge)

@@ -12,7 +12,7 @@ const agentVariables = 2 << 10
 // withinLimit returns spec unless the task would exceed Linux's argument limit on a real agent. In that case it
 // returns a process that fails the same way, exiting with the error number E2BIG.
 func withinLimit(spec processSpec, task *mesos.TaskInfo) processSpec {
-	if mesossize.Start(task).Size+agentVariables <= mesossize.MaxArgument {
+	if mesossize.LargestExecArg(task).Size+agentVariables <= mesossize.MaxArgument {
 		return spec
 	}
 	spec.path, spec.env = "/bin/sh", nil

@@ -31,7 +31,7 @@ func parse(v url.Values) (f filter, err error) {
 		for s := range strings.SplitSeq(list, ",") {
 			state := strings.ToUpper(strings.TrimSpace(s))
 			if !slices.Contains(api.AgentStates, state) {
-				return f, fmt.Errorf("unknown state '%s': use %s", wording.Clip(state), strings.Join(api.AgentStates, " "))
+				return f, fmt.Errorf("unknown state '%s': use %s", wording.Truncate(state), strings.Join(api.AgentStates, " "))
 			}
 			f.states = append(f.states, state)
 		}
@@ -65,7 +65,7 @@ func (l *List) Agents(ctx context.Context, v url.Values) (api.AgentList, error) 
 	view := l.cfg.View()
 	out := api.AgentList{Agents: []api.Agent{}, Role: l.cfg.Role, States: make(map[string]int), Resources: []api.AgentResource{}}
 	if problem != nil {
-		out.Problem = query.Text(problem.Error())
+		out.Problem = query.Redact(problem.Error())
 	}
 	if known == nil {
 		known, out.FromLog = l.fromLog(view), true

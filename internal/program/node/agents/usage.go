@@ -63,7 +63,7 @@ func runningOn(v *fsm.View, wanted func(agent string) bool) map[string]*usage {
 				return true
 			}
 			cores := float64(e.Cores) + e.CPUs // covers both executors and fine-grained tasks
-			on(e.AgentID, e.Host).runs(api.AgentTask{App: a.ID, ID: e.TaskID(), Name: query.Text(e.Name), State: string(e.State), Cores: cores, MemMiB: e.MemMiB}, e.GPUs)
+			on(e.AgentID, e.Host).runs(api.AgentTask{App: a.ID, ID: e.TaskID(), Name: query.Redact(e.Name), State: string(e.State), Cores: cores, MemMiB: e.MemMiB}, e.GPUs)
 			return true
 		})
 		return true
@@ -76,7 +76,7 @@ func (u *usage) fill(a *api.Agent) {
 		return
 	}
 	for _, d := range u.drivers {
-		a.Drivers = append(a.Drivers, api.AgentTask{ID: d.ID, Name: query.Text(d.Name), State: string(d.State), Cores: d.Cores, MemMiB: d.MemMiB})
+		a.Drivers = append(a.Drivers, api.AgentTask{ID: d.ID, Name: query.Redact(d.Name), State: string(d.State), Cores: d.Cores, MemMiB: d.MemMiB})
 	}
 	a.Executors = u.executors
 }

@@ -127,9 +127,9 @@ func (w *world) report(passed time.Duration) string {
 	}
 	w.watch.Stalled(v, w.now, after, want)
 	w.now = w.now.Add(passed)
-	s := planner.Snapshot{Rules: planner.Rules{Role: "batch"}, View: v, Agents: planner.NewAgents(v, planner.Audience{}).Known()}
-	s.Clock = time.Unix(1000, 0)
-	idle := planner.NewIdle(s, planner.Answer{Agents: w.agents, Roles: w.roles})
+	s := planner.Snapshot{Rules: planner.Rules{Role: "batch"}, View: v, Agents: planner.NewAgentTracker(v, planner.OfferScope{}).Snapshot()}
+	s.WallTime = time.Unix(1000, 0)
+	idle := planner.NewIdleCluster(s, planner.MasterResponse{Agents: w.agents, Roles: w.roles})
 	var lines []string
 	for _, d := range deadlock.Find(v, w.watch.Stalled(v, w.now, after, want), idle) {
 		lines = append(lines, wording.Deadlock(d))

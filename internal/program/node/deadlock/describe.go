@@ -90,7 +90,7 @@ func sufficientLimit(group []*party) string {
 // victim chooses the party to end. It prefers one whose end is enough, then one that could never get an
 // executor anyway, then the newest, which has done the least work.
 func (s *reducedState) victim(group []*party) *party {
-	holders := slices.DeleteFunc(slices.Clone(s.parties), func(p *party) bool { return !s.Holds(p.Waiter, group[0].wait) })
+	holders := slices.DeleteFunc(slices.Clone(s.parties), func(p *party) bool { return !s.Occupies(p.Waiter, group[0].wait) })
 	slices.SortFunc(holders, func(a, b *party) int {
 		switch {
 		case a.unschedulable == b.unschedulable:

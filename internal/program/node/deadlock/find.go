@@ -10,19 +10,19 @@ import (
 
 // Find returns the deadlocks among stalled applications, the certain ones first. If the agents are unknown, it
 // finds only those under limits.
-func Find(v *fsm.View, stalled []Stalled, idle *planner.Idle) (found []api.Deadlock) {
-	alone := idle.Standstill(v)
+func Find(v *fsm.View, stalled []Stalled, idle *planner.IdleCluster) (found []api.Deadlock) {
+	alone := idle.DeadlockModel(v)
 	all := partiesOf(v, stalled)
 	for _, p := range all {
-		alone.Stay(p.Waiter)
-		_, fits := alone.Next(p.Waiter)
-		alone.End(p.Waiter)
+		alone.AddWaiter(p.Waiter)
+		_, fits := alone.NextNeed(p.Waiter)
+		alone.RemoveWaiter(p.Waiter)
 		p.unschedulable = !fits
 	}
 	all = slices.DeleteFunc(all, func(p *party) bool { return p.Partial && p.unschedulable }) // it works with all that it can get
 
 	reported := make(map[*party]bool)
-	certain := reduce(idle.Standstill(v), slices.DeleteFunc(slices.Clone(all), isPartial))
+	certain := reduce(idle.DeadlockModel(v), slices.DeleteFunc(slices.Clone(all), isPartial))
 	for _, group := range certain.groups() {
 		found = append(found, certain.describe(group, false))
 		for _, p := range group {
@@ -32,7 +32,7 @@ func Find(v *fsm.View, stalled []Stalled, idle *planner.Idle) (found []api.Deadl
 	if !slices.ContainsFunc(all, isPartial) {
 		return found
 	}
-	probable := reduce(idle.Standstill(v), all)
+	probable := reduce(idle.DeadlockModel(v), all)
 	for _, group := range probable.groups() {
 		group = slices.DeleteFunc(group, func(p *party) bool { return reported[p] })
 		if len(slices.DeleteFunc(slices.Clone(group), isStarved)) > 1 { // one alone has nobody's executors to wait for
@@ -47,16 +47,16 @@ func isStarved(p *party) bool { return !p.Partial }
 
 // reducedState is the cluster after all work has ended that can end.
 type reducedState struct {
-	*planner.Standstill
+	*planner.DeadlockModel
 	parties []*party
 }
 
 // reduce lets each party finish that gets an executor once all other work has ended, until none is left that
 // can.
-func reduce(empty *planner.Standstill, parties []*party) *reducedState {
+func reduce(empty *planner.DeadlockModel, parties []*party) *reducedState {
 	s := &reducedState{empty, slices.Clone(parties)}
 	for _, p := range parties {
-		s.Stay(p.Waiter)
+		s.AddWaiter(p.Waiter)
 	}
 	for {
 		before := len(s.parties)
@@ -73,7 +73,7 @@ func (s *reducedState) finish(p *party) bool {
 	if p.wait.Cause != planner.NoWait {
 		return false
 	}
-	s.End(p.Waiter)
+	s.RemoveWaiter(p.Waiter)
 	return true
 }
 
@@ -96,8 +96,8 @@ func (s *reducedState) groups() (groups [][]*party) {
 
 // unblocks reports whether the end of one party makes the room that another one of a group waits for.
 func (s *reducedState) unblocks(gone *party, group []*party) bool {
-	s.End(gone.Waiter)
-	defer s.Stay(gone.Waiter)
+	s.RemoveWaiter(gone.Waiter)
+	defer s.AddWaiter(gone.Waiter)
 	return slices.ContainsFunc(group, func(p *party) bool {
 		then := s.WaitOf(p.Waiter)
 		return p != gone && (then.Cause != p.wait.Cause || then.Account != p.wait.Account)

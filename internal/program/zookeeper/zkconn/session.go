@@ -28,7 +28,7 @@ var (
 
 // open opens and authenticates a session at one address. The session outlives ctx.
 func (cfg Config) open(ctx context.Context, address string) (*Conn, error) {
-	socket, err := dial.Over(cfg.Dialer, net.Dialer{Timeout: connectWait})(ctx, "tcp", address)
+	socket, err := dial.ContextFunc(cfg.Dialer, net.Dialer{Timeout: connectWait})(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
 	}

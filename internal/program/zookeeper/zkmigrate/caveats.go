@@ -140,7 +140,7 @@ func changedProperties(d api.ImportDriver) (changes []string) {
 			how = escapedChange(key + "=" + value)
 		}
 		if how != "" {
-			changes = append(changes, wording.Clip(key)+" "+how)
+			changes = append(changes, wording.Truncate(key)+" "+how)
 		}
 	}
 	return changes

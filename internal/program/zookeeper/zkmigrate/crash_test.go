@@ -86,7 +86,7 @@ func TestAnImportThatLosesItsLeaderIsRetriedWithoutLossOrDuplicates(t *testing.T
 		p := &Plan{FrameworkID: "00000000-0000-0000-0000-000000000001-0000"}
 		const small, large = 20, 2*batchDrivers + 100
 		for i := range small + large {
-			name, command, cores := fmt.Sprintf("small-%03d", i), c.Journal.For(fmt.Sprintf("small-%03d", i), 0, 0), "0.1"
+			name, command, cores := fmt.Sprintf("small-%03d", i), c.Journal.RunFor(fmt.Sprintf("small-%03d", i), 0, 0), "0.1"
 			if i >= small {
 				name, command, cores = "large", "exit 1", "1000"
 			}
@@ -105,7 +105,7 @@ func TestAnImportThatLosesItsLeaderIsRetriedWithoutLossOrDuplicates(t *testing.T
 			if !errors.Is(err, errLost) {
 				t.Fatalf("try %d: %v", tries, err)
 			}
-			c.Do(ctx.Err())
+			c.Must(ctx.Err())
 			r = &Report{}
 			r.begin(p)
 			k.imports, k.at = 0, tries%3
@@ -123,7 +123,7 @@ func TestAnImportThatLosesItsLeaderIsRetriedWithoutLossOrDuplicates(t *testing.T
 		if err := recordLeftOut(ctx, k, p.FrameworkID, leftOut); !errors.Is(err, errLost) {
 			t.Fatalf("recording while the leader dies: %v, want %v", err, errLost)
 		}
-		c.Do(recordLeftOut(ctx, k, p.FrameworkID, leftOut))
+		c.Must(recordLeftOut(ctx, k, p.FrameworkID, leftOut))
 		// Everything has arrived, once and in order, on every node.
 		c.Applied()
 		c.Same()
@@ -141,10 +141,10 @@ func TestAnImportThatLosesItsLeaderIsRetriedWithoutLossOrDuplicates(t *testing.T
 
 		// Once the import is complete, the drivers for which there is room run,
 		// once.
-		c.Do(complete(c.Ctx(), k, p.FrameworkID, r))
-		leader := c.Ready()
+		c.Must(complete(c.Ctx(), k, p.FrameworkID, r))
+		leader := c.WaitReady()
 		for i := range small {
-			c.Driver(p.Drivers[i].ID, func(d *fsm.Driver) bool { return d.State == fsm.DriverFinished })
+			c.WaitDriver(p.Drivers[i].ID, func(d *fsm.Driver) bool { return d.State == fsm.DriverFinished })
 		}
 		runs := c.Journal.Runs()
 		if len(runs) != small {

@@ -93,8 +93,8 @@ func (r *Rollback) saveSubmission(ctx context.Context, target RollbackTarget, id
 		return err
 	}
 	r.Saved = append(r.Saved, file)
-	if bytes.Contains(data, []byte(redact.Mark)) {
-		r.warn("%s lacks its secrets; replace each %s before you submit it", file, redact.Mark)
+	if bytes.Contains(data, []byte(redact.Mask)) {
+		r.warn("%s lacks its secrets; replace each %s before you submit it", file, redact.Mask)
 	}
 	if bytes.Contains(data, []byte(uploadref.Prefix)) || bytes.Contains(data, []byte(sparkconf.DriverCommand.Name)) {
 		r.warn("%s uses uploaded files or a shell command, which the old dispatcher does not support; change it before you submit it", file)

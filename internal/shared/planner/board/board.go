@@ -30,15 +30,15 @@ type Config struct {
 	Logger         *slog.Logger
 
 	// These are only set if the program runs drivers.
-	Driver       func(*fsm.Driver) (planner.Needs, error)
-	Unreconciled func() uint64
-	AcceptsGPUs  bool                    // the dispatcher's framework does
-	Master       func() *operator.Client // optional
-	// Replanned is called when the claims have changed other than by a round. It must not block.
-	Replanned func()
+	Driver          func(*fsm.Driver) (planner.DriverNeeds, error)
+	UnreconciledSeq func() uint64
+	AcceptsGPUs     bool                    // the dispatcher's framework does
+	Master          func() *operator.Client // optional
+	// OnClaimsChanged is called when the claims have changed other than by a round. It must not block.
+	OnClaimsChanged func()
 
-	// Turns is for a program whose drivers have another board; see planner.Snapshot. Optional.
-	Turns func() map[string]fsm.Usage
+	// NextInLine is for a program whose drivers have another board; see planner.Snapshot. Optional.
+	NextInLine func() map[string]fsm.Usage
 
 	// Pace lets a simulation decide when "plans" or "rounds" go on. No mutex is held. Optional.
 	Pace func(ctx context.Context, who string)
@@ -80,7 +80,7 @@ type leadership struct {
 	writer  *framework.Writer
 	hosting context.Context // of the part that hosts applications; nil if there is none
 
-	agents  *planner.Agents
+	agents  *planner.AgentTracker
 	next    uint64 // the first change that they don't reflect yet
 	changes []fsm.Change
 	held    room.Size // the offers that the dispatcher keeps of agents.Held
@@ -122,17 +122,17 @@ func (b *Board) pace(ctx context.Context, who string) {
 func (b *Board) reset(w *framework.Writer) {
 	v := b.State.View()
 	b.leadership = leadership{
-		writer: w, agents: planner.NewAgents(v, b.drivers()), next: v.NextChange(), cache: new(planner.Cache),
+		writer: w, agents: planner.NewAgentTracker(v, b.drivers()), next: v.NextChange(), cache: new(planner.Cache),
 		grants:  make(map[string]planner.Grant),
 		members: make(map[string]*Member), waiting: make(map[fsm.Account]map[*Member]bool),
 	}
 }
 
-func (b *Board) drivers() planner.Audience { return planner.Audience{AcceptsGPUs: b.AcceptsGPUs} }
+func (b *Board) drivers() planner.OfferScope { return planner.OfferScope{AcceptsGPUs: b.AcceptsGPUs} }
 
-// Begin tells the board that a part of the program leads, until it calls end. It begins to stop when ctx ends.
+// Lead tells the board that a part of the program leads, until it calls end. It begins to stop when ctx ends.
 // There is a plan when Begin returns.
-func (b *Board) Begin(ctx context.Context, w *framework.Writer, hosts bool) (end func()) {
+func (b *Board) Lead(ctx context.Context, w *framework.Writer, hosts bool) (end func()) {
 	b.leadMu.Lock()
 	defer b.leadMu.Unlock()
 	b.step(func() {
@@ -175,8 +175,8 @@ func (b *Board) end() {
 	b.cache, b.plan = nil, nil // only a leader needs their memory
 }
 
-// Follow reads the latest changes of the state. Call it soon after work has ended.
-func (b *Board) Follow() {
+// CatchUp reads the latest changes of the state. Call it soon after work has ended.
+func (b *Board) CatchUp() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.follow(0)
@@ -198,7 +198,7 @@ func (b *Board) follow(limit int) {
 	now := b.LogTime()
 	for i := range changes {
 		c := &changes[i]
-		b.agents.Changed(c, now)
+		b.agents.ObserveChange(c, now)
 		if c.Kind == fsm.ChangeQuota {
 			b.planSoon()
 		}
@@ -212,14 +212,14 @@ func (b *Board) follow(limit int) {
 // followLaunch takes the launches that Agents.Changed does not follow off the free room.
 func (b *Board) followLaunch(c *fsm.Change, now time.Time) {
 	if d := c.Driver; d != nil {
-		b.agents.Used(d.Current().AgentID, b.sizeOf(d))
+		b.agents.ObserveLaunch(d.Current().AgentID, b.sizeOf(d))
 		if now.Before(b.launching) {
 			b.launching = now.Add(launchesWithin)
 		}
 	}
 	if e := c.Executor; e != nil && e.CPUs > 0 && e.First == e.Number { // it starts a Mesos executor
 		if a, found := b.State.App(e.AppID); found {
-			b.agents.Used(e.AgentID, planner.SizeOfAgentExecutor(a.OnAgent(e.AgentID)))
+			b.agents.ObserveLaunch(e.AgentID, planner.SizeOfAgentExecutor(a.OnAgent(e.AgentID)))
 		}
 	}
 }
@@ -243,29 +243,29 @@ func (b *Board) view() *fsm.View {
 	return v
 }
 
-// Offered records the offers that the dispatcher holds.
-func (b *Board) Offered(offers []mesos.Offer) { b.offered(b.drivers(), offers) }
+// ObserveOffers records the offers that the dispatcher holds.
+func (b *Board) ObserveOffers(offers []mesos.Offer) { b.offered(b.drivers(), offers) }
 
-func (b *Board) offered(to planner.Audience, offers []mesos.Offer) {
+func (b *Board) offered(to planner.OfferScope, offers []mesos.Offer) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.follow(0)
-	b.agents.Offered(to, offers, b.LogTime())
+	b.agents.ObserveOffers(to, offers, b.LogTime())
 }
 
-// Lost forgets an agent, and returns its host if that was known.
-func (b *Board) Lost(agent string) (host string) {
+// ForgetAgent forgets an agent, and returns its host if that was known.
+func (b *Board) ForgetAgent(agent string) (host string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.agents.Lost(agent)
+	return b.agents.Forget(agent)
 }
 
 // Agents returns what is known of the agents.
-func (b *Board) Agents() *planner.Known {
+func (b *Board) Agents() *planner.AgentSnapshot {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.agents.EndMaintenance(b.Clock())
-	return b.agents.Known()
+	return b.agents.Snapshot()
 }
 
 // Claims returns those of the latest plan. They must not be modified.

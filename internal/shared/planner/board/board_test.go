@@ -55,8 +55,8 @@ func withLeader(t *testing.T, test func(*testing.T, leader)) {
 		log.Clocked.Store(true)
 		l := leader{t: t, log: log, Board: New(Config{
 			Rules: DefaultRules(), State: log.State, Clock: time.Now, LogTime: time.Now, Logger: slog.New(slog.DiscardHandler),
-			Driver: func(*fsm.Driver) (planner.Needs, error) {
-				return planner.Needs{Driver: planner.Need{Size: room.Of(2, 100, 0)}}, nil
+			Driver: func(*fsm.Driver) (planner.DriverNeeds, error) {
+				return planner.DriverNeeds{Driver: planner.Need{Size: room.Of(2, 100, 0)}}, nil
 			},
 		})}
 		l.write(fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "f"})
@@ -85,21 +85,21 @@ func (l leader) offer() []mesos.Offer {
 	offers := []mesos.Offer{{ID: mesos.OfferID{Value: "o"}, AgentID: mesos.AgentID{Value: "a"}, Resources: []mesos.Resource{
 		mesosutil.NewScalarResource("cpus", 8, "", nil), mesosutil.NewScalarResource("mem", 8000, "", nil),
 	}}}
-	l.Offered(offers)
+	l.ObserveOffers(offers)
 	return offers
 }
 
 // The drivers' part of the program may begin a term before the applications' part has ended the last one.
 func TestAPlanIsCommittedOnceAfterTermsHaveOverlapped(t *testing.T) {
 	withLeader(t, func(t *testing.T, l leader) {
-		endEarlier := l.Begin(t.Context(), l.inTerm(), true)
+		endEarlier := l.Lead(t.Context(), l.inTerm(), true)
 		l.log.Term.Store(2)
-		defer l.Begin(t.Context(), l.inTerm(), false)()
+		defer l.Lead(t.Context(), l.inTerm(), false)()
 		endEarlier()
 		l.write(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: "d"})
 		synctest.Wait()
 		before := l.log.Entries()
-		plan := l.Round(t.Context(), planner.Round{Offers: l.offer()}) // it stays the latest plan while its driver is being launched
+		plan := l.BeginRound(t.Context(), planner.Round{Offers: l.offer()}) // it stays the latest plan while its driver is being launched
 		l.mu.Lock()
 		plan.Enforce = &fsmpb.EnforceGuarantees{}
 		l.mu.Unlock()
@@ -113,10 +113,10 @@ func TestAPlanIsCommittedOnceAfterTermsHaveOverlapped(t *testing.T) {
 func TestMembersShareALimitOnTheAgentsThatTheyRemember(t *testing.T) {
 	withLeader(t, func(t *testing.T, l leader) {
 		first, second := l.join("first"), l.join("second")
-		if !first.Remember(AgentsEach+sharedAgents) || !second.Remember(AgentsEach) || second.Remember(AgentsEach+1) {
+		if !first.TryTrackAgents(AgentsPerMember+sharedAgents) || !second.TryTrackAgents(AgentsPerMember) || second.TryTrackAgents(AgentsPerMember+1) {
 			t.Error("at the limit, a member must get its own part and no more")
 		}
-		assert.Equal(t, "the first member may forget its agents", first.Remember(0), true)
-		assert.Equal(t, "the second member may use what the first forgot", second.Remember(AgentsEach+1), true)
+		assert.Equal(t, "the first member may forget its agents", first.TryTrackAgents(0), true)
+		assert.Equal(t, "the second member may use what the first forgot", second.TryTrackAgents(AgentsPerMember+1), true)
 	})
 }

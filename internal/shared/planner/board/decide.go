@@ -32,8 +32,8 @@ func (b *Board) step(decide func()) {
 	decide()
 }
 
-// Round decides the launches of drivers. Call Launched once they are in the state, or never will be.
-func (b *Board) Round(ctx context.Context, r planner.Round) (plan *planner.Plan) {
+// BeginRound decides the launches of drivers. Call Launched once they are in the state, or never will be.
+func (b *Board) BeginRound(ctx context.Context, r planner.Round) (plan *planner.Plan) {
 	b.pace(ctx, "rounds")
 	b.awaitMaster(ctx)
 	b.pace(ctx, "rounds")
@@ -41,20 +41,20 @@ func (b *Board) Round(ctx context.Context, r planner.Round) (plan *planner.Plan)
 	return plan
 }
 
-// Launched ends a round.
-func (b *Board) Launched() {
+// EndRound ends a round.
+func (b *Board) EndRound() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.launching = time.Time{}
 	b.setUnclaimed(nil)
-	if b.stale || (b.plan != nil && b.plan.Pending) {
+	if b.stale || (b.plan != nil && b.plan.TimeDependent) {
 		b.signal()
 	}
 }
 
-// Launch decides the launches of an application: choose picks them, within what the plan allows, and must be quick. Call Launched
+// BeginGrant decides the launches of an application: choose picks them, within what the plan allows, and must be quick. Call Launched
 // once they are in the state, or never will be.
-func (m *Member) Launch(a *fsm.App, choose func(planner.Allowance) planner.Grant) {
+func (m *Member) BeginGrant(a *fsm.App, choose func(planner.Allowance) planner.Grant) {
 	if m == nil {
 		choose(planner.Allowance{})
 		return
@@ -83,8 +83,8 @@ func (b *Board) replanWithinBudget() {
 	}
 }
 
-// Narrow replaces the member's tentative grant by the part of it that its driver has chosen.
-func (m *Member) Narrow(g planner.Grant) {
+// NarrowGrant replaces the member's tentative grant by the part of it that its driver has chosen.
+func (m *Member) NarrowGrant(g planner.Grant) {
 	if m == nil || len(g.Launches) == 0 {
 		return
 	}
@@ -96,8 +96,8 @@ func (m *Member) Narrow(g planner.Grant) {
 	}
 }
 
-// Launched ends the member's grant, and wakes whoever it may have held back in vain.
-func (m *Member) Launched() {
+// EndGrant ends the member's grant, and wakes whoever it may have held back in vain.
+func (m *Member) EndGrant() {
 	if m == nil {
 		return
 	}
@@ -114,13 +114,13 @@ func (m *Member) Launched() {
 	if !found {
 		return
 	}
-	if a.FineGrained || !g.IsIn(a) {
+	if a.FineGrained || !g.IsCommitted(a) {
 		b.wakeWaiting(a.Accounts())
 	}
-	if !g.IsIn(a) && !g.Tentative {
+	if !g.IsCommitted(a) && !g.Tentative {
 		b.planSoon()
 	}
-	if !g.IsIn(a) && m.grantedAt != b.rounds {
+	if !g.IsCommitted(a) && m.grantedAt != b.rounds {
 		b.replanned()
 	}
 }

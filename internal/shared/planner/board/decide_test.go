@@ -29,23 +29,23 @@ func twoCores(planner.Allowance) planner.Grant {
 	return planner.Grant{Launches: []*fsmpb.ExecutorLaunch{{AgentId: "a", Host: "a", Cores: 2, MemMib: 100}}}
 }
 
-func wanting(a *fsm.App) Want {
-	return Want{App: a, Sizes: []fsm.Usage{fsm.UsageOf(2, 100)}, Idle: true}
+func wanting(a *fsm.App) Request {
+	return Request{App: a, Sizes: []fsm.Usage{fsm.UsageOf(2, 100)}, Idle: true}
 }
 
 func TestADriverDoesNotCountOnRoomThatAnApplicationIsTaking(t *testing.T) {
 	withLeader(t, func(t *testing.T, l leader) {
 		l.write(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TotalCores: 3}})
 		l.write(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: "d", Queue: "etl", Cores: 2})
-		defer l.Begin(t.Context(), l.inTerm(), true)()
-		launches := func() int { return len(l.Round(t.Context(), planner.Round{Offers: l.offer()}).Accepts) }
+		defer l.Lead(t.Context(), l.inTerm(), true)()
+		launches := func() int { return len(l.BeginRound(t.Context(), planner.Round{Offers: l.offer()}).Accepts) }
 		member, app := l.host("app")
-		member.Launch(app, twoCores)
+		member.BeginGrant(app, twoCores)
 		l.write(fsm.NumberSetTotals, &fsmpb.SetTotals{AppId: app.ID, Totals: []*fsm.ProfileTotal{{}}}) // so it claims nothing
 		if launches() != 0 {
 			t.Error("the driver and the executor together exceed their queue's limit")
 		}
-		member.Launched()
+		member.EndGrant()
 		if launches() != 1 {
 			t.Error("the driver still waits for a launch that was given up")
 		}
@@ -55,12 +55,12 @@ func TestADriverDoesNotCountOnRoomThatAnApplicationIsTaking(t *testing.T) {
 func TestALaunchCountsOnceBeforeAndAfterItIsCommitted(t *testing.T) {
 	withLeader(t, func(t *testing.T, l leader) {
 		l.write(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TotalCores: 7}})
-		defer l.Begin(t.Context(), l.inTerm(), true)()
+		defer l.Lead(t.Context(), l.inTerm(), true)()
 		first, app := l.host("first")
 		second, other := l.host("second")
 		check := func(when string) {
-			l.Round(t.Context(), planner.Round{Offers: l.offer()})
-			if got := second.Allowance(other).Cores(fsm.Usage{}); got != 5 {
+			l.BeginRound(t.Context(), planner.Round{Offers: l.offer()})
+			if got := second.Allowance(other).MaxCores(fsm.Usage{}); got != 5 {
 				t.Errorf("%s, another application may launch %d cores, want 5", when, got)
 			}
 			if claims := l.Claims(); len(claims) != 1 || claims[0].App != "second" {
@@ -68,11 +68,11 @@ func TestALaunchCountsOnceBeforeAndAfterItIsCommitted(t *testing.T) {
 			}
 		}
 
-		first.Launch(app, twoCores)
+		first.BeginGrant(app, twoCores)
 		check("before the commit")
 		l.write(fsm.NumberLaunchExecutors, &fsmpb.LaunchExecutors{AppId: app.ID, Launches: twoCores(planner.Allowance{}).Launches})
 		check("after the commit")
-		first.Launched()
+		first.EndGrant()
 		check("at the end")
 	})
 }
@@ -80,16 +80,16 @@ func TestALaunchCountsOnceBeforeAndAfterItIsCommitted(t *testing.T) {
 func TestAGrantThatIsGivenUpWakesThoseThatItHasBlocked(t *testing.T) {
 	withLeader(t, func(t *testing.T, l leader) {
 		l.write(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TotalCores: 3}})
-		defer l.Begin(t.Context(), l.inTerm(), true)()
+		defer l.Lead(t.Context(), l.inTerm(), true)()
 		first, app := l.host("first")
 		second, other := l.host("second")
-		first.Launch(app, twoCores)
-		if !second.Ask(wanting(other)).Blocked {
+		first.BeginGrant(app, twoCores)
+		if !second.SetRequest(wanting(other)).Blocked {
 			t.Fatal("two applications may take the same room under a limit")
 		}
 
 		synctest.Wait()
-		first.Launched()
+		first.EndGrant()
 		if !second.woken {
 			t.Error("the blocked application was not woken")
 		}
@@ -98,16 +98,16 @@ func TestAGrantThatIsGivenUpWakesThoseThatItHasBlocked(t *testing.T) {
 
 func TestAnApplicationLeavesNewlyOfferedRoomToAnEarlierOne(t *testing.T) {
 	withLeader(t, func(t *testing.T, l leader) {
-		defer l.Begin(t.Context(), l.inTerm(), true)()
+		defer l.Lead(t.Context(), l.inTerm(), true)()
 		first, app := l.host("first")
 		second, other := l.host("second")
-		first.Ask(wanting(app))
-		second.Ask(wanting(other))
+		first.SetRequest(wanting(app))
+		second.SetRequest(wanting(other))
 		time.Sleep(planEvery / 2)
 
 		offer := l.offer()[0]
-		second.Launch(other, func(allowed planner.Allowance) planner.Grant {
-			if kept, by := allowed.Kept("a", offer.Resources); kept.Cores() != 2 || by.App != "first" {
+		second.BeginGrant(other, func(allowed planner.Allowance) planner.Grant {
+			if kept, by := allowed.ClaimedByOthers("a", offer.Resources); kept.Cores() != 2 || by.App != "first" {
 				t.Errorf("%v is kept for %v, want two cores for the first application", kept, by)
 			}
 			return planner.Grant{}
@@ -119,20 +119,20 @@ func TestAGrantThatIsGivenUpDuringARoundCausesAnother(t *testing.T) {
 	withLeader(t, func(t *testing.T, l leader) {
 		var member *Member
 		var again atomic.Bool
-		l.Replanned = func() { again.Store(true) }
+		l.OnClaimsChanged = func() { again.Store(true) }
 		needs := l.Driver
-		l.Driver = func(d *fsm.Driver) (planner.Needs, error) {
-			member.Launched()
+		l.Driver = func(d *fsm.Driver) (planner.DriverNeeds, error) {
+			member.EndGrant()
 			return needs(d)
 		}
 		l.write(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TotalCores: 3}})
-		defer l.Begin(t.Context(), l.inTerm(), true)()
+		defer l.Lead(t.Context(), l.inTerm(), true)()
 		synctest.Wait()
 		member, app := l.host("app")
-		member.Launch(app, twoCores)
+		member.BeginGrant(app, twoCores)
 		l.write(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: "d", Queue: "etl", Cores: 2})
 
-		plan := l.Round(t.Context(), planner.Round{Offers: l.offer()})
+		plan := l.BeginRound(t.Context(), planner.Round{Offers: l.offer()})
 		if len(plan.Accepts) > 0 || !again.Load() {
 			t.Errorf("%d accepts, another round: %t; want none, and another round", len(plan.Accepts), again.Load())
 		}
@@ -150,14 +150,14 @@ func (l leader) withExecutor(id string) (*Member, *fsm.App) {
 func TestAnApplicationDoesNotCountOnRoomThatADriverIsTaking(t *testing.T) {
 	withLeader(t, func(t *testing.T, l leader) {
 		l.write(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TotalCores: 5}})
-		defer l.Begin(t.Context(), l.inTerm(), true)()
+		defer l.Lead(t.Context(), l.inTerm(), true)()
 		member, app := l.withExecutor("app")
 		l.write(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: "d", Queue: "etl", Cores: 2})
-		l.Round(t.Context(), planner.Round{Offers: l.offer()})
+		l.BeginRound(t.Context(), planner.Round{Offers: l.offer()})
 
-		before := member.Allowance(app).Cores(fsm.Usage{})
+		before := member.Allowance(app).MaxCores(fsm.Usage{})
 		l.write(fsm.NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: "d", TaskId: "d", AgentId: "a"}}})
-		if after := member.Allowance(app).Cores(fsm.Usage{}); before != 1 || after != 1 {
+		if after := member.Allowance(app).MaxCores(fsm.Usage{}); before != 1 || after != 1 {
 			t.Errorf("it may take %d cores before the commit and %d after it, want 1", before, after)
 		}
 	})
@@ -167,18 +167,18 @@ func TestNoDriverCountsOnATentativeGrant(t *testing.T) {
 	for _, guaranteed := range []float64{0, 5} {
 		withLeader(t, func(t *testing.T, l leader) {
 			l.write(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", TotalCores: 5, GuaranteedCores: guaranteed}})
-			defer l.Begin(t.Context(), l.inTerm(), true)()
+			defer l.Lead(t.Context(), l.inTerm(), true)()
 			member, app := l.withExecutor("app")
 			l.write(fsm.NumberSetTotals, &fsmpb.SetTotals{AppId: app.ID, Totals: []*fsm.ProfileTotal{{Total: 1}}})
-			time.Sleep(planner.OffersCountFor)
-			member.Launch(app, func(planner.Allowance) planner.Grant {
+			time.Sleep(planner.OfferTTL)
+			member.BeginGrant(app, func(planner.Allowance) planner.Grant {
 				return planner.Grant{Launches: []*fsmpb.ExecutorLaunch{{Number: 1, AgentId: "a", Cpus: 2}}, Tentative: true}
 			})
 			l.write(fsm.NumberSubmitDriver, &fsmpb.SubmitDriver{DriverId: "d", Queue: "etl", Cores: 2})
 
-			during := len(l.Round(t.Context(), planner.Round{Offers: l.offer()}).Accepts)
-			member.Launched()
-			if after := len(l.Round(t.Context(), planner.Round{Offers: l.offer()}).Accepts); during != 0 || after != 1 {
+			during := len(l.BeginRound(t.Context(), planner.Round{Offers: l.offer()}).Accepts)
+			member.EndGrant()
+			if after := len(l.BeginRound(t.Context(), planner.Round{Offers: l.offer()}).Accepts); during != 0 || after != 1 {
 				t.Errorf("with a guarantee of %v: %d launches during the grant and %d after it, want 0 and 1", guaranteed, during, after)
 			}
 		})
@@ -189,9 +189,9 @@ func TestAHostThatStopsLeavesTheClaimsToTheNextLeader(t *testing.T) {
 	withLeader(t, func(t *testing.T, l leader) {
 		l.write(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: &fsm.Quota{Queue: "etl", GuaranteedCores: 4}})
 		ctx, stop := context.WithCancel(t.Context())
-		defer l.Begin(ctx, l.inTerm(), true)()
+		defer l.Lead(ctx, l.inTerm(), true)()
 		member, _ := l.host("app")
-		time.Sleep(planner.OffersCountFor)
+		time.Sleep(planner.OfferTTL)
 		l.offer()
 		time.Sleep(2 * planEvery)
 

@@ -6,14 +6,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
 )
 
-// Idle asks the master what the cluster would have if all work ended, and reports whether it has listed any agents.
+// FetchIdleCluster asks the master what the cluster would have if all work ended, and reports whether it has listed any agents.
 // It needs Config.Master, and has no effect on plans.
-func (b *Board) Idle(ctx context.Context) (idle *planner.Idle, listed bool) {
+func (b *Board) FetchIdleCluster(ctx context.Context) (idle *planner.IdleCluster, listed bool) {
 	client := b.Master()
 	roles, _ := client.Roles(ctx) // hear warns if they cannot be read
 	agents, err := client.Agents(ctx)
 	b.mu.Lock()
 	s := b.snapshot()
 	b.mu.Unlock()
-	return planner.NewIdle(s, planner.Answer{Roles: roles, Agents: agents, Partial: err != nil}), len(agents) > 0
+	return planner.NewIdleCluster(s, planner.MasterResponse{Roles: roles, Agents: agents, Partial: err != nil}), len(agents) > 0
 }

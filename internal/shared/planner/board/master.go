@@ -26,12 +26,12 @@ const (
 const (
 	masterWait          = 500 * time.Millisecond
 	firstMasterWait     = 2 * time.Second
-	inheritedMasterWait = planner.OffersCountFor
+	inheritedMasterWait = planner.OfferTTL
 )
 
 // master is what a leader has asked the Mesos master, for what offers don't show.
 type master struct {
-	latest       *planner.Master
+	latest       *planner.MasterState
 	askedAt      time.Time
 	pause        time.Duration // at least
 	listedAt     time.Time     // when it was asked for the agents that are in use
@@ -62,9 +62,9 @@ func (b *Board) awaitMaster(ctx context.Context) {
 	}
 }
 
-// AwaitsMaster is awaitMaster for an application, whose session must not block. It returns for how long at most the member should
+// LaunchDelay is awaitMaster for an application, whose session must not block. It returns for how long at most the member should
 // put off its launches. The answer wakes it.
-func (m *Member) AwaitsMaster() time.Duration {
+func (m *Member) LaunchDelay() time.Duration {
 	if m == nil || !m.board.isDue() {
 		return 0
 	}
@@ -100,7 +100,7 @@ func (b *Board) askMaster() {
 		return
 	}
 	switch {
-	case m.latest == nil && b.plan != nil && b.plan.OwesExecutors():
+	case m.latest == nil && b.plan != nil && b.plan.HasPendingFirstExecutors():
 		m.awaitedUntil = now.Add(inheritedMasterWait)
 	case m.latest == nil:
 		m.awaitedUntil = now.Add(firstMasterWait)
@@ -120,7 +120,7 @@ func (b *Board) askMaster() {
 
 // hear asks the master, and records its answer.
 func (b *Board) hear(ctx context.Context, before *planner.Snapshot, withAgents bool, request chan struct{}) {
-	client, a := b.Master(), planner.Answer{Before: before}
+	client, a := b.Master(), planner.MasterResponse{Before: before}
 	var err, unlisted error
 	if a.Roles, err = client.Roles(ctx); errors.Is(err, operator.ErrNotFound) {
 		err = nil
@@ -134,7 +134,7 @@ func (b *Board) hear(ctx context.Context, before *planner.Snapshot, withAgents b
 	after.View = b.State.View()
 	a.After = &after
 	a.Between, _, _ = b.State.Feed().Since(before.View.NextChange(), 0)
-	heard := planner.NewMaster(b.Role, a)
+	heard := planner.NewMasterState(b.Role, a)
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -157,7 +157,7 @@ func (b *Board) hear(ctx context.Context, before *planner.Snapshot, withAgents b
 		s := b.holdings(b.view())
 		s.App = nil // roles don't matter here
 		m.listedAt, m.listedUntil = m.askedAt, now.Add(3*max(agentsKeptFor, m.pause))
-		b.agents.Listed(heard, &s, m.listedUntil)
+		b.agents.ObserveMaster(heard, &s, m.listedUntil)
 		b.stale = b.stale || withAgents
 		b.signal()
 	} else {

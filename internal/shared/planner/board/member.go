@@ -25,7 +25,7 @@ type Member struct {
 
 	// The board's mutex guards the rest.
 	app     planner.App
-	want    Want
+	want    Request
 	fit     int  // how many of want.Sizes the limits allowed when the member last asked
 	waiting bool // it is in Board.waiting
 	woken   bool
@@ -36,15 +36,15 @@ type Member struct {
 	awaitsMaster bool
 }
 
-// Want is what an application would launch next. The zero value means nothing.
-type Want struct {
+// Request is what an application would launch next. The zero value means nothing.
+type Request struct {
 	App   *fsm.App
 	Sizes []fsm.Usage // the least that each kind of launch takes
 	Idle  bool        // it has no live coarse-grained executor or fine-grained task
 }
 
-// Answer tells an application how to go on.
-type Answer struct {
+// Response tells an application how to go on.
+type Response struct {
 	// Blocked means that offers are of no use until the member is woken.
 	Blocked bool
 	// Revive means that declined offers may be useful now.
@@ -104,17 +104,17 @@ func (b *Board) describe(a *fsm.App) *planner.App {
 	return &app
 }
 
-// Offered records the offers that the application holds. acceptsGPUs says how it has subscribed.
-func (m *Member) Offered(offers []mesos.Offer, acceptsGPUs bool) {
+// ObserveOffers records the offers that the application holds. acceptsGPUs says how it has subscribed.
+func (m *Member) ObserveOffers(offers []mesos.Offer, acceptsGPUs bool) {
 	if m != nil {
-		m.board.offered(planner.Audience{Role: m.app.Role, AcceptsGPUs: acceptsGPUs}, offers)
+		m.board.offered(planner.OfferScope{Role: m.app.Role, AcceptsGPUs: acceptsGPUs}, offers)
 	}
 }
 
-// Ask replaces what the member wants. It is woken when the limits allow more of that.
-func (m *Member) Ask(w Want) Answer {
+// SetRequest replaces what the member wants. It is woken when the limits allow more of that.
+func (m *Member) SetRequest(w Request) Response {
 	if m == nil {
-		return Answer{}
+		return Response{}
 	}
 	b := m.board
 	b.mu.Lock()
@@ -125,7 +125,7 @@ func (m *Member) Ask(w Want) Answer {
 		b.planSoon()
 	}
 	m.want = w
-	var out Answer
+	var out Response
 	if m.fit = 0; len(w.Sizes) > 0 {
 		m.fit = m.fitting(m.allowance(b.view(), w.App)) // read under the mutex, so that no change is missed
 	}
@@ -135,7 +135,7 @@ func (m *Member) Ask(w Want) Answer {
 	return out
 }
 
-func (w *Want) lacksFirst() bool { return w.Idle && len(w.Sizes) > 0 }
+func (w *Request) lacksFirst() bool { return w.Idle && len(w.Sizes) > 0 }
 
 // Allowance returns what the member may launch.
 func (m *Member) Allowance(a *fsm.App) planner.Allowance {
@@ -155,8 +155,8 @@ func (m *Member) allowance(v *fsm.View, a *fsm.App) planner.Allowance {
 	return b.plan.Allowance(v, a, m.app.Role, b.uncommitted(v))
 }
 
-// Yield notes that the member has left room on an agent to others. It is woken when it can have that room.
-func (m *Member) Yield(agent string) {
+// WatchAgent notes that the member has left room on an agent to others. It is woken when it can have that room.
+func (m *Member) WatchAgent(agent string) {
 	if m == nil {
 		return
 	}
@@ -165,7 +165,7 @@ func (m *Member) Yield(agent string) {
 	if m.yields == nil {
 		m.yields = make(map[string]bool)
 	}
-	if len(m.yields) < AgentsEach {
+	if len(m.yields) < AgentsPerMember {
 		m.yields[agent] = true
 	}
 }
@@ -175,16 +175,16 @@ func (m *Member) KnowsAgentFor(n planner.Need) bool {
 	if m == nil {
 		return false
 	}
-	n.Audience = planner.Audience{Role: m.app.Role, AcceptsGPUs: m.app.AcceptsGPUs || n.GPUs > 0}
+	n.OfferScope = planner.OfferScope{Role: m.app.Role, AcceptsGPUs: m.app.AcceptsGPUs || n.GPUs > 0}
 	agents := m.board.Agents().Inventory()
-	for range agents.Hosts(&n, agents.Staying) {
+	for range agents.FeasibleAgents(&n, agents.Schedulable) {
 		return true
 	}
 	return false
 }
 
-// Claimed returns the agents on which the member lacks room only because of a claim.
-func (m *Member) Claimed() map[string]*planner.Claim {
+// BlockingClaims returns the agents on which the member lacks room only because of a claim.
+func (m *Member) BlockingClaims() map[string]*planner.Claim {
 	if m == nil {
 		return nil
 	}
@@ -217,13 +217,13 @@ func (m *Member) claimed() map[string]*planner.Claim {
 
 // freeOn returns what is free for the member on an agent, and what claims and held offers leave of it.
 func (m *Member) freeOn(agent string, allowed planner.Allowance) (free, unclaimed room.Size, by *planner.Claim) {
-	agents := m.board.agents.Known()
+	agents := m.board.agents.Snapshot()
 	if i, found := agents.Position(agent); found {
-		free = agents.All[i].Free(planner.Audience{Role: m.app.Role, AcceptsGPUs: true})
+		free = agents.All[i].Free(planner.OfferScope{Role: m.app.Role, AcceptsGPUs: true})
 	}
 	offered := free
-	if agent == m.board.agents.Held {
-		offered = free.Beyond(m.board.held)
+	if agent == m.board.agents.HeldAgent {
+		offered = free.Excess(m.board.held)
 	}
 	var kept room.Size
 	if allowed.Claimed != nil {
@@ -255,7 +255,7 @@ func (m *Member) IsFull(agent string) (free room.Size, full bool) {
 }
 
 func (m *Member) wantsAnyOf(free room.Size) bool {
-	return slices.ContainsFunc(m.want.Sizes, func(size fsm.Usage) bool { return free.Holds(room.OfUsage(size)) })
+	return slices.ContainsFunc(m.want.Sizes, func(size fsm.Usage) bool { return free.Contains(room.OfUsage(size)) })
 }
 
 // WaitOf returns why the plan has no room for a launch of an application, if it is not only for lack of free room.
@@ -268,14 +268,14 @@ func (b *Board) WaitOf(a *fsm.App, size fsm.Usage) planner.Wait {
 		return planner.Wait{}
 	}
 	allowed := m.allowance(b.view(), a)
-	if lacks := allowed.Lacks(size); lacks != nil {
+	if lacks := allowed.ExceededLimit(size); lacks != nil {
 		return *lacks
 	}
 	if w := m.firmWait(a, allowed); w.Cause != planner.NoWait {
 		return w
 	}
 	if claimed := m.claimed(); len(claimed) > 0 {
-		return planner.Wait{Cause: planner.ClaimedRoom, By: claimed[slices.Min(slices.Collect(maps.Keys(claimed)))]}
+		return planner.Wait{Cause: planner.ClaimedRoom, BlockedBy: claimed[slices.Min(slices.Collect(maps.Keys(claimed)))]}
 	}
 	return planner.Wait{}
 }

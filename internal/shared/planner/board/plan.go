@@ -45,7 +45,7 @@ func (b *Board) run(ctx context.Context) {
 		}
 		took := time.Since(began)
 		b.commit(ctx)
-		timer.Reset(min(max(planEvery, planFactor*took), planner.OffersCountFor/3))
+		timer.Reset(min(max(planEvery, planFactor*took), planner.OfferTTL/3))
 		retry.Sleep(ctx, max(leastPause, took))
 	}
 }
@@ -54,7 +54,7 @@ func (b *Board) isDue() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.follow(0)
-	due := b.stale || b.plan == nil || b.plan.Pending || b.Turns != nil || b.State.HasQuotas() && planner.HasGuarantees(b.State.View())
+	due := b.stale || b.plan == nil || b.plan.TimeDependent || b.NextInLine != nil || b.State.HasQuotas() && planner.HasGuarantees(b.State.View())
 	return due && !b.LogTime().Before(b.launching)
 }
 
@@ -75,8 +75,8 @@ func (b *Board) signal() {
 // remind is set. It must not be set for a member's offers, because each reminder would bring new ones.
 func (b *Board) replan(r *planner.Round, remind bool) *planner.Plan {
 	var turns map[string]fsm.Usage
-	if b.Turns != nil {
-		turns = b.Turns()
+	if b.NextInLine != nil {
+		turns = b.NextInLine()
 	}
 	b.mu.Lock()
 	last := b.plan
@@ -86,10 +86,10 @@ func (b *Board) replan(r *planner.Round, remind bool) *planner.Plan {
 	}
 	if r != nil && r.Hold.AgentID != "" { // its offers still count
 		others := func(o mesos.Offer) bool { return o.AgentID.Value != r.Hold.AgentID }
-		b.agents.Offered(b.drivers(), slices.DeleteFunc(slices.Clone(r.Offers), others), b.LogTime())
+		b.agents.ObserveOffers(b.drivers(), slices.DeleteFunc(slices.Clone(r.Offers), others), b.LogTime())
 	}
 	s := b.snapshot()
-	s.Round, s.Turns = r, turns
+	s.Round, s.NextInLine = r, turns
 	b.stale = b.stale && !remind
 	if r != nil {
 		b.rounds++
@@ -122,14 +122,14 @@ func (b *Board) replan(r *planner.Round, remind bool) *planner.Plan {
 }
 
 func (b *Board) replanned() {
-	if b.Replanned != nil {
-		b.Replanned()
+	if b.OnClaimsChanged != nil {
+		b.OnClaimsChanged()
 	}
 }
 
 func (b *Board) beginLaunches(plan *planner.Plan) {
-	if b.agents.Held = ""; plan.Hold.Until.After(b.LogTime()) {
-		b.agents.Held, b.held = plan.Hold.AgentID, plan.Held
+	if b.agents.HeldAgent = ""; plan.Hold.Until.After(b.LogTime()) {
+		b.agents.HeldAgent, b.held = plan.Hold.AgentID, plan.HeldRoom
 	}
 	if b.launching = (time.Time{}); len(plan.Accepts) > 0 {
 		b.launching = b.LogTime().Add(launchesWithin)
@@ -139,31 +139,31 @@ func (b *Board) beginLaunches(plan *planner.Plan) {
 // snapshot must be called with mu held.
 func (b *Board) snapshot() planner.Snapshot {
 	s := b.holdings(b.view())
-	b.agents.EndMaintenance(s.Clock)
-	s.Agents, s.Master = b.agents.Known(), b.master.latest
+	b.agents.EndMaintenance(s.WallTime)
+	s.Agents, s.Master = b.agents.Snapshot(), b.master.latest
 	s.Uncommitted = b.uncommitted(s.View)
 	s.Cache = b.cache
-	if b.Unreconciled != nil {
-		s.Unreconciled = b.Unreconciled()
+	if b.UnreconciledSeq != nil {
+		s.UnreconciledSeq = b.UnreconciledSeq()
 	}
 	if !isConnected(s.View) {
-		b.connected, s.Connected = time.Time{}, s.Now
+		b.connected, s.ConnectedSince = time.Time{}, s.Now
 		return s
 	}
 	if b.connected.IsZero() {
 		b.connected = s.Now
 	}
-	s.Connected = b.connected
-	s.Settled = b.isListed() || (b.Master == nil || b.master.failed) && s.Now.Sub(b.connected) >= planner.OffersCountFor
+	s.ConnectedSince = b.connected
+	s.AgentsKnown = b.isListed() || (b.Master == nil || b.master.failed) && s.Now.Sub(b.connected) >= planner.OfferTTL
 	return s
 }
 
 // holdings returns the part of a snapshot that says who holds and claims what. It must be called with mu held, and the
 // result be used without.
 func (b *Board) holdings(v *fsm.View) planner.Snapshot {
-	s := planner.Snapshot{Rules: b.Rules, View: v, Now: b.LogTime(), Clock: b.Clock(), Driver: b.Driver}
+	s := planner.Snapshot{Rules: b.Rules, View: v, Now: b.LogTime(), WallTime: b.Clock(), Driver: b.Driver}
 	if b.plan != nil {
-		s.Previous = b.plan.Jobs
+		s.PreviousJobs = b.plan.Jobs
 	}
 	if b.hosts() {
 		s.App = b.describe
@@ -203,17 +203,17 @@ func (b *Board) commit(ctx context.Context) {
 // explained is the latest plan for explanations, and what it was made of.
 type explained struct {
 	plan, after *planner.Plan
-	agents      *planner.Known
+	agents      *planner.AgentSnapshot
 	at          time.Time
 }
 
-// Explaining returns the latest plan as it would be in the current state, and the agents that it is based on.
+// PlanForExplanation returns the latest plan as it would be in the current state, and the agents that it is based on.
 // The plan is only made when it is asked for.
-func (b *Board) Explaining() (v *fsm.View, agents *planner.Known, plan func() *planner.Plan) {
+func (b *Board) PlanForExplanation() (v *fsm.View, agents *planner.AgentSnapshot, plan func() *planner.Plan) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	s, after := b.snapshot(), b.plan
-	s.ForExplaining, s.Settled = true, false
+	s.IgnoreOfferTTL, s.AgentsKnown = true, false
 	s.Uncommitted = planner.Uncommitted{} // users are shown the state
 	return s.View, s.Agents, func() *planner.Plan {
 		b.explainMu.Lock()

@@ -73,7 +73,7 @@ func (b *Board) wakeMembers(changed bool) {
 			continue
 		}
 		switch own := b.plan.ClaimOf(v, m.want.App); {
-		case own != nil && own.Vacant: // it keeps asking, in case Mesos prefers others
+		case own != nil && own.Satisfied: // it keeps asking, in case Mesos prefers others
 			m.revive()
 		case len(m.yields) > 0 && m.mayUseYielded(v):
 			m.revive()
@@ -88,8 +88,8 @@ func (m *Member) mayUseYielded(v *fsm.View) bool {
 	allowed := m.allowance(v, m.want.App)
 	for agent := range m.yields {
 		_, unclaimed, _ := m.freeOn(agent, allowed)
-		unclaimed = unclaimed.Min(allowed.Lent(agent, nil, fsm.Usage{}))
-		if m.wantsAnyOf(unclaimed) && (allowed.Fixed == nil || m.wantsAnyOf(allowed.Fixed(agent))) {
+		unclaimed = unclaimed.Min(allowed.MaxBorrowable(agent, nil, fsm.Usage{}))
+		if m.wantsAnyOf(unclaimed) && (allowed.MaxNonPreemptible == nil || m.wantsAnyOf(allowed.MaxNonPreemptible(agent))) {
 			return true
 		}
 	}

@@ -15,7 +15,7 @@ type Amounts struct {
 
 // NewAmounts returns an index of n agents.
 func NewAmounts(n int, of func(int) room.Size) *Amounts {
-	x := &Amounts{make([]room.Size, n), make([]room.Size, Blocks(n)), make([]room.Size, Blocks(n))}
+	x := &Amounts{make([]room.Size, n), make([]room.Size, NumBlocks(n)), make([]room.Size, NumBlocks(n))}
 	for i := range x.of {
 		x.of[i] = of(i)
 	}
@@ -26,7 +26,7 @@ func NewAmounts(n int, of func(int) room.Size) *Amounts {
 }
 
 func (x *Amounts) measure(b int) {
-	block := x.of[b*Block : min((b+1)*Block, len(x.of))]
+	block := x.of[b*BlockSize : min((b+1)*BlockSize, len(x.of))]
 	least, most := block[0], block[0]
 	for _, a := range block[1:] {
 		least, most = least.Min(a), most.Max(a)
@@ -44,14 +44,14 @@ func (x *Amounts) Of(i int) room.Size { return x.of[i] }
 
 // Put changes the amounts of an agent.
 func (x *Amounts) Put(i int, a room.Size) {
-	b, old := i/Block, x.of[i]
+	b, old := i/BlockSize, x.of[i]
 	if x.of[i] = a; !atLeast(old, a) {
 		x.measure(b)
 		return
 	}
 	// The maximum cannot have grown, so the search ends once it is reached. Agents are used up from the front.
 	most := a
-	for j := min((b+1)*Block, len(x.of)) - 1; j >= b*Block && most != x.most[b]; j-- {
+	for j := min((b+1)*BlockSize, len(x.of)) - 1; j >= b*BlockSize && most != x.most[b]; j-- {
 		most = most.Max(x.of[j])
 	}
 	x.least[b], x.most[b] = x.least[b].Min(a), most
@@ -59,16 +59,16 @@ func (x *Amounts) Put(i int, a room.Size) {
 
 // Next returns the first agent of a set, starting at from, that has the wanted amounts, or -1.
 func (x *Amounts) Next(among Set, from int, wanted room.Size) int {
-	for b := from / Block; b < len(among); b++ {
+	for b := from / BlockSize; b < len(among); b++ {
 		word := among[b]
-		if word == 0 || !x.most[b].Holds(wanted) {
+		if word == 0 || !x.most[b].Contains(wanted) {
 			continue
 		}
-		if b == from/Block {
-			word &= ^uint64(0) << (from % Block)
+		if b == from/BlockSize {
+			word &= ^uint64(0) << (from % BlockSize)
 		}
 		for ; word != 0; word &= word - 1 {
-			if i := lowest(b, word); x.of[i].Holds(wanted) {
+			if i := lowest(b, word); x.of[i].Contains(wanted) {
 				return i
 			}
 		}
@@ -76,16 +76,16 @@ func (x *Amounts) Next(among Set, from int, wanted room.Size) int {
 	return -1
 }
 
-// Holding returns the agents of a set that have the wanted amounts.
-func (x *Amounts) Holding(among Set, wanted room.Size) Set {
+// AtLeast returns the agents of a set that have the wanted amounts.
+func (x *Amounts) AtLeast(among Set, wanted room.Size) Set {
 	out := make(Set, len(among))
 	for b, word := range among {
 		switch {
-		case x.least[b].Holds(wanted):
+		case x.least[b].Contains(wanted):
 			out[b] = word
-		case x.most[b].Holds(wanted):
+		case x.most[b].Contains(wanted):
 			for ; word != 0; word &= word - 1 {
-				if x.of[lowest(b, word)].Holds(wanted) {
+				if x.of[lowest(b, word)].Contains(wanted) {
 					out[b] |= word & -word
 				}
 			}
@@ -94,8 +94,8 @@ func (x *Amounts) Holding(among Set, wanted room.Size) Set {
 	return out
 }
 
-// Largest returns the amounts of those agents of a set that no other one equals or exceeds in every resource.
-func (x *Amounts) Largest(among Set) (largest []room.Size) {
+// Maximal returns the amounts of those agents of a set that no other one equals or exceeds in every resource.
+func (x *Amounts) Maximal(among Set) (largest []room.Size) {
 	covered := func(a room.Size) bool {
 		return slices.ContainsFunc(largest, func(l room.Size) bool { return atLeast(l, a) })
 	}

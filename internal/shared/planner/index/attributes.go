@@ -57,7 +57,7 @@ type span struct {
 
 // NewAttributes returns an index of n agents. Their attributes must not change.
 func NewAttributes(n int, of func(int) []mesos.Attribute) *Attributes {
-	return &Attributes{n: n, of: of, all: First(n)}
+	return &Attributes{n: n, of: of, all: FirstN(n)}
 }
 
 // Matching returns the agents that meet all constraints. The caller must not change the set.
@@ -87,7 +87,7 @@ func (x *Attributes) meeting(c mesosutil.Constraint) Set {
 	out, found := x.answers[key]
 	if !found {
 		// Empty answers are not kept, because most of them are as quick to find again.
-		if out = col.meeting(c); len(out) > 0 || len(col.ranges) > Block {
+		if out = col.meeting(c); len(out) > 0 || len(col.ranges) > BlockSize {
 			if x.bytes += len(key[1]); len(x.answers) == answersKept || x.bytes > valueBytes {
 				clear(x.answers)
 				x.bytes = len(key[1])

@@ -48,7 +48,7 @@ func TestAttributesAgreeWithMatch(t *testing.T) {
 				}
 				cs = append(cs, c)
 			}
-			want := index.First(len(agents)).Where(func(i int) bool { return cs.Match(agents[i]) })
+			want := index.FirstN(len(agents)).Where(func(i int) bool { return cs.Match(agents[i]) })
 			if got, want := slices.Collect(x.Matching(cs).All()), slices.Collect(want.All()); !slices.Equal(got, want) {
 				t.Fatalf("%v: got %v, want %v", cs, got, want)
 			}
@@ -81,20 +81,20 @@ func TestAmountsAgreeWithHold(t *testing.T) {
 		n := 1 + r.IntN(200)
 		x := index.NewAmounts(n, func(int) room.Size { return some() })
 		x.Put(r.IntN(n), some())
-		among, wanted, from := index.First(n).Where(func(int) bool { return r.IntN(3) > 0 }), some(), r.IntN(n+1)
+		among, wanted, from := index.FirstN(n).Where(func(int) bool { return r.IntN(3) > 0 }), some(), r.IntN(n+1)
 		var want []int
-		next, largest := -1, x.Largest(among)
+		next, largest := -1, x.Maximal(among)
 		for i := range among.All() {
-			if x.Of(i).Holds(wanted) {
+			if x.Of(i).Contains(wanted) {
 				if want = append(want, i); next < 0 && i >= from {
 					next = i
 				}
 			}
-			if !slices.ContainsFunc(largest, func(l room.Size) bool { return l.Holds(x.Of(i)) }) {
+			if !slices.ContainsFunc(largest, func(l room.Size) bool { return l.Contains(x.Of(i)) }) {
 				t.Fatalf("%v is larger than all of %v", x.Of(i), largest)
 			}
 		}
-		if got := slices.Collect(x.Holding(among, wanted).All()); !slices.Equal(got, want) {
+		if got := slices.Collect(x.AtLeast(among, wanted).All()); !slices.Equal(got, want) {
 			t.Fatalf("Holding: got %v, want %v", got, want)
 		}
 		if got := x.Next(among, from, wanted); got != next {

@@ -8,38 +8,38 @@ import (
 	"slices"
 )
 
-// Block is the number of agents in one word of a Set.
-const Block = 64
+// BlockSize is the number of agents in one word of a Set.
+const BlockSize = 64
 
 // Set is a set of positions. Missing words are empty, so nil is the empty set. Only Add and Remove change a set; the
 // results of the other methods may share memory with their arguments.
 type Set []uint64
 
-// Blocks returns the number of blocks that n agents take.
-func Blocks(n int) int { return (n + Block - 1) / Block }
+// NumBlocks returns the number of blocks that n agents take.
+func NumBlocks(n int) int { return (n + BlockSize - 1) / BlockSize }
 
-// First returns the set of the first n positions.
-func First(n int) Set {
-	s := make(Set, Blocks(n))
+// FirstN returns the set of the first n positions.
+func FirstN(n int) Set {
+	s := make(Set, NumBlocks(n))
 	for b := range s {
-		s[b] = ^uint64(0) >> max((b+1)*Block-n, 0)
+		s[b] = ^uint64(0) >> max((b+1)*BlockSize-n, 0)
 	}
 	return s
 }
 
 // Add adds a position.
 func (s *Set) Add(i int) {
-	if missing := i/Block + 1 - len(*s); missing > 0 {
+	if missing := i/BlockSize + 1 - len(*s); missing > 0 {
 		*s = append(*s, make(Set, missing)...)
 	}
-	(*s)[i/Block] |= 1 << (i % Block)
+	(*s)[i/BlockSize] |= 1 << (i % BlockSize)
 }
 
 // Remove takes out an agent that is in the set.
-func (s Set) Remove(i int) { s[i/Block] &^= 1 << (i % Block) }
+func (s Set) Remove(i int) { s[i/BlockSize] &^= 1 << (i % BlockSize) }
 
 // Has reports whether the set contains a position.
-func (s Set) Has(i int) bool { return i/Block < len(s) && s[i/Block]&(1<<(i%Block)) != 0 }
+func (s Set) Has(i int) bool { return i/BlockSize < len(s) && s[i/BlockSize]&(1<<(i%BlockSize)) != 0 }
 
 // Len returns the number of positions.
 func (s Set) Len() (n int) {
@@ -61,7 +61,7 @@ func (s Set) And(o Set) Set {
 // Without returns the set without one of its positions.
 func (s Set) Without(i int) Set {
 	out := slices.Clone(s)
-	out[i/Block] &^= 1 << (i % Block)
+	out[i/BlockSize] &^= 1 << (i % BlockSize)
 	return out
 }
 
@@ -88,4 +88,4 @@ func (s Set) All() iter.Seq[int] {
 	}
 }
 
-func lowest(block int, word uint64) int { return block*Block + bits.TrailingZeros64(word) }
+func lowest(block int, word uint64) int { return block*BlockSize + bits.TrailingZeros64(word) }

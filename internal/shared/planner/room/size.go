@@ -26,8 +26,8 @@ func Of(cores, memMiB, gpus float64) Size {
 	return Size{whole(math.Round(cores * 1000)), whole(memMiB), whole(gpus)}
 }
 
-// Named returns an amount of the Mesos resource with this name.
-func Named(name string, amount float64) Size {
+// OfScalar returns an amount of the Mesos resource with this name.
+func OfScalar(name string, amount float64) Size {
 	switch name {
 	case "cpus":
 		return Of(amount, 0, 0)
@@ -39,19 +39,19 @@ func Named(name string, amount float64) Size {
 	return Size{}
 }
 
-// In returns the size of Mesos resources.
-func In(resources []mesos.Resource) (sum Size) {
+// OfResources returns the size of Mesos resources.
+func OfResources(resources []mesos.Resource) (sum Size) {
 	for i := range resources {
-		sum = sum.Plus(Named(resources[i].Name, resources[i].Scalar.GetValue()))
+		sum = sum.Plus(OfScalar(resources[i].Name, resources[i].Scalar.GetValue()))
 	}
 	return sum
 }
 
-// ReservedIn returns the size of those that are reserved for a role.
-func ReservedIn(resources []mesos.Resource) (sum Size) {
+// OfReserved returns the size of those that are reserved for a role.
+func OfReserved(resources []mesos.Resource) (sum Size) {
 	for i := range resources {
 		if r := &resources[i]; len(r.Reservations) > 0 || r.GetRole() != "*" {
-			sum = sum.Plus(Named(r.Name, r.Scalar.GetValue()))
+			sum = sum.Plus(OfScalar(r.Name, r.Scalar.GetValue()))
 		}
 	}
 	return sum
@@ -68,8 +68,8 @@ func (s Size) Plus(o Size) Size {
 // Minus returns the difference.
 func (s Size) Minus(o Size) Size { return s.Plus(o.Times(-1)) }
 
-// Beyond returns how much more of each resource s has than o, or zero.
-func (s Size) Beyond(o Size) Size { return s.Minus(o).Max(Size{}) }
+// Excess returns how much more of each resource s has than o, or zero.
+func (s Size) Excess(o Size) Size { return s.Minus(o).Max(Size{}) }
 
 // Times returns a multiple.
 func (s Size) Times(n int64) Size { return Size{n * s.MilliCores, n * s.MemMiB, n * s.GPUs} }
@@ -89,13 +89,13 @@ func (s Size) AsLimit() Size {
 	return Size{cmp.Or(s.MilliCores, Unlimited), cmp.Or(s.MemMiB, Unlimited), cmp.Or(s.GPUs, Unlimited)}
 }
 
-// Holds reports whether s has enough of each resource that o needs.
-func (s Size) Holds(o Size) bool {
+// Contains reports whether s has enough of each resource that o needs.
+func (s Size) Contains(o Size) bool {
 	return max(s.MilliCores, 0) >= o.MilliCores && max(s.MemMiB, 0) >= o.MemMiB && max(s.GPUs, 0) >= o.GPUs
 }
 
-// Covers returns the fraction of o that s has, by the scarcer of cores and memory.
-func (s Size) Covers(o Size) float64 {
+// Coverage returns the fraction of o that s has, by the scarcer of cores and memory.
+func (s Size) Coverage(o Size) float64 {
 	return min(float64(s.MilliCores)/float64(max(o.MilliCores, 1)), float64(s.MemMiB)/float64(max(o.MemMiB, 1)))
 }
 
@@ -122,11 +122,11 @@ func (s Size) Quota() *fsm.Quota {
 	return q
 }
 
-// Sum returns the size of amounts by name, as Mesos reports them for a role. Those that are missing count as absent.
-func Sum(amounts map[string]float64, absent int64) Size {
+// OfScalars returns the size of amounts by name, as Mesos reports them for a role. Those that are missing count as absent.
+func OfScalars(amounts map[string]float64, absent int64) Size {
 	of := func(name string) Size {
 		if amount, found := amounts[name]; found {
-			return Named(name, amount)
+			return OfScalar(name, amount)
 		}
 		return Size{absent, absent, absent}
 	}

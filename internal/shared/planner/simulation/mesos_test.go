@@ -161,10 +161,10 @@ func (f *framework) accept(c fake.Call) {
 	left := f.withdraw(c.Offers)
 	for i := range c.Tasks {
 		t := &c.Tasks[i]
-		size := room.In(t.Resources)
+		size := room.OfResources(t.Resources)
 		if _, runs := f.tasks[left.on.id]; t.Executor != nil && !runs {
-			f.tasks[left.on.id] = task{room.In(t.Executor.Resources), left.on}
-			left.Size = left.Minus(room.In(t.Executor.Resources))
+			f.tasks[left.on.id] = task{room.OfResources(t.Executor.Resources), left.on}
+			left.Size = left.Minus(room.OfResources(t.Executor.Resources))
 		}
 		f.tasks[t.TaskID.Value], left.Size = task{size, left.on}, left.Minus(size)
 		f.client.Update(t.TaskID.Value, left.on.id, mesos.TASK_RUNNING)
@@ -289,10 +289,10 @@ func (m *master) makeOffers() {
 				continue
 			}
 			size, refused := m.offerable(a, f.role, f.GPUs, byAgent, byRole), f.filters[a]
-			if !size.Holds(m.minimum) {
+			if !size.Contains(m.minimum) {
 				continue
 			}
-			if size.MilliCores < 10 && size.MemMiB < 32 || time.Now().Before(refused.until) && refused.Holds(size) {
+			if size.MilliCores < 10 && size.MemMiB < 32 || time.Now().Before(refused.until) && refused.Contains(size) {
 				continue
 			}
 			made[f] = append(made[f], m.offer(f, a, size))

@@ -61,8 +61,8 @@ func withoutComments(script string) string {
 // OptionPattern matches the Java options that control class data sharing. It is also valid for grep -E.
 const OptionPattern = "Xshare|SharedArchive|ArchiveClasses|XX:AOT"
 
-// Concerns reports whether the Java options already configure class data sharing.
-func Concerns(options string) bool { return option.MatchString(options) }
+// IsConfigured reports whether the Java options already configure class data sharing.
+func IsConfigured(options string) bool { return option.MatchString(options) }
 
 // Dir creates and returns the archive directory. Each user has their own, because anyone who can write to it can
 // run code in these JVMs.

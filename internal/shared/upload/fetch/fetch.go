@@ -69,8 +69,8 @@ func References(appResource string, properties map[string]string) (all []uploadr
 	return all
 }
 
-// Listed returns the uploads in --files, spark.mesos.uris, --jars and --py-files. It skips malformed references.
-func Listed(conf sparkconf.Conf) (files Files) {
+// FromConf returns the uploads in --files, spark.mesos.uris, --jars and --py-files. It skips malformed references.
+func FromConf(conf sparkconf.Conf) (files Files) {
 	seen := make(map[string]bool)
 	for _, key := range []string{sparkconf.Files.Name, sparkconf.URIs.Name, sparkconf.Jars.Name, sparkconf.PyFiles.Name} {
 		for _, entry := range conf.List(key) {

@@ -53,8 +53,8 @@ func (s *Set) split(list, entry string) (path, alias string) {
 	return "", ""
 }
 
-// Existing returns the paths in a submission that exist on this machine.
-func Existing(resource string, properties map[string]string) (paths []string) {
+// ExistingPaths returns the paths in a submission that exist on this machine.
+func ExistingPaths(resource string, properties map[string]string) (paths []string) {
 	look := func(list, entry string) {
 		if path, _ := new(Set).split(list, entry); exists(path) && !slices.Contains(paths, path) {
 			paths = append(paths, path)

@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// Damage spoils one sector with data, in a file for which eligible returns true. It describes what it did, or returns ""
+// CorruptSector spoils one sector with data, in a file for which eligible returns true. It describes what it did, or returns ""
 // if it found no such sector. It spares the last write to a log, whose damage looks like the result of a power failure.
-func (d *Disk) Damage(eligible func(path string) bool) (string, error) {
+func (d *Disk) CorruptSector(eligible func(path string) bool) (string, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var files []string

@@ -67,8 +67,8 @@ func (d *Disk) Dir() string {
 	return d.mount.dir
 }
 
-// Change changes the disk's condition.
-func (d *Disk) Change(change func(*Condition)) {
+// UpdateCondition changes the disk's condition.
+func (d *Disk) UpdateCondition(change func(*Condition)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	change(&d.condition)

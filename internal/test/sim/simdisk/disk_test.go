@@ -90,7 +90,7 @@ func TestAPowerFailureLosesAnyPartOfWhatWasNotSynced(t *testing.T) {
 func TestAKillEndsAHungSyncAndAllLaterWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, f := withFile(t, 0)
-		d.Change(func(c *Condition) { c.Hung = true })
+		d.UpdateCondition(func(c *Condition) { c.Hung = true })
 		synced := make(chan error, 1)
 		go func() { synced <- durable.Sync(f) }()
 		time.Sleep(time.Hour)
@@ -110,18 +110,18 @@ func TestDamageHitsALogButSparesItsLastWrite(t *testing.T) {
 	for seed := range uint64(20) {
 		d, f := withFile(t, seed)
 		assert.NoError(t, errors.Join(write(f, 2, "bbbb"), durable.Sync(f)))
-		d.Change(func(c *Condition) { c.Full = true })
+		d.UpdateCondition(func(c *Condition) { c.Full = true })
 		if err := write(f, 6, "c"); !errors.Is(err, syscall.ENOSPC) {
 			t.Fatalf("a write to a full disk returned %v", err)
 		}
-		d.Change(func(c *Condition) { c.Full = false })
+		d.UpdateCondition(func(c *Condition) { c.Full = false })
 		assert.NoError(t, durable.Sync(f))
 		if seed%2 == 1 {
 			assert.NoError(t, d.PowerOff())
 			f = open(t, d)
 			assert.NoError(t, errors.Join(write(f, 0, "aabbbb"), durable.Sync(f))) // as a node does when it starts
 		}
-		done, err := d.Damage(func(string) bool { return true })
+		done, err := d.CorruptSector(func(string) bool { return true })
 		data, readErr := io.ReadAll(f)
 		assert.NoError(t, errors.Join(err, readErr))
 		if bytes.HasPrefix(data, sectors("aa")) || !bytes.Contains(data, sectors("bbbb")) {

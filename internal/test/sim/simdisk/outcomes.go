@@ -8,9 +8,9 @@ import (
 	"testing/fstest"
 )
 
-// Outcomes returns what the disk could hold if the power failed now, and leaves the disk as it is. The first outcome has
+// CrashStates returns what the disk could hold if the power failed now, and leaves the disk as it is. The first outcome has
 // only what was synced. Each of the others has one unsynced change to a directory as well. OnSync may call it.
-func (d *Disk) Outcomes() (all []fstest.MapFS, err error) {
+func (d *Disk) CrashStates() (all []fstest.MapFS, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	root, err := d.inodeAt(d.mount.dir)

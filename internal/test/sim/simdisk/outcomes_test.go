@@ -18,7 +18,7 @@ func TestOutcomesKeepSyncedDataAndAtMostOneUnsyncedName(t *testing.T) {
 	defer d.Close()
 	old, fresh := filepath.Join(d.Dir(), "old"), filepath.Join(d.Dir(), "new")
 	changeErr := errors.Join(durable.WriteFile(old, []byte("synced"), 0o600), os.Remove(old), os.WriteFile(fresh, []byte("lost"), 0o600))
-	outcomes, err := d.Outcomes()
+	outcomes, err := d.CrashStates()
 	var got []map[string]string
 	for i, files := range outcomes {
 		got = append(got, make(map[string]string))

@@ -8,7 +8,7 @@ import (
 // Fault is something that can happen during a sync.
 type Fault struct {
 	Name   string
-	Strike func(*Disk) error
+	Inject func(*Disk) error
 }
 
 // Faults lists what every sequence of writes must survive at each of its syncs.
@@ -21,16 +21,16 @@ var Faults = []Fault{
 	}},
 }
 
-// Trap acts during one sync. Pass its OnSync in the Options.
-type Trap struct {
+// Failpoint acts during one sync. Pass its OnSync in the Options.
+type Failpoint struct {
 	mu     sync.Mutex
 	left   int
 	act    func()
 	sprung string
 }
 
-// Set makes the trap act during the nth sync from now, or never if n is 0.
-func (t *Trap) Set(n int, act func()) {
+// Arm makes the trap act during the nth sync from now, or never if n is 0.
+func (t *Failpoint) Arm(n int, act func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.left, t.act = n, act
@@ -38,7 +38,7 @@ func (t *Trap) Set(n int, act func()) {
 }
 
 // OnSync counts a sync.
-func (t *Trap) OnSync(path string) {
+func (t *Failpoint) OnSync(path string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.left--
@@ -48,8 +48,8 @@ func (t *Trap) OnSync(path string) {
 	}
 }
 
-// Sprung returns the path during whose sync the trap has acted, or "".
-func (t *Trap) Sprung() string {
+// TriggeredPath returns the path during whose sync the trap has acted, or "".
+func (t *Failpoint) TriggeredPath() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.sprung

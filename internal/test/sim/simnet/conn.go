@@ -148,7 +148,7 @@ func (c *conn) transmit() {
 	from, to := c.owner.host, c.peer.owner.host
 	for len(c.unsent) > 0 && !c.waiting {
 		known := c.net.conns[c.peer]
-		fits := len(c.unsent[0]) <= MTU || c.net.links[[2]string{from, to}].Narrow == 0
+		fits := len(c.unsent[0]) <= MTU || c.net.links[[2]string{from, to}].MTUBlackholes == 0
 		switch {
 		case fits && known && c.net.passes(from, to):
 			c.sendPacket()

@@ -19,9 +19,9 @@ const MTU = 1400
 
 // Link is the condition of the path from one host to another, in that direction. The zero value is a sound path.
 type Link struct {
-	Cuts   int           // packets are lost while this is positive
-	Narrow int           // packets of more than MTU bytes are lost while this is positive
-	Jitter time.Duration // each packet is delayed by up to this much
+	Cuts          int           // packets are lost while this is positive
+	MTUBlackholes int           // packets of more than MTU bytes are lost while this is positive
+	Jitter        time.Duration // each packet is delayed by up to this much
 }
 
 // Network connects hosts, whose addresses are "host:port". It is safe for concurrent use.
@@ -50,8 +50,8 @@ func New(seed uint64, latency time.Duration) *Network {
 	}
 }
 
-// Change changes the path from one host to another. Packets that are on their way still arrive.
-func (n *Network) Change(from, to string, change func(*Link)) {
+// UpdateLink changes the path from one host to another. Packets that are on their way still arrive.
+func (n *Network) UpdateLink(from, to string, change func(*Link)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	l := n.links[[2]string{from, to}]

@@ -36,7 +36,7 @@ func TestANarrowLinkHoldsUpOneDirectionOfOneConnection(t *testing.T) {
 				t.Errorf("%s: %v, want %v", what, err, want)
 			}
 		}
-		n.Change("a", "b", func(l *Link) { l.Narrow++ })
+		n.UpdateLink("a", "b", func(l *Link) { l.MTUBlackholes++ })
 		here, there := connect()
 		expect("a small packet", here, there, MTU, nil)
 		expect("a large packet", here, there, MTU+1, os.ErrDeadlineExceeded)
@@ -44,7 +44,7 @@ func TestANarrowLinkHoldsUpOneDirectionOfOneConnection(t *testing.T) {
 		expect("a large packet in the other direction", there, here, MTU+1, nil)
 		otherHere, otherThere := connect()
 		expect("a small packet on another connection", otherHere, otherThere, 1, nil)
-		n.Change("a", "b", func(l *Link) { l.Narrow-- })
+		n.UpdateLink("a", "b", func(l *Link) { l.MTUBlackholes-- })
 		expect("a large packet after the fault", here, there, MTU+1, nil)
 	})
 }
@@ -62,12 +62,12 @@ func TestAClosedConnectionDeliversItsLostPacketsUnlessTheyAreDropped(t *testing.
 				t.Fatal(err)
 			}
 			there, err := l.Accept()
-			n.Change("a", "b", func(l *Link) { l.Cuts++ })
+			n.UpdateLink("a", "b", func(l *Link) { l.Cuts++ })
 			_, writeErr := here.Write([]byte("late"))
 			if err := errors.Join(err, writeErr, here.Close()); err != nil {
 				t.Fatal(err)
 			}
-			n.Change("a", "b", func(l *Link) { l.Cuts-- })
+			n.UpdateLink("a", "b", func(l *Link) { l.Cuts-- })
 			if dropped {
 				n.DropAbandoned()
 			}

@@ -23,7 +23,7 @@ func FewDrivers(t *testing.T, drivers ...api.Summary) string {
 	mux.HandleFunc("GET /v1/drivers", func(w http.ResponseWriter, r *http.Request) {
 		list := api.DriverList{Drivers: []api.Summary{}}
 		for _, d := range drivers {
-			if cause := r.URL.Query().Get("cause"); cause != "" && query.Alike(cause) != d.Cause {
+			if cause := r.URL.Query().Get("cause"); cause != "" && query.NormalizeCause(cause) != d.Cause {
 				continue
 			}
 			if q := r.URL.Query().Get("q"); strings.Contains(d.ID, q) || strings.Contains(d.Name, q) {

@@ -160,7 +160,7 @@ func Parse(path string, data []byte) ([]Schedule, error) {
 		if s.NewSchedule, err = e.schedule(); err != nil {
 			problems = append(problems, fmt.Errorf("%s: %w", s.Position, err))
 		} else if at, repeated := first[e.Name]; repeated {
-			problems = append(problems, fmt.Errorf("%s: the schedule %q is already defined at %s", s.Position, wording.Clip(e.Name), at))
+			problems = append(problems, fmt.Errorf("%s: the schedule %q is already defined at %s", s.Position, wording.Truncate(e.Name), at))
 		} else {
 			first[e.Name] = s.Position
 		}
@@ -172,7 +172,7 @@ func Parse(path string, data []byte) ([]Schedule, error) {
 // explainJSON returns where a file is wrong, and why.
 func explainJSON(err error) (offset int64, why string) {
 	key := func(p jsontext.Pointer) string {
-		return wording.Clip(redact.Text(redact.DefaultPattern, p.LastToken()))
+		return wording.Truncate(redact.Text(redact.DefaultPattern, p.LastToken()))
 	}
 	var syntax *jsontext.SyntacticError
 	var meaning *json.SemanticError
