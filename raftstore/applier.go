@@ -34,7 +34,7 @@ type applier struct {
 	onConfig    func() // a membership change was committed
 	onCommit    func() // an entry is about to be applied
 	restored    atomic.Uint64
-	work        atomic.Pointer[membership.Work] // of the latest term that had any
+	work        atomic.Pointer[membership.Activity] // of the latest term that had any
 	// disturbed counts the snapshots that failed because of a restore or an unusable copy, and can be repeated.
 	disturbed atomic.Uint64
 	// metadata is nil until the cluster has any. onMetadata is called whenever it changes.
@@ -111,12 +111,12 @@ func (a *applier) Apply(l *raft.Log) any {
 	switch format.EntryKind(l) {
 	case format.EntryCommand:
 		result = a.command(l, l.Data)
-	case format.EntryShared:
+	case format.EntryProposalBatch:
 		result = a.shared(l)
 	case format.EntryMetadata, format.EntryMetadata2:
 		if c, err := format.DecodeMetadata(l.Data); err == nil {
 			if was := a.metadata.Load(); was != nil {
-				if c.Offsets = was.Offsets; was.Format() < c.Format() {
+				if c.Offsets = was.Offsets; was.EffectiveDataFormat() < c.EffectiveDataFormat() {
 					c.SwitchedAt = l.Index
 				}
 			}
@@ -125,9 +125,9 @@ func (a *applier) Apply(l *raft.Log) any {
 		} else {
 			a.halt(fmt.Errorf("%w: log entry %d has metadata that this release cannot read", ErrTooOld, a.show(l.Index)))
 		}
-	case format.EntryTick:
+	case format.EntryNoOp:
 		a.parts.Store(nil)
-	case format.EntryPart:
+	case format.EntryRestoreChunk:
 		a.collect(l)
 	case format.EntryRestore:
 		result = a.replace(l)
@@ -147,7 +147,7 @@ func (a *applier) Apply(l *raft.Log) any {
 func (a *applier) progress() uint64 {
 	n := a.tally.commands.Load() + a.applied.get()
 	if a.typed != nil {
-		n += a.typed.Stats.Turns.Load()
+		n += a.typed.Stats.ApplySteps.Load()
 	}
 	return n
 }
@@ -160,9 +160,9 @@ func (a *applier) advance(term, index uint64) {
 	}
 	if a.typed != nil {
 		if a.typed.changes != nil {
-			a.typed.changes.Reach(index, offset)
+			a.typed.changes.SetHead(index, offset)
 		}
-		a.typed.Reached(index)
+		a.typed.FinishIndex(index)
 	}
 	a.shown.Store(index + offset)
 	a.applied.set(index)
@@ -189,13 +189,13 @@ func (a *applier) count(data []byte) int {
 	if a.typed == nil {
 		return 1
 	}
-	return typed.Count(data)
+	return typed.CountCommands(data)
 }
 
 func (a *applier) shared(l *raft.Log) [][]byte {
-	results := make([][]byte, 0, proposal.Count(l.Data))
+	results := make([][]byte, 0, proposal.ListLen(l.Data))
 	for rest := l.Data; len(rest) > 0 && a.whyHalted() == nil; {
-		command, more, ok := proposal.Cut(rest)
+		command, more, ok := proposal.CutList(rest)
 		if !ok {
 			a.halt(fmt.Errorf("log entry %d: %w", a.show(l.Index), errCutOff))
 			break
@@ -207,8 +207,8 @@ func (a *applier) shared(l *raft.Log) [][]byte {
 
 // passFormat tells a Replicated of format 2. It goes through Apply, because an offline command may have wrapped the machine.
 func (a *applier) passFormat(l *raft.Log, c *format.Metadata) {
-	if c.DataFormat >= format.Data2 {
-		a.machine.Apply(Entry{Index: a.show(l.Index), Term: l.Term, Data: []byte(typed.SwitchEntry)})
+	if c.DataFormat >= format.DataFormat2 {
+		a.machine.Apply(Entry{Index: a.show(l.Index), Term: l.Term, Data: []byte(typed.FormatSwitchEntry)})
 	}
 }
 
@@ -281,7 +281,7 @@ func (a *applier) Restore(rc io.ReadCloser) error {
 	}
 	if err := a.restoreMachine(state, h.Index); err != nil {
 		if errors.Is(err, ErrDataLoss) { // raft would try an older snapshot, or fetch this one forever
-			a.halt(fmt.Errorf("the snapshot at log entry %d: %w", h.Metadata.Shown(h.Index), err))
+			a.halt(fmt.Errorf("the snapshot at log entry %d: %w", h.Metadata.ExternalIndex(h.Index), err))
 		}
 		a.restoreErr = err
 		return err
@@ -292,7 +292,7 @@ func (a *applier) Restore(rc io.ReadCloser) error {
 	a.parts.Store(nil)
 	a.restored.Add(1)
 	if a.snapshot != nil {
-		a.disturbed.Add(a.snapshot.Overtake())
+		a.disturbed.Add(a.snapshot.AbortOrWait())
 	}
 	a.advance(h.Term, h.Index)
 	a.onConfig()

@@ -45,8 +45,8 @@ func TestNothingIsAppliedAfterAnEntryThatCannotBeRead(t *testing.T) {
 	for name, entry := range map[string]raft.Log{
 		"an unknown kind":              entryOfKind(200, nil),
 		"an unknown command":           entryOfKind(format.EntryCommand, []byte("?")),
-		"an unknown command in a list": entryOfKind(format.EntryShared, proposal.Join([][]byte{[]byte("?"), []byte("b")})),
-		"an incomplete list":           entryOfKind(format.EntryShared, []byte{0, 0, 0, 9, 'b'}),
+		"an unknown command in a list": entryOfKind(format.EntryProposalBatch, proposal.EncodeList([][]byte{[]byte("?"), []byte("b")})),
+		"an incomplete list":           entryOfKind(format.EntryProposalBatch, []byte{0, 0, 0, 9, 'b'}),
 		"metadata in another format":   entryOfKind(format.EntryMetadata, []byte(`{"cluster":"c","version":"3"}`)),
 		"metadata without a cluster":   entryOfKind(format.EntryMetadata, []byte(`{"version":3}`)),
 	} {
@@ -80,10 +80,10 @@ func TestSnapshotsPauseOnlyWhileThePartsOfARestoreArrive(t *testing.T) {
 	a.stopping = make(chan struct{})
 	received := snapshotOfApplier(t, a)
 	for _, abandon := range []func(){
-		func() { a.Apply(new(entryOfKind(format.EntryTick, nil))) },
+		func() { a.Apply(new(entryOfKind(format.EntryNoOp, nil))) },
 		func() { a.Restore(received) },
 	} {
-		a.Apply(new(entryOfKind(format.EntryPart, []byte("x"))))
+		a.Apply(new(entryOfKind(format.EntryRestoreChunk, []byte("x"))))
 		if errOnly(a.Snapshot()) == nil {
 			t.Fatal("a snapshot was taken between the parts")
 		}
@@ -139,9 +139,9 @@ func (*setTape) CommandSetOf(command []byte) uint32 { return uint32(command[0]) 
 func TestEachKindOfEntryWithDataTellsItsCommandSet(t *testing.T) {
 	s := Store{applier: newApplier(new(setTape), Hooks{}, nil)}
 	for kind, data := range map[byte][]byte{
-		format.EntryCommand: {9},
-		format.EntryShared:  proposal.Join([][]byte{{9}, {9}}),
-		format.EntryRestore: {9},
+		format.EntryCommand:       {9},
+		format.EntryProposalBatch: proposal.EncodeList([][]byte{{9}, {9}}),
+		format.EntryRestore:       {9},
 	} {
 		if set := s.versions.commandSetOf(new(entryOfKind(kind, data))); set != 9 {
 			t.Errorf("an entry of kind %d has the set %d, want 9", kind, set)

@@ -60,7 +60,7 @@ type ArchiveContents struct {
 func (m *ArchiveMeta) setCluster(c *format.Metadata) {
 	if c != nil {
 		m.Cluster, m.Version = c.Cluster, c.Version
-		m.Index, m.RestoredAt = c.Shown(m.Index), c.Shown(c.RestoredAt)
+		m.Index, m.RestoredAt = c.ExternalIndex(m.Index), c.ExternalIndex(c.RestoredAt)
 		m.DataFormat = c.DataFormat
 	}
 }
@@ -79,7 +79,7 @@ func WriteArchive(w io.Writer, meta ArchiveMeta, state io.WriterTo) error {
 }
 
 func writeArchive(w io.Writer, meta ArchiveMeta, state func(io.Writer) error) error {
-	if meta.DataFormat > format.Data2 {
+	if meta.DataFormat > format.DataFormat2 {
 		return fmt.Errorf("%w: DataFormat %d; use that of the archive which the state is from", ErrWrongVersion, meta.DataFormat)
 	}
 	b, err := json.Marshal(meta)
@@ -88,7 +88,7 @@ func writeArchive(w io.Writer, meta ArchiveMeta, state func(io.Writer) error) er
 	}
 	sum := sha256.New()
 	out := io.MultiWriter(w, sum)
-	head := append(archiveMagic[:], byte(max(meta.DataFormat, format.Data1)))
+	head := append(archiveMagic[:], byte(max(meta.DataFormat, format.DataFormat1)))
 	head = binary.BigEndian.AppendUint32(head, uint32(len(b)))
 	if _, err := out.Write(append(head, b...)); err != nil { // in one piece, for labeledWriter
 		return err
@@ -173,7 +173,7 @@ func readArchiveHead(in io.Reader) (meta ArchiveMeta, _ error) {
 	if _, err := io.ReadFull(in, head[:]); err != nil {
 		return meta, fmt.Errorf("%w: too short: %w", ErrBadSnapshot, err)
 	}
-	if [7]byte(head[:7]) != archiveMagic || head[7] == 0 || uint32(head[7]) > format.Data2 {
+	if [7]byte(head[:7]) != archiveMagic || head[7] == 0 || uint32(head[7]) > format.DataFormat2 {
 		return meta, fmt.Errorf("%w: not an archive of this version", ErrWrongVersion)
 	}
 	n := binary.BigEndian.Uint32(head[8:])

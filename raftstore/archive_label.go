@@ -30,7 +30,7 @@ func (w *labeledWriter) Close() error { return w.out.Close() }
 // DescribeArchive returns what an archive says about itself, without verifying it. keyFile is like
 // Config.EncryptionKeyFile. It is needed only for an archive that release 0.6.0 or an earlier one has encrypted.
 func DescribeArchive(archive io.ReaderAt, keyFile string) (ArchiveMeta, error) {
-	if label := crypt.Label(io.NewSectionReader(archive, 0, 2*maxArchiveMeta)); label != nil {
+	if label := crypt.ReadLabel(io.NewSectionReader(archive, 0, 2*maxArchiveMeta)); label != nil {
 		return readArchiveHead(bytes.NewReader(label))
 	}
 	plain, err := DecryptArchive(io.NewSectionReader(archive, 0, math.MaxInt64), keyFile)

@@ -41,7 +41,7 @@ func (fw *forwarder) respond(ctx context.Context, question []byte) ([]byte, erro
 func (v *service) Ask(q *wire.Request, r *wire.Reply) error {
 	return v.run(q, r, func(ctx context.Context) (err error) {
 		if !v.s.IsLeader() {
-			return v.s.node.NotLeader()
+			return v.s.node.NotLeaderError()
 		}
 		r.Data, err = v.s.forwarder.respond(ctx, q.Data)
 		return err

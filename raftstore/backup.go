@@ -70,7 +70,7 @@ func (ar *archiver) openArchive(ctx context.Context) (archiveSource, error) {
 	if ctx.Err() == nil { // a caller that gives up says nothing about the disk
 		ar.snapshotFailure.Store(new(err)) // a copy, because err is assigned again below
 	}
-	if err != nil && ctx.Err() == nil && ar.node.Gate.Open.Err() == nil && ar.applier.snapshotErr.Load() == nil { // the disk may be full
+	if err != nil && ctx.Err() == nil && ar.node.Gate.Ctx.Err() == nil && ar.applier.snapshotErr.Load() == nil { // the disk may be full
 		return ar.archiveFromMemory(ctx)
 	}
 	if err != nil {
@@ -92,7 +92,7 @@ func (ar *archiver) openArchive(ctx context.Context) (archiveSource, error) {
 func (ar *archiver) takeSnapshot(ctx context.Context) (string, error) {
 	for {
 		disturbed, applied := ar.applier.disturbed.Load(), ar.applier.applied.get()
-		err := ar.node.Await(ctx, func() error { return ar.node.Wait(ar.node.Raft.Snapshot()) })
+		err := ar.node.AwaitRequest(ctx, func() error { return ar.node.WaitFuture(ar.node.Raft.Snapshot()) })
 		if err == nil || errors.Is(err, raft.ErrNothingNewToSnapshot) {
 			break
 		}

@@ -119,7 +119,7 @@ func (ar *archiver) serveArchive(conn net.Conn, from string) {
 	if ar.storage.Problem() != "" || ar.verifier.findings.of(ar.cfg.NodeID) != "" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ar.node.Gate.Open, archiveLimit)
+	ctx, cancel := context.WithTimeout(ar.node.Gate.Ctx, archiveLimit)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	archive, err := ar.openArchive(ctx)

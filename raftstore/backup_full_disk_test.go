@@ -27,7 +27,7 @@ func TestANodeThatHasLostDataDoesNotVouchForItsOwnBackup(t *testing.T) {
 
 func TestAStateWithHalfAnEntryIsNotBackedUp(t *testing.T) {
 	s := archiver{Store: &Store{applier: newApplier(new(tape), Hooks{}, nil)}}
-	s.applier.Apply(new(entryOfKind(format.EntryShared, proposal.Join([][]byte{[]byte("a"), []byte("?")}))))
+	s.applier.Apply(new(entryOfKind(format.EntryProposalBatch, proposal.EncodeList([][]byte{[]byte("a"), []byte("?")}))))
 	if _, err := s.archiveFromMemory(t.Context()); !errors.Is(err, ErrTooOld) {
 		t.Errorf("got the error %v, want ErrTooOld", err)
 	}

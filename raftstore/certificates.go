@@ -66,7 +66,7 @@ func (cw *certWatcher) peerCertificates(offered *tls.Certificate) []network.Peer
 	for i, m := range members {
 		all[i] = network.PeerCertificate{ID: m.ID, Voter: m.Voter}
 		if m.ID != cw.cfg.NodeID {
-			wg.Go(func() { all[i].Chain, all[i].Trusts = cw.mux.AskPeer(ctx, m.ID, m.Addr, offered) })
+			wg.Go(func() { all[i].Chain, all[i].Trusts = cw.mux.ExchangeCertificates(ctx, m.ID, m.Addr, offered) })
 		}
 	}
 	wg.Wait()

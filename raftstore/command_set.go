@@ -30,8 +30,8 @@ func (v *versions) commandSetOf(l *raft.Log) uint32 {
 	switch format.EntryKind(l) {
 	case format.EntryCommand:
 		return m.CommandSetOf(l.Data)
-	case format.EntryShared: // all its commands have the same set
-		if first, _, ok := proposal.Cut(l.Data); ok { // otherwise it is damaged, which its checksum will show
+	case format.EntryProposalBatch: // all its commands have the same set
+		if first, _, ok := proposal.CutList(l.Data); ok { // otherwise it is damaged, which its checksum will show
 			return m.CommandSetOf(first)
 		}
 	case format.EntryRestore:

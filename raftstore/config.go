@@ -122,7 +122,7 @@ type Config struct {
 	// Able returns nil if this node could do what the leader does besides the log,
 	// such as reaching another system; see Store.HandOver. nil means always able.
 	Able func(context.Context) error
-	// Fit is like Able, but also counts for health: its error shows in Member.CannotLead. It is called every few seconds,
+	// Fit is like Able, but also counts for health: its error shows in Member.IneligibleReason. It is called every few seconds,
 	// possibly concurrently and before Open returns. It must change nothing, and return when its context ends.
 	// See also ErrOutage. Optional.
 	Fit func(context.Context) error
@@ -269,7 +269,7 @@ func (c Config) validate() error {
 	if c.KeyRetention < 0 || c.MaxKeys < 0 {
 		return errors.New("raftstore: KeyRetention and MaxKeys must not be negative")
 	}
-	if c.DataFormat > format.Data2 {
+	if c.DataFormat > format.DataFormat2 {
 		return fmt.Errorf("raftstore: DataFormat %d is unknown; use 1 or 2, or 0 for the default", c.DataFormat)
 	}
 	return c.validatePeers()

@@ -13,8 +13,8 @@ import (
 func TestEarlierReleasesAcceptOurTimers(t *testing.T) {
 	lan, wan := liveness.Timers(LAN), liveness.Timers(WAN)
 	earlier := liveness.Timers{Name: "lan", Heartbeat: 200 * time.Millisecond, Election: 200 * time.Millisecond, Lease: 100 * time.Millisecond}
-	if lan.Announced() != earlier || wan.Announced() != wan || !earlier.Matches(lan) {
-		t.Errorf("announced %#v and %#v, want %#v and %#v", lan.Announced(), wan.Announced(), earlier, wan)
+	if lan.WithLegacyLease() != earlier || wan.WithLegacyLease() != wan || !earlier.Matches(lan) {
+		t.Errorf("announced %#v and %#v, want %#v and %#v", lan.WithLegacyLease(), wan.WithLegacyLease(), earlier, wan)
 	}
 }
 

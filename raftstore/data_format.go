@@ -27,7 +27,7 @@ func (cv *converter) ownFormats() liveness.DataFormats {
 	if cv.applier.typed == nil {
 		return liveness.DataFormats{}
 	}
-	return liveness.DataFormats{Known: format.Data2, Wanted: cv.cfg.DataFormat}
+	return liveness.DataFormats{MaxSupported: format.DataFormat2, Configured: cv.cfg.DataFormat}
 }
 
 // conversion tracks whether this node still depends on data from before the switch.
@@ -45,7 +45,7 @@ func (c *conversion) wake() {
 
 // convertAfterSwitch runs until the node stops. A restarted node applies the metadata again, and so continues its work.
 func (cv *converter) convertAfterSwitch() {
-	ctx := cv.node.Gate.Open
+	ctx := cv.node.Gate.Ctx
 	for {
 		select {
 		case <-cv.conversion.due:
@@ -99,11 +99,11 @@ func (cv *converter) formatWaiting(used uint32) string {
 	c := cv.applier.metadata.Load()
 	switch {
 	case cv.applier.typed == nil:
-	case used == format.Data1:
-		if obstacles, asked := cv.membership.SwitchObstacles(); asked {
+	case used == format.DataFormat1:
+		if obstacles, asked := cv.membership.FormatSwitchBlockers(); asked {
 			return cmp.Or(strings.Join(obstacles, "; "), "all members ask for data format 2, but no leader has reached them all yet")
 		}
-	case c.Format() < used:
+	case c.EffectiveDataFormat() < used:
 		return cv.cfg.NodeID + " has yet to catch up"
 	case c.SwitchedAt > 0:
 		return strings.Join(cv.missingSnapshots(c.SwitchedAt), "; ")
@@ -118,7 +118,7 @@ func (cv *converter) missingSnapshots(switchedAt uint64) (missing []string) {
 		st, _ := cv.liveness.Member(id)
 		switch own := id == cv.cfg.NodeID; {
 		case own && cv.conversion.done.Load() == switchedAt:
-		case st.Fitness != nil && st.Fitness.Converted == switchedAt:
+		case st.Eligibility != nil && st.Eligibility.Converted == switchedAt:
 		case own || st.Up:
 			missing = append(missing, id+" has yet to take a snapshot in data format 2")
 		default:
@@ -130,7 +130,7 @@ func (cv *converter) missingSnapshots(switchedAt uint64) (missing []string) {
 
 // formatWarning says if Config.DataFormat promises a rollback that is no longer possible.
 func (cv *converter) formatWarning() string {
-	if cv.cfg.DataFormat == format.Data1 && cv.versions.dataFormat() > format.Data1 {
+	if cv.cfg.DataFormat == format.DataFormat1 && cv.versions.dataFormat() > format.DataFormat1 {
 		return "its Config.DataFormat is 1, but the cluster has format 2 and cannot go back; remove the setting"
 	}
 	return ""

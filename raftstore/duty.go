@@ -35,7 +35,7 @@ type Duty struct {
 	// Stuck is called whenever this node has resigned from the duty, but finds no node to hand over to. Optional.
 	Stuck func(why error)
 	// Yielded returns an error while the cluster leaves the work to a copy of itself, until Reinstate is called. It must not
-	// block. The error shows in Member.CannotLead, and stops automatic backups. Both are optional.
+	// block. The error shows in Member.IneligibleReason, and stops automatic backups. Both are optional.
 	Yielded   func() error
 	Reinstate func(context.Context) error
 	// Fit is like Able, but also counts for health; see Config.Fit. Optional.
@@ -78,7 +78,7 @@ func (su *succession) handOverFor(ctx context.Context, duties []string) error {
 // watchResigned hands over while this node leads and has resigned from a duty. Each successor does more duties than
 // this node, so leadership can't go around in circles.
 func (su *succession) watchResigned() {
-	for ctx := su.node.Gate.Open; retry.Sleep(ctx, resignedEvery); {
+	for ctx := su.node.Gate.Ctx; retry.Sleep(ctx, resignedEvery); {
 		_, resigned := su.duties.list()
 		for _, d := range resigned {
 			switch err := su.handOverFor(ctx, append(su.duties.names(), d.Name)); {

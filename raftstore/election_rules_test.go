@@ -42,7 +42,7 @@ func TestAVoterStandsAtOnceOnlyIfTheLeadersProcessHasEnded(t *testing.T) {
 	}
 	restart := func(leads bool) func(*rig) {
 		return func(g *rig) {
-			g.n2.play(script{hello: func(h *liveness.Hello) { h.Incarnation, h.Leads = "second", leads }})
+			g.n2.play(script{hello: func(h *liveness.Hello) { h.Incarnation, h.IsLeader = "second", leads }})
 			g.n2.monitor.RenewHello()
 		}
 	}

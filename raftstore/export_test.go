@@ -27,7 +27,7 @@ func (s *Store) Halt() { s.applier.halted.Store(new(ErrDataLoss)) }
 
 // Conns returns the number of open connections of a node.
 func (s *Store) Conns() int {
-	return s.mux.Connections()
+	return s.mux.NumConnections()
 }
 
 // Waiting returns the number of commands that are not in an entry yet.
@@ -96,11 +96,11 @@ func (s *Store) DescriptionSizes() (sizes []int, err error) {
 		switch format.EntryKind(&l) {
 		case format.EntryCommand:
 			commands = [][]byte{l.Data}
-		case format.EntryShared:
-			commands, _ = proposal.Split(l.Data)
+		case format.EntryProposalBatch:
+			commands, _ = proposal.DecodeList(l.Data)
 		}
 		for _, c := range commands {
-			if _, description := typed.TypesOf(c); len(description) > 0 {
+			if _, description := typed.SchemaOf(c); len(description) > 0 {
 				sizes = append(sizes, len(description))
 			}
 		}

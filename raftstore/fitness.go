@@ -38,7 +38,7 @@ const (
 )
 
 // ErrOutage marks an error of Config.Fit or Duty.Fit that only means that another system does not respond. While no
-// voter passes its checks, such an error is in Member.Warning instead of Member.CannotLead, because no node is to blame.
+// voter passes its checks, such an error is in Member.Warning instead of Member.IneligibleReason, because no node is to blame.
 var ErrOutage = errors.New("there is an outage")
 
 // fitness is what this node knows about its own ability to lead.
@@ -47,7 +47,7 @@ type fitness struct {
 	checking longlock.Mutex
 
 	mu     sync.Mutex
-	pace   liveness.Pace
+	pace   liveness.CatchUpTracker
 	leader <-chan struct{} // the connection to the leader for which pace holds
 }
 
@@ -122,8 +122,8 @@ func (fc *fitnessChecker) excuseOutage(members []Member) {
 		var c wire.Check
 		if m.ID == fc.cfg.NodeID {
 			c = fc.describeCheck()
-		} else if st, _ := fc.liveness.Member(m.ID); st.Up && st.Fitness != nil {
-			c = st.Fitness.Check
+		} else if st, _ := fc.liveness.Member(m.ID); st.Up && st.Eligibility != nil {
+			c = st.Eligibility.Check
 		}
 		if m.Voter && c.Passed {
 			return
@@ -151,18 +151,18 @@ func (fc *fitnessChecker) behind() string {
 	// A follower's own commit index ends with the entries that it has received, so it needs the leader's.
 	id := fc.LeaderID()
 	leader, _ := fc.liveness.Member(id)
-	committed, known := leader.Committed()
+	committed, known := leader.CommitIndex()
 	// A new leader learns what is committed with the first entry of its term.
 	known = (known || id == fc.cfg.NodeID) && fc.applier.appliedTerm.get() >= fc.node.Raft.CurrentTerm()
 
 	f := &fc.fitness
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if via := leader.Connection(); via != nil && via != f.leader { // it may have missed any number of entries
-		f.pace, f.leader = liveness.Pace{}, via
+	if via := leader.ConnectionToken(); via != nil && via != f.leader { // it may have missed any number of entries
+		f.pace, f.leader = liveness.CatchUpTracker{}, via
 	}
-	if known || f.pace.KeepsUp() {
-		f.pace.Note(fc.applier.applied.get(), max(committed, fc.node.Raft.CommitIndex()))
+	if known || f.pace.CaughtUp() {
+		f.pace.Observe(fc.applier.applied.get(), max(committed, fc.node.Raft.CommitIndex()))
 	}
 	return cmp.Or(fc.reporter.applyProblem(), f.pace.Problem())
 }
@@ -178,7 +178,7 @@ func (fc *fitnessChecker) awaitLog(ctx context.Context) string {
 	}
 }
 
-// cannotLead returns this node's Member.CannotLead. It does not block.
+// cannotLead returns this node's Member.IneligibleReason. It does not block.
 func (fc *fitnessChecker) cannotLead() string {
 	if fc.exit.begun.Load() {
 		return "it is stopping"
@@ -187,7 +187,7 @@ func (fc *fitnessChecker) cannotLead() string {
 		return why
 	}
 	// A node that is about to get its vote counts too, because the others keep its report beyond the promotion.
-	if c := fc.applier.metadata.Load(); c != nil && !c.Votes(fc.cfg.NodeID) {
+	if c := fc.applier.metadata.Load(); c != nil && !c.ShouldVote(fc.cfg.NodeID) {
 		return ""
 	}
 	if _, why := fc.duties.yielded(); len(why) > 0 {
@@ -233,12 +233,12 @@ func (fc *fitnessChecker) checkSelf(ctx context.Context, passed, failed time.Dur
 }
 
 func (fc *fitnessChecker) checkRegularly() {
-	for ctx := fc.node.Gate.Open; retry.Sleep(ctx, liveness.EchoEvery); {
+	for ctx := fc.node.Gate.Ctx; retry.Sleep(ctx, liveness.EchoInterval); {
 		fc.checkSelf(ctx, checkEvery, checkAgain)
 	}
 }
 
-// CheckMembers has all members check whether they could lead, so that Member.CannotLead is one second old instead of ten.
+// CheckMembers has all members check whether they could lead, so that Member.IneligibleReason is one second old instead of ten.
 // It returns within a second, and Status keeps the previous result of a member that needs longer.
 func (s *Store) CheckMembers(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, checkWait*3/2)
@@ -251,11 +251,11 @@ func (s *Store) CheckMembers(ctx context.Context) {
 		if st, _ := s.liveness.Member(p.ID); st.Up {
 			all.Go(func() {
 				_, _ = s.peers.Call(check, p, "Able", wire.Request{Fitness: true}) // the poll brings the result
-				s.liveness.Ask(ctx, p.ID)
+				s.liveness.RefreshEligibility(ctx, p.ID)
 			})
 		}
 	}
-	if s.node.Gate.Open.Err() == nil {
+	if s.node.Gate.Ctx.Err() == nil {
 		all.Go(func() { s.checker.checkSelf(check, checkValid, checkValid) })
 	}
 	waitFor(ctx, stuckLimit, &all) // the program's functions may ignore their context

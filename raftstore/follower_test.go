@@ -282,7 +282,7 @@ func (w *world) sendEntries(l *simLeader, prev, count, commit uint64) (uint64, *
 		q.Entries = append(q.Entries, &e)
 	}
 	w.say("leader %d sends what follows %d.%d, up to %d.%d, commit %d", l.term, q.PrevLogTerm, prev, l.log[end].Term, end, q.LeaderCommitIndex)
-	response := w.node.inbox.Call(q, nil)
+	response := w.node.inbox.Deliver(q, nil)
 	r, ok := response.Response.(*raft.AppendEntriesResponse)
 	w.must(ok, "no response: %v", response.Error)
 	w.answered(l, end, r.Success)

@@ -41,7 +41,7 @@ func (s *Store) HandOver(ctx context.Context) error {
 // handOver transfers leadership to the first voter for which suitable returns nil.
 func (su *succession) handOver(ctx context.Context, suitable func(raftnode.Peer) error) error {
 	if !su.IsLeader() { // the loop checks this again before it transfers anything
-		return su.node.NotLeader()
+		return su.node.NotLeaderError()
 	}
 	var why []error
 	for _, srv := range su.node.Voters() {
@@ -51,7 +51,7 @@ func (su *succession) handOver(ctx context.Context, suitable func(raftnode.Peer)
 		}
 		err := suitable(p)
 		if !su.IsLeader() { // Transfer would depose the next leader
-			return su.node.NotLeader()
+			return su.node.NotLeaderError()
 		}
 		if err == nil {
 			return su.Transfer(ctx, p.ID)
@@ -69,10 +69,10 @@ func (su *succession) askAble(ctx context.Context, p raftnode.Peer, duties []str
 	ctx, cancel := context.WithTimeout(ctx, ableLimit)
 	defer cancel()
 	r, err := su.peers.Call(ctx, p, "Able", wire.Request{Duties: duties})
-	if st, _ := su.liveness.Member(p.ID); err == nil && st.Fitness == nil { // an earlier release does not notice that it lags
-		su.liveness.Ask(ctx, p.ID)
-		if st, _ = su.liveness.Member(p.ID); st.Fitness == nil && st.CannotLead() != "" {
-			err = errors.New(st.CannotLead())
+	if st, _ := su.liveness.Member(p.ID); err == nil && st.Eligibility == nil { // an earlier release does not notice that it lags
+		su.liveness.RefreshEligibility(ctx, p.ID)
+		if st, _ = su.liveness.Member(p.ID); st.Eligibility == nil && st.IneligibleReason() != "" {
+			err = errors.New(st.IneligibleReason())
 		}
 	}
 	return r.Duties == len(duties), err
@@ -98,7 +98,7 @@ func (su *succession) votersWhere(meets func(*liveness.Member) bool) (ids []stri
 
 // reachableVoters returns how many voters this node could serve as the leader.
 func (su *succession) reachableVoters() int {
-	n := len(su.votersWhere((*liveness.Member).Linked))
+	n := len(su.votersWhere((*liveness.Member).FullyConnected))
 	if su.node.IsVoter(su.cfg.NodeID) {
 		n++
 	}
@@ -108,11 +108,13 @@ func (su *succession) reachableVoters() int {
 // fasterVoters returns the voters that could lead with a much faster disk, if a majority has such disks.
 func (su *succession) fasterVoters() []string {
 	own := su.storage.Log.Syncs.Median() // one slow sync is no reason to move
-	faster := func(st *liveness.Member) bool { return st.CouldVote() && election.MuchSlower(own, st.Poll.SyncTime) }
+	faster := func(st *liveness.Member) bool {
+		return st.CouldVote() && election.MuchSlower(own, st.LastPoll.SyncTime)
+	}
 	if len(su.votersWhere(faster)) < su.node.Quorum() {
 		return nil
 	}
-	return su.votersWhere(func(st *liveness.Member) bool { return faster(st) && st.Poll.Reach >= su.node.Quorum() })
+	return su.votersWhere(func(st *liveness.Member) bool { return faster(st) && st.LastPoll.Reach >= su.node.Quorum() })
 }
 
 // betterConnectedVoters returns the voters that could serve more nodes than this one, unless their disks are much slower. If this
@@ -121,13 +123,13 @@ func (su *succession) betterConnectedVoters() []string {
 	own, least := su.storage.Log.Syncs.Median(), max(su.reachableVoters()+1, su.node.Quorum())
 	stalls := su.stallsToMajority()
 	better := su.votersWhere(func(st *liveness.Member) bool {
-		return st.CouldVote() && st.Poll.Reach >= least && (stalls || !election.MuchSlower(st.Poll.SyncTime, own))
+		return st.CouldVote() && st.LastPoll.Reach >= least && (stalls || !election.MuchSlower(st.LastPoll.SyncTime, own))
 	})
 	if !stalls {
 		return better
 	}
 	// Their reports may not get through either. A voter that is no better off refuses the handover.
-	unknown := su.votersWhere(func(st *liveness.Member) bool { return st.CouldVote() && !st.Reports() })
+	unknown := su.votersWhere(func(st *liveness.Member) bool { return st.CouldVote() && !st.PollIsFresh() })
 	return slices.Concat(better, su.electableVoters(), unknown)
 }
 
@@ -219,7 +221,7 @@ func (su *succession) leadershipMoved(from, toID string) bool {
 
 func (su *succession) transferLocal(ctx context.Context, toID string) error {
 	if !su.IsLeader() {
-		return su.node.NotLeader()
+		return su.node.NotLeaderError()
 	}
 	if toID == su.cfg.NodeID {
 		return nil
@@ -241,7 +243,7 @@ func (su *succession) transferAway(ctx context.Context, toID string) error {
 	}
 	to, err := su.awaitSuccessor(ctx, toID)
 	if err == nil {
-		err = su.node.Await(ctx, func() error { return su.transferTo(to) })
+		err = su.node.AwaitRequest(ctx, func() error { return su.transferTo(to) })
 	}
 	if err != nil && !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrOutcomeUnknown) {
 		return fmt.Errorf("%w: %w", ErrNotTransferred, err)

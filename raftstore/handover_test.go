@@ -107,7 +107,7 @@ func TestALeaderWhoseDiskFailsNamesTheBestSuccessor(t *testing.T) {
 	eachCase(t, asLeader, map[string]func(*wire.Reply){
 		"the longer log": func(r *wire.Reply) { r.Index-- },
 		"the able one":   func(r *wire.Reply) { r.CannotLead = "no route" },
-		"the sound disk": func(r *wire.Reply) { r.Detail = errs.CannotWrite },
+		"the sound disk": func(r *wire.Reply) { r.Detail = errs.CannotWritePrefix },
 	}, func(g *rig, worse func(*wire.Reply)) {
 		g.n2.play(reports(worse))
 		g.n3.play(script{calls: replies{"Position": repliesSlowly}})
@@ -128,7 +128,7 @@ func TestALeaderThatNobodyReachesYieldsToANodeThatCanDoBetter(t *testing.T) {
 	eachCase(t, asLeader, map[string]rival{
 		"better":           {reply: wire.Reply{Reach: 2}, want: "n3"},
 		"no better":        {reply: wire.Reply{Reach: 1}},
-		"unhealthy":        {reply: wire.Reply{Reach: 2, Detail: errs.CannotWrite}},
+		"unhealthy":        {reply: wire.Reply{Reach: 2, Detail: errs.CannotWritePrefix}},
 		"unable":           {reply: wire.Reply{Reach: 2}, unable: true},
 		"neither one able": {reply: wire.Reply{Reach: 2}, unable: true, leaderUnable: true, want: "n3"},
 	}, func(g *rig, c rival) {
@@ -140,7 +140,7 @@ func TestALeaderThatNobodyReachesYieldsToANodeThatCanDoBetter(t *testing.T) {
 			g.AddDuty(Duty{Name: "work", Able: func(context.Context) error { return syscall.EHOSTUNREACH }})
 		}
 		g.n3.play(s)
-		time.Sleep(4 * liveness.EchoEvery)
+		time.Sleep(4 * liveness.EchoInterval)
 		g.must(g.successors() == c.want, "it has handed over to %q, want %q", g.successors(), c.want)
 	})
 }
@@ -180,8 +180,8 @@ func TestANodeDefersToAnotherOnlyUntilADeadline(t *testing.T) {
 
 func TestCallsThatAreAnsweredLateHaveNotStalled(t *testing.T) {
 	asFollower(t, func(g *rig) {
-		g.n2.play(reports(func(*wire.Reply) { time.Sleep(2 * liveness.EchoEvery) }))
-		time.Sleep(10 * liveness.EchoEvery)
+		g.n2.play(reports(func(*wire.Reply) { time.Sleep(2 * liveness.EchoInterval) }))
+		time.Sleep(10 * liveness.EchoInterval)
 		r, err := g.n3.call("Position", wire.Request{})
 		g.want("a poll", err, nil)
 		g.must(len(r.Stalled) == 0, "it says that its calls to %v stall", r.Stalled)
@@ -203,7 +203,7 @@ func TestAttemptsToGiveWayBackOffIfNoFaultCanBeFound(t *testing.T) {
 func TestOneSlowDiskDoesNotDelayTheElectionsOfAFastMajority(t *testing.T) {
 	asFollower(t, func(g *rig) {
 		g.n3.play(reports(func(r *wire.Reply) { r.SyncTime = 2 * time.Second }))
-		time.Sleep(2 * liveness.EchoEvery)
+		time.Sleep(2 * liveness.EchoInterval)
 		g.must(g.ElectionTimeout() < 3*time.Second, "beside a fast majority, the election timeout is %v", g.ElectionTimeout())
 		g.n2.die()
 		time.Sleep(15 * time.Second)
@@ -214,7 +214,7 @@ func TestOneSlowDiskDoesNotDelayTheElectionsOfAFastMajority(t *testing.T) {
 func TestACandidateAsksAgainForAVoteThatDidNotArrive(t *testing.T) {
 	asLeader(t, func(g *rig) {
 		g.play(reports(func(r *wire.Reply) { r.SyncTime = time.Second })) // so that the election timeout is long
-		time.Sleep(2 * liveness.EchoEvery)
+		time.Sleep(2 * liveness.EchoInterval)
 		g.n2.die()
 		g.n3.die()
 		g.until("it to step down", func() bool { return !g.IsLeader() })

@@ -17,7 +17,7 @@ import (
 // a tick can raise. See "Indexes" in DESIGN.md.
 
 // show returns the index that users see for one of raft's.
-func (a *applier) show(index uint64) uint64 { return a.metadata.Load().Shown(index) }
+func (a *applier) show(index uint64) uint64 { return a.metadata.Load().ExternalIndex(index) }
 
 // offsetForRestore returns the offset with which to continue from an archive, or 0 to keep the current one.
 func (rs *restorer) offsetForRestore(ctx context.Context, archive ArchiveMeta) uint64 {
@@ -46,14 +46,14 @@ func (rs *restorer) offsetForTick(ctx context.Context) uint64 {
 // no longer change between the members.
 func (rs *restorer) offsetBeyond(ctx context.Context, index uint64) uint64 {
 	c := rs.applier.metadata.Load()
-	if c.Format() == format.Data1 && len(c.Offsets) == 0 {
+	if c.EffectiveDataFormat() == format.DataFormat1 && len(c.Offsets) == 0 {
 		if id := rs.memberWithoutOffsets(ctx); id != "" {
 			rs.log.Warn("raftstore: a member runs release 0.6.0 or earlier, so Watch cannot recognize the indexes of the old cluster; "+
 				"make all watchers read the state again", "member", id)
 			return 0
 		}
 	}
-	return c.Offset().Add + index - min(index, rs.AppliedIndex()) + format.Skip()
+	return c.Offset().Add + index - min(index, rs.AppliedIndex()) + format.RandomIndexGap()
 }
 
 // memberWithoutOffsets returns a member that is known to ignore offsets, or "".
@@ -62,14 +62,14 @@ func (rs *restorer) memberWithoutOffsets(ctx context.Context) string {
 	for _, srv := range rs.node.Servers() {
 		if m, _ := rs.liveness.Member(string(srv.ID)); m.Hello.ID == "" {
 			unknown = append(unknown, srv)
-		} else if m.Hello.Formats.Known == 0 {
+		} else if m.Hello.Formats.MaxSupported == 0 {
 			return m.Hello.ID
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, rs.election.Timeout())
 	defer cancel()
 	for id, h := range rs.liveness.ProbeAll(ctx, unknown) { // a vote can arrive before the hello
-		if h.Formats.Known == 0 {
+		if h.Formats.MaxSupported == 0 {
 			return id
 		}
 	}
@@ -79,12 +79,12 @@ func (rs *restorer) memberWithoutOffsets(ctx context.Context) string {
 // alignOffsets repeats the highest offset whenever this node leads and a member has another. A node loses its offset
 // with a snapshot that release 0.6.0 has written.
 func (rs *restorer) alignOffsets() {
-	_ = rs.RunWhileLeader(rs.node.Gate.Open, func(ctx context.Context, term uint64) error { // only fails when the node stops
+	_ = rs.RunWhileLeader(rs.node.Gate.Ctx, func(ctx context.Context, term uint64) error { // only fails when the node stops
 		since := rs.applier.applied.get() // a restore ends ctx, so only this loop changes the offset from here on
-		for retry.Sleep(ctx, liveness.EchoEvery) {
+		for retry.Sleep(ctx, liveness.EchoInterval) {
 			offset, differ := rs.highestOffset(format.Position{Term: term, Index: since})
 			if differ && rs.leader.restoring.Acquire(ctx) == nil { // a tick would drop the parts of a restore
-				_, _ = rs.node.Commit(ctx, format.Tick(offset)) // the next round checks the result
+				_, _ = rs.node.Commit(ctx, format.NoOp(offset)) // the next round checks the result
 				rs.leader.restoring.Unlock()
 				since = rs.applier.applied.get()
 			}
@@ -98,9 +98,9 @@ func (rs *restorer) highestOffset(since format.Position) (highest uint64, differ
 	highest = rs.applier.metadata.Load().Offset().Add
 	for _, srv := range rs.node.Servers() {
 		m, _ := rs.liveness.Member(string(srv.ID))
-		if f := m.Fitness; f != nil && f.AppliedTerm == since.Term && f.Applied >= since.Index && f.Offset != highest {
+		if f := m.Eligibility; f != nil && f.AppliedTerm == since.Term && f.Applied >= since.Index && f.Offset != highest {
 			if highest > 0 && f.Offset > 0 { // the higher one may be from before a recovery by 0.6.0
-				return max(highest, f.Offset) + format.Skip(), true
+				return max(highest, f.Offset) + format.RandomIndexGap(), true
 			}
 			highest, differ = max(highest, f.Offset), true
 		}

@@ -10,9 +10,9 @@ import (
 // The leader may have copied the metadata before a restore was applied.
 func TestOutdatedMetadataKeepsTheOffset(t *testing.T) {
 	a := newApplier(new(tape), Hooks{}, func() {})
-	metadata := (&format.Metadata{Cluster: "c", DataFormat: format.Data2}).Entry()
+	metadata := (&format.Metadata{Cluster: "c", DataFormat: format.DataFormat2}).Entry()
 	a.Apply(&metadata)
-	a.Apply(new(entryOfKind(format.EntryTick, []byte{100})))
+	a.Apply(new(entryOfKind(format.EntryNoOp, []byte{100})))
 	metadata.Index = 3
 	a.Apply(&metadata)
 	if got := a.shown.Load(); got != 103 {
@@ -22,9 +22,9 @@ func TestOutdatedMetadataKeepsTheOffset(t *testing.T) {
 
 // Watchers must be able to change between the releases.
 func TestAMoveSkipsNoIndexesWhileAMemberWouldIgnoreThat(t *testing.T) {
-	eachCase(t, withRig, map[string]uint32{"0.6.0": 0, "0.7.0": format.Data2}, func(g *rig, known uint32) {
-		g.play(script{hello: func(h *liveness.Hello) { h.Formats.Known = known }})
-		g.config.DataFormat = format.Data1
+	eachCase(t, withRig, map[string]uint32{"0.6.0": 0, "0.7.0": format.DataFormat2}, func(g *rig, known uint32) {
+		g.play(script{hello: func(h *liveness.Hello) { h.Formats.MaxSupported = known }})
+		g.config.DataFormat = format.DataFormat1
 		g.openStopwatch(g.config)
 		g.awaitOffice()
 		offset := g.restorer.offsetForRestore(g.ctx(), ArchiveMeta{Cluster: "another"})

@@ -36,7 +36,7 @@ func (er *epochRunner) observe(o *raft.Observation) bool {
 	switch o.Data.(type) {
 	case raft.RaftState, raft.LeaderObservation:
 		er.node.Observe(o.Data)
-		defer er.node.Leadership.Wake()
+		defer er.node.Leadership.Notify()
 		er.liveness.Refresh()
 	}
 	er.election.Observe(o.Data)
@@ -57,7 +57,7 @@ func (er *epochRunner) watchLeadership() {
 			er.node.SetTimeouts(liveness.Timers(er.cfg.Profile).Timeouts(leads))
 		}
 		if now != was && !now.State.Leads() {
-			er.transport.SteppedDown()
+			er.transport.OnStepDown()
 		}
 		was = now
 		select {
@@ -76,12 +76,12 @@ func (er *epochRunner) confirmLeadership(ep *raftnode.Epoch) {
 	for ep.Ctx.Err() == nil {
 		term, err := er.tick(ep.Ctx)
 		if err == nil {
-			if !er.membership.AwaitStanding(ep.Ctx) {
+			if !er.membership.AwaitMayServe(ep.Ctx) {
 				return
 			}
 			er.node.Background.Go(func() { er.membership.MaintainMembers(ep) })
-			// AwaitFounders fails only if ep has ended. Leadership.Watch ignores such an epoch, even if it is confirmed.
-			if er.membership.AwaitFounders(ep.Ctx) {
+			// AwaitInitialVoters fails only if ep has ended. Leadership.Watch ignores such an epoch, even if it is confirmed.
+			if er.membership.AwaitInitialVoters(ep.Ctx) {
 				er.log.Info("raftstore: leading", "term", term)
 				er.node.Leadership.Confirm(ep)
 			}
@@ -99,7 +99,7 @@ func (er *epochRunner) confirmLeadership(ep *raftnode.Epoch) {
 
 // tick commits an entry without a command, and returns its term.
 func (er *epochRunner) tick(ctx context.Context) (uint64, error) {
-	result, err := er.node.Commit(ctx, format.Tick(er.restorer.offsetForTick(ctx)))
+	result, err := er.node.Commit(ctx, format.NoOp(er.restorer.offsetForTick(ctx)))
 	term, _ := result.(uint64)
 	return term, err
 }
@@ -137,7 +137,7 @@ func (s *Store) VerifyLeader(ctx context.Context) error {
 	}
 	defer s.node.Gate.Leave()
 	if !s.IsLeader() {
-		return s.node.NotLeader()
+		return s.node.NotLeaderError()
 	}
 	_, err := s.reads.join(ctx, s, true)
 	return err

@@ -29,7 +29,7 @@ func TestNoClusterIsFoundedIfThereMayBeAnother(t *testing.T) {
 		"a peer's hello is unusable": {script{hello: func(h *liveness.Hello) { h.ID = "n4" }}, "does not answer"},
 		"a peer refuses this node":   {script{connect: func() error { return ErrUntrusted }}, "refuses this node"},
 		"a peer has data":            {script{hello: func(h *liveness.Hello) { h.Empty = false }}, "already belongs"},
-		"a peer has another list":    {script{hello: func(h *liveness.Hello) { h.Founder = "n3" }}, "need the same list"},
+		"a peer has another list":    {script{hello: func(h *liveness.Hello) { h.Bootstrapper = "n3" }}, "need the same list"},
 	}, func(g *rig, o obstacle) {
 		g.n3.play(o.n3)
 		g.open()
@@ -154,7 +154,7 @@ func TestANodeThatCrashesBeforeItHasSavedTheLeadersTermIsNotAdmitted(t *testing.
 		admitted := g.begin(func() error { return g.admit("c", rigVersion) })
 		g.Crash()
 		g.want("the admission", admitted(), ErrOutcomeUnknown)
-		g.must(g.storage.Dir.Info().Status() == storage.Empty, "it has recorded %+v", g.storage.Dir.Info())
+		g.must(g.storage.Dir.Info().Status() == storage.StatusEmpty, "it has recorded %+v", g.storage.Dir.Info())
 	})
 }
 
@@ -231,7 +231,7 @@ func TestASoleMemberGoesOnWithAShortenedLog(t *testing.T) {
 		g.config.Peers = g.config.Peers[:1]
 		g.open()
 		g.awaitOffice()
-		g.want("marking the log", g.storage.Dir.Update(func(info *storage.NodeInfo) { info.Shortened = true }), nil)
+		g.want("marking the log", g.storage.Dir.Update(func(info *storage.NodeInfo) { info.LostTail = true }), nil)
 		g.open()
 		g.awaitOffice()
 		g.want("Join", g.Join(g.ctx(), g.n2.Peer, true), nil)
@@ -260,11 +260,11 @@ func TestANodeTellsEachMemberTheLongestLogThatItWasSeenWith(t *testing.T) {
 		g.want("a command", g.do("x"), nil)
 		synctest.Wait()
 		h, end := g.n3.probe(), g.node.Position()
-		g.must(h.CallerLog == end && h.Leads && len(h.Members) == 3, "the leader says %+v after an append up to %v", h, end)
+		g.must(h.CallerLog == end && h.IsLeader && len(h.Members) == 3, "the leader says %+v after an append up to %v", h, end)
 		g.n2.lead()
 		for _, index := range []uint64{100, 50} {
 			g.n3.play(reports(func(r *wire.Reply) { r.Index = index }))
-			time.Sleep(liveness.EchoEvery + time.Millisecond)
+			time.Sleep(liveness.EchoInterval + time.Millisecond)
 			g.must(g.n3.probe().CallerLog.Index == 100, "a follower remembers %v, want index 100", g.n3.probe().CallerLog)
 		}
 	})
@@ -289,8 +289,8 @@ func TestAnUnknownNodeMayConnectOnlyIfItMayHaveJoined(t *testing.T) {
 			want error
 		}{
 			"nobody would know":           {nil, nil},
-			"the leader lists it":         {func(h *liveness.Hello) { h.Leads, h.Members = true, []string{"n4"} }, nil},
-			"the leader does not":         {func(h *liveness.Hello) { h.Leads = true }, ErrUntrusted},
+			"the leader lists it":         {func(h *liveness.Hello) { h.IsLeader, h.Members = true, []string{"n4"} }, nil},
+			"the leader does not":         {func(h *liveness.Hello) { h.IsLeader = true }, ErrUntrusted},
 			"a follower would know":       {func(h *liveness.Hello) { h.Applied = ahead.Index }, ErrUntrusted},
 			"that follower has lost data": {func(h *liveness.Hello) { h.Applied, h.LostData = ahead.Index, true }, nil},
 		} {

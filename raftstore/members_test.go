@@ -65,7 +65,7 @@ func TestAVoterIsNotAdmittedWhileItsDemotionFails(t *testing.T) {
 // raft shows the demotion at once. It then steps down, a moment before the epoch ends.
 func TestAVoterIsNotAdmittedIfItsDemotionMayBeUndone(t *testing.T) {
 	asLeader(t, func(g *rig) {
-		g.node.Leadership.Revoke(g.ctx())
+		g.node.Leadership.EndEpoch(g.ctx())
 		go g.membership.MaintainMembers(&raftnode.Epoch{Ctx: g.t.Context()})
 		before := g.n3.count("Admit")
 		g.n2.play(script{append: func(*raft.AppendEntriesRequest, *raft.AppendEntriesResponse) { g.hang() }})
@@ -125,7 +125,7 @@ func TestJoinRefusesANodeThatDoesNotFit(t *testing.T) {
 			n4.play(script{hello: c.hello})
 			g.want(name, g.Join(g.ctx(), n4.Peer, false), c.want)
 		}
-		n4.play(script{hello: func(h *liveness.Hello) { h.Kinds = make([]byte, 4096) }})
+		n4.play(script{hello: func(h *liveness.Hello) { h.KindHashes = make([]byte, 4096) }})
 		g.wantText("a long hello", g.Join(g.ctx(), n4.Peer, false), "too long")
 		g.wantText("no id", g.Join(g.ctx(), Peer{Addr: "n4"}, false), "the id must have")
 		g.wantText("no address", g.Join(g.ctx(), Peer{ID: "n1"}, true), "an address is required")
@@ -136,11 +136,11 @@ func TestJoinRefusesANodeThatDoesNotFit(t *testing.T) {
 func TestAVoterThatAnswersButCannotWorkMakesNoMajority(t *testing.T) {
 	eachCase(t, asLeader, map[string]script{
 		"it has lost data": {hello: func(h *liveness.Hello) { h.LostData = true }},
-		"its disk is full": reports(func(r *wire.Reply) { r.Detail = errs.CannotWrite + "no space" }),
+		"its disk is full": reports(func(r *wire.Reply) { r.Detail = errs.CannotWritePrefix + "no space" }),
 	}, func(g *rig, broken script) {
 		time.Sleep(LAN.Heartbeat) // until the leader has stopped probing the founders
 		g.n3.play(broken)
-		time.Sleep(liveness.EchoEvery)
+		time.Sleep(liveness.EchoInterval)
 		for _, id := range []string{"n1", "n2"} {
 			g.wantText("removing "+id, g.Remove(g.ctx(), id), "first repair or remove n3")
 			g.wantText("taking the vote of "+id, g.Join(g.ctx(), Peer{id, id}, false), "first repair or remove n3")
@@ -220,7 +220,7 @@ func TestAMemberOfAReleaseWithoutMetadataGetsOnlyEntriesThatItKnows(t *testing.T
 			append: func(q *raft.AppendEntriesRequest, _ *raft.AppendEntriesResponse) {
 				time.Sleep(time.Millisecond)
 				for _, e := range q.Entries {
-					if kind := format.EntryKind(e); kind > format.EntryTick {
+					if kind := format.EntryKind(e); kind > format.EntryNoOp {
 						g.t.Errorf("it got an entry of kind %d", kind)
 					}
 				}
@@ -230,7 +230,7 @@ func TestAMemberOfAReleaseWithoutMetadataGetsOnlyEntriesThatItKnows(t *testing.T
 		g.open()
 		g.want("founding as that release did", g.node.Raft.BootstrapCluster(configuration(g.config.Peers)).Error(), nil)
 		g.must(!g.n2.probe().Empty, "a node with a log says that it is empty")
-		g.want("becoming a member", g.storage.Dir.Update((*storage.NodeInfo).Join), nil)
+		g.want("becoming a member", g.storage.Dir.Update((*storage.NodeInfo).BecomeMember), nil)
 		g.open()
 		g.awaitOffice()
 		g.want("commands", g.doMany(), nil)
@@ -378,7 +378,7 @@ func TestJoinReturnsOnlyOnceTheChangeOfAVoteIsCommitted(t *testing.T) {
 		}})
 		joined := g.begin(func() error { return g.Join(g.ctx(), g.n3.Peer, false) })
 		g.until("the leader to show the change", func() bool { return !g.statusOf("n3").Voter })
-		g.node.Leadership.Wake() // as any member's hello may
+		g.node.Leadership.Notify() // as any member's hello may
 		synctest.Wait()
 		if errors.Is(want, ErrNotLeader) {
 			g.n2.lead()

@@ -30,8 +30,8 @@ func (s *Store) Notes(topic string) map[string]Note {
 	out := make(map[string]Note)
 	for _, srv := range s.node.Voters() {
 		id := string(srv.ID)
-		if st, _ := s.liveness.Member(id); st.Fitness != nil {
-			out[id] = Note{Text: st.Fitness.Notes[topic], Down: !st.Up}
+		if st, _ := s.liveness.Member(id); st.Eligibility != nil {
+			out[id] = Note{Text: st.Eligibility.Notes[topic], Down: !st.Up}
 		} else if id != s.cfg.NodeID {
 			out[id] = Note{Down: !st.Up}
 		}

@@ -28,10 +28,10 @@ type Info struct {
 }
 
 // offline is the open data directory of a stopped node.
-type offline struct{ *storage.Stopped }
+type offline struct{ *storage.OfflineStorage }
 
 func openOffline(dataDir, keyFile string, logger *slog.Logger) (*offline, error) {
-	stopped, err := storage.OpenStopped(dataDir, keyFile, logger)
+	stopped, err := storage.OpenOffline(dataDir, keyFile, logger)
 	return &offline{stopped}, err
 }
 
@@ -45,7 +45,7 @@ func Inspect(dataDir, keyFile string) (_ Info, err error) {
 	}
 	defer o.Close()
 	info, err := o.inspect()
-	o.Offsets().Show(&info.FirstIndex, &info.LastIndex, &info.SnapshotIndex, &info.ConfigurationIndex)
+	o.Offsets().ToExternalIndexes(&info.FirstIndex, &info.LastIndex, &info.SnapshotIndex, &info.ConfigurationIndex)
 	return info, err
 }
 
@@ -58,7 +58,7 @@ func (o *offline) inspect() (info Info, err error) {
 	if info.LastIndex, err = o.Files.Log.LastIndex(); err != nil {
 		return info, err
 	}
-	if o.LogIsReplaced() {
+	if o.LogIsSuperseded() {
 		info.FirstIndex, info.LastIndex = 0, 0
 	}
 	if err := o.fillSnapshot(&info); err != nil {
@@ -176,7 +176,7 @@ func (o *offline) replay(f *applier) (meta raft.SnapshotMeta, err error) {
 		meta.Index, meta.Term = m.Index, m.Term
 	}
 	last, err := o.Files.Log.LastIndex()
-	if err != nil || o.LogIsReplaced() {
+	if err != nil || o.LogIsSuperseded() {
 		return meta, err
 	}
 	for i := meta.Index + 1; i <= last; i++ {

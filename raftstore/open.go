@@ -125,7 +125,7 @@ func newStore(cfg Config, m Machine) *Store {
 	s.proposer.toLeader = proposal.NewQueue(maxForwarded, s.proposer.prepareCall)
 	s.applier = newApplier(m, cfg.Hooks, func() {
 		s.liveness.Refresh()
-		s.node.Leadership.Wake()
+		s.node.Leadership.Notify()
 	})
 	s.applier.stopping, s.applier.onHalt = s.node.Closing, s.stopper.fail
 	if s.applier.typed != nil {
@@ -135,7 +135,7 @@ func newStore(cfg Config, m Machine) *Store {
 		}
 	}
 	s.applier.onMetadata = func(c *format.Metadata) {
-		if err := s.membership.Adopt(c); err != nil {
+		if err := s.membership.PersistMetadata(c); err != nil {
 			s.stopper.stop(err)
 		}
 		s.converter.conversion.wake()
@@ -190,23 +190,23 @@ func (o *opener) connectParts(listening time.Time) {
 	o.peers = peerrpc.NewClient(o.node, o.mux, profile.Heartbeat)
 
 	o.election = election.New(o.node, o.peers, election.Config{
-		Heartbeat: profile.Heartbeat, Election: profile.Election, SyncTime: o.storage.Log.Syncs.Expected,
-		Defers: o.succession.defersCandidacy,
+		HeartbeatTimeout: profile.Heartbeat, ElectionTimeout: profile.Election, SyncTime: o.storage.Log.Syncs.Expected,
+		ShouldDefer: o.succession.defersCandidacy,
 	})
 
 	watch := liveness.Config{
-		Profile: profile, Hello: o.server.hello, OnHello: o.server.observeHello, OnPoll: o.election.NoteSpeed,
-		AppendsFail: func(id string) bool { return o.IsLeader() && o.transport.Failing(raft.ServerID(id)) },
+		Profile: profile, Hello: o.server.hello, OnHello: o.server.observeHello, OnPoll: o.election.ObserveLatency,
+		AppendsFailing: func(id string) bool { return o.IsLeader() && o.transport.LastSendFailed(raft.ServerID(id)) },
 	}
 	if !o.cfg.DisableCrashDetector {
-		watch.TakeOver = o.succession.takeOver
+		watch.OnLeaderCrash = o.succession.takeOver
 	}
 	o.liveness = liveness.NewMonitor(o.node, o.mux, o.peers, watch)
 
 	o.transport = workaround.NewTransport(o.node, workaround.Config{
 		Stream: o.mux.StreamLayer(), Log: o.storage.Log, Snapshots: o.storage.Snapshots.OnlyLatest(), MaxCommandBytes: o.cfg.MaxCommandBytes,
 		Timeout: max(10*profile.Heartbeat, 2*time.Second), Lease: profile.Lease, CommitTimeout: o.cfg.CommitTimeout,
-		Stored: o.liveness.Logs.Record, LogOf: o.liveness.Logs.Of, Reconnected: o.liveness.Reconnected, HangUp: o.mux.HangUpRaft,
+		OnAck: o.liveness.Positions.Record, PositionOf: o.liveness.Positions.Of, Reconnected: o.liveness.Reconnected, Disconnect: o.mux.DisconnectRaft,
 	})
 	o.applier.onCommit = o.proposer.announceCommit
 	o.raftLog = workaround.NewLog(o.transport, o.storage, o.stopper.stop)
@@ -219,18 +219,18 @@ func (o *opener) connectParts(listening time.Time) {
 			_, err := o.reads.join(ctx, o.Store, false)
 			return err
 		},
-		LatestWork: o.applier.work.Load, Listening: listening,
-		HasWork: o.applier.hasWork, Stop: o.stopper.fail, NewAddress: strings.HasSuffix(o.cfg.BindAddr, ":0"),
+		LatestActivity: o.applier.work.Load, ListeningSince: listening,
+		HasUserData: o.applier.hasWork, Stop: o.stopper.fail, EphemeralPort: strings.HasSuffix(o.cfg.BindAddr, ":0"),
 	}
 	for _, p := range o.cfg.Peers {
 		members.Peers = append(members.Peers, raftnode.Peer{ID: p.ID, Addr: cmp.Or(p.Addr, o.node.Addr)}) // only a single node may omit its address
 	}
 	o.membership = membership.NewManager(o.node, o.storage, o.mux, o.peers, o.liveness, members)
 
-	o.mux.Handle(network.Handlers{
-		Calls: o.server.serveRPC, Liveness: o.liveness.Serve, Sidecar: o.Sidecar().serve, Archive: o.archiver.serveArchive,
-		MemberAt: o.node.MemberAt, Authorize: o.membership.Authorize, Removed: o.membership.NoteRemoval,
-		Recoveries: o.membership.ServeRecoveries, ForeignCall: o.membership.NoteForeignCall, ForeignAnswer: o.membership.AskForRecoveries,
+	o.mux.SetHandlers(network.Handlers{
+		RPC: o.server.serveRPC, Liveness: o.liveness.Serve, Sidecar: o.Sidecar().serve, Archive: o.archiver.serveArchive,
+		MemberAt: o.node.MemberAt, Authorize: o.membership.Authorize, OnRemoved: o.membership.RecordRemoval,
+		Recoveries: o.membership.ServeRecoveries, OnForeignCall: o.membership.RecordForeignCall, OnForeignResponse: o.membership.AskForRecoveries,
 		DataFormat: o.versions.dataFormat,
 		Self:       func() (string, format.Position) { return o.storage.Dir.Info().Cluster, o.membership.MemberUntil() },
 	})
@@ -249,9 +249,9 @@ func (o *opener) openRaft() (err error) {
 			panic(why)
 		}
 	}()
-	votes := election.Votes{Votes: o.storage.Files.Votes, Disk: o.storage, Coordinator: o.election, Stop: o.stopper.stop}
+	votes := election.StableStore{StableStore: o.storage.Files.Stable, Disk: o.storage, Coordinator: o.election, Stop: o.stopper.stop}
 	transport := election.Transport{Transport: o.transport, Coordinator: o.election}
-	end, err := o.raftLog.End()
+	end, err := o.raftLog.LastPosition()
 	if err != nil {
 		return fmt.Errorf("raftstore: start raft: %w", err)
 	}
@@ -277,7 +277,7 @@ func raftConfig(cfg Config, log *slog.Logger) *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID(cfg.NodeID)
 	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = cfg.Profile.Heartbeat, cfg.Profile.Election, cfg.Profile.Lease
-	c.CommitTimeout = min(cfg.CommitTimeout, workaround.OfferAfter) // raft refuses less
+	c.CommitTimeout = min(cfg.CommitTimeout, workaround.RaftCommitTimeout) // raft refuses less
 	// Callers have their own timeouts, so raft's enqueue timeout needn't be exact.
 	c.BatchApplyCh = true
 	c.MaxAppendEntries = max(1, min(c.MaxAppendEntries, maxReadAhead/cfg.MaxCommandBytes))
@@ -295,7 +295,7 @@ func (o *opener) start() {
 	o.node.Raft.RegisterObserver(raft.NewObserver(nil, false, o.epochs.observe))
 	o.election.Start()
 	o.node.Background.Go(func() { o.inbox.Run(o.succession.refusesElection) })
-	o.node.Background.Go(o.node.AwaitFutures)
+	o.node.Background.Go(o.node.RunFutureLoop)
 	o.node.Background.Go(o.raftLog.Run)
 	o.node.Background.Go(o.compactor.compact)
 	o.node.Background.Go(o.converter.convertAfterSwitch)

@@ -253,7 +253,7 @@ func TestAPendingWriteIsSentWithItsChecksum(t *testing.T) {
 		var sealed atomic.Bool
 		g.play(script{append: func(q *raft.AppendEntriesRequest, _ *raft.AppendEntriesResponse) {
 			for _, e := range q.Entries {
-				sealed.Store(len(e.Extensions) == format.ChecksumLen)
+				sealed.Store(len(e.Extensions) == format.ExtensionsLen)
 			}
 		}})
 		g.hangAppends()

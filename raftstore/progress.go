@@ -36,7 +36,7 @@ type progressWatch struct {
 // watchProgress runs the checks until the node closes.
 func (su *succession) watchProgress() {
 	w := progressWatch{succession: su, since: time.Now()}
-	for retry.Sleep(su.node.Gate.Open, liveness.EchoEvery) {
+	for retry.Sleep(su.node.Gate.Ctx, liveness.EchoInterval) {
 		if !w.checkCommits() {
 			w.checkRivals()
 		}
@@ -52,7 +52,7 @@ func (w *progressWatch) checkCommits() (stalled bool) {
 			w.log.Info("raftstore: commits are no longer stalled")
 		}
 	}
-	if time.Since(w.since) <= liveness.SilentAfter {
+	if time.Since(w.since) <= liveness.SilenceTimeout {
 		return false
 	}
 	current := stall{w.since, w.reporter.whyNotCommitted(committed + 1)}
@@ -79,7 +79,7 @@ func (w *progressWatch) checkRivals() {
 		w.outdone = 0
 	}
 	needed := betterChecks
-	if w.reachableVoters() >= w.node.Quorum() && len(w.votersWhere((*liveness.Member).LinkStalls)) > 0 {
+	if w.reachableVoters() >= w.node.Quorum() && len(w.votersWhere((*liveness.Member).LinkStalled)) > 0 {
 		needed += probeChecks
 	}
 	if w.outdone < needed {

@@ -58,14 +58,14 @@ func (pr *proposer) propose(ctx context.Context, data []byte, forward bool) ([]b
 	}
 	start, leads := time.Now(), pr.IsLeader()
 	if !leads && !forward {
-		return nil, pr.node.NotLeader()
+		return nil, pr.node.NotLeaderError()
 	}
 	result, err := only(pr.route(ctx, proposal.Commands{data}, leads))
 	pr.countProposals(leads, err, time.Since(start))
 	return result, err
 }
 
-// proposeGroup appends a group of commands to the log, in one entry. With errs.ErrOneByOne, none of them was executed, and
+// proposeGroup appends a group of commands to the log, in one entry. With errs.ErrCannotBatch, none of them was executed, and
 // the caller should propose them separately.
 func (pr *proposer) proposeGroup(ctx context.Context, group proposal.Group, leads bool) ([][]byte, error) {
 	if !pr.node.Gate.Enter() {
@@ -88,7 +88,7 @@ const maxStorable = maxFrame - 1024
 // checkSize applies the limit to each command of a Replicated's batch, and to any other command as a whole.
 func (pr *proposer) checkSize(command []byte) error {
 	if len(command) > pr.cfg.MaxCommandBytes && len(command) <= maxStorable && pr.applier.typed != nil {
-		return pr.checkLength(typed.Largest(command))
+		return pr.checkLength(typed.MaxCommandSize(command))
 	}
 	return pr.checkLength(len(command))
 }

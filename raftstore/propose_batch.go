@@ -53,16 +53,16 @@ func (b batches) Size() proposal.Size {
 // refuse returns the error for a group with a command that is not acceptable. The others must not fail because of it.
 func (pr *proposer) refuse(group [][]byte, why error) error {
 	if len(group) > 1 || pr.applier.count(group[0]) > 1 {
-		return errs.ErrOneByOne
+		return errs.ErrCannotBatch
 	}
 	return why
 }
 
-// submit adds a group to a queue and waits for its results. Only a group of several commands fails with errs.ErrOneByOne.
+// submit adds a group to a queue and waits for its results. Only a group of several commands fails with errs.ErrCannotBatch.
 func (pr *proposer) submit(ctx context.Context, q *proposal.Queue, group proposal.Group) ([][]byte, error) {
 	results, err := pr.await(ctx, q.Add(group))
-	if errors.Is(err, errs.ErrOneByOne) { // another group may be the cause
-		return pr.await(ctx, q.Separate().Add(group))
+	if errors.Is(err, errs.ErrCannotBatch) { // another group may be the cause
+		return pr.await(ctx, q.CloneEmpty().Add(group))
 	}
 	return results, err
 }
@@ -77,9 +77,9 @@ func (pr *proposer) await(ctx context.Context, t proposal.Ticket) ([][]byte, err
 	case <-pr.node.Closing:
 		why = ErrClosed
 	}
-	switch sent := t.Leave(); {
+	switch sent := t.Withdraw(); {
 	case sent:
-		return nil, errs.Unknown(why)
+		return nil, errs.OutcomeUnknown(why)
 	case errors.Is(why, ErrClosed):
 		return nil, why
 	}
@@ -87,9 +87,9 @@ func (pr *proposer) await(ctx context.Context, t proposal.Ticket) ([][]byte, err
 }
 
 // prepareEntry is the proposal.Prepare of the leader: it makes a log entry of a batch.
-func (pr *proposer) prepareEntry(commands [][]byte) proposal.Send {
+func (pr *proposer) prepareEntry(commands [][]byte) proposal.SendFunc {
 	if len(commands) > 1 && !pr.storage.Dir.HasCluster() { // releases without metadata would skip a shared entry
-		return failBatch(errs.ErrOneByOne)
+		return failBatch(errs.ErrCannotBatch)
 	}
 	ticket := pr.leader.stamps.ticket()
 	entry := pr.entryOf(commands)
@@ -110,7 +110,7 @@ func (pr *proposer) enqueue(entry raft.Log, finish func([][]byte, error)) {
 	pr.node.Enqueue(entry, func(result any, err error) {
 		pr.awaited.Add(-1)
 		if err != nil {
-			finish(nil, pr.node.ProposeError(err))
+			finish(nil, pr.node.ClassifyProposeError(err))
 			return
 		}
 		results, shared := result.([][]byte)
@@ -124,12 +124,12 @@ func (pr *proposer) enqueue(entry raft.Log, finish func([][]byte, error)) {
 
 // announceCommit tells the followers of the commit index, unless the next entry is about to.
 func (pr *proposer) announceCommit() {
-	if !pr.toLog.NextFollows() {
-		pr.transport.Committed()
+	if !pr.toLog.HasNextBatch() {
+		pr.transport.OnCommit()
 	}
 }
 
-func failBatch(err error) proposal.Send {
+func failBatch(err error) proposal.SendFunc {
 	return func(_ context.Context, finish func([][]byte, error)) { finish(nil, err) }
 }
 
@@ -138,7 +138,7 @@ func failBatch(err error) proposal.Send {
 func (pr *proposer) entryOf(commands [][]byte) raft.Log {
 	size := 0
 	for _, command := range commands {
-		size += len(command) + proposal.Overhead
+		size += len(command) + proposal.MaxCommandOverhead
 	}
 	stamper, _ := pr.applier.machine.(Stamper)
 	version := pr.membership.MinVersion()
@@ -154,5 +154,5 @@ func (pr *proposer) entryOf(commands [][]byte) raft.Log {
 	if len(commands) == 1 {
 		return raft.Log{Data: b[proposal.LengthSize:]}
 	}
-	return raft.Log{Data: b, Extensions: []byte{format.EntryShared}}
+	return raft.Log{Data: b, Extensions: []byte{format.EntryProposalBatch}}
 }

@@ -36,7 +36,7 @@ func (pr *proposer) forward(ctx context.Context, group proposal.Group) ([][]byte
 }
 
 // prepareCall is the proposal.Prepare of a follower: it makes a call to the leader of a batch.
-func (pr *proposer) prepareCall(commands [][]byte) proposal.Send {
+func (pr *proposer) prepareCall(commands [][]byte) proposal.SendFunc {
 	leader, err := pr.forwarder.otherLeader()
 	if err != nil {
 		return failBatch(err)
@@ -45,10 +45,10 @@ func (pr *proposer) prepareCall(commands [][]byte) proposal.Send {
 	var data []byte
 	if n == 1 {
 		data = bytes.Clone(commands[0])
-	} else if m, _ := pr.liveness.Member(leader.ID); m.Hello.Batches {
-		data = proposal.Join(commands)
+	} else if m, _ := pr.liveness.Member(leader.ID); m.Hello.AcceptsBatches {
+		data = proposal.EncodeList(commands)
 	} else {
-		return failBatch(errs.ErrOneByOne)
+		return failBatch(errs.ErrCannotBatch)
 	}
 	pr.node.Gate.Reenter() // the callers can't have left yet
 	return func(ctx context.Context, finish func([][]byte, error)) {
@@ -70,9 +70,9 @@ func (pr *proposer) callLeader(ctx context.Context, leader raftnode.Peer, n int,
 	if n == 1 {
 		return [][]byte{reply.Data}, nil
 	}
-	results, ok := proposal.Split(reply.Data)
+	results, ok := proposal.DecodeList(reply.Data)
 	if !ok || len(results) != n {
-		return nil, errs.Unknown(errCutOff)
+		return nil, errs.OutcomeUnknown(errCutOff)
 	}
 	return results, nil
 }
@@ -88,12 +88,12 @@ func (v *service) Propose(q *wire.Request, r *wire.Reply) error {
 // ProposeBatch executes a list of commands, in one entry.
 func (v *service) ProposeBatch(q *wire.Request, r *wire.Reply) error {
 	return v.run(q, r, func(ctx context.Context) error {
-		group, ok := proposal.Split(q.Data)
+		group, ok := proposal.DecodeList(q.Data)
 		if !ok || len(group) == 0 {
 			return errCutOff
 		}
 		results, err := v.s.proposer.proposeForwarded(ctx, group)
-		r.Data = proposal.Join(results)
+		r.Data = proposal.EncodeList(results)
 		return err
 	})
 }
@@ -105,15 +105,15 @@ func (pr *proposer) proposeForwarded(ctx context.Context, group proposal.Command
 		}
 	}
 	if !pr.IsLeader() {
-		return nil, pr.node.NotLeader()
+		return nil, pr.node.NotLeaderError()
 	}
 	if m := pr.applier.typed; m != nil {
 		for _, command := range group {
 			// Appending it is not safe: an entry that has yet to be applied may announce types that this node cannot read.
-			if lacks := m.LacksTypes(command); lacks && len(group) > 1 {
-				return nil, errs.ErrOneByOne
+			if lacks := m.LacksSchema(command); lacks && len(group) > 1 {
+				return nil, errs.ErrCannotBatch
 			} else if lacks {
-				return [][]byte{typed.AskForTypes(pr.applier.applied.get(), command)}, nil
+				return [][]byte{typed.NeedsSchemaResponse(pr.applier.applied.get(), command)}, nil
 			}
 			if err := m.Accept(command); err != nil {
 				return nil, pr.refuse(group, err)

@@ -53,9 +53,9 @@ func TestAFollowerPassesOnWhetherTheLeaderMayHaveExecutedACommand(t *testing.T) 
 			want   error
 		}{
 			{"it was deposed before", failsWith(&NotLeaderError{}), ErrNotLeader},
-			{"it was deposed meanwhile", failsWith(errs.Unknown(&NotLeaderError{})), ErrOutcomeUnknown},
+			{"it was deposed meanwhile", failsWith(errs.OutcomeUnknown(&NotLeaderError{})), ErrOutcomeUnknown},
 			{"it was closed before", failsWith(ErrClosed), ErrNoLeader},
-			{"it was closed meanwhile", failsWith(errs.Unknown(ErrClosed)), ErrOutcomeUnknown},
+			{"it was closed meanwhile", failsWith(errs.OutcomeUnknown(ErrClosed)), ErrOutcomeUnknown},
 			{"it was removed", failsWith(ErrRemoved), ErrNoLeader},
 			{"it has lost its data", failsWith(ErrNotAdmitted), ErrNoLeader},
 			{"the connection breaks", func(*wire.Request, *wire.Reply) { g.n2.hangUp() }, ErrOutcomeUnknown},
@@ -110,7 +110,7 @@ func repliesSlowly(*wire.Request, *wire.Reply) { time.Sleep(time.Millisecond) }
 func TestALeaderOfAnEarlierReleaseGetsCommandsOneByOne(t *testing.T) {
 	asFollower(t, func(g *rig) {
 		g.n2.play(script{
-			hello: func(h *liveness.Hello) { h.Batches = false },
+			hello: func(h *liveness.Hello) { h.AcceptsBatches = false },
 			calls: replies{"Propose": repliesSlowly, "ProposeBatch": failsWith(errors.ErrUnsupported)},
 		})
 		g.n2.hangUp()
@@ -121,7 +121,7 @@ func TestALeaderOfAnEarlierReleaseGetsCommandsOneByOne(t *testing.T) {
 
 func TestAnIncompleteListOfCommandsOrResultsIsNotUsed(t *testing.T) {
 	asLeader(t, func(g *rig) {
-		list := proposal.Join([][]byte{[]byte("a"), []byte("b")})
+		list := proposal.EncodeList([][]byte{[]byte("a"), []byte("b")})
 		for _, data := range [][]byte{nil, list[:len(list)-1]} {
 			g.wantText("incomplete commands", errOnly(g.n2.call("ProposeBatch", wire.Request{Data: data})), "incomplete")
 		}

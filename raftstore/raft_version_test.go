@@ -8,7 +8,7 @@ import (
 
 func TestRaftHasTheFieldsThatTheWorkaroundsSet(t *testing.T) {
 	asLeader(t, func(g *rig) {
-		losses := workaround.Missing(g.node.Raft)
+		losses := workaround.CheckRaftInternals(g.node.Raft)
 		g.must(len(losses) == 0, "with this version of raft, %q", losses)
 	})
 }

@@ -121,7 +121,7 @@ func (rd *reader) readIndex(local bool) (format.Position, error) {
 	}
 	at := format.Position{Term: reply.Term, Index: reply.Index}
 	if err == nil {
-		rd.inbox.NoteCommit(leader, at)
+		rd.inbox.ObserveCommit(leader, at)
 	}
 	return at, err
 }
@@ -131,14 +131,14 @@ func (rd *reader) readIndex(local bool) (format.Position, error) {
 func (rd *reader) localReadIndex(ctx context.Context) (format.Position, error) {
 	_, term, err := rd.node.WaitConfirmed(ctx)
 	if errors.Is(err, context.DeadlineExceeded) { // the round's, not the reader's
-		err = rd.node.NotLeader()
+		err = rd.node.NotLeaderError()
 	}
 	if err != nil { // ConfirmLeadership would fail too, because no node leads in term 0
 		return format.Position{}, err
 	}
 	index := rd.node.Raft.CommitIndex()
 	if !rd.transport.ConfirmLeadership(ctx, term) {
-		return format.Position{}, rd.node.NotLeader()
+		return format.Position{}, rd.node.NotLeaderError()
 	}
 	return format.Position{Term: term, Index: index}, nil
 }

@@ -46,7 +46,7 @@ func (b *rebuilder) snapshot() Snapshot {
 	a := b.s.applier
 	index, restores := a.applied.get(), a.restored.Load()
 	agrees := a.typed.Sample(quickChecksum)
-	ctx := b.s.node.Gate.Open
+	ctx := b.s.node.Gate.Ctx
 	return b.detach(ctx, func(w io.Writer) (n int64, err error) {
 		var why error
 		if buildErr := b.withCopy(ctx, index, func(second *replicatedMachine) {

@@ -74,7 +74,7 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 	if err := o.MakeWritable(format3Since(m)); err != nil {
 		return err
 	}
-	if err := storage.DropReplaced(o.Files.Log, o.Snapshots); err != nil {
+	if err := storage.DropSuperseded(o.Files.Log, o.Snapshots); err != nil {
 		return fmt.Errorf("raftstore: recover: %w", err)
 	}
 	info, err := o.inspect()
@@ -94,7 +94,7 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 	if len(peers) > 1 {
 		skipped = recoveryTerms
 	}
-	if err := o.Files.Votes.SkipTerms(info.LastTerm, skipped); err != nil {
+	if err := o.Files.Stable.SkipTerms(info.LastTerm, skipped); err != nil {
 		return fmt.Errorf("raftstore: recover: %w", err)
 	}
 	f := newApplier(m, Hooks{}, func() {})
@@ -103,10 +103,10 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 	f.onMetadata = func(c *format.Metadata) {
 		next := *c
 		if !repeated {
-			next.Cluster, next.Founders = recoveredID(c.Cluster, peers), 0
+			next.Cluster, next.InitialVoters = recoveredID(c.Cluster, peers), 0
 		}
 		for _, p := range peers {
-			next = *next.WithVote(p.ID, true)
+			next = *next.WithSuffrage(p.ID, true)
 		}
 		id = next.Cluster
 		f.metadata.Store(&next)
@@ -115,13 +115,13 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 	defer trans.Close()
 	r := newRecovery(f, max(info.LastIndex, info.SnapshotIndex), len(peers) == 1)
 	snapshots := recoverySnapshots{o.Snapshots.OnlyLatest(), r.index}
-	err = raft.RecoverCluster(raftConfig(cfg, cfg.Logger), r, o.Files.Log, o.Files.Votes, snapshots, trans, configuration(peers))
+	err = raft.RecoverCluster(raftConfig(cfg, cfg.Logger), r, o.Files.Log, o.Files.Stable, snapshots, trans, configuration(peers))
 	if err != nil {
 		return fmt.Errorf("raftstore: recover: %w", cmp.Or(f.whyHalted(), errors.Join(f.snapshotCause(err), f.restoreErr)))
 	}
 	return o.Dir.Update(func(m *storage.NodeInfo) {
 		m.Cluster = id
-		m.Join()
+		m.BecomeMember()
 	})
 }
 
@@ -138,7 +138,7 @@ type recovery struct {
 func newRecovery(a *applier, last uint64, alone bool) recovery {
 	r := recovery{applier: a, last: last, index: last, alone: alone}
 	if alone {
-		r.index += format.Skip()
+		r.index += format.RandomIndexGap()
 	}
 	return r
 }

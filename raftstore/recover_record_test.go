@@ -15,8 +15,8 @@ func TestTheRecordOfAnInterruptedRecoveryKeepsTheOldPosition(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer dir.Close()
-	o := offline{&storage.Stopped{Dir: dir}}
-	for _, index := range []uint64{7, 7 + format.MinSkip} {
+	o := offline{&storage.OfflineStorage{Dir: dir}}
+	for _, index := range []uint64{7, 7 + format.MinIndexGap} {
 		if err := o.recordRecovery(Info{Cluster: "old", NodeID: "n1", SnapshotIndex: index, Members: []Member{{ID: "n1"}}}, nil); err != nil {
 			t.Fatal(err)
 		}

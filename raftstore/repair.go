@@ -17,7 +17,7 @@ import (
 // The old data is not deleted, but moved to a new subdirectory; see SetAsideCopies. Repair refuses such a copy as its path,
 // and likewise the parent of a data directory.
 func Repair(path, id string) error {
-	return storage.EmptyDir(path, id)
+	return storage.SetAsideData(path, id)
 }
 
 // SetAsideCopies returns the directories in which Repair has kept a node's old data, from the oldest to the latest. Each is a
@@ -38,7 +38,7 @@ func (rp *reporter) watchSetAside() {
 			rp.setAside.Store(nil)
 			return
 		}
-		if !retry.Sleep(rp.node.Gate.Open, time.Second) {
+		if !retry.Sleep(rp.node.Gate.Ctx, time.Second) {
 			return
 		}
 	}

@@ -21,7 +21,7 @@ func Revive(dataDir string) (replaced bool, err error) {
 // and skipped indexes.
 func (o *offline) recordRecovery(old Info, peers []Peer) error {
 	r := storage.Recovery{
-		ID: rand.Text(), Node: old.NodeID, Of: old.Cluster, At: time.Now(), Members: make(map[string]string),
+		ID: rand.Text(), Node: old.NodeID, OldCluster: old.Cluster, At: time.Now(), Members: make(map[string]string),
 		Log: format.Position{Term: old.LastTerm, Index: max(old.LastIndex, old.SnapshotIndex)},
 	}
 	return o.Dir.Update(func(info *storage.NodeInfo) {
@@ -30,13 +30,13 @@ func (o *offline) recordRecovery(old Info, peers []Peer) error {
 			r.Members[m.ID] = m.Addr
 		}
 		for _, attempt := range list {
-			if attempt.Of == r.Of && attempt.Node == r.Node && !attempt.Void {
+			if attempt.OldCluster == r.OldCluster && attempt.Node == r.Node && !attempt.Void {
 				r.Members, r.Log = attempt.Members, attempt.Log
 			}
 		}
 		r.Moved = countMoved(r.Members, peers) > 1
-		list = slices.DeleteFunc(list, func(other storage.Recovery) bool { return other.Of == r.Of })
-		if _, member := r.Members[r.Node]; member && r.Of != "" {
+		list = slices.DeleteFunc(list, func(other storage.Recovery) bool { return other.OldCluster == r.OldCluster })
+		if _, member := r.Members[r.Node]; member && r.OldCluster != "" {
 			list = append(list, r)
 		}
 		info.SetRecoveries(list)

@@ -93,22 +93,22 @@ func replicate(ctx context.Context, cfg Config, program typed.Program, timers re
 	}
 	r.sender = r.newSender()
 	r.serve()
-	r.node.Background.Go(func() { r.sender.Work(r.node.Closing) })
+	r.node.Background.Go(func() { r.sender.Run(r.node.Closing) })
 	r.node.Background.Go(r.catchUp)
 	r.node.Background.Go(r.verifier.compareResults)
 	r.node.Background.Go(r.restorer.alignOffsets)
 	if program.Timers != nil {
-		r.node.Background.Go(func() { _ = r.RunWhileLeader(r.node.Gate.Open, r.fireTimers) }) // only fails when the node stops
+		r.node.Background.Go(func() { _ = r.RunWhileLeader(r.node.Gate.Ctx, r.fireTimers) }) // only fails when the node stops
 	}
 	if len(program.Kinds) > 0 {
-		r.node.Background.Go(func() { _ = r.RunWhileLeader(r.node.Gate.Open, r.recordKinds) }) // likewise
+		r.node.Background.Go(func() { _ = r.RunWhileLeader(r.node.Gate.Ctx, r.recordKinds) }) // likewise
 	}
 	return r, nil
 }
 
 func checkTypes(p typed.Program) error {
 	for _, t := range p.Types() {
-		if field := roundtrip.Unexported(t); field != "" {
+		if field := roundtrip.FindUnexportedField(t); field != "" {
 			return unexportedError(t, field)
 		}
 		if err := checkOrderedMaps(t); err != nil {

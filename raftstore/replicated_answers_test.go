@@ -30,7 +30,7 @@ func answersInTurn(answers ...any) script {
 	next := func(_ *wire.Request, r *wire.Reply) {
 		switch answer := answers[min(int(asked.Add(1)), len(answers))-1].(type) {
 		case error:
-			objected.CompareAndSwap(false, errors.Is(answer, errs.ErrOneByOne))
+			objected.CompareAndSwap(false, errors.Is(answer, errs.ErrCannotBatch))
 			fail(r, answer)
 		case string:
 			r.Data = []byte(answer)
@@ -38,7 +38,7 @@ func answersInTurn(answers ...any) script {
 	}
 	return script{calls: replies{"Propose": next, "ProposeBatch": func(q *wire.Request, r *wire.Reply) {
 		if objected.Load() { // a leader does not change its mind
-			fail(r, errs.ErrOneByOne)
+			fail(r, errs.ErrCannotBatch)
 		} else {
 			next(q, r)
 		}
@@ -58,8 +58,8 @@ func TestAnOutcomeIsUnknownExactlyIfAnAttemptMayHaveExecutedTheCommand(t *testin
 			answers []any
 			want    []error
 		}{
-			"both were in doubt": {[]any{ErrOutcomeUnknown, errs.ErrOneByOne, answerExecuted, ErrTooLarge}, []error{nil, ErrOutcomeUnknown}},
-			"one was in doubt":   {[]any{errs.ErrOneByOne, ErrOutcomeUnknown, answerExecuted, ErrTooLarge}, []error{nil, ErrTooLarge}},
+			"both were in doubt": {[]any{ErrOutcomeUnknown, errs.ErrCannotBatch, answerExecuted, ErrTooLarge}, []error{nil, ErrOutcomeUnknown}},
+			"one was in doubt":   {[]any{errs.ErrCannotBatch, ErrOutcomeUnknown, answerExecuted, ErrTooLarge}, []error{nil, ErrTooLarge}},
 			"forgotten once":     {[]any{answerForgotten, answerExecuted}, []error{nil}},
 			"forgotten twice":    {[]any{answerForgotten, answerForgotten, answerExecuted}, []error{ErrOutcomeUnknown}},
 		} {

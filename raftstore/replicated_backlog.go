@@ -33,7 +33,7 @@ func (b *backlog) take() (room int64) {
 // leaveWindow frees the room of commands that have ended, now or when this node has applied them.
 func (r *replicated) leaveWindow(room int64) {
 	if r.applier.applied.get() >= r.latest.get() {
-		r.window.Leave(room)
+		r.window.Release(room)
 		return
 	}
 	b := &r.backlog
@@ -49,7 +49,7 @@ func (r *replicated) leaveWindow(room int64) {
 func (r *replicated) drainBacklog() {
 	for room := r.backlog.take(); room > 0; room = r.backlog.take() {
 		r.awaitApplied(r.latest.get())
-		r.window.Leave(room)
+		r.window.Release(room)
 	}
 }
 

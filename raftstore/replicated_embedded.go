@@ -17,7 +17,7 @@ func (v *versions) embeddedVersion() uint32 {
 	for _, srv := range v.node.Servers() {
 		if id := string(srv.ID); id != v.cfg.NodeID {
 			m, _ := v.liveness.Member(id)
-			lowest = min(lowest, m.Hello.Embedded)
+			lowest = min(lowest, m.Hello.EmbeddedVersion)
 		}
 	}
 	return max(lowest, used)

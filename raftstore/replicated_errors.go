@@ -23,7 +23,7 @@ func (e *CommandError) Error() string { return e.Text }
 // Is reports whether target has the text of the error, or of one that it wrapped. The command may
 // have run on another node, which has only sent the texts.
 func (e *CommandError) Is(target error) bool {
-	text := typed.ValidText(target.Error())
+	text := typed.ToValidUTF8(target.Error())
 	return text == e.Text || e.causes != nil && slices.Contains(*e.causes, text)
 }
 
@@ -35,21 +35,21 @@ var _ interface{ Unwrap() []error } = lostResult("")
 func (e lostResult) Error() string { return ErrResultLost.Error() + ": " + string(e) }
 func (lostResult) Unwrap() []error { return []error{ErrResultLost, ErrOutcomeUnknown} }
 
-func errorOf(a *typed.Answer) error {
+func errorOf(a *typed.Response) error {
 	switch {
-	case a.Forgotten:
-		return errs.Unknown(errors.New("the cluster has forgotten this node's latest commands"))
+	case a.Expired:
+		return errs.OutcomeUnknown(errors.New("the cluster has forgotten this node's latest commands"))
 	case a.KeyForgotten:
 		return errs.ErrKeyForgotten
-	case a.Reused && a.Lost != "":
+	case a.KeyReused && a.LostReason != "":
 		return fmt.Errorf("%w: it was used for a different command %s; if this is the same request, it was executed then, "+
-			"so don't send it with a new key", ErrInvalidKey, a.Lost)
-	case a.Reused:
+			"so don't send it with a new key", ErrInvalidKey, a.LostReason)
+	case a.KeyReused:
 		return fmt.Errorf("%w: it was used for a different command; repeat that command exactly, or use a new key", ErrInvalidKey)
-	case a.Uncompared:
-		return errs.Unknown(errors.New(a.Lost + "; nothing was executed now, so read the state to find out what the first command was"))
-	case a.Lost != "":
-		return lostResult(a.Lost)
+	case a.KeyUnverified:
+		return errs.OutcomeUnknown(errors.New(a.LostReason + "; nothing was executed now, so read the state to find out what the first command was"))
+	case a.LostReason != "":
+		return lostResult(a.LostReason)
 	case a.Error != nil && a.Causes != nil:
 		return &CommandError{*a.Error, new(a.Causes)}
 	case a.Error != nil:
@@ -59,7 +59,7 @@ func errorOf(a *typed.Answer) error {
 }
 
 // decodeResult decodes the result of a command into a zero value, unless the command has failed.
-func (r *replicated) decodeResult(command any, a *typed.Answer, failure error, into any) error {
+func (r *replicated) decodeResult(command any, a *typed.Response, failure error, into any) error {
 	if failure != nil {
 		return failure
 	}
@@ -89,7 +89,7 @@ func (f *firstErrors) note(i int, err error) {
 func (r *replicated) explain(ctx context.Context, err error) error {
 	if failure := r.Err(); failure != nil {
 		if failure = fmt.Errorf("%w: %w", ErrClosed, failure); errors.Is(err, ErrOutcomeUnknown) {
-			return errs.Unknown(failure)
+			return errs.OutcomeUnknown(failure)
 		}
 		return failure
 	}

@@ -15,14 +15,14 @@ type (
 func (r *replicated) handle() nodeHandle {
 	return inside.Wrap(&inside.Node{
 		Logger: r.log, Registerer: r.cfg.Registerer, ID: r.cfg.NodeID, Kinds: r.machine.program.Kinds,
-		HasKeys: r.cfg.Version >= firstFeatureVersion, HasTopics: hasTopics(r.machine.program), LatestMark: r.machine.LatestMark,
+		SupportsKeys: r.cfg.Version >= firstFeatureVersion, HasTopics: hasTopics(r.machine.program), LatestKeyMark: r.machine.LatestKeyMark,
 		Cluster: func() string {
 			if c := r.applier.metadata.Load(); c != nil {
 				return c.Cluster
 			}
 			return ""
 		},
-		Offset: func() uint64 { return r.applier.metadata.Load().Offset().Add },
+		IndexOffset: func() uint64 { return r.applier.metadata.Load().Offset().Add },
 		Do: func(ctx context.Context, key string, command any) (any, error) {
 			if err := r.awaitKeys(ctx); err != nil {
 				return nil, err

@@ -89,7 +89,7 @@ func (k Kind[S, A, R]) DoAll(ctx context.Context, node *Node[S], args []A) ([]Ou
 // Command returns a command of this kind, for Timers, Replicated.DoAll or a backend.Program. Its result has the type R.
 // If JSON would lose a part of args, or they are nested more than 1,000 levels deep, sending the command fails with
 // ErrDataLoss. In a timer, such a command keeps the state from being saved as a snapshot until it has fired.
-func (k Kind[S, A, R]) Command(args A) Command { return Command{inside.Of(k).NewCommand(&args)} }
+func (k Kind[S, A, R]) Command(args A) Command { return Command{inside.Unwrap(k).NewCommand(&args)} }
 
 // Command is a command of any kind; see Kind.Command. A state may hold such commands only in its Timers.
 type Command struct{ command }

@@ -53,7 +53,7 @@ func (r *replicated) checkKind(ctx context.Context, name string) error {
 		p := raftnode.PeerOf(srv)
 		m, _ := r.liveness.Member(p.ID)
 		switch {
-		case p.ID == r.cfg.NodeID || typed.HasKind(m.Hello.Kinds, name) || recorded && !m.Up:
+		case p.ID == r.cfg.NodeID || typed.HasKind(m.Hello.KindHashes, name) || recorded && !m.Up:
 		case m.Up:
 			return lacksKind(p.ID, name)
 		default:
@@ -75,7 +75,7 @@ func (r *replicated) askForKind(ctx context.Context, p raftnode.Peer, name strin
 		return fmt.Errorf("%w: %s does not respond, and may not know the kind %q; start it with this release, or remove it",
 			ErrTooOld, p.ID, name)
 	}
-	if !typed.HasKind(hello.Kinds, name) {
+	if !typed.HasKind(hello.KindHashes, name) {
 		return lacksKind(p.ID, name)
 	}
 	return nil
@@ -102,7 +102,7 @@ func (r *replicated) recordKinds(ctx context.Context, _ uint64) error {
 		if len(known) > 0 {
 			_, _ = r.ProposeLocal(ctx, typed.KindsEntry(known)) // the next round repeats it if necessary
 		}
-		if complete || !retry.Sleep(ctx, liveness.EchoEvery/10) {
+		if complete || !retry.Sleep(ctx, liveness.EchoInterval/10) {
 			return nil
 		}
 	}
@@ -112,7 +112,7 @@ func (r *replicated) recordKinds(ctx context.Context, _ uint64) error {
 func (r *replicated) allHaveKind(name string) bool {
 	for _, srv := range r.node.Servers() {
 		m, _ := r.liveness.Member(string(srv.ID))
-		if string(srv.ID) != r.cfg.NodeID && !typed.HasKind(m.Hello.Kinds, name) {
+		if string(srv.ID) != r.cfg.NodeID && !typed.HasKind(m.Hello.KindHashes, name) {
 			return false
 		}
 	}

@@ -91,7 +91,7 @@ var _ interface {
 	RestorePreparer
 	Recoverer
 	Deterministic
-	typed.Checked
+	typed.CheckableProgram
 } = (*replicatedMachine)(nil)
 
 func newReplicatedMachine(cfg Config, program typed.Program, changes *feed.Feed) *replicatedMachine {
@@ -100,11 +100,11 @@ func newReplicatedMachine(cfg Config, program typed.Program, changes *feed.Feed)
 	inner := typed.Config{
 		Version: cfg.Version, Logger: cmp.Or(cfg.Logger, slog.Default()), Clock: &m.clock, WallClock: m.clock.local, DataDir: cfg.DataDir,
 		Offline: changes == nil, TimerFailed: m.timerFailed, Feed: changes, ErrorOf: errorOf,
-		VerifyMarshaled: cfg.VerifyMarshaled, NobodyWaits: func() bool { return m.store != nil && m.store.proposer.awaited.Load() == 0 },
+		VerifyMarshaled: cfg.VerifyMarshaled, DiscardsResponses: func() bool { return m.store != nil && m.store.proposer.awaited.Load() == 0 },
 	}
 	if inspect := cfg.Hooks.Inspect; inspect != nil {
 		inner.Inspect = func(opaque any) {
-			call := opaque.(typed.Call)
+			call := opaque.(typed.ApplyCall)
 			call.Index += m.offset
 			inspect(call)
 		}
@@ -126,7 +126,7 @@ func (m *replicatedMachine) hook(call func(Entry)) typed.Hook {
 	return func(data []byte) { call(Entry{Index: m.applying.Index, Term: m.applying.Term, Data: data}) }
 }
 
-func (m *replicatedMachine) Mistake() error { return m.mistake }
+func (m *replicatedMachine) ProgramError() error { return m.mistake }
 
 // attach tells the machine which node it runs on.
 func (m *replicatedMachine) attach(s *Store) {
@@ -139,7 +139,7 @@ func (m *replicatedMachine) attach(s *Store) {
 // empty returns another machine for the same program.
 func (m *replicatedMachine) empty() Machine {
 	second := &replicatedMachine{program: m.program}
-	second.Machine = m.Empty(&second.clock)
+	second.Machine = m.CloneEmpty(&second.clock)
 	return second
 }
 

@@ -21,7 +21,7 @@ func checkOutboxes(p typed.Program) error {
 		if k.Outbox == nil {
 			continue
 		}
-		address := reflect.ValueOf(k.Outbox.In(state.Interface())).Pointer()
+		address := reflect.ValueOf(k.Outbox.Locate(state.Interface())).Pointer()
 		if paths[address] == "" {
 			return fmt.Errorf("raftstore: the outbox %q must be a stored field of the state that no other name is registered for", k.Name)
 		}

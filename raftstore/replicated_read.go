@@ -55,7 +55,7 @@ func (r *replicated) readStale(ctx context.Context, read func(state any)) (index
 	if err := r.reporter.removal(); err != nil {
 		return 0, err
 	}
-	if r.node.Gate.Open.Err() != nil {
+	if r.node.Gate.Ctx.Err() != nil {
 		return 0, r.explain(ctx, ErrClosed)
 	}
 	serving, cancel := r.whileServing(ctx)
@@ -130,7 +130,7 @@ func (r *replicated) linearize(ctx context.Context) error {
 
 // catchUp finds out how much of the log Wait must see.
 func (r *replicated) catchUp() {
-	for ctx := r.node.Gate.Open; r.latest.get() == 0 && ctx.Err() == nil; {
+	for ctx := r.node.Gate.Ctx; r.latest.get() == 0 && ctx.Err() == nil; {
 		if r.linearize(ctx) != nil {
 			retry.Sleep(ctx, r.cfg.Profile.Heartbeat)
 		}
@@ -154,7 +154,7 @@ func (r *replicated) serve() {
 	}
 	stop := renew()
 	r.node.Background.Go(func() {
-		for retry.Sleep(r.node.Gate.Open, liveness.EchoEvery) {
+		for retry.Sleep(r.node.Gate.Ctx, liveness.EchoInterval) {
 			if err := r.reporter.removal(); err != nil {
 				stop(err)
 				stop = renew() // it may be added again

@@ -17,18 +17,18 @@ import (
 
 func (r *replicated) newSender() *sender.Sender {
 	return sender.New(sender.Config{
-		Machine:              r.machine.Machine,
-		Limits:               typed.KeyLimits{RetentionMs: r.cfg.KeyRetention.Milliseconds(), MaxKeys: r.cfg.MaxKeys},
-		HasFormat2:           func() bool { return r.versions.dataFormat() >= format.Data2 },
-		Since:                func() uint64 { return max(r.applier.applied.get(), r.latest.get()) },
-		CheckSize:            r.proposer.checkSize,
-		Leads:                r.IsLeader,
-		Propose:              r.proposer.proposeGroup,
-		Retry:                func(ctx context.Context, try func() error) error { return Retry(ctx, r.Store, try) },
-		Answered:             r.latest.raise,
-		AnsweredWithoutIndex: r.askForIndex,
-		Count:                r.proposer.countProposals,
-		Release:              r.leaveWindow,
+		Machine:                r.machine.Machine,
+		KeyLimits:              typed.KeyLimits{RetentionMs: r.cfg.KeyRetention.Milliseconds(), MaxKeys: r.cfg.MaxKeys},
+		HasFormat2:             func() bool { return r.versions.dataFormat() >= format.DataFormat2 },
+		CommittedIndex:         func() uint64 { return max(r.applier.applied.get(), r.latest.get()) },
+		CheckSize:              r.proposer.checkSize,
+		IsLeader:               r.IsLeader,
+		Propose:                r.proposer.proposeGroup,
+		Retry:                  func(ctx context.Context, try func() error) error { return Retry(ctx, r.Store, try) },
+		OnResponse:             r.latest.raise,
+		OnResponseWithoutIndex: r.askForIndex,
+		ObserveAttempt:         r.proposer.countProposals,
+		ReleaseWindow:          r.leaveWindow,
 	})
 }
 
@@ -90,7 +90,7 @@ const (
 func (q *request) resize(chunk []sender.Command) {
 	bytes := 0
 	for i := range chunk {
-		bytes += len(chunk[i].Answer)
+		bytes += len(chunk[i].Response)
 	}
 	fitting := chunkAnswerBytes / (bytes/len(chunk) + 1)
 	q.chunkSize = max(1, min(fitting, chunkGrowth*len(chunk), proposal.MaxCommands))
@@ -130,7 +130,7 @@ func (r *replicated) execute(ctx context.Context, c commands, count int, key str
 func (r *replicated) sendChunk(ctx context.Context, q *request) (ticket sender.Ticket, sent bool) {
 	drafts := make([]typed.Draft, 1)
 	var size proposal.Size
-	room, err := r.window.Enter(ctx, func() proposal.Size {
+	room, err := r.window.Acquire(ctx, func() proposal.Size {
 		if count := min(q.chunkSize, q.count-q.next); count > 1 {
 			drafts = make([]typed.Draft, count)
 		}
@@ -142,14 +142,14 @@ func (r *replicated) sendChunk(ctx context.Context, q *request) (ticket sender.T
 		err, room = errs.ErrNotAccepted, 0
 	case size.Commands == 0:
 		return ticket, false
-	case r.node.Gate.Open.Err() != nil:
+	case r.node.Gate.Ctx.Err() != nil:
 		err = ErrClosed
 	case ctx.Err() != nil:
 		err = ctx.Err()
 	default:
 		return r.sender.Add(drafts[:size.Commands], size, room), true
 	}
-	r.window.Leave(room)
+	r.window.Release(room)
 	q.stop(r.explain(ctx, err))
 	return ticket, false
 }
@@ -162,11 +162,11 @@ func (r *replicated) fill(drafts []typed.Draft, q *request) (size proposal.Size)
 			q.settle(err)
 		}
 		added := sender.SizeOf(&drafts[i])
-		if err != nil || (i > 0 && !size.HasRoomFor(added)) {
+		if err != nil || (i > 0 && !size.FitsWith(added)) {
 			break
 		}
 		size = size.Plus(added)
-		if !size.HasRoomFor(added) { // a similar command would be encoded in vain
+		if !size.FitsWith(added) { // a similar command would be encoded in vain
 			break
 		}
 	}
@@ -181,7 +181,7 @@ func (r *replicated) encode(draft *typed.Draft, q *request, i int) error {
 	if err := r.machine.Encode(draft, command, q.key); err != nil {
 		return fmt.Errorf("%w: %w", ErrDataLoss, err)
 	}
-	r.sender.Complete(draft, command)
+	r.sender.PrepareDraft(draft, command)
 	return r.proposer.checkLength(draft.Size())
 }
 
@@ -208,12 +208,12 @@ func (r *replicated) receiveChunk(ctx context.Context, q *request, chunk []sende
 // receive settles the first of the remaining commands of a chunk. It returns false if they must be sent again, because this node was
 // too far behind to prove that they are new. Now it knows a later index.
 func (r *replicated) receive(ctx context.Context, q *request, rest []sender.Command) bool {
-	var a typed.Answer
-	err := a.Decode(rest[0].Answer)
+	var a typed.Response
+	err := a.Decode(rest[0].Response)
 	switch {
 	case err != nil:
-		q.settle(r.explain(ctx, errs.Unknown(err)))
-	case a.Forgotten && q.renewed != q.next && !slices.ContainsFunc(rest, mayHaveRun):
+		q.settle(r.explain(ctx, errs.OutcomeUnknown(err)))
+	case a.Expired && q.renewed != q.next && !slices.ContainsFunc(rest, mayHaveRun):
 		q.renewed = q.next
 		return false
 	default:
@@ -227,6 +227,6 @@ func mayHaveRun(c sender.Command) bool {
 	if c.Err != nil {
 		return errors.Is(c.Err, ErrOutcomeUnknown)
 	}
-	a, err := typed.DecodeAnswer(c.Answer)
-	return c.Uncertain || err != nil || !a.Forgotten
+	a, err := typed.DecodeResponse(c.Response)
+	return c.MaybeExecuted || err != nil || !a.Expired
 }

@@ -104,6 +104,6 @@ func (r *replicated) fire(ctx context.Context) error {
 	if err := r.versions.checkFeature(typed.FeatureTimers); err != nil {
 		return err
 	}
-	_, err := r.ProposeLocal(ctx, []byte(typed.FireEntry))
+	_, err := r.ProposeLocal(ctx, []byte(typed.FireTimersEntry))
 	return err
 }

@@ -14,7 +14,7 @@ import (
 
 // unexportedError says what to do about an unexported field within t. The field's name starts with that of its struct.
 func unexportedError(t reflect.Type, field string) error {
-	for _, part := range fingerprint.Places(t, nil) {
+	for _, part := range fingerprint.WalkTypes(t, nil) {
 		if fingerprint.IsProtobuf(part) && strings.HasPrefix(field, part.String()+".") {
 			return fmt.Errorf("raftstore: %v is a protobuf message, which JSON cannot store: "+
 				"use a protovalue.Message[*%[1]v] from package raftstore/protovalue instead", part)
@@ -28,7 +28,7 @@ func unexportedError(t reflect.Type, field string) error {
 func checkOrderedMaps(t reflect.Type) error {
 	var err error
 	isUnusable := func(part reflect.Type) bool {
-		err = anymap.Check(part)
+		err = anymap.CheckType(part)
 		return err != nil
 	}
 	if containsType(t, isUnusable, map[reflect.Type]bool{}) {
@@ -40,7 +40,7 @@ func checkOrderedMaps(t reflect.Type) error {
 // warnOfMapKeys logs the maps that JSON cannot store. They are no error, because a program runs as long as it stores none.
 func warnOfMapKeys(log *slog.Logger, p typed.Program) {
 	check := func(what string, t reflect.Type) {
-		for path, part := range fingerprint.Places(t, nil) {
+		for path, part := range fingerprint.WalkTypes(t, nil) {
 			if part.Kind() == reflect.Map && !fingerprint.IsOpaque(part) && !isJSONKey(part.Key()) {
 				log.Warn("raftstore: JSON cannot store the keys of a map, so a snapshot, command or result that contains it will be refused; "+
 					"use strings or integers as keys, or give their type MarshalText (with a value receiver) and UnmarshalText",

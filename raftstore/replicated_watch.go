@@ -98,7 +98,7 @@ func (r *Replicated[S, C, R]) nextChange(ctx context.Context, after uint64, topi
 	}
 	change := Change[C, R]{Index: entry.Index}
 	for _, c := range entry.Commands {
-		if !c.Concerns(topics) {
+		if !c.MatchesTopics(topics) {
 			continue
 		}
 		command, err := r.inner.machine.CommandOf(c)
@@ -106,7 +106,7 @@ func (r *Replicated[S, C, R]) nextChange(ctx context.Context, after uint64, topi
 			return change, fmt.Errorf("%w: a command at log index %d cannot be decoded: %w", ErrDataLoss, entry.Index, err)
 		}
 		e := Executed[C, R]{Command: *command.(*C)}
-		e.Err = r.inner.decodeResult(command, &typed.Answer{Shape: c.Shape, Result: c.Result}, c.Err, &e.Result)
+		e.Err = r.inner.decodeResult(command, &typed.Response{TypeHash: c.ResultTypeHash, Result: c.Result}, c.Err, &e.Result)
 		change.Commands = append(change.Commands, e)
 	}
 	return change, err

@@ -71,7 +71,7 @@ func (r *replicated) whileLed(ctx context.Context) (context.Context, context.Can
 // checkLeader runs for as long as there are watchers. Knowing a leader would prove too little: heartbeats also reach a
 // node that gets or stores no entries.
 func (r *replicated) checkLeader() {
-	for open := r.node.Gate.Open; r.leaderCheck.needed(); {
+	for open := r.node.Gate.Ctx; r.leaderCheck.needed(); {
 		patience := max(leaderPatience, electionsPatience*r.election.Timeout())
 		ctx, cancel := context.WithTimeout(open, patience)
 		if errors.Is(r.linearize(ctx), context.DeadlineExceeded) { // Watch itself reports that the node is closed or removed
@@ -79,7 +79,7 @@ func (r *replicated) checkLeader() {
 				ErrNoLeader, r.cfg.NodeID, patience.Round(time.Second)))
 		}
 		cancel()
-		if !retry.Sleep(open, liveness.EchoEvery) {
+		if !retry.Sleep(open, liveness.EchoInterval) {
 			return
 		}
 	}

@@ -69,16 +69,16 @@ func (rs *restorer) restoreSnapshot(ctx context.Context, r io.Reader, trailer Tr
 	if c == nil || c.Version < rs.cfg.Version {
 		return fmt.Errorf("%w: some members run an earlier release; upgrade them first", ErrTooOld)
 	}
-	if meta.DataFormat > c.Format() {
+	if meta.DataFormat > c.EffectiveDataFormat() {
 		return fmt.Errorf("%w: the archive has data format %d, but the cluster has %d; restart all members with Config.DataFormat %[2]d first",
-			ErrWrongVersion, meta.DataFormat, c.Format())
+			ErrWrongVersion, meta.DataFormat, c.EffectiveDataFormat())
 	}
 	state, release, err := rs.prepare(archive, meta, c.Cluster)
 	if err != nil {
 		return err
 	}
 	defer release()
-	return rs.replaceState(ctx, term, c.Format(), state, rs.offsetForRestore(ctx, meta))
+	return rs.replaceState(ctx, term, c.EffectiveDataFormat(), state, rs.offsetForRestore(ctx, meta))
 }
 
 // replaceState appends the state to the log and then replaces the cluster's state with it.
@@ -94,9 +94,9 @@ func (rs *restorer) replaceState(ctx context.Context, term uint64, dataFormat ui
 	}
 	// An epoch can also begin within a term. Its tick has then dropped the first parts, and the rest would pass for the state.
 	if p := rs.applier.parts.Load(); p == nil || len(p.entries) != parts.count {
-		return rs.node.NotLeader()
+		return rs.node.NotLeaderError()
 	}
-	rs.node.Leadership.Revoke(ctx)
+	rs.node.Leadership.EndEpoch(ctx)
 	rs.leader.stamps.close()
 	defer rs.leader.stamps.open()
 	if err := ctx.Err(); err != nil {
@@ -108,13 +108,13 @@ func (rs *restorer) replaceState(ctx context.Context, term uint64, dataFormat ui
 		return err
 	case err != nil && ctx.Err() != nil:
 		rs.fenceUntilNextEpoch()
-		return errs.Unknown(ctx.Err())
+		return errs.OutcomeUnknown(ctx.Err())
 	case err != nil:
-		return rs.node.ProposeError(err)
+		return rs.node.ClassifyProposeError(err)
 	case errors.Is(refused, errNoParts):
-		return rs.node.NotLeader()
+		return rs.node.NotLeaderError()
 	case errors.Is(refused, errSwitched): // callers know this as a failure that has changed nothing
-		return fmt.Errorf("%w%.0w", refused, rs.node.NotLeader()) // without its text
+		return fmt.Errorf("%w%.0w", refused, rs.node.NotLeaderError()) // without its text
 	default:
 		return refused
 	}
@@ -123,7 +123,7 @@ func (rs *restorer) replaceState(ctx context.Context, term uint64, dataFormat ui
 // receive checks an archive and returns its state. Until it is closed, the state is in
 // a temporary file in the data directory.
 func (rs *restorer) receive(r io.Reader, trailer TrailerReader) (_ *crypt.File, meta ArchiveMeta, err error) {
-	f, err := os.CreateTemp(rs.storage.Dir.Path, storage.RestoreFiles)
+	f, err := os.CreateTemp(rs.storage.Dir.Path, storage.RestoreFilePattern)
 	if err != nil {
 		return nil, meta, fmt.Errorf("raftstore: restore: %w", err)
 	}
@@ -202,11 +202,11 @@ func (w *partWriter) Write(p []byte) (int, error) {
 
 // flush appends the buffer as a part. If it fails, the restore has no effect.
 func (w *partWriter) flush() error {
-	term, err := w.s.node.Commit(w.ctx, raft.Log{Data: w.buf, Extensions: []byte{format.EntryPart}})
+	term, err := w.s.node.Commit(w.ctx, raft.Log{Data: w.buf, Extensions: []byte{format.EntryRestoreChunk}})
 	w.buf = nil // the log cache keeps it
 	switch {
 	case err == nil && term != w.term, errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipLost):
-		return w.s.node.NotLeader()
+		return w.s.node.NotLeaderError()
 	case errors.Is(err, raft.ErrRaftShutdown):
 		return ErrClosed
 	case err == nil:
@@ -245,7 +245,7 @@ func (a *applier) replace(l *raft.Log) error {
 	if p == nil || p.term != l.Term {
 		return errNoParts
 	}
-	if format.DecodeRestore(l.Data).DataFormat < a.metadata.Load().Format() { // it would take the machine back to the old format
+	if format.DecodeRestore(l.Data).DataFormat < a.metadata.Load().EffectiveDataFormat() { // it would take the machine back to the old format
 		return errSwitched
 	}
 	r := partReader{log: a.log, left: p.entries}

@@ -28,7 +28,7 @@ func (m *restoredText) Restore(r io.Reader) error {
 
 func TestARestoreUsesExactlyItsOwnParts(t *testing.T) {
 	// Every word of a log is a part, except for the kinds of entries, and "|", which starts a new term.
-	kinds := map[string]byte{"tick": format.EntryTick, "restore": format.EntryRestore}
+	kinds := map[string]byte{"tick": format.EntryNoOp, "restore": format.EntryRestore}
 	for log, want := range map[string]string{
 		"a b restore":         "ab",
 		"a | b restore":       "b",
@@ -48,7 +48,7 @@ func TestARestoreUsesExactlyItsOwnParts(t *testing.T) {
 		for term, words := range strings.Split(log, "|") {
 			for word := range strings.FieldsSeq(words) {
 				index++
-				l := &raft.Log{Index: index, Term: uint64(term + 1), Data: []byte(word), Extensions: []byte{cmp.Or(kinds[word], format.EntryPart)}}
+				l := &raft.Log{Index: index, Term: uint64(term + 1), Data: []byte(word), Extensions: []byte{cmp.Or(kinds[word], format.EntryRestoreChunk)}}
 				if word != "missing" {
 					a.log.StoreLog(l)
 				}

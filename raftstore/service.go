@@ -26,13 +26,13 @@ type peerServer struct{ *Store }
 // service has the methods that peers can call on one connection. None of them forwards.
 type service struct {
 	s *Store
-	*peerrpc.Session
+	*peerrpc.ServerConn
 }
 
 func (v *service) ReadIndex(q *wire.Request, r *wire.Reply) error {
 	return v.run(q, r, func(ctx context.Context) (err error) {
 		if !v.s.IsLeader() {
-			return v.s.node.NotLeader()
+			return v.s.node.NotLeaderError()
 		}
 		at, err := v.s.reads.join(ctx, v.s, true)
 		r.Term, r.Index = at.Term, at.Index
@@ -74,9 +74,9 @@ func (v *service) Position(q *wire.Request, r *wire.Reply) error {
 	r.Index, r.Term = p.Index, p.Term
 	r.Detail, r.Reach = v.s.reporter.problem(), v.s.succession.reachableVoters()
 	r.ClockMs = v.s.cfg.Clock().UnixMilli()
-	v.s.election.Describe(r)
+	v.s.election.FillReply(r)
 	r.Warning, r.CannotLead = v.s.reporter.warning(), v.s.checker.cannotLead()
-	r.Data, r.Stalled = q.Data, v.s.succession.votersWhere((*liveness.Member).Stalls)
+	r.Data, r.Stalled = q.Data, v.s.succession.votersWhere((*liveness.Member).OutboundStalled)
 	r.Backers = v.s.succession.backers()
 	if q.Fitness {
 		r.Fitness = v.s.checker.describeFitness()
@@ -112,19 +112,19 @@ func fail(r *wire.Reply, err error) {
 }
 
 func (ps *peerServer) serveRPC(conn net.Conn, _ string) {
-	peerrpc.Serve(conn, func(calls *peerrpc.Session) any { return &service{ps.Store, calls} })
+	peerrpc.Serve(conn, func(calls *peerrpc.ServerConn) any { return &service{ps.Store, calls} })
 }
 
 func (ps *peerServer) hello(to string) liveness.Hello {
 	m := ps.storage.Dir.Info()
 	h := liveness.Hello{
-		ID: ps.cfg.NodeID, Incarnation: ps.incarnation, Version: ps.cfg.Version, Profile: liveness.Timers(ps.cfg.Profile).Announced(),
-		Protocol: network.ProtocolVersion, Cluster: m.Cluster, CallerLog: ps.liveness.Logs.Of(to), Leads: ps.IsLeader(),
-		LostData: m.Status() != storage.Member, Replaying: ps.membership.Replaying(), Applied: ps.applier.applied.get(),
-		ClockMs: ps.cfg.Clock().UnixMilli(), Embedded: ps.versions.ownEmbeddedVersion(), Batches: true,
+		ID: ps.cfg.NodeID, Incarnation: ps.incarnation, Version: ps.cfg.Version, Profile: liveness.Timers(ps.cfg.Profile).WithLegacyLease(),
+		Protocol: network.ProtocolVersion, Cluster: m.Cluster, CallerLog: ps.liveness.Positions.Of(to), IsLeader: ps.IsLeader(),
+		LostData: m.Status() != storage.StatusMember, Replaying: ps.membership.Replaying(), Applied: ps.applier.applied.get(),
+		ClockMs: ps.cfg.Clock().UnixMilli(), EmbeddedVersion: ps.versions.ownEmbeddedVersion(), AcceptsBatches: true,
 	}
 	if len(ps.cfg.Peers) > 0 {
-		h.Founder = ps.cfg.Peers[0].ID
+		h.Bootstrapper = ps.cfg.Peers[0].ID
 	}
 	for _, srv := range ps.node.Servers() {
 		h.Members = append(h.Members, string(srv.ID))
@@ -132,17 +132,17 @@ func (ps *peerServer) hello(to string) liveness.Hello {
 	h.Encrypts = !ps.storage.Dir.Keys.Empty()
 	if ps.applier.typed != nil {
 		h.LogTimeMs, h.Features = ps.applier.typed.clock.knownMs(), ps.applier.typed.Features()
-		h.Kinds = ps.applier.typed.KindHashes()
+		h.KindHashes = ps.applier.typed.KindHashes()
 	}
 	h.Formats = ps.membership.Formats()
-	h.Recoveries = len(ps.membership.Recoveries()) > 0
-	h.Empty = m.Status() == storage.Empty && ps.node.Raft.LastIndex() == 0
+	h.HasRecoveries = len(ps.membership.Recoveries()) > 0
+	h.Empty = m.Status() == storage.StatusEmpty && ps.node.Raft.LastIndex() == 0
 	return h
 }
 
 // observeHello takes over another member's log time, and what it knows of recoveries.
 func (ps *peerServer) observeHello(h liveness.Hello) {
-	if h.Recoveries {
+	if h.HasRecoveries {
 		ps.membership.AskForRecoveries(h.ID)
 	}
 	if ps.applier.typed != nil && h.LogTimeMs != 0 && h.Cluster == ps.storage.Dir.Info().Cluster {

@@ -51,8 +51,8 @@ type comparedSettings struct {
 func (rp *reporter) warnOfSettings(members []Member) {
 	duties, reports := rp.duties.current(), make(map[string]*wire.Fitness)
 	for _, m := range members {
-		if st, _ := rp.liveness.Member(m.ID); st.Up && st.Fitness != nil {
-			reports[m.ID] = st.Fitness
+		if st, _ := rp.liveness.Member(m.ID); st.Up && st.Eligibility != nil {
+			reports[m.ID] = st.Eligibility
 		}
 	}
 	c := rp.compared.Load()

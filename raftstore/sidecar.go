@@ -50,7 +50,7 @@ func (c Sidecar) Certificate() *tls.Certificate {
 	if c.s.mux.TLS == nil {
 		return nil
 	}
-	return c.s.mux.TLS.Pair()
+	return c.s.mux.TLS.KeyPair()
 }
 
 // RequireHost is for another port that presents Certificate, under the name that host returns. Unless that is "", the
@@ -75,7 +75,7 @@ func (c Sidecar) Decrypt(path string) (_ io.ReadCloser, current bool, err error)
 	if err != nil {
 		return nil, false, err
 	}
-	return f, f.Current, nil
+	return f, f.KeyIsCurrent, nil
 }
 
 // Encrypts reports whether a member, which may be this node, is known to have encryption keys. Releases up to 0.6.0 don't say.
@@ -89,7 +89,7 @@ func (c Sidecar) Encrypts(id string) bool {
 
 // StateIsEmpty reports whether the node is a Replicated whose state is known to hold no data.
 func (c Sidecar) StateIsEmpty() bool {
-	return c.s.applier.typed != nil && c.s.applier.typed.HoldsNothing()
+	return c.s.applier.typed != nil && c.s.applier.typed.IsEmpty()
 }
 
 // Warn sets a function whose result, unless it is empty, is added to this node's Member.Warning. It must not block.
@@ -115,7 +115,7 @@ func (c Sidecar) RestoreSnapshot(ctx context.Context, r io.Reader, trailer Trail
 	return c.s.restorer.restoreSnapshot(ctx, r, trailer)
 }
 
-// CannotWrite reports whether this node's disk keeps it from following the log. SaveSnapshot then saves the leader's state.
+// CannotWritePrefix reports whether this node's disk keeps it from following the log. SaveSnapshot then saves the leader's state.
 func (c Sidecar) CannotWrite() bool { return c.s.storage.Problem() != "" }
 
 // SnapshotFailure returns why the latest SaveSnapshot could not write a snapshot to the data directory, or nil.

@@ -24,7 +24,7 @@ func (rp *reporter) whyNotCommitted(index uint64) string {
 		lack = append(lack, rp.cfg.NodeID)
 	}
 	for _, v := range rp.node.Voters() {
-		if id := string(v.ID); id != rp.cfg.NodeID && rp.liveness.Logs.Of(id).Index < index {
+		if id := string(v.ID); id != rp.cfg.NodeID && rp.liveness.Positions.Of(id).Index < index {
 			lack = append(lack, id)
 		}
 	}
@@ -36,11 +36,11 @@ func (rp *reporter) whyNotCommitted(index uint64) string {
 // watchApply detects when a command is not applied. If a reader is the cause, the other nodes are not affected, so a
 // leader hands over. It counts ticks instead of time, so that a pause of the whole process raises no alarm.
 func (rp *reporter) watchApply() {
-	const limit = int(liveness.SilentAfter / liveness.EchoEvery)
+	const limit = int(liveness.SilenceTimeout / liveness.EchoInterval)
 	a := rp.applier
 	last, ticks, since := uint64(0), 0, time.Now()
-	for ctx := rp.node.Gate.Open; retry.Sleep(ctx, liveness.EchoEvery); {
-		reading := a.typed != nil && a.typed.Reading()
+	for ctx := rp.node.Gate.Ctx; retry.Sleep(ctx, liveness.EchoInterval); {
+		reading := a.typed != nil && a.typed.HasReaders()
 		blocked := a.applying.Load() || (reading && a.applied.get() < rp.node.Raft.CommitIndex())
 		if progress := a.progress(); !blocked || progress != last {
 			last, ticks, since = progress, 0, time.Now()

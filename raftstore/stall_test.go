@@ -18,7 +18,7 @@ func TestAReaderThatHoldsUpASnapshotIsReportedOnceAnEntryWaits(t *testing.T) {
 			})
 		})
 		g.begin(g.node.Raft.Snapshot().Error)
-		time.Sleep(liveness.SilentAfter + 2*liveness.EchoEvery)
+		time.Sleep(liveness.SilenceTimeout + 2*liveness.EchoInterval)
 		g.must(g.statusOf("n1").Healthy, "while no entry waits, it is %+v", g.statusOf("n1"))
 		g.n2.lead()
 		g.until("it to notice", func() bool { return !g.statusOf("n1").Healthy })

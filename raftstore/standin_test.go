@@ -85,12 +85,12 @@ func (g *rig) addStandInAt(at Peer) *standIn {
 	node.Raft = new(raft.Raft) // it knows no leader
 	p.client = peerrpc.NewClient(node, p.mux, LAN.Heartbeat)
 	p.monitor = liveness.NewMonitor(node, p.mux, p.client, liveness.Config{Hello: p.hello, OnHello: func(liveness.Hello) {}})
-	p.mux.Handle(network.Handlers{
-		Calls: func(conn net.Conn, _ string) {
-			peerrpc.Serve(conn, func(s *peerrpc.Session) any { return standInService{p, s} })
+	p.mux.SetHandlers(network.Handlers{
+		RPC: func(conn net.Conn, _ string) {
+			peerrpc.Serve(conn, func(s *peerrpc.ServerConn) any { return standInService{p, s} })
 		},
 		Liveness: p.monitor.Serve, Authorize: p.authorize, Self: p.self,
-		MemberAt: func(addr string) string { return addr }, Removed: func() {},
+		MemberAt: func(addr string) string { return addr }, OnRemoved: func() {},
 	})
 	p.trans = raft.NewNetworkTransport(p.mux.StreamLayer(), 1, time.Second, io.Discard)
 	p.mux.Start()
@@ -114,7 +114,7 @@ func (p *standIn) locked(f func()) {
 func (p *standIn) play(s script) { p.locked(func() { p.script = s }) }
 
 // hangUp closes all connections, so that the node asks for a new hello.
-func (p *standIn) hangUp() { p.mux.HangUp(func(network.Connection) bool { return true }) }
+func (p *standIn) hangUp() { p.mux.Disconnect(func(network.Connection) bool { return true }) }
 
 // receive counts a call, and returns the script for it.
 func (p *standIn) receive(method string) script {
@@ -144,8 +144,8 @@ func (p *standIn) authorize(network.Caller) error {
 func (p *standIn) hello(string) liveness.Hello {
 	cluster, end := p.self()
 	h := liveness.Hello{
-		ID: p.ID, Incarnation: "first", Version: rigVersion, Profile: liveness.Timers(LAN), Protocol: network.ProtocolVersion, Batches: true,
-		Founder: "n1", Cluster: cluster, Empty: cluster == "", LostData: cluster == "", Applied: end.Index,
+		ID: p.ID, Incarnation: "first", Version: rigVersion, Profile: liveness.Timers(LAN), Protocol: network.ProtocolVersion, AcceptsBatches: true,
+		Bootstrapper: "n1", Cluster: cluster, Empty: cluster == "", LostData: cluster == "", Applied: end.Index,
 	}
 	if s := p.receive("hello"); s.hello != nil {
 		s.hello(&h)
@@ -205,7 +205,7 @@ func (p *standIn) answer(method string, q *wire.Request, r *wire.Reply) error {
 
 type standInService struct {
 	*standIn
-	*peerrpc.Session
+	*peerrpc.ServerConn
 }
 
 func (v standInService) Able(q *wire.Request, r *wire.Reply) error { return v.answer("Able", q, r) }
@@ -290,7 +290,7 @@ func (p *standIn) commit() {
 // lead makes the real node follow the stand-in in a new term.
 func (p *standIn) lead() (fallSilent func()) {
 	p.term = p.rig.node.Raft.CurrentTerm() + 1
-	p.replicate(raft.Log{Extensions: []byte{format.EntryTick}})
+	p.replicate(raft.Log{Extensions: []byte{format.EntryNoOp}})
 	p.commit()
 	ctx, cancel := context.WithCancel(p.rig.t.Context())
 	heartbeat := p.after(format.Position{})

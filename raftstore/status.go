@@ -42,7 +42,7 @@ type Member struct {
 	// Differs means that its state was found to differ; see Store.Verify. It may be Healthy all the same, because
 	// it still stores the log and votes.
 	Differs bool
-	// CannotLead is why it could not take over as the leader, although it is Healthy: its process has yet to apply what
+	// IneligibleReason is why it could not take over as the leader, although it is Healthy: its process has yet to apply what
 	// is committed, or Config.Fit or a duty objects. For a non-voter, only the log counts. A health check should call
 	// Store.CheckMembers, and then fail on this.
 	CannotLead string
@@ -111,7 +111,7 @@ func (s *Store) Status() Status {
 		LastIndex: s.node.Position().Index, SnapshotAt: s.storage.Snapshots.LatestIndex(), Restores: s.applier.restored.Load(),
 		LeaderID: leader.ID, LeaderAddr: leader.Addr,
 	}
-	s.applier.metadata.Load().Show(&st.Commit, &st.Applied, &st.LastIndex, &st.SnapshotAt)
+	s.applier.metadata.Load().ToExternalIndexes(&st.Commit, &st.Applied, &st.LastIndex, &st.SnapshotAt)
 	if st.Role != Leader {
 		st.LastContact = s.node.Raft.LastContact()
 	}
@@ -121,11 +121,11 @@ func (s *Store) Status() Status {
 	st.Cluster = s.storage.Dir.Info().Cluster
 	for _, r := range s.membership.Recoveries() {
 		switch {
-		case r.Of == st.Cluster:
+		case r.OldCluster == st.Cluster:
 		case r.Void:
-			st.Originals = append(st.Originals, r.Of)
+			st.Originals = append(st.Originals, r.OldCluster)
 		default:
-			st.Predecessors = append(st.Predecessors, r.Of)
+			st.Predecessors = append(st.Predecessors, r.OldCluster)
 		}
 	}
 	if err := s.membership.CheckAdmitted(); err != nil {
@@ -161,7 +161,7 @@ func (rp *reporter) member(srv raft.Server) Member {
 			m.Problem = strings.TrimPrefix(m.Problem+"; "+why, "; ")
 		}
 		if !m.Voter && rp.membership.ShouldVote(m.ID) {
-			m.Problem = cmp.Or(m.Problem, liveness.Joining)
+			m.Problem = cmp.Or(m.Problem, liveness.ProblemJoining)
 		}
 		return m
 	}
@@ -169,7 +169,7 @@ func (rp *reporter) member(srv raft.Server) Member {
 	if !ok {
 		return m
 	}
-	m.LastContact, m.Version = st.Contact, st.Hello.Version
+	m.LastContact, m.Version = st.LastContact, st.Hello.Version
 	m.ClockAhead = st.ClockAhead(rp.cfg.Clock())
 	m.Warning = st.Warning
 	m.Healthy, m.Problem = st.Health(raftnode.Peer{ID: rp.node.ID, Addr: rp.node.AddrOf(rp.node.ID)}, !m.Voter &&
@@ -178,7 +178,7 @@ func (rp *reporter) member(srv raft.Server) Member {
 		m.Healthy, m.Problem = false, err.Error()
 	}
 	if m.Healthy {
-		m.CannotLead = st.CannotLead()
+		m.CannotLead = st.IneligibleReason()
 	}
 	return m
 }

@@ -31,7 +31,7 @@ func TestStatusNamesTheProblemOfEachMember(t *testing.T) {
 
 // After a pause of the whole process, the connection's deadline may not have been noticed yet.
 func TestASilentMemberIsNotHealthyAlthoughItsConnectionIsOpen(t *testing.T) {
-	m := liveness.Member{Up: true, Contact: time.Now().Add(-liveness.SilentAfter)}
+	m := liveness.Member{Up: true, LastContact: time.Now().Add(-liveness.SilenceTimeout)}
 	if healthy, _ := m.Health(realNode, false); healthy {
 		t.Error("it is called healthy")
 	}

@@ -35,7 +35,7 @@ func (su *succession) diskFailed(err error) {
 	}
 	end := su.node.Position()
 	if w := su.node.PendingWrite(); w != nil { // it counts in a vote
-		end.Index = w.Last()
+		end.Index = w.LastIndex()
 	}
 	su.node.Background.Go(func() {
 		defer su.node.Gate.Leave()
@@ -55,8 +55,8 @@ func (su *succession) mayGiveWay() bool {
 	}
 	// Such a voter needs this node's vote too. So the link between the two must work, and the voter must have this node's log.
 	bridges := func(st *liveness.Member) bool {
-		behind := format.Position{Term: st.Poll.Term, Index: st.Poll.Index}.Before(su.node.Position())
-		return st.CouldVote() && st.Linked() && !behind && st.Poll.Backers+1 >= su.node.Quorum()
+		behind := format.Position{Term: st.LastPoll.Term, Index: st.LastPoll.Index}.Before(su.node.Position())
+		return st.CouldVote() && st.FullyConnected() && !behind && st.LastPoll.Backers+1 >= su.node.Quorum()
 	}
 	return len(su.electableVoters()) > 0 || (su.stallsToMajority() && len(su.votersWhere(bridges)) > 0)
 }
@@ -76,8 +76,8 @@ func (su *succession) giveWay(term uint64, why string) {
 
 // stallsToMajority reports whether some of this node's links lose large messages, and too few others work for it to commit one.
 func (su *succession) stallsToMajority() bool {
-	lost := su.votersWhere(func(st *liveness.Member) bool { return st.Stalls() || !st.Up })
-	return len(su.votersWhere((*liveness.Member).Stalls)) > 0 && len(su.node.Voters())-len(lost) < su.node.Quorum()
+	lost := su.votersWhere(func(st *liveness.Member) bool { return st.OutboundStalled() || !st.Up })
+	return len(su.votersWhere((*liveness.Member).OutboundStalled)) > 0 && len(su.node.Voters())-len(lost) < su.node.Quorum()
 }
 
 // defersCandidacy reports whether this node would probably stall as the leader.
@@ -106,7 +106,7 @@ func (su *succession) canReplicateToMajority() bool {
 	reached := 0
 	for _, srv := range su.node.Voters() { // including this node, for which nothing fails
 		st, _ := su.liveness.Member(string(srv.ID))
-		confirmed := su.transport.Failing(srv.ID) && st.Stalls() // this is sooner if large commands make the timeouts long
+		confirmed := su.transport.LastSendFailed(srv.ID) && st.OutboundStalled() // this is sooner if large commands make the timeouts long
 		if !confirmed && !su.transport.CannotReplicate(srv.ID) {
 			reached++
 		}
@@ -117,7 +117,7 @@ func (su *succession) canReplicateToMajority() bool {
 // backers returns how many votes this node could expect if the leader took no part in the next election.
 func (su *succession) backers() int {
 	leader := su.LeaderID()
-	sound := su.votersWhere(func(st *liveness.Member) bool { return st.Linked() && st.CouldVote() })
+	sound := su.votersWhere(func(st *liveness.Member) bool { return st.FullyConnected() && st.CouldVote() })
 	return 1 + len(slices.DeleteFunc(sound, func(id string) bool { return id == leader }))
 }
 
@@ -125,28 +125,28 @@ func (su *succession) backers() int {
 func (su *succession) electableVoters() []string {
 	sound := len(su.votersWhere((*liveness.Member).CouldVote)) // release 0.7.0 does not count its backers
 	couldWin := func(st *liveness.Member) bool {
-		return st.CouldVote() && cmp.Or(st.Poll.Backers, sound) >= su.node.Quorum()
+		return st.CouldVote() && cmp.Or(st.LastPoll.Backers, sound) >= su.node.Quorum()
 	}
 	return su.votersWhere(couldWin)
 }
 
 // nameSuccessor starts the election that follows this node's term. end is the log that a candidate needs for this node's vote.
 func (su *succession) nameSuccessor(term uint64, end format.Position) error {
-	best := su.election.Successor(su.node.Gate.Open, term, end)
+	best := su.election.ChooseSuccessor(su.node.Gate.Ctx, term, end)
 	if best == su.cfg.NodeID {
 		return su.campaignAgain(term)
 	}
 	if addr := su.node.AddrOf(best); addr != "" {
-		return su.transport.StartElection(raftnode.Peer{ID: best, Addr: addr})
+		return su.transport.SendTimeoutNow(raftnode.Peer{ID: best, Addr: addr})
 	}
 	return nil
 }
 
 // campaignAgain begins an election if this node's disk recovers before raft's own timer is due.
 func (su *succession) campaignAgain(term uint64) error {
-	ctx, cancel := context.WithTimeout(su.node.Gate.Open, su.cfg.Profile.Heartbeat)
+	ctx, cancel := context.WithTimeout(su.node.Gate.Ctx, su.cfg.Profile.Heartbeat)
 	defer cancel()
-	for retry.Sleep(ctx, time.Millisecond) && !su.election.IsOver(term) {
+	for retry.Sleep(ctx, time.Millisecond) && !su.election.TermEnded(term) {
 		if su.node.PendingWrite() == nil && su.storage.Problem() == "" {
 			return su.campaign()
 		}
@@ -156,7 +156,7 @@ func (su *succession) campaignAgain(term uint64) error {
 
 // campaign makes this node a candidate at once.
 func (su *succession) campaign() error {
-	return su.inbox.Call(&raft.TimeoutNowRequest{RPCHeader: su.node.Header()}, nil).Error
+	return su.inbox.Deliver(&raft.TimeoutNowRequest{RPCHeader: su.node.Header()}, nil).Error
 }
 
 // takeOver replaces the dead leader of a term, unless another node does.
@@ -164,7 +164,7 @@ func (su *succession) takeOver(term uint64) {
 	if su.membership.Replaying() {
 		return
 	}
-	su.election.TakeOver(term, func() error {
+	su.election.CampaignAfterCrash(term, func() error {
 		su.metrics.takeovers.Inc()
 		return su.campaign()
 	})

@@ -46,7 +46,7 @@ func (su *succession) awaitSuccessor(ctx context.Context, toID string) (raft.Ser
 		return to, nil
 	}
 	if !su.IsLeader() {
-		return raft.Server{}, su.node.NotLeader()
+		return raft.Server{}, su.node.NotLeaderError()
 	}
 	return raft.Server{}, fmt.Errorf("%s does not respond or lacks log entries", cmp.Or(toID, "every other voter"))
 }
@@ -58,7 +58,7 @@ func (su *succession) awaitUpToDate(ctx context.Context, wanted func(id string) 
 	end := su.node.Position()
 	for more := true; more && su.IsLeader(); more = retry.Sleep(ctx, time.Millisecond) {
 		for _, v := range su.node.Voters() {
-			if wanted(string(v.ID)) && su.liveness.HasLog(string(v.ID), end) && !su.transport.Failing(v.ID) {
+			if wanted(string(v.ID)) && su.liveness.HasLog(string(v.ID), end) && !su.transport.LastSendFailed(v.ID) {
 				return v, true
 			}
 		}
@@ -78,7 +78,7 @@ func (su *succession) fitVoters() []string {
 		}
 		fit = append(fit, m.ID)
 		st, _ := su.liveness.Member(m.ID)
-		lacks := func(d *Duty) bool { return st.Fitness == nil || !slices.Contains(st.Fitness.Duties, d.Name) }
+		lacks := func(d *Duty) bool { return st.Eligibility == nil || !slices.Contains(st.Eligibility.Duties, d.Name) }
 		if !slices.ContainsFunc(duties, lacks) {
 			best = append(best, m.ID)
 		}
@@ -99,7 +99,7 @@ func (su *succession) transferTo(to raft.Server) error {
 	case su.IsLeader():
 		return raft.ErrLeadershipTransferInProgress
 	}
-	for began := time.Now(); ok && su.node.LeadsIn(term); time.Sleep(transferPoll) {
+	for began := time.Now(); ok && su.node.IsLeaderInTerm(term); time.Sleep(transferPoll) {
 		// Commands in flight may have yet to reach the log. But they may also be waiting for a state machine that hangs.
 		drained := su.proposer.awaited.Load() == 0 || time.Since(began) > limit/2
 		if drained && su.liveness.HasLog(string(to.ID), format.Position{Term: term, Index: su.node.Raft.LastIndex()}) {
@@ -118,14 +118,14 @@ func (su *succession) awaitElection(to raftnode.Peer, term uint64, limit time.Du
 	ctx, fail := context.WithCancelCause(context.Background())
 	defer time.AfterFunc(limit, func() { fail(errTransferTimeout) }).Stop()
 	su.node.Background.Go(func() {
-		if err := su.transport.StartElection(to); err != nil {
+		if err := su.transport.SendTimeoutNow(to); err != nil {
 			fail(err)
 		}
 	})
 	replaced, release := su.node.UntilDeposed(ctx, su.cfg.NodeID)
 	defer release()
 	<-replaced.Done()
-	if su.node.LeadsIn(term) || su.node.Leadership.View().State == raftnode.Closed {
+	if su.node.IsLeaderInTerm(term) || su.node.Leadership.View().State == raftnode.Closed {
 		return cmp.Or(context.Cause(ctx), raft.ErrRaftShutdown)
 	}
 	return nil

@@ -127,7 +127,7 @@ func (vf *verifier) compareAt(ctx context.Context, at format.Position, routine b
 	v := Verification{Index: at.Index, Members: make([]MemberChecksum, len(members))}
 	var wg sync.WaitGroup
 	q := wire.Request{Index: at.Index, Term: at.Term, Version: vf.versions.releaseVersion(), Embedded: vf.versions.ownEmbeddedVersion(), Routine: routine}
-	q.Flat = vf.versions.dataFormat() >= format.Data2 // release 0.6.0 would ignore it
+	q.Flat = vf.versions.dataFormat() >= format.DataFormat2 // release 0.6.0 would ignore it
 	if opaque := vf.opaqueFields(); vf.cfg.VerifyMarshaled {
 		q.Marshaled = len(opaque) > 0
 	} else {
@@ -166,8 +166,8 @@ func (vf *verifier) askChecksum(ctx context.Context, p raftnode.Peer, q wire.Req
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	vf.node.Background.Go(func() {
-		for retry.Sleep(ctx, liveness.EchoEvery) {
-			if m, _ := vf.liveness.Member(p.ID); time.Since(m.Contact) > liveness.SilentAfter {
+		for retry.Sleep(ctx, liveness.EchoInterval) {
+			if m, _ := vf.liveness.Member(p.ID); time.Since(m.LastContact) > liveness.SilenceTimeout {
 				cancel()
 			}
 		}
@@ -241,7 +241,7 @@ func (vf *verifier) checksum(ctx context.Context, q *wire.Request) ([]byte, erro
 func (vf *verifier) announce(ctx context.Context, v Verification) {
 	vf.findings.record(v, vf.applier.show(v.Index), vf.log)
 	data, _ := json.Marshal(v) // can't fail: strings and numbers
-	ctx, cancel := context.WithTimeout(ctx, liveness.SilentAfter)
+	ctx, cancel := context.WithTimeout(ctx, liveness.SilenceTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	for _, m := range v.Members {
@@ -271,7 +271,7 @@ func (vf *verifier) verifyRegularly() {
 	if _, ok := vf.applier.machine.(Deterministic); !ok || vf.cfg.VerifyInterval < 0 {
 		return
 	}
-	_ = vf.RunWhileLeader(vf.node.Gate.Open, func(ctx context.Context, _ uint64) error { // only fails when the node stops
+	_ = vf.RunWhileLeader(vf.node.Gate.Ctx, func(ctx context.Context, _ uint64) error { // only fails when the node stops
 		var last time.Time
 		var took time.Duration
 		for retry.Sleep(ctx, min(vf.cfg.VerifyInterval, time.Second)) {

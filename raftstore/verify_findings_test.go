@@ -39,7 +39,7 @@ func TestAComparisonIsRepeatedForAMemberThatIsAheadButNotForOneThatHangs(t *test
 			calls: replies{"Checksum": func(*wire.Request, *wire.Reply) { g.hang() }},
 		})
 		g.n3.monitor.RenewHello()
-		v, err := g.Verify(g.within(liveness.SilentAfter + 2*liveness.EchoEvery))
+		v, err := g.Verify(g.within(liveness.SilenceTimeout + 2*liveness.EchoInterval))
 		g.want("Verify", err, nil)
 		g.must(v.Members[1].Differs && v.Members[2].Skipped != "", "got %+v, want n2 to differ and n3 to be skipped", v)
 	})

@@ -33,7 +33,7 @@ type comparedResults struct {
 // closes. It writes nothing to the log.
 func (vf *verifier) compareResults() {
 	members := make(map[string]*comparedResults)
-	for ctx := vf.node.Gate.Open; retry.Sleep(ctx, compareResultsEvery); {
+	for ctx := vf.node.Gate.Ctx; retry.Sleep(ctx, compareResultsEvery); {
 		var wg sync.WaitGroup
 		for _, srv := range vf.node.Servers() {
 			p := raftnode.PeerOf(srv)
@@ -51,7 +51,7 @@ func (vf *verifier) compareResults() {
 }
 
 func (vf *verifier) compareResultsWith(ctx context.Context, p raftnode.Peer, done *comparedResults) {
-	ctx, cancel := context.WithTimeout(ctx, liveness.SilentAfter)
+	ctx, cancel := context.WithTimeout(ctx, liveness.SilenceTimeout)
 	defer cancel()
 	r, err := vf.peers.Call(ctx, p, "Results", wire.Request{Index: done.index, Version: vf.cfg.Version})
 	if err != nil {

@@ -16,7 +16,7 @@ func (vf *verifier) opaqueFields() (paths []string) {
 	for _, k := range program.Kinds {
 		kinds[k.Name] = k.Args
 	}
-	for path, t := range fingerprint.Places(program.State, kinds) {
+	for path, t := range fingerprint.WalkTypes(program.State, kinds) {
 		if fingerprint.IsOpaque(t) {
 			paths = append(paths, path)
 		}

@@ -41,7 +41,7 @@ func (rp *reporter) raftWarnings() (warnings []string) {
 
 // checkRaft must be called once raft has started.
 func (rp *reporter) checkRaft() {
-	rp.raftLacks = workaround.Missing(rp.node.Raft)
+	rp.raftLacks = workaround.CheckRaftInternals(rp.node.Raft)
 	for _, warning := range rp.raftWarnings() {
 		rp.log.Warn("raftstore: " + warning)
 	}

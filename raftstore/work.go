@@ -21,7 +21,7 @@ func (a *applier) noteWork(e Entry) {
 	m, ok := a.machine.(commandset.Housekeeper)
 	reinstates := ok && m.IsReinstatement(e.Data)
 	if w := a.work.Load(); reinstates || ((w == nil || w.Term < e.Term) && !a.isHousekeeping(e.Data)) {
-		a.work.Store(&membership.Work{Term: e.Term, At: time.Now(), Reinstates: reinstates})
+		a.work.Store(&membership.Activity{Term: e.Term, At: time.Now(), Reinstates: reinstates})
 	}
 }
 

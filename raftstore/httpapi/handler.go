@@ -76,7 +76,7 @@ type handler struct {
 // NewHandler returns a handler that serves these routes, and nothing else. It returns an error if one of them could not work,
 // such as a Kind on a node whose Config.Version is too low for idempotency keys.
 func NewHandler[S any](node *raftstore.Node[S], opts Options, routes ...Route) (http.Handler, error) {
-	h := &handler{Options: opts, node: inside.Of(node), state: reflect.TypeFor[S](), watch: node.WatchWithLeader}
+	h := &handler{Options: opts, node: inside.Unwrap(node), state: reflect.TypeFor[S](), watch: node.WatchWithLeader}
 	h.read = func(ctx context.Context, read func(state any)) (uint64, error) {
 		return node.ReadWithIndex(ctx, func(s *S) { read(s) })
 	}
@@ -96,7 +96,7 @@ func (h *handler) configure(routes []Route) error {
 	h.MaxBodyBytes = cmp.Or(h.MaxBodyBytes, 1<<20)
 	h.routes = map[string]*Route{}
 	for _, r := range routes {
-		if err := httpwire.CheckName(r.name); err != nil {
+		if err := httpwire.CheckRouteName(r.name); err != nil {
 			return err
 		}
 		if err := h.add(&r); err != nil {
@@ -111,11 +111,11 @@ func (h *handler) add(r *Route) error {
 		return errors.New("another route has that name")
 	}
 	for _, t := range r.types {
-		if field := roundtrip.Unexported(t); field != "" {
+		if field := roundtrip.FindUnexportedField(t); field != "" {
 			return fmt.Errorf(`JSON would leave out the field %s of %v; export it, or tag it json:"-"`, field, t)
 		}
 	}
-	if r.typ != httpwire.Kind && takesTime(r.types[0]) {
+	if r.typ != httpwire.RouteKind && takesTime(r.types[0]) {
 		return errors.New("only commands get Timed or Dated, so a client could set them here; call time.Now or the node's Now instead")
 	}
 	h.routes[r.name] = r

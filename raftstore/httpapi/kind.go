@@ -23,13 +23,13 @@ import (
 // Clients choose the arguments, so the kind's function must cope with any: a panic in it stops every node.
 func Kind[S, A, R any](name remote.Kind[A, R], kind raftstore.Kind[S, A, R], checks ...Check[A]) Route {
 	clearTimes := func(_ context.Context, _ string, args *A) error { // only the leader sets them
-		if setTime := inside.Of(kind).SetTime; setTime != nil {
+		if setTime := inside.Unwrap(kind).SetTime; setTime != nil {
 			setTime(args, typed.Times{})
 		}
 		return nil
 	}
-	r := newRoute[A, R](string(name), httpwire.Kind, append([]Check[A]{clearTimes}, checks...))
-	r.validate = func(h *handler) error { return h.validateKind(inside.Of(kind)) }
+	r := newRoute[A, R](string(name), httpwire.RouteKind, append([]Check[A]{clearTimes}, checks...))
+	r.validate = func(h *handler) error { return h.validateKind(inside.Unwrap(kind)) }
 	r.serve = func(x *exchange) error {
 		untyped, err := x.execute(kind.Command(*x.args.(*A)))
 		if err != nil {
@@ -50,7 +50,7 @@ func (h *handler) validateKind(kind *typed.Kind) error {
 	switch {
 	case !slices.Contains(h.node.Kinds, kind):
 		return errors.New("its kind was not registered with this node's Kinds before the node started")
-	case !h.node.HasKeys:
+	case !h.node.SupportsKeys:
 		return errors.New("retries need idempotency keys; set Config.Version to at least 2")
 	}
 	return nil
@@ -82,17 +82,17 @@ func (x *exchange) storedKey(ctx context.Context) (string, error) {
 	}
 	at, ok := parsePosition(mark)
 	if !ok {
-		return "", httpwire.ErrInvalidMark
+		return "", httpwire.ErrInvalidKeyMark
 	}
-	if _, ok := x.node.LatestMark(); !ok || at.cluster != x.lineage() {
+	if _, ok := x.node.LatestKeyMark(); !ok || at.cluster != x.lineage() {
 		if err := x.awaitMarks(ctx); err != nil {
 			return "", err
 		}
 	}
 	if at.cluster != x.lineage() {
-		return typed.ForeignMark.AppendTo(key), nil
+		return typed.OtherClusterKeyMark.AppendTo(key), nil
 	}
-	return typed.KeyMark{Era: at.major, Added: at.minor}.AppendTo(key), nil
+	return typed.KeyMark{Generation: at.major, KeyCount: at.minor}.AppendTo(key), nil
 }
 
 // scopePrefix starts the keys of callers with a name. No header can contain it, so an anonymous caller cannot reach them.
@@ -100,7 +100,7 @@ const scopePrefix = "\n"
 
 // lineage stands for the cluster in a mark. Two recoveries from the same copies have the same id, but different offsets.
 func (h *handler) lineage() string {
-	return h.node.Cluster() + "-" + strconv.FormatUint(h.node.Offset(), 36)
+	return h.node.Cluster() + "-" + strconv.FormatUint(h.node.IndexOffset(), 36)
 }
 
 // awaitMarks brings the node up to date, and returns an error if it has no marks even then.
@@ -108,7 +108,7 @@ func (h *handler) awaitMarks(ctx context.Context) error {
 	if _, err := h.read(ctx, func(any) {}); err != nil {
 		return err
 	}
-	if _, ok := h.node.LatestMark(); !ok {
+	if _, ok := h.node.LatestKeyMark(); !ok {
 		return httpwire.Unsupported.Errorf("safe retries need data format 2; set Config.DataFormat to 2 on all nodes")
 	}
 	return nil
@@ -116,8 +116,8 @@ func (h *handler) awaitMarks(ctx context.Context) error {
 
 // sendMark gives the client a mark for its next key.
 func (x *exchange) sendMark() {
-	if mark, ok := x.node.LatestMark(); ok {
-		x.w.Header().Set(httpwire.MarkHeader, position{x.lineage(), mark.Era, mark.Added}.String())
+	if mark, ok := x.node.LatestKeyMark(); ok {
+		x.w.Header().Set(httpwire.KeyMarkHeader, position{x.lineage(), mark.Generation, mark.KeyCount}.String())
 	}
 }
 
@@ -128,6 +128,6 @@ func (x *exchange) newKey() error {
 		return err
 	}
 	x.sendMark()
-	x.succeed(fmt.Appendf(nil, `{"key":%q}`, rand.Text()+httpwire.MarkSeparator+x.w.Header().Get(httpwire.MarkHeader)))
+	x.succeed(fmt.Appendf(nil, `{"key":%q}`, rand.Text()+httpwire.KeyMarkSeparator+x.w.Header().Get(httpwire.KeyMarkHeader)))
 	return nil
 }

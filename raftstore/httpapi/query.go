@@ -12,7 +12,7 @@ import (
 // Query serves a function that reads the state, under the rules of raftstore.Replicated.Read. Its result may share memory with
 // the state, because it is encoded before commands continue. So keep the result small, for example with pages.
 func Query[S, A, R any](name remote.Query[A, R], query func(*S, A) (R, error), checks ...Check[A]) Route {
-	r := newRoute[A, R](string(name), httpwire.Query, checks)
+	r := newRoute[A, R](string(name), httpwire.RouteQuery, checks)
 	r.validate = func(h *handler) error {
 		if query == nil || h.state != reflect.TypeFor[S]() {
 			return fmt.Errorf("it needs a function that takes a *%v", h.state)

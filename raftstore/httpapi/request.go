@@ -50,7 +50,7 @@ func (x *exchange) run() (err error) {
 	if err := x.findRoute(); err != nil {
 		return err
 	}
-	if x.route.typ == httpwire.Kind && x.r.Method == http.MethodGet && x.r.URL.Query().Has(httpwire.NewKeyParameter) {
+	if x.route.typ == httpwire.RouteKind && x.r.Method == http.MethodGet && x.r.URL.Query().Has(httpwire.NewKeyParameter) {
 		return x.newKey()
 	}
 	if err := x.checkForm(); err != nil {
@@ -115,7 +115,7 @@ func (x *exchange) checkForm() error {
 		return httpwire.InvalidRequest.Errorf("the URL is not valid: %.200s", err)
 	}
 	for name := range parameters {
-		if x.route.typ != httpwire.Watch || name != httpwire.AfterParameter {
+		if x.route.typ != httpwire.RouteWatch || name != httpwire.AfterParameter {
 			return httpwire.InvalidRequest.Errorf("there is no parameter %.200q; send the arguments as JSON in the body", name)
 		}
 	}
@@ -133,7 +133,7 @@ func (x *exchange) readBody() error {
 		return tooLarge(e.Limit)
 	}
 	if err != nil {
-		return httpwire.Incomplete.Errorf("the body did not arrive: %v", err)
+		return httpwire.RequestTimeout.Errorf("the body did not arrive: %v", err)
 	}
 	_ = http.NewResponseController(x.w).SetReadDeadline(time.Time{}) // it would end a watch
 	x.deadline = x.deadline.Add(time.Since(began))

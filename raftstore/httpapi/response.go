@@ -36,7 +36,7 @@ func (h *handler) failureOf(err error) *httpwire.Failure {
 	if e, ok := errors.AsType[*raftstore.CommandError](err); ok {
 		return &httpwire.Failure{Text: e.Text, Class: httpwire.Rejected, Causes: h.node.CausesOf(e)}
 	}
-	return httpwire.ClassOf(err).Of(err)
+	return httpwire.ClassOf(err).FromError(err)
 }
 
 func (x *exchange) fail(err error) {

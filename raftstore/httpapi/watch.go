@@ -25,7 +25,7 @@ type Executed = raftstore.Executed[raftstore.Command, any]
 //
 // Options.Caller and the checks are called again every 30 seconds. The stream ends if their answer has changed.
 func Watch[A, E any](name remote.Watch[A, E], topics func(A) []string, events func(A, Executed) []E, checks ...Check[A]) Route {
-	r := newRoute[A, E](string(name), httpwire.Watch, checks)
+	r := newRoute[A, E](string(name), httpwire.RouteWatch, checks)
 	r.validate = func(h *handler) error {
 		if events == nil {
 			return errors.New("it needs a function that returns its events; or use httpapi.WatchResults")

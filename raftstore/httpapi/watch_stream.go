@@ -45,7 +45,7 @@ func (s *stream) run() error {
 	ctx, cancel := s.untilShutdown(s.r.Context())
 	defer cancel()
 	checked := time.Now()
-	for period := firstHeartbeat; ; period = httpwire.Heartbeat {
+	for period := firstHeartbeat; ; period = httpwire.WatchHeartbeatInterval {
 		if err := s.follow(ctx, period); err != nil {
 			return err
 		}

@@ -26,7 +26,7 @@ func (f *formatFlag) String() string { return fmt.Sprint(uint32(*f)) }
 
 func (f *formatFlag) Set(text string) error {
 	n, err := strconv.ParseUint(text, 10, 32)
-	if err != nil || n == 0 || uint32(n) > format.Data2 {
+	if err != nil || n == 0 || uint32(n) > format.DataFormat2 {
 		return errors.New("must be 1 or 2")
 	}
 	*f = formatFlag(n)
@@ -48,7 +48,7 @@ func (s *session) dataFormat(set *flag.FlagSet) action {
 			return st.checkDataFormat()
 		})
 		if st != nil && st.NotReady == "" {
-			fmt.Fprintln(s.out, "data format", max(st.DataFormat, format.Data1))
+			fmt.Fprintln(s.out, "data format", max(st.DataFormat, format.DataFormat1))
 		}
 		return problem
 	})
@@ -63,7 +63,7 @@ func (s *status) checkDataFormat() error {
 		return fmt.Errorf("%s does not know data format 2, so upgrade it", printable(s.Node))
 	case s.DataFormatWaiting != "":
 		return fmt.Errorf("the switch is not complete: %s", printable(s.DataFormatWaiting))
-	case s.DataFormat == format.Data1:
+	case s.DataFormat == format.DataFormat1:
 		return errors.New("no member asks for data format 2; if the program uses raftstore.Replicate, restart each with Config.DataFormat 2")
 	}
 	return nil

@@ -57,7 +57,7 @@ func (s *session) log(set *flag.FlagSet) action {
 type logLine struct {
 	Index uint64 `json:"index"`
 	Term  uint64 `json:"term"`
-	typed.Description
+	typed.CommandSummary
 }
 
 // printLog prints one entry, or all if only is 0.
@@ -93,20 +93,20 @@ func printLog(to io.Writer, node *nodeadmin.Stopped, info raftstore.Info, only u
 }
 
 // describe returns what a log entry does to the state.
-func describe(entry *raft.Log) (all []typed.Description) {
+func describe(entry *raft.Log) (all []typed.CommandSummary) {
 	if entry.Type != raft.LogCommand {
 		return nil
 	}
 	switch format.EntryKind(entry) {
 	case format.EntryCommand:
-		all = append(all, typed.Describe(entry.Data)...)
-	case format.EntryShared:
-		commands, _ := proposal.Split(entry.Data) // its checksum was verified
+		all = append(all, typed.Summarize(entry.Data)...)
+	case format.EntryProposalBatch:
+		commands, _ := proposal.DecodeList(entry.Data) // its checksum was verified
 		for _, command := range commands {
-			all = append(all, typed.Describe(command)...)
+			all = append(all, typed.Summarize(command)...)
 		}
 	case format.EntryRestore:
-		all = append(all, typed.Description{Type: "restore"})
+		all = append(all, typed.CommandSummary{Type: "restore"})
 	}
 	return all
 }
@@ -154,7 +154,7 @@ func (r *replay) run(node *nodeadmin.Stopped) (state json.RawMessage, err error)
 	if err := raftstore.ExportSnapshot(node.DataDir, node.KeyFile, "", r, io.Discard); err != nil {
 		return nil, err
 	}
-	return typed.StateIn(r.snapshot.Bytes())
+	return typed.ExtractState(r.snapshot.Bytes())
 }
 
 func (r *replay) Apply(e raftstore.Entry) []byte {

@@ -13,13 +13,13 @@ import (
 
 // stoppedLog is the log of a stopped node.
 type stoppedLog struct {
-	*storage.Stopped
+	*storage.OfflineStorage
 	first, last uint64              // raft's indexes; 0 if it is empty
 	shown       func(uint64) uint64 // turns one of those into the index that users see
 }
 
 func openLog(node *nodeadmin.Stopped) (*stoppedLog, error) {
-	files, err := storage.OpenStopped(node.DataDir, node.KeyFile, slog.New(slog.DiscardHandler))
+	files, err := storage.OpenOffline(node.DataDir, node.KeyFile, slog.New(slog.DiscardHandler))
 	if missing, ok := errors.AsType[*errs.KeyError](err); ok {
 		return nil, (*raftstore.KeyError)(missing)
 	}
@@ -32,10 +32,10 @@ func openLog(node *nodeadmin.Stopped) (*stoppedLog, error) {
 		files.Close()
 		return nil, err
 	}
-	if files.LogIsReplaced() {
+	if files.LogIsSuperseded() {
 		first, last = 0, 0
 	}
-	return &stoppedLog{files, first, last, files.Offsets().Shown}, nil
+	return &stoppedLog{files, first, last, files.Offsets().ExternalIndex}, nil
 }
 
 // find returns raft's index of an entry. It also accepts that index itself, because some messages name it. An offset is

@@ -30,7 +30,7 @@ func TestTheCommandsShowTheIndexesOfWatchersAfterAMove(t *testing.T) {
 	n.Crash()
 	cli := operator.NewCLI("sum cluster", raftstore.Config{}, add)
 	run(t, cli, 0, fmt.Sprintf(`"index":%d,`, early), "log", "-data-dir", n.Dir)
-	files, err := storage.OpenStopped(n.Dir, "", nil)
+	files, err := storage.OpenOffline(n.Dir, "", nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -112,7 +112,7 @@ func (o *stored[M]) dropNew() (dropped bool) {
 // idOf must never change, because a replay has to give each message the id that it had.
 func idOf(name string, origin typed.Origin, number uint64) string {
 	const customVersion = 8
-	text := fmt.Appendf(nil, "%s %s %d %d %d", name, origin.Writer, origin.Number, origin.Index, number)
+	text := fmt.Appendf(nil, "%s %s %d %d %d", name, origin.SessionID, origin.Sequence, origin.Index, number)
 	return uuid.NewHash(sha256.New(), uuid.Nil, text, customVersion).String()
 }
 

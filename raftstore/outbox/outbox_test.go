@@ -13,7 +13,7 @@ import (
 
 func TestTheIDOfAStoredEntryNeverChanges(t *testing.T) {
 	const want = "f26f73bb-4477-8470-98b9-6d4346cfe188"
-	if got := idOf("mail", typed.Origin{Writer: "W", Number: 1, Index: 2}, 3); got != want {
+	if got := idOf("mail", typed.Origin{SessionID: "W", Sequence: 1, Index: 2}, 3); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

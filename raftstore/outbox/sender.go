@@ -63,12 +63,12 @@ func RegisterWithResult[S, M, R, T any](
 		}
 		return apply(s, Delivered[M, R]{Timed: r.Timed, Dated: r.Dated, ID: m.ID, Key: m.Key, Body: m.Body, Result: r.Result}), nil
 	})
-	inside.Of(kind).Outbox = &typed.Outbox{
-		In:      func(state any) any { return field(state.(*S)) },
-		Seal:    func(state any, origin typed.Origin, now time.Time) { field(state.(*S)).seal(name, origin, now) },
-		DropNew: func(state any) bool { return field(state.(*S)).dropNew() },
+	inside.Unwrap(kind).Outbox = &typed.Outbox{
+		Locate:    func(state any) any { return field(state.(*S)) },
+		AssignIDs: func(state any, origin typed.Origin, now time.Time) { field(state.(*S)).seal(name, origin, now) },
+		DropNew:   func(state any) bool { return field(state.(*S)).dropNew() },
 	}
-	return ResultSender[S, M, R]{kind: inside.Of(kind), field: field, command: kind.Command}
+	return ResultSender[S, M, R]{kind: inside.Unwrap(kind), field: field, command: kind.Command}
 }
 
 // Options tunes the deliveries. The zero value has the defaults.
@@ -102,7 +102,7 @@ func (s Sender[S, M]) Run(
 func (s ResultSender[S, M, R]) Run(
 	ctx context.Context, node *raftstore.Node[S], deliver func(context.Context, Message[M]) (R, error), opts Options,
 ) error {
-	w := worker{Options: opts, store: node.Store, node: inside.Of(node), kind: s.kind}
+	w := worker{Options: opts, store: node.Store, node: inside.Unwrap(node), kind: s.kind}
 	if deliver == nil {
 		return w.refuse(errors.New("it needs a function that delivers the messages"))
 	}

@@ -43,7 +43,7 @@ func (a attempt) open(ctx context.Context, r request) (*response, *httpwire.Fail
 	out, err := a.newRequest(ctx, r, body)
 	if err != nil {
 		cancel(nil)
-		return nil, httpwire.InvalidRequest.Of(err)
+		return nil, httpwire.InvalidRequest.FromError(err)
 	}
 	watchdog := time.AfterFunc(a.timeout, func() { cancel(errSilent) })
 	in, err := a.http.Do(out) //nolint:bodyclose // the response closes it
@@ -53,7 +53,7 @@ func (a attempt) open(ctx context.Context, r request) (*response, *httpwire.Fail
 		return nil, a.transportFailure(err, body.revoke())
 	}
 	opened := &response{header: in.Header, body: in.Body, watchdog: watchdog, timeout: a.timeout, cancel: cancel}
-	if mark := in.Header.Get(httpwire.MarkHeader); mark != "" {
+	if mark := in.Header.Get(httpwire.KeyMarkHeader); mark != "" {
 		a.mark.Store(&receivedMark{mark, time.Now()})
 	}
 	a.readCursor = Cursor(in.Header.Get(httpwire.CursorHeader))
@@ -105,7 +105,7 @@ func (a attempt) newRequest(ctx context.Context, r request, body io.Reader) (*ht
 	out.Header = a.header.Clone()
 	out.Header.Set(httpwire.RouteHeader, a.route)
 	out.Header.Set(httpwire.TimeoutHeader, fmt.Sprintf("%dms", max(wait.Milliseconds(), 1)))
-	if a.route == httpwire.Watch { // a compressor may hold lines back
+	if a.route == httpwire.RouteWatch { // a compressor may hold lines back
 		out.Header.Set("Accept-Encoding", "identity")
 	}
 	if r.key != "" {
@@ -125,11 +125,11 @@ func (a attempt) transportFailure(err error, sent bool) *httpwire.Failure {
 	}
 	switch {
 	case sent:
-		return httpwire.OutcomeUnknown.Of(err)
+		return httpwire.OutcomeUnknown.FromError(err)
 	case errors.As(err, new(*tls.CertificateVerificationError)), errors.Is(err, http.ErrSchemeMismatch):
 		return httpwire.Unsupported.Errorf("%s: %v; check Config.Servers and Config.CAFile", a.servers[a.server], err)
 	}
-	return httpwire.Unavailable.Of(err)
+	return httpwire.Unavailable.FromError(err)
 }
 
 // foreignClass interprets the response of middleware or a proxy. Unless that has refused the request, it may have passed it on.

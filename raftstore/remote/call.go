@@ -36,7 +36,7 @@ type call struct {
 
 // prepare takes a pointer to the arguments.
 func (c *call) prepare(args any) *httpwire.Failure {
-	err := httpwire.CheckName(c.name)
+	err := httpwire.CheckRouteName(c.name)
 	if err == nil {
 		c.body, err = roundtrip.CodecFor(reflect.TypeOf(args).Elem()).EncodeMessage(args)
 	}

@@ -57,7 +57,7 @@ const markLifetime = 5 * time.Second
 
 func (a attempt) fetchMark(ctx context.Context) (string, *httpwire.Failure) {
 	header, _, f := a.fetch(ctx, request{method: http.MethodGet, query: httpwire.NewKeyParameter})
-	return header.Get(httpwire.MarkHeader), f
+	return header.Get(httpwire.KeyMarkHeader), f
 }
 
 // command is a call of a Kind.
@@ -71,7 +71,7 @@ type command struct {
 func (c *Client) newKey(ctx context.Context, name string) (string, error) {
 	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
-	cmd := command{call: call{Client: c, route: httpwire.Kind, name: name}, key: rand.Text()}
+	cmd := command{call: call{Client: c, route: httpwire.RouteKind, name: name}, key: rand.Text()}
 	f := cmd.prepare(&struct{}{})
 	if f == nil {
 		f = cmd.retry(ctx, func(a attempt) (f *httpwire.Failure) {
@@ -88,9 +88,9 @@ func (c *Client) newKey(ctx context.Context, name string) (string, error) {
 func (c *Client) do(ctx context.Context, name, key string, args, result any) (err error) {
 	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
-	cmd := command{call: call{Client: c, route: httpwire.Kind, name: name}}
+	cmd := command{call: call{Client: c, route: httpwire.RouteKind, name: name}}
 	if cmd.key, cmd.since, err = httpwire.SplitKey(key); err != nil {
-		return cmd.explain(httpwire.InvalidKey.Of(err))
+		return cmd.explain(httpwire.InvalidKey.FromError(err))
 	}
 	cmd.given = cmd.since != ""
 	cmd.uncertain = cmd.given && strings.HasSuffix(key, httpwire.RetrySuffix)
@@ -106,7 +106,7 @@ func (c *Client) do(ctx context.Context, name, key string, args, result any) (er
 	return nil
 }
 
-func (c *command) markedKey() string { return c.key + httpwire.MarkSeparator + c.since }
+func (c *command) markedKey() string { return c.key + httpwire.KeyMarkSeparator + c.since }
 
 func (c *command) try(ctx context.Context, a attempt, result any) (f *httpwire.Failure) {
 	if c.since == "" {

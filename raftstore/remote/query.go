@@ -32,7 +32,7 @@ func (q Query[A, R]) ReadWithCursor(ctx context.Context, c *Client, args A) (R, 
 func (c *Client) read(ctx context.Context, name string, args, result any) (Cursor, error) {
 	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
-	query := call{Client: c, route: httpwire.Query, name: name}
+	query := call{Client: c, route: httpwire.RouteQuery, name: name}
 	if f := query.prepare(args); f != nil {
 		return "", errorOf(f, nil)
 	}

@@ -35,7 +35,7 @@ type Event[E any] struct {
 // the error has the latest cursor.
 func (w Watch[A, E]) Watch(ctx context.Context, c *Client, after Cursor, args A) iter.Seq2[Event[E], error] {
 	return func(yield func(Event[E], error) bool) {
-		s := stream{call: call{Client: c, route: httpwire.Watch, name: string(w)}, cursor: after}
+		s := stream{call: call{Client: c, route: httpwire.RouteWatch, name: string(w)}, cursor: after}
 		defer s.disconnect()
 		if f := s.prepare(&args); f != nil {
 			yield(Event[E]{Cursor: after}, errorOf(f, nil))
@@ -107,7 +107,7 @@ func (s *stream) nextLine(ctx context.Context) (line httpwire.Line, f *httpwire.
 		if s.in, f = a.open(ctx, request{method: http.MethodPost, query: query.Encode()}); f != nil {
 			return f
 		}
-		s.in.timeout = s.attemptTimeout + httpwire.Heartbeat
+		s.in.timeout = s.attemptTimeout + httpwire.WatchHeartbeatInterval
 		s.lines, s.server = json.NewDecoder(s.in), a.server
 		line, f = s.readLine()
 		return f

@@ -39,7 +39,7 @@ type inspector struct {
 	claim   func(node string, index uint64) bool // reports whether the node is the first to reach the index
 
 	// Only a simulation sets these.
-	rehearse  func(execution, typed.Call)
+	rehearse  func(execution, typed.ApplyCall)
 	invariant func(state any) error
 
 	mu   sync.Mutex
@@ -65,7 +65,7 @@ func (c *Cluster[T]) newInspector(node string, number int) *inspector {
 
 // inspect is the node's raftstore.Hooks.Inspect.
 func (in *inspector) inspect(opaque any) {
-	call := opaque.(typed.Call)
+	call := opaque.(typed.ApplyCall)
 	e := execution{step{call.Release, call.Index, 0, fingerprint.Sum([]any{call.Entry, call.Now})}, call.Entry, call.State}
 	if last := in.swap(execution{}); last.state == e.state && last.index == e.index {
 		e.ordinal = last.ordinal + 1
@@ -113,7 +113,7 @@ func (in *inspector) checkInvariant(e execution, problem, advice string) {
 }
 
 // reload returns the node's new state.
-func (in *inspector) reload(e execution, call typed.Call, limit int) any {
+func (in *inspector) reload(e execution, call typed.ApplyCall, limit int) any {
 	if _, ok := fingerprint.SumUpTo(e.state, limit); !ok {
 		return e.state
 	}
@@ -163,5 +163,5 @@ func (in *inspector) report(e execution, problem, advice string) {
 
 // blame fails the test because of a command.
 func (in *inspector) blame(e execution, problem, advice string) {
-	in.fail(fmt.Sprintf("after the command %.200s at log index %d, %s; %s", typed.CommandIn(e.data), e.index, problem, advice))
+	in.fail(fmt.Sprintf("after the command %.200s at log index %d, %s; %s", typed.ExtractCommand(e.data), e.index, problem, advice))
 }

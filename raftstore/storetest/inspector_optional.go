@@ -9,7 +9,7 @@ import (
 )
 
 // applyAndCheckError makes a call, and implements Options.CheckErrors.
-func (in *inspector) applyAndCheckError(e execution, call typed.Call) (any, error) {
+func (in *inspector) applyAndCheckError(e execution, call typed.ApplyCall) (any, error) {
 	call.RemoveTimer()
 	scope := fingerprint.Scope{Marshaled: true}
 	sum, ok := scope.SumUpTo(e.state, math.MaxInt)
@@ -31,9 +31,9 @@ func (in *inspector) applyAndCheckError(e execution, call typed.Call) (any, erro
 }
 
 // checkCaches implements Options.CheckCaches. It works on a copy of the state, whose caches have nothing from queries.
-func (in *inspector) checkCaches(e execution, call typed.Call) {
+func (in *inspector) checkCaches(e execution, call typed.ApplyCall) {
 	defer in.reportPanic(e)
-	applied, restarted, err := call.Rehearse()
+	applied, restarted, err := call.DryRun()
 	if err != nil {
 		in.blame(e, "a snapshot would be refused", err.Error())
 	}

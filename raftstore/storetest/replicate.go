@@ -39,7 +39,7 @@ func (s *stateCheck) hook(t TB, node string) func(raftstore.Entry, func() error)
 			return
 		}
 		if err := check(); err != nil {
-			s.fail(t, fmt.Sprintf("after the command %.200s, a snapshot would be refused: %v", typed.CommandIn(e.Data), err))
+			s.fail(t, fmt.Sprintf("after the command %.200s, a snapshot would be refused: %v", typed.ExtractCommand(e.Data), err))
 		}
 	}
 }

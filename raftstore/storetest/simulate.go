@@ -104,7 +104,7 @@ func (s Simulation[S, C, R]) check() error {
 		return errors.New("nodes cannot share a Config.Embedded; test a framework with package backendtest")
 	}
 	cfg := onHost(s.Config, raftstore.Config{NodeID: "n1", DataDir: "unused", BindAddr: "unused"})
-	return cmp.Or(cfg.Check(), raftstore.MachineFor(cfg, s.Apply).(typed.Checked).Mistake())
+	return cmp.Or(cfg.Check(), raftstore.MachineFor(cfg, s.Apply).(typed.CheckableProgram).ProgramError())
 }
 
 // failureOf makes one run, and returns its first failure, or "".

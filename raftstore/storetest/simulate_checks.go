@@ -24,7 +24,7 @@ func (s *simulated[S, C, R]) inspect(node string) func(any) {
 		node: node, history: &era.history, claim: era.check.claim, opts: &Options{CheckErrors: s.user.CheckErrors},
 		reloads: node == reloadingNode, advice: nodesAdvice, fail: func(message string) { s.Failf("%s", message) },
 	}
-	in.rehearse = func(e execution, call typed.Call) {
+	in.rehearse = func(e execution, call typed.ApplyCall) {
 		s.executed.Add(1)
 		s.rehearsal.check(in, e, call)
 	}

@@ -110,7 +110,7 @@ func (s *simulated[S, C, R]) jump(length time.Duration) int64 {
 
 // fireTimers spares the minute that a leader can take to notice a jump.
 func fireTimers(ctx context.Context, p *sim.Process) error {
-	_, err := p.Store.ProposeLocal(ctx, []byte(typed.FireEntry))
+	_, err := p.Store.ProposeLocal(ctx, []byte(typed.FireTimersEntry))
 	return err
 }
 

@@ -46,7 +46,7 @@ type trial struct {
 }
 
 // check must be called before the command is applied.
-func (r *rehearsal) check(in *inspector, e execution, call typed.Call) {
+func (r *rehearsal) check(in *inspector, e execution, call typed.ApplyCall) {
 	if _, ok := fingerprint.SumUpTo(e.state, limitAt(e.index)); !ok {
 		return
 	}
@@ -86,7 +86,7 @@ func disturb(again func()) {
 }
 
 // try applies the command to a copy of the state.
-func (r *rehearsal) try(in *inspector, e execution, call typed.Call, date time.Time) trial {
+func (r *rehearsal) try(in *inspector, e execution, call typed.ApplyCall, date time.Time) trial {
 	r.mu.Lock()
 	r.attempts = make(map[any]trial)
 	r.mu.Unlock()
@@ -101,7 +101,7 @@ func (r *rehearsal) try(in *inspector, e execution, call typed.Call, date time.T
 				})
 			}
 		}()
-		state, _, err = call.Rehearse()
+		state, _, err = call.DryRun()
 	})
 	r.mu.Lock()
 	defer r.mu.Unlock()

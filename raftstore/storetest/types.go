@@ -47,7 +47,7 @@ func (r Rollback) String() string {
 // The result is about the latest change in the file, even if you have deployed that already. It is also logged, and noted in the file.
 func CheckTypes[S, C, R any](t TB, file string, cfg raftstore.Config, apply func(*S, C) (R, error)) Rollback {
 	t.Helper()
-	rollback, err := checkTypes(file, cmp.Or(cfg.Version, 1), raftstore.MachineFor(cfg, apply).(typed.Checked))
+	rollback, err := checkTypes(file, cmp.Or(cfg.Version, 1), raftstore.MachineFor(cfg, apply).(typed.CheckableProgram))
 	if err != nil {
 		t.Fatal(err)
 	} else if t, ok := t.(interface{ Log(...any) }); ok {
@@ -65,9 +65,9 @@ type release struct {
 	types *schema.Schema
 }
 
-func checkTypes(file string, version uint32, program typed.Checked) (Rollback, error) {
+func checkTypes(file string, version uint32, program typed.CheckableProgram) (Rollback, error) {
 	releases, err := readReleases(file)
-	if err = cmp.Or(program.Mistake(), err); err != nil {
+	if err = cmp.Or(program.ProgramError(), err); err != nil {
 		return Rollback{}, err
 	}
 	types := program.DescribeAll(version)

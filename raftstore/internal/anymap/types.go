@@ -95,9 +95,9 @@ func CheckKey(t reflect.Type) error {
 	return nil
 }
 
-// Check is like CheckKey, but also refuses a struct that embeds an ordered map. With the map's JSON methods, it would lose its
+// CheckType is like CheckKey, but also refuses a struct that embeds an ordered map. With the map's JSON methods, it would lose its
 // other fields, and hide the entries from checksums and conversions.
-func Check(t reflect.Type) error {
+func CheckType(t reflect.Type) error {
 	if Kind(t) != reflect.Struct {
 		return CheckKey(t)
 	}

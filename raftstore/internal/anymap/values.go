@@ -107,8 +107,8 @@ func Scan(m reflect.Value, visit func(key, value reflect.Value) bool) bool {
 	return true
 }
 
-// FromAnywhere is like All, but starts at a random entry even in an ordered map.
-func FromAnywhere(m reflect.Value) iter.Seq2[reflect.Value, reflect.Value] {
+// AllFromRandomStart is like All, but starts at a random entry even in an ordered map.
+func AllFromRandomStart(m reflect.Value) iter.Seq2[reflect.Value, reflect.Value] {
 	if !hasTree(m) || Len(m) == 0 {
 		return All(m)
 	}

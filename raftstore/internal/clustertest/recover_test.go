@@ -607,7 +607,7 @@ func appendOffline(dir, command string, n int) error {
 	if err != nil {
 		return err
 	}
-	o, err := storage.OpenStopped(dir, "", nil)
+	o, err := storage.OpenOffline(dir, "", nil)
 	if err != nil {
 		return err
 	}

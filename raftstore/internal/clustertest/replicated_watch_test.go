@@ -358,8 +358,8 @@ func TestEverythingShowsTheSameIndexAfterAMove(t *testing.T) {
 			cfg.Hooks.BeforeApply = func(e raftstore.Entry) { before.Store(e.Index) }
 			cfg.Hooks.AfterApply = func(e raftstore.Entry, _ func() error) { after.Store(e.Index) }
 			cfg.Hooks.Inspect = func(call any) {
-				inspected.Store(call.(typed.Call).Index)
-				call.(typed.Call).Apply()
+				inspected.Store(call.(typed.ApplyCall).Index)
+				call.(typed.ApplyCall).Apply()
 			}
 		})
 		n := c.Leader()

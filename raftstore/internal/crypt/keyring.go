@@ -89,8 +89,8 @@ func derive(secret, salt []byte, purpose string) []byte {
 // Empty reports whether there are no keys.
 func (r *Keyring) Empty() bool { return len(r.Keys) == 0 }
 
-// IsFirst reports whether id names the key that encrypts new data.
-func (r *Keyring) IsFirst(id string) bool { return !r.Empty() && r.Keys[0].ID == id }
+// IsPrimary reports whether id names the key that encrypts new data.
+func (r *Keyring) IsPrimary(id string) bool { return !r.Empty() && r.Keys[0].ID == id }
 
 // Decrypt decrypts with the key that has this id. It returns an errs.KeyError if that key is missing, but not if the id
 // is damaged: the operator would look for a key that has never existed.
@@ -163,7 +163,7 @@ func (o *opener) Unwrap(stanzas []*age.Stanza) ([]byte, error) {
 		if s.Type != ageRecipient || len(s.Args) != 1 {
 			continue
 		}
-		o.first = o.IsFirst(s.Args[0])
+		o.first = o.IsPrimary(s.Args[0])
 		return o.Decrypt(s.Args[0], s.Body, []byte(ageRecipient))
 	}
 	return nil, age.ErrIncorrectIdentity
@@ -194,8 +194,8 @@ func (r *Keyring) Reader(in io.Reader) (io.Reader, error) {
 type File struct {
 	io.Reader
 	io.Closer
-	Size    int64 // of the content
-	Current bool  // it is encrypted with the first key, or there are no keys
+	Size         int64 // of the content
+	KeyIsCurrent bool  // it is encrypted with the first key, or there are no keys
 }
 
 // Open opens a file for reading, whether it is encrypted or not.

@@ -33,8 +33,8 @@ func (r *Keyring) LabeledWriter(w io.Writer, text []byte) (io.WriteCloser, error
 	return age.Encrypt(w, r, &label{text})
 }
 
-// Label returns the text that LabeledWriter has put in a stream, or nil. It is not authenticated.
-func Label(in io.Reader) []byte {
+// ReadLabel returns the text that LabeledWriter has put in a stream, or nil. It is not authenticated.
+func ReadLabel(in io.Reader) []byte {
 	var l label
 	_, _ = age.Decrypt(in, &l) // it always fails, because a label is no key
 	return l.text

@@ -28,11 +28,11 @@ const (
 
 // Config connects a Coordinator to the rest of the node.
 type Config struct {
-	Heartbeat, Election time.Duration // of the profile
+	HeartbeatTimeout, ElectionTimeout time.Duration // of the profile
 	// SyncTime returns how long this node's next sync is likely to take.
 	SyncTime func() time.Duration
-	// Defers reports whether this node should leave the election to the others, as long as they come to a result in time.
-	Defers func() bool
+	// ShouldDefer reports whether this node should leave the election to the others, as long as they come to a result in time.
+	ShouldDefer func() bool
 }
 
 // Coordinator follows a node through elections. It is safe for concurrent use.
@@ -118,7 +118,7 @@ func (c *Coordinator) voteRequested(term uint64) {
 func (c *Coordinator) beginBid(term uint64) *bid {
 	c.endBid()
 	c.bid = &bid{term: term}
-	c.bid.ctx, c.bid.cancel = context.WithCancel(c.node.Gate.Open)
+	c.bid.ctx, c.bid.cancel = context.WithCancel(c.node.Gate.Ctx)
 	c.stage = waiting
 	return c.bid
 }
@@ -152,8 +152,8 @@ func (c *Coordinator) advance(b *bid, to stage) bool {
 	return true
 }
 
-// Describe adds this node's part in elections to its answer to the Position call.
-func (c *Coordinator) Describe(r *wire.Reply) {
+// FillReply adds this node's part in elections to its answer to the Position call.
+func (c *Coordinator) FillReply(r *wire.Reply) {
 	r.SyncTime = c.cfg.SyncTime()
 	c.mu.Lock()
 	defer c.mu.Unlock()

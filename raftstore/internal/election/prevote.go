@@ -44,13 +44,13 @@ func (t Transport) RequestPreVote(
 		*r = raft.RequestPreVoteResponse{}
 		var err error
 		if c.node.PendingWrite() == nil { // otherwise it would win with its longer log, and then fail to write
-			err = workaround.PastDeadConnections(func() error { return t.Transport.RequestPreVote(id, target, q, r) })
+			err = workaround.RetryStaleConnections(func() error { return t.Transport.RequestPreVote(id, target, q, r) })
 		}
 		if err == nil && r.Granted {
 			r.Granted = c.mayCount(round)
 			return nil
 		}
-		if r.Term > q.Term || !retry.Sleep(round.bid.ctx, c.cfg.Election) {
+		if r.Term > q.Term || !retry.Sleep(round.bid.ctx, c.cfg.ElectionTimeout) {
 			return err
 		}
 	}

@@ -30,7 +30,7 @@ func (c *Coordinator) survey(ctx context.Context) (reports []report) {
 
 	var calls sync.WaitGroup
 	defer calls.Wait()
-	ctx, cancel := context.WithTimeout(ctx, c.cfg.Heartbeat+4*roundTrip)
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.HeartbeatTimeout+4*roundTrip)
 	defer cancel()
 	began, voters := time.Now(), c.node.Voters()
 	answers := make(chan report, len(voters))
@@ -60,7 +60,7 @@ func (c *Coordinator) survey(ctx context.Context) (reports []report) {
 		}
 		if grace == nil && couldVote > len(voters)/2 {
 			delete(pending, lastLeader)
-			grace = time.After(c.cfg.Heartbeat/10 + max(2*time.Since(began), roundTrip))
+			grace = time.After(c.cfg.HeartbeatTimeout/10 + max(2*time.Since(began), roundTrip))
 		}
 	}
 	return reports
@@ -70,7 +70,7 @@ func (c *Coordinator) ask(ctx context.Context, p raftnode.Peer) report {
 	asked := time.Now()
 	r, err := c.peers.Call(ctx, p, "Position", wire.Request{})
 	if err == nil {
-		c.NoteSpeed(p.ID, r, time.Since(asked))
+		c.ObserveLatency(p.ID, r, time.Since(asked))
 	}
 	return report{
 		id: p.ID, err: err, log: format.Position{Term: r.Term, Index: r.Index},
@@ -78,16 +78,16 @@ func (c *Coordinator) ask(ctx context.Context, p raftnode.Peer) report {
 	}
 }
 
-// Successor returns the other voter with the longest log among those that answer, or "". Of several, it prefers a
+// ChooseSuccessor returns the other voter with the longest log among those that answer, or "". Of several, it prefers a
 // healthy one, so that nodes whose disks are full don't hand leadership back and forth, and then one that could lead.
 //
 // This node has led in term, and its log ends at end. If that voter would need this node's vote and cannot get it, Successor
 // returns this node. If a later term has begun, it returns "".
-func (c *Coordinator) Successor(ctx context.Context, term uint64, end format.Position) string {
+func (c *Coordinator) ChooseSuccessor(ctx context.Context, term uint64, end format.Position) string {
 	var best report
 	reports := c.survey(ctx)
 	for _, r := range reports {
-		if max(r.ledTerm, r.log.Term) > term || c.IsOver(term) {
+		if max(r.ledTerm, r.log.Term) > term || c.TermEnded(term) {
 			return ""
 		}
 		fitter := r.healthy && (!best.healthy || (r.able && !best.able))
@@ -101,8 +101,8 @@ func (c *Coordinator) Successor(ctx context.Context, term uint64, end format.Pos
 	return best.id
 }
 
-// IsOver reports whether this node has a later term, or has been asked for its vote in one.
-func (c *Coordinator) IsOver(term uint64) bool {
+// TermEnded reports whether this node has a later term, or has been asked for its vote in one.
+func (c *Coordinator) TermEnded(term uint64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return max(c.askedTerm, c.node.Raft.CurrentTerm()) > term

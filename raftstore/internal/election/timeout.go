@@ -43,8 +43,8 @@ type failures struct {
 	since time.Time // the beginning of the first
 }
 
-// NoteSpeed takes a member's speed from its answer to the Position call.
-func (c *Coordinator) NoteSpeed(id string, r wire.Reply, took time.Duration) {
+// ObserveLatency takes a member's speed from its answer to the Position call.
+func (c *Coordinator) ObserveLatency(id string, r wire.Reply, took time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := speed{sync: r.SyncTime, roundTrip: took, lastCall: took, heard: time.Now()}
@@ -88,9 +88,9 @@ func (c *Coordinator) Timeout() time.Duration {
 
 func (c *Coordinator) timeout() time.Duration {
 	s := c.slowest()
-	needed := c.cfg.Election/2 + syncsPerElection*s.sync + roundTripsPerElection*s.roundTrip
+	needed := c.cfg.ElectionTimeout/2 + syncsPerElection*s.sync + roundTripsPerElection*s.roundTrip
 	doublings := min(max(c.failures.terms-1, 0), maxDoublings)
-	return max(c.cfg.Election<<doublings, needed)
+	return max(c.cfg.ElectionTimeout<<doublings, needed)
 }
 
 // adaptTimeout passes the timeout on to raft. The caller holds mu.
@@ -101,7 +101,7 @@ func (c *Coordinator) adaptTimeout() { c.node.SetMinElectionTimeout(c.timeout())
 func (c *Coordinator) patience() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.cfg.Heartbeat/5 + 4*min(c.cfg.SyncTime(), maxSync) + c.slowest().roundTrip
+	return c.cfg.HeartbeatTimeout/5 + 4*min(c.cfg.SyncTime(), maxSync) + c.slowest().roundTrip
 }
 
 func (c *Coordinator) termSaved() {
@@ -114,9 +114,9 @@ func (c *Coordinator) termSaved() {
 	c.adaptTimeout()
 	switch {
 	case c.failures.terms > 2:
-		c.node.Log.Warn("raftstore: elections keep failing", "failed", c.failures.terms-1, "sync_times", c.syncTimes())
+		c.node.Logger.Warn("raftstore: elections keep failing", "failed", c.failures.terms-1, "sync_times", c.syncTimes())
 	case c.cfg.SyncTime() > 2*slowSync:
-		c.node.Log.Warn("raftstore: this disk is too slow for reliable elections", "sync_times", c.syncTimes())
+		c.node.Logger.Warn("raftstore: this disk is too slow for reliable elections", "sync_times", c.syncTimes())
 	}
 }
 

@@ -9,14 +9,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
-// TakeOver is for a follower that knows that the leader of a term is dead. It calls stand if this node gets its turn.
+// CampaignAfterCrash is for a follower that knows that the leader of a term is dead. It calls stand if this node gets its turn.
 // It returns without that if another node stands, or once raft's own timer is due.
-func (c *Coordinator) TakeOver(term uint64, stand func() error) {
+func (c *Coordinator) CampaignAfterCrash(term uint64, stand func() error) {
 	b := c.beginTakeOver(term)
 	if b == nil {
 		return
 	}
-	limit := time.AfterFunc(2*c.cfg.Heartbeat+c.patience(), func() { c.abandon(b) })
+	limit := time.AfterFunc(2*c.cfg.HeartbeatTimeout+c.patience(), func() { c.abandon(b) })
 	mine := c.awaitTurn(b, false)
 	limit.Stop()
 	if !mine {
@@ -24,7 +24,7 @@ func (c *Coordinator) TakeOver(term uint64, stand func() error) {
 	}
 	if err := stand(); err != nil {
 		c.abandon(b)
-		c.node.Log.Warn("raftstore: could not start an election; waiting for the timers instead", "error", err)
+		c.node.Logger.Warn("raftstore: could not start an election; waiting for the timers instead", "error", err)
 	}
 }
 
@@ -62,7 +62,7 @@ func (c *Coordinator) awaitTurn(b *bid, backed bool) bool {
 		if !c.advance(b, now) || !retry.Sleep(b.ctx, pause) {
 			break
 		}
-		pause = min(2*pause, c.cfg.Heartbeat/20)
+		pause = min(2*pause, c.cfg.HeartbeatTimeout/20)
 	}
 	c.abandon(b)
 	return false
@@ -79,10 +79,10 @@ type situation struct {
 }
 
 func (c *Coordinator) situation() situation {
-	s := situation{log: c.node.Position(), majority: c.node.Quorum(), patience: c.patience(), defers: c.cfg.Defers()}
+	s := situation{log: c.node.Position(), majority: c.node.Quorum(), patience: c.patience(), defers: c.cfg.ShouldDefer()}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s.ledTerm, s.overdue = c.ledTerm, time.Since(c.waitingSince) > DeferralHeartbeats*c.cfg.Heartbeat+s.patience
+	s.ledTerm, s.overdue = c.ledTerm, time.Since(c.waitingSince) > DeferralHeartbeats*c.cfg.HeartbeatTimeout+s.patience
 	return s
 }
 

@@ -11,28 +11,28 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
 
-// Votes is raft's store for its term and vote. It tells the coordinator about each new term, and saves a candidate's
+// StableStore is raft's store for its term and vote. It tells the coordinator about each new term, and saves a candidate's
 // term and its vote for itself in one write.
 //
 // Raft panics if it cannot save either, and a node that has not saved them must not answer. So Votes retries until the disk works.
-type Votes struct {
-	*storage.Votes
+type StableStore struct {
+	*storage.StableStore
 	Disk        *storage.Storage
 	Coordinator *Coordinator
 	Stop        func(error) // is called if the node closes first, and must not return
 }
 
 // Set saves a vote, unless the candidate has saved it with its term.
-func (v Votes) Set(key, val []byte) error {
+func (v StableStore) Set(key, val []byte) error {
 	if !v.HasVote(key, val) {
-		v.persist(func() error { return v.Votes.Set(key, val) })
+		v.persist(func() error { return v.StableStore.Set(key, val) })
 	}
 	return nil
 }
 
 // SetUint64 saves a term, or prepares to save a vote.
-func (v Votes) SetUint64(key []byte, value uint64) error {
-	c, write := v.Coordinator, func() error { return v.Votes.SetUint64(key, value) }
+func (v StableStore) SetUint64(key []byte, value uint64) error {
+	c, write := v.Coordinator, func() error { return v.StableStore.SetUint64(key, value) }
 	if !storage.NeedsWrite(key) {
 		return write()
 	}
@@ -40,15 +40,15 @@ func (v Votes) SetUint64(key []byte, value uint64) error {
 		defer c.termSaved()
 		if c.advanceCandidate(saving) {
 			defer c.advanceCandidate(canvassing)
-			write = func() error { return v.Stand(value, []byte(c.node.Addr)) }
+			write = func() error { return v.SaveCampaign(value, []byte(c.node.Addr)) }
 		}
 	}
 	v.persist(write)
 	return nil
 }
 
-func (v Votes) persist(write func() error) {
-	if err := v.Disk.Dir.Retrier.Do("save term or vote", func() error { return v.Disk.SaveVote(write) }); err != nil {
+func (v StableStore) persist(write func() error) {
+	if err := v.Disk.Dir.Retrier.Do("save term or vote", func() error { return v.Disk.RunStableWrite(write) }); err != nil {
 		v.Stop(fmt.Errorf("raftstore: cannot save the term or the vote: %w", err))
 	}
 }
@@ -75,11 +75,11 @@ func (t Transport) RequestVote(
 	id raft.ServerID, target raft.ServerAddress, q *raft.RequestVoteRequest, r *raft.RequestVoteResponse,
 ) error {
 	c, ask := t.Coordinator, func() error { return t.Transport.RequestVote(id, target, q, r) }
-	err := workaround.PastDeadConnections(ask)
+	err := workaround.RetryStaleConnections(ask)
 	if err != nil || !r.Granted {
 		c.voteDenied(q.Term)
 	}
-	for err != nil && retry.Sleep(c.node.Gate.Open, c.cfg.Election) && c.node.Raft.State() == raft.Candidate && !c.IsOver(q.Term) {
+	for err != nil && retry.Sleep(c.node.Gate.Ctx, c.cfg.ElectionTimeout) && c.node.Raft.State() == raft.Candidate && !c.TermEnded(q.Term) {
 		err = ask()
 	}
 	return err

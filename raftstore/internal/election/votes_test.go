@@ -28,7 +28,7 @@ func TestAVoteIsSavedOnceTheDiskWorksAgain(t *testing.T) {
 	defer disk.Close(time.Minute)
 	disk.Dir.Retrier.Start(log, nil)
 
-	votes, key := Votes{Votes: disk.Files.Votes, Disk: disk, Stop: func(err error) { t.Fatal(err) }}, []byte("LastVoteCand")
+	votes, key := StableStore{StableStore: disk.Files.Stable, Disk: disk, Stop: func(err error) { t.Fatal(err) }}, []byte("LastVoteCand")
 	if err := errors.Join(votes.SetUint64([]byte("LastVoteTerm"), 7), votes.Set(key, []byte("n2"))); err != nil {
 		t.Fatalf("raft would get the error: %v", err)
 	}
@@ -52,7 +52,7 @@ func TestRaftIsNeverToldThatAnUnsavedVoteIsSaved(t *testing.T) {
 	disk.Dir.Retrier.Start(log, stopped)
 
 	var reason error
-	votes := Votes{Votes: disk.Files.Votes, Disk: disk, Stop: func(err error) { reason = err }}
+	votes := StableStore{StableStore: disk.Files.Stable, Disk: disk, Stop: func(err error) { reason = err }}
 	_ = votes.SetUint64([]byte("CurrentTerm"), 0) // a real Stop would not return
 	if reason == nil {
 		t.Error("raft goes on with a vote that is not on the disk")

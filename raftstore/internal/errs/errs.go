@@ -41,14 +41,14 @@ var ErrKeyForgotten = errors.New("the cluster may have forgotten this idempotenc
 // ErrChecksum means that data does not match its checksum.
 var ErrChecksum = errors.New("wrong checksum")
 
-// ErrOneByOne means that commands cannot be proposed together, and that none of them was executed. It never reaches users.
-var ErrOneByOne = errors.New("raftstore: these commands must be proposed separately")
+// ErrCannotBatch means that commands cannot be proposed together, and that none of them was executed. It never reaches users.
+var ErrCannotBatch = errors.New("raftstore: these commands must be proposed separately")
 
-// Unknown wraps err in ErrOutcomeUnknown.
-func Unknown(err error) error { return fmt.Errorf("%w: %w", ErrOutcomeUnknown, err) }
+// OutcomeUnknown wraps err in ErrOutcomeUnknown.
+func OutcomeUnknown(err error) error { return fmt.Errorf("%w: %w", ErrOutcomeUnknown, err) }
 
-// ErrNewLeader answers the heartbeats of a leader that this node does not follow yet.
-var ErrNewLeader = errors.New("this node does not follow the leader yet; the next log message makes it")
+// ErrNotYetFollowing answers the heartbeats of a leader that this node does not follow yet.
+var ErrNotYetFollowing = errors.New("this node does not follow the leader yet; the next log message makes it")
 
 // DamagedError reports a damaged file. Callers of raftstore get it as a raftstore.DamagedError.
 type DamagedError struct {
@@ -74,8 +74,8 @@ func (e *KeyError) Error() string {
 	return fmt.Sprintf("raftstore: %s is encrypted with the key %s, which %s does not have", what, e.Key, e.File)
 }
 
-// CannotWrite begins the problem that a node reports to the others while its disk fails.
-const CannotWrite = "it cannot write its log: "
+// CannotWritePrefix begins the problem that a node reports to the others while its disk fails.
+const CannotWritePrefix = "it cannot write its log: "
 
 // ErrNotAccepted is for a command whose context ended while it waited for its turn.
 var ErrNotAccepted = fmt.Errorf("%w: the leader is not accepting commands; not executed", ErrNoLeader)

@@ -29,22 +29,22 @@ type Entry struct {
 
 // Command is an executed command. It is encoded, so that each watcher gets a copy that shares nothing with the state.
 type Command struct {
-	*Label
+	*CommandMeta
 	Data, Result []byte
 }
 
-// Label is what the commands of a batch usually have in common.
-type Label struct {
-	Types, Kind string    // of a command from a batch; without them, Data is a whole entry
-	Shape       string    // of the result
-	Time        time.Time // log time
-	WallTime    time.Time
-	Err         error
-	Topics      []string
+// CommandMeta is what the commands of a batch usually have in common.
+type CommandMeta struct {
+	SchemaID, Kind string    // of a command from a batch; without them, Data is a whole entry
+	ResultTypeHash string    // of the result
+	LogTime        time.Time // log time
+	WallTime       time.Time
+	Err            error
+	Topics         []string
 }
 
-// Concerns reports whether the command has one of the topics, or there are none.
-func (c Command) Concerns(topics []string) bool {
+// MatchesTopics reports whether the command has one of the topics, or there are none.
+func (c Command) MatchesTopics(topics []string) bool {
 	return len(topics) == 0 || slices.ContainsFunc(c.Topics, func(t string) bool { return slices.Contains(topics, t) })
 }
 
@@ -115,23 +115,23 @@ func (f *Feed) deliver(s subject, e Entry) {
 	}
 }
 
-// Pass records that an entry has no commands.
-func (f *Feed) Pass(index uint64) {
+// PublishEmpty records that an entry has no commands.
+func (f *Feed) PublishEmpty(index uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.passed = index + f.offset
 }
 
-// SkipTo records that the state has reached an index by other means than commands.
-func (f *Feed) SkipTo(index uint64) {
+// ResetTo records that the state has reached an index by other means than commands.
+func (f *Feed) ResetTo(index uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.skipTo(index + f.offset)
 }
 
-// Reach announces each entry or snapshot, before Publish or SkipTo. Watchers see all indexes with the offset added.
+// SetHead announces each entry or snapshot, before Publish or ResetTo. Watchers see all indexes with the offset added.
 // A change of the offset is a skip.
-func (f *Feed) Reach(index, offset uint64) {
+func (f *Feed) SetHead(index, offset uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.head = index + offset; offset != f.offset {
@@ -187,7 +187,7 @@ func (f *Feed) watch(after uint64, topics []string) *watcher {
 		return w
 	}
 	for _, e := range f.entries[sort.Search(len(f.entries), func(i int) bool { return f.entries[i].Index > after }):] {
-		if slices.ContainsFunc(e.Commands, func(c Command) bool { return c.Concerns(topics) }) {
+		if slices.ContainsFunc(e.Commands, func(c Command) bool { return c.MatchesTopics(topics) }) {
 			w.next <- e
 			return w
 		}

@@ -9,10 +9,10 @@ import (
 	"time"
 )
 
-var one = []Command{{Label: new(Label)}}
+var one = []Command{{CommandMeta: new(CommandMeta)}}
 
 func TestAWatcherFallsBehindOnlyWhileItIsNotWaiting(t *testing.T) {
-	large := []Command{{Label: new(Label), Data: make([]byte, MaxBytes/2)}}
+	large := []Command{{CommandMeta: new(CommandMeta), Data: make([]byte, MaxBytes/2)}}
 	for name, filler := range map[string][]Command{"commands": slices.Repeat(one, MaxCommands/2), "bytes": large} {
 		var f Feed
 		idle := f.watch(0, []string{"a", "b"})
@@ -25,7 +25,7 @@ func TestAWatcherFallsBehindOnlyWhileItIsNotWaiting(t *testing.T) {
 		if e, err := f.Next(t.Context(), 1, nil); e.Index != 2 {
 			t.Errorf("%s: got entry %d and %v, want entry 2", name, e.Index, err)
 		}
-		f.Publish(Entry{4, []Command{{Label: &Label{Topics: []string{"a", "b"}}}}})
+		f.Publish(Entry{4, []Command{{CommandMeta: &CommandMeta{Topics: []string{"a", "b"}}}}})
 		if e := <-idle.next; e.Index != 4 || len(f.waiting) > 0 {
 			t.Errorf("%s: the idle watcher got entry %d and left %v, want entry 4 and nothing", name, e.Index, f.waiting)
 		}
@@ -37,10 +37,10 @@ func TestAWatcherGetsNoEntryTwiceAndLearnsOfEveryGap(t *testing.T) {
 		var f Feed
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		f.Reach(1, 0)
+		f.SetHead(1, 0)
 		time.AfterFunc(time.Second, func() {
 			f.Publish(Entry{1, one})
-			f.SkipTo(5)
+			f.ResetTo(5)
 		})
 		for _, when := range []string{"while it waits", "before it asks"} {
 			if e, err := f.Next(ctx, 1, nil); !errors.Is(err, ErrTooFarBehind) {
@@ -77,11 +77,11 @@ func TestAWatcherThatEndsDoesNotPassAnEntryThatItHasNotSeen(t *testing.T) {
 
 func TestAWatcherLearnsThatTheIndexHasGoneBack(t *testing.T) {
 	for name, goBack := range map[string]func(*Feed){
-		"an earlier snapshot": func(f *Feed) { f.SkipTo(3) },
-		"a lower offset":      func(f *Feed) { f.Reach(6, 0) },
+		"an earlier snapshot": func(f *Feed) { f.ResetTo(3) },
+		"a lower offset":      func(f *Feed) { f.SetHead(6, 0) },
 	} {
 		var f Feed
-		f.Reach(5, 100)
+		f.SetHead(5, 100)
 		waiting := f.watch(105, nil)
 		goBack(&f)
 		for when, w := range map[string]*watcher{"before": waiting, "after": f.watch(105, nil)} {

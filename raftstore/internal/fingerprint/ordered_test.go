@@ -29,7 +29,7 @@ func TestAnOrderedMapCountsLikeAGoMap(t *testing.T) {
 		t.Fatal("the difference: got none, want one")
 	}
 	assert.Equal(t, "the path of the difference", d.Path, "[1970-01-01T00:00:01Z]")
-	places := maps.Collect(Places(reflect.TypeOf(a), nil))
+	places := maps.Collect(WalkTypes(reflect.TypeOf(a), nil))
 	assert.Equal(t, "whether the map is opaque", IsOpaque(reflect.TypeOf(a)), false)
 	if places["[key]"] == nil {
 		t.Errorf("the places of the map: got %v, want [key] among them", places)

@@ -14,9 +14,9 @@ import (
 // maxVisits is at how many places the fields of one struct are listed. Types that refer to each other have countless paths.
 const maxVisits = 64
 
-// Places yields t and the stored types within it, with paths such as Orders[].Total. It does not look inside types with their own
+// WalkTypes yields t and the stored types within it, with paths such as Orders[].Total. It does not look inside types with their own
 // JSON or text methods. kinds has the types of the arguments that an Encoded may hold, by name.
-func Places(t reflect.Type, kinds map[string]reflect.Type) iter.Seq2[string, reflect.Type] {
+func WalkTypes(t reflect.Type, kinds map[string]reflect.Type) iter.Seq2[string, reflect.Type] {
 	return func(yield func(string, reflect.Type) bool) {
 		w := placeWalk{yield: yield, kinds: kinds, visits: map[reflect.Type]int{}}
 		w.visit("", t, nil)

@@ -97,7 +97,7 @@ func eachPart(v reflect.Value, visit func(part) bool) {
 		if !anymap.IsOrdered(v.Type()) && infoOf(v.Type().Key()).class != plain { // a restored key need not be identical
 			return
 		}
-		for key, value := range anymap.FromAnywhere(v) {
+		for key, value := range anymap.AllFromRandomStart(v) {
 			if !visit(part{value, func(v reflect.Value) reflect.Value { return anymap.Get(v, key) }}) {
 				return
 			}

@@ -13,25 +13,25 @@ import (
 // are part of the log format. An entry without extensions is a command.
 const (
 	EntryCommand byte = iota // a command for the machine, or one of raft's own entries
-	// EntryTick is an entry that a new leader commits to learn that everything
+	// EntryNoOp is an entry that a new leader commits to learn that everything
 	// before it is applied. raft's own no-op and barrier entries won't do: they
 	// never reach the state machine, so they would leave gaps in its position.
 	// Its data, if any, is a new offset as a uvarint; see offset.go.
-	EntryTick
-	EntryMetadata // see metadata.go
-	EntryShared   // several commands; see raftstore/propose_batch.go
+	EntryNoOp
+	EntryMetadata      // see metadata.go
+	EntryProposalBatch // several commands; see raftstore/propose_batch.go
 	// EntryEncrypted is only used on disk; see storage/log_encrypt.go.
 	EntryEncrypted
-	EntryPart    // a part of a state to restore; see raftstore/restore.go
-	EntryRestore // replaces the state with the parts before it; see restore.go
+	EntryRestoreChunk // a part of a state to restore; see raftstore/restore.go
+	EntryRestore      // replaces the state with the parts before it; see restore.go
 	// EntryMetadata2 replaces EntryMetadata in data format 2, so that releases up to 0.6.0 stop at it.
 	EntryMetadata2
 )
 
-// ChecksumLen is the length of the extensions of an entry with a checksum.
+// ExtensionsLen is the length of the extensions of an entry with a checksum.
 // The kind is followed by a checksum of everything that matters in the entry. The
 // leader adds it, and it is checked whenever the entry is stored or read from disk.
-const ChecksumLen = 1 + 4
+const ExtensionsLen = 1 + 4
 
 // Castagnoli is the table for all CRC-32 checksums.
 var Castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -64,7 +64,7 @@ func EntryHeader(l *raft.Log, kind byte) []byte {
 
 // VerifyChecksum returns nil for an entry without a checksum.
 func VerifyChecksum(l *raft.Log) error {
-	if len(l.Extensions) == ChecksumLen && binary.BigEndian.Uint32(l.Extensions[1:]) != checksum(l, l.Extensions[0]) {
+	if len(l.Extensions) == ExtensionsLen && binary.BigEndian.Uint32(l.Extensions[1:]) != checksum(l, l.Extensions[0]) {
 		return errs.ErrChecksum
 	}
 	return nil

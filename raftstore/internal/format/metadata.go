@@ -25,12 +25,12 @@ type Metadata struct {
 	// RestoredAt is the index of the latest restore, or 0. It only describes archives, and releases up to 0.6.0 drop it.
 	// So nodes may differ in it, and Equal ignores it.
 	RestoredAt uint64 `json:"restoredAt,omitempty"`
-	// Founders is the number of founding nodes, or 0 once they are voters. No command is accepted before
+	// InitialVoters is the number of founding nodes, or 0 once they are voters. No command is accepted before
 	// that.
-	Founders int `json:"founders,omitempty"`
-	// Voteless lists, sorted, the members that joined as non-voters. All others are promoted as soon as they
+	InitialVoters int `json:"founders,omitempty"`
+	// Nonvoters lists, sorted, the members that joined as non-voters. All others are promoted as soon as they
 	// have caught up.
-	Voteless []string `json:"voteless,omitempty"`
+	Nonvoters []string `json:"voteless,omitempty"`
 	// RecoveredAt is the index of the snapshot that the latest recovery wrote, or 0.
 	RecoveredAt uint64 `json:"recoveredAt,omitempty"`
 	// Offsets lists the places where the indexes of a Replicated skip, in order. Only restores and ticks change it, so Equal
@@ -45,37 +45,37 @@ type Metadata struct {
 
 // The data formats.
 const (
-	Data1 uint32 = 1
-	Data2 uint32 = 2
+	DataFormat1 uint32 = 1
+	DataFormat2 uint32 = 2
 )
 
-// Format returns the data format, which is at least 1. c may be nil.
-func (c *Metadata) Format() uint32 {
+// EffectiveDataFormat returns the data format, which is at least 1. c may be nil.
+func (c *Metadata) EffectiveDataFormat() uint32 {
 	if c == nil {
-		return Data1
+		return DataFormat1
 	}
-	return max(c.DataFormat, Data1)
+	return max(c.DataFormat, DataFormat1)
 }
 
 // Equal reports whether all fields are equal.
 func (c *Metadata) Equal(o *Metadata) bool {
-	return c.Cluster == o.Cluster && c.Version == o.Version && c.Founders == o.Founders && c.RecoveredAt == o.RecoveredAt &&
-		c.Format() == o.Format() && slices.Equal(c.Voteless, o.Voteless)
+	return c.Cluster == o.Cluster && c.Version == o.Version && c.InitialVoters == o.InitialVoters && c.RecoveredAt == o.RecoveredAt &&
+		c.EffectiveDataFormat() == o.EffectiveDataFormat() && slices.Equal(c.Nonvoters, o.Nonvoters)
 }
 
-// WithVote returns the metadata with id as a voter, or as a non-voter.
-func (c *Metadata) WithVote(id string, votes bool) *Metadata {
+// WithSuffrage returns the metadata with id as a voter, or as a non-voter.
+func (c *Metadata) WithSuffrage(id string, votes bool) *Metadata {
 	next := *c
-	next.Voteless = slices.DeleteFunc(slices.Clone(c.Voteless), func(o string) bool { return o == id })
+	next.Nonvoters = slices.DeleteFunc(slices.Clone(c.Nonvoters), func(o string) bool { return o == id })
 	if !votes {
-		next.Voteless = append(next.Voteless, id)
-		slices.Sort(next.Voteless)
+		next.Nonvoters = append(next.Nonvoters, id)
+		slices.Sort(next.Nonvoters)
 	}
 	return &next
 }
 
-// Votes reports whether a member should have a vote.
-func (c *Metadata) Votes(id string) bool { return !slices.Contains(c.Voteless, id) }
+// ShouldVote reports whether a member should have a vote.
+func (c *Metadata) ShouldVote(id string) bool { return !slices.Contains(c.Nonvoters, id) }
 
 // NewClusterID returns a random id.
 func NewClusterID() string { return rand.Text() }
@@ -86,7 +86,7 @@ func (c *Metadata) Entry() raft.Log {
 	if err != nil {
 		panic(err) // can't fail: strings and numbers
 	}
-	if c.Format() >= Data2 {
+	if c.EffectiveDataFormat() >= DataFormat2 {
 		return raft.Log{Data: data, Extensions: []byte{EntryMetadata2}}
 	}
 	return raft.Log{Data: data, Extensions: []byte{EntryMetadata}}
@@ -104,7 +104,7 @@ func DecodeMetadata(data []byte) (*Metadata, error) {
 	if c.Cluster == "" {
 		return nil, fmt.Errorf("%w: unreadable metadata: it names no cluster", errs.ErrBadSnapshot)
 	}
-	if c.DataFormat > Data2 {
+	if c.DataFormat > DataFormat2 {
 		return nil, fmt.Errorf("%w: the cluster has data format %d; upgrade this program", errs.ErrWrongVersion, c.DataFormat)
 	}
 	return c, nil

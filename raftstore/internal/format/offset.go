@@ -21,8 +21,8 @@ func (c *Metadata) Offset() Offset {
 	return c.Offsets[len(c.Offsets)-1]
 }
 
-// Shown returns the index that users see for one of raft's. c may be nil.
-func (c *Metadata) Shown(index uint64) uint64 {
+// ExternalIndex returns the index that users see for one of raft's. c may be nil.
+func (c *Metadata) ExternalIndex(index uint64) uint64 {
 	if c != nil {
 		for _, o := range slices.Backward(c.Offsets) {
 			if index >= o.From {
@@ -33,10 +33,10 @@ func (c *Metadata) Shown(index uint64) uint64 {
 	return index
 }
 
-// Show replaces each index with what Shown returns.
-func (c *Metadata) Show(indexes ...*uint64) {
+// ToExternalIndexes replaces each index with what Shown returns.
+func (c *Metadata) ToExternalIndexes(indexes ...*uint64) {
 	for _, index := range indexes {
-		*index = c.Shown(*index)
+		*index = c.ExternalIndex(*index)
 	}
 }
 
@@ -45,7 +45,7 @@ func (c *Metadata) Show(indexes ...*uint64) {
 func (c *Metadata) WithOffsetOf(l *raft.Log) *Metadata {
 	var add uint64
 	switch EntryKind(l) {
-	case EntryTick:
+	case EntryNoOp:
 		add, _ = binary.Uvarint(l.Data)
 	case EntryRestore:
 		add = DecodeRestore(l.Data).Offset
@@ -58,9 +58,9 @@ func (c *Metadata) WithOffsetOf(l *raft.Log) *Metadata {
 	return &next
 }
 
-// Tick returns an EntryTick that raises the offset, unless that is 0.
-func Tick(offset uint64) raft.Log {
-	l := raft.Log{Extensions: []byte{EntryTick}}
+// NoOp returns an EntryNoOp that raises the offset, unless that is 0.
+func NoOp(offset uint64) raft.Log {
+	l := raft.Log{Extensions: []byte{EntryNoOp}}
 	if offset > 0 {
 		l.Data = binary.AppendUvarint(nil, offset)
 	}

@@ -29,5 +29,5 @@ func DecodeRestore(data []byte) Restore {
 		data = data[max(size, 0):]
 		return n
 	}
-	return Restore{Version: uint32(next()), DataFormat: max(uint32(next()), Data1), Offset: next()}
+	return Restore{Version: uint32(next()), DataFormat: max(uint32(next()), DataFormat1), Offset: next()}
 }

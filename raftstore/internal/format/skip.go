@@ -5,13 +5,13 @@ import (
 	"encoding/binary"
 )
 
-// MinSkip is the least number of indexes that a recovery or a move skips. It lasts three years at 10,000 entries a second.
-const MinSkip = 1_000_000_000_000
+// MinIndexGap is the least number of indexes that a recovery or a move skips. It lasts three years at 10,000 entries a second.
+const MinIndexGap = 1_000_000_000_000
 
-// Skip returns how many indexes to skip. It is random, so that two continuations of the same data don't share their
+// RandomIndexGap returns how many indexes to skip. It is random, so that two continuations of the same data don't share their
 // indexes. After 4,000 skips, an index is still below 2^53, and so exact in JavaScript.
-func Skip() uint64 {
+func RandomIndexGap() uint64 {
 	var b [8]byte
 	rand.Read(b[:])
-	return MinSkip + binary.BigEndian.Uint64(b[:])%MinSkip
+	return MinIndexGap + binary.BigEndian.Uint64(b[:])%MinIndexGap
 }

@@ -42,7 +42,7 @@ func (h *SnapshotHeader) Encode() []byte {
 	if h.Metadata != nil {
 		b[7] = 2
 	}
-	if h.Metadata.Format() >= Data2 {
+	if h.Metadata.EffectiveDataFormat() >= DataFormat2 {
 		b[7] = 3
 	}
 	b = binary.BigEndian.AppendUint64(b, h.Index)

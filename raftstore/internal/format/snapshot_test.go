@@ -20,7 +20,7 @@ func writeText(text string) func(io.Writer) error {
 // If a byte of a snapshot is lost or changed in transit, both storing and reading
 // it fail.
 func TestDamagedSnapshotsAreNoticed(t *testing.T) {
-	for _, c := range []*Metadata{nil, {Cluster: "c", Version: 2, Voteless: []string{"n4"}}} {
+	for _, c := range []*Metadata{nil, {Cluster: "c", Version: 2, Nonvoters: []string{"n4"}}} {
 		var whole bytes.Buffer
 		if err := WriteSnapshot(&whole, c, writeText("some state")); err != nil {
 			t.Fatal(err)

@@ -33,7 +33,7 @@ var (
 	Denied          = Class{http.StatusForbidden, NotExecuted, "denied"}
 	NotFound        = Class{http.StatusNotFound, NotExecuted, "invalid-request"}
 	WrongMethod     = Class{http.StatusMethodNotAllowed, NotExecuted, "invalid-request"}
-	Incomplete      = Class{http.StatusRequestTimeout, NotExecuted, "unavailable"}
+	RequestTimeout  = Class{http.StatusRequestTimeout, NotExecuted, "unavailable"}
 	KeyForgotten    = Class{http.StatusConflict, Unknown, "key-forgotten"}
 	TooFarBehind    = Class{http.StatusGone, NotExecuted, "too-far-behind"}
 	TooLarge        = Class{http.StatusRequestEntityTooLarge, NotExecuted, "too-large"}
@@ -86,5 +86,5 @@ func (c Class) Errorf(format string, args ...any) *Failure {
 	return &Failure{Text: fmt.Sprintf(format, args...), Class: c}
 }
 
-// Of returns a failure of this class with the text of err.
-func (c Class) Of(err error) *Failure { return &Failure{Text: err.Error(), Class: c} }
+// FromError returns a failure of this class with the text of err.
+func (c Class) FromError(err error) *Failure { return &Failure{Text: err.Error(), Class: c} }

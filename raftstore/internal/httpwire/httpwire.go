@@ -20,14 +20,14 @@ const (
 	RouteHeader   = "Raftstore-Route"   // the kind of route that the client expects
 	OutcomeHeader = "Raftstore-Outcome" // in every response, which tells it from that of a proxy or middleware
 	CursorHeader  = "Raftstore-Cursor"
-	MarkHeader    = "Raftstore-Mark"
+	KeyMarkHeader = "Raftstore-Mark"
 )
 
 // The values of RouteHeader.
 const (
-	Kind  = "kind"
-	Query = "query"
-	Watch = "watch"
+	RouteKind  = "kind"
+	RouteQuery = "query"
+	RouteWatch = "watch"
 )
 
 // The query parameters.
@@ -36,14 +36,14 @@ const (
 	NewKeyParameter = "new-key"
 )
 
-// MarkSeparator stands between a key and its mark.
-const MarkSeparator = ";since="
+// KeyMarkSeparator stands between a key and its mark.
+const KeyMarkSeparator = ";since="
 
 // RetrySuffix ends a key whose command may have been executed. Only the client acts on it.
 const RetrySuffix = ";retry"
 
-// Heartbeat is the longest time between two lines of a watch.
-const Heartbeat = 2 * time.Second
+// WatchHeartbeatInterval is the longest time between two lines of a watch.
+const WatchHeartbeatInterval = 2 * time.Second
 
 // Line is a line in the response to a watch. One with only a cursor is a heartbeat.
 type Line struct {
@@ -56,7 +56,7 @@ const maxKeyBytes = 256
 
 // SplitKey returns the parts of the KeyHeader. The mark is empty if there is none.
 func SplitKey(header string) (key, mark string, err error) {
-	key, mark, marked := strings.Cut(header, MarkSeparator)
+	key, mark, marked := strings.Cut(header, KeyMarkSeparator)
 	mark = strings.TrimSuffix(mark, RetrySuffix)
 	fitsHeader := utf8.ValidString(header) && !strings.ContainsFunc(header, unicode.IsControl) && header == strings.Trim(header, " ")
 	switch {
@@ -66,18 +66,18 @@ func SplitKey(header string) (key, mark string, err error) {
 		err = fmt.Errorf("%w: the header %s must have 1 to %d bytes of UTF-8, without control characters or spaces around them",
 			errs.ErrInvalidKey, KeyHeader, maxKeyBytes)
 	case marked && mark == "":
-		err = ErrInvalidMark
+		err = ErrInvalidKeyMark
 	}
 	return key, mark, err
 }
 
-// ErrInvalidMark is for a key whose mark no node has made.
-var ErrInvalidMark = fmt.Errorf("%w: what follows %q is not from a node; pass such a key on unchanged", errs.ErrInvalidKey, MarkSeparator)
+// ErrInvalidKeyMark is for a key whose mark no node has made.
+var ErrInvalidKeyMark = fmt.Errorf("%w: what follows %q is not from a node; pass such a key on unchanged", errs.ErrInvalidKey, KeyMarkSeparator)
 
 var routeName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*(/[A-Za-z0-9][A-Za-z0-9._-]*)*$`)
 
-// CheckName returns an error unless a name can be the path of a route.
-func CheckName(name string) error {
+// CheckRouteName returns an error unless a name can be the path of a route.
+func CheckRouteName(name string) error {
 	if !routeName.MatchString(name) {
 		return fmt.Errorf("the name %q must consist of [A-Za-z0-9._/-], with a letter or digit at the start and after each slash", name)
 	}

@@ -18,7 +18,7 @@ import (
 // 0. Only the leader's death matters here.
 func (m *Monitor) termLedBy(p raftnode.Peer) uint64 {
 	term := m.node.Raft.CurrentTerm()
-	if m.cfg.TakeOver == nil || m.node.ReportedLeader() != p || m.node.Raft.State() != raft.Follower || !m.node.IsVoter(m.node.ID) {
+	if m.cfg.OnLeaderCrash == nil || m.node.ReportedLeader() != p || m.node.Raft.State() != raft.Follower || !m.node.IsVoter(m.node.ID) {
 		return 0
 	}
 	return term
@@ -27,14 +27,14 @@ func (m *Monitor) termLedBy(p raftnode.Peer) uint64 {
 // died handles proof that p, the leader in the given term, is dead. It never blocks, and reports whether it
 // started a takeover.
 func (m *Monitor) died(p raftnode.Peer, term uint64) bool {
-	// If a later term has begun, election.Coordinator.TakeOver does nothing either.
+	// If a later term has begun, election.Coordinator.OnLeaderCrash does nothing either.
 	if term == 0 || m.termLedBy(p) != term || !m.node.Gate.Enter() {
 		return false
 	}
 	m.node.Background.Go(func() {
 		defer m.node.Gate.Leave()
-		m.node.Log.Warn("raftstore: the leader's process is dead", "leader", p.ID, "term", term)
-		m.cfg.TakeOver(term)
+		m.node.Logger.Warn("raftstore: the leader's process is dead", "leader", p.ID, "term", term)
+		m.cfg.OnLeaderCrash(term)
 	})
 	return true
 }

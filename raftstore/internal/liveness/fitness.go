@@ -12,36 +12,36 @@ type standing struct {
 	asked      time.Time // for the latest answer; zero before the first
 	cannotLead string
 	committed  uint64
-	pace       Pace // only for an earlier release, which does not judge itself
+	pace       CatchUpTracker // only for an earlier release, which does not judge itself
 }
 
-// CannotLead returns why the member could not take over, or "".
-func (st *Member) CannotLead() string {
+// IneligibleReason returns why the member could not take over, or "".
+func (st *Member) IneligibleReason() string {
 	if st.standing.asked.IsZero() {
 		return "it has yet to report whether it has caught up"
 	}
 	return st.standing.cannotLead
 }
 
-// Committed returns how far the log of a leader is committed, or 0 if it cannot be asked. ok is false while the
+// CommitIndex returns how far the log of a leader is committed, or 0 if it cannot be asked. ok is false while the
 // first answer is on its way.
-func (st *Member) Committed() (index uint64, ok bool) {
+func (st *Member) CommitIndex() (index uint64, ok bool) {
 	if !st.Up {
-		return 0, st.down || !st.Contact.IsZero()
+		return 0, st.down || !st.LastContact.IsZero()
 	}
 	return st.standing.committed, !st.standing.asked.IsZero()
 }
 
-// Connection returns a value that changes whenever this node connects to the member.
-func (st *Member) Connection() <-chan struct{} { return st.reconnected }
+// ConnectionToken returns a value that changes whenever this node connects to the member.
+func (st *Member) ConnectionToken() <-chan struct{} { return st.reconnected }
 
-// Ask updates what is known about a member's fitness, ahead of the next poll.
-func (m *Monitor) Ask(ctx context.Context, id string) {
+// RefreshEligibility updates what is known about a member's fitness, ahead of the next poll.
+func (m *Monitor) RefreshEligibility(ctx context.Context, id string) {
 	st, _ := m.Member(id)
 	if !st.Up {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, EchoEvery)
+	ctx, cancel := context.WithTimeout(ctx, EchoInterval)
 	defer cancel()
 	asked := time.Now()
 	if r, err := m.peers.Call(ctx, st.peer, "Position", wire.Request{Fitness: true}); err == nil {
@@ -61,24 +61,24 @@ func (m *Monitor) recordFitness(ctx context.Context, before *Member, asked time.
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if st := m.members[before.peer.ID]; st != nil && st.reconnected == before.reconnected && !asked.Before(st.standing.asked) {
-		st.standing, st.Fitness = next, r.Fitness
+		st.standing, st.Eligibility = next, r.Fitness
 		st.Warning = r.Warning
 	}
 }
 
 // judge notes the pace of a member of an earlier release. Only its hello says what it has applied, and that takes a new
 // connection. So once it has caught up, the end of its log stands in for that.
-func (m *Monitor) judge(ctx context.Context, st *Member, stored uint64, pace *Pace) {
+func (m *Monitor) judge(ctx context.Context, st *Member, stored uint64, pace *CatchUpTracker) {
 	committed := m.node.Raft.CommitIndex()
 	switch {
 	case committed == 0: // this node has just started itself
-	case pace.KeepsUp():
-		pace.Note(stored, committed)
+	case pace.CaughtUp():
+		pace.Observe(stored, committed)
 	case st.Hello.Applied >= committed:
-		pace.Note(st.Hello.Applied, committed)
+		pace.Observe(st.Hello.Applied, committed)
 	default:
 		if h, err := m.Probe(ctx, st.peer); err == nil {
-			pace.Note(h.Applied, committed)
+			pace.Observe(h.Applied, committed)
 		}
 	}
 }

@@ -19,7 +19,7 @@ type Member struct {
 	cancel      context.CancelFunc
 	Hello       Hello     // the latest one; empty before the first
 	process     string    // its incarnation; empty if the last known process died and no new one was seen
-	Contact     time.Time // its latest hello or echo
+	LastContact time.Time // its latest hello or echo
 	incoming    time.Time // last activity on its connection to this node
 	Up          bool      // this node's connection to it is open
 	down        bool      // the latest dial failed
@@ -29,64 +29,66 @@ type Member struct {
 	// when it first fell behind.
 	behind      uint64
 	late        time.Time
-	Poll        wire.Reply // its answer
+	LastPoll    wire.Reply // its answer
 	clock       clockReading
 	echoes      echoes
 	link        *peerrpc.Link
 	stallsForIt bool // it says that its large messages to this node do not get through
 	Warning     string
-	Fitness     *wire.Fitness // nil for an earlier release
+	Eligibility *wire.Fitness // nil for an earlier release
 	standing    standing
 }
 
-// Connects reports whether the member can connect to this node.
-func (st *Member) Connects() bool { return time.Since(st.incoming) < SilentAfter }
+// InboundActive reports whether the member can connect to this node.
+func (st *Member) InboundActive() bool { return time.Since(st.incoming) < SilenceTimeout }
 
-// Linked reports whether this node and the member could serve each other: both can connect, and large messages get through.
-func (st *Member) Linked() bool { return st.Up && st.Connects() && !st.LinkStalls() }
+// FullyConnected reports whether this node and the member could serve each other: both can connect, and large messages get through.
+func (st *Member) FullyConnected() bool { return st.Up && st.InboundActive() && !st.LinkStalled() }
 
-// LinkStalls is like Stalls, but also counts the member's findings.
-func (st *Member) LinkStalls() bool { return st.Stalls() || st.stallsForIt }
+// LinkStalled is like Stalls, but also counts the member's findings.
+func (st *Member) LinkStalled() bool { return st.OutboundStalled() || st.stallsForIt }
 
-// Stalls reports whether this node has found that large messages to the member, or their answers, do not get through.
-func (st *Member) Stalls() bool { return st.link.Stalled() }
+// OutboundStalled reports whether this node has found that large messages to the member, or their answers, do not get through.
+func (st *Member) OutboundStalled() bool { return st.link.Stalled() }
 
 // CouldVote reports whether the member answers, has its data, and has reported no problem. It may be behind.
-func (st *Member) CouldVote() bool { return st.Up && !st.Hello.LostData && st.Poll.Detail == "" }
+func (st *Member) CouldVote() bool { return st.Up && !st.Hello.LostData && st.LastPoll.Detail == "" }
 
-// Reports says whether the member's answers to polls arrive, so that Poll is current.
-func (st *Member) Reports() bool { return time.Since(st.standing.asked) < SilentAfter }
+// PollIsFresh says whether the member's answers to polls arrive, so that Poll is current.
+func (st *Member) PollIsFresh() bool { return time.Since(st.standing.asked) < SilenceTimeout }
 
-// CannotWrite reports whether the member has said that it cannot write its log.
-func (st *Member) CannotWrite() bool { return strings.Contains(st.Poll.Detail, errs.CannotWrite) }
+// CannotWritePrefix reports whether the member has said that it cannot write its log.
+func (st *Member) CannotWrite() bool {
+	return strings.Contains(st.LastPoll.Detail, errs.CannotWritePrefix)
+}
 
 // ClockAhead returns how far the member's wall clock is ahead of one that reads now, or 0 if unknown.
 func (st *Member) ClockAhead(now time.Time) time.Duration { return st.clock.aheadOf(now) }
 
-// Joining is the problem of a member that is waiting for its vote.
-const Joining = "it gets its vote once it has caught up"
+// ProblemJoining is the problem of a member that is waiting for its vote.
+const ProblemJoining = "it gets its vote once it has caught up"
 
 // Health describes the member as the node self sees it. joining means that it is waiting for its vote.
 func (st *Member) Health(self raftnode.Peer, joining bool) (healthy bool, problem string) {
 	switch {
-	case !st.Up || time.Since(st.Contact) >= SilentAfter:
+	case !st.Up || time.Since(st.LastContact) >= SilenceTimeout:
 		return false, st.problem
 	case st.Hello.LostData:
 		return false, "it has lost data and stays out of the cluster until a leader admits it again"
-	case st.Poll.Detail != "":
-		return false, st.Poll.Detail
-	case st.LinkStalls():
+	case st.LastPoll.Detail != "":
+		return false, st.LastPoll.Detail
+	case st.LinkStalled():
 		return false, fmt.Sprintf("large messages between it and %s get lost, although small ones arrive; check the MTU", self.ID)
-	case st.behind >= format.MinSkip && time.Since(st.late) > SilentAfter:
+	case st.behind >= format.MinIndexGap && time.Since(st.late) > SilenceTimeout:
 		return false, "it has yet to receive a snapshot"
-	case st.behind > 0 && time.Since(st.late) > SilentAfter:
+	case st.behind > 0 && time.Since(st.late) > SilenceTimeout:
 		return false, fmt.Sprintf("it is %d log entries behind", st.behind)
-	case !st.Connects():
+	case !st.InboundActive():
 		return true, fmt.Sprintf("it cannot connect to %s at %s", self.ID, self.Addr)
 	case st.echoes.flapping():
 		return true, fmt.Sprintf("its answers to %s were late or lost several times within %s; check the network between them, and the load of both", self.ID, flapsWithin)
 	case joining:
-		return true, Joining
+		return true, ProblemJoining
 	}
 	return true, st.problem
 }

@@ -10,10 +10,10 @@ import (
 )
 
 func TestSkippedIndexesAreNotReportedAsMissingEntries(t *testing.T) {
-	joiner := Member{Up: true, Contact: time.Now().Add(time.Hour), behind: format.MinSkip + 5}
+	joiner := Member{Up: true, LastContact: time.Now().Add(time.Hour), behind: format.MinIndexGap + 5}
 	_, health := joiner.Health(raftnode.Peer{}, true)
-	var pace Pace
-	pace.Note(0, joiner.behind)
+	var pace CatchUpTracker
+	pace.Observe(0, joiner.behind)
 	for _, problem := range []string{health, pace.Problem()} {
 		if !strings.HasPrefix(problem, "it has yet to") || strings.Contains(problem, "entries") {
 			t.Errorf("got the problem %q, want one without a number of entries", problem)

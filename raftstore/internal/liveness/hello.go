@@ -29,32 +29,32 @@ type Hello struct {
 	Encrypts    bool   `json:"encrypts,omitempty"` // it has encryption keys; since release 0.7.0
 
 	// Sent since protocol 2.
-	Protocol  byte            `json:"protocol,omitempty"`
-	Cluster   string          `json:"cluster,omitempty"`
-	LostData  bool            `json:"forgot,omitempty"`   // it is not admitted; see membership/admission.go
-	Empty     bool            `json:"empty,omitempty"`    // it has never had any data
-	Founder   string          `json:"founder,omitempty"`  // the first node in its Config.Peers
-	CallerLog format.Position `json:"remembers,omitzero"` // the latest known log position of the calling node
-	Members   []string        `json:"members,omitempty"`
-	Leads     bool            `json:"leads,omitempty"`
-	ClockMs   int64           `json:"clock,omitempty"`    // Unix time
-	LogTimeMs int64           `json:"logTime,omitempty"`  // of a Replicated; the log lacks the time since its latest command
-	Features  []string        `json:"features,omitempty"` // of a Replicated; see typed.Feature
-	Embedded  uint32          `json:"embedded,omitempty"` // the command set of its embedded machine
-	Kinds     []byte          `json:"kinds,omitempty"`    // of its commands; see typed.HasKind
-	Batches   bool            `json:"batches,omitempty"`  // it accepts ProposeBatch; since release 0.6.0
-	Replaying bool            `json:"behind,omitempty"`   // it has yet to receive the log up to its admission; since release 0.6.0
+	Protocol        byte            `json:"protocol,omitempty"`
+	Cluster         string          `json:"cluster,omitempty"`
+	LostData        bool            `json:"forgot,omitempty"`   // it is not admitted; see membership/admission.go
+	Empty           bool            `json:"empty,omitempty"`    // it has never had any data
+	Bootstrapper    string          `json:"founder,omitempty"`  // the first node in its Config.Peers
+	CallerLog       format.Position `json:"remembers,omitzero"` // the latest known log position of the calling node
+	Members         []string        `json:"members,omitempty"`
+	IsLeader        bool            `json:"leads,omitempty"`
+	ClockMs         int64           `json:"clock,omitempty"`    // Unix time
+	LogTimeMs       int64           `json:"logTime,omitempty"`  // of a Replicated; the log lacks the time since its latest command
+	Features        []string        `json:"features,omitempty"` // of a Replicated; see typed.Feature
+	EmbeddedVersion uint32          `json:"embedded,omitempty"` // the command set of its embedded machine
+	KindHashes      []byte          `json:"kinds,omitempty"`    // of its commands; see typed.HasKind
+	AcceptsBatches  bool            `json:"batches,omitempty"`  // it accepts ProposeBatch; since release 0.6.0
+	Replaying       bool            `json:"behind,omitempty"`   // it has yet to receive the log up to its admission; since release 0.6.0
 
-	Recoveries bool `json:"recoveries,omitempty"` // it knows of some; since release 0.7.0
+	HasRecoveries bool `json:"recoveries,omitempty"` // it knows of some; since release 0.7.0
 
 	Formats DataFormats `json:"formats,omitzero"` // of a Replicated; since release 0.7.0
 }
 
 // DataFormats is what a node says about data formats. It is zero if the node knows only format 1.
 type DataFormats struct {
-	Known  uint32 `json:"k,omitempty"` // the highest that it can read
-	Wanted uint32 `json:"w,omitempty"` // its Config.DataFormat
-	Used   uint32 `json:"u,omitempty"` // its cluster's, as far as it knows
+	MaxSupported uint32 `json:"k,omitempty"` // the highest that it can read
+	Configured   uint32 `json:"w,omitempty"` // its Config.DataFormat
+	Active       uint32 `json:"u,omitempty"` // its cluster's, as far as it knows
 }
 
 const maxHello = 4096

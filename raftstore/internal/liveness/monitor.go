@@ -20,15 +20,15 @@ import (
 )
 
 const (
-	// EchoEvery is the interval between echoes.
-	EchoEvery = time.Second
-	// SilentAfter is how long a member may be silent before it counts as unhealthy and all connections to it are
+	// EchoInterval is the interval between echoes.
+	EchoInterval = time.Second
+	// SilenceTimeout is how long a member may be silent before it counts as unhealthy and all connections to it are
 	// reopened. Silence never triggers an election.
-	SilentAfter = 4 * time.Second
-	// MaxRedial is the longest pause between two dials.
-	MaxRedial = 500 * time.Millisecond
-	// MaxRedialRefused applies while nothing listens. A member that starts with a new disk waits only briefly for a call.
-	MaxRedialRefused = 100 * time.Millisecond
+	SilenceTimeout = 4 * time.Second
+	// MaxRedialBackoff is the longest pause between two dials.
+	MaxRedialBackoff = 500 * time.Millisecond
+	// MaxRefusedBackoff applies while nothing listens. A member that starts with a new disk waits only briefly for a call.
+	MaxRefusedBackoff = 100 * time.Millisecond
 )
 
 // Monitor maintains the liveness connections as the membership changes.
@@ -38,8 +38,8 @@ type Monitor struct {
 	peers *peerrpc.Client
 	cfg   Config
 
-	Logs    LogPositions
-	changed chan struct{}
+	Positions LogPositions
+	changed   chan struct{}
 
 	mu      sync.Mutex
 	members map[string]*Member
@@ -57,17 +57,17 @@ type Config struct {
 	// OnPoll receives each member's answer to the Position call, and how long it took.
 	OnPoll func(id string, r wire.Reply, took time.Duration)
 
-	// AppendsFail reports whether this node leads, and its latest append to a member has failed.
-	AppendsFail func(id string) bool
+	// AppendsFailing reports whether this node leads, and its latest append to a member has failed.
+	AppendsFailing func(id string) bool
 
-	// TakeOver is called once the process that led in this term is dead. nil disables the crash detector.
-	TakeOver func(term uint64)
+	// OnLeaderCrash is called once the process that led in this term is dead. nil disables the crash detector.
+	OnLeaderCrash func(term uint64)
 }
 
 // NewMonitor returns a monitor that does nothing until Run.
 func NewMonitor(node *raftnode.Node, mux *network.Mux, peers *peerrpc.Client, cfg Config) *Monitor {
 	m := &Monitor{node: node, mux: mux, peers: peers, cfg: cfg, changed: make(chan struct{}, 1), members: map[string]*Member{}}
-	m.Logs.logs = make(map[string]format.Position)
+	m.Positions.logs = make(map[string]format.Position)
 	m.helloValid, m.expireHello = context.WithCancel(context.Background())
 	return m
 }
@@ -88,7 +88,7 @@ func (m *Monitor) Run() {
 		cancel()
 		wg.Wait()
 	}()
-	tick := time.NewTicker(EchoEvery)
+	tick := time.NewTicker(EchoInterval)
 	defer tick.Stop()
 	for {
 		m.reconcile(ctx, &wg)
@@ -119,7 +119,7 @@ func (m *Monitor) reconcile(ctx context.Context, wg *sync.WaitGroup) {
 			delete(m.members, id)
 		}
 		if _, watched := want[id]; !watched { // nothing would notice if this connection died
-			m.mux.HangUp(func(c network.Connection) bool { return c.To == id && c.Kind == network.KindRPC })
+			m.mux.Disconnect(func(c network.Connection) bool { return c.To == id && c.Kind == network.KindRPC })
 		}
 	}
 	for id, p := range want {
@@ -163,24 +163,24 @@ func (m *Monitor) stayConnected(ctx context.Context, st *Member) {
 		lost = dialed
 		m.hangUpIfSilent(st, err)
 		if errors.Is(err, syscall.ECONNREFUSED) {
-			backoff = min(backoff, MaxRedialRefused)
+			backoff = min(backoff, MaxRefusedBackoff)
 		}
 		retry.Sleep(ctx, backoff)
-		backoff = min(2*backoff, MaxRedial)
+		backoff = min(2*backoff, MaxRedialBackoff)
 	}
 }
 
 // hangUpIfSilent closes this node's connections to a member if err shows that packets are being lost. The kernel sends
 // them again at ever longer intervals, so those connections would stay stalled long after the network is back.
 func (m *Monitor) hangUpIfSilent(st *Member, err error) {
-	if network.IsSilence(err) {
-		m.hangUp(st, time.Now().Add(-(SilentAfter - EchoEvery)))
+	if network.IsPacketLoss(err) {
+		m.hangUp(st, time.Now().Add(-(SilenceTimeout - EchoInterval)))
 	}
 }
 
 // hangUp closes the connections that this node opened to a member before the given time.
 func (m *Monitor) hangUp(st *Member, before time.Time) {
-	m.mux.HangUp(func(c network.Connection) bool { return c.To == st.peer.ID && c.Dialed.Before(before) })
+	m.mux.Disconnect(func(c network.Connection) bool { return c.To == st.peer.ID && c.Dialed.Before(before) })
 }
 
 // Reconnected returns a channel that is closed when this node next connects to a member. It is nil for other nodes.
@@ -198,8 +198,8 @@ func (m *Monitor) recordDial(st *Member, term uint64, h Hello, err error) {
 	if err != nil {
 		st.Up, st.problem = false, err.Error()
 	} else {
-		st.Up, st.Contact, st.Hello, st.process = true, time.Now(), h, h.Incarnation
-		st.clock = readClock(h.ClockMs, st.Contact)
+		st.Up, st.LastContact, st.Hello, st.process = true, time.Now(), h, h.Incarnation
+		st.clock = readClock(h.ClockMs, st.LastContact)
 		st.standing = standing{}
 		close(st.reconnected)
 		st.reconnected = make(chan struct{})
@@ -212,17 +212,17 @@ func (m *Monitor) recordDial(st *Member, term uint64, h Hello, err error) {
 	m.mu.Unlock()
 	switch {
 	case err != nil && !was:
-		m.node.Log.Warn("raftstore: cannot reach a member", "member", st.peer.ID, "address", st.peer.Addr, "error", err)
+		m.node.Logger.Warn("raftstore: cannot reach a member", "member", st.peer.ID, "address", st.peer.Addr, "error", err)
 	case err == nil && was:
-		m.node.Log.Info("raftstore: a member can be reached again", "member", st.peer.ID)
+		m.node.Logger.Info("raftstore: a member can be reached again", "member", st.peer.ID)
 	}
 	if err == nil && problem != "" {
-		m.node.Log.Error("raftstore: member uses different timers", "member", st.peer.ID, "problem", problem)
+		m.node.Logger.Error("raftstore: member uses different timers", "member", st.peer.ID, "problem", problem)
 	}
-	if err == nil && (h.Incarnation != known.Incarnation || h.LostData != known.LostData || h.Formats.Wanted > h.Formats.Used) {
-		m.node.Leadership.Wake() // it may have lost data, run a different release, or be the last that a switch waits for
+	if err == nil && (h.Incarnation != known.Incarnation || h.LostData != known.LostData || h.Formats.Configured > h.Formats.Active) {
+		m.node.Leadership.Notify() // it may have lost data, run a different release, or be the last that a switch waits for
 	}
-	replaced := err == nil && h.Incarnation != process && !h.Leads
+	replaced := err == nil && h.Incarnation != process && !h.IsLeader
 	refused := errors.Is(err, syscall.ECONNREFUSED) && !m.mux.HasRaftConn(st.peer.ID)
 	if process != "" && (replaced || refused) && m.died(st.peer, term) && refused {
 		m.mu.Lock()
@@ -239,10 +239,10 @@ func (m *Monitor) sendEchoes(ctx context.Context, st *Member, conn net.Conn) (er
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		m.peers.Connect(ctx, st.peer) // for the calls after a crash
-		m.Ask(ctx, st.peer.ID)
+		m.RefreshEligibility(ctx, st.peer.ID)
 	})
 	wg.Go(func() {
-		tick := time.NewTicker(EchoEvery)
+		tick := time.NewTicker(EchoInterval)
 		defer tick.Stop()
 		committed := uint64(0)
 		for {
@@ -253,7 +253,7 @@ func (m *Monitor) sendEchoes(ctx context.Context, st *Member, conn net.Conn) (er
 				m.mu.Lock()
 				st.echoes.sent()
 				m.mu.Unlock()
-				conn.SetWriteDeadline(time.Now().Add(SilentAfter))
+				conn.SetWriteDeadline(time.Now().Add(SilenceTimeout))
 				if _, err := conn.Write([]byte{0}); err != nil {
 					conn.Close()
 					return
@@ -265,12 +265,12 @@ func (m *Monitor) sendEchoes(ctx context.Context, st *Member, conn net.Conn) (er
 	})
 	var b [1]byte
 	for {
-		conn.SetReadDeadline(time.Now().Add(SilentAfter))
+		conn.SetReadDeadline(time.Now().Add(SilenceTimeout))
 		if _, err = io.ReadFull(conn, b[:]); err != nil {
 			break
 		}
 		m.mu.Lock()
-		st.Contact = time.Now()
+		st.LastContact = time.Now()
 		st.echoes.end(false)
 		m.mu.Unlock()
 	}

@@ -7,19 +7,19 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
-// Pace tells whether a node keeps up with the log. Under load, no node has applied everything. So it is enough to apply,
-// within SilentAfter, what was committed at an earlier moment. The zero value has yet to catch up.
-type Pace struct {
+// CatchUpTracker tells whether a node keeps up with the log. Under load, no node has applied everything. So it is enough to apply,
+// within SilenceTimeout, what was committed at an earlier moment. The zero value has yet to catch up.
+type CatchUpTracker struct {
 	keepsUp bool
 	lacks   uint64
 	goal    uint64
 	goalAt  time.Time
 }
 
-// Note records how far the node has come, and how far the log.
-func (p *Pace) Note(applied, committed uint64) {
+// Observe records how far the node has come, and how far the log.
+func (p *CatchUpTracker) Observe(applied, committed uint64) {
 	p.lacks = committed - min(applied, committed)
-	inTime := time.Since(p.goalAt) < SilentAfter
+	inTime := time.Since(p.goalAt) < SilenceTimeout
 	if applied < min(p.goal, committed) {
 		p.keepsUp = p.keepsUp && inTime
 		return
@@ -28,15 +28,15 @@ func (p *Pace) Note(applied, committed uint64) {
 	p.goal, p.goalAt = committed, time.Now()
 }
 
-// KeepsUp reports whether the node has caught up, and has not fallen behind since.
-func (p *Pace) KeepsUp() bool { return p.keepsUp }
+// CaughtUp reports whether the node has caught up, and has not fallen behind since.
+func (p *CatchUpTracker) CaughtUp() bool { return p.keepsUp }
 
 // Problem returns "" if the node keeps up.
-func (p *Pace) Problem() string {
+func (p *CatchUpTracker) Problem() string {
 	switch {
 	case p.keepsUp:
 		return ""
-	case p.lacks == 0, p.lacks >= format.MinSkip: // skipped indexes are not entries
+	case p.lacks == 0, p.lacks >= format.MinIndexGap: // skipped indexes are not entries
 		return "it has yet to catch up with the log"
 	}
 	return fmt.Sprintf("it has yet to catch up with the log, and to apply %d of its entries", p.lacks)

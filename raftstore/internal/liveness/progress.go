@@ -36,7 +36,7 @@ func (l *LogPositions) Of(id string) format.Position {
 // pollPosition records the member's log position, so that data loss is detected if it comes back with a
 // shorter log, and compares the position with the commit index of the previous poll.
 func (m *Monitor) pollPosition(connected context.Context, st *Member, committed uint64) {
-	ctx, cancel := context.WithTimeout(connected, EchoEvery)
+	ctx, cancel := context.WithTimeout(connected, EchoInterval)
 	defer cancel()
 	before, _ := m.Member(st.peer.ID)
 	asked := time.Now()
@@ -46,13 +46,13 @@ func (m *Monitor) pollPosition(connected context.Context, st *Member, committed 
 		return
 	}
 	answered := time.Now()
-	st.link.NoteRoundTrip(answered.Sub(asked))
+	st.link.ObserveRoundTrip(answered.Sub(asked))
 	m.cfg.OnPoll(st.peer.ID, r, answered.Sub(asked))
-	m.Logs.Record(st.peer.ID, format.Position{Term: r.Term, Index: r.Index})
+	m.Positions.Record(st.peer.ID, format.Position{Term: r.Term, Index: r.Index})
 	m.recordFitness(ctx, &before, asked, r)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	st.Poll, st.stallsForIt = r, slices.Contains(r.Stalled, m.node.ID)
+	st.LastPoll, st.stallsForIt = r, slices.Contains(r.Stalled, m.node.ID)
 	st.clock = readClock(r.ClockMs, asked.Add(answered.Sub(asked)/2))
 	switch {
 	case r.Index >= committed:
@@ -68,23 +68,23 @@ func (m *Monitor) pollPosition(connected context.Context, st *Member, committed 
 // checkLink follows each poll. A link is suspect if appends fail on it, or if its member is at either end of a link that stalls. If the
 // fault is at this member, all links to it have it, and the node that notices it first must not seem worse off than the others.
 func (m *Monitor) checkLink(connected context.Context, st *Member, timedOut bool) {
-	suspect := m.cfg.AppendsFail(st.peer.ID)
+	suspect := m.cfg.AppendsFailing(st.peer.ID)
 	m.mu.Lock()
 	silent := timedOut && !st.echoes.due.IsZero()
-	suspect = suspect || len(st.Poll.Stalled) > 0
+	suspect = suspect || len(st.LastPoll.Stalled) > 0
 	for _, other := range m.members {
-		suspect = suspect || (other.Up && slices.Contains(other.Poll.Stalled, st.peer.ID))
+		suspect = suspect || (other.Up && slices.Contains(other.LastPoll.Stalled, st.peer.ID))
 	}
 	m.mu.Unlock()
 	if silent {
-		st.link.NoteSilence()
+		st.link.ObserveSilence()
 	} else {
-		st.link.NotePoll(connected, timedOut, suspect)
+		st.link.ObservePoll(connected, timedOut, suspect)
 	}
 }
 
 // HasLog reports whether a member is up, and is known to have the log up to end.
 func (m *Monitor) HasLog(id string, end format.Position) bool {
 	st, _ := m.Member(id)
-	return st.Up && !m.Logs.Of(id).Before(end)
+	return st.Up && !m.Positions.Of(id).Before(end)
 }

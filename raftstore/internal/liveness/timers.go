@@ -30,9 +30,9 @@ func (p Timers) Matches(q Timers) bool {
 	return p.Heartbeat == q.Heartbeat && p.Election == q.Election
 }
 
-// Announced returns p with the lease that earlier releases expect for LAN and WAN. They compare leases, and
+// WithLegacyLease returns p with the lease that earlier releases expect for LAN and WAN. They compare leases, and
 // would otherwise report a mismatch with every upgraded node.
-func (p Timers) Announced() Timers {
+func (p Timers) WithLegacyLease() Timers {
 	p.Lease = p.Heartbeat / 2
 	return p
 }

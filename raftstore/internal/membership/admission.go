@@ -29,7 +29,7 @@ const DisabledTimeout = 1000 * time.Hour
 // this node is the first of the peers.
 func (m *Manager) Start(ctx context.Context) error {
 	m.startedAlone.Store(len(m.node.Servers()) == 1)
-	if m.dir.Info().Status() == storage.Member {
+	if m.dir.Info().Status() == storage.StatusMember {
 		if err := m.detectRollback(ctx, m.node.Position(), m.node.Servers()); err != nil {
 			return err
 		}
@@ -47,9 +47,9 @@ func (m *Manager) Start(ctx context.Context) error {
 	m.node.Background.Go(m.watchStanding)
 	m.node.Background.Go(m.keepStanding)
 	switch m.dir.Info().Status() {
-	case storage.Member:
+	case storage.StatusMember:
 		m.participate()
-	case storage.Empty, storage.Bootstrapping:
+	case storage.StatusEmpty, storage.StatusBootstrapping:
 		if len(m.cfg.Peers) > 0 && m.cfg.Peers[0].ID == m.node.ID {
 			m.startFounding(ctx)
 		}
@@ -70,9 +70,9 @@ type Admission struct {
 func (m *Manager) CheckAdmitted() error {
 	info := m.dir.Info()
 	switch now := info.Status(); {
-	case now == storage.Member:
+	case now == storage.StatusMember:
 		return cmp.Or(m.removal(), m.checkNotMistaken())
-	case now == storage.DataLost:
+	case now == storage.StatusDataLost:
 		if c := m.foreignCaller(); c != nil {
 			return fmt.Errorf("%w: it has lost the data of cluster %s, and %v; %s", errs.ErrNotAdmitted, info.Cluster, c, howToRejoin)
 		}
@@ -100,7 +100,7 @@ func (m *Manager) Admit(a Admission) error {
 			errs.ErrWrongCluster, m.node.ID, info.Cluster, a.Cluster)
 	case a.Version > m.cfg.Version:
 		return fmt.Errorf("%w: it needs command version %d, but this release has %d", errs.ErrTooOld, a.Version, m.cfg.Version)
-	case info.Status() == storage.Member:
+	case info.Status() == storage.StatusMember:
 		return nil
 	}
 	// With its data, the node has lost its term. It would help a deposed leader to a majority.
@@ -111,14 +111,14 @@ func (m *Manager) Admit(a Admission) error {
 	}
 	err := m.dir.Update(func(info *storage.NodeInfo) {
 		info.Cluster, info.Version = a.Cluster, max(info.Version, a.Version)
-		info.Join()
+		info.BecomeMember()
 		info.AdmittedAt = a.Log
 		info.RaiseDataFormat(a.DataFormat)
 	})
 	if err != nil {
 		return err
 	}
-	m.node.Log.Info("raftstore: admitted to the cluster", "cluster", a.Cluster)
+	m.node.Logger.Info("raftstore: admitted to the cluster", "cluster", a.Cluster)
 	m.participate()
 	return nil
 }
@@ -129,15 +129,15 @@ func (m *Manager) participate() {
 	m.monitor.RenewHello()
 	startTimers := func() {
 		m.node.SetTimeouts(m.cfg.Profile.Timeouts(false))
-		m.node.Leadership.Wake()
+		m.node.Leadership.Notify()
 	}
 	if !m.Replaying() {
 		startTimers()
 		return
 	}
-	m.node.Leadership.Wake()
+	m.node.Leadership.Notify()
 	m.node.Background.Go(func() {
-		for retry.Sleep(m.node.Gate.Open, maintainEvery) {
+		for retry.Sleep(m.node.Gate.Ctx, maintainEvery) {
 			if !m.Replaying() {
 				startTimers()
 				return
@@ -168,21 +168,21 @@ func (m *Manager) probeTimeout() time.Duration {
 // detectRollback finds out, from its files or from the other members, whether this node once had a longer log. That
 // happens when an old copy of its disk is restored.
 func (m *Manager) detectRollback(ctx context.Context, mine format.Position, members []raft.Server) error {
-	if m.dir.Info().Shortened {
+	if m.dir.Info().LostTail {
 		if len(members) > 1 { // a sole member has nobody to wait for
-			return m.dir.RecordDataLoss(m.node.Log, "its log lacks entries that were synced, as in a copy of a running node; "+
+			return m.dir.RecordDataLoss(m.node.Logger, "its log lacks entries that were synced, as in a copy of a running node; "+
 				"if the other voters are no majority, recover the node with the longest log")
 		}
-		if err := m.dir.Update(func(info *storage.NodeInfo) { info.Shortened = false }); err != nil {
+		if err := m.dir.Update(func(info *storage.NodeInfo) { info.LostTail = false }); err != nil {
 			return err
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, m.probeTimeout())
 	defer cancel()
-	explained := m.MemberUntil().Max(m.dir.Info().Discarded)
+	explained := m.MemberUntil().Max(m.dir.Info().MaxTruncated)
 	for id, h := range m.monitor.ProbeAll(ctx, members) {
 		if explained.Before(h.CallerLog) {
-			return m.dir.RecordDataLoss(m.node.Log, fmt.Sprintf("its log ends at entry %d of term %d, but %s has seen it reach entry %d "+
+			return m.dir.RecordDataLoss(m.node.Logger, fmt.Sprintf("its log ends at entry %d of term %d, but %s has seen it reach entry %d "+
 				"of term %d",
 				mine.Index, mine.Term, id, h.CallerLog.Index, h.CallerLog.Term))
 		}

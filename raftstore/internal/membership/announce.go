@@ -22,17 +22,17 @@ const (
 
 // announce calls a node for as long as it is left behind.
 func (m *Manager) announce(p raftnode.Peer) {
-	ctx := m.node.Gate.Open
+	ctx := m.node.Gate.Ctx
 	for pause := announceEvery; ctx.Err() == nil && slices.Contains(m.leftBehind(), p); retry.Sleep(ctx, pause) {
 		answer, err := m.exchange(ctx, p)
-		unrelated := answer.Cluster != "" && !answer.IdleFounder && !anyOf(m.Recoveries(), answer.Cluster)
+		unrelated := answer.Cluster != "" && !answer.IdleBootstrapper && !anyOf(m.Recoveries(), answer.Cluster)
 		switch {
 		case unrelated, errors.Is(err, errs.ErrRefused), errors.Is(err, errs.ErrUntrusted):
 			pause = min(2*pause, maxAnnouncePause)
 		case errors.As(err, new(*net.DNSError)):
 			pause = announceEvery
 		default: // a sole founder and a complete cluster listen only briefly
-			pause = liveness.MaxRedialRefused
+			pause = liveness.MaxRefusedBackoff
 		}
 	}
 }
@@ -40,7 +40,7 @@ func (m *Manager) announce(p raftnode.Peer) {
 // leftBehind returns the nodes of this cluster's predecessors, except where a member has taken their address.
 func (m *Manager) leftBehind() (peers []raftnode.Peer) {
 	for _, r := range m.Recoveries() {
-		if r.Of == m.dir.Info().Cluster || time.Since(r.At) > announceFor {
+		if r.OldCluster == m.dir.Info().Cluster || time.Since(r.At) > announceFor {
 			continue
 		}
 		for id, addr := range r.Members {

@@ -66,16 +66,16 @@ func (m *Manager) askAbout(c network.Caller) (listed, denied bool) {
 		if slices.Contains(h.Members, c.ID) {
 			return true, false
 		}
-		denied = denied || h.Leads || (!h.LostData && h.Applied >= c.Log.Index)
+		denied = denied || h.IsLeader || (!h.LostData && h.Applied >= c.Log.Index)
 	}
 	return false, denied
 }
 
-// NoteRemoval is called when a member has refused this node as a non-member. The
+// RecordRemoval is called when a member has refused this node as a non-member. The
 // node counts as removed until its log grows, since only members receive entries.
-func (m *Manager) NoteRemoval() {
+func (m *Manager) RecordRemoval() {
 	if m.removed.Swap(new(m.node.Position())) == nil {
-		m.node.Log.Error("raftstore: this node is no longer part of the cluster", "error", m.removal())
+		m.node.Logger.Error("raftstore: this node is no longer part of the cluster", "error", m.removal())
 	}
 }
 

@@ -53,7 +53,7 @@ func (m *Manager) bootstrapWhenReady(tried func()) {
 	}()
 	retry.Sleep(ctx, m.foundingDelay())
 	for ctx.Err() == nil {
-		if m.dir.Info().Status() == storage.Member {
+		if m.dir.Info().Status() == storage.StatusMember {
 			return
 		}
 		common, err := m.probeFounders(ctx)
@@ -62,7 +62,7 @@ func (m *Manager) bootstrapWhenReady(tried func()) {
 		}
 		previous := m.bootstrapErr.Swap(&err)
 		if err != nil && ctx.Err() == nil && (previous == nil || *previous == nil || (*previous).Error() != err.Error()) {
-			m.node.Log.Warn("raftstore: cannot create a new cluster yet", "why", err)
+			m.node.Logger.Warn("raftstore: cannot create a new cluster yet", "why", err)
 		}
 		if err == nil {
 			m.awaitLeading(ctx)
@@ -99,8 +99,8 @@ func (m *Manager) probeFounders(ctx context.Context) (commonGround, error) {
 			return lowest, fmt.Errorf("%s does not answer and may hold a cluster's data: %w", p.ID, err)
 		case !h.Empty:
 			return lowest, fmt.Errorf("%s already belongs to a cluster; this node waits for its leader", p.ID)
-		case h.Founder != m.node.ID:
-			return lowest, fmt.Errorf("%s lists %q as the first node, not %s; all nodes need the same list", p.ID, h.Founder, m.node.ID)
+		case h.Bootstrapper != m.node.ID:
+			return lowest, fmt.Errorf("%s lists %q as the first node, not %s; all nodes need the same list", p.ID, h.Bootstrapper, m.node.ID)
 		}
 		lowest.version = min(lowest.version, h.Version)
 		lowest.dataFormat = min(lowest.dataFormat, foundingFormat(h.Formats))
@@ -112,11 +112,11 @@ func (m *Manager) probeFounders(ctx context.Context) (commonGround, error) {
 func (m *Manager) beginFounding(common commonGround) error {
 	m.entering.Lock()
 	defer m.entering.Unlock()
-	if m.dir.Info().Status() == storage.Member {
+	if m.dir.Info().Status() == storage.StatusMember {
 		return errors.New("this node has been admitted to a cluster")
 	}
 	return m.dir.Update(func(info *storage.NodeInfo) {
-		info.Founding, info.Version = true, common.version
+		info.Bootstrapping, info.Version = true, common.version
 		info.DataFormat = 0 // an earlier attempt may have had other founders
 		info.RaiseDataFormat(common.dataFormat)
 		if info.Cluster == "" {
@@ -134,14 +134,14 @@ func (m *Manager) bootstrap(ctx context.Context, common commonGround) error {
 		if err := m.votes.ResetTerm(); err != nil {
 			return err
 		}
-		if err := m.node.Wait(m.node.Raft.BootstrapCluster(firstMembers(m.node.ID, m.cfg.Peers))); err != nil {
+		if err := m.node.WaitFuture(m.node.Raft.BootstrapCluster(firstMembers(m.node.ID, m.cfg.Peers))); err != nil {
 			return err
 		}
 	}
-	if err := m.dir.Update((*storage.NodeInfo).Join); err != nil {
+	if err := m.dir.Update((*storage.NodeInfo).BecomeMember); err != nil {
 		return err
 	}
-	m.node.Log.Info("raftstore: founded a cluster", "cluster", m.dir.Info().Cluster, "nodes", len(m.cfg.Peers))
+	m.node.Logger.Info("raftstore: founded a cluster", "cluster", m.dir.Info().Cluster, "nodes", len(m.cfg.Peers))
 	// The others are recorded as non-voters on the founder's disk, which is the only one that counts so far.
 	// Admit them now; the leader admits any that miss this call.
 	var calls sync.WaitGroup
@@ -169,8 +169,8 @@ func firstMembers(founder string, peers []raftnode.Peer) (c raft.Configuration) 
 	return c
 }
 
-// AwaitFounders waits until enough founders of a new cluster have a vote, and its data format is in the log.
-func (m *Manager) AwaitFounders(ctx context.Context) bool {
+// AwaitInitialVoters waits until enough founders of a new cluster have a vote, and its data format is in the log.
+func (m *Manager) AwaitInitialVoters(ctx context.Context) bool {
 	for {
 		_, _, changed := m.node.Leadership.Watch()
 		if !m.Bootstrapping() && !m.switchWasLost() {
@@ -187,5 +187,5 @@ func (m *Manager) AwaitFounders(ctx context.Context) bool {
 // Bootstrapping reports whether this may be a new cluster in which not enough founders have a vote.
 func (m *Manager) Bootstrapping() bool {
 	c := m.cfg.Metadata()
-	return c == nil && m.dir.Info().Cluster != "" || c != nil && c.Founders > 0
+	return c == nil && m.dir.Info().Cluster != "" || c != nil && c.InitialVoters > 0
 }

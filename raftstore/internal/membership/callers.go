@@ -25,8 +25,8 @@ func (c *foreignCall) String() string {
 	return fmt.Sprintf("%s of cluster %s keeps calling this node", c.ID, c.Cluster)
 }
 
-// NoteForeignCall is called when an authenticated node of another cluster has dialed this node by its id.
-func (m *Manager) NoteForeignCall(c network.Caller) {
+// RecordForeignCall is called when an authenticated node of another cluster has dialed this node by its id.
+func (m *Manager) RecordForeignCall(c network.Caller) {
 	if m.dir.HasCluster() && c.Kind != network.KindRaft {
 		return // it may only be an attempt to join this node
 	}
@@ -40,7 +40,7 @@ func (m *Manager) noteCall(c network.Caller) {
 		return
 	}
 	if err := m.checkNotMistaken(); err != nil {
-		m.node.Log.Error("raftstore: this node has stopped serving", "error", err)
+		m.node.Logger.Error("raftstore: this node has stopped serving", "error", err)
 	}
 	_, _ = m.review() // before the next command
 	m.standing.wake()
@@ -64,10 +64,10 @@ func (m *Manager) Warning() string {
 
 // foundingDelay returns how long a founder listens for the members of an existing cluster.
 func (m *Manager) foundingDelay() time.Duration {
-	if len(m.cfg.Peers) > 1 || m.cfg.NewAddress {
+	if len(m.cfg.Peers) > 1 || m.cfg.EphemeralPort {
 		return 0
 	}
-	return max(liveness.MaxRedialRefused-time.Since(m.cfg.Listening), 0) + m.callTime()/2
+	return max(liveness.MaxRefusedBackoff-time.Since(m.cfg.ListeningSince), 0) + m.callTime()/2
 }
 
 // checkNotCalled returns an error if a sole founder should wait to be admitted instead.
@@ -105,7 +105,7 @@ func (m *Manager) mayBeMistaken() *foreignCall {
 func (m *Manager) isIdleFounder() bool {
 	meta := m.cfg.Metadata()
 	recovered := meta != nil && meta.RecoveredAt > 0
-	return len(m.cfg.Peers) == 1 && len(m.node.Servers()) <= 1 && !recovered && !m.cfg.HasWork()
+	return len(m.cfg.Peers) == 1 && len(m.node.Servers()) <= 1 && !recovered && !m.cfg.HasUserData()
 }
 
 func (m *Manager) hasReplayed() bool { return m.cfg.Applied() >= m.logEnd }

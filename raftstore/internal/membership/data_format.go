@@ -15,23 +15,25 @@ import (
 // DataFormat returns the cluster's data format. Like MinVersion, it reads node.json.
 func (m *Manager) DataFormat() uint32 {
 	info := m.dir.Info()
-	if info.Founding { // it may start over
-		return format.Data1
+	if info.Bootstrapping { // it may start over
+		return format.DataFormat1
 	}
-	return max(info.DataFormat, format.Data1)
+	return max(info.DataFormat, format.DataFormat1)
 }
 
 // Formats returns this node's Hello.Formats.
 func (m *Manager) Formats() liveness.DataFormats {
 	f := m.cfg.Formats
-	if f.Known > 0 {
-		f.Used = m.DataFormat()
+	if f.MaxSupported > 0 {
+		f.Active = m.DataFormat()
 	}
 	return f
 }
 
 // foundingFormat returns the highest format that a node accepts for a new cluster.
-func foundingFormat(f liveness.DataFormats) uint32 { return cmp.Or(f.Wanted, f.Known, format.Data1) }
+func foundingFormat(f liveness.DataFormats) uint32 {
+	return cmp.Or(f.Configured, f.MaxSupported, format.DataFormat1)
+}
 
 // members yields what is known about each member. For this node, that has only Up and Hello.Formats.
 func (m *Manager) members() iter.Seq2[string, liveness.Member] {
@@ -49,17 +51,17 @@ func (m *Manager) members() iter.Seq2[string, liveness.Member] {
 	}
 }
 
-// SwitchObstacles returns what keeps the cluster from switching to format 2, and whether any member asks for that.
-func (m *Manager) SwitchObstacles() (obstacles []string, asked bool) {
+// FormatSwitchBlockers returns what keeps the cluster from switching to format 2, and whether any member asks for that.
+func (m *Manager) FormatSwitchBlockers() (obstacles []string, asked bool) {
 	for id, st := range m.members() {
 		f := st.Hello.Formats
-		asked = asked || f.Wanted >= format.Data2
+		asked = asked || f.Configured >= format.DataFormat2
 		switch {
 		case !st.Up:
 			obstacles = append(obstacles, id+" does not respond, so start it or remove it")
-		case f.Known < format.Data2:
+		case f.MaxSupported < format.DataFormat2:
 			obstacles = append(obstacles, id+" does not know data format 2, so upgrade it")
-		case f.Wanted < format.Data2:
+		case f.Configured < format.DataFormat2:
 			obstacles = append(obstacles, id+" does not ask for data format 2, so restart it with Config.DataFormat 2")
 		}
 	}
@@ -67,7 +69,7 @@ func (m *Manager) SwitchObstacles() (obstacles []string, asked bool) {
 }
 
 func (m *Manager) allAskForFormat2() bool {
-	obstacles, asked := m.SwitchObstacles()
+	obstacles, asked := m.FormatSwitchBlockers()
 	return asked && len(obstacles) == 0
 }
 
@@ -75,7 +77,7 @@ func (m *Manager) allAskForFormat2() bool {
 // and after a recovery from a log that ends before the switch.
 func (m *Manager) anyUsesFormat2() bool {
 	for _, st := range m.members() {
-		if st.Hello.Formats.Used >= format.Data2 {
+		if st.Hello.Formats.Active >= format.DataFormat2 {
 			return true
 		}
 	}
@@ -84,7 +86,7 @@ func (m *Manager) anyUsesFormat2() bool {
 
 // switchWasLost reports whether the leader must repeat the switch, because a member already writes format 2.
 func (m *Manager) switchWasLost() bool {
-	return m.cfg.Metadata().Format() < format.Data2 && m.anyUsesFormat2()
+	return m.cfg.Metadata().EffectiveDataFormat() < format.DataFormat2 && m.anyUsesFormat2()
 }
 
 // CheckFormatOf returns an error if a connected member cannot read the cluster's data.
@@ -96,7 +98,7 @@ func (m *Manager) CheckFormatOf(id string) error {
 }
 
 func (m *Manager) checkFormat(h liveness.Hello) error {
-	if used := m.DataFormat(); used > max(h.Formats.Known, format.Data1) {
+	if used := m.DataFormat(); used > max(h.Formats.MaxSupported, format.DataFormat1) {
 		return fmt.Errorf("%w: %s cannot read data format %d; start it with a program that uses Replicate of release 0.7.0 or later",
 			errs.ErrTooOld, h.ID, used)
 	}

@@ -20,12 +20,12 @@ const maxReport = 1 << 20 // bytes
 
 // report is what each side of a network.KindRecoveries connection sends, the caller first.
 type report struct {
-	Cluster     string             `json:"cluster"`
-	Now         time.Time          `json:"now"` // turns the times of the recoveries into ages, so that clocks may differ
-	Recoveries  []storage.Recovery `json:"recoveries"`
-	ToMember    bool               `json:"toMember,omitempty"`    // the caller lists the other node as a member, at this address
-	ToLeftOut   bool               `json:"toLeftOut,omitempty"`   // the caller's predecessor did, and no member has that id now
-	IdleFounder bool               `json:"idleFounder,omitempty"` // the answering node heeds ToLeftOut, for as long as the calls last
+	Cluster          string             `json:"cluster"`
+	Now              time.Time          `json:"now"` // turns the times of the recoveries into ages, so that clocks may differ
+	Recoveries       []storage.Recovery `json:"recoveries"`
+	ToMember         bool               `json:"toMember,omitempty"`    // the caller lists the other node as a member, at this address
+	ToLeftOut        bool               `json:"toLeftOut,omitempty"`   // the caller's predecessor did, and no member has that id now
+	IdleBootstrapper bool               `json:"idleFounder,omitempty"` // the answering node heeds ToLeftOut, for as long as the calls last
 }
 
 // Recoveries returns those that have led to this node's cluster, and those that were made of it.
@@ -46,12 +46,12 @@ func (m *Manager) ServeRecoveries(conn net.Conn, from string) {
 	if own := m.dir.Info().Cluster; r.Cluster != "" && r.Cluster != own && (r.ToMember || heeds || anyOf(r.Recoveries, own)) {
 		m.noteCall(network.Caller{ID: from, Cluster: r.Cluster})
 	}
-	_ = m.sendReport(conn, report{IdleFounder: heeds}) // the caller tries again
+	_ = m.sendReport(conn, report{IdleBootstrapper: heeds}) // the caller tries again
 }
 
 // anyOf reports whether one of the recoveries was made of a cluster.
 func anyOf(recoveries []storage.Recovery, cluster string) bool {
-	return slices.ContainsFunc(recoveries, func(r storage.Recovery) bool { return r.Of == cluster })
+	return slices.ContainsFunc(recoveries, func(r storage.Recovery) bool { return r.OldCluster == cluster })
 }
 
 func (m *Manager) exchange(ctx context.Context, p raftnode.Peer) (report, error) {
@@ -103,18 +103,18 @@ func (m *Manager) receiveReport(conn net.Conn) (r report, _ error) {
 // merge takes over what concerns this node's cluster.
 func (m *Manager) merge(from report) (changed bool) {
 	info := m.dir.Info()
-	canJudge := info.Status() == storage.Member && !m.Replaying()
+	canJudge := info.Status() == storage.StatusMember && !m.Replaying()
 	s := &m.standing
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, r := range from.Recoveries {
 		i := slices.IndexFunc(s.recoveries, func(known storage.Recovery) bool { return known.ID == r.ID })
-		concerns := info.Cluster != "" && (r.Of == info.Cluster || from.Cluster == info.Cluster)
+		concerns := info.Cluster != "" && (r.OldCluster == info.Cluster || from.Cluster == info.Cluster)
 		switch {
 		case i >= 0 && r.Void && !s.recoveries[i].Void:
 			m.void(i, "another node knows that the cluster goes on")
-		case i >= 0 && r.Worked && !s.recoveries[i].Worked:
-			s.recoveries[i].Worked = true
+		case i >= 0 && r.HadActivity && !s.recoveries[i].HadActivity:
+			s.recoveries[i].HadActivity = true
 		case i < 0 && concerns && (canJudge || !m.isOpen(r)):
 			r.StoppedAt = 0
 			r.At = time.Now().Add(-max(from.Now.Sub(r.At), 0))
@@ -158,8 +158,8 @@ func (m *Manager) takeWanted() []raftnode.Peer {
 func (m *Manager) callWanted() {
 	for _, p := range m.takeWanted() {
 		m.once(p, func() {
-			_, err := m.exchange(m.node.Gate.Open, p)
-			if st, _ := m.monitor.Member(p.ID); err != nil && st.Up && st.Hello.Recoveries { // no new hello would prompt another attempt
+			_, err := m.exchange(m.node.Gate.Ctx, p)
+			if st, _ := m.monitor.Member(p.ID); err != nil && st.Up && st.Hello.HasRecoveries { // no new hello would prompt another attempt
 				m.wanted.Store(p.ID, true)
 			}
 		})

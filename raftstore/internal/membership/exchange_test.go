@@ -26,7 +26,7 @@ func nodeOfOld(t *testing.T, lostData bool) *Manager {
 func TestARecoveryIsDatedByTheClockOfTheNodeThatHearsOfIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, theirs := nodeOfOld(t, false), time.Now().Add(-time.Hour)
-		r := storage.Recovery{Of: "old", At: theirs.Add(-time.Minute), Started: theirs.Add(-time.Second), StoppedAt: 7}
+		r := storage.Recovery{OldCluster: "old", At: theirs.Add(-time.Minute), Started: theirs.Add(-time.Second), StoppedAt: 7}
 		m.merge(report{Cluster: "new", Now: theirs, Recoveries: []storage.Recovery{r}})
 		got := m.Recoveries()[0]
 		assert.Equal(t, "the age of the recovery", time.Since(got.At), time.Minute)
@@ -38,7 +38,7 @@ func TestARecoveryIsDatedByTheClockOfTheNodeThatHearsOfIt(t *testing.T) {
 func TestANodeIgnoresARecoveryThatItCannotJudge(t *testing.T) {
 	for of, lostData := range map[string]bool{"unrelated": false, "old": true} {
 		m := nodeOfOld(t, lostData)
-		m.merge(report{Cluster: "new", Recoveries: []storage.Recovery{{Of: of}}})
+		m.merge(report{Cluster: "new", Recoveries: []storage.Recovery{{OldCluster: of}}})
 		if got := m.Recoveries(); len(got) > 0 {
 			t.Errorf("the node has recorded %+v", got)
 		}

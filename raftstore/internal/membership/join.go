@@ -37,9 +37,9 @@ func (m *Manager) Join(ctx context.Context, p raftnode.Peer, voter bool) error {
 			}
 		}
 		c := m.cfg.Metadata()
-		if next := c.WithVote(p.ID, voter); !next.Equal(c) {
+		if next := c.WithSuffrage(p.ID, voter); !next.Equal(c) {
 			if _, err := m.node.Commit(ctx, next.Entry()); err != nil {
-				return m.node.ProposeError(err)
+				return m.node.ClassifyProposeError(err)
 			}
 		}
 		addr := raft.ServerAddress(p.Addr)
@@ -67,7 +67,7 @@ func (m *Manager) changeMembers(ctx context.Context, change func(context.Context
 		m.changing.Lock()
 		defer m.changing.Unlock()
 		if ep.Ctx.Err() != nil { // the previous change may not be committed
-			done <- m.node.NotLeader()
+			done <- m.node.NotLeaderError()
 			return
 		}
 		done <- change(ep.Ctx)
@@ -76,7 +76,7 @@ func (m *Manager) changeMembers(ctx context.Context, change func(context.Context
 	case err := <-done:
 		return err
 	case <-ctx.Done():
-		return errs.Unknown(ctx.Err())
+		return errs.OutcomeUnknown(ctx.Err())
 	}
 }
 
@@ -116,7 +116,7 @@ func (m *Manager) checkJoiner(ctx context.Context, p raftnode.Peer) (liveness.He
 	if errors.Is(err, errs.ErrWrongCluster) {
 		return h, err
 	}
-	if errors.Is(err, network.ErrNoAnswer) && !errors.Is(err, os.ErrDeadlineExceeded) {
+	if errors.Is(err, network.ErrNoResponse) && !errors.Is(err, os.ErrDeadlineExceeded) {
 		return h, fmt.Errorf("%w: %s closed the connection, as earlier releases do; upgrade it", errs.ErrTooOld, p.ID)
 	}
 	if err != nil {

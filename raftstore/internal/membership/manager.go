@@ -22,9 +22,9 @@ type Config struct {
 	Version  uint32
 	JoinHelp string
 	Formats  liveness.DataFormats // without Used
-	// NewAddress means that the system has chosen the port, so no other node knows it.
-	NewAddress bool
-	Listening  time.Time // since when the port has been open
+	// EphemeralPort means that the system has chosen the port, so no other node knows it.
+	EphemeralPort  bool
+	ListeningSince time.Time // since when the port has been open
 
 	Metadata func() *format.Metadata // the latest that this node has applied, or nil
 	Applied  func() uint64
@@ -33,18 +33,18 @@ type Config struct {
 	// RaiseTerm makes raft refuse the leaders of earlier terms, durably.
 	RaiseTerm func(term uint64) error
 	// ConfirmLeader returns nil if a majority has confirmed the leader during the call.
-	ConfirmLeader func(context.Context) error
-	HasWork       func() bool  // the state may hold something that a user has put there
-	LatestWork    func() *Work // nil if this process has applied none
-	Stop          func(error)  // stops the node
+	ConfirmLeader  func(context.Context) error
+	HasUserData    func() bool      // the state may hold something that a user has put there
+	LatestActivity func() *Activity // nil if this process has applied none
+	Stop           func(error)      // stops the node
 }
 
 // Manager tracks whether this node belongs to a cluster and, on the leader, who else does.
 type Manager struct {
 	node    *raftnode.Node
 	dir     *storage.Dir
-	votes   *storage.Votes
-	served  *storage.Served
+	votes   *storage.StableStore
+	served  *storage.ServiceHistory
 	mux     *network.Mux
 	peers   *peerrpc.Client
 	monitor *liveness.Monitor
@@ -68,7 +68,7 @@ type Manager struct {
 
 // NewManager returns a manager that keeps the node out of the cluster until Start.
 func NewManager(node *raftnode.Node, disk *storage.Storage, mux *network.Mux, peers *peerrpc.Client, monitor *liveness.Monitor, cfg Config) *Manager {
-	m := &Manager{node: node, dir: disk.Dir, votes: disk.Files.Votes, served: disk.Served, mux: mux, peers: peers, monitor: monitor, cfg: cfg}
+	m := &Manager{node: node, dir: disk.Dir, votes: disk.Files.Stable, served: disk.ServiceHistory, mux: mux, peers: peers, monitor: monitor, cfg: cfg}
 	m.logEnd, _ = disk.Log.LastIndex() // raft reads it next, and reports an error
 	m.standing.init(cfg.Profile, disk)
 	return m

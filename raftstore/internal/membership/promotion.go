@@ -27,7 +27,7 @@ func (m *Manager) MaintainMembers(ep *raftnode.Epoch) {
 		_, _, changed := m.node.Leadership.Watch()
 		again, err := t.maintainOnce(ep.Ctx)
 		if err != nil && ep.Ctx.Err() == nil {
-			m.node.Log.Warn("raftstore: could not update the membership; retrying", "error", err)
+			m.node.Logger.Warn("raftstore: could not update the membership; retrying", "error", err)
 			again = true
 		}
 		var tick <-chan time.Time
@@ -61,8 +61,8 @@ func (m *maintainer) maintainOnce(ctx context.Context) (again bool, err error) {
 	if c == nil {
 		return true, nil // a member may be upgraded in the meantime
 	}
-	again = c.Founders > 0
-	m.mux.HangUp(func(c network.Connection) bool {
+	again = c.InitialVoters > 0
+	m.mux.Disconnect(func(c network.Connection) bool {
 		_, member := m.node.Server(c.From)
 		return c.From != "" && (!member || m.CheckFormatOf(c.From) != nil)
 	})
@@ -78,7 +78,7 @@ func (m *maintainer) maintainOnce(ctx context.Context) (again bool, err error) {
 
 func (m *maintainer) maintainMember(ctx context.Context, c *format.Metadata, srv raft.Server) (again bool, err error) {
 	p := raftnode.PeerOf(srv)
-	votes, should := srv.Suffrage == raft.Voter, c.Votes(p.ID)
+	votes, should := srv.Suffrage == raft.Voter, c.ShouldVote(p.ID)
 	known, _ := m.monitor.Member(p.ID)
 	if votes && should && !known.Hello.LostData {
 		return false, nil
@@ -90,7 +90,7 @@ func (m *maintainer) maintainMember(ctx context.Context, c *format.Metadata, srv
 	switch {
 	case votes && (h.LostData || !should), m.demoting[p.ID]:
 		if h.LostData {
-			m.node.Log.Warn("raftstore: a member has lost data; demoting it until it has caught up", "member", p.ID)
+			m.node.Logger.Warn("raftstore: a member has lost data; demoting it until it has caught up", "member", p.ID)
 		}
 		m.demoting[p.ID] = true
 		return true, m.changeIfCurrent(c, srv, func() error {
@@ -115,7 +115,7 @@ func (m *maintainer) maintainMember(ctx context.Context, c *format.Metadata, srv
 	if h.Applied >= m.targets[p.ID] && !h.Replaying {
 		delete(m.targets, p.ID)
 		return true, m.changeIfCurrent(c, srv, func() error {
-			m.node.Log.Info("raftstore: a member has caught up; promoting it to voter", "member", p.ID)
+			m.node.Logger.Info("raftstore: a member has caught up; promoting it to voter", "member", p.ID)
 			return m.node.Promote(ctx, srv)
 		})
 	}
@@ -142,8 +142,8 @@ func (m *maintainer) updateMetadata(ctx context.Context) error {
 	if !ok || now != nil && next.Equal(now) {
 		return nil
 	}
-	if now != nil && next.Format() > now.Format() {
-		m.node.Log.Info("raftstore: switching to data format 2")
+	if now != nil && next.EffectiveDataFormat() > now.EffectiveDataFormat() {
+		m.node.Logger.Info("raftstore: switching to data format 2")
 	}
 	_, err := m.node.Commit(ctx, next.Entry())
 	return err
@@ -168,7 +168,7 @@ func (m *maintainer) nextMetadata(now *format.Metadata) (*format.Metadata, bool)
 	case now != nil:
 		next = *now
 	case own != "": // founded by this node
-		next = format.Metadata{Cluster: own, Version: m.MinVersion(), Founders: len(m.cfg.Peers)}
+		next = format.Metadata{Cluster: own, Version: m.MinVersion(), InitialVoters: len(m.cfg.Peers)}
 	case all:
 		next = format.Metadata{Cluster: format.NewClusterID(), Version: version}
 	default:
@@ -178,14 +178,14 @@ func (m *maintainer) nextMetadata(now *format.Metadata) (*format.Metadata, bool)
 		next.Version = max(next.Version, version)
 	}
 	if m.anyUsesFormat2() || (now != nil && m.allAskForFormat2()) {
-		next.DataFormat = format.Data2
+		next.DataFormat = format.DataFormat2
 	}
 	// A majority is enough to lose nothing. But all nodes were up a moment ago, and
 	// if all of them vote, the cluster survives the loss of one from the first
 	// command on.
-	if n := len(m.node.Voters()); next.Founders > 0 &&
-		(n >= next.Founders && m.votersAreUpToDate() || n > next.Founders/2 && time.Since(m.since) > foundersWait) {
-		next.Founders = 0
+	if n := len(m.node.Voters()); next.InitialVoters > 0 &&
+		(n >= next.InitialVoters && m.votersAreUpToDate() || n > next.InitialVoters/2 && time.Since(m.since) > foundersWait) {
+		next.InitialVoters = 0
 	}
 	return &next, true
 }
@@ -195,7 +195,7 @@ func (m *maintainer) nextMetadata(now *format.Metadata) (*format.Metadata, bool)
 func (m *maintainer) votersAreUpToDate() bool {
 	end := m.node.Position()
 	for _, srv := range m.node.Voters() {
-		if id := string(srv.ID); id != m.node.ID && m.monitor.Logs.Of(id).Before(end) {
+		if id := string(srv.ID); id != m.node.ID && m.monitor.Positions.Of(id).Before(end) {
 			return false
 		}
 	}
@@ -205,5 +205,5 @@ func (m *maintainer) votersAreUpToDate() bool {
 // ShouldVote reports whether a member gets a vote once it has caught up.
 func (m *Manager) ShouldVote(id string) bool {
 	c := m.cfg.Metadata()
-	return c != nil && c.Votes(id)
+	return c != nil && c.ShouldVote(id)
 }

@@ -18,7 +18,9 @@ import (
 const appealTime = 2 * time.Second
 
 // isOpen reports whether a recovery claims to replace this node's cluster, and nothing speaks against that so far.
-func (m *Manager) isOpen(r storage.Recovery) bool { return !r.Void && r.Of == m.dir.Info().Cluster }
+func (m *Manager) isOpen(r storage.Recovery) bool {
+	return !r.Void && r.OldCluster == m.dir.Info().Cluster
+}
 
 func (m *Manager) openRecoveries() []storage.Recovery {
 	return slices.DeleteFunc(m.Recoveries(), func(r storage.Recovery) bool { return !m.isOpen(r) })
@@ -46,7 +48,7 @@ func (m *Manager) judge() (err error) {
 			}
 			err = fmt.Errorf("%w: %s was recovered at about %s, while cluster %s was not serving; the data in %s is kept; "+
 				"move it away and join this node to the recovered cluster, or revive this node if the recovery was a mistake",
-				errs.ErrReplaced, r.Node, r.At.UTC().Format("2006-01-02 15:04:05 UTC"), r.Of, m.dir.Path)
+				errs.ErrReplaced, r.Node, r.At.UTC().Format("2006-01-02 15:04:05 UTC"), r.OldCluster, m.dir.Path)
 		}
 	}
 	return err
@@ -68,7 +70,7 @@ func (m *Manager) void(i int, why string) {
 	s := &m.standing
 	s.recoveries[i].Void, s.unsaved = true, true
 	r := s.recoveries[i]
-	m.node.Log.Warn("raftstore: a recovery does not replace the old cluster", "recovered", r.Node, "cluster", r.Of, "why", why)
+	m.node.Logger.Warn("raftstore: a recovery does not replace the old cluster", "recovered", r.Node, "cluster", r.OldCluster, "why", why)
 }
 
 // checkNotReplaced is for a node that is starting, and has probed the other members.
@@ -86,7 +88,7 @@ func (m *Manager) checkNotReplaced(ctx context.Context) error {
 
 // decide returns once all open recoveries are void, or the node stops.
 func (m *Manager) decide() {
-	ctx := m.node.Gate.Open
+	ctx := m.node.Gate.Ctx
 	for began := time.Now(); len(m.openRecoveries()) > 0; {
 		m.proveService(ctx)
 		m.exchangeWithAll(ctx, m.otherMembers())

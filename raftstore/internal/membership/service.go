@@ -14,8 +14,8 @@ const establishedAfter = 10 * time.Minute
 // resumedAfter is how long a cluster without new work counts as merely starting.
 const resumedAfter = 5 * time.Second
 
-// Work describes the first command of a term that was not housekeeping, or its latest reinstatement.
-type Work struct {
+// Activity describes the first command of a term that was not housekeeping, or its latest reinstatement.
+type Activity struct {
 	Term       uint64
 	At         time.Time // when this node applied it
 	Reinstates bool      // an operator has chosen this cluster over its copies
@@ -40,10 +40,10 @@ type service struct {
 	outage time.Duration // a shorter time without a leader is only a failover
 	slack  time.Duration // for this long, a leader may not know that it has lost its majority
 
-	periods []storage.Period
-	term    uint64  // in which this process saw the last of the periods begin, or 0
-	seen    instant // when this process last saw a leader, which was in the last of the periods
-	noted   *Work   // the latest that has counted
+	periods []storage.ServicePeriod
+	term    uint64    // in which this process saw the last of the periods begin, or 0
+	seen    instant   // when this process last saw a leader, which was in the last of the periods
+	noted   *Activity // the latest that has counted
 }
 
 // note records that there was a leader at a recent time, and reports whether that begins a period.
@@ -51,12 +51,12 @@ func (s *service) note(at time.Time, term uint64) (begins bool) {
 	begins = !s.ongoing()
 	if begins {
 		s.term = term
-		s.periods = append(s.periods, storage.Period{From: time.Now()})
+		s.periods = append(s.periods, storage.ServicePeriod{From: time.Now()})
 	}
-	if len(s.periods) > storage.MaxPeriods { // in doubt, it has served
+	if len(s.periods) > storage.MaxServicePeriods { // in doubt, it has served
 		s.periods[1].From = s.periods[0].From
 		s.periods[1].Resumed = cmp.Or(s.periods[0].Resumed, s.periods[1].Resumed)
-		s.periods[1].Worked = s.periods[0].Worked || s.periods[1].Worked
+		s.periods[1].HadActivity = s.periods[0].HadActivity || s.periods[1].HadActivity
 		s.periods = slices.Delete(s.periods, 0, 1)
 	}
 	s.seen = instantOf(at)
@@ -70,7 +70,7 @@ func (s *service) note(at time.Time, term uint64) (begins bool) {
 
 // noteWork ignores the commands of earlier terms, which a node only replays. w may be nil.
 // Each counts only once, because a term can outlast an outage.
-func (s *service) noteWork(w *Work) {
+func (s *service) noteWork(w *Activity) {
 	if w == nil || w == s.noted || s.term == 0 || w.Term < s.term {
 		return
 	}
@@ -79,7 +79,7 @@ func (s *service) noteWork(w *Work) {
 		s.coverThePast()
 	}
 	p := &s.periods[len(s.periods)-1]
-	p.Worked = true
+	p.HadActivity = true
 	if p.Resumed.IsZero() {
 		p.Resumed = p.From.Add(max(w.At.Sub(p.From), 0))
 	}
@@ -88,7 +88,7 @@ func (s *service) noteWork(w *Work) {
 // coverThePast makes the cluster count as having always served, up to the end of the last period.
 func (s *service) coverThePast() {
 	if n := len(s.periods); n > 0 {
-		s.periods = []storage.Period{{From: time.Unix(0, 0), Until: s.periods[n-1].Until}}
+		s.periods = []storage.ServicePeriod{{From: time.Unix(0, 0), Until: s.periods[n-1].Until}}
 	}
 }
 
@@ -121,7 +121,7 @@ func (s *service) outlasted(r storage.Recovery) bool {
 		switch {
 		case p.Resumed.After(r.At) && !p.Resumed.After(r.Started):
 			return true
-		case p.From.After(r.At) && p.Worked && !r.Worked:
+		case p.From.After(r.At) && p.HadActivity && !r.HadActivity:
 			return true
 		case p.Until.Before(r.At):
 		case p.From.Before(r.At):

@@ -14,12 +14,12 @@ func TestAClusterThatHasServedForLongOutlastsARecoveryDuringAnOutage(t *testing.
 	synctest.Test(t, func(t *testing.T) {
 		s := service{outage: 3 * time.Second}
 		recovered := storage.Recovery{At: time.Now(), Started: time.Now()}
-		for minutes := range 2 * storage.MaxPeriods {
+		for minutes := range 2 * storage.MaxServicePeriods {
 			got := s.outlasted(recovered)
 			assert.Equal(t, fmt.Sprintf("whether the recovery is outlasted after %v minutes of service", minutes), got, minutes >= 10)
-			if len(s.periods) > storage.MaxPeriods {
+			if len(s.periods) > storage.MaxServicePeriods {
 				t.Fatalf("the number of periods after %v minutes of service: got %v, want at most %v", minutes, len(s.periods),
-					storage.MaxPeriods)
+					storage.MaxServicePeriods)
 			}
 			time.Sleep(time.Hour)
 			for range 61 {
@@ -56,7 +56,7 @@ func TestAnOldReinstatementDoesNotVoidALaterRecovery(t *testing.T) {
 	for name, restarts := range map[string]bool{"its term outlasts the outage": false, "a restarted node replays it": true} {
 		synctest.Test(t, func(t *testing.T) {
 			s, term := service{outage: 3 * time.Second}, uint64(1)
-			reinstatement := &Work{Term: term, At: time.Now(), Reinstates: true}
+			reinstatement := &Activity{Term: term, At: time.Now(), Reinstates: true}
 			s.note(time.Now(), term)
 			s.noteWork(reinstatement)
 			time.Sleep(time.Minute)
@@ -79,9 +79,9 @@ func TestManyRestartsDoNotReviveAMistakenRecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, began := service{outage: 3 * time.Second}, time.Now()
 		s.note(began, 1)
-		s.noteWork(&Work{Term: 1, At: began})
+		s.noteWork(&Activity{Term: 1, At: began})
 		time.Sleep(2 * time.Second)
-		for range storage.MaxPeriods + 1 {
+		for range storage.MaxServicePeriods + 1 {
 			s.note(time.Now(), 1)
 			time.Sleep(time.Minute)
 		}

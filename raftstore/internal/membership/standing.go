@@ -33,7 +33,7 @@ type standing struct {
 
 func (s *standing) init(timers liveness.Timers, disk *storage.Storage) {
 	s.changed = make(chan struct{}, 1)
-	s.service = service{outage: observeEvery + 10*timers.Election, slack: 2 * timers.Lease, periods: slices.Clone(disk.Served.Earlier)}
+	s.service = service{outage: observeEvery + 10*timers.Election, slack: 2 * timers.Lease, periods: slices.Clone(disk.ServiceHistory.Previous)}
 	s.recoveries = disk.Dir.Info().Recoveries()
 }
 
@@ -69,8 +69,8 @@ func (m *Manager) MayServe(ctx context.Context) error {
 	}
 }
 
-// AwaitStanding waits until MayServe succeeds. It returns false if ctx ends first.
-func (m *Manager) AwaitStanding(ctx context.Context) bool {
+// AwaitMayServe waits until MayServe succeeds. It returns false if ctx ends first.
+func (m *Manager) AwaitMayServe(ctx context.Context) bool {
 	for m.MayServe(ctx) != nil {
 		if !retry.Sleep(ctx, maintainEvery) {
 			return false
@@ -86,9 +86,9 @@ func (m *Manager) review() (listens bool, objection error) {
 	defer s.mu.Unlock()
 	s.service.noteOutage()
 	if at, ok := m.leaderSeen(); ok && s.service.note(at, m.node.Raft.CurrentTerm()) {
-		s.listenUntil = time.Now().Add(liveness.MaxRedial + m.callTime())
+		s.listenUntil = time.Now().Add(liveness.MaxRedialBackoff + m.callTime())
 	}
-	s.service.noteWork(m.cfg.LatestWork())
+	s.service.noteWork(m.cfg.LatestActivity())
 	m.noteProgress()
 	listens = time.Now().Before(s.listenUntil) && slices.ContainsFunc(m.node.Servers(), m.isMissing)
 	if !listens {
@@ -106,13 +106,13 @@ func (m *Manager) review() (listens bool, objection error) {
 
 // noteProgress records how far this cluster has got since the recoveries that led to it. The caller has locked the standing.
 func (m *Manager) noteProgress() {
-	s, work := &m.standing, m.cfg.LatestWork()
+	s, work := &m.standing, m.cfg.LatestActivity()
 	for i, r := range s.recoveries {
 		if r.Started.IsZero() && s.service.ongoing() {
 			s.recoveries[i].Started, s.unsaved = time.Now(), true
 		}
-		if !r.Worked && r.Of != m.dir.Info().Cluster && work != nil && work.Term > r.Log.Term {
-			s.recoveries[i].Worked, s.unsaved = true, true
+		if !r.HadActivity && r.OldCluster != m.dir.Info().Cluster && work != nil && work.Term > r.Log.Term {
+			s.recoveries[i].HadActivity, s.unsaved = true, true
 		}
 	}
 }
@@ -120,7 +120,7 @@ func (m *Manager) noteProgress() {
 // justRestarted reports whether an announcement may not have reached this member yet. If all members have moved to new
 // addresses, the old hosts find none missing. The members at the start count, or a join would end the leadership of a sole member.
 func (m *Manager) justRestarted() bool {
-	return m.logEnd > 0 && time.Since(m.cfg.Listening) < liveness.MaxRedialRefused+m.callTime()/2 && !m.startedAlone.Load()
+	return m.logEnd > 0 && time.Since(m.cfg.ListeningSince) < liveness.MaxRefusedBackoff+m.callTime()/2 && !m.startedAlone.Load()
 }
 
 // callTime is the time allowed for another node's call to arrive, once it has dialed.
@@ -138,7 +138,7 @@ func (m *Manager) leaderSeen() (at time.Time, ok bool) {
 // isMissing reports whether a member's data may have been recovered, because it is not here with them.
 func (m *Manager) isMissing(srv raft.Server) bool {
 	st, _ := m.monitor.Member(string(srv.ID))
-	present := st.Up && !st.Hello.LostData && time.Since(st.Contact) < 2*liveness.EchoEvery
+	present := st.Up && !st.Hello.LostData && time.Since(st.LastContact) < 2*liveness.EchoInterval
 	return !present && string(srv.ID) != m.node.ID
 }
 
@@ -147,7 +147,7 @@ func (m *Manager) watchStanding() {
 	for {
 		ep, _, changed := m.node.Leadership.Watch()
 		if listens, objection := m.review(); ep != nil && (listens || objection != nil) {
-			m.node.Leadership.RenewEpoch() // the next one waits in AwaitStanding
+			m.node.Leadership.RenewEpoch() // the next one waits in AwaitMayServe
 		}
 		m.callWanted()
 		if len(m.openRecoveries()) > 0 {
@@ -176,7 +176,7 @@ func (m *Manager) once(key any, task func()) {
 // keepStanding saves the standing until the node stops. While a member is missing, it may be recovered at any moment. So
 // the record of service must then be recent, and survive a power failure.
 func (m *Manager) keepStanding() {
-	for round := 1; retry.Sleep(m.node.Gate.Open, observeEvery/recordsPerSync); round++ {
+	for round := 1; retry.Sleep(m.node.Gate.Ctx, observeEvery/recordsPerSync); round++ {
 		_, serves := m.leaderSeen()
 		atRisk, due := serves && slices.ContainsFunc(m.node.Servers(), m.isMissing), round%recordsPerSync == 0
 		if atRisk || due {

@@ -30,8 +30,8 @@ func (m *Manager) MinVersion() uint32 {
 	return max(lowest, 1)
 }
 
-// Adopt records committed metadata in node.json. If it fails, the node must stop.
-func (m *Manager) Adopt(c *format.Metadata) error {
+// PersistMetadata records committed metadata in node.json. If it fails, the node must stop.
+func (m *Manager) PersistMetadata(c *format.Metadata) error {
 	if c.Version > m.cfg.Version {
 		return fmt.Errorf("%w: it needs command version %d, but this release has %d", errs.ErrTooOld, c.Version, m.cfg.Version)
 	}
@@ -43,6 +43,6 @@ func (m *Manager) Adopt(c *format.Metadata) error {
 	if err != nil {
 		return err
 	}
-	m.node.Leadership.Wake()
+	m.node.Leadership.Notify()
 	return nil
 }

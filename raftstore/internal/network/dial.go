@@ -51,8 +51,8 @@ func (m *Mux) redial(ctx context.Context, addr string) net.Conn {
 	return nil
 }
 
-// IsSilence reports whether an error means that packets to a node are being lost.
-func IsSilence(err error) bool {
+// IsPacketLoss reports whether an error means that packets to a node are being lost.
+func IsPacketLoss(err error) bool {
 	if errors.As(err, new(*net.DNSError)) {
 		return false
 	}

@@ -9,7 +9,7 @@ import (
 func TestTheConditionOfHangUpMayTakeOtherLocks(t *testing.T) {
 	conn, _ := net.Pipe()
 	m := &Mux{conns: map[net.Conn]Connection{conn: {}}}
-	m.HangUp(func(Connection) bool {
+	m.Disconnect(func(Connection) bool {
 		if !m.mu.TryLock() {
 			t.Fatal("the condition runs while the Mux is locked")
 		}

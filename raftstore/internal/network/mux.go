@@ -82,15 +82,15 @@ type Config struct {
 
 // Handlers connects a mux to the rest of the node.
 type Handlers struct {
-	Calls, Liveness, Sidecar, Archive, Recoveries func(conn net.Conn, from string) // serve a connection of that kind
+	RPC, Liveness, Sidecar, Archive, Recoveries func(conn net.Conn, from string) // serve a connection of that kind
 
 	MemberAt  func(addr string) string // id of the member at an address, or ""
 	Authorize func(Caller) error       // nil if the caller may connect
-	Removed   func()                   // called when a member rejects this node as a non-member
-	// ForeignCall is called when an authenticated node of another cluster dials this one by its id, and ForeignAnswer when
+	OnRemoved func()                   // called when a member rejects this node as a non-member
+	// OnForeignCall is called when an authenticated node of another cluster dials this one by its id, and OnForeignResponse when
 	// this node probes a node that turns out to be in another cluster. Both are optional.
-	ForeignCall   func(Caller)
-	ForeignAnswer func(id string)
+	OnForeignCall     func(Caller)
+	OnForeignResponse func(id string)
 	// Self returns this node's cluster id and log position.
 	Self func() (cluster string, log format.Position)
 	// DataFormat returns that of the cluster. Optional.
@@ -111,11 +111,11 @@ func NewMux(cfg Config) *Mux {
 	return m
 }
 
-// Handle sets the handlers, before any connection is opened.
-func (m *Mux) Handle(h Handlers) {
+// SetHandlers sets the handlers, before any connection is opened.
+func (m *Mux) SetHandlers(h Handlers) {
 	m.handlers = h
 	m.serve = map[byte]func(net.Conn, string){
-		KindRaft: m.offerRaft, KindRPC: h.Calls, KindLiveness: h.Liveness, KindSidecar: h.Sidecar, KindArchive: h.Archive,
+		KindRaft: m.offerRaft, KindRPC: h.RPC, KindLiveness: h.Liveness, KindSidecar: h.Sidecar, KindArchive: h.Archive,
 		KindRecoveries: h.Recoveries,
 	}
 }
@@ -131,7 +131,7 @@ func (m *Mux) acceptLoop() {
 		conn, err := m.ln.Accept()
 		if err == nil {
 			delay = 0
-			if m.Connections() >= maxConns {
+			if m.NumConnections() >= maxConns {
 				conn.Close()
 				continue
 			}
@@ -188,21 +188,21 @@ func withoutPorts(err error) string {
 	return err.Error()
 }
 
-// ErrNoAnswer is what a caller gets from a node that speaks version 1.
-var ErrNoAnswer = errors.New("the connection ended without an answer")
+// ErrNoResponse is what a caller gets from a node that speaks version 1.
+var ErrNoResponse = errors.New("the connection ended without an answer")
 
 // version1For is how long a node is assumed to speak version 1.
 const version1For = 5 * time.Second
 
 // Dial connects to addr for one purpose. target is the id of the node expected there.
 func (m *Mux) Dial(ctx context.Context, kind byte, addr, target string) (net.Conn, error) {
-	if kind == KindRaft && m.handlers.DataFormat != nil && m.handlers.DataFormat() >= format.Data2 {
+	if kind == KindRaft && m.handlers.DataFormat != nil && m.handlers.DataFormat() >= format.DataFormat2 {
 		return m.dialVersion(ctx, format2Protocol, kind, addr, target)
 	}
 	until, old := m.version1.Load(addr)
 	if !old || time.Now().After(until.(time.Time)) {
 		conn, err := m.dialVersion(ctx, ProtocolVersion, kind, addr, target)
-		if cluster, _ := m.handlers.Self(); !errors.Is(err, ErrNoAnswer) || cluster != "" {
+		if cluster, _ := m.handlers.Self(); !errors.Is(err, ErrNoResponse) || cluster != "" {
 			return conn, err
 		}
 		m.version1.Store(addr, time.Now().Add(version1For))
@@ -264,8 +264,8 @@ func (m *Mux) setCaller(c net.Conn, kind byte, from string) {
 	}
 }
 
-// HangUp closes the connections that match.
-func (m *Mux) HangUp(matches func(Connection) bool) {
+// Disconnect closes the connections that match.
+func (m *Mux) Disconnect(matches func(Connection) bool) {
 	m.mu.Lock()
 	conns := maps.Clone(m.conns)
 	m.mu.Unlock() // matches may take other locks
@@ -294,8 +294,8 @@ func (m *Mux) removeUnidentified(c net.Conn) {
 	m.unidentified = slices.DeleteFunc(m.unidentified, func(other net.Conn) bool { return other == c })
 }
 
-// Connections returns the number of open connections.
-func (m *Mux) Connections() int {
+// NumConnections returns the number of open connections.
+func (m *Mux) NumConnections() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return len(m.conns)

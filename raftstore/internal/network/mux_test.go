@@ -40,8 +40,8 @@ func TestIdleConnectionsDoNotKeepNodesOut(t *testing.T) {
 			t.Fatal(err)
 		}
 		m := NewMux(Config{NodeID: id, Listener: ln, Dial: DialTCP, Logger: slog.New(slog.DiscardHandler)})
-		m.Handle(Handlers{
-			Calls:     func(net.Conn, string) {},
+		m.SetHandlers(Handlers{
+			RPC:       func(net.Conn, string) {},
 			Authorize: func(Caller) error { return nil },
 			Self:      func() (string, format.Position) { return "cluster", format.Position{} },
 		})

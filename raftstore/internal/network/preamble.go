@@ -85,8 +85,8 @@ func (m *Mux) check(conn net.Conn, c Caller, target string) error {
 	}
 	own, _ := m.handlers.Self()
 	foreign := c.Cluster != "" && c.Cluster != own
-	if foreign && target != "" && m.handlers.ForeignCall != nil {
-		m.handlers.ForeignCall(c)
+	if foreign && target != "" && m.handlers.OnForeignCall != nil {
+		m.handlers.OnForeignCall(c)
 	}
 	if foreign && own != "" {
 		return fmt.Errorf("%w: %s belongs to cluster %s, and %s to %s", errs.ErrWrongCluster, m.id, own, c.ID, c.Cluster)
@@ -131,10 +131,10 @@ func (m *Mux) sendPreamble(ctx context.Context, conn net.Conn, version, kind byt
 	if version > 1 {
 		if err := readAnswer(conn, m.id); err != nil {
 			if errors.Is(err, errs.ErrRemoved) {
-				m.handlers.Removed()
+				m.handlers.OnRemoved()
 			}
-			if errors.Is(err, errs.ErrWrongCluster) && kind == KindLiveness && m.handlers.ForeignAnswer != nil {
-				m.handlers.ForeignAnswer(target)
+			if errors.Is(err, errs.ErrWrongCluster) && kind == KindLiveness && m.handlers.OnForeignResponse != nil {
+				m.handlers.OnForeignResponse(target)
 			}
 			return nil, err
 		}
@@ -146,7 +146,7 @@ func (m *Mux) sendPreamble(ctx context.Context, conn net.Conn, version, kind byt
 func readAnswer(conn io.Reader, id string) error {
 	var n [1]byte
 	if _, err := io.ReadFull(conn, n[:]); err != nil {
-		return fmt.Errorf("%w: %w", ErrNoAnswer, err)
+		return fmt.Errorf("%w: %w", ErrNoResponse, err)
 	}
 	if n[0] == 0 {
 		return nil

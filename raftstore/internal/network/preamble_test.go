@@ -34,8 +34,8 @@ func startMux(t *testing.T, lan *simnet.Network, id string, files *TLSFiles) *Mu
 	ln, err := host.Listen(":0")
 	assert.NoError(t, err)
 	m := NewMux(Config{NodeID: id, Listener: ln, Dial: host.Dial, TLS: files, Logger: slog.New(slog.DiscardHandler)})
-	m.Handle(Handlers{
-		Calls:     func(conn net.Conn, _ string) { io.CopyN(conn, conn, 1) },
+	m.SetHandlers(Handlers{
+		RPC:       func(conn net.Conn, _ string) { io.CopyN(conn, conn, 1) },
 		Authorize: func(Caller) error { return nil },
 		Self:      func() (string, format.Position) { return "c", format.Position{} },
 		MemberAt:  func(string) string { return "n9" },
@@ -113,7 +113,7 @@ func TestConnectionsAreLimitedInNumberAndSilentOnesInTime(t *testing.T) {
 		_, err := caller.connect(t.Context(), m.Addr)
 		assert.NoError(t, err)
 		time.Sleep(HandshakeTimeout + time.Second)
-		if m.Connections() > 0 {
+		if m.NumConnections() > 0 {
 			t.Fatal("a caller that says nothing stays connected")
 		}
 		for i := range maxConns + 1 {
@@ -131,7 +131,7 @@ func TestADialWithoutAnAnswerFailsInTime(t *testing.T) {
 		silent, err := lan.Start("n2").Listen(":0")
 		assert.NoError(t, err)
 		defer silent.Close()
-		if _, err := m.Dial(t.Context(), KindRPC, silent.Addr().String(), "n2"); !errors.Is(err, ErrNoAnswer) {
+		if _, err := m.Dial(t.Context(), KindRPC, silent.Addr().String(), "n2"); !errors.Is(err, ErrNoResponse) {
 			t.Errorf("got %v, want ErrNoAnswer", err)
 		}
 		ctx, cancel := context.WithCancel(t.Context())

@@ -70,7 +70,7 @@ func (m *Mux) HasRaftConn(id string) bool {
 	return m.raftConnCounts[id] > 0
 }
 
-// HangUpRaft closes the connections on which a node's raft calls ours.
-func (m *Mux) HangUpRaft(id string) {
-	m.HangUp(func(c Connection) bool { return c.From == id && c.Kind == KindRaft })
+// DisconnectRaft closes the connections on which a node's raft calls ours.
+func (m *Mux) DisconnectRaft(id string) {
+	m.Disconnect(func(c Connection) bool { return c.From == id && c.Kind == KindRaft })
 }

@@ -60,8 +60,8 @@ func (f *TLSFiles) current() (*tls.Certificate, *x509.CertPool) {
 	return f.cert, f.roots
 }
 
-// Pair returns the certificate in use.
-func (f *TLSFiles) Pair() *tls.Certificate {
+// KeyPair returns the certificate in use.
+func (f *TLSFiles) KeyPair() *tls.Certificate {
 	cert, _ := f.current()
 	return cert
 }
@@ -76,7 +76,7 @@ func (f *TLSFiles) RequireHost(host func() string) {
 // Refresh reloads the files if they have changed. It reports unusable files once, and only if they are still
 // the same at the next check, since an operator may be in the middle of replacing them. It calls peers if the
 // CAs or the certificate have changed.
-func (f *TLSFiles) Refresh(peers AskPeers) (renewed bool, err error) {
+func (f *TLSFiles) Refresh(peers CertificateExchangeFunc) (renewed bool, err error) {
 	renewed, err = f.files.Reload(func(contents [][]byte) error { return f.use(contents, peers) })
 	if !renewed && err == nil {
 		err, f.refused = f.refused, nil
@@ -112,13 +112,13 @@ func (f *TLSFiles) setError(err error) {
 
 // use parses the contents of the files and makes them current. If it refuses the certificate, it still takes a CA
 // file that suits the old one, because the other nodes may be about to change their CA.
-func (f *TLSFiles) use(contents [][]byte, peers AskPeers) error {
+func (f *TLSFiles) use(contents [][]byte, peers CertificateExchangeFunc) error {
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(contents[2]) {
 		return fmt.Errorf("raftstore: TLS CA: no certificate in %s", f.cfg.CAFile)
 	}
 	cert, err := tls.X509KeyPair(contents[0], contents[1])
-	offered := f.Pair()
+	offered := f.KeyPair()
 	if err == nil {
 		offered = &cert
 	}

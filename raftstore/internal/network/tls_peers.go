@@ -29,11 +29,11 @@ type PeerCertificate struct {
 	Trusts bool
 }
 
-// AskPeers offers a certificate to the other members. It returns all members, including this node.
-type AskPeers func(offered *tls.Certificate) []PeerCertificate
+// CertificateExchangeFunc offers a certificate to the other members. It returns all members, including this node.
+type CertificateExchangeFunc func(offered *tls.Certificate) []PeerCertificate
 
-// AskPeer offers a certificate to a member, and asks for the member's. It sends nothing after the handshake.
-func (m *Mux) AskPeer(ctx context.Context, id, addr string, offered *tls.Certificate) (chain []*x509.Certificate, trusts bool) {
+// ExchangeCertificates offers a certificate to a member, and asks for the member's. It sends nothing after the handshake.
+func (m *Mux) ExchangeCertificates(ctx context.Context, id, addr string, offered *tls.Certificate) (chain []*x509.Certificate, trusts bool) {
 	raw, err := m.connect(ctx, addr)
 	if err != nil {
 		return nil, false
@@ -105,7 +105,7 @@ func (f *TLSFiles) checkPeers(roots *x509.CertPool, peers func() []PeerCertifica
 // checkTrusted returns an error if this node would drop out with a new certificate, because no majority trusts it yet.
 // Members that don't answer are assumed to trust the issuer of the certificate in use, and no other.
 func (f *TLSFiles) checkTrusted(offered *tls.Certificate, peers func() []PeerCertificate) error {
-	own := f.Pair()
+	own := f.KeyPair()
 	if own == nil || offered.Leaf.Equal(own.Leaf) {
 		return nil
 	}

@@ -99,7 +99,7 @@ func TestNewFilesAreUsedUnlessTheyWouldCutTheNodeOff(t *testing.T) {
 		time.Sleep(2 * time.Hour)
 		current, moved := issue(t, old, "n1", "host"), issue(t, next, "n1", "host")
 		peer := func(ca *certs.Authority, voter, trusts bool) PeerCertificate {
-			leaf := loadFiles(t, issue(t, ca, "n2"), ca).Pair().Leaf
+			leaf := loadFiles(t, issue(t, ca, "n2"), ca).KeyPair().Leaf
 			return PeerCertificate{ID: "n2", Voter: voter, Trusts: trusts, Chain: []*x509.Certificate{leaf}}
 		}
 		type (
@@ -127,13 +127,13 @@ func TestNewFilesAreUsedUnlessTheyWouldCutTheNodeOff(t *testing.T) {
 		} {
 			files := loadFiles(t, c.from, old)
 			files.RequireHost(func() string { return "host" })
-			before, wasTrusted := files.Pair(), certs.CheckTrust(files.current()) == nil
+			before, wasTrusted := files.KeyPair(), certs.CheckTrust(files.current()) == nil
 			install(t, files.cfg, c.to, c.trusted...)
 			time.Sleep(time.Second)
 			files.Refresh(func(*tls.Certificate) []PeerCertificate {
 				return append(c.others, PeerCertificate{ID: "n1", Voter: true})
 			})
-			used, err := files.Pair() != before, certs.CheckTrust(files.current())
+			used, err := files.KeyPair() != before, certs.CheckTrust(files.current())
 			assert.Equal(t, fmt.Sprintf("%v: whether the new files are used", name), used, c.used)
 			if wasTrusted && err != nil {
 				t.Errorf("%v: checking the node against its own CAs: got the error %v, want none, as before", name, err)

@@ -58,7 +58,7 @@ func (c *Client) Call(ctx context.Context, p raftnode.Peer, method string, q wir
 		done, err := c.await(ctx, p, toLeader, c.send(pc, method, q))
 		if err != nil {
 			c.send(pc, "Cancel", wire.Request{Call: q.Call})
-			return wire.Reply{}, errs.Unknown(err)
+			return wire.Reply{}, errs.OutcomeUnknown(err)
 		}
 		r, err := c.result(p, done)
 		if errors.Is(err, rpc.ErrShutdown) {
@@ -66,7 +66,7 @@ func (c *Client) Call(ctx context.Context, p raftnode.Peer, method string, q wir
 			if !pc.isClosed(c) {
 				continue // the connection turned out to be dead before anything was sent
 			}
-			err = errs.Unknown(c.whyClosed(p))
+			err = errs.OutcomeUnknown(c.whyClosed(p))
 		}
 		return r, err
 	}
@@ -75,7 +75,7 @@ func (c *Client) Call(ctx context.Context, p raftnode.Peer, method string, q wir
 
 // whyClosed explains why this node has closed its connection to p.
 func (c *Client) whyClosed(p raftnode.Peer) error {
-	if c.node.Gate.Open.Err() != nil {
+	if c.node.Gate.Ctx.Err() != nil {
 		return errs.ErrClosed
 	}
 	return fmt.Errorf("%s has moved to another address", p.ID)
@@ -119,7 +119,7 @@ func (c *Client) result(from raftnode.Peer, done *rpc.Call) (wire.Reply, error) 
 		return wire.Reply{}, rpc.ErrShutdown
 	}
 	if done.Error != nil {
-		return wire.Reply{}, errs.Unknown(done.Error)
+		return wire.Reply{}, errs.OutcomeUnknown(done.Error)
 	}
 	r := *done.Reply.(*wire.Reply)
 	return r, c.replyError(from.ID, &r)

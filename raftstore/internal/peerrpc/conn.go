@@ -46,7 +46,7 @@ func (c progressConn) Read(p []byte) (int, error) {
 }
 
 func (c progressConn) Write(p []byte) (int, error) {
-	if len(p) == network.WriteChunk {
+	if len(p) == network.WriteChunkSize {
 		defer c.progress.Add(1)
 	}
 	return c.Conn.Write(p)

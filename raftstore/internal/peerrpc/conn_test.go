@@ -15,7 +15,7 @@ func TestOnlyTheChunksOfALargeRequestCountAsProgress(t *testing.T) {
 	go func() { _, _ = io.Copy(io.Discard, there) }() // until here is closed
 	var progress atomic.Uint64
 	conn := &rpcConn{Conn: progressConn{here, &progress}}
-	for _, size := range []int{100, 3*network.WriteChunk + 100} {
+	for _, size := range []int{100, 3*network.WriteChunkSize + 100} {
 		if _, err := conn.Write(make([]byte, size)); err != nil {
 			t.Fatal(err)
 		}

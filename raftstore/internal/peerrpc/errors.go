@@ -37,7 +37,7 @@ var codeErrors = map[int]error{
 	codeTimersDiffer: errs.ErrTimersDiffer, codeWrongNode: errs.ErrWrongNode, codeDiskStalled: errs.ErrDiskStalled,
 	codeUnknownMember: errs.ErrUnknownMember, codeDeadline: context.DeadlineExceeded,
 	codeWrongCluster: errs.ErrWrongCluster, codeTooOld: errs.ErrTooOld, codeNotAdmitted: errs.ErrNotAdmitted,
-	codeNotTransferred: errs.ErrNotTransferred, codeDataLoss: errs.ErrDataLoss, codeOneByOne: errs.ErrOneByOne,
+	codeNotTransferred: errs.ErrNotTransferred, codeDataLoss: errs.ErrDataLoss, codeOneByOne: errs.ErrCannotBatch,
 }
 
 // SetNotLeader puts a raftstore.NotLeaderError into a reply.
@@ -73,13 +73,13 @@ func (c *Client) replyError(from string, r *wire.Reply) error {
 	case codeOK:
 		return nil
 	case codeUnknown:
-		return errs.Unknown(errors.New(r.Detail))
+		return errs.OutcomeUnknown(errors.New(r.Detail))
 	case codeClosed:
 		return fmt.Errorf("%w: %s is stopping", errs.ErrNoLeader, from)
 	case codeNotAdmitted:
 		return fmt.Errorf("%w: %s cannot answer: %w", errs.ErrNoLeader, from, ErrPeerNotAdmitted)
 	case codeNotLeader:
-		return c.node.RedirectTo(raftnode.Peer{ID: r.LeaderID, Addr: r.LeaderAddr})
+		return c.node.NewNotLeaderError(raftnode.Peer{ID: r.LeaderID, Addr: r.LeaderAddr})
 	}
 	if e := codeErrors[r.Code]; e != nil {
 		return &remoteError{r.Detail, e}

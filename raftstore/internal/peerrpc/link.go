@@ -51,22 +51,22 @@ func (l *Link) Stalled() bool {
 	return due != nil && time.Now().After(*due)
 }
 
-// NoteRoundTrip must be called when a poll is answered.
-func (l *Link) NoteRoundTrip(took time.Duration) {
+// ObserveRoundTrip must be called when a poll is answered.
+func (l *Link) ObserveRoundTrip(took time.Duration) {
 	l.polls = [...]time.Duration{took, cmp.Or(l.polls[0], took)}
 }
 
-// NoteSilence must be called instead of NotePoll if not even an echo has returned. Nothing can be said about large messages then.
-func (l *Link) NoteSilence() {
+// ObserveSilence must be called instead of ObservePoll if not even an echo has returned. Nothing can be said about large messages then.
+func (l *Link) ObserveSilence() {
 	l.missed = 0
 	if l.stopProbing != nil {
 		l.stopProbing()
 	}
 }
 
-// NotePoll must be called after each poll. If the connection has stalled, NotePoll closes it, so that its callers can try again.
+// ObservePoll must be called after each poll. If the connection has stalled, ObservePoll closes it, so that its callers can try again.
 // Then, or if the caller has another reason to suspect the link, it probes the link until a probe is answered or ctx ends.
-func (l *Link) NotePoll(ctx context.Context, timedOut, suspect bool) {
+func (l *Link) ObservePoll(ctx context.Context, timedOut, suspect bool) {
 	conn, progress := l.Client.open(l.Peer), uint64(0)
 	if conn != nil {
 		progress = conn.progress.Load()
@@ -79,7 +79,7 @@ func (l *Link) NotePoll(ctx context.Context, timedOut, suspect bool) {
 	l.conn, l.progress = conn, progress
 	if l.missed == stalledPolls {
 		l.missed, suspect = 0, true
-		l.Client.mux.HangUp(func(c network.Connection) bool { return c.To == l.Peer.ID && c.Kind == network.KindRPC })
+		l.Client.mux.Disconnect(func(c network.Connection) bool { return c.To == l.Peer.ID && c.Kind == network.KindRPC })
 	}
 	allowed := probeTime + probeRoundTrips*min(l.polls[0], l.polls[1]) // one pause does not count
 	if suspect && l.due.CompareAndSwap(nil, new(time.Now().Add(allowed))) {
@@ -95,7 +95,7 @@ func (l *Link) startProbing(ctx context.Context, release context.CancelFunc, lim
 		defer release()
 		for failures := 0; l.probeIsLost(ctx, limit) && retry.Sleep(ctx, probeTime); failures++ {
 			if failures == 0 {
-				node.Log.Warn("raftstore: large messages do not reach a member, although small ones do; check the MTU", "member", l.Peer.ID)
+				node.Logger.Warn("raftstore: large messages do not reach a member, although small ones do; check the MTU", "member", l.Peer.ID)
 			}
 		}
 	})
@@ -109,5 +109,5 @@ func (l *Link) probeIsLost(ctx context.Context, limit time.Duration) bool {
 	defer own.Close()
 	_, err := own.Call(ctx, l.Peer, "Position", wire.Request{Data: make([]byte, probeBytes)})
 	// An error that comes before anything large is sent, such as a refusal, says nothing about the link. But TLS sends large packets too.
-	return errors.Is(err, errs.ErrOutcomeUnknown) || errors.Is(err, context.DeadlineExceeded) || network.IsSilence(err)
+	return errors.Is(err, errs.ErrOutcomeUnknown) || errors.Is(err, context.DeadlineExceeded) || network.IsPacketLoss(err)
 }

@@ -12,18 +12,18 @@ import (
 
 // Serve answers the calls on a connection until it ends. service returns the receiver of the calls, which embeds
 // the session.
-func Serve(conn net.Conn, service func(*Session) any) {
+func Serve(conn net.Conn, service func(*ServerConn) any) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	srv := rpc.NewServer()
-	if err := srv.RegisterName("Store", service(&Session{conn: ctx, calls: make(map[uint64]runningCall)})); err != nil {
+	if err := srv.RegisterName("Store", service(&ServerConn{conn: ctx, calls: make(map[uint64]runningCall)})); err != nil {
 		panic(err) // its methods have the wrong signatures
 	}
 	srv.ServeConn(&rpcConn{conn, cancel})
 }
 
-// Session tracks the running calls of one connection.
-type Session struct {
+// ServerConn tracks the running calls of one connection.
+type ServerConn struct {
 	conn context.Context // ends with the connection
 
 	mu    sync.Mutex
@@ -31,7 +31,7 @@ type Session struct {
 }
 
 // Handle calls f with a context that ends when the caller gives up.
-func (s *Session) Handle(q *wire.Request, f func(context.Context) error) error {
+func (s *ServerConn) Handle(q *wire.Request, f func(context.Context) error) error {
 	ctx := s.conn
 	if q.Call != 0 { // earlier releases don't cancel calls
 		ctx = s.call(q.Call).ctx
@@ -56,13 +56,13 @@ const lateCall = 10 * time.Second
 
 // Cancel cancels a call whose caller has given up. net/rpc runs each call in its
 // own goroutine, so the call itself may start later or have ended.
-func (s *Session) Cancel(q *wire.Request, _ *wire.Reply) error {
+func (s *ServerConn) Cancel(q *wire.Request, _ *wire.Reply) error {
 	s.call(q.Call).cancel()
 	time.AfterFunc(lateCall, func() { s.end(q.Call) })
 	return nil
 }
 
-func (s *Session) call(id uint64) runningCall {
+func (s *ServerConn) call(id uint64) runningCall {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c, ok := s.calls[id]
@@ -73,7 +73,7 @@ func (s *Session) call(id uint64) runningCall {
 	return c
 }
 
-func (s *Session) end(id uint64) {
+func (s *ServerConn) end(id uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if c, ok := s.calls[id]; ok {

@@ -9,8 +9,8 @@ type Group interface {
 	Take() [][]byte
 }
 
-// Crowd is a Group with many callers. They are likely to send more commands as soon as they have their results.
-type Crowd interface {
+// MultiCallerGroup is a Group with many callers. They are likely to send more commands as soon as they have their results.
+type MultiCallerGroup interface {
 	Group
 	// AwaitCallers is called when the group has its results. It returns once all callers are running again.
 	AwaitCallers()
@@ -28,8 +28,8 @@ func (s Size) Plus(other Size) Size {
 	return Size{Commands: s.Commands + other.Commands, Bytes: s.Bytes + other.Bytes, Growing: s.Growing || other.Growing}
 }
 
-// HasRoomFor reports whether both fit in one batch. That may hold one growing group, and so reach twice the limits.
-func (s Size) HasRoomFor(other Size) bool {
+// FitsWith reports whether both fit in one batch. That may hold one growing group, and so reach twice the limits.
+func (s Size) FitsWith(other Size) bool {
 	return s.Commands+other.Commands <= MaxCommands && s.Bytes+other.Bytes <= MaxBytes && (!s.Growing || !other.Growing)
 }
 
@@ -40,7 +40,7 @@ type Commands [][]byte
 func (c Commands) Size() Size {
 	size := Size{Commands: len(c)}
 	for _, command := range c {
-		size.Bytes += len(command) + Overhead
+		size.Bytes += len(command) + MaxCommandOverhead
 	}
 	return size
 }

@@ -6,8 +6,8 @@ import "encoding/binary"
 // lists, and so are the commands and results that nodes exchange.
 const LengthSize = 4
 
-// Join copies items into a list.
-func Join(items [][]byte) []byte {
+// EncodeList copies items into a list.
+func EncodeList(items [][]byte) []byte {
 	size := 0
 	for _, item := range items {
 		size += LengthSize + len(item)
@@ -20,12 +20,12 @@ func Join(items [][]byte) []byte {
 	return list
 }
 
-// Split returns the items of a list, which share its memory. ok is false if the list is cut off.
-func Split(list []byte) (items [][]byte, ok bool) {
-	items = make([][]byte, 0, Count(list))
+// DecodeList returns the items of a list, which share its memory. ok is false if the list is cut off.
+func DecodeList(list []byte) (items [][]byte, ok bool) {
+	items = make([][]byte, 0, ListLen(list))
 	for len(list) > 0 {
 		var item []byte
-		if item, list, ok = Cut(list); !ok {
+		if item, list, ok = CutList(list); !ok {
 			return nil, false
 		}
 		if len(item) == 0 {
@@ -36,16 +36,16 @@ func Split(list []byte) (items [][]byte, ok bool) {
 	return items, true
 }
 
-// Count returns the number of complete items in a list.
-func Count(list []byte) (n int) {
-	for _, rest, ok := Cut(list); ok; _, rest, ok = Cut(rest) {
+// ListLen returns the number of complete items in a list.
+func ListLen(list []byte) (n int) {
+	for _, rest, ok := CutList(list); ok; _, rest, ok = CutList(rest) {
 		n++
 	}
 	return n
 }
 
-// Cut returns the first item of a list, and the list without it. ok is false if there is no complete item.
-func Cut(list []byte) (item, rest []byte, ok bool) {
+// CutList returns the first item of a list, and the list without it. ok is false if there is no complete item.
+func CutList(list []byte) (item, rest []byte, ok bool) {
 	if len(list) < LengthSize {
 		return nil, nil, false
 	}

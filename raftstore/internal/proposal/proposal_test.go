@@ -26,7 +26,7 @@ func (f flight) echo() { f.finish(f.commands, nil) }
 
 func recordingQueue() (*Queue, *[]flight) {
 	flights := new([]flight)
-	return NewQueue(1, func(commands [][]byte) Send {
+	return NewQueue(1, func(commands [][]byte) SendFunc {
 		return func(ctx context.Context, finish func([][]byte, error)) {
 			*flights = append(*flights, flight{ctx, commands, finish})
 		}
@@ -41,7 +41,7 @@ func TestWaitingCommandsTravelTogetherAndGetTheirOwnResults(t *testing.T) {
 	before := q.Add(group("a b"))
 	withdrawn := q.Add(group("c d"))
 	after := q.Add(group("e"))
-	if withdrawn.Leave() {
+	if withdrawn.Withdraw() {
 		t.Error("a waiting group counts as sent")
 	}
 	(*flights)[0].echo()
@@ -97,7 +97,7 @@ func TestABatchWaitsUntilTheOneBeforeHasBeenHandedOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		proceed := make(chan struct{})
 		var sent []string
-		q := NewQueue(2, func(commands [][]byte) Send {
+		q := NewQueue(2, func(commands [][]byte) SendFunc {
 			return func(context.Context, func([][]byte, error)) {
 				<-proceed
 				sent = append(sent, string(commands[0]))
@@ -119,11 +119,11 @@ func TestABatchEndsWithItsLastCaller(t *testing.T) {
 	q.Add(group("first"))
 	a, b := q.Add(group("a")), q.Add(group("b"))
 	(*flights)[0].echo()
-	q.Add(group("never")).Leave()
+	q.Add(group("never")).Withdraw()
 	sent := (*flights)[1]
-	assert.Equal(t, "whether the batch counts as sent when the first caller leaves", a.Leave(), true)
+	assert.Equal(t, "whether the batch counts as sent when the first caller leaves", a.Withdraw(), true)
 	assert.ErrorIs(t, "the context of the batch while a caller waits", sent.ctx.Err(), nil)
-	assert.Equal(t, "whether the batch counts as sent when the last caller leaves", b.Leave(), true)
+	assert.Equal(t, "whether the batch counts as sent when the last caller leaves", b.Withdraw(), true)
 	if sent.ctx.Err() == nil {
 		t.Error("the context of the batch after the last caller has left: got no error, want one")
 	}
@@ -135,14 +135,14 @@ func TestABatchEndsWithItsLastCaller(t *testing.T) {
 
 func TestAListIsSplitOnlyIfItIsComplete(t *testing.T) {
 	items := [][]byte{[]byte("ab"), nil, []byte("c")}
-	list := Join(items)
-	got, ok := Split(list)
+	list := EncodeList(items)
+	got, ok := DecodeList(list)
 	assert.Equal(t, "whether the complete list can be split", ok, true)
 	if !reflect.DeepEqual(got, items) {
 		t.Errorf("the items of the list: got %q, want %q", got, items)
 	}
 	for _, end := range []int{1, LengthSize + 1, len(list) - 1} {
-		if got, ok := Split(list[:end]); ok {
+		if got, ok := DecodeList(list[:end]); ok {
 			t.Errorf("the first %d bytes are split into %q", end, got)
 		}
 	}
@@ -158,7 +158,7 @@ func TestCallersBeyondTheWindowEncodeNothing(t *testing.T) {
 		var callers sync.WaitGroup
 		for range cap(w.encoders) + 100 {
 			callers.Go(func() {
-				_, err := w.Enter(ctx, func() Size {
+				_, err := w.Acquire(ctx, func() Size {
 					encoded.Add(1)
 					return Commands{command}.Size()
 				})
@@ -174,7 +174,7 @@ func TestCallersBeyondTheWindowEncodeNothing(t *testing.T) {
 			if inside.Load() != want || encoded.Load() != want+int64(cap(w.encoders)) {
 				t.Errorf("%d callers have entered, want %d; %d have encoded their commands", inside.Load(), want, encoded.Load())
 			}
-			w.Leave(windowBytes / fitting)
+			w.Release(windowBytes / fitting)
 		}
 		cancel()
 		callers.Wait()

@@ -14,22 +14,22 @@ const (
 	// MaxCommands is limited because a node applies an entry without a pause.
 	MaxCommands = 2048
 	MaxBytes    = 1 << 20
-	// Overhead is the most that a command grows on its way into a log entry.
-	Overhead = LengthSize + MaxStamp
-	// MaxStamp is how many bytes a stamp may add. That of a Replicated needs more than a raftstore.Stamper is promised.
-	MaxStamp = 96
+	// MaxCommandOverhead is the most that a command grows on its way into a log entry.
+	MaxCommandOverhead = LengthSize + MaxStampBytes
+	// MaxStampBytes is how many bytes a stamp may add. That of a Replicated needs more than a raftstore.Stamper is promised.
+	MaxStampBytes = 96
 )
 
-// Prepare copies the commands of a batch, and returns the function that sends the copy. It runs while the queue is locked.
-type Prepare func(commands [][]byte) Send
+// PrepareFunc copies the commands of a batch, and returns the function that sends the copy. It runs while the queue is locked.
+type PrepareFunc func(commands [][]byte) SendFunc
 
-// Send sends a batch. It must call finish once, then or later, with an error or with a result for each command.
+// SendFunc sends a batch. It must call finish once, then or later, with an error or with a result for each command.
 // ctx ends when all callers have left.
-type Send func(ctx context.Context, finish func(results [][]byte, err error))
+type SendFunc func(ctx context.Context, finish func(results [][]byte, err error))
 
 // Queue is safe for concurrent use. Its cost per command does not depend on how many are waiting.
 type Queue struct {
-	prepare     Prepare
+	prepare     PrepareFunc
 	maxInFlight int
 	nextFollows atomic.Bool
 	mu          sync.Mutex
@@ -41,19 +41,19 @@ type Queue struct {
 }
 
 // NewQueue returns a queue that sends at most maxInFlight batches at a time, and one more if that is full.
-func NewQueue(maxInFlight int, prepare Prepare) *Queue {
+func NewQueue(maxInFlight int, prepare PrepareFunc) *Queue {
 	return &Queue{prepare: prepare, maxInFlight: maxInFlight}
 }
 
-// Separate returns an empty queue that sends its batches in the same way.
-func (q *Queue) Separate() *Queue { return NewQueue(q.maxInFlight, q.prepare) }
+// CloneEmpty returns an empty queue that sends its batches in the same way.
+func (q *Queue) CloneEmpty() *Queue { return NewQueue(q.maxInFlight, q.prepare) }
 
 type batch struct {
 	// These are guarded by Queue.mu.
 	members []member
 	size    Size
 	callers int
-	crowd   Crowd              // the last one with several commands, if any
+	crowd   MultiCallerGroup   // the last one with several commands, if any
 	cancel  context.CancelFunc // nil until the batch is sent
 
 	done    chan struct{} // closed when results and err are set
@@ -89,7 +89,7 @@ func (q *Queue) Add(group Group) Ticket {
 }
 
 func (q *Queue) batchWithRoom(size Size) *batch {
-	if n := len(q.waiting); n > 0 && q.waiting[n-1].size.HasRoomFor(size) {
+	if n := len(q.waiting); n > 0 && q.waiting[n-1].size.FitsWith(size) {
 		return q.waiting[n-1]
 	}
 	b := &batch{members: make([]member, 0, q.lastSize), done: make(chan struct{})}
@@ -158,7 +158,7 @@ func (b *batch) take() [][]byte {
 	commands := make([][]byte, 0, len(b.members))
 	for i := range b.members {
 		if m := &b.members[i]; m.group != nil {
-			if crowd, ok := m.group.(Crowd); ok && crowd.Size().Commands > 1 {
+			if crowd, ok := m.group.(MultiCallerGroup); ok && crowd.Size().Commands > 1 {
 				b.crowd = crowd
 			}
 			m.start = len(commands)
@@ -181,8 +181,8 @@ func (t Ticket) Outcome() ([][]byte, error) {
 	return t.batch.results[m.start:m.end:m.end], nil
 }
 
-// Leave is for a caller that stops waiting. It reports whether its commands have been sent. If not, they never will be.
-func (t Ticket) Leave() (sent bool) {
+// Withdraw is for a caller that stops waiting. It reports whether its commands have been sent. If not, they never will be.
+func (t Ticket) Withdraw() (sent bool) {
 	q, b := t.queue, t.batch
 	q.mu.Lock()
 	defer q.unlock()
@@ -207,8 +207,8 @@ func (b *batch) withdraw(m *member) {
 	m.group = nil
 }
 
-// NextFollows reports whether a batch will be sent as soon as the one in flight has ended. It never waits for a Prepare.
-func (q *Queue) NextFollows() bool { return q.nextFollows.Load() }
+// HasNextBatch reports whether a batch will be sent as soon as the one in flight has ended. It never waits for a Prepare.
+func (q *Queue) HasNextBatch() bool { return q.nextFollows.Load() }
 
 func (q *Queue) unlock() {
 	q.nextFollows.Store(len(q.waiting) > 0 && q.inFlight == 1 && !q.crowded)

@@ -26,9 +26,9 @@ func NewWindow() *Window {
 	return &Window{encoders: make(chan struct{}, 2*runtime.GOMAXPROCS(0)), room: semaphore.NewWeighted(windowBytes)}
 }
 
-// Enter calls encode, and waits for room for the commands whose size it returns. The caller must pass that room to Leave.
+// Acquire calls encode, and waits for room for the commands whose size it returns. The caller must pass that room to Leave.
 // Enter fails only if it has to wait and ctx ends.
-func (w *Window) Enter(ctx context.Context, encode func() Size) (room int64, err error) {
+func (w *Window) Acquire(ctx context.Context, encode func() Size) (room int64, err error) {
 	select {
 	case w.encoders <- struct{}{}:
 	default:
@@ -40,12 +40,12 @@ func (w *Window) Enter(ctx context.Context, encode func() Size) (room int64, err
 	}
 	defer func() { <-w.encoders }()
 	size := encode()
-	room = min(int64(size.Bytes)+int64(size.Commands)*(commandCost-Overhead), windowBytes)
+	room = min(int64(size.Bytes)+int64(size.Commands)*(commandCost-MaxCommandOverhead), windowBytes)
 	if w.room.TryAcquire(room) {
 		return room, nil
 	}
 	return room, w.room.Acquire(ctx, room)
 }
 
-// Leave frees the room of commands that have ended.
-func (w *Window) Leave(room int64) { w.room.Release(room) }
+// Release frees the room of commands that have ended.
+func (w *Window) Release(room int64) { w.room.Release(room) }

@@ -46,9 +46,9 @@ func (n *Node) Enqueue(l raft.Log, then func(result any, err error)) {
 	}
 }
 
-// AwaitFutures waits for raft's futures, which can't be selected on together with
+// RunFutureLoop waits for raft's futures, which can't be selected on together with
 // a context. They complete in log order, so one goroutine is enough.
-func (n *Node) AwaitFutures() {
+func (n *Node) RunFutureLoop() {
 	for p := range n.futures {
 		err := waitUntil(p.future, p.view.abandoned)
 		if errors.Is(err, raft.ErrRaftShutdown) || errors.Is(err, raft.ErrLeadershipLost) {
@@ -67,9 +67,9 @@ func (n *Node) AwaitFutures() {
 	}
 }
 
-// Wait returns a future's error. raft never completes the futures that are still queued when it shuts down. They do
+// WaitFuture returns a future's error. raft never completes the futures that are still queued when it shuts down. They do
 // give up once their ShutdownCh is closed, but raft leaves that field nil, and does not export their types.
-func (n *Node) Wait(f raft.Future) error { return waitUntil(f, n.Stopped) }
+func (n *Node) WaitFuture(f raft.Future) error { return waitUntil(f, n.Stopped) }
 
 func waitUntil(f raft.Future, end chan struct{}) error {
 	if field := ShutdownChOf(f); field != nil {
@@ -88,7 +88,7 @@ func ShutdownChOf(f raft.Future) (field *chan struct{}) {
 	return field
 }
 
-// CloseFutures makes AwaitFutures end. The gate must be idle.
+// CloseFutures makes RunFutureLoop end. The gate must be idle.
 func (n *Node) CloseFutures() { close(n.futures) }
 
 // Commit appends one of raftstore's own entries to the log and returns what
@@ -114,22 +114,22 @@ func (n *Node) Commit(ctx context.Context, l raft.Log) (any, error) {
 	}
 }
 
-// ProposeError distinguishes errors that mean "not executed" from those whose outcome is unknown.
-func (n *Node) ProposeError(err error) error {
+// ClassifyProposeError distinguishes errors that mean "not executed" from those whose outcome is unknown.
+func (n *Node) ClassifyProposeError(err error) error {
 	switch {
 	case errors.Is(err, raft.ErrNotLeader):
-		return n.NotLeader()
+		return n.NotLeaderError()
 	case errors.Is(err, raft.ErrEnqueueTimeout):
 		return fmt.Errorf("%w: the leader is not accepting commands; not executed", errs.ErrNoLeader)
 	case errors.Is(err, raft.ErrRaftShutdown):
-		return errs.Unknown(errs.ErrClosed)
+		return errs.OutcomeUnknown(errs.ErrClosed)
 	}
 	// ErrLeadershipLost and disk errors: some disk may already have the entry.
-	return errs.Unknown(err)
+	return errs.OutcomeUnknown(err)
 }
 
-// Await runs a request that returns raft's errors, and waits for it until ctx ends. The request goes on in any case.
-func (n *Node) Await(ctx context.Context, request func() error) error {
+// AwaitRequest runs a request that returns raft's errors, and waits for it until ctx ends. The request goes on in any case.
+func (n *Node) AwaitRequest(ctx context.Context, request func() error) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -141,14 +141,14 @@ func (n *Node) Await(ctx context.Context, request func() error) error {
 		case err == nil:
 			return nil
 		case errors.Is(err, raft.ErrNotLeader):
-			return n.NotLeader()
+			return n.NotLeaderError()
 		case errors.Is(err, raft.ErrLeadershipLost), errors.Is(err, raft.ErrRaftShutdown):
-			return errs.Unknown(err)
+			return errs.OutcomeUnknown(err)
 		}
 		return fmt.Errorf("raftstore: %w", err)
 	case <-ctx.Done():
-		return errs.Unknown(ctx.Err())
+		return errs.OutcomeUnknown(ctx.Err())
 	case <-n.Closing:
-		return errs.Unknown(errs.ErrClosed)
+		return errs.OutcomeUnknown(errs.ErrClosed)
 	}
 }

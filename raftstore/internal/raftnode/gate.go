@@ -13,20 +13,20 @@ type Gate struct {
 	n      int
 	closed bool
 	Idle   chan struct{}
-	Open   context.Context // ends when the gate closes
+	Ctx    context.Context // ends when the gate closes
 	cancel context.CancelFunc
 }
 
 func (g *Gate) init() {
 	g.Idle = make(chan struct{})
-	g.Open, g.cancel = context.WithCancel(context.Background())
+	g.Ctx, g.cancel = context.WithCancel(context.Background())
 }
 
 // WhileOpen returns a context for a call that is too long for a shutdown to wait for. It ends, with the cause
 // errs.ErrClosed, when the gate closes.
 func (g *Gate) WhileOpen(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	stop := context.AfterFunc(g.Open, func() { cancel(errs.ErrClosed) })
+	stop := context.AfterFunc(g.Ctx, func() { cancel(errs.ErrClosed) })
 	return ctx, func() { stop(); cancel(nil) }
 }
 

@@ -36,8 +36,8 @@ func (n *Node) BeginTransfer(term uint64) (abort func(), ok bool) {
 	return func() { n.Leadership.fire(abortTransfer, term, nil) }, n.Leadership.fire(beginTransfer, term, nil)
 }
 
-// NoteHeartbeat tells a node that is stepping down where to forward its requests.
-func (n *Node) NoteHeartbeat(q *raft.AppendEntriesRequest) {
+// ObserveHeartbeat tells a node that is stepping down where to forward its requests.
+func (n *Node) ObserveHeartbeat(q *raft.AppendEntriesRequest) {
 	l := &n.Leadership
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -51,8 +51,8 @@ func (n *Node) NoteHeartbeat(q *raft.AppendEntriesRequest) {
 // IsLeader reports whether this node believes that it is the leader.
 func (n *Node) IsLeader() bool { return n.Leadership.View().State.Leads() }
 
-// LeadsIn reports whether this node still believes that it is the leader of a term that it has won.
-func (n *Node) LeadsIn(term uint64) bool {
+// IsLeaderInTerm reports whether this node still believes that it is the leader of a term that it has won.
+func (n *Node) IsLeaderInTerm(term uint64) bool {
 	view := n.Leadership.View()
 	return view.State.Leads() && view.Term == term
 }
@@ -81,13 +81,13 @@ func (n *Node) Leader() Peer {
 	return Peer{leader.ID, cmp.Or(n.AddrOf(leader.ID), leader.Addr)}
 }
 
-// NotLeader returns the error for a call that only the leader can serve.
-func (n *Node) NotLeader() error {
+// NotLeaderError returns the error for a call that only the leader can serve.
+func (n *Node) NotLeaderError() error {
 	leader := n.Leader()
 	if leader.ID == "" || leader.ID == n.ID {
 		leader = Peer{}
 	}
-	return n.RedirectTo(leader)
+	return n.NewNotLeaderError(leader)
 }
 
 // WaitChange waits for a channel from Leadership.Watch. It fails if ctx ends or the node closes first.
@@ -111,7 +111,7 @@ func (n *Node) WaitConfirmed(ctx context.Context) (*Epoch, uint64, error) {
 			return ep, term, nil
 		}
 		if state := n.Leadership.View().State; !state.Leads() && state != Closed {
-			return nil, 0, n.NotLeader()
+			return nil, 0, n.NotLeaderError()
 		}
 		if err := n.WaitChange(ctx, changed); err != nil {
 			return nil, 0, err

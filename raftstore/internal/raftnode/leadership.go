@@ -84,7 +84,7 @@ type Epoch struct {
 func newEpoch() *Epoch {
 	ep := new(Epoch)
 	ep.Tasks.init()
-	ep.Ctx = ep.Tasks.Open
+	ep.Ctx = ep.Tasks.Ctx
 	return ep
 }
 
@@ -153,8 +153,8 @@ func (l *Leadership) Watch() (ep *Epoch, term uint64, changed <-chan struct{}) {
 	return ep, term, l.changed
 }
 
-// Wake closes the channel that Watch returned. It also signals changes of the leader, the members or the metadata.
-func (l *Leadership) Wake() {
+// Notify closes the channel that Watch returned. It also signals changes of the leader, the members or the metadata.
+func (l *Leadership) Notify() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.wakeLocked()
@@ -168,7 +168,7 @@ func (l *Leadership) wakeLocked() {
 // Confirm makes ep visible to Watch, unless it has ended.
 func (l *Leadership) Confirm(ep *Epoch) {
 	ep.confirmed.Store(true)
-	l.Wake()
+	l.Notify()
 }
 
 // RenewEpoch ends the current epoch, and begins a new one if this node leads.
@@ -179,8 +179,8 @@ func (l *Leadership) RenewEpoch() {
 	l.wakeLocked()
 }
 
-// Revoke ends the current epoch, and waits until no task runs or ctx ends. The node serves nothing until RenewEpoch.
-func (l *Leadership) Revoke(ctx context.Context) {
+// EndEpoch ends the current epoch, and waits until no task runs or ctx ends. The node serves nothing until RenewEpoch.
+func (l *Leadership) EndEpoch(ctx context.Context) {
 	l.mu.Lock()
 	l.replaceEpoch(false)
 	idle := l.epoch.Tasks.Idle

@@ -95,15 +95,15 @@ func (n *Node) Remove(ctx context.Context, id string) error {
 // change waits until a change of members is committed. epoch is the context of the leadership that has decided on it.
 func (n *Node) change(epoch context.Context, request func() raft.Future) error {
 	if epoch.Err() != nil {
-		return n.NotLeader()
+		return n.NotLeaderError()
 	}
 	if n.Leadership.View().State == Transferring {
 		return fmt.Errorf("raftstore: %w", raft.ErrLeadershipTransferInProgress)
 	}
 	future := request() // not in the background, where it could outlast the next decision
-	err := n.Await(epoch, func() error { return n.Wait(future) })
+	err := n.AwaitRequest(epoch, func() error { return n.WaitFuture(future) })
 	if errors.Is(err, context.Canceled) { // the caller's own context has not ended
-		return errs.Unknown(raft.ErrLeadershipLost)
+		return errs.OutcomeUnknown(raft.ErrLeadershipLost)
 	}
 	return err
 }

@@ -14,18 +14,18 @@ import (
 // Node is one node's instance of raft, with the goroutines and calls that depend on it.
 type Node struct {
 	ID, Addr   string
-	Log        *slog.Logger
+	Logger     *slog.Logger
 	Raft       *raft.Raft // nil until the node has opened its files
 	Leadership Leadership
-	// RedirectTo returns a raftstore.NotLeaderError.
-	RedirectTo func(leader Peer) error
-	Gate       Gate           // running calls; closed first
-	Closing    chan struct{}  // when closed, waiting callers give up
-	Stopped    chan struct{}  // when closed, background goroutines end
-	Background sync.WaitGroup // those goroutines
+	// NewNotLeaderError returns a raftstore.NotLeaderError.
+	NewNotLeaderError func(leader Peer) error
+	Gate              Gate           // running calls; closed first
+	Closing           chan struct{}  // when closed, waiting callers give up
+	Stopped           chan struct{}  // when closed, background goroutines end
+	Background        sync.WaitGroup // those goroutines
 
-	futures       chan pending          // read by AwaitFutures
-	write         atomic.Pointer[Write] // the pending one
+	futures       chan pending                 // read by RunFutureLoop
+	write         atomic.Pointer[PendingWrite] // the pending one
 	position      atomic.Pointer[positions]
 	reconfiguring sync.Mutex
 	// raft's election timeout is the longer of these. They are guarded by reconfiguring.
@@ -35,7 +35,7 @@ type Node struct {
 // New returns a node whose address and raft are still to be set.
 func New(id string, log *slog.Logger, redirectTo func(leader Peer) error) *Node {
 	n := &Node{
-		ID: id, Log: log, RedirectTo: redirectTo,
+		ID: id, Logger: log, NewNotLeaderError: redirectTo,
 		Closing: make(chan struct{}), Stopped: make(chan struct{}),
 		futures: make(chan pending, 1024),
 	}
@@ -88,6 +88,6 @@ func (n *Node) changeTimeouts(change func(*raft.ReloadableConfig)) {
 		c.ElectionTimeout = max(n.election, n.minElection, c.HeartbeatTimeout)
 	})
 	if err != nil {
-		n.Log.Error("raftstore: could not set the timers; restart this node", "error", err)
+		n.Logger.Error("raftstore: could not set the timers; restart this node", "error", err)
 	}
 }

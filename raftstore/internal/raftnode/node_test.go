@@ -42,7 +42,7 @@ func withLeader(t *testing.T, test func(t *testing.T, n *Node)) {
 		members := raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: addr}}}
 		wantError(t, "founding", n.Raft.BootstrapCluster(members).Error(), nil)
 		<-n.Raft.LeaderCh()
-		go n.AwaitFutures()
+		go n.RunFutureLoop()
 		defer n.CloseFutures()
 		test(t, n)
 	})
@@ -88,7 +88,7 @@ func TestNoCallerWaitsForAnEntryThatRaftHasLeftInItsQueue(t *testing.T) {
 		close(n.Stopped)
 		wantError(t, "the shutdown", n.Raft.Shutdown().Error(), nil)
 		for range 50 { // raft queues or refuses each at random
-			wantError(t, "the entry", n.Wait(n.Raft.ApplyLog(raft.Log{}, 0)), raft.ErrRaftShutdown)
+			wantError(t, "the entry", n.WaitFuture(n.Raft.ApplyLog(raft.Log{}, 0)), raft.ErrRaftShutdown)
 		}
 	})
 }
@@ -104,10 +104,10 @@ func TestAnOutcomeIsKnownOnlyIfRaftHasNotTakenTheRequest(t *testing.T) {
 			raft.ErrLeadershipLost: errs.ErrOutcomeUnknown,
 			raft.ErrRaftShutdown:   errs.ErrOutcomeUnknown,
 		} {
-			wantError(t, "a command", n.ProposeError(cause), want)
-			wantError(t, "a request", n.Await(t.Context(), func() error { return cause }), want)
+			wantError(t, "a command", n.ClassifyProposeError(cause), want)
+			wantError(t, "a request", n.AwaitRequest(t.Context(), func() error { return cause }), want)
 		}
-		wantError(t, "a full queue", n.ProposeError(raft.ErrEnqueueTimeout), errs.ErrNoLeader)
+		wantError(t, "a full queue", n.ClassifyProposeError(raft.ErrEnqueueTimeout), errs.ErrNoLeader)
 
 		epoch := n.Leadership.epoch
 		wantError(t, "a change whose epoch ends", n.change(epoch.Ctx, func() raft.Future {
@@ -121,9 +121,9 @@ func TestAnOutcomeIsKnownOnlyIfRaftHasNotTakenTheRequest(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		wantError(t, "a context that ends", n.Await(ctx, hangs), errs.ErrOutcomeUnknown)
-		wantError(t, "a context that has ended", n.Await(ctx, hangs), context.DeadlineExceeded)
+		wantError(t, "a context that ends", n.AwaitRequest(ctx, hangs), errs.ErrOutcomeUnknown)
+		wantError(t, "a context that has ended", n.AwaitRequest(ctx, hangs), context.DeadlineExceeded)
 		close(n.Closing)
-		wantError(t, "a node that closes", n.Await(t.Context(), hangs), errs.ErrOutcomeUnknown)
+		wantError(t, "a node that closes", n.AwaitRequest(t.Context(), hangs), errs.ErrOutcomeUnknown)
 	})
 }

@@ -203,7 +203,7 @@ func (c *comparison) pointers(a, b reflect.Value) error {
 	case a.Type().Elem().Size() == 0 || !c.enter(a, b):
 		return nil
 	case isReference(a.Type().Elem()):
-		c.push(Dereference)
+		c.push(DerefStep)
 		defer c.pop()
 	}
 	return c.values(a.Elem(), b.Elem())

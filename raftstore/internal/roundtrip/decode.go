@@ -132,9 +132,9 @@ func (n Notes) Restore(v any) error {
 	return nil
 }
 
-// Streams reports whether DecodeStream can be used. It cannot for a type whose own methods decode a part of it: they
+// CanStream reports whether DecodeStream can be used. It cannot for a type whose own methods decode a part of it: they
 // need that part in one piece, and if they fail, a conversion needs the whole document.
-func (c Codec) Streams() bool { return c.streams }
+func (c Codec) CanStream() bool { return c.streams }
 
 // DecodeStream decodes a document of the codec's own shape without holding it in memory. It also returns what follows
 // the document. The value is complete only after Notes.Restore.

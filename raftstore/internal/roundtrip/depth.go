@@ -8,8 +8,8 @@ const MaxDepth = 10_000
 // deepestState leaves room for the snapshot around a state.
 const deepestState = MaxDepth - 1
 
-// NestedDeeper reports whether a valid document has more than that many levels of objects and arrays.
-func NestedDeeper(data []byte, levels int) bool {
+// ExceedsDepth reports whether a valid document has more than that many levels of objects and arrays.
+func ExceedsDepth(data []byte, levels int) bool {
 	if len(data)/2 <= levels || bytes.Count(data, []byte("["))+bytes.Count(data, []byte("{")) <= levels {
 		return false
 	}
@@ -45,7 +45,7 @@ func tooDeep(state document) error {
 	const longestPath = 4
 	var at path
 	for c := state.parts(); len(at) < longestPath && c.object && c.next(); {
-		if NestedDeeper(c.value, deepestState-len(at)-1) {
+		if ExceedsDepth(c.value, deepestState-len(at)-1) {
 			at = append(at, c.name())
 			c = c.value.parts()
 		}

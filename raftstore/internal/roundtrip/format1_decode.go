@@ -15,12 +15,12 @@ import (
 // exactly this type: it has no extra or missing members.
 func (c Codec) DecodeExact(data []byte, notes Notes) (v any, exact bool, err error) {
 	data = bytes.TrimSpace(data)
-	v, err = c.unmarshal(data, notes.Shape)
+	v, err = c.unmarshal(data, notes.TypeHash)
 	switch mismatch := errors.As(err, new(*json.UnmarshalTypeError)); {
-	case mismatch && notes.Shape == "": // readers that predate notes also reject this document
+	case mismatch && notes.TypeHash == "": // readers that predate notes also reject this document
 		_, lost := findLoss(reflect.ValueOf(v), data, notes)
 		err = cmp.Or(lost, err)
-	case mismatch, err == nil && notes.Shape != c.shape: // Unmarshal skips a value of the wrong type, which may have been zero
+	case mismatch, err == nil && notes.TypeHash != c.shape: // Unmarshal skips a value of the wrong type, which may have been zero
 		exact, err = findLoss(reflect.ValueOf(v), data, notes)
 	}
 	if err == nil {
@@ -29,13 +29,13 @@ func (c Codec) DecodeExact(data []byte, notes Notes) (v any, exact bool, err err
 	if err != nil {
 		return v, false, err
 	}
-	return v, exact || notes.Shape == c.shape, nil
+	return v, exact || notes.TypeHash == c.shape, nil
 }
 
 // MayBeExact is a quick test that returns false only if DecodeExact would. data must be valid JSON, or empty.
 func (c Codec) MayBeExact(data []byte, notes Notes) bool {
 	data = bytes.TrimSpace(data)
-	return notes.Shape == c.shape || len(data) > 0 && mayWrite(c.typ, data)
+	return notes.TypeHash == c.shape || len(data) > 0 && mayWrite(c.typ, data)
 }
 
 // findLoss re-encodes the value that v points to, and compares the result with the stored document
@@ -46,7 +46,7 @@ func findLoss(v reflect.Value, stored document, notes Notes) (exact bool, err er
 		return false, err
 	}
 	binary := func(f field) bool { return f.binary && !f.hidden }
-	if notes.Shape != "" && (len(notes.Binary) > 0 || mayContain(v.Type(), binary, true, map[reflect.Type]bool{})) {
+	if notes.TypeHash != "" && (len(notes.Binary) > 0 || mayContain(v.Type(), binary, true, map[reflect.Type]bool{})) {
 		if err := usageOf(v).misread(notes); err != nil {
 			return false, err
 		}

@@ -51,14 +51,14 @@ func describe(w io.Writer, t reflect.Type, seen map[reflect.Type]int) {
 	fmt.Fprint(w, ")")
 }
 
-// Covering returns a codec whose shape also changes with a description of the types that its values hold in encoded form.
-func (c Codec) Covering(types string) Codec {
+// WithNestedTypes returns a codec whose shape also changes with a description of the types that its values hold in encoded form.
+func (c Codec) WithNestedTypes(types string) Codec {
 	c.shape = shapeFrom(c.shape, types)
 	return c
 }
 
-// HadShape reports whether the codec's type has that shape in this version, or in one of the 10,000 before it.
-func (c Codec) HadShape(shape string) bool {
+// HadTypeHash reports whether the codec's type has that shape in this version, or in one of the 10,000 before it.
+func (c Codec) HadTypeHash(shape string) bool {
 	const searched = 10_000
 	description := descriptionOf(c.typ)
 	for back := range min(c.version, searched) + 1 {

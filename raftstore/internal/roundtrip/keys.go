@@ -63,7 +63,7 @@ type Entry struct {
 // Entries yields the entries in the valid JSON of either kind of map.
 func Entries(data []byte) iter.Seq[Entry] {
 	return func(yield func(Entry) bool) {
-		for step, part := range Parts(data) {
+		for step, part := range Children(data) {
 			e := Entry{Step: step, Value: part}
 			if data[0] == '[' {
 				e = orderedEntry(part)
@@ -76,7 +76,7 @@ func Entries(data []byte) iter.Seq[Entry] {
 }
 
 func orderedEntry(data []byte) (e Entry) {
-	for name, part := range Parts(data) {
+	for name, part := range Children(data) {
 		if name == "Key" {
 			e.Step, e.Key = stepOf(part), part
 		} else {

@@ -157,7 +157,7 @@ func (l *Link) lookInside(home, r *region) bool {
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
 		if home.at != nil && isReference(t) {
-			l.To = append(l.To, Dereference)
+			l.To = append(l.To, DerefStep)
 		}
 	}
 	for l.Address = r.typ.Kind() == reflect.Pointer; !l.Address || offset > 0 || t != r.typ.Elem(); {

@@ -41,7 +41,7 @@ func codecOfValue(pointer any) Codec { return NewCodec(reflect.TypeOf(pointer).E
 
 // load decodes a state as a node does at its start.
 func load(c Codec, data []byte, notes Notes) (any, error) {
-	if !c.Streams() {
+	if !c.CanStream() {
 		return c.Decode(data, notes)
 	}
 	v, _, err := c.DecodeStream(bytes.NewReader(data))
@@ -124,7 +124,7 @@ func TestOrderedMapsAreStreamed(t *testing.T) {
 	}
 	_, withoutCopy := surveyState(reflect.ValueOf(s))
 	assert.Equal(t, "whether the state is checked without a copy", withoutCopy, true)
-	assert.Equal(t, "whether the state is loaded as a stream", codecFor[state](1).Streams(), true)
+	assert.Equal(t, "whether the state is loaded as a stream", codecFor[state](1).CanStream(), true)
 	afterRestarts(t, s, func(s *state) {
 		if got, _ := (*s)["a"].Get(true); got.Len() != inner.Len() {
 			t.Errorf("the inner map has %d entries", got.Len())
@@ -157,7 +157,7 @@ func TestLossesInOrderedMapsAreLocated(t *testing.T) {
 		}
 	}
 	for _, v := range []any{mapWith(private{}, 1), mapWith(1, private{})} {
-		if got := Unexported(reflect.TypeOf(v)); got != "roundtrip.private.n" {
+		if got := FindUnexportedField(reflect.TypeOf(v)); got != "roundtrip.private.n" {
 			t.Errorf("the unexported field of %T is %q", v, got)
 		}
 	}

@@ -95,8 +95,8 @@ type everyDelegate struct {
 
 func TestDelegatedPartsAgreeWithEncodingJSON(t *testing.T) {
 	c := codecFor[everyDelegate](1)
-	if c.rules == nil || c.Streams() {
-		t.Fatalf("the type has the rules %v and streams: %v; want it ordinary, without streaming", c.rules, c.Streams())
+	if c.rules == nil || c.CanStream() {
+		t.Fatalf("the type has the rules %v and streams: %v; want it ordinary, without streaming", c.rules, c.CanStream())
 	}
 	documents := rapid.SampledFrom([]string{"null", "1.5", `"a\u003c"`, `[1,[],{}]`, `{"a":{"b":[null,true]}}`})
 	rapid.Check(t, func(t *rapid.T) {
@@ -130,7 +130,7 @@ func TestAStreamIsDecodedLikeAWholeDocument(t *testing.T) {
 		Any   any
 	}
 	c := codecFor[state](1)
-	if !c.Streams() {
+	if !c.CanStream() {
 		t.Fatal("the type doesn't stream")
 	}
 	rapid.Check(t, func(t *rapid.T) {

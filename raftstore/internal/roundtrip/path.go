@@ -19,8 +19,8 @@ import (
 // indexes of slices. Pointers and interfaces take no step, except for Dereference.
 type path []string
 
-// Dereference is the step through a pointer to another reference. Without it, both would have the same path.
-const Dereference = "*"
+// DerefStep is the step through a pointer to another reference. Without it, both would have the same path.
+const DerefStep = "*"
 
 // String formats the path for messages, as in Jobs.nightly.Tags[2]. It quotes unusual keys and
 // truncates long ones.

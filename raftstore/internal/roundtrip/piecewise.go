@@ -14,8 +14,8 @@ import (
 
 // This file is for a reader that knows the writer's types, and decodes a document one part at a time.
 
-// Parts yields the members of a valid JSON object, or the elements of an array with their indexes.
-func Parts(data []byte) iter.Seq2[string, []byte] {
+// Children yields the members of a valid JSON object, or the elements of an array with their indexes.
+func Children(data []byte) iter.Seq2[string, []byte] {
 	return func(yield func(string, []byte) bool) {
 		if len(data) == 0 || !document(data).isComposite() {
 			return
@@ -34,11 +34,11 @@ func Parts(data []byte) iter.Seq2[string, []byte] {
 	}
 }
 
-// Loss returns an error about a value, which Within can locate. The text continues a sentence that starts with its path.
-func Loss(format string, args ...any) error { return lossAt(nil, format, args...) }
+// LossErrorf returns an error about a value, which Within can locate. The text continues a sentence that starts with its path.
+func LossErrorf(format string, args ...any) error { return lossAt(nil, format, args...) }
 
-// Within adds a step to the start of a loss's path. It returns other errors as they are.
-func Within(step string, err error) error {
+// PrependPath adds a step to the start of a loss's path. It returns other errors as they are.
+func PrependPath(step string, err error) error {
 	if l, ok := errors.AsType[*loss](err); ok {
 		l.at = slices.Insert(l.at, 0, step)
 	}
@@ -53,7 +53,7 @@ type ZeroTest func(at []string, data []byte) (zero, known bool)
 func DecodeChecked(data []byte, into reflect.Value, isZero ZeroTest) error {
 	err := json.Unmarshal(data, into.Interface())
 	if err != nil && !errors.As(err, new(*json.UnmarshalTypeError)) { // such a value is skipped, and may have been zero
-		return Loss("has a value that does not fit the type %v: %v", into.Type().Elem(), err)
+		return LossErrorf("has a value that does not fit the type %v: %v", into.Type().Elem(), err)
 	}
 	again, err := encodeAgain(into, len(data))
 	if err != nil {
@@ -82,8 +82,8 @@ func DecodeKey(t reflect.Type, text string) (key reflect.Value, ok bool) {
 	return key, ok && keyText(key) == text
 }
 
-// Field returns a field of an addressable struct, and creates the embedded structs on the way to it.
-func Field(v reflect.Value, index []int) reflect.Value {
+// FieldByIndexAlloc returns a field of an addressable struct, and creates the embedded structs on the way to it.
+func FieldByIndexAlloc(v reflect.Value, index []int) reflect.Value {
 	for _, i := range index {
 		if v.Kind() == reflect.Pointer && v.IsNil() {
 			v.Set(reflect.New(v.Type().Elem()))
@@ -96,8 +96,8 @@ func Field(v reflect.Value, index []int) reflect.Value {
 	return v
 }
 
-// Methods reports whether a type has its own methods for encoding and for decoding, and whether it embeds Dropped.
-func Methods(t reflect.Type) (encodes, decodes, dropped bool) {
+// CustomMarshalers reports whether a type has its own methods for encoding and for decoding, and whether it embeds Dropped.
+func CustomMarshalers(t reflect.Type) (encodes, decodes, dropped bool) {
 	info := infoOf(t)
 	return info.encodes, info.decodes, info.dropped
 }

@@ -11,7 +11,7 @@ import (
 // Relinker restores the notes of a state while parts of it are converted to other types.
 type Relinker struct {
 	// Root is the place of the whole state.
-	Root *Place
+	Root *Location
 
 	links []*pendingLink
 	empty emptyWalk // makes all noted collections empty
@@ -23,10 +23,10 @@ type pendingLink struct {
 	converted bool // one of its ends was, as a whole
 }
 
-// Place is a part of a state to which links lead. nil stands for any other.
-type Place struct {
+// Location is a part of a state to which links lead. nil stands for any other.
+type Location struct {
 	depth    int
-	children map[string]*Place
+	children map[string]*Location
 	ends     []linkEnd // here or further inside
 }
 
@@ -38,7 +38,7 @@ type linkEnd struct {
 
 // NewRelinker does not change the notes.
 func NewRelinker(n Notes) *Relinker {
-	r := &Relinker{Root: new(Place), empty: emptyWalk{names: n.Empty, fields: map[reflect.Type][]field{}}}
+	r := &Relinker{Root: new(Location), empty: emptyWalk{names: n.Empty, fields: map[reflect.Type][]field{}}}
 	r.empty.visit = func(_ string, v reflect.Value) bool { return makeEmpty(v) }
 	for _, l := range n.Links {
 		pending := &pendingLink{Link: l}
@@ -49,21 +49,21 @@ func NewRelinker(n Notes) *Relinker {
 	return r
 }
 
-func (p *Place) add(end linkEnd) {
+func (p *Location) add(end linkEnd) {
 	for _, step := range *end.path {
 		if p.children == nil {
-			p.children = map[string]*Place{}
+			p.children = map[string]*Location{}
 		}
 		if p.children[step] == nil {
-			p.children[step] = &Place{depth: p.depth + 1}
+			p.children[step] = &Location{depth: p.depth + 1}
 		}
 		p = p.children[step]
 		p.ends = append(p.ends, end)
 	}
 }
 
-// In returns the place that these fields, keys or indexes lead to. Embedded structs count as fields.
-func (p *Place) In(steps ...string) *Place {
+// Descend returns the place that these fields, keys or indexes lead to. Embedded structs count as fields.
+func (p *Location) Descend(steps ...string) *Location {
 	for _, step := range steps {
 		if p != nil {
 			p = p.children[step]
@@ -72,22 +72,22 @@ func (p *Place) In(steps ...string) *Place {
 	return p
 }
 
-func (p *Place) pendingEnds() []linkEnd {
+func (p *Location) pendingEnds() []linkEnd {
 	if p == nil {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(p.ends), func(e linkEnd) bool { return e.link.done })
 }
 
-// Forget drops the links of a zero value that the reader has no place for.
-func (p *Place) Forget() {
+// DropLinks drops the links of a zero value that the reader has no place for.
+func (p *Location) DropLinks() {
 	for _, e := range p.pendingEnds() {
 		e.link.done = e.link.done || e.path == &e.link.At
 	}
 }
 
 // MoveTo is for the entry of a map whose key has been converted.
-func (p *Place) MoveTo(m, key reflect.Value) {
+func (p *Location) MoveTo(m, key reflect.Value) {
 	for _, e := range p.pendingEnds() {
 		*e.path = slices.Clone(*e.path)
 		(*e.path)[p.depth-1] = stepTo(m, key)
@@ -98,7 +98,7 @@ func (l Link) completesValue() bool { return l.Zone != "" || l.Bytes != nil || l
 
 // split returns the links within a place, with paths that start there, and the ends of those that cross its border.
 // Sharing the value as a whole is neither.
-func (p *Place) split() (within []Link, crossing []linkEnd) {
+func (p *Location) split() (within []Link, crossing []linkEnd) {
 	if p == nil {
 		return nil, nil
 	}
@@ -129,7 +129,7 @@ func (p *Place) split() (within []Link, crossing []linkEnd) {
 }
 
 // Convert completes the part of the state at a place, and converts it. It takes and returns pointers.
-func (r *Relinker) Convert(p *Place, old reflect.Value, convert func(any) any) (reflect.Value, error) {
+func (r *Relinker) Convert(p *Location, old reflect.Value, convert func(any) any) (reflect.Value, error) {
 	within, crossing := p.split()
 	if err := relink(old, withoutLostZeros(old, within)); err != nil {
 		return old, err
@@ -166,7 +166,7 @@ func findReferences(v reflect.Value, at path, places map[reference]path) {
 	switch {
 	case !v.IsValid():
 	case v.Kind() == reflect.Pointer && isReference(v.Type().Elem()):
-		findReferences(v.Elem(), append(at, Dereference), places)
+		findReferences(v.Elem(), append(at, DerefStep), places)
 	default:
 		for step, part := range parts(addressable(reflect.Indirect(v))) {
 			findReferences(part, append(at, step), places)

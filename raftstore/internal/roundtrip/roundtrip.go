@@ -26,9 +26,9 @@ import (
 
 // Notes accompany a document.
 type Notes struct {
-	// Shape is a hash of the writer's type and version. A reader with the same shape can skip
+	// TypeHash is a hash of the writer's type and version. A reader with the same shape can skip
 	// the check for lost data.
-	Shape string `json:"shape,omitempty"`
+	TypeHash string `json:"shape,omitempty"`
 	// Zero and Set name the fields whose JSON does not show whether they hold a value: a zero
 	// struct has members, and a pointer to false looks like false.
 	Zero []string `json:"zero,omitempty"`
@@ -84,11 +84,11 @@ func (c Codec) WithWarning(warn func(field string)) Codec {
 	return c
 }
 
-// Shape returns what the codec writes to Notes.Shape.
-func (c Codec) Shape() string { return c.shape }
+// TypeHash returns what the codec writes to Notes.Shape.
+func (c Codec) TypeHash() string { return c.shape }
 
-// Described returns a codec whose shape is the id of a description. Its notes leave out what that tells the reader.
-func (c Codec) Described(id string) Codec {
+// WithSchemaID returns a codec whose shape is the id of a description. Its notes leave out what that tells the reader.
+func (c Codec) WithSchemaID(id string) Codec {
 	c.shape, c.noNotes = id, true
 	return c
 }
@@ -96,10 +96,10 @@ func (c Codec) Described(id string) Codec {
 // Notes returns the notes for a message.
 func (c Codec) Notes(v any) Notes {
 	if c.noNotes {
-		return Notes{Shape: c.shape}
+		return Notes{TypeHash: c.shape}
 	}
 	notes := usageOf(reflect.ValueOf(v).Elem()).notes()
-	notes.Shape = c.shape
+	notes.TypeHash = c.shape
 	return notes
 }
 

@@ -71,7 +71,7 @@ func (c Codec) writeAndCompare(to io.Writer, original reflect.Value) (Notes, err
 		return Notes{}, err
 	}
 	data := w.kept.Take()
-	if NestedDeeper(data, deepestState) {
+	if ExceedsDepth(data, deepestState) {
 		return Notes{}, tooDeep(data)
 	}
 	copied, err := c.unmarshal(data, c.shape)

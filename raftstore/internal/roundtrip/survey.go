@@ -158,7 +158,7 @@ func (s *survey) part(v reflect.Value, byValue bool) bool {
 	}
 	data, err := json.Marshal(encoded.Interface())
 	decoded := reflect.New(v.Type())
-	if err != nil || len(data) > largestPart || NestedDeeper(data, deepestState-s.depth) || json.Unmarshal(data, decoded.Interface()) != nil {
+	if err != nil || len(data) > largestPart || ExceedsDepth(data, deepestState-s.depth) || json.Unmarshal(data, decoded.Interface()) != nil {
 		return false
 	}
 	if isFlat(v.Type()) && v.Equal(decoded.Elem()) {

@@ -208,8 +208,8 @@ func mayContain(t reflect.Type, matches func(field) bool, exported bool, seen ma
 	})
 }
 
-// Unexported returns a field within t that JSON would omit without an error, or "".
-func Unexported(t reflect.Type) string { return unexported(t, map[reflect.Type]bool{}) }
+// FindUnexportedField returns a field within t that JSON would omit without an error, or "".
+func FindUnexportedField(t reflect.Type) string { return unexported(t, map[reflect.Type]bool{}) }
 
 func unexported(t reflect.Type, seen map[reflect.Type]bool) string {
 	t = anymap.JSONType(t)

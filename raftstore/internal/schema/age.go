@@ -125,7 +125,7 @@ func (p *planner) outdatedBy(stored, own *Type) *conversion {
 func (p *planner) conversionsTo(types ...*Type) (all []*conversion) {
 	for _, t := range slices.Compact(types) {
 		for _, c := range t.Converts {
-			if (Conversion{Kinds: c.Kinds}).IsFor(p.kind) {
+			if (Conversion{Kinds: c.Kinds}).AppliesTo(p.kind) {
 				all = append(all, c)
 			}
 		}

@@ -16,9 +16,9 @@ type treatment struct {
 	kept      map[*Member]bool   // read, and not by a conversion
 }
 
-// CheckSince returns the places where an intermediate release converts or drops stored data, but the reader takes it as it is.
+// CheckIntermediate returns the places where an intermediate release converts or drops stored data, but the reader takes it as it is.
 // A node's state would then depend on the release that wrote its snapshot.
-func CheckSince(stored, intermediate, reader *Type, kind string) (findings []Finding) {
+func CheckIntermediate(stored, intermediate, reader *Type, kind string) (findings []Finding) {
 	before, now := check(newPlan(stored, intermediate, kind)), check(newPlan(stored, reader, kind))
 	for c, path := range before.converted {
 		if readings := now.readings[c.stored]; len(readings) > 0 && !slices.ContainsFunc(readings, c.isRepeatedBy) {

@@ -16,8 +16,10 @@ type Conversion struct {
 	Nested bool
 }
 
-// IsFor reports whether the conversion applies to a kind of command, or with "", to other data.
-func (c Conversion) IsFor(kind string) bool { return c.Kinds == nil || slices.Contains(c.Kinds, kind) }
+// AppliesTo reports whether the conversion applies to a kind of command, or with "", to other data.
+func (c Conversion) AppliesTo(kind string) bool {
+	return c.Kinds == nil || slices.Contains(c.Kinds, kind)
+}
 
 // conversion is a Conversion in the description of the type that it returns.
 type conversion struct {

@@ -21,7 +21,7 @@ type decoder struct {
 // value is a part of a document.
 type value struct {
 	data  []byte // nil if the writer has omitted it, because it was zero
-	place *roundtrip.Place
+	place *roundtrip.Location
 	isSet bool // it is behind a pointer, so even zero is a value
 }
 
@@ -77,9 +77,9 @@ func (d *decoder) candidate(c *choice, n *candidate, v value, into reflect.Value
 func (c *choice) objection(n *candidate, v value) error {
 	switch {
 	case c.doubt != nil && c.doubt.refuses && !c.stored.isNothing(v.data):
-		return roundtrip.Loss("%s", c.doubt.why)
+		return roundtrip.LossErrorf("%s", c.doubt.why)
 	case n.suspects[nil] != "" && !c.stored.isNothing(v.data):
-		return roundtrip.Loss("%s", n.suspects[nil])
+		return roundtrip.LossErrorf("%s", n.suspects[nil])
 	}
 	return nil
 }
@@ -112,7 +112,7 @@ func (d *decoder) pair(p *pair, v value, into reflect.Value) error {
 
 func (p *pair) unmarshal(data []byte, into reflect.Value) error {
 	if err := p.codec().DecodeInto(data, into); err != nil {
-		return roundtrip.Loss("cannot be decoded: %v", err)
+		return roundtrip.LossErrorf("cannot be decoded: %v", err)
 	}
 	return nil
 }
@@ -123,13 +123,13 @@ func (d *decoder) whole(p *pair, v value, into reflect.Value) (err error) {
 		return err
 	}
 	if p.how == asUnrelated {
-		err = roundtrip.Loss("has a value of the type %v, which does not fit the type %v", p.stored, p.own)
+		err = roundtrip.LossErrorf("has a value of the type %v, which does not fit the type %v", p.stored, p.own)
 	} else {
 		err = roundtrip.DecodeChecked(v.data, into.Addr(), p.stored.isZeroAt)
 	}
 	switch {
 	case p.changed && v.isZero(p.stored):
-		v.place.Forget()
+		v.place.DropLinks()
 		if err != nil {
 			into.SetZero()
 		}
@@ -158,7 +158,7 @@ func (d *decoder) noteUnset(p *pair) {
 func (d *decoder) pointer(p *pair, v value, into reflect.Value) error {
 	if isNull(v.data) && (v.data != nil || !p.converts) {
 		if p.stored.Kind != p.own.Kind { // otherwise, a link may restore the pointer
-			v.place.Forget()
+			v.place.DropLinks()
 		}
 		if v.data != nil && p.own.Decodes && p.unmarshal(v.data, into) != nil { // its method may give null a meaning
 			into.SetZero()
@@ -168,7 +168,7 @@ func (d *decoder) pointer(p *pair, v value, into reflect.Value) error {
 	if p.stored.Kind == kindPointer {
 		v.isSet = true
 		if p.stored.Elem.isReference() {
-			v.place = v.place.In(roundtrip.Dereference)
+			v.place = v.place.Descend(roundtrip.DerefStep)
 		}
 	}
 	if p.own.Kind == kindPointer {
@@ -192,13 +192,13 @@ func (d *decoder) list(p *pair, v value, into reflect.Value) error {
 			into.SetLen(i + 1)
 		}
 		var err error
-		if part := (value{data: data, place: v.place.In(step)}); i < into.Len() {
+		if part := (value{data: data, place: v.place.Descend(step)}); i < into.Len() {
 			err = d.choice(p.elem, part, into.Index(i))
 		} else if !part.isZero(p.stored.Elem.Type) {
-			err = roundtrip.Loss("is beyond the end of the type %v", p.own)
+			err = roundtrip.LossErrorf("is beyond the end of the type %v", p.own)
 		}
 		if err != nil {
-			return roundtrip.Within(step, err)
+			return roundtrip.PrependPath(step, err)
 		}
 		i++
 	}
@@ -208,7 +208,7 @@ func (d *decoder) list(p *pair, v value, into reflect.Value) error {
 // elements also yields those of an array that was omitted.
 func elements(t *Type, data []byte) iter.Seq2[string, []byte] {
 	if data != nil {
-		return roundtrip.Parts(data)
+		return roundtrip.Children(data)
 	}
 	return func(yield func(string, []byte) bool) {
 		for i := range t.Length {
@@ -224,22 +224,22 @@ func (d *decoder) entries(p *pair, v value, into reflect.Value) error {
 		return nil
 	}
 	if err := anymap.CheckKey(into.Type()); err != nil { // the old type of a conversion may have any
-		return roundtrip.Loss("cannot be decoded: %v", err)
+		return roundtrip.LossErrorf("cannot be decoded: %v", err)
 	}
 	anymap.Make(into)
 	elem := reflect.New(anymap.Elem(into.Type())).Elem()
 	for e := range roundtrip.Entries(v.data) {
 		elem.SetZero()
-		part := value{data: e.Value, place: v.place.In(e.Step)}
+		part := value{data: e.Value, place: v.place.Descend(e.Step)}
 		key, err := d.key(p, e)
 		if err == nil {
 			err = d.choice(p.elem, part, elem)
 		}
 		if err == nil && anymap.Get(into, key).IsValid() {
-			err = roundtrip.Loss("would get the same key as another entry")
+			err = roundtrip.LossErrorf("would get the same key as another entry")
 		}
 		if err != nil {
-			return roundtrip.Within(e.Step, err)
+			return roundtrip.PrependPath(e.Step, err)
 		}
 		anymap.Set(into, key, elem)
 		part.place.MoveTo(into, key)
@@ -259,7 +259,7 @@ func (c *choice) decodeKey(text string) (reflect.Value, error) {
 	n := c.best()
 	key, ok := roundtrip.DecodeKey(n.own.goType, text)
 	if !ok {
-		return key, roundtrip.Loss("has a key that does not fit the type %v", n.own)
+		return key, roundtrip.LossErrorf("has a key that does not fit the type %v", n.own)
 	}
 	if err := c.objection(n, value{}); err != nil || n.conversion == nil {
 		return key, err

@@ -13,12 +13,12 @@ import (
 type object struct {
 	stored *Type
 	parts  [][]byte
-	place  *roundtrip.Place
+	place  *roundtrip.Location
 }
 
 func objectOf(stored *Type, v value) object {
 	o := object{stored: stored, parts: make([][]byte, len(stored.Members)), place: v.place}
-	for name, data := range roundtrip.Parts(v.data) {
+	for name, data := range roundtrip.Children(v.data) {
 		if m := named(stored.Members, name); m != nil {
 			o.parts[m.position] = data
 		}
@@ -27,7 +27,7 @@ func objectOf(stored *Type, v value) object {
 }
 
 func (o object) member(m *Member) value {
-	return value{data: m.unquote(o.parts[m.position]), place: o.place.In(m.Via...).In(m.Name)}
+	return value{data: m.unquote(o.parts[m.position]), place: o.place.Descend(m.Via...).Descend(m.Name)}
 }
 
 // embedded returns the JSON that the embedded struct with that path would have on its own, or nil if it has no members.
@@ -54,9 +54,9 @@ func (d *decoder) object(p *pair, v value, into reflect.Value) error {
 	for _, m := range p.lost {
 		part := o.member(m)
 		if !d.lenient && !part.isZero(m.Type.Type) {
-			return roundtrip.Within(m.Name, roundtrip.Loss("has a value, but the program has no such field"))
+			return roundtrip.PrependPath(m.Name, roundtrip.LossErrorf("has a value, but the program has no such field"))
 		}
-		part.place.Forget()
+		part.place.DropLinks()
 	}
 	if err := d.checkSuspects(p, v); err != nil {
 		return err
@@ -65,14 +65,14 @@ func (d *decoder) object(p *pair, v value, into reflect.Value) error {
 		if o.lacks(m.stored) {
 			continue
 		}
-		part := value{data: o.embedded(m.stored.path()), place: v.place.In(m.stored.path()...)}
-		if err := d.choice(m.choice, part, roundtrip.Field(into, m.own.index)); err != nil {
+		part := value{data: o.embedded(m.stored.path()), place: v.place.Descend(m.stored.path()...)}
+		if err := d.choice(m.choice, part, roundtrip.FieldByIndexAlloc(into, m.own.index)); err != nil {
 			return err
 		}
 	}
 	for _, m := range p.members {
 		if err := d.member(m, o, into); err != nil {
-			return roundtrip.Within(m.stored.Name, err)
+			return roundtrip.PrependPath(m.stored.Name, err)
 		}
 	}
 	return nil
@@ -87,11 +87,11 @@ func (d *decoder) member(m memberPair, o object, parent reflect.Value) error {
 		into := reflect.New(m.own.Type.goType).Elem()
 		err := d.choice(m.choice, v, into)
 		if !into.IsZero() {
-			roundtrip.Field(parent, m.own.index).Set(into)
+			roundtrip.FieldByIndexAlloc(parent, m.own.index).Set(into)
 		}
 		return err
 	}
-	into := roundtrip.Field(parent, m.own.index)
+	into := roundtrip.FieldByIndexAlloc(parent, m.own.index)
 	if m.isRequoted() && raw != nil {
 		return roundtrip.DecodeChecked(m.own.unquote(raw), into.Addr(), nil)
 	}
@@ -107,7 +107,7 @@ func (d *decoder) checkSuspects(p *pair, v value) error {
 	for _, suspects := range d.suspects {
 		for _, m := range p.stored.Members {
 			if why := suspects[m]; why != "" && p.alters(m) && !m.Type.isNothing(objectOf(p.stored, v).member(m).data) {
-				return roundtrip.Within(m.Name, roundtrip.Loss("%s", why))
+				return roundtrip.PrependPath(m.Name, roundtrip.LossErrorf("%s", why))
 			}
 		}
 	}

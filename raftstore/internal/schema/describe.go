@@ -59,7 +59,7 @@ func (d describer) describe(goType reflect.Type) *Ref {
 	t := &Type{Kind: kind(goType.Kind().String()), goType: goType, label: d.labelFor(goType)}
 	t.Name, _, _ = strings.Cut(goType.Name(), "[")
 	d.byType[goType], d.byLabel[t.label] = t, t
-	encodes, decodes, dropped := roundtrip.Methods(goType)
+	encodes, decodes, dropped := roundtrip.CustomMarshalers(goType)
 	if dropped {
 		t.Kind = kindDropped
 		return &Ref{t}
@@ -119,7 +119,7 @@ func isBytes(t reflect.Type) bool {
 	if t.Kind() != reflect.Slice || t.Elem().Kind() != reflect.Uint8 {
 		return false
 	}
-	encodes, _, _ := roundtrip.Methods(t.Elem())
+	encodes, _, _ := roundtrip.CustomMarshalers(t.Elem())
 	return !encodes
 }
 
@@ -182,7 +182,7 @@ func indirect(t reflect.Type) reflect.Type {
 }
 
 func canBeQuoted(t reflect.Type) bool {
-	encodes, _, _ := roundtrip.Methods(t)
+	encodes, _, _ := roundtrip.CustomMarshalers(t)
 	return !encodes && (t.Kind() <= reflect.Float64 || t.Kind() == reflect.String)
 }
 

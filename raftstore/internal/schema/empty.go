@@ -43,7 +43,7 @@ func (s *emptySearch) value(t *Type, data []byte, path []string) {
 	switch {
 	case t.isReference() && isNull(data), t.isScalar():
 	case t.Kind == kindPointer && t.Elem.isReference():
-		s.value(t.Elem.Type, data, append(path, roundtrip.Dereference))
+		s.value(t.Elem.Type, data, append(path, roundtrip.DerefStep))
 	case t.Kind == kindPointer:
 		s.value(t.Elem.Type, data, path)
 	case t.Key != nil:

@@ -102,7 +102,7 @@ func TestSkippingReleasesGivesTheSameDataOrIsNoticed(t *testing.T) {
 			for deleted := range all {
 				rest := slices.Delete(slices.Clone(all), deleted, deleted+1)
 				got, findings, _ := s.readAs(today, rest...)
-				findings = append(findings, CheckSince(s.typ, store(want, all...).typ, store(want, rest...).typ, "")...)
+				findings = append(findings, CheckIntermediate(s.typ, store(want, all...).typ, store(want, rest...).typ, "")...)
 				if !reflect.DeepEqual(got, want) && len(findings) == 0 {
 					t.Fatalf("seed %d: without conversion %d, release %d is read as %+v, and not %+v", seed, deleted, i, got, want)
 				}

@@ -115,7 +115,7 @@ func compareMaps[K comparable, V any](b *testing.B, name string, key func(int) K
 
 // writeAndLoad reports the two times separately, and leaves the loaded state in place of the written one.
 func writeAndLoad[S any](b *testing.B, state *S) {
-	c := roundtrip.NewCodec(reflect.TypeFor[S](), 1).Described("id")
+	c := roundtrip.NewCodec(reflect.TypeFor[S](), 1).WithSchemaID("id")
 	var writing, loading time.Duration
 	for b.Loop() {
 		var snapshot roundtrip.Buffer
@@ -178,7 +178,7 @@ func cpuTime(b *testing.B) time.Duration {
 
 // loadSnapshot decodes a state as a node does at its start.
 func loadSnapshot(c roundtrip.Codec, data []byte, notes roundtrip.Notes) (any, error) {
-	if !c.Streams() {
+	if !c.CanStream() {
 		return c.Decode(data, notes)
 	}
 	v, _, err := c.DecodeStream(bytes.NewReader(data))

@@ -68,5 +68,5 @@ func (r *Reader) ReadResult(stored *Type, data []byte) (any, error) {
 	return value, err
 }
 
-// IsOwn reports whether a stored type has the structure of the reader's.
-func (r *Reader) IsOwn(stored *Type) bool { return stored.layout() == r.own.layout() }
+// HasSameLayout reports whether a stored type has the structure of the reader's.
+func (r *Reader) HasSameLayout(stored *Type) bool { return stored.layout() == r.own.layout() }

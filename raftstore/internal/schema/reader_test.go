@@ -73,7 +73,7 @@ func store(value any, had ...Conversion) stored {
 	state := reflect.New(t)
 	state.Elem().Set(reflect.ValueOf(value))
 	s, parseErr := Parse(Describe(1, map[string]reflect.Type{"": t}, had).JSON)
-	data, notes, err := roundtrip.NewCodec(t, 1).Described("id").EncodeState(state.Interface())
+	data, notes, err := roundtrip.NewCodec(t, 1).WithSchemaID("id").EncodeState(state.Interface())
 	if err = cmp.Or(parseErr, err); err != nil {
 		panic(err)
 	}

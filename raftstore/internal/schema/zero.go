@@ -21,7 +21,7 @@ func (t *Type) isZero(data []byte) bool {
 	case t.Kind != kindStruct && t.Kind != kindArray:
 		return text == `""` || text == "0" || text == "false"
 	}
-	for step, part := range roundtrip.Parts(data) {
+	for step, part := range roundtrip.Children(data) {
 		if zero, _ := t.isZeroAt([]string{step}, part); !zero {
 			return false
 		}
@@ -57,7 +57,7 @@ func (t *Type) isZeroAt(path []string, data []byte) (zero, known bool) {
 }
 
 func isPartOf(object []byte, name string, data []byte) bool {
-	for step, part := range roundtrip.Parts(object) {
+	for step, part := range roundtrip.Children(object) {
 		if step == name {
 			return roundtrip.SameDocument(data, part)
 		}

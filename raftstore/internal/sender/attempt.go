@@ -14,7 +14,7 @@ type attempt struct {
 	began      time.Duration
 	over       chan struct{} // closed when it has ended
 	final      bool          // it has settled the whole batch, and wakes its callers at once
-	lacksIndex bool          // see Config.AnsweredWithoutIndex
+	lacksIndex bool          // see Config.OnResponseWithoutIndex
 	// These are set by Take.
 	spans     []span // each has one envelope
 	count     int
@@ -47,7 +47,7 @@ func (a *attempt) Take() (entries [][]byte) {
 		entry := a.encode(span, a.describes && i == 0)
 		if a.tooLarge = s.cfg.CheckSize(entry); a.tooLarge != nil { // because of its envelope
 			if a.count > 1 {
-				a.tooLarge = errs.ErrOneByOne
+				a.tooLarge = errs.ErrCannotBatch
 			}
 			return nil
 		}
@@ -84,11 +84,11 @@ func (a *attempt) findSpans() {
 func (a *attempt) encode(span span, describe bool) []byte {
 	cfg, commands := &a.sender.cfg, a.commands[span.start:]
 	head := a.head
-	head.Number += uint64(span.start)
+	head.Sequence += uint64(span.start)
 	if a.format1 {
-		return commands[0].draft.EncodeFormat1(head, cfg.Limits)
+		return commands[0].draft.EncodeFormat1(head, cfg.KeyLimits)
 	}
-	return cfg.Machine.EncodeBatch(head, cfg.Limits, describe, span.count, func(i int) *typed.Draft { return &commands[i].draft })
+	return cfg.Machine.EncodeBatch(head, cfg.KeyLimits, describe, span.count, func(i int) *typed.Draft { return &commands[i].draft })
 }
 
 // answers takes the result for each span, and returns that for each command.
@@ -98,18 +98,18 @@ func (a *attempt) answers(results [][]byte) (answers [][]byte, err error) {
 	if answers = results; !a.format1 {
 		answers = make([][]byte, 0, a.count)
 		for i, span := range a.spans {
-			if answers, index, err = s.cfg.Machine.AppendAnswers(answers, results[i], span.count); err != nil {
-				return nil, errs.Unknown(err)
+			if answers, index, err = s.cfg.Machine.AppendResponses(answers, results[i], span.count); err != nil {
+				return nil, errs.OutcomeUnknown(err)
 			}
 		}
 	}
 	// All are from the same log entry, so the first speaks for the others. If it is unreadable, its caller says so.
-	first, _ := typed.DecodeAnswer(answers[0])
-	if first.Undescribed {
+	first, _ := typed.DecodeResponse(answers[0])
+	if first.NeedsSchema {
 		return nil, errUndescribed
 	}
 	index = max(index, first.Index)
-	s.cfg.Answered(index)
+	s.cfg.OnResponse(index)
 	a.lacksIndex = index == 0
 	if a.describes {
 		s.announced.Store(true)
@@ -130,7 +130,7 @@ func (a *attempt) end(answers [][]byte, err error) (waits []time.Duration) {
 	waits = make([]time.Duration, 0, a.count)
 	for _, c := range a.pending {
 		waits = append(waits, now-max(c.added, a.began))
-		c.Uncertain = c.Uncertain || (c.inFlight && unknown)
+		c.MaybeExecuted = c.MaybeExecuted || (c.inFlight && unknown)
 		c.inFlight = false
 	}
 	if err == nil {

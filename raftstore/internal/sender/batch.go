@@ -20,13 +20,13 @@ type Command struct {
 	draft typed.Draft
 	added time.Duration // see Sender.now
 
-	// Answer is for typed.DecodeAnswer, unless there is an Err.
-	Answer []byte
-	Err    error
+	// Response is for typed.DecodeResponse, unless there is an Err.
+	Response []byte
+	Err      error
 	// Refused means that Err concerns only this command, so the caller may send more.
 	Refused bool
-	// Uncertain means that an attempt with an unknown outcome had this command.
-	Uncertain bool
+	// MaybeExecuted means that an attempt with an unknown outcome had this command.
+	MaybeExecuted bool
 
 	continues bool // the one before it is from the same call
 	inFlight  bool // it is in an attempt that can no longer be withdrawn
@@ -34,15 +34,15 @@ type Command struct {
 }
 
 func (c *Command) settle(answer []byte, err error) {
-	c.Answer, c.Err = answer, err
+	c.Response, c.Err = answer, err
 	c.draft, c.settled = typed.Draft{}, true
 }
 
 // fail settles a command with an error that says whether it may have been executed.
 func (c *Command) fail(err error) {
-	switch mayRun, unknown := c.Uncertain || c.inFlight, errors.Is(err, errs.ErrOutcomeUnknown); {
+	switch mayRun, unknown := c.MaybeExecuted || c.inFlight, errors.Is(err, errs.ErrOutcomeUnknown); {
 	case mayRun && !unknown:
-		err = errs.Unknown(err)
+		err = errs.OutcomeUnknown(err)
 	case unknown && !mayRun:
 		err = ErrNotSent
 	}
@@ -79,27 +79,27 @@ func (b *batch) stopGrowing() {
 
 // seal closes the batch and numbers its commands, unless it has done so before.
 func (b *batch) seal() {
-	if s := b.sender; b.head.Number == 0 {
+	if s := b.sender; b.head.Sequence == 0 {
 		b.stopGrowing()
-		b.head.Number, b.head.Answered = s.numbers.reserve(len(b.commands))
-		b.head.Writer, b.head.Since = s.writer, s.cfg.Since()
+		b.head.Sequence, b.head.AckedBelow = s.numbers.reserve(len(b.commands))
+		b.head.SessionID, b.head.SinceIndex = s.writer, s.cfg.CommittedIndex()
 	}
 }
 
 func (b *batch) run(ctx context.Context) {
 	defer b.cancel()
 	whole := flight{batch: b}
-	if errors.Is(whole.run(ctx), errs.ErrOneByOne) { // the commands have any other error
+	if errors.Is(whole.run(ctx), errs.ErrCannotBatch) { // the commands have any other error
 		b.split(ctx)
 	} else {
 		defer close(b.done)
 	}
 	s := b.sender
 	s.mu.Lock()
-	s.numbers.end(b.head.Number)
+	s.numbers.end(b.head.Sequence)
 	b.ended = true
 	s.mu.Unlock()
-	s.cfg.Release(b.room)
+	s.cfg.ReleaseWindow(b.room)
 }
 
 // Ticket stands for the commands of one call of Add.
@@ -150,15 +150,15 @@ func (t Ticket) leave(why error) []Command {
 		}
 		c.fail(b.reasonFor(c, why))
 		if !b.resting {
-			s.cfg.Count(s.cfg.Leads(), c.Err, s.now()-max(c.added, b.began))
+			s.cfg.ObserveAttempt(s.cfg.IsLeader(), c.Err, s.now()-max(c.added, b.began))
 		}
 	}
 	b.room -= t.room
-	s.cfg.Release(t.room)
+	s.cfg.ReleaseWindow(t.room)
 	b.callers--
 	if b.callers == 0 {
 		b.stopGrowing()
-		s.numbers.end(b.head.Number) // now, so that a lone caller's next command is not followed by this one
+		s.numbers.end(b.head.Sequence) // now, so that a lone caller's next command is not followed by this one
 		b.cancel()
 	}
 	return own
@@ -169,7 +169,7 @@ func (b *batch) reasonFor(c *Command, ctxErr error) error {
 	switch {
 	case c.inFlight:
 		return ctxErr
-	case c.Uncertain:
+	case c.MaybeExecuted:
 		return cmp.Or(b.lastErr, ctxErr)
 	case errors.Is(b.lastErr, errs.ErrOutcomeUnknown): // that of another command
 		return errs.ErrNotAccepted

@@ -33,7 +33,7 @@ func (stoppedClock) Now() time.Time    { return time.UnixMilli(1) }
 func (stoppedClock) Observe(time.Time) {}
 func (stoppedClock) Reset(time.Time)   {}
 
-var errLost = errs.Unknown(errors.New("the answer was lost"))
+var errLost = errs.OutcomeUnknown(errors.New("the answer was lost"))
 
 func withRig(t *testing.T, format2 bool, test func(g *rig)) {
 	synctest.Test(t, func(t *testing.T) {
@@ -43,20 +43,20 @@ func withRig(t *testing.T, format2 bool, test func(g *rig)) {
 				*list = append(*list, n)
 				return n, nil
 			})),
-			HasFormat2: func() bool { return format2 },
-			Since:      func() uint64 { return 0 },
-			CheckSize:  func([]byte) error { return nil },
-			Leads:      func() bool { return true },
+			HasFormat2:     func() bool { return format2 },
+			CommittedIndex: func() uint64 { return 0 },
+			CheckSize:      func([]byte) error { return nil },
+			IsLeader:       func() bool { return true },
 			Propose: func(ctx context.Context, group proposal.Group, _ bool) ([][]byte, error) {
 				return g.propose(ctx, group)
 			},
-			Retry:    repeat,
-			Answered: func(uint64) {},
-			Count:    func(bool, error, ...time.Duration) {},
-			Release:  func(room int64) { g.room.Add(-room) },
+			Retry:          repeat,
+			OnResponse:     func(uint64) {},
+			ObserveAttempt: func(bool, error, ...time.Duration) {},
+			ReleaseWindow:  func(room int64) { g.room.Add(-room) },
 		})
 		if format2 {
-			g.apply([]byte(typed.SwitchEntry))
+			g.apply([]byte(typed.FormatSwitchEntry))
 		}
 		test(g)
 		time.Sleep(time.Minute)
@@ -112,7 +112,7 @@ func (g *rig) add(commands ...int) Ticket {
 		if err := g.cfg.Machine.Encode(&drafts[i], &commands[i], ""); err != nil {
 			g.t.Error(err)
 		}
-		g.Complete(&drafts[i], &commands[i])
+		g.PrepareDraft(&drafts[i], &commands[i])
 		size = size.Plus(SizeOf(&drafts[i]))
 	}
 	g.room.Add(int64(len(commands)))

@@ -37,7 +37,7 @@ func (f *flight) pending(yield func(int, *Command) bool) {
 	}
 }
 
-// run returns an error if the later commands of the same call must not be sent. With errs.ErrOneByOne, it has settled nothing.
+// run returns an error if the later commands of the same call must not be sent. With errs.ErrCannotBatch, it has settled nothing.
 func (f *flight) run(ctx context.Context) error {
 	s := f.sender
 	for {
@@ -53,7 +53,7 @@ func (f *flight) run(ctx context.Context) error {
 			s.switched.Store(true)
 			s.announced.Store(false)
 			retry.Sleep(ctx, describePause)
-		case errors.Is(last, errs.ErrOneByOne) && f.part.count != 1:
+		case errors.Is(last, errs.ErrCannotBatch) && f.part.count != 1:
 			return last
 		default:
 			return f.giveUp(err, last)
@@ -65,27 +65,27 @@ func (f *flight) run(ctx context.Context) error {
 func (f *flight) try(ctx context.Context) error {
 	s := f.sender
 	a := f.begin()
-	leads := s.cfg.Leads()
+	leads := s.cfg.IsLeader()
 	results, err := s.cfg.Propose(ctx, a, leads)
 	if err = cmp.Or(a.tooLarge, err); err == nil && len(results) > 0 {
 		results, err = a.answers(results)
 	}
 	waits := a.end(results, err)
 	if !isRoutine(err) {
-		s.cfg.Count(leads, err, waits...)
+		s.cfg.ObserveAttempt(leads, err, waits...)
 	}
 	if a.lacksIndex {
-		s.cfg.AnsweredWithoutIndex(ctx)
+		s.cfg.OnResponseWithoutIndex(ctx)
 	}
 	return err
 }
 
 // isRoutine reports whether an attempt must only be repeated in another form.
 func isRoutine(err error) bool {
-	return errors.Is(err, errs.ErrOneByOne) || errors.Is(err, errUndescribed)
+	return errors.Is(err, errs.ErrCannotBatch) || errors.Is(err, errUndescribed)
 }
 
-// isRefusal reports whether the leader objects to a single command. For several, it returns errs.ErrOneByOne.
+// isRefusal reports whether the leader objects to a single command. For several, it returns errs.ErrCannotBatch.
 func isRefusal(err error) bool {
 	return errors.Is(err, errs.ErrDataLoss) || errors.Is(err, errs.ErrTooLarge) || errors.Is(err, errs.ErrTooOld)
 }
@@ -96,7 +96,7 @@ func (f *flight) giveUp(err, last error) (stop error) {
 	f.sender.mu.Lock()
 	defer f.sender.mu.Unlock()
 	for _, c := range f.pending {
-		c.Refused = refused && !c.Uncertain
+		c.Refused = refused && !c.MaybeExecuted
 		c.fail(err)
 		if !c.Refused {
 			stop = c.Err
@@ -118,5 +118,5 @@ func (f *flight) Size() proposal.Size {
 
 // SizeOf returns what a command counts towards the limits of a batch.
 func SizeOf(d *typed.Draft) proposal.Size {
-	return proposal.Size{Commands: 1, Bytes: d.Size() + proposal.Overhead}
+	return proposal.Size{Commands: 1, Bytes: d.Size() + proposal.MaxCommandOverhead}
 }

@@ -15,27 +15,27 @@ import (
 
 // Config connects a Sender with its node. Only the functions with a context may block: the others can run while the Sender is locked.
 type Config struct {
-	Machine *typed.Machine
-	Limits  typed.KeyLimits
+	Machine   *typed.Machine
+	KeyLimits typed.KeyLimits
 	// HasFormat2 reports whether this node knows that the cluster has data format 2.
 	HasFormat2 func() bool
-	// Since returns a log index that is committed.
-	Since func() uint64
+	// CommittedIndex returns a log index that is committed.
+	CommittedIndex func() uint64
 	// CheckSize returns an error for an entry or a batch that the leader would refuse.
 	CheckSize func(data []byte) error
-	// Leads reports whether this node is the leader. Otherwise, commands are forwarded.
-	Leads func() bool
+	// IsLeader reports whether this node is the leader. Otherwise, commands are forwarded.
+	IsLeader func() bool
 	// Propose makes one attempt, and Retry is raftstore.Retry.
 	Propose func(ctx context.Context, group proposal.Group, leads bool) (results [][]byte, err error)
 	Retry   func(ctx context.Context, try func() error) error
-	// Answered gets the log index of answers before any caller does.
-	Answered func(index uint64)
-	// AnsweredWithoutIndex follows if the leader's release doesn't report it. Callers whose context ends don't wait for it.
-	AnsweredWithoutIndex func(ctx context.Context)
-	// Count gets the outcome of an attempt, and how long each command has waited for it.
-	Count func(leads bool, err error, waits ...time.Duration)
-	// Release gets the room of commands that have ended.
-	Release func(room int64)
+	// OnResponse gets the log index of answers before any caller does.
+	OnResponse func(index uint64)
+	// OnResponseWithoutIndex follows if the leader's release doesn't report it. Callers whose context ends don't wait for it.
+	OnResponseWithoutIndex func(ctx context.Context)
+	// ObserveAttempt gets the outcome of an attempt, and how long each command has waited for it.
+	ObserveAttempt func(leads bool, err error, waits ...time.Duration)
+	// ReleaseWindow gets the room of commands that have ended.
+	ReleaseWindow func(room int64)
 }
 
 // Sender is one writer. It is safe for concurrent use.
@@ -58,10 +58,10 @@ func New(cfg Config) *Sender {
 	return &Sender{cfg: cfg, writer: rand.Text(), started: time.Now(), work: make(chan func())}
 }
 
-// Complete adds what the cluster's data format needs to the draft of a command. Call it before Add.
-func (s *Sender) Complete(draft *typed.Draft, command any) {
+// PrepareDraft adds what the cluster's data format needs to the draft of a command. Call it before Add.
+func (s *Sender) PrepareDraft(draft *typed.Draft, command any) {
 	if s.usesFormat1() {
-		s.cfg.Machine.PrepareFormat1(draft, command, s.writer, s.cfg.Limits)
+		s.cfg.Machine.PrepareFormat1(draft, command, s.writer, s.cfg.KeyLimits)
 	}
 }
 
@@ -81,7 +81,7 @@ func (s *Sender) Add(drafts []typed.Draft, size proposal.Size, room int64) Ticke
 	now := s.now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.open == nil || !s.open.size.HasRoomFor(size) {
+	if s.open == nil || !s.open.size.FitsWith(size) {
 		s.openBatch(len(drafts))
 	}
 	b := s.open
@@ -111,8 +111,8 @@ func (s *Sender) openBatch(commands int) {
 	}
 }
 
-// Work sends batches until done is closed. Those that find it busy get a goroutine of their own, which first has to grow its stack.
-func (s *Sender) Work(done <-chan struct{}) {
+// Run sends batches until done is closed. Those that find it busy get a goroutine of their own, which first has to grow its stack.
+func (s *Sender) Run(done <-chan struct{}) {
 	for {
 		select {
 		case run := <-s.work:

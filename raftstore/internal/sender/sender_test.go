@@ -45,7 +45,7 @@ func TestACallerThatLeavesBetweenAttemptsLearnsWhatTheyMayHaveDone(t *testing.T)
 
 func TestARefusedCommandDoesNotStopItsCallButAnUnknownOneDoes(t *testing.T) {
 	withRig(t, true, func(g *rig) {
-		split := errs.ErrOneByOne
+		split := errs.ErrCannotBatch
 		g.play(split, split, split, errs.ErrDataLoss, nil, split, errLost, errs.ErrDataLoss)
 		g.want(g.add(1, 2, 3, 4), time.Hour, errs.ErrDataLoss, nil, errs.ErrOutcomeUnknown, ErrNotSent)
 		g.wantExecuted(2, 3)
@@ -56,7 +56,7 @@ func TestACommandWhoseEnvelopeIsTooLargeFailsAlone(t *testing.T) {
 	withRig(t, false, func(g *rig) {
 		g.play()
 		g.cfg.CheckSize = func(entry []byte) error {
-			return map[string]error{"2": errs.ErrTooLarge}[string(typed.CommandIn(entry))]
+			return map[string]error{"2": errs.ErrTooLarge}[string(typed.ExtractCommand(entry))]
 		}
 		g.want(g.add(1, 2, 3), time.Hour, nil, errs.ErrTooLarge, nil)
 		g.wantExecuted(1, 3)
@@ -68,7 +68,7 @@ func TestCallsDoNotWaitForEachOtherAfterASplit(t *testing.T) {
 		g.propose = func(_ context.Context, group proposal.Group) ([][]byte, error) {
 			time.Sleep(time.Second)
 			if group.Size().Commands > 1 {
-				return nil, errs.ErrOneByOne
+				return nil, errs.ErrCannotBatch
 			}
 			return g.apply(group.Take()...), nil
 		}
@@ -87,7 +87,7 @@ func TestAnAbandonedCommandIsNotExecutedAfterALoneCallersNextOne(t *testing.T) {
 	withRig(t, true, func(g *rig) {
 		g.propose = func(_ context.Context, group proposal.Group) ([][]byte, error) {
 			commands := group.Take()
-			if string(typed.Describe(commands[0])[0].Command) == "1" {
+			if string(typed.Summarize(commands[0])[0].Command) == "1" {
 				time.Sleep(10 * time.Second)
 			}
 			return g.apply(commands...), nil
@@ -105,7 +105,7 @@ func TestAResultIsNotHeldBackByTheSearchForItsIndex(t *testing.T) {
 			group.Take()
 			return [][]byte{[]byte(`{"result":1}`)}, nil
 		}
-		g.cfg.AnsweredWithoutIndex = func(ctx context.Context) { <-ctx.Done() }
+		g.cfg.OnResponseWithoutIndex = func(ctx context.Context) { <-ctx.Done() }
 		began := time.Now()
 		g.want(g.add(1), time.Second, nil)
 		if time.Since(began) == 0 {
@@ -119,7 +119,7 @@ func TestEachAttemptAtACommandIsCountedOnce(t *testing.T) {
 		withRig(t, true, func(g *rig) {
 			g.play(errs.ErrNoLeader, errs.ErrNoLeader)
 			var counted atomic.Int64
-			g.cfg.Count = func(_ bool, _ error, waits ...time.Duration) { counted.Add(int64(len(waits))) }
+			g.cfg.ObserveAttempt = func(_ bool, _ error, waits ...time.Duration) { counted.Add(int64(len(waits))) }
 			g.want(g.add(1), limit, errs.ErrNoLeader)
 			time.Sleep(time.Minute)
 			if got := int(counted.Load()); got != want {
@@ -178,7 +178,7 @@ func (g *rig) playRandomly(dice *rand.Rand) {
 			time.AfterFunc(4*pause, func() { g.apply(commands...) })
 			return nil, errLost
 		case fault == 3 && group.Size().Commands > 1:
-			return nil, errs.ErrOneByOne
+			return nil, errs.ErrCannotBatch
 		case fault == 4:
 			g.apply(commands...)
 			return nil, errLost
@@ -193,7 +193,7 @@ func TestEveryOutcomeIsTrueUnderRandomFaults(t *testing.T) {
 		withRig(t, seed%2 == 0, func(g *rig) {
 			dice := rand.New(rand.NewPCG(seed, 0))
 			g.playRandomly(rand.New(rand.NewPCG(seed, 1)))
-			time.AfterFunc(20*time.Millisecond, func() { g.apply([]byte(typed.SwitchEntry)) })
+			time.AfterFunc(20*time.Millisecond, func() { g.apply([]byte(typed.FormatSwitchEntry)) })
 			outcomes := make([]Command, calls*perCall)
 			var callers sync.WaitGroup
 			for n := 0; n < len(outcomes); n += perCall {
@@ -206,12 +206,12 @@ func TestEveryOutcomeIsTrueUnderRandomFaults(t *testing.T) {
 			executed := g.executed()
 			for n, c := range outcomes {
 				at := slices.Index(executed, n)
-				answer, _ := typed.DecodeAnswer(c.Answer)
+				answer, _ := typed.DecodeResponse(c.Response)
 				switch {
 				case slices.Contains(executed[at+1:], n):
 					t.Errorf("seed %d: %d was executed twice", seed, n)
 				case c.Err == nil && (at < 0 || string(answer.Result) != strconv.Itoa(n)):
-					t.Errorf("seed %d: %d has the answer %q and the position %d", seed, n, c.Answer, at)
+					t.Errorf("seed %d: %d has the answer %q and the position %d", seed, n, c.Response, at)
 				case c.Err != nil && at >= 0 && !errors.Is(c.Err, errs.ErrOutcomeUnknown):
 					t.Errorf("seed %d: %d was executed despite %v", seed, n, c.Err)
 				case at >= 0 && n%perCall > 0 && !slices.Contains(executed[:at], n-1):

@@ -35,7 +35,7 @@ func (b *batch) sendPart(ctx context.Context, part span) error {
 		return nil
 	}
 	err := f.run(ctx)
-	if !errors.Is(err, errs.ErrOneByOne) || part.count == 1 {
+	if !errors.Is(err, errs.ErrCannotBatch) || part.count == 1 {
 		return err
 	}
 	half := part.count / 2

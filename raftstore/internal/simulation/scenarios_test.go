@@ -49,7 +49,7 @@ func TestFollowersForwardToALeaderWhoseHostHasRebooted(t *testing.T) {
 		w.Sleep(time.Millisecond)
 		w.CheckServing(sim.ServeTimeout, w.Others(h)...)
 		faults.Wait()
-		w.Sleep(liveness.EchoEvery) // the others notice the reboot by then
+		w.Sleep(liveness.EchoInterval) // the others notice the reboot by then
 		w.AwaitHealthy()
 		handOver(w, h)
 		w.CheckServing(500*time.Millisecond, w.Hosts()...)

@@ -27,7 +27,7 @@ var life = []step{
 	{"a vote", func(n *node) error { return n.vote(1) }},
 	{"the first append", func(n *node) error { return n.append(1, 1, 2, 300) }},
 	{"a change of node.json", (*node).learnCluster},
-	{"the admission", func(n *node) error { return n.Dir.Update((*NodeInfo).Join) }},
+	{"the admission", func(n *node) error { return n.Dir.Update((*NodeInfo).BecomeMember) }},
 	{"an append that fills a segment", func(n *node) error { return n.append(1, 3, 6, 400) }},
 	{"an append", func(n *node) error { return n.append(1, 7, 9, 200) }},
 	{"a truncation of the tail", func(n *node) error { return n.Log.DeleteRange(9, 9) }},
@@ -206,19 +206,19 @@ func TestAnInterruptedRepairCanBeRepeated(t *testing.T) {
 		before := c.contents()
 		c.stop()
 		arm()
-		err := EmptyDir(c.path(), "n1")
+		err := SetAsideData(c.path(), "n1")
 		interrupted := c.trap.TriggeredPath() != ""
 		c.trap.Arm(0, nil)
 		if err != nil {
 			assert.NoError(c.t, c.restart())
-			if c.Dir.Info().Status() == Member && c.contents() != before {
+			if c.Dir.Info().Status() == StatusMember && c.contents() != before {
 				c.t.Errorf("it is a member with %s, want %s", c.contents(), before)
 			}
 			c.stop()
-			assert.NoError(c.t, EmptyDir(c.path(), "n1"))
+			assert.NoError(c.t, SetAsideData(c.path(), "n1"))
 		}
 		assert.NoError(c.t, c.disk.PowerOff())
-		c.wantAfterRestart("after the repair", fmt.Sprintf(`cluster "c", status %d, vote 0 0 `, DataLost))
+		c.wantAfterRestart("after the repair", fmt.Sprintf(`cluster "c", status %d, vote 0 0 `, StatusDataLost))
 		return interrupted
 	})
 }

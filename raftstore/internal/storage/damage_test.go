@@ -90,7 +90,7 @@ func (r *trial) try(path string, h harm, allowed ...string) {
 	r.replace(r.current, damaged)
 	what := fmt.Sprintf("%s, %s at %d", strings.TrimPrefix(path, r.path()), h.how, h.from)
 	err := r.restart()
-	if err == nil && r.Dir.Info().Status() == Member {
+	if err == nil && r.Dir.Info().Status() == StatusMember {
 		if got := r.contents(); got != r.want && !slices.Contains(allowed, got) {
 			r.t.Fatalf("%s: the node has\n%s, want\n%s", what, got, r.want)
 		}
@@ -191,12 +191,12 @@ func TestALongLogThatIsOlderThanItsMarkCountsAsShortened(t *testing.T) {
 		assert.NoError(t, n.append(1, 2, 9, 10))
 		earlier, path := n.image(), filepath.Join(n.path(), mark)
 		assert.NoError(t, errors.Join(n.Log.DeleteRange(3, 9), n.append(2, 3, 4, 10), n.restart()))
-		if n.Dir.Info().Shortened {
+		if n.Dir.Info().LostTail {
 			t.Errorf("%s: a truncation counts as a shortened log", kind)
 		}
 		n.load(earlier.with(path, n.image()[path]))
 		assert.NoError(t, n.restart())
-		if !n.Dir.Info().Shortened {
+		if !n.Dir.Info().LostTail {
 			t.Errorf("%s: a log from before the truncation does not count as shortened", kind)
 		}
 	}
@@ -284,12 +284,12 @@ func TestFilesThatAreMissingBesideASnapshotAreDataLoss(t *testing.T) {
 			assert.NoError(t, os.Remove(file))
 		}
 		assert.NoError(t, n.restart())
-		if got := n.Dir.Info().Status(); got != DataLost {
+		if got := n.Dir.Info().Status(); got != StatusDataLost {
 			t.Errorf("without %s, the status is %d, want DataLost", pattern, got)
 		}
 		n.stop()
 		var log strings.Builder
-		stopped, err := OpenStopped(n.path(), "", slog.New(slog.NewTextHandler(&log, nil)))
+		stopped, err := OpenOffline(n.path(), "", slog.New(slog.NewTextHandler(&log, nil)))
 		assert.NoError(t, err)
 		stopped.Close()
 		if !strings.Contains(log.String(), "has lost data") {
@@ -324,12 +324,12 @@ func TestALostSectorOfTheLastAppendIsRememberedUntilTheNodeJoins(t *testing.T) {
 	assert.NoError(t, os.Remove(obstacle))
 	for start := range 2 {
 		n.wantAfterRestart("without the sector", want)
-		if !n.Dir.Info().Shortened {
+		if !n.Dir.Info().LostTail {
 			t.Fatalf("at start %d, the log does not count as shortened", start)
 		}
 	}
-	assert.NoError(t, errors.Join(n.Dir.Update((*NodeInfo).Join), n.restart()))
-	if n.Dir.Info().Shortened {
+	assert.NoError(t, errors.Join(n.Dir.Update((*NodeInfo).BecomeMember), n.restart()))
+	if n.Dir.Info().LostTail {
 		t.Error("the log still counts as shortened")
 	}
 }
@@ -376,7 +376,7 @@ func TestAListOfSegmentsThatContradictsItselfOrTheFilesIsRefused(t *testing.T) {
 // These are the places that only one check covers, and that a sample of all positions may miss.
 func TestDamageThatLeavesAFileWellFormedIsNoticed(t *testing.T) {
 	n := newMember(t, WAL, "", 4096)
-	assert.NoError(t, errors.Join(n.Files.Votes.Stand(2, []byte("candidate")), n.snapshot(1, 1, "member")))
+	assert.NoError(t, errors.Join(n.Files.Stable.SaveCampaign(2, []byte("candidate")), n.snapshot(1, 1, "member")))
 	assert.NoError(t, errors.Join(n.append(1, 2, 2, 5000), n.append(1, 3, 3, 10), n.append(1, 4, 4, 10)))
 	r := newTrial(n)
 	for path, data := range r.intact {
@@ -440,7 +440,7 @@ func TestADamagedMarkIsIgnored(t *testing.T) {
 	files[filepath.Join(n.path(), logPaths[WAL], walMarkFile)][crc32.Size]++
 	n.load(files)
 	assert.NoError(t, n.restart())
-	if n.Dir.Info().Shortened {
+	if n.Dir.Info().LostTail {
 		t.Error("an intact log counts as shortened")
 	}
 }

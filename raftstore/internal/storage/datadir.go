@@ -28,8 +28,8 @@ const (
 	tmpSuffix     = ".tmp"
 )
 
-// RestoreFiles matches the temporary files of a restore.
-const RestoreFiles = "restore-*.tmp"
+// RestoreFilePattern matches the temporary files of a restore.
+const RestoreFilePattern = "restore-*.tmp"
 
 // NodeInfo is what a node must know about itself before it reads its log.
 type NodeInfo struct {
@@ -48,16 +48,16 @@ type NodeInfo struct {
 	// LostData means that the node may have lost acknowledged data, or never had any.
 	// It stays out of the cluster until a leader admits it; see membership/admission.go.
 	LostData bool `json:"forgot,omitempty"`
-	// Founding means that this node is founding a cluster, and may have to start over.
-	Founding bool `json:"founding,omitempty"`
+	// Bootstrapping means that this node is founding a cluster, and may have to start over.
+	Bootstrapping bool `json:"founding,omitempty"`
 	// AdmittedAt is the end of the leader's log when it admitted the node. Until the node's own log has got that far,
 	// its list of members is outdated.
 	AdmittedAt format.Position `json:"admitted_at,omitzero"`
-	// Discarded is the furthest that the log had got when a leader replaced its end. Other nodes may remember that
+	// MaxTruncated is the furthest that the log had got when a leader replaced its end. Other nodes may remember that
 	// position, although the log now ends before it.
-	Discarded format.Position `json:"discarded,omitzero"`
-	// Shortened means that the log lacks entries that were synced, and that the node has yet to act on that.
-	Shortened bool `json:"shortened,omitempty"`
+	MaxTruncated format.Position `json:"discarded,omitzero"`
+	// LostTail means that the log lacks entries that were synced, and that the node has yet to act on that.
+	LostTail bool `json:"shortened,omitempty"`
 	// KnownRecoveries is a pointer so that NodeInfo can be compared. Use Recoveries and SetRecoveries.
 	KnownRecoveries *[]Recovery `json:"recoveries,omitempty"`
 }
@@ -67,29 +67,29 @@ type Status int
 
 // The statuses of a node.
 const (
-	Empty         Status = iota // has never had any data, as far as it knows
-	Bootstrapping               // is founding a cluster
-	DataLost                    // belongs to a cluster, but may have lost acknowledged data
-	Member
+	StatusEmpty         Status = iota // has never had any data, as far as it knows
+	StatusBootstrapping               // is founding a cluster
+	StatusDataLost                    // belongs to a cluster, but may have lost acknowledged data
+	StatusMember
 )
 
 // Status derives the node's status from the stored fields.
 func (m NodeInfo) Status() Status {
 	switch {
 	case !m.LostData:
-		return Member
-	case m.Founding:
-		return Bootstrapping
+		return StatusMember
+	case m.Bootstrapping:
+		return StatusBootstrapping
 	case m.Cluster != "":
-		return DataLost
+		return StatusDataLost
 	}
-	return Empty
+	return StatusEmpty
 }
 
-// Join makes the node a member.
-func (m *NodeInfo) Join() {
-	m.LostData, m.Founding = false, false
-	m.Shortened = false
+// BecomeMember makes the node a member.
+func (m *NodeInfo) BecomeMember() {
+	m.LostData, m.Bootstrapping = false, false
+	m.LostTail = false
 	m.AdmittedAt = format.Position{}
 }
 
@@ -123,7 +123,7 @@ func OpenDir(path, id string, keys *crypt.Keyring) (*Dir, error) {
 	}
 	d := &Dir{Path: path, lock: lock, Keys: keys}
 	// An interrupted restore leaves a copy of the whole state behind, secrets included.
-	left, _ := filepath.Glob(filepath.Join(path, RestoreFiles))
+	left, _ := filepath.Glob(filepath.Join(path, RestoreFilePattern))
 	for _, file := range left {
 		if filepath.Base(file) != servedFile {
 			_ = os.Remove(file) // harmless if it stays
@@ -223,7 +223,7 @@ func checkMetaSum(b []byte) error {
 
 // RecordDataLoss records that the node may have lost acknowledged data.
 func (d *Dir) RecordDataLoss(log *slog.Logger, why string) error {
-	if d.Info().Status() != Member {
+	if d.Info().Status() != StatusMember {
 		return nil
 	}
 	log.Error("raftstore: this node has lost data; it stays out of the cluster until a leader admits it again", "why", why, "data_dir", d.Path)

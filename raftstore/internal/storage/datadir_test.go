@@ -15,18 +15,18 @@ import (
 func TestARepairEmptiesOnlyTheNamedNodeOnceItHasStopped(t *testing.T) {
 	n := newMember(t, WAL, "", 1024)
 	want := n.contents()
-	if err := EmptyDir(n.path(), "n1"); !errors.Is(err, errs.ErrLocked) {
+	if err := SetAsideData(n.path(), "n1"); !errors.Is(err, errs.ErrLocked) {
 		t.Errorf("while it runs: got %v, want ErrLocked", err)
 	}
 	n.stop()
-	if err := EmptyDir(n.path(), "n2"); !errors.Is(err, errs.ErrWrongNode) {
+	if err := SetAsideData(n.path(), "n2"); !errors.Is(err, errs.ErrWrongNode) {
 		t.Errorf("with another id: got %v, want ErrWrongNode", err)
 	}
 	n.wantAfterRestart("after the refusals", want)
 
 	assert.NoError(t, n.Dir.Update(func(m *NodeInfo) { m.Format, m.Version = format3, 9 }))
 	n.stop()
-	assert.NoError(t, EmptyDir(n.path(), "n1"))
+	assert.NoError(t, SetAsideData(n.path(), "n1"))
 	d, err := OpenDir(n.path(), "n1", n.keys)
 	assert.NoError(t, err)
 	defer d.Close()
@@ -54,14 +54,14 @@ func TestAStartTellsFromTheLogWhetherTheNodeIsAMember(t *testing.T) {
 		founding, emptyLog bool
 		want               Status
 		term               uint64 // raft refuses to found a cluster with one
-	}{{true, false, Member, 1}, {true, true, Bootstrapping, 0}, {false, true, DataLost, 1}} {
+	}{{true, false, StatusMember, 1}, {true, true, StatusBootstrapping, 0}, {false, true, StatusDataLost, 1}} {
 		n := newMember(t, WAL, "", 1024)
-		assert.NoError(t, n.Dir.Update(func(m *NodeInfo) { m.LostData, m.Founding = test.founding, test.founding }))
+		assert.NoError(t, n.Dir.Update(func(m *NodeInfo) { m.LostData, m.Bootstrapping = test.founding, test.founding }))
 		if test.emptyLog {
 			assert.NoError(t, n.Log.DeleteRange(1, 1))
 		}
 		assert.NoError(t, n.restart())
-		if n.Dir.Info().Status() != test.want || n.Files.Votes.rec.term != test.term {
+		if n.Dir.Info().Status() != test.want || n.Files.Stable.rec.term != test.term {
 			t.Errorf("the node has %s, want %+v", n.contents(), test)
 		}
 	}
@@ -83,8 +83,8 @@ func TestOtherUsersCanReadNothingInADataDirectory(t *testing.T) {
 }
 
 func TestJoiningEndsEveryReasonToStayOut(t *testing.T) {
-	info := NodeInfo{LostData: true, Founding: true, Shortened: true, AdmittedAt: format.Position{Term: 1, Index: 9}}
-	info.Join()
+	info := NodeInfo{LostData: true, Bootstrapping: true, LostTail: true, AdmittedAt: format.Position{Term: 1, Index: 9}}
+	info.BecomeMember()
 	if info != (NodeInfo{}) {
 		t.Errorf("it has left %+v", info)
 	}

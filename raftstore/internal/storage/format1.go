@@ -49,14 +49,14 @@ func (d *Dir) readFormat1Vote() (rec voteRecord, err error) {
 	return rec, nil
 }
 
-func (d *Dir) openFormat1Votes() (*Votes, error) {
+func (d *Dir) openFormat1Votes() (*StableStore, error) {
 	path := filepath.Join(d.Path, format1Votes)
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("raftstore: votes: %w", err)
 	}
 	s := &slots{f: f}
-	v := &Votes{save: s.write, end: f.Close}
+	v := &StableStore{save: s.write, end: f.Close}
 	v.rec, err = s.read()
 	if err = errors.Join(err, resync(path, 2*slotSize)); err != nil {
 		_ = f.Close() // err is the error to report
@@ -130,7 +130,7 @@ func (d *Dir) openFormat1(want LogKind, log *slog.Logger) (*LogFiles, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.Votes, err = d.openFormat1Votes(); err != nil {
+	if s.Stable, err = d.openFormat1Votes(); err != nil {
 		return nil, errors.Join(err, s.closeLog())
 	}
 	if d.meta.Cluster == "" {

@@ -59,7 +59,7 @@ func TestFormat1StaysReadableForItsReleaseUntilTheClusterHasAnID(t *testing.T) {
 	assert.NoError(t, n.restart())
 	before, after := entry(1), entry(2)
 	assert.NoError(t, errors.Join(n.Log.StoreLog(before), n.learnCluster(), n.Log.StoreLog(after)))
-	if len(before.Extensions) != 0 || len(after.Extensions) != format.ChecksumLen {
+	if len(before.Extensions) != 0 || len(after.Extensions) != format.ExtensionsLen {
 		t.Errorf("the extensions are %x and %x, want a checksum only in the second", before.Extensions, after.Extensions)
 	}
 }

@@ -24,8 +24,8 @@ func (d *Dir) UseFormat3Since(version uint32) error {
 // raiseFormat is part of every update, so that the version and the format change in the same write.
 func (d *Dir) raiseFormat(m *NodeInfo) {
 	switch {
-	case m.Founding: // a founder may start over with a lower version or data format
-	case m.DataFormat >= format.Data2:
+	case m.Bootstrapping: // a founder may start over with a lower version or data format
+	case m.DataFormat >= format.DataFormat2:
 		m.raiseTo(format4)
 	case d.format3Since > 0 && m.Version >= d.format3Since:
 		m.raiseTo(format3)

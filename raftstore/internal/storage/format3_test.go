@@ -78,7 +78,7 @@ func TestFilesInFormat1SurviveFormat3(t *testing.T) {
 	assert.NoError(t, err)
 	vote(t, files)
 	fill(t, files, 1, 3)
-	assert.NoError(t, d.Update((*NodeInfo).Join))
+	assert.NoError(t, d.Update((*NodeInfo).BecomeMember))
 	assert.NoError(t, d.Update(func(m *NodeInfo) { m.Cluster, m.Version = "c", 9 }))
 	assert.NoError(t, files.Close())
 	for range 2 {
@@ -92,7 +92,7 @@ func TestFilesInFormat1SurviveFormat3(t *testing.T) {
 		assert.NoError(t, errors.Join(err, files.Close()))
 		assert.Equal(t, "the last index after the conversion", last, 3)
 		assert.Equal(t, "whether the log of format 1 exists after the conversion", d.has(format1Log), false)
-		assert.Equal(t, "the status after the conversion", d.Info().Status(), Member)
+		assert.Equal(t, "the status after the conversion", d.Info().Status(), StatusMember)
 	}
 }
 

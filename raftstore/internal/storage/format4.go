@@ -13,7 +13,7 @@ const format4 = 4
 
 // RaiseDataFormat records a data format that the cluster has committed.
 func (m *NodeInfo) RaiseDataFormat(to uint32) {
-	if to > max(m.DataFormat, format.Data1) {
+	if to > max(m.DataFormat, format.DataFormat1) {
 		m.DataFormat = to
 	}
 }

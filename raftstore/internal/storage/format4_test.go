@@ -16,7 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
-var switched = &format.Metadata{Cluster: "c", DataFormat: format.Data2}
+var switched = &format.Metadata{Cluster: "c", DataFormat: format.DataFormat2}
 
 func TestFormat4PrecedesTheEntryWithTheSwitch(t *testing.T) {
 	d := dirWithFormat3Since9(t, `{"format":2,"node_id":"n1"}`)
@@ -54,7 +54,7 @@ func TestFormat4ComesWithASnapshotAndOutlastsARepair(t *testing.T) {
 func TestFormat4WaitsUntilAFounderCannotStartOver(t *testing.T) {
 	d := dirWithFormat3Since9(t, `{"format":2,"node_id":"n1","data_format":2,"forgot":true,"founding":true}`)
 	before := d.Info().Format
-	assert.NoError(t, d.Update((*NodeInfo).Join))
+	assert.NoError(t, d.Update((*NodeInfo).BecomeMember))
 	if after := d.Info().Format; before != 2 || after != 4 {
 		t.Errorf("got the formats %d and %d, want 2 and 4", before, after)
 	}

@@ -39,7 +39,7 @@ func TestTheLogCacheIsLimitedInBytes(t *testing.T) {
 func TestTheLogCacheReturnsOnlyWhatTheLogHas(t *testing.T) {
 	c := &cachedLog{LogStore: &ChecksumLog{LogStore: raft.NewInmemStore(), required: true}}
 	assert.NoError(t, errors.Join(c.StoreLog(entry(1)), c.DeleteRange(1, 1), c.StoreLog(entry(2))))
-	if c.StoreLog(&raft.Log{Index: 3, Extensions: make([]byte, format.ChecksumLen)}) == nil {
+	if c.StoreLog(&raft.Log{Index: 3, Extensions: make([]byte, format.ExtensionsLen)}) == nil {
 		t.Error("the log's refusal was not passed on")
 	}
 	for _, index := range []uint64{1, 3, 2 + cachedEntries} {

@@ -48,7 +48,7 @@ func (s *ChecksumLog) StoreLogs(logs []*raft.Log) error {
 		if err := format.VerifyChecksum(l); err != nil {
 			return fmt.Errorf("raftstore: log entry %d was damaged in transit: %w", l.Index, err)
 		}
-		if len(l.Extensions) != format.ChecksumLen && (s.required || s.checksums()) {
+		if len(l.Extensions) != format.ExtensionsLen && (s.required || s.checksums()) {
 			format.AddChecksum(l)
 		}
 	}
@@ -92,7 +92,7 @@ func (s *ChecksumLog) read(index uint64, l *raft.Log) (absent bool, err error) {
 			return true, nil
 		}
 	case err != nil:
-	case l.Index != index || (s.required && len(l.Extensions) != format.ChecksumLen):
+	case l.Index != index || (s.required && len(l.Extensions) != format.ExtensionsLen):
 		err = errs.ErrChecksum
 	default:
 		err = format.VerifyChecksum(l)

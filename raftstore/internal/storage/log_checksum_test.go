@@ -94,7 +94,7 @@ func TestAChangedEntryIsNeitherStoredNorRead(t *testing.T) {
 		"index": func(l *raft.Log) { l.Index++ },
 		"term":  func(l *raft.Log) { l.Term++ },
 		"type":  func(l *raft.Log) { l.Type = raft.LogNoop },
-		"kind":  func(l *raft.Log) { l.Extensions[0] = format.EntryTick },
+		"kind":  func(l *raft.Log) { l.Extensions[0] = format.EntryNoOp },
 		"data":  func(l *raft.Log) { l.Data[0]++ },
 	} {
 		log, l := &ChecksumLog{LogStore: raft.NewInmemStore(), required: true}, entry(1)

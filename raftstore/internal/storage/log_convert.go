@@ -30,9 +30,9 @@ func (d *Dir) convert(from *LogFiles, to LogKind, log *slog.Logger) (_ *LogFiles
 	if err := copyLog(next.Log, from.Log, log); err != nil {
 		return nil, errors.Join(err, next.closeLog())
 	}
-	next.Votes = from.Votes
+	next.Stable = from.Stable
 	if d.meta.hasFormat1Files() {
-		if next.Votes, err = d.copyVotes(from.Votes); err != nil {
+		if next.Stable, err = d.copyVotes(from.Stable); err != nil {
 			return nil, errors.Join(err, next.closeLog())
 		}
 	}
@@ -47,8 +47,8 @@ func (d *Dir) convert(from *LogFiles, to LogKind, log *slog.Logger) (_ *LogFiles
 		return nil, errors.Join(err, next.Close())
 	}
 	err = from.closeLog()
-	if next.Votes != from.Votes {
-		err = errors.Join(err, from.Votes.close())
+	if next.Stable != from.Stable {
+		err = errors.Join(err, from.Stable.close())
 	}
 	if err = errors.Join(err, d.dropOtherLogs()); err != nil {
 		log.Warn("raftstore: could not remove the old log", "error", err)
@@ -57,7 +57,7 @@ func (d *Dir) convert(from *LogFiles, to LogKind, log *slog.Logger) (_ *LogFiles
 }
 
 // copyVotes replaces what an interrupted conversion may have left.
-func (d *Dir) copyVotes(from *Votes) (*Votes, error) {
+func (d *Dir) copyVotes(from *StableStore) (*StableStore, error) {
 	if err := d.remove(votesFile); err != nil {
 		return nil, err
 	}

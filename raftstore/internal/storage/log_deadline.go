@@ -89,16 +89,16 @@ func (d *DeadlineLog) StoreLog(l *raft.Log) error { return d.StoreLogs([]*raft.L
 func (d *DeadlineLog) StoreLogs(logs []*raft.Log) error {
 	start := time.Now()
 	j, size := d.newAppend(logs)
-	return d.report(start, size, d.do(d.currentDeadline()+TimeFor(size), j))
+	return d.report(start, size, d.do(d.currentDeadline()+ExtraTimeout(size), j))
 }
 
-// Await is StoreLogs for a caller that waits however long the disk takes, so it writes on the caller's goroutine. A missed
+// StoreLogsBlocking is StoreLogs for a caller that waits however long the disk takes, so it writes on the caller's goroutine. A missed
 // deadline is reported as usual, but the append still counts if it then succeeds. onFailure learns of a missed
 // deadline or an error, whichever comes first, before Await returns.
-func (d *DeadlineLog) Await(logs []*raft.Log, onFailure func(error)) error {
+func (d *DeadlineLog) StoreLogsBlocking(logs []*raft.Log, onFailure func(error)) error {
 	start := time.Now()
 	j, size := d.newAppend(logs)
-	limit := d.currentDeadline() + TimeFor(size)
+	limit := d.currentDeadline() + ExtraTimeout(size)
 	reported := make(chan struct{})
 	overdue := time.AfterFunc(limit, func() {
 		defer close(reported)
@@ -140,7 +140,7 @@ func (d *DeadlineLog) report(start time.Time, size int, err error) error {
 	}
 	d.lastError.Store(nil)
 	if size > smallAppend { // how long its data took is unknown, so only correct a median that cannot be right
-		took = min(max(d.Syncs.Median()*time.Duration(d.syncsPerAppend()), took-TimeFor(size)), took)
+		took = min(max(d.Syncs.Median()*time.Duration(d.syncsPerAppend()), took-ExtraTimeout(size)), took)
 	}
 	d.Syncs.record(took, d.syncsPerAppend())
 	return nil
@@ -172,8 +172,8 @@ func (d *DeadlineLog) syncsPerAppend() int {
 // minThroughput is the minimum disk throughput that timeouts allow for, in bytes per second.
 const minThroughput = 10 << 20
 
-// TimeFor returns the extra time allowed for storing n bytes.
-func TimeFor(n int) time.Duration { return time.Duration(n) * time.Second / minThroughput }
+// ExtraTimeout returns the extra time allowed for storing n bytes.
+func ExtraTimeout(n int) time.Duration { return time.Duration(n) * time.Second / minThroughput }
 
 // compactStep is how many entries are deleted at a time when raft compacts the
 // log, which it does concurrently with appends. Deleting everything a busy

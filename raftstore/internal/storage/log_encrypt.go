@@ -58,7 +58,7 @@ func (e *encryptedLog) GetLog(index uint64, l *raft.Log) error {
 	if err != nil {
 		return err
 	}
-	if !e.keys.IsFirst(id) {
+	if !e.keys.IsPrimary(id) {
 		e.old.Store(true)
 	}
 	l.Data = text

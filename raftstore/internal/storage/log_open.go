@@ -36,7 +36,7 @@ var logPaths = map[LogKind]string{WAL: "wal", Bolt: "log.db"}
 type LogFiles struct {
 	Log       *ChecksumLog
 	Unchecked *encryptedLog // beneath Log; nil in format 1
-	Votes     *Votes
+	Stable    *StableStore
 	closeLog  func() error
 	needed    *neededFiles
 	missing   bool // the log or the votes were not found, and read as empty
@@ -55,7 +55,7 @@ type noLog struct{ *raft.InmemStore }
 func (noLog) Close() error { return nil }
 
 // Close closes the log and the votes.
-func (s *LogFiles) Close() error { return errors.Join(s.closeLog(), s.Votes.close()) }
+func (s *LogFiles) Close() error { return errors.Join(s.closeLog(), s.Stable.close()) }
 
 // Check reads the whole log. raft does the same at startup, but panics on damage.
 func (s *LogFiles) Check() error {
@@ -102,7 +102,7 @@ func (d *Dir) readLogFiles(want LogKind, log *slog.Logger) (_ *LogFiles, err err
 		store = noLog{raft.NewInmemStore()}
 	}
 	s := d.lowerLayers(name, store)
-	s.Votes = &Votes{rec: vote, end: func() error { return nil }}
+	s.Stable = &StableStore{rec: vote, end: func() error { return nil }}
 	s.missing = missing
 	switch l := store.(type) {
 	case *walLog:
@@ -133,7 +133,7 @@ func (d *Dir) reopen(read *LogFiles, want LogKind, log *slog.Logger) (*LogFiles,
 	}
 	err := d.Update(func(m *NodeInfo) {
 		m.Log = cmp.Or(m.Log, want)
-		m.Shortened = m.Shortened || read.shortened // opening the log resets its mark
+		m.LostTail = m.LostTail || read.shortened // opening the log resets its mark
 	})
 	if err != nil {
 		return nil, err
@@ -141,7 +141,7 @@ func (d *Dir) reopen(read *LogFiles, want LogKind, log *slog.Logger) (*LogFiles,
 	if err := d.dropOtherLogs(); err != nil {
 		return nil, fmt.Errorf("raftstore: %w", err)
 	}
-	votes, err := d.openVotes(read.Votes.rec)
+	votes, err := d.openVotes(read.Stable.rec)
 	if err != nil {
 		return nil, err
 	}
@@ -149,7 +149,7 @@ func (d *Dir) reopen(read *LogFiles, want LogKind, log *slog.Logger) (*LogFiles,
 	if err != nil {
 		return nil, errors.Join(err, votes.close())
 	}
-	s.Votes = votes
+	s.Stable = votes
 	switch {
 	case d.meta.Log != want:
 		return d.convert(s, want, log)

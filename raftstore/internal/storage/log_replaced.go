@@ -6,9 +6,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// IsReplaced reports whether a log ends before the latest snapshot or disagrees with it. Such a log is left if the
+// IsSuperseded reports whether a log ends before the latest snapshot or disagrees with it. Such a log is left if the
 // node dies right after installing the snapshot.
-func IsReplaced(log raft.LogStore, snapshots raft.SnapshotStore) (bool, error) {
+func IsSuperseded(log raft.LogStore, snapshots raft.SnapshotStore) (bool, error) {
 	list, listErr := snapshots.List()
 	first, firstErr := log.FirstIndex()
 	last, lastErr := log.LastIndex()
@@ -23,9 +23,9 @@ func IsReplaced(log raft.LogStore, snapshots raft.SnapshotStore) (bool, error) {
 	return err == nil && entry.Term != list[0].Term, err
 }
 
-// DropReplaced empties a log if it IsReplaced.
-func DropReplaced(log raft.LogStore, snapshots raft.SnapshotStore) error {
-	if replaced, err := IsReplaced(log, snapshots); !replaced {
+// DropSuperseded empties a log if it IsSuperseded.
+func DropSuperseded(log raft.LogStore, snapshots raft.SnapshotStore) error {
+	if replaced, err := IsSuperseded(log, snapshots); !replaced {
 		return err
 	}
 	first, firstErr := log.FirstIndex()

@@ -112,7 +112,7 @@ func (n *node) found() {
 	n.t.Helper()
 	n.t.Cleanup(n.stop)
 	assert.NoError(n.t, n.restart())
-	assert.NoError(n.t, errors.Join(n.learnCluster(), n.vote(1), n.append(1, 1, 1, 10), n.Dir.Update((*NodeInfo).Join)))
+	assert.NoError(n.t, errors.Join(n.learnCluster(), n.vote(1), n.append(1, 1, 1, 10), n.Dir.Update((*NodeInfo).BecomeMember)))
 }
 
 func (n *node) restart() (err error) {
@@ -133,7 +133,7 @@ func (n *node) stop() {
 
 func (n *node) learnCluster() error { return n.Dir.Update(func(m *NodeInfo) { m.Cluster = "c" }) }
 
-func (n *node) vote(term uint64) error { return n.Files.Votes.Stand(term, []byte("n1")) }
+func (n *node) vote(term uint64) error { return n.Files.Stable.SaveCampaign(term, []byte("n1")) }
 
 func (n *node) append(term, first, last uint64, size int) error {
 	var entries []*raft.Log
@@ -157,7 +157,7 @@ func (n *node) snapshot(term, index uint64, member raft.ServerID) error {
 // contents describes what the node must not lose. It leaves out the entries that its snapshot covers.
 func (n *node) contents() string {
 	n.t.Helper()
-	info, vote := n.Dir.Info(), n.Files.Votes.rec
+	info, vote := n.Dir.Info(), n.Files.Stable.rec
 	text := fmt.Appendf(nil, "cluster %q, status %d, vote %d %d %s", info.Cluster, info.Status(), vote.term, vote.voteTerm, vote.candidate)
 	list, err := n.Snapshots.List()
 	assert.NoError(n.t, err)

@@ -50,7 +50,7 @@ var shortLives = map[string]struct {
 		{"a snapshot", func(n *node) error { return n.snapshot(1, 5, "n1") }},
 		{"a second snapshot", func(n *node) error { return n.snapshot(1, 7, "n1") }},
 		{"an earlier snapshot that replaces both", func(n *node) error {
-			n.Snapshots.Outdated.Store(true)
+			n.Snapshots.ReplaceAll.Store(true)
 			return n.snapshot(1, 3, "n2")
 		}},
 	}},
@@ -194,7 +194,7 @@ func TestANodeDoesNotStartUnlessItCanSyncWhatItHasRead(t *testing.T) {
 		}
 	}
 	c.disk.FailNextSync()
-	if EmptyDir(c.path(), "n1") == nil {
+	if SetAsideData(c.path(), "n1") == nil {
 		t.Error("a repair goes on after a failed sync")
 	}
 }
@@ -252,8 +252,8 @@ func TestAPowerFailureDuringARepairLeavesNoMemberWithPartOfItsData(t *testing.T)
 		assert.NoError(t, errors.Join(c.snapshot(1, 1, "n1"), c.Log.DeleteRange(1, 1), c.append(1, 2, 2, 10)))
 		before := c.contents()
 		c.stop()
-		during := c.outcomesDuring(step{run: func(n *node) error { return EmptyDir(n.path(), "n1") }})
-		lost := fmt.Sprintf(`cluster "c", status %d, vote 0 0 `, DataLost)
+		during := c.outcomesDuring(step{run: func(n *node) error { return SetAsideData(n.path(), "n1") }})
+		lost := fmt.Sprintf(`cluster "c", status %d, vote 0 0 `, StatusDataLost)
 		snapshot, log := strings.Index(before, ", snapshot"), strings.LastIndex(before, ", ")
 		c.wantFrom(during, "the repair", before, lost+before[snapshot:], lost+before[snapshot:log], lost)
 	})

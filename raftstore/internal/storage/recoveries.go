@@ -11,16 +11,16 @@ import (
 
 // Recovery records that a node's data was turned into a new cluster. The nodes of both clusters keep it; see membership/DESIGN.md.
 type Recovery struct {
-	ID      string            `json:"id"`      // random
-	Node    string            `json:"node"`    // whose data it was
-	Of      string            `json:"of"`      // the id of the old cluster
-	Log     format.Position   `json:"log"`     // how far the node had got there
-	Members map[string]string `json:"members"` // the addresses of the old cluster's nodes, by id
-	At      time.Time         `json:"at"`      // by the clock of the node that keeps this record
+	ID         string            `json:"id"`      // random
+	Node       string            `json:"node"`    // whose data it was
+	OldCluster string            `json:"of"`      // the id of the old cluster
+	Log        format.Position   `json:"log"`     // how far the node had got there
+	Members    map[string]string `json:"members"` // the addresses of the old cluster's nodes, by id
+	At         time.Time         `json:"at"`      // by the clock of the node that keeps this record
 	// Started is when the new cluster first had a leader, by the same clock. It is zero until then.
 	Started time.Time `json:"started,omitzero"`
-	// Worked means that the new cluster has applied a command other than housekeeping. It is never reset.
-	Worked bool `json:"worked,omitempty"`
+	// HadActivity means that the new cluster has applied a command other than housekeeping. It is never reset.
+	HadActivity bool `json:"worked,omitempty"`
 	// Moved means that several members got new addresses. Whatever still runs at the old ones is a leftover, and not the original.
 	Moved bool `json:"moved,omitempty"`
 	// StoppedAt is the last index of the node that keeps this record, if the recovery has stopped that node. Otherwise, it is 0.
@@ -48,7 +48,7 @@ func (m *NodeInfo) SetRecoveries(list []Recovery) {
 // stillStopped reports whether a recovery has stopped the node, and no earlier release has added to its log since.
 func (m NodeInfo) stillStopped(lastIndex uint64) bool {
 	return slices.ContainsFunc(m.Recoveries(), func(r Recovery) bool {
-		return !r.Void && r.Of == m.Cluster && r.StoppedAt > 0 && lastIndex <= r.StoppedAt
+		return !r.Void && r.OldCluster == m.Cluster && r.StoppedAt > 0 && lastIndex <= r.StoppedAt
 	})
 }
 
@@ -68,7 +68,7 @@ func VoidRecoveries(path string) (replaced bool, _ error) {
 	err = d.Update(func(m *NodeInfo) {
 		list := m.Recoveries()
 		for i, r := range list {
-			if !r.Void && r.Of == m.Cluster {
+			if !r.Void && r.OldCluster == m.Cluster {
 				list[i].Void, replaced = true, true
 			}
 		}

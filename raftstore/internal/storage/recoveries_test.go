@@ -8,7 +8,7 @@ import (
 
 func TestAStopHoldsUntilTheLogGrows(t *testing.T) {
 	info := NodeInfo{Cluster: "c"}
-	info.SetRecoveries([]Recovery{{Of: "c", StoppedAt: 7}})
+	info.SetRecoveries([]Recovery{{OldCluster: "c", StoppedAt: 7}})
 	before, after := info.stillStopped(7), info.stillStopped(8)
 	assert.Equal(t, "whether the stop holds at its index", before, true)
 	assert.Equal(t, "whether the stop holds after another entry", after, false)

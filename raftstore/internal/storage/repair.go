@@ -53,8 +53,8 @@ func copyNumber(path string) int {
 	return n
 }
 
-// EmptyDir sets a stopped node's data aside, and records that the node has lost it.
-func EmptyDir(path, id string) error {
+// SetAsideData sets a stopped node's data aside, and records that the node has lost it.
+func SetAsideData(path, id string) error {
 	if err := checkRepairPath(path); err != nil {
 		return err
 	}

@@ -33,14 +33,14 @@ func TestARepairSucceedsOnAFullDisk(t *testing.T) {
 		if err := os.WriteFile(ballast, make([]byte, 8<<20), 0o600); !errors.Is(err, syscall.ENOSPC) {
 			t.Fatalf("the disk is not full: %v", err)
 		}
-		assert.NoError(t, EmptyDir(dir, "n1"))
+		assert.NoError(t, SetAsideData(dir, "n1"))
 		if kind == Bolt {
 			assert.NoError(t, os.Remove(ballast))
 		}
 		if name == "damaged" {
-			n.wantAfterRestart(name, fmt.Sprintf(`cluster "", status %d, vote 0 0 `, Empty))
+			n.wantAfterRestart(name, fmt.Sprintf(`cluster "", status %d, vote 0 0 `, StatusEmpty))
 		} else {
-			n.wantAfterRestart(name, fmt.Sprintf(`cluster "c", status %d, vote 0 0 `, DataLost))
+			n.wantAfterRestart(name, fmt.Sprintf(`cluster "c", status %d, vote 0 0 `, StatusDataLost))
 			assert.NoError(t, os.RemoveAll(ballast))
 			n.wantCopies(dir, want)
 		}
@@ -58,7 +58,7 @@ func TestARepairThatCannotBeginLeavesNothingBehind(t *testing.T) {
 	}
 	assert.NoError(t, syscall.Mount("none", dir, "", syscall.MS_REMOUNT,
 		"nr_inodes=5")) // enough for the directory, but not for its first file
-	if err := EmptyDir(dir, "n1"); !isFull(err) || hasEntry(dir, partialCopy) || !hasData(dir) {
+	if err := SetAsideData(dir, "n1"); !isFull(err) || hasEntry(dir, partialCopy) || !hasData(dir) {
 		t.Errorf("got %v, want a full disk and an unchanged directory", err)
 	}
 }

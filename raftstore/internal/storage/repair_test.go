@@ -38,7 +38,7 @@ func TestEachRepairKeepsTheDataInACopyOfItsOwn(t *testing.T) {
 			assert.NoError(t, errors.Join(n.snapshot(1, 1, "n1"), n.append(1, 2, 2, 10+i)))
 			want = append(want, n.contents())
 			n.stop()
-			assert.NoError(t, errors.Join(EmptyDir(n.path(), "n1"), EmptyDir(n.path(), "n1"))) // the second has nothing to keep
+			assert.NoError(t, errors.Join(SetAsideData(n.path(), "n1"), SetAsideData(n.path(), "n1"))) // the second has nothing to keep
 			n.found()
 		}
 		n.wantCopies(n.path(), want...)
@@ -54,7 +54,7 @@ func TestARepairThatIsInterruptedAnywhereLosesNothing(t *testing.T) {
 		c.stop()
 		var synced []fstest.MapFS
 		c.watch = func(string) { synced = append(synced, c.outcomes()[0]) }
-		assert.NoError(t, EmptyDir(c.path(), "n1"))
+		assert.NoError(t, SetAsideData(c.path(), "n1"))
 		c.watch = nil
 		prepared := func(files fstest.MapFS) bool { return files["n1/"+partialCopy+"/node.json"] != nil }
 		i := slices.IndexFunc(synced, prepared)
@@ -71,17 +71,17 @@ func TestARepairThatIsInterruptedAnywhereLosesNothing(t *testing.T) {
 			dir := fastDir(t)
 			assert.NoError(t, os.CopyFS(dir, files))
 			n := &node{t: t, path: func() string { return filepath.Join(dir, "n1") }, kind: WAL, keys: c.keys}
-			if tool, err := OpenStopped(n.path(), "", quiet); err == nil {
+			if tool, err := OpenOffline(n.path(), "", quiet); err == nil {
 				if tool.Files.missing && hasData(n.path()) {
 					t.Errorf("sync %d: a tool gets a part of the data", i)
 				}
 				tool.Close()
 			}
-			n.wantAfterRestart(fmt.Sprint("sync ", i), want, fmt.Sprintf(`cluster "c", status %d, vote 0 0 `, DataLost))
+			n.wantAfterRestart(fmt.Sprint("sync ", i), want, fmt.Sprintf(`cluster "c", status %d, vote 0 0 `, StatusDataLost))
 			untouched := n.contents() == want
 			n.stop()
 			if untouched {
-				assert.NoError(t, EmptyDir(n.path(), "n1"))
+				assert.NoError(t, SetAsideData(n.path(), "n1"))
 			}
 			n.wantCopies(n.path(), want)
 		}
@@ -94,7 +94,7 @@ func TestARepairAsRootLeavesEverythingToTheNodesUser(t *testing.T) {
 		dir := fastDir(t)
 		votes := filepath.Join(dir, votesFile)
 		assert.NoError(t, errors.Join(os.WriteFile(votes, nil, 0o600), os.WriteFile(filepath.Join(dir, lockFile), nil, 0o600)))
-		assert.NoError(t, errors.Join(os.Chown(votes, owner, -1), os.Chown(filepath.Join(dir, owned), owner, -1), EmptyDir(dir, "n1")))
+		assert.NoError(t, errors.Join(os.Chown(votes, owner, -1), os.Chown(filepath.Join(dir, owned), owner, -1), SetAsideData(dir, "n1")))
 		assert.NoError(t, filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {
 			if err == nil && path != dir && info.Sys().(*syscall.Stat_t).Uid != uint32(owner) {
 				t.Errorf("%s does not belong to the owner of %q", path, owned)
@@ -110,25 +110,25 @@ func TestARepairRefusesAPathThatMissesTheDataDirectory(t *testing.T) {
 	n.found()
 	want := n.contents()
 	n.stop()
-	assert.NoError(t, EmptyDir(dir, "n1"))
+	assert.NoError(t, SetAsideData(dir, "n1"))
 	n.found()
 	n.stop()
 	config := t.TempDir()
 	assert.NoError(t, os.WriteFile(config+"/node.conf", nil, 0o600))
 	for _, slip := range []string{config, filepath.Dir(dir), dir + "/snapshots", dir + "/set-aside-1/."} {
-		if err := EmptyDir(slip, "n1"); err == nil || hasEntry(slip, lockFile) {
+		if err := SetAsideData(slip, "n1"); err == nil || hasEntry(slip, lockFile) {
 			t.Errorf("%s: got %v, want a refusal that leaves no file", slip, err)
 		}
 	}
 	n.wantCopies(dir, want)
-	assert.NoError(t, errors.Join(os.Remove(dir+"/node.json"), os.Remove(dir+"/votes.db"), EmptyDir(dir, "n1"), EmptyDir(t.TempDir(), "n1")))
+	assert.NoError(t, errors.Join(os.Remove(dir+"/node.json"), os.Remove(dir+"/votes.db"), SetAsideData(dir, "n1"), SetAsideData(t.TempDir(), "n1")))
 }
 
 func TestARepeatedRepairOverwritesNothing(t *testing.T) {
 	t.Chdir(t.TempDir())
 	repair := func(want map[string]string) {
 		t.Helper()
-		assert.NoError(t, errors.Join(os.WriteFile(votesFile, []byte("votes"), 0o600), EmptyDir(".", "n1")))
+		assert.NoError(t, errors.Join(os.WriteFile(votesFile, []byte("votes"), 0o600), SetAsideData(".", "n1")))
 		for path, want := range want {
 			if got, err := os.ReadFile(path); string(got) != want {
 				t.Errorf("%s has %q, %v, want %q", path, got, err, want)

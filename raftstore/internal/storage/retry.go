@@ -32,7 +32,7 @@ func (r *Retrier) Do(what string, write func() error) error {
 	r.log.Error("raftstore: cannot "+what+"; waiting for the disk", "error", err)
 	defer r.problem.Store(nil)
 	for wait := time.Millisecond; err != nil; wait = min(2*wait, 100*time.Millisecond) {
-		r.problem.Store(new(errs.CannotWrite + err.Error()))
+		r.problem.Store(new(errs.CannotWritePrefix + err.Error()))
 		select {
 		case <-r.closed:
 			return err

@@ -10,19 +10,19 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// LatestSnapshot is the store as raft sees it: without the older snapshots. If raft cannot restore the latest, it would
+// LatestOnlyStore is the store as raft sees it: without the older snapshots. If raft cannot restore the latest, it would
 // fall back on those, and with an empty log it would not notice what is missing.
-type LatestSnapshot struct{ *SnapshotStore }
+type LatestOnlyStore struct{ *SnapshotStore }
 
 // OnlyLatest returns the store without its older snapshots.
-func (s *SnapshotStore) OnlyLatest() LatestSnapshot { return LatestSnapshot{s} }
+func (s *SnapshotStore) OnlyLatest() LatestOnlyStore { return LatestOnlyStore{s} }
 
 // unreadablePause precedes each further attempt to read a snapshot that has failed. raft would try again every millisecond, and
 // may read the whole file each time.
 const unreadablePause = 20 * time.Millisecond
 
 // List returns the latest snapshot, if there is one. It fails if that has disappeared while the node was running.
-func (s LatestSnapshot) List() ([]*raft.SnapshotMeta, error) {
+func (s LatestOnlyStore) List() ([]*raft.SnapshotMeta, error) {
 	want := s.latest.Load()
 	if spoiled := s.spoiled.Load(); want != nil && spoiled != nil && *spoiled == *want {
 		time.Sleep(unreadablePause)

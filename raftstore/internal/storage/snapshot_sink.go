@@ -129,7 +129,7 @@ func (s *snapshotSink) Close() error {
 		// After an error, raft continues without this snapshot, so the next start should not find it.
 		return errors.Join(err, s.store.remove(s.ID()))
 	}
-	if s.store.Outdated.Load() {
+	if s.store.ReplaceAll.Load() {
 		if err := s.store.removeLaterThan(s.ID()); err != nil {
 			return err
 		}

@@ -42,9 +42,9 @@ type SnapshotStore struct {
 	keys *crypt.Keyring
 	old  []string // snapshots that are not encrypted with the first key; set by check
 
-	// Outdated means that the next snapshot replaces all others, even those at later positions; see workaround.Inbox.Install.
-	Outdated atomic.Bool
-	retrier  *Retrier
+	// ReplaceAll means that the next snapshot replaces all others, even those at later positions; see workaround.Inbox.Install.
+	ReplaceAll atomic.Bool
+	retrier    *Retrier
 
 	// Unreadable receives an error when the latest snapshot is needed, but cannot be read.
 	Unreadable chan error
@@ -90,7 +90,7 @@ func (s *SnapshotStore) check() error {
 			return damage(filepath.Join(s.dir, id), "the snapshot", err)
 		}
 		state.Close()
-		if !state.Current {
+		if !state.KeyIsCurrent {
 			s.old = append(s.old, id)
 		}
 	}
@@ -116,7 +116,7 @@ func (s *SnapshotStore) ids() (ids []string, err error) {
 }
 
 // List describes the snapshots, from the latest to the oldest. raft's store would also list a spare copy, under the id of
-// its original. A damaged description is skipped here; check and LatestSnapshot report it.
+// its original. A damaged description is skipped here; check and LatestOnlyStore report it.
 func (s *SnapshotStore) List() (list []*raft.SnapshotMeta, err error) {
 	ids, err := s.ids()
 	for _, id := range ids {

@@ -8,16 +8,16 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/crypt"
 )
 
-// Stopped is the open data directory of a stopped node. Its data can only be read until MakeWritable is called.
-type Stopped struct {
+// OfflineStorage is the open data directory of a stopped node. Its data can only be read until MakeWritable is called.
+type OfflineStorage struct {
 	Dir       *Dir
 	Files     *LogFiles
 	Snapshots *SnapshotStore
 	cfg       Config
 }
 
-// OpenStopped opens a data directory without starting its node. keyFile may be empty, and logger nil.
-func OpenStopped(dataDir, keyFile string, logger *slog.Logger) (*Stopped, error) {
+// OpenOffline opens a data directory without starting its node. keyFile may be empty, and logger nil.
+func OpenOffline(dataDir, keyFile string, logger *slog.Logger) (*OfflineStorage, error) {
 	logger = cmp.Or(logger, slog.Default())
 	keys, err := crypt.ReadKeys(keyFile)
 	if err != nil {
@@ -32,15 +32,15 @@ func OpenStopped(dataDir, keyFile string, logger *slog.Logger) (*Stopped, error)
 		d.Close()
 		return nil, err
 	}
-	if status := d.Info().Status(); status == DataLost || (status == Member && s.Files.missing) {
+	if status := d.Info().Status(); status == StatusDataLost || (status == StatusMember && s.Files.missing) {
 		logger.Error("raftstore: this node has lost data; another node or a backup may have more", "data_dir", d.Path)
 	}
 	return s, nil
 }
 
 // read checks everything but the log's entries.
-func (d *Dir) read(cfg Config) (_ *Stopped, err error) {
-	s := &Stopped{Dir: d, cfg: cfg}
+func (d *Dir) read(cfg Config) (_ *OfflineStorage, err error) {
+	s := &OfflineStorage{Dir: d, cfg: cfg}
 	if s.Snapshots, err = d.OpenSnapshots(cfg); err != nil {
 		return nil, err
 	}
@@ -55,7 +55,7 @@ func (d *Dir) read(cfg Config) (_ *Stopped, err error) {
 }
 
 // checkNoGap makes sure that the latest snapshot covers everything before the log.
-func (s *Stopped) checkNoGap() error {
+func (s *OfflineStorage) checkNoGap() error {
 	list, listErr := s.Snapshots.List()
 	first, err := s.Files.Log.FirstIndex()
 	if err := cmp.Or(err, listErr); err != nil {
@@ -73,7 +73,7 @@ func (s *Stopped) checkNoGap() error {
 
 // MakeWritable checks the log's entries, and only then cleans up after a crash and makes all that it has read durable.
 // It replaces Files. format3Since is the argument of Dir.UseFormat3Since.
-func (s *Stopped) MakeWritable(format3Since uint32) (err error) {
+func (s *OfflineStorage) MakeWritable(format3Since uint32) (err error) {
 	if err := s.Files.Check(); err != nil {
 		return err
 	}
@@ -88,16 +88,16 @@ func (s *Stopped) MakeWritable(format3Since uint32) (err error) {
 }
 
 // Close releases the directory.
-func (s *Stopped) Close() {
+func (s *OfflineStorage) Close() {
 	if s.Files != nil {
 		s.Files.Close()
 	}
 	s.Dir.Close()
 }
 
-// LogIsReplaced reports whether the node would empty its log when it starts. Errors are left to the readers, which
+// LogIsSuperseded reports whether the node would empty its log when it starts. Errors are left to the readers, which
 // may not need the damaged entry.
-func (s *Stopped) LogIsReplaced() bool {
-	replaced, _ := IsReplaced(s.Files.Log, s.Snapshots)
+func (s *OfflineStorage) LogIsSuperseded() bool {
+	replaced, _ := IsSuperseded(s.Files.Log, s.Snapshots)
 	return replaced
 }

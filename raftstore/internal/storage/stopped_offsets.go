@@ -10,7 +10,7 @@ import (
 
 // Offsets returns metadata that has the offsets of the snapshot and the whole log. It passes over damage, because its
 // callers may not need the damaged part.
-func (s *Stopped) Offsets() *format.Metadata {
+func (s *OfflineStorage) Offsets() *format.Metadata {
 	c, next := new(format.Metadata), uint64(1)
 	if list, _ := s.Snapshots.List(); len(list) > 0 {
 		next = list[0].Index + 1
@@ -20,7 +20,7 @@ func (s *Stopped) Offsets() *format.Metadata {
 			state.Close()
 		}
 	}
-	if s.LogIsReplaced() {
+	if s.LogIsSuperseded() {
 		return c
 	}
 	for last, _ := s.Files.Log.LastIndex(); next <= last; next++ {

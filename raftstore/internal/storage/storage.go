@@ -55,13 +55,13 @@ func (h Hook) Run(op WriteOp, write func() error) error {
 
 // Storage is everything that a running node keeps on disk.
 type Storage struct {
-	Dir       *Dir
-	Log       *DeadlineLog // the top layer of the log
-	Files     *LogFiles
-	Snapshots *SnapshotStore
-	Served    *Served
-	Hook      Hook
-	logger    *slog.Logger
+	Dir            *Dir
+	Log            *DeadlineLog // the top layer of the log
+	Files          *LogFiles
+	Snapshots      *SnapshotStore
+	ServiceHistory *ServiceHistory
+	Hook           Hook
+	logger         *slog.Logger
 }
 
 // Open locks a data directory, checks all of its data, and completes whatever a crash has interrupted.
@@ -101,12 +101,12 @@ func (s *Storage) open(cfg Config) (err error) {
 	if err != nil {
 		return err
 	}
-	if s.Served, err = s.Dir.openServed(last); err != nil {
+	if s.ServiceHistory, err = s.Dir.openServed(last); err != nil {
 		return err
 	}
 	s.Dir.presence = newPresence(s.Dir, s.Files.needed, cfg.OnGone)
 	s.Log = s.Dir.upperLayers(s.Files.Log, cfg)
-	if err := DropReplaced(s.Log, s.Snapshots); err != nil {
+	if err := DropSuperseded(s.Log, s.Snapshots); err != nil {
 		return fmt.Errorf("raftstore: %w", err)
 	}
 	return nil
@@ -123,11 +123,11 @@ func (s *Storage) detectDataLoss() error {
 	if err != nil {
 		return fmt.Errorf("raftstore: list snapshots: %w", err)
 	}
-	switch founding := s.Dir.meta.Status() == Bootstrapping; {
+	switch founding := s.Dir.meta.Status() == StatusBootstrapping; {
 	case founding && last > 0:
-		return s.Dir.Update((*NodeInfo).Join)
+		return s.Dir.Update((*NodeInfo).BecomeMember)
 	case founding:
-		return s.Files.Votes.write(voteRecord{})
+		return s.Files.Stable.write(voteRecord{})
 	case last == 0 && len(snaps) == 0:
 		return s.Dir.RecordDataLoss(s.logger, "its log is empty; if it stopped right after its admission, it had nothing to lose")
 	}
@@ -140,7 +140,7 @@ func (s *Storage) Problem() string {
 		return *why
 	}
 	if err := s.Log.lastError.Load(); err != nil {
-		return errs.CannotWrite + (*err).Error()
+		return errs.CannotWritePrefix + (*err).Error()
 	}
 	return ""
 }
@@ -162,8 +162,8 @@ func (s *Storage) Close(limit time.Duration) error {
 
 func (s *Storage) closeFiles() error {
 	defer s.Dir.Close()
-	if s.Served != nil {
-		s.Served.close()
+	if s.ServiceHistory != nil {
+		s.ServiceHistory.close()
 	}
 	if s.Files == nil {
 		return nil

@@ -48,7 +48,7 @@ func holds(t *testing.T, s *LogFiles, first, last uint64) {
 		}
 		assert.Equal(t, fmt.Sprintf("the term of entry %v", i), l.Term, 3)
 	}
-	r := s.Votes.rec
+	r := s.Stable.rec
 	assert.Equal(t, "the current term", r.term, 7)
 	assert.Equal(t, "the term of the vote", r.voteTerm, 7)
 	assert.Equal(t, "the candidate of the vote", string(r.candidate), "n2")
@@ -56,13 +56,13 @@ func holds(t *testing.T, s *LogFiles, first, last uint64) {
 
 func vote(t *testing.T, s *LogFiles) {
 	t.Helper()
-	if err := errors.Join(s.Votes.SetUint64([]byte(keyTerm), 7), s.Votes.SetUint64([]byte(keyVoteTerm), 7)); err != nil {
+	if err := errors.Join(s.Stable.SetUint64([]byte(keyTerm), 7), s.Stable.SetUint64([]byte(keyVoteTerm), 7)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.Votes.GetUint64([]byte(keyVoteTerm)); err == nil {
+	if _, err := s.Stable.GetUint64([]byte(keyVoteTerm)); err == nil {
 		t.Error("half a vote shows")
 	}
-	if err := s.Votes.Set([]byte(keyCandidate), []byte("n2")); err != nil {
+	if err := s.Stable.Set([]byte(keyCandidate), []byte("n2")); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -128,7 +128,7 @@ func TestLogMovesFromStoreToStore(t *testing.T) {
 	s := open(WAL, false)
 	vote(t, s)
 	fill(t, s, 1, 700)
-	assert.NoError(t, d.Update((*NodeInfo).Join))
+	assert.NoError(t, d.Update((*NodeInfo).BecomeMember))
 	if err := s.Log.DeleteRange(1, 400); err != nil {
 		t.Fatal(err)
 	}

@@ -51,8 +51,8 @@ func (s *SyncTimes) Median() time.Duration {
 // boltSyncs is the number of syncs in a transaction of bbolt, which holds the votes.
 const boltSyncs = 2
 
-// SaveVote runs a write to the votes through the hook, and times it.
-func (s *Storage) SaveVote(write func() error) error {
+// RunStableWrite runs a write to the votes through the hook, and times it.
+func (s *Storage) RunStableWrite(write func() error) error {
 	began := time.Now()
 	err := s.Hook.Run(WriteOp{Kind: "stable"}, write)
 	if err == nil {

@@ -15,12 +15,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
-// Votes is raft's StableStore for its term and vote. raft writes a vote in two
+// StableStore is raft's StableStore for its term and vote. raft writes a vote in two
 // steps, and a crash between them could elect a node that lacks committed
 // entries. Here, the term and the candidate of a vote are a single record.
 //
 // raft sets the term both from its main goroutine and on heartbeats.
-type Votes struct {
+type StableStore struct {
 	save func(voteRecord) error // returns once the record is durable
 	end  func() error
 
@@ -46,7 +46,7 @@ const (
 const maxCandidate = 1024
 
 // SetUint64 saves the current term. The term of a vote is only saved by the Set that follows.
-func (v *Votes) SetUint64(key []byte, val uint64) error {
+func (v *StableStore) SetUint64(key []byte, val uint64) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	r := v.rec
@@ -63,7 +63,7 @@ func (v *Votes) SetUint64(key []byte, val uint64) error {
 }
 
 // Set saves the candidate of a vote together with its term.
-func (v *Votes) Set(key, val []byte) error {
+func (v *StableStore) Set(key, val []byte) error {
 	if string(key) != keyCandidate || len(val) > maxCandidate {
 		return fmt.Errorf("raftstore: unknown key %q or %d bytes too long", key, len(val))
 	}
@@ -75,15 +75,15 @@ func (v *Votes) Set(key, val []byte) error {
 }
 
 // IsNewTerm reports whether SetUint64 would raise the current term.
-func (v *Votes) IsNewTerm(key []byte, val uint64) bool {
+func (v *StableStore) IsNewTerm(key []byte, val uint64) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return string(key) == keyTerm && val > v.rec.term
 }
 
-// Stand saves a new term together with the node's vote for itself, which raft is about to cast. If the node has
+// SaveCampaign saves a new term together with the node's vote for itself, which raft is about to cast. If the node has
 // voted in that term or a later one, it saves only the term.
-func (v *Votes) Stand(term uint64, self []byte) error {
+func (v *StableStore) SaveCampaign(term uint64, self []byte) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	r := v.rec
@@ -98,18 +98,18 @@ func (v *Votes) Stand(term uint64, self []byte) error {
 func NeedsWrite(key []byte) bool { return string(key) != keyVoteTerm }
 
 // HasVote reports whether the vote that Set would save is on the disk already.
-func (v *Votes) HasVote(key, candidate []byte) bool {
+func (v *StableStore) HasVote(key, candidate []byte) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return string(key) == keyCandidate && v.rec.voteTerm != 0 && v.rec.voteTerm == v.pending && bytes.Equal(v.rec.candidate, candidate)
 }
 
 // ResetTerm undoes what a failed attempt to bootstrap has left.
-func (v *Votes) ResetTerm() error { return v.SetUint64([]byte(keyTerm), 0) }
+func (v *StableStore) ResetTerm() error { return v.SetUint64([]byte(keyTerm), 0) }
 
 // SkipTerms raises the term of a stopped node by n, if it has one. A node that has lost its votes starts from the term
 // of its last entry.
-func (v *Votes) SkipTerms(lastTerm, n uint64) error {
+func (v *StableStore) SkipTerms(lastTerm, n uint64) error {
 	term := max(v.rec.term, lastTerm)
 	if term == 0 {
 		return nil
@@ -117,7 +117,7 @@ func (v *Votes) SkipTerms(lastTerm, n uint64) error {
 	return v.SetUint64([]byte(keyTerm), term+n)
 }
 
-func (v *Votes) write(r voteRecord) error {
+func (v *StableStore) write(r voteRecord) error {
 	r.found = true
 	if err := v.save(r); err != nil {
 		return err
@@ -127,7 +127,7 @@ func (v *Votes) write(r voteRecord) error {
 }
 
 // GetUint64 returns the current term or the term of the last vote.
-func (v *Votes) GetUint64(key []byte) (uint64, error) {
+func (v *StableStore) GetUint64(key []byte) (uint64, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	switch {
@@ -141,7 +141,7 @@ func (v *Votes) GetUint64(key []byte) (uint64, error) {
 }
 
 // Get returns the candidate of the last vote.
-func (v *Votes) Get(key []byte) ([]byte, error) {
+func (v *StableStore) Get(key []byte) ([]byte, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if string(key) == keyCandidate && v.rec.voteTerm != 0 {
@@ -151,7 +151,7 @@ func (v *Votes) Get(key []byte) ([]byte, error) {
 }
 
 // close may run while a heartbeat is about to set the term, which then fails.
-func (v *Votes) close() error {
+func (v *StableStore) close() error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.end()
@@ -180,12 +180,12 @@ func (d *Dir) readVote() (voteRecord, error) {
 }
 
 // openVotes opens the file for writing. rec is what readVote has found in it.
-func (d *Dir) openVotes(rec voteRecord) (*Votes, error) {
+func (d *Dir) openVotes(rec voteRecord) (*StableStore, error) {
 	b, err := openBolt(filepath.Join(d.Path, votesFile))
 	if err != nil {
 		return nil, err
 	}
-	return &Votes{rec: rec, end: b.Close, save: func(r voteRecord) error { return b.Set(voteKey, encodeVote(r)) }}, nil
+	return &StableStore{rec: rec, end: b.Close, save: func(r voteRecord) error { return b.Set(voteKey, encodeVote(r)) }}, nil
 }
 
 const voteHeader = 4 + 8 + 8 // checksum, term, term of the vote; the candidate follows

@@ -33,7 +33,7 @@ func TestHalfAVoteIsNotSaved(t *testing.T) {
 func TestAVoteCountsOnceItIsSavedAndIsNotReplacedInItsTerm(t *testing.T) {
 	c := newCrashingNode(t, WAL, 0, 1024)
 	c.found()
-	v, key := c.Files.Votes, []byte(keyCandidate)
+	v, key := c.Files.Stable, []byte(keyCandidate)
 	wantVote := func(when, want string) {
 		t.Helper()
 		for _, id := range []string{"n1", "n2"} {
@@ -48,13 +48,13 @@ func TestAVoteCountsOnceItIsSavedAndIsNotReplacedInItsTerm(t *testing.T) {
 		t.Error("the vote has succeeded without a sync")
 	}
 	wantVote("after a failed write", "")
-	assert.NoError(t, errors.Join(v.Set(key, []byte("n2")), v.Stand(2, []byte("n1"))))
+	assert.NoError(t, errors.Join(v.Set(key, []byte("n2")), v.SaveCampaign(2, []byte("n1"))))
 	wantVote("after standing in the same term", "n2")
 
 	assert.NoError(t, errors.Join(v.SetUint64([]byte(keyTerm), 3), c.restart()))
-	term, _ := c.Files.Votes.GetUint64([]byte(keyTerm))
-	voteTerm, _ := c.Files.Votes.GetUint64([]byte(keyVoteTerm))
-	candidate, _ := c.Files.Votes.Get(key)
+	term, _ := c.Files.Stable.GetUint64([]byte(keyTerm))
+	voteTerm, _ := c.Files.Stable.GetUint64([]byte(keyVoteTerm))
+	candidate, _ := c.Files.Stable.Get(key)
 	assert.Equal(t, "the term after a restart", term, 3)
 	assert.Equal(t, "the term of the vote after a restart", voteTerm, 2)
 	assert.Equal(t, "the candidate after a restart", string(candidate), "n2")
@@ -75,14 +75,14 @@ func TestADamagedVoteIsNotTakenForNoVote(t *testing.T) {
 
 func TestRaftCanFoundAClusterOnceTheTermIsReset(t *testing.T) {
 	n := newMember(t, WAL, "", 1024)
-	assert.NoError(t, n.Files.Votes.ResetTerm())
-	used, err := raft.HasExistingState(raft.NewInmemStore(), n.Files.Votes, n.Snapshots)
+	assert.NoError(t, n.Files.Stable.ResetTerm())
+	used, err := raft.HasExistingState(raft.NewInmemStore(), n.Files.Stable, n.Snapshots)
 	assert.Equal(t, "whether Raft finds existing state", used, false)
 	assert.ErrorIs(t, "looking for existing state", err, nil)
 }
 
 func TestWhatDoesNotFitInAVoteIsRefused(t *testing.T) {
-	v := newMember(t, WAL, "", 1024).Files.Votes
+	v := newMember(t, WAL, "", 1024).Files.Stable
 	for key, size := range map[string]int{"another key": 1, keyCandidate: maxCandidate + 1} {
 		if v.Set([]byte(key), make([]byte, size)) == nil {
 			t.Errorf("%d bytes for %s have replaced the vote", size, key)

@@ -137,7 +137,7 @@ func (c *walContents) checkTail(path string) error {
 	if err := c.checkMark(path, data); err != nil {
 		return err
 	}
-	for at := max(end, mark.Lookalikes); at < c.used; at += frameHeader {
+	for at := max(end, mark.AmbiguousUntil); at < c.used; at += frameHeader {
 		if !data[end:].mayStartBatch(at-end, c.next) {
 			continue
 		}

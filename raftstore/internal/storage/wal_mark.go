@@ -10,8 +10,8 @@ const walMarkFile = "mark"
 type tailMark struct {
 	Segment    uint64
 	Start, End int64 // of the last write
-	// Lookalikes is the offset up to which commands may contain what looks like a batch.
-	Lookalikes int64
+	// AmbiguousUntil is the offset up to which commands may contain what looks like a batch.
+	AmbiguousUntil int64
 }
 
 // tailMarker keeps the mark of the segment to which raft-wal appends.
@@ -35,7 +35,7 @@ func (m *tailMarker) beforeWrite(p frames, offset int64) error {
 	if !p.hasLookalike(offset) {
 		return nil
 	}
-	m.mark.Lookalikes = max(m.mark.Lookalikes, offset+int64(len(p)))
+	m.mark.AmbiguousUntil = max(m.mark.AmbiguousUntil, offset+int64(len(p)))
 	return m.writeDurably(m.mark)
 }
 

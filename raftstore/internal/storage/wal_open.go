@@ -76,7 +76,7 @@ func (w *walLog) settle(dir string) error {
 		return err
 	}
 	if found.last.indexStart == 0 {
-		w.files.marker.reset(tailMark{tail.ID, found.last.start, found.last.end, found.mark.Lookalikes})
+		w.files.marker.reset(tailMark{tail.ID, found.last.start, found.last.end, found.mark.AmbiguousUntil})
 		return nil
 	}
 

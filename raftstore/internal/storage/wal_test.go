@@ -62,7 +62,7 @@ func TestATornWriteIsDroppedWhicheverSectorsItLacks(t *testing.T) {
 						if got := n.contents(); got != want {
 							t.Fatalf("without the sectors %05b, the node has\n%s, want\n%s", lost, got, want)
 						}
-						if n.Dir.Info().Shortened {
+						if n.Dir.Info().LostTail {
 							t.Fatal("the loss of a write that was never synced counts as lost data")
 						}
 						next := extent(n.Log).last + 1

@@ -87,7 +87,7 @@ func dedupKey(msg string, args []any) string { return fmt.Sprint(msg, args[:min(
 // that a leader was just elected. raft logs these as errors at every shutdown or election.
 func harmless(args []any) bool {
 	for _, v := range args {
-		if err, ok := v.(error); ok && (errors.Is(err, net.ErrClosed) || err.Error() == errs.ErrNewLeader.Error()) {
+		if err, ok := v.(error); ok && (errors.Is(err, net.ErrClosed) || err.Error() == errs.ErrNotYetFollowing.Error()) {
 			return true
 		}
 	}

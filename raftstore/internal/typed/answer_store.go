@@ -14,53 +14,53 @@ const (
 
 // store returns an answer in the form in which the bookkeeping keeps it. Its hints are kept once for its shape. A result
 // that is nested too deeply for a snapshot is kept as base64, and releases up to 0.5.0 report it as lost.
-func (b *bookkeeping) store(a Answer) Answer {
-	if a.Hints != nil && b.HintsByShape[a.Shape] == nil {
-		if b.HintsByShape == nil {
-			b.HintsByShape = map[string]json.RawMessage{}
+func (b *bookkeeping) store(a Response) Response {
+	if a.Hints != nil && b.HintsByTypeHash[a.TypeHash] == nil {
+		if b.HintsByTypeHash == nil {
+			b.HintsByTypeHash = map[string]json.RawMessage{}
 		}
-		b.HintsByShape[a.Shape] = a.Hints
+		b.HintsByTypeHash[a.TypeHash] = a.Hints
 	}
 	a.Hints = nil
-	if !roundtrip.NestedDeeper(a.Result, deepestResult) {
+	if !roundtrip.ExceedsDepth(a.Result, deepestResult) {
 		return a
 	}
-	if a.Lost == "" {
-		a.Deep, a.Lost = a.Result, resultTooDeep
+	if a.LostReason == "" {
+		a.DeepResult, a.LostReason = a.Result, resultTooDeep
 	}
 	a.Result = nil
 	return a
 }
 
 // recall is the inverse of store.
-func (b *bookkeeping) recall(a Answer) Answer {
-	a.Hints = b.HintsByShape[a.Shape]
-	if a.Deep != nil {
-		a.Result = a.Deep
-		a.Deep, a.Lost = nil, ""
+func (b *bookkeeping) recall(a Response) Response {
+	a.Hints = b.HintsByTypeHash[a.TypeHash]
+	if a.DeepResult != nil {
+		a.Result = a.DeepResult
+		a.DeepResult, a.LostReason = nil, ""
 	}
 	return a
 }
 
 // withoutUnusedHints returns the bookkeeping for a snapshot, so that the hints of earlier releases don't pile up.
 func (b bookkeeping) withoutUnusedHints() bookkeeping {
-	if len(b.HintsByShape) == 0 {
+	if len(b.HintsByTypeHash) == 0 {
 		return b
 	}
 	used := map[string]json.RawMessage{}
-	keep := func(a *Answer) {
-		if a != nil && b.HintsByShape[a.Shape] != nil {
-			used[a.Shape] = b.HintsByShape[a.Shape]
+	keep := func(a *Response) {
+		if a != nil && b.HintsByTypeHash[a.TypeHash] != nil {
+			used[a.TypeHash] = b.HintsByTypeHash[a.TypeHash]
 		}
 	}
 	for _, k := range b.Keys {
-		keep(k.Answer)
+		keep(k.CachedResponse)
 	}
-	for _, w := range b.Writers {
-		for _, a := range w.Results.all {
+	for _, w := range b.Sessions {
+		for _, a := range w.CachedResponses.all {
 			keep(&a)
 		}
 	}
-	b.HintsByShape = used
+	b.HintsByTypeHash = used
 	return b
 }

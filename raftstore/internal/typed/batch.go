@@ -68,8 +68,8 @@ func (b *batchHead) encode(count int, command func(i int) *batched) []byte {
 	}
 	out := make([]byte, stampEnd, size)
 	out[0] = batchMark
-	out = appendText(appendText(appendText(out, b.Shape), b.description), b.Writer)
-	for _, n := range []uint64{b.Number, b.Answered, b.Since, uint64(b.RetentionMs), uint64(b.MaxKeys), uint64(count)} {
+	out = appendText(appendText(appendText(out, b.TypeHash), b.description), b.SessionID)
+	for _, n := range []uint64{b.Sequence, b.AckedBelow, b.SinceIndex, uint64(b.RetentionMs), uint64(b.MaxKeys), uint64(count)} {
 		out = binary.AppendUvarint(out, n)
 	}
 	for i := range count {
@@ -126,8 +126,8 @@ func (f *fields) take(n uint64) (part []byte) {
 
 func (f *fields) text() []byte { return f.take(f.number()) }
 
-// TypesOf returns the id in a batch, and the description if it has one. For other entries, both are nil.
-func TypesOf(data []byte) (id, description []byte) {
+// SchemaOf returns the id in a batch, and the description if it has one. For other entries, both are nil.
+func SchemaOf(data []byte) (id, description []byte) {
 	if !IsBatch(data) {
 		return nil, nil
 	}
@@ -137,9 +137,9 @@ func TypesOf(data []byte) (id, description []byte) {
 
 // head reads a batch up to its table, and returns the number of its commands.
 func (f *fields) head(b *batchHead) (count int) {
-	b.Shape, b.description = string(f.text()), f.text()
-	b.Writer, b.Number = string(f.text()), f.number()
-	b.Answered, b.Since = f.number(), f.number()
+	b.TypeHash, b.description = string(f.text()), f.text()
+	b.SessionID, b.Sequence = string(f.text()), f.number()
+	b.AckedBelow, b.SinceIndex = f.number(), f.number()
 	b.RetentionMs, b.MaxKeys = int64(f.number()), int(f.number())
 	return int(min(f.number(), uint64(len(f.rest))))
 }
@@ -178,8 +178,8 @@ func (b *batch) parse(data []byte) bool {
 	return !f.failed && count > 0 && string(f.rest) == "]"
 }
 
-// Count returns the number of commands in a batch, and 1 for any other entry.
-func Count(data []byte) int {
+// CountCommands returns the number of commands in a batch, and 1 for any other entry.
+func CountCommands(data []byte) int {
 	if !IsBatch(data) {
 		return 1
 	}
@@ -187,8 +187,8 @@ func Count(data []byte) int {
 	return max(1, f.head(new(batchHead)))
 }
 
-// Largest returns the size of the largest command in a batch, and the length of any other entry.
-func Largest(data []byte) (size int) {
+// MaxCommandSize returns the size of the largest command in a batch, and the length of any other entry.
+func MaxCommandSize(data []byte) (size int) {
 	b, ok := parseBatch(data)
 	if !ok {
 		return len(data)
@@ -207,7 +207,7 @@ func (b *batch) keyOf(i int) (key *Key, body []byte) {
 	}
 	body = append(make([]byte, 0, len(commandMember)+joinedSize(c.kind, c.data)), commandMember...)
 	body = appendKind(body, c.kind, c.data)
-	return &Key{Text: c.key, Command: xxhash.Sum64(body[len(commandMember):]), Shape: b.Shape, KeyLimits: b.KeyLimits}, body
+	return &Key{Text: c.key, CommandChecksum: xxhash.Sum64(body[len(commandMember):]), TypeHash: b.TypeHash, KeyLimits: b.KeyLimits}, body
 }
 
 // unknownShape is for entries that leave the machine. Another machine that is given one lacks the description.
@@ -216,8 +216,8 @@ const unknownShape = "unknown"
 // alone returns command i in the JSON envelope of format 1, with that shape.
 func (b *batch) alone(i int, shape string) []byte {
 	head := b.EntryHead
-	head.Number += uint64(i)
+	head.Sequence += uint64(i)
 	c := b.commands[i]
 	c.key, _ = cutMark(c.key)
-	return b.appendTo(encodeAlone(head, c, b.KeyLimits, roundtrip.Notes{Shape: shape}))
+	return b.appendTo(encodeAlone(head, c, b.KeyLimits, roundtrip.Notes{TypeHash: shape}))
 }

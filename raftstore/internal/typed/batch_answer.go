@@ -19,7 +19,7 @@ const (
 )
 
 // undescribed is the answer for a command whose description is not announced.
-var undescribed = Answer{Undescribed: true, Error: new("not executed, because the cluster has switched to data format 2")}
+var undescribed = Response{NeedsSchema: true, Error: new("not executed, because the cluster has switched to data format 2")}
 
 // answerWriter builds the answer to a batch. One that is nil discards it.
 type answerWriter struct {
@@ -37,16 +37,16 @@ func newAnswerWriter(index uint64, count int) *answerWriter {
 }
 
 // add takes whether the result is in the writer's own types.
-func (w *answerWriter) add(a *Answer, own bool) {
+func (w *answerWriter) add(a *Response, own bool) {
 	switch {
 	case w == nil:
 	case a.isResult() && own:
 		w.text([]byte{ownResult}, a.Result)
-	case a.isResult() && schema.IsID(a.Shape):
-		w.text(appendText([]byte{foreignResult}, a.Shape), a.Result)
-		if !slices.Contains(w.described, a.Shape) {
-			w.described = append(w.described, a.Shape)
-			w.descriptions = appendText(appendText(w.descriptions, a.Shape), a.Hints)
+	case a.isResult() && schema.IsID(a.TypeHash):
+		w.text(appendText([]byte{foreignResult}, a.TypeHash), a.Result)
+		if !slices.Contains(w.described, a.TypeHash) {
+			w.described = append(w.described, a.TypeHash)
+			w.descriptions = appendText(appendText(w.descriptions, a.TypeHash), a.Hints)
 		}
 	default:
 		data, _ := json.Marshal(*a) // can't fail: its parts are valid
@@ -71,9 +71,9 @@ func (w *answerWriter) finish() []byte {
 	return bytes.Join(append(w.parts, w.out, w.descriptions), nil)
 }
 
-// AskForTypes returns the answer that makes a writer send a batch again, with its description.
-func AskForTypes(index uint64, data []byte) []byte {
-	count := Count(data)
+// NeedsSchemaResponse returns the answer that makes a writer send a batch again, with its description.
+func NeedsSchemaResponse(index uint64, data []byte) []byte {
+	count := CountCommands(data)
 	w := newAnswerWriter(index, count)
 	for range count {
 		w.add(&undescribed, false)
@@ -83,8 +83,8 @@ func AskForTypes(index uint64, data []byte) []byte {
 
 var errIncompleteAnswer = errors.New("the answer to a batch is incomplete")
 
-// AppendAnswers appends the answer for each command of a batch to a list, and learns the descriptions that these refer to.
-func (m *Machine) AppendAnswers(answers [][]byte, data []byte, count int) (_ [][]byte, index uint64, err error) {
+// AppendResponses appends the answer for each command of a batch to a list, and learns the descriptions that these refer to.
+func (m *Machine) AppendResponses(answers [][]byte, data []byte, count int) (_ [][]byte, index uint64, err error) {
 	f := fields{rest: data}
 	mark, index := f.number(), f.number()
 	for range count {
@@ -100,13 +100,13 @@ func (m *Machine) AppendAnswers(answers [][]byte, data []byte, count int) (_ [][
 }
 
 // decodeResult decodes a command's answer, unless that is JSON.
-func (a *Answer) decodeResult(data []byte) bool {
+func (a *Response) decodeResult(data []byte) bool {
 	if len(data) == 0 || data[0] > foreignResult {
 		return false
 	}
 	f := fields{rest: data[1:]}
 	if a.own = data[0] == ownResult; !a.own {
-		a.Shape = string(f.text())
+		a.TypeHash = string(f.text())
 	}
 	a.Result = f.rest
 	return !f.failed

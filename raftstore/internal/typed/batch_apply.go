@@ -8,8 +8,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
-// SwitchEntry is what a machine applies for the metadata of a cluster in format 2. It is not in the log.
-const SwitchEntry = envelopePrefix + `"format":2}`
+// FormatSwitchEntry is what a machine applies for the metadata of a cluster in format 2. It is not in the log.
+const FormatSwitchEntry = envelopePrefix + `"format":2}`
 
 const (
 	// maxAnnounced is how many descriptions of commands stay announced. Changing it would change how stored entries replay.
@@ -18,19 +18,19 @@ const (
 	longestTurn = time.Millisecond
 )
 
-// LacksTypes reports whether Accept cannot judge an entry, because this node has not seen its description.
-func (m *Machine) LacksTypes(data []byte) bool {
-	id, description := TypesOf(data)
+// LacksSchema reports whether Accept cannot judge an entry, because this node has not seen its description.
+func (m *Machine) LacksSchema(data []byte) bool {
+	id, description := SchemaOf(data)
 	return id != nil && len(description) == 0 && string(id) != m.types.commands.ID && m.types.find(string(id)) == nil
 }
 
 // decodeBatch sets b.decoded. It fails with errs.ErrDataLoss if this release cannot read one of the commands.
 func (m *Machine) decodeBatch(b *batch) error {
-	if err := m.types.learn(b.Shape, b.description); err != nil {
+	if err := m.types.learn(b.TypeHash, b.description); err != nil {
 		return err
 	}
 	for _, c := range b.commands {
-		command, err := m.decodeBatched(b.Shape, c.kind, c.data)
+		command, err := m.decodeBatched(b.TypeHash, c.kind, c.data)
 		if err != nil {
 			return err
 		}
@@ -46,7 +46,7 @@ func (m *Machine) decodeBatched(types, kind string, data []byte) (any, error) {
 			return command, nil
 		}
 	}
-	return m.Commands.read(joinKind(kind, data), roundtrip.Notes{Shape: types})
+	return m.Commands.read(joinKind(kind, data), roundtrip.Notes{TypeHash: types})
 }
 
 // batchRun is a batch that is being applied.
@@ -60,8 +60,8 @@ type batchRun struct {
 // applyBatch is Apply for a batch. Only this goroutine changes the bookkeeping, so it reads that without the lock.
 func (m *Machine) applyBatch(index uint64, data []byte, b *batch) ([]byte, error) {
 	// After a recovery, the writer may know of a switch that the new leader has yet to repeat.
-	if !m.described.Load() || (len(b.description) == 0 && !slices.Contains(m.Announced, b.Shape)) {
-		return AskForTypes(index, data), nil
+	if !m.described.Load() || (len(b.description) == 0 && !slices.Contains(m.AnnouncedSchemas, b.TypeHash)) {
+		return NeedsSchemaResponse(index, data), nil
 	}
 	m.BeforeApply.call(source{batch: b})
 	if err := m.decodeBatch(b); err != nil {
@@ -71,10 +71,10 @@ func (m *Machine) applyBatch(index uint64, data []byte, b *batch) ([]byte, error
 		return nil, err
 	}
 	if len(b.description) > 0 {
-		m.announce(b.Shape)
+		m.announce(b.TypeHash)
 	}
 	run := batchRun{batch: b, index: index}
-	if m.cfg.NobodyWaits == nil || !m.cfg.NobodyWaits() {
+	if m.cfg.DiscardsResponses == nil || !m.cfg.DiscardsResponses() {
 		run.answers = newAnswerWriter(index, len(b.commands))
 	}
 	for {
@@ -94,7 +94,7 @@ func (m *Machine) takeTurn(run *batchRun) {
 	began := time.Now()
 	c := logEntry{EntryHead: run.EntryHead}
 	e := execution{index: run.index, now: m.begin(run.index, &c), from: source{batch: run.batch}}
-	w := m.writerAt(run.Writer, run.index)
+	w := m.writerAt(run.SessionID, run.index)
 	for {
 		m.applyNext(run, w, &c, &e)
 		if run.next == len(run.commands) || m.BeforeApply != nil || m.AfterApply != nil || time.Since(began) >= longestTurn {
@@ -110,20 +110,20 @@ func (m *Machine) takeTurn(run *batchRun) {
 func (m *Machine) applyNext(run *batchRun, w *writer, c *logEntry, e *execution) {
 	i := run.next
 	run.next++
-	c.Command, c.Number = run.decoded[i], run.Number+uint64(i)
+	c.Command, c.Sequence = run.decoded[i], run.Sequence+uint64(i)
 	c.key, c.body = run.keyOf(i)
 	if c.key != nil {
 		c.key.Text, c.mark = cutMark(c.key.Text)
 	}
 	e.from.position = i
 	m.applyCommand(w, c, e)
-	own := run.Shape == m.types.commands.ID && e.answer.Shape == m.Commands.resultsOf(c.Command).types.ID
+	own := run.TypeHash == m.types.commands.ID && e.answer.TypeHash == m.Commands.resultsOf(c.Command).types.ID
 	run.answers.add(&e.answer, own)
 }
 
 func (m *Machine) announce(id string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.Announced = append(slices.DeleteFunc(m.Announced, func(other string) bool { return other == id }), id)
-	m.Announced = m.Announced[max(len(m.Announced)-maxAnnounced, 0):]
+	m.AnnouncedSchemas = append(slices.DeleteFunc(m.AnnouncedSchemas, func(other string) bool { return other == id }), id)
+	m.AnnouncedSchemas = m.AnnouncedSchemas[max(len(m.AnnouncedSchemas)-maxAnnounced, 0):]
 }

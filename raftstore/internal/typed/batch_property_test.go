@@ -29,7 +29,7 @@ func TestGroupingChangesNeitherAnswersNorState(t *testing.T) {
 			}
 			return apply(state, command)
 		}
-		assert.Must(m.Apply(1, []byte(SwitchEntry)))
+		assert.Must(m.Apply(1, []byte(FormatSwitchEntry)))
 		return m
 	}
 	draft := rapid.Custom(func(t *rapid.T) Draft {
@@ -41,17 +41,17 @@ func TestGroupingChangesNeitherAnswersNorState(t *testing.T) {
 		for index := range uint64(8) {
 			apply := func(m *Machine, head EntryHead, drafts []Draft) [][]byte {
 				entry := m.EncodeBatch(head, KeyLimits{MaxKeys: 2}, true, len(drafts), func(i int) *Draft { return &drafts[i] })
-				answers, _, err := m.AppendAnswers(nil, assert.Must(m.Apply(index+2, m.Stamp(entry, true, 0))), len(drafts))
+				answers, _, err := m.AppendResponses(nil, assert.Must(m.Apply(index+2, m.Stamp(entry, true, 0))), len(drafts))
 				return assert.Must(answers, err)
 			}
 			drafts := rapid.SliceOfN(draft, 1, 6).Draw(t, "commands")
-			head := EntryHead{Writer: "w", Number: rapid.Uint64Range(1, 20).Draw(t, "number")}
-			head.Answered = rapid.Uint64Range(1, head.Number).Draw(t, "answered")
+			head := EntryHead{SessionID: "w", Sequence: rapid.Uint64Range(1, 20).Draw(t, "number")}
+			head.AckedBelow = rapid.Uint64Range(1, head.Sequence).Draw(t, "answered")
 			got := apply(together, head, drafts)
 			var want [][]byte
 			for one := range slices.Chunk(drafts, 1) {
 				want = append(want, apply(apart, head, one)...)
-				head.Number++
+				head.Sequence++
 				assert.Must(0, apart.Restore(bytes.NewReader(assert.Must(apart.Snapshot()))))
 			}
 			if a, b := assert.Must(together.Snapshot()), assert.Must(apart.Snapshot()); !reflect.DeepEqual(got, want) || !bytes.Equal(a, b) {
@@ -68,12 +68,12 @@ func TestASlowBatchLetsReadersIn(t *testing.T) {
 			*last = n
 			return n, nil
 		})}
-		s.apply([]byte(SwitchEntry))
+		s.apply([]byte(FormatSwitchEntry))
 		go s.Apply(2, s.announcing(s.batchOf(1, 9)))
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		assert.ErrorIs(t, "a wait for the second command", s.Wait(ctx, func(last any) bool { return *last.(*int) >= 2 }), nil)
-		if turns := s.Stats.Turns.Load(); turns < 2 {
+		if turns := s.Stats.ApplySteps.Load(); turns < 2 {
 			t.Errorf("the batch has shown progress %d times", turns)
 		}
 		time.Sleep(time.Minute)
@@ -84,7 +84,7 @@ func TestAQuickBatchHasOneLockAndOneRecord(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSumming(t, 1)
 		s.apply(s.announcing(s.batchOf(1, 100)))
-		turns, records := s.Stats.Turns.Load(), len(s.Writers["w"].Results)
+		turns, records := s.Stats.ApplySteps.Load(), len(s.Sessions["w"].CachedResponses)
 		assert.Equal(t, "the number of turns", turns, 1)
 		assert.Equal(t, "the number of records", records, 1)
 	})
@@ -96,22 +96,22 @@ func TestResultsOfOtherTypesAreDescribedOncePerBatch(t *testing.T) {
 	if n := bytes.Count(out, leader.Commands.resultsOf(nil).types.JSON); n != 1 {
 		t.Errorf("%q has %d descriptions", out, n)
 	}
-	answers, _, err := writer.AppendAnswers(nil, out, 3)
+	answers, _, err := writer.AppendResponses(nil, out, 3)
 	assert.ErrorIs(t, "the answers", err, nil)
 	var last int
-	err = writer.DecodeResult(nil, new(assert.Must(DecodeAnswer(answers[2]))), &last)
+	err = writer.DecodeResult(nil, new(assert.Must(DecodeResponse(answers[2]))), &last)
 	assert.ErrorIs(t, "decoding the last result", err, nil)
 	assert.Equal(t, "the last result", last, 6)
-	_, _, err = writer.AppendAnswers(nil, out[:len(out)-1], 3)
+	_, _, err = writer.AppendResponses(nil, out[:len(out)-1], 3)
 	assert.ErrorIs(t, "an answer that is cut off", err, errIncompleteAnswer)
 }
 
 func TestLargeResultsAreCopiedOnceAndOnlyIfSomebodyWaits(t *testing.T) {
 	result := func(n int) string { return strings.Repeat("x", n%2*largeResult+n) }
 	nobodyWaits := true
-	cfg := Config{NobodyWaits: func() bool { return nobodyWaits }}
+	cfg := Config{DiscardsResponses: func() bool { return nobodyWaits }}
 	s := &summing{t: t, Machine: newMachine(cfg, func(_ *int, n int) (string, error) { return result(n), nil })}
-	s.apply([]byte(SwitchEntry))
+	s.apply([]byte(FormatSwitchEntry))
 	if out := s.apply(s.announcing(s.batchOf(1, 3))); out != nil {
 		t.Errorf("a follower has built the answer %q", out)
 	}
@@ -119,7 +119,7 @@ func TestLargeResultsAreCopiedOnceAndOnlyIfSomebodyWaits(t *testing.T) {
 	s.want(s.batchOf(1, 4), fmt.Sprintf("%q %q %q %q", result(1), result(2), result(3), result(4)))
 
 	w := newAnswerWriter(1, 1)
-	w.add(&Answer{Result: make([]byte, largeResult)}, true)
+	w.add(&Response{Result: make([]byte, largeResult)}, true)
 	if cap(w.out) >= largeResult {
 		t.Error("the buffer has grown for a large result")
 	}

@@ -23,13 +23,13 @@ func newSumming(t *testing.T, version uint32) *summing {
 		*sum += n
 		return *sum, nil
 	})}
-	s.apply([]byte(SwitchEntry))
+	s.apply([]byte(FormatSwitchEntry))
 	return s
 }
 
 // batchOf returns a batch in which each command adds its own number.
 func (s *summing) batchOf(first, last uint64) []byte {
-	return s.EncodeBatch(EntryHead{Writer: "w", Number: first}, KeyLimits{}, false, int(last-first+1), func(i int) *Draft {
+	return s.EncodeBatch(EntryHead{SessionID: "w", Sequence: first}, KeyLimits{}, false, int(last-first+1), func(i int) *Draft {
 		return &Draft{batched: batched{data: fmt.Append(nil, first+uint64(i))}}
 	})
 }
@@ -39,14 +39,14 @@ var oneKey = KeyLimits{RetentionMs: 1, MaxKeys: 1}
 // single returns a batch of one command.
 func (s *summing) single(writer string, number uint64, key, command string) []byte {
 	draft := &Draft{batched: batched{key: key, data: []byte(command)}}
-	return s.EncodeBatch(EntryHead{Writer: writer, Number: number}, oneKey, false, 1, func(int) *Draft { return draft })
+	return s.EncodeBatch(EntryHead{SessionID: writer, Sequence: number}, oneKey, false, 1, func(int) *Draft { return draft })
 }
 
 func (s *summing) inFormat1(writer string, number uint64, key string, command any) []byte {
 	var draft Draft
 	assert.ErrorIs(s.t, "encode", s.Encode(&draft, command, key), nil)
 	s.PrepareFormat1(&draft, command, writer, oneKey)
-	return draft.EncodeFormat1(EntryHead{Writer: writer, Number: number}, oneKey)
+	return draft.EncodeFormat1(EntryHead{SessionID: writer, Sequence: number}, oneKey)
 }
 
 // announcing adds the description to a batch.
@@ -73,11 +73,11 @@ func (s *summing) apply(data []byte) []byte {
 // want takes the results of a batch, with "?" for a request to describe it.
 func (s *summing) want(data []byte, want string) {
 	s.t.Helper()
-	answers, _, err := s.AppendAnswers(nil, s.apply(data), Count(data))
+	answers, _, err := s.AppendResponses(nil, s.apply(data), CountCommands(data))
 	var got []string
 	for _, answer := range answers {
-		a := assert.Must(DecodeAnswer(answer))
-		got = append(got, map[bool]string{true: "?", false: string(a.Result)}[a.Undescribed])
+		a := assert.Must(DecodeResponse(answer))
+		got = append(got, map[bool]string{true: "?", false: string(a.Result)}[a.NeedsSchema])
 	}
 	if err != nil || strings.Join(got, " ") != want {
 		s.t.Errorf("got %v, %v; want %s", got, err, want)
@@ -107,10 +107,10 @@ func TestARetryMayCrossTheSwitch(t *testing.T) {
 	entry := func(n uint64) []byte { return s.inFormat1("w", n, "", new(5)) }
 	s.apply(entry(1))
 	s.want(s.announcing(s.single("w", 2, "", "5")), "?")
-	s.apply([]byte(SwitchEntry))
-	a, err := DecodeAnswer(s.apply(entry(3)))
+	s.apply([]byte(FormatSwitchEntry))
+	a, err := DecodeResponse(s.apply(entry(3)))
 	assert.ErrorIs(t, "decoding the answer to a command in format 1", err, nil)
-	assert.Equal(t, "whether the answer to a command in format 1 is undescribed", a.Undescribed, true)
+	assert.Equal(t, "whether the answer to a command in format 1 is undescribed", a.NeedsSchema, true)
 	s.want(s.announcing(s.single("w", 1, "", "5")), "5")
 	s.want(s.single("w", 2, "", "5"), "10")
 }
@@ -168,7 +168,7 @@ func TestKeysFromBeforeTheSwitchAreConvertedLater(t *testing.T) {
 	}
 	old := &summing{t: t, Machine: newMachine(Config{}, func(_ *int, h hidden) (hidden, error) { return h, nil })}
 	old.apply(old.inFormat1("v", 0, "k", new(hidden)))
-	old.apply([]byte(SwitchEntry))
+	old.apply([]byte(FormatSwitchEntry))
 	cfg := Config{Conversions: []Conversion{Convert(func(h hidden) listed { return listed{!h.Hidden} })}}
 	s := &summing{t: t, Machine: newMachine(cfg, func(*int, listed) (listed, error) { panic("executed again") })}
 	data, err := old.Snapshot()
@@ -176,8 +176,8 @@ func TestKeysFromBeforeTheSwitchAreConvertedLater(t *testing.T) {
 		t.Fatal(err)
 	}
 	var got listed
-	answers, _, err := s.AppendAnswers(nil, s.apply(s.announcing(s.single("w", 0, "k", `{"Listed":true}`))), 1)
-	err = cmp.Or(err, s.DecodeResult(nil, new(assert.Must(DecodeAnswer(answers[0]))), &got))
+	answers, _, err := s.AppendResponses(nil, s.apply(s.announcing(s.single("w", 0, "k", `{"Listed":true}`))), 1)
+	err = cmp.Or(err, s.DecodeResult(nil, new(assert.Must(DecodeResponse(answers[0]))), &got))
 	assert.ErrorIs(t, "the retry", err, nil)
 	assert.Equal(t, "Listed in the result of the retry", got.Listed, true)
 }

@@ -95,11 +95,11 @@ func (c *catalog) describe(s *snapshot) {
 			s.Types[id] = c.find(id).JSON
 		}
 	}
-	for _, id := range s.Announced {
+	for _, id := range s.AnnouncedSchemas {
 		add(id)
 	}
 	for _, k := range s.Keys {
-		add(k.Shape)
+		add(k.TypeHash)
 	}
 }
 
@@ -111,7 +111,7 @@ func (c *catalog) learnFrom(s snapshot) error {
 		}
 	}
 	unknown := func(id string) bool { return schema.IsID(id) && c.find(id) == nil }
-	if slices.ContainsFunc(s.Announced, unknown) || slices.ContainsFunc(s.Keys, func(k *usedKey) bool { return unknown(k.Shape) }) {
+	if slices.ContainsFunc(s.AnnouncedSchemas, unknown) || slices.ContainsFunc(s.Keys, func(k *usedKey) bool { return unknown(k.TypeHash) }) {
 		return errors.New("the snapshot lacks a description of types")
 	}
 	return nil

@@ -8,10 +8,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/schema"
 )
 
-// Checked is what storetest.CheckTypes needs from the result of raftstore.MachineFor.
-type Checked interface {
-	// Mistake returns why raftstore.Replicate would refuse the program, or nil.
-	Mistake() error
+// CheckableProgram is what storetest.CheckTypes needs from the result of raftstore.MachineFor.
+type CheckableProgram interface {
+	// ProgramError returns why raftstore.Replicate would refuse the program, or nil.
+	ProgramError() error
 	DescribeAll(version uint32) *schema.Schema
 }
 
@@ -30,7 +30,7 @@ func CheckUpgrade(earlier, predecessor, reader *schema.Schema) []schema.Finding 
 	return checkRoots(earlier, reader, unknown, func(root, kind string, stored, own *schema.Type) []schema.Finding {
 		found := schema.Check(stored, own, kind, strings.HasPrefix(root, rootResult))
 		if before := predecessor.Roots[root]; len(found) == 0 && before != nil && predecessor != earlier {
-			return schema.CheckSince(stored, before.Type, own, kind)
+			return schema.CheckIntermediate(stored, before.Type, own, kind)
 		}
 		return found
 	})

@@ -6,8 +6,8 @@ import (
 
 // Commands reads and writes the commands of a program and their results. Both are passed as pointers.
 type Commands interface {
-	// Shape identifies the types of this release in format 1; see roundtrip.Notes.
-	Shape() string
+	// TypeHash identifies the types of this release in format 1; see roundtrip.Notes.
+	TypeHash() string
 	// Encode fails if the command would lose something. With a kind, data has only the arguments.
 	Encode(command any) (kind string, data []byte, err error)
 
@@ -49,7 +49,7 @@ func (u uniform) decodeOwn(data []byte) (any, bool) { return u.DecodeMessage(dat
 func (u uniform) decodeOwnBatched(_ string, data []byte) (any, bool) { return u.DecodeMessage(data) }
 
 func (u uniform) read(data []byte, notes roundtrip.Notes) (any, error) {
-	if notes.Shape == u.Shape() || u.catalog.isOwn(notes.Shape) {
+	if notes.TypeHash == u.TypeHash() || u.catalog.isOwn(notes.TypeHash) {
 		if command, ok := u.DecodeMember(data); ok || data == nil {
 			return command, nil
 		}

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Description is what an entry says, as far as that can be told without the program's types.
-type Description struct {
+// CommandSummary is what an entry says, as far as that can be told without the program's types.
+type CommandSummary struct {
 	// Type is "command", "timers" (it only fires those that are due), "kinds" or "backend".
 	Type     string          `json:"type"`
 	Request  string          `json:"request,omitempty"` // the same in all attempts at a command, of which one is executed
@@ -21,11 +21,11 @@ type Description struct {
 	Data     []byte          `json:"data,omitempty"` // a command that is not the program's JSON
 }
 
-// Describe describes the commands in an entry, which may also be one of another kind of machine.
-func Describe(data []byte) (all []Description) {
+// Summarize describes the commands in an entry, which may also be one of another kind of machine.
+func Summarize(data []byte) (all []CommandSummary) {
 	b, ok := parseBatch(data)
 	if !ok {
-		return []Description{describeOne(data)}
+		return []CommandSummary{describeOne(data)}
 	}
 	for i := range b.commands {
 		all = append(all, describeOne(b.alone(i, unknownShape)))
@@ -33,14 +33,14 @@ func Describe(data []byte) (all []Description) {
 	return all
 }
 
-func describeOne(data []byte) Description {
+func describeOne(data []byte) CommandSummary {
 	var e envelope
 	var raw rawEntry
 	entry := data
 	if isEnvelope(data) && json.Unmarshal(data, &e) == nil {
 		entry = e.Entry
 	}
-	d := Description{Type: "command"}
+	d := CommandSummary{Type: "command"}
 	switch {
 	case e.Fire:
 		d.Type = "timers"
@@ -48,10 +48,10 @@ func describeOne(data []byte) Description {
 		d.Type, d.Kinds = "kinds", e.Kinds
 	case e.Embedded != nil:
 		d.Type, d.Data = "backend", e.Embedded
-	case json.Unmarshal(entry, &raw) != nil || raw.Writer == "":
+	case json.Unmarshal(entry, &raw) != nil || raw.SessionID == "":
 		d.Data = data
 	default:
-		d.Request, d.Command = raw.Writer+"/"+strconv.FormatUint(raw.Number, 10), raw.Command
+		d.Request, d.Command = raw.SessionID+"/"+strconv.FormatUint(raw.Sequence, 10), raw.Command
 	}
 	if e.Key != nil {
 		d.Key = e.Key.Text
@@ -69,10 +69,10 @@ func timeOfStamp(ms int64) time.Time {
 	return time.UnixMilli(ms).UTC()
 }
 
-// StateIn returns the JSON of the program's state in a snapshot.
-func StateIn(snapshot []byte) (json.RawMessage, error) {
+// ExtractState returns the JSON of the program's state in a snapshot.
+func ExtractState(snapshot []byte) (json.RawMessage, error) {
 	stored, err := readSnapshot(bytes.NewReader(snapshot))
-	if err != nil || stored.Value == nil || stored.Writers == nil {
+	if err != nil || stored.Value == nil || stored.Sessions == nil {
 		return nil, errors.New("the state was not written by a program that uses raftstore.Replicate")
 	}
 	return stored.Value, nil

@@ -41,15 +41,15 @@ func (m *Machine) Encode(d *Draft, command any, key string) (err error) {
 // isTooDeep reports whether a command is nested too deeply to be read inside its JSON envelope.
 func isTooDeep(command []byte, hasKey bool) bool {
 	if hasKey {
-		return roundtrip.NestedDeeper(command, roundtrip.MaxDepth-2)
+		return roundtrip.ExceedsDepth(command, roundtrip.MaxDepth-2)
 	}
-	return roundtrip.NestedDeeper(command, roundtrip.MaxDepth-1)
+	return roundtrip.ExceedsDepth(command, roundtrip.MaxDepth-1)
 }
 
 // PrepareFormat1 adds what EncodeFormat1 needs to the draft of a command.
 func (m *Machine) PrepareFormat1(d *Draft, command any, writer string, limits KeyLimits) {
 	notes := m.Commands.notes(command)
-	envelope := encodeAlone(EntryHead{Writer: writer}, batched{kind: d.kind, key: d.key}, limits, notes)
+	envelope := encodeAlone(EntryHead{SessionID: writer}, batched{kind: d.kind, key: d.key}, limits, notes)
 	d.format1 = &format1Draft{notes: notes, size: len(envelope) + len(d.data)}
 }
 
@@ -61,7 +61,7 @@ func (d *Draft) EncodeFormat1(h EntryHead, limits KeyLimits) []byte {
 // EncodeBatch returns a batch of count commands with consecutive numbers. describe adds the description of their types.
 func (m *Machine) EncodeBatch(h EntryHead, limits KeyLimits, describe bool, count int, draft func(i int) *Draft) []byte {
 	head := batchHead{EntryHead: h, KeyLimits: limits}
-	head.Shape = m.types.commands.ID
+	head.TypeHash = m.types.commands.ID
 	if describe {
 		head.description = m.types.commands.JSON
 	}

@@ -70,7 +70,7 @@ func (m *Machine) executeEmbedded(index uint64, command any, now Times) error {
 // entryOf encodes a command that has no log entry of its own, for watchers and tests.
 func (m *Machine) entryOf(command any) []byte {
 	kind, data, _ := m.Commands.Encode(command) // snapshots and watchers report a loss
-	return EncodeEntry(EntryHead{Writer: "-"}, roundtrip.Notes{Shape: m.Commands.Shape()}, joinKind(kind, data))
+	return EncodeEntry(EntryHead{SessionID: "-"}, roundtrip.Notes{TypeHash: m.Commands.TypeHash()}, joinKind(kind, data))
 }
 
 func (m *Machine) embeddedSnapshot() []byte {

@@ -30,7 +30,7 @@ func (d *diary) PrepareRestore(snapshot []byte, now time.Time) ([]byte, error) {
 
 func TestACopyDoesNotApplyEntriesToTheOriginalsEmbeddedMachine(t *testing.T) {
 	d := &diary{notebook: notebook{version: 2}}
-	assert.ErrorIs(t, "apply", commit(newTally(d).Empty(stoppedClock{}), 1, WrapEmbedded([]byte("x"))), nil)
+	assert.ErrorIs(t, "apply", commit(newTally(d).CloneEmpty(stoppedClock{}), 1, WrapEmbedded([]byte("x"))), nil)
 	if d.latest.Index != 0 {
 		t.Errorf("the original has applied %+v", d.latest)
 	}

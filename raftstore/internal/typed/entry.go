@@ -12,11 +12,11 @@ import (
 // EntryHead is an entry without its command. It is the same for all attempts at a command, except for the
 // time.
 type EntryHead struct {
-	Writer   string `json:"writer"`
-	Number   uint64 `json:"number"`   // unique for the writer
-	Answered uint64 `json:"answered"` // the writer no longer needs results for lower numbers
-	Since    uint64 `json:"since"`    // every attempt has a higher index than this
-	Shape    string `json:"shape"`    // see roundtrip.Notes
+	SessionID  string `json:"writer"`
+	Sequence   uint64 `json:"number"`   // unique for the writer
+	AckedBelow uint64 `json:"answered"` // the writer no longer needs results for lower numbers
+	SinceIndex uint64 `json:"since"`    // every attempt has a higher index than this
+	TypeHash   string `json:"shape"`    // see roundtrip.Notes
 	stamp
 }
 
@@ -52,27 +52,27 @@ const entryOverhead = 144
 
 // bookkeeping is the part of the state that is not the program's.
 type bookkeeping struct {
-	Writers map[string]*writer `json:"writers"`
-	Lost    uint64             `json:"lost"`           // up to this index, results of forgotten writers may be missing
-	TimeMs  int64              `json:"time,omitempty"` // the latest log time
-	Used    []Feature          `json:"features,omitempty"`
+	Sessions          map[string]*writer `json:"writers"`
+	EvictionWatermark uint64             `json:"lost"`           // up to this index, results of forgotten writers may be missing
+	TimeMs            int64              `json:"time,omitempty"` // the latest log time
+	UsedFeatures      []Feature          `json:"features,omitempty"`
 	// Fence is set once a feature is used. raftstore 0.4.0 takes it for Lost, and so fails instead of ignoring them.
 	Fence string `json:"LOST,omitempty"`
 	keyTable
-	Mark         KeyMark                    `json:"keyMark,omitzero"`
-	HintsByShape map[string]json.RawMessage `json:"hints,omitempty"` // of the answers in Writers and Keys
+	KeyMark         KeyMark                    `json:"keyMark,omitzero"`
+	HintsByTypeHash map[string]json.RawMessage `json:"hints,omitempty"` // of the answers in Writers and Keys
 	// EmbeddedVersion is the highest one of any entry.
 	EmbeddedVersion uint32 `json:"commandSet,omitempty"`
-	// Announced has the ids of the descriptions that batches may leave out, oldest first.
-	Announced []string `json:"announced,omitempty"`
+	// AnnouncedSchemas has the ids of the descriptions that batches may leave out, oldest first.
+	AnnouncedSchemas []string `json:"announced,omitempty"`
 }
 
 // writer holds the results of commands that the writer may still retry.
 type writer struct {
-	Answered uint64  `json:"answered"`
-	Results  results `json:"results"`
-	Lost     uint64  `json:"lost"`  // bookkeeping.Lost when this record was created
-	Index    uint64  `json:"index"` // of the latest command
+	AckedBelow        uint64  `json:"answered"`
+	CachedResponses   results `json:"results"`
+	EvictionWatermark uint64  `json:"lost"`  // bookkeeping.Lost when this record was created
+	LastIndex         uint64  `json:"index"` // of the latest command
 }
 
 // snapshot is what a snapshot contains.

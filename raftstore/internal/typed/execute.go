@@ -27,7 +27,7 @@ type execution struct {
 	from    source
 	command any
 	timer   *dueTimer // the one that the command is from, if any
-	answer  Answer
+	answer  Response
 }
 
 // execute calls the program's apply function, and sets e.answer.
@@ -56,7 +56,7 @@ func (m *Machine) run(e *execution) (result any, err error) {
 	sum, _ := fingerprint.Scope{Flat: m.described.Load()}.SumUpTo(value, math.MaxInt)
 	if dropped {
 		m.cfg.Logger.Error("raftstore: a command was executed, but "+timersTooEarly, "index", e.index)
-		e.answer.Lost = timersTooEarly
+		e.answer.LostReason = timersTooEarly
 	}
 	m.current.executed, m.current.sum = true, fingerprint.Combine(m.current.sum, sum)
 	if m.cfg.Feed != nil {
@@ -70,18 +70,18 @@ func (m *Machine) publish(e *execution, topics []string) {
 	c := feed.Command{Data: e.from.entry, Result: e.answer.Result}
 	var types, kind string
 	if b := e.from.batch; b != nil {
-		types, kind = b.Shape, b.commands[e.from.position].kind
+		types, kind = b.TypeHash, b.commands[e.from.position].kind
 		c.Data = b.commands[e.from.position].data
 	}
 	if n := len(m.current.commands); n > 0 && e.answer.isResult() {
-		last := m.current.commands[n-1].Label
-		sameTypes := last.Types == types && last.Kind == kind && last.Shape == e.answer.Shape
-		if sameTypes && last.Err == nil && (Times{last.Time, last.WallTime}) == e.now && slices.Equal(last.Topics, topics) {
-			c.Label = last
+		last := m.current.commands[n-1].CommandMeta
+		sameTypes := last.SchemaID == types && last.Kind == kind && last.ResultTypeHash == e.answer.TypeHash
+		if sameTypes && last.Err == nil && (Times{last.LogTime, last.WallTime}) == e.now && slices.Equal(last.Topics, topics) {
+			c.CommandMeta = last
 		}
 	}
-	if c.Label == nil {
-		c.Label = &feed.Label{Types: types, Kind: kind, Shape: e.answer.Shape, Time: e.now.Log, WallTime: e.now.Wall, Topics: topics}
+	if c.CommandMeta == nil {
+		c.CommandMeta = &feed.CommandMeta{SchemaID: types, Kind: kind, ResultTypeHash: e.answer.TypeHash, LogTime: e.now.Log, WallTime: e.now.Wall, Topics: topics}
 		if !e.answer.isResult() {
 			c.Err = m.cfg.ErrorOf(new(e.answer))
 		}
@@ -123,15 +123,15 @@ func (m *Machine) answer(e *execution, result any, err error) (value any) {
 	value, ok := m.Commands.result(e.command, result)
 	if !ok {
 		lost := "apply has returned a result of another type than that of the command's kind"
-		e.answer = Answer{Lost: lost, Error: &lost}
+		e.answer = Response{LostReason: lost, Error: &lost}
 		return result
 	}
 	m.Commands.resultsOf(e.command).encode(&e.answer, value, m.described.Load())
 	return value
 }
 
-// Reached is called when the state has reached a log index, through all commands of that entry or through Restore.
-func (m *Machine) Reached(index uint64) {
+// FinishIndex is called when the state has reached a log index, through all commands of that entry or through Restore.
+func (m *Machine) FinishIndex(index uint64) {
 	done := m.current
 	m.current = current{}
 	if done.executed {
@@ -140,11 +140,11 @@ func (m *Machine) Reached(index uint64) {
 	switch {
 	case m.cfg.Feed == nil:
 	case done.replaced:
-		m.cfg.Feed.SkipTo(index)
+		m.cfg.Feed.ResetTo(index)
 	case done.executed:
 		m.cfg.Feed.Publish(feed.Entry{Index: index, Commands: done.commands})
 	default:
-		m.cfg.Feed.Pass(index)
+		m.cfg.Feed.PublishEmpty(index)
 	}
 }
 
@@ -154,13 +154,13 @@ func (m *Machine) ResultLog() *resultlog.Log { return &m.resultLog }
 // CommandOf decodes a command of the feed.
 func (m *Machine) CommandOf(c feed.Command) (command any, err error) {
 	var entry logEntry
-	if c.Types == "" {
+	if c.SchemaID == "" {
 		entry, err = m.decode(c.Data)
 	} else {
-		entry.Command, err = m.decodeBatched(c.Types, c.Kind, c.Data)
+		entry.Command, err = m.decodeBatched(c.SchemaID, c.Kind, c.Data)
 	}
 	if err == nil {
-		m.program.setTime(entry.Command, Times{c.Time, c.WallTime})
+		m.program.setTime(entry.Command, Times{c.LogTime, c.WallTime})
 	}
 	return entry.Command, err
 }

@@ -12,25 +12,25 @@ import (
 func TestNeighborsInTheFeedShareALabelOnlyIfNothingDiffers(t *testing.T) {
 	errRefused := errors.New("refused")
 	usual := func(*execution) []string { return nil }
-	labels := func(changes ...func(*execution) (topics []string)) (all []feed.Label) {
-		m := &Machine{cfg: Config{ErrorOf: func(*Answer) error { return errRefused }}}
+	labels := func(changes ...func(*execution) (topics []string)) (all []feed.CommandMeta) {
+		m := &Machine{cfg: Config{ErrorOf: func(*Response) error { return errRefused }}}
 		for _, change := range changes {
-			e := execution{from: source{batch: &batch{commands: make([]batched, 1)}}, answer: Answer{Result: []byte("1")}}
+			e := execution{from: source{batch: &batch{commands: make([]batched, 1)}}, answer: Response{Result: []byte("1")}}
 			m.publish(&e, change(&e))
-			all = append(all, *m.current.commands[len(all)].Label)
+			all = append(all, *m.current.commands[len(all)].CommandMeta)
 		}
 		return all
 	}
 	for name, change := range map[string]func(*execution) []string{
-		"types":     func(e *execution) []string { e.from.batch.Shape = "other"; return nil },
+		"types":     func(e *execution) []string { e.from.batch.TypeHash = "other"; return nil },
 		"kind":      func(e *execution) []string { e.from.batch.commands[0].kind = "other"; return nil },
-		"result":    func(e *execution) []string { e.answer.Shape = "other"; return nil },
+		"result":    func(e *execution) []string { e.answer.TypeHash = "other"; return nil },
 		"error":     func(e *execution) []string { e.answer = refusal(errRefused); return nil },
 		"log time":  func(e *execution) []string { e.now.Log = time.UnixMilli(1); return nil },
 		"wall time": func(e *execution) []string { e.now.Wall = time.UnixMilli(1); return nil },
 		"topics":    func(*execution) []string { return []string{"other"} },
 	} {
-		if got, want := labels(usual, change, usual), []feed.Label{{}, labels(change)[0], {}}; !reflect.DeepEqual(got, want) {
+		if got, want := labels(usual, change, usual), []feed.CommandMeta{{}, labels(change)[0], {}}; !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: got %+v, want %+v", name, got, want)
 		}
 	}

@@ -47,7 +47,7 @@ func (m *Machine) InUse(f Feature) bool { return slices.Contains(*m.inUse.Load()
 
 func (m *Machine) use(f Feature) {
 	if !m.InUse(f) {
-		m.Used, m.Fence = append(slices.Clip(m.Used), f), "needs raftstore 0.5.0"
-		m.inUse.Store(new(m.Used))
+		m.UsedFeatures, m.Fence = append(slices.Clip(m.UsedFeatures), f), "needs raftstore 0.5.0"
+		m.inUse.Store(new(m.UsedFeatures))
 	}
 }

@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// FireEntry is a log entry without a command. Like any other, it fires the timers that are due at its log time.
-const FireEntry = envelopePrefix + `"fire":true}`
+// FireTimersEntry is a log entry without a command. Like any other, it fires the timers that are due at its log time.
+const FireTimersEntry = envelopePrefix + `"fire":true}`
 
 // maxFired is how many timers fire ahead of one command, so that timers that keep setting themselves cannot
 // stop a node. Changing it would change how stored entries replay.
 const maxFired = 4096
 
-// alarm tells the leader when to append a FireEntry.
+// alarm tells the leader when to append a FireTimersEntry.
 type alarm struct {
 	atMs    atomic.Int64 // noTimer if there is none
 	changed chan struct{}

@@ -52,15 +52,15 @@ func newFormat(t reflect.Type, what, kind string, cfg Config, types *catalog) *f
 
 // readWhole decodes what any release of the program has stored, or fails with errs.ErrDataLoss.
 func (f *format) readWhole(data []byte, notes roundtrip.Notes) (v any, err error) {
-	if !schema.IsID(notes.Shape) {
+	if !schema.IsID(notes.TypeHash) {
 		return f.guess(data, notes)
 	}
-	if f.catalog.isOwn(notes.Shape) {
-		if v, err := f.Described(notes.Shape).Decode(data, notes); err == nil {
+	if f.catalog.isOwn(notes.TypeHash) {
+		if v, err := f.WithSchemaID(notes.TypeHash).Decode(data, notes); err == nil {
 			return v, nil
 		}
 	}
-	stored, err := f.storedType(notes.Shape, data)
+	stored, err := f.storedType(notes.TypeHash, data)
 	if err == nil {
 		v, err = f.reader().Read(stored, data, notes)
 	}
@@ -85,7 +85,7 @@ func (f *format) lossError(why error) error {
 // hadShape reports whether data of that shape has this very type, whatever its Config.Version was.
 func (f *format) hadShape(shape string) bool {
 	if stored, err := f.catalog.root(shape, f.what); err == nil {
-		return f.reader().IsOwn(stored)
+		return f.reader().HasSameLayout(stored)
 	}
-	return f.HadShape(shape)
+	return f.HadTypeHash(shape)
 }

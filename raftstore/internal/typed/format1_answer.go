@@ -14,13 +14,13 @@ const (
 	indexMember  = `,"index":`
 )
 
-func (a *Answer) encode() []byte {
-	if a.Shape == "" || !a.isResult() || a.Index == 0 {
+func (a *Response) encode() []byte {
+	if a.TypeHash == "" || !a.isResult() || a.Index == 0 {
 		b, _ := json.Marshal(*a) // can't fail: its parts are valid
 		return b
 	}
 	b := make([]byte, 0, len(a.Result)+len(a.Hints)+64)
-	b = append(append(b, shapeMember+`"`...), a.Shape...)
+	b = append(append(b, shapeMember+`"`...), a.TypeHash...)
 	b = append(b, '"')
 	if a.Hints != nil {
 		b = append(append(b, hintsMember...), a.Hints...)
@@ -30,11 +30,11 @@ func (a *Answer) encode() []byte {
 	return append(b, '}')
 }
 
-func scanAnswer(data []byte) (a Answer, ok bool) {
+func scanAnswer(data []byte) (a Response, ok bool) {
 	rest, closed := bytes.CutSuffix(data, []byte("}"))
 	rest, index := cutLastNumber(rest, indexMember)
 	s := scanner{rest: rest}
-	a.Shape = s.text(shapeMember)
+	a.TypeHash = s.text(shapeMember)
 	if s.skip(hintsMember) {
 		a.Hints = s.upTo(resultMember)
 	}

@@ -18,7 +18,7 @@ const commandMember = `,"command":`
 func encodeAlone(h EntryHead, c batched, limits KeyLimits, notes roundtrip.Notes) []byte {
 	command := joinKind(c.kind, c.data)
 	if c.key != "" {
-		return Key{Text: c.key, Shape: notes.Shape, KeyLimits: limits}.EncodeEntry(h, notes, command)
+		return Key{Text: c.key, TypeHash: notes.TypeHash, KeyLimits: limits}.EncodeEntry(h, notes, command)
 	}
 	return EncodeEntry(h, notes, command)
 }
@@ -53,7 +53,7 @@ type rawEntry struct {
 }
 
 func (e *rawEntry) notes() roundtrip.Notes {
-	return roundtrip.Notes{Shape: e.Shape, Zero: e.Zero, Set: e.Set, Binary: e.Binary}
+	return roundtrip.Notes{TypeHash: e.TypeHash, Zero: e.Zero, Set: e.Set, Binary: e.Binary}
 }
 
 // EncodeEntry appends the parts by hand, because encoding/json would parse the command again.
@@ -62,11 +62,11 @@ func EncodeEntry(h EntryHead, notes roundtrip.Notes, command []byte) []byte {
 }
 
 func appendEntry(b []byte, h EntryHead, notes roundtrip.Notes, command []byte) []byte {
-	b = append(append(b, `{"shape":"`...), notes.Shape...)
-	b = append(append(b, `","writer":"`...), h.Writer...)
-	b = strconv.AppendUint(append(b, `","number":`...), h.Number, 10)
-	b = strconv.AppendUint(append(b, `,"answered":`...), h.Answered, 10)
-	b = strconv.AppendUint(append(b, `,"since":`...), h.Since, 10)
+	b = append(append(b, `{"shape":"`...), notes.TypeHash...)
+	b = append(append(b, `","writer":"`...), h.SessionID...)
+	b = strconv.AppendUint(append(b, `","number":`...), h.Sequence, 10)
+	b = strconv.AppendUint(append(b, `,"answered":`...), h.AckedBelow, 10)
+	b = strconv.AppendUint(append(b, `,"since":`...), h.SinceIndex, 10)
 	return append(appendBody(b, notes, command), '}')
 }
 
@@ -89,7 +89,7 @@ var keyCodec = roundtrip.NewCodec(reflect.TypeFor[Key](), 0)
 
 // EncodeEntry returns the entry for a command with this key.
 func (k Key) EncodeEntry(h EntryHead, notes roundtrip.Notes, command []byte) []byte {
-	k.Command = xxhash.Sum64(command)
+	k.CommandChecksum = xxhash.Sum64(command)
 	key, _ := keyCodec.EncodeMessage(&k) // can't fail: valid strings and numbers
 	b := make([]byte, 0, len(envelopePrefix)+len(key)+entryOverhead+len(command)+16)
 	b = append(append(b, envelopePrefix+`"key":`...), key...)
@@ -99,7 +99,7 @@ func (k Key) EncodeEntry(h EntryHead, notes roundtrip.Notes, command []byte) []b
 
 func (m *Machine) parseCommand(data []byte, hasKey bool) (c logEntry, err error) {
 	var raw rawEntry
-	if json.Unmarshal(data, &raw) != nil || raw.Writer == "" {
+	if json.Unmarshal(data, &raw) != nil || raw.SessionID == "" {
 		return c, errNotACommand
 	}
 	command, err := m.Commands.read(raw.Command, raw.notes())

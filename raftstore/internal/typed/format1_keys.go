@@ -6,7 +6,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
-// switchFormat applies a SwitchEntry.
+// switchFormat applies a FormatSwitchEntry.
 func (m *Machine) switchFormat() {
 	if m.described.Load() {
 		return
@@ -25,14 +25,14 @@ func (m *Machine) describeKeys(b *bookkeeping) {
 		if err == nil {
 			m.describeCommand(used, command)
 		}
-		if used.Answer == nil {
+		if used.CachedResponse == nil {
 			continue
 		}
-		a := b.recall(*used.Answer)
-		if f := m.resultsFor(command, a.Shape); f != nil && a.Error == nil && a.Lost == "" {
+		a := b.recall(*used.CachedResponse)
+		if f := m.resultsFor(command, a.TypeHash); f != nil && a.Error == nil && a.LostReason == "" {
 			if result := f.New(); f.decode(&a, result) == nil {
 				f.encode(&a, result, true)
-				used.Answer = new(b.store(a))
+				used.CachedResponse = new(b.store(a))
 			}
 		}
 	}
@@ -40,14 +40,14 @@ func (m *Machine) describeKeys(b *bookkeeping) {
 }
 
 func (m *Machine) describeCommand(used *usedKey, command any) {
-	if used.Shape != m.Commands.Shape() {
+	if used.TypeHash != m.Commands.TypeHash() {
 		data, err := m.Commands.canonical(command)
 		if err != nil {
 			return
 		}
-		used.Command, used.Body = xxhash.Sum64(data), appendBody(nil, roundtrip.Notes{}, data)
+		used.CommandChecksum, used.Body = xxhash.Sum64(data), appendBody(nil, roundtrip.Notes{}, data)
 	}
-	used.Shape = m.types.commands.ID
+	used.TypeHash = m.types.commands.ID
 }
 
 // resultsFor returns the format for a result of that shape, or nil if that is unknown. command is nil if it was displaced.
@@ -57,7 +57,7 @@ func (m *Machine) resultsFor(command any, shape string) *resultFormat {
 		return m.Commands.resultsOf(command)
 	}
 	for _, k := range m.program.Kinds {
-		if f := b.kinds[k.Name].results; f.Shape() == shape {
+		if f := b.kinds[k.Name].results; f.TypeHash() == shape {
 			return f
 		}
 	}

@@ -35,11 +35,11 @@ func newGuesser(t reflect.Type, kind string, cfg Config) guesser {
 			return nil
 		}
 		within := schema.TypesWithin(outer)
-		return slices.DeleteFunc(slices.Clone(cfg.Conversions), func(c Conversion) bool { return !c.IsFor(kind) || !within[c.To] })
+		return slices.DeleteFunc(slices.Clone(cfg.Conversions), func(c Conversion) bool { return !c.AppliesTo(kind) || !within[c.To] })
 	}
 	g := guesser{own: guessedType{convert: func(v any) any { return v }, inner: inner(t)}, log: cfg.Logger, warned: new(sync.Map)}
 	for _, c := range cfg.Conversions {
-		if c.To == t && (kind == "" || c.IsFor(kind)) {
+		if c.To == t && (kind == "" || c.AppliesTo(kind)) {
 			g.old = append(g.old, guessedType{roundtrip.NewCodec(c.From, 0), c.Convert, inner(c.From)})
 		}
 	}
@@ -71,7 +71,7 @@ func (f *format) guess(data []byte, notes roundtrip.Notes) (any, error) {
 	types[0].codec = f.Codec
 	readings := make([]*reading, len(types))
 	take := func(i int) (any, error) {
-		if err := f.checkInner(types[i], notes.Shape); err != nil {
+		if err := f.checkInner(types[i], notes.TypeHash); err != nil {
 			return nil, err
 		}
 		return types[i].convert(readings[i].value), nil
@@ -95,7 +95,7 @@ func (f *format) guess(data []byte, notes roundtrip.Notes) (any, error) {
 			tried += fmt.Sprintf("; for its conversion %d, %v", i, readings[i].err)
 		}
 	}
-	return nil, cmp.Or(f.checkInner(types[0], notes.Shape), f.lossError(fmt.Errorf("%w%s", readings[0].err, tried)))
+	return nil, cmp.Or(f.checkInner(types[0], notes.TypeHash), f.lossError(fmt.Errorf("%w%s", readings[0].err, tried)))
 }
 
 var errNeedsFormat2 = errors.New("first run the previous release of the program with Config.DataFormat 2 until all nodes have switched, " +
@@ -103,7 +103,7 @@ var errNeedsFormat2 = errors.New("first run the previous release of the program 
 
 // checkInner returns an error if the data may need a conversion of a nested type.
 func (f *format) checkInner(t guessedType, shape string) error {
-	if len(t.inner) == 0 || shape == f.Shape() || f.HadShape(shape) {
+	if len(t.inner) == 0 || shape == f.TypeHash() || f.HadTypeHash(shape) {
 		return nil
 	}
 	if i := slices.IndexFunc(t.inner, func(c Conversion) bool { return c.Nested }); i >= 0 {
@@ -119,7 +119,7 @@ func (f *format) checkInner(t guessedType, shape string) error {
 // data and ignored the losses, so this one must do the same.
 func (f *format) read(data []byte, notes roundtrip.Notes) (any, error) {
 	v, err := f.readWhole(data, notes)
-	if err == nil || notes.Shape != "" || errors.Is(err, errNeedsFormat2) {
+	if err == nil || notes.TypeHash != "" || errors.Is(err, errNeedsFormat2) {
 		return v, err
 	}
 	f.guesser.warnOnce("raftstore: dropping stored values that don't fit the program's types, "+
@@ -132,18 +132,18 @@ func (f *format) read(data []byte, notes roundtrip.Notes) (any, error) {
 }
 
 // guessResult reads a result that another release has written in format 1.
-func (f *resultFormat) guessResult(a Answer) (any, error) {
+func (f *resultFormat) guessResult(a Response) (any, error) {
 	if len(f.guesser.old) > 0 && json.Valid(a.Result) {
 		if result, err := f.guess(a.Result, roundtrip.Notes{}); err == nil {
 			return result, nil
 		}
 	}
 	var writer roundtrip.Hints
-	if a.Shape != "" {
+	if a.TypeHash != "" {
 		writer = roundtrip.Hints{}
 		_ = json.Unmarshal(a.Hints, &writer) // it is empty or valid
 	}
-	if err := cmp.Or(f.CheckRenamed(a.Result, writer), f.checkInner(f.guesser.own, a.Shape)); err != nil {
+	if err := cmp.Or(f.CheckRenamed(a.Result, writer), f.checkInner(f.guesser.own, a.TypeHash)); err != nil {
 		return nil, err
 	}
 	result := f.New()

@@ -18,23 +18,23 @@ func (m *Machine) scanEntry(data []byte) (c logEntry, ok bool) {
 	s := scanner{rest: data}
 	c.stamp = s.closing()
 	if s.skip(envelopePrefix) {
-		c.key = s.key(m.Commands.Shape())
+		c.key = s.key(m.Commands.TypeHash())
 		s.expect(`,"entry":`)
 		s.closing()
 	}
 	s.expect(`{"shape":"`)
-	s.expect(m.Commands.Shape())
-	c.Shape = m.Commands.Shape()
-	c.Writer = s.text(`","writer":`)
-	c.Number = s.number(`,"number":`)
-	c.Answered = s.number(`,"answered":`)
-	c.Since = s.number(`,"since":`)
+	s.expect(m.Commands.TypeHash())
+	c.TypeHash = m.Commands.TypeHash()
+	c.SessionID = s.text(`","writer":`)
+	c.Sequence = s.number(`,"number":`)
+	c.AckedBelow = s.number(`,"answered":`)
+	c.SinceIndex = s.number(`,"since":`)
 	if c.key != nil {
 		c.body = bytes.Clone(s.rest)
 	}
 	s.upTo(commandMember)
 	s.expect(commandMember)
-	if s.failed || c.Writer == "" || roundtrip.NestedDeeper(data, roundtrip.MaxDepth) {
+	if s.failed || c.SessionID == "" || roundtrip.ExceedsDepth(data, roundtrip.MaxDepth) {
 		return c, false
 	}
 	c.Command, ok = m.Commands.decodeOwn(s.rest)
@@ -110,7 +110,7 @@ func (s *scanner) key(shape string) *Key {
 	if retention > math.MaxInt64 || maxKeys > math.MaxInt {
 		s.failed = true
 	}
-	return &Key{Text: text, Command: command, Shape: shape, KeyLimits: KeyLimits{int64(retention), int(maxKeys)}}
+	return &Key{Text: text, CommandChecksum: command, TypeHash: shape, KeyLimits: KeyLimits{int64(retention), int(maxKeys)}}
 }
 
 // upTo reads lists of names, up to a member. Quotes within the names are escaped, so they cannot be mistaken for it.

@@ -34,8 +34,8 @@ func entriesFor(t *testing.T, m *Machine, command any, key string) (all []string
 	if err != nil {
 		t.Fatal(err)
 	}
-	head := EntryHead{Writer: "W", Number: math.MaxUint64, Answered: 7}
-	k := Key{Text: key, Shape: m.Commands.Shape(), KeyLimits: KeyLimits{RetentionMs: 5, MaxKeys: 6}}
+	head := EntryHead{SessionID: "W", Sequence: math.MaxUint64, AckedBelow: 7}
+	k := Key{Text: key, TypeHash: m.Commands.TypeHash(), KeyLimits: KeyLimits{RetentionMs: 5, MaxKeys: 6}}
 	for _, entry := range [][]byte{EncodeEntry(head, notes, data), k.EncodeEntry(head, notes, data)} {
 		for _, stamp := range []string{``, `,"time":12`, `,"init":true`, `,"wall":3`, `,"timers":true,"init":true,"wall":9,"time":176671`} {
 			all = append(all, string(entry[:len(entry)-1])+stamp+"}")
@@ -87,31 +87,31 @@ func TestAKeyWithEscapesIsParsed(t *testing.T) {
 func TestACommandIsTooDeepIfItsEntryIs(t *testing.T) {
 	m := machineFor[any]()
 	deepest := strings.Repeat("[", 10_000) + strings.Repeat("]", 10_000)
-	entry := EncodeEntry(EntryHead{Writer: "W"}, roundtrip.Notes{Shape: m.Commands.Shape()}, []byte(deepest))
+	entry := EncodeEntry(EntryHead{SessionID: "W"}, roundtrip.Notes{TypeHash: m.Commands.TypeHash()}, []byte(deepest))
 	if _, err := m.decode(entry); !errors.Is(err, errNotACommand) {
 		t.Errorf("decode returned the error %v, want %v", err, errNotACommand)
 	}
 }
 
 func TestAnswersAreWhatEncodingJSONWrites(t *testing.T) {
-	for _, a := range []Answer{
+	for _, a := range []Response{
 		{Result: []byte(`5`), Index: 7},
-		{Shape: "ab", Result: []byte(`{"a":1,"result":2,"index":3}`), Index: 7},
-		{Shape: "ab", Hints: []byte(`["a","b"]`), Result: []byte(`5`), Index: 7},
-		{Shape: "ab", Result: []byte(`"x"`), Lost: "why", Index: 7},
+		{TypeHash: "ab", Result: []byte(`{"a":1,"result":2,"index":3}`), Index: 7},
+		{TypeHash: "ab", Hints: []byte(`["a","b"]`), Result: []byte(`5`), Index: 7},
+		{TypeHash: "ab", Result: []byte(`"x"`), LostReason: "why", Index: 7},
 		{Result: []byte(`{"a":1,"index":2}`), Index: math.MaxUint64},
 		{Result: []byte(`{"a":1,"index":2}`)},
 		{Result: []byte(`{"a":1,"lost":"x"}`), Index: 7},
-		{Result: []byte(`"x"`), Lost: "why", Index: 7},
+		{Result: []byte(`"x"`), LostReason: "why", Index: 7},
 		{Error: new("no"), Causes: []string{"because"}, Index: 7},
-		{Forgotten: true, Index: 7},
-		{Reused: true, Index: 7},
+		{Expired: true, Index: 7},
+		{KeyReused: true, Index: 7},
 	} {
 		want, _ := json.Marshal(a)
 		if got := a.encode(); string(got) != string(want) {
 			t.Errorf("encoded %s, want %s", got, want)
 		}
-		if got, err := DecodeAnswer(want); err != nil || !reflect.DeepEqual(got, a) {
+		if got, err := DecodeResponse(want); err != nil || !reflect.DeepEqual(got, a) {
 			t.Errorf("%s is decoded as %+v, %v", want, got, err)
 		}
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
-// Call is a call of the program's apply function that is about to happen. The state is locked.
-type Call struct {
+// ApplyCall is a call of the program's apply function that is about to happen. The state is locked.
+type ApplyCall struct {
 	Release Release
 	Index   uint64
 	Entry   []byte    // the encoded command
@@ -24,9 +24,9 @@ type Call struct {
 	Apply func() (result any, err error)
 	// Reload replaces the state with what a restart from a snapshot would make of it, and returns that.
 	Reload func() (state any, err error)
-	// Rehearse applies the command to a reloaded copy of the state, which stays as it is. It returns that copy and what another
+	// DryRun applies the command to a reloaded copy of the state, which stays as it is. It returns that copy and what another
 	// restart makes of it, or nils if the state or the command could not be copied. Call it before RemoveTimer and Apply.
-	Rehearse func() (applied, restarted any, err error)
+	DryRun func() (applied, restarted any, err error)
 }
 
 // Release identifies a release of a program.
@@ -42,13 +42,13 @@ type Release struct {
 // Scope returns what the release wants to have compared between nodes.
 func (r Release) Scope() fingerprint.Scope { return fingerprint.Scope{Marshaled: r.marshaled} }
 
-// CommandIn returns the JSON of the command in an entry that has been applied.
-func CommandIn(entry []byte) []byte {
+// ExtractCommand returns the JSON of the command in an entry that has been applied.
+func ExtractCommand(entry []byte) []byte {
 	var e struct{ Command, Entry json.RawMessage }
 	_ = json.Unmarshal(entry, &e) // the machine has already parsed it
 	switch {
 	case e.Entry != nil:
-		return CommandIn(e.Entry)
+		return ExtractCommand(e.Entry)
 	case bytes.HasPrefix(entry, []byte(embeddedPrefix)):
 		return []byte("for a task")
 	case isEnvelope(entry):
@@ -58,14 +58,14 @@ func CommandIn(entry []byte) []byte {
 }
 
 // inspect leaves the execution of a command to Config.Inspect.
-func (m *Machine) inspect(e execution) Answer {
+func (m *Machine) inspect(e execution) Response {
 	entry, timer := e.from.asEntry(), e.timer
 	e.answer = refusal(errors.New("apply panicked"))
 	types := [3]reflect.Type{m.program.State, m.program.Command, m.program.Result}
-	m.cfg.Inspect(Call{
-		Release: Release{m.cfg.Version, types, m.Commands.Shape(), m.program.applyID, len(m.cfg.Conversions), m.cfg.VerifyMarshaled},
+	m.cfg.Inspect(ApplyCall{
+		Release: Release{m.cfg.Version, types, m.Commands.TypeHash(), m.program.applyID, len(m.cfg.Conversions), m.cfg.VerifyMarshaled},
 		Index:   e.index, Entry: entry, Now: e.now.Log, State: m.value, Reload: m.reload,
-		Rehearse: func() (any, any, error) { return m.rehearse(entry, e.now, timer) },
+		DryRun: func() (any, any, error) { return m.rehearse(entry, e.now, timer) },
 		RemoveTimer: func() {
 			if timer != nil {
 				m.program.Timers(m.value).remove(timer.name)

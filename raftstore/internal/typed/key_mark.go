@@ -9,19 +9,19 @@ import (
 // KeyMark is a point in the history of a cluster's keys. A client takes one before it first sends a key, and sends it with
 // every attempt. The machine can then tell a new key from one that it may have forgotten. Only data format 2 has marks.
 type KeyMark struct {
-	Era   uint64 `json:"era"`   // changes with each restore or recovery, because those lose keys
-	Added uint64 `json:"added"` // how many keys have been used
+	Generation uint64 `json:"era"`   // changes with each restore or recovery, because those lose keys
+	KeyCount   uint64 `json:"added"` // how many keys have been used
 }
 
-// ForeignMark stands for a mark of another cluster, after which any key may have been forgotten.
-var ForeignMark = KeyMark{Added: math.MaxUint64}
+// OtherClusterKeyMark stands for a mark of another cluster, after which any key may have been forgotten.
+var OtherClusterKeyMark = KeyMark{KeyCount: math.MaxUint64}
 
 // markSeparator is not valid UTF-8, so no key contains it.
 const markSeparator = "\xff"
 
 // AppendTo returns a key with this mark, as a batch stores it.
 func (k KeyMark) AppendTo(key string) string {
-	return string(binary.AppendUvarint(binary.AppendUvarint([]byte(key+markSeparator), k.Era), k.Added))
+	return string(binary.AppendUvarint(binary.AppendUvarint([]byte(key+markSeparator), k.Generation), k.KeyCount))
 }
 
 // cutMark is the inverse of AppendTo. The mark is nil if there is none.
@@ -31,19 +31,19 @@ func cutMark(stored string) (key string, mark *KeyMark) {
 		return key, nil
 	}
 	f := fields{rest: []byte(rest)}
-	return key, &KeyMark{Era: f.number(), Added: f.number()}
+	return key, &KeyMark{Generation: f.number(), KeyCount: f.number()}
 }
 
 // hasKeysSince reports whether all keys that were used after a mark are still known. The oldest are forgotten first.
 func (b *bookkeeping) hasKeysSince(mark KeyMark) bool {
-	return mark.Era == b.Mark.Era && mark.Added <= b.Mark.Added && b.Mark.Added-mark.Added <= uint64(len(b.Keys))
+	return mark.Generation == b.KeyMark.Generation && mark.KeyCount <= b.KeyMark.KeyCount && b.KeyMark.KeyCount-mark.KeyCount <= uint64(len(b.Keys))
 }
 
-// LatestMark returns false in data format 1. It never waits for the state.
-func (m *Machine) LatestMark() (KeyMark, bool) { return *m.latestMark.Load(), m.described.Load() }
+// LatestKeyMark returns false in data format 1. It never waits for the state.
+func (m *Machine) LatestKeyMark() (KeyMark, bool) { return *m.latestMark.Load(), m.described.Load() }
 
 func (m *Machine) publishMark() {
-	if last := m.latestMark.Load(); last == nil || *last != m.Mark {
-		m.latestMark.Store(new(m.Mark))
+	if last := m.latestMark.Load(); last == nil || *last != m.KeyMark {
+		m.latestMark.Store(new(m.KeyMark))
 	}
 }

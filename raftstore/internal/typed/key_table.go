@@ -9,15 +9,15 @@ const (
 
 // usedKey is a key whose command was executed.
 type usedKey struct {
-	Text    string  `json:"text"`
-	Command uint64  `json:"command"`
-	Shape   string  `json:"shape"`
-	TimeMs  int64   `json:"time"`
-	Answer  *Answer `json:"answer"` // nil once it is dropped
+	Text            string    `json:"text"`
+	CommandChecksum uint64    `json:"command"`
+	TypeHash        string    `json:"shape"`
+	TimeMs          int64     `json:"time"`
+	CachedResponse  *Response `json:"answer"` // nil once it is dropped
 	// Body is logEntry.body, with which a release that has other types can compare a command. It is nil if it
 	// was Displaced, or if a release up to 0.5.0 has recorded the key.
-	Body      []byte `json:"body,omitempty"`
-	Displaced bool   `json:"displaced,omitempty"`
+	Body        []byte `json:"body,omitempty"`
+	BodyEvicted bool   `json:"displaced,omitempty"`
 }
 
 // keyTable remembers the keys.
@@ -51,7 +51,7 @@ func (t *keyTable) indexKeys() {
 
 func (t *keyTable) indexKey(used *usedKey) {
 	t.byText[used.Text] = used
-	t.answers.bytes += used.Answer.size()
+	t.answers.bytes += used.CachedResponse.size()
 	t.bodies.bytes += len(used.Body)
 }
 
@@ -72,7 +72,7 @@ func (t *keyTable) expireKeys(beforeMs int64) {
 func (t *keyTable) forgetOldestKey() {
 	oldest := t.Keys[0]
 	delete(t.byText, oldest.Text)
-	t.answers.forget(oldest.Answer.size())
+	t.answers.forget(oldest.CachedResponse.size())
 	t.bodies.forget(len(oldest.Body))
 	t.Keys[0] = nil
 	t.Keys = t.Keys[1:]
@@ -87,22 +87,22 @@ func (b *keyBudget) forget(bytes int) {
 func (t *keyTable) displace() {
 	for ; t.answers.bytes > maxAnswerBytes; t.answers.dropped++ {
 		used := t.Keys[t.answers.dropped]
-		t.answers.bytes -= used.Answer.size()
-		used.Answer = nil
+		t.answers.bytes -= used.CachedResponse.size()
+		used.CachedResponse = nil
 	}
 	for ; t.bodies.bytes > maxBodyBytes; t.bodies.dropped++ {
 		if used := t.Keys[t.bodies.dropped]; used.Body != nil {
 			t.bodies.bytes -= len(used.Body)
-			used.Body, used.Displaced = nil, true
+			used.Body, used.BodyEvicted = nil, true
 		}
 	}
 }
 
-func (a *Answer) size() int {
+func (a *Response) size() int {
 	if a == nil {
 		return 0
 	}
-	n := len(a.Result) + len(a.Deep) + len(a.Lost)
+	n := len(a.Result) + len(a.DeepResult) + len(a.LostReason)
 	if a.Error != nil {
 		n += len(*a.Error)
 	}

@@ -84,7 +84,7 @@ type Command struct {
 }
 
 func (c *Command) notes(shape string) roundtrip.Notes {
-	return roundtrip.Notes{Shape: shape, Zero: c.StoredZero, Set: c.StoredSet, Binary: c.StoredBinary}
+	return roundtrip.Notes{TypeHash: shape, Zero: c.StoredZero, Set: c.StoredSet, Binary: c.StoredBinary}
 }
 
 type comparedByArgs = fingerprint.Encoded //nolint:unused // found by reflection
@@ -110,7 +110,7 @@ func contentOf(command any) *Command { return command.(anyCommand).content() }
 // NewCommand returns the command of this kind with the arguments that a pointer refers to.
 func (k *Kind) NewCommand(args any) Command {
 	data, err := k.codec.EncodeMessage(args)
-	if err == nil && roundtrip.NestedDeeper(data, deepestArgs) {
+	if err == nil && roundtrip.ExceedsDepth(data, deepestArgs) {
 		err = fmt.Errorf("the arguments are nested more than %d levels deep", deepestArgs)
 	}
 	if err != nil {
@@ -135,7 +135,7 @@ func (c *Command) arguments() any {
 	if c.args == nil && c.kind != nil {
 		var ok bool
 		if c.args, ok = c.kind.codec.DecodeMessage(c.StoredArgs); !ok {
-			c.args, _ = c.kind.codec.Decode(c.StoredArgs, c.notes(c.kind.codec.Shape())) // NewCommand has found no loss
+			c.args, _ = c.kind.codec.Decode(c.StoredArgs, c.notes(c.kind.codec.TypeHash())) // NewCommand has found no loss
 		}
 	}
 	return c.args

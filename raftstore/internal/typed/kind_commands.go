@@ -39,14 +39,14 @@ func newByKind(program Program, cfg Config, types *catalog) *byKind {
 			Kind: k, args: newFormat(k.Args, rootCommand+" "+k.Name, k.Name, cfg, types), results: newResultFormat(k.Result, k.Name, cfg, types),
 		}
 		b.kinds[k.Name] = f
-		shapes = append(shapes, k.Name+":"+f.args.Shape())
+		shapes = append(shapes, k.Name+":"+f.args.TypeHash())
 	}
 	slices.Sort(shapes)
-	b.whole.Codec = b.whole.Covering(strings.Join(shapes, " "))
+	b.whole.Codec = b.whole.WithNestedTypes(strings.Join(shapes, " "))
 	return b
 }
 
-func (b *byKind) Shape() string { return b.whole.Shape() }
+func (b *byKind) TypeHash() string { return b.whole.TypeHash() }
 
 func (*byKind) hadShape(string) bool { return false }
 
@@ -73,7 +73,7 @@ func (b *byKind) Encode(command any) (kind string, data []byte, err error) {
 func (b *byKind) notes(command any) roundtrip.Notes {
 	c := *contentOf(command)
 	c.detach()
-	return c.notes(b.Shape())
+	return c.notes(b.TypeHash())
 }
 
 func (b *byKind) canonical(command any) ([]byte, error) {
@@ -140,7 +140,7 @@ func (b *byKind) decodeOwnBatched(name string, encoded []byte) (any, bool) {
 }
 
 func (b *byKind) read(data []byte, notes roundtrip.Notes) (any, error) {
-	if notes.Shape == b.Shape() {
+	if notes.TypeHash == b.TypeHash() {
 		if command, ok := b.decodeOwn(data); ok {
 			return command, nil
 		}

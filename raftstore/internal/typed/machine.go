@@ -56,15 +56,15 @@ type Config struct {
 	DataDir string
 	// Feed gets the executed commands, unless it is nil, with the errors that ErrorOf makes of their answers.
 	Feed    *feed.Feed
-	ErrorOf func(*Answer) error
+	ErrorOf func(*Response) error
 	// Inspect is raftstore.Hooks.Inspect. It gets a Call, and must make it.
 	Inspect func(call any)
 	// VerifyMarshaled is passed on to Inspect.
 	VerifyMarshaled bool
 	// TimerFailed gets the errors that apply returns for timers, unless it is nil.
 	TimerFailed func(name, err string)
-	// NobodyWaits reports whether the answer to a batch would be discarded, as it is on a follower. It may be nil.
-	NobodyWaits func() bool
+	// DiscardsResponses reports whether the answer to a batch would be discarded, as it is on a follower. It may be nil.
+	DiscardsResponses func() bool
 	// Offline means that the machine comes from raftstore.MachineFor.
 	Offline bool
 }
@@ -89,20 +89,20 @@ func NewMachine(cfg Config, program Program) *Machine {
 		m.Commands = newByKind(program, cfg, types)
 	}
 	if len(program.Kinds) > 0 && program.Timers != nil {
-		m.states.Codec = m.states.Covering(m.Commands.Shape())
+		m.states.Codec = m.states.WithNestedTypes(m.Commands.TypeHash())
 	}
 	m.install(m.initialized(m.states.New()), bookkeeping{})
 	m.current = current{}
 	return m
 }
 
-// Empty returns another machine for the same program, to replay the log in. It doesn't repeat what this one has logged.
-func (m *Machine) Empty(clock Clock) *Machine {
+// CloneEmpty returns another machine for the same program, to replay the log in. It doesn't repeat what this one has logged.
+func (m *Machine) CloneEmpty(clock Clock) *Machine {
 	program := m.program
 	if program.Embedded != nil {
 		program.Embedded = program.Embedded.Empty()
 	}
-	second := NewMachine(Config{Logger: slog.New(slog.DiscardHandler), Clock: clock, NobodyWaits: func() bool { return true }}, program)
+	second := NewMachine(Config{Logger: slog.New(slog.DiscardHandler), Clock: clock, DiscardsResponses: func() bool { return true }}, program)
 	second.types = m.types
 	second.states = m.states
 	second.Commands = m.Commands
@@ -119,11 +119,11 @@ func (m *Machine) initialized(value any) any {
 
 // install replaces the state, which the caller has locked.
 func (m *Machine) install(value any, b bookkeeping) {
-	if b.Writers == nil {
-		b.Writers = make(map[string]*writer)
+	if b.Sessions == nil {
+		b.Sessions = make(map[string]*writer)
 	}
 	m.value, m.bookkeeping, m.current.replaced = value, b, true
-	m.inUse.Store(new(b.Used))
+	m.inUse.Store(new(b.UsedFeatures))
 	m.embeddedInUse.Store(b.EmbeddedVersion)
 	m.cfg.Clock.Reset(timeOfStamp(m.TimeMs))
 	m.setAlarm()
@@ -134,13 +134,13 @@ func (m *Machine) install(value any, b bookkeeping) {
 // Accept returns an error for a command that Apply would fail to read.
 func (m *Machine) Accept(data []byte) error {
 	if IsBatch(data) {
-		if id, _ := TypesOf(data); string(id) == m.types.commands.ID {
+		if id, _ := SchemaOf(data); string(id) == m.types.commands.ID {
 			return nil
 		}
 	} else if m.described.Load() && isFormat1Command(data) { // Apply asks for a batch
 		return nil
 	}
-	if rest, ok := bytes.CutPrefix(data, []byte(`{"shape":"`)); ok && bytes.HasPrefix(rest, []byte(m.Commands.Shape())) {
+	if rest, ok := bytes.CutPrefix(data, []byte(`{"shape":"`)); ok && bytes.HasPrefix(rest, []byte(m.Commands.TypeHash())) {
 		return nil
 	}
 	var err error
@@ -197,7 +197,7 @@ func (m *Machine) Apply(index uint64, data []byte) ([]byte, error) {
 			return m.applyBatch(index, data, b)
 		}
 	}
-	if string(data) == SwitchEntry {
+	if string(data) == FormatSwitchEntry {
 		m.switchFormat()
 		return nil, nil
 	}
@@ -211,7 +211,7 @@ func (m *Machine) Apply(index uint64, data []byte) ([]byte, error) {
 
 // applyJSON is Apply for an entry that is not a batch.
 func (m *Machine) applyJSON(index uint64, data []byte) (out []byte, isCommand bool, err error) {
-	var answer Answer
+	var answer Response
 	if m.described.Load() && isFormat1Command(data) {
 		answer = undescribed
 		answer.Index = index
@@ -240,21 +240,21 @@ func (m *Machine) checkInit(index uint64, s stamp) error {
 	return nil
 }
 
-func (m *Machine) applyEntry(index uint64, data []byte, c logEntry) Answer {
+func (m *Machine) applyEntry(index uint64, data []byte, c logEntry) Response {
 	m.mu.Lock()
 	defer m.endTurn()
 	now := m.begin(index, &c)
 	switch {
 	case c.fire:
-		return Answer{}
+		return Response{}
 	case c.kinds != nil:
 		for _, name := range c.kinds {
 			m.use(FeatureOfKind(name))
 		}
-		return Answer{}
+		return Response{}
 	}
 	e := execution{index: index, now: now, from: source{entry: data}}
-	m.applyCommand(m.writerAt(c.Writer, index), &c, &e)
+	m.applyCommand(m.writerAt(c.SessionID, index), &c, &e)
 	return e.answer
 }
 
@@ -263,7 +263,7 @@ func (m *Machine) endTurn() {
 	defer m.mu.Unlock()
 	m.setAlarm()
 	m.countKeys()
-	m.Stats.Turns.Add(1)
+	m.Stats.ApplySteps.Add(1)
 	if m.current.executed {
 		m.readers.wake()
 	}
@@ -271,7 +271,7 @@ func (m *Machine) endTurn() {
 
 // begin fires the timers that are due before an entry, and returns the times for its commands.
 func (m *Machine) begin(index uint64, c *logEntry) Times {
-	m.origin = Origin{Writer: cmp.Or(c.Writer, c.nonce), Number: c.Number, Index: index}
+	m.origin = Origin{SessionID: cmp.Or(c.SessionID, c.nonce), Sequence: c.Sequence, Index: index}
 	s := c.stamp
 	now := Times{Log: m.advance(s.TimeMs), Wall: timeOfStamp(s.WallMs)}
 	if s.Timers {

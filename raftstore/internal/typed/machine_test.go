@@ -51,7 +51,7 @@ func TestARepeatedCommandOfAReplicatedIsNotExecutedAgain(t *testing.T) {
 	index := uint64(0)
 	m := newMachine(Config{}, func(sum *int, n int) (int, error) { *sum += n; return *sum, nil })
 	entry := func(writer string, number, answered, since uint64, n int) logEntry {
-		return logEntry{EntryHead: EntryHead{Writer: writer, Number: number, Answered: answered, Since: since}, Command: n}
+		return logEntry{EntryHead: EntryHead{SessionID: writer, Sequence: number, AckedBelow: answered, SinceIndex: since}, Command: n}
 	}
 	apply := func(c logEntry) string {
 		t.Helper()
@@ -90,9 +90,9 @@ func TestARepeatedCommandOfAReplicatedIsNotExecutedAgain(t *testing.T) {
 	for i := range maxWriters {
 		apply(entry(fmt.Sprint(i), 1, 1, index, 0))
 	}
-	assert.Equal(t, "the number of writers", len(m.Writers), maxWriters)
-	if m.Writers["w"] != nil {
-		t.Fatalf("the oldest writer: got %v, want it forgotten", m.Writers["w"])
+	assert.Equal(t, "the number of writers", len(m.Sessions), maxWriters)
+	if m.Sessions["w"] != nil {
+		t.Fatalf("the oldest writer: got %v, want it forgotten", m.Sessions["w"])
 	}
 	want("again, although the writer is forgotten", apply(last), forgotten)
 	want("a new command of this writer", apply(entry("w", 5, 5, index, 1)), `{"result":9}`)

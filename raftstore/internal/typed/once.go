@@ -5,13 +5,13 @@ const maxWriters = 1000
 
 // writerAt returns what is known of the writer of the entry at an index.
 func (m *Machine) writerAt(id string, index uint64) *writer {
-	w := m.Writers[id]
+	w := m.Sessions[id]
 	if w == nil {
 		m.forgetWriter()
-		w = &writer{Lost: m.Lost}
-		m.Writers[id] = w
+		w = &writer{EvictionWatermark: m.EvictionWatermark}
+		m.Sessions[id] = w
 	}
-	w.Index = index
+	w.LastIndex = index
 	return w
 }
 
@@ -20,43 +20,43 @@ func (m *Machine) applyCommand(w *writer, c *logEntry, e *execution) {
 	if c.key != nil {
 		m.use(FeatureKeys)
 	}
-	if before := w.Results.find(c.Number); before != nil {
+	if before := w.CachedResponses.find(c.Sequence); before != nil {
 		e.answer = m.recall(before.answer())
 		return
 	}
-	if c.Since < w.Lost || c.Number < w.Answered { // it may have been executed, or its caller has given up
-		e.answer = Answer{Forgotten: true}
+	if c.SinceIndex < w.EvictionWatermark || c.Sequence < w.AckedBelow { // it may have been executed, or its caller has given up
+		e.answer = Response{Expired: true}
 		return
 	}
-	if c.Answered > w.Answered {
-		w.Answered = c.Answered
-		w.Results.dropBelow(c.Answered)
+	if c.AckedBelow > w.AckedBelow {
+		w.AckedBelow = c.AckedBelow
+		w.CachedResponses.dropBelow(c.AckedBelow)
 	}
 	e.command = c.Command
 	if c.key == nil {
 		m.execute(e)
 	} else {
-		e.answer = m.withKey(c, func() Answer {
+		e.answer = m.withKey(c, func() Response {
 			m.execute(e)
 			return e.answer
 		})
 	}
-	if r := w.Results.recordFor(c.Number, e.from.following()); !r.addSimilar(&e.answer) {
+	if r := w.CachedResponses.recordFor(c.Sequence, e.from.following()); !r.addSimilar(&e.answer) {
 		r.add(m.store(e.answer))
 	}
 }
 
 // forgetWriter makes room for one more writer.
 func (m *Machine) forgetWriter() {
-	if len(m.Writers) < maxWriters {
+	if len(m.Sessions) < maxWriters {
 		return
 	}
 	oldest := ""
-	for id, w := range m.Writers { // break ties by id, so that map order doesn't matter
-		if o := m.Writers[oldest]; o == nil || w.Index < o.Index || w.Index == o.Index && id < oldest {
+	for id, w := range m.Sessions { // break ties by id, so that map order doesn't matter
+		if o := m.Sessions[oldest]; o == nil || w.LastIndex < o.LastIndex || w.LastIndex == o.LastIndex && id < oldest {
 			oldest = id
 		}
 	}
-	m.Lost = max(m.Lost, m.Writers[oldest].Index)
-	delete(m.Writers, oldest)
+	m.EvictionWatermark = max(m.EvictionWatermark, m.Sessions[oldest].LastIndex)
+	delete(m.Sessions, oldest)
 }

@@ -8,10 +8,10 @@ func TestACommandIsForgottenExactlyIfItMayHaveBeenExecuted(t *testing.T) {
 		forgotten     bool
 	}{{5, 3, false}, {4, 3, true}, {5, 2, true}} {
 		m := newTally(nil)
-		w := &writer{Lost: 5, Answered: 3}
+		w := &writer{EvictionWatermark: 5, AckedBelow: 3}
 		var e execution
-		m.applyCommand(w, &logEntry{EntryHead: EntryHead{Since: c.since, Number: c.number}, Command: new(1)}, &e)
-		if got := e.answer; got.Forgotten != c.forgotten {
+		m.applyCommand(w, &logEntry{EntryHead: EntryHead{SinceIndex: c.since, Sequence: c.number}, Command: new(1)}, &e)
+		if got := e.answer; got.Expired != c.forgotten {
 			t.Errorf("%+v: got %+v", c, got)
 		}
 	}

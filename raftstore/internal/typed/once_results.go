@@ -21,10 +21,10 @@ type record struct {
 // keptAnswer is small, because the answers of a batch usually differ only in their results.
 type keptAnswer struct {
 	result []byte
-	rest   *Answer
+	rest   *Response
 }
 
-func (k keptAnswer) answer() Answer {
+func (k keptAnswer) answer() Response {
 	a := *k.rest
 	a.Result = k.result
 	return a
@@ -61,15 +61,17 @@ func (rs *results) recordFor(number uint64, more int) *record {
 }
 
 // add takes what bookkeeping.store has returned.
-func (r *record) add(a Answer) { r.answers = append(r.answers, keptAnswer{result: a.Result, rest: &a}) }
+func (r *record) add(a Response) {
+	r.answers = append(r.answers, keptAnswer{result: a.Result, rest: &a})
+}
 
 // addSimilar adds an answer only if it would be stored like the last one, apart from its result.
-func (r *record) addSimilar(a *Answer) bool {
-	if len(r.answers) == 0 || !a.isResult() || roundtrip.NestedDeeper(a.Result, deepestResult) {
+func (r *record) addSimilar(a *Response) bool {
+	if len(r.answers) == 0 || !a.isResult() || roundtrip.ExceedsDepth(a.Result, deepestResult) {
 		return false
 	}
 	last := r.answers[len(r.answers)-1].rest
-	if !last.isResult() || last.Shape != a.Shape {
+	if !last.isResult() || last.TypeHash != a.TypeHash {
 		return false
 	}
 	r.answers = append(r.answers, keptAnswer{result: a.Result, rest: last})
@@ -87,7 +89,7 @@ func (rs *results) dropBelow(number uint64) {
 	}
 }
 
-func (rs *results) all(yield func(number uint64, a Answer) bool) {
+func (rs *results) all(yield func(number uint64, a Response) bool) {
 	for _, r := range *rs {
 		for i, kept := range r.answers {
 			if !yield(r.first+uint64(i), kept.answer()) {
@@ -100,7 +102,7 @@ func (rs *results) all(yield func(number uint64, a Answer) bool) {
 func (rs *results) MarshalJSON() ([]byte, error) { return json.Marshal(maps.Collect(rs.all)) }
 
 func (rs *results) UnmarshalJSON(data []byte) error {
-	var byNumber map[uint64]Answer
+	var byNumber map[uint64]Response
 	err := json.Unmarshal(data, &byNumber)
 	for _, number := range slices.Sorted(maps.Keys(byNumber)) {
 		rs.recordFor(number, 0).add(byNumber[number])

@@ -10,12 +10,12 @@ import (
 
 func TestALateCopyOfACommandIsNotExecutedAfterAnOvertakenOne(t *testing.T) {
 	m := newTally(nil)
-	for i, head := range []EntryHead{{Number: 1, Answered: 1}, {Number: 3, Answered: 2}, {Number: 2, Answered: 1}, {Number: 1, Answered: 1}} {
-		head.Writer = "w"
+	for i, head := range []EntryHead{{Sequence: 1, AckedBelow: 1}, {Sequence: 3, AckedBelow: 2}, {Sequence: 2, AckedBelow: 1}, {Sequence: 1, AckedBelow: 1}} {
+		head.SessionID = "w"
 		send(t, m, uint64(i+1), head, 1)
 	}
 	send(t, m, 5, EntryHead{}, 1) // not a command without a writer
-	if sum, results := m.value.(*tally).Sum, m.Writers["w"].Results; sum != 3 || len(results) != 2 {
+	if sum, results := m.value.(*tally).Sum, m.Sessions["w"].CachedResponses; sum != 3 || len(results) != 2 {
 		t.Errorf("%d commands were executed and %d results are kept, want 3 and 2", sum, len(results))
 	}
 }
@@ -24,7 +24,7 @@ func TestAllNodesForgetTheSameWritersOfASharedEntry(t *testing.T) {
 	apply := func() []byte {
 		m := newTally(nil)
 		for i := range maxWriters + 5 {
-			send(t, m, 1, EntryHead{Writer: strconv.Itoa(i)}, 1)
+			send(t, m, 1, EntryHead{SessionID: strconv.Itoa(i)}, 1)
 		}
 		return assert.Must(m.Snapshot())
 	}

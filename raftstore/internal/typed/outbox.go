@@ -12,16 +12,16 @@ import (
 
 // Origin identifies a log entry among those of all clusters, including the copies of a cluster.
 type Origin struct {
-	Writer        string // random for each start of a node, or for each entry that has no writer
-	Number, Index uint64
+	SessionID       string // random for each start of a node, or for each entry that has no writer
+	Sequence, Index uint64
 }
 
 // Outbox is an outbox in the program's state. It belongs to the kind that removes its messages.
 type Outbox struct {
-	// In returns a pointer to the outbox.
-	In func(state any) any
-	// Seal runs after each command, and gives the new messages their ids.
-	Seal func(state any, origin Origin, now time.Time)
+	// Locate returns a pointer to the outbox.
+	Locate func(state any) any
+	// AssignIDs runs after each command, and gives the new messages their ids.
+	AssignIDs func(state any, origin Origin, now time.Time)
 	// DropNew removes the messages that have no ids, and reports whether there were any.
 	DropNew func(state any) bool
 }
@@ -44,7 +44,7 @@ func (m *Machine) applyAndSeal(state, command any, now Times) (any, error) {
 	}
 	result, err := m.program.apply(state, command)
 	for _, o := range m.program.Outboxes {
-		o.Seal(state, m.origin, now.Log)
+		o.AssignIDs(state, m.origin, now.Log)
 	}
 	return result, err
 }
@@ -59,7 +59,7 @@ func IsOutbox(t reflect.Type) bool {
 
 // withNonce gives an entry that has no writer a random text for its Origin.
 func withNonce(data []byte) []byte {
-	if string(data) != FireEntry && !IsKindsEntry(data) && !bytes.HasPrefix(data, []byte(embeddedPrefix)) {
+	if string(data) != FireTimersEntry && !IsKindsEntry(data) && !bytes.HasPrefix(data, []byte(embeddedPrefix)) {
 		return data
 	}
 	return append(data[:len(data)-1], `,"nonce":"`+rand.Text()+`"}`...)

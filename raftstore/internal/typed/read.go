@@ -67,8 +67,8 @@ func (r *readers) wakeNow() {
 	r.changed, r.woken, r.delayed = nil, time.Now(), false
 }
 
-// Reading reports whether one of the program's functions is looking at the state, which holds up commands.
-func (m *Machine) Reading() bool { return m.readers.running.Load() > 0 }
+// HasReaders reports whether one of the program's functions is looking at the state, which holds up commands.
+func (m *Machine) HasReaders() bool { return m.readers.running.Load() > 0 }
 
 // View calls read with the state, unless ctx ends first.
 func (m *Machine) View(ctx context.Context, read func(state any)) error {

@@ -24,26 +24,26 @@ func newResultFormat(t reflect.Type, kind string, cfg Config, types *catalog) *r
 }
 
 // encode makes an answer of the result that a pointer refers to. described selects format 2.
-func (f *resultFormat) encode(a *Answer, result any, described bool) {
+func (f *resultFormat) encode(a *Response, result any, described bool) {
 	data, err := f.EncodeMessage(result)
-	*a = Answer{Result: data}
+	*a = Response{Result: data}
 	if described {
-		a.Shape, a.Hints = f.types.ID, f.types.JSON
+		a.TypeHash, a.Hints = f.types.ID, f.types.JSON
 	} else {
-		a.Shape, a.Hints = f.Shape(), f.hints
+		a.TypeHash, a.Hints = f.TypeHash(), f.hints
 	}
 	if err != nil {
-		a.Lost = ValidText(err.Error())
+		a.LostReason = ToValidUTF8(err.Error())
 	}
 	if data == nil {
-		a.Error = new(a.Lost) // for nodes that don't know Lost
+		a.Error = new(a.LostReason) // for nodes that don't know Lost
 	}
 }
 
 // decode decodes a result of any release into a zero value. Unlike a command or a state, a result may lose a value,
 // because no node builds on it. But it must not arrive as zero in a field that had a value under another name.
-func (f *resultFormat) decode(a *Answer, into any) error {
-	if a.own || a.Shape == f.types.ID || a.Shape == f.Shape() {
+func (f *resultFormat) decode(a *Response, into any) error {
+	if a.own || a.TypeHash == f.types.ID || a.TypeHash == f.TypeHash() {
 		if f.DecodeSimple(a.Result, into) {
 			return nil
 		}
@@ -58,14 +58,14 @@ func (f *resultFormat) decode(a *Answer, into any) error {
 	return nil
 }
 
-func (f *resultFormat) readOther(a *Answer) (any, error) {
-	if !schema.IsID(a.Shape) {
+func (f *resultFormat) readOther(a *Response) (any, error) {
+	if !schema.IsID(a.TypeHash) {
 		return f.guessResult(*a)
 	}
-	if err := f.catalog.learn(a.Shape, a.Hints); err != nil {
+	if err := f.catalog.learn(a.TypeHash, a.Hints); err != nil {
 		return nil, err
 	}
-	stored, err := f.storedType(a.Shape, a.Result)
+	stored, err := f.storedType(a.TypeHash, a.Result)
 	if err != nil {
 		return nil, err
 	}
@@ -73,7 +73,7 @@ func (f *resultFormat) readOther(a *Answer) (any, error) {
 }
 
 // DecodeResult decodes the result of a command into a zero value of the program's result type.
-func (m *Machine) DecodeResult(command any, a *Answer, into any) error {
+func (m *Machine) DecodeResult(command any, a *Response, into any) error {
 	f := m.Commands.resultsOf(command)
 	if len(m.program.Kinds) == 0 {
 		return f.decode(a, into)

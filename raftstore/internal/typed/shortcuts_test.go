@@ -29,8 +29,8 @@ func BenchmarkShortcuts(b *testing.B) {
 	assert.Must(0, m.Encode(&draft, &command, ""))
 	m.PrepareFormat1(&draft, &command, "w", KeyLimits{})
 	list := assert.Must(json.Marshal(slices.Repeat([]order{command}, count)))
-	entry := draft.EncodeFormat1(EntryHead{Writer: "w", Number: 1}, KeyLimits{})
-	answer := Answer{Shape: m.Commands.Shape(), Result: []byte("12345"), Index: 1}
+	entry := draft.EncodeFormat1(EntryHead{SessionID: "w", Sequence: 1}, KeyLimits{})
+	answer := Response{TypeHash: m.Commands.TypeHash(), Result: []byte("12345"), Index: 1}
 	run := func(name string, calls int, call func()) {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
@@ -45,5 +45,5 @@ func BenchmarkShortcuts(b *testing.B) {
 	run("envelopes/by=hand", count, func() { m.scanEntry(entry) })
 	run("envelopes/by=library", count, func() { assert.Must(m.parse(entry)) })
 	run("answers/by=hand", count, func() { scanAnswer(answer.encode()) })
-	run("answers/by=library", count, func() { assert.Must(0, json.Unmarshal(assert.Must(json.Marshal(answer)), new(Answer))) })
+	run("answers/by=library", count, func() { assert.Must(0, json.Unmarshal(assert.Must(json.Marshal(answer)), new(Response))) })
 }

@@ -60,7 +60,7 @@ func (m *Machine) Restore(from io.Reader) error {
 		value, err = m.states.read(stored.Value, stored.Notes)
 	}
 	if err == nil {
-		err = m.adoptTimers(value, stored.Notes.Shape)
+		err = m.adoptTimers(value, stored.Notes.TypeHash)
 	}
 	if err != nil {
 		return err
@@ -81,8 +81,8 @@ func (m *Machine) Restore(from io.Reader) error {
 	return nil
 }
 
-// HoldsNothing reports whether the state has only zero values and empty collections. An embedded machine counts as data.
-func (m *Machine) HoldsNothing() bool {
+// IsEmpty reports whether the state has only zero values and empty collections. An embedded machine counts as data.
+func (m *Machine) IsEmpty() bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.program.Embedded == nil && m.states.IsEmpty(m.value)
@@ -94,14 +94,14 @@ func (m *Machine) readState(data []byte, notes roundtrip.Notes) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return value, errors.Join(m.adoptTimers(value, notes.Shape), m.program.CheckNoNewMessages(value))
+	return value, errors.Join(m.adoptTimers(value, notes.TypeHash), m.program.CheckNoNewMessages(value))
 }
 
 // PrepareRestore turns an archive's state into a snapshot. It refuses the archives of other programs.
 // An archive of the same cluster continues at the log time nowMs, and any other at its own.
 func (m *Machine) PrepareRestore(sameCluster bool, nowMs int64, state io.Reader) ([]byte, error) {
 	stored, err := readSnapshot(state)
-	if err != nil || stored.Value == nil || stored.Writers == nil {
+	if err != nil || stored.Value == nil || stored.Sessions == nil {
 		return nil, errors.New("it is not from a program that uses Replicate")
 	}
 	if stored.Types != nil && !m.described.Load() {
@@ -117,7 +117,7 @@ func (m *Machine) PrepareRestore(sameCluster bool, nowMs int64, state io.Reader)
 		return nil, err
 	}
 	if m.described.Load() {
-		stored.Mark.Era = rand.Uint64()
+		stored.KeyMark.Generation = rand.Uint64()
 	}
 	if sameCluster {
 		value, err := m.readState(stored.Value, stored.Notes)
@@ -129,7 +129,7 @@ func (m *Machine) PrepareRestore(sameCluster bool, nowMs int64, state io.Reader)
 	}
 	value, err := m.states.readWhole(stored.Value, stored.Notes)
 	if err == nil {
-		err = m.adoptTimers(value, stored.Notes.Shape)
+		err = m.adoptTimers(value, stored.Notes.TypeHash)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("it may be from another program: %w", err)
@@ -139,22 +139,22 @@ func (m *Machine) PrepareRestore(sameCluster bool, nowMs int64, state io.Reader)
 	}
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if !m.isOwnState(stored.Notes.Shape) && m.states.IsEmpty(value) && !m.states.IsEmpty(m.value) {
+	if !m.isOwnState(stored.Notes.TypeHash) && m.states.IsEmpty(value) && !m.states.IsEmpty(m.value) {
 		return nil, errors.New("it is from another program or release, and would only empty the state")
 	}
 	// These hold indexes of another log.
-	stored.Writers, stored.Lost = make(map[string]*writer), 0
+	stored.Sessions, stored.EvictionWatermark = make(map[string]*writer), 0
 	return m.encode(stored, value)
 }
 
 func (m *Machine) isOwnState(shape string) bool {
-	return shape == m.states.Shape() || shape == m.types.state.ID
+	return shape == m.states.TypeHash() || shape == m.types.state.ID
 }
 
 // Recover implements raftstore.Recoverer.
 func (m *Machine) Recover(now time.Time) error {
 	if m.described.Load() {
-		m.Mark.Era++
+		m.KeyMark.Generation++
 	}
 	if m.program.Embedded != nil {
 		m.program.Embedded.Recover(now)

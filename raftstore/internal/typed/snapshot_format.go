@@ -31,7 +31,7 @@ func openingFor(shape string) string { return `{"shape":"` + shape + `","value":
 // stateCodec returns the codec that writes the state in the cluster's format.
 func (m *Machine) stateCodec() roundtrip.Codec {
 	if m.described.Load() {
-		return m.states.Described(m.types.state.ID)
+		return m.states.WithSchemaID(m.types.state.ID)
 	}
 	return m.states.Codec
 }
@@ -39,10 +39,10 @@ func (m *Machine) stateCodec() roundtrip.Codec {
 // write writes a snapshot with a state of this release's type.
 func (m *Machine) write(w io.Writer, s snapshot, state any) error {
 	codec := m.stateCodec()
-	if schema.IsID(codec.Shape()) {
+	if schema.IsID(codec.TypeHash()) {
 		m.types.describe(&s)
 	}
-	return s.write(w, openingFor(codec.Shape()), func() (roundtrip.Notes, error) { return codec.WriteState(w, state) })
+	return s.write(w, openingFor(codec.TypeHash()), func() (roundtrip.Notes, error) { return codec.WriteState(w, state) })
 }
 
 // write calls writeValue for the state.
@@ -70,8 +70,8 @@ func (m *Machine) encode(s snapshot, state any) ([]byte, error) {
 		return b.Take(), err
 	}
 	opening := plainOpening
-	if m.isOwnState(s.Notes.Shape) {
-		opening = openingFor(s.Notes.Shape)
+	if m.isOwnState(s.Notes.TypeHash) {
+		opening = openingFor(s.Notes.TypeHash)
 	}
 	err := s.write(&b, opening, func() (roundtrip.Notes, error) {
 		_, err := b.Write(s.Value)
@@ -89,9 +89,9 @@ func (m *Machine) load(from io.Reader) (s snapshot, state any, err error) {
 		return s, nil, err
 	}
 	if string(start) != opening {
-		opening = openingFor(m.states.Shape()) // which is shorter
+		opening = openingFor(m.states.TypeHash()) // which is shorter
 	}
-	if !bytes.HasPrefix(start, []byte(opening)) || !m.states.Streams() {
+	if !bytes.HasPrefix(start, []byte(opening)) || !m.states.CanStream() {
 		s, err = readSnapshot(in)
 		return s, nil, err
 	}

@@ -38,7 +38,7 @@ func snapshotOfShelf(t *testing.T) (*shelf, []byte) {
 		s.Latest = &item{Name: "item " + strconv.Itoa(i)}
 		s.Items[strconv.Itoa(i)] = s.Latest
 	}
-	m.Lost = 7
+	m.EvictionWatermark = 7
 	data, err := m.Snapshot()
 	if err != nil {
 		t.Fatal(err)
@@ -48,7 +48,7 @@ func snapshotOfShelf(t *testing.T) (*shelf, []byte) {
 
 func TestASnapshotIsRestoredWithOrWithoutItsLeadingShape(t *testing.T) {
 	want, data := snapshotOfShelf(t)
-	opening := []byte(openingFor(newShelves().states.Shape()))
+	opening := []byte(openingFor(newShelves().states.TypeHash()))
 	for name, snapshot := range map[string][]byte{
 		"as written":      data,
 		"as by 0.5.0":     bytes.Replace(data, opening, []byte(plainOpening), 1),
@@ -58,8 +58,8 @@ func TestASnapshotIsRestoredWithOrWithoutItsLeadingShape(t *testing.T) {
 		if err := m.Restore(iotest.OneByteReader(bytes.NewReader(snapshot))); err != nil {
 			t.Fatalf("restore the snapshot %s: %v", name, err)
 		}
-		if got := m.value.(*shelf); !reflect.DeepEqual(got, want) || got.Latest != got.Items["2"] || m.Lost != 7 {
-			t.Errorf("%s: the state is %+v and Lost is %d, want %+v with a shared item, and 7", name, got, m.Lost, want)
+		if got := m.value.(*shelf); !reflect.DeepEqual(got, want) || got.Latest != got.Items["2"] || m.EvictionWatermark != 7 {
+			t.Errorf("%s: the state is %+v and Lost is %d, want %+v with a shared item, and 7", name, got, m.EvictionWatermark, want)
 		}
 	}
 }
@@ -99,7 +99,7 @@ func TestADamagedSnapshotChangesNothing(t *testing.T) {
 func TestAWaiterSeesAStateThatArrivesInASnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		leader, follower := newTally(nil), newTally(nil)
-		send(t, leader, 1, EntryHead{Writer: "w"}, 1)
+		send(t, leader, 1, EntryHead{SessionID: "w"}, 1)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		waited := make(chan error, 1)

@@ -12,7 +12,7 @@ func (s source) asEntry() []byte {
 	if s.batch == nil {
 		return s.entry
 	}
-	return s.batch.alone(s.position, s.batch.Shape)
+	return s.batch.alone(s.position, s.batch.TypeHash)
 }
 
 // following returns how many commands come after it in its batch.

@@ -12,7 +12,7 @@ type Stats struct {
 	DroppedKeys atomic.Int64 // before their retention had ended
 	Timers      atomic.Int64
 	FiredTimers atomic.Int64
-	Turns       atomic.Uint64 // how often commands have had the state; it grows while a slow batch makes progress
+	ApplySteps  atomic.Uint64 // how often commands have had the state; it grows while a slow batch makes progress
 	warned      time.Time     // of dropped keys; only used by the goroutine that applies the log
 }
 

@@ -42,7 +42,7 @@ func commit(m *Machine, index uint64, entry []byte) error {
 
 func send(t *testing.T, m *Machine, index uint64, head EntryHead, n int) {
 	t.Helper()
-	assert.ErrorIs(t, "apply", commit(m, index, EncodeEntry(head, roundtrip.Notes{Shape: m.Commands.Shape()}, []byte(strconv.Itoa(n)))), nil)
+	assert.ErrorIs(t, "apply", commit(m, index, EncodeEntry(head, roundtrip.Notes{TypeHash: m.Commands.TypeHash()}, []byte(strconv.Itoa(n)))), nil)
 }
 
 func wantAlarm(t *testing.T, m *Machine, ms int64) {
@@ -56,8 +56,8 @@ func wantAlarm(t *testing.T, m *Machine, ms int64) {
 
 func TestAPostponedTimerIsDueAtItsNewTimeAlsoAfterARestore(t *testing.T) {
 	m, other := newTally(nil), newTally(nil)
-	send(t, m, 1, EntryHead{Writer: "a"}, -10)
-	send(t, m, 2, EntryHead{Writer: "b"}, -20)
+	send(t, m, 1, EntryHead{SessionID: "a"}, -10)
+	send(t, m, 2, EntryHead{SessionID: "b"}, -20)
 	wantAlarm(t, m, 20)
 	assert.ErrorIs(t, "restore", other.Restore(bytes.NewReader(assert.Must(m.Snapshot()))), nil)
 	wantAlarm(t, other, 20)
@@ -70,10 +70,10 @@ func TestTimersBeyondTheLimitOfAnEntryAreLeftForTheNext(t *testing.T) {
 	}
 	m.setAlarm()
 	wantAlarm(t, m, 1)
-	assert.ErrorIs(t, "fire", commit(m, 1, []byte(FireEntry)), nil)
+	assert.ErrorIs(t, "fire", commit(m, 1, []byte(FireTimersEntry)), nil)
 	wantAlarm(t, m, 1)
 }
 
 func TestAProgramWithoutTimersStopsAtAnEntryThatFiresThem(t *testing.T) {
-	assert.ErrorIs(t, "fire", commit(machineFor[int](), 1, []byte(FireEntry)), errs.ErrDataLoss)
+	assert.ErrorIs(t, "fire", commit(machineFor[int](), 1, []byte(FireTimersEntry)), errs.ErrDataLoss)
 }

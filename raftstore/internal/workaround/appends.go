@@ -10,7 +10,7 @@ const fullAppend = 64
 // prepare completes the entries of an append that raft wants to send, and waits until the follower may have them.
 func (t Transport) prepare(to follower, q *raft.AppendEntriesRequest) (err error) {
 	for i, entry := range q.Entries {
-		if q.Entries[i], err = Unstub(t.cfg.Log, entry); err != nil {
+		if q.Entries[i], err = ResolveStub(t.cfg.Log, entry); err != nil {
 			return err
 		}
 	}

@@ -50,8 +50,8 @@ func (t Transport) noteFailure(id raft.ServerID) {
 	t.failing.Store(id, failures{series.(failures).first, now})
 }
 
-// Failing reports whether the latest message to a follower has failed.
-func (t Transport) Failing(id raft.ServerID) bool {
+// LastSendFailed reports whether the latest message to a follower has failed.
+func (t Transport) LastSendFailed(id raft.ServerID) bool {
 	_, found := t.failing.Load(id)
 	return found
 }
@@ -74,7 +74,7 @@ func (t Transport) pause(to follower, d time.Duration) {
 }
 
 func (t Transport) replicatesTo(f follower) bool {
-	return t.node.LeadsIn(f.term) && t.node.AddrOf(string(f.id)) == string(f.addr)
+	return t.node.IsLeaderInTerm(f.term) && t.node.AddrOf(string(f.id)) == string(f.addr)
 }
 
 // AppendEntries sends a heartbeat once. It repeats an append until the follower has stored it, or asks for other entries.
@@ -124,7 +124,7 @@ func (t Transport) InstallSnapshot(
 		if first == nil {
 			err = t.sendLatestSnapshot(to, *q, r)
 		} else if err = t.sendSnapshot(to, q, r, first); err != nil {
-			t.node.Log.Warn("raftstore: could not send a snapshot; trying again", "member", id, "error", err)
+			t.node.Logger.Warn("raftstore: could not send a snapshot; trying again", "member", id, "error", err)
 		}
 		return err == nil && r.Success
 	})

@@ -36,9 +36,9 @@ func transferFlag(r *raft.Raft) *atomic.Bool {
 	return (*atomic.Bool)(flag.Addr().UnsafePointer())
 }
 
-// Missing checks the two fields that raft's API does not promise, because a program may have chosen another version of raft.
+// CheckRaftInternals checks the two fields that raft's API does not promise, because a program may have chosen another version of raft.
 // For each that is missing, it says what is lost.
-func Missing(r *raft.Raft) (losses []string) {
+func CheckRaftInternals(r *raft.Raft) (losses []string) {
 	if transferFlag(r) == nil {
 		losses = append(losses, "a node that has lost an election may serve no reads until its election timeout")
 	}

@@ -7,9 +7,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 )
 
-// NoteCommit passes on a leader's word that it has committed an entry of its own term. raft gets the empty append that the
-// leader is about to send, and compares it with its log as usual. NoteCommit does not block.
-func (in *Inbox) NoteCommit(leader raftnode.Peer, at format.Position) {
+// ObserveCommit passes on a leader's word that it has committed an entry of its own term. raft gets the empty append that the
+// leader is about to send, and compares it with its log as usual. ObserveCommit does not block.
+func (in *Inbox) ObserveCommit(leader raftnode.Peer, at format.Position) {
 	if at.Term != in.raft.CurrentTerm() || at.Index <= in.raft.CommitIndex() || at.Index > in.raft.LastIndex() {
 		return
 	}
@@ -29,7 +29,7 @@ func (in *Inbox) commitFirst(q *raft.AppendEntriesRequest) {
 	if len(q.Entries) == 0 || committed <= in.raft.AppliedIndex() || q.PrevLogEntry > in.raft.LastIndex() {
 		return
 	}
-	if in.log.disk.Syncs.Expected() < OfferAfter { // such a sync is over sooner than an announcement would have come
+	if in.log.disk.Syncs.Expected() < RaftCommitTimeout { // such a sync is over sooner than an announcement would have come
 		return
 	}
 	empty := *q

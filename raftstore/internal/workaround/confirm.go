@@ -97,7 +97,7 @@ func (t Transport) sendPrompts(to follower, wake <-chan struct{}) {
 		case <-wake:
 			if t.sendAppend(to, &heartbeat, new(raft.AppendEntriesResponse)) != nil {
 				// raft's own heartbeats count too, so a follower that is down need not be dialed for each read.
-				retry.Sleep(t.node.Gate.Open, t.cfg.Lease/4)
+				retry.Sleep(t.node.Gate.Ctx, t.cfg.Lease/4)
 			}
 		case <-changed:
 			_, _, changed = t.node.Leadership.Watch()

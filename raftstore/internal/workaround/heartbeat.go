@@ -13,8 +13,8 @@ import (
 func (t Transport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	t.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
 		if q, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && !t.follows(q.Term) {
-			t.node.NoteHeartbeat(q)
-			rpc.Respond(nil, errs.ErrNewLeader)
+			t.node.ObserveHeartbeat(q)
+			rpc.Respond(nil, errs.ErrNotYetFollowing)
 			return
 		}
 		handle(rpc)

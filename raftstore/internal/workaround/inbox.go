@@ -25,7 +25,7 @@ type Inbox struct {
 	snaps   *storage.SnapshotStore
 	trans   Transport
 	stopped <-chan struct{}
-	commits chan raft.RPC // see NoteCommit
+	commits chan raft.RPC // see ObserveCommit
 
 	// base is the position of the snapshot that the node last restored. What it has applied since is committed.
 	base format.Position
@@ -144,7 +144,7 @@ func skipApplied(q *raft.AppendEntriesRequest, applied uint64) {
 // Install installs a snapshot, unless this node has the snapshot's last entry. An empty append that follows the
 // entry finds that out.
 func (in *Inbox) Install(q *raft.InstallSnapshotRequest, data io.Reader) raft.RPCResponse {
-	probe := in.Call(&raft.AppendEntriesRequest{
+	probe := in.Deliver(&raft.AppendEntriesRequest{
 		RPCHeader: q.RPCHeader, Term: q.Term, PrevLogEntry: q.LastLogIndex, PrevLogTerm: q.LastLogTerm,
 	}, nil)
 	r, ok := probe.Response.(*raft.AppendEntriesResponse)
@@ -156,13 +156,13 @@ func (in *Inbox) Install(q *raft.InstallSnapshotRequest, data io.Reader) raft.RP
 		return raft.RPCResponse{Response: &raft.InstallSnapshotResponse{RPCHeader: r.RPCHeader, Term: r.Term, Success: r.Success && err == nil}, Error: err}
 	}
 	if in.conflict == q.Term || q.LastLogTerm < in.base.Term {
-		in.trans.node.Log.Warn("raftstore: this node was recovered with entries that the leader lacks; taking the leader's state",
+		in.trans.node.Logger.Warn("raftstore: this node was recovered with entries that the leader lacks; taking the leader's state",
 			"index", in.base.Index)
 		in.rewind(q.RPCHeader) // or a crash could leave this log behind that snapshot
-		in.snaps.Outdated.Store(true)
-		defer in.snaps.Outdated.Store(false)
+		in.snaps.ReplaceAll.Store(true)
+		defer in.snaps.ReplaceAll.Store(false)
 	}
-	response := in.Call(q, data)
+	response := in.Deliver(q, data)
 	if r, ok := response.Response.(*raft.InstallSnapshotResponse); ok && r.Success {
 		in.base, in.conflict = format.Position{Term: q.LastLogTerm, Index: q.LastLogIndex}, 0
 		in.rewind(q.RPCHeader) // raft has emptied its log, but still believes in the old end
@@ -193,8 +193,8 @@ func (in *Inbox) RaiseTerm(term uint64) error {
 	return in.await(in.pass, heartbeat, nil).Error
 }
 
-// Call delivers a message and waits for the response.
-func (in *Inbox) Call(command any, data io.Reader) raft.RPCResponse {
+// Deliver delivers a message and waits for the response.
+func (in *Inbox) Deliver(command any, data io.Reader) raft.RPCResponse {
 	return in.await(in.deliver, command, data)
 }
 

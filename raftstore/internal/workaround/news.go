@@ -11,8 +11,8 @@ import (
 // too late after a write, and most of an idle cluster's work. So raft gets its shortest timer, and the pipeline holds each
 // empty append until there is news. Entries that follow each other faster than that timer carry the news themselves.
 
-// OfferAfter is raft's CommitTimeout. It offers an empty append after one to two times as long without a message.
-const OfferAfter = time.Millisecond
+// RaftCommitTimeout is raft's CommitTimeout. It offers an empty append after one to two times as long without a message.
+const RaftCommitTimeout = time.Millisecond
 
 // maxRest is how much a follower's rest can add to the pause between two appends. Heartbeats are not affected.
 const maxRest = time.Second
@@ -35,11 +35,11 @@ type rest struct {
 	silence *time.Timer
 }
 
-// SteppedDown releases the held appends.
-func (t Transport) SteppedDown() { t.news.appended(0) }
+// OnStepDown releases the held appends.
+func (t Transport) OnStepDown() { t.news.appended(0) }
 
-// Committed tells the followers of raft's commit index.
-func (t Transport) Committed() {
+// OnCommit tells the followers of raft's commit index.
+func (t Transport) OnCommit() {
 	t.news.mu.Lock()
 	defer t.news.mu.Unlock()
 	t.news.wake()

@@ -24,7 +24,7 @@ func TestEmptyAppendsPauseOnlyWhileAFollowerHasNothingToLearn(t *testing.T) {
 			trans, pipe := connectTo(t, func(q *raft.AppendEntriesRequest) bool { return q.PrevLogEntry > 0 && appends.Add(1) > 0 })
 			trans.news.appended(7)
 			offer := func() {
-				time.Sleep(OfferAfter)
+				time.Sleep(RaftCommitTimeout)
 				sent, err := pipe.AppendEntries(&raft.AppendEntriesRequest{PrevLogEntry: 7}, &raft.AppendEntriesResponse{})
 				if err != nil {
 					t.Error(err)
@@ -89,10 +89,10 @@ func TestAnEmptyAppendHoldsUpNoNews(t *testing.T) {
 		began := time.Now()
 		time.AfterFunc(roundTrip, func() {
 			commit.Store(1)
-			trans.Committed()
+			trans.OnCommit()
 		})
 		send(raft.AppendEntriesRequest{Entries: []*raft.Log{{Index: 1}}})
-		time.Sleep(OfferAfter)
+		time.Sleep(RaftCommitTimeout)
 		if told := send(raft.AppendEntriesRequest{PrevLogEntry: 1}); told != 1 {
 			t.Errorf("the message after an entry has the commit index %d, want 1", told)
 		}

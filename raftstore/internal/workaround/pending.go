@@ -16,7 +16,7 @@ import (
 func (l *Log) mayDefer(entries []*raft.Log) bool {
 	size := 0
 	for _, e := range entries {
-		if kind := format.EntryKind(e); e.Type != raft.LogCommand || (kind != format.EntryCommand && kind != format.EntryShared) {
+		if kind := format.EntryKind(e); e.Type != raft.LogCommand || (kind != format.EntryCommand && kind != format.EntryProposalBatch) {
 			return false
 		}
 		size += len(e.Data)
@@ -50,7 +50,7 @@ func (l *Log) Run() {
 	for {
 		select {
 		case w := <-l.writes:
-			if l.dir.Retrier.Do("write entries that it has sent as the leader", func() error { return l.disk.Await(w.Entries, w.Fail) }) == nil {
+			if l.dir.Retrier.Do("write entries that it has sent as the leader", func() error { return l.disk.StoreLogsBlocking(w.Entries, w.Fail) }) == nil {
 				w.Finish()
 			}
 		case <-l.node.Stopped:
@@ -69,7 +69,7 @@ func (l *Log) awaitDurable() {
 // LastIndex includes the pending write.
 func (l *Log) LastIndex() (uint64, error) {
 	if w := l.node.PendingWrite(); w != nil {
-		return w.Last(), nil
+		return w.LastIndex(), nil
 	}
 	return l.LogStore.LastIndex()
 }
@@ -77,7 +77,7 @@ func (l *Log) LastIndex() (uint64, error) {
 // awaitOwnCopy holds back a follower's acknowledgement until this node has the entry on disk too. After an error, raft
 // must not see the acknowledgement.
 func (t Transport) awaitOwnCopy(index uint64) error {
-	if w := t.node.PendingWrite(); w != nil && index >= w.First() && w.Await() != nil {
+	if w := t.node.PendingWrite(); w != nil && index >= w.FirstIndex() && w.Await() != nil {
 		return errNotLeading
 	}
 	return nil

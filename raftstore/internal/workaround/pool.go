@@ -13,9 +13,9 @@ import (
 // maxPool is how many idle connections raft keeps to each node.
 const maxPool = 3
 
-// PastDeadConnections repeats a call until it has had a new connection. raft's idle connections break unnoticed when
+// RetryStaleConnections repeats a call until it has had a new connection. raft's idle connections break unnoticed when
 // the other node restarts, and it asks for a vote only once. A node gives the same answer to a repeated request.
-func PastDeadConnections(call func() error) (err error) {
+func RetryStaleConnections(call func() error) (err error) {
 	for range maxPool + 1 {
 		err = call()
 		if failure, ok := errors.AsType[net.Error](err); err == nil || ok && failure.Timeout() {
@@ -25,10 +25,10 @@ func PastDeadConnections(call func() error) (err error) {
 	return err
 }
 
-// StartElection tells a successor to campaign at once. At worst, a repeated request costs another election.
-func (t Transport) StartElection(p raftnode.Peer) error {
+// SendTimeoutNow tells a successor to campaign at once. At worst, a repeated request costs another election.
+func (t Transport) SendTimeoutNow(p raftnode.Peer) error {
 	q := &raft.TimeoutNowRequest{RPCHeader: t.node.Header()}
-	err := PastDeadConnections(func() error {
+	err := RetryStaleConnections(func() error {
 		return t.TimeoutNow(raft.ServerID(p.ID), raft.ServerAddress(p.Addr), q, new(raft.TimeoutNowResponse))
 	})
 	if err != nil {

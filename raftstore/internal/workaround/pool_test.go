@@ -52,7 +52,7 @@ func TestAHandoverGetsPastADeadConnection(t *testing.T) {
 				case <-t.Context().Done():
 				}
 			}()
-			if err := transport.StartElection(raftnode.Peer{ID: "n2", Addr: "n2"}); err != nil {
+			if err := transport.SendTimeoutNow(raftnode.Peer{ID: "n2", Addr: "n2"}); err != nil {
 				t.Errorf("with %s in the pool: %v", pool, err)
 			}
 			stream.latest.Close()

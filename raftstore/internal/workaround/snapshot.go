@@ -37,12 +37,12 @@ func (s *Snapshot) Release() {
 
 var errOvertaken = errors.New("raftstore: another state was restored in the meantime")
 
-// Overtake works around https://github.com/hashicorp/raft/issues/248: once raft has persisted a snapshot, it
+// AbortOrWait works around https://github.com/hashicorp/raft/issues/248: once raft has persisted a snapshot, it
 // treats it as the latest, even if it has just restored a newer one. As the leader, it would then look for
 // log entries that are gone, and resend the same snapshot endlessly. So Overtake makes an unfinished snapshot
 // fail, or waits until raft has recorded a finished one. It returns the number of snapshots that fail, 0 or
 // 1.
-func (s *Snapshot) Overtake() uint64 {
+func (s *Snapshot) AbortOrWait() uint64 {
 	if s.finished.CompareAndSwap(false, true) {
 		return 1
 	}

@@ -21,7 +21,7 @@ func TestALaterSnapshotWaitsUntilRaftHasRecordedAFinishedOne(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.AfterFunc(time.Second, s.Release)
-		if failed := s.Overtake(); failed != 0 || time.Since(began) != time.Second {
+		if failed := s.AbortOrWait(); failed != 0 || time.Since(began) != time.Second {
 			t.Errorf("%d snapshots have failed after %v, want none after 1s", failed, time.Since(began))
 		}
 	})

@@ -27,8 +27,8 @@ func (l *Log) stub(entry *raft.Log) {
 	}
 }
 
-// Unstub returns the entry that a stub stands for, and any other entry as it is.
-func Unstub(log raft.LogStore, queued *raft.Log) (*raft.Log, error) {
+// ResolveStub returns the entry that a stub stands for, and any other entry as it is.
+func ResolveStub(log raft.LogStore, queued *raft.Log) (*raft.Log, error) {
 	if !bytes.Equal(queued.Extensions, stubMark) {
 		return queued, nil
 	}

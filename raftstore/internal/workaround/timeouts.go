@@ -50,7 +50,7 @@ func (s chunkedStream) Dial(addr raft.ServerAddress, timeout time.Duration) (net
 // watched returns a reader for an incoming snapshot that fails if its sender falls silent. raft reads it without a
 // deadline, and can neither vote nor follow another leader meanwhile.
 func (t Transport) watched(data io.Reader, from string) io.Reader {
-	return watchedReader{data, t.cfg.Timeout, func() { t.cfg.HangUp(from) }}
+	return watchedReader{data, t.cfg.Timeout, func() { t.cfg.Disconnect(from) }}
 }
 
 type watchedReader struct {

@@ -35,29 +35,29 @@ type Config struct {
 	CommitTimeout   time.Duration
 	MaxCommandBytes int
 
-	// Stored is called whenever a follower acknowledges entries.
-	Stored func(id string, end format.Position)
-	// LogOf returns how far a member's log is known to have got.
-	LogOf func(id string) format.Position
+	// OnAck is called whenever a follower acknowledges entries.
+	OnAck func(id string, end format.Position)
+	// PositionOf returns how far a member's log is known to have got.
+	PositionOf func(id string) format.Position
 	// Reconnected returns a channel that is closed when a member has been reached anew.
 	Reconnected func(id string) <-chan struct{}
-	// HangUp closes the connections on which a member's raft calls this node.
-	HangUp func(id string)
+	// Disconnect closes the connections on which a member's raft calls this node.
+	Disconnect func(id string)
 }
 
 // storeTime is how long a follower may take to store the largest message.
 func (c Config) storeTime() time.Duration {
-	return storage.TimeFor(max(appendBytes, c.MaxCommandBytes))
+	return storage.ExtraTimeout(max(appendBytes, c.MaxCommandBytes))
 }
 
 // NewTransport returns a node's transport.
 func NewTransport(node *raftnode.Node, cfg Config) Transport {
 	inner := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: chunkedStream{cfg.Stream, cfg.storeTime()}, MaxPool: maxPool, Timeout: cfg.Timeout,
-		Logger: telemetry.RaftLogger(node.Log), MsgpackUseNewTimeFormat: true,
+		Logger: telemetry.RaftLogger(node.Logger), MsgpackUseNewTimeFormat: true,
 	})
 	return Transport{
-		NetworkTransport: inner, node: node, cfg: cfg, leads: node.LeadsIn, inbox: make(chan raft.RPC),
+		NetworkTransport: inner, node: node, cfg: cfg, leads: node.IsLeaderInTerm, inbox: make(chan raft.RPC),
 		commitIndex:   func() uint64 { return node.Raft.CommitIndex() },
 		news:          &news{maxSilence: cfg.Lease / 2, resting: map[raft.ServerID]rest{}},
 		confirmations: newConfirmations(), pins: new(pins), failing: new(sync.Map),
@@ -73,6 +73,6 @@ func (t Transport) acknowledged(id raft.ServerID, q *raft.AppendEntriesRequest, 
 		return nil
 	}
 	last := q.Entries[len(q.Entries)-1]
-	t.cfg.Stored(string(id), format.Position{Term: last.Term, Index: last.Index})
+	t.cfg.OnAck(string(id), format.Position{Term: last.Term, Index: last.Index})
 	return t.awaitOwnCopy(last.Index)
 }

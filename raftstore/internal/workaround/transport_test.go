@@ -44,7 +44,7 @@ func connectTo(t *testing.T, follower func(*raft.AppendEntriesRequest) bool) (Tr
 	node := raftnode.New("leader", slog.New(slog.DiscardHandler), nil)
 	trans := NewTransport(node, Config{
 		Log: raft.NewInmemStore(), Stream: make(loopback), Timeout: time.Minute, Lease: time.Minute, CommitTimeout: 10 * time.Millisecond,
-		Stored: func(string, format.Position) {},
+		OnAck: func(string, format.Position) {},
 	})
 	trans.leads = func(uint64) bool { return true }
 	trans.commitIndex = func() uint64 { return 0 }
@@ -114,7 +114,7 @@ func TestRaftIsToldOnlyOfThePartsThatAFollowerHasStored(t *testing.T) {
 	for parts := range uint64(2) {
 		trans, _ := connectTo(t, func(q *raft.AppendEntriesRequest) bool { return q.PrevLogEntry != parts })
 		var stored uint64
-		trans.cfg.Stored = func(_ string, end format.Position) { stored = end.Index }
+		trans.cfg.OnAck = func(_ string, end format.Position) { stored = end.Index }
 		q := raft.AppendEntriesRequest{Entries: []*raft.Log{{Index: 1, Term: 1, Data: large[:1]}, {Index: 2, Term: 1, Data: large}}}
 		var r raft.AppendEntriesResponse
 		err := trans.sendInParts(follower{}, &q, &r)

@@ -24,8 +24,8 @@ type Log struct {
 	news *news
 	pins *pins
 
-	disk   *storage.DeadlineLog // the same as LogStore
-	writes chan *raftnode.Write // to Run
+	disk   *storage.DeadlineLog        // the same as LogStore
+	writes chan *raftnode.PendingWrite // to Run
 	logOf  func(id string) format.Position
 
 	lastChange atomic.Uint64 // no entry after this index changes the members
@@ -38,15 +38,15 @@ type Log struct {
 func NewLog(t Transport, disk *storage.Storage, stop func(error)) *Log {
 	l := &Log{
 		LogStore: disk.Log, node: t.node, dir: disk.Dir, stop: stop, news: t.news, pins: t.pins,
-		disk: disk.Log, writes: make(chan *raftnode.Write, 1), logOf: t.cfg.LogOf,
+		disk: disk.Log, writes: make(chan *raftnode.PendingWrite, 1), logOf: t.cfg.PositionOf,
 	}
 	last, _ := l.LastIndex() // raft reports the error
 	l.lastChange.Store(last)
 	return l
 }
 
-// End reads the position of the last entry. It is zero if the log is empty.
-func (l *Log) End() (format.Position, error) {
+// LastPosition reads the position of the last entry. It is zero if the log is empty.
+func (l *Log) LastPosition() (format.Position, error) {
 	var entry raft.Log
 	last, err := l.LastIndex()
 	if err == nil && last > 0 {
@@ -69,8 +69,8 @@ func (l *Log) GetLog(index uint64, entry *raft.Log) error {
 		*entry = raft.Log{Index: index} // no entry has term 0
 		return nil
 	}
-	if w := l.node.PendingWrite(); w != nil && index >= w.First() && index <= w.Last() {
-		*entry = *w.Entries[index-w.First()]
+	if w := l.node.PendingWrite(); w != nil && index >= w.FirstIndex() && index <= w.LastIndex() {
+		*entry = *w.Entries[index-w.FirstIndex()]
 		return nil
 	}
 	err := l.LogStore.GetLog(index, entry)
@@ -111,7 +111,7 @@ func (l *Log) DeleteRange(first, last uint64) error {
 // recordEnd saves how far the log has got, so that a shorter one is not mistaken for lost data after a crash.
 func (l *Log) recordEnd() error {
 	end := l.node.Position()
-	return l.dir.Update(func(info *storage.NodeInfo) { info.Discarded = info.Discarded.Max(end) })
+	return l.dir.Update(func(info *storage.NodeInfo) { info.MaxTruncated = info.MaxTruncated.Max(end) })
 }
 
 // StoreLog is StoreLogs for one entry.
