@@ -20,7 +20,7 @@ var strict = jsonv2.JoinOptions(jsonv1.DefaultOptionsV1(), jsonv1.ReportErrorsWi
 	jsonv2.RejectUnknownMembers(true), jsonv1.UnmarshalArrayFromAnyLength(false),
 	jsontext.AllowDuplicateNames(false), jsontext.AllowInvalidUTF8(false),
 	jsonv2.WithUnmarshalers(jsonv2.JoinUnmarshalers(
-		jsonv2.UnmarshalFunc(decodeNumber), jsonv2.UnmarshalFunc(decodeAny), jsonv2.UnmarshalFromFunc(decodeOrdered))))
+		jsonv2.UnmarshalFunc(decodeNumber), jsonv2.UnmarshalFunc(decodeAny), jsonv2.UnmarshalFromFunc(decodeMapStrictly))))
 
 // decode returns a pointer to the arguments in a body.
 func (r *Route) decode(body []byte) (any, error) {
@@ -71,21 +71,11 @@ func decodeAny(data []byte, into *any) error {
 	return json.Unmarshal(data, into)
 }
 
-// decodeOrdered carries the rules into an ordered map.
-func decodeOrdered(d *jsontext.Decoder, into json.Unmarshaler) error {
+// decodeMapStrictly carries the rules into an ordered map.
+func decodeMapStrictly(d *jsontext.Decoder, into json.Unmarshaler) error {
 	m := reflect.ValueOf(into).Elem()
 	if !anymap.IsOrdered(m.Type()) || d.PeekKind() != '[' {
 		return errors.ErrUnsupported // which selects the type's own method
 	}
-	entries := reflect.New(anymap.JSONType(m.Type()))
-	if err := jsonv2.UnmarshalDecode(d, entries.Interface()); err != nil {
-		return err
-	}
-	anymap.Make(m)
-	for _, entry := range entries.Elem().Seq2() {
-		if err := anymap.AddEntry(m, entry); err != nil {
-			return err
-		}
-	}
-	return nil
+	return roundtrip.DecodeOrderedMap(d, m, func(entry reflect.Value) error { return jsonv2.UnmarshalDecode(d, entry.Addr().Interface()) })
 }

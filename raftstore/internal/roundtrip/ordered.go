@@ -25,8 +25,15 @@ func (e *encoder) orderedEntries(m reflect.Value, depth int) {
 	e.pending.WriteByte(']')
 }
 
-// decodeOrdered is like the map's UnmarshalJSON, but reads one entry at a time.
+// decodeOrdered decodes an ordered map by the rules of its entries' codec.
 func decodeOrdered(d *jsontext.Decoder, m reflect.Value) error {
+	t := anymap.JSONType(m.Type()).Elem()
+	shortcut, rules := infoOf(t).reader(), CodecFor(t).rules
+	return DecodeOrderedMap(d, m, func(entry reflect.Value) error { return decodeEntry(d, entry, shortcut, rules) })
+}
+
+// DecodeOrderedMap is like the UnmarshalJSON of the ordered map m, but calls decode to read one entry at a time from d.
+func DecodeOrderedMap(d *jsontext.Decoder, m reflect.Value, decode func(entry reflect.Value) error) error {
 	switch opening, err := d.ReadToken(); {
 	case err != nil || opening.Kind() == 'n':
 		return err
@@ -35,10 +42,9 @@ func decodeOrdered(d *jsontext.Decoder, m reflect.Value) error {
 	}
 	anymap.Make(m)
 	t := anymap.JSONType(m.Type()).Elem()
-	shortcut, rules := infoOf(t).reader(), CodecFor(t).rules
 	for d.PeekKind() != ']' {
 		entry := reflect.New(t).Elem()
-		if err := decodeEntry(d, entry, shortcut, rules); err != nil {
+		if err := decode(entry); err != nil {
 			return err
 		}
 		if err := anymap.AddEntry(m, entry); err != nil {
