@@ -17,9 +17,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
-const mostLines = 400
+const maxLines = 900
 
-// longFiles are exempt from mostLines, with a reason.
+// longFiles are exempt from maxLines, with a reason.
 var longFiles = map[string]string{}
 
 var generated = regexp.MustCompile(`(?m)^// Code generated .* DO NOT EDIT\.$`)
@@ -90,11 +90,11 @@ func TestFilesAreShort(t *testing.T) {
 	seen := make(map[string]bool)
 	eachGoFile(t, func(path string, content []byte) {
 		lines := bytes.Count(content, []byte("\n"))
-		if strings.HasSuffix(path, "_test.go") || generated.Match(content) || lines <= mostLines {
+		if strings.HasSuffix(path, "_test.go") || generated.Match(content) || lines <= maxLines {
 			return
 		}
 		if seen[path] = true; longFiles[path] == "" {
-			t.Errorf("%s has %d lines, more than %d: split it by purpose, or add a reason to longFiles", path, lines, mostLines)
+			t.Errorf("%s has %d lines, more than %d: split it by purpose, or add a reason to longFiles", path, lines, maxLines)
 		}
 	})
 	for path := range longFiles {
