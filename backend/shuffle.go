@@ -50,12 +50,14 @@ func (s *shuffles) on(agentID, host, frameworkID string) {
 	s.work.Go(func() {
 		const first = 100 * time.Millisecond
 		longest := min(max(set.ShuffleHeartbeat, 2*first), 30*time.Second) // the service must not miss the application meanwhile
-		for wait := first; s.ctx.Err() == nil; wait = min(2*wait, longest) {
+		backoff := retry.Exponential{Min: first, Max: longest}
+		for s.ctx.Err() == nil {
 			began := time.Now()
 			err := s.c.cfg.Shuffle.Register(s.ctx, addr, frameworkID, set.ShuffleTimeout, set.ShuffleHeartbeat)
 			if time.Since(began) > time.Minute { // the registration had succeeded, so reset the backoff
-				wait = first
+				backoff.Reset()
 			}
+			wait := backoff.Next()
 			if s.ctx.Err() == nil {
 				level := slog.LevelDebug
 				if wait == first {

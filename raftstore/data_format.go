@@ -55,13 +55,14 @@ func (cv *converter) convertAfterSwitch() {
 		if w := cv.formatWarning(); w != "" {
 			cv.log.Warn("raftstore: this node has an outdated setting", "why", w)
 		}
-		for pause := time.Second; ; pause = min(2*pause, time.Minute) {
+		backoff := retry.Exponential{Min: time.Second, Max: time.Minute}
+		for {
 			err := cv.convert(ctx)
 			if err == nil || ctx.Err() != nil {
 				break
 			}
 			cv.log.Warn("raftstore: could not take the snapshot that completes the switch to data format 2; retrying", "error", err)
-			retry.Sleep(ctx, pause)
+			backoff.Wait(ctx)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/longlock"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
@@ -162,7 +163,7 @@ func (s *Store) RunWhileLeader(ctx context.Context, lead func(ctx context.Contex
 	s.leader.tasks.Add(1)
 	s.node.Gate.Leave()
 	defer s.leader.tasks.Done()
-	backoff := 100 * time.Millisecond
+	backoff := retry.Exponential{Min: 100 * time.Millisecond, Max: 5 * time.Second}
 	for {
 		ep, term, changed := s.node.Leadership.Watch()
 		if ep == nil || !ep.Tasks.Enter() {
@@ -172,10 +173,9 @@ func (s *Store) RunWhileLeader(ctx context.Context, lead func(ctx context.Contex
 			continue
 		}
 		if s.epochs.runEpoch(ctx, ep, term, lead) {
-			backoff = 100 * time.Millisecond
+			backoff.Reset()
 		} else {
-			s.epochs.passOn(ctx, ep, backoff)
-			backoff = min(2*backoff, 5*time.Second)
+			s.epochs.passOn(ctx, ep, backoff.Next())
 		}
 		if err := ctx.Err(); err != nil {
 			return err

@@ -16,7 +16,8 @@ import (
 // otherwise, nothing was executed.
 func Retry(ctx context.Context, log interface{ WaitLeader(context.Context) error }, try func() error) error {
 	unknown := false
-	for wait := time.Millisecond; ; wait = min(2*wait, 50*time.Millisecond) {
+	backoff := retry.Exponential{Min: time.Millisecond, Max: 50 * time.Millisecond}
+	for {
 		err := try()
 		if err == nil {
 			return nil
@@ -24,7 +25,7 @@ func Retry(ctx context.Context, log interface{ WaitLeader(context.Context) error
 		lost := errors.Is(err, ErrOutcomeUnknown)
 		unknown = unknown || lost
 		if lost || errors.Is(err, ErrNoLeader) || errors.Is(err, ErrNotLeader) {
-			if log.WaitLeader(ctx) == nil && retry.Sleep(ctx, wait) { // the leader may have just changed
+			if log.WaitLeader(ctx) == nil && backoff.Wait(ctx) { // the leader may have just changed
 				continue
 			}
 		}

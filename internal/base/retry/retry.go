@@ -2,6 +2,7 @@
 package retry
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"time"
@@ -47,3 +48,26 @@ func (b *Backoff) Reset() { b.Attempt = 0 }
 
 // Wait sleeps for the next pause. It returns false if ctx is done first.
 func (b *Backoff) Wait(ctx context.Context) bool { return Sleep(ctx, b.Next()) }
+
+// Exponential is a backoff without jitter: the pauses double from Min up to Max. It suits a loop that few others run at the
+// same time, or whose timing others rely on. Clients of a shared server use Backoff.
+type Exponential struct {
+	Min, Max time.Duration
+	next     time.Duration // 0 means Min
+}
+
+// Next returns the next pause.
+func (e *Exponential) Next() time.Duration {
+	pause := cmp.Or(e.next, e.Min)
+	e.next = min(2*pause, e.Max)
+	return pause
+}
+
+// Reset starts again with Min.
+func (e *Exponential) Reset() { e.next = 0 }
+
+// Shorten makes the next pause at most d. Later ones double from there.
+func (e *Exponential) Shorten(d time.Duration) { e.next = min(cmp.Or(e.next, e.Min), d) }
+
+// Wait sleeps for the next pause. It returns false if ctx is done first.
+func (e *Exponential) Wait(ctx context.Context) bool { return Sleep(ctx, e.Next()) }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 func TestBackoffStaysInBounds(t *testing.T) {
@@ -40,4 +42,14 @@ func TestBackoffStaysInBounds(t *testing.T) {
 	if (&Backoff{Min: time.Hour, Max: time.Hour}).Wait(ctx) {
 		t.Fatal("slept although the context had ended")
 	}
+}
+
+func TestExponentialPausesDoubleUpToTheMaximum(t *testing.T) {
+	e := Exponential{Min: 2, Max: 9}
+	assert.Elements(t, "the pauses", []time.Duration{e.Next(), e.Next(), e.Next(), e.Next(), e.Next()}, []time.Duration{2, 4, 8, 9, 9})
+	e.Shorten(3)
+	assert.Elements(t, "the shortened pauses", []time.Duration{e.Next(), e.Next()}, []time.Duration{3, 6})
+	e.Reset()
+	e.Shorten(5)
+	assert.Equal(t, "the pause after a reset", e.Next(), 2)
 }

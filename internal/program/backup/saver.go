@@ -121,7 +121,8 @@ func (s *Saver) Run(ctx context.Context) {
 
 func (s *Saver) loop(ctx context.Context) {
 	var failingSince time.Time
-	for backoff := firstRetry; ctx.Err() == nil; {
+	backoff := retry.Exponential{Min: firstRetry, Max: min(s.cfg.Interval, maxPause)}
+	for ctx.Err() == nil {
 		began := time.Now()
 		s.setBusy(began)
 		err := s.round(ctx)
@@ -135,11 +136,12 @@ func (s *Saver) loop(ctx context.Context) {
 				s.setProblem(fmt.Sprintf("it cannot save a backup in %s: %v", s.cfg.Dir, err))
 			}
 			if notReady || s.awaitsRestore.Load() {
-				backoff = min(backoff, clusterPause)
+				backoff.Shorten(clusterPause)
 			}
-			pause, backoff = backoff, min(2*backoff, s.cfg.Interval, maxPause)
+			pause = backoff.Next()
 		} else {
-			backoff, failingSince = firstRetry, time.Time{}
+			backoff.Reset()
+			failingSince = time.Time{}
 		}
 		retry.Sleep(ctx, min(max(pause, time.Since(began)), maxPause)) // slow backups must not run back to back
 	}

@@ -48,7 +48,8 @@ const DeferralHeartbeats = 10
 func (c *Coordinator) awaitTurn(b *bid, backed bool) bool {
 	t := turn{id: c.node.ID, backed: backed, began: time.Now(), savingSince: make(map[string]time.Time)}
 	now := claiming
-	for pause := time.Millisecond; c.advance(b, now); {
+	backoff := retry.Exponential{Min: time.Millisecond, Max: c.cfg.HeartbeatTimeout / 20}
+	for c.advance(b, now) {
 		others := c.survey(b.ctx)
 		next := t.next(c.situation(), others)
 		if next == saving && now == claiming {
@@ -59,10 +60,9 @@ func (c *Coordinator) awaitTurn(b *bid, backed bool) bool {
 			continue
 		}
 		now = min(now, next) // a node that has given way claims again only when the way is clear
-		if !c.advance(b, now) || !retry.Sleep(b.ctx, pause) {
+		if !c.advance(b, now) || !backoff.Wait(b.ctx) {
 			break
 		}
-		pause = min(2*pause, c.cfg.HeartbeatTimeout/20)
 	}
 	c.abandon(b)
 	return false

@@ -135,7 +135,7 @@ func (m *Monitor) reconcile(ctx context.Context, wg *sync.WaitGroup) {
 
 // stayConnected maintains a connection to one member until ctx ends.
 func (m *Monitor) stayConnected(ctx context.Context, st *Member) {
-	backoff := time.Millisecond
+	backoff := retry.Exponential{Min: time.Millisecond, Max: MaxRedialBackoff}
 	var process string // the incarnation that answered last
 	var lost time.Time // when it was last found to be unreachable
 	for ctx.Err() == nil {
@@ -155,7 +155,8 @@ func (m *Monitor) stayConnected(ctx context.Context, st *Member) {
 		}
 		m.recordDial(st, term, h, err)
 		if err == nil {
-			backoff, process = time.Millisecond, h.Incarnation
+			backoff.Reset()
+			process = h.Incarnation
 			m.hangUpIfSilent(st, m.sendEchoes(ctx, st, conn))
 			lost = time.Now()
 			continue // redial at once to find out whether the process is still alive
@@ -163,10 +164,9 @@ func (m *Monitor) stayConnected(ctx context.Context, st *Member) {
 		lost = dialed
 		m.hangUpIfSilent(st, err)
 		if errors.Is(err, syscall.ECONNREFUSED) {
-			backoff = min(backoff, MaxRefusedBackoff)
+			backoff.Shorten(MaxRefusedBackoff)
 		}
-		retry.Sleep(ctx, backoff)
-		backoff = min(2*backoff, MaxRedialBackoff)
+		backoff.Wait(ctx)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/telemetry"
@@ -126,11 +127,11 @@ func (m *Mux) Start() {
 }
 
 func (m *Mux) acceptLoop() {
-	delay := time.Duration(0)
+	backoff := retry.Exponential{Min: 5 * time.Millisecond, Max: time.Second}
 	for {
 		conn, err := m.ln.Accept()
 		if err == nil {
-			delay = 0
+			backoff.Reset()
 			if m.NumConnections() >= maxConns {
 				conn.Close()
 				continue
@@ -149,12 +150,11 @@ func (m *Mux) acceptLoop() {
 		default:
 		}
 		// Probably out of file descriptors: back off instead of spinning.
-		delay = min(max(2*delay, 5*time.Millisecond), time.Second)
 		m.log.Error("raftstore: accept failed", "error", err)
 		select {
 		case <-m.closed:
 			return
-		case <-time.After(delay):
+		case <-time.After(backoff.Next()):
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
@@ -31,12 +32,13 @@ func (r *Retrier) Do(what string, write func() error) error {
 	}
 	r.log.Error("raftstore: cannot "+what+"; waiting for the disk", "error", err)
 	defer r.problem.Store(nil)
-	for wait := time.Millisecond; err != nil; wait = min(2*wait, 100*time.Millisecond) {
+	backoff := retry.Exponential{Min: time.Millisecond, Max: 100 * time.Millisecond}
+	for err != nil {
 		r.problem.Store(new(errs.CannotWritePrefix + err.Error()))
 		select {
 		case <-r.closed:
 			return err
-		case <-time.After(wait):
+		case <-time.After(backoff.Next()):
 		}
 		err = write()
 	}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 )
 
 // After each failed append or snapshot, raft doubles a pause, up to ten seconds, and nothing can cut it short. So raft
@@ -34,9 +36,10 @@ type follower struct {
 
 // insist calls send until that returns true, or raft has no use for the answer any more.
 func (t Transport) insist(to follower, send func() (done bool)) {
-	for pause := 10 * time.Millisecond; !send() && t.replicatesTo(to); pause = min(2*pause, maxPause) {
+	backoff := retry.Exponential{Min: 10 * time.Millisecond, Max: maxPause}
+	for !send() && t.replicatesTo(to) {
 		t.noteFailure(to.id)
-		t.pause(to, pause)
+		t.pause(to, backoff.Next())
 	}
 	t.failing.Delete(to.id)
 }
