@@ -25,38 +25,6 @@ import (
 // DisabledTimeout is the raft timeout of a node that is not admitted. It is too long to ever fire.
 const DisabledTimeout = 1000 * time.Hour
 
-// Start makes the node take part in the cluster if it is a member. Otherwise, it starts founding a cluster if
-// this node is the first of the peers.
-func (m *Manager) Start(ctx context.Context) error {
-	m.startedAlone.Store(len(m.node.Servers()) == 1)
-	if m.dir.Info().Status() == storage.StatusMember {
-		if err := m.detectRollback(ctx, m.node.Position(), m.node.Servers()); err != nil {
-			return err
-		}
-		if err := m.checkNotReplaced(ctx); err != nil {
-			return err
-		}
-		if deadline, ok := ctx.Deadline(); ok && !time.Now().Before(deadline) {
-			<-ctx.Done() // a connection can notice the deadline first
-		}
-		if err := ctx.Err(); err != nil { // the others may not have been heard
-			return err
-		}
-		m.monitor.RenewHello()
-	}
-	m.node.Background.Go(m.watchStanding)
-	m.node.Background.Go(m.keepStanding)
-	switch m.dir.Info().Status() {
-	case storage.StatusMember:
-		m.participate()
-	case storage.StatusEmpty, storage.StatusBootstrapping:
-		if len(m.cfg.Peers) > 0 && m.cfg.Peers[0].ID == m.node.ID {
-			m.startFounding(ctx)
-		}
-	}
-	return nil
-}
-
 // Admission is what a leader tells a node that it admits.
 type Admission struct {
 	Cluster string
@@ -157,12 +125,6 @@ func (m *Manager) Replaying() bool {
 // of the leader that admitted it. Only a node with at least that much log can tell it that it was removed.
 func (m *Manager) MemberUntil() format.Position {
 	return m.node.Position().Max(m.dir.Info().AdmittedAt)
-}
-
-// probeTimeout bounds how long to wait for the other nodes to report what they remember. That takes up to five round
-// trips, so distant nodes get longer. But a node that is down delays every start by as much.
-func (m *Manager) probeTimeout() time.Duration {
-	return min(max(2*m.cfg.Profile.Heartbeat, time.Second), 2*time.Second)
 }
 
 // detectRollback finds out, from its files or from the other members, whether this node once had a longer log. That

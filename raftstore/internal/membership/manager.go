@@ -73,3 +73,63 @@ func NewManager(node *raftnode.Node, disk *storage.Storage, mux *network.Mux, pe
 	m.standing.init(cfg.Profile, disk)
 	return m
 }
+
+// Start makes the node take part in the cluster if it is a member. Otherwise, it starts founding a cluster if
+// this node is the first of the peers.
+func (m *Manager) Start(ctx context.Context) error {
+	m.startedAlone.Store(len(m.node.Servers()) == 1)
+	if m.dir.Info().Status() == storage.StatusMember {
+		if err := m.detectRollback(ctx, m.node.Position(), m.node.Servers()); err != nil {
+			return err
+		}
+		if err := m.checkNotReplaced(ctx); err != nil {
+			return err
+		}
+		if deadline, ok := ctx.Deadline(); ok && !time.Now().Before(deadline) {
+			<-ctx.Done() // a connection can notice the deadline first
+		}
+		if err := ctx.Err(); err != nil { // the others may not have been heard
+			return err
+		}
+		m.monitor.RenewHello()
+	}
+	m.node.Background.Go(m.watchStanding)
+	m.node.Background.Go(m.keepStanding)
+	switch m.dir.Info().Status() {
+	case storage.StatusMember:
+		m.participate()
+	case storage.StatusEmpty, storage.StatusBootstrapping:
+		if len(m.cfg.Peers) > 0 && m.cfg.Peers[0].ID == m.node.ID {
+			m.startFounding(ctx)
+		}
+	}
+	return nil
+}
+
+// probeTimeout bounds how long to wait for the other nodes to report what they remember. That takes up to five round
+// trips, so distant nodes get longer. But a node that is down delays every start by as much.
+func (m *Manager) probeTimeout() time.Duration {
+	return min(max(2*m.cfg.Profile.Heartbeat, time.Second), 2*time.Second)
+}
+
+// callTime is the time allowed for another node's call to arrive, once it has dialed.
+func (m *Manager) callTime() time.Duration { return min(m.cfg.Profile.Heartbeat/2, time.Second/2) }
+
+// once runs a task in the background, unless one with the same key is still running.
+func (m *Manager) once(key any, task func()) {
+	if _, running := m.tasks.LoadOrStore(key, true); !running {
+		m.node.Background.Go(func() {
+			defer m.tasks.Delete(key)
+			task()
+		})
+	}
+}
+
+func (m *Manager) otherMembers() (peers []raftnode.Peer) {
+	for _, srv := range m.node.Servers() {
+		if string(srv.ID) != m.node.ID {
+			peers = append(peers, raftnode.PeerOf(srv))
+		}
+	}
+	return peers
+}

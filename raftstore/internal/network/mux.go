@@ -3,7 +3,6 @@ package network
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
 	"maps"
@@ -186,50 +185,6 @@ func withoutPorts(err error) string {
 		err = op.Err
 	}
 	return err.Error()
-}
-
-// ErrNoResponse is what a caller gets from a node that speaks version 1.
-var ErrNoResponse = errors.New("the connection ended without an answer")
-
-// version1For is how long a node is assumed to speak version 1.
-const version1For = 5 * time.Second
-
-// Dial connects to addr for one purpose. target is the id of the node expected there.
-func (m *Mux) Dial(ctx context.Context, kind byte, addr, target string) (net.Conn, error) {
-	if kind == KindRaft && m.handlers.DataFormat != nil && m.handlers.DataFormat() >= format.DataFormat2 {
-		return m.dialVersion(ctx, format2Protocol, kind, addr, target)
-	}
-	until, old := m.version1.Load(addr)
-	if !old || time.Now().After(until.(time.Time)) {
-		conn, err := m.dialVersion(ctx, ProtocolVersion, kind, addr, target)
-		if cluster, _ := m.handlers.Self(); !errors.Is(err, ErrNoResponse) || cluster != "" {
-			return conn, err
-		}
-		m.version1.Store(addr, time.Now().Add(version1For))
-	}
-	return m.dialVersion(ctx, 1, kind, addr, target)
-}
-
-func (m *Mux) dialVersion(ctx context.Context, version, kind byte, addr, target string) (net.Conn, error) {
-	raw, err := m.connectPromptly(ctx, addr)
-	if err != nil {
-		return nil, err
-	}
-	if !m.track(raw, Connection{Kind: kind, To: target, Dialed: time.Now()}) {
-		raw.Close()
-		return nil, errs.ErrClosed
-	}
-	keep := context.AfterFunc(ctx, func() { raw.Close() })
-	conn, err := m.sendPreamble(ctx, raw, version, kind, target)
-	if !keep() {
-		err = fmt.Errorf("%s accepted the connection, but has not answered: %w", addr, ctx.Err())
-	}
-	if err != nil {
-		raw.Close()
-		m.untrack(raw)
-		return nil, err
-	}
-	return &muxConn{Conn: conn, done: make(chan struct{}), onClose: func() { m.untrack(raw) }}, nil
 }
 
 // Connection describes an open connection.

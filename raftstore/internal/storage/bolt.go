@@ -130,3 +130,6 @@ func (c *boltCommits) run(commit func() error) error {
 	}
 	return err
 }
+
+// boltSyncs is the number of syncs in a transaction of bbolt, which holds the votes.
+const boltSyncs = 2

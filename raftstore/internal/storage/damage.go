@@ -31,3 +31,5 @@ func damage(path, what string, err error) error {
 func cannotUse(path string, err error) error {
 	return fmt.Errorf("raftstore: cannot read or write %s: %w", path, err)
 }
+
+func isFull(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) }

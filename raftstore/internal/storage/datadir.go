@@ -270,29 +270,6 @@ func (d *Dir) initMeta(id string) error {
 	return d.Update(func(m *NodeInfo) { *m = NodeInfo{Format: formatVersion, NodeID: id, LostData: true} })
 }
 
-// writeFileDurably replaces a file atomically: after a power failure it has
-// either the old or the new content. The new content is durable when it returns.
-func writeFileDurably(name string, b []byte) error {
-	tmp := name + tmpSuffix
-	if err := writeSynced(tmp, b); err != nil {
-		return err
-	}
-	if err := os.Rename(tmp, name); err != nil {
-		return err
-	}
-	return durable.SyncDir(filepath.Dir(name))
-}
-
-// writeSynced makes a file's content durable, but not its name.
-func writeSynced(name string, b []byte) error {
-	f, err := os.OpenFile(name, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(b)
-	return errors.Join(err, durable.Sync(f), f.Close())
-}
-
 // remove deletes a file or directory, and the mark that may belong to it.
 func (d *Dir) remove(name string) error {
 	path := filepath.Join(d.Path, name)

@@ -1,9 +1,11 @@
 package storage
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -226,4 +228,97 @@ func (d *Dir) owner() *syscall.Stat_t {
 		}
 	}
 	return nil
+}
+
+// releaseUnusedSpace frees what the log has preallocated, so that the node can start a new one on a full disk.
+// No file's contents change. The repair does not depend on it, so errors are ignored.
+func (d *Dir) releaseUnusedSpace() {
+	dir := filepath.Join(d.Path, logPaths[WAL])
+	entries, _ := os.ReadDir(dir)
+	for _, e := range slices.Backward(entries) {
+		if filepath.Ext(e.Name()) == ".wal" {
+			_ = releaseTrailingZeros(filepath.Join(dir, e.Name()))
+			return
+		}
+	}
+}
+
+func releaseTrailingZeros(path string) error {
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	data, err := io.ReadAll(f)
+	if err != nil {
+		return err
+	}
+	used := len(bytes.TrimRight(data, "\x00"))
+	return punchHole(f, int64(used), int64(len(data)-used))
+}
+
+// CheckNotSetAside refuses a copy that a repair has left in a data directory, because nothing may change it.
+func CheckNotSetAside(path string) error {
+	dir, err := realPath(path)
+	if err != nil {
+		return err
+	}
+	if parent := filepath.Dir(dir); strings.HasPrefix(filepath.Base(dir), copyPrefix) && hasEntry(parent, lockFile) {
+		return fmt.Errorf("raftstore: %s is a copy that a repair has set aside; the data directory is %s. "+
+			"To put the copy back, see 'Undo a repair' in the manual", path, parent)
+	}
+	return nil
+}
+
+func realPath(path string) (string, error) {
+	dir, err := filepath.Abs(path)
+	if err == nil {
+		dir, err = filepath.EvalSymlinks(dir)
+	}
+	if err != nil {
+		return "", fmt.Errorf("raftstore: data directory: %w", err)
+	}
+	return dir, nil
+}
+
+// checkRepairPath refuses a path that has missed the data directory. An empty one may be that of a node which has lost its files.
+func checkRepairPath(path string) error {
+	dir, err := realPath(path)
+	if err := cmp.Or(err, CheckNotSetAside(path)); err != nil {
+		return err
+	}
+	if hasEntry(dir, metaFile) || hasEntry(dir, votesFile) {
+		return nil
+	}
+	var neighbors []string
+	if parent := filepath.Dir(dir); hasEntry(parent, votesFile) { // its node.json alone may be left from this very slip with 0.6.0
+		neighbors = append(neighbors, parent)
+	}
+	entries, _ := os.ReadDir(dir) // the repair reports an unusable directory
+	for _, e := range entries {
+		if !strings.HasPrefix(e.Name(), copyPrefix) {
+			neighbors = append(neighbors, filepath.Join(dir, e.Name()))
+		}
+	}
+	for _, other := range neighbors {
+		if hasEntry(other, metaFile) && hasEntry(other, lockFile) {
+			return fmt.Errorf("raftstore: %s is not a data directory, but %s is; check the path. A node without data needs no repair", path, other)
+		}
+	}
+	if i := slices.IndexFunc(entries, isForeign); i >= 0 && !hasEntry(dir, lockFile) && !hasData(dir) {
+		return fmt.Errorf("raftstore: %s is not a data directory: it has %s, but no file of a node; check the path. "+
+			"A node without data needs no repair", path, entries[i].Name())
+	}
+	return nil
+}
+
+// isForeign reports whether an entry would be out of place on a new disk, or among the remains of a node.
+func isForeign(e os.DirEntry) bool {
+	usual := append(slices.Concat(dataNames...), "lost+found", "files") // the dispatcher's uploads
+	return !strings.HasPrefix(e.Name(), ".") && !strings.HasPrefix(e.Name(), copyPrefix) && !slices.Contains(usual, e.Name())
+}
+
+func hasEntry(dir, name string) bool {
+	_, err := os.Lstat(filepath.Join(dir, name))
+	return err == nil
 }

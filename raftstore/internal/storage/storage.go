@@ -145,6 +145,17 @@ func (s *Storage) Problem() string {
 	return ""
 }
 
+// RunStableWrite runs a write to the votes through the hook, and times it.
+func (s *Storage) RunStableWrite(write func() error) error {
+	began := time.Now()
+	err := s.Hook.Run(WriteOp{Kind: "stable"}, write)
+	if err == nil {
+		s.Log.Syncs.record(time.Since(began), boltSyncs)
+		err = s.Dir.presence.checkAll()
+	}
+	return err
+}
+
 // Close closes the files. If a write hangs for longer than limit, they are closed once it returns.
 func (s *Storage) Close(limit time.Duration) error {
 	if s.Log == nil || s.Log.close(limit) {

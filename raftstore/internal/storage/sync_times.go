@@ -47,17 +47,3 @@ func (s *SyncTimes) Median() time.Duration {
 	slices.Sort(known)
 	return known[len(known)/2]
 }
-
-// boltSyncs is the number of syncs in a transaction of bbolt, which holds the votes.
-const boltSyncs = 2
-
-// RunStableWrite runs a write to the votes through the hook, and times it.
-func (s *Storage) RunStableWrite(write func() error) error {
-	began := time.Now()
-	err := s.Hook.Run(WriteOp{Kind: "stable"}, write)
-	if err == nil {
-		s.Log.Syncs.record(time.Since(began), boltSyncs)
-		err = s.Dir.presence.checkAll()
-	}
-	return err
-}

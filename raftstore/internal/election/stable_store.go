@@ -6,9 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
 
 // StableStore is raft's store for its term and vote. It tells the coordinator about each new term, and saves a candidate's
@@ -67,32 +65,4 @@ func (c *Coordinator) advanceCandidate(to stage) bool {
 	c.stage, c.denials = to, 0
 	c.waitingSince = time.Time{}
 	return true
-}
-
-// RequestVote asks for a vote. Once a candidate cannot win any more, the others stop waiting for it. A request that fails is
-// repeated at the pace of the profile, because the voter may return long before the election timeout is over.
-func (t Transport) RequestVote(
-	id raft.ServerID, target raft.ServerAddress, q *raft.RequestVoteRequest, r *raft.RequestVoteResponse,
-) error {
-	c, ask := t.Coordinator, func() error { return t.Transport.RequestVote(id, target, q, r) }
-	err := workaround.RetryStaleConnections(ask)
-	if err != nil || !r.Granted {
-		c.voteDenied(q.Term)
-	}
-	for err != nil && retry.Sleep(c.node.Gate.Ctx, c.cfg.ElectionTimeout) && c.node.Raft.State() == raft.Candidate && !c.TermEnded(q.Term) {
-		err = ask()
-	}
-	return err
-}
-
-func (c *Coordinator) voteDenied(term uint64) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.stage != canvassing || term != c.node.Raft.CurrentTerm() {
-		return
-	}
-	c.denials++
-	if len(c.node.Voters())-c.denials < c.node.Quorum() {
-		c.stage = waiting
-	}
 }

@@ -11,28 +11,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
-// LogPositions records the latest known log position of each other node.
-type LogPositions struct {
-	mu   sync.Mutex
-	logs map[string]format.Position
-}
-
-// Record notes that a node's log reaches p, unless a later position is known.
-func (l *LogPositions) Record(id string, p format.Position) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.logs[id].Before(p) {
-		l.logs[id] = p
-	}
-}
-
-// Of returns a node's position, or zero if none is known.
-func (l *LogPositions) Of(id string) format.Position {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.logs[id]
-}
-
 // pollPosition records the member's log position, so that data loss is detected if it comes back with a
 // shorter log, and compares the position with the commit index of the previous poll.
 func (m *Monitor) pollPosition(connected context.Context, st *Member, committed uint64) {
@@ -87,4 +65,26 @@ func (m *Monitor) checkLink(connected context.Context, st *Member, timedOut bool
 func (m *Monitor) HasLog(id string, end format.Position) bool {
 	st, _ := m.Member(id)
 	return st.Up && !m.Positions.Of(id).Before(end)
+}
+
+// LogPositions records the latest known log position of each other node.
+type LogPositions struct {
+	mu   sync.Mutex
+	logs map[string]format.Position
+}
+
+// Record notes that a node's log reaches p, unless a later position is known.
+func (l *LogPositions) Record(id string, p format.Position) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.logs[id].Before(p) {
+		l.logs[id] = p
+	}
+}
+
+// Of returns a node's position, or zero if none is known.
+func (l *LogPositions) Of(id string) format.Position {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.logs[id]
 }

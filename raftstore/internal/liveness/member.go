@@ -92,3 +92,58 @@ func (st *Member) Health(self raftnode.Peer, joining bool) (healthy bool, proble
 	}
 	return true, st.problem
 }
+
+// echoes detects a flapping link from late or missing echoes. Raft copes with such a link, but every
+// command that hits a gap has to wait it out.
+type echoes struct {
+	due  time.Time    // when the oldest unanswered echo was sent, or zero
+	late [3]time.Time // when the latest gaps occurred
+}
+
+const (
+	// lateEcho is longer than a normal round trip, even on a busy machine or over a long distance.
+	lateEcho = time.Second
+	// flapsWithin is the period within which three gaps count as flapping.
+	flapsWithin = 30 * time.Second
+)
+
+func (e *echoes) sent() {
+	if e.due.IsZero() {
+		e.due = time.Now()
+	}
+}
+
+// end records a reply or a broken connection. It counts as a gap if an echo was outstanding and either came
+// late or was lost.
+func (e *echoes) end(broke bool) {
+	if !e.due.IsZero() && (broke || time.Since(e.due) > lateEcho) {
+		e.late = [...]time.Time{time.Now(), e.late[0], e.late[1]}
+	}
+	e.due = time.Time{}
+}
+
+// flapping reports whether there were three gaps within flapsWithin.
+func (e *echoes) flapping() bool { return time.Since(e.late[len(e.late)-1]) < flapsWithin }
+
+// Raft needs no synchronized clocks, but applications may, so members report their time to each other.
+
+// clockReading is a sample of a member's clock. It is zero if the member's release doesn't report one.
+type clockReading struct {
+	shown time.Time
+	at    time.Time // when it was sampled, on our monotonic clock, which adjustments don't affect
+}
+
+func readClock(theirMs int64, at time.Time) (r clockReading) {
+	if theirMs != 0 {
+		r = clockReading{time.UnixMilli(theirMs), at}
+	}
+	return r
+}
+
+// aheadOf returns how far the member's clock is ahead of a clock that currently reads now.
+func (r clockReading) aheadOf(now time.Time) time.Duration {
+	if r.shown.IsZero() {
+		return 0
+	}
+	return r.shown.Add(time.Since(r.at)).Sub(now)
+}

@@ -83,3 +83,31 @@ func (c *Coordinator) roundOf(q *raft.RequestPreVoteRequest) *preVoteRound {
 	c.round = &preVoteRound{request: q, bid: c.beginBid(q.Term), majority: c.node.Quorum(), decided: make(chan struct{})}
 	return c.round
 }
+
+// RequestVote asks for a vote. Once a candidate cannot win any more, the others stop waiting for it. A request that fails is
+// repeated at the pace of the profile, because the voter may return long before the election timeout is over.
+func (t Transport) RequestVote(
+	id raft.ServerID, target raft.ServerAddress, q *raft.RequestVoteRequest, r *raft.RequestVoteResponse,
+) error {
+	c, ask := t.Coordinator, func() error { return t.Transport.RequestVote(id, target, q, r) }
+	err := workaround.RetryStaleConnections(ask)
+	if err != nil || !r.Granted {
+		c.voteDenied(q.Term)
+	}
+	for err != nil && retry.Sleep(c.node.Gate.Ctx, c.cfg.ElectionTimeout) && c.node.Raft.State() == raft.Candidate && !c.TermEnded(q.Term) {
+		err = ask()
+	}
+	return err
+}
+
+func (c *Coordinator) voteDenied(term uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.stage != canvassing || term != c.node.Raft.CurrentTerm() {
+		return
+	}
+	c.denials++
+	if len(c.node.Voters())-c.denials < c.node.Quorum() {
+		c.stage = waiting
+	}
+}

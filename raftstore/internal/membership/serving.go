@@ -123,9 +123,6 @@ func (m *Manager) justRestarted() bool {
 	return m.logEnd > 0 && time.Since(m.cfg.ListeningSince) < liveness.MaxRefusedBackoff+m.callTime()/2 && !m.startedAlone.Load()
 }
 
-// callTime is the time allowed for another node's call to arrive, once it has dialed.
-func (m *Manager) callTime() time.Duration { return min(m.cfg.Profile.Heartbeat/2, time.Second/2) }
-
 // leaderSeen returns when this node last knew that there was a leader, if that was just now.
 func (m *Manager) leaderSeen() (at time.Time, ok bool) {
 	if m.node.IsLeader() {
@@ -160,16 +157,6 @@ func (m *Manager) watchStanding() {
 		case <-m.node.Stopped:
 			return
 		}
-	}
-}
-
-// once runs a task in the background, unless one with the same key is still running.
-func (m *Manager) once(key any, task func()) {
-	if _, running := m.tasks.LoadOrStore(key, true); !running {
-		m.node.Background.Go(func() {
-			defer m.tasks.Delete(key)
-			task()
-		})
 	}
 }
 
