@@ -236,3 +236,24 @@ func (p *pendingCalls) sendReconcile(ctx context.Context, tasks []scheduler.Task
 		p.session.WakeIn(cfg.ReconcileAgain)
 	}
 }
+
+// ReconcileUntilConclusive reconciles a task, with backoff, until this session records a Conclusive status of it. It does so even if
+// the task has ended in the log. agentID may be empty.
+func (s *Session) ReconcileUntilConclusive(task, agentID string) {
+	if p := &s.calls; p.awaited.get(task) == nil {
+		p.awaited.put(task, time.Time{}, pendingCall{agentID: agentID, wait: p.first(false)})
+	}
+}
+
+// dueAwaited returns the awaited tasks that are due for reconciliation, and reschedules them.
+func (p *pendingCalls) dueAwaited(now time.Time) (tasks []scheduler.Task) {
+	for _, d := range p.awaited.take(now) {
+		e := d.value
+		tasks = append(tasks, scheduler.Task{TaskID: d.task, AgentID: e.agentID})
+		p.awaited.put(d.task, now.Add(e.wait), pendingCall{agentID: e.agentID, wait: min(2*e.wait, p.maxBackoff(false))})
+	}
+	if due, some := p.awaited.first(); some {
+		p.session.WakeIn(due.Sub(now))
+	}
+	return tasks
+}

@@ -225,3 +225,17 @@ func (e *Engine) failpoint(ctx context.Context, name string) error {
 	}
 	return e.cfg.Failpoint(ctx, name)
 }
+
+func (c *Config) origin() string {
+	if c.Origin == nil {
+		return ""
+	}
+	return c.Origin()
+}
+
+func (c *Config) parent() fsm.Framework {
+	if c.Parent == nil {
+		return fsm.Framework{}
+	}
+	return c.Parent()
+}

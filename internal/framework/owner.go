@@ -1,22 +1,19 @@
 package framework
 
 import (
-	"time"
-
-	"google.golang.org/protobuf/proto"
-
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworkid"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworklist"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 // ErrOtherOwner means that this cluster stays away from a framework, because another cluster owns it.
@@ -51,20 +48,6 @@ func (e *rivalError) Unwrap() []error { return []error{ErrOtherOwner, scheduler.
 
 func (e *rivalError) advice() string {
 	return e.Error() + `. This cluster leaves it alone; see "Choose between two clusters" in docs/runbooks.md`
-}
-
-// statusLog is a Log that knows its cluster. The frameworks of any other have no labels.
-type statusLog interface{ Status() raftstore.Status }
-
-var _ statusLog = (*raftstore.Store)(nil)
-
-func claimantOf(log Log) claimant {
-	known, ok := log.(statusLog)
-	if !ok {
-		return claimant{}
-	}
-	st := known.Status()
-	return claimant{cluster: st.Cluster, predecessors: st.Predecessors, originals: st.Originals, set: st.MinVersion}
 }
 
 // yield makes the cluster stay away from a framework. If the command set cannot store that, only this process does.
@@ -111,21 +94,6 @@ func (l *leadership) ready(ctx context.Context) error {
 	return &BlockedError{Err: why}
 }
 
-// unlessOwnedElsewhere returns the context for a client that subscribes only to tear a framework down. The client then
-// fails if another cluster has subscribed as that framework last.
-func unlessOwnedElsewhere(ctx context.Context, log Log, id string) context.Context {
-	return frameworklist.WithHook(ctx, func(ctx context.Context, m frameworklist.Master) ([]frameworklist.Label, error) {
-		found, err := frameworklist.Find(ctx, id, m.FromList, m.FromDetails)
-		if err != nil {
-			return nil, err
-		}
-		if h := holderOf(found); h.cluster != "" && h.cluster != claimantOf(log).cluster {
-			return nil, &rivalError{id, h}
-		}
-		return nil, nil
-	})
-}
-
 // AwaitOwnerCheck waits while a restored or recovered cluster may turn out to be a copy. It reports whether that has ended in time.
 func AwaitOwnerCheck(ctx context.Context, state *fsm.State) bool {
 	for began := time.Now(); state.Framework().Message == frameworkid.OwnerCheckMessage; {
@@ -134,4 +102,35 @@ func AwaitOwnerCheck(ctx context.Context, state *fsm.State) bool {
 		}
 	}
 	return true
+}
+
+// LeaderTask is what a leader does during its term.
+type LeaderTask = func(ctx context.Context, term uint64) error
+
+// UnlessRetired wraps a leader's task, so that it ends when the cluster is retired, and begins again when it is reinstated.
+func UnlessRetired(state *fsm.State, task LeaderTask) LeaderTask {
+	return func(ctx context.Context, term uint64) error {
+		for ctx.Err() == nil {
+			retired, changed := state.Retirement()
+			period, cancel := context.WithCancel(ctx)
+			go func() {
+				defer cancel()
+				select {
+				case <-changed:
+				case <-period.Done():
+				}
+			}()
+			if retired {
+				<-period.Done()
+				continue
+			}
+			err := task(period, term)
+			interrupted := period.Err() != nil && ctx.Err() == nil
+			cancel()
+			if !interrupted {
+				return err
+			}
+		}
+		return nil
+	}
 }

@@ -131,20 +131,6 @@ func (o *ownerCheck) overruled() (clusters []string) {
 	return clusters
 }
 
-func (c *Config) origin() string {
-	if c.Origin == nil {
-		return ""
-	}
-	return c.Origin()
-}
-
-func (c *Config) parent() fsm.Framework {
-	if c.Parent == nil {
-		return fsm.Framework{}
-	}
-	return c.Parent()
-}
-
 // awaitParent has an application wait until it is known whether its cluster is a copy, and which cluster it replaces.
 func (o *ownerCheck) awaitParent(ctx context.Context) error {
 	for {

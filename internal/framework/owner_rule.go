@@ -10,6 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworklist"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 // The labels of a framework that name its owner. Other releases read them, so they never change.
@@ -108,4 +109,18 @@ func (c claimant) ownership(fw fsm.Framework, h holder) fsm.Ownership {
 
 func labels(cluster string, generation uint64) []frameworklist.Label {
 	return []frameworklist.Label{{Key: clusterLabel, Value: cluster}, {Key: generationLabel, Value: strconv.FormatUint(generation, 10)}}
+}
+
+// statusLog is a Log that knows its cluster. The frameworks of any other have no labels.
+type statusLog interface{ Status() raftstore.Status }
+
+var _ statusLog = (*raftstore.Store)(nil)
+
+func claimantOf(log Log) claimant {
+	known, ok := log.(statusLog)
+	if !ok {
+		return claimant{}
+	}
+	st := known.Status()
+	return claimant{cluster: st.Cluster, predecessors: st.Predecessors, originals: st.Originals, set: st.MinVersion}
 }

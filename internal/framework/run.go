@@ -188,22 +188,6 @@ func (l *leadership) subscribe(ctx context.Context) error {
 	return newSession(l, m).run(ctx)
 }
 
-func (e *Engine) stopped() bool { return e.cfg.Stopped != nil && e.cfg.Stopped() }
-
-// needsNoTeardown reports whether the framework was stopped before it could launch anything, or an operator has forced
-// its end. Any other framework needs a TEARDOWN, because a Mesos master that has restarted in the meantime would keep
-// its tasks forever.
-func (e *Engine) needsNoTeardown() bool {
-	if !e.stopped() {
-		return false
-	}
-	state := e.cfg.Record.Framework().State
-	if state == fsm.FrameworkNew { // after a restore or a recovery, it may have subscribed in the history that was lost
-		return e.cfg.NothingRunning == nil || e.cfg.NothingRunning()
-	}
-	return state == fsm.FrameworkTornDown
-}
-
 // shouldResubscribe reports whether to resubscribe immediately after a takeover. The cause may be a deposed leader that
 // subscribed late, which its own gate will stop. An unrelated scheduler does not stop, so after a few short
 // sessions shouldResubscribe returns false, and the long pause keeps the two from constantly displacing each other.
@@ -235,28 +219,4 @@ func (l *leadership) notSubscribed(ctx context.Context, why error) {
 	if err := l.event(ctx, &fsmpb.FrameworkEvent{Event: fsm.FrameworkDisconnect, Message: fmt.Sprint(why)}); err != nil && ctx.Err() == nil {
 		l.engine.cfg.Logger.Warn("the loss of the subscription was not committed", "error", err)
 	}
-}
-
-// recordEnd commits that the framework is gone. If Mesos removed it and nothing has ever run under its ID, recordEnd also
-// resets it, so that it starts again with a new ID.
-func (l *leadership) recordEnd(ctx context.Context, event, message string) error {
-	if gone := l.engine.cfg.OnRemoved; gone != nil {
-		gone()
-	}
-	record := l.engine.cfg.Record
-	fw, unused := record.Framework(), record.Unused()
-	// Apply would refuse a second end.
-	if fw.State == fsm.FrameworkTornDown { // its end was forced
-		return nil
-	}
-	if fw.State == fsm.FrameworkNew { // a new framework must be subscribed before it can leave
-		if err := l.event(ctx, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: fw.ID}); err != nil {
-			return err
-		}
-	}
-	err := l.event(ctx, &fsmpb.FrameworkEvent{Event: event, FrameworkId: fw.ID, Message: message})
-	if err != nil || !unused || event != fsm.FrameworkRemove {
-		return err
-	}
-	return l.event(ctx, &fsmpb.FrameworkEvent{Event: fsm.FrameworkReset, Message: "nothing ran under the previous id"})
 }

@@ -278,34 +278,6 @@ func (s *Session) late(ctx context.Context) {
 	}
 }
 
-// finish tears down a stopped framework once its tasks have ended or have taken too
-// long.
-func (s *Session) finish(ctx context.Context) {
-	if s.tornDown || !s.engine.stopped() {
-		return
-	}
-	now := s.engine.cfg.Clock()
-	if s.lead.stoppedAt.IsZero() { // the timestamp in the log may come from another node's clock
-		s.lead.stoppedAt = now
-	}
-	left := s.lead.stoppedAt.Add(s.engine.cfg.StopTimeout).Sub(now)
-	live := 0
-	s.engine.cfg.Record.VisitLiveTasks(func(Task) bool { live++; return left <= 0 }) // only the warning needs the number
-	if live > 0 && left > 0 {
-		s.WakeIn(left)
-		return
-	}
-	err := s.mesos.Teardown(ctx)
-	s.tornDown = err == nil
-	if live > 0 && s.tornDown {
-		s.log.Warn("tearing the framework down before all of its tasks have ended; they may leave files on their agents", "tasks", live)
-	}
-	if err != nil && ctx.Err() == nil {
-		s.log.Warn("the framework was not torn down; retrying", "error", err)
-		s.WakeIn(time.Second)
-	}
-}
-
 // WakeIn ensures that the next step runs within d.
 func (s *Session) WakeIn(d time.Duration) {
 	if at := s.engine.cfg.Clock().Add(max(d, 0)); s.wakeAt.IsZero() || at.Before(s.wakeAt) {

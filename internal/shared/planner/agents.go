@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/index"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
@@ -369,4 +371,25 @@ func (m *AgentTracker) Forget(id string) (host string) {
 	m.known = nil
 	m.inventory, m.free = nil, nil
 	return a.Host
+}
+
+// Snapshot returns a snapshot of the agents. It copies a pointer for each agent at most.
+func (m *AgentTracker) Snapshot() *AgentSnapshot {
+	if m.known != nil {
+		return m.known
+	}
+	agents, drivers := slices.Clone(m.agents), m.drivers
+	if m.inventory == nil {
+		m.inventory = sync.OnceValue(func() *Inventory { return newInventory(agents, drivers) })
+	}
+	if m.free == nil {
+		of := func(free func(*Agent) room.Size) func() *index.Amounts {
+			return sync.OnceValue(func() *index.Amounts {
+				return index.NewAmounts(len(agents), func(i int) room.Size { return free(agents[i]) })
+			})
+		}
+		m.free = &FreeRoomIndex{of(func(a *Agent) room.Size { return a.Free(drivers) }), of(func(a *Agent) room.Size { return a.most().free })}
+	}
+	m.known = &AgentSnapshot{agents, drivers, m.inventory, m.free, m.listedUntil}
+	return m.known
 }

@@ -71,35 +71,6 @@ func (j *job) holdsNothing() bool {
 	return j.queued != nil || j.Driver == "" && len(j.app.AgentExecutors) == 0
 }
 
-// suits reports whether an agent meets the requirements of a need besides its size and its constraints.
-func (n *Need) suits(in *pool) bool {
-	resources := in.agent.Resources
-	if in.offer != nil {
-		resources = in.offer.Resources
-	}
-	return !overlap(n.Ports, in.ports) && n.isMet(in.agent, resources)
-}
-
-// sizeOn returns what a launch takes on an agent, or false if the job cannot use that agent.
-func (s *search) sizeOn(in *pool, l *launch) (room.Size, bool) {
-	a, j := in.agent, s.job
-	switch {
-	case a.Maintenance != nil, a.inactive, !a.isFor(l.OfferScope), j.app != nil && j.app.Excluded(a.ID, a.Host, s.nowMs) != nil:
-		return room.Size{}, false
-	case s.reach > free && a.isWithheld(): // Mesos would not offer what becomes free there either
-		return room.Size{}, false
-	case l.apart && !s.apart(in, l.OfferScope).Contains(l.Size):
-		return room.Size{}, false
-	case j.app == nil, j.app.OnAgent(a.ID) != nil:
-		return l.Size, true
-	case j.app.FineGrained && len(j.app.AgentExecutors) > 0:
-		executor, _ := j.settings.Executor(nil)
-		size := l.Plus(executor.Size)
-		return size, s.lacksUnder(j, size.Usage()) == nil
-	}
-	return l.Size, len(l.Ports) == 0 || j.onAgent[a.ID] == 0
-}
-
 // queuedJob returns the job of a queued driver.
 func (p *planning) queuedJob(w *fsm.Driver, n *DriverNeeds) *job {
 	j := &job{owner: ownerOf(w), queued: w, priority: w.Priority, seq: w.Seq, beganMs: w.WaitingSince(), asks: w.Due() <= p.nowMs}

@@ -86,19 +86,6 @@ func (p *planning) readOffers() {
 	p.offers.usable = p.offers.left.Clone()
 }
 
-// roomy returns the index of the room on all agents. It may overstate that.
-func (p *planning) roomy() *index.Amounts {
-	if p.index == nil {
-		p.index = p.Agents.FreeRoom.most().Clone()
-		for _, o := range p.offers.all {
-			if place := o.pool.place; place >= 0 {
-				p.index.Put(place, p.index.Of(place).Max(o.size))
-			}
-		}
-	}
-	return p.index
-}
-
 // isOffered reports whether an offer has room for a driver, claimed or not.
 func (p *planning) isOffered(n *Need) bool {
 	among := p.offers.attributes.Matching(n.Constraints)

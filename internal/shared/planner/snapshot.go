@@ -140,3 +140,11 @@ func taskOf(v *fsm.View, a *fsm.App) string {
 }
 
 func driverOf(v *fsm.View, a *fsm.App) string { return fsm.DriverOfTask(taskOf(v, a)) }
+
+// RoleOf returns a Mesos role as an Audience has it.
+func (r *Rules) RoleOf(name string) string {
+	if name == r.Role {
+		return ""
+	}
+	return name
+}

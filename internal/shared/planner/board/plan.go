@@ -2,10 +2,7 @@ package board
 
 import (
 	"context"
-	"slices"
 	"time"
-
-	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
@@ -50,14 +47,6 @@ func (b *Board) run(ctx context.Context) {
 	}
 }
 
-func (b *Board) isDue() bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.follow(0)
-	due := b.stale || b.plan == nil || b.plan.TimeDependent || b.NextInLine != nil || b.State.HasQuotas() && planner.HasGuarantees(b.State.View())
-	return due && !b.LogTime().Before(b.launching)
-}
-
 // planSoon must be called with mu held.
 func (b *Board) planSoon() {
 	b.stale = true
@@ -68,71 +57,6 @@ func (b *Board) signal() {
 	select {
 	case b.wake <- struct{}{}:
 	default:
-	}
-}
-
-// replan makes a plan, and makes it the latest one. It must be called in a step. Members are woken if the claims change, or if
-// remind is set. It must not be set for a member's offers, because each reminder would bring new ones.
-func (b *Board) replan(r *planner.Round, remind bool) *planner.Plan {
-	var turns map[string]fsm.Usage
-	if b.NextInLine != nil {
-		turns = b.NextInLine()
-	}
-	b.mu.Lock()
-	last := b.plan
-	if r == nil && last != nil && b.LogTime().Before(b.launching) {
-		b.mu.Unlock()
-		return last
-	}
-	if r != nil && r.Hold.AgentID != "" { // its offers still count
-		others := func(o mesos.Offer) bool { return o.AgentID.Value != r.Hold.AgentID }
-		b.agents.ObserveOffers(b.drivers(), slices.DeleteFunc(slices.Clone(r.Offers), others), b.LogTime())
-	}
-	s := b.snapshot()
-	s.Round, s.NextInLine = r, turns
-	b.stale = b.stale && !remind
-	if r != nil {
-		b.rounds++
-	}
-	b.mu.Unlock()
-
-	plan := planner.Make(s)
-
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if s.App != nil && !b.hosts() { // it may lack the claims of the members that have just left
-		plan.Enforce = nil
-	}
-	b.plan = plan
-	b.setUnclaimed(plan.Unclaimed)
-	if r != nil {
-		b.beginLaunches(plan)
-	}
-	changed := last == nil || !plan.HasSameClaims(last) || plan.WantsOffers != last.WantsOffers
-	if changed || remind {
-		b.wakeMembers(changed)
-	}
-	if changed && r == nil && last != nil {
-		b.replanned()
-	}
-	if r != nil && (plan.Enforce != nil || plan.WantsAgents && !b.isListed()) {
-		b.signal()
-	}
-	return plan
-}
-
-func (b *Board) replanned() {
-	if b.OnClaimsChanged != nil {
-		b.OnClaimsChanged()
-	}
-}
-
-func (b *Board) beginLaunches(plan *planner.Plan) {
-	if b.agents.HeldAgent = ""; plan.Hold.Until.After(b.LogTime()) {
-		b.agents.HeldAgent, b.held = plan.Hold.AgentID, plan.HeldRoom
-	}
-	if b.launching = (time.Time{}); len(plan.Accepts) > 0 {
-		b.launching = b.LogTime().Add(launchesWithin)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/index"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 )
 
@@ -124,4 +125,17 @@ func (p *planning) reindex(in *pool) {
 	if most = most.Plus(in.gone).Excess(in.reserved); in.place >= 0 && most != p.roomy().Of(in.place) {
 		p.roomy().Put(in.place, most)
 	}
+}
+
+// roomy returns the index of the room on all agents. It may overstate that.
+func (p *planning) roomy() *index.Amounts {
+	if p.index == nil {
+		p.index = p.Agents.FreeRoom.most().Clone()
+		for _, o := range p.offers.all {
+			if place := o.pool.place; place >= 0 {
+				p.index.Put(place, p.index.Of(place).Max(o.size))
+			}
+		}
+	}
+	return p.index
 }

@@ -4,7 +4,6 @@ import (
 	"iter"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
@@ -50,27 +49,6 @@ type shapeFor struct {
 type FreeRoomIndex struct {
 	ForDrivers func() *index.Amounts
 	most       func() *index.Amounts // for anybody
-}
-
-// Snapshot returns a snapshot of the agents. It copies a pointer for each agent at most.
-func (m *AgentTracker) Snapshot() *AgentSnapshot {
-	if m.known != nil {
-		return m.known
-	}
-	agents, drivers := slices.Clone(m.agents), m.drivers
-	if m.inventory == nil {
-		m.inventory = sync.OnceValue(func() *Inventory { return newInventory(agents, drivers) })
-	}
-	if m.free == nil {
-		of := func(free func(*Agent) room.Size) func() *index.Amounts {
-			return sync.OnceValue(func() *index.Amounts {
-				return index.NewAmounts(len(agents), func(i int) room.Size { return free(agents[i]) })
-			})
-		}
-		m.free = &FreeRoomIndex{of(func(a *Agent) room.Size { return a.Free(drivers) }), of(func(a *Agent) room.Size { return a.most().free })}
-	}
-	m.known = &AgentSnapshot{agents, drivers, m.inventory, m.free, m.listedUntil}
-	return m.known
 }
 
 // Tracker returns a memory that starts with these agents.

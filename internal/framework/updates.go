@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync"
 	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
@@ -14,6 +15,78 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 )
+
+// update is a status as Mesos sent it, and as it will be committed.
+type update struct {
+	received *mesos.TaskStatus
+	stored   *fsm.Status
+}
+
+// vetting runs the checks of Config.Vet in the background.
+type vetting struct {
+	waiting map[string][]update // by task: the status being checked, and those behind it
+	done    chan string         // the task whose check has ended
+	work    sync.WaitGroup
+}
+
+// receive queues a status for the log, after its check if it needs one. The statuses of a task stay in order.
+func (s *Session) receive(ctx context.Context, u update) {
+	if !s.addResult(u) {
+		return
+	}
+	v, task := &s.vetting, u.stored.TaskId
+	if v.waiting[task] != nil {
+		v.waiting[task] = append(v.waiting[task], u)
+		return
+	}
+	var check func(context.Context)
+	if vet := s.engine.cfg.CheckStatus; vet != nil {
+		check = vet(u.stored)
+	}
+	if check == nil {
+		s.updates = append(s.updates, u)
+		return
+	}
+	v.waiting[task] = []update{u}
+	v.work.Go(func() {
+		check(ctx)
+		select {
+		case v.done <- task:
+		case <-ctx.Done():
+		}
+	})
+}
+
+// vetted queues the statuses of a task whose check has ended.
+func (s *Session) vetted(ctx context.Context, task string) {
+	waiting := s.vetting.waiting[task]
+	delete(s.vetting.waiting, task)
+	s.updates = append(s.updates, waiting[0])
+	for _, u := range waiting[1:] {
+		s.receive(ctx, u)
+	}
+}
+
+// addResult implements Config.MaxResultBytes and Config.AwaitFailures. It reports whether the update may be committed: a task
+// must not end in the log while Mesos has yet to send its result, or the reason for its failure.
+func (s *Session) addResult(u update) (commit bool) {
+	limit, st := s.engine.cfg.MaxResultBytes, u.received
+	awaited := limit > 0 || s.engine.cfg.AwaitFailures && st.GetState() == mesos.TASK_FAILED
+	switch {
+	case !awaited || fsm.TaskState(st.GetState()).Alive() || s.engine.cfg.Record.Task(st.TaskID.Value).State == TaskEnded:
+	case !IsConclusive(st.GetState(), st.UUID):
+		s.calls.onStatus(st.TaskID.Value)
+		s.ReconcileUntilConclusive(st.TaskID.Value, u.stored.AgentId)
+		return false
+	case limit == 0:
+	case len(st.Data) > limit:
+		u.stored.State = int32(mesos.TASK_FAILED)
+		u.stored.Message = fmt.Sprintf("its result has %d bytes, but the limit is %d; store it elsewhere, and return its address", len(st.Data), limit)
+	default:
+		u.stored.Result = st.Data
+	}
+	return true
+}
 
 const (
 	updatesPerEntry = 256
@@ -140,4 +213,17 @@ func StatusOf(st *mesos.TaskStatus) *fsm.Status {
 		out.HasHealthy, out.Healthy = true, *st.Healthy
 	}
 	return out
+}
+
+// IsConclusive reports whether a status with this state and UUID is the last that is worth waiting for: either the
+// task's final update, or the master's word that it doesn't have the task or cannot reach it.
+//
+// A status without a UUID comes from the master and never has data. The master keeps a task until its final update
+// is acknowledged. So while it answers a reconciliation with a state in which executors end their tasks, the agent
+// is still going to resend that update.
+func IsConclusive(state mesos.TaskState, uuid []byte) bool {
+	if state == mesos.TASK_FINISHED || state == mesos.TASK_FAILED || state == mesos.TASK_KILLED {
+		return len(uuid) > 0
+	}
+	return !fsm.TaskState(state).Alive()
 }

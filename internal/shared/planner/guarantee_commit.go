@@ -78,14 +78,6 @@ func (e *enforcement) followDriver(c *Claim) {
 	}
 }
 
-// RoleOf returns a Mesos role as an Audience has it.
-func (r *Rules) RoleOf(name string) string {
-	if name == r.Role {
-		return ""
-	}
-	return name
-}
-
 // stays reports whether a committed claim is left as it is. j is its job if that runs and is known to lack something.
 func (e *enforcement) stays(c *Claim, j *job) bool {
 	if _, guaranteed := e.guarantees[c.Queue]; !guaranteed {
