@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"fmt"
 	"math"
 	"slices"
 
@@ -141,8 +142,6 @@ func (a *App) NotBeforeMs(agentID string) int64 {
 	return 0
 }
 
-func expired(x *Exclusion, nowMs int64) bool { return x.UntilMs != 0 && x.UntilMs <= nowMs }
-
 // Hosted reports whether the nodes host this application for a driver elsewhere.
 func (a *App) Hosted() bool { return a.FailoverTimeoutMs > 0 }
 
@@ -158,4 +157,112 @@ func (a *App) Over() bool {
 	}
 	// A subscription needs an id, so only a new framework has none.
 	return a.Framework.State == FrameworkNew && a.Framework.ID == ""
+}
+
+// App returns the application with this id.
+func (v *View) App(id string) (*App, bool) { return v.records.apps.Get(id) }
+
+// Apps visits the applications by id.
+func (v *View) Apps(visit func(*App) bool) {
+	v.records.apps.Scan(func(_ string, a *App) bool { return visit(a) })
+}
+
+// App returns the application with this id, without the cost of a View.
+func (s *State) App(id string) (*App, bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.records.apps.Get(id)
+}
+
+// The limits of applications. Like those in command_limits.go, they are part of the log's
+// contract.
+const (
+	maxApps       = 10_000
+	maxProfiles   = 1000
+	maxHosts      = 10_000
+	maxExclusions = 10_000
+	maxName       = 255 // bytes in a host name, agent id or framework id
+)
+
+// invalidApp returns why an application can't be registered, or "" if it can.
+func invalidApp(c *fsmpb.RegisterApp) string {
+	switch {
+	case invalidDriverID(c.AppId) != "":
+		return "application: " + invalidDriverID(c.AppId)
+	case len(c.Name)+len(c.User) > maxText, len(c.FrameworkId) > maxName:
+		return "name, user or framework id of the application are too long"
+	case c.MaxAgentFailures < 0:
+		return "number of failures that exclude an agent is negative"
+	case !validTime(c.ExcludeMs):
+		return "time for which an agent is excluded is out of range"
+	}
+	return invalidTotals(c.Totals)
+}
+
+// invalidTotals returns what is wrong with the requested totals, or "" if they are valid.
+func invalidTotals(totals []*ProfileTotal, hosts ...[]string) string {
+	if len(totals) > maxProfiles {
+		return fmt.Sprintf("more than %d resource profiles", maxProfiles)
+	}
+	var profiles []uint32
+	var preferred []string
+	for _, p := range totals {
+		first := len(preferred)
+		for _, h := range p.Hosts {
+			if preferred = append(preferred, h.Host); h.Tasks < 1 || h.Tasks > Unlimited {
+				return fmt.Sprintf("number of tasks that prefer a host is %d; it must lie between 1 and %d", h.Tasks, Unlimited)
+			}
+		}
+		if len(sortedSet(preferred[first:])) < len(p.Hosts) {
+			return fmt.Sprintf("a preferred host of profile %d comes twice", p.Profile)
+		}
+		switch {
+		case p.Total < 0 || p.Total > Unlimited:
+			return fmt.Sprintf("total of profile %d is %d; it must lie between 0 and %d", p.Profile, p.Total, Unlimited)
+		case p.Cores < 0, p.HeapMib < 0, p.MemMib < 0, p.Gpus < 0, p.Cores > Unlimited, p.HeapMib > Unlimited, p.MemMib > Unlimited, p.Gpus > Unlimited, len(p.Resources) > maxName:
+			return fmt.Sprintf("resources of profile %d are out of range", p.Profile)
+		case slices.Contains(profiles, p.Profile):
+			return fmt.Sprintf("profile %d comes twice", p.Profile)
+		}
+		profiles = append(profiles, p.Profile)
+	}
+	for _, set := range append(hosts, preferred) {
+		if len(set) > maxHosts {
+			return fmt.Sprintf("more than %d preferred or excluded hosts", maxHosts)
+		}
+		if slices.ContainsFunc(set, func(h string) bool { return h == "" || len(h) > maxName }) {
+			return fmt.Sprintf("the name of a host is empty or longer than %d bytes", maxName)
+		}
+	}
+	return ""
+}
+
+func appToPB(a *App) *fsmpb.App {
+	return &fsmpb.App{
+		Id: a.ID, Seq: a.Seq, Name: a.Name, Spec: a.Spec, User: a.User,
+		Framework: frameworkToPB(a.Framework), Checkpoint: a.Checkpoint,
+		Totals: a.Totals, TotalsMs: a.TotalsMs, Hosts: a.Hosts, TotalsClockMs: a.TotalsClockMs,
+		Exclusions: a.Exclusions, MaxAgentFailures: a.MaxAgentFailures, ExcludeMs: a.ExcludeMs,
+		NextNumber: a.NextNumber, NextEnd: a.NextEnd,
+		Stopped: a.Stopped, StopReason: a.StopReason, RegisteredMs: a.RegisteredMs, StoppedMs: a.StoppedMs,
+		FailoverTimeoutMs: a.FailoverTimeoutMs, Heard: a.Heard, HeardMs: a.HeardMs,
+		FineGrained: a.FineGrained, AgentExecutors: a.AgentExecutors, Agents: a.Agents, ExcludedHosts: a.ExcludedHosts,
+		SecretSalt: a.SecretSalt, SecretHash: a.SecretHash, RegisteredBy: a.RegisteredBy, Origin: originToPB(a.Origin),
+		Owner: a.Owner, Options: a.Options, Spent: a.Spent,
+	}
+}
+
+func appFromPB(p *fsmpb.App) *App {
+	return &App{
+		ID: p.Id, Seq: p.Seq, Name: p.Name, Spec: p.Spec, User: p.User,
+		Framework: frameworkFromPB(p.Framework), Checkpoint: p.Checkpoint,
+		Totals: p.Totals, TotalsMs: p.TotalsMs, Hosts: p.Hosts, TotalsClockMs: p.TotalsClockMs,
+		Exclusions: p.Exclusions, MaxAgentFailures: p.MaxAgentFailures, ExcludeMs: p.ExcludeMs,
+		NextNumber: p.NextNumber, NextEnd: p.NextEnd,
+		Stopped: p.Stopped, StopReason: p.StopReason, RegisteredMs: p.RegisteredMs, StoppedMs: p.StoppedMs,
+		FailoverTimeoutMs: p.FailoverTimeoutMs, Heard: p.Heard, HeardMs: p.HeardMs,
+		FineGrained: p.FineGrained, AgentExecutors: p.AgentExecutors, Agents: p.Agents, ExcludedHosts: p.ExcludedHosts,
+		SecretSalt: p.SecretSalt, SecretHash: p.SecretHash, RegisteredBy: p.RegisteredBy, Origin: originFromPB(p.Origin),
+		Owner: p.Owner, Options: p.Options, Spent: p.Spent,
+	}
 }

@@ -210,6 +210,25 @@ func (t *txn) keepOrigin(o Origin, n Number, subject string) {
 	}
 }
 
+// Answer returns the Stamp.Answer of a command that succeeded within the last day, with its result, or nil.
+func (v *View) Answer(id []byte) *fsmpb.Answer { return v.records.answer(id) }
+
+func (t *trees) answer(id []byte) *fsmpb.Answer {
+	m, found := t.memos[requestAnswers].byKey.Get(string(id))
+	if !found {
+		return nil
+	}
+	a := new(fsmpb.Answer)
+	m.decode(a)
+	return a
+}
+
+func (t *txn) keepAnswer(a *fsmpb.Answer, r *fsmpb.Result) {
+	if len(a.GetId()) > 0 && t.set >= commandset.AnswersSince && !Code(r.Code).Refused() {
+		t.keepMemo(requestAnswers, string(a.Id), &fsmpb.Answer{Draft: a.Draft, Code: r.Code, DriverId: r.DriverId, Files: r.Files})
+	}
+}
+
 func originToPB(o Origin) *fsmpb.Origin {
 	if o == (Origin{}) {
 		return nil
@@ -223,4 +242,18 @@ func originFromPB(p *fsmpb.Origin) Origin {
 		return Origin{}
 	}
 	return Origin{RequestID(p.RequestId), p.Fingerprint, p.Early}
+}
+
+func requestToPB(q *request) *fsmpb.Request {
+	return &fsmpb.Request{
+		Id: q.id[:], Seq: q.seq, Number: uint32(q.number), Fingerprint: q.fingerprint, TimeMs: q.timeMs,
+		Code: uint32(q.code), DriverId: q.subject, Message: q.message, Keyed: q.keyed, Early: q.early, ClockMs: q.clockMs,
+	}
+}
+
+func requestFromPB(p *fsmpb.Request) *request {
+	return &request{
+		id: RequestID(p.Id), seq: p.Seq, number: Number(p.Number), fingerprint: p.Fingerprint, timeMs: p.TimeMs,
+		code: Code(p.Code), subject: p.DriverId, message: p.Message, keyed: p.Keyed, early: p.Early, clockMs: p.ClockMs,
+	}
 }

@@ -6,11 +6,8 @@ import (
 	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 )
-
-// maxAttempts is how many attempts of a driver are kept: the first one and the
-// latest ones. A driver that fails once a minute reaches it after 16 hours.
-const maxAttempts = 1000
 
 // Driver is a submission and everything that has happened to it. It is immutable:
 // every transition creates a new one, so a View can return it without copying.
@@ -81,6 +78,54 @@ type Driver struct {
 
 	// NamedRun is nil unless its submission, or the one that it repeats, had a run name.
 	NamedRun *fsmpb.NamedRun `json:",omitempty"`
+}
+
+// DriverState is the state of a driver.
+type DriverState string
+
+// The states of a driver.
+const (
+	DriverQueued    DriverState = "QUEUED"    // accepted, waiting for an offer
+	DriverLaunching DriverState = "LAUNCHING" // intent committed, no status yet
+	DriverRunning   DriverState = "RUNNING"   // Mesos reported that the attempt is alive
+	DriverKilling   DriverState = "KILLING"   // kill committed; KILL is repeated until a terminal status arrives
+	DriverRetrying  DriverState = "RETRYING"  // supervised and failed; waiting for its back-off
+	DriverFinished  DriverState = "FINISHED"  // TASK_FINISHED
+	DriverFailed    DriverState = "FAILED"    // TASK_FAILED
+	DriverKilled    DriverState = "KILLED"    // killed on request or by Mesos
+	DriverLost      DriverState = "LOST"      // its agent or its task is gone
+	DriverError     DriverState = "ERROR"     // Mesos or the dispatcher can't run it
+)
+
+// DriverStates lists all states in the order of a driver's life.
+var DriverStates = []DriverState{
+	DriverQueued, DriverLaunching, DriverRunning, DriverKilling, DriverRetrying,
+	DriverFinished, DriverFailed, DriverKilled, DriverLost, DriverError,
+}
+
+// Terminal reports whether the state is final.
+func (s DriverState) Terminal() bool {
+	switch s {
+	case DriverFinished, DriverFailed, DriverKilled, DriverLost, DriverError:
+		return true
+	}
+	return false
+}
+
+// Active reports whether an attempt may be running in Mesos.
+func (s DriverState) Active() bool {
+	return s == DriverLaunching || s == DriverRunning || s == DriverKilling
+}
+
+// Spark returns the state in terms of Spark's protocol and pages, which have only four states.
+func (s DriverState) Spark() string {
+	switch {
+	case s.Active():
+		return "RUNNING"
+	case s.Terminal():
+		return "FINISHED"
+	}
+	return string(s) // QUEUED, RETRYING
 }
 
 // Run identifies the scheduled run that a driver belongs to.
@@ -194,6 +239,22 @@ func (d *Driver) withAttempt(i int, a *Attempt) []*Attempt {
 	return next
 }
 
+// maxAttempts is how many attempts of a driver are kept: the first one and the
+// latest ones. A driver that fails once a minute reaches it after 16 hours.
+const maxAttempts = 1000
+
+// begin makes a the current attempt.
+func (d *Driver) begin(a *Attempt) {
+	d.Attempts = append(d.Attempts[:len(d.Attempts):len(d.Attempts)], a)
+	if n := len(d.Attempts); n > maxAttempts {
+		d.Attempts = append([]*Attempt{d.Attempts[0]}, d.Attempts[2:]...)
+		d.AttemptsForgotten++
+	}
+	d.NextAttempt, d.Unconfirmed = a.Number+1, a.Restored
+	d.NotBeforeMs, d.DueMs = 0, 0
+	d.Reason = ""
+}
+
 // retrySuffix separates the submission id from the attempt number in the task id
 // of a retry, as in upstream since 2.3.
 const retrySuffix = "-retry-"
@@ -222,6 +283,71 @@ func newDriver(c *fsmpb.SubmitDriver, state DriverState, nowMs int64) *Driver {
 		Cores: c.Cores, MemMiB: c.MemMib, Supervise: c.Supervise, MaxRetries: c.MaxRetries,
 		ExecutorCores: c.ExecutorCores, ExecutorMemMiB: c.ExecutorMemMib,
 		Spec: c.Spec, Files: c.Files, User: c.User, SubmittedMs: cmp.Or(c.SubmittedMs, nowMs), ChangedMs: nowMs,
+	}
+}
+
+// Cost returns what a driver's attempts have held until a time, and what its executors have. It visits all applications.
+func (v *View) Cost(d *Driver, nowMs int64) (own, executors *fsmpb.Cost) {
+	own, executors = new(fsmpb.Cost), plusCost(d.Spent, nil)
+	for i, a := range d.Attempts {
+		endMs := a.EndedMs
+		switch {
+		case endMs != 0:
+		case i+1 < len(d.Attempts): // Mesos never reported its end
+			endMs = d.Attempts[i+1].LaunchedMs
+		case d.State.Active():
+			endMs = nowMs
+		default:
+			endMs = d.ChangedMs
+		}
+		if a.LaunchedMs != 0 {
+			own = plusHeld(own, d.Usage(), a.LaunchedMs, endMs)
+		}
+	}
+	v.Apps(func(a *App) bool {
+		if task := a.Owner.GetTaskId(); task == "" || DriverOfTask(task) != d.ID {
+			return true
+		}
+		executors = plusCost(executors, a.Spent)
+		for _, x := range a.AgentExecutors {
+			executors = plusHeld(executors, UsageOf(x.Cpus, x.MemMib), x.SinceMs, nowMs)
+		}
+		v.Live(a.ID, func(e *Executor) bool {
+			executors = plusHeld(executors, e.usage(), e.LaunchedMs, nowMs)
+			return true
+		})
+		return true
+	})
+	return own, executors
+}
+
+// plusHeld returns a cost, which may be nil, after u has been held from one time to another.
+func plusHeld(c *fsmpb.Cost, u Usage, fromMs, toMs int64) *fsmpb.Cost {
+	ms := max(toMs-fromMs, 0) // the clocks of two leaders may differ
+	// The conversions keep the compiler from fusing operations, which only some processors do.
+	return plusCost(c, &fsmpb.Cost{CoreMs: float64(u.TotalCores * float64(ms)), MibMs: float64(float64(u.TotalMemMiB) * float64(ms))})
+}
+
+func plusCost(c, other *fsmpb.Cost) *fsmpb.Cost {
+	return &fsmpb.Cost{CoreMs: c.GetCoreMs() + other.GetCoreMs(), MibMs: c.GetMibMs() + other.GetMibMs()}
+}
+
+// spend adds an executor or a task that ends now to the cost of next, a modifiable copy of its application.
+func (t *txn) spend(next *App, u Usage, sinceMs int64) {
+	if next.Owner.GetTaskId() != "" && t.set >= commandset.CostSince {
+		next.Spent = plusHeld(next.Spent, u, sinceMs, t.timeMs)
+	}
+}
+
+// keepCost passes the cost of an application that is being forgotten on to its driver.
+func (t *txn) keepCost(a *App) {
+	if a.Spent == nil {
+		return
+	}
+	if d, found := t.records.driver(DriverOfTask(a.Owner.GetTaskId())); found {
+		next := *d
+		next.Spent = plusCost(d.Spent, a.Spent)
+		t.updateSilently(d, &next)
 	}
 }
 

@@ -1,7 +1,10 @@
 package fsm
 
 import (
+	"cmp"
 	"strconv"
+	"strings"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -95,6 +98,46 @@ func (t *txn) newDriverID(prefix string) (id string, seq uint64) {
 	}
 }
 
+// invalidSubmission returns why a submission can't be accepted, or "" if it can.
+func invalidSubmission(c *fsmpb.SubmitDriver) string {
+	switch {
+	case c.DriverId != "" && invalidDriverID(c.DriverId) != "":
+		return invalidDriverID(c.DriverId)
+	case c.DriverId == "" && invalidDriverID(c.IdPrefix+"0") != "":
+		return invalidDriverID(c.IdPrefix + "0")
+	case !finite(c.Priority):
+		return "priority is not a finite number"
+	case !finite(c.Cores) || c.Cores < 0:
+		return "cores is not a finite number from 0 on"
+	case !finite(c.ExecutorCores) || c.ExecutorCores < 0 || c.ExecutorMemMib < 0:
+		return "the size of its executor is out of range"
+	case c.MemMib < 0:
+		return "memory is negative"
+	case !validTime(c.TimeLimits.GetRunMs()) || !validTime(c.TimeLimits.GetQueueMs()) || !validTime(c.TimeLimits.GetKeepMs()):
+		return "a time limit is out of range"
+	case !validTime(c.SubmittedMs):
+		return "time of submission out of range"
+	}
+	return ""
+}
+
+// invalidDriverID returns what is wrong with an id, or "" if it is valid. The id becomes part of task ids and
+// sandbox paths, so it must not contain characters that Mesos rejects in a task id.
+func invalidDriverID(id string) string {
+	bad := func(r rune) bool { return r <= ' ' || r == 0x7f || r == '/' || r == '\\' }
+	switch {
+	case len(id) == 0 || len(id) > maxDriverID:
+		return "driver id is empty or too long"
+	case id == "." || id == "..":
+		return "driver id is a path"
+	case strings.ContainsFunc(id, bad):
+		return "driver id holds a space, a slash or a control character"
+	case strings.Contains(id, retrySuffix):
+		return "driver id holds " + retrySuffix + ", which marks the later attempts of another driver"
+	}
+	return ""
+}
+
 func applyKillDriver(t *txn, c *fsmpb.KillDriver) *fsmpb.Result {
 	d, found := t.records.driver(c.DriverId)
 	if !found {
@@ -151,18 +194,6 @@ func (t *txn) launch(l *fsmpb.Launch) *fsmpb.Result {
 	return t.fireDriver(d, driverEvent{name: EventLaunch, taskID: l.TaskId, launch: l})
 }
 
-// begin makes a the current attempt.
-func (d *Driver) begin(a *Attempt) {
-	d.Attempts = append(d.Attempts[:len(d.Attempts):len(d.Attempts)], a)
-	if n := len(d.Attempts); n > maxAttempts {
-		d.Attempts = append([]*Attempt{d.Attempts[0]}, d.Attempts[2:]...)
-		d.AttemptsForgotten++
-	}
-	d.NextAttempt, d.Unconfirmed = a.Number+1, a.Restored
-	d.NotBeforeMs, d.DueMs = 0, 0
-	d.Reason = ""
-}
-
 func applyRejectDriver(t *txn, c *fsmpb.RejectDriver) *fsmpb.Result {
 	d, found := t.records.driver(c.DriverId)
 	if !found {
@@ -173,3 +204,77 @@ func applyRejectDriver(t *txn, c *fsmpb.RejectDriver) *fsmpb.Result {
 	}
 	return &fsmpb.Result{DriverId: d.ID}
 }
+
+// TimeLimits are the time limits of a driver. They must not be changed.
+type TimeLimits = fsmpb.TimeLimits
+
+// maxKept limits the number of finished drivers that have their own retention time.
+const maxKept = 10_000
+
+// Deadline returns the log time at which the driver reaches a time limit, or 0 if none currently
+// applies.
+func (d *Driver) Deadline() int64 {
+	var from, limit int64
+	switch l := d.TimeLimits; {
+	case l == nil || d.Held():
+	case d.State == DriverQueued:
+		from, limit = d.WaitingMs, l.QueueMs
+	case d.State == DriverLaunching && d.Current().StartedClockMs == 0:
+		from, limit = d.Current().LaunchedClockMs, launchLimit(l)
+	case d.State == DriverLaunching || d.State == DriverRunning:
+		from, limit = d.Current().StartedClockMs, l.RunMs
+	case d.State.Terminal():
+		from, limit = d.FinishedClockMs, l.KeepMs
+	}
+	if from == 0 || limit == 0 {
+		return 0
+	}
+	return from + limit
+}
+
+// launchLimit returns how long an agent may take to fetch a driver's files and start it: the shorter of
+// the limits that are set. This time doesn't count as run time.
+func launchLimit(l *TimeLimits) int64 {
+	return min(cmp.Or(l.RunMs, l.QueueMs), cmp.Or(l.QueueMs, l.RunMs))
+}
+
+// hasRetention reports whether the driver has its own retention time.
+func (d *Driver) hasRetention() bool { return d.TimeLimits.GetKeepMs() > 0 }
+
+func endsBefore(a, b *Driver) bool {
+	return cmp.Or(cmp.Compare(a.Deadline(), b.Deadline()), cmp.Compare(a.Seq, b.Seq)) < 0
+}
+
+func applyExpireDrivers(t *txn, c *fsmpb.ExpireDrivers) *fsmpb.Result {
+	for _, id := range c.DriverIds {
+		if d, found := t.records.driver(id); found && d.Deadline() != 0 && d.Deadline() <= t.clockMs {
+			t.expire(d)
+		}
+	}
+	return ok()
+}
+
+func (t *txn) expire(d *Driver) {
+	if d.State.Terminal() {
+		t.records.kept.Delete(d.FinishSeq)
+		t.forget(d)
+		return
+	}
+	reason := "it has run for its maximum time of " + duration(d.TimeLimits.RunMs)
+	if d.State == DriverQueued {
+		reason = "it has waited for its maximum time of " + duration(d.TimeLimits.QueueMs)
+	} else if d.Current().StartedClockMs == 0 {
+		reason = "it has not started within its maximum time of " + duration(launchLimit(d.TimeLimits)) + "; check that its files and its image can be downloaded"
+	}
+	if t.set >= commandset.ScheduleRunsSince {
+		next := *d
+		next.TimedOut = true
+		t.updateSilently(d, &next)
+	}
+	applyKillDriver(t, &fsmpb.KillDriver{DriverId: d.ID, Reason: reason})
+}
+
+func duration(ms int64) string { return (time.Duration(ms) * time.Millisecond).String() }
+
+// Expiring visits the drivers that have a deadline, earliest first.
+func (v *View) Expiring(visit func(*Driver) bool) { v.records.deadlines.Scan(visit) }

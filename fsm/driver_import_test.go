@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"bytes"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -168,4 +170,114 @@ func TestABatchImportKeepsItsOrderAndSkipsInvalidDrivers(t *testing.T) {
 		t.Errorf("an empty import has results or has changed the framework (%q), want no results and fw", n.s.Framework().ID)
 	}
 	checkInvariants(t, n.s)
+}
+
+func leaveOut(framework string, ids ...string) *fsmpb.ImportDrivers {
+	c := &fsmpb.ImportLeftOut{FrameworkId: framework, Last: true}
+	for _, id := range ids {
+		c.Entries = append(c.Entries, &fsmpb.ImportEntry{Id: id, Digest: "left"})
+	}
+	return &fsmpb.ImportDrivers{LeftOut: c}
+}
+
+func importRecordOf(s *State) (text string) {
+	entries, whole := s.View().ImportRecord()
+	for _, e := range entries {
+		text += e.Id + ":" + e.State + e.Digest + " "
+	}
+	return fmt.Sprint(text, whole)
+}
+
+func TestTheRecordOfAnImportOutlastsItsDriversAndASnapshot(t *testing.T) {
+	n := newNode(t)
+	n.policy(func(p *Policy) { p.RetainedDrivers = 1 })
+	n.ok(NumberImportDrivers, leaveOut("fw", "b"))
+	for _, id := range []string{"a", "b"} {
+		n.ok(NumberImportDriver, importOf(id, DriverQueued, 0))
+		assert.Equal(t, "RetainsAllDrivers", n.s.View().RetainsAllDrivers(), true)
+		n.ok(NumberKillDriver, &fsmpb.KillDriver{DriverId: id})
+	}
+	assert.Equal(t, "RetainsAllDrivers", n.s.View().RetainsAllDrivers(), false)
+	wantCode(t, n.do(NumberImportDriver, importOf("a", DriverRunning, 0)).Code, CodeUnchanged)
+	wantCode(t, n.do(NumberImportDrivers, leaveOut("other", "x")).Code, CodeFrameworkID)
+	wantCode(t, n.do(NumberImportDrivers, leaveOut("fw", "x", strings.Repeat("x", maxDriverID+1))).Code, CodeMalformed)
+	n.ok(NumberImportDrivers, leaveOut("fw", "a", "c"))
+	n.framework(FrameworkSubscribe, "fw")
+	n.ok(NumberImportDrivers, leaveOut("fw", "late"))
+
+	var snapshot bytes.Buffer
+	if _, err := n.s.View().WriteTo(&snapshot); err != nil {
+		t.Fatal(err)
+	}
+	restored := New()
+	if err := restored.Restore(&snapshot); err != nil {
+		t.Fatal(err)
+	}
+	assert.Equal(t, "record", importRecordOf(restored), "a:QUEUED b:QUEUED c:left true")
+}
+
+func TestAnImportIsOnlyRecordedFromCommandSet8(t *testing.T) {
+	n := newNode(t)
+	for i, want := range []string{"false", "a:QUEUED b:left true"} {
+		n.set = uint32(7 + i)
+		n.do(NumberImportDriver, importOf("a", DriverQueued, 0))
+		n.ok(NumberImportDrivers, leaveOut("fw", "b"))
+		assert.Equal(t, "record", importRecordOf(n.s), want)
+	}
+}
+
+func TestTheRecordOfAnImportIsBounded(t *testing.T) {
+	ids := make([]string, maxImportEntries+1)
+	for i := range ids {
+		ids[i] = fmt.Sprint(i)
+	}
+	n := newNode(t)
+	n.ok(NumberImportDrivers, leaveOut("fw", ids...))
+	if entries, whole := n.s.View().ImportRecord(); len(entries) != maxImportEntries || whole {
+		t.Errorf("%d entries, whole = %t; want %d and false", len(entries), whole, maxImportEntries)
+	}
+}
+
+func importWithLimits(id string, state DriverState) *fsmpb.ImportDriver {
+	c := importOf(id, state, 0)
+	c.Driver.TimeLimits = &TimeLimits{RunMs: 3000, QueueMs: 5000, KeepMs: 7000}
+	return c
+}
+
+func TestImportedDriversKeepTheirTimeLimits(t *testing.T) {
+	n := newNode(t)
+	n.ok(NumberImportDriver, importWithLimits("queued", DriverQueued))
+	n.ok(NumberImportDriver, importWithLimits("running", DriverRunning))
+	n.ok(NumberImportDriver, importWithLimits("retrying", DriverRetrying))
+	n.framework(FrameworkSubscribe, "fw")
+	n.status("running", TaskRunning)
+	n.status(n.launch("retrying"), TaskRunning)
+	for id, limit := range map[string]int64{"queued": 5000, "running": 3000, "retrying": 3000} {
+		if got, want := n.driver(id).Deadline(), n.logMs()+limit; got != want {
+			t.Errorf("%s: deadline is %d, want %d", id, got, want)
+		}
+	}
+	checkInvariants(t, n.s)
+
+	n.now += 5000
+	n.expire("queued", "running")
+	wantState(t, n.driver("queued"), DriverKilled)
+	wantState(t, n.driver("running"), DriverKilling)
+	if got, want := n.driver("queued").Deadline(), n.logMs()+7000; got != want {
+		t.Errorf("it is kept until %d, want %d", got, want)
+	}
+	checkInvariants(t, n.s)
+}
+
+// Release 0.3.0 drops the limits, and every node must compute the same state.
+func TestImportsOfCommandSet6HaveNoTimeLimits(t *testing.T) {
+	n := newNode(t)
+	n.set = 6
+	n.ok(NumberImportDriver, importWithLimits("queued", DriverQueued))
+	n.ok(NumberImportDriver, importWithLimits("running", DriverRunning))
+	queued, running := n.driver("queued"), n.driver("running")
+	assert.Equal(t, "queued.TimeLimits", queued.TimeLimits, nil)
+	assert.Equal(t, "queued.WaitingMs", queued.WaitingMs, 0)
+	assert.Equal(t, "running.TimeLimits", running.TimeLimits, nil)
+	assert.Equal(t, "running.Current().StartedClockMs", running.Current().StartedClockMs, 0)
 }

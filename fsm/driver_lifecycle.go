@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/lifecycle"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/scheduleoutcome"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/taskfault"
 )
 
 // The events of a driver.
@@ -51,6 +53,35 @@ var driverLifecycle = MustDeclare("driver", DriverQueued, []Transition[DriverSta
 	{From: []DriverState{DriverQueued, DriverRetrying}, On: EventReject, To: DriverError},
 	{From: []DriverState{DriverQueued, DriverRetrying, DriverLaunching, DriverRunning}, On: EventAdopt, To: DriverLaunching},
 })
+
+// eventOf maps a status of d's current attempt a to a lifecycle event, or "" if there is none.
+func (t *txn) eventOf(d *Driver, a *Attempt, st *Status) string {
+	state := TaskState(st.State)
+	switch {
+	case state == TaskStaging || t.waitsForAgent(state):
+		return ""
+	case state.Alive():
+		return EventStarted
+	case state == TaskFinished:
+		return EventFinished
+	case state == TaskKilled:
+		return t.retryOr(d, a, state, EventEnded)
+	case t.set >= commandset.RejectedLaunchSince && reusesUnreachableID(st) && !t.waitsForAgent(TaskUnreachable):
+		return t.retryOr(d, a, TaskUnreachable, EventLost)
+	case state == TaskError:
+		return t.retryOr(d, a, state, EventError)
+	case state == TaskFailed && t.set >= commandset.FaultsSince &&
+		taskfault.OfCommandSet(t.set, st, a.StartedMs != 0).Fault == taskfault.Infrastructure:
+		return t.retryOr(d, a, state, EventLost)
+	case state == TaskFailed:
+		return t.retryOr(d, a, state, EventFailed)
+	case t.lacksUser(st, a.StartedMs) && d.Drops >= maxUserDrops:
+		return t.retryOr(d, a, TaskFailed, EventFailed)
+	case a.StartedMs == 0 && neverStarted(st), t.set >= BootstrapSince && bootstrapFailed(st):
+		return EventDropped
+	}
+	return t.retryOr(d, a, state, EventLost)
+}
 
 var driverMachine machine[DriverState, Driver, driverEvent]
 
@@ -305,4 +336,60 @@ func endDriver(d *Driver, e driverEvent) {
 func storeDriver(d *Driver, e driverEvent) {
 	d.ChangedMs = e.t.timeMs
 	e.t.updateDriver(e.was, d, Change{Event: e.name, TaskID: e.taskID, Reason: d.Reason})
+}
+
+// waitsForAgent reports whether state is TASK_UNREACHABLE and the policy is to wait for the agent.
+func (t *txn) waitsForAgent(state TaskState) bool {
+	return state == TaskUnreachable && t.scalars.policy.WaitForUnreachable
+}
+
+// reusesUnreachableID reports whether Mesos has rejected a launch because a task with its id is unreachable. That task was launched
+// after the backup from which the state was restored, so nothing is wrong with the driver.
+func reusesUnreachableID(st *Status) bool {
+	return TaskState(st.State) == TaskError && strings.HasPrefix(st.Message, "Task reuses the ID of an unreachable task")
+}
+
+// maxUserDrops is how often a driver returns to the queue before a missing user counts as its failure. Another agent may have the user.
+const maxUserDrops = 5
+
+// lacksUser reports whether a task has ended because its agent lacks its Unix user. Earlier sets treat that like any dropped launch.
+func (t *txn) lacksUser(st *Status, startedMs int64) bool {
+	return t.set >= commandset.TaskUserSince && taskfault.LacksUser(st, startedMs != 0)
+}
+
+// retryOr returns EventRetry if the driver should be retried after attempt a
+// ended in state, or else the given event.
+func (t *txn) retryOr(d *Driver, a *Attempt, state TaskState, otherwise string) string {
+	if t.retryable(d, state) && !t.exhausted(d, a) {
+		return EventRetry
+	}
+	return otherwise
+}
+
+// retryable reports whether a task that ended in state may be retried.
+func (t *txn) retryable(d *Driver, state TaskState) bool {
+	if !d.Supervise || d.State == DriverKilling {
+		return false
+	}
+	if on := t.scalars.policy.RetryOn; on != 0 {
+		return on&(1<<uint(state)) != 0
+	}
+	return state == TaskFailed || state.gone()
+}
+
+// exhausted reports whether the end of attempt a has used up d's retries.
+func (t *txn) exhausted(d *Driver, a *Attempt) bool {
+	limit := cmp.Or(d.MaxRetries, t.scalars.policy.MaxRetries)
+	return limit > 0 && d.Retries >= limit && !t.healthy(a)
+}
+
+// healthy reports whether an attempt ran long enough for earlier failures not to
+// count any more.
+func (t *txn) healthy(a *Attempt) bool {
+	reset := t.scalars.policy.BackoffResetMs
+	ran := t.timeMs - a.StartedMs
+	if t.clockMs > 0 && a.StartedClockMs > 0 {
+		ran = t.clockMs - a.StartedClockMs
+	}
+	return reset > 0 && a.StartedMs > 0 && ran >= reset
 }

@@ -1,9 +1,13 @@
 package fsm
 
 import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
@@ -88,4 +92,240 @@ func TestASkippedResubmissionDoesNotDisplaceTheRequestOfTheFirst(t *testing.T) {
 	wantCode(t, n.resubmitOnce(id).Code, CodeUnchanged)
 	n.overflowWindow()
 	assert.Equal(t, "the first request is recognized", n.deduplicates(NumberSubmitDriver, stamp, body, first), true)
+}
+
+func stream(replace bool) *fsmpb.SubmitDriver {
+	return &fsmpb.SubmitDriver{IdPrefix: "d-", Name: "clicks", User: "ann", Cores: 1, Supervise: true, Replace: replace}
+}
+
+// withStream returns a node with a running stream, whose id is also that of its task.
+func withStream(t *testing.T) (*node, string) {
+	n := subscribed(t)
+	id := n.ok(NumberSubmitDriver, stream(false)).DriverId
+	n.status(n.launch(id), TaskRunning)
+	return n, id
+}
+
+func (n *node) deploy() string { return n.ok(NumberSubmitDriver, stream(true)).DriverId }
+
+func TestTheLastOfSeveralReplacementsWaitsForTheFirstDriver(t *testing.T) {
+	n, old := withStream(t)
+	n.ok(NumberSetQuota, &fsmpb.SetQuota{Quota: &Quota{User: "ann", Running: 1}})
+	second := n.deploy()
+	n.kill(n.deploy())
+	c := stream(true)
+	c.TimeLimits = &TimeLimits{QueueMs: 1000}
+	last := n.ok(NumberSubmitDriver, c).DriverId
+	wantState(t, n.driver(second), DriverKilled)
+	assert.Equal(t, "reason", n.driver(old).Reason, "replaced by "+second)
+	assert.Equal(t, "deadline while held", n.driver(last).Deadline(), 0)
+	r := n.do(NumberLaunchDrivers, &fsmpb.LaunchDrivers{Launches: []*fsmpb.Launch{{DriverId: last, TaskId: last}}})
+	assert.Equal(t, "refusal", r.Launches[0].Message, "driver "+last+" is waiting for those that it replaces")
+	n.now += minuteMs // which does not count toward its limit
+	n.status(old, TaskFailed)
+	wantState(t, n.driver(old), DriverKilled)
+	assert.Equal(t, "deadline", n.driver(last).Deadline(), n.logMs()+1000)
+	n.launch(last)
+}
+
+func TestReplacingARetryingDriverNeedsNoWait(t *testing.T) {
+	n, old := withStream(t)
+	n.status(old, TaskFailed)
+	n.launch(n.deploy())
+	wantState(t, n.driver(old), DriverKilled)
+}
+
+func TestAReplacementLeavesScheduledRunsAlone(t *testing.T) {
+	n, s := subscribed(t), newSchedule("clicks", OverlapAllow)
+	s.Driver = stream(false)
+	n.ok(NumberSetSchedule, &fsmpb.SetSchedule{Schedule: s, AtMs: n.now})
+	run := n.ok(NumberRunSchedule, &fsmpb.RunSchedule{Name: s.Name, TimesMs: []int64{n.now}}).DriverId
+	n.launch(n.deploy())
+	wantState(t, n.driver(run), DriverQueued)
+}
+
+func TestARefusedReplacementStopsNothing(t *testing.T) {
+	limit := func(q *Quota) func(*node) { return func(n *node) { n.ok(NumberSetQuota, &fsmpb.SetQuota{Quota: q}) } }
+	fill := func(allowed int32, queued int) func(*node) {
+		return func(n *node) {
+			n.policy(func(p *Policy) { p.MaxDrivers = allowed })
+			for range queued {
+				n.ok(NumberSubmitDriver, stream(false))
+			}
+		}
+	}
+	for name, c := range map[string]struct {
+		prepare func(*node)
+		want    Code
+	}{
+		"full queue": {fill(1, 1), CodeQueueFull},
+		"too many":   {fill(2*maxReplaced, maxReplaced), CodeConflict},
+		"too large":  {limit(&Quota{User: "ann", Cores: 0.5}), CodeConflict},
+		"paused":     {limit(&Quota{Queue: defaultQueue, Paused: true}), CodeConflict},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n, old := withStream(t)
+			c.prepare(n)
+			before := n.s.Counts()
+			wantCode(t, n.do(NumberSubmitDriver, stream(true)).Code, c.want)
+			wantState(t, n.driver(old), DriverRunning)
+			assert.Equal(t, "counts", n.s.Counts(), before)
+		})
+	}
+}
+
+func TestAReplacedDriverIsNotResubmittedBesideItsSuccessor(t *testing.T) {
+	n, old := withStream(t)
+	next := n.deploy()
+	n.status(old, TaskKilled)
+	again := stream(false)
+	again.Repeats = old
+	for _, again.User = range []string{"operator", "ann"} {
+		wantCode(t, n.do(NumberSubmitDriver, again).Code, CodeConflict)
+	}
+	n.kill(next)
+	again.Repeats = n.ok(NumberSubmitDriver, again).DriverId
+	wantCode(t, n.do(NumberSubmitDriver, again).Code, CodeConflict)
+}
+
+func TestAReplacementWaitsAfterARestoreUnlessItHasStartedSince(t *testing.T) {
+	n, old := withStream(t)
+	next := n.deploy()
+	v, err := PrepareRestore(bytes.NewReader(snapshot(t, n.s)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	n.s = restored(t, snapshotOf(v))
+	assert.Elements(t, "predecessors", n.s.View().Predecessors(n.driver(next)), []*Driver{n.driver(old)})
+	n.ok(NumberRecordStatuses, &fsmpb.RecordStatuses{Statuses: []*Status{{TaskId: next, State: int32(TaskRunning)}, {TaskId: old, State: int32(TaskLost)}}})
+	wantState(t, n.driver(next), DriverRunning)
+	assert.Equal(t, "held", n.driver(next).Held(), false)
+}
+
+func namedRun(name string, generation uint64) *fsmpb.SubmitDriver {
+	run := &fsmpb.NamedRun{Key: fmt.Appendf(nil, "%16s", name), Generations: []uint64{generation}}
+	return &fsmpb.SubmitDriver{IdPrefix: "d-", Name: name, Cores: 1, NamedRun: run}
+}
+
+func (n *node) wantRun(name string, generation uint64, want Code) (id string) {
+	n.t.Helper()
+	r := n.do(NumberSubmitDriver, namedRun(name, generation))
+	if Code(r.Code) != want {
+		n.t.Fatalf("generation %d of %s: got %s, want %s", generation, name, Code(r.Code), want)
+	}
+	return r.DriverId
+}
+
+// restart replaces the state with its own snapshot.
+func (n *node) restart() {
+	n.t.Helper()
+	before := snapshotOf(n.s.View())
+	assert.NoError(n.t, n.s.Restore(bytes.NewReader(before)))
+	if !bytes.Equal(snapshotOf(n.s.View()), before) {
+		n.t.Fatal("the snapshot after a restart: got another one, want the one that was restored")
+	}
+}
+
+// The history is so short that most decisions rest on outcomes.
+func TestNamedRunsFollowTheirModel(t *testing.T) {
+	type model struct {
+		id     string
+		state  DriverState
+		counts [3]bool // by generation
+	}
+	n, dice := subscribed(t), rand.New(rand.NewPCG(1, 2))
+	n.policy(func(p *Policy) { p.RetainedDrivers = 1 })
+	runs := make([]model, 4)
+	for range 2000 {
+		i, generation := dice.IntN(len(runs)), dice.Uint64N(3)
+		m, name := &runs[i], fmt.Sprint("run", i)
+		switch step := dice.IntN(20); {
+		case step == 0:
+			n.restart()
+		case step < 3 && m.state.Active():
+			n.kill(m.id)
+			m.state = DriverKilling
+		case step < 10 && m.state.Active():
+			n.status(m.id, []TaskState{TaskFinished, TaskFailed, TaskLost}[step%3])
+			m.state = n.driver(m.id).State
+		case m.state == DriverKilling:
+			assert.Equal(t, "the driver to wait for", n.wantRun(name, generation, CodeKillingRunning), m.id)
+		case m.state.Active():
+			assert.Equal(t, "the live driver", n.wantRun(name, generation, CodeAttached), m.id)
+			m.counts[generation] = true
+		case m.state == DriverFinished && m.counts[generation]:
+			assert.Equal(t, "the successful driver", n.wantRun(name, generation, CodeSucceeded), m.id)
+		default:
+			*m = model{id: n.launch(n.wantRun(name, generation, CodeOK)), state: DriverLaunching}
+			m.counts[generation] = true
+		}
+	}
+}
+
+func TestAFullQueueDoesNotHideARun(t *testing.T) {
+	n := subscribed(t)
+	n.policy(func(p *Policy) { p.MaxDrivers = 1 })
+	n.wantRun("a", 0, CodeOK)
+	n.wantRun("b", 0, CodeQueueFull)
+	n.wantRun("a", 0, CodeAttached)
+}
+
+func TestResubmissionsAndRetriesShareARun(t *testing.T) {
+	n := subscribed(t)
+	first := n.launch(n.wantRun("a", 0, CodeOK))
+	again := &fsmpb.SubmitDriver{IdPrefix: "d-", Repeats: first}
+	n.status(first, TaskFailed)
+	second := n.launch(n.wantRun("a", 1, CodeOK))
+	assert.Equal(t, "what a selection finds", n.resubmitOnce(first).DriverId, second)
+	assert.Equal(t, "beside a live driver", Code(n.do(NumberSubmitDriver, again).Code), CodeConflict)
+	n.status(second, TaskFailed)
+	third := n.launch(n.ok(NumberSubmitDriver, again).DriverId)
+	n.status(third, TaskFinished)
+	assert.Equal(t, "what a retry finds", n.wantRun("a", 1, CodeSucceeded), third)
+}
+
+func TestADriverCountsForALimitedNumberOfGenerations(t *testing.T) {
+	n := subscribed(t)
+	id := n.launch(n.wantRun("a", 0, CodeOK))
+	for generation := range uint64(maxGenerations + 1) {
+		n.wantRun("a", generation, CodeAttached)
+	}
+	n.status(id, TaskFinished)
+	n.wantRun("a", maxGenerations, CodeSucceeded)
+	n.wantRun("a", 0, CodeOK)
+}
+
+func TestEarlierCommandSetsKeepNoRunsOutcomesOrAnswers(t *testing.T) {
+	n := subscribed(t)
+	n.set = commandset.NamedRunsSince - 1
+	n.policy(func(p *Policy) { p.RetainedDrivers = 1 })
+	n.wantRun("a", 0, CodeOK)
+	stamp := n.stamp()
+	stamp.Answer = &fsmpb.Answer{Id: []byte("id")}
+	assert.Equal(t, "code", Code(n.stamped(NumberSubmitDriver, stamp, namedRun("a", 0)).Code), CodeOK)
+	n.finish(3)
+	assert.Equal(t, "new records", n.s.records.memoRecords()+n.s.records.namedRuns.Len(), 0)
+}
+
+func TestARetryLeavesTheFailedTryInAFullHistory(t *testing.T) {
+	n := subscribed(t)
+	n.policy(func(p *Policy) { p.RetainedDrivers = 3 })
+	n.finish(3)
+	first := n.launch(n.wantRun("a", 0, CodeOK))
+	n.status(first, TaskFailed)
+	n.status(n.launch(n.wantRun("a", 0, CodeOK)), TaskFinished)
+	wantState(t, n.driver(first), DriverFailed)
+}
+
+func TestASupersededDriverDoesNotCountEvenIfItSucceeds(t *testing.T) {
+	n := subscribed(t)
+	old := n.launch(n.wantRun("a", 0, CodeOK))
+	for generation, want := range []DriverState{DriverLaunching, DriverKilling} {
+		c := namedRun("a", uint64(generation))
+		c.Supersede = true
+		n.do(NumberSubmitDriver, c)
+		wantState(t, n.driver(old), want)
+	}
+	n.status(old, TaskFinished)
+	n.wantRun("a", 1, CodeOK)
 }

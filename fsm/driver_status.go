@@ -2,12 +2,10 @@ package fsm
 
 import (
 	"bytes"
-	"cmp"
-	"strings"
+	"slices"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/taskfault"
 )
 
 func applyRecordStatuses(t *txn, c *fsmpb.RecordStatuses) *fsmpb.Result {
@@ -84,87 +82,161 @@ func (t *txn) attemptAfter(a *Attempt, st *Status, current bool) *Attempt {
 	return &next
 }
 
-// waitsForAgent reports whether state is TASK_UNREACHABLE and the policy is to wait for the agent.
-func (t *txn) waitsForAgent(state TaskState) bool {
-	return state == TaskUnreachable && t.scalars.policy.WaitForUnreachable
+// Failure is the reason why an attempt failed, taken from its output. It must not be modified.
+type Failure = fsmpb.Failure
+
+// EventExplained is the event for when the reason for a driver's latest failure becomes known. The
+// driver's state does not change.
+const EventExplained = "explained"
+
+const (
+	// maxFailure bounds each text of a failure, in bytes.
+	maxFailure = 2 << 10
+	// keptFailures is how many of a driver's attempts keep Failure.Stderr. Without a limit, a driver that
+	// fails all day would fill memory with copies of the same stack trace.
+	keptFailures = 3
+)
+
+// applyRecordFailure records why an attempt failed. It is a separate command, because the end of an attempt
+// must be recorded even if its stderr can no longer be read.
+func applyRecordFailure(t *txn, c *fsmpb.RecordFailure) *fsmpb.Result {
+	d, found := t.records.driver(DriverOfTask(c.TaskId))
+	if !found {
+		return refuse(CodeNotFound, "no driver has the task %s", c.TaskId)
+	}
+	i, a := d.Attempt(c.TaskId)
+	if a == nil || a.EndedMs == 0 || c.Failure == nil {
+		return refuse(CodeIllegal, "task %s has not failed", c.TaskId)
+	}
+	explained := *a
+	explained.Failure = &Failure{Reason: Clip(c.Failure.Reason, maxFailure), Stderr: Clip(c.Failure.Stderr, maxFailure)}
+	next := *d
+	next.Attempts = d.withAttempt(i, &explained)
+	if t.set >= commandset.FailureReasonsSince {
+		forgetStderr(next.Attempts)
+	} else {
+		forgetFailure(next.Attempts)
+	}
+	t.updateDriver(d, &next, Change{Event: EventExplained, TaskID: c.TaskId, Reason: explained.Failure.Reason})
+	return &fsmpb.Result{DriverId: d.ID}
 }
 
-// eventOf maps a status of d's current attempt a to a lifecycle event, or "" if there is none.
-func (t *txn) eventOf(d *Driver, a *Attempt, st *Status) string {
+// forgetStderr leaves only the reason of all but the latest failures. It modifies attempts, so pass a copy.
+func forgetStderr(attempts []*Attempt) {
+	seen := 0
+	for i, a := range slices.Backward(attempts) {
+		if a.Failure == nil {
+			continue
+		}
+		seen++
+		if seen > keptFailures && a.Failure.Stderr != "" {
+			brief := *a
+			brief.Failure = &Failure{Reason: a.Failure.Reason}
+			attempts[i] = &brief
+		}
+	}
+}
+
+// forgetFailure drops the oldest failure if there are too many. It modifies attempts, so pass a copy.
+func forgetFailure(attempts []*Attempt) {
+	kept := 0
+	for i, a := range slices.Backward(attempts) {
+		if a.Failure == nil {
+			continue
+		}
+		if kept++; kept > keptFailures {
+			forgotten := *a
+			forgotten.Failure = nil
+			attempts[i] = &forgotten
+			return
+		}
+	}
+}
+
+// Status is the part of a TaskStatus that the state keeps. It is immutable.
+type Status = fsmpb.Status
+
+// TaskState is a Mesos task state, numbered as in mesos.proto v1.
+type TaskState int32
+
+// The task states of Mesos 1.11.
+const (
+	TaskStarting       TaskState = 0
+	TaskRunning        TaskState = 1
+	TaskFinished       TaskState = 2
+	TaskFailed         TaskState = 3
+	TaskKilled         TaskState = 4
+	TaskLost           TaskState = 5
+	TaskStaging        TaskState = 6
+	TaskError          TaskState = 7
+	TaskKilling        TaskState = 8
+	TaskDropped        TaskState = 9
+	TaskUnreachable    TaskState = 10
+	TaskGone           TaskState = 11
+	TaskGoneByOperator TaskState = 12
+	TaskUnknown        TaskState = 13
+)
+
+// The reasons in mesos.proto v1 that matter here.
+const (
+	ReasonReconciliation = 9
+	ReasonInvalidOffers  = 6
+)
+
+// Alive reports whether a task in this state has, or may have, a process.
+func (s TaskState) Alive() bool {
+	switch s {
+	case TaskStarting, TaskRunning, TaskStaging, TaskKilling:
+		return true
+	}
+	return false
+}
+
+// final reports whether a task in this state has ended for good, unlike one on an
+// agent that may return.
+func (s TaskState) final() bool {
+	switch s {
+	case TaskFinished, TaskFailed, TaskKilled, TaskError:
+		return true
+	}
+	return false
+}
+
+// gone reports whether the state means that Mesos has lost the task. This
+// includes TASK_UNREACHABLE: a framework that is not partition-aware gets
+// TASK_LOST instead, and upstream acts on that.
+func (s TaskState) gone() bool {
+	switch s {
+	case TaskLost, TaskDropped, TaskUnreachable, TaskGone, TaskGoneByOperator, TaskUnknown:
+		return true
+	}
+	return false
+}
+
+// known reports whether Mesos defines this state.
+func (s TaskState) known() bool { return s >= TaskStarting && s <= TaskUnknown }
+
+// sourceExecutor is Mesos' SOURCE_EXECUTOR.
+const sourceExecutor = 2
+
+// bootstrapFailed reports whether a task ended before it started the driver. Executors never send TASK_DROPPED, so
+// this status means that the leader substituted it for the executor's TASK_FAILED.
+func bootstrapFailed(st *Status) bool {
+	return TaskState(st.State) == TaskDropped && st.HasSource && st.Source == sourceExecutor
+}
+
+// neverStarted reports whether a status proves that an attempt with no earlier
+// status never reached an executor. Either the master dropped the launch or,
+// asked after a failover, it reports that a reachable agent doesn't know the
+// task. TASK_UNKNOWN and TASK_GONE_BY_OPERATOR prove nothing: the agent is away
+// and may have run the task.
+func neverStarted(st *Status) bool {
 	state := TaskState(st.State)
-	switch {
-	case state == TaskStaging || t.waitsForAgent(state):
-		return ""
-	case state.Alive():
-		return EventStarted
-	case state == TaskFinished:
-		return EventFinished
-	case state == TaskKilled:
-		return t.retryOr(d, a, state, EventEnded)
-	case t.set >= commandset.RejectedLaunchSince && reusesUnreachableID(st) && !t.waitsForAgent(TaskUnreachable):
-		return t.retryOr(d, a, TaskUnreachable, EventLost)
-	case state == TaskError:
-		return t.retryOr(d, a, state, EventError)
-	case state == TaskFailed && t.set >= commandset.FaultsSince &&
-		taskfault.OfCommandSet(t.set, st, a.StartedMs != 0).Fault == taskfault.Infrastructure:
-		return t.retryOr(d, a, state, EventLost)
-	case state == TaskFailed:
-		return t.retryOr(d, a, state, EventFailed)
-	case t.lacksUser(st, a.StartedMs) && d.Drops >= maxUserDrops:
-		return t.retryOr(d, a, TaskFailed, EventFailed)
-	case a.StartedMs == 0 && neverStarted(st), t.set >= BootstrapSince && bootstrapFailed(st):
-		return EventDropped
+	if state == TaskDropped {
+		return true
 	}
-	return t.retryOr(d, a, state, EventLost)
-}
-
-// reusesUnreachableID reports whether Mesos has rejected a launch because a task with its id is unreachable. That task was launched
-// after the backup from which the state was restored, so nothing is wrong with the driver.
-func reusesUnreachableID(st *Status) bool {
-	return TaskState(st.State) == TaskError && strings.HasPrefix(st.Message, "Task reuses the ID of an unreachable task")
-}
-
-// maxUserDrops is how often a driver returns to the queue before a missing user counts as its failure. Another agent may have the user.
-const maxUserDrops = 5
-
-// lacksUser reports whether a task has ended because its agent lacks its Unix user. Earlier sets treat that like any dropped launch.
-func (t *txn) lacksUser(st *Status, startedMs int64) bool {
-	return t.set >= commandset.TaskUserSince && taskfault.LacksUser(st, startedMs != 0)
-}
-
-// retryOr returns EventRetry if the driver should be retried after attempt a
-// ended in state, or else the given event.
-func (t *txn) retryOr(d *Driver, a *Attempt, state TaskState, otherwise string) string {
-	if t.retryable(d, state) && !t.exhausted(d, a) {
-		return EventRetry
-	}
-	return otherwise
-}
-
-// retryable reports whether a task that ended in state may be retried.
-func (t *txn) retryable(d *Driver, state TaskState) bool {
-	if !d.Supervise || d.State == DriverKilling {
+	if state != TaskLost && state != TaskGone || !st.HasReason {
 		return false
 	}
-	if on := t.scalars.policy.RetryOn; on != 0 {
-		return on&(1<<uint(state)) != 0
-	}
-	return state == TaskFailed || state.gone()
-}
-
-// exhausted reports whether the end of attempt a has used up d's retries.
-func (t *txn) exhausted(d *Driver, a *Attempt) bool {
-	limit := cmp.Or(d.MaxRetries, t.scalars.policy.MaxRetries)
-	return limit > 0 && d.Retries >= limit && !t.healthy(a)
-}
-
-// healthy reports whether an attempt ran long enough for earlier failures not to
-// count any more.
-func (t *txn) healthy(a *Attempt) bool {
-	reset := t.scalars.policy.BackoffResetMs
-	ran := t.timeMs - a.StartedMs
-	if t.clockMs > 0 && a.StartedClockMs > 0 {
-		ran = t.clockMs - a.StartedClockMs
-	}
-	return reset > 0 && a.StartedMs > 0 && ran >= reset
+	return st.Reason == ReasonInvalidOffers || st.Reason == ReasonReconciliation
 }

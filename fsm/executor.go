@@ -1,8 +1,16 @@
 package fsm
 
 import (
+	"bytes"
+	"cmp"
 	"fmt"
+	"math"
+	"slices"
 	"strconv"
+	"strings"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 )
 
 // Executor is an executor of an application or, in fine-grained mode, a task on
@@ -49,6 +57,436 @@ type Executor struct {
 // is unique within the application, and so within its framework.
 func (e *Executor) TaskID() string { return strconv.FormatUint(e.Number, 10) }
 
+// Executor returns an executor of an application if it is still kept.
+func (v *View) Executor(appID, taskID string) (*Executor, bool) {
+	return v.records.executor(appID, taskID)
+}
+
+// Executors visits an application's executors that are still kept, by number.
+func (v *View) Executors(appID string, visit func(*Executor) bool) {
+	v.records.executorsOf(appID, visit)
+}
+
+// Live visits an application's executors that have not ended, by number.
+func (v *View) Live(appID string, visit func(*Executor) bool) { v.records.liveOf(appID, visit) }
+
+// Executor returns an executor of an application, without the cost of a View.
+func (s *State) Executor(appID, taskID string) (*Executor, bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.records.executor(appID, taskID)
+}
+
+func applyLaunchExecutors(t *txn, c *fsmpb.LaunchExecutors) *fsmpb.Result {
+	a, r := t.activeApp(c.AppId)
+	if r != nil {
+		return r
+	}
+	if fw := a.Framework.State; fw != FrameworkSubscribed && fw != FrameworkDisconnected {
+		return refuse(CodeNotReady, "no executor of %s can be launched: its framework is %s", a.ID, fw)
+	}
+	live := make(map[uint32]int64)
+	t.records.liveOf(a.ID, func(e *Executor) bool {
+		if e.LeaveReason == "" {
+			live[e.Profile]++
+		}
+		return true
+	})
+	r = &fsmpb.Result{AppId: a.ID}
+	for _, l := range c.Launches {
+		lr := &fsmpb.LaunchResult{}
+		if refused := t.launchExecutor(c.AppId, l, live); refused != nil {
+			lr.Code, lr.Message = refused.Code, refused.Message
+		}
+		r.Launches = append(r.Launches, lr)
+	}
+	return r
+}
+
+func (t *txn) launchExecutor(appID string, l *fsmpb.ExecutorLaunch, live map[uint32]int64) *fsmpb.Result {
+	a, _ := t.records.apps.Get(appID)
+	switch {
+	case l.Number != a.NextNumber:
+		return refuse(CodeConflict, "application %s is at executor %d, not %d", a.ID, a.NextNumber, l.Number)
+	case live[l.Profile] >= a.Total(l.Profile):
+		return refuse(CodeConflict, "application %s has %d executors of profile %d already, and wants no more", a.ID, live[l.Profile], l.Profile)
+	case a.FineGrained && t.set >= commandset.PortableArchivesSince: // no release could restore the result
+		return refuse(CodeIllegal, "application %s is fine-grained, so its tasks start its executors", a.ID)
+	case len(l.AgentId)+len(l.Host) > maxText:
+		return refuse(CodeMalformed, "names in the launch of %d are longer than %d bytes", l.Number, maxText)
+	case l.Cores < 0 || l.MemMib < 0 || l.Gpus < 0:
+		return refuse(CodeMalformed, "negative resources of executor %d", l.Number)
+	}
+	if r := t.withinLimits(a.Accounts(), UsageOf(float64(l.Cores), l.MemMib)); r != nil {
+		return r
+	}
+	live[l.Profile]++
+	next := *a
+	next.NextNumber++
+	t.records.apps.Set(next.ID, &next)
+	e := &Executor{
+		AppID: a.ID, Number: l.Number, State: ExecutorLaunching, Profile: l.Profile,
+		AgentID: l.AgentId, Host: l.Host, Cores: l.Cores, MemMiB: l.MemMib, GPUs: l.Gpus,
+		FrameworkID: a.Framework.ID, LaunchedMs: t.timeMs, Uploads: l.Uploads && t.set >= commandset.BundlesSince,
+	}
+	t.indexExecutor(e)
+	t.executorChanged(e, EventLaunch, "")
+	_ = t.observe(e) // only the launch of a task can be refused
+	return nil
+}
+
+func applyKillExecutors(t *txn, c *fsmpb.KillExecutors) *fsmpb.Result {
+	a, r := t.knownApp(c.AppId)
+	if r != nil {
+		return r
+	}
+	var kill []*Executor
+	for _, id := range c.TaskIds {
+		n, valid := executorNumber(id)
+		switch e, found := t.records.executors.Get(executorKey(a.ID, n)); {
+		case !valid || !found && n >= a.NextNumber:
+			return refuse(CodeNotFound, "application %s never had an executor %s; no executor is killed", a.ID, clip(id))
+		case found && !e.State.Terminal():
+			kill = append(kill, e)
+		}
+	}
+	if len(kill) == 0 {
+		return &fsmpb.Result{Code: uint32(CodeUnchanged), AppId: a.ID}
+	}
+	for _, e := range kill {
+		e, _ = t.records.executors.Get(executorKey(a.ID, e.Number)) // it may be listed twice
+		t.fireExecutor(e, new(*e), executorEvent{name: EventKill, reason: c.Reason})
+	}
+	return &fsmpb.Result{Code: uint32(CodeOK), AppId: a.ID}
+}
+
+func applyRecordExecutorStatuses(t *txn, c *fsmpb.RecordExecutorStatuses) *fsmpb.Result {
+	a, r := t.knownApp(c.AppId)
+	if r != nil {
+		return r
+	}
+	r = &fsmpb.Result{AppId: a.ID}
+	for _, st := range c.Statuses {
+		t.result, st.Result = st.Result, nil
+		r.Statuses = append(r.Statuses, t.recordExecutorStatus(a.ID, st))
+	}
+	t.result = nil
+	return r
+}
+
+// recordExecutorStatus records a task status. A status of an ended executor
+// changes nothing and isn't counted (upstream counts a failure twice if it is
+// reported twice). If the task is still alive, the caller is told to kill it.
+func (t *txn) recordExecutorStatus(appID string, st *Status) *fsmpb.StatusResult {
+	state := TaskState(st.State)
+	if !state.known() || len(st.TaskId)+len(st.AgentId)+len(st.ExecutorId)+len(st.Uuid) > maxText {
+		return &fsmpb.StatusResult{Code: uint32(CodeMalformed)}
+	}
+	st.Message = clip(st.Message)
+	a, _ := t.records.apps.Get(appID)
+	n, valid := executorNumber(st.TaskId)
+	e, found := t.records.executors.Get(executorKey(appID, n))
+	switch {
+	case !valid || !found && n >= a.NextNumber:
+		return &fsmpb.StatusResult{Code: uint32(CodeUnknownTask), Kill: state.Alive()}
+	case !found:
+		return &fsmpb.StatusResult{Code: uint32(CodeStale), Kill: state.Alive()}
+	case len(st.Uuid) > 0 && e.Last != nil && bytes.Equal(e.Last.Uuid, st.Uuid):
+		return &fsmpb.StatusResult{Code: uint32(CodeDuplicate), Kill: e.State.Terminal() && state.Alive()}
+	case e.State.Terminal():
+		return &fsmpb.StatusResult{Code: uint32(CodeStale), Kill: state.Alive()}
+	}
+	next := *e
+	next.Last = st
+	if state.Alive() && state != TaskStaging && next.StartedMs == 0 {
+		next.StartedMs = t.timeMs
+	}
+	if state == TaskRunning && next.RunningMs == 0 {
+		next.RunningMs, next.RunningClockMs = t.timeMs, t.clockMs
+	}
+	event := t.executorEventOf(e, st)
+	if event == "" {
+		t.indexExecutor(&next)
+		return &fsmpb.StatusResult{}
+	}
+	notified := drained(st) && t.giveNotice(&next, 0, leaveForDrain)
+	if r := t.fireExecutor(e, &next, executorEvent{name: event, status: st}); r != nil {
+		return &fsmpb.StatusResult{Code: r.Code}
+	}
+	if notified && next.State == e.State { // otherwise, the change of state has announced it
+		t.executorChanged(&next, EventLeave, e.State)
+	}
+	if e.RunningMs == 0 && next.RunningMs != 0 && a.Options.GetReportRunning() {
+		_ = t.observe(&next) // only a launch can be refused
+	}
+	if event == EventRunning && e.RunningMs == 0 {
+		t.forgetDrops(&next)
+		t.recordAgent(&next)
+	}
+	return &fsmpb.StatusResult{}
+}
+
+// endAll ends the live executors of an application whose framework no longer exists.
+func (t *txn) endAll(a *App, event, why string) {
+	for _, e := range t.liveOf(a.ID) {
+		next := *e
+		next.Reason = why
+		t.fireExecutor(e, &next, executorEvent{name: event})
+	}
+}
+
+// The limits of fine-grained applications. They are part of the log's contract.
+const (
+	maxAgentExecutors = 10_000
+	maxResources      = 32 << 10 // bytes, per executor
+	maxCPUs           = 1e6
+	maxTaskMemMiB     = math.MaxInt32
+)
+
+func applyLaunchTasks(t *txn, c *fsmpb.LaunchTasks) *fsmpb.Result {
+	a, r := t.activeApp(c.AppId)
+	switch {
+	case r != nil:
+		return r
+	case len(a.Totals) > 0 || t.hasHadExecutors(a):
+		return refuse(CodeIllegal, "application %s wants executors, and runs no tasks of its own", a.ID)
+	case a.Framework.State != FrameworkSubscribed && a.Framework.State != FrameworkDisconnected:
+		return refuse(CodeNotReady, "no task of %s can be launched: its framework is %s", a.ID, a.Framework.State)
+	}
+	r = &fsmpb.Result{AppId: a.ID}
+	for _, l := range c.Launches {
+		lr := &fsmpb.LaunchResult{}
+		if refused := t.launchTask(c, l); refused != nil {
+			lr.Code, lr.Message = refused.Code, refused.Message
+		}
+		r.Launches = append(r.Launches, lr)
+	}
+	return r
+}
+
+// hasHadExecutors reports whether an application is coarse-grained, and has launched an executor.
+func (t *txn) hasHadExecutors(a *App) bool {
+	if a.FineGrained || t.set < commandset.SkippedNumbersSince {
+		return !a.FineGrained && a.NextNumber > 0
+	}
+	found := a.NextEnd > 1 // its numbers may merely have been skipped
+	t.records.liveOf(a.ID, func(*Executor) bool {
+		found = true
+		return false
+	})
+	return found
+}
+
+func (t *txn) launchTask(c *fsmpb.LaunchTasks, l *fsmpb.ExecutorLaunch) *fsmpb.Result {
+	a, _ := t.records.apps.Get(c.AppId)
+	var mem int64
+	if t.set >= commandset.TaskMemorySince {
+		mem = l.MemMib
+	}
+	switch {
+	case l.Number < a.NextNumber:
+		return refuse(CodeConflict, "application %s is at task %d; %d cannot be used any more", a.ID, a.NextNumber, l.Number)
+	case l.Number >= math.MaxInt64:
+		return refuse(CodeMalformed, "task ids end below %d", uint64(math.MaxInt64))
+	case l.AgentId == "" || len(l.AgentId) > maxName || len(l.Host)+len(l.Name) > maxText:
+		return refuse(CodeMalformed, "names in the launch of %d are missing, or longer than %d bytes", l.Number, maxText)
+	case !finite(l.Cpus) || l.Cpus < 0 || l.Cpus > maxCPUs:
+		return refuse(CodeMalformed, "cpus of task %d are out of range", l.Number)
+	case mem < 0 || mem > maxTaskMemMiB:
+		return refuse(CodeMalformed, "memory of task %d is out of range", l.Number)
+	}
+	next := *a
+	next.NextNumber, next.FineGrained = l.Number+1, true
+	started, refused := t.executorFor(a, c, l)
+	if refused != nil {
+		return refused
+	}
+	if r := t.withinLimits(a.Accounts(), UsageOf(l.Cpus, mem).Plus(UsageOf(started.GetCpus(), started.GetMemMib()))); r != nil {
+		return r
+	}
+	e := &Executor{
+		AppID: a.ID, Number: l.Number, State: ExecutorLaunching, AgentID: l.AgentId, Host: l.Host,
+		FrameworkID: a.Framework.ID, LaunchedMs: t.timeMs, CPUs: l.Cpus, MemMiB: mem, Name: l.Name, First: l.Executor,
+	}
+	if t.set >= commandset.ProgramsSince {
+		e.Key = clip(l.Key)
+	}
+	if t.set >= commandset.TaskDevicesSince {
+		if l.Gpus < 0 || l.Gpus > Unlimited || len(l.Ports) > commandset.MaxTaskPorts {
+			return refuse(CodeMalformed, "GPUs or ports of task %d are out of range", l.Number)
+		}
+		e.GPUs, e.Ports = l.Gpus, portList(l.Ports)
+	}
+	if t.observe(e) != nil { // its text may differ between nodes
+		return refuse(CodeConflict, "the program has refused the launch of task %d", l.Number)
+	}
+	if started != nil {
+		t.records.chargeAgentExecutors(a, []*AgentExecutor{started}, 1)
+		i, _ := findAgentExecutor(a.AgentExecutors, l.AgentId)
+		next.AgentExecutors = slices.Insert(slices.Clone(a.AgentExecutors), i, started)
+	}
+	t.records.apps.Set(next.ID, &next)
+	if started != nil {
+		t.emit(Change{Kind: ChangeApp, ID: a.ID, Event: EventExecutorAdded, TaskID: l.AgentId, App: &next})
+	}
+	t.indexExecutor(e)
+	t.executorChanged(e, EventLaunch, "")
+	return nil
+}
+
+func portList(ports []uint32) string {
+	texts := make([]string, len(ports))
+	for i, port := range ports {
+		texts[i] = strconv.FormatUint(uint64(port), 10)
+	}
+	return strings.Join(texts, ",")
+}
+
+// The events of changes to an application's executor on an agent. The change's
+// TaskID is the agent id.
+const (
+	EventExecutorAdded = "executor added"
+	EventExecutorEnded = "executor ended"
+)
+
+// executorFor returns the executor that a launch starts, or nil if the task runs
+// on an existing one. If neither is possible, it returns a refusal.
+func (t *txn) executorFor(a *App, c *fsmpb.LaunchTasks, l *fsmpb.ExecutorLaunch) (*AgentExecutor, *fsmpb.Result) {
+	if x := a.OnAgent(l.AgentId); x != nil {
+		if x.First != l.Executor {
+			return nil, refuse(CodeConflict, "the executor on agent %s is another one by now", l.AgentId)
+		}
+		return nil, nil
+	}
+	i := slices.IndexFunc(c.Executors, func(x *AgentExecutor) bool {
+		return x.AgentId == l.AgentId && x.First == l.Number && x.First == l.Executor
+	})
+	if i < 0 {
+		return nil, refuse(CodeConflict, "there is no executor on agent %s, and task %d does not start one", l.AgentId, l.Number)
+	}
+	x, size := c.Executors[i], 0
+	for _, r := range x.Resources {
+		size += len(r) + 1
+	}
+	switch {
+	case !finite(x.Cpus) || x.Cpus < 0 || x.Cpus > maxCPUs || x.MemMib < 0 || size > maxResources:
+		return nil, refuse(CodeMalformed, "resources of the executor on agent %s are out of range", l.AgentId)
+	case len(a.AgentExecutors) >= maxAgentExecutors:
+		return nil, refuse(CodeQueueFull, "application %s has %d executors already", a.ID, maxAgentExecutors)
+	}
+	return &AgentExecutor{
+		AgentId: l.AgentId, Host: l.Host, First: l.Number, Cpus: x.Cpus, MemMib: x.MemMib,
+		SinceMs: t.timeMs, FrameworkId: a.Framework.ID, Resources: x.Resources, Fingerprint: x.Fingerprint,
+	}, nil
+}
+
+func findAgentExecutor(list []*AgentExecutor, agentID string) (int, bool) {
+	return slices.BinarySearchFunc(list, agentID, func(x *AgentExecutor, id string) int { return cmp.Compare(x.AgentId, id) })
+}
+
+func applyEndAgentExecutor(t *txn, c *fsmpb.EndAgentExecutor) *fsmpb.Result {
+	a, r := t.knownApp(c.AppId)
+	if r != nil {
+		return r
+	}
+	i, found := findAgentExecutor(a.AgentExecutors, c.AgentId)
+	if !found || a.AgentExecutors[i].First != c.First {
+		return &fsmpb.Result{Code: uint32(CodeUnchanged), AppId: a.ID}
+	}
+	next := *a
+	t.releaseAgentExecutors(&next, a.AgentExecutors[i:i+1])
+	next.AgentExecutors = slices.Delete(slices.Clone(a.AgentExecutors), i, i+1)
+	t.records.apps.Set(next.ID, &next)
+	why := clip(c.Reason)
+	t.emit(Change{Kind: ChangeApp, ID: a.ID, Event: EventExecutorEnded, TaskID: c.AgentId, Reason: why, App: &next})
+	for _, e := range t.liveOf(a.ID) {
+		if e.AgentID != c.AgentId {
+			continue
+		}
+		after := *e
+		after.Reason = cmp.Or(e.Reason, why)
+		t.fireExecutor(e, &after, executorEvent{name: EventLost})
+	}
+	// If the executor fails to start, don't restart it in a tight loop. The back-off ends when a task runs on
+	// its successor.
+	t.countDrop(&Executor{AppID: a.ID, AgentID: c.AgentId, Host: a.AgentExecutors[i].Host, Reason: why})
+	return &fsmpb.Result{AppId: a.ID}
+}
+
+// releaseAgentExecutors moves executors that end now from what next holds to what it has spent.
+func (t *txn) releaseAgentExecutors(next *App, ended []*AgentExecutor) {
+	t.records.chargeAgentExecutors(next, ended, -1)
+	for _, x := range ended {
+		t.spend(next, UsageOf(x.Cpus, x.MemMib), x.SinceMs)
+	}
+}
+
+// How many ended executors or tasks are kept per application. The limit for tasks is higher, because a new
+// leader looks them up when it receives their status updates.
+const (
+	retainedExecutors = 200
+	retainedTasks     = 2000
+)
+
+func (a *App) retained() uint64 {
+	if a.FineGrained {
+		return retainedTasks
+	}
+	return retainedExecutors
+}
+
+// trimExecutors deletes the executor of an application that ended first, if there
+// are too many. EndSeq has no gaps, so a single lookup is enough.
+func (t *txn) trimExecutors(appID string) {
+	a, _ := t.records.apps.Get(appID)
+	if a.NextEnd <= a.retained()+1 {
+		return
+	}
+	if old, found := t.records.ended.Get(executorKey(appID, a.NextEnd-1-a.retained())); found {
+		t.dropExecutor(appID, old.Number)
+	}
+}
+
+func (t *txn) dropExecutor(appID string, number uint64) {
+	key := executorKey(appID, number)
+	if e, found := t.records.executors.Delete(key); found {
+		t.unindexLive(key)
+		t.records.ended.Delete(executorKey(appID, e.EndSeq))
+	}
+}
+
+func (t *txn) indexExecutor(e *Executor) {
+	key := executorKey(e.AppID, e.Number)
+	t.records.executors.Set(key, e)
+	if e.State.Terminal() {
+		t.unindexLive(key)
+		t.records.ended.Set(executorKey(e.AppID, e.EndSeq), e)
+	} else if _, replaced := t.records.live.Set(key, e); !replaced {
+		t.records.chargeExecutor(e, 1)
+	}
+}
+
+func (t *txn) unindexLive(key string) {
+	if e, found := t.records.live.Delete(key); found {
+		t.records.chargeExecutor(e, -1)
+	}
+}
+
+func (t *txn) executorChanged(e *Executor, event string, from ExecutorState) {
+	t.emit(Change{
+		Kind: ChangeExecutor, ID: e.AppID, Event: event, From: string(from), To: string(e.State),
+		TaskID: e.TaskID(), Reason: e.Reason, Executor: e,
+	})
+}
+
+func (t *txn) liveOf(appID string) (list []*Executor) {
+	t.records.liveOf(appID, func(e *Executor) bool {
+		list = append(list, e)
+		return true
+	})
+	return list
+}
+
 // executorNumber parses a task id in the form that TaskID returns.
 func executorNumber(taskID string) (uint64, bool) {
 	n, err := strconv.ParseUint(taskID, 10, 64)
@@ -59,4 +497,46 @@ func executorNumber(taskID string) (uint64, bool) {
 // no slashes.
 func executorKey(appID string, number uint64) string {
 	return fmt.Sprintf("%s/%020d", appID, number)
+}
+
+func (t *trees) executor(appID, taskID string) (*Executor, bool) {
+	n, valid := executorNumber(taskID)
+	if !valid {
+		return nil, false
+	}
+	return t.executors.Get(executorKey(appID, n))
+}
+
+func (t *trees) executorsOf(appID string, visit func(*Executor) bool) {
+	scanApp(t.executors.Ascend, appID, visit)
+}
+
+func (t *trees) liveOf(appID string, visit func(*Executor) bool) {
+	scanApp(t.live.Ascend, appID, visit)
+}
+
+func scanApp(ascend func(string, func(string, *Executor) bool), appID string, visit func(*Executor) bool) {
+	ascend(executorKey(appID, 0), func(_ string, e *Executor) bool { return e.AppID == appID && visit(e) })
+}
+
+func executorToPB(e *Executor) *fsmpb.Executor {
+	return &fsmpb.Executor{
+		AppId: e.AppID, Number: e.Number, State: string(e.State), Profile: e.Profile,
+		AgentId: e.AgentID, Host: e.Host, Cores: e.Cores, MemMib: e.MemMiB, Gpus: e.GPUs, FrameworkId: e.FrameworkID,
+		LaunchedMs: e.LaunchedMs, StartedMs: e.StartedMs, RunningMs: e.RunningMs, EndedMs: e.EndedMs, EndSeq: e.EndSeq,
+		Last: e.Last, Dropped: e.Dropped, Uploads: e.Uploads, Reason: e.Reason,
+		Cpus: e.CPUs, Name: e.Name, Executor: e.First, Key: e.Key, RunningClockMs: e.RunningClockMs, MaintenanceMs: e.MaintenanceMs,
+		LeaveReason: e.LeaveReason, LeaveByMs: e.LeaveByMs, PreemptedBy: e.PreemptedBy, KillClockMs: e.KillClockMs, Ports: e.Ports,
+	}
+}
+
+func executorFromPB(p *fsmpb.Executor) *Executor {
+	return &Executor{
+		AppID: p.AppId, Number: p.Number, State: ExecutorState(p.State), Profile: p.Profile,
+		AgentID: p.AgentId, Host: p.Host, Cores: p.Cores, MemMiB: p.MemMib, GPUs: p.Gpus, FrameworkID: p.FrameworkId,
+		LaunchedMs: p.LaunchedMs, StartedMs: p.StartedMs, RunningMs: p.RunningMs, EndedMs: p.EndedMs, EndSeq: p.EndSeq,
+		Last: p.Last, Dropped: p.Dropped, Uploads: p.Uploads, Reason: p.Reason,
+		CPUs: p.Cpus, Name: p.Name, First: p.Executor, Key: p.Key, RunningClockMs: p.RunningClockMs, MaintenanceMs: p.MaintenanceMs,
+		LeaveReason: p.LeaveReason, LeaveByMs: p.LeaveByMs, PreemptedBy: p.PreemptedBy, KillClockMs: p.KillClockMs, Ports: p.Ports,
+	}
 }

@@ -60,6 +60,35 @@ var executorLifecycle = MustDeclare("executor", ExecutorLaunching, []Transition[
 	{From: []ExecutorState{ExecutorLaunching, ExecutorStarting, ExecutorRunning, ExecutorDraining}, On: EventKill, To: ExecutorDraining},
 })
 
+// executorEventOf maps a status to a lifecycle event, or "" if there is none.
+func (t *txn) executorEventOf(e *Executor, st *Status) string {
+	switch state := TaskState(st.State); {
+	case state == TaskStaging:
+		return ""
+	case state == TaskStarting:
+		return EventStarting
+	case state.Alive():
+		return EventRunning
+	case state == TaskFinished:
+		return EventFinished
+	case state == TaskKilled:
+		return EventEnded
+	case t.lacksUser(st, e.StartedMs):
+		return EventFailed
+	case e.StartedMs == 0 && neverStarted(st):
+		return EventDropped
+	case e.StartedMs == 0 && e.Uploads && taskfault.MayBeAFailedFetch(st): // a node may have been down
+		return EventDropped
+	case t.set >= commandset.FaultsSince:
+		if taskfault.OfCommandSet(t.set, st, e.StartedMs != 0).Fault != taskfault.Infrastructure {
+			return EventFailed
+		}
+	case state == TaskFailed, state == TaskGone, state == TaskGoneByOperator: // as in Spark
+		return EventFailed
+	}
+	return EventLost
+}
+
 // executorMachine has no guards, because a launch is checked before the record exists, and nothing can refuse what Mesos reports.
 var executorMachine = newMachine(executorLifecycle, lifecycle.Hooks[ExecutorState, string, Executor, executorEvent]{
 	State: func(x *Executor) *ExecutorState { return &x.State },

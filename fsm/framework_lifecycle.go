@@ -7,6 +7,25 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/lifecycle"
 )
 
+// Framework is our registration with Mesos.
+type Framework struct {
+	State   FrameworkState
+	ID      string // committed before Mesos hears of it
+	Master  string
+	Message string
+	SinceMs int64
+	// Restored means that the state came from an archive: Mesos may run tasks of
+	// this framework that were launched after the archive was made.
+	Restored bool `json:",omitempty"`
+	// Former is the cluster's previous framework, which must be removed from Mesos.
+	// The next subscription clears it.
+	Former string `json:",omitempty"`
+	// Retired means that the cluster leaves the framework to another dispatcher or cluster. It stays away from Mesos, and
+	// its drivers, schedules and applications don't change.
+	Retired bool      `json:",omitempty"`
+	Owner   Ownership `json:",omitzero"`
+}
+
 // FrameworkState is the state of our registration with Mesos.
 type FrameworkState string
 
@@ -116,4 +135,58 @@ func startAfresh(f *Framework, e frameworkEvent) {
 		e.t.abandonActive(f.ID)
 	}
 	*f = Framework{State: f.State}
+}
+
+func applyFrameworkEvent(t *txn, c *fsmpb.FrameworkEvent) *fsmpb.Result {
+	fw := t.scalars.framework
+	if c.FrameworkId != "" && fw.ID != "" && c.FrameworkId != fw.ID {
+		return refuse(CodeFrameworkID, "framework %s is committed; %s is another one", fw.ID, c.FrameworkId)
+	}
+	was := fw.State
+	fw.Message = c.Message
+	if r := t.fireFramework(&fw, nil, c); r != nil {
+		return r
+	}
+	if was != fw.State || t.scalars.framework.Master != fw.Master {
+		fw.SinceMs = t.timeMs
+		t.scalars.framework = fw
+		t.emit(Change{Kind: ChangeFramework, ID: fw.ID, Event: c.Event, From: string(was), To: string(fw.State), Reason: c.Message})
+		t.recordFrameworkEvent(c)
+		return ok()
+	}
+	t.scalars.framework = fw
+	return &fsmpb.Result{Code: uint32(CodeUnchanged)}
+}
+
+// abandonActive ends the drivers of a removed framework: Mesos killed their tasks
+// along with it. Supervised ones are retried under the next framework.
+func (t *txn) abandonActive(frameworkID string) {
+	var active []*Driver
+	t.records.active.Scan(func(_ string, d *Driver) bool {
+		active = append(active, d)
+		return true
+	})
+	for _, d := range active {
+		event := t.retryOr(d, d.Current(), TaskLost, EventLost)
+		next := *d
+		a := *d.Current()
+		a.EndedMs = t.timeMs
+		next.Attempts = d.withAttempt(len(d.Attempts)-1, &a)
+		next.Reason = "framework " + frameworkID + " was removed from Mesos"
+		t.fireDriverWith(d, &next, driverEvent{name: event, taskID: a.TaskID})
+	}
+}
+
+func frameworkToPB(f Framework) *fsmpb.Framework {
+	return &fsmpb.Framework{
+		State: string(f.State), Id: f.ID, Master: f.Master, Message: f.Message, SinceMs: f.SinceMs, Restored: f.Restored, Former: f.Former,
+		Retired: f.Retired, Owner: ownershipToPB(f.Owner),
+	}
+}
+
+func frameworkFromPB(p *fsmpb.Framework) Framework {
+	return Framework{
+		State: FrameworkState(p.GetState()), ID: p.GetId(), Master: p.GetMaster(), Message: p.GetMessage(), SinceMs: p.GetSinceMs(),
+		Restored: p.GetRestored(), Former: p.GetFormer(), Retired: p.GetRetired(), Owner: ownershipFromPB(p.GetOwner()),
+	}
 }

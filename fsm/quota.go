@@ -2,7 +2,10 @@ package fsm
 
 import (
 	"cmp"
+	"fmt"
+	"math"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -27,6 +30,51 @@ func quotaKey(queue, user string) string {
 		return "user " + user
 	}
 	return "queue " + queue
+}
+
+// HasQuotas reports whether any quota is set, without the cost of a View.
+func (s *State) HasQuotas() bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.records.quotas.Len() > 0
+}
+
+// HasQuotas reports whether any quota is set.
+func (v *View) HasQuotas() bool { return v.records.quotas.Len() > 0 }
+
+// Quota returns the quota of a queue or, if user is not empty, of a user, or nil.
+func (v *View) Quota(queue, user string) *Quota {
+	q, _ := v.records.quotas.Get(quotaKey(queue, user))
+	return q
+}
+
+// Quotas visits the quotas of queues and then those of users, each sorted by name.
+func (v *View) Quotas(visit func(*Quota) bool) {
+	v.records.quotas.Scan(func(_ string, q *Quota) bool { return visit(q) })
+}
+
+// QuotaOf returns the quota that applies to an account, or nil. A user who has no limit of their own
+// gets that of AnyUser, and then the result's User is AnyUser.
+func (v *View) QuotaOf(a Account) *Quota { return v.records.quotaOf(a) }
+
+func (t *trees) quotaOf(a Account) *Quota {
+	if t.quotas.Len() == 0 {
+		return nil
+	}
+	own, _ := t.quotas.Get(quotaKey(a.Queue, a.User))
+	if a.User == "" || hasLimits(own) {
+		return own
+	}
+	byDefault, found := t.quotas.Get(defaultQuotaKey)
+	switch {
+	case !found:
+		return own
+	case own == nil:
+		return byDefault
+	}
+	both := proto.CloneOf(byDefault) // the user is only paused
+	both.Paused, both.Note = own.Paused, own.Note
+	return both
 }
 
 func applySetQuota(t *txn, c *fsmpb.SetQuota) *fsmpb.Result {
@@ -159,47 +207,115 @@ func invalidQuota(q *Quota) string {
 	return invalidAllowedUsers(q.AllowedUsers)
 }
 
-// HasQuotas reports whether any quota is set, without the cost of a View.
-func (s *State) HasQuotas() bool {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.records.quotas.Len() > 0
+// Limit names a part of a Quota.
+type Limit string
+
+// The limits, in the order in which they are checked.
+const (
+	LimitPause       Limit = "pause"
+	LimitRunning     Limit = "running"
+	LimitCores       Limit = "cores"
+	LimitTotalCores  Limit = "total-cores"
+	LimitTotalMemory Limit = "total-memory"
+)
+
+// Exceeds returns the first limit of q that forbids adding more to u, or "". A limit only stops what it
+// counts: a pause stops no executor, and too much memory stops no task that needs none. q may be nil.
+func (u Usage) Exceeds(q *Quota, more Usage) Limit {
+	_, limit := u.room(q, more, 1)
+	return limit
 }
 
-// HasQuotas reports whether any quota is set.
-func (v *View) HasQuotas() bool { return v.records.quotas.Len() > 0 }
-
-// Quota returns the quota of a queue or, if user is not empty, of a user, or nil.
-func (v *View) Quota(queue, user string) *Quota {
-	q, _ := v.records.quotas.Get(quotaKey(queue, user))
-	return q
+// room returns how many of n launches, each of the same size, fit within q, and the limit that stops
+// the others.
+func (u Usage) room(q *Quota, each Usage, n int) (fit int, by Limit) {
+	if q == nil {
+		return n, ""
+	}
+	if q.Paused && each.Running > 0 {
+		return 0, LimitPause
+	}
+	bound := func(name Limit, limit, used, size float64) {
+		if limit > 0 && size > 0 {
+			if most := math.Floor(max(limit-used, 0) / size); most < float64(n) {
+				n, by = int(most), name
+			}
+		}
+	}
+	milli := func(cores float64) float64 { return math.Round(cores * 1000) }
+	boundCores := func(name Limit, limit, used, size float64) {
+		if limit > 0 {
+			bound(name, max(milli(limit), min(limit, 0.5)), milli(used), milli(size)) // 0 would be no limit
+		}
+	}
+	bound(LimitRunning, float64(q.Running), float64(u.Running), float64(each.Running))
+	boundCores(LimitCores, q.Cores, u.Cores, each.Cores)
+	boundCores(LimitTotalCores, q.TotalCores, u.TotalCores, each.TotalCores)
+	bound(LimitTotalMemory, float64(q.TotalMemMib), float64(u.TotalMemMiB), float64(each.TotalMemMiB))
+	return n, by
 }
 
-// Quotas visits the quotas of queues and then those of users, each sorted by name.
-func (v *View) Quotas(visit func(*Quota) bool) {
-	v.records.quotas.Scan(func(_ string, q *Quota) bool { return visit(q) })
-}
-
-// QuotaOf returns the quota that applies to an account, or nil. A user who has no limit of their own
-// gets that of AnyUser, and then the result's User is AnyUser.
-func (v *View) QuotaOf(a Account) *Quota { return v.records.quotaOf(a) }
-
-func (t *trees) quotaOf(a Account) *Quota {
-	if t.quotas.Len() == 0 {
+// withinLimits returns nil, or the refusal of a launch that would exceed a limit. The leader's policies
+// check this as well, but they decide concurrently.
+func (t *txn) withinLimits(accounts []Account, more Usage) *fsmpb.Result {
+	if t.set < commandset.SharingSince {
 		return nil
 	}
-	own, _ := t.quotas.Get(quotaKey(a.Queue, a.User))
-	if a.User == "" || hasLimits(own) {
-		return own
+	for _, a := range accounts {
+		if limit := t.records.usageOf(a).Exceeds(t.records.quotaOf(a), more); limit != "" {
+			return refuse(CodeConflict, "held back by %s", limit.of(a))
+		}
 	}
-	byDefault, found := t.quotas.Get(defaultQuotaKey)
-	switch {
-	case !found:
-		return own
-	case own == nil:
-		return byDefault
+	return nil
+}
+
+// of describes an account's limit.
+func (l Limit) of(a Account) string {
+	if l == LimitPause {
+		return "the pause of " + a.String()
 	}
-	both := proto.CloneOf(byDefault) // the user is only paused
-	both.Paused, both.Note = own.Paused, own.Note
-	return both
+	return "the --" + string(l) + " limit of " + a.String()
+}
+
+// maxAllowedBytes limits the names of a queue's allowed users, taken together.
+const maxAllowedBytes = 64 << 10
+
+// invalidAllowedUsers returns what is wrong with a list of allowed users, or "".
+func invalidAllowedUsers(users []string) string {
+	size := 0
+	for _, user := range users {
+		switch size += len(user); {
+		case strings.TrimSpace(user) == "":
+			return "the name of an allowed user is empty"
+		case user == AnyUser:
+			return "'*' is not the name of a user; an empty list opens the queue to everybody"
+		case size > maxAllowedBytes:
+			return fmt.Sprintf("the names of the allowed users can have %d bytes together; name fewer users, or open the queue", maxAllowedBytes)
+		}
+	}
+	return ""
+}
+
+// mayUse returns nil, or the refusal of a user whom a queue doesn't allow. It needs no gate, because no queue has
+// allowed users before commandset.QueueAccessSince.
+func (t *trees) mayUse(queue, user string) *fsmpb.Result {
+	account := Account{Queue: cmp.Or(queue, defaultQueue)}
+	allowed := t.quotaOf(account).GetAllowedUsers()
+	switch _, found := slices.BinarySearch(allowed, user); {
+	case found || len(allowed) == 0:
+		return nil
+	case user == "":
+		return refuse(CodeForbidden, "%s is restricted, so it cannot be used without credentials; use the token of an allowed user, or another queue", account)
+	default:
+		return refuse(CodeForbidden, "user %s may not use %s; use another queue, or ask an operator for access ('ha-dispatcher queue allow')", Clip(user, maxName), account)
+	}
+}
+
+// CheckAccess returns a *RefusedError with CodeForbidden if the user may not use the queue. An empty queue is the
+// default one, and an empty user is a client without credentials.
+func (v *View) CheckAccess(queue, user string) error {
+	if r := v.records.mayUse(queue, user); r != nil {
+		return ResultError(r)
+	}
+	return nil
 }

@@ -123,6 +123,25 @@ const (
 	maxScheduleName = 100
 )
 
+// HasSchedules reports whether any schedule exists.
+func (v *View) HasSchedules() bool { return v.records.schedules.Len() > 0 }
+
+// Schedule returns the schedule with this name.
+func (v *View) Schedule(name string) (*Schedule, bool) { return v.records.schedules.Get(name) }
+
+// Schedules visits the schedules by name.
+func (v *View) Schedules(visit func(*Schedule) bool) {
+	v.records.schedules.Scan(func(_ string, s *Schedule) bool { return visit(s) })
+}
+
+func (v *View) allSchedules() (out []*Schedule) {
+	v.Schedules(func(s *Schedule) bool {
+		out = append(out, s)
+		return true
+	})
+	return out
+}
+
 // invalidSchedule returns what is wrong with a schedule's settings, or "" if they are valid.
 func invalidSchedule(s *fsmpb.Schedule) string {
 	const good = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
@@ -222,14 +241,6 @@ func (t *txn) setSchedule(s *Schedule) {
 	}
 }
 
-func (v *View) allSchedules() (out []*Schedule) {
-	v.Schedules(func(s *Schedule) bool {
-		out = append(out, s)
-		return true
-	})
-	return out
-}
-
 func scheduleToPB(s *Schedule) *fsmpb.Schedule {
 	return &fsmpb.Schedule{
 		Name: s.Name, Cron: s.Cron, Timezone: s.Timezone, Overlap: s.Overlap, CatchUpMs: s.CatchUpMs, JitterMs: s.JitterMs, Keep: s.Keep, Driver: s.Driver,
@@ -254,15 +265,4 @@ func scheduleFromPB(p *fsmpb.Schedule) *Schedule {
 		Failures: p.Failures, FailedRun: p.FailedRun, FailedForMs: p.FailedForMs, OwnerRevoked: p.OwnerRevoked, Outcomes: p.Outcomes,
 		RestoredFromMs: p.RestoredFromMs,
 	}
-}
-
-// HasSchedules reports whether any schedule exists.
-func (v *View) HasSchedules() bool { return v.records.schedules.Len() > 0 }
-
-// Schedule returns the schedule with this name.
-func (v *View) Schedule(name string) (*Schedule, bool) { return v.records.schedules.Get(name) }
-
-// Schedules visits the schedules by name.
-func (v *View) Schedules(visit func(*Schedule) bool) {
-	v.records.schedules.Scan(func(_ string, s *Schedule) bool { return visit(s) })
 }

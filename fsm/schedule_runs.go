@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -186,6 +187,48 @@ func (t *txn) startBlocked() {
 		}
 		t.startRuns(first.Name)
 	}
+}
+
+// firstUnblocked returns the blocked schedule that is the first to start a run, of those whose run would be
+// accepted now, or nil.
+func (t *txn) firstUnblocked() (first *Schedule) {
+	refusal, byGroup := t.admission()
+	if refusal != nil {
+		return nil
+	}
+	if !byGroup {
+		first, _ = t.records.blocked.Min()
+		return first
+	}
+	a := t.records.currentAllowances(int(t.scalars.policy.MaxDrivers))
+	candidates := []*Schedule{a.forUser.first(), a.forQueue.first(), nil}
+	if a.shared(&t.records) < a.size {
+		candidates[2] = a.forShared.first()
+	}
+	for _, s := range candidates {
+		if s != nil && (first == nil || startsBefore(s, first)) {
+			first = s
+		}
+	}
+	return first
+}
+
+// firstBlockedIn returns the blocked schedule that is the first to start a run in a group, or nil.
+func (t *trees) firstBlockedIn(k groupKey) (first *Schedule) {
+	if t.blocked.Len() == 0 {
+		return nil
+	}
+	run := &fsmpb.SubmitDriver{
+		Queue: k.queue, User: k.user, Cores: k.cores, MemMib: k.memMiB,
+		ExecutorCores: k.executor.TotalCores, ExecutorMemMib: k.executor.TotalMemMiB,
+	}
+	t.blockedGrouped.Ascend(&Schedule{Driver: run, QueuedMs: math.MinInt64}, func(s *Schedule) bool {
+		if s.group() == k {
+			first = s
+		}
+		return false
+	})
+	return first
 }
 
 // runOf returns the Run of a new driver, with the expression that its time came from.

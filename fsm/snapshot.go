@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 )
 
 const (
@@ -27,27 +29,6 @@ const (
 // ErrSnapshot means that a snapshot can't be restored: it is not one of ours, has
 // a newer version, is truncated or is damaged. The state is unchanged.
 var ErrSnapshot = errors.New("fsm: cannot restore the snapshot")
-
-// recordWriter writes length-prefixed messages and stops at the first error. It reuses one buffer, because a
-// large state would otherwise produce as much garbage as its own size.
-type recordWriter struct {
-	w   io.Writer
-	buf []byte
-	err error
-}
-
-func (r *recordWriter) put(m proto.Message) bool {
-	if r.err == nil {
-		r.buf, r.err = (proto.MarshalOptions{Deterministic: true}).MarshalAppend(r.buf[:0], m)
-	}
-	if r.err == nil {
-		_, r.err = r.w.Write(binary.AppendUvarint(make([]byte, 0, binary.MaxVarintLen64), uint64(len(r.buf))))
-	}
-	if r.err == nil {
-		_, r.err = r.w.Write(r.buf)
-	}
-	return r.err == nil
-}
 
 // WriteTo writes the view as a snapshot. Equal states have equal bytes.
 func (v *View) WriteTo(w io.Writer) (int64, error) {
@@ -107,55 +88,6 @@ func (v *View) write(w io.Writer) error {
 
 // Release does nothing. It exists for callers that treat all snapshots alike.
 func (v *View) Release() {}
-
-// A snapshot ends with the CRC-32C of all bytes before it, because protobuf alone
-// doesn't detect a changed digit.
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
-
-type summingWriter struct {
-	w   io.Writer
-	n   int64
-	crc uint32
-}
-
-func (s *summingWriter) Write(p []byte) (int, error) {
-	n, err := s.w.Write(p)
-	s.n += int64(n)
-	s.crc = crc32.Update(s.crc, castagnoli, p[:n])
-	return n, err
-}
-
-type summingReader struct {
-	r   *bufio.Reader
-	crc uint32
-	one [1]byte
-}
-
-func (s *summingReader) Read(p []byte) (int, error) {
-	n, err := s.r.Read(p)
-	s.crc = crc32.Update(s.crc, castagnoli, p[:n])
-	return n, err
-}
-
-func (s *summingReader) ReadByte() (byte, error) {
-	b, err := s.r.ReadByte()
-	if err == nil {
-		s.one[0] = b
-		s.crc = crc32.Update(s.crc, castagnoli, s.one[:])
-	}
-	return b, err
-}
-
-// ended reports whether only the correct checksum is left to read.
-func (s *summingReader) ended() bool {
-	want := s.crc
-	var sum [4]byte
-	if _, err := io.ReadFull(s.r, sum[:]); err != nil || binary.BigEndian.Uint32(sum[:]) != want {
-		return false
-	}
-	_, err := s.r.ReadByte()
-	return err == io.EOF
-}
 
 // Restore replaces the state with a snapshot. On error, which wraps ErrSnapshot,
 // the state is unchanged.
@@ -343,4 +275,205 @@ func (s *State) mismatch(h *fsmpb.Header) string {
 		return "the number of executors differs from the count in the header"
 	}
 	return ""
+}
+
+// invalidDriver returns why a driver in a snapshot is invalid or inconsistent with the counters in s, or ""
+// if it is valid.
+func invalidDriver(d *Driver, s *scalars) string {
+	switch {
+	case d.ID == "" || d.Seq == 0 || d.Seq >= s.nextSeq:
+		return "its ID is invalid, or its sequence number is out of range"
+	case !finite(d.Priority):
+		return "priority is not a finite number"
+	case d.State.Terminal() && (d.FinishSeq == 0 || d.FinishSeq >= s.nextFinish):
+		return "it has ended, but its position among the finished drivers is out of range"
+	case d.State.Active() && len(d.Attempts) == 0:
+		return "it is active, but has no attempt"
+	case !d.State.Terminal() && !d.State.Active() && d.State != DriverQueued && d.State != DriverRetrying:
+		return "unknown state " + string(d.State)
+	}
+	return ""
+}
+
+// invalidAppRecord returns why an application in a snapshot is invalid or inconsistent with the counters in
+// s, or "" if it is valid.
+func invalidAppRecord(a *App, s *scalars) string {
+	if !a.Framework.State.known() {
+		return "unknown state of its framework " + string(a.Framework.State)
+	}
+	switch {
+	case invalidDriverID(a.ID) != "":
+		return invalidDriverID(a.ID)
+	case a.Seq == 0 || a.Seq >= s.nextAppSeq:
+		return "its sequence number is out of range"
+	case a.NextEnd == 0 || a.MaxAgentFailures < 0 || !validTime(a.ExcludeMs) || !validTime(a.Options.GetMaxBackoffMs()):
+		return "one of its counters or timeouts is missing or out of range"
+	case !validTime(a.FailoverTimeoutMs) || !validTime(a.HeardMs) || a.Hosted() != (a.Heard > 0):
+		return "the heartbeat count or timeout of its driver is missing or out of range"
+	}
+	for i, x := range a.Exclusions {
+		if at, found := findExclusion(a.Exclusions, x.AgentId, x.Host); !found || at != i {
+			return "exclusions are out of order"
+		}
+	}
+	for i, g := range a.Agents {
+		if at, found := findAgent(a.Agents, g.Id); !found || at != i {
+			return "agents are out of order"
+		}
+	}
+	if why := invalidAgentExecutors(a); why != "" {
+		return why
+	}
+	return invalidTotals(a.Totals, a.Hosts, a.ExcludedHosts)
+}
+
+// invalidAgentExecutors returns what is wrong with the executors in a snapshot, or "" if they are valid.
+func invalidAgentExecutors(a *App) string {
+	for i, x := range a.AgentExecutors {
+		switch at, found := findAgentExecutor(a.AgentExecutors, x.AgentId); {
+		case !found || at != i:
+			return "its executors are out of order"
+		case x.First >= a.NextNumber || !finite(x.Cpus):
+			return "an executor of it has a first task that is still to come, or cpus that are no number"
+		}
+	}
+	return ""
+}
+
+// invalidExecutor returns why an executor in a snapshot is invalid or inconsistent with its application, or
+// "" if it is valid. Applications are restored before executors.
+func (t *trees) invalidExecutor(e *Executor) string {
+	a, found := t.apps.Get(e.AppID)
+	switch {
+	case !found:
+		return "its application is missing"
+	case e.Number >= a.NextNumber || !finite(e.CPUs):
+		return "its ID has not been assigned yet, or its CPU count is not a finite number"
+	case e.State.Terminal() && (e.EndSeq == 0 || e.EndSeq >= a.NextEnd):
+		return "it has ended, but its position among the ended executors is out of range"
+	}
+	if x := a.OnAgent(e.AgentID); a.FineGrained && !e.State.Terminal() && (x == nil || x.First != e.First) {
+		return "the executor that it runs on is missing"
+	}
+	switch e.State {
+	case ExecutorLaunching, ExecutorStarting, ExecutorRunning, ExecutorDraining:
+	case ExecutorFinished, ExecutorFailed, ExecutorKilled, ExecutorLost:
+	default:
+		return "unknown state " + string(e.State)
+	}
+	return ""
+}
+
+// runSpecs has the Spec of each schedule's latest run so far, while a snapshot is written or read. Runs with
+// the same one share it, in the snapshot and in memory.
+type runSpecs map[string][]byte
+
+// share returns the previous spec of a schedule if it is equal to this one, or else remembers this one.
+func (r runSpecs) share(schedule string, spec []byte) (shared []byte, same bool) {
+	if previous, found := r[schedule]; found && bytes.Equal(previous, spec) {
+		return previous, true
+	}
+	if schedule != "" {
+		r[schedule] = spec
+	}
+	return spec, false
+}
+
+// record returns the record of a driver in the format of a command set.
+func (r runSpecs) record(d *Driver, set uint32) *fsmpb.Record {
+	p := driverToPB(d)
+	rec := &fsmpb.Record{Kind: &fsmpb.Record_Driver{Driver: p}}
+	switch _, same := r.share(d.Run.Schedule, d.Spec); {
+	case same && set >= commandset.PortableArchivesSince:
+		p.Spec, rec.SameSpec = nil, true
+	case same && set >= commandset.ScheduleRunsSince:
+		p.Spec, rec.Kind = nil, &fsmpb.Record_FurtherRun{FurtherRun: p}
+	}
+	return rec
+}
+
+// driver is the inverse of record. It returns nil if the spec is missing.
+func (r runSpecs) driver(rec *fsmpb.Record) *Driver {
+	p, same := rec.GetDriver(), rec.SameSpec
+	if p == nil {
+		p, same = rec.GetFurtherRun(), true
+	}
+	if same {
+		spec, found := r[p.Schedule]
+		if p.Spec = spec; !found {
+			return nil
+		}
+	}
+	p.Spec, _ = r.share(p.Schedule, p.Spec)
+	return driverFromPB(p)
+}
+
+// recordWriter writes length-prefixed messages and stops at the first error. It reuses one buffer, because a
+// large state would otherwise produce as much garbage as its own size.
+type recordWriter struct {
+	w   io.Writer
+	buf []byte
+	err error
+}
+
+func (r *recordWriter) put(m proto.Message) bool {
+	if r.err == nil {
+		r.buf, r.err = (proto.MarshalOptions{Deterministic: true}).MarshalAppend(r.buf[:0], m)
+	}
+	if r.err == nil {
+		_, r.err = r.w.Write(binary.AppendUvarint(make([]byte, 0, binary.MaxVarintLen64), uint64(len(r.buf))))
+	}
+	if r.err == nil {
+		_, r.err = r.w.Write(r.buf)
+	}
+	return r.err == nil
+}
+
+// A snapshot ends with the CRC-32C of all bytes before it, because protobuf alone
+// doesn't detect a changed digit.
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+type summingWriter struct {
+	w   io.Writer
+	n   int64
+	crc uint32
+}
+
+func (s *summingWriter) Write(p []byte) (int, error) {
+	n, err := s.w.Write(p)
+	s.n += int64(n)
+	s.crc = crc32.Update(s.crc, castagnoli, p[:n])
+	return n, err
+}
+
+type summingReader struct {
+	r   *bufio.Reader
+	crc uint32
+	one [1]byte
+}
+
+func (s *summingReader) Read(p []byte) (int, error) {
+	n, err := s.r.Read(p)
+	s.crc = crc32.Update(s.crc, castagnoli, p[:n])
+	return n, err
+}
+
+func (s *summingReader) ReadByte() (byte, error) {
+	b, err := s.r.ReadByte()
+	if err == nil {
+		s.one[0] = b
+		s.crc = crc32.Update(s.crc, castagnoli, s.one[:])
+	}
+	return b, err
+}
+
+// ended reports whether only the correct checksum is left to read.
+func (s *summingReader) ended() bool {
+	want := s.crc
+	var sum [4]byte
+	if _, err := io.ReadFull(s.r, sum[:]); err != nil || binary.BigEndian.Uint32(sum[:]) != want {
+		return false
+	}
+	_, err := s.r.ReadByte()
+	return err == io.EOF
 }

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"encoding/binary"
 	"strconv"
 	"strings"
 
@@ -51,4 +52,56 @@ func (p *portableRecords) unusedName() string {
 			return name
 		}
 	}
+}
+
+// Earlier releases refuse new kinds of records, and the header has no room for memos. So these travel in batches, inside
+// stand-ins that count as requests.
+
+const memosPerRecord = 1000
+
+// memoRecords returns the number of records that writeMemos writes.
+func (t *trees) memoRecords() (n int) {
+	for _, table := range t.memos {
+		n += (table.byAge.Len() + memosPerRecord - 1) / memosPerRecord
+	}
+	return n
+}
+
+func (t *trees) writeMemos(out *recordWriter) {
+	seq := uint64(1 << 62) // beyond that of any request
+	for table := range memoTables {
+		batch := &fsmpb.Memos{Table: uint32(table)}
+		left := t.memos[table].byAge.Len()
+		t.memos[table].byAge.Scan(func(_ uint64, m *memo) bool {
+			batch.Memos = append(batch.Memos, &fsmpb.Memo{Key: []byte(m.key), Value: []byte(m.value), ClockMs: m.clockMs})
+			left--
+			if left > 0 && len(batch.Memos) < memosPerRecord {
+				return true
+			}
+			seq++
+			standIn := &fsmpb.Request{Id: binary.BigEndian.AppendUint64([]byte("stand-in"), seq), Seq: seq}
+			written := out.put(&fsmpb.Record{Kind: &fsmpb.Record_Request{Request: standIn}, Memos: batch})
+			batch.Memos = batch.Memos[:0]
+			return written
+		})
+	}
+}
+
+// restoreMemos returns what is wrong with a batch, or "" if it has added it.
+func (t *trees) restoreMemos(batch *fsmpb.Memos) string {
+	table := memoTable(batch.Table)
+	if table >= memoTables {
+		return "" // of a later release, whose backups the command line must accept
+	}
+	var value proto.Message = new(fsmpb.Driver)
+	if table == requestAnswers {
+		value = new(fsmpb.Answer)
+	}
+	for _, m := range batch.Memos {
+		if decoding.Unmarshal(m.Value, value) != nil {
+			return "an outcome or an answer cannot be decoded"
+		}
+		t.addMemo(table, &memo{key: string(m.Key), value: string(m.Value), clockMs: m.ClockMs})
+	}
+	return ""
 }

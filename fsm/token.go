@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
@@ -24,6 +25,11 @@ func (s *State) Token(hash []byte) (*Token, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.records.tokens.Get(string(hash))
+}
+
+// Tokens visits the tokens in no particular order.
+func (v *View) Tokens(visit func(*Token) bool) {
+	v.records.tokens.Scan(func(_ string, k *Token) bool { return visit(k) })
 }
 
 // Expired reports whether a token is no longer valid at a log time.
@@ -118,7 +124,28 @@ func invalidToken(k *Token) string {
 	return ""
 }
 
-// Tokens visits the tokens in no particular order.
-func (v *View) Tokens(visit func(*Token) bool) {
-	v.records.tokens.Scan(func(_ string, k *Token) bool { return visit(k) })
+// Role is what a client may do. Each role includes the ones before it.
+type Role string
+
+// The roles, the weakest first.
+const (
+	RoleRead    Role = "read"
+	RoleSubmit  Role = "submit"  // also submit drivers and applications, and kill one's own drivers
+	RoleOperate Role = "operate" // also do everything else
+)
+
+var roles = []Role{RoleRead, RoleSubmit, RoleOperate}
+
+// ParseRole returns the role with this name.
+func ParseRole(name string) (Role, error) {
+	if r := Role(name); slices.Contains(roles, r) {
+		return r, nil
+	}
+	return "", fmt.Errorf("unknown role '%s': must be read, submit or operate", strings.ToValidUTF8(Clip(name, maxName), "\uFFFD"))
+}
+
+// Includes reports whether a client with role r may do what needs the other role.
+func (r Role) Includes(other Role) bool {
+	needed := slices.Index(roles, other)
+	return needed >= 0 && slices.Index(roles, r) >= needed
 }

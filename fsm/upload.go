@@ -48,6 +48,92 @@ func (v *View) CheckFileLimits(user string, files int, size, userLimit, clusterL
 	return ResultError(v.records.fileLimits(user, fileUsage{files, size}, userLimit, clusterLimit))
 }
 
+func applyAddFile(t *txn, c *fsmpb.AddFile) *fsmpb.Result {
+	p := c.File
+	if !uploadref.ValidSHA256(p.GetSha256()) || p.Size < 0 || len(p.User) > maxName {
+		return refuse(CodeMalformed, "the hash, size or user of the file is invalid")
+	}
+	old, found := t.records.files.Get(fileKey(p.Sha256, p.User))
+	if r := t.records.fileLimits(p.User, fileUsage{1, p.Size}, c.UserLimit, c.ClusterLimit); !found && Code(r.Code).Refused() {
+		return r
+	}
+	t.records.setFile(File{SHA256: p.Sha256, User: p.User, Size: p.Size, UsedMs: t.logMs(), References: old.References})
+	return ok()
+}
+
+func applyUpdateFiles(t *txn, c *fsmpb.UpdateFiles) *fsmpb.Result {
+	for _, p := range c.Renew {
+		if f, found := t.records.files.Get(fileKey(p.Sha256, p.User)); found {
+			f.UsedMs = t.logMs()
+			t.records.setFile(f)
+		}
+	}
+	for _, p := range c.Expire {
+		if f, found := t.records.files.Get(fileKey(p.Sha256, p.User)); found && f.Expired(t.logMs()) {
+			t.records.deleteFile(f)
+		}
+	}
+	for _, p := range c.Mark {
+		if f, found := t.records.files.Get(fileKey(p.Sha256, p.User)); found && f.UsedMs == p.UsedMs {
+			f.Lost, f.Offline = p.Lost, p.Offline
+			t.records.setFile(f)
+		}
+	}
+	if len(c.Prune) > 0 {
+		t.pruneFiles(c.Prune)
+	}
+	return ok()
+}
+
+func applyPruneFiles(t *txn, c *fsmpb.PruneFiles) *fsmpb.Result {
+	var own []*fsmpb.File
+	t.records.files.Scan(func(_ string, f File) bool {
+		if f.User == c.User {
+			own = append(own, &fsmpb.File{Sha256: f.SHA256, User: f.User})
+		}
+		return true
+	})
+	r := &fsmpb.Result{Files: t.pruneFiles(own)}
+	if len(r.Files) == 0 {
+		r.Code = uint32(CodeUnchanged)
+	}
+	return r
+}
+
+// pruneFiles deletes and returns those of the records that only finished drivers refer to. It also deletes their references.
+func (t *txn) pruneFiles(files []*fsmpb.File) (pruned []*fsmpb.File) {
+	var finished []*Driver
+	references := make(map[string]int)
+	t.records.bySeq.Scan(func(_ uint64, d *Driver) bool {
+		if len(d.Files) > 0 && d.State.Terminal() {
+			finished = append(finished, d)
+			for _, hash := range d.Files {
+				references[fileKey(hash, d.User)]++
+			}
+		}
+		return true
+	})
+	deleted := make(map[string]bool)
+	for _, p := range files {
+		key := fileKey(p.Sha256, p.User)
+		if f, found := t.records.files.Get(key); found && f.References == references[key] {
+			t.records.deleteFile(f)
+			deleted[key] = true
+			pruned = append(pruned, &fsmpb.File{Sha256: f.SHA256, Size: f.Size})
+		}
+	}
+	for _, d := range finished {
+		if gone := func(hash string) bool { return deleted[fileKey(hash, d.User)] }; slices.ContainsFunc(d.Files, gone) {
+			next := *d
+			if next.Files = slices.DeleteFunc(slices.Clone(d.Files), gone); len(next.Files) == 0 {
+				next.Files = nil // as after a snapshot
+			}
+			t.updateSilently(d, &next)
+		}
+	}
+	return pruned
+}
+
 func fileKey(sha256, user string) string { return sha256 + "/" + user }
 
 // fileUsage is what a user, or the cluster, has uploaded.
@@ -171,92 +257,6 @@ func (t *txn) requireScheduleFiles(before *fsmpb.SubmitDriver, want *Schedule) *
 		}
 	}
 	return nil
-}
-
-func applyAddFile(t *txn, c *fsmpb.AddFile) *fsmpb.Result {
-	p := c.File
-	if !uploadref.ValidSHA256(p.GetSha256()) || p.Size < 0 || len(p.User) > maxName {
-		return refuse(CodeMalformed, "the hash, size or user of the file is invalid")
-	}
-	old, found := t.records.files.Get(fileKey(p.Sha256, p.User))
-	if r := t.records.fileLimits(p.User, fileUsage{1, p.Size}, c.UserLimit, c.ClusterLimit); !found && Code(r.Code).Refused() {
-		return r
-	}
-	t.records.setFile(File{SHA256: p.Sha256, User: p.User, Size: p.Size, UsedMs: t.logMs(), References: old.References})
-	return ok()
-}
-
-func applyUpdateFiles(t *txn, c *fsmpb.UpdateFiles) *fsmpb.Result {
-	for _, p := range c.Renew {
-		if f, found := t.records.files.Get(fileKey(p.Sha256, p.User)); found {
-			f.UsedMs = t.logMs()
-			t.records.setFile(f)
-		}
-	}
-	for _, p := range c.Expire {
-		if f, found := t.records.files.Get(fileKey(p.Sha256, p.User)); found && f.Expired(t.logMs()) {
-			t.records.deleteFile(f)
-		}
-	}
-	for _, p := range c.Mark {
-		if f, found := t.records.files.Get(fileKey(p.Sha256, p.User)); found && f.UsedMs == p.UsedMs {
-			f.Lost, f.Offline = p.Lost, p.Offline
-			t.records.setFile(f)
-		}
-	}
-	if len(c.Prune) > 0 {
-		t.pruneFiles(c.Prune)
-	}
-	return ok()
-}
-
-func applyPruneFiles(t *txn, c *fsmpb.PruneFiles) *fsmpb.Result {
-	var own []*fsmpb.File
-	t.records.files.Scan(func(_ string, f File) bool {
-		if f.User == c.User {
-			own = append(own, &fsmpb.File{Sha256: f.SHA256, User: f.User})
-		}
-		return true
-	})
-	r := &fsmpb.Result{Files: t.pruneFiles(own)}
-	if len(r.Files) == 0 {
-		r.Code = uint32(CodeUnchanged)
-	}
-	return r
-}
-
-// pruneFiles deletes and returns those of the records that only finished drivers refer to. It also deletes their references.
-func (t *txn) pruneFiles(files []*fsmpb.File) (pruned []*fsmpb.File) {
-	var finished []*Driver
-	references := make(map[string]int)
-	t.records.bySeq.Scan(func(_ uint64, d *Driver) bool {
-		if len(d.Files) > 0 && d.State.Terminal() {
-			finished = append(finished, d)
-			for _, hash := range d.Files {
-				references[fileKey(hash, d.User)]++
-			}
-		}
-		return true
-	})
-	deleted := make(map[string]bool)
-	for _, p := range files {
-		key := fileKey(p.Sha256, p.User)
-		if f, found := t.records.files.Get(key); found && f.References == references[key] {
-			t.records.deleteFile(f)
-			deleted[key] = true
-			pruned = append(pruned, &fsmpb.File{Sha256: f.SHA256, Size: f.Size})
-		}
-	}
-	for _, d := range finished {
-		if gone := func(hash string) bool { return deleted[fileKey(hash, d.User)] }; slices.ContainsFunc(d.Files, gone) {
-			next := *d
-			if next.Files = slices.DeleteFunc(slices.Clone(d.Files), gone); len(next.Files) == 0 {
-				next.Files = nil // as after a snapshot
-			}
-			t.updateSilently(d, &next)
-		}
-	}
-	return pruned
 }
 
 // filesToPB omits the references, which are counted again as drivers and schedules are restored.

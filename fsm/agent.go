@@ -1,12 +1,83 @@
 package fsm
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/taskfault"
 )
+
+func applyExcludeHost(t *txn, c *fsmpb.ExcludeHost) *fsmpb.Result {
+	switch {
+	case (c.Host == "") == (c.AgentId == ""):
+		return refuse(CodeMalformed, "an exclusion names either a host or an agent")
+	case len(c.Host)+len(c.AgentId) > maxName:
+		return refuse(CodeMalformed, "host or agent is longer than %d bytes", maxName)
+	case !validTime(c.UntilMs):
+		return refuse(CodeMalformed, "end of the exclusion out of range")
+	}
+	a, r := t.activeApp(c.AppId)
+	if r != nil {
+		return r
+	}
+	if c.Lift {
+		return t.liftExclusions(a, c)
+	}
+	x := &Exclusion{AgentId: c.AgentId, Host: c.Host, Excluded: true, UntilMs: c.UntilMs, Reason: clip(c.Reason)}
+	next := *a
+	if next.Exclusions = t.withExclusion(a.Exclusions, x); len(next.Exclusions) > maxExclusions {
+		return refuse(CodeQueueFull, "application %s has %d exclusions already; lift some", a.ID, maxExclusions)
+	}
+	t.setApp(&next, "exclude", x.Reason)
+	return &fsmpb.Result{AppId: a.ID}
+}
+
+// liftExclusions lifts the exclusion of an agent, or those of a host and its agents, and forgets their failures.
+func (t *txn) liftExclusions(a *App, c *fsmpb.ExcludeHost) *fsmpb.Result {
+	next := *a
+	next.Exclusions = slices.DeleteFunc(slices.Clone(a.Exclusions), func(x *Exclusion) bool {
+		switch {
+		case c.AgentId != "":
+			return x.AgentId == c.AgentId
+		case t.set < commandset.AgentRestartsSince:
+			return x.AgentId == "" && x.Host == c.Host
+		}
+		// Spark encloses IPv6 addresses in brackets, and Mesos does not.
+		return x.Host != "" && strings.Trim(x.Host, "[]") == strings.Trim(c.Host, "[]")
+	})
+	if len(next.Exclusions) == len(a.Exclusions) {
+		return &fsmpb.Result{Code: uint32(CodeUnchanged), AppId: a.ID}
+	}
+	t.setApp(&next, "admit", c.Reason)
+	return &fsmpb.Result{AppId: a.ID}
+}
+
+// findExclusion returns the index of the exclusion for an agent or, if agentID is empty, for a host.
+func findExclusion(list []*Exclusion, agentID, host string) (int, bool) {
+	return slices.BinarySearchFunc(list, [2]string{agentID, host}, func(x *Exclusion, key [2]string) int {
+		if c := cmp.Compare(x.AgentId, key[0]); c != 0 || x.AgentId != "" {
+			return c
+		}
+		return cmp.Compare(x.Host, key[1])
+	})
+}
+
+// withExclusion returns a copy of the list with x added and expired entries removed.
+func (t *txn) withExclusion(list []*Exclusion, x *Exclusion) []*Exclusion {
+	next := slices.DeleteFunc(slices.Clone(list), func(o *Exclusion) bool { return expired(o, t.logMs()) })
+	i, found := findExclusion(next, x.AgentId, x.Host)
+	if found {
+		next[i] = x
+		return next
+	}
+	return slices.Insert(next, i, x)
+}
+
+func expired(x *Exclusion, nowMs int64) bool { return x.UntilMs != 0 && x.UntilMs <= nowMs }
 
 // failureWindowMs is how long a failure counts against an agent. It is also how
 // long an executor must run before its failure no longer counts: after that long,
@@ -182,4 +253,84 @@ func (t *txn) forgetDrops(e *Executor) {
 		next.Exclusions = slices.DeleteFunc(next.Exclusions, func(o *Exclusion) bool { return o == x })
 	}
 	t.records.apps.Set(next.ID, &next)
+}
+
+// EventMaintenance is the event of an executor whose agent Mesos is going to take down. Its state does
+// not change.
+const EventMaintenance = "maintenance"
+
+// EventLeave is the event of an executor that must leave its agent for a reason other than scheduled
+// maintenance. Its state does not change.
+const EventLeave = "leave"
+
+// The values of Executor.LeaveReason.
+const (
+	leaveForMaintenance = "its agent is scheduled for maintenance"
+	leaveForDrain       = "an operator drained its agent (DRAIN_AGENT)"
+)
+
+// giveNotice marks next, a modifiable copy of an executor, as having to leave by a deadline (0: unknown).
+// Its driver then decommissions it, and its replacement may be launched while it still runs. giveNotice
+// reports whether anything changed.
+func (t *txn) giveNotice(next *Executor, byMs int64, reason string) bool {
+	a, _ := t.records.apps.Get(next.AppID)
+	switch {
+	case t.set < commandset.LeavingSince, a.FineGrained:
+		return false
+	case next.LeaveReason == reason && next.LeaveByMs == byMs:
+		return false
+	case next.LeaveReason != "" && next.LeaveReason != reason && next.LeaveByMs <= byMs:
+		return false // the more urgent notice stands
+	}
+	next.LeaveReason, next.LeaveByMs = reason, byMs
+	return true
+}
+
+// drained reports whether Mesos is killing a task, or has killed it, because of DRAIN_AGENT. Frameworks get
+// no other warning, and are not told how long a grace period the operator allows.
+func drained(st *Status) bool { return st.HasReason && st.Reason == reasonAgentDraining }
+
+func applyAnnounceMaintenance(t *txn, c *fsmpb.AnnounceMaintenance) *fsmpb.Result {
+	starts := make(map[string]int64, len(c.Agents))
+	for _, m := range c.Agents {
+		if m.AgentId == "" || m.StartMs <= 0 || !validTime(m.StartMs) {
+			return refuse(CodeMalformed, "a maintenance needs an agent and the time when it begins")
+		}
+		starts[m.AgentId] = m.StartMs
+	}
+	a, r := t.activeApp(c.AppId)
+	if r != nil {
+		return r
+	}
+	r = &fsmpb.Result{Code: uint32(CodeUnchanged), AppId: a.ID}
+	for _, e := range t.liveOf(a.ID) {
+		start, found := starts[e.AgentID]
+		if !found || e.MaintenanceMs == start {
+			continue
+		}
+		next := *e
+		next.MaintenanceMs = start
+		t.giveNotice(&next, start, leaveForMaintenance)
+		t.indexExecutor(&next)
+		t.executorChanged(&next, EventMaintenance, e.State)
+		r.Code = uint32(CodeOK)
+	}
+	return r
+}
+
+// recordAgent records that an executor ran on an agent. It emits no change, and
+// does nothing for entries of earlier releases, which don't know this field.
+func (t *txn) recordAgent(e *Executor) {
+	a, _ := t.records.apps.Get(e.AppID)
+	i, found := findAgent(a.Agents, e.AgentID)
+	if t.clockMs == 0 || a.FineGrained || found || len(a.Agents) >= maxExclusions {
+		return
+	}
+	next := *a
+	next.Agents = slices.Insert(slices.Clone(a.Agents), i, &Agent{Id: e.AgentID, Host: e.Host})
+	t.records.apps.Set(next.ID, &next)
+}
+
+func findAgent(list []*Agent, id string) (int, bool) {
+	return slices.BinarySearchFunc(list, id, func(a *Agent, id string) int { return cmp.Compare(a.Id, id) })
 }

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"strconv"
 
 	"github.com/tidwall/btree"
@@ -152,4 +153,83 @@ func dueBefore(a, b *Driver) bool {
 		return a.Due() < b.Due()
 	}
 	return a.Seq < b.Seq
+}
+
+// The state holds its trees as interfaces. If it named btree's types, the compiler would instantiate all their methods
+// again in every package that mentions State or View, which takes seconds for each.
+
+// orderedMap is a btree.Map.
+type orderedMap[K cmp.Ordered, V any] interface {
+	Len() int
+	Get(K) (V, bool)
+	GetAt(int) (K, V, bool)
+	Min() (K, V, bool)
+	Max() (K, V, bool)
+	Set(K, V) (V, bool)
+	Delete(K) (V, bool)
+	PopMin() (K, V, bool)
+	Scan(func(K, V) bool)
+	Reverse(func(K, V) bool)
+	Ascend(K, func(K, V) bool)
+	Descend(K, func(K, V) bool)
+}
+
+// orderedSet is a btree.BTreeG.
+type orderedSet[T any] interface {
+	Len() int
+	Get(T) (T, bool)
+	Min() (T, bool)
+	Max() (T, bool)
+	Set(T) (T, bool)
+	Load(T) (T, bool)
+	Delete(T) (T, bool)
+	Scan(func(T) bool)
+	Ascend(T, func(T) bool)
+}
+
+// asMap and asSet give access to the methods that return btree's own types.
+func asMap[K cmp.Ordered, V any](m orderedMap[K, V]) *btree.Map[K, V] { return m.(*btree.Map[K, V]) }
+func asSet[T any](s orderedSet[T]) *btree.BTreeG[T]                   { return s.(*btree.BTreeG[T]) }
+
+// watchedSet is an orderedSet that reports its writes, so that no writer has to know what is derived from it.
+type watchedSet[T any] struct {
+	orderedSet[T]
+	onWrite func(T) // may be nil
+}
+
+func watchSet[T any](s orderedSet[T]) watchedSet[T] { return watchedSet[T]{orderedSet: s} }
+
+// copyWatched returns a copy that reports to nobody.
+func copyWatched[T any](s watchedSet[T]) watchedSet[T] {
+	return watchSet(asSet(s.orderedSet).IsoCopy())
+}
+
+func (s *watchedSet[T]) Set(x T) (T, bool)    { s.report(x); return s.orderedSet.Set(x) }
+func (s *watchedSet[T]) Load(x T) (T, bool)   { s.report(x); return s.orderedSet.Load(x) }
+func (s *watchedSet[T]) Delete(x T) (T, bool) { s.report(x); return s.orderedSet.Delete(x) }
+
+func (s *watchedSet[T]) report(x T) {
+	if s.onWrite != nil {
+		s.onWrite(x)
+	}
+}
+
+// watchedMap is an orderedMap that reports its writes.
+type watchedMap[K cmp.Ordered, V any] struct {
+	orderedMap[K, V]
+	onWrite func() // may be nil
+}
+
+func watchMap[K cmp.Ordered, V any](m orderedMap[K, V]) watchedMap[K, V] {
+	return watchedMap[K, V]{orderedMap: m}
+}
+
+func (m *watchedMap[K, V]) Set(k K, v V) (V, bool) { m.report(); return m.orderedMap.Set(k, v) }
+func (m *watchedMap[K, V]) Delete(k K) (V, bool)   { m.report(); return m.orderedMap.Delete(k) }
+func (m *watchedMap[K, V]) PopMin() (K, V, bool)   { m.report(); return m.orderedMap.PopMin() }
+
+func (m *watchedMap[K, V]) report() {
+	if m.onWrite != nil {
+		m.onWrite()
+	}
 }
