@@ -1,6 +1,8 @@
 package raftstore
 
 import (
+	"bytes"
+	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/json"
@@ -8,6 +10,7 @@ import (
 	"fmt"
 	"hash"
 	"io"
+	"math"
 
 	"github.com/hashicorp/raft"
 
@@ -118,6 +121,25 @@ func writeSnapshot(w io.Writer, out ArchiveMeta, meta *raft.SnapshotMeta, state 
 	})
 }
 
+// labeledWriter encrypts an archive, and repeats its head in plain text. So a backup script without the key can tell
+// whether one archive may replace another. The first Write must be the head.
+type labeledWriter struct {
+	keys *crypt.Keyring
+	to   io.Writer
+	out  io.WriteCloser
+}
+
+func (w *labeledWriter) Write(p []byte) (_ int, err error) {
+	if w.out == nil {
+		if w.out, err = w.keys.LabeledWriter(w.to, p); err != nil {
+			return 0, err
+		}
+	}
+	return w.out.Write(p)
+}
+
+func (w *labeledWriter) Close() error { return w.out.Close() }
+
 // ReadArchive verifies an archive and copies its state to state. If both are
 // non-empty, machine must match the archive's. keyFile is like
 // Config.EncryptionKeyFile and needed only for an encrypted archive. The copied state
@@ -134,6 +156,19 @@ func ReadArchiveWithTrailer(r io.Reader, state io.Writer, machine, keyFile strin
 		return ArchiveMeta{}, err
 	}
 	return readEncryptedArchive(keys, r, state, machine, trailer)
+}
+
+// DescribeArchive returns what an archive says about itself, without verifying it. keyFile is like
+// Config.EncryptionKeyFile. It is needed only for an archive that release 0.6.0 or an earlier one has encrypted.
+func DescribeArchive(archive io.ReaderAt, keyFile string) (ArchiveMeta, error) {
+	if label := crypt.ReadLabel(io.NewSectionReader(archive, 0, 2*maxArchiveMeta)); label != nil {
+		return readArchiveHead(bytes.NewReader(label))
+	}
+	plain, err := DecryptArchive(io.NewSectionReader(archive, 0, math.MaxInt64), keyFile)
+	if err != nil {
+		return ArchiveMeta{}, err
+	}
+	return readArchiveHead(plain)
 }
 
 // DecryptArchive returns the decrypted archive, for a cluster that lacks its key. keyFile is like
@@ -167,6 +202,27 @@ func readEncryptedArchive(keys *crypt.Keyring, in io.Reader, state io.Writer, ma
 	return meta, err
 }
 
+func readArchive(r io.Reader, state io.Writer, machine string) (ArchiveMeta, error) {
+	sum := sha256.New()
+	in := io.TeeReader(r, sum)
+	meta, err := readArchiveHead(in)
+	if err != nil {
+		return meta, err
+	}
+	if machine != "" && meta.Machine != "" && machine != meta.Machine {
+		return meta, fmt.Errorf("%w: it is from machine %q, not %q", ErrBadSnapshot, meta.Machine, machine)
+	}
+	out := &watchedWriter{to: state}
+	_, err = io.CopyN(out, in, meta.Size)
+	switch {
+	case out.err != nil: // a full disk says nothing about the archive
+		return meta, fmt.Errorf("raftstore: copy the archive's state: %w", out.err)
+	case err != nil:
+		return meta, fmt.Errorf("%w: truncated: %w", ErrBadSnapshot, err)
+	}
+	return meta, checkSum(r, sum)
+}
+
 // readArchiveHead reads what precedes the state.
 func readArchiveHead(in io.Reader) (meta ArchiveMeta, _ error) {
 	var head [12]byte
@@ -190,25 +246,15 @@ func readArchiveHead(in io.Reader) (meta ArchiveMeta, _ error) {
 	return meta, nil
 }
 
-func readArchive(r io.Reader, state io.Writer, machine string) (ArchiveMeta, error) {
-	sum := sha256.New()
-	in := io.TeeReader(r, sum)
-	meta, err := readArchiveHead(in)
-	if err != nil {
-		return meta, err
+func checkSum(r io.Reader, sum hash.Hash) error {
+	var want [sha256.Size]byte
+	if _, err := io.ReadFull(r, want[:]); err != nil {
+		return fmt.Errorf("%w: truncated: %w", ErrBadSnapshot, err)
 	}
-	if machine != "" && meta.Machine != "" && machine != meta.Machine {
-		return meta, fmt.Errorf("%w: it is from machine %q, not %q", ErrBadSnapshot, meta.Machine, machine)
+	if [sha256.Size]byte(sum.Sum(nil)) != want {
+		return fmt.Errorf("%w: wrong checksum; the file is damaged", ErrBadSnapshot)
 	}
-	out := &watchedWriter{to: state}
-	_, err = io.CopyN(out, in, meta.Size)
-	switch {
-	case out.err != nil: // a full disk says nothing about the archive
-		return meta, fmt.Errorf("raftstore: copy the archive's state: %w", out.err)
-	case err != nil:
-		return meta, fmt.Errorf("%w: truncated: %w", ErrBadSnapshot, err)
-	}
-	return meta, checkSum(r, sum)
+	return nil
 }
 
 // watchedWriter remembers the error of its latest write.
@@ -222,13 +268,28 @@ func (w *watchedWriter) Write(p []byte) (n int, _ error) {
 	return n, w.err
 }
 
-func checkSum(r io.Reader, sum hash.Hash) error {
-	var want [sha256.Size]byte
-	if _, err := io.ReadFull(r, want[:]); err != nil {
-		return fmt.Errorf("%w: truncated: %w", ErrBadSnapshot, err)
+// cancelableReader fails once ctx has ended. It does not interrupt a Read.
+type cancelableReader struct {
+	ctx context.Context
+	io.ReadCloser
+}
+
+func (r cancelableReader) Read(p []byte) (int, error) {
+	if err := r.ctx.Err(); err != nil {
+		return 0, err
 	}
-	if [sha256.Size]byte(sum.Sum(nil)) != want {
-		return fmt.Errorf("%w: wrong checksum; the file is damaged", ErrBadSnapshot)
+	return r.ReadCloser.Read(p)
+}
+
+// cancelableWriter fails once ctx has ended. It does not interrupt a Write.
+type cancelableWriter struct {
+	ctx context.Context
+	io.Writer
+}
+
+func (w cancelableWriter) Write(p []byte) (int, error) {
+	if err := w.ctx.Err(); err != nil {
+		return 0, err
 	}
-	return nil
+	return w.Writer.Write(p)
 }

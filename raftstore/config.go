@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -293,16 +292,6 @@ func (c Config) validatePeers() error {
 		return fmt.Errorf("raftstore: node %q is not in its own list of peers", c.NodeID)
 	}
 	return nil
-}
-
-// onlyLocal reports whether no other host can reach the node's address.
-func onlyLocal(c Config) bool {
-	if _, tcp := c.Transport.(TCP); !tcp {
-		return true
-	}
-	host, _, _ := net.SplitHostPort(c.BindAddr)
-	ip := net.ParseIP(host)
-	return host == "localhost" || ip != nil && ip.IsLoopback()
 }
 
 // maxFrame is the maximum payload of a message between nodes, in bytes.

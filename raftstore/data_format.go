@@ -20,9 +20,6 @@ type converter struct {
 
 // This file has a node's part in a switch of data formats; see "The gate" in internal/typed/FORMAT.md.
 
-// dataFormat returns the format in which to send commands, 1 or 2. It may be ahead of what this node has applied.
-func (v *versions) dataFormat() uint32 { return v.membership.DataFormat() }
-
 func (cv *converter) ownFormats() liveness.DataFormats {
 	if cv.applier.typed == nil {
 		return liveness.DataFormats{}

@@ -44,6 +44,8 @@ type Duty struct {
 	Settings map[string]string
 }
 
+func (d *Duty) done() bool { return d.Done != nil && d.Done() }
+
 // AddDuty declares that this node does some work whenever it leads, until resign is called. From then on, it hands
 // leadership to a voter that can do this duty and all of this node's other duties, also if it is elected later. That
 // ends when the duty is done, or when one of the same name is added.
@@ -63,6 +65,32 @@ func (s *Store) AddDuty(d Duty) (resign func()) {
 // Nodes of releases without AddDuty never do.
 func (s *Store) HandOverDuties(ctx context.Context) error {
 	return s.succession.handOverFor(ctx, s.duties.names())
+}
+
+// Yielded returns an error if the cluster leaves one of this node's duties to a copy of itself; see Duty.Yielded.
+func (s *Store) Yielded() error {
+	_, why := s.duties.yielded()
+	return errors.Join(why...)
+}
+
+// Reinstate takes back the duties that Yielded reports. A backend then kills the tasks that only the other cluster
+// knows, so call it only when an operator says so. It does not wait until the work has resumed.
+// As after Revive, no earlier recovery can stop the cluster any more.
+func (s *Store) Reinstate(ctx context.Context) error {
+	if _, err := s.Linearize(ctx); err != nil {
+		return err
+	}
+	yielded, _ := s.duties.yielded()
+	for _, d := range yielded {
+		if d.Reinstate == nil {
+			return fmt.Errorf("raftstore: %s cannot be reinstated; set Duty.Reinstate", d.Name)
+		}
+		if err := d.Reinstate(ctx); err != nil {
+			return fmt.Errorf("%s: %w", d.Name, err)
+		}
+	}
+	s.membership.Reinstate()
+	return nil
 }
 
 func (su *succession) handOverFor(ctx context.Context, duties []string) error {
@@ -173,8 +201,6 @@ func (ds *duties) list() (held, resigned map[string]*Duty) {
 	return held, resigned
 }
 
-func (d *Duty) done() bool { return d.Done != nil && d.Done() }
-
 // names returns the duties that a successor has to take over.
 func (ds *duties) names() []string {
 	held, _ := ds.list()
@@ -200,6 +226,19 @@ func (ds *duties) able(ctx context.Context, names []string) error {
 		})
 	}
 	return g.Wait()
+}
+
+func (ds *duties) yielded() (yielded []*Duty, why []error) {
+	for _, d := range ds.current().watched {
+		if d.Yielded == nil {
+			continue
+		}
+		if err := d.Yielded(); err != nil && !d.done() {
+			yielded = append(yielded, d)
+			why = append(why, fmt.Errorf("%s: %w", d.Name, err))
+		}
+	}
+	return yielded, why
 }
 
 // firstError calls the functions that are not nil, until one fails.

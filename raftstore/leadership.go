@@ -32,79 +32,6 @@ type leaderState struct {
 	tried        []string // the nodes to which this one has failed to yield; guarded by restoring
 }
 
-// observe passes raft's observations on. It runs on raft's own goroutine, so it must never block.
-func (er *epochRunner) observe(o *raft.Observation) bool {
-	switch o.Data.(type) {
-	case raft.RaftState, raft.LeaderObservation:
-		er.node.Observe(o.Data)
-		defer er.node.Leadership.Notify()
-		er.liveness.Refresh()
-	}
-	er.election.Observe(o.Data)
-	return false // no channel waits for it
-}
-
-// watchLeadership adapts the node to each change of its leadership, until it stops.
-func (er *epochRunner) watchLeadership() {
-	was := new(raftnode.View)
-	for {
-		_, _, changed := er.node.Leadership.Watch()
-		now := er.node.Leadership.View()
-		er.reporter.noteLeader()
-		if now.Term != was.Term {
-			er.metrics.terms.Inc()
-		}
-		if leads := now.State.Leads(); leads != was.State.Leads() {
-			er.node.SetTimeouts(liveness.Timers(er.cfg.Profile).Timeouts(leads))
-		}
-		if now != was && !now.State.Leads() {
-			er.transport.OnStepDown()
-		}
-		was = now
-		select {
-		case <-changed:
-		case <-er.node.Stopped:
-			return
-		}
-	}
-}
-
-// confirmLeadership commits an entry in the new term: once it is applied, so is
-// everything that any earlier leader acknowledged. It retries for as long as this
-// node leads, because giving up would leave a leader that serves nothing. In a
-// new cluster, it then waits until the founders have their votes.
-func (er *epochRunner) confirmLeadership(ep *raftnode.Epoch) {
-	for ep.Ctx.Err() == nil {
-		term, err := er.tick(ep.Ctx)
-		if err == nil {
-			if !er.membership.AwaitMayServe(ep.Ctx) {
-				return
-			}
-			er.node.Background.Go(func() { er.membership.MaintainMembers(ep) })
-			// AwaitInitialVoters fails only if ep has ended. Leadership.Watch ignores such an epoch, even if it is confirmed.
-			if er.membership.AwaitInitialVoters(ep.Ctx) {
-				er.log.Info("raftstore: leading", "term", term)
-				er.node.Leadership.Confirm(ep)
-			}
-			return
-		}
-		if errors.Is(err, ErrClosed) {
-			return
-		}
-		select {
-		case <-ep.Ctx.Done():
-		case <-time.After(5 * time.Millisecond):
-		}
-	}
-}
-
-// tick commits an entry without a command, and returns its term.
-func (er *epochRunner) tick(ctx context.Context) (uint64, error) {
-	result, err := er.node.Commit(ctx, format.NoOp(er.restorer.offsetForTick(ctx)))
-	term, _ := result.(uint64)
-	return term, err
-}
-
 // Leader returns the leader known to this node, and this node's term. It may be
 // outdated; ok is false if no leader is known.
 func (s *Store) Leader() (m Member, term uint64, ok bool) {
@@ -208,4 +135,77 @@ func (er *epochRunner) passOn(ctx context.Context, ep *raftnode.Epoch, backoff t
 	case <-ctx.Done():
 	case <-er.node.Closing:
 	}
+}
+
+// observe passes raft's observations on. It runs on raft's own goroutine, so it must never block.
+func (er *epochRunner) observe(o *raft.Observation) bool {
+	switch o.Data.(type) {
+	case raft.RaftState, raft.LeaderObservation:
+		er.node.Observe(o.Data)
+		defer er.node.Leadership.Notify()
+		er.liveness.Refresh()
+	}
+	er.election.Observe(o.Data)
+	return false // no channel waits for it
+}
+
+// watchLeadership adapts the node to each change of its leadership, until it stops.
+func (er *epochRunner) watchLeadership() {
+	was := new(raftnode.View)
+	for {
+		_, _, changed := er.node.Leadership.Watch()
+		now := er.node.Leadership.View()
+		er.reporter.noteLeader()
+		if now.Term != was.Term {
+			er.metrics.terms.Inc()
+		}
+		if leads := now.State.Leads(); leads != was.State.Leads() {
+			er.node.SetTimeouts(liveness.Timers(er.cfg.Profile).Timeouts(leads))
+		}
+		if now != was && !now.State.Leads() {
+			er.transport.OnStepDown()
+		}
+		was = now
+		select {
+		case <-changed:
+		case <-er.node.Stopped:
+			return
+		}
+	}
+}
+
+// confirmLeadership commits an entry in the new term: once it is applied, so is
+// everything that any earlier leader acknowledged. It retries for as long as this
+// node leads, because giving up would leave a leader that serves nothing. In a
+// new cluster, it then waits until the founders have their votes.
+func (er *epochRunner) confirmLeadership(ep *raftnode.Epoch) {
+	for ep.Ctx.Err() == nil {
+		term, err := er.tick(ep.Ctx)
+		if err == nil {
+			if !er.membership.AwaitMayServe(ep.Ctx) {
+				return
+			}
+			er.node.Background.Go(func() { er.membership.MaintainMembers(ep) })
+			// AwaitInitialVoters fails only if ep has ended. Leadership.Watch ignores such an epoch, even if it is confirmed.
+			if er.membership.AwaitInitialVoters(ep.Ctx) {
+				er.log.Info("raftstore: leading", "term", term)
+				er.node.Leadership.Confirm(ep)
+			}
+			return
+		}
+		if errors.Is(err, ErrClosed) {
+			return
+		}
+		select {
+		case <-ep.Ctx.Done():
+		case <-time.After(5 * time.Millisecond):
+		}
+	}
+}
+
+// tick commits an entry without a command, and returns its term.
+func (er *epochRunner) tick(ctx context.Context) (uint64, error) {
+	result, err := er.node.Commit(ctx, format.NoOp(er.restorer.offsetForTick(ctx)))
+	term, _ := result.(uint64)
+	return term, err
 }

@@ -50,28 +50,9 @@ func (s *Store) CheckJoin(ctx context.Context, p Peer) error {
 	return nil
 }
 
-// processAt returns the incarnation of the node that answers at an address, or "". One process may have several addresses.
-func (mc *memberChanger) processAt(ctx context.Context, p Peer) string {
-	h, err := mc.liveness.Probe(ctx, raftnode.Peer(p))
-	if err != nil {
-		return ""
-	}
-	return h.Incarnation
-}
-
 // ShouldVote reports whether a member is meant to have a vote. Unlike Member.Voter, it stays true while the member
 // catches up. Pass it to Join to change only a member's address.
 func (s *Store) ShouldVote(id string) bool { return s.membership.ShouldVote(id) }
-
-func (mc *memberChanger) joinLocal(ctx context.Context, p Peer, voter bool) error {
-	if p.ID != mc.cfg.NodeID || voter {
-		return mc.membership.Join(ctx, raftnode.Peer(p), voter)
-	}
-	if err := mc.makeWay(ctx); err != nil {
-		return err
-	}
-	return mc.Join(ctx, p, voter)
-}
 
 // Remove removes a node from the cluster, dead or alive, even the leader. It can
 // be called on any node. ErrUnknownMember means that the node is not a member, or
@@ -99,21 +80,14 @@ func (s *Store) Remove(ctx context.Context, id string) error {
 	return err
 }
 
-// onLeader runs local if this node leads, or else calls method on the leader.
-func (fw *forwarder) onLeader(ctx context.Context, method string, q wire.Request, local func() error) error {
-	if !fw.node.Gate.Enter() {
-		return ErrClosed
+func (mc *memberChanger) joinLocal(ctx context.Context, p Peer, voter bool) error {
+	if p.ID != mc.cfg.NodeID || voter {
+		return mc.membership.Join(ctx, raftnode.Peer(p), voter)
 	}
-	defer fw.node.Gate.Leave()
-	if fw.IsLeader() {
-		return local()
-	}
-	leader, err := fw.otherLeader()
-	if err != nil {
+	if err := mc.makeWay(ctx); err != nil {
 		return err
 	}
-	_, err = fw.peers.Call(ctx, leader, method, q)
-	return err
+	return mc.Join(ctx, p, voter)
 }
 
 func (mc *memberChanger) removeLocal(ctx context.Context, id string) error {
@@ -127,6 +101,15 @@ func (mc *memberChanger) removeLocal(ctx context.Context, id string) error {
 		return mc.Remove(ctx, id)
 	}
 	return mc.membership.Remove(ctx, id)
+}
+
+// processAt returns the incarnation of the node that answers at an address, or "". One process may have several addresses.
+func (mc *memberChanger) processAt(ctx context.Context, p Peer) string {
+	h, err := mc.liveness.Probe(ctx, raftnode.Peer(p))
+	if err != nil {
+		return ""
+	}
+	return h.Incarnation
 }
 
 // makeWay hands leadership to a node that can then take this one's vote away. Without its vote, a leader would be ignored.

@@ -194,3 +194,22 @@ func (o *offline) replay(f *applier) (meta raft.SnapshotMeta, err error) {
 	}
 	return meta, nil
 }
+
+// Repair sets aside the data of a stopped node whose files are damaged, so
+// that it can start again. The node keeps its place in the cluster and fetches
+// everything else from the other nodes. They must hold every entry that this one
+// acknowledged, so first check that a majority of the cluster is up and has a leader. id is the
+// node's id, in case the directory is too damaged to tell. A repair that was interrupted can be repeated.
+//
+// The old data is not deleted, but moved to a new subdirectory; see SetAsideCopies. Repair refuses such a copy as its path,
+// and likewise the parent of a data directory.
+func Repair(path, id string) error {
+	return storage.SetAsideData(path, id)
+}
+
+// SetAsideCopies returns the directories in which Repair has kept a node's old data, from the oldest to the latest. Each is a
+// data directory that Inspect and ExportSnapshot can read, unless it is damaged. A node never changes, encrypts or deletes
+// them. Its Member.Warning names them for as long as they exist.
+func SetAsideCopies(dataDir string) ([]string, error) {
+	return storage.SetAsideCopies(dataDir)
+}

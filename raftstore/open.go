@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"strings"
 	"time"
 
@@ -311,4 +312,14 @@ func (o *opener) start() {
 		o.node.Background.Go(o.certs.watchCertificates)
 	}
 	o.mux.Start()
+}
+
+// onlyLocal reports whether no other host can reach the node's address.
+func onlyLocal(c Config) bool {
+	if _, tcp := c.Transport.(TCP); !tcp {
+		return true
+	}
+	host, _, _ := net.SplitHostPort(c.BindAddr)
+	ip := net.ParseIP(host)
+	return host == "localhost" || ip != nil && ip.IsLoopback()
 }

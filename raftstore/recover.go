@@ -2,10 +2,12 @@ package raftstore
 
 import (
 	"cmp"
+	"crypto/rand"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -13,31 +15,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
-
-// recoveredID returns the id of the cluster that RecoverPeers creates. It differs from the old id, so that
-// nodes that were left out can't rejoin, and is the same on every node given the same peers. A single node need not agree
-// with any other, so two copies of its data become two clusters.
-func recoveredID(old string, peers []Peer) string {
-	if len(peers) == 1 {
-		return format.NewClusterID()
-	}
-	h := sha256.New()
-	fmt.Fprintf(h, "%q %q", old, slices.SortedFunc(slices.Values(peers), func(a, b Peer) int { return cmp.Compare(a.ID, b.ID) }))
-	return fmt.Sprintf("%X", h.Sum(nil)[:13])
-}
-
-// recoveredWith reports whether the members are still the several that an earlier recovery has set. The cluster
-// then keeps its id, so that it does not matter how often each of them is recovered.
-func recoveredWith(info Info, peers []Peer) bool {
-	same := len(info.Members) == len(peers) && !slices.ContainsFunc(info.Members, func(m Member) bool {
-		return !m.Voter || !slices.Contains(peers, Peer{m.ID, m.Addr})
-	})
-	return same && len(peers) > 1 && info.ConfigurationIndex == 1 // the index that raft.RecoverCluster writes
-}
-
-// recoveryTerms is how many terms a recovery of several nodes skips. A term must have only one leader, but the
-// nodes that elect the first one may have missed elections that another survivor has seen.
-const recoveryTerms = 1_000_000
 
 // RecoverPeers forces a new membership on a stopped node, for when so many nodes are permanently lost
 // that there is no majority left. Every entry in its log then counts as committed, acknowledged or
@@ -125,6 +102,75 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 	})
 }
 
+// Revive lets a node that has stopped with ErrReplaced start again, as a member of its old cluster. That cluster then
+// ignores all recoveries so far. Stop the recovered cluster first, or both will serve. The node must not be running.
+// replaced is false if the node had not heard of a recovery that would stop it.
+func Revive(dataDir string) (replaced bool, err error) {
+	defer exportError(&err)
+	return storage.VoidRecoveries(dataDir)
+}
+
+// recoveryTerms is how many terms a recovery of several nodes skips. A term must have only one leader, but the
+// nodes that elect the first one may have missed elections that another survivor has seen.
+const recoveryTerms = 1_000_000
+
+// recoveredID returns the id of the cluster that RecoverPeers creates. It differs from the old id, so that
+// nodes that were left out can't rejoin, and is the same on every node given the same peers. A single node need not agree
+// with any other, so two copies of its data become two clusters.
+func recoveredID(old string, peers []Peer) string {
+	if len(peers) == 1 {
+		return format.NewClusterID()
+	}
+	h := sha256.New()
+	fmt.Fprintf(h, "%q %q", old, slices.SortedFunc(slices.Values(peers), func(a, b Peer) int { return cmp.Compare(a.ID, b.ID) }))
+	return fmt.Sprintf("%X", h.Sum(nil)[:13])
+}
+
+// recoveredWith reports whether the members are still the several that an earlier recovery has set. The cluster
+// then keeps its id, so that it does not matter how often each of them is recovered.
+func recoveredWith(info Info, peers []Peer) bool {
+	same := len(info.Members) == len(peers) && !slices.ContainsFunc(info.Members, func(m Member) bool {
+		return !m.Voter || !slices.Contains(peers, Peer{m.ID, m.Addr})
+	})
+	return same && len(peers) > 1 && info.ConfigurationIndex == 1 // the index that raft.RecoverCluster writes
+}
+
+// recordRecovery notes whom a recovery leaves behind. It comes first, because an interrupted recovery may have replaced the members
+// and skipped indexes.
+func (o *offline) recordRecovery(old Info, peers []Peer) error {
+	r := storage.Recovery{
+		ID: rand.Text(), Node: old.NodeID, OldCluster: old.Cluster, At: time.Now(), Members: make(map[string]string),
+		Log: format.Position{Term: old.LastTerm, Index: max(old.LastIndex, old.SnapshotIndex)},
+	}
+	return o.Dir.Update(func(info *storage.NodeInfo) {
+		list := info.Recoveries()
+		for _, m := range old.Members {
+			r.Members[m.ID] = m.Addr
+		}
+		for _, attempt := range list {
+			if attempt.OldCluster == r.OldCluster && attempt.Node == r.Node && !attempt.Void {
+				r.Members, r.Log = attempt.Members, attempt.Log
+			}
+		}
+		r.Moved = countMoved(r.Members, peers) > 1
+		list = slices.DeleteFunc(list, func(other storage.Recovery) bool { return other.OldCluster == r.OldCluster })
+		if _, member := r.Members[r.Node]; member && r.OldCluster != "" {
+			list = append(list, r)
+		}
+		info.SetRecoveries(list)
+	})
+}
+
+// countMoved returns how many of the old members get a new address.
+func countMoved(old map[string]string, peers []Peer) (n int) {
+	for _, p := range peers {
+		if addr, member := old[p.ID]; member && addr != p.Addr {
+			n++
+		}
+	}
+	return n
+}
+
 // recovery is the applier of a node that is being recovered. raft replays the log on it, and then takes one snapshot.
 type recovery struct {
 	*applier
@@ -141,17 +187,6 @@ func newRecovery(a *applier, last uint64, alone bool) recovery {
 		r.index += format.RandomIndexGap()
 	}
 	return r
-}
-
-// recoverySnapshots gives the snapshot of a recovery its index.
-type recoverySnapshots struct {
-	raft.SnapshotStore
-	index uint64
-}
-
-func (s recoverySnapshots) Create(version raft.SnapshotVersion, _, term uint64, members raft.Configuration,
-	membersIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
-	return s.SnapshotStore.Create(version, s.index, term, members, membersIndex, trans)
 }
 
 // Snapshot lets a Recoverer change its state first. Nodes that are recovered together must arrive at the same state, however
@@ -194,9 +229,30 @@ func (s tidySnapshot) Persist(sink raft.SnapshotSink) error {
 	return nil
 }
 
+// recoverySnapshots gives the snapshot of a recovery its index.
+type recoverySnapshots struct {
+	raft.SnapshotStore
+	index uint64
+}
+
+func (s recoverySnapshots) Create(version raft.SnapshotVersion, _, term uint64, members raft.Configuration,
+	membersIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
+	return s.SnapshotStore.Create(version, s.index, term, members, membersIndex, trans)
+}
+
 func configuration(peers []Peer) (c raft.Configuration) {
 	for _, p := range peers {
 		c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(p.ID), Address: raft.ServerAddress(p.Addr)})
 	}
 	return c
+}
+
+// adviceWithoutData says what to do if a node that is to be recovered has no data.
+func adviceWithoutData(dataDir string) string {
+	const others = "recover another node, or restore a backup"
+	copies, _ := storage.SetAsideCopies(dataDir) // the rest of the advice still applies
+	if len(copies) == 0 {
+		return others
+	}
+	return "put back the data that a repair has set aside in " + strings.Join(copies, ", ") + " (see 'Undo a repair' in the manual), " + others
 }

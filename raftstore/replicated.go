@@ -1,17 +1,27 @@
 package raftstore
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
+	"log/slog"
+	"math"
 	"reflect"
+	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/embedded"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/feed"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/inside"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/sender"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
@@ -106,58 +116,223 @@ func replicate(ctx context.Context, cfg Config, program typed.Program, timers re
 	return r, nil
 }
 
-func checkTypes(p typed.Program) error {
-	for _, t := range p.Types() {
-		if field := roundtrip.FindUnexportedField(t); field != "" {
-			return unexportedError(t, field)
+// serve keeps r.serving up to date until the node closes.
+func (r *replicated) serve() {
+	renew := func() context.CancelCauseFunc {
+		ctx, cancel := context.WithCancelCause(context.Background())
+		r.serving.Store(&ctx)
+		return cancel
+	}
+	stop := renew()
+	r.node.Background.Go(func() {
+		for retry.Sleep(r.node.Gate.Ctx, liveness.EchoInterval) {
+			if err := r.reporter.removal(); err != nil {
+				stop(err)
+				stop = renew() // it may be added again
+			}
 		}
-		if err := checkOrderedMaps(t); err != nil {
-			return err
+		<-r.node.Closing
+		stop(ErrClosed)
+	})
+}
+
+// whileServing returns a context that also ends when the node closes or is removed.
+func (r *replicated) whileServing(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	serving := *r.serving.Load()
+	stop := context.AfterFunc(serving, func() { cancel(context.Cause(serving)) })
+	return ctx, func() { stop(); cancel(nil) }
+}
+
+// whyStopped replaces the error of a context from whileServing with its reason.
+func (r *replicated) whyStopped(ctx, serving context.Context, err error) error {
+	if err == nil || !errors.Is(err, serving.Err()) {
+		return err
+	}
+	err = cmp.Or(ctx.Err(), context.Cause(serving))
+	if failure := r.Err(); failure != nil {
+		return fmt.Errorf("%w: %w", err, failure)
+	}
+	return err
+}
+
+type (
+	nodeHandle = inside.Handle[inside.Node]
+	kindHandle = inside.Handle[typed.Kind]
+)
+
+func (r *replicated) handle() nodeHandle {
+	return inside.Wrap(&inside.Node{
+		Logger: r.log, Registerer: r.cfg.Registerer, ID: r.cfg.NodeID, Kinds: r.machine.program.Kinds,
+		SupportsKeys: r.cfg.Version >= firstFeatureVersion, HasTopics: hasTopics(r.machine.program), LatestKeyMark: r.machine.LatestKeyMark,
+		Cluster: func() string {
+			if c := r.applier.metadata.Load(); c != nil {
+				return c.Cluster
+			}
+			return ""
+		},
+		IndexOffset: func() uint64 { return r.applier.metadata.Load().Offset().Add },
+		Do: func(ctx context.Context, key string, command any) (any, error) {
+			if err := r.awaitKeys(ctx); err != nil {
+				return nil, err
+			}
+			c := &oneCommand[Command, any]{command: command.(Command)}
+			r.execute(ctx, c, 1, key)
+			return c.Result, c.Err
+		},
+		CausesOf: func(err any) []string {
+			if causes := err.(*CommandError).causes; causes != nil {
+				return *causes
+			}
+			return nil
+		},
+	})
+}
+
+// replicatedMachine is the Machine of a Replicated.
+type replicatedMachine struct {
+	*typed.Machine
+	program  typed.Program
+	changes  *feed.Feed // nil offline and in a copy
+	mistake  error      // only set offline
+	offset   uint64     // of Entry.Index; nodes may differ in it, so it must stay out of the state
+	applying Entry      // without its data
+	clock    LogClock
+	halt     func(error) // stops the node, which calls Apply no more
+	store    *Store      // nil offline and in a copy
+	advised  sync.Once
+	watchers atomic.Int64 // calls of Watch
+	outrun   atomic.Int64 // how many of them have ended with ErrTooFarBehind
+}
+
+var _ interface {
+	Machine
+	Stamper
+	RestorePreparer
+	Recoverer
+	Deterministic
+	typed.CheckableProgram
+} = (*replicatedMachine)(nil)
+
+// MachineFor returns the empty Machine of a Replicated, for ExportSnapshot and RecoverPeers. Pass it the same arguments
+// as Replicate. It reads only the Conversions, Setup, Init and Embedded of cfg.
+func MachineFor[S, C, R any](cfg Config, apply func(*S, C) (R, error)) Machine {
+	program, err := completeProgram(cfg, typed.ProgramOf(apply), reflect.TypeFor[Timers[C]]())
+	m := newReplicatedMachine(Config{Conversions: cfg.Conversions}, program, nil)
+	m.mistake = err
+	return m
+}
+
+func newReplicatedMachine(cfg Config, program typed.Program, changes *feed.Feed) *replicatedMachine {
+	m := &replicatedMachine{program: program, changes: changes, clock: LogClock{Clock: cfg.Clock}}
+	m.halt = func(err error) { panic(err) }
+	inner := typed.Config{
+		Version: cfg.Version, Logger: cmp.Or(cfg.Logger, slog.Default()), Clock: &m.clock, WallClock: m.clock.local, DataDir: cfg.DataDir,
+		Offline: changes == nil, TimerFailed: m.timerFailed, Feed: changes, ErrorOf: errorOf,
+		VerifyMarshaled: cfg.VerifyMarshaled, DiscardsResponses: func() bool { return m.store != nil && m.store.proposer.awaited.Load() == 0 },
+	}
+	if inspect := cfg.Hooks.Inspect; inspect != nil {
+		inner.Inspect = func(opaque any) {
+			call := opaque.(typed.ApplyCall)
+			call.Index += m.offset
+			inspect(call)
 		}
 	}
-	return nil
-}
-
-// Do executes a command exactly once and returns its result. It works on any node, and waits for a
-// leader if there is none, or until ctx ends; then the error wraps ctx.Err().
-//
-// A *CommandError comes from your apply function. ErrOutcomeUnknown means that the command may have
-// been executed, or still may be, even after later ones, because ctx ended or this node was closed; together with
-// ErrResultLost, it was executed. With any other error, such as ErrDataLoss, it was not executed and
-// never will be.
-//
-// Commands that are sent at the same time share log entries, so many callers reach a far higher rate than one. A node works
-// on about 16,000 commands or 64 MiB at a time. Further callers wait for their turn, or until ctx ends.
-func (r *Replicated[S, C, R]) Do(ctx context.Context, command C) (R, error) {
-	c := &oneCommand[C, R]{command: command}
-	r.inner.execute(ctx, c, 1, "")
-	return c.Result, c.Err
-}
-
-// Outcome is what Do would have returned for a command of DoAll.
-type Outcome[R any] struct {
-	Result R
-	Err    error
-}
-
-// DoAll executes many commands, much faster than a loop over Do. They are executed in the given order, each exactly
-// once, even if the leader changes. It returns an Outcome for each command. Its error is the first one that
-// doesn't come from apply, or else the first that does. So if it wraps a *CommandError, all commands were executed.
-//
-// The commands are not atomic. Those of other callers may be executed between them, and readers may see the state in
-// between. A command that fails, because apply returns an error or because it cannot be stored, doesn't stop the others.
-//
-// If DoAll has to stop, for example because ctx ends, up to 2,048 commands may have ErrOutcomeUnknown, and the rest get an
-// error without it. Earlier commands stay executed. So judge each outcome on its own, as you would an error of Do, to
-// decide what to send again.
-//
-// While the leader runs release 0.5.0 or earlier of this package, a follower sends the commands one at a time.
-func (r *Replicated[S, C, R]) DoAll(ctx context.Context, commands []C) ([]Outcome[R], error) {
-	outcomes := make([]Outcome[R], len(commands))
-	r.inner.execute(ctx, &manyCommands[C, R]{commands, outcomes}, len(commands), "")
-	var failures firstErrors
-	for i := range outcomes {
-		failures.note(i, outcomes[i].Err)
+	inner.Conversions, _ = conversionsFor(program, cfg.Conversions) // completeProgram reports the error
+	m.Machine = typed.NewMachine(inner, program)
+	if after := cfg.Hooks.AfterApply; after != nil {
+		check := func() error { _, err := m.Machine.Snapshot(); return err }
+		m.AfterApply = m.hook(func(e Entry) { after(e, check) })
 	}
-	return outcomes, cmp.Or(failures.other, failures.ofApply)
+	return m
 }
+
+// hook adapts one of the Hooks, which may be nil.
+func (m *replicatedMachine) hook(call func(Entry)) typed.Hook {
+	if call == nil {
+		return nil
+	}
+	return func(data []byte) { call(Entry{Index: m.applying.Index, Term: m.applying.Term, Data: data}) }
+}
+
+func (m *replicatedMachine) ProgramError() error { return m.mistake }
+
+// attach tells the machine which node it runs on.
+func (m *replicatedMachine) attach(s *Store) {
+	m.store = s
+	if m.program.Embedded != nil {
+		m.program.Embedded.Attach(embedded.Host{Wrap: typed.WrapEmbedded, Version: s.versions.embeddedVersion, Leads: s.IsLeader})
+	}
+}
+
+// empty returns another machine for the same program.
+func (m *replicatedMachine) empty() Machine {
+	second := &replicatedMachine{program: m.program}
+	second.Machine = m.CloneEmpty(&second.clock)
+	return second
+}
+
+func (m *replicatedMachine) timerFailed(name, err string) {
+	if m.store != nil && m.store.IsLeader() {
+		m.store.log.Warn("raftstore: apply returned an error for the command of a timer", "timer", name, "error", err)
+	}
+}
+
+func (m *replicatedMachine) Stamp(data []byte, _ uint32) []byte {
+	if m.store == nil {
+		return m.Machine.Stamp(data, false, 0)
+	}
+	return m.Machine.Stamp(data, m.program.Timers != nil && m.store.versions.checkFeature(typed.FeatureTimers) == nil, m.store.versions.embeddedVersion())
+}
+
+func (m *replicatedMachine) Apply(e Entry) []byte {
+	if offset, ok := parseOffsetNotice(e); ok {
+		m.offset = offset
+		return nil
+	}
+	m.applying = Entry{Index: e.Index, Term: e.Term}
+	answer, err := m.Machine.Apply(e.Index-m.offset, e.Data)
+	if err != nil {
+		m.halt(err)
+	}
+	return answer
+}
+
+func (m *replicatedMachine) Snapshot() (Snapshot, error) {
+	began := time.Now()
+	s, err := snapshotOf(m.Machine.Snapshot())
+	if took := time.Since(began); took > longPause && m.store != nil && !m.store.cfg.BackgroundSnapshots {
+		m.advised.Do(func() {
+			m.store.log.Warn("raftstore: a snapshot held up all commands; if apply has no side effects, set Config.BackgroundSnapshots", "took", took.Round(time.Millisecond))
+		})
+	}
+	return s, err
+}
+
+func (m *replicatedMachine) DeterministicSnapshot() (Snapshot, error) {
+	return m.checksum(fingerprint.Scope{}), nil
+}
+
+func (m *replicatedMachine) checksum(scope fingerprint.Scope) Snapshot {
+	sum, _ := m.Checksum(scope, math.MaxInt)
+	return checksumSnapshot(sum)
+}
+
+func checksumSnapshot(sum uint64) Snapshot {
+	return encoded{bytes.NewReader(binary.BigEndian.AppendUint64(nil, sum))}
+}
+
+func (m *replicatedMachine) PrepareRestore(a ArchiveMeta, cluster string, state io.Reader) (Snapshot, error) {
+	return snapshotOf(m.Machine.PrepareRestore(a.Cluster == cluster, m.clock.knownMs(), state))
+}
+
+func snapshotOf(data []byte, err error) (Snapshot, error) {
+	if err != nil {
+		return nil, err
+	}
+	return encoded{bytes.NewReader(data)}, nil
+}
+
+type encoded struct{ *bytes.Reader }
+
+func (encoded) Release() {}

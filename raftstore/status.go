@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -9,8 +10,12 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/telemetry"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
 
 // reporter collects the problems and warnings for Status.
@@ -145,6 +150,24 @@ func (s *Store) Status() Status {
 	return st
 }
 
+// MinVersion returns Status().MinVersion at a fraction of the cost.
+func (s *Store) MinVersion() uint32 { return s.membership.MinVersion() }
+
+// LeaderID returns Status().LeaderID at a fraction of the cost.
+func (s *Store) LeaderID() string { return s.node.ReportedLeader().ID }
+
+func (rp *reporter) role() Role {
+	switch state := rp.node.Raft.State(); {
+	case rp.IsLeader():
+		return Leader
+	case state == raft.Candidate:
+		return Candidate
+	case state == raft.Shutdown:
+		return Stopped
+	}
+	return Follower
+}
+
 func (rp *reporter) member(srv raft.Server) Member {
 	m := Member{ID: string(srv.ID), Addr: string(srv.Address), Voter: srv.Suffrage == raft.Voter}
 	if m.ID == rp.cfg.NodeID {
@@ -183,12 +206,6 @@ func (rp *reporter) member(srv raft.Server) Member {
 	return m
 }
 
-// MinVersion returns Status().MinVersion at a fraction of the cost.
-func (s *Store) MinVersion() uint32 { return s.membership.MinVersion() }
-
-// LeaderID returns Status().LeaderID at a fraction of the cost.
-func (s *Store) LeaderID() string { return s.node.ReportedLeader().ID }
-
 // problem returns why this node can't write its log, commit or apply what it has written, or
 // take a snapshot, or "".
 func (rp *reporter) problem() string {
@@ -202,6 +219,14 @@ func (rp *reporter) problem() string {
 		return "it cannot take a snapshot, so its log keeps growing: " + (*err).Error()
 	}
 	return ""
+}
+
+// removal returns an error if the node knows that it was removed from its cluster.
+func (rp *reporter) removal() error {
+	if err := rp.membership.CheckAdmitted(); errors.Is(err, ErrRemoved) {
+		return err
+	}
+	return nil
 }
 
 // leaderlessLimit is how long a node may be without a leader and still call itself healthy. It outlasts an election.
@@ -225,14 +250,123 @@ func (rp *reporter) leaderless() string {
 	return "it has had no leader since " + timeOfDay(*lost)
 }
 
-func (rp *reporter) role() Role {
-	switch state := rp.node.Raft.State(); {
-	case rp.IsLeader():
-		return Leader
-	case state == raft.Candidate:
-		return Candidate
-	case state == raft.Shutdown:
-		return Stopped
+// warning returns this node's Member.Warning. Every other member asks for it once a second, so it must not block.
+func (rp *reporter) warning() string {
+	var all []string
+	if warn := rp.sidecarWarning.Load(); warn != nil {
+		if text := (*warn)(); text != "" {
+			all = append(all, text)
+		}
 	}
-	return Follower
+	if text := rp.setAside.Load(); text != nil {
+		all = append(all, *text)
+	}
+	if w := rp.membership.Warning(); w != "" {
+		all = append(all, w)
+	}
+	if w := rp.converter.formatWarning(); w != "" {
+		all = append(all, w)
+	}
+	all = append(all, rp.raftWarnings()...)
+	return strings.Join(all, "; also, ")
 }
+
+// raftWarnings says what does not work with the version of hashicorp/raft that the program has chosen, or with its metrics.
+func (rp *reporter) raftWarnings() (warnings []string) {
+	for _, loss := range rp.raftLacks {
+		warnings = append(warnings, "with this version of hashicorp/raft, "+loss+"; build the program with v1.7.3")
+	}
+	if lost := telemetry.LostRaftMetrics(); lost != "" && rp.cfg.Registerer != nil {
+		warnings = append(warnings, lost)
+	}
+	return warnings
+}
+
+// checkRaft must be called once raft has started.
+func (rp *reporter) checkRaft() {
+	rp.raftLacks = workaround.CheckRaftInternals(rp.node.Raft)
+	for _, warning := range rp.raftWarnings() {
+		rp.log.Warn("raftstore: " + warning)
+	}
+}
+
+// watchSetAside keeps the warning about old data current. No repair can add a copy while the node runs.
+func (rp *reporter) watchSetAside() {
+	for {
+		copies, err := storage.SetAsideCopies(rp.cfg.DataDir)
+		if len(copies) > 0 {
+			rp.setAside.Store(new("a repair has set its old data aside in " + strings.Join(copies, ", ") +
+				", which may be unencrypted; delete that once you are sure that the cluster has all its data"))
+		} else if err == nil {
+			rp.setAside.Store(nil)
+			return
+		}
+		if !retry.Sleep(rp.node.Gate.Ctx, time.Second) {
+			return
+		}
+	}
+}
+
+// stall describes why, and since when, a node can't commit or apply its entries.
+type stall struct {
+	since time.Time
+	why   string
+}
+
+// whyNotCommitted describes which voters lack the entry at index.
+func (rp *reporter) whyNotCommitted(index uint64) string {
+	var lack []string
+	if rp.node.Position().Index < index {
+		lack = append(lack, rp.cfg.NodeID)
+	}
+	for _, v := range rp.node.Voters() {
+		if id := string(v.ID); id != rp.cfg.NodeID && rp.liveness.Positions.Of(id).Index < index {
+			lack = append(lack, id)
+		}
+	}
+	var l raft.Log
+	_ = rp.raftLog.GetLog(index, &l) // on error, only the reported size is wrong
+	return fmt.Sprintf("entry %d (%d KiB) is not stored on %s yet", index, (len(l.Data)+1023)>>10, strings.Join(lack, ", "))
+}
+
+// watchApply detects when a command is not applied. If a reader is the cause, the other nodes are not affected, so a
+// leader hands over. It counts ticks instead of time, so that a pause of the whole process raises no alarm.
+func (rp *reporter) watchApply() {
+	const limit = int(liveness.SilenceTimeout / liveness.EchoInterval)
+	a := rp.applier
+	last, ticks, since := uint64(0), 0, time.Now()
+	for ctx := rp.node.Gate.Ctx; retry.Sleep(ctx, liveness.EchoInterval); {
+		reading := a.typed != nil && a.typed.HasReaders()
+		blocked := a.applying.Load() || (reading && a.applied.get() < rp.node.Raft.CommitIndex())
+		if progress := a.progress(); !blocked || progress != last {
+			last, ticks, since = progress, 0, time.Now()
+			if a.stall.Swap(nil) != nil {
+				rp.log.Info("raftstore: commands are applied again")
+			}
+			continue
+		}
+		if ticks++; ticks < limit {
+			continue
+		}
+		current := stall{since, fmt.Sprintf("the entry after log index %d is still being applied", a.applied.get())}
+		if reading {
+			current.why = "a function that was passed to Read or Wait has not returned; it should only copy what it needs"
+		}
+		if a.stall.Swap(&current) == nil {
+			rp.log.Error("raftstore: this node is not applying commands", "why", current.why)
+		}
+		if reading && rp.IsLeader() && rp.HandOver(ctx) == nil {
+			rp.log.Warn("raftstore: handed leadership over, because a reader holds up commands")
+		}
+	}
+}
+
+// applyProblem describes a stall that watchApply has found, or returns "".
+func (rp *reporter) applyProblem() string {
+	if st := rp.applier.stall.Load(); st != nil {
+		return fmt.Sprintf("it has applied no command since %s: %s", timeOfDay(st.since), st.why)
+	}
+	return ""
+}
+
+func timeOfDay(t time.Time) string { return t.UTC().Format("15:04:05 UTC") }

@@ -1,13 +1,17 @@
 package raftstore
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/rpc"
+	"reflect"
+	"slices"
 	"sync"
 	"time"
 
@@ -63,6 +67,16 @@ const (
 
 var errNotDeterministic = fmt.Errorf("raftstore: the machine does not implement Deterministic: %w", errors.ErrUnsupported)
 
+var (
+	errPassed = errors.New("a member has passed the index")
+	errQuiet  = errors.New("the log has not reached the index")
+)
+
+var (
+	errOtherRelease = errors.New("it runs another release")
+	errCatchingUp   = errors.New("it is catching up")
+)
+
 // Verify compares checksums of the members' states at one log index, which includes everything that was
 // acknowledged before the call. It can be called on any node, writes nothing to the log, and does not hold up
 // commands. The leader also does it regularly; see Config.VerifyInterval. Members that are down, lag behind
@@ -113,11 +127,6 @@ func (vf *verifier) verify(ctx context.Context, routine bool) (Verification, err
 	}
 	return Verification{}, context.Cause(ctx)
 }
-
-var (
-	errPassed = errors.New("a member has passed the index")
-	errQuiet  = errors.New("the log has not reached the index")
-)
 
 // compareAt collects the members' checksums. It fails with errPassed, with errQuiet, or because ctx has ended.
 func (vf *verifier) compareAt(ctx context.Context, at format.Position, routine bool) (Verification, error) {
@@ -185,11 +194,6 @@ func (vf *verifier) askChecksum(ctx context.Context, p raftnode.Peer, q wire.Req
 	}
 	return r.Data, err
 }
-
-var (
-	errOtherRelease = errors.New("it runs another release")
-	errCatchingUp   = errors.New("it is catching up")
-)
 
 // Checksum returns the checksum of the state at an index, or nothing if this node has passed it.
 func (v *service) Checksum(q *wire.Request, r *wire.Reply) error {
@@ -304,4 +308,203 @@ func (vf *verifier) handOverIfDifferent(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// opaqueFields returns the stored fields of the state that are only compared with Config.VerifyMarshaled.
+func (vf *verifier) opaqueFields() (paths []string) {
+	if vf.applier.typed == nil {
+		return nil
+	}
+	program := vf.applier.typed.program
+	kinds := make(map[string]reflect.Type)
+	for _, k := range program.Kinds {
+		kinds[k.Name] = k.Args
+	}
+	for path, t := range fingerprint.WalkTypes(program.State, kinds) {
+		if fingerprint.IsOpaque(t) {
+			paths = append(paths, path)
+		}
+	}
+	return paths
+}
+
+// majority returns the checksum that more than half of the voters have, or "", and how many different ones
+// there are.
+func (v *Verification) majority() (checksum string, different int) {
+	votes, voters := make(map[string]int), 0
+	for _, m := range v.Members {
+		vote := 0
+		if m.Voter {
+			vote = 1
+		}
+		if voters += vote; m.Checksum != "" {
+			votes[m.Checksum] += vote
+		}
+	}
+	for sum, n := range votes {
+		if n > voters/2 {
+			checksum = sum
+		}
+	}
+	return checksum, len(votes)
+}
+
+// judge sets Differs.
+func (v *Verification) judge() {
+	agreed, different := v.majority()
+	for i, m := range v.Members {
+		v.Members[i].Differs = different > 1 && m.Checksum != "" && m.Checksum != agreed
+	}
+}
+
+// findings is what a node knows from comparisons. A finding stands until its member agrees with a majority or
+// leaves the cluster.
+type findings struct {
+	mu       sync.Mutex
+	index    uint64            // of the latest comparison
+	problems map[string]string // by member
+	agreeing []string          // the majority in the latest comparison
+	complete bool              // that comparison included all members
+	metrics  *metrics
+}
+
+// record takes a comparison with raft's index, and the index to show for it.
+func (f *findings) record(v Verification, shown uint64, log *slog.Logger) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if v.Index < f.index {
+		return
+	}
+	agreed, _ := v.majority()
+	problems := make(map[string]string)
+	f.agreeing, f.complete = nil, true
+	for _, m := range v.Members {
+		was := f.problems[m.ID]
+		switch {
+		case m.Differs && agreed != "":
+			problems[m.ID] = fmt.Sprintf("its state differs from the majority's at log index %d", shown)
+		case m.Differs:
+			problems[m.ID] = fmt.Sprintf("the nodes' states differ at log index %d, and no majority agrees", shown)
+		case was != "" && (agreed == "" || m.Checksum != agreed):
+			problems[m.ID] = was
+		case was != "":
+			log.Info("raftstore: a member's state agrees with the majority's again", "member", m.ID, "index", shown)
+		}
+		if m.Differs && was == "" {
+			log.Error("raftstore: the members' states differ", "member", m.ID, "problem", problems[m.ID], "checksum", m.Checksum)
+		}
+		if agreed != "" && m.Checksum == agreed {
+			f.agreeing = append(f.agreeing, m.ID)
+		}
+		f.complete = f.complete && m.Checksum != ""
+	}
+	for id := range f.problems {
+		if problems[id] == "" {
+			f.metrics.differs.DeleteLabelValues(id)
+		}
+	}
+	for _, m := range v.Members {
+		if gauge := f.metrics.differs.WithLabelValues(m.ID); problems[m.ID] != "" { // the others are 0
+			gauge.Set(1)
+		}
+	}
+	f.index, f.problems = v.Index, problems
+	if f.complete {
+		f.metrics.verified.SetToCurrentTime()
+	}
+}
+
+// of returns what is wrong with a member's state, or "".
+func (f *findings) of(id string) string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.problems[id]
+}
+
+func (f *findings) anyDiffers() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return len(f.problems) > 0
+}
+
+func (f *findings) allAgree() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.complete && len(f.problems) == 0
+}
+
+// betterThan returns the members of the majority, if this one differs from it.
+func (f *findings) betterThan(id string) []string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.problems[id] == "" {
+		return nil
+	}
+	return f.agreeing
+}
+
+const (
+	// compareResultsEvery is how often a Replicated with new results compares them with those of the other members.
+	compareResultsEvery = time.Second
+	// warnEvery is how often it warns about the same member.
+	warnEvery = time.Minute
+
+	determinismAdvice = "apply must not depend on map order, the clock, randomness or a cache that a restart loses, " +
+		"and nothing else may change the state; a test with storetest names the field"
+)
+
+// comparedResults is how far this node has got with another member.
+type comparedResults struct {
+	index  uint64
+	warned time.Time
+}
+
+// compareResults compares checksums of the results of a Replicated with those of the other members, until the node
+// closes. It writes nothing to the log.
+func (vf *verifier) compareResults() {
+	members := make(map[string]*comparedResults)
+	for ctx := vf.node.Gate.Ctx; retry.Sleep(ctx, compareResultsEvery); {
+		var wg sync.WaitGroup
+		for _, srv := range vf.node.Servers() {
+			p := raftnode.PeerOf(srv)
+			m, _ := vf.liveness.Member(p.ID)
+			if p.ID == vf.cfg.NodeID || !m.Up || len(m.Hello.Features) == 0 || m.Hello.Version != vf.cfg.Version {
+				continue
+			}
+			done := cmp.Or(members[p.ID], &comparedResults{})
+			if members[p.ID] = done; done.index < vf.applier.typed.ResultLog().Last() {
+				wg.Go(func() { vf.compareResultsWith(ctx, p, done) })
+			}
+		}
+		wg.Wait()
+	}
+}
+
+func (vf *verifier) compareResultsWith(ctx context.Context, p raftnode.Peer, done *comparedResults) {
+	ctx, cancel := context.WithTimeout(ctx, liveness.SilenceTimeout)
+	defer cancel()
+	r, err := vf.peers.Call(ctx, p, "Results", wire.Request{Index: done.index, Version: vf.cfg.Version})
+	if err != nil {
+		return // the next round asks again
+	}
+	done.index = max(done.index, min(r.Index, vf.applier.applied.get()))
+	differ := slices.DeleteFunc(vf.applier.typed.ResultLog().Compare(r.Data), func(index uint64) bool { return index > done.index })
+	vf.metrics.mismatches.WithLabelValues(p.ID).Add(float64(len(differ)))
+	if len(differ) > 0 && time.Since(done.warned) >= warnEvery {
+		done.warned = time.Now()
+		vf.log.Warn("raftstore: a command had different results on this node and on another member; "+determinismAdvice,
+			"member", p.ID, "index", vf.applier.show(differ[0]), "entries", len(differ))
+	}
+}
+
+// Results returns the checksums of the results after an index, and an index up to which they are complete.
+func (v *service) Results(q *wire.Request, r *wire.Reply) error {
+	return v.run(q, r, func(context.Context) error {
+		if v.s.applier.typed == nil || q.Version != v.s.cfg.Version {
+			return errOtherRelease
+		}
+		r.Index = v.s.applier.applied.get()
+		r.Data = v.s.applier.typed.ResultLog().Encode(q.Index)
+		return nil
+	})
 }

@@ -20,6 +20,54 @@ const (
 	MaxStampBytes = 96
 )
 
+// Group has commands that stay together and in order.
+type Group interface {
+	// Size returns what the group holds now.
+	Size() Size
+	// Take returns the commands for the machine when they are about to be sent. There may be none left.
+	// It runs while the queue is locked, and again if the group is sent again.
+	Take() [][]byte
+}
+
+// MultiCallerGroup is a Group with many callers. They are likely to send more commands as soon as they have their results.
+type MultiCallerGroup interface {
+	Group
+	// AwaitCallers is called when the group has its results. It returns once all callers are running again.
+	AwaitCallers()
+}
+
+// Commands is a Group that is already encoded.
+type Commands [][]byte
+
+// Size implements Group.
+func (c Commands) Size() Size {
+	size := Size{Commands: len(c)}
+	for _, command := range c {
+		size.Bytes += len(command) + MaxCommandOverhead
+	}
+	return size
+}
+
+// Take implements Group.
+func (c Commands) Take() [][]byte { return c }
+
+// Size measures a group or a batch.
+type Size struct {
+	Commands int
+	Bytes    int  // with the Overhead of each command
+	Growing  bool // commands may be added until it is taken
+}
+
+// Plus returns the size of both.
+func (s Size) Plus(other Size) Size {
+	return Size{Commands: s.Commands + other.Commands, Bytes: s.Bytes + other.Bytes, Growing: s.Growing || other.Growing}
+}
+
+// FitsWith reports whether both fit in one batch. That may hold one growing group, and so reach twice the limits.
+func (s Size) FitsWith(other Size) bool {
+	return s.Commands+other.Commands <= MaxCommands && s.Bytes+other.Bytes <= MaxBytes && (!s.Growing || !other.Growing)
+}
+
 // PrepareFunc copies the commands of a batch, and returns the function that sends the copy. It runs while the queue is locked.
 type PrepareFunc func(commands [][]byte) SendFunc
 
@@ -39,14 +87,6 @@ type Queue struct {
 	crowded     bool // the latest batch has a crowd
 	lastSize    int  // how many groups the latest batch had
 }
-
-// NewQueue returns a queue that sends at most maxInFlight batches at a time, and one more if that is full.
-func NewQueue(maxInFlight int, prepare PrepareFunc) *Queue {
-	return &Queue{prepare: prepare, maxInFlight: maxInFlight}
-}
-
-// CloneEmpty returns an empty queue that sends its batches in the same way.
-func (q *Queue) CloneEmpty() *Queue { return NewQueue(q.maxInFlight, q.prepare) }
 
 type batch struct {
 	// These are guarded by Queue.mu.
@@ -68,12 +108,13 @@ type member struct {
 	start, end int // of its results
 }
 
-// Ticket stands for a group of commands in a queue.
-type Ticket struct {
-	queue    *Queue
-	batch    *batch
-	position int
+// NewQueue returns a queue that sends at most maxInFlight batches at a time, and one more if that is full.
+func NewQueue(maxInFlight int, prepare PrepareFunc) *Queue {
+	return &Queue{prepare: prepare, maxInFlight: maxInFlight}
 }
+
+// CloneEmpty returns an empty queue that sends its batches in the same way.
+func (q *Queue) CloneEmpty() *Queue { return NewQueue(q.maxInFlight, q.prepare) }
 
 // Add queues a group. The caller must not change its bytes until Done is closed or Leave has returned.
 func (q *Queue) Add(group Group) Ticket {
@@ -126,6 +167,31 @@ func (q *Queue) unlockAndSend() {
 	q.unlock()
 }
 
+// ready reports whether the oldest batch should be sent. One that is full gains nothing by waiting, so it may exceed the
+// limit. The disks and the network then work on it while the one before is applied.
+func (q *Queue) ready() bool {
+	full := len(q.waiting) > 1
+	return len(q.waiting) > 0 && q.inFlight < q.maxInFlight || full && q.inFlight == q.maxInFlight
+}
+
+// take returns the commands that have not been withdrawn.
+func (b *batch) take() [][]byte {
+	commands := make([][]byte, 0, len(b.members))
+	for i := range b.members {
+		if m := &b.members[i]; m.group != nil {
+			if crowd, ok := m.group.(MultiCallerGroup); ok && crowd.Size().Commands > 1 {
+				b.crowd = crowd
+			}
+			m.start = len(commands)
+			commands = append(commands, m.group.Take()...)
+			m.end, m.group = len(commands), nil
+		}
+	}
+	return commands
+}
+
+func sendNothing(_ context.Context, finish func([][]byte, error)) { finish(nil, nil) }
+
 // sendAfter makes room for another batch when one has ended. If the next is not full, it first lets a crowd come back to join that.
 // Callers in a loop would otherwise stay in two groups, each of which waits for the other's entry.
 func (q *Queue) sendAfter(ended *batch) {
@@ -144,29 +210,33 @@ func (q *Queue) sendAfter(ended *batch) {
 	}()
 }
 
-// ready reports whether the oldest batch should be sent. One that is full gains nothing by waiting, so it may exceed the
-// limit. The disks and the network then work on it while the one before is applied.
-func (q *Queue) ready() bool {
-	full := len(q.waiting) > 1
-	return len(q.waiting) > 0 && q.inFlight < q.maxInFlight || full && q.inFlight == q.maxInFlight
+// HasNextBatch reports whether a batch will be sent as soon as the one in flight has ended. It never waits for a Prepare.
+func (q *Queue) HasNextBatch() bool { return q.nextFollows.Load() }
+
+func (q *Queue) unlock() {
+	q.nextFollows.Store(len(q.waiting) > 0 && q.inFlight == 1 && !q.crowded)
+	q.mu.Unlock()
 }
 
-func sendNothing(_ context.Context, finish func([][]byte, error)) { finish(nil, nil) }
-
-// take returns the commands that have not been withdrawn.
-func (b *batch) take() [][]byte {
-	commands := make([][]byte, 0, len(b.members))
-	for i := range b.members {
-		if m := &b.members[i]; m.group != nil {
-			if crowd, ok := m.group.(MultiCallerGroup); ok && crowd.Size().Commands > 1 {
-				b.crowd = crowd
+// Load returns how many commands are waiting, and how many batches are in flight.
+func (q *Queue) Load() (waiting, inFlight int) {
+	q.mu.Lock()
+	defer q.unlock()
+	for _, b := range q.waiting {
+		for _, m := range b.members {
+			if m.group != nil {
+				waiting += m.group.Size().Commands
 			}
-			m.start = len(commands)
-			commands = append(commands, m.group.Take()...)
-			m.end, m.group = len(commands), nil
 		}
 	}
-	return commands
+	return waiting, q.inFlight
+}
+
+// Ticket stands for a group of commands in a queue.
+type Ticket struct {
+	queue    *Queue
+	batch    *batch
+	position int
 }
 
 // Done returns a channel that is closed when the commands have an outcome.
@@ -205,26 +275,4 @@ func (b *batch) withdraw(m *member) {
 	b.size.Bytes -= m.size.Bytes
 	b.size.Growing = b.size.Growing && !m.size.Growing
 	m.group = nil
-}
-
-// HasNextBatch reports whether a batch will be sent as soon as the one in flight has ended. It never waits for a Prepare.
-func (q *Queue) HasNextBatch() bool { return q.nextFollows.Load() }
-
-func (q *Queue) unlock() {
-	q.nextFollows.Store(len(q.waiting) > 0 && q.inFlight == 1 && !q.crowded)
-	q.mu.Unlock()
-}
-
-// Load returns how many commands are waiting, and how many batches are in flight.
-func (q *Queue) Load() (waiting, inFlight int) {
-	q.mu.Lock()
-	defer q.unlock()
-	for _, b := range q.waiting {
-		for _, m := range b.members {
-			if m.group != nil {
-				waiting += m.group.Size().Commands
-			}
-		}
-	}
-	return waiting, q.inFlight
 }

@@ -1,7 +1,6 @@
 package sender
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -11,6 +10,96 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
+
+// batch has the commands of callers that arrived at about the same time. It accepts more until its first attempt is sent or fails.
+type batch struct {
+	sender *Sender
+	cancel context.CancelFunc    // called when all callers have left
+	done   chan struct{}         // closed when all commands are settled, or when the batch is split
+	calls  map[int]chan struct{} // after a split, by the position of each call; closed when that is settled
+	asleep sync.WaitGroup        // the callers whose Wait has not returned
+
+	commands []Command
+	size     proposal.Size
+	room     int64
+	callers  int
+	began    time.Duration // when the latest attempt did
+	resting  bool          // that attempt has ended
+	lastErr  error         // of the latest attempt
+	ended    bool
+
+	// head is set when the first attempt is sent, and is the same for all later ones.
+	head typed.EntryHead
+}
+
+func (b *batch) run(ctx context.Context) {
+	defer b.cancel()
+	whole := flight{batch: b}
+	if errors.Is(whole.run(ctx), errs.ErrCannotBatch) { // the commands have any other error
+		b.split(ctx)
+	} else {
+		defer close(b.done)
+	}
+	s := b.sender
+	s.mu.Lock()
+	s.numbers.end(b.head.Sequence)
+	b.ended = true
+	s.mu.Unlock()
+	s.cfg.ReleaseWindow(b.room)
+}
+
+// stopGrowing makes later commands start another batch.
+func (b *batch) stopGrowing() {
+	if s := b.sender; s.open == b {
+		s.open, s.lastSize = nil, len(b.commands)
+	}
+}
+
+// seal closes the batch and numbers its commands, unless it has done so before.
+func (b *batch) seal() {
+	if s := b.sender; b.head.Sequence == 0 {
+		b.stopGrowing()
+		b.head.Sequence, b.head.AckedBelow = s.numbers.reserve(len(b.commands))
+		b.head.SessionID, b.head.SinceIndex = s.writer, s.cfg.CommittedIndex()
+	}
+}
+
+// split is for a batch that the leader does not accept as a whole. Each call gets its own attempts, and waits for no other.
+func (b *batch) split(ctx context.Context) {
+	var calls sync.WaitGroup
+	b.calls = make(map[int]chan struct{})
+	for next := 0; next < len(b.commands); { // the batch has stopped growing
+		call, settled := span{start: next, count: 1}, make(chan struct{})
+		for next++; next < len(b.commands) && b.commands[next].continues; next++ {
+			call.count++
+		}
+		b.calls[call.start] = settled
+		calls.Go(func() {
+			defer close(settled)
+			_ = b.sendPart(ctx, call) // its commands have the error
+		})
+	}
+	close(b.done)
+	calls.Wait()
+}
+
+// sendPart settles commands of one call, in order. It halves them until a command that the leader objects to is alone, and gets
+// its own error. Like flight.run, it returns an error if later commands must not be sent.
+func (b *batch) sendPart(ctx context.Context, part span) error {
+	f := flight{batch: b, part: part}
+	if f.Size().Commands == 0 { // the caller has left
+		return nil
+	}
+	err := f.run(ctx)
+	if !errors.Is(err, errs.ErrCannotBatch) || part.count == 1 {
+		return err
+	}
+	half := part.count / 2
+	if err := b.sendPart(ctx, span{part.start, half}); err != nil {
+		return f.giveUp(err, nil)
+	}
+	return b.sendPart(ctx, span{part.start + half, part.count - half})
+}
 
 // ErrNotSent is for the commands that follow one with an unknown outcome.
 var ErrNotSent = errors.New("raftstore: not executed, because the outcome of an earlier command is unknown")
@@ -47,132 +136,4 @@ func (c *Command) fail(err error) {
 		err = ErrNotSent
 	}
 	c.settle(nil, err)
-}
-
-// batch has the commands of callers that arrived at about the same time. It accepts more until its first attempt is sent or fails.
-type batch struct {
-	sender *Sender
-	cancel context.CancelFunc    // called when all callers have left
-	done   chan struct{}         // closed when all commands are settled, or when the batch is split
-	calls  map[int]chan struct{} // after a split, by the position of each call; closed when that is settled
-	asleep sync.WaitGroup        // the callers whose Wait has not returned
-
-	commands []Command
-	size     proposal.Size
-	room     int64
-	callers  int
-	began    time.Duration // when the latest attempt did
-	resting  bool          // that attempt has ended
-	lastErr  error         // of the latest attempt
-	ended    bool
-
-	// head is set when the first attempt is sent, and is the same for all later ones.
-	head typed.EntryHead
-}
-
-// stopGrowing makes later commands start another batch.
-func (b *batch) stopGrowing() {
-	if s := b.sender; s.open == b {
-		s.open, s.lastSize = nil, len(b.commands)
-	}
-}
-
-// seal closes the batch and numbers its commands, unless it has done so before.
-func (b *batch) seal() {
-	if s := b.sender; b.head.Sequence == 0 {
-		b.stopGrowing()
-		b.head.Sequence, b.head.AckedBelow = s.numbers.reserve(len(b.commands))
-		b.head.SessionID, b.head.SinceIndex = s.writer, s.cfg.CommittedIndex()
-	}
-}
-
-func (b *batch) run(ctx context.Context) {
-	defer b.cancel()
-	whole := flight{batch: b}
-	if errors.Is(whole.run(ctx), errs.ErrCannotBatch) { // the commands have any other error
-		b.split(ctx)
-	} else {
-		defer close(b.done)
-	}
-	s := b.sender
-	s.mu.Lock()
-	s.numbers.end(b.head.Sequence)
-	b.ended = true
-	s.mu.Unlock()
-	s.cfg.ReleaseWindow(b.room)
-}
-
-// Ticket stands for the commands of one call of Add.
-type Ticket struct {
-	batch      *batch
-	start, end int
-	room       int64
-}
-
-// Wait returns the commands when they are settled. If ctx ends first, it withdraws those that are not.
-func (t Ticket) Wait(ctx context.Context) []Command {
-	defer t.batch.asleep.Done()
-	if await(ctx, t.batch.done) {
-		if t.batch.calls == nil {
-			return t.batch.commands[t.start:t.end]
-		}
-		await(ctx, t.batch.calls[t.start])
-	}
-	return t.leave(ctx.Err())
-}
-
-// await returns false if ctx ends first.
-func await(ctx context.Context, done <-chan struct{}) bool {
-	if ctx.Done() == nil { // after a select, all callers of a batch would contend for the channel's lock
-		<-done
-		return true
-	}
-	select {
-	case <-done:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
-func (t Ticket) leave(why error) []Command {
-	b, s := t.batch, t.batch.sender
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	own := b.commands[t.start:t.end]
-	if b.ended {
-		return own
-	}
-	for i := range own {
-		c := &own[i]
-		if c.settled {
-			continue
-		}
-		c.fail(b.reasonFor(c, why))
-		if !b.resting {
-			s.cfg.ObserveAttempt(s.cfg.IsLeader(), c.Err, s.now()-max(c.added, b.began))
-		}
-	}
-	b.room -= t.room
-	s.cfg.ReleaseWindow(t.room)
-	b.callers--
-	if b.callers == 0 {
-		b.stopGrowing()
-		s.numbers.end(b.head.Sequence) // now, so that a lone caller's next command is not followed by this one
-		b.cancel()
-	}
-	return own
-}
-
-// reasonFor returns what has kept a command from its answer, for a caller whose context has ended.
-func (b *batch) reasonFor(c *Command, ctxErr error) error {
-	switch {
-	case c.inFlight:
-		return ctxErr
-	case c.MaybeExecuted:
-		return cmp.Or(b.lastErr, ctxErr)
-	case errors.Is(b.lastErr, errs.ErrOutcomeUnknown): // that of another command
-		return errs.ErrNotAccepted
-	}
-	return cmp.Or(b.lastErr, errs.ErrNotAccepted)
 }

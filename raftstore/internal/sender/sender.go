@@ -3,12 +3,16 @@
 package sender
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
@@ -65,15 +69,10 @@ func (s *Sender) PrepareDraft(draft *typed.Draft, command any) {
 	}
 }
 
-// usesFormat1 reports whether commands may still be sent in data format 1. Once it is false, it stays so.
-func (s *Sender) usesFormat1() bool {
-	if !s.switched.Load() && s.cfg.HasFormat2() {
-		s.switched.Store(true)
-	}
-	return !s.switched.Load()
+// SizeOf returns what a command counts towards the limits of a batch.
+func SizeOf(d *typed.Draft) proposal.Size {
+	return proposal.Size{Commands: 1, Bytes: d.Size() + proposal.MaxCommandOverhead}
 }
-
-func (s *Sender) now() time.Duration { return time.Since(s.started) }
 
 // Add sends commands, which are executed in order. size is theirs, and room is passed to Config.Release in the end.
 // The caller must call Wait.
@@ -120,5 +119,112 @@ func (s *Sender) Run(done <-chan struct{}) {
 		case <-done:
 			return
 		}
+	}
+}
+
+// usesFormat1 reports whether commands may still be sent in data format 1. Once it is false, it stays so.
+func (s *Sender) usesFormat1() bool {
+	if !s.switched.Load() && s.cfg.HasFormat2() {
+		s.switched.Store(true)
+	}
+	return !s.switched.Load()
+}
+
+func (s *Sender) now() time.Duration { return time.Since(s.started) }
+
+// Ticket stands for the commands of one call of Add.
+type Ticket struct {
+	batch      *batch
+	start, end int
+	room       int64
+}
+
+// Wait returns the commands when they are settled. If ctx ends first, it withdraws those that are not.
+func (t Ticket) Wait(ctx context.Context) []Command {
+	defer t.batch.asleep.Done()
+	if await(ctx, t.batch.done) {
+		if t.batch.calls == nil {
+			return t.batch.commands[t.start:t.end]
+		}
+		await(ctx, t.batch.calls[t.start])
+	}
+	return t.leave(ctx.Err())
+}
+
+// await returns false if ctx ends first.
+func await(ctx context.Context, done <-chan struct{}) bool {
+	if ctx.Done() == nil { // after a select, all callers of a batch would contend for the channel's lock
+		<-done
+		return true
+	}
+	select {
+	case <-done:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+func (t Ticket) leave(why error) []Command {
+	b, s := t.batch, t.batch.sender
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	own := b.commands[t.start:t.end]
+	if b.ended {
+		return own
+	}
+	for i := range own {
+		c := &own[i]
+		if c.settled {
+			continue
+		}
+		c.fail(b.reasonFor(c, why))
+		if !b.resting {
+			s.cfg.ObserveAttempt(s.cfg.IsLeader(), c.Err, s.now()-max(c.added, b.began))
+		}
+	}
+	b.room -= t.room
+	s.cfg.ReleaseWindow(t.room)
+	b.callers--
+	if b.callers == 0 {
+		b.stopGrowing()
+		s.numbers.end(b.head.Sequence) // now, so that a lone caller's next command is not followed by this one
+		b.cancel()
+	}
+	return own
+}
+
+// reasonFor returns what has kept a command from its answer, for a caller whose context has ended.
+func (b *batch) reasonFor(c *Command, ctxErr error) error {
+	switch {
+	case c.inFlight:
+		return ctxErr
+	case c.MaybeExecuted:
+		return cmp.Or(b.lastErr, ctxErr)
+	case errors.Is(b.lastErr, errs.ErrOutcomeUnknown): // that of another command
+		return errs.ErrNotAccepted
+	}
+	return cmp.Or(b.lastErr, errs.ErrNotAccepted)
+}
+
+// numbers assigns ranges of numbers to a writer's batches, and tracks the lowest one that is still pending. A range
+// ends as a whole, so an entry that arrives after its callers have given up is never executed in part.
+type numbers struct {
+	last    uint64
+	pending []uint64 // the first number of each range, in order
+}
+
+// reserve returns the first of count new numbers, which must be passed to end, and the lowest number that is pending.
+func (n *numbers) reserve(count int) (first, lowest uint64) {
+	first = n.last + 1
+	n.last += uint64(count)
+	n.pending = append(n.pending, first)
+	return first, n.pending[0]
+}
+
+// end records that the commands of a range will not be proposed again.
+func (n *numbers) end(first uint64) {
+	if i, found := slices.BinarySearch(n.pending, first); found {
+		n.pending = slices.Delete(n.pending, i, i+1)
 	}
 }

@@ -3,12 +3,15 @@ package workaround
 import (
 	"errors"
 	"io"
+	"reflect"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
@@ -88,6 +91,11 @@ func (in *Inbox) receive(rpc raft.RPC, objection func(command any) error) {
 	in.deliver(rpc)
 }
 
+// Deliver delivers a message and waits for the response.
+func (in *Inbox) Deliver(command any, data io.Reader) raft.RPCResponse {
+	return in.await(in.deliver, command, data)
+}
+
 func (in *Inbox) deliver(rpc raft.RPC) {
 	if !in.admits(rpc) {
 		return
@@ -102,6 +110,44 @@ func (in *Inbox) deliver(rpc raft.RPC) {
 		skipApplied(q, in.raft.AppliedIndex())
 	}
 	in.pass(rpc)
+}
+
+func (in *Inbox) await(send func(raft.RPC), command any, data io.Reader) raft.RPCResponse {
+	response := make(chan raft.RPCResponse, 1)
+	send(raft.RPC{Command: command, Reader: data, RespChan: response})
+	select {
+	case r := <-response:
+		return r
+	case <-in.stopped:
+		return raft.RPCResponse{Error: errs.ErrClosed}
+	}
+}
+
+// pass hands a message to raft as it is.
+func (in *Inbox) pass(rpc raft.RPC) {
+	select {
+	case in.trans.inbox <- rpc:
+	case <-in.stopped:
+	}
+}
+
+var errUnwritten = errors.New("this node has yet to write entries that it has sent as the leader; check its disk")
+
+// admits waits for the pending write. If that has failed, it refuses appends, snapshots and TimeoutNow in raft's place, and returns false.
+func (in *Inbox) admits(rpc raft.RPC) bool {
+	if in.trans.node.PendingWrite().Await() == nil {
+		return true
+	}
+	switch q := rpc.Command.(type) {
+	case *raft.AppendEntriesRequest:
+		// raft must still learn who leads, so that the node can forward its requests.
+		in.await(in.pass, &raft.AppendEntriesRequest{RPCHeader: q.RPCHeader, Term: q.Term}, nil)
+	case *raft.InstallSnapshotRequest, *raft.TimeoutNowRequest:
+	default:
+		return true
+	}
+	rpc.Respond(nil, errUnwritten)
+	return false
 }
 
 // conflicts reports whether the sender is a current leader whose log does not lead up to base.
@@ -193,26 +239,115 @@ func (in *Inbox) RaiseTerm(term uint64) error {
 	return in.await(in.pass, heartbeat, nil).Error
 }
 
-// Deliver delivers a message and waits for the response.
-func (in *Inbox) Deliver(command any, data io.Reader) raft.RPCResponse {
-	return in.await(in.deliver, command, data)
-}
-
-func (in *Inbox) await(send func(raft.RPC), command any, data io.Reader) raft.RPCResponse {
-	response := make(chan raft.RPCResponse, 1)
-	send(raft.RPC{Command: command, Reader: data, RespChan: response})
-	select {
-	case r := <-response:
-		return r
-	case <-in.stopped:
-		return raft.RPCResponse{Error: errs.ErrClosed}
+// concede prepares a candidate for a leader's append. If it stands because of TimeoutNow, raft lets it take the winner's
+// entries, but keeps it a candidate. It then confirms no reads, and refuses to vote even after the winner has died.
+// No message ends that without a new term, so this clears raft's own flag.
+func (in *Inbox) concede(q *raft.AppendEntriesRequest) {
+	if in.raft.State() != raft.Candidate {
+		return
+	}
+	// raft answers only after it has raised its term, so it does not accept the leader that is handing over.
+	heartbeat := in.await(in.pass, &raft.AppendEntriesRequest{RPCHeader: q.RPCHeader, Term: q.Term}, nil)
+	if r, ok := heartbeat.Response.(*raft.AppendEntriesResponse); !ok || !r.Success {
+		return
+	}
+	if flag := transferFlag(in.raft); flag != nil {
+		flag.Store(false)
 	}
 }
 
-// pass hands a message to raft as it is.
-func (in *Inbox) pass(rpc raft.RPC) {
+// transferFlag returns raft's private flag, or nil if this version of raft has none.
+func transferFlag(r *raft.Raft) *atomic.Bool {
+	flag := reflect.ValueOf(r).Elem().FieldByName("candidateFromLeadershipTransfer")
+	if !flag.IsValid() || flag.Type() != reflect.TypeFor[atomic.Bool]() {
+		return nil
+	}
+	return (*atomic.Bool)(flag.Addr().UnsafePointer())
+}
+
+// CheckRaftInternals checks the two fields that raft's API does not promise, because a program may have chosen another version of raft.
+// For each that is missing, it says what is lost.
+func CheckRaftInternals(r *raft.Raft) (losses []string) {
+	if transferFlag(r) == nil {
+		losses = append(losses, "a node that has lost an election may serve no reads until its election timeout")
+	}
+	if raftnode.ShutdownChOf(r.GetConfiguration()) == nil {
+		losses = append(losses, "commands may wait for a failed disk until their contexts end, and Close may take five seconds")
+	}
+	return losses
+}
+
+// voterID returns the id that raft should see in a request for a vote. raft refuses a candidate that has no vote in this
+// node's log. If this node has missed the candidate's promotion, neither of the two could ever win. raft uses the id
+// for nothing else, so a candidate with a later log borrows that of a voter.
+func (in *Inbox) voterID(candidate []byte, log format.Position) []byte {
+	node := in.trans.node
+	if voters := node.Voters(); len(voters) > 0 && node.Position().Before(log) {
+		return []byte(voters[0].ID)
+	}
+	return candidate
+}
+
+// ObserveCommit passes on a leader's word that it has committed an entry of its own term. raft gets the empty append that the
+// leader is about to send, and compares it with its log as usual. ObserveCommit does not block.
+func (in *Inbox) ObserveCommit(leader raftnode.Peer, at format.Position) {
+	if at.Term != in.raft.CurrentTerm() || at.Index <= in.raft.CommitIndex() || at.Index > in.raft.LastIndex() {
+		return
+	}
+	q := &raft.AppendEntriesRequest{
+		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.ID), Addr: []byte(leader.Addr)},
+		Term:      at.Term, PrevLogTerm: at.Term, PrevLogEntry: at.Index, LeaderCommitIndex: at.Index,
+	}
 	select {
-	case in.trans.inbox <- rpc:
-	case <-in.stopped:
+	case in.commits <- raft.RPC{Command: q, RespChan: make(chan raft.RPCResponse, 1)}:
+	default:
+	}
+}
+
+// commitFirst gives raft a message without its entries, before the whole one. raft would only read the commit index after its sync.
+func (in *Inbox) commitFirst(q *raft.AppendEntriesRequest) {
+	committed := min(q.LeaderCommitIndex, q.PrevLogEntry)
+	if len(q.Entries) == 0 || committed <= in.raft.AppliedIndex() || q.PrevLogEntry > in.raft.LastIndex() {
+		return
+	}
+	if in.log.disk.Syncs.Expected() < RaftCommitTimeout { // such a sync is over sooner than an announcement would have come
+		return
+	}
+	empty := *q
+	empty.Entries, empty.LeaderCommitIndex = nil, committed
+	in.pass(raft.RPC{Command: &empty, RespChan: make(chan raft.RPCResponse, 1)})
+}
+
+var errHeldUp = errors.New("this node is still busy with an earlier message; check its disk")
+
+// shed refuses the messages that wait while raft is held up, such as by its disk. Their senders give up and dial again,
+// but raft would keep each message, with its connection, until it has answered.
+func (in *Inbox) shed() {
+	tick := time.NewTicker(in.trans.cfg.Timeout)
+	defer tick.Stop()
+	for {
+		before := in.steps.Load()
+		select {
+		case <-tick.C:
+		case <-in.stopped:
+			return
+		}
+		for more := before%2 == 1; more && in.steps.Load() == before; {
+			more = in.refuseNext()
+		}
+	}
+}
+
+// refuseNext returns false if no message is waiting.
+func (in *Inbox) refuseNext() bool {
+	select {
+	case rpc := <-in.trans.NetworkTransport.Consumer():
+		if q, ok := rpc.Command.(*raft.InstallSnapshotRequest); ok { // or its data would be taken for the next message
+			_, _ = io.Copy(io.Discard, in.trans.watched(rpc.Reader, string(q.ID))) // after an error, the connection is closed
+		}
+		rpc.Respond(nil, errHeldUp)
+		return true
+	default:
+		return false
 	}
 }

@@ -2,10 +2,12 @@ package raftstore
 
 import (
 	"fmt"
+	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
@@ -92,6 +94,18 @@ func TestOnlyAReplicatedOfTheSameVersionGivesItsResults(t *testing.T) {
 		for _, version := range []uint32{g.cfg.Version, g.cfg.Version + 1} {
 			_, err := g.n2.call("Results", wire.Request{Version: version})
 			g.must((err == nil) == (replicated && version == g.cfg.Version), "for version %d: got the error %v", version, err)
+		}
+	})
+}
+
+func TestAChecksumWithoutTheMarshaledTypesIsNotCompared(t *testing.T) {
+	asLeader(t, func(g *rig) {
+		g.n2.play(script{calls: replies{"Checksum": hasChecksum("sum")}}) // like release 0.6.0, it ignores Request.Marshaled
+		_, err := g.verifier.askChecksum(g.ctx(), raftnode.Peer(g.n2.Peer), wire.Request{})
+		g.want("an ordinary checksum", err, nil)
+		_, err = g.verifier.askChecksum(g.ctx(), raftnode.Peer(g.n2.Peer), wire.Request{Marshaled: true})
+		if err == nil || !strings.Contains(err.Error(), "VerifyMarshaled") {
+			g.t.Errorf("got %v, want the member to be skipped", err)
 		}
 	})
 }
