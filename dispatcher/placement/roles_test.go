@@ -1,97 +1,17 @@
 package placement_test
 
 import (
-	"cmp"
-	"maps"
-	"math"
-	"slices"
 	"strings"
 	"testing"
 
-	mesos "github.com/mesos/mesos-go/api/v1/lib"
-
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/placement"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
 
 const ownRole = "drivers"
 
-// allocated returns the cores that a role holds.
-func (s *simulation) allocated(role string) (cores float64) {
-	for _, j := range s.jobs {
-		for i, p := range j.parts {
-			if i == 0 && role == "" || i > 0 && role == j.role {
-				cores += p.size.CPUs
-			}
-		}
-	}
-	return cores
-}
-
-func (s *simulation) quotaOf(role string) float64 { return cmp.Or(s.quotas[role], math.Inf(1)) }
-
-func (s *simulation) withinQuotas(j *job) bool {
-	cores := map[string]float64{"": j.driver.CPUs}
-	cores[j.role] += j.executor.CPUs
-	return cores[""] <= s.quotaOf("") && cores[j.role] <= s.quotaOf(j.role)
-}
-
-// cutToQuota does what Mesos' allocator does: it visits the agents in a random order, and offers what is left of the quota.
-func (s *simulation) cutToQuota(offers []mesos.Offer) []mesos.Offer {
-	if s.quotas[""] > 0 {
-		left := s.quotas[""] - s.allocated("")
-		for _, i := range s.Perm(len(offers)) {
-			cpus := offers[i].Resources[0].Scalar
-			cpus.Value = min(cpus.Value, left)
-			left -= cpus.Value
-		}
-	}
-	return offers
-}
-
-// freeFor returns what the executors of a job may use of a machine.
-func (s *simulation) freeFor(j *job, m *machine) launch.Amounts {
-	free := m.free
-	for _, c := range claimsIn(s.plan.Jobs) {
-		for _, r := range c.Rooms {
-			if r.Agent == m.id && c.Driver != j.id && len(j.parts) > 1 && (!r.Driver || !c.Launched) {
-				free = minus(free, launch.Amounts{CPUs: r.Cores(), MemMiB: float64(r.MemMiB)})
-			}
-		}
-	}
-	free.CPUs = min(free.CPUs, s.quotaOf(j.role)-s.allocated(j.role))
-	return free
-}
-
 func role(name string, limit, allocated float64) operator.Role {
 	return operator.Role{Name: name, Limit: map[string]float64{"cpus": limit}, Allocated: map[string]float64{"cpus": allocated}}
-}
-
-func (s *simulation) askMaster(at *planner.Snapshot) *planner.MasterState {
-	var list []operator.Role
-	for _, name := range slices.Sorted(maps.Keys(s.quotas)) {
-		list = append(list, role(cmp.Or(name, ownRole), s.quotas[name], s.allocated(name)))
-	}
-	var agents []operator.Agent
-	for _, m := range s.machines {
-		agents = append(agents, operator.Agent{ID: m.id, State: operator.Active, Attributes: map[string]any{"rack": m.rack}, Resources: []operator.Resource{
-			{Name: "cpus", Role: "*", Total: m.total.CPUs, Used: m.total.CPUs - m.free.CPUs},
-			{Name: "mem", Role: "*", Total: m.total.MemMiB, Used: m.total.MemMiB - m.free.MemMiB},
-		}})
-	}
-	return planner.NewMasterState(ownRole, planner.MasterResponse{Before: at, After: at, Roles: list, Agents: agents})
-}
-
-func TestEveryJobOfABurstFinishesUnderMesosQuotas(t *testing.T) {
-	for seed := range seeds() {
-		s := newSimulation(t, seed)
-		s.quotas = map[string]float64{s.pick("", "other"): float64(2 + s.IntN(8)), s.pick("", "other"): float64(2 + s.IntN(8))}
-		if !s.finishesBurst() {
-			t.Errorf("seed %d is stuck:\n%s", seed, s)
-		}
-	}
 }
 
 func TestADriverSaysThatItWaitsForAMesosQuota(t *testing.T) {

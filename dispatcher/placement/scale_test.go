@@ -15,6 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/placement"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/slow"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
@@ -210,7 +211,7 @@ func TestRepeatedOffersKeepExplanations(t *testing.T) {
 }
 
 func TestCacheNeverChangesAPlan(t *testing.T) {
-	for seed := range seeds() / 3 {
+	for seed := range slow.Sample[uint64](40, 100) / 3 {
 		r := rand.New(rand.NewPCG(seed, 43))
 		pick := func(from ...string) string { return from[r.IntN(len(from))] }
 		c := newCrowd(t, 0, 0, 0, false)

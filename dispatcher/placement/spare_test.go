@@ -13,6 +13,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 )
 
+const (
+	holdAfter = 30 * time.Second
+	holdFor   = time.Minute
+)
+
 // spark queues a driver of one core that gets its executors from the nodes.
 func (q *queue) spark(executor launch.Requirements) string {
 	id := q.submit(0, needs(1, 1024))
@@ -73,6 +78,16 @@ func TestAnExecutorThatFitsNoAgentIsOwedNothing(t *testing.T) {
 	q.spark(needs(64, 1024)) // waits, because the agent may only seem small
 	first, second := q.spark(needs(1, 1024)), q.spark(needs(1, 1024))
 	wantPlan(t, q.decide(cores("x", 5)), "x: "+huge+" "+first+" "+second)
+}
+
+func TestADriverThatWaitsForAnotherOversizedJobClaimsNoAgent(t *testing.T) {
+	q := newQueue(t)
+	q.spark(needs(64, 1024))
+	q.submit(0, needs(3, 1024))
+	q.spark(needs(64, 1024))
+	q.nowMs += holdAfter.Milliseconds()
+	small := q.submit(0, needs(1, 1024))
+	wantPlan(t, q.decideAmong(nil, cores("x", 5)), "x: d0001 d0002 "+small)
 }
 
 func TestAnOfferThatWasJustDeclinedIsRoomForAnExecutor(t *testing.T) {
