@@ -75,7 +75,7 @@ func TestCommandsAreKilled(t *testing.T) {
 	s.States("soft", starting, running)
 	sandbox := m.Executors()[0].Sandbox
 	s.launch("hard", executor.Command{Shell: "trap '' TERM; (sleep 1000) & echo $! > child; wait; sleep 1000"}, func(i *mesos.TaskInfo) {
-		i.KillPolicy = &mesos.KillPolicy{GracePeriod: &mesos.DurationInfo{Nanoseconds: int64(time.Hour)}} // a KILL overrides it
+		i.KillPolicy = &mesos.KillPolicy{GracePeriod: &mesos.DurationInfo{Nanoseconds: int64(2 * waitTimeout)}} // a KILL overrides it
 	})
 	s.States("hard", starting, running)
 	child := written(t, filepath.Join(sandbox, "tasks", "hard", "child"))
