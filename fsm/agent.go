@@ -11,6 +11,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/taskfault"
 )
 
+// This file has what an application knows about the agents that it uses: which are excluded, where launches are delayed
+// after failures, and which executors must leave because their agent is going down.
+//
+// App.Exclusions has one entry for each agent or host with such a history. Despite its name, an entry excludes its
+// agent only if Excluded is set; otherwise it counts failures and holds a delay. The list is sorted for findExclusion,
+// and it and its entries are immutable, so every update goes through a copy. Its times are in log time.
+
+// applyExcludeHost excludes a host or a single agent for an application or, with c.Lift, admits it again.
 func applyExcludeHost(t *txn, c *fsmpb.ExcludeHost) *fsmpb.Result {
 	switch {
 	case (c.Host == "") == (c.AgentId == ""):
@@ -56,7 +64,8 @@ func (t *txn) liftExclusions(a *App, c *fsmpb.ExcludeHost) *fsmpb.Result {
 	return &fsmpb.Result{AppId: a.ID}
 }
 
-// findExclusion returns the index of the exclusion for an agent or, if agentID is empty, for a host.
+// findExclusion returns the index of the entry for an agent or, if agentID is empty, for a host, and whether the entry
+// exists. If it does not, the index is where it belongs. Entries for hosts have no agent id, and so come first.
 func findExclusion(list []*Exclusion, agentID, host string) (int, bool) {
 	return slices.BinarySearchFunc(list, [2]string{agentID, host}, func(x *Exclusion, key [2]string) int {
 		if c := cmp.Compare(x.AgentId, key[0]); c != 0 || x.AgentId != "" {
@@ -66,9 +75,10 @@ func findExclusion(list []*Exclusion, agentID, host string) (int, bool) {
 	})
 }
 
-// withExclusion returns a copy of the list with x added and expired entries removed.
+// withExclusion returns a copy of the list without its expired entries, and with x in place of any entry for the same
+// agent or host.
 func (t *txn) withExclusion(list []*Exclusion, x *Exclusion) []*Exclusion {
-	next := slices.DeleteFunc(slices.Clone(list), func(o *Exclusion) bool { return expired(o, t.logMs()) })
+	next := slices.DeleteFunc(slices.Clone(list), func(o *Exclusion) bool { return exclusionExpired(o, t.logMs()) })
 	i, found := findExclusion(next, x.AgentId, x.Host)
 	if found {
 		next[i] = x
@@ -77,14 +87,15 @@ func (t *txn) withExclusion(list []*Exclusion, x *Exclusion) []*Exclusion {
 	return slices.Insert(next, i, x)
 }
 
-func expired(x *Exclusion, nowMs int64) bool { return x.UntilMs != 0 && x.UntilMs <= nowMs }
+// exclusionExpired reports whether x has ended at the log time nowMs. An entry without UntilMs never expires.
+func exclusionExpired(x *Exclusion, nowMs int64) bool { return x.UntilMs != 0 && x.UntilMs <= nowMs }
 
 // failureWindowMs is how long a failure counts against an agent. It is also how
 // long an executor must run before its failure no longer counts: after that long,
 // the agent is not to blame.
 const failureWindowMs = 3_600_000
 
-// Mesos' reasons for ending a task because its agent was down or drained.
+// The values of TaskStatus.Reason in mesos.proto v1 for a task that has ended because its agent was down or drained.
 const (
 	reasonAgentDisconnected     = 10
 	reasonAgentRemoved          = 11
@@ -95,15 +106,17 @@ const (
 
 // The delays on an agent after failures and refusals, in milliseconds.
 const (
-	backoffMs        = 1000 // the first; each further one is twice as long
-	refusalWaitMaxMs = 60_000
+	initialBackoffMs = 1000   // doubles with each further delay
+	refusalWaitMaxMs = 60_000 // the maximum after launches that Mesos has refused
 )
 
-// countEnd decides what an end that nobody asked for means for further launches on its agent.
-func (t *txn) countEnd(e *Executor) {
+// handleUnrequestedEnd decides how the end of an executor that was neither killed nor preempted affects further
+// launches on its agent. Depending on whose fault the end was, and on the application's options, it delays them, counts
+// a failure toward an exclusion, or does nothing.
+func (t *txn) handleUnrequestedEnd(e *Executor) {
 	if t.set < commandset.FaultsSince {
-		unlucky := t.set >= commandset.AgentRestartsSince && lostWithAgent(e.Last)
-		if !unlucky && (e.State == ExecutorFailed || e.State == ExecutorLost) {
+		agentLost := t.set >= commandset.AgentRestartsSince && lostWithAgent(e.Last)
+		if !agentLost && (e.State == ExecutorFailed || e.State == ExecutorLost) {
 			t.countFailure(e)
 		}
 		return
@@ -112,13 +125,16 @@ func (t *txn) countEnd(e *Executor) {
 	backsOff := a.Options.GetMaxBackoffMs() > 0
 	switch cause := taskfault.OfCommandSet(t.set, e.Last, e.StartedMs != 0); {
 	case cause.Fault == taskfault.Refusal:
-		t.delayLaunches(e, backoffMs, refusalWaitMaxMs, true)
-	case cause.Fault == taskfault.Infrastructure && (!cause.AgentSuspect || a.FineGrained): // only executors count as failures
-		if e.RunningMs == 0 { // it may happen to every launch
+		t.delayLaunches(e, initialBackoffMs, refusalWaitMaxMs, true)
+	// The infrastructure's fault is no failure, unless the agent is suspect and the application is coarse-grained.
+	case cause.Fault == taskfault.Infrastructure && (!cause.AgentSuspect || a.FineGrained):
+		if e.RunningMs == 0 { // it may happen to every launch, so avoid a tight loop
 			t.delayLaunches(e, dropWaitMs, dropWaitMaxMs, true)
 		}
 	case backsOff:
-		if cause.Fault != taskfault.None || e.LeaveReason == "" { // one that has finished is replaced like one that has failed
+		// An executor that has finished is replaced like one that has failed, so it needs the delay too, unless it was
+		// told to leave.
+		if cause.Fault != taskfault.None || e.LeaveReason == "" {
 			t.backOffAgent(e)
 		}
 	case cause.Fault != taskfault.None:
@@ -126,19 +142,20 @@ func (t *txn) countEnd(e *Executor) {
 	}
 }
 
-// backOffAgent delays launches on the agent of an executor that has ended by itself. Executors that end during a delay don't
-// prolong it. The delays start again from the shortest if the executor had run for as long as the longest.
+// backOffAgent delays launches on the agent of an executor that has ended by itself, for an application that prefers backoff to
+// exclusions. The delay doubles each time, up to AppOptions.MaxBackoffMs, but executors that end during a delay don't prolong
+// it. The series starts over if the executor had run for that maximum, or if the last delay ended long ago.
 func (t *txn) backOffAgent(e *Executor) {
 	a, _ := t.records.apps.Get(e.AppID)
 	x := t.failuresOn(a, e)
 	if x == nil || e.AgentID == "" || x.NotBeforeMs > t.logMs() {
 		return
 	}
-	longest := a.Options.MaxBackoffMs
-	if e.RunningClockMs > 0 && t.clockMs-e.RunningClockMs >= longest || t.logMs()-x.NotBeforeMs >= failureWindowMs+longest {
+	maxMs := a.Options.MaxBackoffMs
+	if e.RunningClockMs > 0 && t.clockMs-e.RunningClockMs >= maxMs || t.logMs()-x.NotBeforeMs >= failureWindowMs+maxMs {
 		x.Failures = 0
 	}
-	x.NotBeforeMs = t.logMs() + min(int64(backoffMs)<<min(x.Failures, 30), longest)
+	x.NotBeforeMs = t.logMs() + min(int64(initialBackoffMs)<<min(x.Failures, 30), maxMs) // 30 keeps the shift from overflowing
 	x.Failures++
 	x.FailedMs = t.clockMs
 	next := *a
@@ -163,8 +180,8 @@ func lostWithAgent(st *Status) bool {
 	return false
 }
 
-// countFailure counts an executor's failure against its agent, and excludes the
-// agent if there are too many. Expired failures don't count.
+// countFailure counts an executor's failure against its agent, and excludes the agent at App.MaxAgentFailures. The
+// count starts over if the previous failure is older than failureWindowMs.
 func (t *txn) countFailure(e *Executor) {
 	a, _ := t.records.apps.Get(e.AppID)
 	if a.MaxAgentFailures <= 0 || e.AgentID == "" {
@@ -195,13 +212,13 @@ func (t *txn) countFailure(e *Executor) {
 	t.setApp(&next, event, x.Reason)
 }
 
-// failuresOn returns a modifiable copy of the failure record of an executor's agent. It returns nil if the
-// agent has no record and the list is full.
+// failuresOn returns a modifiable copy of the entry for e's agent, or a blank entry if there is none or it has expired.
+// The caller stores it with withExclusion. It returns nil if the agent has no entry and the list is full.
 func (t *txn) failuresOn(a *App, e *Executor) *Exclusion {
 	x := &Exclusion{AgentId: e.AgentID, Host: e.Host}
 	i, found := findExclusion(a.Exclusions, e.AgentID, "")
 	switch {
-	case found && !expired(a.Exclusions[i], t.logMs()):
+	case found && !exclusionExpired(a.Exclusions[i], t.logMs()):
 		old := a.Exclusions[i]
 		x.Failures, x.Excluded, x.UntilMs, x.Reason = old.Failures, old.Excluded, old.UntilMs, old.Reason
 		x.Drops, x.NotBeforeMs, x.FailedMs = old.Drops, old.NotBeforeMs, old.FailedMs
@@ -219,16 +236,16 @@ func (t *txn) countDrop(e *Executor) {
 	t.delayLaunches(e, dropWaitMs, dropWaitMaxMs, a.FineGrained) // the tasks of one ACCEPT are dropped together
 }
 
-// delayLaunches delays launches on an executor's agent, for twice as long each time until one of them runs. together
-// means that ends during a delay don't prolong it.
-func (t *txn) delayLaunches(e *Executor, firstMs, longestMs int64, together bool) {
+// delayLaunches delays launches on an executor's agent. The delay starts at initialMs, and doubles with each call up to
+// maxMs, until forgetDrops resets it. With coalesce, a call during a delay does nothing.
+func (t *txn) delayLaunches(e *Executor, initialMs, maxMs int64, coalesce bool) {
 	a, _ := t.records.apps.Get(e.AppID)
 	x := t.failuresOn(a, e)
-	if x == nil || e.AgentID == "" || together && x.NotBeforeMs > t.logMs() {
+	if x == nil || e.AgentID == "" || coalesce && x.NotBeforeMs > t.logMs() {
 		return
 	}
 	pending := x.NotBeforeMs
-	x.NotBeforeMs = t.logMs() + min(firstMs<<min(x.Drops, 10), longestMs)
+	x.NotBeforeMs = t.logMs() + min(initialMs<<min(x.Drops, 10), maxMs) // 10 keeps the shift from overflowing
 	if t.set >= commandset.FaultsSince {
 		x.NotBeforeMs = max(x.NotBeforeMs, pending)
 	}
@@ -238,8 +255,8 @@ func (t *txn) delayLaunches(e *Executor, firstMs, longestMs int64, together bool
 	t.setApp(&next, "drop", e.Reason)
 }
 
-// forgetDrops is called when an executor runs, which proves that launches reach
-// its agent.
+// forgetDrops resets the delay of delayLaunches for the agent of an executor that has started running, which proves
+// that launches reach the agent. It deletes the agent's entry if nothing else is left in it.
 func (t *txn) forgetDrops(e *Executor) {
 	a, _ := t.records.apps.Get(e.AppID)
 	i, found := findExclusion(a.Exclusions, e.AgentID, "")
@@ -286,10 +303,12 @@ func (t *txn) giveNotice(next *Executor, byMs int64, reason string) bool {
 	return true
 }
 
-// drained reports whether Mesos is killing a task, or has killed it, because of DRAIN_AGENT. Frameworks get
-// no other warning, and are not told how long a grace period the operator allows.
-func drained(st *Status) bool { return st.HasReason && st.Reason == reasonAgentDraining }
+// isDrained reports whether Mesos is killing a task, or has killed it, because of DRAIN_AGENT. Frameworks get no other
+// warning, and are not told how long a grace period the operator allows.
+func isDrained(st *Status) bool { return st.HasReason && st.Reason == reasonAgentDraining }
 
+// applyAnnounceMaintenance records when the listed agents will be taken down, and gives notice to the application's
+// live executors on them. Executors that already have the same time are skipped, which makes the command idempotent.
 func applyAnnounceMaintenance(t *txn, c *fsmpb.AnnounceMaintenance) *fsmpb.Result {
 	starts := make(map[string]int64, len(c.Agents))
 	for _, m := range c.Agents {
@@ -312,14 +331,14 @@ func applyAnnounceMaintenance(t *txn, c *fsmpb.AnnounceMaintenance) *fsmpb.Resul
 		next.MaintenanceMs = start
 		t.giveNotice(&next, start, leaveForMaintenance)
 		t.indexExecutor(&next)
-		t.executorChanged(&next, EventMaintenance, e.State)
+		t.emitExecutorChange(&next, EventMaintenance, e.State)
 		r.Code = uint32(CodeOK)
 	}
 	return r
 }
 
-// recordAgent records that an executor ran on an agent. It emits no change, and
-// does nothing for entries of earlier releases, which don't know this field.
+// recordAgent adds the agent of a running executor to App.Agents. It emits no change. The absence of a log time serves
+// as its gate: such entries come from releases that don't know this field.
 func (t *txn) recordAgent(e *Executor) {
 	a, _ := t.records.apps.Get(e.AppID)
 	i, found := findAgent(a.Agents, e.AgentID)
@@ -331,6 +350,7 @@ func (t *txn) recordAgent(e *Executor) {
 	t.records.apps.Set(next.ID, &next)
 }
 
+// findAgent does a binary search for an agent in App.Agents.
 func findAgent(list []*Agent, id string) (int, bool) {
 	return slices.BinarySearchFunc(list, id, func(a *Agent, id string) int { return cmp.Compare(a.Id, id) })
 }

@@ -142,7 +142,7 @@ func TestADroppedLaunchDoesNotShortenADelay(t *testing.T) {
 	n.execStatus(app, refused, TaskError)
 	n.execStatus(app, dropped, TaskDropped)
 	a, _ := n.s.App(app)
-	assert.Equal(t, "delay", a.NotBeforeMs("a1")-n.logMs(), backoffMs)
+	assert.Equal(t, "delay", a.NotBeforeMs("a1")-n.logMs(), initialBackoffMs)
 }
 
 func TestAFailedFetchOfUploadsIsNoFailure(t *testing.T) {

@@ -16,14 +16,14 @@ type App struct {
 	Seq       uint64 // order of registration
 	Name      string
 	Spec      []byte // opaque to fsm
-	User      string
+	User      string // the system user of its executors
 	Framework Framework
 	// Checkpoint means that its executors survive a restart of their agent. It is fixed at registration,
 	// because Mesos ignores a change until its master restarts.
 	Checkpoint bool `json:",omitempty"`
 
 	Totals   []*ProfileTotal // requested executors by profile
-	TotalsMs int64           // when they were last set
+	TotalsMs int64           // when Totals was last set
 	Hosts    []string        // preferred, sorted; since command set 6, those of each profile are in Totals
 	// TotalsClockMs is TotalsMs in log time if a profile prefers hosts.
 	TotalsClockMs int64 `json:",omitempty"`
@@ -37,7 +37,7 @@ type App struct {
 
 	NextNumber   uint64 // of the next executor; never reused
 	NextEnd      uint64 // EndSeq of the next executor to end
-	Stopped      bool
+	Stopped      bool   // it launches nothing more; see also Over
 	StopReason   string
 	RegisteredMs int64
 	StoppedMs    int64
@@ -119,14 +119,14 @@ func (a *App) PreferredHosts() []string {
 // ExcludedByDriver is the reason of an exclusion from App.ExcludedHosts.
 const ExcludedByDriver = "excluded by its driver"
 
-// Excluded returns the exclusion that keeps executors off this agent, or nil.
-// nowMs is in log time.
+// Excluded returns the exclusion that keeps executors off this agent, or nil. An exclusion applies to one agent if it
+// has an agent id, and otherwise to all agents of its host. nowMs is in log time.
 func (a *App) Excluded(agentID, host string, nowMs int64) *Exclusion {
 	if _, found := slices.BinarySearch(a.ExcludedHosts, host); found {
 		return &Exclusion{Host: host, Excluded: true, Reason: ExcludedByDriver}
 	}
 	for _, x := range a.Exclusions {
-		if x.Excluded && !expired(x, nowMs) && (x.AgentId != "" && x.AgentId == agentID || x.AgentId == "" && x.Host == host) {
+		if x.Excluded && !exclusionExpired(x, nowMs) && (x.AgentId != "" && x.AgentId == agentID || x.AgentId == "" && x.Host == host) {
 			return x
 		}
 	}
@@ -174,14 +174,13 @@ func (s *State) App(id string) (*App, bool) {
 	return s.records.apps.Get(id)
 }
 
-// The limits of applications. Like those in command_limits.go, they are part of the log's
-// contract.
+// The limits of applications. Like maxCommand, they are part of the log's contract, so changing one needs a new command set.
 const (
-	maxApps       = 10_000
-	maxProfiles   = 1000
-	maxHosts      = 10_000
-	maxExclusions = 10_000
-	maxName       = 255 // bytes in a host name, agent id or framework id
+	maxApps       = 10_000 // including those that have ended and are still kept
+	maxProfiles   = 1000   // per application
+	maxHosts      = 10_000 // in a list of preferred or excluded hosts
+	maxExclusions = 10_000 // per application; also limits App.Agents
+	maxName       = 255    // bytes in a host name, agent id or framework id
 )
 
 // invalidApp returns why an application can't be registered, or "" if it can.
@@ -199,13 +198,13 @@ func invalidApp(c *fsmpb.RegisterApp) string {
 	return invalidTotals(c.Totals)
 }
 
-// invalidTotals returns what is wrong with the requested totals, or "" if they are valid.
+// invalidTotals returns what is wrong with the requested totals or with any of the lists of hosts, or "" if all are valid.
 func invalidTotals(totals []*ProfileTotal, hosts ...[]string) string {
 	if len(totals) > maxProfiles {
 		return fmt.Sprintf("more than %d resource profiles", maxProfiles)
 	}
 	var profiles []uint32
-	var preferred []string
+	var preferred []string // the hosts of all profiles so far
 	for _, p := range totals {
 		first := len(preferred)
 		for _, h := range p.Hosts {
@@ -237,6 +236,8 @@ func invalidTotals(totals []*ProfileTotal, hosts ...[]string) string {
 	return ""
 }
 
+// appToPB converts an application for a snapshot. It and appFromPB must copy every field, or a node that restores a
+// snapshot would differ from one that applied the log.
 func appToPB(a *App) *fsmpb.App {
 	return &fsmpb.App{
 		Id: a.ID, Seq: a.Seq, Name: a.Name, Spec: a.Spec, User: a.User,

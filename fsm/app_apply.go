@@ -12,14 +12,23 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 )
 
+// This file applies the commands that register, scale and stop applications. There are two ways to register one. A
+// backend uses RegisterApp for its own application, and may update it later. The nodes use HostApp for the application
+// of a remote driver, which must then send heartbeats.
+//
+// An App is immutable, and ending one of its executors stores a new version of it (see endExecutor). So code that fires
+// events on executors must read the application again before it stores a copy.
+
+// applyRegisterApp registers an application, or updates the settings of one that is registered and not stopped. An
+// update leaves the totals and App.Checkpoint as they are.
 func applyRegisterApp(t *txn, c *fsmpb.RegisterApp) *fsmpb.Result {
-	if why := invalidApp(c); why != "" {
-		return refuse(CodeMalformed, "%s", why)
+	if reason := invalidApp(c); reason != "" {
+		return refuse(CodeMalformed, "%s", reason)
 	}
 	old, found := t.records.apps.Get(c.AppId)
 	switch {
 	case !found:
-		return t.newApp(c)
+		return t.registerNewApp(c)
 	case old.Stopped:
 		return refuse(CodeTerminated, "application %s is stopped; register another one", c.AppId)
 	case c.FrameworkId != "" && old.Framework.ID != "" && c.FrameworkId != old.Framework.ID:
@@ -44,7 +53,8 @@ func applyRegisterApp(t *txn, c *fsmpb.RegisterApp) *fsmpb.Result {
 	return &fsmpb.Result{AppId: c.AppId}
 }
 
-func (t *txn) newApp(c *fsmpb.RegisterApp) *fsmpb.Result {
+// registerNewApp adds an application whose id is unused. At maxApps, it first deletes one that has ended, or else refuses.
+func (t *txn) registerNewApp(c *fsmpb.RegisterApp) *fsmpb.Result {
 	if t.records.apps.Len() >= maxApps && !t.forgetApp() {
 		return refuse(CodeQueueFull, "%d applications are registered already; stop one", maxApps)
 	}
@@ -53,6 +63,7 @@ func (t *txn) newApp(c *fsmpb.RegisterApp) *fsmpb.Result {
 	return &fsmpb.Result{AppId: a.ID}
 }
 
+// appOf builds the record of a new application. It stores nothing, so the caller may modify the record before calling addApp.
 func (t *txn) appOf(c *fsmpb.RegisterApp) *App {
 	return &App{
 		ID: c.AppId, Seq: t.scalars.nextAppSeq, Name: c.Name, Spec: c.Spec, User: c.User,
@@ -64,6 +75,7 @@ func (t *txn) appOf(c *fsmpb.RegisterApp) *App {
 	}
 }
 
+// addApp stores a record from appOf, and uses up its sequence number.
 func (t *txn) addApp(a *App) {
 	t.scalars.nextAppSeq++
 	t.setApp(a, "register", "")
@@ -85,7 +97,9 @@ func (t *txn) forgetApp() bool {
 	return true
 }
 
+// dropApp deletes an application with all its executors. Its cost moves to its driver, and its request to the cached responses.
 func (t *txn) dropApp(a *App) {
+	// Collect the numbers first, because a tree must not be written to while it is scanned.
 	var numbers []uint64
 	t.records.executorsOf(a.ID, func(e *Executor) bool {
 		numbers = append(numbers, e.Number)
@@ -96,16 +110,17 @@ func (t *txn) dropApp(a *App) {
 	}
 	t.records.chargeAgentExecutors(a, a.AgentExecutors, -1)
 	t.records.apps.Delete(a.ID)
-	t.keepCost(a)
+	t.moveCostToDriver(a)
 	t.keepOrigin(a.Origin, NumberHostApp, a.ID)
 }
 
+// setApp stores a, which must not be modified afterward, and emits a change.
 func (t *txn) setApp(a *App, event, reason string) {
 	t.records.apps.Set(a.ID, a)
 	t.emit(Change{Kind: ChangeApp, ID: a.ID, Event: event, Reason: reason, App: a})
 }
 
-// knownApp returns the application or a refusal.
+// knownApp returns the application or, if it is unknown, a refusal.
 func (t *txn) knownApp(id string) (*App, *fsmpb.Result) {
 	if a, found := t.records.apps.Get(id); found {
 		return a, nil
@@ -122,6 +137,8 @@ func (t *txn) activeApp(id string) (*App, *fsmpb.Result) {
 	return a, r
 }
 
+// applyAppFrameworkEvent fires an event on an application's framework. The removal or teardown of the framework also
+// ends all of the application's executors.
 func applyAppFrameworkEvent(t *txn, c *fsmpb.AppFrameworkEvent) *fsmpb.Result {
 	a, r := t.knownApp(c.AppId)
 	if r != nil {
@@ -134,31 +151,33 @@ func applyAppFrameworkEvent(t *txn, c *fsmpb.AppFrameworkEvent) *fsmpb.Result {
 	case e.FrameworkId != "" && fw.ID != "" && e.FrameworkId != fw.ID:
 		return refuse(CodeFrameworkID, "framework %s is committed for %s; %s is another one", fw.ID, a.ID, e.FrameworkId)
 	}
-	was := fw
+	prev := fw
 	fw.Message = clip(e.Message)
 	if r := t.fireFramework(&fw, a, e); r != nil {
-		return about("application "+a.ID, r)
+		return withRecordName("application "+a.ID, r)
 	}
-	if fw.State != was.State || fw.Master != was.Master {
+	if fw.State != prev.State || fw.Master != prev.Master {
 		fw.SinceMs = t.timeMs
-	} else if fw == was {
+	} else if fw == prev {
 		return &fsmpb.Result{Code: uint32(CodeUnchanged), AppId: a.ID}
 	}
-	a, _ = t.records.apps.Get(a.ID) // ending its executors has updated the application
+	a, _ = t.records.apps.Get(a.ID) // the hooks may have ended executors, which stores a new version
 	next := *a
 	if next.Framework = fw; e.Event == FrameworkRemove || e.Event == FrameworkTearDown {
 		t.releaseAgentExecutors(&next, a.AgentExecutors)
 		next.AgentExecutors = nil
 	}
 	t.records.apps.Set(next.ID, &next)
-	t.emit(Change{Kind: ChangeApp, ID: a.ID, Event: e.Event, From: string(was.State), To: string(fw.State),
+	t.emit(Change{Kind: ChangeApp, ID: a.ID, Event: e.Event, From: string(prev.State), To: string(fw.State),
 		Reason: fw.Message, App: &next})
 	return &fsmpb.Result{AppId: a.ID}
 }
 
+// applySetTotals replaces the requested totals and preferred hosts of a coarse-grained application, the hosts that its
+// driver excludes, or both. Lowering a total kills no executor.
 func applySetTotals(t *txn, c *fsmpb.SetTotals) *fsmpb.Result {
-	if why := invalidTotals(c.Totals, c.Hosts, c.GetExcluded().GetNames()); why != "" {
-		return refuse(CodeMalformed, "%s", why)
+	if reason := invalidTotals(c.Totals, c.Hosts, c.GetExcluded().GetNames()); reason != "" {
+		return refuse(CodeMalformed, "%s", reason)
 	}
 	a, r := t.activeApp(c.AppId)
 	if r != nil {
@@ -182,6 +201,8 @@ func applySetTotals(t *txn, c *fsmpb.SetTotals) *fsmpb.Result {
 	return &fsmpb.Result{AppId: a.ID}
 }
 
+// applyStopApp stops an application. Normally, the application is Over only once the leader has torn down its
+// framework. With c.Force, it ends at once.
 func applyStopApp(t *txn, c *fsmpb.StopApp) *fsmpb.Result {
 	a, r := t.knownApp(c.AppId)
 	if r != nil {
@@ -211,9 +232,9 @@ func (t *txn) abandonApp(id, reason string) {
 		next.StopReason = clip(a.StopReason + "; " + reason)
 	}
 	t.records.apps.Set(id, &next)
-	t.endAll(a, EventEnded, "the end of its application was forced; Mesos may still run it")
+	t.endLiveExecutors(a, EventEnded, "the end of its application was forced; Mesos may still run it")
 	events := []string{FrameworkTearDown}
-	if a.Framework.State == FrameworkNew { // it must be subscribed before it can leave
+	if a.Framework.State == FrameworkNew { // frameworkLifecycle has no teardown from NEW
 		events = []string{FrameworkSubscribe, FrameworkTearDown}
 	}
 	for _, event := range events {
@@ -221,7 +242,7 @@ func (t *txn) abandonApp(id, reason string) {
 	}
 }
 
-// stopApp stops a running application and drains its executors.
+// stopApp stops a running application and fires EventKill on its live executors, which makes the leader kill them.
 func (t *txn) stopApp(a *App, reason string) {
 	next := *a
 	next.Stopped, next.StopReason, next.StoppedMs = true, clip(reason), t.timeMs
@@ -233,17 +254,17 @@ func (t *txn) stopApp(a *App, reason string) {
 	}
 }
 
-// The limits of hosted applications. Like those in command_limits.go, they are part of
-// the log's contract.
+// The limits of hosted applications. Like maxCommand, they are part of the log's contract, so changing one needs a new
+// command set.
 const (
-	maxSpec          = 1 << 20 // bytes in an application's specification
-	retainedApps     = 200     // applications that have ended
-	retainedAppBytes = 64 << 20
+	maxSpec          = 1 << 20  // bytes in an application's specification
+	retainedApps     = 200      // applications that have ended
+	retainedAppBytes = 64 << 20 // the total size of their specifications
 )
 
-// applyHostApp registers an application, or finds the one registered with exactly
-// the same specification. Running executors were created from it, so a different
-// specification is a different application and needs its own id.
+// applyHostApp registers an application for a remote driver, or finds the one that is registered with the same id and
+// exactly the same specification. Running executors were created from the specification, so a different one is a
+// different application and needs its own id.
 func applyHostApp(t *txn, c *fsmpb.HostApp) *fsmpb.Result {
 	if c.App == nil {
 		return refuse(CodeMalformed, "no application to host")
@@ -251,22 +272,23 @@ func applyHostApp(t *txn, c *fsmpb.HostApp) *fsmpb.Result {
 	if c.App.AppId == "" {
 		c.App.AppId = t.freeAppID(c.IdPrefix)
 	}
+	// In cluster mode, the application counts for its driver's queue (see withOwner), whichever it names.
 	if driver, _ := t.records.driverOfFramework(c.App.FrameworkId); driver != nil || t.set < commandset.QueueAccessSince {
 		c.Queue = ""
 	}
-	if why := invalidHosted(c); why != "" {
-		return refuse(CodeMalformed, "%s", why)
+	if reason := invalidHosted(c); reason != "" {
+		return refuse(CodeMalformed, "%s", reason)
 	}
 	if old, found := t.records.apps.Get(c.App.AppId); found {
-		return t.hostRepeated(old, c)
+		return t.reattachApp(old, c)
 	}
-	if r := t.records.mayUse(c.Queue, c.RegisteredBy); c.Queue != "" && r != nil {
+	if r := t.records.checkAccess(c.Queue, c.RegisteredBy); c.Queue != "" && r != nil {
 		return r
 	}
 	if fw := c.App.FrameworkId; fw != "" && t.frameworkInUse(fw) {
 		return refuse(CodeFrameworkID, "framework id %s is in use; leave it out and Mesos chooses one", fw)
 	}
-	if live := t.liveHosted(); c.MaxApps > 0 && live >= int(c.MaxApps) {
+	if live := t.countLiveHosted(); c.MaxApps > 0 && live >= int(c.MaxApps) {
 		return refuse(CodeQueueFull, "%d applications are hosted already; stop one", live)
 	}
 	t.forgetHosted()
@@ -283,6 +305,7 @@ func applyHostApp(t *txn, c *fsmpb.HostApp) *fsmpb.Result {
 	return &fsmpb.Result{AppId: a.ID}
 }
 
+// invalidHosted returns why an application can't be hosted, or "" if it can.
 func invalidHosted(c *fsmpb.HostApp) string {
 	switch {
 	case c.FailoverTimeoutMs <= 0 || !validTime(c.FailoverTimeoutMs):
@@ -308,7 +331,9 @@ func (t *txn) freeAppID(prefix string) string {
 	}
 }
 
-func (t *txn) hostRepeated(old *App, c *fsmpb.HostApp) *fsmpb.Result {
+// reattachApp handles a HostApp for the id of old, an existing application. If the specification is the same, the
+// command counts as a heartbeat.
+func (t *txn) reattachApp(old *App, c *fsmpb.HostApp) *fsmpb.Result {
 	switch {
 	case old.Stopped:
 		return refuse(CodeTerminated, "application %s is stopped; register under another id", old.ID)
@@ -334,8 +359,8 @@ func (t *txn) frameworkInUse(id string) bool {
 	return inUse
 }
 
-// liveHosted counts the hosted applications that have not ended.
-func (t *txn) liveHosted() (live int) {
+// countLiveHosted counts the hosted applications that have not ended.
+func (t *txn) countLiveHosted() (live int) {
 	t.records.apps.Scan(func(_ string, a *App) bool {
 		if a.Hosted() && !a.Over() {
 			live++
@@ -375,8 +400,8 @@ func (t *txn) recordHeartbeat(a *App) {
 	t.records.apps.Set(next.ID, &next)
 }
 
-// hosted returns the hosted application or a refusal.
-func (t *txn) hosted(id string) (*App, *fsmpb.Result) {
+// hostedApp returns the application or, if it is unknown, stopped or not hosted, a refusal.
+func (t *txn) hostedApp(id string) (*App, *fsmpb.Result) {
 	a, r := t.activeApp(id)
 	if r == nil && !a.Hosted() {
 		return nil, refuse(CodeIllegal, "application %s is not hosted here", a.ID)
@@ -384,8 +409,9 @@ func (t *txn) hosted(id string) (*App, *fsmpb.Result) {
 	return a, r
 }
 
+// applyKeepApp records a heartbeat from the driver of a hosted application.
 func applyKeepApp(t *txn, c *fsmpb.KeepApp) *fsmpb.Result {
-	a, r := t.hosted(c.AppId)
+	a, r := t.hostedApp(c.AppId)
 	if r != nil {
 		return r
 	}
@@ -393,10 +419,10 @@ func applyKeepApp(t *txn, c *fsmpb.KeepApp) *fsmpb.Result {
 	return &fsmpb.Result{AppId: a.ID}
 }
 
-// applyExpireApp stops an application whose driver has timed out, unless a heartbeat has arrived in the
-// meantime.
+// applyExpireApp stops an application whose driver has timed out. The leader measures the silence on its own clock, and
+// c.Heard is the number of heartbeats that it had seen. If another has been committed since, the command is refused.
 func applyExpireApp(t *txn, c *fsmpb.ExpireApp) *fsmpb.Result {
-	a, r := t.hosted(c.AppId)
+	a, r := t.hostedApp(c.AppId)
 	if r != nil {
 		return r
 	}
@@ -407,8 +433,11 @@ func applyExpireApp(t *txn, c *fsmpb.ExpireApp) *fsmpb.Result {
 	return &fsmpb.Result{AppId: a.ID}
 }
 
+// sortedSet returns a sorted copy of names without duplicates.
 func sortedSet(names []string) []string { return slices.Compact(slices.Sorted(slices.Values(names))) }
 
+// sortedTotals returns the totals sorted by profile. It sorts the hosts of each in place, so the totals must come from
+// the command, not from a stored record.
 func sortedTotals(totals []*ProfileTotal) []*ProfileTotal {
 	out := slices.Clone(totals)
 	slices.SortFunc(out, func(a, b *ProfileTotal) int { return cmp.Compare(a.Profile, b.Profile) })

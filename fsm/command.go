@@ -12,10 +12,13 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 )
 
-// CommandVersion is the newest command set that this code supports. A leader must not write a command
-// from a set that some member doesn't support; see commands. Set 5 has no new commands, but introduced
-// the log entries that restore a backup. From set 6 on, nodes remember the requests of all known
-// drivers.
+// This file defines the contract of the log: the table of commands, the encoding of an entry, the result codes, and the
+// limits on input. Entries are stored and replayed by later releases, so none of this may change for a command set that
+// has been released.
+
+// CommandVersion is the newest command set that this code supports. A leader must not write a command from a set that
+// some member doesn't support; see Number.Since. Set 5 has no new commands, but introduced the log entries that restore
+// a backup. From set 6 on, nodes remember the requests of all known drivers.
 const CommandVersion = 11
 
 // Number identifies a type of command in the log. Numbers are never reused.
@@ -80,25 +83,28 @@ const (
 type command struct {
 	name  string
 	since uint32 // the command set that introduced it
-	// remembered means that a repeated request returns the first outcome, which most client commands need.
-	// The leader's own commands are idempotent instead: if an outcome is unknown, the leader decides again
-	// from the state.
-	remembered bool
+	// deduplicated means that the response is cached, and that a repeated request returns it instead of running again.
+	// Most client commands need that. The leader's own commands are idempotent instead: if an outcome is unknown, the
+	// leader decides again from the state.
+	deduplicated bool
 	handler
 }
 
+// The values of command.deduplicated, named so that the rows of the table explain themselves.
 const (
-	remembered = true
-	idempotent = false
+	deduplicated = true
+	idempotent   = false
 )
 
-// handler decodes and applies the body of a command.
+// handler decodes and applies the body of a command. Each entry gets a newly decoded message, so apply may modify the
+// message and keep parts of it in the state.
 type handler struct {
 	body  func([]byte) (proto.Message, bool)
 	apply func(*txn, proto.Message) *fsmpb.Result
 }
 
-// handlerOf returns the handler that calls apply.
+// handlerOf adapts a function for one type of message to a handler. P is the pointer type *M, which lets the handler
+// allocate the message.
 func handlerOf[M any, P interface {
 	*M
 	proto.Message
@@ -106,7 +112,7 @@ func handlerOf[M any, P interface {
 	return handler{
 		body: func(data []byte) (proto.Message, bool) {
 			m := P(new(M))
-			return m, decoding.Unmarshal(data, m) == nil
+			return m, unmarshalOptions.Unmarshal(data, m) == nil
 		},
 		apply: func(t *txn, m proto.Message) *fsmpb.Result { return apply(t, m.(P)) },
 	}
@@ -114,8 +120,8 @@ func handlerOf[M any, P interface {
 
 // commands is the table of all commands. Every node refuses unknown numbers in the same way.
 var commands = map[Number]command{
-	NumberSubmitDriver:   {"submit driver", 1, remembered, handlerOf(applySubmitDriver)},
-	NumberKillDriver:     {"kill driver", 1, remembered, handlerOf(applyKillDriver)},
+	NumberSubmitDriver:   {"submit driver", 1, deduplicated, handlerOf(applySubmitDriver)},
+	NumberKillDriver:     {"kill driver", 1, deduplicated, handlerOf(applyKillDriver)},
 	NumberLaunchDrivers:  {"launch drivers", 1, idempotent, handlerOf(applyLaunchDrivers)},
 	NumberRejectDriver:   {"reject driver", 1, idempotent, handlerOf(applyRejectDriver)},
 	NumberRecordStatuses: {"record statuses", 1, idempotent, handlerOf(applyRecordStatuses)},
@@ -126,18 +132,18 @@ var commands = map[Number]command{
 	NumberImportDriver:   {"import driver", 1, idempotent, handlerOf(applyImportDriver)},
 	NumberImportDrivers:  {"import drivers", 2, idempotent, handlerOf(applyImportDrivers)},
 	NumberRecordFailure:  {"record failure", 3, idempotent, handlerOf(applyRecordFailure)},
-	NumberCreateToken:    {"create token", 4, remembered, handlerOf(applyCreateToken)},
-	NumberRevokeToken:    {"revoke token", 4, remembered, handlerOf(applyRevokeToken)},
-	NumberRecordEvent:    {"record event", 4, remembered, handlerOf(applyRecordEvent)},
+	NumberCreateToken:    {"create token", 4, deduplicated, handlerOf(applyCreateToken)},
+	NumberRevokeToken:    {"revoke token", 4, deduplicated, handlerOf(applyRevokeToken)},
+	NumberRecordEvent:    {"record event", 4, deduplicated, handlerOf(applyRecordEvent)},
 
-	NumberSetSchedule:     {"set schedule", 6, remembered, handlerOf(applySetSchedule)},
-	NumberPauseSchedule:   {"pause schedule", 6, remembered, handlerOf(applyPauseSchedule)},
-	NumberDeleteSchedule:  {"delete schedule", 6, remembered, handlerOf(applyDeleteSchedule)},
+	NumberSetSchedule:     {"set schedule", 6, deduplicated, handlerOf(applySetSchedule)},
+	NumberPauseSchedule:   {"pause schedule", 6, deduplicated, handlerOf(applyPauseSchedule)},
+	NumberDeleteSchedule:  {"delete schedule", 6, deduplicated, handlerOf(applyDeleteSchedule)},
 	NumberAdvanceSchedule: {"advance schedule", 6, idempotent, handlerOf(applyAdvanceSchedule)},
-	NumberRunSchedule:     {"run schedule", 6, remembered, handlerOf(applyRunSchedule)},
-	NumberCancelBackfill:  {"cancel backfill", 7, remembered, handlerOf(applyCancelBackfill)},
-	NumberGiveSchedule:    {"give schedule", 7, remembered, handlerOf(applyGiveSchedule)},
-	NumberSetQuota:        {"set quota", 6, remembered, handlerOf(applySetQuota)},
+	NumberRunSchedule:     {"run schedule", 6, deduplicated, handlerOf(applyRunSchedule)},
+	NumberCancelBackfill:  {"cancel backfill", 7, deduplicated, handlerOf(applyCancelBackfill)},
+	NumberGiveSchedule:    {"give schedule", 7, deduplicated, handlerOf(applyGiveSchedule)},
+	NumberSetQuota:        {"set quota", 6, deduplicated, handlerOf(applySetQuota)},
 	NumberExpireDrivers:   {"expire drivers", 6, idempotent, handlerOf(applyExpireDrivers)},
 	NumberConfirmLaunches: {"confirm launches", 8, idempotent, handlerOf(applyConfirmLaunches)},
 	NumberSetRetired:      {"set retired", 9, idempotent, handlerOf(applySetRetired)},
@@ -145,19 +151,19 @@ var commands = map[Number]command{
 
 	NumberAddFile:     {"add file", 8, idempotent, handlerOf(applyAddFile)},
 	NumberUpdateFiles: {"update files", 8, idempotent, handlerOf(applyUpdateFiles)},
-	NumberPruneFiles:  {"prune files", 10, remembered, handlerOf(applyPruneFiles)},
+	NumberPruneFiles:  {"prune files", 10, deduplicated, handlerOf(applyPruneFiles)},
 
 	NumberMarkTokens: {"mark tokens", 8, idempotent, handlerOf(applyMarkTokens)},
 
-	NumberRegisterApp:            {"register app", 1, remembered, handlerOf(applyRegisterApp)},
+	NumberRegisterApp:            {"register app", 1, deduplicated, handlerOf(applyRegisterApp)},
 	NumberAppFrameworkEvent:      {"app framework event", 1, idempotent, handlerOf(applyAppFrameworkEvent)},
-	NumberSetTotals:              {"set totals", 1, remembered, handlerOf(applySetTotals)},
+	NumberSetTotals:              {"set totals", 1, deduplicated, handlerOf(applySetTotals)},
 	NumberLaunchExecutors:        {"launch executors", 1, idempotent, handlerOf(applyLaunchExecutors)},
 	NumberRecordExecutorStatuses: {"record executor statuses", 1, idempotent, handlerOf(applyRecordExecutorStatuses)},
-	NumberKillExecutors:          {"kill executors", 1, remembered, handlerOf(applyKillExecutors)},
-	NumberExcludeHost:            {"exclude host", 1, remembered, handlerOf(applyExcludeHost)},
-	NumberStopApp:                {"stop app", 1, remembered, handlerOf(applyStopApp)},
-	NumberHostApp:                {"host app", 2, remembered, handlerOf(applyHostApp)},
+	NumberKillExecutors:          {"kill executors", 1, deduplicated, handlerOf(applyKillExecutors)},
+	NumberExcludeHost:            {"exclude host", 1, deduplicated, handlerOf(applyExcludeHost)},
+	NumberStopApp:                {"stop app", 1, deduplicated, handlerOf(applyStopApp)},
+	NumberHostApp:                {"host app", 2, deduplicated, handlerOf(applyHostApp)},
 	NumberKeepApp:                {"keep app", 2, idempotent, handlerOf(applyKeepApp)},
 	NumberExpireApp:              {"expire app", 2, idempotent, handlerOf(applyExpireApp)},
 	NumberAnnounceMaintenance:    {"announce maintenance", 4, idempotent, handlerOf(applyAnnounceMaintenance)},
@@ -181,12 +187,14 @@ func (n Number) Since() uint32 { return commands[n].since }
 // RequestID identifies a request: repeating it returns the first outcome. The zero value is refused.
 type RequestID [16]byte
 
-// Stamp contains what must be decided before the command enters the log, its
-// identity and time, because Apply has neither a clock nor randomness.
+// Stamp contains a command's identity and time. Both must be decided before the command enters the log, because Apply
+// has neither a clock nor randomness.
 type Stamp struct {
-	RequestID   RequestID
-	TimeMs      int64  // Unix time in milliseconds
-	Fingerprint uint64 // of the request; a repeat with a different one is refused; 0: unchecked, and no client key
+	RequestID RequestID
+	TimeMs    int64 // Unix time in milliseconds
+	// Fingerprint is a hash of the request. A repeated request with a different fingerprint is refused. 0 means that it
+	// is not checked, and that the client has supplied no idempotency key.
+	Fingerprint uint64
 	// FormerID is the id that releases before command set 4 gave the same request, if it differs. It
 	// only finds requests that such a release may have written.
 	FormerID RequestID
@@ -196,10 +204,10 @@ type Stamp struct {
 
 // Encode returns a log entry with a command.
 func Encode(n Number, s Stamp, body proto.Message) ([]byte, error) {
-	// These bytes are stored, and the generated code would write others: it puts FormerID after the body, and
-	// omits an empty body.
+	// Encode an fsmpb.Command by hand; the numbers below are its field numbers. The stored bytes must stay as they are,
+	// and the generated code would write others: it puts FormerID after the body, and omits an empty body.
 	size := proto.Size(body)
-	b := make([]byte, 0, commandHead+size)
+	b := make([]byte, 0, commandHeaderSize+size)
 	b = protowire.AppendVarint(protowire.AppendTag(b, 1, protowire.VarintType), uint64(n))
 	b = protowire.AppendBytes(protowire.AppendTag(b, 2, protowire.BytesType), s.RequestID[:])
 	b = protowire.AppendVarint(protowire.AppendTag(b, 3, protowire.VarintType), uint64(s.TimeMs))
@@ -224,15 +232,16 @@ func Encode(n Number, s Stamp, body proto.Message) ([]byte, error) {
 	return b, nil
 }
 
-// commandHead is an upper bound for the size of everything before a command's body.
-const commandHead = 64
+// commandHeaderSize is the space that Encode reserves for the fields before the body. It is enough unless there is an Answer.
+const commandHeaderSize = 64
 
-// StampClock adds the log time and the command set in use to an encoded command, if that set, which
-// all members support, has these fields. It may modify data.
+// StampClock adds the log time and the command set in use to an encoded command. set is the command set that all
+// members support, and a field that it lacks is left out. StampClock may modify data.
 func StampClock(data []byte, clockMs int64, set uint32) []byte {
 	if set < commandset.ClockSince {
 		return data
 	}
+	// Fields 6 and 7 of fsmpb.Command can simply be appended, because protobuf accepts fields in any order.
 	data = protowire.AppendTag(data, 6, protowire.VarintType)
 	data = protowire.AppendVarint(data, uint64(clockMs))
 	if set < commandset.SetSince {
@@ -241,10 +250,10 @@ func StampClock(data []byte, clockMs int64, set uint32) []byte {
 	return protowire.AppendVarint(protowire.AppendTag(data, 7, protowire.VarintType), uint64(set))
 }
 
-// CheckCommand returns an error for a command that only a later release knows. It
-// accepts entries that are not commands at all: Apply refuses those on every
-// node.
+// CheckCommand returns an error for a command that only a later release knows. It accepts entries that are not commands
+// at all, because Apply refuses those on every node.
 func CheckCommand(data []byte) error {
+	// Encode writes the command's number first, so there is no need to decode the rest.
 	field, kind, n := protowire.ConsumeTag(data)
 	if n < 0 || field != 1 || kind != protowire.VarintType {
 		return nil
@@ -338,15 +347,17 @@ func ResultError(r *fsmpb.Result) error {
 	return nil
 }
 
+// ok returns a result with CodeOK.
 func ok() *fsmpb.Result { return &fsmpb.Result{} }
 
+// refuse returns a result with the refusal code c and a formatted message. The message of a deduplicated command is
+// cached in the state, so it must be deterministic, and rewording it needs a gate.
 func refuse(c Code, format string, args ...any) *fsmpb.Result {
 	return &fsmpb.Result{Code: uint32(c), Message: fmt.Sprintf(format, args...)}
 }
 
-// The limits on what comes in through the log. They are part of its contract: if
-// they changed, nodes of two versions would disagree, so a change needs a new
-// command set.
+// The limits on what comes in through the log. They are part of the log's contract: nodes with different limits would
+// disagree about which entries to refuse, so a change needs a new command set.
 const (
 	maxCommand  = 16 << 20 // bytes, per entry
 	maxText     = 4 << 10  // bytes in a message or reason, or in all names of a launch or status
@@ -366,12 +377,13 @@ func Clip(s string, limit int) string {
 	return strings.ToValidUTF8(s[:min(len(s), limit)], "")
 }
 
+// clip is Clip with the limit for messages and reasons.
 func clip(s string) string { return Clip(s, maxText) }
 
-// finite excludes NaN in particular, which can't be ordered in the queue.
+// finite reports whether f is neither NaN nor infinite. NaN in particular would break the order of the trees.
 func finite(f float64) bool { return !math.IsNaN(f) && !math.IsInf(f, 0) }
 
-// All gates are defined in internal/base/commandset. This file re-exports those in the public API.
+// All gates are defined in package commandset. The constants below re-export those that are part of the public API.
 
 // BootstrapSince is the command set since which nodes announce the hash of their Spark plug-in, and a
 // driver that could not download it goes back to the queue.

@@ -5,6 +5,16 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 )
 
+// A proposer that misses a response sends its command again under the same RequestID, and must get the first response
+// without a second execution. The state finds an earlier request in one of two places:
+//
+//   - A request that created a driver or a hosted application is the Origin of that record, for as long as the record
+//     exists.
+//   - Any other request of a deduplicated command is kept in one of two windows of limited size, one for requests with
+//     an idempotency key and one for the rest. An Origin moves there when its record is deleted.
+//
+// Both are part of snapshots, so every node recognizes the same requests.
+
 // Origin identifies the request that created a driver or an application. While the record
 // exists, the same request finds it again.
 type Origin struct {
@@ -13,63 +23,66 @@ type Origin struct {
 	Early       bool `json:",omitempty"` // from before command set 6; see Stamp.FormerID
 }
 
-// request is the stored outcome of a request that isn't remembered as the Origin of a record. Only a limited
-// number are kept. Requests with a client-supplied key have a separate limit, which is higher for the first
-// day, because only clients retry after more than a few seconds.
+// request is the cached response to a request that is not the Origin of a record. It is immutable once it is in a
+// window. Requests with an idempotency key have a window of their own, which is larger for the first day, because only
+// clients retry after more than a few seconds.
 type request struct {
 	id          RequestID
-	seq         uint64
+	seq         uint64 // position in its window
 	number      Number
-	fingerprint uint64
+	fingerprint uint64 // see Stamp.Fingerprint
 	code        Code
 	subject     string // id of the driver or hosted application that it created
 	message     string
-	keyed       bool
+	keyed       bool  // it is in trees.keyed rather than trees.reqOrder
 	early       bool  // keyed, although it predates commandset.OriginsSince
 	clockMs     int64 // log time when it was added, if it is keyed
 	timeMs      int64 // of its command, since commandset.AnswersSince
 }
 
 const (
-	// onSameDay multiplies the limit for keyed requests that are less than a day old.
-	onSameDay = 4
-	dayMs     = 24 * 60 * 60 * 1000
+	// recentKeyedFactor multiplies Policy.DedupWindow for keyed requests that are less than a day old.
+	recentKeyedFactor = 4
+	dayMs             = 24 * 60 * 60 * 1000
 )
 
-// repeated returns the outcome of an earlier request with the same id, or nil.
-func (t *txn) repeated(c *fsmpb.Command) *fsmpb.Result {
-	was := t.findRequest(RequestID(c.RequestId))
-	if was == nil && c.CommandSet >= commandset.OriginsSince && len(c.FormerId) == len(RequestID{}) {
-		// Other requests may have had the same former id.
-		was = t.findRequest(RequestID(c.FormerId))
-		if was != nil && (was.keyed && !was.early || !was.matches(c)) {
-			was = nil
+// cachedResponse returns the response to an earlier request with c's id, or nil if c is new. If that id was used for a
+// different request, it returns a refusal. It runs before t.set is known, so its gates read c.CommandSet.
+func (t *txn) cachedResponse(c *fsmpb.Command) *fsmpb.Result {
+	prev := t.findRequest(RequestID(c.RequestId))
+	if prev == nil && c.CommandSet >= commandset.OriginsSince && len(c.FormerId) == len(RequestID{}) {
+		// An earlier release may have stored the request under its former id. That id was not unique to a user, so
+		// ignore what it finds unless that could have been written by such a release and matches c.
+		prev = t.findRequest(RequestID(c.FormerId))
+		if prev != nil && (prev.keyed && !prev.early || !prev.matches(c)) {
+			prev = nil
 		}
 	}
-	if was == nil {
+	if prev == nil {
 		return nil
 	}
-	if !was.matches(c) {
+	if !prev.matches(c) {
 		return refuse(CodeRequestMismatch, "this request id was used before, for another request; use a new one")
 	}
-	r := &fsmpb.Result{Code: uint32(was.code), Message: was.message, RepeatedRequest: true}
+	r := &fsmpb.Result{Code: uint32(prev.code), Message: prev.message, RepeatedRequest: true}
 	if c.CommandSet >= commandset.AnswersSince {
-		r.FirstTimeMs = was.timeMs
+		r.FirstTimeMs = prev.timeMs
 		r.FirstAnswer = t.records.answer(c.Answer.GetId())
 	}
-	if was.number == NumberHostApp {
-		r.AppId = was.subject
+	if prev.number == NumberHostApp {
+		r.AppId = prev.subject
 	} else {
-		r.DriverId = was.subject
+		r.DriverId = prev.subject
 	}
 	return r
 }
 
+// matches reports whether c is the same request as q, given that they have the same id. A fingerprint of 0 matches any other.
 func (q *request) matches(c *fsmpb.Command) bool {
 	return q.number == Number(c.Number) && (q.fingerprint == 0 || c.Fingerprint == 0 || q.fingerprint == c.Fingerprint)
 }
 
-// findRequest returns the request with this id, or nil.
+// findRequest looks for a request in the windows and among the origins. It returns nil if the id is unknown.
 func (t *txn) findRequest(id RequestID) *request {
 	if q, found := t.requests[id]; found {
 		return q
@@ -97,13 +110,14 @@ func (t *txn) findRequest(id RequestID) *request {
 // Applications are few, so they are found by a scan.
 const originOfApp = 0
 
+// indexOrigin adds o to State.origins, unless it is zero. seq is the driver's Seq, or originOfApp.
 func (t *txn) indexOrigin(o Origin, seq uint64) {
 	if o != (Origin{}) {
 		t.origins[o.RequestID] = seq
 	}
 }
 
-// request converts the origin to the form in which requests were stored before origins existed.
+// request returns the cached response that the origin stands for. subject is the id of the record that it created.
 func (o Origin) request(n Number, subject string) *request {
 	return &request{
 		id: o.RequestID, number: n, fingerprint: o.Fingerprint, subject: subject,
@@ -111,9 +125,9 @@ func (o Origin) request(n Number, subject string) *request {
 	}
 }
 
-// remember keeps the outcome of a command that must not be executed twice.
-func (t *txn) remember(c *fsmpb.Command, r *fsmpb.Result) {
-	if n := Number(c.Number); !commands[n].remembered || n == NumberSetQuota && t.set < commandset.QuotaRequestsSince {
+// cacheResponse caches the response r if c is a command that must not be executed twice.
+func (t *txn) cacheResponse(c *fsmpb.Command, r *fsmpb.Result) {
+	if n := Number(c.Number); !commands[n].deduplicated || n == NumberSetQuota && t.set < commandset.QuotaRequestsSince {
 		return
 	}
 	if Code(r.Code) == CodeNotReady || Code(r.Code) == CodeQueueFull || Code(r.Code) == CodeForbidden {
@@ -137,7 +151,7 @@ func (t *txn) remember(c *fsmpb.Command, r *fsmpb.Result) {
 	}
 }
 
-// appendRequest adds a request as the newest in its window.
+// appendRequest adds a request as the newest in its window. It modifies q, which must not be stored yet.
 func (t *txn) appendRequest(q *request) {
 	q.seq, q.keyed = t.scalars.nextReq, q.fingerprint != 0 && t.set >= commandset.OriginsSince
 	t.scalars.nextReq++
@@ -145,9 +159,10 @@ func (t *txn) appendRequest(q *request) {
 		q.clockMs = t.scalars.clockMs
 	}
 	t.indexRequest(q)
-	t.evict = true
+	t.checkWindows = true
 }
 
+// indexRequest stores q in its window and in State.requests, which must always hold the same requests.
 func (t *txn) indexRequest(q *request) {
 	t.requests[q.id] = q
 	if q.keyed {
@@ -157,18 +172,19 @@ func (t *txn) indexRequest(q *request) {
 	}
 }
 
+// windows returns the two windows of cached responses.
 func (t *trees) windows() [2]orderedMap[uint64, *request] {
 	return [...]orderedMap[uint64, *request]{t.reqOrder, t.keyed}
 }
 
-// forgetRequests deletes the oldest requests beyond the limit, at most forgetAtOnce per window. Later
-// requests delete the rest.
+// forgetRequests evicts the oldest cached responses beyond Policy.DedupWindow, at most maxRecordsPerEntry from each
+// window. Entries that cache a response later evict the rest.
 func (t *txn) forgetRequests() {
 	for _, window := range t.records.windows() {
 		limit := int(t.scalars.policy.DedupWindow)
-		for n := 0; n < forgetAtOnce && window.Len() > limit; n++ {
+		for n := 0; n < maxRecordsPerEntry && window.Len() > limit; n++ {
 			_, old, _ := window.Min()
-			if old.keyed && t.scalars.clockMs-old.clockMs < dayMs && window.Len() <= onSameDay*limit {
+			if old.keyed && t.scalars.clockMs-old.clockMs < dayMs && window.Len() <= recentKeyedFactor*limit {
 				break
 			}
 			window.PopMin()
@@ -180,7 +196,9 @@ func (t *txn) forgetRequests() {
 	}
 }
 
-// upgradeRequest stores a request from before commandset.OriginsSince the way that later sets would have.
+// upgradeRequest is called for a request that is evicted from the window without keys. If the request predates
+// commandset.OriginsSince, it is kept where a later set would have put it: as the Origin of the record that it created,
+// or in the keyed window. Other requests are left evicted.
 func (t *txn) upgradeRequest(q *request) {
 	origin := Origin{q.id, q.fingerprint, true}
 	d, isDriver := t.records.driver(q.subject)
@@ -202,7 +220,8 @@ func (t *txn) upgradeRequest(q *request) {
 	}
 }
 
-// keepOrigin remembers the request of a record that is being deleted.
+// keepOrigin moves the Origin of a record that is being deleted to a window, so that a late retry does not create the
+// record again.
 func (t *txn) keepOrigin(o Origin, n Number, subject string) {
 	if o != (Origin{}) {
 		delete(t.origins, o.RequestID)
@@ -213,6 +232,7 @@ func (t *txn) keepOrigin(o Origin, n Number, subject string) {
 // Answer returns the Stamp.Answer of a command that succeeded within the last day, with its result, or nil.
 func (v *View) Answer(id []byte) *fsmpb.Answer { return v.records.answer(id) }
 
+// answer returns a newly decoded copy of the Answer with this id, or nil.
 func (t *trees) answer(id []byte) *fsmpb.Answer {
 	m, found := t.memos[requestAnswers].byKey.Get(string(id))
 	if !found {
@@ -223,6 +243,8 @@ func (t *trees) answer(id []byte) *fsmpb.Answer {
 	return a
 }
 
+// keepAnswer stores a command's Answer, together with its result r, unless the command was refused. A repeated request
+// is served from it if the first one has removed what its response describes. a may be nil.
 func (t *txn) keepAnswer(a *fsmpb.Answer, r *fsmpb.Result) {
 	if len(a.GetId()) > 0 && t.set >= commandset.AnswersSince && !Code(r.Code).Refused() {
 		t.keepMemo(requestAnswers, string(a.Id), &fsmpb.Answer{Draft: a.Draft, Code: r.Code, DriverId: r.DriverId, Files: r.Files})

@@ -248,7 +248,7 @@ func checkRequests(t fataler, s *State, v *View) {
 		if window.Len() > limit {
 			t.Fatalf("a window has %d requests, want at most %d", window.Len(), limit)
 		}
-		limit *= onSameDay // of the second one, those with a key
+		limit *= recentKeyedFactor // of the second one, those with a key
 	}
 	if known != len(s.requests) {
 		t.Fatalf("%d requests in the windows, %d by id; want equal numbers", known, len(s.requests))

@@ -12,11 +12,15 @@
 // bytes on every node. Client requests carry a request id, and a repeated request returns the
 // first outcome.
 //
+// Each entry also carries the command set that all members support. Where a release changes what a
+// command does, Apply goes by that set, so an entry has the same effect in every release that can read it.
+//
 // # Reading
 //
 // View returns the state at one index in O(1), because the trees behind it are copy-on-write.
 // Snapshots are written from a View while Apply continues. Feed lists the changes, numbered the
-// same way on every node.
+// same way on every node. Records such as [Driver] and [App] are shared by the state and all its
+// views, and must not be modified.
 //
 // # Scope
 //

@@ -9,38 +9,40 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 )
 
-// Driver is a submission and everything that has happened to it. It is immutable:
-// every transition creates a new one, so a View can return it without copying.
+// Driver is a submission and everything that has happened to it. It is immutable: every transition creates a new one,
+// so a View can return it without copying. Times are Unix milliseconds from the proposers' clocks, unless they are said
+// to be in log time.
 type Driver struct {
 	ID         string
 	Seq        uint64 // order of acceptance in the log
 	State      DriverState
 	Name       string
 	MainClass  string
-	Queue      string
-	Priority   float64
+	Queue      string  // empty: the default queue
+	Priority   float64 // higher is launched first
 	Cores      float64
 	MemMiB     int64
-	Supervise  bool
-	MaxRetries int32 // 0: the policy's limit; negative: no limit
-	Spec       []byte
-	User       string
+	Supervise  bool   // it is retried if it fails
+	MaxRetries int32  // 0: the policy's limit; negative: no limit
+	Spec       []byte // what to launch; opaque to this package
+	User       string // who submitted it, if known
 
 	SubmittedMs int64
-	ChangedMs   int64 // last transition
-	FinishedMs  int64 // 0 until terminal
-	FinishSeq   uint64
+	ChangedMs   int64  // last transition
+	FinishedMs  int64  // 0 until terminal
+	FinishSeq   uint64 // order of ending; 0 until terminal
 
 	Attempts          []*Attempt // oldest first; the last one is current while Active
-	AttemptsForgotten uint32
-	NextAttempt       uint32
-	Retries           int32 // consecutive failed attempts
-	WaitSeconds       int32 // the back-off after the latest retry
-	NotBeforeMs       int64 // earliest next launch, only for display; 0: at once
-	Drops             int32 // consecutive launches that never reached an agent
-	Reason            string
+	AttemptsForgotten uint32     // how many attempts are missing from Attempts
+	NextAttempt       uint32     // the number of the next attempt
+	Retries           int32      // consecutive failed attempts
+	WaitSeconds       int32      // the back-off after the latest retry
+	NotBeforeMs       int64      // earliest next launch, only for display; 0: at once
+	Drops             int32      // consecutive launches that never reached an agent
+	Reason            string     // why it ended or is being killed
 
-	// DueMs is the same time in log time; 0 if an earlier release wrote the record. See Due.
+	// DueMs is NotBeforeMs in log time, or 0 if an earlier release wrote the record; see Due. WaitingMs is the log time
+	// at which the driver began to wait for a launch; see WaitingSince.
 	DueMs     int64 `json:",omitempty"`
 	WaitingMs int64 `json:",omitempty"`
 
@@ -163,9 +165,10 @@ const (
 func (d *Driver) scheduled() bool { return d.Run.Schedule != "" && !d.Run.Detached }
 
 // Held reports whether a queued or retrying driver must not be launched yet, because it is Replacing or its Run is Held
-// or Uncertain. EventRelease announces the end of that.
+// or Uncertain. A change with EventRelease announces that the driver may be launched.
 func (d *Driver) Held() bool { return d.Replacing || d.Run.Held || d.Run.Uncertain && d.awaitsLaunch() }
 
+// awaitsLaunch reports whether the driver is queued or between two attempts.
 func (d *Driver) awaitsLaunch() bool { return d.State == DriverQueued || d.State == DriverRetrying }
 
 // Failed reports whether the driver has ended without success, other than by a kill on request. An uncertain run has not failed.
@@ -185,12 +188,12 @@ type Attempt struct {
 	TaskID      string
 	AgentID     string
 	AgentHost   string
-	FrameworkID string // the framework id that the driver itself registers with
-	LaunchedMs  int64  // when the intent was committed
-	StartedMs   int64  // first status; 0 if none yet
-	EndedMs     int64  // terminal status; 0 if none yet
-	Last        *Status
-	Dropped     bool
+	FrameworkID string  // the framework id that the driver itself registers with
+	LaunchedMs  int64   // when the intent was committed
+	StartedMs   int64   // first status; 0 if none yet
+	EndedMs     int64   // terminal status; 0 if none yet
+	Last        *Status // the latest status; nil if none yet
+	Dropped     bool    // see EventDropped
 
 	LaunchedClockMs int64    `json:",omitempty"` // LaunchedMs in log time; 0 before command set 7
 	StartedClockMs  int64    `json:",omitempty"` // StartedMs in log time
@@ -231,7 +234,8 @@ func (d *Driver) Attempt(taskID string) (int, *Attempt) {
 	return -1, nil
 }
 
-// withAttempt returns a copy of the attempts with a at index i.
+// withAttempt returns a copy of d.Attempts with a at index i. Earlier versions of the driver share the slice, so it
+// must not be written to.
 func (d *Driver) withAttempt(i int, a *Attempt) []*Attempt {
 	next := make([]*Attempt, len(d.Attempts))
 	copy(next, d.Attempts)
@@ -243,8 +247,9 @@ func (d *Driver) withAttempt(i int, a *Attempt) []*Attempt {
 // latest ones. A driver that fails once a minute reaches it after 16 hours.
 const maxAttempts = 1000
 
-// begin makes a the current attempt.
-func (d *Driver) begin(a *Attempt) {
+// appendAttempt makes a the current attempt, and clears the backoff and the reason. d must be a copy that is not stored yet.
+func (d *Driver) appendAttempt(a *Attempt) {
+	// Limiting the capacity makes append copy the slice, which earlier versions of the driver share.
 	d.Attempts = append(d.Attempts[:len(d.Attempts):len(d.Attempts)], a)
 	if n := len(d.Attempts); n > maxAttempts {
 		d.Attempts = append([]*Attempt{d.Attempts[0]}, d.Attempts[2:]...)
@@ -255,8 +260,7 @@ func (d *Driver) begin(a *Attempt) {
 	d.Reason = ""
 }
 
-// retrySuffix separates the submission id from the attempt number in the task id
-// of a retry, as in upstream since 2.3.
+// retrySuffix separates the submission id from the attempt number in the task id of a retry, as in Spark since 2.3.
 const retrySuffix = "-retry-"
 
 // TaskID returns the task id of an attempt: the submission id, with -retry-N
@@ -286,7 +290,8 @@ func newDriver(c *fsmpb.SubmitDriver, state DriverState, nowMs int64) *Driver {
 	}
 }
 
-// Cost returns what a driver's attempts have held until a time, and what its executors have. It visits all applications.
+// Cost returns the resources that a driver's attempts have held until nowMs, multiplied by time, and the same for the
+// executors of its applications. It visits all applications.
 func (v *View) Cost(d *Driver, nowMs int64) (own, executors *fsmpb.Cost) {
 	own, executors = new(fsmpb.Cost), plusCost(d.Spent, nil)
 	for i, a := range d.Attempts {
@@ -321,26 +326,30 @@ func (v *View) Cost(d *Driver, nowMs int64) (own, executors *fsmpb.Cost) {
 	return own, executors
 }
 
-// plusHeld returns a cost, which may be nil, after u has been held from one time to another.
+// plusHeld returns c plus the cost of holding u from fromMs to toMs. c may be nil.
 func plusHeld(c *fsmpb.Cost, u Usage, fromMs, toMs int64) *fsmpb.Cost {
 	ms := max(toMs-fromMs, 0) // the clocks of two leaders may differ
-	// The conversions keep the compiler from fusing operations, which only some processors do.
+	// Determinism: the float64 conversions keep the compiler from fusing a multiplication with the following addition.
+	// Only some processors do that, and they would round differently from the others.
 	return plusCost(c, &fsmpb.Cost{CoreMs: float64(u.TotalCores * float64(ms)), MibMs: float64(float64(u.TotalMemMiB) * float64(ms))})
 }
 
+// plusCost returns the sum as a new message. Either argument may be nil.
 func plusCost(c, other *fsmpb.Cost) *fsmpb.Cost {
 	return &fsmpb.Cost{CoreMs: c.GetCoreMs() + other.GetCoreMs(), MibMs: c.GetMibMs() + other.GetMibMs()}
 }
 
-// spend adds an executor or a task that ends now to the cost of next, a modifiable copy of its application.
-func (t *txn) spend(next *App, u Usage, sinceMs int64) {
+// addCost adds the cost of an executor or a task that ends now to next, a modifiable copy of its application. The
+// executor has held u since sinceMs. Only applications with a driver in cluster mode keep their cost.
+func (t *txn) addCost(next *App, u Usage, sinceMs int64) {
 	if next.Owner.GetTaskId() != "" && t.set >= commandset.CostSince {
 		next.Spent = plusHeld(next.Spent, u, sinceMs, t.timeMs)
 	}
 }
 
-// keepCost passes the cost of an application that is being forgotten on to its driver.
-func (t *txn) keepCost(a *App) {
+// moveCostToDriver adds the cost of an application that is being deleted to its driver, so that View.Cost still
+// includes it.
+func (t *txn) moveCostToDriver(a *App) {
 	if a.Spent == nil {
 		return
 	}
@@ -351,6 +360,8 @@ func (t *txn) keepCost(a *App) {
 	}
 }
 
+// driverToPB converts a driver for a snapshot. It and driverFromPB must copy every field, or a node that restores a
+// snapshot would differ from one that applied the log.
 func driverToPB(d *Driver) *fsmpb.Driver {
 	p := &fsmpb.Driver{
 		Id: d.ID, Seq: d.Seq, State: string(d.State), Name: d.Name, MainClass: d.MainClass,

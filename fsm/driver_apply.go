@@ -12,6 +12,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 )
 
+// This file applies the commands that submit, kill, launch and reject drivers, and enforces their time limits. A
+// submission creates a QUEUED driver. Every later change of its state is an event of the lifecycle in
+// driver_lifecycle.go.
+
+// applySubmitDriver queues a new driver. Submissions that relate to earlier drivers (named runs, replacements and
+// resubmissions) branch off to driver_resubmit.go, each behind the gate of its feature.
 func applySubmitDriver(t *txn, c *fsmpb.SubmitDriver) *fsmpb.Result {
 	if c.NamedRun != nil && t.set >= commandset.NamedRunsSince {
 		if r := t.joinRun(c); r != nil {
@@ -30,25 +36,27 @@ func applySubmitDriver(t *txn, c *fsmpb.SubmitDriver) *fsmpb.Result {
 	return t.submit(c, Run{})
 }
 
-// submit queues a driver. run is zero unless a schedule submitted it.
+// submit accepts and queues a driver. run is zero unless the driver is a run of a schedule.
 func (t *txn) submit(c *fsmpb.SubmitDriver, run Run) *fsmpb.Result {
-	d, refusal := t.accept(c, run)
+	d, refusal := t.acceptSubmission(c, run)
 	if refusal != nil {
 		return refusal
 	}
-	return t.queue(d, c.Repeats)
+	return t.queueDriver(d, c.Repeats)
 }
 
-// accept returns the driver for a submission, or the refusal. It stores nothing.
-func (t *txn) accept(c *fsmpb.SubmitDriver, run Run) (*Driver, *fsmpb.Result) {
-	if r := t.records.mayUse(c.Queue, c.User); r != nil {
+// acceptSubmission checks a submission, and returns either its driver or the refusal. It stores nothing, so the caller
+// may still refuse the command, or modify the driver before it calls queueDriver. The order of the checks decides which
+// refusal a client gets, and so is part of the log's contract.
+func (t *txn) acceptSubmission(c *fsmpb.SubmitDriver, run Run) (*Driver, *fsmpb.Result) {
+	if r := t.records.checkAccess(c.Queue, c.User); r != nil {
 		return nil, r
 	}
 	if r := t.admit(groupOf(c)); r != nil {
 		return nil, r
 	}
-	if why := invalidSubmission(c); why != "" {
-		return nil, refuse(CodeMalformed, "%s", why)
+	if reason := invalidSubmission(c); reason != "" {
+		return nil, refuse(CodeMalformed, "%s", reason)
 	}
 	id, seq := c.DriverId, t.scalars.nextSeq
 	if id == "" {
@@ -64,34 +72,36 @@ func (t *txn) accept(c *fsmpb.SubmitDriver, run Run) (*Driver, *fsmpb.Result) {
 		d.NamedRun = c.NamedRun
 	}
 	if d.scheduled() && d.hasRetention() { // the schedule's Keep decides retention
-		// The schedule's own limits must not change. submissionOf also protects them, by making a deep copy.
+		// Modify a copy, so that the schedule's stored limits cannot change. submissionOf also protects them, by making
+		// a deep copy.
 		d.TimeLimits = proto.CloneOf(c.TimeLimits)
 		d.TimeLimits.KeepMs = 0
 	}
 	return d, nil
 }
 
-// queue stores an accepted driver. repeats is the driver that it submits again, if any.
-func (t *txn) queue(d *Driver, repeats string) *fsmpb.Result {
+// queueDriver stores an accepted driver, and uses up its sequence number. repeats is the id of the driver that d
+// resubmits, if any.
+func (t *txn) queueDriver(d *Driver, repeats string) *fsmpb.Result {
 	if d.NamedRun != nil && repeats == "" {
 		t.markRetried(d)
 	}
 	if t.set >= commandset.ResubmissionsSince {
 		t.linkResubmission(d, repeats)
 	}
-	t.interner.ofDriver(d)
+	t.interner.internDriver(d)
 	t.scalars.nextSeq = d.Seq + 1
 	t.addDriver(d, "submit", "")
 	return &fsmpb.Result{DriverId: d.ID}
 }
 
-// newDriverID appends the replicated counter, so that ids are unique regardless
-// of the clock and time zone behind the prefix. Numbers taken by migrated drivers
-// are skipped for good, so that no id is used twice.
+// newDriverID returns an unused id and its sequence number. The id is the prefix followed by the replicated counter, so
+// it is unique regardless of the clock and time zone behind the prefix. Numbers taken by imported drivers are skipped
+// for good, so that no id is used twice.
 func (t *txn) newDriverID(prefix string) (id string, seq uint64) {
 	for n := t.scalars.nextSeq; ; n++ {
 		number := strconv.FormatUint(n, 10)
-		id := prefix + "0000"[min(len(number), 4):] + number
+		id := prefix + "0000"[min(len(number), 4):] + number // padded to four digits
 		if _, taken := t.records.driver(id); !taken {
 			return id, n
 		}
@@ -138,10 +148,13 @@ func invalidDriverID(id string) string {
 	return ""
 }
 
+// applyKillDriver ends a waiting driver at once, and makes a launched one KILLING. It only records the decision; the
+// comment on driverLifecycle follows a kill from here to its end. Other handlers call it too, for example at a time
+// limit or for a replacement.
 func applyKillDriver(t *txn, c *fsmpb.KillDriver) *fsmpb.Result {
 	d, found := t.records.driver(c.DriverId)
 	if !found {
-		d, found = t.records.outcome(c.DriverId) // earlier command sets keep none
+		d, found = t.records.outcome(c.DriverId) // needs no gate, because earlier command sets keep no outcomes
 	}
 	if !found {
 		r := refuse(CodeNotFound, "Cannot find driver")
@@ -153,15 +166,15 @@ func applyKillDriver(t *txn, c *fsmpb.KillDriver) *fsmpb.Result {
 		r.DriverId = d.ID
 		return r
 	}
-	was := d.State
+	prevState := d.State
 	if r := t.fireDriver(d, driverEvent{name: EventKill, reason: c.Reason}); r != nil {
 		return r
 	}
-	if was != DriverKilling {
+	if prevState != DriverKilling {
 		t.recordEvent(&ClusterEvent{What: JournalDriverKilled, Subject: d.ID, User: c.User})
 	}
 	r := &fsmpb.Result{DriverId: d.ID, Code: uint32(CodeKillingRunning), Message: "Killing running driver"}
-	switch was {
+	switch prevState {
 	case DriverQueued:
 		r.Code, r.Message = uint32(CodeKilledQueued), "Removed driver while it's still pending"
 	case DriverRetrying:
@@ -170,11 +183,13 @@ func applyKillDriver(t *txn, c *fsmpb.KillDriver) *fsmpb.Result {
 	return r
 }
 
+// applyLaunchDrivers records the leader's intents to launch drivers. The leader must not send a task to Mesos before
+// its intent is committed. Each launch succeeds or is refused on its own, and has a result at the same index.
 func applyLaunchDrivers(t *txn, c *fsmpb.LaunchDrivers) *fsmpb.Result {
 	r := ok()
 	for _, l := range c.Launches {
 		lr := &fsmpb.LaunchResult{}
-		if refused := t.launch(l); refused != nil {
+		if refused := t.launchDriver(l); refused != nil {
 			lr.Code, lr.Message = refused.Code, refused.Message
 		}
 		r.Launches = append(r.Launches, lr)
@@ -182,7 +197,9 @@ func applyLaunchDrivers(t *txn, c *fsmpb.LaunchDrivers) *fsmpb.Result {
 	return r
 }
 
-func (t *txn) launch(l *fsmpb.Launch) *fsmpb.Result {
+// launchDriver records one intent, and returns nil or the refusal. The guard checkLaunch makes the checks that concern
+// the driver.
+func (t *txn) launchDriver(l *fsmpb.Launch) *fsmpb.Result {
 	d, found := t.records.driver(l.DriverId)
 	fw := t.scalars.framework.State
 	switch {
@@ -194,6 +211,7 @@ func (t *txn) launch(l *fsmpb.Launch) *fsmpb.Result {
 	return t.fireDriver(d, driverEvent{name: EventLaunch, taskID: l.TaskId, launch: l})
 }
 
+// applyRejectDriver ends a waiting driver as ERROR, because the leader cannot build its task.
 func applyRejectDriver(t *txn, c *fsmpb.RejectDriver) *fsmpb.Result {
 	d, found := t.records.driver(c.DriverId)
 	if !found {
@@ -208,11 +226,11 @@ func applyRejectDriver(t *txn, c *fsmpb.RejectDriver) *fsmpb.Result {
 // TimeLimits are the time limits of a driver. They must not be changed.
 type TimeLimits = fsmpb.TimeLimits
 
-// maxKept limits the number of finished drivers that have their own retention time.
+// maxKept limits the number of finished drivers that have their own retention time (trees.kept).
 const maxKept = 10_000
 
-// Deadline returns the log time at which the driver reaches a time limit, or 0 if none currently
-// applies.
+// Deadline returns the log time at which the driver reaches a time limit, or 0 if none currently applies. For a driver
+// that has ended, that is the end of its retention time.
 func (d *Driver) Deadline() int64 {
 	var from, limit int64
 	switch l := d.TimeLimits; {
@@ -241,30 +259,35 @@ func launchLimit(l *TimeLimits) int64 {
 // hasRetention reports whether the driver has its own retention time.
 func (d *Driver) hasRetention() bool { return d.TimeLimits.GetKeepMs() > 0 }
 
-func endsBefore(a, b *Driver) bool {
+// expiresBefore orders drivers by their deadline, and then by Seq.
+func expiresBefore(a, b *Driver) bool {
 	return cmp.Or(cmp.Compare(a.Deadline(), b.Deadline()), cmp.Compare(a.Seq, b.Seq)) < 0
 }
 
+// applyExpireDrivers enforces the time limits of the listed drivers. Apply has no timers, so the leader proposes this
+// command when deadlines are due. A driver may have changed since, so each deadline is checked again against the
+// entry's log time.
 func applyExpireDrivers(t *txn, c *fsmpb.ExpireDrivers) *fsmpb.Result {
 	for _, id := range c.DriverIds {
 		if d, found := t.records.driver(id); found && d.Deadline() != 0 && d.Deadline() <= t.clockMs {
-			t.expire(d)
+			t.expireDriver(d)
 		}
 	}
 	return ok()
 }
 
-func (t *txn) expire(d *Driver) {
+// expireDriver kills a driver that has reached its deadline, or deletes it if it has already ended.
+func (t *txn) expireDriver(d *Driver) {
 	if d.State.Terminal() {
 		t.records.kept.Delete(d.FinishSeq)
-		t.forget(d)
+		t.forgetDriver(d)
 		return
 	}
-	reason := "it has run for its maximum time of " + duration(d.TimeLimits.RunMs)
+	reason := "it has run for its maximum time of " + formatDuration(d.TimeLimits.RunMs)
 	if d.State == DriverQueued {
-		reason = "it has waited for its maximum time of " + duration(d.TimeLimits.QueueMs)
+		reason = "it has waited for its maximum time of " + formatDuration(d.TimeLimits.QueueMs)
 	} else if d.Current().StartedClockMs == 0 {
-		reason = "it has not started within its maximum time of " + duration(launchLimit(d.TimeLimits)) + "; check that its files and its image can be downloaded"
+		reason = "it has not started within its maximum time of " + formatDuration(launchLimit(d.TimeLimits)) + "; check that its files and its image can be downloaded"
 	}
 	if t.set >= commandset.ScheduleRunsSince {
 		next := *d
@@ -274,7 +297,7 @@ func (t *txn) expire(d *Driver) {
 	applyKillDriver(t, &fsmpb.KillDriver{DriverId: d.ID, Reason: reason})
 }
 
-func duration(ms int64) string { return (time.Duration(ms) * time.Millisecond).String() }
+func formatDuration(ms int64) string { return (time.Duration(ms) * time.Millisecond).String() }
 
 // Expiring visits the drivers that have a deadline, earliest first.
 func (v *View) Expiring(visit func(*Driver) bool) { v.records.deadlines.Scan(visit) }

@@ -8,6 +8,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 )
 
+// An import takes over the drivers and the framework id of another dispatcher, such as Spark's, before this cluster
+// first subscribes to Mesos. The state also keeps an import record of what the other dispatcher had stored; see
+// View.ImportRecord.
+
 // EventImport is the change that imports a driver from another dispatcher. It is
 // not a lifecycle event: it only ever creates drivers.
 const EventImport = "import"
@@ -16,6 +20,7 @@ const EventImport = "import"
 // start with. At one attempt a minute, it takes two years to reach.
 const maxImportedAttempt = 1 << 20
 
+// applyImportDriver imports a single driver.
 func applyImportDriver(t *txn, c *fsmpb.ImportDriver) *fsmpb.Result {
 	code, message := t.importDriver(c)
 	r := &fsmpb.Result{Code: uint32(code), Message: message}
@@ -41,12 +46,15 @@ func applyImportDrivers(t *txn, c *fsmpb.ImportDrivers) *fsmpb.Result {
 	return r
 }
 
-// importDriver imports a driver. This is possible only until the framework first
-// subscribes. After that, a driver that is unknown here may have finished and
-// been forgotten, and importing it would run it again.
+// importDriver imports a driver, and returns the code and the message of the result. Importing the same driver again
+// changes nothing, so an interrupted import can be repeated. The first import also commits the other dispatcher's
+// framework id.
+//
+// Imports are possible only until the framework first subscribes. After that, a driver that is unknown here may have
+// finished and been forgotten, and importing it would run it again.
 func (t *txn) importDriver(c *fsmpb.ImportDriver) (Code, string) {
-	if why := invalidImport(c); why != "" {
-		return CodeMalformed, why
+	if reason := invalidImport(c); reason != "" {
+		return CodeMalformed, reason
 	}
 	if t.set >= commandset.ImportRecordSince && len(c.Digest) > maxImportDigest {
 		return CodeMalformed, "digest is too long"
@@ -73,7 +81,7 @@ func (t *txn) importDriver(c *fsmpb.ImportDriver) (Code, string) {
 		t.scalars.framework.ID, t.scalars.framework.SinceMs = c.FrameworkId, t.timeMs
 		t.emit(Change{Kind: ChangeFramework, ID: c.FrameworkId, Event: EventImport, From: string(fw.State), To: string(fw.State)})
 	}
-	d := t.imported(c)
+	d := t.importedDriver(c)
 	t.scalars.nextSeq++
 	t.addDriver(d, EventImport, c.TaskId)
 	t.recordImport(importEntry(c))
@@ -116,7 +124,8 @@ func invalidImport(c *fsmpb.ImportDriver) string {
 	return ""
 }
 
-func (t *txn) imported(c *fsmpb.ImportDriver) *Driver {
+// importedDriver builds the record of an imported driver from a command that invalidImport has accepted. It stores nothing.
+func (t *txn) importedDriver(c *fsmpb.ImportDriver) *Driver {
 	d := newDriver(c.Driver, DriverState(c.State), t.timeMs)
 	d.ID, d.Seq = c.Driver.DriverId, t.scalars.nextSeq
 	if t.set >= commandset.ImportedLimitsSince {
@@ -148,9 +157,9 @@ func (t *txn) imported(c *fsmpb.ImportDriver) *Driver {
 	return d
 }
 
-// importedAttempt returns the latest attempt. If it was launched, it counts as
-// started: even if Mesos no longer knows its task, it may have run, and only a
-// supervised driver may run again.
+// importedAttempt returns the latest attempt of an imported driver. The attempt of a running driver counts as started,
+// so that eventOf never treats it as a launch that Mesos has dropped. Even if Mesos no longer knows the task, it may
+// have run, and only a supervised driver may run again.
 func (t *txn) importedAttempt(c *fsmpb.ImportDriver, d *Driver) *Attempt {
 	a := &Attempt{
 		Number: c.Attempt, TaskID: c.TaskId, AgentID: c.AgentId, AgentHost: c.AgentHost,
@@ -171,11 +180,11 @@ func (t *txn) importedAttempt(c *fsmpb.ImportDriver, d *Driver) *Attempt {
 // These limits keep the record of an import well within the header of a snapshot.
 const (
 	maxImportEntries = 100_000
-	maxImportDigest  = 32
+	maxImportDigest  = 32 // bytes
 )
 
-// recordImport adds an entry to the record of an import that is in progress. The entry of an imported driver never
-// changes, but a driver that was left out may still be imported.
+// recordImport adds an entry to the import record, if an import is still possible and the record is not full. The entry of an
+// imported driver never changes. That of a driver that was left out is replaced, because the driver may still be imported.
 func (t *txn) recordImport(e *fsmpb.ImportEntry) {
 	if t.set < commandset.ImportRecordSince || t.scalars.framework.State != FrameworkNew {
 		return
@@ -185,7 +194,8 @@ func (t *txn) recordImport(e *fsmpb.ImportEntry) {
 	}
 }
 
-// recordLeftOut adds the drivers that an import leaves out.
+// recordLeftOut adds to the import record the drivers that the other dispatcher has stored, but that are not imported.
+// It returns a refusal if the list is malformed or belongs to another framework.
 func (t *txn) recordLeftOut(c *fsmpb.ImportLeftOut) *fsmpb.Result {
 	for _, e := range c.Entries {
 		if e.Id == "" || len(e.Id) > maxDriverID || len(e.Digest) > maxImportDigest {
@@ -207,6 +217,7 @@ func (t *txn) recordLeftOut(c *fsmpb.ImportLeftOut) *fsmpb.Result {
 	return ok()
 }
 
+// importEntry returns the entry of the import record for an imported driver.
 func importEntry(c *fsmpb.ImportDriver) *fsmpb.ImportEntry {
 	return &fsmpb.ImportEntry{Id: c.Driver.DriverId, State: c.State, Attempt: c.Attempt, Digest: c.Digest}
 }

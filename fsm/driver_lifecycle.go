@@ -29,10 +29,34 @@ const (
 	EventAdopt    = "adopt"    // Mesos runs a later attempt than the restored archive contains
 )
 
-// driverLifecycle is the driver's state table. Kills are remembered: however
-// the task of a KILLING driver ends, the driver is never retried (upstream
-// relaunches it if the task ends as TASK_FAILED). It ends as KILLED, or as
-// FINISHED if its task succeeds all the same. eventOf chooses the event for a status of Mesos.
+// driverLifecycle is the driver's state table. Commands fire EventLaunch, EventKill and EventReject. recordStatus fires
+// EventAdopt, and for a status of the current attempt, the event that eventOf chooses. abandonActive fires EventRetry
+// or EventLost when the framework is reset.
+//
+// A kill is a state rather than a call to Mesos, so that it survives a change of leader. It takes these steps:
+//
+//  1. The command. dispatcher.Service.Kill proposes NumberKillDriver. On every node, applyKillDriver fires EventKill,
+//     whose action recordReason keeps the reason. A QUEUED or RETRYING driver has no task, so it becomes KILLED at once
+//     and goes straight to endDriver.
+//  2. The state. A LAUNCHING or RUNNING driver becomes KILLING. announceDriver stores it and emits a Change, which the
+//     Feed delivers once the entry has been applied. Nothing in this package calls Mesos.
+//  3. The engine (package framework, on the leader). Session.loop reads the Change and passes it to the dispatcher's
+//     record.TaskOf, where taskOf translates DriverKilling to framework.TaskKilling. That is the engine's word for a
+//     task that must be killed. It is unrelated to this package's TaskKilling, which is Mesos' TASK_KILLING. A new
+//     leader has missed the Change, and gets the same translation from record.VisitLiveTasks.
+//  4. The call. For a task in that state, pendingCalls.follow schedules a KILL, and pendingCalls.run sends it with
+//     sendKills. A KILL can be lost, so run repeats it with backoff for as long as the driver is KILLING.
+//  5. The final status update. Mesos reports the end of the task, usually as TASK_KILLED. Session.recordBatch commits
+//     the update as NumberRecordStatuses (see record.StatusCommand), and only then has it acknowledged.
+//     applyRecordStatuses passes it to recordStatus, which fires the event from eventOf: EventEnded for TASK_KILLED.
+//     The driver becomes KILLED, and endDriver moves it to the history.
+//  6. The end of the calls. record.TaskOf translates that last Change to framework.TaskEnded, and pendingCalls.follow
+//     drops the KILL.
+//
+// However the task of a KILLING driver ends, the driver is never retried: retryable is false for it, and the table has
+// no EventRetry from KILLING. (Spark's dispatcher relaunches it if the task ends as TASK_FAILED.) It ends as KILLED, or
+// as FINISHED if its task succeeds all the same. If the policy is to wait for unreachable agents, TASK_UNREACHABLE is
+// no event, and the driver stays KILLING.
 var driverLifecycle = MustDeclare("driver", DriverQueued, []Transition[DriverState, string]{
 	{From: []DriverState{DriverQueued, DriverRetrying}, On: EventLaunch, To: DriverLaunching},
 	{From: []DriverState{DriverLaunching, DriverRunning}, On: EventDropped, To: DriverQueued},
@@ -54,7 +78,9 @@ var driverLifecycle = MustDeclare("driver", DriverQueued, []Transition[DriverSta
 	{From: []DriverState{DriverQueued, DriverRetrying, DriverLaunching, DriverRunning}, On: EventAdopt, To: DriverLaunching},
 })
 
-// eventOf maps a status of d's current attempt a to a lifecycle event, or "" if there is none.
+// eventOf chooses the event for st, a status of d's current attempt a. It returns "" if the status is only to be
+// recorded. The first case that matches wins, and the gated cases leave older entries with the events that they had in
+// their release.
 func (t *txn) eventOf(d *Driver, a *Attempt, st *Status) string {
 	state := TaskState(st.State)
 	switch {
@@ -66,15 +92,18 @@ func (t *txn) eventOf(d *Driver, a *Attempt, st *Status) string {
 		return EventFinished
 	case state == TaskKilled:
 		return t.retryOr(d, a, state, EventEnded)
+	// The rejection says nothing about the driver, so treat it as if its own task had become unreachable.
 	case t.set >= commandset.RejectedLaunchSince && reusesUnreachableID(st) && !t.waitsForAgent(TaskUnreachable):
 		return t.retryOr(d, a, TaskUnreachable, EventLost)
 	case state == TaskError:
 		return t.retryOr(d, a, state, EventError)
+	// The task has failed through the fault of its agent, for example in a reboot.
 	case state == TaskFailed && t.set >= commandset.FaultsSince &&
 		taskfault.OfCommandSet(t.set, st, a.StartedMs != 0).Fault == taskfault.Infrastructure:
 		return t.retryOr(d, a, state, EventLost)
 	case state == TaskFailed:
 		return t.retryOr(d, a, state, EventFailed)
+	// From here on, the state is one of those in TaskState.gone.
 	case t.lacksUser(st, a.StartedMs) && d.Drops >= maxUserDrops:
 		return t.retryOr(d, a, TaskFailed, EventFailed)
 	case a.StartedMs == 0 && neverStarted(st), t.set >= BootstrapSince && bootstrapFailed(st):
@@ -83,16 +112,21 @@ func (t *txn) eventOf(d *Driver, a *Attempt, st *Status) string {
 	return t.retryOr(d, a, state, EventLost)
 }
 
+// driverMachine runs the hooks of driverLifecycle. An event runs its guard, the old state's Leave, its action, and the
+// new state's Enter, in this order. If the state stays the same, only the guard and the action run. Every state needs
+// an Enter hook that stores the driver, because fireDriverWith does so only if the state stays the same.
+//
+// The doc comments of the hooks are copied into docs/lifecycles.md.
 var driverMachine machine[DriverState, Driver, driverEvent]
 
-// An event runs its guard, the old state's Leave, its action, and the new state's Enter, in this order. If the state stays the same,
-// only the guard and the action run. Hooks fire events on other drivers, so Go cannot initialize this in the declaration.
+// init binds the hooks. They fire events on other drivers, and so refer to driverMachine, which would be an
+// initialization cycle in its declaration.
 func init() {
 	driverMachine = newMachine(driverLifecycle, lifecycle.Hooks[DriverState, string, Driver, driverEvent]{
 		State: func(d *Driver) *DriverState { return &d.State },
 		Guards: map[string]func(Driver, driverEvent) error{
-			EventLaunch: mayLaunch,
-			EventAdopt:  mayAdopt,
+			EventLaunch: checkLaunch,
+			EventAdopt:  checkAdoption,
 		},
 		Leave: map[DriverState]func(*Driver, driverEvent){
 			DriverQueued:   stopWaiting,
@@ -102,10 +136,10 @@ func init() {
 			EventLaunch:  beginAttempt,
 			EventAdopt:   adoptAttempt,
 			EventStarted: resetDrops,
-			EventDropped: noteDrop,
+			EventDropped: recordDrop,
 			EventRetry:   backOff,
-			EventKill:    noteReason,
-			EventReject:  noteReason,
+			EventKill:    recordReason,
+			EventReject:  recordReason,
 			EventFailed:  explainEnd,
 			EventLost:    explainEnd,
 			EventError:   explainEnd,
@@ -126,38 +160,43 @@ func init() {
 	})
 }
 
-// driverEvent is an event with its details. Records are immutable, so hooks change a copy, which Enter then stores.
+// driverEvent is an event with its details, and the argument of every hook. Records are immutable, so hooks modify a
+// copy of the driver, and must not touch it again once an Enter hook has stored it.
 type driverEvent struct {
-	name   string
-	taskID string
+	name   string        // such as EventKill
+	taskID string        // of the attempt that the event concerns, if any
 	reason string        // of a kill or a rejection
 	launch *fsmpb.Launch // of EventLaunch
 	status *Status       // if Mesos has reported the event
 
-	t   *txn
-	was *Driver // the stored record
+	t      *txn
+	stored *Driver // the record before the event; must not be modified
 }
 
-// fireDriver is the only way to change a driver's state. It returns nil, or the refusal.
+// fireDriver fires an event on d, which must be the currently stored record, and stores the result. It returns nil, or
+// the refusal if the table or a guard doesn't allow the event; nothing has changed then. It and fireDriverWith are the
+// only ways to change a driver's state.
 func (t *txn) fireDriver(d *Driver, e driverEvent) *fsmpb.Result {
 	return t.fireDriverWith(d, new(*d), e)
 }
 
-// fireDriverWith is fireDriver with next, a copy of d that has news about its attempt.
+// fireDriverWith is like fireDriver, but the hooks work on next, a copy of d in which the caller has already updated
+// the attempt.
 func (t *txn) fireDriverWith(d, next *Driver, e driverEvent) *fsmpb.Result {
-	e.t, e.was = t, d
+	e.t, e.stored = t, d
 	if r := driverMachine.fire(next, e.name, e); r != nil {
-		return about("driver "+d.ID, r)
+		return withRecordName("driver "+d.ID, r)
 	}
-	if next.State == d.State {
+	if next.State == d.State { // no Enter hook has run, so next is not stored yet
 		t.updateSilently(d, next)
 	}
 	return nil
 }
 
-// mayLaunch allows only the next attempt of a driver that nothing holds back, within the limits of its user and its queue.
-func mayLaunch(_ Driver, e driverEvent) error {
-	d, l := e.was, e.launch
+// checkLaunch allows only the next attempt of a driver that nothing holds back, within the limits of its user and its queue.
+func checkLaunch(_ Driver, e driverEvent) error {
+	// The leader has planned the launch on an earlier state. The attempt number also makes a repeated intent harmless.
+	d, l := e.stored, e.launch
 	switch {
 	case l.Attempt != d.NextAttempt:
 		return veto(CodeConflict, "driver %s is at attempt %d, not %d", d.ID, d.NextAttempt, l.Attempt)
@@ -172,14 +211,14 @@ func mayLaunch(_ Driver, e driverEvent) error {
 	case len(l.AgentId)+len(l.AgentHost)+len(l.FrameworkId)+len(l.SecretHash)+len(l.FetchHash) > maxText:
 		return veto(CodeMalformed, "names in the launch of %s are longer than %d bytes", d.ID, maxText)
 	}
-	if r := e.t.withinLimits(d.Accounts(), d.Usage()); r != nil {
+	if r := e.t.checkLimits(d.Accounts(), d.Usage()); r != nil {
 		return ResultError(r)
 	}
 	return nil
 }
 
-// mayAdopt allows only a live task that was launched after the restored backup was made.
-func mayAdopt(d Driver, e driverEvent) error {
+// checkAdoption allows only a live task that was launched after the restored backup was made.
+func checkAdoption(d Driver, e driverEvent) error {
 	n, valid := attemptOfTask(d.ID, e.taskID)
 	if !e.t.scalars.framework.Restored || !TaskState(e.status.State).Alive() || !valid || n < d.NextAttempt {
 		return veto(CodeConflict, "task %s is not a later attempt", e.taskID)
@@ -187,8 +226,10 @@ func mayAdopt(d Driver, e driverEvent) error {
 	return nil
 }
 
+// attemptOfTask is the inverse of TaskID. taskID must begin with driverID. valid is false if TaskID would not have
+// produced taskID, or if the number exceeds maxImportedAttempt.
 func attemptOfTask(driverID, taskID string) (number uint32, valid bool) {
-	n, err := strconv.ParseUint("0"+strings.TrimPrefix(taskID[len(driverID):], retrySuffix), 10, 32)
+	n, err := strconv.ParseUint("0"+strings.TrimPrefix(taskID[len(driverID):], retrySuffix), 10, 32) // "0" for the first attempt
 	return uint32(n), err == nil && TaskID(driverID, uint32(n)) == taskID && n <= maxImportedAttempt
 }
 
@@ -211,27 +252,28 @@ func beginAttempt(d *Driver, e driverEvent) {
 	if t.set >= commandset.ExecutorAgentSince {
 		a.ExecutorAgentID = clip(l.ExecutorAgentId)
 	}
-	t.interner.ofAttempt(d, a)
-	d.begin(a)
+	t.interner.internAttempt(d, a)
+	d.appendAttempt(a)
 }
 
 // adoptAttempt makes the task that Mesos has reported the current attempt.
 func adoptAttempt(d *Driver, e driverEvent) {
 	t := e.t
-	if e.was.State.Active() {
+	if e.stored.State.Active() {
 		before := *d.Current()
 		before.EndedMs = t.timeMs
 		d.Attempts = d.withAttempt(len(d.Attempts)-1, &before)
 	}
 	n, _ := attemptOfTask(d.ID, e.taskID)
-	d.AttemptsForgotten += n - d.NextAttempt
+	d.AttemptsForgotten += n - d.NextAttempt // the attempts in between were launched after the backup, too
 	a := &Attempt{Number: n, TaskID: e.taskID, AgentID: e.status.AgentId, LaunchedMs: t.timeMs}
 	if t.set >= commandset.AdoptedIdentitySince {
-		a.FrameworkID = t.scalars.framework.ID + "-" + e.taskID // unless it was launched after another restore
+		// This is a guess, which is wrong if the task was launched after another restore. applyConfirmLaunches corrects it.
+		a.FrameworkID = t.scalars.framework.ID + "-" + e.taskID
 		a.LaunchedClockMs, a.Restored = t.clockMs, true
 	}
 	d.Run.Uncertain = false
-	d.begin(a)
+	d.appendAttempt(a)
 }
 
 // resetDrops forgets the launches that never reached an agent.
@@ -244,9 +286,10 @@ const (
 	dropWaitMaxMs = 10_000
 )
 
-// noteDrop marks the attempt as dropped, and delays any next one a little. That does not count as a retry.
-func noteDrop(d *Driver, e driverEvent) {
-	e.t.wait(d, min(int64(dropWaitMs)<<min(d.Drops, 10), dropWaitMaxMs))
+// recordDrop marks the attempt as dropped, and delays any next one a little. That does not count as a retry.
+func recordDrop(d *Driver, e driverEvent) {
+	// Capping the exponent keeps the shift from overflowing.
+	e.t.delayNextAttempt(d, min(int64(dropWaitMs)<<min(d.Drops, 10), dropWaitMaxMs))
 	d.Drops++
 	a := *d.Current()
 	a.Dropped = true
@@ -256,29 +299,30 @@ func noteDrop(d *Driver, e driverEvent) {
 // backOff counts the failure, and delays the next attempt: by 1 s, and then twice as long each time, up to the policy's limit.
 // If the policy says so, a long healthy run resets the series.
 func backOff(d *Driver, e driverEvent) {
-	if e.t.healthy(e.was.Current()) {
+	if e.t.ranLongEnough(e.stored.Current()) {
 		d.Retries, d.WaitSeconds = 0, 0
 	}
 	d.Retries++
 	wait := max(2*int64(d.WaitSeconds), 1)
 	d.WaitSeconds = int32(min(wait, int64(max(e.t.scalars.policy.RetryWaitMaxS, 1))))
-	e.t.wait(d, int64(d.WaitSeconds)*1000)
-	if e.status != nil { // which explains the failure itself
+	e.t.delayNextAttempt(d, int64(d.WaitSeconds)*1000)
+	if e.status != nil { // the attempt's status explains the failure
 		d.Reason, d.Drops = "", 0
 	}
 }
 
-// wait delays the driver's next launch by the given number of milliseconds.
-func (t *txn) wait(next *Driver, ms int64) {
+// delayNextAttempt sets the earliest time for the next launch of next, a modifiable copy of a driver, to ms
+// milliseconds from now.
+func (t *txn) delayNextAttempt(next *Driver, ms int64) {
 	next.NotBeforeMs, next.DueMs = t.timeMs+ms, 0
 	if t.clockMs > 0 {
 		next.DueMs = t.clockMs + ms
 	}
 }
 
-// noteReason records why the driver must end. A repeated kill keeps the first reason.
-func noteReason(d *Driver, e driverEvent) {
-	if e.was.State != DriverKilling {
+// recordReason records why the driver must end. A repeated kill keeps the first reason.
+func recordReason(d *Driver, e driverEvent) {
+	if e.stored.State != DriverKilling {
 		d.Reason = clip(e.reason)
 	}
 }
@@ -286,10 +330,10 @@ func noteReason(d *Driver, e driverEvent) {
 // explainEnd takes the reason from Mesos' status, unless the driver has one, as it does after a kill.
 func explainEnd(d *Driver, e driverEvent) {
 	switch {
-	case d.Reason != "": // always, if there is no status
+	case d.Reason != "": // always so if e.status is nil; see abandonActive
 	case d.Run.Uncertain:
 		d.Reason = scheduleoutcome.UncertainReason
-	case e.t.retryable(e.was, TaskState(e.status.State)) && e.t.exhausted(d, e.was.Current()):
+	case e.t.retryable(e.stored, TaskState(e.status.State)) && e.t.retriesExhausted(d, e.stored.Current()):
 		d.Reason = fmt.Sprintf("gave up after %d retries: %s", d.Retries, e.status.Message)
 	default:
 		d.Reason = e.status.Message
@@ -307,7 +351,7 @@ func startWaiting(d *Driver, e driverEvent) {
 func announceDriver(d *Driver, e driverEvent) {
 	t := e.t
 	storeDriver(d, e)
-	if d.scheduled() && d.Run.Kind != RunRegular && (t.givesWay(e.was) || t.givesWay(d)) {
+	if d.scheduled() && d.Run.Kind != RunRegular && (t.canGiveWay(e.stored) || t.canGiveWay(d)) {
 		if s, found := t.records.schedules.Get(d.Run.Schedule); found && t.set >= commandset.OutcomesSince {
 			t.holdBackfill(s)
 		}
@@ -327,18 +371,20 @@ func endDriver(d *Driver, e driverEvent) {
 	d.NotBeforeMs, d.DueMs = 0, 0
 	storeDriver(d, e)
 	if d.scheduled() {
-		t.runEnded(d)
+		t.handleRunEnd(d)
 	} else {
 		t.releaseReplacement(d)
 	}
 }
 
+// storeDriver replaces the stored record with d, and emits the change.
 func storeDriver(d *Driver, e driverEvent) {
 	d.ChangedMs = e.t.timeMs
-	e.t.updateDriver(e.was, d, Change{Event: e.name, TaskID: e.taskID, Reason: d.Reason})
+	e.t.updateDriver(e.stored, d, Change{Event: e.name, TaskID: e.taskID, Reason: d.Reason})
 }
 
-// waitsForAgent reports whether state is TASK_UNREACHABLE and the policy is to wait for the agent.
+// waitsForAgent reports whether state is TASK_UNREACHABLE and the policy is to wait for the agent rather than to give
+// the task up.
 func (t *txn) waitsForAgent(state TaskState) bool {
 	return state == TaskUnreachable && t.scalars.policy.WaitForUnreachable
 }
@@ -352,40 +398,41 @@ func reusesUnreachableID(st *Status) bool {
 // maxUserDrops is how often a driver returns to the queue before a missing user counts as its failure. Another agent may have the user.
 const maxUserDrops = 5
 
-// lacksUser reports whether a task has ended because its agent lacks its Unix user. Earlier sets treat that like any dropped launch.
+// lacksUser reports whether a task has ended because its agent lacks its Unix user. It is false before
+// commandset.TaskUserSince, when that counted like any dropped launch.
 func (t *txn) lacksUser(st *Status, startedMs int64) bool {
 	return t.set >= commandset.TaskUserSince && taskfault.LacksUser(st, startedMs != 0)
 }
 
-// retryOr returns EventRetry if the driver should be retried after attempt a
-// ended in state, or else the given event.
+// retryOr returns EventRetry if d should be retried after its attempt a has ended in state, and the event otherwise if not.
 func (t *txn) retryOr(d *Driver, a *Attempt, state TaskState, otherwise string) string {
-	if t.retryable(d, state) && !t.exhausted(d, a) {
+	if t.retryable(d, state) && !t.retriesExhausted(d, a) {
 		return EventRetry
 	}
 	return otherwise
 }
 
-// retryable reports whether a task that ended in state may be retried.
+// retryable reports whether a task of d that ended in state may be retried, if d has retries left. A driver that is
+// being killed never is.
 func (t *txn) retryable(d *Driver, state TaskState) bool {
 	if !d.Supervise || d.State == DriverKilling {
 		return false
 	}
-	if on := t.scalars.policy.RetryOn; on != 0 {
+	if on := t.scalars.policy.RetryOn; on != 0 { // a mask with one bit for each TaskState
 		return on&(1<<uint(state)) != 0
 	}
 	return state == TaskFailed || state.gone()
 }
 
-// exhausted reports whether the end of attempt a has used up d's retries.
-func (t *txn) exhausted(d *Driver, a *Attempt) bool {
+// retriesExhausted reports whether d has no retry left after the end of its attempt a.
+func (t *txn) retriesExhausted(d *Driver, a *Attempt) bool {
 	limit := cmp.Or(d.MaxRetries, t.scalars.policy.MaxRetries)
-	return limit > 0 && d.Retries >= limit && !t.healthy(a)
+	return limit > 0 && d.Retries >= limit && !t.ranLongEnough(a)
 }
 
-// healthy reports whether an attempt ran long enough for earlier failures not to
-// count any more.
-func (t *txn) healthy(a *Attempt) bool {
+// ranLongEnough reports whether an attempt ran for Policy.BackoffResetMs, after which earlier failures no longer count.
+// It measures in log time, unless the entry or the attempt predates that.
+func (t *txn) ranLongEnough(a *Attempt) bool {
 	reset := t.scalars.policy.BackoffResetMs
 	ran := t.timeMs - a.StartedMs
 	if t.clockMs > 0 && a.StartedClockMs > 0 {

@@ -10,7 +10,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 )
 
-// resubmit handles a submission that repeats an earlier driver. If that was a run, so is the new one.
+// This file handles the three kinds of submission that relate to earlier drivers. A resubmission repeats a driver. A
+// replacement kills the user's drivers of the same name, and waits for them to end. A named run starts a driver only if
+// the run has none that is live, or that has succeeded for the requested generation. Each decides in the same entry
+// that queues the new driver, so no other request can come between the decision and its effect.
+
+// resubmit handles a submission that repeats the driver c.Repeats. If that driver was a run of a schedule, so is the
+// new one. With c.Once, a driver that has been resubmitted already is not repeated again, and the result names its
+// resubmission.
 func (t *txn) resubmit(c *fsmpb.SubmitDriver) *fsmpb.Result {
 	old, found := t.records.driver(c.Repeats)
 	switch {
@@ -43,16 +50,17 @@ func (t *txn) resubmit(c *fsmpb.SubmitDriver) *fsmpb.Result {
 		run.Cron, run.Timezone = old.Run.Cron, old.Run.Timezone
 	}
 	if slices.Equal(c.Spec, s.Driver.Spec) {
-		c.Spec = s.Driver.Spec
+		c.Spec = s.Driver.Spec // equal already, but this makes the runs share their bytes
 	}
 	return t.rerun(s, c, run)
 }
 
-// maxResubmissions limits how many successive resubmissions one entry follows.
+// maxResubmissions limits how far one entry follows a chain of resubmissions.
 const maxResubmissions = 1000
 
-// linkResubmission makes the new driver d the only one of its job that has not been resubmitted, so that a selection of
-// failed drivers finds each job once. repeats is the driver that the request named, if any.
+// linkResubmission links d, which is not stored yet, with the drivers that it repeats. Afterward, d is the only driver
+// of its chain without ResubmittedAs, so a selection of failed drivers finds each piece of work once. repeats is the
+// driver that the request named, if any.
 func (t *txn) linkResubmission(d *Driver, repeats string) {
 	if old, found := t.records.driver(repeats); found {
 		d.ResubmissionOf = old.ID
@@ -90,15 +98,16 @@ func (t *txn) latestResubmission(d *Driver) *Driver {
 	return d
 }
 
-func (t *txn) markResubmitted(old, as *Driver) {
+// markResubmitted records in the stored driver old that successor has taken over its work.
+func (t *txn) markResubmitted(old, successor *Driver) {
 	next := *old
-	next.ResubmittedAs = as.ID
+	next.ResubmittedAs = successor.ID
 	t.updateSilently(old, &next)
 }
 
-// trimOriginal makes room in a full history for a resubmission that has ended, by deleting the driver that it
-// repeats. It reports whether it did. Deleting the oldest drivers instead would take them away from a selection
-// that has yet to resubmit them.
+// trimOriginal makes room in a full history for d, a resubmission that is ending, by deleting the driver that d
+// repeats. It reports whether it deleted that driver. Deleting the oldest drivers instead would take them away from a
+// selection that has yet to resubmit them.
 func (t *txn) trimOriginal(d *Driver) bool {
 	if d.ResubmissionOf == "" || t.records.finished.Len() < int(t.scalars.policy.RetainedDrivers) {
 		return false
@@ -109,16 +118,16 @@ func (t *txn) trimOriginal(d *Driver) bool {
 		return false
 	}
 	if _, found = t.records.finished.Delete(old.FinishSeq); found {
-		t.forget(old)
+		t.forgetDriver(old)
 	}
 	return found
 }
 
-// A job is the drivers of one user with the same name that have not ended, other than runs of schedules. A
-// replacement kills all drivers of its job, and is held until it is the oldest one. It keeps no list of them, so
-// it doesn't matter how many other replacements have come and gone in between.
+// Replacements. Here, a job is the set of one user's drivers that have the same name and have not ended, other than
+// runs of schedules. A replacement kills all drivers of its job, and is held until it is the oldest one left. It keeps
+// no list of its predecessors, so it doesn't matter how many other replacements have come and gone in between.
 
-// jobEntry is a driver in the index of jobs.
+// jobEntry identifies a driver in trees.jobs.
 type jobEntry struct {
 	user, name string
 	seq        uint64
@@ -126,8 +135,10 @@ type jobEntry struct {
 
 func (d *Driver) jobEntry() jobEntry { return jobEntry{d.User, d.Name, d.Seq} }
 
+// inJob reports whether d belongs in trees.jobs.
 func (d *Driver) inJob() bool { return d.Run.Schedule == "" && !d.State.Terminal() }
 
+// jobEntryBefore orders entries so that the drivers of a job are adjacent, oldest first.
 func jobEntryBefore(a, b jobEntry) bool {
 	switch {
 	case a.user != b.user:
@@ -163,19 +174,22 @@ func (v *View) Predecessors(d *Driver) []*Driver {
 	return slices.DeleteFunc(v.records.job(d.User, d.Name, maxReplaced), func(o *Driver) bool { return o.Seq >= d.Seq })
 }
 
-// replace queues a driver and kills the others of its job. If it is refused, nothing changes.
+// replace queues a driver and kills the other drivers of its job. All checks come first, so a refused replacement kills
+// nothing.
 func (t *txn) replace(c *fsmpb.SubmitDriver) *fsmpb.Result {
 	if c.Name == "" {
 		return refuse(CodeMalformed, "a replacement needs a name")
 	}
 	old := t.records.job(c.User, c.Name, maxReplaced+1)
-	d, refusal := t.accept(c, Run{})
-	if refusal = cmp.Or(refusal, t.mayReplace(old, groupOf(c).head())); refusal != nil {
+	d, refusal := t.acceptSubmission(c, Run{})
+	if refusal = cmp.Or(refusal, t.checkReplacement(old, groupOf(c).pivot())); refusal != nil {
 		return refusal
 	}
 	d.Exclusive, d.Replacing = true, len(old) > 0
-	r := t.queue(d, "")
-	for _, o := range slices.Backward(old) { // in this order, no kill releases any of the others
+	r := t.queueDriver(d, "")
+	// Kill the newest first. releaseReplacement releases only the oldest driver of a job, so in this order no kill
+	// modifies a driver that is still to come, and the pointers in old stay current.
+	for _, o := range slices.Backward(old) {
 		next := *o
 		next.Exclusive = true
 		t.updateSilently(o, &next)
@@ -184,9 +198,10 @@ func (t *txn) replace(c *fsmpb.SubmitDriver) *fsmpb.Result {
 	return r
 }
 
-// mayReplace returns nil, or why the old drivers are not killed for one like d. In particular, a launched driver is not
-// given up for one that its quotas would hold back even if nothing else ran.
-func (t *txn) mayReplace(old []*Driver, d *Driver) *fsmpb.Result {
+// checkReplacement returns a refusal if the old drivers must not be killed for a driver with the accounts and the size
+// of d, or else nil. In particular, a launched driver is not given up for one that its quotas would hold back even if
+// nothing else ran.
+func (t *txn) checkReplacement(old []*Driver, d *Driver) *fsmpb.Result {
 	if len(old) > maxReplaced {
 		return refuse(CodeConflict, "more than %d drivers have this name, which is too many to replace; kill them first", maxReplaced)
 	}
@@ -195,7 +210,7 @@ func (t *txn) mayReplace(old []*Driver, d *Driver) *fsmpb.Result {
 		return nil
 	}
 	for _, a := range d.Accounts() {
-		if limit := (Usage{}).Exceeds(t.records.quotaOf(a), d.room()); limit != "" {
+		if limit := (Usage{}).Exceeds(t.records.quotaOf(a), d.requiredRoom()); limit != "" {
 			return refuse(CodeConflict, "%s was not replaced, because %s would keep the new driver from starting; "+
 				"ask an operator to lift it, or change the submission", old[i].ID, limit.of(a))
 		}
@@ -224,18 +239,21 @@ func (t *txn) resubmitExclusive(c *fsmpb.SubmitDriver, old *Driver) *fsmpb.Resul
 				"stop it with 'kill --wait' first, or use 'submit --replace'", others[0].ID)
 		}
 	}
-	d, refusal := t.accept(c, Run{})
+	d, refusal := t.acceptSubmission(c, Run{})
 	if refusal != nil {
 		return refusal
 	}
 	d.Exclusive = true
-	return t.queue(d, old.ID)
+	return t.queueDriver(d, old.ID)
 }
 
-// A named run is a piece of work that a client has named, so that it can ask for it any number of times. Only its
-// latest driver may be live. The cluster knows a run for as long as it has the record or the outcome of one of its drivers.
+// Named runs. A named run is a piece of work that a client has named, so that the client can ask for it any number of
+// times. Only its latest driver may be live. A request also names a generation, and a success satisfies only the
+// generations that its driver counts for. The cluster knows a run for as long as it has the record or the outcome of
+// one of the run's drivers.
 
 const (
+	// namedRunKeyLength is the length of NamedRun.Key, a hash of the user and the name, in bytes.
 	namedRunKeyLength = 16
 	// maxGenerations is how many generations a driver counts for. It is more than one, so that a delayed request of
 	// an earlier generation does not make a retry repeat the success.
@@ -244,6 +262,8 @@ const (
 	namedRunOverhead = 100
 )
 
+// namedRunEntry returns a key for trees.namedRuns: the run's key followed by a driver's Seq. Seq is big-endian, so that
+// the drivers of a run are adjacent and in order of acceptance.
 func namedRunEntry(run *fsmpb.NamedRun, seq uint64) string {
 	return string(binary.BigEndian.AppendUint64(slices.Clip(run.GetKey()), seq))
 }
@@ -265,7 +285,8 @@ func (t *trees) latestOfRun(run *fsmpb.NamedRun) (latest *Driver) {
 	return latest
 }
 
-// joinRun answers a submission with its run's latest driver. It returns nil if the run needs a new one.
+// joinRun returns the result of a submission that its named run's latest driver makes unnecessary, or must wait for. It
+// returns nil if the run needs a new driver.
 func (t *txn) joinRun(c *fsmpb.SubmitDriver) *fsmpb.Result {
 	run := c.NamedRun
 	if len(run.Key) != namedRunKeyLength || len(run.Generations) != 1 {
@@ -275,18 +296,21 @@ func (t *txn) joinRun(c *fsmpb.SubmitDriver) *fsmpb.Result {
 	if d == nil {
 		return nil
 	}
-	counts := slices.Contains(d.NamedRun.GetGenerations(), run.Generations[0])
+	sameGeneration := slices.Contains(d.NamedRun.GetGenerations(), run.Generations[0])
 	switch {
-	case d.State == DriverFinished && counts:
+	case d.State == DriverFinished && sameGeneration:
 		return &fsmpb.Result{Code: uint32(CodeSucceeded), DriverId: d.ID}
 	case d.State.Terminal():
 		return nil
 	case d.State == DriverKilling: // it may yet succeed, so the client must ask again
 		return &fsmpb.Result{Code: uint32(CodeKillingRunning), DriverId: d.ID}
-	case !counts && c.Supersede && d.User == c.User: // and not an operator's resubmission, which this user may not kill
+	// The users differ if an operator has resubmitted the driver, and then this user may not kill it.
+	case !sameGeneration && c.Supersede && d.User == c.User:
 		applyKillDriver(t, &fsmpb.KillDriver{DriverId: d.ID, Reason: "superseded by another generation of its run", User: c.User})
 		return &fsmpb.Result{Code: uint32(CodeKillingRunning), DriverId: d.ID}
-	case !counts: // or a retry would repeat the success that this client is about to see
+	// Make the live driver count for this generation too. Otherwise, a retry would repeat the success that this client
+	// is about to see.
+	case !sameGeneration:
 		generations := slices.Concat(d.NamedRun.GetGenerations(), run.Generations)
 		next := *d
 		next.NamedRun = &fsmpb.NamedRun{Key: run.Key, Generations: generations[max(len(generations)-maxGenerations, 0):]}
@@ -295,8 +319,8 @@ func (t *txn) joinRun(c *fsmpb.SubmitDriver) *fsmpb.Result {
 	return &fsmpb.Result{Code: uint32(CodeAttached), DriverId: d.ID}
 }
 
-// continueRun puts a resubmission into the run of the driver that it repeats, so that a retry of the task finds it.
-// It returns a refusal if that run has a live driver.
+// continueRun puts the resubmission c into the named run of old, the driver that it repeats, so that the client finds
+// it when it asks for the run again. It returns a refusal if that run has a live driver.
 func (t *txn) continueRun(c *fsmpb.SubmitDriver, old *Driver) *fsmpb.Result {
 	latest := t.records.latestOfRun(old.NamedRun)
 	if !latest.State.Terminal() {
@@ -307,8 +331,9 @@ func (t *txn) continueRun(c *fsmpb.SubmitDriver, old *Driver) *fsmpb.Result {
 	return nil
 }
 
-// markRetried keeps a selection of failed drivers from resubmitting the one before d in its run. Unlike a resubmission, d does not
-// push that driver out of the history, because nobody may have looked at its failure yet.
+// markRetried marks the previous driver of d's named run as resubmitted, so that a selection of failed drivers does not
+// repeat it. It leaves d.ResubmissionOf empty, so that d does not push that driver out of the history (see
+// trimOriginal): nobody may have looked at its failure yet.
 func (t *txn) markRetried(d *Driver) {
 	if previous := t.records.latestOfRun(d.NamedRun); previous != nil {
 		if record, kept := t.records.driver(previous.ID); kept {

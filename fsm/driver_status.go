@@ -8,6 +8,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 )
 
+// This file records what the leader learns about the tasks of drivers: Mesos' status updates, and the causes of
+// failures. Its second half defines Mesos' task states, which executors use too.
+
+// applyRecordStatuses records a batch of status updates in order. Each has a result at the same index.
 func applyRecordStatuses(t *txn, c *fsmpb.RecordStatuses) *fsmpb.Result {
 	r := ok()
 	for _, st := range c.Statuses {
@@ -16,9 +20,12 @@ func applyRecordStatuses(t *txn, c *fsmpb.RecordStatuses) *fsmpb.Result {
 	return r
 }
 
-// recordStatus records a task status. Only the current attempt of an active
-// driver changes the driver's state. Any other status is only recorded with its
-// attempt, and the caller is told to kill the task if it runs but should not.
+// recordStatus records one status update. Only a status of an active driver's current attempt changes the driver's
+// state. A status of an earlier attempt is only recorded with that attempt, and the result tells the leader to kill the
+// task if it is alive, because a driver must not run twice.
+//
+// Mesos resends an update until it is acknowledged, and reconciliation repeats states, so recordStatus must tolerate
+// duplicates and updates that arrive late.
 func (t *txn) recordStatus(st *Status) *fsmpb.StatusResult {
 	state := TaskState(st.State)
 	if !state.known() || len(st.TaskId)+len(st.AgentId)+len(st.ExecutorId)+len(st.Uuid) > maxText {
@@ -30,6 +37,8 @@ func (t *txn) recordStatus(st *Status) *fsmpb.StatusResult {
 		return &fsmpb.StatusResult{Code: uint32(CodeUnknownTask), Kill: t.scalars.framework.Restored && state.Alive()}
 	}
 	i, a := d.Attempt(st.TaskId)
+	// After a restore, an unknown task may be a later attempt. Once that is adopted, it is the current attempt, so the
+	// recursion ends.
 	if a == nil && t.fireDriver(d, driverEvent{name: EventAdopt, taskID: st.TaskId, status: st}) == nil {
 		return t.recordStatus(st)
 	}
@@ -41,10 +50,11 @@ func (t *txn) recordStatus(st *Status) *fsmpb.StatusResult {
 		return &fsmpb.StatusResult{Code: uint32(CodeDuplicate), DriverId: d.ID, Kill: !current && state.Alive()}
 	}
 	if a.Last != nil && TaskState(a.Last.State).final() && !state.final() {
-		// A late update from before the attempt ended needs no kill. But a launch that Mesos has rejected sends no updates, so
-		// this one is from another task with the same id: one that was launched after the backup from which the state was restored.
-		other := TaskState(a.Last.State) == TaskError && t.set >= commandset.RejectedLaunchSince
-		return &fsmpb.StatusResult{Code: uint32(CodeStale), Kill: other && state.Alive(), DriverId: d.ID}
+		// A late update from before the attempt ended needs no kill. But a launch that Mesos has rejected sends no
+		// updates, so in that case the update is from another task with the same id, which was launched after the
+		// restored backup was made.
+		otherTask := TaskState(a.Last.State) == TaskError && t.set >= commandset.RejectedLaunchSince
+		return &fsmpb.StatusResult{Code: uint32(CodeStale), Kill: otherTask && state.Alive(), DriverId: d.ID}
 	}
 	next := *d
 	next.Attempts = d.withAttempt(i, t.attemptAfter(a, st, current))
@@ -67,9 +77,10 @@ func (t *txn) recordStatus(st *Status) *fsmpb.StatusResult {
 	return res
 }
 
-// attemptAfter returns the attempt with the status added.
+// attemptAfter returns a copy of a with st as its latest status, and with its start or end time set if st is the first
+// to show it. current says whether a is the current attempt of an active driver.
 func (t *txn) attemptAfter(a *Attempt, st *Status, current bool) *Attempt {
-	t.interner.ofStatus(a, st)
+	t.interner.internStatus(a, st)
 	next := *a
 	next.Last = st
 	state := TaskState(st.State)
@@ -90,8 +101,8 @@ type Failure = fsmpb.Failure
 const EventExplained = "explained"
 
 const (
-	// maxFailure bounds each text of a failure, in bytes.
-	maxFailure = 2 << 10
+	// maxFailureText bounds each text of a failure, in bytes.
+	maxFailureText = 2 << 10
 	// keptFailures is how many of a driver's attempts keep Failure.Stderr. Without a limit, a driver that
 	// fails all day would fill memory with copies of the same stack trace.
 	keptFailures = 3
@@ -109,7 +120,7 @@ func applyRecordFailure(t *txn, c *fsmpb.RecordFailure) *fsmpb.Result {
 		return refuse(CodeIllegal, "task %s has not failed", c.TaskId)
 	}
 	explained := *a
-	explained.Failure = &Failure{Reason: Clip(c.Failure.Reason, maxFailure), Stderr: Clip(c.Failure.Stderr, maxFailure)}
+	explained.Failure = &Failure{Reason: Clip(c.Failure.Reason, maxFailureText), Stderr: Clip(c.Failure.Stderr, maxFailureText)}
 	next := *d
 	next.Attempts = d.withAttempt(i, &explained)
 	if t.set >= commandset.FailureReasonsSince {
@@ -121,7 +132,8 @@ func applyRecordFailure(t *txn, c *fsmpb.RecordFailure) *fsmpb.Result {
 	return &fsmpb.Result{DriverId: d.ID}
 }
 
-// forgetStderr leaves only the reason of all but the latest failures. It modifies attempts, so pass a copy.
+// forgetStderr drops Failure.Stderr from all but the latest keptFailures failures. It modifies the slice, which must
+// not be stored yet, but not the attempts that the slice points to.
 func forgetStderr(attempts []*Attempt) {
 	seen := 0
 	for i, a := range slices.Backward(attempts) {
@@ -137,7 +149,8 @@ func forgetStderr(attempts []*Attempt) {
 	}
 }
 
-// forgetFailure drops the oldest failure if there are too many. It modifies attempts, so pass a copy.
+// forgetFailure is what entries before commandset.FailureReasonsSince do instead of forgetStderr. It drops the whole
+// Failure of the latest attempt beyond keptFailures, and also modifies the slice.
 func forgetFailure(attempts []*Attempt) {
 	kept := 0
 	for i, a := range slices.Backward(attempts) {
@@ -177,7 +190,7 @@ const (
 	TaskUnknown        TaskState = 13
 )
 
-// The reasons in mesos.proto v1 that matter here.
+// The values of TaskStatus.Reason in mesos.proto v1 that can show that a task never started.
 const (
 	ReasonReconciliation = 9
 	ReasonInvalidOffers  = 6
@@ -202,9 +215,8 @@ func (s TaskState) final() bool {
 	return false
 }
 
-// gone reports whether the state means that Mesos has lost the task. This
-// includes TASK_UNREACHABLE: a framework that is not partition-aware gets
-// TASK_LOST instead, and upstream acts on that.
+// gone reports whether the state means that Mesos has lost the task. This includes TASK_UNREACHABLE: a framework that
+// is not partition-aware gets TASK_LOST instead, and Spark's dispatcher acts on that.
 func (s TaskState) gone() bool {
 	switch s {
 	case TaskLost, TaskDropped, TaskUnreachable, TaskGone, TaskGoneByOperator, TaskUnknown:
@@ -219,8 +231,9 @@ func (s TaskState) known() bool { return s >= TaskStarting && s <= TaskUnknown }
 // sourceExecutor is Mesos' SOURCE_EXECUTOR.
 const sourceExecutor = 2
 
-// bootstrapFailed reports whether a task ended before it started the driver. Executors never send TASK_DROPPED, so
-// this status means that the leader substituted it for the executor's TASK_FAILED.
+// bootstrapFailed reports whether a task could not download the Spark plug-in, and so ended before it started the
+// driver. Executors never send TASK_DROPPED, so this status means that the leader substituted it for the executor's
+// TASK_FAILED.
 func bootstrapFailed(st *Status) bool {
 	return TaskState(st.State) == TaskDropped && st.HasSource && st.Source == sourceExecutor
 }

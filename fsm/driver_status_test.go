@@ -444,7 +444,7 @@ func TestAFailureIsAddedToItsAttempt(t *testing.T) {
 		task := n.launch(id)
 		n.status(task, TaskFailed)
 		next := n.s.View().NextChange()
-		n.failure(task, strings.Repeat("x", maxFailure+1))
+		n.failure(task, strings.Repeat("x", maxFailureText+1))
 		changes, _, _ := n.s.Feed().Since(next, 0)
 		if len(changes) != 1 || changes[0].Event != EventExplained || changes[0].Driver.Current().Failure == nil {
 			t.Errorf("changes of attempt %d: %+v, want one %q event with the failure", attempt, changes, EventExplained)
@@ -457,8 +457,8 @@ func TestAFailureIsAddedToItsAttempt(t *testing.T) {
 		}
 	}
 	f := d.Current().Failure
-	assert.Equal(t, "len(Reason)", len(f.Reason), maxFailure)
-	assert.Equal(t, "len(Stderr)", len(f.Stderr), maxFailure)
+	assert.Equal(t, "len(Reason)", len(f.Reason), maxFailureText)
+	assert.Equal(t, "len(Stderr)", len(f.Stderr), maxFailureText)
 	assert.Equal(t, "State", d.State, DriverRetrying)
 }
 

@@ -6,28 +6,36 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/specwire"
 )
 
+// This file stores drivers. It keeps their indexes consistent, limits the history of finished drivers, and keeps a
+// short outcome of each driver that is deleted.
+//
+// Every driver is in trees.bySeq, and in exactly one of the indexes by state: waiting, retrying, active, endedRuns,
+// kept or finished. Some indexes are ordered by fields of the record, so an entry can only be found through the version
+// that was inserted. That is why every update takes the stored version as well as the next one.
+
 // addDriver stores a new driver and emits its event.
 func (t *txn) addDriver(d *Driver, event, taskID string) {
 	t.indexDriver(d)
 	t.emit(Change{Kind: ChangeDriver, ID: d.ID, Event: event, To: string(d.State), TaskID: taskID, Reason: d.Reason, Driver: d})
 }
 
-// updateDriver replaces old with next, a modified copy, and emits c. The caller sets only Event, TaskID and
-// Reason. To change the driver's state, use fireDriver.
+// updateDriver replaces old, the stored record, with next, a modified copy that must not be modified afterward. It
+// emits c, in which the caller sets only Event, TaskID and Reason. To change the driver's state, use fireDriver.
 func (t *txn) updateDriver(old, next *Driver, c Change) {
 	t.updateSilently(old, next)
 	c.Kind, c.ID, c.From, c.To, c.Driver = ChangeDriver, next.ID, string(old.State), string(next.State), next
 	t.emit(c)
 }
 
-// updateSilently is updateDriver without an event, so the leader does not wake up for the change. Tests fail
-// unless silentFields in feed_events_test.go lists the fields that differ.
+// updateSilently is updateDriver without a Change. The leader wakes up only for changes, so use it only for fields that
+// the leader need not act on. Tests fail unless silentFields in feed_events_test.go lists the fields that differ.
 func (t *txn) updateSilently(old, next *Driver) {
 	t.unindexDriver(old, next.State)
 	t.indexDriver(next)
 }
 
-// indexDriver puts d into every index in which it belongs.
+// indexDriver puts d into every index in which it belongs, overwriting any earlier version. A new driver takes
+// references to its files, and one that becomes active is charged to its accounts.
 func (t *txn) indexDriver(d *Driver) {
 	if _, replaced := t.records.bySeq.Set(d.Seq, d); !replaced {
 		t.retainFiles(d.User, d.Files)
@@ -36,7 +44,7 @@ func (t *txn) indexDriver(d *Driver) {
 		}
 	}
 	t.indexOrigin(d.Origin, d.Seq)
-	if numberIn(d.ID) != d.Seq {
+	if trailingNumber(d.ID) != d.Seq {
 		t.records.foreign.Set(d.ID, d)
 	}
 	if d.inJob() {
@@ -63,7 +71,8 @@ func (t *txn) indexDriver(d *Driver) {
 	}
 }
 
-// unindexDriver removes d from the index for its state, unless its next version will overwrite it there.
+// unindexDriver removes d from the indexes in which its next version, whose state is next, would not simply overwrite
+// it. A driver that stops being active is no longer charged to its accounts.
 func (t *txn) unindexDriver(d *Driver, next DriverState) {
 	if d.Deadline() != 0 {
 		t.records.deadlines.Delete(d)
@@ -82,36 +91,38 @@ func (t *txn) unindexDriver(d *Driver, next DriverState) {
 	}
 }
 
-// forgetAtOnce is the maximum number of records that one entry deletes: Apply
-// must not block for as long as deleting 100,000 would take.
-const forgetAtOnce = 1000
+// maxRecordsPerEntry bounds each kind of deferred work that one entry does, such as deleting records. Apply holds the
+// lock, and must not block readers for as long as deleting 100,000 records would take. The bound is a count rather than
+// a duration, so that all nodes stop at the same record.
+const maxRecordsPerEntry = 1000
 
-// makeRoomInHistory deletes older records if the history has no room for a driver that is ending. Schedules trim their own runs.
+// makeRoomInHistory deletes older records if the history has no room for d, a driver that is ending. The runs of a
+// schedule are left to forgetRuns.
 func (t *txn) makeRoomInHistory(d *Driver) {
 	switch {
 	case d.hasRetention():
 		if t.records.kept.Len() >= maxKept {
 			_, oldest, _ := t.records.kept.PopMin()
-			t.forget(oldest)
+			t.forgetDriver(oldest)
 		}
 	case !d.scheduled() && !t.trimOriginal(d):
-		t.trim()
+		t.trimHistory()
 	}
 }
 
-// trim makes room for one more finished driver. Like upstream, it deletes a tenth
-// of the limit at once, oldest first: with a limit of 20, 25 finished drivers
-// leave 19. For large limits, it is less than a tenth.
-func (t *txn) trim() {
+// trimHistory makes room for one more finished driver. Like Spark's dispatcher, it deletes a tenth of the limit at
+// once, oldest first: with a limit of 20, 25 finished drivers leave 19. It never deletes more than maxRecordsPerEntry.
+func (t *txn) trimHistory() {
 	if limit := int(t.scalars.policy.RetainedDrivers); t.records.finished.Len() >= limit {
-		t.forgetFinished(min(max(limit/10, 1), forgetAtOnce))
+		t.forgetFinished(min(max(limit/10, 1), maxRecordsPerEntry))
 	}
 }
 
-// forgetExcess deletes finished drivers beyond a lowered limit, a few with every entry.
-func (t *txn) forgetExcess() {
+// forgetExcessDrivers deletes up to maxRecordsPerEntry finished drivers beyond Policy.RetainedDrivers. There is such an
+// excess after the limit has been lowered.
+func (t *txn) forgetExcessDrivers() {
 	if excess := t.records.finished.Len() - max(int(t.scalars.policy.RetainedDrivers), 1); excess > 0 {
-		t.forgetFinished(min(excess, forgetAtOnce))
+		t.forgetFinished(min(excess, maxRecordsPerEntry))
 	}
 }
 
@@ -119,12 +130,13 @@ func (t *txn) forgetExcess() {
 func (t *txn) forgetFinished(n int) {
 	for ; n > 0 && t.records.finished.Len() > 0; n-- {
 		_, old, _ := t.records.finished.PopMin()
-		t.forget(old)
+		t.forgetDriver(old)
 	}
 }
 
-// forget deletes a driver that has already been removed from the index for its state.
-func (t *txn) forget(d *Driver) {
+// forgetDriver deletes a terminal driver, which the caller must already have removed from the index for its state. The
+// driver's request and its outcome outlive it.
+func (t *txn) forgetDriver(d *Driver) {
 	if d.Deadline() != 0 {
 		t.records.deadlines.Delete(d)
 	}
@@ -142,6 +154,7 @@ func (t *txn) forget(d *Driver) {
 // as much of its last attempt as explains its end. Its Spec only shows whether spark.master began with spark://.
 func (v *View) Outcome(id string) (*Driver, bool) { return v.records.outcome(id) }
 
+// outcome decodes the outcome of a deleted driver. The result has only the fields that keepOutcome keeps.
 func (t *trees) outcome(id string) (*Driver, bool) {
 	for _, table := range [...]memoTable{driverOutcomes, namedRunOutcomes} {
 		if m, found := t.memos[table].byKey.Get(id); found {
@@ -151,7 +164,7 @@ func (t *trees) outcome(id string) (*Driver, bool) {
 	return nil, false
 }
 
-// keepOutcome keeps the outcome of a driver whose record is being deleted. It cuts no text short, because half a secret
+// keepOutcome stores the outcome of a driver whose record is being deleted. It truncates no text, because half a secret
 // might not be recognized and redacted.
 func (t *txn) keepOutcome(d *Driver) {
 	p := &fsmpb.Driver{
@@ -168,6 +181,7 @@ func (t *txn) keepOutcome(d *Driver) {
 	t.keepMemo(table, d.ID, p)
 }
 
+// outcomeOfAttempt returns what an outcome keeps of the last attempt, which must have a status. A success needs no details.
 func outcomeOfAttempt(a *Attempt) *fsmpb.Attempt {
 	p := &fsmpb.Attempt{Number: a.Number, Last: &Status{State: a.Last.State}}
 	if TaskState(a.Last.State) == TaskFinished {
@@ -183,6 +197,7 @@ func outcomeOfAttempt(a *Attempt) *fsmpb.Attempt {
 	return p
 }
 
+// decodeOutcome is the inverse of keepOutcome. It fills in the fields that were left out because they follow from others.
 func decodeOutcome(m *memo) *Driver {
 	p := new(fsmpb.Driver)
 	m.decode(p)
@@ -196,7 +211,8 @@ func decodeOutcome(m *memo) *Driver {
 	return driverFromPB(p)
 }
 
-// interner keeps one copy of strings that many records share. This saves 0.3 KB per retained driver.
+// interner keeps one copy of strings that many records share. This saves 0.3 KB per retained driver. Interning replaces
+// a string with an equal one, so the table is not part of the replicated state, and may differ between nodes.
 type interner map[string]string
 
 // maxInterned is the maximum number of interned strings. When it is reached, the table is cleared, which
@@ -215,31 +231,34 @@ func (in interner) intern(text string) string {
 	return text
 }
 
-// ofDriver interns the strings of a new record.
-func (in interner) ofDriver(d *Driver) {
+// internDriver interns the strings of d and its attempts. Like the methods below, it writes to its argument, which must
+// not be stored yet.
+func (in interner) internDriver(d *Driver) {
 	d.Name, d.MainClass, d.Queue, d.User = in.intern(d.Name), in.intern(d.MainClass), in.intern(d.Queue), in.intern(d.User)
 	if r := &d.Run; r.Schedule != "" {
 		r.Schedule, r.Cron, r.Timezone = in.intern(r.Schedule), in.intern(r.Cron), in.intern(r.Timezone)
 	}
 	for _, a := range d.Attempts {
-		in.ofAttempt(d, a)
+		in.internAttempt(d, a)
 	}
 }
 
-func (in interner) ofAttempt(d *Driver, a *Attempt) {
+// internAttempt interns the strings of a, an attempt of d.
+func (in interner) internAttempt(d *Driver, a *Attempt) {
 	if a.TaskID == d.ID {
-		a.TaskID = d.ID
+		a.TaskID = d.ID // equal already, but this makes them share their bytes
 	}
 	a.AgentID, a.AgentHost = in.intern(a.AgentID), in.intern(a.AgentHost)
 	a.ExecutorAgentID = in.intern(a.ExecutorAgentID)
 	if a.Last != nil {
-		in.ofStatus(a, a.Last)
+		in.internStatus(a, a.Last)
 	}
 }
 
-func (in interner) ofStatus(a *Attempt, st *Status) {
+// internStatus interns the strings of st, a status of a.
+func (in interner) internStatus(a *Attempt, st *Status) {
 	st.TaskId, st.AgentId = a.TaskID, in.intern(st.AgentId)
 	if st.ExecutorId == a.TaskID {
-		st.ExecutorId = a.TaskID
+		st.ExecutorId = a.TaskID // share the bytes
 	}
 }

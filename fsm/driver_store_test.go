@@ -59,15 +59,15 @@ func TestLoweringTheRetentionLimitEvictsDriversAtOnce(t *testing.T) {
 // Apply takes long.
 func TestAMuchLowerLimitIsReachedInSteps(t *testing.T) {
 	n := subscribed(t)
-	const many = 3*forgetAtOnce + 10
+	const many = 3*maxRecordsPerEntry + 10
 	n.policy(func(p *Policy) { p.RetainedDrivers, p.MaxDrivers = many, 2*many })
 	ids := n.finish(many)
 	n.policy(func(p *Policy) { p.RetainedDrivers = 5 })
 	for steps := 0; n.s.Counts().Finished > 5; steps++ {
 		left := n.s.Counts().Finished
 		n.submit(nil)
-		if dropped := left - n.s.Counts().Finished; dropped > forgetAtOnce || dropped == 0 || steps > 10 {
-			t.Fatalf("step %d dropped %d of %d drivers, want 1 to %d, and no step after 10", steps, dropped, left, forgetAtOnce)
+		if dropped := left - n.s.Counts().Finished; dropped > maxRecordsPerEntry || dropped == 0 || steps > 10 {
+			t.Fatalf("step %d dropped %d of %d drivers, want 1 to %d, and no step after 10", steps, dropped, left, maxRecordsPerEntry)
 		}
 	}
 	checkInvariants(t, n.s)
@@ -80,7 +80,7 @@ func TestAMuchLowerLimitIsReachedInSteps(t *testing.T) {
 
 func TestAMuchShorterWindowOfRequestsIsReachedInSteps(t *testing.T) {
 	n := subscribed(t)
-	for range 2*forgetAtOnce + 100 {
+	for range 2*maxRecordsPerEntry + 100 {
 		n.kill("nobody")
 	}
 	for _, want := range []int{1100, 100, 7, 7} {
@@ -94,11 +94,11 @@ func TestAMuchShorterWindowOfRequestsIsReachedInSteps(t *testing.T) {
 // One finished driver beyond a large limit doesn't delete thousands.
 func TestALargeHistoryIsTrimmedInBoundedBatches(t *testing.T) {
 	n := subscribed(t)
-	const limit = 20 * forgetAtOnce
+	const limit = 20 * maxRecordsPerEntry
 	n.policy(func(p *Policy) { p.RetainedDrivers = limit })
 	n.finish(limit + 1)
-	if got := n.s.Counts().Finished; got != limit+1-forgetAtOnce {
-		t.Errorf("%d kept, want %v", got, limit+1-forgetAtOnce)
+	if got := n.s.Counts().Finished; got != limit+1-maxRecordsPerEntry {
+		t.Errorf("%d kept, want %v", got, limit+1-maxRecordsPerEntry)
 	}
 }
 

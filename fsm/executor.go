@@ -13,27 +13,31 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 )
 
+// This file has the record of an executor, and applies the commands that launch and kill executors and record their status
+// updates. The tasks of a fine-grained application use the same record and lifecycle (executor_lifecycle.go); only their launch
+// differs. Such a task runs inside an AgentExecutor, the application's one Mesos executor on that agent.
+
 // Executor is an executor of an application or, in fine-grained mode, a task on
 // the Mesos executor of its agent. It is immutable.
 type Executor struct {
 	AppID       string
-	Number      uint64
+	Number      uint64 // unique within the application, and never reused
 	State       ExecutorState
-	Profile     uint32
+	Profile     uint32 // its resource profile; 0: the default one
 	AgentID     string
 	Host        string
 	Cores       int64
 	MemMiB      int64
 	GPUs        int64
-	FrameworkID string // the framework that launched it
-	LaunchedMs  int64  // when the intent was committed
-	StartedMs   int64  // first status of a live task; 0 if none yet
-	RunningMs   int64  // first TASK_RUNNING; 0 if none yet
-	EndedMs     int64  // 0 until terminal
-	EndSeq      uint64
-	Last        *Status
-	Dropped     bool
-	Reason      string
+	FrameworkID string  // the framework that launched it
+	LaunchedMs  int64   // when the intent was committed
+	StartedMs   int64   // first status of a live task; 0 if none yet
+	RunningMs   int64   // first TASK_RUNNING; 0 if none yet
+	EndedMs     int64   // 0 until terminal
+	EndSeq      uint64  // order of ending within the application; 0 until terminal
+	Last        *Status // the latest status; nil if none yet
+	Dropped     bool    // it never started
+	Reason      string  // why it ended or is being killed
 
 	Uploads bool `json:",omitempty"` // its agent fetches uploaded files from the nodes
 
@@ -77,6 +81,8 @@ func (s *State) Executor(appID, taskID string) (*Executor, bool) {
 	return s.records.executor(appID, taskID)
 }
 
+// applyLaunchExecutors records the leader's intents to launch executors. The leader must not send a task to Mesos
+// before its intent is committed. Each launch succeeds or is refused on its own, and has a result at the same index.
 func applyLaunchExecutors(t *txn, c *fsmpb.LaunchExecutors) *fsmpb.Result {
 	a, r := t.activeApp(c.AppId)
 	if r != nil {
@@ -85,6 +91,7 @@ func applyLaunchExecutors(t *txn, c *fsmpb.LaunchExecutors) *fsmpb.Result {
 	if fw := a.Framework.State; fw != FrameworkSubscribed && fw != FrameworkDisconnected {
 		return refuse(CodeNotReady, "no executor of %s can be launched: its framework is %s", a.ID, fw)
 	}
+	// Count the executors of each profile. One that must leave is not counted, so that its replacement can start while it runs.
 	live := make(map[uint32]int64)
 	t.records.liveOf(a.ID, func(e *Executor) bool {
 		if e.LeaveReason == "" {
@@ -103,8 +110,10 @@ func applyLaunchExecutors(t *txn, c *fsmpb.LaunchExecutors) *fsmpb.Result {
 	return r
 }
 
+// launchExecutor records one intent, and returns nil or the refusal. live has the number of executors of each profile,
+// and is incremented. The launch must have exactly the next number, so a repeated intent is refused.
 func (t *txn) launchExecutor(appID string, l *fsmpb.ExecutorLaunch, live map[uint32]int64) *fsmpb.Result {
-	a, _ := t.records.apps.Get(appID)
+	a, _ := t.records.apps.Get(appID) // each launch of the batch stores a new version
 	switch {
 	case l.Number != a.NextNumber:
 		return refuse(CodeConflict, "application %s is at executor %d, not %d", a.ID, a.NextNumber, l.Number)
@@ -117,7 +126,7 @@ func (t *txn) launchExecutor(appID string, l *fsmpb.ExecutorLaunch, live map[uin
 	case l.Cores < 0 || l.MemMib < 0 || l.Gpus < 0:
 		return refuse(CodeMalformed, "negative resources of executor %d", l.Number)
 	}
-	if r := t.withinLimits(a.Accounts(), UsageOf(float64(l.Cores), l.MemMib)); r != nil {
+	if r := t.checkLimits(a.Accounts(), UsageOf(float64(l.Cores), l.MemMib)); r != nil {
 		return r
 	}
 	live[l.Profile]++
@@ -130,11 +139,13 @@ func (t *txn) launchExecutor(appID string, l *fsmpb.ExecutorLaunch, live map[uin
 		FrameworkID: a.Framework.ID, LaunchedMs: t.timeMs, Uploads: l.Uploads && t.set >= commandset.BundlesSince,
 	}
 	t.indexExecutor(e)
-	t.executorChanged(e, EventLaunch, "")
+	t.emitExecutorChange(e, EventLaunch, "")
 	_ = t.observe(e) // only the launch of a task can be refused
 	return nil
 }
 
+// applyKillExecutors makes the listed executors DRAINING, after which the leader kills their tasks. Executors that have
+// ended are skipped. If any of the ids was never assigned, the command is refused and kills none.
 func applyKillExecutors(t *txn, c *fsmpb.KillExecutors) *fsmpb.Result {
 	a, r := t.knownApp(c.AppId)
 	if r != nil {
@@ -154,12 +165,13 @@ func applyKillExecutors(t *txn, c *fsmpb.KillExecutors) *fsmpb.Result {
 		return &fsmpb.Result{Code: uint32(CodeUnchanged), AppId: a.ID}
 	}
 	for _, e := range kill {
-		e, _ = t.records.executors.Get(executorKey(a.ID, e.Number)) // it may be listed twice
+		e, _ = t.records.executors.Get(executorKey(a.ID, e.Number)) // e is stale if it is listed twice
 		t.fireExecutor(e, new(*e), executorEvent{name: EventKill, reason: c.Reason})
 	}
 	return &fsmpb.Result{Code: uint32(CodeOK), AppId: a.ID}
 }
 
+// applyRecordExecutorStatuses records a batch of status updates in order. Each has a result at the same index.
 func applyRecordExecutorStatuses(t *txn, c *fsmpb.RecordExecutorStatuses) *fsmpb.Result {
 	a, r := t.knownApp(c.AppId)
 	if r != nil {
@@ -167,16 +179,17 @@ func applyRecordExecutorStatuses(t *txn, c *fsmpb.RecordExecutorStatuses) *fsmpb
 	}
 	r = &fsmpb.Result{AppId: a.ID}
 	for _, st := range c.Statuses {
-		t.result, st.Result = st.Result, nil
+		// A task's result is passed to the observer, but is not kept in the state.
+		t.taskResult, st.Result = st.Result, nil
 		r.Statuses = append(r.Statuses, t.recordExecutorStatus(a.ID, st))
 	}
-	t.result = nil
+	t.taskResult = nil
 	return r
 }
 
-// recordExecutorStatus records a task status. A status of an ended executor
-// changes nothing and isn't counted (upstream counts a failure twice if it is
-// reported twice). If the task is still alive, the caller is told to kill it.
+// recordExecutorStatus records one status update, and fires the event that executorEventOf chooses. A status of an
+// executor that has ended changes nothing and isn't counted, whereas Spark counts a failure twice if it is reported
+// twice. If such a task is still alive, the result tells the leader to kill it.
 func (t *txn) recordExecutorStatus(appID string, st *Status) *fsmpb.StatusResult {
 	state := TaskState(st.State)
 	if !state.known() || len(st.TaskId)+len(st.AgentId)+len(st.ExecutorId)+len(st.Uuid) > maxText {
@@ -189,7 +202,7 @@ func (t *txn) recordExecutorStatus(appID string, st *Status) *fsmpb.StatusResult
 	switch {
 	case !valid || !found && n >= a.NextNumber:
 		return &fsmpb.StatusResult{Code: uint32(CodeUnknownTask), Kill: state.Alive()}
-	case !found:
+	case !found: // it has ended and been deleted
 		return &fsmpb.StatusResult{Code: uint32(CodeStale), Kill: state.Alive()}
 	case len(st.Uuid) > 0 && e.Last != nil && bytes.Equal(e.Last.Uuid, st.Uuid):
 		return &fsmpb.StatusResult{Code: uint32(CodeDuplicate), Kill: e.State.Terminal() && state.Alive()}
@@ -209,12 +222,12 @@ func (t *txn) recordExecutorStatus(appID string, st *Status) *fsmpb.StatusResult
 		t.indexExecutor(&next)
 		return &fsmpb.StatusResult{}
 	}
-	notified := drained(st) && t.giveNotice(&next, 0, leaveForDrain)
+	notified := isDrained(st) && t.giveNotice(&next, 0, leaveForDrain)
 	if r := t.fireExecutor(e, &next, executorEvent{name: event, status: st}); r != nil {
 		return &fsmpb.StatusResult{Code: r.Code}
 	}
 	if notified && next.State == e.State { // otherwise, the change of state has announced it
-		t.executorChanged(&next, EventLeave, e.State)
+		t.emitExecutorChange(&next, EventLeave, e.State)
 	}
 	if e.RunningMs == 0 && next.RunningMs != 0 && a.Options.GetReportRunning() {
 		_ = t.observe(&next) // only a launch can be refused
@@ -226,11 +239,12 @@ func (t *txn) recordExecutorStatus(appID string, st *Status) *fsmpb.StatusResult
 	return &fsmpb.StatusResult{}
 }
 
-// endAll ends the live executors of an application whose framework no longer exists.
-func (t *txn) endAll(a *App, event, why string) {
+// endLiveExecutors fires event, which must end an executor, on all live executors of an application whose framework no
+// longer exists.
+func (t *txn) endLiveExecutors(a *App, event, reason string) {
 	for _, e := range t.liveOf(a.ID) {
 		next := *e
-		next.Reason = why
+		next.Reason = reason
 		t.fireExecutor(e, &next, executorEvent{name: event})
 	}
 }
@@ -243,6 +257,8 @@ const (
 	maxTaskMemMiB     = math.MaxInt32
 )
 
+// applyLaunchTasks is applyLaunchExecutors for the tasks of a fine-grained application. The first task makes an
+// application fine-grained, unless it has asked for executors or had any.
 func applyLaunchTasks(t *txn, c *fsmpb.LaunchTasks) *fsmpb.Result {
 	a, r := t.activeApp(c.AppId)
 	switch {
@@ -264,12 +280,13 @@ func applyLaunchTasks(t *txn, c *fsmpb.LaunchTasks) *fsmpb.Result {
 	return r
 }
 
-// hasHadExecutors reports whether an application is coarse-grained, and has launched an executor.
+// hasHadExecutors reports whether an application is coarse-grained and has launched an executor.
 func (t *txn) hasHadExecutors(a *App) bool {
 	if a.FineGrained || t.set < commandset.SkippedNumbersSince {
 		return !a.FineGrained && a.NextNumber > 0
 	}
-	found := a.NextEnd > 1 // its numbers may merely have been skipped
+	// NextNumber proves nothing, because goBack may have skipped numbers. Look for an executor that has ended or is live.
+	found := a.NextEnd > 1
 	t.records.liveOf(a.ID, func(*Executor) bool {
 		found = true
 		return false
@@ -277,6 +294,8 @@ func (t *txn) hasHadExecutors(a *App) bool {
 	return found
 }
 
+// launchTask records the intent to launch one task, and returns nil or the refusal. If the task is the first on its agent, it
+// also adds the AgentExecutor. The application chooses the numbers of its tasks, which may have gaps but must ascend.
 func (t *txn) launchTask(c *fsmpb.LaunchTasks, l *fsmpb.ExecutorLaunch) *fsmpb.Result {
 	a, _ := t.records.apps.Get(c.AppId)
 	var mem int64
@@ -301,7 +320,7 @@ func (t *txn) launchTask(c *fsmpb.LaunchTasks, l *fsmpb.ExecutorLaunch) *fsmpb.R
 	if refused != nil {
 		return refused
 	}
-	if r := t.withinLimits(a.Accounts(), UsageOf(l.Cpus, mem).Plus(UsageOf(started.GetCpus(), started.GetMemMib()))); r != nil {
+	if r := t.checkLimits(a.Accounts(), UsageOf(l.Cpus, mem).Plus(UsageOf(started.GetCpus(), started.GetMemMib()))); r != nil {
 		return r
 	}
 	e := &Executor{
@@ -317,7 +336,9 @@ func (t *txn) launchTask(c *fsmpb.LaunchTasks, l *fsmpb.ExecutorLaunch) *fsmpb.R
 		}
 		e.GPUs, e.Ports = l.Gpus, portList(l.Ports)
 	}
-	if t.observe(e) != nil { // its text may differ between nodes
+	// This is the last check, because the observer takes its own approval as a launch. The text of its error may differ
+	// between nodes, so that must not get into the result.
+	if t.observe(e) != nil {
 		return refuse(CodeConflict, "the program has refused the launch of task %d", l.Number)
 	}
 	if started != nil {
@@ -330,10 +351,11 @@ func (t *txn) launchTask(c *fsmpb.LaunchTasks, l *fsmpb.ExecutorLaunch) *fsmpb.R
 		t.emit(Change{Kind: ChangeApp, ID: a.ID, Event: EventExecutorAdded, TaskID: l.AgentId, App: &next})
 	}
 	t.indexExecutor(e)
-	t.executorChanged(e, EventLaunch, "")
+	t.emitExecutorChange(e, EventLaunch, "")
 	return nil
 }
 
+// portList formats ports for Executor.Ports.
 func portList(ports []uint32) string {
 	texts := make([]string, len(ports))
 	for i, port := range ports {
@@ -349,8 +371,8 @@ const (
 	EventExecutorEnded = "executor ended"
 )
 
-// executorFor returns the executor that a launch starts, or nil if the task runs
-// on an existing one. If neither is possible, it returns a refusal.
+// executorFor returns the AgentExecutor that the launch l starts, or nil if the task runs on the agent's existing one.
+// It returns a refusal if l was planned for another executor than the existing one, or if c describes no valid new one.
 func (t *txn) executorFor(a *App, c *fsmpb.LaunchTasks, l *fsmpb.ExecutorLaunch) (*AgentExecutor, *fsmpb.Result) {
 	if x := a.OnAgent(l.AgentId); x != nil {
 		if x.First != l.Executor {
@@ -380,10 +402,13 @@ func (t *txn) executorFor(a *App, c *fsmpb.LaunchTasks, l *fsmpb.ExecutorLaunch)
 	}, nil
 }
 
+// findAgentExecutor does a binary search for an agent in App.AgentExecutors.
 func findAgentExecutor(list []*AgentExecutor, agentID string) (int, bool) {
 	return slices.BinarySearchFunc(list, agentID, func(x *AgentExecutor, id string) int { return cmp.Compare(x.AgentId, id) })
 }
 
+// applyEndAgentExecutor removes the AgentExecutor of an agent, and fires EventLost on the tasks that were live there.
+// c.First tells the executor from its successors on the same agent, which makes the command idempotent.
 func applyEndAgentExecutor(t *txn, c *fsmpb.EndAgentExecutor) *fsmpb.Result {
 	a, r := t.knownApp(c.AppId)
 	if r != nil {
@@ -397,27 +422,28 @@ func applyEndAgentExecutor(t *txn, c *fsmpb.EndAgentExecutor) *fsmpb.Result {
 	t.releaseAgentExecutors(&next, a.AgentExecutors[i:i+1])
 	next.AgentExecutors = slices.Delete(slices.Clone(a.AgentExecutors), i, i+1)
 	t.records.apps.Set(next.ID, &next)
-	why := clip(c.Reason)
-	t.emit(Change{Kind: ChangeApp, ID: a.ID, Event: EventExecutorEnded, TaskID: c.AgentId, Reason: why, App: &next})
+	reason := clip(c.Reason)
+	t.emit(Change{Kind: ChangeApp, ID: a.ID, Event: EventExecutorEnded, TaskID: c.AgentId, Reason: reason, App: &next})
 	for _, e := range t.liveOf(a.ID) {
 		if e.AgentID != c.AgentId {
 			continue
 		}
 		after := *e
-		after.Reason = cmp.Or(e.Reason, why)
+		after.Reason = cmp.Or(e.Reason, reason)
 		t.fireExecutor(e, &after, executorEvent{name: EventLost})
 	}
 	// If the executor fails to start, don't restart it in a tight loop. The back-off ends when a task runs on
 	// its successor.
-	t.countDrop(&Executor{AppID: a.ID, AgentID: c.AgentId, Host: a.AgentExecutors[i].Host, Reason: why})
+	t.countDrop(&Executor{AppID: a.ID, AgentID: c.AgentId, Host: a.AgentExecutors[i].Host, Reason: reason})
 	return &fsmpb.Result{AppId: a.ID}
 }
 
-// releaseAgentExecutors moves executors that end now from what next holds to what it has spent.
+// releaseAgentExecutors stops charging the accounts of next, a modifiable copy of an application, for executors that
+// end now, and adds their cost to next. The caller removes them from next.AgentExecutors.
 func (t *txn) releaseAgentExecutors(next *App, ended []*AgentExecutor) {
 	t.records.chargeAgentExecutors(next, ended, -1)
 	for _, x := range ended {
-		t.spend(next, UsageOf(x.Cpus, x.MemMib), x.SinceMs)
+		t.addCost(next, UsageOf(x.Cpus, x.MemMib), x.SinceMs)
 	}
 }
 
@@ -428,25 +454,27 @@ const (
 	retainedTasks     = 2000
 )
 
-func (a *App) retained() uint64 {
+// retentionLimit returns how many of the application's ended executors or tasks are kept.
+func (a *App) retentionLimit() uint64 {
 	if a.FineGrained {
 		return retainedTasks
 	}
 	return retainedExecutors
 }
 
-// trimExecutors deletes the executor of an application that ended first, if there
-// are too many. EndSeq has no gaps, so a single lookup is enough.
+// trimExecutors deletes the executor of an application that ended first, if there are too many. It is called for every
+// end, and EndSeq has no gaps, so a single lookup is enough.
 func (t *txn) trimExecutors(appID string) {
 	a, _ := t.records.apps.Get(appID)
-	if a.NextEnd <= a.retained()+1 {
+	if a.NextEnd <= a.retentionLimit()+1 {
 		return
 	}
-	if old, found := t.records.ended.Get(executorKey(appID, a.NextEnd-1-a.retained())); found {
+	if old, found := t.records.ended.Get(executorKey(appID, a.NextEnd-1-a.retentionLimit())); found {
 		t.dropExecutor(appID, old.Number)
 	}
 }
 
+// dropExecutor deletes an executor from all indexes.
 func (t *txn) dropExecutor(appID string, number uint64) {
 	key := executorKey(appID, number)
 	if e, found := t.records.executors.Delete(key); found {
@@ -455,6 +483,8 @@ func (t *txn) dropExecutor(appID string, number uint64) {
 	}
 }
 
+// indexExecutor stores e, which must not be modified afterward, and emits no change. An executor is charged to its
+// application's accounts for exactly as long as it is in trees.live.
 func (t *txn) indexExecutor(e *Executor) {
 	key := executorKey(e.AppID, e.Number)
 	t.records.executors.Set(key, e)
@@ -466,19 +496,23 @@ func (t *txn) indexExecutor(e *Executor) {
 	}
 }
 
+// unindexLive removes an executor from trees.live, if it is there, and stops charging for it.
 func (t *txn) unindexLive(key string) {
 	if e, found := t.records.live.Delete(key); found {
 		t.records.chargeExecutor(e, -1)
 	}
 }
 
-func (t *txn) executorChanged(e *Executor, event string, from ExecutorState) {
+// emitExecutorChange emits a change for the stored executor e. from is its previous state, or "" at its launch.
+func (t *txn) emitExecutorChange(e *Executor, event string, from ExecutorState) {
 	t.emit(Change{
 		Kind: ChangeExecutor, ID: e.AppID, Event: event, From: string(from), To: string(e.State),
 		TaskID: e.TaskID(), Reason: e.Reason, Executor: e,
 	})
 }
 
+// liveOf returns an application's live executors by number. Unlike with trees.liveOf, the caller may store executors
+// while it iterates.
 func (t *txn) liveOf(appID string) (list []*Executor) {
 	t.records.liveOf(appID, func(e *Executor) bool {
 		list = append(list, e)
@@ -493,8 +527,8 @@ func executorNumber(taskID string) (uint64, bool) {
 	return n, err == nil && strconv.FormatUint(n, 10) == taskID
 }
 
-// executorKey orders executors by application and number. Application ids contain
-// no slashes.
+// executorKey returns a key that orders executors by application and number. Application ids contain no slashes, and 20
+// digits hold any uint64.
 func executorKey(appID string, number uint64) string {
 	return fmt.Sprintf("%s/%020d", appID, number)
 }
@@ -515,6 +549,7 @@ func (t *trees) liveOf(appID string, visit func(*Executor) bool) {
 	scanApp(t.live.Ascend, appID, visit)
 }
 
+// scanApp visits one application's executors in a tree that is keyed by executorKey. ascend is the tree's Ascend method.
 func scanApp(ascend func(string, func(string, *Executor) bool), appID string, visit func(*Executor) bool) {
 	ascend(executorKey(appID, 0), func(_ string, e *Executor) bool { return e.AppID == appID && visit(e) })
 }

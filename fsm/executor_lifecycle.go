@@ -40,9 +40,12 @@ const (
 	EventRunning  = "running"  // TASK_RUNNING, TASK_KILLING
 )
 
-// executorLifecycle is the executor's state table. No state leads back to
-// before the launch: an ended executor is replaced by one with a new number, so
-// that two processes never share an id.
+// executorLifecycle is the executor's state table. No state leads back to before the launch: an ended executor is
+// replaced by one with a new number, so that two processes never share an id.
+//
+// A kill takes the same steps as that of a driver (see driverLifecycle), with DRAINING in place of KILLING.
+// applyKillExecutors or stopApp fires EventKill, the backend's taskOf translates ExecutorDraining to
+// framework.TaskKilling, and the final status update comes back through recordExecutorStatus.
 var executorLifecycle = MustDeclare("executor", ExecutorLaunching, []Transition[ExecutorState, string]{
 	{From: []ExecutorState{ExecutorLaunching}, On: EventDropped, To: ExecutorLost},
 	{From: []ExecutorState{ExecutorDraining}, On: EventDropped, To: ExecutorKilled},
@@ -60,7 +63,9 @@ var executorLifecycle = MustDeclare("executor", ExecutorLaunching, []Transition[
 	{From: []ExecutorState{ExecutorLaunching, ExecutorStarting, ExecutorRunning, ExecutorDraining}, On: EventKill, To: ExecutorDraining},
 })
 
-// executorEventOf maps a status to a lifecycle event, or "" if there is none.
+// executorEventOf chooses the event for st, a status of the live executor e. It returns "" if the status is only to be
+// recorded. The first case that matches wins. From commandset.FaultsSince on, package taskfault tells a failure from a
+// loss; older entries go by the task's state alone.
 func (t *txn) executorEventOf(e *Executor, st *Status) string {
 	switch state := TaskState(st.State); {
 	case state == TaskStaging:
@@ -89,11 +94,15 @@ func (t *txn) executorEventOf(e *Executor, st *Status) string {
 	return EventLost
 }
 
-// executorMachine has no guards, because a launch is checked before the record exists, and nothing can refuse what Mesos reports.
+// executorMachine runs the hooks of executorLifecycle. It has no guards, because a launch is checked before the record
+// exists, and nothing can refuse what Mesos reports. Every state that an event can enter needs an Enter hook that
+// stores the executor.
+//
+// The doc comments of the hooks are copied into docs/lifecycles.md.
 var executorMachine = newMachine(executorLifecycle, lifecycle.Hooks[ExecutorState, string, Executor, executorEvent]{
 	State: func(x *Executor) *ExecutorState { return &x.State },
 	Actions: map[string]func(*Executor, executorEvent){
-		EventKill:    noteKill,
+		EventKill:    recordKillReason,
 		EventDropped: markDropped,
 	},
 	Enter: map[ExecutorState]func(*Executor, executorEvent){
@@ -107,30 +116,32 @@ var executorMachine = newMachine(executorLifecycle, lifecycle.Hooks[ExecutorStat
 	},
 })
 
-// executorEvent is an event with its details, like driverEvent.
+// executorEvent is an event with its details, and the argument of every hook. Records are immutable, so hooks modify a
+// copy of the executor.
 type executorEvent struct {
 	name   string
 	reason string  // of a kill
 	status *Status // if Mesos has reported the event
 
-	t   *txn
-	was *Executor // the stored record
+	t      *txn
+	stored *Executor // the record before the event; must not be modified
 }
 
-// fireExecutor is the only way to change an executor's state. next is a copy of x, which may have a new status or reason.
-// It returns nil, or the refusal.
+// fireExecutor is the only way to change an executor's state. x is the stored record, and next a copy of it, in which
+// the caller may have set a new status or reason. fireExecutor stores next and returns nil, or stores nothing and
+// returns the refusal.
 func (t *txn) fireExecutor(x, next *Executor, e executorEvent) *fsmpb.Result {
-	e.t, e.was = t, x
+	e.t, e.stored = t, x
 	r := executorMachine.fire(next, e.name, e)
-	if r == nil && next.State == x.State {
+	if r == nil && next.State == x.State { // no Enter hook has run, so next is not stored yet
 		t.indexExecutor(next)
 	}
 	return r
 }
 
-// noteKill records why the executor must end. A repeated kill keeps the first reason.
-func noteKill(x *Executor, e executorEvent) {
-	if e.was.State != ExecutorDraining {
+// recordKillReason records why the executor must end. A repeated kill keeps the first reason.
+func recordKillReason(x *Executor, e executorEvent) {
+	if e.stored.State != ExecutorDraining {
 		x.Reason = clip(e.reason)
 	}
 }
@@ -141,7 +152,7 @@ func markDropped(x *Executor, _ executorEvent) { x.Dropped = true }
 // announceExecutor stores the executor, and tells its application and the leader, which sends KILL for as long as it is DRAINING.
 func announceExecutor(x *Executor, e executorEvent) {
 	e.t.indexExecutor(x)
-	e.t.executorChanged(x, e.name, e.was.State)
+	e.t.emitExecutorChange(x, e.name, e.stored.State)
 }
 
 // endExecutor explains the end, adds the executor's cost to its application, frees its share of the limits, and announces it.
@@ -149,32 +160,34 @@ func announceExecutor(x *Executor, e executorEvent) {
 func endExecutor(x *Executor, e executorEvent) {
 	t := e.t
 	if x.Reason == "" && e.status != nil {
-		x.Reason = whyExecutorEnded(x, e)
+		x.Reason = executorEndReason(x, e)
 	}
 	a, _ := t.records.apps.Get(x.AppID)
 	app := *a
 	x.EndedMs, x.EndSeq = t.timeMs, app.NextEnd
 	app.NextEnd++
-	t.spend(&app, x.usage(), x.LaunchedMs)
+	t.addCost(&app, x.usage(), x.LaunchedMs)
 	t.records.apps.Set(app.ID, &app)
 	t.indexExecutor(x)
 	t.trimExecutors(x.AppID)
 	_ = t.observe(x) // an end cannot be refused
-	t.executorChanged(x, e.name, e.was.State)
+	t.emitExecutorChange(x, e.name, e.stored.State)
 	switch {
 	case x.Dropped:
 		t.countDrop(x)
-	case e.status != nil && e.was.State != ExecutorDraining && x.PreemptedBy == "":
-		t.countEnd(x)
+	case e.status != nil && e.stored.State != ExecutorDraining && x.PreemptedBy == "":
+		t.handleUnrequestedEnd(x)
 	}
 }
 
-func whyExecutorEnded(x *Executor, e executorEvent) string {
+// executorEndReason returns the reason for the end of x, given that e has a status. That is the status's message,
+// unless the state knows more about the cause.
+func executorEndReason(x *Executor, e executorEvent) string {
 	switch st := e.status; {
-	case drained(st) && x.LeaveReason != "":
+	case isDrained(st) && x.LeaveReason != "":
 		return clip(strings.TrimSuffix(leaveForDrain+": "+st.Message, ": "))
 	case x.PreemptedBy != "" && TaskState(st.State) == TaskFinished:
-		return e.was.LeaveReason
+		return e.stored.LeaveReason
 	case e.t.set >= commandset.FaultsSince && taskfault.Rebooted(st, x.StartedMs != 0):
 		return clip("its host rebooted: " + st.Message)
 	case e.t.lacksUser(st, x.StartedMs):

@@ -138,8 +138,8 @@ func checkExecutors(t fataler, v *View) {
 		if why := invalidAgentExecutors(a); why != "" {
 			t.Fatalf("application %s is invalid: %s", a.ID, why)
 		}
-		if uint64(ended) > a.retained() {
-			t.Fatalf("%d ended executors are kept, want at most %d", ended, a.retained())
+		if uint64(ended) > a.retentionLimit() {
+			t.Fatalf("%d ended executors are kept, want at most %d", ended, a.retentionLimit())
 		}
 		return true
 	})

@@ -21,17 +21,17 @@ const (
 	ChangeQuota    // ID names the queue or the user
 )
 
-// Change is a transition made by Apply. Numbers are consecutive and the same on
-// every node, so a reader can continue on another node.
+// Change is a transition made by Apply. Numbers are consecutive and the same on every node, so a reader can continue on
+// another node. The records that it points to are shared with the state, and must not be modified.
 type Change struct {
 	Number uint64
-	Index  uint64
-	TimeMs int64
+	Index  uint64 // of the log entry that made the change
+	TimeMs int64  // that entry's timestamp, in Unix milliseconds
 	Kind   ChangeKind
 	ID     string // of the driver, the node or the framework
-	Event  string
-	From   string
-	To     string
+	Event  string // such as EventLaunch
+	From   string // the state before the change, if the record has a lifecycle and existed
+	To     string // the state after the change, likewise
 	TaskID string
 	Reason string
 	Driver *Driver // after the change; nil for other kinds
@@ -47,13 +47,14 @@ const feedLength = 4096
 // Feed keeps the latest changes and wakes readers that wait for more. It is not
 // part of snapshots. All methods are safe for concurrent use.
 type Feed struct {
+	// mu protects all fields. Apply and Restore take it while they hold State.mu, so the Feed must never call the State.
 	mu    sync.Mutex
-	ring  []Change
+	ring  []Change      // change n is at n % feedLength; nil while the feed is empty
 	next  uint64        // number of the next change
 	first uint64        // number of the oldest change kept
-	wake  chan struct{} // nil if nobody has asked for it since the last change
+	wake  chan struct{} // closed by the next change; nil if no reader has asked for it since the last one
 
-	restarted chan struct{}
+	restarted chan struct{} // closed and replaced by restart
 }
 
 func newFeed() *Feed {
@@ -68,8 +69,8 @@ func (f *Feed) Restarted() <-chan struct{} {
 	return f.restarted
 }
 
-// Since returns up to limit changes starting with number (limit 0: all). lost
-// means that some of them are no longer kept: start again from a View. wake is
+// Since returns up to limit changes, starting with the one that has this number. A limit of 0 returns all. If lost is
+// true, the feed doesn't have the changes from that number on, and the reader must start again from a View. wake is
 // closed when there are new changes.
 func (f *Feed) Since(number uint64, limit int) (changes []Change, lost bool, wake <-chan struct{}) {
 	return f.SinceInto([]Change{}, number, limit)
@@ -78,12 +79,13 @@ func (f *Feed) Since(number uint64, limit int) (changes []Change, lost bool, wak
 // SinceInto is like Since, but overwrites buffer if it is large enough. A reader that passes its previous result
 // doesn't allocate.
 func (f *Feed) SinceInto(buffer []Change, number uint64, limit int) (changes []Change, lost bool, wake <-chan struct{}) {
-	clear(buffer)
+	clear(buffer) // so that it doesn't keep old records alive
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.wake == nil {
 		f.wake = make(chan struct{})
 	}
+	// A number beyond next is unknown too, for example if the reader comes from a node that is further ahead.
 	if number < f.first || number > f.next {
 		return nil, true, f.wake
 	}
@@ -105,6 +107,8 @@ func (f *Feed) Next() uint64 {
 	return f.next
 }
 
+// publish appends the changes of one entry, which must be numbered consecutively from f.next on, and wakes all readers.
+// It never waits for a reader: one that is too slow finds its changes overwritten.
 func (f *Feed) publish(changes []Change) {
 	if len(changes) == 0 {
 		return
@@ -124,7 +128,7 @@ func (f *Feed) publish(changes []Change) {
 	f.wakeAll()
 }
 
-// restart empties the feed after a restore, and wakes all readers.
+// restart empties the feed after a restore, and wakes all readers. next is the number of the restored state's next change.
 func (f *Feed) restart(next uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -134,6 +138,7 @@ func (f *Feed) restart(next uint64) {
 	f.restarted = make(chan struct{})
 }
 
+// wakeAll wakes the readers that wait for a change. f.mu must be held.
 func (f *Feed) wakeAll() {
 	if f.wake != nil {
 		close(f.wake)

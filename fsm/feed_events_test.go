@@ -56,7 +56,7 @@ func applyAndCheckEvents(t fataler, s *State, index uint64, entry []byte) []byte
 	before := s.View()
 	result := s.Apply(index, entry)
 	var command fsmpb.Command
-	_ = decoding.Unmarshal(entry, &command) // a malformed entry must not change any driver either
+	_ = unmarshalOptions.Unmarshal(entry, &command) // a malformed entry must not change any driver either
 	if err := missingEvent(Number(command.Number), before, s); err != nil {
 		t.Fatalf("entry %d, %s: %v", index, Number(command.Number).Name(), err)
 	}
@@ -112,7 +112,7 @@ func TestAMissingEventIsDetected(t *testing.T) {
 		"changed in [Priority]": func(tx *txn, d, next *Driver) { next.Priority++; tx.updateSilently(d, next) },
 		"changed in [State]":    func(tx *txn, d, next *Driver) { next.State = DriverKilled; tx.updateSilently(d, next) },
 		"was added":             func(tx *txn, _, next *Driver) { next.Seq++; tx.indexDriver(next) },
-		"was deleted":           func(tx *txn, d, _ *Driver) { tx.forget(d) },
+		"was deleted":           func(tx *txn, d, _ *Driver) { tx.forgetDriver(d) },
 	} {
 		n := subscribed(t)
 		d := n.driver(n.submit(nil))

@@ -63,7 +63,7 @@ func describeLog(steps [][]byte) string {
 	var text strings.Builder
 	for _, step := range steps {
 		var c fsmpb.Command
-		if len(step) == 0 || decoding.Unmarshal(step, &c) != nil {
+		if len(step) == 0 || unmarshalOptions.Unmarshal(step, &c) != nil {
 			text.WriteString("a snapshot is restored\n")
 			continue
 		}

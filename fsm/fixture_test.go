@@ -158,7 +158,7 @@ func replayFixture(t *testing.T, set int) {
 func TestCommandsAreEncodedAsInAReleasedLog(t *testing.T) {
 	for i, want := range unframe(t, fixture(t, 7, "log.bin")) {
 		var c fsmpb.Command
-		if err := decoding.Unmarshal(want, &c); err != nil {
+		if err := unmarshalOptions.Unmarshal(want, &c); err != nil {
 			t.Fatal(err)
 		}
 		stamp := Stamp{RequestID: RequestID(c.RequestId), TimeMs: c.TimeMs, Fingerprint: c.Fingerprint}

@@ -7,13 +7,13 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/lifecycle"
 )
 
-// Framework is our registration with Mesos.
+// Framework is a registration with Mesos: the dispatcher's own, or that of an application.
 type Framework struct {
 	State   FrameworkState
 	ID      string // committed before Mesos hears of it
-	Master  string
-	Message string
-	SinceMs int64
+	Master  string // the master of the latest subscription
+	Message string // explains the latest event, if needed
+	SinceMs int64  // when the state or the master last changed, in Unix milliseconds
 	// Restored means that the state came from an archive: Mesos may run tasks of
 	// this framework that were launched after the archive was made.
 	Restored bool `json:",omitempty"`
@@ -26,7 +26,7 @@ type Framework struct {
 	Owner   Ownership `json:",omitzero"`
 }
 
-// FrameworkState is the state of our registration with Mesos.
+// FrameworkState is the state of a registration with Mesos.
 type FrameworkState string
 
 // The states of the framework.
@@ -34,10 +34,11 @@ const (
 	FrameworkNew          FrameworkState = "NEW"          // never subscribed, or reset by an operator
 	FrameworkSubscribed   FrameworkState = "SUBSCRIBED"   // a leader holds the subscription
 	FrameworkDisconnected FrameworkState = "DISCONNECTED" // the last leader to hold the subscription lost it
-	FrameworkTornDown     FrameworkState = "TORN_DOWN"    // we ended it
+	FrameworkTornDown     FrameworkState = "TORN_DOWN"    // this cluster ended it
 	FrameworkRemoved      FrameworkState = "REMOVED"      // Mesos reports that it was removed
 )
 
+// known reports whether s is one of the states above. Restore checks that.
 func (s FrameworkState) known() bool {
 	switch s {
 	case FrameworkNew, FrameworkSubscribed, FrameworkDisconnected, FrameworkTornDown, FrameworkRemoved:
@@ -66,12 +67,15 @@ var frameworkLifecycle = MustDeclare("framework", FrameworkNew, []Transition[Fra
 	{From: []FrameworkState{FrameworkTornDown, FrameworkRemoved}, On: FrameworkReset, To: FrameworkNew},
 })
 
-// frameworkMachine serves both the dispatcher's framework and those of applications. A Framework is a part of another record,
-// so the caller stores it.
+// frameworkMachine runs the hooks of frameworkLifecycle, both for the dispatcher's framework and for those of
+// applications. A Framework is a value inside the scalars or an App, so the hooks don't store it; the caller of
+// fireFramework does.
+//
+// The doc comments of the hooks are copied into docs/lifecycles.md.
 var frameworkMachine = newMachine(frameworkLifecycle, lifecycle.Hooks[FrameworkState, string, Framework, frameworkEvent]{
 	State: func(f *Framework) *FrameworkState { return &f.State },
 	Guards: map[string]func(Framework, frameworkEvent) error{
-		FrameworkSubscribe: namesFramework,
+		FrameworkSubscribe: requireFrameworkID,
 	},
 	Actions: map[string]func(*Framework, frameworkEvent){
 		FrameworkSubscribe: forgetFormer,
@@ -83,29 +87,31 @@ var frameworkMachine = newMachine(frameworkLifecycle, lifecycle.Hooks[FrameworkS
 	},
 })
 
-// frameworkEvent has the details of an event.
+// frameworkEvent has the details of an event, and is the argument of every hook.
 type frameworkEvent struct {
 	t   *txn
 	app *App   // nil for the dispatcher's framework
-	id  string // that the command names, if any
+	id  string // the framework id that the command names, if any
 }
 
-// fireFramework applies a command to a copy of a framework. It returns nil, or the refusal.
+// fireFramework fires the event of c on f, a copy of the framework of app or, if app is nil, of the dispatcher. It
+// returns nil or the refusal. f may be modified even after a refusal, and must then be discarded.
 func (t *txn) fireFramework(f *Framework, app *App, c *fsmpb.FrameworkEvent) *fsmpb.Result {
 	f.ID, f.Master = cmp.Or(c.FrameworkId, f.ID), cmp.Or(c.Master, f.Master)
 	return frameworkMachine.fire(f, c.Event, frameworkEvent{t: t, app: app, id: c.FrameworkId})
 }
 
-// stayAway records that no leader holds the subscription, and why. A restore calls it too, so FrameworkDisconnect must need no txn.
-func (f *Framework) stayAway(why string) {
-	f.Message = why
+// markDisconnected records that no leader holds the subscription, and why. goBack and continueFrom call it outside of
+// any entry, so the hooks of FrameworkDisconnect must not need a txn.
+func (f *Framework) markDisconnected(reason string) {
+	f.Message = reason
 	if f.State == FrameworkSubscribed {
 		frameworkMachine.fire(f, FrameworkDisconnect, frameworkEvent{})
 	}
 }
 
-// namesFramework allows only a subscription that has an id.
-func namesFramework(_ Framework, e frameworkEvent) error {
+// requireFrameworkID allows only a subscription that has an id.
+func requireFrameworkID(_ Framework, e frameworkEvent) error {
 	if e.id == "" {
 		return veto(CodeMalformed, "a subscription without a framework id")
 	}
@@ -118,14 +124,14 @@ func forgetFormer(f *Framework, _ frameworkEvent) { f.Former = "" }
 // loseExecutors fires "lost" on the live executors of an application.
 func loseExecutors(f *Framework, e frameworkEvent) {
 	if e.app != nil {
-		e.t.endAll(e.app, EventLost, "framework "+f.ID+" was removed from Mesos")
+		e.t.endLiveExecutors(e.app, EventLost, "framework "+f.ID+" was removed from Mesos")
 	}
 }
 
 // endExecutors fires "ended" on the live executors of an application.
 func endExecutors(f *Framework, e frameworkEvent) {
 	if e.app != nil {
-		e.t.endAll(e.app, EventEnded, "framework "+f.ID+" was torn down")
+		e.t.endLiveExecutors(e.app, EventEnded, "framework "+f.ID+" was torn down")
 	}
 }
 
@@ -137,20 +143,23 @@ func startAfresh(f *Framework, e frameworkEvent) {
 	*f = Framework{State: f.State}
 }
 
+// applyFrameworkEvent fires an event on the dispatcher's framework. A committed framework id is never replaced
+// silently, so an event for another id is refused. An event that changes neither the state nor the master is stored
+// without a change, and returns CodeUnchanged.
 func applyFrameworkEvent(t *txn, c *fsmpb.FrameworkEvent) *fsmpb.Result {
 	fw := t.scalars.framework
 	if c.FrameworkId != "" && fw.ID != "" && c.FrameworkId != fw.ID {
 		return refuse(CodeFrameworkID, "framework %s is committed; %s is another one", fw.ID, c.FrameworkId)
 	}
-	was := fw.State
+	prevState := fw.State
 	fw.Message = c.Message
 	if r := t.fireFramework(&fw, nil, c); r != nil {
 		return r
 	}
-	if was != fw.State || t.scalars.framework.Master != fw.Master {
+	if prevState != fw.State || t.scalars.framework.Master != fw.Master {
 		fw.SinceMs = t.timeMs
 		t.scalars.framework = fw
-		t.emit(Change{Kind: ChangeFramework, ID: fw.ID, Event: c.Event, From: string(was), To: string(fw.State), Reason: c.Message})
+		t.emit(Change{Kind: ChangeFramework, ID: fw.ID, Event: c.Event, From: string(prevState), To: string(fw.State), Reason: c.Message})
 		t.recordFrameworkEvent(c)
 		return ok()
 	}
@@ -158,9 +167,10 @@ func applyFrameworkEvent(t *txn, c *fsmpb.FrameworkEvent) *fsmpb.Result {
 	return &fsmpb.Result{Code: uint32(CodeUnchanged)}
 }
 
-// abandonActive ends the drivers of a removed framework: Mesos killed their tasks
-// along with it. Supervised ones are retried under the next framework.
+// abandonActive ends the attempts of all active drivers when their framework is reset: Mesos killed their tasks along
+// with the framework. Supervised drivers are retried under the next framework.
 func (t *txn) abandonActive(frameworkID string) {
+	// Collect the drivers first, because firing their events removes them from the tree.
 	var active []*Driver
 	t.records.active.Scan(func(_ string, d *Driver) bool {
 		active = append(active, d)

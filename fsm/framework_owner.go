@@ -8,6 +8,13 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworkid"
 )
 
+// A restored or recovered cluster has the same framework ids as its original, and Mesos gives a framework to whoever
+// subscribes last. So only one cluster, the owner, may subscribe, and any copy must yield to it. The leader decides
+// that from the framework's labels in Mesos, and this file records the decision, so that it outlasts the leader.
+//
+// A cluster that yields the dispatcher's framework is retired, as is one that an operator has retired. It refuses all
+// commands but those in allowedWhenRetired until it is reinstated.
+
 // Ownership is what a cluster knows about its right to a framework. Copies of a cluster have the same framework ids, so
 // the framework's labels in Mesos name the owner; see docs/architecture.md.
 type Ownership struct {
@@ -21,6 +28,8 @@ type Ownership struct {
 	YieldedTo string `json:",omitempty"`
 }
 
+// applySetOwner records the generation with which this cluster has subscribed or, with c.YieldTo, that it yields the framework
+// to another cluster. The generation never decreases, and SetOwner cannot undo a yield; only a reinstatement does.
 func applySetOwner(t *txn, c *fsmpb.SetOwner) *fsmpb.Result {
 	fw := t.scalars.framework
 	var app *App
@@ -39,8 +48,9 @@ func applySetOwner(t *txn, c *fsmpb.SetOwner) *fsmpb.Result {
 	}
 	fw.Owner = Ownership{Generation: max(fw.Owner.Generation, c.Generation), Replaces: clip(c.Replaces), YieldedTo: clip(c.YieldTo)}
 	if c.YieldTo != "" {
-		fw.stayAway(clip(c.Message))
-		fw.Retired = app == nil // an application's framework id can come from a user, who must not be able to stop the cluster
+		fw.markDisconnected(clip(c.Message))
+		// An application yields alone. Its framework id can come from a user, who must not be able to retire the cluster.
+		fw.Retired = app == nil
 		t.recordEvent(&ClusterEvent{What: JournalFrameworkYielded, Subject: c.AppId, Message: fw.Message})
 	}
 	t.storeFramework(app, fw, c.YieldTo != "")
@@ -52,8 +62,8 @@ func (f *Framework) subscribable() bool {
 	return f.ID != "" && f.State != FrameworkRemoved && f.State != FrameworkTornDown
 }
 
-// storeFramework stores the framework of an application, or the dispatcher's if app is nil. With announce, it tells the
-// leader and the clients.
+// storeFramework stores the framework of an application, or the dispatcher's if app is nil. With announce, it also
+// updates SinceMs and emits a change, which tells the leader and the clients.
 func (t *txn) storeFramework(app *App, fw Framework, announce bool) {
 	if announce {
 		fw.SinceMs = t.timeMs
@@ -74,14 +84,14 @@ func (t *txn) storeFramework(app *App, fw Framework, announce bool) {
 	}
 }
 
-// reclaim lets the next subscription take the framework from a cluster, even if that is connected.
+// reclaim lets the next subscription take the framework from the cluster with the id from, even if that cluster is connected.
 func (f *Framework) reclaim(from string) {
 	f.Owner = Ownership{Generation: f.Owner.Generation, Pending: true, Replaces: from}
-	f.stayAway("")
+	f.markDisconnected("")
 }
 
-// reclaimApps undoes the yielding of applications, and reports whether there were any. If the whole cluster has yielded,
-// they all have.
+// reclaimApps undoes the yielding of applications, and reports whether there were any. If the whole cluster has
+// yielded, all its applications count as having yielded to the same cluster.
 func (t *txn) reclaimApps() bool {
 	owner := func(a *App) string { return cmp.Or(a.Framework.Owner.YieldedTo, t.scalars.framework.Owner.YieldedTo) }
 	var yielded []*App
@@ -99,41 +109,44 @@ func (t *txn) reclaimApps() bool {
 	return len(yielded) > 0
 }
 
-// markOwnershipPending makes the next subscription of each framework raise its generation. Whether the cluster has
-// yielded is a fact about the present, so that comes from current instead of the old state.
+// markOwnershipPending is the step of State.goBack that makes the next subscription of each framework raise its generation.
+// Whether the cluster has yielded is a fact about the present, so that comes from current instead of the old state.
 func (s *State) markOwnershipPending(current *View) {
 	s.scalars.framework.goBack(current.Framework())
 	if fw := &s.scalars.framework; fw.subscribable() && fw.State != FrameworkNew && !fw.Retired {
-		fw.stayAway(frameworkid.OwnerCheckMessage)
+		fw.markDisconnected(frameworkid.OwnerCheckMessage)
 	}
 	s.View().Apps(func(a *App) bool {
-		var now Framework
+		var currentFramework Framework
 		if same, found := current.App(a.ID); found {
-			now = same.Framework
+			currentFramework = same.Framework
 		}
 		next := *a
-		next.Framework.goBack(now)
+		next.Framework.goBack(currentFramework)
 		s.records.apps.Set(next.ID, &next)
 		return true
 	})
 }
 
-func (f *Framework) goBack(now Framework) {
+// goBack adapts f, a framework from an old state, to current, the corresponding one of the present state, which may be
+// zero. It forgets a yield or a drill that only the old state has. If both have the same id, f takes over the higher
+// generation and the present yield, so that a restore cannot turn a copy into the owner.
+func (f *Framework) goBack(current Framework) {
 	if !f.subscribable() {
 		return
 	}
-	if f.Owner.YieldedTo != "" || (f.Message == drillReason && now.Message != drillReason) {
+	if f.Owner.YieldedTo != "" || (f.Message == drillReason && current.Message != drillReason) {
 		f.setRetired(false)
 	}
 	f.Owner = Ownership{Generation: f.Owner.Generation, Pending: true}
-	if now.ID != f.ID {
+	if current.ID != f.ID {
 		return
 	}
-	f.Owner.Generation = max(f.Owner.Generation, now.Owner.Generation)
-	f.Owner.YieldedTo = now.Owner.YieldedTo
+	f.Owner.Generation = max(f.Owner.Generation, current.Owner.Generation)
+	f.Owner.YieldedTo = current.Owner.YieldedTo
 	if f.Owner.YieldedTo != "" {
-		f.Retired = now.Retired
-		f.stayAway(now.Message)
+		f.Retired = current.Retired
+		f.markDisconnected(current.Message)
 	}
 }
 
@@ -141,32 +154,35 @@ func (f *Framework) goBack(now Framework) {
 const RetiredReason = "this cluster was retired by 'ha-dispatcher migrate --rollback'; use the old dispatcher, " +
 	"or see 'ha-dispatcher cluster reinstate --help'"
 
-// drillReason is the message of a cluster that was retired before it had done anything.
+// drillReason is the Framework.Message of a cluster that was retired before it had done anything, for a restore drill.
+// The code recognizes a drill by this text.
 const drillReason = "this cluster is only for a restore drill, so it stays away from Mesos; delete it when you are done, " +
 	"or see 'ha-dispatcher cluster reinstate --help' if it is to replace a lost cluster"
 
 // WhyRetired says why a retired cluster refuses requests.
 func (v *View) WhyRetired() string {
-	why := v.scalars.framework.Message
+	reason := v.scalars.framework.Message
 	for e := range v.Journal { // command set 9 has no other place for the reason
-		if why != "" || e.What == JournalClusterRetired || e.What == JournalMesosConnected {
+		if reason != "" || e.What == JournalClusterRetired || e.What == JournalMesosConnected {
 			break
 		}
 		if e.What == JournalFrameworkYielded {
-			why = e.Message
+			reason = e.Message
 		}
 	}
-	return cmp.Or(why, RetiredReason)
+	return cmp.Or(reason, RetiredReason)
 }
 
-// worksWhenRetired lists the commands that a retired cluster still executes. They keep its nodes running and let
-// operators in. Any other would outdate the plan of the rollback.
-var worksWhenRetired = map[Number]bool{
+// allowedWhenRetired lists the commands that a retired cluster still executes. They keep its nodes running and let
+// operators in. Any other command could invalidate the plan of a rollback, which is made from the retired state.
+var allowedWhenRetired = map[Number]bool{
 	NumberSetRetired: true, NumberSetPolicy: true, NumberUpsertNode: true, NumberRemoveNode: true, NumberRecordEvent: true,
 	NumberCreateToken: true, NumberRevokeToken: true, NumberMarkTokens: true, NumberUpdateFiles: true,
 	NumberImportDrivers: true, // the plan asks which drivers could have been imported
 }
 
+// applySetRetired retires the cluster, or reinstates it and the applications that have yielded. Retiring a cluster that
+// is connected to Mesos requires c.EvenIfSubscribed.
 func applySetRetired(t *txn, c *fsmpb.SetRetired) *fsmpb.Result {
 	fw := t.scalars.framework
 	// A new cluster passes through SUBSCRIBED when it commits its id, before Mesos knows it.
@@ -191,17 +207,19 @@ func applySetRetired(t *txn, c *fsmpb.SetRetired) *fsmpb.Result {
 	return ok()
 }
 
+// setRetired sets Retired, clears the message, and leaves the framework without a subscription.
 func (f *Framework) setRetired(retired bool) {
 	f.Retired = retired
-	f.stayAway("")
+	f.markDisconnected("")
 }
 
-// stayRetired carries a retirement over into the state from an archive.
-func (f *Framework) stayRetired(before Framework) {
+// inheritRetirement carries the retirement of before over into f, the framework from an archive, so that a restore does
+// not reinstate the cluster.
+func (f *Framework) inheritRetirement(before Framework) {
 	f.setRetired(true)
 	f.Message, f.Owner.YieldedTo = before.Message, before.Owner.YieldedTo
 	if before.Message == drillReason {
-		f.Master = "" // or the nodes would ask it about agents and files
+		f.Master = "" // otherwise, the nodes would ask that master about agents and files
 	}
 }
 
@@ -212,7 +230,8 @@ func (s *State) Retirement() (retired bool, changed <-chan struct{}) {
 	return s.scalars.framework.Retired, s.retirement
 }
 
-func (s *State) announceRetirement(before bool) {
+// notifyRetirement wakes the callers of Retirement if Framework.Retired differs from before. s.mu must be held.
+func (s *State) notifyRetirement(before bool) {
 	if s.scalars.framework.Retired != before {
 		close(s.retirement)
 		s.retirement = make(chan struct{})

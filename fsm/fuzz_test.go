@@ -53,7 +53,7 @@ func FuzzRestore(f *testing.F) {
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, body []byte) {
 		var b bytes.Buffer
-		sum := &summingWriter{w: &b}
+		sum := &checksumWriter{w: &b}
 		_, _ = sum.Write(body)
 		b.Write([]byte{byte(sum.crc >> 24), byte(sum.crc >> 16), byte(sum.crc >> 8), byte(sum.crc)})
 		s := New()

@@ -8,6 +8,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 )
 
+// A queue that is below its guarantee may take room from the executors of other queues. The leader's planner chooses
+// the victims, but on an earlier state, so this file checks each choice again before it takes effect. Preemption has
+// two steps. A victim first gets notice to leave, so that its driver can decommission it. If it is still live after the
+// grace period, a later command lists it as overdue, and it is killed.
+
 // Claim is the room that a waiting job is owed under its queue's guarantee. It must not be changed.
 type Claim = fsmpb.Claim
 
@@ -25,32 +30,35 @@ func (e *Executor) Preemptible() bool {
 	return !e.State.Terminal() && e.State != ExecutorDraining && e.PreemptedBy == "" && e.LeaveReason != leaveForDrain
 }
 
+// applyEnforceGuarantees replaces all claims, gives notice to the victims of each preemption that is still justified,
+// and kills the preempted executors whose grace period has ended. A preemption is applied whole or not at all.
 func applyEnforceGuarantees(t *txn, c *fsmpb.EnforceGuarantees) *fsmpb.Result {
-	if why := invalidEnforcement(c); why != "" {
-		return refuse(CodeMalformed, "%s", why)
+	if reason := invalidEnforcement(c); reason != "" {
+		return refuse(CodeMalformed, "%s", reason)
 	}
 	t.scalars.claims = c.Claims
 	kept := make(keptByQueue)
 	for _, p := range c.Preemptions {
-		if claim := c.Claims[p.Claim]; t.stillWaits(claim) {
-			for _, e := range t.preemptible(p.Executors, claim, kept) {
+		if claim := c.Claims[p.Claim]; t.isClaimValid(claim) {
+			for _, e := range t.victimsFor(p.Executors, claim, kept) {
 				if t.preempt(e, claim, c.GraceMs) {
-					kept.lose(t.queueOfExecutor(e), e)
+					kept.subtract(t.queueOfExecutor(e), e)
 				}
 			}
 		}
 	}
 	for _, ref := range c.Overdue {
 		e, found := t.records.live.Get(executorKey(ref.AppId, ref.Number))
-		if found && e.PreemptedBy != "" && e.KillClockMs <= t.logMs() && !t.isLast(e) {
+		if found && e.PreemptedBy != "" && e.KillClockMs <= t.logMs() && !t.isLastExecutor(e) {
 			applyKillExecutors(t, &fsmpb.KillExecutors{AppId: e.AppID, TaskIds: []string{e.TaskID()}, Reason: e.LeaveReason})
 		}
 	}
 	return ok()
 }
 
-// isLast reports whether a preempted executor is all that its application could keep.
-func (t *txn) isLast(e *Executor) bool {
+// isLastExecutor reports whether the preempted executor e is the only one that its application could keep. Such an
+// executor is not killed. Other preempted executors count as long as they are not being killed themselves.
+func (t *txn) isLastExecutor(e *Executor) bool {
 	last := true
 	t.records.liveOf(e.AppID, func(other *Executor) bool {
 		mayStay := other.Preemptible() || other.PreemptedBy != "" && other.State != ExecutorDraining
@@ -60,6 +68,8 @@ func (t *txn) isLast(e *Executor) bool {
 	return last
 }
 
+// invalidEnforcement returns what is wrong with the command, or "" if it is valid. Every Preemption.Claim of a valid
+// command is an index into its claims.
 func invalidEnforcement(c *fsmpb.EnforceGuarantees) string {
 	invalid := func(r *fsmpb.Room) bool { return !finite(r.Cores) || r.Cores < 0 || r.MemMib < 0 || r.Gpus < 0 }
 	for _, claim := range c.Claims {
@@ -76,8 +86,9 @@ func invalidEnforcement(c *fsmpb.EnforceGuarantees) string {
 	return ""
 }
 
-// stillWaits reports whether a claim's guarantee and job have outlasted the leader's decision.
-func (t *txn) stillWaits(c *Claim) bool {
+// isClaimValid reports whether a claim's queue still has a guarantee, and its job is still there to use the room: an
+// application that is not stopped, or a driver that awaits its launch.
+func (t *txn) isClaimValid(c *Claim) bool {
 	if !hasGuarantee(t.records.quotaOf(Account{Queue: c.Queue})) {
 		return false
 	}
@@ -89,9 +100,10 @@ func (t *txn) stillWaits(c *Claim) bool {
 	return found && (d.State == DriverQueued || d.State == DriverRetrying)
 }
 
-// preemptible returns the executors if all of them may be taken for a claim, or else nil. The leader has checked
-// that too, but executors may have ended since.
-func (t *txn) preemptible(refs []*fsmpb.ExecutorRef, c *Claim, kept keptByQueue) (victims []*Executor) {
+// victimsFor returns the executors that refs names if all of them may be preempted for the claim c, or else nil. The
+// leader has checked that too, but executors may have ended since. Each victim must belong to a hosted, coarse-grained
+// application that keeps another executor. Its queue must keep its own guarantee, unless the claim's queue outranks it.
+func (t *txn) victimsFor(refs []*fsmpb.ExecutorRef, c *Claim, kept keptByQueue) (victims []*Executor) {
 	taken := make(map[*Executor]bool)
 	for _, ref := range refs {
 		e, found := t.records.live.Get(executorKey(ref.AppId, ref.Number))
@@ -100,9 +112,11 @@ func (t *txn) preemptible(refs []*fsmpb.ExecutorRef, c *Claim, kept keptByQueue)
 		}
 		victims, taken[e] = append(victims, e), true
 	}
-	checked := make(map[string]bool) // queues
+	checked := make(map[string]bool) // queues whose guarantee allows the preemption
 	for _, e := range victims {
 		a, _ := t.records.apps.Get(e.AppID)
+		// Look for an executor that the application keeps. One that has been told of maintenance is no substitute for a
+		// victim that would have stayed.
 		last := true
 		t.records.liveOf(a.ID, func(other *Executor) bool {
 			last = taken[other] || !other.Preemptible() || e.Staying() && !other.Staying()
@@ -117,27 +131,31 @@ func (t *txn) preemptible(refs []*fsmpb.ExecutorRef, c *Claim, kept keptByQueue)
 	return victims
 }
 
-// outranks reports whether a queue may take executors that are within the guarantee of another.
+// outranks reports whether queue may take executors that are within the guarantee of other. That is so if only queue's
+// guarantee is firm.
 func (t *txn) outranks(queue, other string) bool {
 	firm := func(name string) bool { return t.records.quotaOf(Account{Queue: name}).GetFirm() }
 	// Below this command set, Apply also drops Firm from every quota that is set.
 	return t.set >= commandset.FirmSince && firm(queue) && !firm(other)
 }
 
-// keptByQueue has what queues hold without their preempted executors, once that has been counted for an entry.
+// keptByQueue caches the results of countKept during one entry, because counting visits all executors of a queue.
 type keptByQueue map[string]Usage
 
-func (k keptByQueue) lose(queue string, e *Executor) {
+// subtract updates the cache after e, an executor of the queue, has been preempted.
+func (k keptByQueue) subtract(queue string, e *Executor) {
 	if u, counted := k[queue]; counted {
 		k[queue] = u.plus(e.usage(), -1)
 	}
 }
 
+// queueOfExecutor returns the queue that e counts for, or "" if there is none.
 func (t *txn) queueOfExecutor(e *Executor) string {
 	a, _ := t.records.apps.Get(e.AppID)
 	return a.Owner.GetQueue()
 }
 
+// countKept returns a queue's usage without its preempted executors, which are charged until they end.
 func (t *txn) countKept(queue string) Usage {
 	left := t.records.usageOf(Account{Queue: queue})
 	t.records.apps.Scan(func(_ string, a *App) bool {
@@ -174,6 +192,8 @@ func (t *txn) keepsGuarantee(queue string, victims []*Executor, kept keptByQueue
 		q.GuaranteedMemMib > 0 && left.TotalMemMiB >= q.GuaranteedMemMib
 }
 
+// preempt gives e notice to leave within graceMs for the claim c, and reports whether it did. The deadline is kept
+// twice: in wall-clock time for the executor's driver (LeaveByMs), and in log time for the kill (KillClockMs).
 func (t *txn) preempt(e *Executor, c *Claim, graceMs int64) bool {
 	next := *e
 	next.LeaveReason = "" // this notice replaces one of maintenance, whose deadline may have passed
@@ -183,7 +203,7 @@ func (t *txn) preempt(e *Executor, c *Claim, graceMs int64) bool {
 	}
 	next.PreemptedBy, next.KillClockMs = c.Queue, t.logMs()+graceMs
 	t.indexExecutor(&next)
-	t.executorChanged(&next, EventLeave, e.State)
+	t.emitExecutorChange(&next, EventLeave, e.State)
 	t.appendEvent(&ClusterEvent{What: JournalPreempted, Subject: e.AppID, Message: "executor " + e.TaskID() + " was " + reason})
 	return true
 }

@@ -59,10 +59,10 @@ const (
 
 // The limits of the journal. They are part of the log's contract.
 const (
-	maxJournal = 256
-	// alikeWithinMs is the interval, in log time, within which similar events are merged into one entry, so
-	// that a bulk operation or a flapping node doesn't push everything else out.
-	alikeWithinMs = 300_000
+	maxJournal = 256 // entries
+	// mergeWindowMs is the interval, in log time, within which similar events are merged into one entry, so that a bulk
+	// operation or a flapping node doesn't push everything else out.
+	mergeWindowMs = 300_000
 	maxEventText  = 500  // bytes per field
 	maxChangeText = 2000 // bytes of ClusterEvent.Change
 )
@@ -76,6 +76,7 @@ func (v *View) Journal(visit func(*ClusterEvent) bool) {
 	}
 }
 
+// applyRecordEvent adds an event that no other command implies, such as an election, to the journal.
 func applyRecordEvent(t *txn, c *fsmpb.RecordEvent) *fsmpb.Result {
 	if c.Event.GetWhat() == "" {
 		return refuse(CodeMalformed, "event that does not say what happened")
@@ -84,7 +85,7 @@ func applyRecordEvent(t *txn, c *fsmpb.RecordEvent) *fsmpb.Result {
 	return ok()
 }
 
-// recordEvent adds an event to the journal, for commands that predate the journal. It does nothing until all
+// recordEvent is appendEvent behind a gate, for commands that are older than the journal. It does nothing until all
 // members support the journal, so that their states stay identical.
 func (t *txn) recordEvent(e *ClusterEvent) {
 	if t.set >= commandset.SetSince {
@@ -98,7 +99,8 @@ func (t *txn) publishEvent(e *ClusterEvent) {
 	t.emit(Change{Kind: ChangeJournal, ID: e.Node, Event: e.What})
 }
 
-// appendEvent adds an event to the journal, merging recent similar events into it, and returns the entry.
+// appendEvent adds a clipped copy of an event to the journal, and returns that entry. Recent similar entries are merged
+// into it, and a full journal evicts one entry.
 func (t *txn) appendEvent(e *ClusterEvent) *ClusterEvent {
 	text := func(s string) string { return Clip(s, maxEventText) }
 	change, detailed := Clip(e.Change, maxChangeText), t.set >= commandset.JournalChangesSince
@@ -109,10 +111,11 @@ func (t *txn) appendEvent(e *ClusterEvent) *ClusterEvent {
 	if detailed {
 		e.Change = change
 	}
+	// Views share the old slice and its entries, so build a new one.
 	journal := make([]*ClusterEvent, 0, len(t.scalars.journal)+1)
 	for _, old := range t.scalars.journal {
-		alike := old.What == e.What && old.Node == e.Node && old.User == e.User && e.ClockMs-old.ClockMs < alikeWithinMs
-		if alike && (!detailed || !administrative(e) && !administrative(old)) {
+		similar := old.What == e.What && old.Node == e.Node && old.User == e.User && e.ClockMs-old.ClockMs < mergeWindowMs
+		if similar && (!detailed || !isAdministrative(e) && !isAdministrative(old)) {
 			e.Count, e.FirstMs = e.Count+old.Count, old.FirstMs
 		} else {
 			journal = append(journal, old)
@@ -120,15 +123,16 @@ func (t *txn) appendEvent(e *ClusterEvent) *ClusterEvent {
 	}
 	journal = append(journal, e)
 	if detailed && len(journal) > maxJournal {
-		i := expendable(journal)
+		i := evictionIndex(journal)
 		journal = slices.Delete(journal, i, i+1)
 	}
 	t.scalars.journal = journal[max(len(journal)-maxJournal, 0):]
 	return e
 }
 
-// administrative reports whether an entry records an administrative change. Those are never merged.
-func administrative(e *ClusterEvent) bool {
+// isAdministrative reports whether an entry records an administrative change. From commandset.JournalChangesSince on,
+// such entries are never merged.
+func isAdministrative(e *ClusterEvent) bool {
 	switch e.What {
 	case JournalQuotaSet, JournalTokenCreated, JournalTokenRevoked, JournalNodeAdded, JournalNodeRemoved, JournalHostAdmitted,
 		JournalScheduleSet, JournalSchedulePaused, JournalScheduleResumed, JournalScheduleDeleted, JournalScheduleGiven,
@@ -138,21 +142,22 @@ func administrative(e *ClusterEvent) bool {
 	return e.Change != ""
 }
 
-// expendable returns the index of the entry that a full journal drops: the oldest, unless one user's changes fill more
-// than half of it. Then it is the oldest of that user's most frequent kind, so that a script displaces its own entries.
-func expendable(journal []*ClusterEvent) int {
+// evictionIndex returns the index of the entry that a full journal evicts. That is the oldest entry, unless one user's
+// administrative changes fill more than half of the journal. Then it is the oldest of that user's most frequent kind,
+// so that a script displaces its own entries rather than those of others.
+func evictionIndex(journal []*ClusterEvent) int {
 	type kind struct{ user, what string }
 	byUser, byKind := map[string]int{}, map[kind]int{}
 	for _, e := range journal {
-		if administrative(e) {
+		if isAdministrative(e) {
 			byUser[e.User]++
 			byKind[kind{e.User, e.What}]++
 		}
 	}
-	index, most := 0, 0
+	index, maxCount := 0, 0
 	for i, e := range journal {
-		if n := byKind[kind{e.User, e.What}]; n > most && byUser[e.User] > maxJournal/2 {
-			index, most = i, n
+		if n := byKind[kind{e.User, e.What}]; n > maxCount && byUser[e.User] > maxJournal/2 {
+			index, maxCount = i, n
 		}
 	}
 	return index
@@ -171,25 +176,27 @@ func (t *txn) recordFrameworkEvent(c *fsmpb.FrameworkEvent) {
 	}
 }
 
-// The texts in this file are stored in the state, so rewording one needs a new command set.
+// The functions below build ClusterEvent.Change. Their texts are stored in the state, so rewording one needs a new
+// command set.
 
 // setting is a name and a value as the journal shows them. The value is empty if it is not set.
 type setting struct{ name, value string }
 
-// changedSettings describes the differences between two lists of the same settings.
+// changedSettings describes the differences between before and after, which must list the same settings in the same order.
 func changedSettings(before, after []setting) (changes []string) {
 	for i, s := range after {
-		switch was := before[i].value; was {
+		switch prev := before[i].value; prev {
 		case s.value:
 		case "":
 			changes = append(changes, s.name+" "+s.value)
 		default:
-			changes = append(changes, fmt.Sprintf("%s %s (was %s)", s.name, cmp.Or(s.value, "none"), was))
+			changes = append(changes, fmt.Sprintf("%s %s (was %s)", s.name, cmp.Or(s.value, "none"), prev))
 		}
 	}
 	return changes
 }
 
+// amountText formats a number with its unit. Like memoryText and durationText, it returns "" for 0, which means "not set".
 func amountText(n float64, unit string) string {
 	if n == 0 {
 		return ""
@@ -204,6 +211,7 @@ func memoryText(mib int64) string {
 	return amountText(float64(mib), " MiB")
 }
 
+// durationText formats milliseconds as a time.Duration, or as a plain number if they would overflow one.
 func durationText(ms int64) string {
 	if d := time.Duration(ms) * time.Millisecond; ms != 0 && d.Milliseconds() == ms {
 		return d.String()
@@ -238,7 +246,8 @@ func quotaChange(old, q *Quota) string {
 	return strings.Join(append(changes, accessChanges(old.GetAllowedUsers(), q.AllowedUsers)...), ", ")
 }
 
-// accessChanges compares two sorted lists of allowed users. It names only the difference, because they can be long.
+// accessChanges describes the change between two sorted lists of allowed users. It names only the users that differ,
+// because the lists can be long.
 func accessChanges(before, after []string) (changes []string) {
 	switch {
 	case slices.Equal(before, after):
@@ -274,8 +283,8 @@ func tokenChange(k *Token, validMs int64) string {
 	return strings.Join(changes, ", ")
 }
 
-// scheduleChange describes how s differs from old, which may be nil. The submission is opaque here, so the proposer
-// describes its change.
+// scheduleChange describes how s differs from old, which may be nil. This package cannot interpret the schedule's
+// submission, so the proposer describes any change to that in the argument submission.
 func scheduleChange(old, s *Schedule, submission string) string {
 	settings := func(s *Schedule) []setting {
 		return []setting{

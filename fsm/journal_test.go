@@ -80,7 +80,7 @@ func TestSimilarEventsShareAJournalEntry(t *testing.T) {
 		assert.Equal(t, "LastMs", e.LastMs, n.now)
 		return false
 	})
-	n.now += alikeWithinMs
+	n.now += mergeWindowMs
 	n.recordEvent(JournalNodeHealthy, "n3")
 	if got := n.journal(); got != "node healthy again n3 1; "+all {
 		t.Errorf("much later: %s, want %v", got, "node healthy again n3 1; "+all)
@@ -112,7 +112,7 @@ func TestAFullJournalDropsItsOldestEventBesideAnOldMember(t *testing.T) {
 	n.set = commandset.JournalChangesSince - 1
 	n.recordEvent(JournalLeaderElected, "n1")
 	for range maxJournal {
-		n.now += alikeWithinMs
+		n.now += mergeWindowMs
 		n.recordEvent(JournalNodeAdded, "n2")
 	}
 	assert.Equal(t, "the oldest event", n.s.scalars.journal[0].What, JournalNodeAdded)

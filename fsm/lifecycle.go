@@ -26,7 +26,8 @@ func Lifecycles() []*Lifecycle {
 	}
 }
 
-// newLifecycle converts t, whose states are given in their natural order.
+// newLifecycle converts t to a table with strings for its states. states lists them in the order in which States
+// returns them.
 func newLifecycle[S ~string](t *Table[S, string], states ...S) *Lifecycle {
 	var transitions []Transition[string, string]
 	for _, event := range t.Events() {
@@ -80,22 +81,26 @@ func MustDeclare[S, E comparable](name string, initial S, transitions []Transiti
 	return lifecycle.MustDeclare(name, initial, transitions)
 }
 
-// machine is a lifecycle.Machine whose refusals are results. Its guards return a *RefusedError.
+// machine is a lifecycle.Machine that reports a refused event as the result of a command. S is the type of the states,
+// R that of the records, and A that of the hooks' argument. Its guards return the errors of veto.
 type machine[S comparable, R, A any] struct {
 	*lifecycle.Machine[S, string, R, A]
-	guards map[string]func(R, A) error
+	guards map[string]func(R, A) error // the same as in the Machine, for fire
 }
 
+// newMachine binds hooks to a table. It panics if a hook names a state or an event that the table lacks.
 func newMachine[S comparable, R, A any](table *Table[S, string], hooks lifecycle.Hooks[S, string, R, A]) machine[S, R, A] {
 	return machine[S, R, A]{lifecycle.MustBind(table, hooks), hooks.Guards}
 }
 
-// fire returns nil, or the refusal. If both the table and a guard refuse an event, the guard's more specific answer wins.
+// fire applies event to record, and returns nil or the refusal. If both the table and a guard refuse the event, it
+// returns the guard's refusal, which is more specific.
 func (m machine[S, R, A]) fire(record *R, event string, arg A) *fsmpb.Result {
 	err := m.Fire(record, event, arg)
 	if err == nil {
 		return nil
 	}
+	// Fire doesn't run the guard of an event that the table refuses, so run it here. Guards have no effects.
 	if guard := m.guards[event]; guard != nil && errors.Is(err, lifecycle.ErrIllegalTransition) {
 		err = errors.Join(guard(*record, arg), err)
 	}
@@ -105,11 +110,12 @@ func (m machine[S, R, A]) fire(record *R, event string, arg A) *fsmpb.Result {
 	return refuse(CodeIllegal, "%v", err)
 }
 
-// veto is refuse for a guard.
+// veto returns the *RefusedError with which a guard refuses an event.
 func veto(c Code, format string, args ...any) error { return ResultError(refuse(c, format, args...)) }
 
-// about adds the record's name to the refusal of an illegal transition. Guards name it themselves.
-func about(name string, r *fsmpb.Result) *fsmpb.Result {
+// withRecordName prefixes the refusal of an illegal transition with the name of the record, which the table doesn't
+// know. Other refusals come from guards, and are returned unchanged.
+func withRecordName(name string, r *fsmpb.Result) *fsmpb.Result {
 	if Code(r.Code) == CodeIllegal {
 		r.Message = name + ": " + r.Message
 	}

@@ -5,10 +5,11 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// A memo is an encoded message that is kept for a limited time, after the records that it describes are gone.
+// A memo is an encoded message that is kept for a limited time after the records that it describes are gone, such as
+// the outcome of a deleted driver. It is immutable once it is in a table.
 type memo struct {
 	key, value string
-	seq        uint64 // orders the table; not stored
+	seq        uint64 // its key in memos.byAge; snapshots keep only the order
 	clockMs    int64  // log time when it was added
 }
 
@@ -17,12 +18,13 @@ type memoTable uint32
 
 const (
 	driverOutcomes   memoTable = iota // by driver id
-	namedRunOutcomes                  // likewise; apart, so that other drivers cannot push them out
+	namedRunOutcomes                  // by driver id; a separate table, so that other drivers cannot evict them
 	requestAnswers                    // by fsmpb.Answer.Id
-	memoTables
+	memoTables                        // the number of tables
 )
 
-// memoLimits are part of the log's contract. A table that is full drops its oldest memos early.
+// memoLimits has the maximum age, in log time, and the maximum size of each table. A full table evicts its oldest memos
+// before they expire. The limits decide what the state contains, so changing one needs a new command set.
 var memoLimits = [memoTables]struct {
 	ageMs int64
 	bytes int
@@ -32,9 +34,11 @@ var memoLimits = [memoTables]struct {
 	requestAnswers:   {dayMs, 8 << 20},
 }
 
-// memoOverhead is the memory that a memo needs in the trees, in bytes.
+// memoOverhead estimates the memory that a memo needs in the trees, in bytes. It is a constant rather than a
+// measurement, because all nodes must evict the same memos.
 const memoOverhead = 160
 
+// size returns the bytes that m counts for against the limit of its table.
 func (m *memo) size(table memoTable) int {
 	size := len(m.key) + len(m.value) + memoOverhead
 	if table == namedRunOutcomes {
@@ -43,11 +47,11 @@ func (m *memo) size(table memoTable) int {
 	return size
 }
 
-// memos is one table.
+// memos is one table. Its two trees hold the same memos.
 type memos struct {
 	byKey orderedMap[string, *memo]
-	byAge orderedMap[uint64, *memo]
-	bytes int
+	byAge orderedMap[uint64, *memo] // oldest first
+	bytes int                       // the sum of memo.size
 }
 
 func newMemos() (tables [memoTables]memos) {
@@ -57,6 +61,7 @@ func newMemos() (tables [memoTables]memos) {
 	return tables
 }
 
+// copyMemos returns a copy-on-write copy of the tables, for a View.
 func copyMemos(tables [memoTables]memos) [memoTables]memos {
 	for i, m := range tables {
 		tables[i] = memos{byKey: asMap(m.byKey).IsoCopy(), byAge: asMap(m.byAge).IsoCopy(), bytes: m.bytes}
@@ -64,52 +69,57 @@ func copyMemos(tables [memoTables]memos) [memoTables]memos {
 	return tables
 }
 
-// keepMemo adds a message to a table.
+// keepMemo encodes a message and adds it to a table. The bytes go into snapshots, so the encoding must be
+// deterministic.
 func (t *txn) keepMemo(table memoTable, key string, value proto.Message) {
-	encoded, _ := proto.MarshalOptions{Deterministic: true}.Marshal(value) // the state has only valid UTF-8
+	encoded, _ := proto.MarshalOptions{Deterministic: true}.Marshal(value) // fails only for invalid UTF-8, which the state lacks
 	t.records.addMemo(table, &memo{key: key, value: string(encoded), clockMs: t.scalars.clockMs})
 }
 
+// decode decodes the memo's value.
 func (m *memo) decode(into proto.Message) {
-	_ = decoding.Unmarshal([]byte(m.value), into) // keepMemo has encoded it, or restoreMemos has checked it
+	_ = unmarshalOptions.Unmarshal([]byte(m.value), into) // keepMemo has encoded it, or restoreMemos has checked it
 }
 
-// addMemo makes m the newest memo of a table, in place of any with its key.
+// addMemo makes m the newest memo of a table, replacing any memo with the same key. The outcome of a driver of a named
+// run is also indexed in namedRuns, so that the run stays known for as long as the memo exists.
 func (t *trees) addMemo(table memoTable, m *memo) {
 	t.deleteMemo(table, m.key)
-	in := &t.memos[table]
-	newest, _, _ := in.byAge.Max()
+	tab := &t.memos[table]
+	newest, _, _ := tab.byAge.Max()
 	m.seq = newest + 1
-	in.byKey.Set(m.key, m)
-	in.byAge.Set(m.seq, m)
-	in.bytes += m.size(table)
+	tab.byKey.Set(m.key, m)
+	tab.byAge.Set(m.seq, m)
+	tab.bytes += m.size(table)
 	if table == namedRunOutcomes {
 		t.indexNamedRun(decodeOutcome(m))
 	}
 }
 
+// deleteMemo undoes addMemo. It does nothing if the table lacks the key.
 func (t *trees) deleteMemo(table memoTable, key string) {
-	in := &t.memos[table]
-	m, found := in.byKey.Get(key) // unlike Delete, it copies no nodes
+	tab := &t.memos[table]
+	m, found := tab.byKey.Get(key) // unlike Delete, Get copies no nodes of the tree
 	if !found {
 		return
 	}
-	in.byKey.Delete(key)
-	in.byAge.Delete(m.seq)
-	in.bytes -= m.size(table)
+	tab.byKey.Delete(key)
+	tab.byAge.Delete(m.seq)
+	tab.bytes -= m.size(table)
 	if table == namedRunOutcomes {
 		t.unindexNamedRun(decodeOutcome(m))
 	}
 }
 
-// forgetMemos deletes the memos for which there is no room, and some of those that have expired. Later entries delete the rest.
+// forgetMemos evicts the oldest memos until each table is within its size limit. It also deletes expired memos, but
+// stops after maxRecordsPerEntry of a table, and leaves the rest to later entries.
 func (t *txn) forgetMemos() {
 	for table := range memoTables {
-		in, limit := &t.records.memos[table], memoLimits[table]
-		for n := 0; in.bytes > 0; n++ {
-			_, oldest, _ := in.byAge.Min()
+		tab, limit := &t.records.memos[table], memoLimits[table]
+		for n := 0; tab.bytes > 0; n++ {
+			_, oldest, _ := tab.byAge.Min()
 			expired := t.scalars.clockMs-oldest.clockMs > limit.ageMs
-			if in.bytes <= limit.bytes && (!expired || n >= forgetAtOnce) {
+			if tab.bytes <= limit.bytes && (!expired || n >= maxRecordsPerEntry) {
 				break
 			}
 			t.records.deleteMemo(table, oldest.key)

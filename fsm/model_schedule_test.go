@@ -270,7 +270,7 @@ func hasRoom(v *View, set uint32, c *fsmpb.SubmitDriver) bool {
 		if !found {
 			u = v.Usage(a)
 		}
-		if u.Exceeds(v.QuotaOf(a), d.room()) != "" {
+		if u.Exceeds(v.QuotaOf(a), d.requiredRoom()) != "" {
 			return b.Held[a] < int(p.MaxDrivers)
 		}
 	}
@@ -403,7 +403,7 @@ func (m *trial) checkBackfill(v *View, s *Schedule) {
 		}
 		m.reach("a held run", d.Run.Held)
 	}
-	if len(latestOf(open)) != len(open) || int(b.Succeeded+b.Failed+b.Cancelled)+len(open) != int(b.Total) {
+	if len(latestTimes(open)) != len(open) || int(b.Succeeded+b.Failed+b.Cancelled)+len(open) != int(b.Total) {
 		m.Fatalf("the backfill %+v has the open times %v, want distinct times that add up to Total with those that have ended", b, open)
 	}
 }

@@ -13,8 +13,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 )
 
-// Quota limits what a queue or a user can hold at once. That of a queue also has its guarantee, and says who may
-// use it. It must not be changed.
+// This file stores quotas, and checks launches and submissions against them. quota_account.go counts what each account
+// holds, and quota_backlog.go decides how many drivers may wait.
+
+// Quota limits what a queue or a user can hold at once. The quota of a queue also has the queue's guarantee, and says
+// who may use the queue. It must not be changed.
 type Quota = fsmpb.Quota
 
 // AnyUser is the user of the quota that applies to each user who has no limit of their own.
@@ -23,8 +26,11 @@ const AnyUser = "*"
 // maxQuotas limits the number of quotas, because nothing deletes them automatically.
 const maxQuotas = 10_000
 
+// defaultQuotaKey is the key of AnyUser's quota.
 const defaultQuotaKey = "user " + AnyUser
 
+// quotaKey returns the key in trees.quotas of a user's quota or, if user is empty, of a queue's. It is also the subject
+// of journal entries, and so part of the replicated state.
 func quotaKey(queue, user string) string {
 	if user != "" {
 		return "user " + user
@@ -57,6 +63,7 @@ func (v *View) Quotas(visit func(*Quota) bool) {
 // gets that of AnyUser, and then the result's User is AnyUser.
 func (v *View) QuotaOf(a Account) *Quota { return v.records.quotaOf(a) }
 
+// quotaOf implements View.QuotaOf. The result may be a stored record, and must not be modified.
 func (t *trees) quotaOf(a Account) *Quota {
 	if t.quotas.Len() == 0 {
 		return nil
@@ -72,12 +79,17 @@ func (t *trees) quotaOf(a Account) *Quota {
 	case own == nil:
 		return byDefault
 	}
-	both := proto.CloneOf(byDefault) // the user is only paused
+	// The user's own quota has no limits, only a pause. Combine that with the default limits.
+	both := proto.CloneOf(byDefault)
 	both.Paused, both.Note = own.Paused, own.Note
 	return both
 }
 
+// applySetQuota sets the quota of a queue or a user, or deletes it if it would have no effect. Lowering a limit kills
+// nothing; it only stops further launches.
 func applySetQuota(t *txn, c *fsmpb.SetQuota) *fsmpb.Result {
+	// Clear the fields that the entry's command set lacks. A node of that set drops them as unknown, and all nodes must
+	// store the same record.
 	q := c.Quota
 	if q != nil && t.set < commandset.SharingSince {
 		q.TotalCores, q.TotalMemMib, c.Keep = 0, 0, nil
@@ -91,13 +103,14 @@ func applySetQuota(t *txn, c *fsmpb.SetQuota) *fsmpb.Result {
 	if q != nil && t.set < commandset.FirmSince {
 		q.Firm, c.ClearFirm = false, false
 	}
-	if why := invalidQuota(q); why != "" {
-		return refuse(CodeMalformed, "%s", why)
+	if reason := invalidQuota(q); reason != "" {
+		return refuse(CodeMalformed, "%s", reason)
 	}
 	key := quotaKey(q.Queue, q.User)
 	old, found := t.records.quotas.Get(key)
 	q.AllowedUsers = slices.Compact(slices.Sorted(slices.Values(q.AllowedUsers)))
 	keepFields(c, old)
+	// Check the size again, because the fields that were kept may have added to it.
 	if sizeWithoutUsers(q) > maxText {
 		return refuse(CodeMalformed, "the texts of the quota are too long")
 	}
@@ -131,7 +144,9 @@ func sameQuota(a, b *Quota) bool {
 		a.GuaranteedCores == b.GuaranteedCores && a.GuaranteedMemMib == b.GuaranteedMemMib && slices.Equal(a.AllowedUsers, b.AllowedUsers)
 }
 
-// keepFields copies the fields that a change leaves alone from old, which may be nil.
+// keepFields completes c.Quota with the fields of old that the command leaves alone. old may be nil. The limits and the
+// pause are kept if c.Keep selects them. The later fields are kept unless they are set or explicitly cleared, so that a
+// client that doesn't know them leaves them alone.
 func keepFields(c *fsmpb.SetQuota, old *Quota) {
 	q, keep := c.Quota, c.Keep
 	if keep.GetRunning() {
@@ -163,11 +178,12 @@ func keepFields(c *fsmpb.SetQuota, old *Quota) {
 	}
 }
 
-// hasQueueSettings reports whether a quota has anything that only that of a queue can have.
+// hasQueueSettings reports whether a quota has any setting that only queues can have.
 func hasQueueSettings(q *Quota) bool {
 	return hasGuarantee(q) || q.Firm || len(q.AllowedUsers) > 0
 }
 
+// hasGuarantee reports whether q guarantees cores or memory. q may be nil.
 func hasGuarantee(q *Quota) bool { return q.GetGuaranteedCores() > 0 || q.GetGuaranteedMemMib() > 0 }
 
 // sizeWithoutUsers returns the encoded size of a quota without its allowed users, who have a limit of their own.
@@ -175,11 +191,13 @@ func sizeWithoutUsers(q *Quota) int {
 	return proto.Size(q) - proto.Size(&Quota{AllowedUsers: q.AllowedUsers})
 }
 
+// hasLimits reports whether q sets any limit other than a pause. q may be nil.
 func hasLimits(q *Quota) bool {
 	return q.GetRunning() > 0 || q.GetCores() > 0 || q.GetTotalCores() > 0 || q.GetTotalMemMib() > 0
 }
 
-// withoutTime returns a stored quota as it was when its size was checked.
+// withoutTime returns a copy of a stored quota without ChangedMs. applySetQuota checks the size before it sets that
+// field, so Restore must do the same, or it could reject a quota that Apply has accepted.
 func withoutTime(q *Quota) *Quota {
 	clone := proto.CloneOf(q)
 	if clone != nil {
@@ -222,30 +240,33 @@ const (
 // Exceeds returns the first limit of q that forbids adding more to u, or "". A limit only stops what it
 // counts: a pause stops no executor, and too much memory stops no task that needs none. q may be nil.
 func (u Usage) Exceeds(q *Quota, more Usage) Limit {
-	_, limit := u.room(q, more, 1)
+	_, limit := u.countFitting(q, more, 1)
 	return limit
 }
 
-// room returns how many of n launches, each of the same size, fit within q, and the limit that stops
-// the others.
-func (u Usage) room(q *Quota, each Usage, n int) (fit int, by Limit) {
+// countFitting returns how many of n launches of the size each fit within q on top of u, and the limit that stops the
+// others. q may be nil.
+func (u Usage) countFitting(q *Quota, each Usage, n int) (fit int, by Limit) {
 	if q == nil {
 		return n, ""
 	}
 	if q.Paused && each.Running > 0 {
 		return 0, LimitPause
 	}
+	// bound lowers n to the number of launches that one limit allows. A limit of 0 is no limit.
 	bound := func(name Limit, limit, used, size float64) {
 		if limit > 0 && size > 0 {
-			if most := math.Floor(max(limit-used, 0) / size); most < float64(n) {
-				n, by = int(most), name
+			if maxFit := math.Floor(max(limit-used, 0) / size); maxFit < float64(n) {
+				n, by = int(maxFit), name
 			}
 		}
 	}
+	// Cores are compared in whole thousandths, so that rounding errors cannot change the quotient. A tiny limit must
+	// not be rounded to 0, which would lift it.
 	milli := func(cores float64) float64 { return math.Round(cores * 1000) }
 	boundCores := func(name Limit, limit, used, size float64) {
 		if limit > 0 {
-			bound(name, max(milli(limit), min(limit, 0.5)), milli(used), milli(size)) // 0 would be no limit
+			bound(name, max(milli(limit), min(limit, 0.5)), milli(used), milli(size))
 		}
 	}
 	bound(LimitRunning, float64(q.Running), float64(u.Running), float64(each.Running))
@@ -255,9 +276,10 @@ func (u Usage) room(q *Quota, each Usage, n int) (fit int, by Limit) {
 	return n, by
 }
 
-// withinLimits returns nil, or the refusal of a launch that would exceed a limit. The leader's policies
-// check this as well, but they decide concurrently.
-func (t *txn) withinLimits(accounts []Account, more Usage) *fsmpb.Result {
+// checkLimits returns the refusal of a launch that adds more to these accounts and would exceed a limit, or else nil.
+// The leader's policies check this as well, but they decide concurrently and on earlier states, so only this check is
+// authoritative.
+func (t *txn) checkLimits(accounts []Account, more Usage) *fsmpb.Result {
 	if t.set < commandset.SharingSince {
 		return nil
 	}
@@ -269,7 +291,7 @@ func (t *txn) withinLimits(accounts []Account, more Usage) *fsmpb.Result {
 	return nil
 }
 
-// of describes an account's limit.
+// of describes an account's limit, for messages.
 func (l Limit) of(a Account) string {
 	if l == LimitPause {
 		return "the pause of " + a.String()
@@ -277,7 +299,7 @@ func (l Limit) of(a Account) string {
 	return "the --" + string(l) + " limit of " + a.String()
 }
 
-// maxAllowedBytes limits the names of a queue's allowed users, taken together.
+// maxAllowedBytes limits the total length of the names of a queue's allowed users.
 const maxAllowedBytes = 64 << 10
 
 // invalidAllowedUsers returns what is wrong with a list of allowed users, or "".
@@ -296,9 +318,9 @@ func invalidAllowedUsers(users []string) string {
 	return ""
 }
 
-// mayUse returns nil, or the refusal of a user whom a queue doesn't allow. It needs no gate, because no queue has
-// allowed users before commandset.QueueAccessSince.
-func (t *trees) mayUse(queue, user string) *fsmpb.Result {
+// checkAccess returns a refusal if the user may not use the queue, or else nil. It needs no gate, because no queue has
+// allowed users before commandset.QueueAccessSince. It relies on applySetQuota to keep AllowedUsers sorted.
+func (t *trees) checkAccess(queue, user string) *fsmpb.Result {
 	account := Account{Queue: cmp.Or(queue, defaultQueue)}
 	allowed := t.quotaOf(account).GetAllowedUsers()
 	switch _, found := slices.BinarySearch(allowed, user); {
@@ -314,7 +336,7 @@ func (t *trees) mayUse(queue, user string) *fsmpb.Result {
 // CheckAccess returns a *RefusedError with CodeForbidden if the user may not use the queue. An empty queue is the
 // default one, and an empty user is a client without credentials.
 func (v *View) CheckAccess(queue, user string) error {
-	if r := v.records.mayUse(queue, user); r != nil {
+	if r := v.records.checkAccess(queue, user); r != nil {
 		return ResultError(r)
 	}
 	return nil

@@ -9,6 +9,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworkid"
 )
 
+// This file maintains the two indexes that quotas are applied to: the usage of each account, and the groups of queued
+// drivers. Neither is part of a snapshot. Apply updates them step by step, whereas Restore rebuilds them from the
+// records in another order, and both must arrive at exactly the same values.
+
 // Account is a queue or a user: something that holds resources and can have a Quota. Exactly one
 // field is set.
 type Account struct{ Queue, User string }
@@ -24,6 +28,7 @@ func (a Account) String() string {
 // defaultQueue is the name of the queue of drivers that name none.
 const defaultQueue = "default"
 
+// accountsOf returns the accounts of a queue and a user, leaving out either if its name is empty.
 func accountsOf(queue, user string) []Account {
 	all := make([]Account, 0, 2)
 	if queue != "" {
@@ -62,13 +67,17 @@ func UsageOf(cores float64, memMiB int64) Usage {
 	return Usage{TotalCores: thousandths(min(cores, maxCPUs)), TotalMemMiB: min(memMiB, maxMemMiB)}
 }
 
+// thousandths rounds cores to three decimal places.
 func thousandths(cores float64) float64 { return math.Round(cores*1000) / 1000 }
 
 // Plus returns the sum.
 func (u Usage) Plus(o Usage) Usage { return u.plus(o, 1) }
 
+// plus returns u + times*o. Rounding after each step keeps errors from accumulating, so subtracting what was added
+// restores u exactly.
 func (u Usage) plus(o Usage, times int) Usage {
-	// The conversions keep the compiler from fusing operations, which only some processors do.
+	// Determinism: the float64 conversions keep the compiler from fusing the multiplication with the addition. Only
+	// some processors do that, and they would round differently from the others.
 	return Usage{
 		Running:     u.Running + times*o.Running,
 		Cores:       thousandths(u.Cores + float64(float64(times)*o.Cores)),
@@ -84,10 +93,11 @@ func (d *Driver) Usage() Usage {
 	return u
 }
 
+// usage returns what a live executor or task holds. An executor has Cores, and a task has CPUs.
 func (e *Executor) usage() Usage { return UsageOf(float64(e.Cores)+e.CPUs, e.MemMiB) }
 
-// charge adds u to the usage of the accounts, or subtracts it if times is -1. Usage is an index: it
-// follows from the records, and is not part of a snapshot.
+// charge adds u to the usage of the accounts, or subtracts it if times is -1. Whatever is charged must later be
+// subtracted with the same accounts and usage. An account that holds nothing has no entry.
 func (t *trees) charge(accounts []Account, u Usage, times int) {
 	for _, a := range accounts {
 		if sum := t.usageOf(a).plus(u, times); sum == (Usage{}) {
@@ -98,6 +108,7 @@ func (t *trees) charge(accounts []Account, u Usage, times int) {
 	}
 }
 
+// accountUsage is an entry of trees.usage.
 type accountUsage struct {
 	Account
 	Usage
@@ -113,20 +124,23 @@ func (t *trees) usageOf(a Account) Usage {
 	return found.Usage
 }
 
+// chargeExecutor calls charge for an executor and the accounts of its application, which must already be stored.
 func (t *trees) chargeExecutor(e *Executor, times int) {
 	if a, found := t.apps.Get(e.AppID); found {
 		t.charge(a.Accounts(), e.usage(), times)
 	}
 }
 
+// chargeAgentExecutors calls charge for some of a fine-grained application's Mesos executors.
 func (t *trees) chargeAgentExecutors(a *App, list []*AgentExecutor, times int) {
 	for _, x := range list {
 		t.charge(a.Accounts(), UsageOf(x.Cpus, x.MemMib), times)
 	}
 }
 
-// withOwner returns a hosted application with its Owner set. One that an earlier release registered
-// starts to count here, with all that it holds. queue is the one that it names, if any. The caller stores the result.
+// withOwner returns a copy of a hosted application with its Owner set, or a itself if it has one or cannot have one.
+// queue is the queue that the application names, if any. An application that an earlier release registered had no
+// accounts, so all that it holds is charged here. The caller must therefore store the result.
 func (t *txn) withOwner(a *App, queue string) *App {
 	if a.Owner != nil || !a.Hosted() || t.set < commandset.SharingSince {
 		return a
@@ -140,6 +154,8 @@ func (t *txn) withOwner(a *App, queue string) *App {
 	return &next
 }
 
+// driverOfFramework implements View.DriverOfFramework. The framework id of an application in cluster mode contains the
+// task id of its driver's attempt, which saves a scan of all drivers.
 func (t *trees) driverOfFramework(id string) (*Driver, *Attempt) {
 	for task := range frameworkid.TaskIDs(id) {
 		d, found := t.driver(DriverOfTask(task))
@@ -169,7 +185,7 @@ func (v *View) Usages(visit func(Account, Usage) bool) {
 	v.records.usage.Scan(func(u accountUsage) bool { return visit(u.Account, u.Usage) })
 }
 
-// OutsideQueues returns what the hosted applications hold that belong to no queue, and how many of them hold
+// OutsideQueues returns the total usage of the hosted applications that belong to no queue, and how many of them hold
 // anything. It visits their executors.
 func (v *View) OutsideQueues() (held Usage, apps int) {
 	v.Apps(func(a *App) bool {
@@ -183,6 +199,7 @@ func (v *View) OutsideQueues() (held Usage, apps int) {
 	return held, apps
 }
 
+// usageOfApp adds up what an application's live executors, tasks and Mesos executors hold.
 func (t *trees) usageOfApp(a *App) (u Usage) {
 	for _, x := range a.AgentExecutors {
 		u = u.Plus(UsageOf(x.Cpus, x.MemMib))
@@ -194,19 +211,20 @@ func (t *trees) usageOfApp(a *App) (u Usage) {
 	return u
 }
 
-// A group is the queued drivers with the same queue, user and size. Quotas treat them all
-// alike, so whoever applies quotas looks at each group instead of each driver.
+// A group is the set of queued drivers with the same queue, user and size, without those that are Held. Quotas treat
+// them all alike, so code that applies quotas looks at each group instead of each driver.
 type group struct {
 	groupKey
-	size  int
+	size  int     // the number of drivers; an empty group is not stored
 	first *Driver // in launch order
 }
 
+// groupKey is what the drivers of a group have in common.
 type groupKey struct {
 	queue, user string
 	cores       float64
 	memMiB      int64
-	executor    Usage
+	executor    Usage // the size of the first executor; see Driver.ExecutorCores
 }
 
 func (d *Driver) group() groupKey {
@@ -216,26 +234,28 @@ func (d *Driver) group() groupKey {
 // group returns the group of the schedule's runs.
 func (s *Schedule) group() groupKey { return groupOf(s.Driver) }
 
+// groupOf returns the group that the driver of a submission would join.
 func groupOf(c *fsmpb.SubmitDriver) groupKey {
 	return groupKey{cmp.Or(c.Queue, defaultQueue), c.User, c.Cores, c.MemMib, Usage{TotalCores: c.ExecutorCores, TotalMemMiB: c.ExecutorMemMib}}
 }
 
-// head returns a driver that is ordered before all of the group.
-func (k groupKey) head() *Driver {
+// pivot returns a dummy driver with the group's accounts and size, which is ordered before all drivers of the group.
+func (k groupKey) pivot() *Driver {
 	return &Driver{
 		Queue: k.queue, User: k.user, Cores: k.cores, MemMiB: k.memMiB, Priority: math.Inf(1),
 		ExecutorCores: k.executor.TotalCores, ExecutorMemMiB: k.executor.TotalMemMiB,
 	}
 }
 
-// room returns what a driver needs under its limits: its own usage, and that of its first executor.
-func (d *Driver) room() Usage { return d.UsageWith(d.ExecutorCores, d.ExecutorMemMiB) }
+// requiredRoom returns the room that a driver needs within its limits: its own usage, and that of its first executor.
+func (d *Driver) requiredRoom() Usage { return d.UsageWith(d.ExecutorCores, d.ExecutorMemMiB) }
 
 // UsageWith returns the usage of a launched driver together with one executor of this size.
 func (d *Driver) UsageWith(cores float64, memMiB int64) Usage {
 	return d.Usage().Plus(UsageOf(cores, memMiB))
 }
 
+// compare orders groups by queue, user and size. UnpausedGroups relies on the queue coming first.
 func (k groupKey) compare(o groupKey) int {
 	if k == o {
 		return 0
@@ -246,6 +266,7 @@ func (k groupKey) compare(o groupKey) int {
 
 func groupBefore(a, b group) bool { return a.compare(b.groupKey) < 0 }
 
+// launchesBeforeByGroup orders drivers by group, and within a group in launch order.
 func launchesBeforeByGroup(a, b *Driver) bool {
 	if c := a.group().compare(b.group()); c != 0 {
 		return c < 0
@@ -253,7 +274,7 @@ func launchesBeforeByGroup(a, b *Driver) bool {
 	return launchesBefore(a, b)
 }
 
-// enqueue adds a queued driver to the indexes of the queue.
+// enqueue adds a queued driver to waiting and, unless it is Held, to its group.
 func (t *trees) enqueue(d *Driver) {
 	t.waiting.Load(d) // like Set, but faster at the end, where most drivers go
 	if d.Held() {
@@ -269,6 +290,7 @@ func (t *trees) enqueue(d *Driver) {
 	t.groups.Set(g)
 }
 
+// dequeue undoes enqueue. d must be the version that was enqueued.
 func (t *trees) dequeue(d *Driver) {
 	t.waiting.Delete(d)
 	if _, found := t.grouped.Delete(d); !found {
@@ -307,6 +329,7 @@ func (v *View) UnpausedGroups(visit func(first *Driver, size int) bool) {
 	for more := it.First(); more; {
 		g := it.Item()
 		if v.Quota(g.queue, "").GetPaused() {
+			// Appending a zero byte gives the smallest name after this queue's.
 			more = it.Seek(group{groupKey: groupKey{queue: g.queue + "\x00"}})
 		} else {
 			more = visit(g.first, g.size) && it.Next()

@@ -7,6 +7,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 )
 
+// This file decides whether the queue has room for another driver. Without quotas, Policy.MaxDrivers simply limits the
+// queued drivers. With quotas, the drivers that one account's limit or pause holds back must not fill the queue for
+// everybody else. So each account has an allowance of MaxDrivers for the drivers that it holds back, and all other
+// drivers use one shared allowance.
+//
+// countBacklog defines how the drivers are divided, by visiting every group. That is too slow to do for each submission, so
+// Apply keeps the same counts incrementally, in allowances. The treap at the end of the file serves those.
+
 // Backlog divides the queued drivers among the allowances, each of which is Policy.MaxDrivers.
 type Backlog struct {
 	// Shared counts the drivers that only wait for agents. Everybody shares this allowance.
@@ -22,9 +30,8 @@ func (v *View) Backlog() Backlog {
 	return v.backlog
 }
 
-// countBacklog fills each quota with queued drivers, group by group. Those that don't fit are held back. The user comes
-// first, so that a limited user can't use up the allowance of a queue, unless that queue is paused.
-// Apply gets the same result from allowances.
+// countBacklog fills each quota with queued drivers, group by group, and counts those that don't fit as held back. The user's
+// quota is applied first, so that a limited user can't use up the allowance of a queue, unless that queue is paused.
 func (t *trees) countBacklog() Backlog {
 	b := Backlog{Shared: t.grouped.Len(), Held: map[Account]int{}}
 	if t.quotas.Len() == 0 {
@@ -47,7 +54,7 @@ func (t *trees) countBacklog() Backlog {
 		return fit
 	}
 	t.groups.Scan(func(g group) bool {
-		each, n := g.head().room(), g.size
+		each, n := g.pivot().requiredRoom(), g.size
 		queue := find(queues, g.queue, Account{Queue: g.queue})
 		if !queue.paused() {
 			n = take(find(users, g.user, Account{User: g.user}), each, n)
@@ -58,14 +65,15 @@ func (t *trees) countBacklog() Backlog {
 	return b
 }
 
-// limitedAccount is an account whose quota is being filled with queued drivers.
+// limitedAccount is an account whose quota is being filled with queued drivers, as if they were launched.
 type limitedAccount struct {
 	Account
 	quota *Quota // may be nil
-	usage Usage  // if all of them were launched that the quota allows
-	held  int    // the others
+	usage Usage  // what it holds, plus the queued drivers that have fit so far
+	held  int    // the number of queued drivers that have not fit
 }
 
+// limitedAccount returns an account with its quota and its usage, before any queued driver is counted.
 func (t *trees) limitedAccount(a Account) limitedAccount {
 	if a != (Account{}) { // drivers need not have a user
 		if q := t.quotaOf(a); q != nil {
@@ -80,9 +88,9 @@ func (a *limitedAccount) paused() bool { return a.quota.GetPaused() }
 // limitFor returns the limit that leaves no room for more, or "".
 func (a *limitedAccount) limitFor(more Usage) Limit { return a.usage.Exceeds(a.quota, more) }
 
-// take counts n drivers of the same size, and returns how many of them the quota allows.
+// take counts n drivers of the size each, and returns how many of them the quota allows.
 func (a *limitedAccount) take(each Usage, n int) (fit int) {
-	fit, _ = a.usage.room(a.quota, each, n)
+	fit, _ = a.usage.countFitting(a.quota, each, n)
 	a.held += n - fit
 	if fit > 0 {
 		a.usage = a.usage.plus(each, fit)
@@ -90,10 +98,10 @@ func (a *limitedAccount) take(each Usage, n int) (fit int) {
 	return fit
 }
 
-// queueFull is Spark's wording.
+// queueFull is the message with which Spark's dispatcher refuses a submission when its queue is full.
 const queueFull = "Already reached maximum submission size"
 
-// admit returns nil, or why one more driver of a group is not accepted.
+// admit returns a refusal if one more driver of the group k cannot be queued now, or else nil.
 func (t *txn) admit(k groupKey) *fsmpb.Result {
 	refusal, byGroup := t.admission()
 	if !byGroup {
@@ -111,7 +119,8 @@ func (t *txn) admit(k groupKey) *fsmpb.Result {
 	}
 }
 
-// admission returns nil, or why no driver is accepted. If byGroup is set, the allowances decide instead.
+// admission makes the checks of admit that are the same for all groups. It returns a refusal if no driver can be queued. If
+// byGroup is set, the queue is full as a whole but there are quotas, so the allowance of the driver's group decides.
 func (t *txn) admission() (refusal *fsmpb.Result, byGroup bool) {
 	switch fw, p := t.scalars.framework, t.scalars.policy; {
 	case fw.State == FrameworkRemoved || fw.State == FrameworkTornDown:
@@ -125,30 +134,34 @@ func (t *txn) admission() (refusal *fsmpb.Result, byGroup bool) {
 		return refuse(CodeQueueFull, queueFull), false
 	case t.records.quotas.Len() > 0:
 		return nil, true
-	case t.records.grouped.Len() < int(p.MaxDrivers): // runs that have given way don't count
+	case t.records.grouped.Len() < int(p.MaxDrivers): // drivers that are Held don't count
 		return nil, false
 	default:
 		return refuse(CodeQueueFull, queueFull), false
 	}
 }
 
-// allowances is the Backlog that Apply keeps from one entry to the next, with the blocked schedules that it has room for. It
-// follows from the records, and is not part of a snapshot. After a write, it recounts only the users and queues concerned.
-// A user's count visits their groups. That of a queue, which may have thousands of users, goes through a lineup.
+// allowances is the Backlog that Apply keeps from one entry to the next, together with the blocked schedules that it has room
+// for. The trees report their writes to it, and recount then visits only the users and queues concerned. Recounting a user
+// visits all of the user's groups. A queue may have thousands of users, so it keeps its groups in a sizeTreap.
+//
+// allowances is a mutable cache, which is part of neither Views nor snapshots, so one node may have it while another
+// starts from scratch. Determinism therefore requires that its results after recount depend only on the records, and
+// not on the order of the writes that led to them.
 type allowances struct {
-	size   int // of each allowance
+	size   int // of each allowance: Policy.MaxDrivers
 	users  map[string]*userBacklog
 	queues map[string]*queueBacklog
-	held   int // by all accounts
+	held   int // the number of drivers that all accounts together hold back
 
-	// Blocked schedules whose run would fit the allowance of its user or its queue, and those that need the shared one.
-	// The last two have only the first schedule of each queue.
-	forUser, forQueue, forShared scheduleLineup
+	// The blocked schedules whose run would fit the allowance of its user, those whose run would fit that of its queue,
+	// and those that need the shared allowance. The last two have only the first such schedule of each queue.
+	forUser, forQueue, forShared scheduleTreap
 
 	// What has been written since the last count.
-	dropped     bool // too much, or a quota; nothing else is set then
-	written     []groupKey
-	maxWritten  int
+	dropped     bool       // too much was written, or a quota; no other field is set then
+	written     []groupKey // may have duplicates
+	maxWritten  int        // the length of written at which the allowances are dropped
 	staleUsers  []*userBacklog
 	staleQueues []*queueBacklog
 }
@@ -156,50 +169,52 @@ type allowances struct {
 // userBacklog is a user with queued drivers or blocked schedules. Drivers without a user share one that has no quota.
 type userBacklog struct {
 	limitedAccount
-	stale  bool
-	groups []*groupBacklog // in their order
+	stale  bool            // it is in allowances.staleUsers
+	groups []*groupBacklog // sorted by groupKey
 }
 
 // queueBacklog is a queue with queued drivers or blocked schedules.
 type queueBacklog struct {
 	limitedAccount
-	stale  bool
-	groups int
+	stale  bool // it is in allowances.staleQueues
+	groups int  // the number of groupBacklogs that have it as their parent
 
-	// What the users' quotas let through.
-	drivers   lineup[groupKey]
-	schedules scheduleLineup
+	// The queued drivers and the blocked schedules that their users' quotas let through.
+	drivers   sizeTreap[groupKey]
+	schedules scheduleTreap
 
-	forQueue, forShared *Schedule // its items in these lineups of allowances
+	forQueue, forShared *Schedule // its current items in the treaps of allowances with these names
 }
 
 // groupBacklog is a group that has queued drivers, or for which schedules are blocked.
 type groupBacklog struct {
 	groupKey
-	in      *queueBacklog
-	each    Usage
-	queued  int
-	blocked *Schedule // the first to start a run
+	parent  *queueBacklog // its queue
+	each    Usage         // the room that each of its drivers requires
+	queued  int           // the number of its drivers
+	blocked *Schedule     // the first of its schedules to start a run; may be nil
 
-	passed          int       // its item in the queue's drivers
-	forUser, onward *Schedule // its items in allowances.forUser and in the queue's schedules
+	passed          int       // how many of queued the user's quota lets through to parent.drivers
+	forUser, onward *Schedule // its current items in allowances.forUser and in parent.schedules
 }
 
-// unusedWrites is how many writes the allowances outlast unused, beyond one for each group and blocked schedule.
-// By then, counting from scratch costs no more than catching up.
-const unusedWrites = 1000
+// maxIdleWrites is how many writes the allowances record without being used, beyond one for each group and blocked
+// schedule. After that they are dropped, because counting from scratch costs no more than catching up.
+const maxIdleWrites = 1000
 
-// currentAllowances returns the allowances for Apply, which needs them only with quotas, and once Policy.MaxDrivers drivers are queued.
+// currentAllowances returns up-to-date allowances of the given size, creating them if necessary. Apply needs them only
+// with quotas, and only once Policy.MaxDrivers drivers are queued.
 func (t *trees) currentAllowances(size int) *allowances {
 	if a := t.allowances; a == nil || a.dropped || a.size != size {
-		t.keepAllowances(size)
+		t.resetAllowances(size)
 	}
 	t.allowances.recount(t)
 	return t.allowances
 }
 
-// keepAllowances starts with allowances for which every group has just been written.
-func (t *trees) keepAllowances(size int) {
+// resetAllowances installs empty allowances in which every group counts as written, so that the next recount counts
+// everything. It also subscribes them to the writes of the trees that they depend on.
+func (t *trees) resetAllowances(size int) {
 	a := &allowances{size: size, users: map[string]*userBacklog{}, queues: map[string]*queueBacklog{}}
 	t.groups.Scan(func(g group) bool {
 		a.written = append(a.written, g.groupKey)
@@ -216,8 +231,11 @@ func (t *trees) keepAllowances(size int) {
 	t.quotas.onWrite = a.drop
 }
 
+// drop frees the counts, and makes currentAllowances start from scratch.
 func (a *allowances) drop() { *a = allowances{dropped: true} }
 
+// groupChanged records a write to a group or to one of its blocked schedules. The write has not happened yet, so the
+// group is only read by the next recount.
 func (a *allowances) groupChanged(k groupKey) {
 	if len(a.written) < a.maxWritten {
 		a.written = append(a.written, k)
@@ -226,29 +244,31 @@ func (a *allowances) groupChanged(k groupKey) {
 	}
 }
 
-func (a *allowances) usageChanged(of Account) {
-	if of.User != "" {
-		a.markUser(a.users[of.User])
+// usageChanged records a write to an account's usage.
+func (a *allowances) usageChanged(account Account) {
+	if account.User != "" {
+		a.markUserStale(a.users[account.User])
 	} else {
-		a.markQueue(a.queues[of.Queue])
+		a.markQueueStale(a.queues[account.Queue])
 	}
 }
 
-// markUser has a user recounted, unless it is nil.
-func (a *allowances) markUser(u *userBacklog) {
+// markUserStale queues u for the next recount. u is nil for a user with nothing to count.
+func (a *allowances) markUserStale(u *userBacklog) {
 	if u != nil && !u.stale {
 		u.stale, a.staleUsers = true, append(a.staleUsers, u)
 	}
 }
 
-// markQueue has a queue recounted, unless it is nil.
-func (a *allowances) markQueue(q *queueBacklog) {
+// markQueueStale queues q for the next recount. q is nil for a queue with nothing to count.
+func (a *allowances) markQueueStale(q *queueBacklog) {
 	if q != nil && !q.stale {
 		q.stale, a.staleQueues = true, append(a.staleQueues, q)
 	}
 }
 
-// recount catches up with the records. Each step marks what the next one has to visit.
+// recount catches up with the records. The order of the steps matters: reading a group marks its user as stale, and
+// recounting a user marks the queues that it affects.
 func (a *allowances) recount(t *trees) {
 	for _, k := range a.written {
 		a.readGroup(t, k)
@@ -259,10 +279,12 @@ func (a *allowances) recount(t *trees) {
 	for _, q := range a.staleQueues {
 		a.recountQueue(t, q)
 	}
-	a.written, a.maxWritten = nil, unusedWrites+t.groups.Len()+t.blocked.Len()
+	a.written, a.maxWritten = nil, maxIdleWrites+t.groups.Len()+t.blocked.Len()
 	a.staleUsers, a.staleQueues = nil, nil
 }
 
+// readGroup reads the number of drivers and the first blocked schedule of a group from the trees. It creates the
+// entries for the group, its user and its queue if they are missing.
 func (a *allowances) readGroup(t *trees, k groupKey) {
 	u, q := a.users[k.user], a.queues[k.queue]
 	if u == nil {
@@ -275,26 +297,28 @@ func (a *allowances) readGroup(t *trees, k groupKey) {
 	}
 	i, found := slices.BinarySearchFunc(u.groups, k, (*groupBacklog).compare)
 	if !found {
-		u.groups = slices.Insert(u.groups, i, &groupBacklog{groupKey: k, in: q, each: k.head().room()})
+		u.groups = slices.Insert(u.groups, i, &groupBacklog{groupKey: k, parent: q, each: k.pivot().requiredRoom()})
 		q.groups++
 	}
 	stored, _ := t.groups.Get(group{groupKey: k})
 	u.groups[i].queued, u.groups[i].blocked = stored.size, t.firstBlockedIn(k)
-	a.markUser(u)
+	a.markUserStale(u)
 }
 
+// recountUser fills a user's quota again, and passes the drivers that fit on to their queues. It deletes the groups
+// that have become empty, and the user if none is left.
 func (a *allowances) recountUser(t *trees, u *userBacklog) {
 	a.held -= u.held
 	u.usage, u.held = t.usageOf(u.Account), 0
 	for _, g := range u.groups {
 		passed := g.queued
-		if !g.in.paused() {
+		if !g.parent.paused() {
 			passed = u.take(g.each, g.queued)
 		}
 		if passed != g.passed {
 			g.passed = passed
-			g.in.drivers.set(g.groupKey, g.each, passed)
-			a.markQueue(g.in)
+			g.parent.drivers.set(g.groupKey, g.each, passed)
+			a.markQueueStale(g.parent)
 		}
 	}
 	a.held += u.held
@@ -303,8 +327,8 @@ func (a *allowances) recountUser(t *trees, u *userBacklog) {
 		if g.queued > 0 || g.blocked != nil {
 			return false
 		}
-		g.in.groups--
-		a.markQueue(g.in)
+		g.parent.groups--
+		a.markQueueStale(g.parent)
 		return true
 	})
 	u.stale = false
@@ -313,31 +337,35 @@ func (a *allowances) recountUser(t *trees, u *userBacklog) {
 	}
 }
 
-// placeBlocked leaves a group's blocked schedule to its queue, unless the user's quota would hold the run back.
+// placeBlocked files a group's first blocked schedule under the account that decides about its run. That is the queue,
+// unless the user's quota would hold the run back. Then the schedule goes into forUser if the user's allowance has
+// room, and otherwise nowhere.
 func (a *allowances) placeBlocked(u *userBacklog, g *groupBacklog) {
 	var forUser, onward *Schedule
 	switch {
 	case g.blocked == nil:
-	case g.in.paused() || u.limitFor(g.each) == "":
+	case g.parent.paused() || u.limitFor(g.each) == "":
 		onward = g.blocked
 	case u.held < a.size:
 		forUser = g.blocked
 	}
 	a.forUser.replace(&g.forUser, forUser)
 	if onward != g.onward {
-		g.in.schedules.replace(&g.onward, onward)
-		a.markQueue(g.in)
+		g.parent.schedules.replace(&g.onward, onward)
+		a.markQueueStale(g.parent)
 	}
 }
 
+// recountQueue fills a queue's quota again. It then finds the queue's first blocked schedule whose run the quota would
+// hold back, if the queue's allowance has room for that, and the first whose run would need the shared allowance.
 func (a *allowances) recountQueue(t *trees, q *queueBacklog) {
 	a.held -= q.held
 	q.usage, q.held = t.usageOf(q.Account), 0
 	q.drivers.root.fill(&q.limitedAccount)
 	a.held += q.held
 
-	forQueue, _ := q.schedules.root.first(func(_, most Usage) bool { return q.held < a.size && q.limitFor(most) != "" })
-	forShared, _ := q.schedules.root.first(func(least, _ Usage) bool { return q.limitFor(least) == "" })
+	forQueue, _ := q.schedules.root.first(func(_, maxSize Usage) bool { return q.held < a.size && q.limitFor(maxSize) != "" })
+	forShared, _ := q.schedules.root.first(func(minSize, _ Usage) bool { return q.limitFor(minSize) == "" })
 	a.forQueue.replace(&q.forQueue, forQueue)
 	a.forShared.replace(&q.forShared, forShared)
 	q.stale = false
@@ -349,21 +377,21 @@ func (a *allowances) recountQueue(t *trees, q *queueBacklog) {
 // shared returns how many drivers use the shared allowance.
 func (a *allowances) shared(t *trees) int { return t.grouped.Len() - a.held }
 
-// account returns an account as it has been counted.
-func (a *allowances) account(t *trees, of Account) limitedAccount {
-	if u := a.users[of.User]; u != nil && of.Queue == "" {
+// account returns an account as it has been counted. One without queued drivers or blocked schedules is read from the trees.
+func (a *allowances) account(t *trees, account Account) limitedAccount {
+	if u := a.users[account.User]; u != nil && account.Queue == "" {
 		return u.limitedAccount
 	}
-	if q := a.queues[of.Queue]; q != nil {
+	if q := a.queues[account.Queue]; q != nil {
 		return q.limitedAccount
 	}
-	return t.limitedAccount(of)
+	return t.limitedAccount(account)
 }
 
 // allowanceOf returns how many drivers use the allowance that one more driver of a group would count against.
 // Unless that is the shared one, it also returns the account and the limit that would hold the driver back.
 func (a *allowances) allowanceOf(t *trees, k groupKey) (used int, by Account, limit Limit) {
-	need, queue := k.head().room(), a.account(t, Account{Queue: k.queue})
+	need, queue := k.pivot().requiredRoom(), a.account(t, Account{Queue: k.queue})
 	if !queue.paused() {
 		user := a.account(t, Account{User: k.user})
 		if limit = user.limitFor(need); limit != "" {
@@ -376,97 +404,105 @@ func (a *allowances) allowanceOf(t *trees, k groupKey) (used int, by Account, li
 	return a.shared(t), Account{}, ""
 }
 
-// lineup is an ordered list of items that each stand for some drivers of one size. It is a treap in which each node
-// summarizes its subtree, so that a limit can take or skip the whole subtree in one step.
-type lineup[K interface{ compare(K) int }] struct {
-	root  *lineupNode[K]
-	added uint64 // the source of ranks
+// sizeTreap is an ordered list of items, each of which stands for some drivers of one size. It is a treap: a search
+// tree by key, kept balanced by being a heap by pseudorandom priority. Each node summarizes its subtree, so that a
+// limit can take or skip the whole subtree in one step. The shape of the tree depends on the order of insertions, but
+// the effect of fill and the result of first do not.
+type sizeTreap[K interface{ compare(K) int }] struct {
+	root  *treapNode[K]
+	added uint64 // the number of nodes ever added, from which priorities are derived
 }
 
-type lineupNode[K any] struct {
+// treapNode is an item of a sizeTreap: n drivers of the size each.
+type treapNode[K any] struct {
 	key         K
 	each        Usage
 	n           int
 	all         sizeSummary // of the subtree
-	rank        uint64      // at least that of its children
-	left, right *lineupNode[K]
+	priority    uint64      // at least that of its children
+	left, right *treapNode[K]
 }
 
-// sizeSummary summarizes the sizes of some drivers. least and most are taken separately for each part of a Usage.
+// sizeSummary summarizes the sizes of n drivers. The minimum and the maximum are taken separately for each field of
+// Usage, so they are bounds, and need not be the size of any one driver.
 type sizeSummary struct {
-	n                int
-	sum, least, most Usage
+	n                     int
+	sum, minSize, maxSize Usage
 }
 
+// add merges o into s. Neither may be empty.
 func (s *sizeSummary) add(o *sizeSummary) {
 	s.n += o.n
 	s.sum = s.sum.Plus(o.sum)
-	s.least = Usage{min(s.least.Running, o.least.Running), min(s.least.Cores, o.least.Cores),
-		min(s.least.TotalCores, o.least.TotalCores), min(s.least.TotalMemMiB, o.least.TotalMemMiB)}
-	s.most = Usage{max(s.most.Running, o.most.Running), max(s.most.Cores, o.most.Cores),
-		max(s.most.TotalCores, o.most.TotalCores), max(s.most.TotalMemMiB, o.most.TotalMemMiB)}
+	s.minSize = Usage{min(s.minSize.Running, o.minSize.Running), min(s.minSize.Cores, o.minSize.Cores),
+		min(s.minSize.TotalCores, o.minSize.TotalCores), min(s.minSize.TotalMemMiB, o.minSize.TotalMemMiB)}
+	s.maxSize = Usage{max(s.maxSize.Running, o.maxSize.Running), max(s.maxSize.Cores, o.maxSize.Cores),
+		max(s.maxSize.TotalCores, o.maxSize.TotalCores), max(s.maxSize.TotalMemMiB, o.maxSize.TotalMemMiB)}
 }
 
 // set adds or replaces an item, or removes it if n is 0.
-func (l *lineup[K]) set(key K, each Usage, n int) { l.root = l.setIn(l.root, key, each, n) }
+func (l *sizeTreap[K]) set(key K, each Usage, n int) { l.root = l.setIn(l.root, key, each, n) }
 
-func (l *lineup[K]) setIn(at *lineupNode[K], key K, each Usage, n int) *lineupNode[K] {
+// setIn implements set for the subtree at, and returns its new root. On the way back up, it rotates a child above its
+// parent if the child has the higher priority.
+func (l *sizeTreap[K]) setIn(at *treapNode[K], key K, each Usage, n int) *treapNode[K] {
 	if at == nil {
 		if n == 0 {
 			return nil
 		}
 		l.added++
-		return (&lineupNode[K]{key: key, each: each, n: n, rank: scramble(l.added)}).summarized()
+		return (&treapNode[K]{key: key, each: each, n: n, priority: splitMix64(l.added)}).updateSummary()
 	}
 	switch order := key.compare(at.key); {
 	case order < 0:
 		at.left = l.setIn(at.left, key, each, n)
-		if top := at.left; top != nil && top.rank > at.rank {
+		if top := at.left; top != nil && top.priority > at.priority {
 			at.left = top.right
-			top.right = at.summarized()
+			top.right = at.updateSummary()
 			at = top
 		}
 	case order > 0:
 		at.right = l.setIn(at.right, key, each, n)
-		if top := at.right; top != nil && top.rank > at.rank {
+		if top := at.right; top != nil && top.priority > at.priority {
 			at.right = top.left
-			top.left = at.summarized()
+			top.left = at.updateSummary()
 			at = top
 		}
 	case n == 0:
-		return at.left.followedBy(at.right)
+		return at.left.join(at.right)
 	default:
 		at.each, at.n = each, n
 	}
-	return at.summarized()
+	return at.updateSummary()
 }
 
-// scramble is the mixing function of SplitMix64.
-func scramble(x uint64) uint64 {
+// splitMix64 is the mixing function of the SplitMix64 generator. It turns a counter into evenly spread priorities,
+// without the randomness that this package must not use.
+func splitMix64(x uint64) uint64 {
 	x *= 0x9e3779b97f4a7c15
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
 	x = (x ^ x>>27) * 0x94d049bb133111eb
 	return x ^ x>>31
 }
 
-// followedBy joins two subtrees, either of which may be nil.
-func (x *lineupNode[K]) followedBy(y *lineupNode[K]) *lineupNode[K] {
+// join joins two subtrees, either of which may be nil, and returns the root. All keys of x must come before those of y.
+func (x *treapNode[K]) join(y *treapNode[K]) *treapNode[K] {
 	switch {
 	case x == nil:
 		return y
 	case y == nil:
 		return x
-	case x.rank > y.rank:
-		x.right = x.right.followedBy(y)
-		return x.summarized()
+	case x.priority > y.priority:
+		x.right = x.right.join(y)
+		return x.updateSummary()
 	default:
-		y.left = x.followedBy(y.left)
-		return y.summarized()
+		y.left = x.join(y.left)
+		return y.updateSummary()
 	}
 }
 
-// summarized updates the summary of x from those of its children, and returns x.
-func (x *lineupNode[K]) summarized() *lineupNode[K] {
+// updateSummary recomputes the summary of x from its own item and the summaries of its children, and returns x.
+func (x *treapNode[K]) updateSummary() *treapNode[K] {
 	x.all = sizeSummary{x.n, Usage{}.plus(x.each, x.n), x.each, x.each}
 	if x.left != nil {
 		x.all.add(&x.left.all)
@@ -478,13 +514,13 @@ func (x *lineupNode[K]) summarized() *lineupNode[K] {
 }
 
 // fill has the same effect as a.take for each item of the subtree in order. It returns how many nodes it has visited.
-func (x *lineupNode[K]) fill(a *limitedAccount) (visited int) {
+func (x *treapNode[K]) fill(a *limitedAccount) (visited int) {
 	switch {
 	case x == nil:
 		return 0
-	case a.limitFor(x.all.sum) == "":
+	case a.limitFor(x.all.sum) == "": // all of them fit
 		a.usage = a.usage.Plus(x.all.sum)
-	case a.limitFor(x.all.least) != "":
+	case a.limitFor(x.all.minSize) != "": // none of them fits
 		a.held += x.all.n
 	default:
 		visited = x.left.fill(a)
@@ -494,10 +530,10 @@ func (x *lineupNode[K]) fill(a *limitedAccount) (visited int) {
 	return visited + 1
 }
 
-// first returns the key of the subtree's first item that is wanted. wanted gets the bounds of some sizes,
-// and reports whether any size between them is wanted.
-func (x *lineupNode[K]) first(wanted func(least, most Usage) bool) (key K, found bool) {
-	if x == nil || !wanted(x.all.least, x.all.most) {
+// first returns the key of the subtree's first item whose size is wanted. wanted gets the bounds of some sizes, and
+// reports whether any size between them is wanted, so that first can skip whole subtrees.
+func (x *treapNode[K]) first(wanted func(minSize, maxSize Usage) bool) (key K, found bool) {
+	if x == nil || !wanted(x.all.minSize, x.all.maxSize) {
 		return key, false
 	}
 	if key, found = x.left.first(wanted); found {
@@ -509,11 +545,11 @@ func (x *lineupNode[K]) first(wanted func(least, most Usage) bool) (key K, found
 	return x.right.first(wanted)
 }
 
-// scheduleLineup has blocked schedules in the order in which they start runs, with the sizes of these runs.
-type scheduleLineup struct{ lineup[*Schedule] }
+// scheduleTreap has blocked schedules in the order in which they start runs, with the sizes of these runs.
+type scheduleTreap struct{ sizeTreap[*Schedule] }
 
-// replace replaces the schedule in item with next, both there and in the lineup. Either may be nil.
-func (l *scheduleLineup) replace(item **Schedule, next *Schedule) {
+// replace removes *item from the treap, adds next, and sets *item to next. Either schedule may be nil.
+func (l *scheduleTreap) replace(item **Schedule, next *Schedule) {
 	if *item == next {
 		return
 	}
@@ -521,14 +557,14 @@ func (l *scheduleLineup) replace(item **Schedule, next *Schedule) {
 		l.set(*item, Usage{}, 0)
 	}
 	if next != nil {
-		l.set(next, next.group().head().room(), 1)
+		l.set(next, next.group().pivot().requiredRoom(), 1)
 	}
 	*item = next
 }
 
-// compare orders schedules in a lineup. It also compares the groups, because a schedule that changes its group may be added
-// for the new one before it is removed for the old one.
-func (s *Schedule) compare(o *Schedule) int { //nolint:unused // lineup calls it through its type parameter
+// compare orders schedules in a scheduleTreap. It also compares the groups, because a schedule that changes its group
+// may be added for the new one before it is removed for the old one.
+func (s *Schedule) compare(o *Schedule) int { //nolint:unused // sizeTreap calls it through its type parameter
 	switch {
 	case startsBefore(s, o):
 		return -1
@@ -539,7 +575,7 @@ func (s *Schedule) compare(o *Schedule) int { //nolint:unused // lineup calls it
 }
 
 // first returns the first schedule, or nil.
-func (l *scheduleLineup) first() *Schedule {
+func (l *scheduleTreap) first() *Schedule {
 	s, _ := l.root.first(func(_, _ Usage) bool { return true })
 	return s
 }

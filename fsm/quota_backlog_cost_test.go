@@ -111,10 +111,10 @@ func TestAFullQueueIsNotCountedAgainForEachEntry(t *testing.T) {
 
 func TestALimitVisitsFewGroupsOfALongLineup(t *testing.T) {
 	const users = 10_000
-	var l lineup[groupKey]
+	var l sizeTreap[groupKey]
 	for i := range users { // in order, which is the worst for a tree that doesn't balance itself
 		k := groupKey{user: fmt.Sprintf("user%05d", i), cores: float64(1 + i%7), memMiB: int64(1024 + i%1000)}
-		l.set(k, k.head().room(), 1+i%2)
+		l.set(k, k.pivot().requiredRoom(), 1+i%2)
 	}
 	for _, q := range []*Quota{
 		{Paused: true}, {Running: users}, {TotalCores: 30_001}, {Cores: 1e6}, {TotalCores: 50_000, TotalMemMib: 1 << 23},
@@ -133,7 +133,7 @@ func TestTheAllowancesAreDroppedWhileTheQueueHasRoom(t *testing.T) {
 	for d := range n.s.View().Waiting {
 		n.kill(d.ID)
 	}
-	for i := range unusedWrites {
+	for i := range maxIdleWrites {
 		n.kill(n.submit(of("", fmt.Sprint("user", i))))
 	}
 	assert.Equal(t, "dropped", n.s.records.allowances.dropped, true)

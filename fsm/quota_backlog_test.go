@@ -138,11 +138,11 @@ func countedBacklog(v *View) (Backlog, map[Account]Usage) {
 			if _, found := added[a]; !found {
 				added[a] = v.Usage(a)
 			}
-			fit, _ := added[a].room(v.QuotaOf(a), d.room(), n)
+			fit, _ := added[a].countFitting(v.QuotaOf(a), d.requiredRoom(), n)
 			if fit < n {
 				b.Held[a] += n - fit
 			}
-			added[a], n = added[a].plus(d.room(), fit), fit
+			added[a], n = added[a].plus(d.requiredRoom(), fit), fit
 		}
 		b.Shared += n
 		return true
@@ -189,12 +189,12 @@ func countedAdmission(v *View) func(groupKey) string {
 		if p.MaxDriversCountsLaunched {
 			return queueFull
 		}
-		accounts := k.head().Accounts()
+		accounts := k.pivot().Accounts()
 		if !v.QuotaOf(accounts[0]).GetPaused() {
 			slices.Reverse(accounts)
 		}
 		for _, a := range accounts {
-			switch limit := cmp.Or(usage[a], v.Usage(a)).Exceeds(v.QuotaOf(a), k.head().room()); {
+			switch limit := cmp.Or(usage[a], v.Usage(a)).Exceeds(v.QuotaOf(a), k.pivot().requiredRoom()); {
 			case limit == "":
 			case b.Held[a] < int(p.MaxDrivers):
 				return ""

@@ -12,6 +12,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 )
 
+// A restore from an archive, a move to a new cluster and a recovery all continue from a state that may be out of date.
+// Mesos and the clients have not gone back with it: tasks may be running that the state has never heard of, and numbers
+// may have been used that it considers free. Two functions deal with that. goBack runs once, before the old state is
+// replicated. continueFrom runs on every node, when the state from an archive replaces the current one.
+
 // Present describes a cluster at the moment when it goes back to an earlier state. Every field may be zero.
 type Present struct {
 	// State is the state that is being replaced.
@@ -44,22 +49,29 @@ func PrepareRestoreAt(r io.Reader, now Present) (*View, error) {
 	return s.View(), nil
 }
 
-// Recover changes the state of a node that has survived a quorum loss, as PrepareRestoreAt changes an archive's. now may be
-// zero. Nothing else may use the state meanwhile.
+// Recover changes the state of a node that has survived a quorum loss, as PrepareRestoreAt changes an archive's. now
+// may be zero. No other goroutine may use the state meanwhile.
 func (s *State) Recover(now time.Time) {
 	s.goBack(Present{Time: now}, s.View())
 	t := &txn{State: s, timeMs: s.scalars.timeMs, clockMs: s.scalars.clockMs, set: s.scalars.set}
 	t.recordEvent(&ClusterEvent{What: JournalSnapshotRestored, Message: "the state of one node, after the loss of the majority"})
 }
 
-// goBack prepares a state that may be old for continuing from it. A restore, a move to a new cluster and a recovery all
-// take this step. It runs before the state is replicated, so a change needs no gate unless it sets a new field.
-// own is the state that the cluster has now, or nil.
+// goBack prepares a state that may be old for continuing from it. It marks the records that may have changed since as
+// uncertain, and advances counters past the values that may have been used. own is the state that the cluster has now,
+// or nil. The caller must have exclusive access to s.
+//
+// Every way of going back in time must call goBack, and every kind of record that mirrors something outside the state
+// must be handled here. Otherwise, the cluster could launch a task twice or reuse an id.
+//
+// goBack is not part of Apply. The nodes get its result as a snapshot, so it may use the wall clock, and a change to it needs
+// no gate. The exception is setting a new field, which an older member would drop from that snapshot; now.CommandSet gates
+// those. Records are still immutable here, because the steps iterate over Views of s while they write to s.
 func (s *State) goBack(now Present, own *View) {
 	now.State = cmp.Or(now.State, New().View())
 	now.CommandSet = max(now.CommandSet, now.State.scalars.set, s.scalars.set)
 	s.scalars.clockMs = max(s.scalars.clockMs, now.ClockMs)
-	s.scalars.claims = nil // the agents have changed since
+	s.scalars.claims = nil // they reserve room on agents, which have changed since
 	s.scalars.framework.Restored = s.scalars.framework.ID != ""
 	s.skipExecutorNumbers(now)
 	s.skipChangeNumbers(now)
@@ -82,8 +94,9 @@ func (s *State) forgetNodeStorage() {
 	})
 }
 
-// markDriversUnconfirmed marks the drivers that have not ended as Unconfirmed. Even a task that the archive knows may have been
-// launched again under the same id, after the restore of an older archive.
+// markDriversUnconfirmed marks the drivers that have not ended as Unconfirmed, and those that are runs of schedules as
+// Uncertain. Even a task that the archive knows may have been launched again under the same id, after the restore of an
+// older archive.
 func (s *State) markDriversUnconfirmed() {
 	t := &txn{State: s}
 	s.View().After(0, func(d *Driver) bool {
@@ -102,23 +115,28 @@ func (s *State) markDriversUnconfirmed() {
 	})
 }
 
-// continueFrom copies into a state from an archive what must survive from the state that it replaces. These
-// values are known only when the restore is applied, and are then the same on all nodes. The counters never
-// go back, because Mesos may still run tasks of earlier drivers and applications, whose ids must not be
-// reused. The journal is kept because it describes the cluster.
+// continueFrom copies into s, the state from an archive, what must survive from the state before it. This cannot be
+// done in goBack, because entries may be applied between the preparation of a restore and the restore itself. At the
+// restore, before is the same on all nodes, so the result is deterministic.
+//
+// The counters never go back, because Mesos may still run tasks of earlier drivers and applications, whose ids must not
+// be reused. The journal is kept because it describes the cluster.
 func (s *scalars) continueFrom(before *scalars) {
 	s.fromArchive = false
 	s.nextSeq, s.nextAppSeq = max(s.nextSeq, before.nextSeq), max(s.nextAppSeq, before.nextAppSeq)
 	s.journal = before.journal
-	if before.framework.Retired { // the other dispatcher still runs
-		s.framework.stayRetired(before.framework)
+	if before.framework.Retired { // another dispatcher or cluster still has the framework
+		s.framework.inheritRetirement(before.framework)
 	}
+	// If the archive has another framework, the current one must be removed from Mesos, unless another cluster owns it.
 	s.framework.Former = ""
 	if before.framework.ID != s.framework.ID && before.framework.Owner.YieldedTo == "" {
 		s.framework.Former = before.framework.ID
 	}
 }
 
+// applyConfirmLaunches records how the tasks of Unconfirmed drivers were really launched, according to Mesos. It skips
+// a task that is not the current attempt of such a driver, which makes the command idempotent.
 func applyConfirmLaunches(t *txn, c *fsmpb.ConfirmLaunches) *fsmpb.Result {
 	for _, l := range c.Launches {
 		d, found := t.records.driver(DriverOfTask(l.TaskId))
@@ -140,16 +158,16 @@ func applyConfirmLaunches(t *txn, c *fsmpb.ConfirmLaunches) *fsmpb.Result {
 // the application, it tells how many. Otherwise, the gap is a guess. It grows with the age of the old state, so that
 // each restore of the same archive begins beyond the numbers that the one before it has used.
 const (
-	numbersSkipped     = 1 << 20
-	executorsPerSecond = 64
-	tasksPerSecond     = 1 << 16
-	// Spark needs the numbers of executors to fit into 32 bits. So after fastFor seconds, the gap grows by only one each
-	// second, and it never takes them beyond maxExecutorSkippedTo.
-	fastFor              = 90 * 24 * 60 * 60
-	maxExecutorSkippedTo = math.MaxInt32 / 4 * 3
+	minNumberGap       = 1 << 20 // skipped however young the state is
+	executorsPerSecond = 64      // the assumed rate at which an application uses executor numbers
+	tasksPerSecond     = 1 << 16 // likewise for the numbers of fine-grained tasks and of changes
+	// Spark needs executor numbers to fit into 32 bits. So after fastGrowthSeconds, the gap grows by only one each
+	// second, and the guess never takes the next number beyond maxGuessedNumber.
+	fastGrowthSeconds = 90 * 24 * 60 * 60
+	maxGuessedNumber  = math.MaxInt32 / 4 * 3
 )
 
-// skipExecutorNumbers makes sure that no application uses a number of an executor or a task again.
+// skipExecutorNumbers advances App.NextNumber, so that no application reuses the number of an executor or a task.
 func (s *State) skipExecutorNumbers(now Present) {
 	s.View().Apps(func(a *App) bool {
 		next, age := *a, s.ageAt(now)
@@ -159,20 +177,22 @@ func (s *State) skipExecutorNumbers(now Present) {
 		}
 		switch {
 		case next.FineGrained:
-			next.NextNumber += numbersSkipped + age*tasksPerSecond
+			next.NextNumber += minNumberGap + age*tasksPerSecond
+		// Before SkippedNumbersSince, a NextNumber above 0 keeps an application from becoming fine-grained (see
+		// hasHadExecutors), so one that has not chosen its mode yet is left alone.
 		case next.NextNumber > 0, len(a.Totals) > 0, now.CommandSet >= commandset.SkippedNumbersSince:
-			guess := next.NextNumber + min(age, fastFor)*executorsPerSecond + age
-			next.NextNumber = max(next.NextNumber, min(guess, maxExecutorSkippedTo)) + numbersSkipped
+			guess := next.NextNumber + min(age, fastGrowthSeconds)*executorsPerSecond + age
+			next.NextNumber = max(next.NextNumber, min(guess, maxGuessedNumber)) + minNumberGap
 		}
 		s.records.apps.Set(next.ID, &next)
 		return true
 	})
 }
 
-// skipChangeNumbers makes sure that a client that has followed the forgotten changes is told to start over, however late
-// it returns.
+// skipChangeNumbers advances the number of the next change past all that may have been published. A client that has followed
+// the forgotten changes then asks the Feed for a number that it lacks, and is told to start over, however late it returns.
 func (s *State) skipChangeNumbers(now Present) {
-	s.scalars.nextChange = max(s.scalars.nextChange, now.State.scalars.nextChange) + numbersSkipped + s.ageAt(now)*tasksPerSecond
+	s.scalars.nextChange = max(s.scalars.nextChange, now.State.scalars.nextChange) + minNumberGap + s.ageAt(now)*tasksPerSecond
 }
 
 // ageAt returns the age of the state in seconds, or 0 if it is unknown.

@@ -23,7 +23,7 @@ type Schedule struct {
 	Cron      string // opaque to this package, like Timezone
 	Timezone  string
 	Overlap   string // see Overlaps
-	CatchUpMs int64
+	CatchUpMs int64  // how late a run may still be started; only the leader uses it, like JitterMs
 	JitterMs  int64
 	Keep      uint32              // number of finished runs to keep
 	Driver    *fsmpb.SubmitDriver // what each run submits; must not be changed
@@ -34,9 +34,9 @@ type Schedule struct {
 	Paused    bool
 	Note      string // why it is paused
 
-	NextMs    int64    // 0: a leader has not computed it yet
+	NextMs    int64    // the next scheduled time; 0: a leader has not computed it yet
 	QueuedMs  int64    // time of a run that is due but could not start yet; 0: none
-	WaitingMs []int64  // the same for runs that were requested manually
+	WaitingMs []int64  // times of manually requested runs that could not start yet
 	Blocked   bool     // pending runs are waiting for room in the queue, not for an earlier run
 	Runs      []string // driver ids, oldest first
 
@@ -73,9 +73,9 @@ type Schedule struct {
 	// OwnerRevoked means that the last token of the schedule's user was revoked. It keeps running.
 	OwnerRevoked bool `json:",omitempty"`
 
-	// Outcomes is the record of what has become of each time, in an internal format. It is set since command set 8.
-	// DoubtfulMs, UncertainMs, FailedRun, FailedForMs and Backfill.FailedMs are then derived from it, and FailedRun is
-	// empty if that run is no longer kept.
+	// Outcomes is the record of what has become of each scheduled time, in an internal format. It is set since command
+	// set 8. DoubtfulMs, UncertainMs, FailedRun, FailedForMs and Backfill.FailedMs are then derived from it, and
+	// FailedRun is empty if that run is no longer kept.
 	Outcomes []byte `json:",omitempty"`
 
 	// RestoredFromMs is the time of the old state that a restore or a recovery last went back to. What was missing then
@@ -86,14 +86,17 @@ type Schedule struct {
 // FormerTimes are a schedule's expression and next time before a change. They must not be changed.
 type FormerTimes = fsmpb.FormerTimes
 
-// uncertain returns UncertainMs, or else the one such time that an earlier release has kept.
+// uncertain returns the times that may have run after a restored archive was made, in order. That is UncertainMs, or
+// only DoubtfulMs if an earlier release wrote the record.
 func (s *Schedule) uncertain() []int64 {
 	if s.DoubtfulMs == 0 {
 		return nil
 	}
-	return latestOf(s.UncertainMs, s.DoubtfulMs)
+	return latestTimes(s.UncertainMs, s.DoubtfulMs)
 }
 
+// setUncertain sets UncertainMs to the sorted times, and DoubtfulMs to the last of them. s must be a copy that is not
+// stored yet.
 func (s *Schedule) setUncertain(times []int64) {
 	if s.UncertainMs, s.DoubtfulMs = nil, 0; len(times) > 0 {
 		s.UncertainMs, s.DoubtfulMs = times, times[len(times)-1]
@@ -105,7 +108,7 @@ const (
 	OverlapForbid  = "forbid"  // the run is skipped
 	OverlapQueue   = "queue"   // one run waits
 	OverlapReplace = "replace" // the earlier run is killed
-	OverlapAllow   = "allow"
+	OverlapAllow   = "allow"   // both run at the same time
 )
 
 // Overlaps lists the overlap rules.
@@ -134,6 +137,7 @@ func (v *View) Schedules(visit func(*Schedule) bool) {
 	v.records.schedules.Scan(func(_ string, s *Schedule) bool { return visit(s) })
 }
 
+// allSchedules returns the schedules, sorted by name.
 func (v *View) allSchedules() (out []*Schedule) {
 	v.Schedules(func(s *Schedule) bool {
 		out = append(out, s)
@@ -165,8 +169,8 @@ func invalidSchedule(s *fsmpb.Schedule) string {
 	return invalidSubmission(withRunID(s.Driver, s.Name, MaxTimeMs))
 }
 
-// settingsOf returns the part of a stored schedule that was checked when it was set. The note and the user
-// may have been added later.
+// settingsOf returns the part of a stored schedule that invalidSchedule checked when it was set. Restore checks only
+// that part, because a note or a user that was added later may have taken the texts beyond their limit.
 func settingsOf(s *fsmpb.Schedule) *fsmpb.Schedule {
 	return &fsmpb.Schedule{
 		Name: s.GetName(), Cron: s.GetCron(), Timezone: s.GetTimezone(), Overlap: s.GetOverlap(),
@@ -180,7 +184,9 @@ func (s *Schedule) sameSettings(c *fsmpb.Schedule) bool {
 		s.JitterMs == c.JitterMs && s.Keep == c.Keep && bytes.Equal(s.Driver.Spec, c.Driver.Spec) && proto.Equal(s.Driver, c.Driver)
 }
 
-// firstWaiting returns the scheduled time and the kind of the next run to submit. The time is 0 if there is none.
+// firstWaiting returns the scheduled time and the kind of the next run to submit. The time is 0 if there is none. Times
+// that have come due precede manual requests, and those precede the backfill. A pause holds back the delayed times, and
+// usually the backfill.
 func (s *Schedule) firstWaiting() (ms int64, kind RunKind) {
 	switch {
 	case len(s.DelayedMs) > 0 && !s.Paused:
@@ -195,6 +201,8 @@ func (s *Schedule) firstWaiting() (ms int64, kind RunKind) {
 	return 0, RunRegular
 }
 
+// dropFirstWaiting removes the time that firstWaiting returns, which must exist; the cases of the two must match. s
+// must be a copy that is not stored yet. The slices are only resliced, so the stored version stays intact.
 func (s *Schedule) dropFirstWaiting() {
 	switch {
 	case len(s.DelayedMs) > 0 && !s.Paused:
@@ -215,6 +223,7 @@ func startsBefore(a, b *Schedule) bool {
 	return cmp.Or(cmp.Compare(first, second), cmp.Compare(a.Name, b.Name)) < 0
 }
 
+// startsBeforeByGroup orders blocked schedules by the group of their runs, and within a group like startsBefore.
 func startsBeforeByGroup(a, b *Schedule) bool {
 	if c := a.group().compare(b.group()); c != 0 {
 		return c < 0
@@ -222,8 +231,10 @@ func startsBeforeByGroup(a, b *Schedule) bool {
 	return startsBefore(a, b)
 }
 
-// setSchedule replaces a schedule in every index that contains it.
+// setSchedule stores s, which must not be modified afterward, and emits no change. It keeps the indexes of blocked
+// schedules, and the references to uploaded files, up to date.
 func (t *txn) setSchedule(s *Schedule) {
+	// These indexes are ordered by fields that change, so the entries can only be found through the old version.
 	if old, found := t.records.schedules.Get(s.Name); found && old.Blocked {
 		t.records.blocked.Delete(old)
 		t.records.blockedGrouped.Delete(old)
@@ -241,6 +252,8 @@ func (t *txn) setSchedule(s *Schedule) {
 	}
 }
 
+// scheduleToPB converts a schedule for a snapshot. It and scheduleFromPB must copy every field, or a node that restores
+// a snapshot would differ from one that applied the log.
 func scheduleToPB(s *Schedule) *fsmpb.Schedule {
 	return &fsmpb.Schedule{
 		Name: s.Name, Cron: s.Cron, Timezone: s.Timezone, Overlap: s.Overlap, CatchUpMs: s.CatchUpMs, JitterMs: s.JitterMs, Keep: s.Keep, Driver: s.Driver,

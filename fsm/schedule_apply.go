@@ -10,11 +10,19 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/scheduleoutcome"
 )
 
+// This file applies the commands that change schedules. Apply never evaluates a cron expression, because the nodes may
+// have different time zone data, and it has no clock. The leader does both, and sends the resulting times in
+// AdvanceSchedule. The handlers here only record which times are pending; startRuns turns those into drivers.
+
+// applySetSchedule creates a schedule, or changes its settings. A change must name the revision that the client has read, so
+// that concurrent edits cannot overwrite each other. Setting the same values again succeeds whatever the revision.
 func applySetSchedule(t *txn, c *fsmpb.SetSchedule) *fsmpb.Result {
-	if why := invalidSchedule(c.Schedule); why != "" {
-		return refuse(CodeMalformed, "%s", why)
+	if reason := invalidSchedule(c.Schedule); reason != "" {
+		return refuse(CodeMalformed, "%s", reason)
 	}
 	want := scheduleFromPB(c.Schedule)
+	// Earlier sets refuse a name that would put retrySuffix into the ids of its runs. Later ones rely on withRunID to
+	// escape it.
 	if t.set < commandset.ScheduleRunsSince && strings.Contains(want.Name+"-", retrySuffix) {
 		return refuse(CodeMalformed, "%s", invalidDriverID(want.Name+"-"))
 	}
@@ -34,7 +42,7 @@ func applySetSchedule(t *txn, c *fsmpb.SetSchedule) *fsmpb.Result {
 	case !found && t.records.schedules.Len() >= maxSchedules:
 		return refuse(CodeConflict, "there are %d schedules already; delete some first", maxSchedules)
 	}
-	if r := t.records.mayUse(want.Driver.Queue, want.Driver.User); r != nil {
+	if r := t.records.checkAccess(want.Driver.Queue, want.Driver.User); r != nil {
 		return r
 	}
 	if r := t.requireScheduleFiles(next.Driver, want); r != nil {
@@ -44,15 +52,16 @@ func applySetSchedule(t *txn, c *fsmpb.SetSchedule) *fsmpb.Result {
 		if t.set >= commandset.ScheduleRunsSince && next.NextMs != 0 {
 			next.Former = &FormerTimes{Cron: next.Cron, Timezone: next.Timezone, NextMs: next.NextMs}
 		}
+		// A new interval (@every) begins now, at a whole second. If only the zone has changed, it keeps its phase.
 		phaseMs := c.AtMs / 1000 * 1000
 		if next.Cron == want.Cron {
 			phaseMs = cmp.Or(next.NextMs, next.PhaseMs)
 		}
-		t.restart(&next, c.AtMs, phaseMs)
+		t.resetNextTime(&next, c.AtMs, phaseMs)
 	}
 	next.Name, next.Cron, next.Timezone, next.Overlap = want.Name, want.Cron, want.Timezone, want.Overlap
 	next.CatchUpMs, next.JitterMs, next.Keep, next.Driver = want.CatchUpMs, want.JitterMs, want.Keep, want.Driver
-	t.revise(&next, JournalScheduleSet, want.User, scheduleChange(old, &next, c.SubmissionChange))
+	t.storeRevision(&next, JournalScheduleSet, want.User, scheduleChange(old, &next, c.SubmissionChange))
 	t.forgetRuns(next.Name)
 	if t.set >= commandset.ScheduleRunsSince {
 		t.startRuns(next.Name) // the overlap rule may have changed
@@ -60,21 +69,24 @@ func applySetSchedule(t *txn, c *fsmpb.SetSchedule) *fsmpb.Result {
 	return ok()
 }
 
-// restart makes the leader compute a schedule's next time anew, from atMs on.
-func (t *txn) restart(s *Schedule, atMs, phaseMs int64) {
+// resetNextTime clears NextMs in s, a modifiable copy, so that the leader computes the next time anew, from atMs on.
+// phaseMs becomes Schedule.PhaseMs.
+func (t *txn) resetNextTime(s *Schedule, atMs, phaseMs int64) {
 	s.NextMs = 0
 	if t.set >= commandset.ScheduleRunsSince && validTime(atMs) {
 		s.SinceMs, s.PhaseMs = atMs, phaseMs
 	}
 }
 
-// revise stores a user's change under a new revision, which invalidates the leader's in-flight proposals.
-func (t *txn) revise(s *Schedule, what, user, change string) {
+// storeRevision stores s, a modified copy, as a user's change, and adds an entry of the kind what to the journal. The
+// new revision makes applyAdvanceSchedule refuse any step that the leader has computed from the old one.
+func (t *txn) storeRevision(s *Schedule, what, user, change string) {
 	s.Revision, s.User, s.ChangedMs = t.index, user, t.timeMs
-	t.record(s, func(r *scheduleoutcome.Record) {
+	t.updateOutcomes(s, func(r *scheduleoutcome.Record) {
 		if old, found := t.records.schedules.Get(s.Name); found {
 			recordRevision(r, old, s)
 		} else {
+			// The record of a new schedule begins now.
 			r.Forgotten.ToMs = cmp.Or(s.SinceMs, s.ChangedMs)
 		}
 	})
@@ -83,6 +95,7 @@ func (t *txn) revise(s *Schedule, what, user, change string) {
 	t.emit(Change{Kind: ChangeSchedule, ID: s.Name, Event: what})
 }
 
+// applyPauseSchedule pauses or resumes a schedule. Resuming one that is not paused dismisses its uncertain times.
 func applyPauseSchedule(t *txn, c *fsmpb.PauseSchedule) *fsmpb.Result {
 	s, found := t.records.schedules.Get(c.Name)
 	if !found {
@@ -98,8 +111,9 @@ func applyPauseSchedule(t *txn, c *fsmpb.PauseSchedule) *fsmpb.Result {
 		return &fsmpb.Result{Code: uint32(CodeUnchanged)}
 	}
 	if next.Paused != s.Paused { // don't catch up on runs due before or during the pause
-		t.restart(&next, c.AtMs, cmp.Or(s.NextMs, s.PhaseMs))
-		if live := t.liveRuns(s); live.regular == 0 && live.extra > 0 && s.QueuedMs != 0 { // only delayed, so it stays due
+		t.resetNextTime(&next, c.AtMs, cmp.Or(s.NextMs, s.PhaseMs))
+		// A time that only a backfill or a rerun has delayed stays due. Any other queued time is skipped.
+		if live := t.liveRuns(s); live.regular == 0 && live.extra > 0 && s.QueuedMs != 0 {
 			next.DelayedMs = append(slices.Clip(s.DelayedMs), s.QueuedMs)
 		} else {
 			t.skip(&next, s.QueuedMs)
@@ -109,10 +123,10 @@ func applyPauseSchedule(t *txn, c *fsmpb.PauseSchedule) *fsmpb.Result {
 	// Ending a pause must not dismiss uncertain times as a side effect.
 	if !c.Paused && (!s.Paused || t.set < commandset.ScheduleRunsSince) {
 		next.setUncertain(nil)
-		t.record(&next, func(r *scheduleoutcome.Record) { r.Dismiss(scheduleoutcome.Undecided, MaxTimeMs) })
+		t.updateOutcomes(&next, func(r *scheduleoutcome.Record) { r.Dismiss(scheduleoutcome.Undecided, MaxTimeMs) })
 	}
 	next.Blocked = next.Blocked && len(next.WaitingMs) > 0
-	t.revise(&next, what, c.User, "")
+	t.storeRevision(&next, what, c.User, "")
 	if t.set >= commandset.ScheduleRunsSince {
 		t.holdBackfill(&next)
 		t.startRuns(s.Name)
@@ -120,6 +134,7 @@ func applyPauseSchedule(t *txn, c *fsmpb.PauseSchedule) *fsmpb.Result {
 	return ok()
 }
 
+// noSchedule returns the refusal for an unknown schedule.
 func noSchedule(name string) *fsmpb.Result {
 	return refuse(CodeNotFound, "no schedule has the name '%s'", Clip(name, maxScheduleName))
 }
@@ -133,6 +148,7 @@ func applyDeleteSchedule(t *txn, c *fsmpb.DeleteSchedule) *fsmpb.Result {
 	case c.Revision != 0 && c.Revision != s.Revision:
 		return refuse(CodeConflict, "the schedule '%s' was changed since revision %d; read it again", s.Name, c.Revision)
 	}
+	// Storing the schedule as not Blocked removes it from the indexes of blocked schedules.
 	last := *s
 	last.Blocked = false
 	t.setSchedule(&last)
@@ -148,6 +164,12 @@ func applyDeleteSchedule(t *txn, c *fsmpb.DeleteSchedule) *fsmpb.Result {
 	return ok()
 }
 
+// applyAdvanceSchedule moves a schedule on to its next time, and handles the run that is due, if any. The step is
+// refused unless the schedule still has the revision and the NextMs from which the leader computed it. So each time is
+// handled at most once, even if the command is repeated or two leaders propose it.
+//
+// In the first step after a restore, the due run may already have happened, so its time becomes uncertain instead of
+// being run. A command with ReconciledMs is not a step; see settleRestore.
 func applyAdvanceSchedule(t *txn, c *fsmpb.AdvanceSchedule) *fsmpb.Result {
 	s, found := t.records.schedules.Get(c.Name)
 	switch {
@@ -172,22 +194,24 @@ func applyAdvanceSchedule(t *txn, c *fsmpb.AdvanceSchedule) *fsmpb.Result {
 		if s.Restored && run != 0 {
 			c.UncertainMs, run = append(c.UncertainMs, run), 0
 		}
-		next.setUncertain(latestOf(s.uncertain(), c.UncertainMs...))
+		next.setUncertain(latestTimes(s.uncertain(), c.UncertainMs...))
 	} else if s.Restored && run != 0 {
 		next.DoubtfulMs, run = run, 0
 	}
-	t.record(&next, func(r *scheduleoutcome.Record) { recordAdvance(r, s, c) })
+	t.updateOutcomes(&next, func(r *scheduleoutcome.Record) { recordAdvance(r, s, c) })
 	t.setSchedule(&next)
 	if c.Missed > 0 {
 		t.appendEvent(&ClusterEvent{What: JournalRunsMissed, Subject: s.Name})
 	}
 	if run != 0 {
-		t.runDue(s.Name, run)
+		t.handleDueRun(s.Name, run)
 	}
 	t.emit(Change{Kind: ChangeSchedule, ID: s.Name, Event: "advance"})
 	return &fsmpb.Result{DriverId: t.startRuns(s.Name)}
 }
 
+// applyRunSchedule requests runs outside the schedule's own times. Depending on c.Kind, they are regular runs, a backfill, or
+// the rerun of one uncertain time. The result names the first driver that could be submitted at once, if any.
 func applyRunSchedule(t *txn, c *fsmpb.RunSchedule) *fsmpb.Result {
 	kind := RunKind(c.Kind)
 	if t.set < commandset.ScheduleRunsSince {
@@ -197,14 +221,14 @@ func applyRunSchedule(t *txn, c *fsmpb.RunSchedule) *fsmpb.Result {
 	if !found {
 		return noSchedule(c.Name)
 	}
-	if r := t.records.mayUse(s.Driver.Queue, s.Driver.User); r != nil {
+	if r := t.records.checkAccess(s.Driver.Queue, s.Driver.User); r != nil {
 		return r
 	}
 	switch {
 	case len(c.TimesMs) == 0 || slices.ContainsFunc(c.TimesMs, func(ms int64) bool { return ms == 0 || !validTime(ms) }):
 		return refuse(CodeMalformed, "no time to run for, or one out of range")
 	case kind == RunBackfill:
-		return t.backfill(s, c)
+		return t.requestBackfill(s, c)
 	case kind == RunAgain && (len(c.TimesMs) > 1 || !slices.Contains(s.uncertain(), c.TimesMs[0])):
 		return refuse(CodeConflict, "that time of '%s' is not uncertain any more; look at the schedule again", s.Name)
 	case kind == RunAgain:
@@ -220,7 +244,7 @@ func applyRunSchedule(t *txn, c *fsmpb.RunSchedule) *fsmpb.Result {
 	if t.set < commandset.ScheduleRunsSince {
 		next.DoubtfulMs = 0
 	}
-	t.record(&next, func(r *scheduleoutcome.Record) {
+	t.updateOutcomes(&next, func(r *scheduleoutcome.Record) {
 		for _, ms := range c.TimesMs {
 			r.Put(ms, s.rule())
 		}
@@ -241,17 +265,18 @@ func applyGiveSchedule(t *txn, c *fsmpb.GiveSchedule) *fsmpb.Result {
 	case c.Owner == s.Driver.User && !s.OwnerRevoked:
 		return &fsmpb.Result{Code: uint32(CodeUnchanged)}
 	}
-	if r := t.records.mayUse(s.Driver.Queue, c.Owner); r != nil {
+	if r := t.records.checkAccess(s.Driver.Queue, c.Owner); r != nil {
 		return r
 	}
 	next := *s
 	next.Driver, next.OwnerRevoked = cloneSubmission(s.Driver), false
 	next.Driver.User = c.Owner
-	t.revise(&next, JournalScheduleGiven, c.User, scheduleChange(s, &next, ""))
+	t.storeRevision(&next, JournalScheduleGiven, c.User, scheduleChange(s, &next, ""))
 	return ok()
 }
 
-// flagSchedulesOf sets OwnerRevoked after one of a user's tokens was created or revoked.
+// flagSchedulesOf updates OwnerRevoked in the schedules of k's user, after the token k was created or revoked. The flag
+// is set if the user has no valid token left.
 func (t *txn) flagSchedulesOf(k *Token) {
 	if t.set < commandset.ScheduleRunsSince {
 		return
@@ -261,6 +286,7 @@ func (t *txn) flagSchedulesOf(k *Token) {
 		revoked = cmp.Or(other.User, other.Name) != user || Expired(other, t.logMs())
 		return revoked
 	})
+	// Collect copies first, because a tree must not be written to while it is scanned.
 	var changed []Schedule
 	t.records.schedules.Scan(func(_ string, s *Schedule) bool {
 		if s.Driver.User == user && s.OwnerRevoked != revoked {

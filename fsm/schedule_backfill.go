@@ -8,11 +8,15 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/scheduleoutcome"
 )
 
-// Backfill is the progress of the runs that were requested for a range of times. It is immutable. A
-// request adds to the backfill that is in progress, or else starts counting anew.
+// A backfill runs a schedule for times in the past. Its times wait in Backfill.WaitingMs, and startRuns submits them
+// after all other runs, and only while none of the backfill's runs is QUEUED. A stored Backfill is shared with Views
+// like the Schedule that points to it, so every change is made to a copy.
+
+// Backfill is the progress of the runs that were requested for a range of times. It is immutable. A request adds to the
+// backfill that is in progress, or else starts counting anew.
 type Backfill struct {
 	User      string // who made the latest request, if known
-	Total     uint32
+	Total     uint32 // the number of times requested; each ends up in one of the next three counts
 	Succeeded uint32
 	Failed    uint32 // including runs that were killed
 	Cancelled uint32
@@ -22,7 +26,8 @@ type Backfill struct {
 	FailedMs []int64
 	// IgnorePause means that one of its requests has asked for it to run while the schedule is paused.
 	IgnorePause bool `json:",omitempty"`
-	// Rules has those of WaitingMs that had another expression or zone before a backfill of a period asked for them.
+	// Rules lists the times in WaitingMs that are recorded with another expression or zone than the one that a backfill
+	// of a period has requested for them.
 	Rules []BackfillRule `json:",omitempty"`
 }
 
@@ -34,11 +39,13 @@ func (s *Schedule) HoldsBackfill() bool {
 // InProgress reports whether runs are still to start or to end. b may be nil.
 func (b *Backfill) InProgress() bool { return b != nil && b.Succeeded+b.Failed+b.Cancelled < b.Total }
 
-// cancelledReason is the reason of runs that were killed because their backfill was cancelled.
+// cancelledReason is the Driver.Reason of runs that were killed because their backfill was cancelled. The code
+// recognizes such runs by this text, so it is part of the log's contract.
 const cancelledReason = "its backfill was cancelled"
 
-// after returns the backfill after the end of any run of its schedule. b may be nil.
-func (b *Backfill) after(d *Driver) *Backfill {
+// afterRun returns the backfill as it is after the end of d, which may be any run of its schedule. A successful rerun
+// also clears its time from FailedMs. b may be nil.
+func (b *Backfill) afterRun(d *Driver) *Backfill {
 	if b == nil || d.Run.Kind == RunRegular {
 		return b
 	}
@@ -54,21 +61,21 @@ func (b *Backfill) after(d *Driver) *Backfill {
 		next.Cancelled++
 	default:
 		next.Failed++
-		next.FailedMs = latestOf(b.FailedMs, d.Run.TimeMs)
+		next.FailedMs = latestTimes(b.FailedMs, d.Run.TimeMs)
 	}
 	return &next
 }
 
-// refused returns the backfill after its run for a time was not accepted. That counts as a failure, so that the
-// time can be requested again.
-func (b *Backfill) refused(ms int64) *Backfill {
+// afterRefusal returns the backfill as it is after the queue has refused its run for the time ms. That counts as a
+// failure, so that the time can be requested again.
+func (b *Backfill) afterRefusal(ms int64) *Backfill {
 	next := *b
-	next.Failed, next.FailedMs = b.Failed+1, latestOf(b.FailedMs, ms)
+	next.Failed, next.FailedMs = b.Failed+1, latestTimes(b.FailedMs, ms)
 	return &next
 }
 
-// latestOf returns the latest MaxRuns of the times, sorted.
-func latestOf(times []int64, more ...int64) []int64 {
+// latestTimes returns the latest MaxRuns distinct values of times and more, sorted, in a new slice.
+func latestTimes(times []int64, more ...int64) []int64 {
 	all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(times, more))))
 	return all[max(len(all)-MaxRuns, 0):]
 }
@@ -91,7 +98,10 @@ func (t *trees) unrequested(s *Schedule, timesMs []int64) []int64 {
 	return without(timesMs, requested...)
 }
 
-func (t *txn) backfill(s *Schedule, c *fsmpb.RunSchedule) *fsmpb.Result {
+// requestBackfill adds the times of c to the schedule's backfill, and starts what can be started. Times that are
+// already waiting or running are ignored.
+func (t *txn) requestBackfill(s *Schedule, c *fsmpb.RunSchedule) *fsmpb.Result {
+	// Continue the backfill in progress, or else start a new one that inherits only the failed times.
 	var b Backfill
 	if s.Backfill.InProgress() {
 		b = *s.Backfill
@@ -119,7 +129,7 @@ func (t *txn) backfill(s *Schedule, c *fsmpb.RunSchedule) *fsmpb.Result {
 	next := *s
 	next.Backfill = &b
 	next.setUncertain(without(s.uncertain(), times...))
-	t.record(&next, func(r *scheduleoutcome.Record) {
+	t.updateOutcomes(&next, func(r *scheduleoutcome.Record) {
 		for _, ms := range times {
 			rule := s.rule()
 			if missing { // it may come from an earlier expression
@@ -133,29 +143,30 @@ func (t *txn) backfill(s *Schedule, c *fsmpb.RunSchedule) *fsmpb.Result {
 	return &fsmpb.Result{DriverId: t.startRuns(s.Name)}
 }
 
-// applyCancelBackfill drops the requested runs that have not been launched. The others run to their end.
-// If there are none, it forgets the failed times.
+// applyCancelBackfill drops the requested times that are still waiting, and kills the backfill's runs that await a
+// launch. Launched runs continue to their end. If no backfill is in progress and no time is waiting, it dismisses the
+// failed times instead.
 func applyCancelBackfill(t *txn, c *fsmpb.CancelBackfill) *fsmpb.Result {
 	s, found := t.records.schedules.Get(c.Name)
 	if !found {
 		return noSchedule(c.Name)
 	}
 	next := *s
-	next.WaitingMs = nil // earlier releases have put their backfills there
+	next.WaitingMs = nil // earlier releases kept the times of their backfills here
 	switch {
 	case s.Backfill.InProgress():
 		next.Backfill = s.Backfill.withoutWaiting()
-		t.record(&next, func(r *scheduleoutcome.Record) { r.Withdraw(without(s.PendingMs(), next.PendingMs()...)) })
+		t.updateOutcomes(&next, func(r *scheduleoutcome.Record) { r.Withdraw(without(s.PendingMs(), next.PendingMs()...)) })
 	case len(s.WaitingMs) > 0:
 	case s.Backfill != nil && len(s.Backfill.FailedMs) > 0:
 		b := *s.Backfill
 		b.FailedMs, next.Backfill = nil, &b
-		t.record(&next, func(r *scheduleoutcome.Record) { r.Dismiss(scheduleoutcome.BackfillFailed, MaxTimeMs) })
+		t.updateOutcomes(&next, func(r *scheduleoutcome.Record) { r.Dismiss(scheduleoutcome.BackfillFailed, MaxTimeMs) })
 	default:
 		return &fsmpb.Result{Code: uint32(CodeUnchanged)}
 	}
 	t.setSchedule(&next)
-	for _, d := range t.backfillIn(s, DriverQueued, DriverRetrying) {
+	for _, d := range t.backfillRunsIn(s, DriverQueued, DriverRetrying) {
 		applyKillDriver(t, &fsmpb.KillDriver{DriverId: d.ID, Reason: cancelledReason, User: c.User})
 	}
 	t.startRuns(s.Name)
@@ -169,15 +180,15 @@ func (t *txn) holdBackfill(s *Schedule) {
 	if !s.HoldsBackfill() {
 		return
 	}
-	for _, d := range t.backfillIn(s, DriverQueued, DriverRetrying) {
-		if t.givesWay(d) && !d.Run.Held {
+	for _, d := range t.backfillRunsIn(s, DriverQueued, DriverRetrying) {
+		if t.canGiveWay(d) && !d.Run.Held {
 			t.setHeld(d, true)
 		}
 	}
 }
 
-// backfillIn returns the runs of the backfill that are in one of the states.
-func (t *txn) backfillIn(s *Schedule, states ...DriverState) (runs []*Driver) {
+// backfillRunsIn returns the schedule's runs of the kind RunBackfill that are in one of the states.
+func (t *txn) backfillRunsIn(s *Schedule, states ...DriverState) (runs []*Driver) {
 	for _, id := range s.Runs {
 		if d, found := t.records.driver(id); found && d.Run.Kind == RunBackfill && slices.Contains(states, d.State) {
 			runs = append(runs, d)
@@ -186,8 +197,8 @@ func (t *txn) backfillIn(s *Schedule, states ...DriverState) (runs []*Driver) {
 	return runs
 }
 
-// BackfillRule is the expression and the zone with which some waiting times of a backfill will run, instead of those
-// in the schedule's record. The record changes only when such a run ends, so that cancelling it loses nothing.
+// BackfillRule is the expression and the zone with which some waiting times of a backfill will run, instead of those in
+// Schedule.Outcomes. Outcomes changes only when such a run ends, so that cancelling the run loses nothing.
 type BackfillRule struct {
 	Cron, Timezone string
 	TimesMs        []int64
@@ -197,7 +208,8 @@ func (r BackfillRule) rule() scheduleoutcome.Rule {
 	return scheduleoutcome.Rule{Cron: r.Cron, Timezone: r.Timezone}
 }
 
-// useRule makes these times run with a rule. b is a copy that the caller will store.
+// useRule makes the times run with rule. Only those that have an outcome under another rule need an entry in Rules. b
+// must be a copy that is not stored yet.
 func (b *Backfill) useRule(rule scheduleoutcome.Rule, timesMs []int64, recorded *scheduleoutcome.Record) {
 	var changed []int64
 	for _, ms := range timesMs {
@@ -223,8 +235,8 @@ func (b *Backfill) ruleFor(ms int64) (rule scheduleoutcome.Rule, found bool) {
 	return rule, false
 }
 
-// recordRule is for a waiting time that gets an outcome without a run. Its repeats get the rule that the run would
-// have had. b may be nil.
+// recordRule copies a waiting time's rule from Rules to r, when the time gets an outcome without a run. Later repeats
+// of the time then get the rule that the run would have had. b may be nil.
 func (b *Backfill) recordRule(r *scheduleoutcome.Record, ms int64) {
 	if rule, found := b.ruleFor(ms); found {
 		r.SetRule(ms, rule)
@@ -253,14 +265,15 @@ func (b *Backfill) withoutWaiting() *Backfill {
 	return &next
 }
 
-// replacesRule reports whether later repeats of a time get the rule of this run, which has ended.
+// replacesRule reports whether the rule of d, a run that has ended, becomes the rule of its time for later repeats.
+// That is so for the run of a backfill, unless it was cancelled before its first launch.
 func replacesRule(d *Driver) bool {
 	withdrawn := d.Reason == cancelledReason && len(d.Attempts) == 0
 	return d.Run.Kind == RunBackfill && d.Run.Cron != "" && !withdrawn
 }
 
-// repeatsReplacedRule reports whether d repeats a run whose time has since been backfilled with another rule. It then
-// does other work than the time now stands for, so its end says nothing about that time.
+// repeatsReplacedRule reports whether d repeats a run whose time has since been backfilled with another rule. Such a
+// run does other work than its time now stands for, so its end must not become the outcome of that time.
 func repeatsReplacedRule(s *Schedule, d *Driver) bool {
 	if d.Run.Kind != RunAgain || d.Run.Cron == "" {
 		return false

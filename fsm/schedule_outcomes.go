@@ -9,9 +9,18 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/scheduleoutcome"
 )
 
+// A schedule keeps a record of what has become of each of its times (Schedule.Outcomes), which outlives the drivers of
+// the runs. Package scheduleoutcome defines the format. A single time has an entry. Many times with the same outcome,
+// as in an outage or a pause, form a span, because Apply cannot evaluate the expression to list them.
+//
+// All writes go through updateOutcomes. The end of the file has the parts of a restore that concern schedules.
+
+// rule returns the schedule's current expression and zone.
 func (s *Schedule) rule() scheduleoutcome.Rule {
 	return scheduleoutcome.Rule{Cron: s.Cron, Timezone: s.Timezone}
 }
+
+// rule returns the expression and the zone that the run was submitted with.
 func (r Run) rule() scheduleoutcome.Rule {
 	return scheduleoutcome.Rule{Cron: r.Cron, Timezone: r.Timezone}
 }
@@ -37,11 +46,13 @@ func (v *View) Outcomes(s *Schedule, nowMs int64) []byte {
 	return v.records.outcomes(s, nowMs).TrimAndEncode(s.PendingMs())
 }
 
-// outcomes returns a schedule's record. If it has none, it converts what earlier command sets have stored.
+// outcomes returns a newly decoded copy of a schedule's record. A schedule from before commandset.OutcomesSince has
+// none, so outcomes builds one from the retained runs and the summary fields, such as FailedRun.
 func (t *trees) outcomes(s *Schedule, nowMs int64) *scheduleoutcome.Record {
 	if len(s.Outcomes) > 0 {
 		return scheduleoutcome.Decode(s.Outcomes)
 	}
+	// The record begins with the first time that has not been handled. Earlier ones count as forgotten.
 	firstMs := cmp.Or(s.NextMs, s.Former.GetNextMs(), nowMs+1)
 	if s.Paused && !s.Restored && s.SinceMs != 0 { // no regular run or backfill has started since
 		firstMs = s.SinceMs + 1
@@ -50,6 +61,7 @@ func (t *trees) outcomes(s *Schedule, nowMs int64) *scheduleoutcome.Record {
 	if s.Paused {
 		r.Pause = s.pauseFrom(firstMs)
 	}
+	// Replay the ends of the retained runs in their order.
 	var ended []*Driver
 	for _, id := range s.Runs {
 		if d, found := t.driver(id); found && d.State.Terminal() {
@@ -64,7 +76,8 @@ func (t *trees) outcomes(s *Schedule, nowMs int64) *scheduleoutcome.Record {
 			recordEnd(r, s, d)
 		}
 	}
-	r.Dismiss(scheduleoutcome.Failing|scheduleoutcome.BackfillFailed, MaxTimeMs) // the schedule knows which are left
+	// Some of those failures may have been dismissed. The summary fields say which are left, so take the flags from them.
+	r.Dismiss(scheduleoutcome.Failing|scheduleoutcome.BackfillFailed, MaxTimeMs)
 	flag := func(ms int64, f scheduleoutcome.Flags) {
 		e := r.Put(ms, cmp.Or(r.Rule(ms), s.rule()))
 		e.Outcome, e.Flags = cmp.Or(e.Outcome, scheduleoutcome.Failed), e.Flags|f
@@ -86,14 +99,18 @@ func (t *trees) outcomes(s *Schedule, nowMs int64) *scheduleoutcome.Record {
 	return r
 }
 
-// record changes the record of s, a copy that the caller will store, and derives the fields that summarize it. That overwrites
-// what the caller has put there for earlier command sets, in which record does nothing.
-func (t *txn) record(s *Schedule, change func(*scheduleoutcome.Record)) {
+// updateOutcomes calls change on the record of s, a copy that the caller will store, and derives the summary fields
+// from the result: DoubtfulMs, UncertainMs, FailedRun, FailedForMs and Backfill.FailedMs.
+//
+// It contains the gate for its callers. Before commandset.OutcomesSince it does nothing, so callers also maintain the
+// summary fields themselves. From then on, it overwrites what they have set.
+func (t *txn) updateOutcomes(s *Schedule, change func(*scheduleoutcome.Record)) {
 	from := s
 	if len(s.Outcomes) == 0 {
 		if t.set < commandset.OutcomesSince {
 			return
 		}
+		// Build the first record from the stored schedule, because s already reflects the event that change will record.
 		if stored, found := t.records.schedules.Get(s.Name); found {
 			from = stored
 		}
@@ -117,7 +134,7 @@ func (t *txn) record(s *Schedule, change func(*scheduleoutcome.Record)) {
 	}
 }
 
-// recordEnd records the end of a run.
+// recordEnd sets the outcome and the flags of the scheduled time of d, a run of s that has ended.
 func recordEnd(r *scheduleoutcome.Record, s *Schedule, d *Driver) {
 	before, _ := r.Lookup(d.Run.TimeMs)
 	e := r.Put(d.Run.TimeMs, d.Run.rule())
@@ -128,14 +145,18 @@ func recordEnd(r *scheduleoutcome.Record, s *Schedule, d *Driver) {
 	case d.State == DriverFinished:
 		if e.Outcome, e.Flags = scheduleoutcome.Succeeded, 0; d.Run.Kind == RunRegular {
 			r.Dismiss(scheduleoutcome.Failing, e.Ms)
-			r.DismissAfter(scheduleoutcome.Failing, max(s.HandledMs, d.FinishedMs)) // they ran early, for example by wrong clocks
+			// Also dismiss the failures of times that are still in the future. They ran early, for example because of
+			// wrong clocks.
+			r.DismissAfter(scheduleoutcome.Failing, max(s.HandledMs, d.FinishedMs))
 		}
 		return
 	case d.Failed():
 		if e.Outcome = scheduleoutcome.Failed; d.Run.Kind != RunBackfill {
 			e.Flags |= scheduleoutcome.Failing
 		}
-	case len(d.Attempts) > 0, before == scheduleoutcome.Unknown && d.Reason != cancelledReason: // a repeat that never began changes nothing
+	// The run was killed. If it was never launched, it counts only for a time without an outcome, and only if its
+	// backfill was not cancelled.
+	case len(d.Attempts) > 0, before == scheduleoutcome.Unknown && d.Reason != cancelledReason:
 		e.Outcome = scheduleoutcome.Killed
 	}
 	if d.Run.Kind == RunBackfill && d.Reason != cancelledReason {
@@ -143,7 +164,8 @@ func recordEnd(r *scheduleoutcome.Record, s *Schedule, d *Driver) {
 	}
 }
 
-// dueSpan returns the beginning of the span that the leader handles next.
+// dueSpan returns a span with the outcome o, from the first time that the leader has not handled yet to toMs. After a
+// change of the expression, the span belongs to the former one.
 func (s *Schedule) dueSpan(toMs int64, o scheduleoutcome.Outcome) scheduleoutcome.Span {
 	rule, firstMs := s.rule(), s.NextMs
 	if f := s.Former; f != nil {
@@ -152,7 +174,7 @@ func (s *Schedule) dueSpan(toMs int64, o scheduleoutcome.Outcome) scheduleoutcom
 	return scheduleoutcome.Span{Rule: rule, FromMs: firstMs, ToMs: toMs, PhaseMs: firstMs, Outcome: o}
 }
 
-// recordAdvance records the times that a step of s has handled.
+// recordAdvance records the missed, due and uncertain times of the step c. s is the schedule before the step.
 func recordAdvance(r *scheduleoutcome.Record, s *Schedule, c *fsmpb.AdvanceSchedule) {
 	if n := len(r.Spans); n > 0 && s.NextMs == 0 && r.Spans[n-1].Outcome == scheduleoutcome.Paused {
 		r.Spans[n-1].ToMs = min(r.Spans[n-1].ToMs, c.NextMs-1) // the clock that ended the pause may be ahead of the leader's
@@ -162,7 +184,8 @@ func recordAdvance(r *scheduleoutcome.Record, s *Schedule, c *fsmpb.AdvanceSched
 	if c.RunMs != 0 {
 		r.Put(c.RunMs, due.Rule)
 	}
-	if len(c.UncertainMs) >= MaxRuns { // the step names only the latest
+	// The step lists only the latest uncertain times, so a span covers the earlier ones.
+	if len(c.UncertainMs) >= MaxRuns {
 		r.Add(s.dueSpan(c.UncertainMs[0]-1, scheduleoutcome.Uncertain))
 	}
 	for _, ms := range c.UncertainMs {
@@ -174,11 +197,12 @@ func recordAdvance(r *scheduleoutcome.Record, s *Schedule, c *fsmpb.AdvanceSched
 	}
 }
 
+// pauseFrom returns the open span of a pause that begins at ms, or after the last handled time if that is later.
 func (s *Schedule) pauseFrom(ms int64) scheduleoutcome.Span {
 	return scheduleoutcome.Span{Rule: s.rule(), FromMs: max(ms, s.HandledMs+1), PhaseMs: s.PhaseMs, Outcome: scheduleoutcome.Paused}
 }
 
-// recordRevision records what a user's change from old to s means for a pause.
+// recordRevision begins or ends the span of a pause, according to a user's change from old to s.
 func recordRevision(r *scheduleoutcome.Record, old, s *Schedule) {
 	atMs := cmp.Or(s.SinceMs, s.ChangedMs)
 	switch {
@@ -193,50 +217,53 @@ func recordRevision(r *scheduleoutcome.Record, old, s *Schedule) {
 		r.SplitPause(atMs, scheduleoutcome.Paused)
 	case !s.Paused:
 		r.EndPause(atMs)
+	// The schedule stays paused, but a span has only one rule.
 	case s.rule() != old.rule():
 		r.EndPause(atMs)
 		r.Pause = s.pauseFrom(atMs + 1)
 	}
 }
 
-// markSchedulesRestored marks schedules as restored from an archive. Their pending runs may have happened since the
-// archive was made, so an operator decides whether to start them.
+// markSchedulesRestored is the step of goBack for schedules. Their pending runs may have happened since the old state,
+// so those times become uncertain instead of being started, and an operator decides about them. Schedule.Restored makes
+// applyAdvanceSchedule do the same with a run that is due in the leader's first step.
 func (s *State) markSchedulesRestored(now Present) {
 	t, v := &txn{State: s}, s.View()
-	var madeMs int64 // the archive is no older than this
+	var lastChangeMs int64 // the archive is no older than this
 	v.After(0, func(d *Driver) bool {
-		madeMs = max(madeMs, d.ChangedMs)
+		lastChangeMs = max(lastChangeMs, d.ChangedMs)
 		return true
 	})
 	for _, old := range v.allSchedules() {
 		next, pending := *old, old.PendingMs()
 		next.Restored, next.Blocked = true, false
 		if now.CommandSet >= commandset.RestoredFromSince {
-			next.RestoredFromMs = max(madeMs, s.scalars.timeMs)
+			next.RestoredFromMs = max(lastChangeMs, s.scalars.timeMs)
 		}
 		if old.Backfill != nil {
 			next.Backfill = old.Backfill.withoutWaiting()
 		}
-		next.setUncertain(latestOf(old.uncertain(), pending...))
+		next.setUncertain(latestTimes(old.uncertain(), pending...))
 		next.QueuedMs, next.WaitingMs, next.DelayedMs = 0, nil, nil
-		t.record(&next, func(r *scheduleoutcome.Record) {
+		t.updateOutcomes(&next, func(r *scheduleoutcome.Record) {
 			for _, ms := range pending {
 				r.MarkUncertain(ms, scheduleoutcome.Rule{})
 				old.Backfill.recordRule(r, ms)
 			}
-			r.SplitPause(max(madeMs, old.ChangedMs), scheduleoutcome.Uncertain) // it may have been resumed since
+			r.SplitPause(max(lastChangeMs, old.ChangedMs), scheduleoutcome.Uncertain) // it may have been resumed since
 		})
 		t.setSchedule(&next)
 	}
 }
 
-// settleRestore ends the uncertain runs of a schedule that have no task, now that Mesos has reported all its tasks.
+// settleRestore kills the uncertain runs of a schedule that still await a launch, once Mesos has reported all its tasks
+// at atMs. A run whose task is alive has been adopted by then. A pause in progress is certain again from atMs on.
 func (t *txn) settleRestore(s *Schedule, atMs int64) *fsmpb.Result {
 	if !validTime(atMs) {
 		return refuse(CodeMalformed, "the time is out of range")
 	}
 	next := *s
-	t.record(&next, func(r *scheduleoutcome.Record) { r.SplitPause(atMs, scheduleoutcome.Paused) })
+	t.updateOutcomes(&next, func(r *scheduleoutcome.Record) { r.SplitPause(atMs, scheduleoutcome.Paused) })
 	t.setSchedule(&next)
 	for _, id := range s.Runs {
 		if d, found := t.records.driver(id); found && d.Run.Uncertain && d.Held() {

@@ -14,17 +14,30 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/scheduleoutcome"
 )
 
+// This file turns a schedule's pending times into drivers, and follows those runs to their end. A time becomes pending
+// when it is due (handleDueRun) or is requested, and waits in the Schedule until the overlap rule and the room in the
+// queue let startRuns submit it. Whatever may let a run start must call startRuns: a new pending time, the end of a
+// run, or a change of the schedule. For room in the queue, startBlockedRuns does that after every command.
+//
+// Regular runs take precedence over reruns and backfills. A run of those kinds that is still waiting for its launch
+// gives way to a regular one: it is Held, and released again afterward.
+//
+// Killing a run may end it at once, which calls handleRunEnd and stores a new version of the schedule. So the functions
+// here store their copy of a schedule before they kill a run, and several take the schedule's name in order to read the
+// current version.
+
 // liveRuns describes a schedule's runs that have not ended.
 type liveRuns struct {
-	regular int       // of kind RunRegular
-	extra   int       // of the other kinds, without those in held
+	regular int       // the number of kind RunRegular
+	extra   int       // the number of the other kinds, without those in held
 	held    []*Driver // see Run.Held
-	queued  []*Driver // those of extra that can give way
+	queued  []*Driver // those counted in extra that can give way
 	// backfillQueued means that a run of the backfill has not been launched yet. The next one isn't submitted
 	// until then, so that a backfill neither fills the queue nor gets far ahead of a regular run.
 	backfillQueued bool
 }
 
+// liveRuns classifies the runs of s that have not ended.
 func (t *txn) liveRuns(s *Schedule) (live liveRuns) {
 	for _, id := range s.Runs {
 		d, found := t.records.driver(id)
@@ -36,7 +49,7 @@ func (t *txn) liveRuns(s *Schedule) (live liveRuns) {
 		case d.Run.Kind == RunRegular:
 			live.regular++
 		default:
-			if live.extra++; t.givesWay(d) {
+			if live.extra++; t.canGiveWay(d) {
 				live.queued = append(live.queued, d)
 			}
 		}
@@ -45,21 +58,23 @@ func (t *txn) liveRuns(s *Schedule) (live liveRuns) {
 	return live
 }
 
-// givesWay reports whether a run is in a state in which it can be held.
-func (t *txn) givesWay(d *Driver) bool {
+// canGiveWay reports whether a run is in a state in which it can be held.
+func (t *txn) canGiveWay(d *Driver) bool {
 	return d.State == DriverQueued || d.State == DriverRetrying && t.set >= commandset.OutcomesSince
 }
 
-// runDue queues or skips the regular run that is due at ms, according to the overlap rule. Other kinds of runs
-// only delay it.
-func (t *txn) runDue(name string, ms int64) {
+// handleDueRun makes the regular run that is due at ms pending, or skips it, according to the overlap rule. Other kinds
+// of runs only delay it. The caller must call startRuns afterward.
+func (t *txn) handleDueRun(name string, ms int64) {
 	s, _ := t.records.schedules.Get(name)
 	next, live := *s, t.liveRuns(s)
-	if t.records.mayUse(s.Driver.Queue, s.Driver.User) != nil { // it must not replace a run that is in progress
+	// A run that its queue would refuse is skipped here, so that it does not replace a run that is in progress.
+	if t.records.checkAccess(s.Driver.Queue, s.Driver.User) != nil {
 		t.skipRefused(&next, ms)
 		t.setSchedule(&next)
 		return
 	}
+	// If only other kinds of runs have delayed the queued time, it stays due, and makes way for the new one.
 	if live.regular == 0 && live.extra > 0 && s.QueuedMs != 0 && len(s.DelayedMs) < MaxRuns {
 		next.DelayedMs, next.QueuedMs = append(slices.Clip(s.DelayedMs), s.QueuedMs), 0
 	}
@@ -74,6 +89,7 @@ func (t *txn) runDue(name string, ms int64) {
 	case s.Overlap == OverlapAllow:
 		next.WaitingMs = append(slices.Clip(s.WaitingMs), ms)
 	default:
+		// Only one time is queued, so the new one displaces any earlier one.
 		t.skip(&next, next.QueuedMs)
 		next.QueuedMs = ms
 	}
@@ -88,13 +104,13 @@ func (t *txn) runDue(name string, ms int64) {
 	}
 }
 
-// skip counts the run at ms as skipped, unless ms is 0.
+// skip counts the run at ms as skipped in s, a modifiable copy. It does nothing if ms is 0.
 func (t *txn) skip(s *Schedule, ms int64) {
 	if ms == 0 {
 		return
 	}
 	s.Skipped, s.MissedMs = s.Skipped+1, max(s.MissedMs, ms)
-	t.record(s, func(r *scheduleoutcome.Record) {
+	t.updateOutcomes(s, func(r *scheduleoutcome.Record) {
 		e := r.Put(ms, scheduleoutcome.Rule{})
 		e.Outcome = cmp.Or(e.Outcome, scheduleoutcome.Skipped)
 	})
@@ -108,11 +124,15 @@ func (t *txn) skipRefused(s *Schedule, ms int64) {
 	}
 }
 
-// startRuns starts pending runs, as far as the overlap rule and the room in the queue allow: first regular
-// ones, then reruns, then those of the backfill. It returns the id of the first that it has submitted.
+// startRuns starts pending runs, as far as the overlap rule and the room in the queue allow: first regular ones, then
+// reruns, then those of the backfill. It returns the id of the first driver that it has submitted, or "". If only room
+// is lacking, it marks the schedule as Blocked.
+//
+// Each iteration reads the schedule again and takes one step: it holds the runs that give way, releases a held run, or
+// submits a pending time.
 func (t *txn) startRuns(name string) (first string) {
-	// Runs give way at most once. Without them, the regular run may count against another allowance and find
-	// that full, which releases them again.
+	// Runs give way at most once, or the loop might not end. Once they are held, the regular run may count against
+	// another allowance and find that full, which releases them again.
 	gaveWay := false
 	for {
 		s, found := t.records.schedules.Get(name)
@@ -120,22 +140,24 @@ func (t *txn) startRuns(name string) (first string) {
 			return first
 		}
 		next, live := *s, t.liveRuns(s)
-		free := s.Overlap == OverlapAllow || live.regular+live.extra == 0
+		noOverlap := s.Overlap == OverlapAllow || live.regular+live.extra == 0
 		ms, kind := s.firstWaiting()
-		passes := !free && ms != 0 && kind == RunRegular && live.regular == 0 && live.extra == len(live.queued)
-		if passes && !gaveWay && t.admit(s.group()) == nil {
+		// A regular run overtakes the live runs if they are all of other kinds, and none of them has a task.
+		overtakes := !noOverlap && ms != 0 && kind == RunRegular && live.regular == 0 && live.extra == len(live.queued)
+		if overtakes && !gaveWay && t.admit(s.group()) == nil {
 			for _, d := range live.queued { // they give way, because they may never be launched
 				t.setHeld(d, true)
 			}
 			gaveWay = true
 			continue
 		}
-		ready := free && ms != 0 && (kind == RunRegular || !live.backfillQueued)
-		next.Blocked = (ready || passes) && t.admit(s.group()) != nil
-		held := slices.IndexFunc(live.held, func(d *Driver) bool { return d.Run.Kind != RunBackfill || !s.HoldsBackfill() })
+		ready := noOverlap && ms != 0 && (kind == RunRegular || !live.backfillQueued)
+		next.Blocked = (ready || overtakes) && t.admit(s.group()) != nil
+		releasable := slices.IndexFunc(live.held, func(d *Driver) bool { return d.Run.Kind != RunBackfill || !s.HoldsBackfill() })
 		switch {
-		case free && held >= 0 && (!ready || next.Blocked || kind != RunRegular):
-			t.setHeld(live.held[held], false)
+		// A held run goes next, unless a regular run can be submitted now.
+		case noOverlap && releasable >= 0 && (!ready || next.Blocked || kind != RunRegular):
+			t.setHeld(live.held[releasable], false)
 			continue
 		case !ready || next.Blocked:
 			if next.Blocked != s.Blocked {
@@ -144,11 +166,12 @@ func (t *txn) startRuns(name string) (first string) {
 			return first
 		}
 		next.dropFirstWaiting()
-		t.origin = Origin{} // one request can start several
+		// One request can start several runs, but an Origin must identify a single record.
+		t.origin = Origin{}
 		switch r := t.submit(t.submissionOf(s, s.Driver, ms), t.runOf(s, ms, kind)); {
 		case Code(r.Code) == CodeForbidden && kind == RunBackfill:
-			next.Backfill = next.Backfill.refused(ms)
-			t.record(&next, func(r *scheduleoutcome.Record) {
+			next.Backfill = next.Backfill.afterRefusal(ms)
+			t.updateOutcomes(&next, func(r *scheduleoutcome.Record) {
 				s.Backfill.recordRule(r, ms)
 				e := r.Put(ms, scheduleoutcome.Rule{})
 				e.Outcome, e.Flags = cmp.Or(e.Outcome, scheduleoutcome.Failed), e.Flags|scheduleoutcome.BackfillFailed
@@ -163,7 +186,8 @@ func (t *txn) startRuns(name string) (first string) {
 	}
 }
 
-// setHeld holds a run back, or lets it be launched.
+// setHeld holds a run back, or releases it. Only a release emits a change, because the leader must then consider the
+// run for a launch.
 func (t *txn) setHeld(d *Driver, held bool) {
 	next := *d
 	next.Run.Held, next.WaitingMs, next.ChangedMs = held, t.clockMs, t.timeMs
@@ -177,10 +201,10 @@ func (t *txn) setHeld(d *Driver, held bool) {
 // EventRelease is the event of a change in which a driver stops being Held. Its state stays the same.
 const EventRelease = "release"
 
-// startBlocked starts runs for which there was no room in the queue, earliest first and a limited number
-// per entry. A schedule whose allowance is still used up doesn't hold up the others.
-func (t *txn) startBlocked() {
-	for n := 0; n < forgetAtOnce && t.records.blocked.Len() > 0; n++ {
+// startBlockedRuns starts runs for which there was no room in the queue, earliest first, for at most maxRecordsPerEntry
+// schedules. A schedule whose allowance is still used up doesn't hold up the others.
+func (t *txn) startBlockedRuns() {
+	for n := 0; n < maxRecordsPerEntry && t.records.blocked.Len() > 0; n++ {
 		first := t.firstUnblocked()
 		if first == nil {
 			return
@@ -189,8 +213,8 @@ func (t *txn) startBlocked() {
 	}
 }
 
-// firstUnblocked returns the blocked schedule that is the first to start a run, of those whose run would be
-// accepted now, or nil.
+// firstUnblocked returns the blocked schedule with the earliest pending run among those whose run admit would accept
+// now, or nil.
 func (t *txn) firstUnblocked() (first *Schedule) {
 	refusal, byGroup := t.admission()
 	if refusal != nil {
@@ -218,6 +242,7 @@ func (t *trees) firstBlockedIn(k groupKey) (first *Schedule) {
 	if t.blocked.Len() == 0 {
 		return nil
 	}
+	// Search from a dummy schedule that is ordered before all others of the group.
 	run := &fsmpb.SubmitDriver{
 		Queue: k.queue, User: k.user, Cores: k.cores, MemMib: k.memMiB,
 		ExecutorCores: k.executor.TotalCores, ExecutorMemMib: k.executor.TotalMemMiB,
@@ -231,7 +256,8 @@ func (t *trees) firstBlockedIn(k groupKey) (first *Schedule) {
 	return first
 }
 
-// runOf returns the Run of a new driver, with the expression that its time came from.
+// runOf returns the Run of a new driver for the time ms. Its expression and zone are those that the time came from,
+// which may have changed since, unless a backfill has asked for others.
 func (t *txn) runOf(s *Schedule, ms int64, kind RunKind) Run {
 	run := Run{Schedule: s.Name, TimeMs: ms, Kind: kind}
 	if t.set >= commandset.ScheduleRunsSince {
@@ -255,21 +281,23 @@ func (t *txn) submissionOf(s *Schedule, c *fsmpb.SubmitDriver, ms int64) *fsmpb.
 	return run
 }
 
-// withRunID returns a copy of a submission whose id begins with a schedule's name and a time.
+// withRunID returns a copy of a submission whose id begins with a schedule's name and a time. It escapes retrySuffix in
+// the name, because DriverOfTask would take that for the start of an attempt number.
 func withRunID(c *fsmpb.SubmitDriver, name string, ms int64) *fsmpb.SubmitDriver {
 	run := cloneSubmission(c)
 	run.IdPrefix = strings.ReplaceAll(name+"-", retrySuffix, "-retry_") + time.UnixMilli(ms).UTC().Format("20060102T150405Z") + "-"
 	return run
 }
 
-// cloneSubmission returns a shallow copy, so that all runs share one Spec.
+// cloneSubmission returns a deep copy of c, except that the copy shares c's Spec, so that all runs of a schedule share one.
 func cloneSubmission(c *fsmpb.SubmitDriver) *fsmpb.SubmitDriver {
 	clone := proto.CloneOf(c)
 	clone.Spec = c.Spec
 	return clone
 }
 
-// rerun submits a run for a time that is not due now. It gets its id at once, and is held until its turn.
+// rerun submits c as a run of the kind RunAgain, for a time that is not due now. Unlike a pending time, the run gets
+// its driver at once, which is held until startRuns releases it.
 func (t *txn) rerun(s *Schedule, c *fsmpb.SubmitDriver, run Run) *fsmpb.Result {
 	if live := t.liveRuns(s); live.extra+len(live.held) >= MaxRuns {
 		return refuse(CodeConflict, "the schedule '%s' has %d runs in progress already; wait for some, or kill them", s.Name, MaxRuns)
@@ -282,12 +310,13 @@ func (t *txn) rerun(s *Schedule, c *fsmpb.SubmitDriver, run Run) *fsmpb.Result {
 	next := *s
 	next.Runs = append(slices.Clip(s.Runs), r.DriverId)
 	next.setUncertain(without(next.uncertain(), run.TimeMs))
-	t.record(&next, func(r *scheduleoutcome.Record) { r.Put(run.TimeMs, run.rule()).Flags &^= scheduleoutcome.Undecided })
+	t.updateOutcomes(&next, func(r *scheduleoutcome.Record) { r.Put(run.TimeMs, run.rule()).Flags &^= scheduleoutcome.Undecided })
 	t.setSchedule(&next)
 	t.startRuns(s.Name)
 	return r
 }
 
+// without returns a copy of times that lacks the values in drop.
 func without(times []int64, drop ...int64) []int64 {
 	if len(times) == 0 {
 		return nil
@@ -299,8 +328,8 @@ func without(times []int64, drop ...int64) []int64 {
 	return slices.DeleteFunc(slices.Clone(times), func(ms int64) bool { return dropped[ms] })
 }
 
-// runEnded records the end of a run, and starts the runs that were waiting for it.
-func (t *txn) runEnded(d *Driver) {
+// handleRunEnd records the end of the run d, which is already stored as terminal, and starts the runs that were waiting for it.
+func (t *txn) handleRunEnd(d *Driver) {
 	s, found := t.records.schedules.Get(d.Run.Schedule)
 	if !found {
 		return
@@ -310,22 +339,22 @@ func (t *txn) runEnded(d *Driver) {
 		next.SuccessMs = d.FinishedMs
 	}
 	if t.set >= commandset.ScheduleRunsSince {
-		t.countOutcome(&next, d)
+		t.updateFailures(&next, d)
 	}
 	if t.set < commandset.PeriodBackfillSince || !repeatsReplacedRule(s, d) {
-		t.settleTime(&next, s, d)
+		t.recordRunOutcome(&next, s, d)
 	}
 	t.setSchedule(&next)
 	t.forgetRuns(s.Name)
 	t.startRuns(s.Name)
 }
 
-// settleTime makes the end of a run the outcome of its time, in next, which is a copy of s.
-func (t *txn) settleTime(next, s *Schedule, d *Driver) {
+// recordRunOutcome makes the end of the run d the outcome of its scheduled time. It modifies next, which is a copy of s.
+func (t *txn) recordRunOutcome(next, s *Schedule, d *Driver) {
 	if t.set >= commandset.ScheduleRunsSince {
-		next.Backfill = next.Backfill.after(d)
+		next.Backfill = next.Backfill.afterRun(d)
 	}
-	t.record(next, func(r *scheduleoutcome.Record) {
+	t.updateOutcomes(next, func(r *scheduleoutcome.Record) {
 		recordEnd(r, s, d)
 		if t.set >= commandset.PeriodBackfillSince && replacesRule(d) {
 			r.SetRule(d.Run.TimeMs, d.Run.rule())
@@ -333,9 +362,9 @@ func (t *txn) settleTime(next, s *Schedule, d *Driver) {
 	})
 }
 
-// countOutcome notes a failure, or the success that makes up for the latest one. The failures of a backfill
-// are kept with that.
-func (t *txn) countOutcome(s *Schedule, d *Driver) {
+// updateFailures records in s, a modifiable copy, that d has failed, or that its success makes up for the latest
+// failure. The failures of a backfill are counted, but their times are kept in the Backfill.
+func (t *txn) updateFailures(s *Schedule, d *Driver) {
 	switch {
 	case d.Failed():
 		s.Failures++
@@ -362,7 +391,7 @@ func (t *txn) forgetRuns(name string) {
 	if len(ended) <= int(s.Keep) {
 		return
 	}
-	slices.SortFunc(ended, func(a, b *Driver) int { return cmp.Compare(b.FinishSeq, a.FinishSeq) })
+	slices.SortFunc(ended, func(a, b *Driver) int { return cmp.Compare(b.FinishSeq, a.FinishSeq) }) // latest first
 	var gone []*Driver
 	failures := 0
 	for i, d := range ended {
@@ -380,7 +409,7 @@ func (t *txn) forgetRuns(name string) {
 	for _, d := range slices.Backward(gone) {
 		next.Runs = slices.DeleteFunc(next.Runs, func(id string) bool { return id == d.ID })
 		t.records.endedRuns.Delete(d.FinishSeq)
-		t.forget(d)
+		t.forgetDriver(d)
 	}
 	t.setSchedule(&next)
 }
@@ -400,7 +429,7 @@ func (t *txn) detach(d *Driver) {
 	}
 	if d.State.Terminal() {
 		if t.records.kept.Len() >= maxKept {
-			t.forget(d)
+			t.forgetDriver(d)
 			return
 		}
 		next.FinishedClockMs = t.clockMs

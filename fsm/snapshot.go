@@ -16,7 +16,15 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 )
 
+// A snapshot is an fsmpb.Header, followed by as many fsmpb.Records as the header counts, and a checksum. The header and
+// each record are preceded by their length as a varint. Only records are written; readSnapshot rebuilds the indexes.
+//
+// Nodes compare their states by their snapshots, so equal states must have equal bytes. Whatever Apply can store,
+// readSnapshot must accept, or a node could not start from its own snapshot. New data must also follow the rules in
+// snapshot_portable.go.
+
 const (
+	// snapshotMagic identifies the header of a snapshot.
 	snapshotMagic = "ha-dispatcher state"
 	// SnapshotVersion is the snapshot format that this code writes. It can also
 	// restore all older ones.
@@ -26,13 +34,13 @@ const (
 	maxRecord = 64 << 20
 )
 
-// ErrSnapshot means that a snapshot can't be restored: it is not one of ours, has
-// a newer version, is truncated or is damaged. The state is unchanged.
+// ErrSnapshot means that a snapshot can't be restored: it was not written by this package, has a newer version, is
+// truncated or is damaged. The state is unchanged.
 var ErrSnapshot = errors.New("fsm: cannot restore the snapshot")
 
 // WriteTo writes the view as a snapshot. Equal states have equal bytes.
 func (v *View) WriteTo(w io.Writer) (int64, error) {
-	sum := &summingWriter{w: w}
+	sum := &checksumWriter{w: w}
 	buf := bufio.NewWriterSize(sum, 64<<10)
 	err := v.write(buf)
 	if err == nil {
@@ -44,6 +52,8 @@ func (v *View) WriteTo(w io.Writer) (int64, error) {
 	return sum.n, err
 }
 
+// write writes the header and the records. Each kind is written in the order of its tree, which is the same on every
+// node. readSnapshot relies on applications coming before their executors.
 func (v *View) write(w io.Writer) error {
 	out := recordWriter{w: w}
 	imports, _ := v.ImportRecord()
@@ -92,7 +102,8 @@ func (v *View) Release() {}
 // Restore replaces the state with a snapshot. On error, which wraps ErrSnapshot,
 // the state is unchanged.
 func (s *State) Restore(r io.Reader) error {
-	restored, err := readSnapshot(&summingReader{r: bufio.NewReaderSize(r, 64<<10)})
+	// Read into a separate State, so that readers are not blocked meanwhile, and an error leaves s as it is.
+	restored, err := readSnapshot(&checksumReader{r: bufio.NewReaderSize(r, 64<<10)})
 	if err != nil {
 		return err
 	}
@@ -103,12 +114,14 @@ func (s *State) Restore(r io.Reader) error {
 	retired := s.scalars.framework.Retired
 	s.records, s.requests, s.origins, s.interner, s.scalars = restored.records, restored.requests, restored.origins, restored.interner, restored.scalars
 	s.feed.restart(s.scalars.nextChange)
-	s.announceRetirement(retired)
+	s.notifyRetirement(retired)
 	s.mu.Unlock()
 	return nil
 }
 
-func readSnapshot(r *summingReader) (*State, error) {
+// readSnapshot builds a new State from a snapshot, and validates it. It stores the records with the same functions as
+// Apply, which rebuilds the indexes, the usage of accounts and the references to files. Errors wrap ErrSnapshot.
+func readSnapshot(r *checksumReader) (*State, error) {
 	fail := func(format string, args ...any) (*State, error) {
 		return nil, fmt.Errorf("%w: %s", ErrSnapshot, fmt.Sprintf(format, args...))
 	}
@@ -123,14 +136,15 @@ func readSnapshot(r *summingReader) (*State, error) {
 	if h.Version > SnapshotVersion {
 		return fail("version %d is newer than this program, which reads up to %d; upgrade it first", h.Version, SnapshotVersion)
 	}
-	if why := invalidHeader(&h); why != "" {
-		return fail("header: %s", why)
+	if reason := invalidHeader(&h); reason != "" {
+		return fail("header: %s", reason)
 	}
 	tx := &txn{State: New()}
 	tx.scalars = scalarsFromPB(&h)
 	for _, e := range h.Imports {
 		tx.records.imports.Set(e.Id, e)
 	}
+	// Files must be stored before the drivers and schedules that count their references.
 	for _, f := range h.Files {
 		tx.records.setFile(fileFromPB(f))
 	}
@@ -141,13 +155,13 @@ func readSnapshot(r *summingReader) (*State, error) {
 			return fail("record %d: %v", n, err)
 		}
 		if rec.Memos != nil {
-			if why := tx.records.restoreMemos(rec.Memos); why != "" {
-				return fail("record %d: %s", n, why)
+			if reason := tx.records.restoreMemos(rec.Memos); reason != "" {
+				return fail("record %d: %s", n, reason)
 			}
-			h.Requests-- // its stand-in is none
+			h.Requests-- // the header counts the batch's stand-in as a request
 			continue
 		}
-		if rec.Actual != nil {
+		if rec.Actual != nil { // the outer record is only a stand-in
 			rec = rec.Actual
 		}
 		switch k := rec.Kind.(type) {
@@ -159,9 +173,9 @@ func readSnapshot(r *summingReader) (*State, error) {
 			if _, taken := tx.records.driver(d.ID); taken {
 				return fail("driver %q is listed twice", d.ID)
 			}
-			tx.interner.ofDriver(d)
-			if why := invalidDriver(d, &tx.scalars); why != "" {
-				return fail("driver %q: %s", d.ID, why)
+			tx.interner.internDriver(d)
+			if reason := invalidDriver(d, &tx.scalars); reason != "" {
+				return fail("driver %q: %s", d.ID, reason)
 			}
 			tx.indexDriver(d)
 		case *fsmpb.Record_Request:
@@ -174,50 +188,51 @@ func readSnapshot(r *summingReader) (*State, error) {
 		case *fsmpb.Record_Node:
 			tx.records.nodes.Set(k.Node.Id, k.Node)
 		case *fsmpb.Record_Token:
-			if why := invalidToken(k.Token); why != "" {
-				return fail("token %q: %s", k.Token.Name, why)
+			if reason := invalidToken(k.Token); reason != "" {
+				return fail("token %q: %s", k.Token.Name, reason)
 			}
 			tx.records.tokens.Set(string(k.Token.Hash), k.Token)
 		case *fsmpb.Record_Event:
 			tx.scalars.journal = append(tx.scalars.journal, k.Event)
 		case *fsmpb.Record_Schedule:
-			if why := invalidSchedule(settingsOf(k.Schedule)); why != "" {
-				return fail("schedule %q: %s", k.Schedule.Name, why)
+			if reason := invalidSchedule(settingsOf(k.Schedule)); reason != "" {
+				return fail("schedule %q: %s", k.Schedule.Name, reason)
 			}
 			k.Schedule.Driver.Spec, _ = specs.share(k.Schedule.Name, k.Schedule.Driver.Spec)
 			tx.setSchedule(scheduleFromPB(k.Schedule))
 		case *fsmpb.Record_Quota:
-			if why := invalidQuota(withoutTime(k.Quota)); why != "" {
-				return fail("quota: %s", why)
+			if reason := invalidQuota(withoutTime(k.Quota)); reason != "" {
+				return fail("quota: %s", reason)
 			}
 			tx.records.quotas.Set(quotaKey(k.Quota.Queue, k.Quota.User), k.Quota)
 		case *fsmpb.Record_App:
 			a := appFromPB(k.App)
-			if why := invalidAppRecord(a, &tx.scalars); why != "" {
-				return fail("application %q: %s", a.ID, why)
+			if reason := invalidAppRecord(a, &tx.scalars); reason != "" {
+				return fail("application %q: %s", a.ID, reason)
 			}
 			tx.records.apps.Set(a.ID, a)
 			tx.records.chargeAgentExecutors(a, a.AgentExecutors, 1)
 			tx.indexOrigin(a.Origin, originOfApp)
 		case *fsmpb.Record_Executor:
 			e := executorFromPB(k.Executor)
-			if why := tx.records.invalidExecutor(e); why != "" {
-				return fail("executor %d of %q: %s", e.Number, e.AppID, why)
+			if reason := tx.records.invalidExecutor(e); reason != "" {
+				return fail("executor %d of %q: %s", e.Number, e.AppID, reason)
 			}
 			tx.indexExecutor(e)
 		default:
 			return fail("record %d has an unknown kind", n)
 		}
 	}
-	if !r.ended() {
+	if !r.hasValidTrailer() {
 		return fail("wrong checksum or trailing data")
 	}
-	if why := tx.mismatch(&h); why != "" {
-		return fail("%s", why)
+	if reason := tx.countMismatch(&h); reason != "" {
+		return fail("%s", reason)
 	}
 	return tx.State, nil
 }
 
+// scalarsFromPB returns the scalars in a header. nextReq and the journal are restored from the records instead.
 func scalarsFromPB(h *fsmpb.Header) scalars {
 	s := freshScalars()
 	s.index, s.timeMs, s.clockMs = h.Index, h.TimeMs, h.ClockMs
@@ -247,9 +262,9 @@ func invalidHeader(h *fsmpb.Header) string {
 	return ""
 }
 
-// mismatch returns how the restored records differ from the header's counts, or "" if they match. Every
-// driver must be in exactly one state index.
-func (s *State) mismatch(h *fsmpb.Header) string {
+// countMismatch returns how the restored records differ from the header's counts, or "" if they match. That also
+// detects duplicate keys, which overwrite each other, and a driver that is not in exactly one index by state.
+func (s *State) countMismatch(h *fsmpb.Header) string {
 	t := &s.records
 	c := t.counts()
 	drivers := t.bySeq.Len()
@@ -321,13 +336,14 @@ func invalidAppRecord(a *App, s *scalars) string {
 			return "agents are out of order"
 		}
 	}
-	if why := invalidAgentExecutors(a); why != "" {
-		return why
+	if reason := invalidAgentExecutors(a); reason != "" {
+		return reason
 	}
 	return invalidTotals(a.Totals, a.Hosts, a.ExcludedHosts)
 }
 
-// invalidAgentExecutors returns what is wrong with the executors in a snapshot, or "" if they are valid.
+// invalidAgentExecutors returns what is wrong with the Mesos executors of an application in a snapshot, or "" if they
+// are valid.
 func invalidAgentExecutors(a *App) string {
 	for i, x := range a.AgentExecutors {
 		switch at, found := findAgentExecutor(a.AgentExecutors, x.AgentId); {
@@ -364,11 +380,12 @@ func (t *trees) invalidExecutor(e *Executor) string {
 	return ""
 }
 
-// runSpecs has the Spec of each schedule's latest run so far, while a snapshot is written or read. Runs with
-// the same one share it, in the snapshot and in memory.
+// runSpecs maps the name of a schedule to the Spec of its latest run so far, while a snapshot is written or read.
+// Consecutive runs with the same Spec share it, both in the snapshot and in memory.
 type runSpecs map[string][]byte
 
-// share returns the previous spec of a schedule if it is equal to this one, or else remembers this one.
+// share returns the schedule's previous spec and true if that is equal to spec. Otherwise, it remembers and returns
+// spec. schedule is empty for a driver that is not a run, which shares nothing.
 func (r runSpecs) share(schedule string, spec []byte) (shared []byte, same bool) {
 	if previous, found := r[schedule]; found && bytes.Equal(previous, spec) {
 		return previous, true
@@ -379,7 +396,9 @@ func (r runSpecs) share(schedule string, spec []byte) (shared []byte, same bool)
 	return spec, false
 }
 
-// record returns the record of a driver in the format of a command set.
+// record returns the record of a driver, without its Spec if the previous run of its schedule has the same. The format
+// depends on the command set, because every member must be able to read it: set 7 marks such a record by its kind,
+// later sets by SameSpec, and earlier ones always include the Spec.
 func (r runSpecs) record(d *Driver, set uint32) *fsmpb.Record {
 	p := driverToPB(d)
 	rec := &fsmpb.Record{Kind: &fsmpb.Record_Driver{Driver: p}}
@@ -416,6 +435,7 @@ type recordWriter struct {
 	err error
 }
 
+// put writes m and reports whether all writes so far have succeeded, so that a visitor can return its result to stop a scan.
 func (r *recordWriter) put(m proto.Message) bool {
 	if r.err == nil {
 		r.buf, r.err = (proto.MarshalOptions{Deterministic: true}).MarshalAppend(r.buf[:0], m)
@@ -429,36 +449,39 @@ func (r *recordWriter) put(m proto.Message) bool {
 	return r.err == nil
 }
 
-// A snapshot ends with the CRC-32C of all bytes before it, because protobuf alone
-// doesn't detect a changed digit.
+// castagnoli is the table for CRC-32C. A snapshot ends with that checksum of all bytes before it, because protobuf
+// alone doesn't detect a changed digit.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-type summingWriter struct {
+// checksumWriter counts the bytes written to w, and computes their checksum.
+type checksumWriter struct {
 	w   io.Writer
 	n   int64
 	crc uint32
 }
 
-func (s *summingWriter) Write(p []byte) (int, error) {
+func (s *checksumWriter) Write(p []byte) (int, error) {
 	n, err := s.w.Write(p)
 	s.n += int64(n)
 	s.crc = crc32.Update(s.crc, castagnoli, p[:n])
 	return n, err
 }
 
-type summingReader struct {
+// checksumReader computes the checksum of the bytes read from r. It wraps the buffer rather than the source, so that
+// bytes that were only read ahead are not included.
+type checksumReader struct {
 	r   *bufio.Reader
 	crc uint32
-	one [1]byte
+	one [1]byte // scratch space, so that ReadByte doesn't allocate
 }
 
-func (s *summingReader) Read(p []byte) (int, error) {
+func (s *checksumReader) Read(p []byte) (int, error) {
 	n, err := s.r.Read(p)
 	s.crc = crc32.Update(s.crc, castagnoli, p[:n])
 	return n, err
 }
 
-func (s *summingReader) ReadByte() (byte, error) {
+func (s *checksumReader) ReadByte() (byte, error) {
 	b, err := s.r.ReadByte()
 	if err == nil {
 		s.one[0] = b
@@ -467,8 +490,8 @@ func (s *summingReader) ReadByte() (byte, error) {
 	return b, err
 }
 
-// ended reports whether only the correct checksum is left to read.
-func (s *summingReader) ended() bool {
+// hasValidTrailer reads the rest of the snapshot, and reports whether that is exactly the checksum of what was read before.
+func (s *checksumReader) hasValidTrailer() bool {
 	want := s.crc
 	var sum [4]byte
 	if _, err := io.ReadFull(s.r, sum[:]); err != nil || binary.BigEndian.Uint32(sum[:]) != want {

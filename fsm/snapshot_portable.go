@@ -12,19 +12,25 @@ import (
 )
 
 // The command line of every release reads an archive with its own Restore, and then sends the file unchanged. So a
-// snapshot must pass the checks of 0.3.0, which ignores unknown fields but refuses unknown kinds and states, and
-// values beyond its limits. New data therefore goes in new fields. A record that 0.3.0 would refuse all the same
-// travels in Record.actual, inside a stand-in of its kind that 0.3.0 accepts and counts.
+// snapshot must pass the checks of release 0.3.0, which ignores unknown fields but refuses unknown kinds and states,
+// and values beyond its limits. New data therefore goes in new fields.
+//
+// A record that 0.3.0 would refuse all the same travels in Record.Actual, inside a stand-in: a harmless record of the same
+// kind, which 0.3.0 accepts and counts. readSnapshot unwraps it. Stand-ins for schedules and quotas are written only from
+// commandset.PortableArchivesSince on, because a member of an earlier set would take them for the real records.
 
-// portableText is what 0.3.0 allows for the texts of a schedule, and for an encoded quota with its unknown fields.
+// portableText is the size in bytes that 0.3.0 allows for the texts of a schedule, and for an encoded quota with its
+// unknown fields.
 const portableText = 4 << 10
 
 // portableRecords builds the records of one snapshot that may need a stand-in.
 type portableRecords struct {
 	v     *View
-	names int // how many have been tried for stand-ins
+	names int // the number in the last name that unusedName has tried
 }
 
+// schedule returns the record of s. It needs a stand-in if its texts are too long for 0.3.0, or if its name would put
+// retrySuffix into the ids of its runs.
 func (p *portableRecords) schedule(s *Schedule) *fsmpb.Record {
 	rec := &fsmpb.Record{Kind: &fsmpb.Record_Schedule{Schedule: scheduleToPB(s)}}
 	accepted := !strings.Contains(s.Name+"-", retrySuffix) && len(s.Cron)+len(s.Timezone)+len(s.User)+len(s.Note) <= portableText
@@ -35,6 +41,7 @@ func (p *portableRecords) schedule(s *Schedule) *fsmpb.Record {
 	return &fsmpb.Record{Kind: &fsmpb.Record_Schedule{Schedule: standIn}, Actual: rec}
 }
 
+// quota returns the record of q. It needs a stand-in if it is too large for 0.3.0, for example with many allowed users.
 func (p *portableRecords) quota(q *Quota) *fsmpb.Record {
 	rec := &fsmpb.Record{Kind: &fsmpb.Record_Quota{Quota: q}}
 	if proto.Size(q) <= portableText || p.v.scalars.set < commandset.PortableArchivesSince {
@@ -54,9 +61,10 @@ func (p *portableRecords) unusedName() string {
 	}
 }
 
-// Earlier releases refuse new kinds of records, and the header has no room for memos. So these travel in batches, inside
-// stand-ins that count as requests.
+// Earlier releases refuse new kinds of records, and the header has no room for memos. So memos travel in batches, in
+// Record.Memos of stand-ins that count as requests.
 
+// memosPerRecord is the maximum size of a batch.
 const memosPerRecord = 1000
 
 // memoRecords returns the number of records that writeMemos writes.
@@ -67,6 +75,8 @@ func (t *trees) memoRecords() (n int) {
 	return n
 }
 
+// writeMemos writes all tables of memos, each oldest first. restoreMemos adds them in the same order, which preserves
+// the order of eviction.
 func (t *trees) writeMemos(out *recordWriter) {
 	seq := uint64(1 << 62) // beyond that of any request
 	for table := range memoTables {
@@ -79,6 +89,7 @@ func (t *trees) writeMemos(out *recordWriter) {
 				return true
 			}
 			seq++
+			// The eight letters and the eight bytes of seq make a unique id of the length of a RequestID.
 			standIn := &fsmpb.Request{Id: binary.BigEndian.AppendUint64([]byte("stand-in"), seq), Seq: seq}
 			written := out.put(&fsmpb.Record{Kind: &fsmpb.Record_Request{Request: standIn}, Memos: batch})
 			batch.Memos = batch.Memos[:0]
@@ -87,7 +98,7 @@ func (t *trees) writeMemos(out *recordWriter) {
 	}
 }
 
-// restoreMemos returns what is wrong with a batch, or "" if it has added it.
+// restoreMemos adds a batch of memos. It returns what is wrong with the batch, or "" if it is valid.
 func (t *trees) restoreMemos(batch *fsmpb.Memos) string {
 	table := memoTable(batch.Table)
 	if table >= memoTables {
@@ -98,7 +109,7 @@ func (t *trees) restoreMemos(batch *fsmpb.Memos) string {
 		value = new(fsmpb.Answer)
 	}
 	for _, m := range batch.Memos {
-		if decoding.Unmarshal(m.Value, value) != nil {
+		if unmarshalOptions.Unmarshal(m.Value, value) != nil {
 			return "an outcome or an answer cannot be decoded"
 		}
 		t.addMemo(table, &memo{key: string(m.Key), value: string(m.Value), clockMs: m.ClockMs})

@@ -227,7 +227,7 @@ func TestADamagedSnapshotIsRefusedAndChangesNothing(t *testing.T) {
 func forge(t *testing.T, h *fsmpb.Header, records ...*fsmpb.Record) []byte {
 	t.Helper()
 	var b bytes.Buffer
-	sum := &summingWriter{w: &b}
+	sum := &checksumWriter{w: &b}
 	if _, err := protodelim.MarshalTo(sum, h); err != nil {
 		t.Fatal(err)
 	}

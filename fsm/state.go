@@ -13,39 +13,60 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 )
 
-// State is the replicated state. Apply and Restore must be called from one
-// goroutine, in log order. Everything else may be called from any goroutine.
+// The code that runs under Apply relies on four invariants.
+//
+// Determinism. The result of an entry, and the state after it, depend only on the entry and the state before it. Time
+// comes from the entry (txn.timeMs, txn.clockMs), and configuration from the replicated Policy. Go maps may be looked
+// up, but whatever is iterated over is a B-tree or a slice, whose order is the same on every node.
+//
+// Immutability. A record that has been stored is never modified, because Views and the Feed share it with goroutines
+// that hold no lock. To change a record, copy it (next := *d), replace any slice or message in the copy that must
+// change, and store the copy. A pointer to a record is therefore stale after any call that may store a new version.
+//
+// Gates. A log is applied by nodes of different releases during an upgrade, and replayed by later releases afterward.
+// So the effect of a released command never changes for an existing entry: new behavior is guarded by a comparison of
+// txn.set, the command set stamped on the entry, with a constant of package commandset. The old branch of a gate is not
+// dead code. Messages and limits are gated too, because they end up in results and snapshots.
+//
+// No rollback. A txn writes directly to the state. A handler must make all checks that can refuse its command before it
+// stores any effect of that command.
+
+// State is the replicated state. Apply and Restore must be called from one goroutine, in log order. Everything else may
+// be called from any goroutine.
 type State struct {
+	// mu protects all fields but feed, which has its own lock. Apply holds mu for a whole entry, so readers never see
+	// an entry half applied.
 	mu         sync.RWMutex
 	records    trees
-	requests   map[RequestID]*request // the requests in reqOrder and keyed, by id; only Apply uses it
-	origins    map[RequestID]uint64   // the Seq of the driver that a request created; only Apply uses it
+	requests   map[RequestID]*request // indexes records.reqOrder and records.keyed by id; not part of a View
+	origins    map[RequestID]uint64   // the Seq of the driver that a request created, or originOfApp; not part of a View
 	interner   interner
-	changes    []Change      // reused for the changes of each entry
-	command    fsmpb.Command // reused for each entry
+	changes    []Change      // buffer for txn.changes, reused by every entry
+	command    fsmpb.Command // buffer for the decoded entry, reused by every entry
 	scalars    scalars
 	feed       *Feed
 	retirement chan struct{} // closed and replaced when Framework.Retired changes
 }
 
-// scalars is the rest of the state. It is small and copied as a whole.
+// scalars is the part of the state that is not kept in trees. A View copies it by value, so whatever its pointers and
+// slices refer to must be replaced rather than modified.
 type scalars struct {
-	index      uint64 // of the last entry applied
-	timeMs     int64  // the latest timestamp seen
-	clockMs    int64  // log time; see ClockMs
-	set        uint32 // the highest command set of any entry; 0 while that is below 7
-	nextSeq    uint64
-	nextFinish uint64
-	nextReq    uint64
-	nextChange uint64
-	nextAppSeq uint64
-	policy     *Policy // never changed in place
-	framework  Framework
-	journal    []*ClusterEvent // latest last; never changed in place
-	claims     []*Claim        // never changed in place
-	// importWhole means that the importer has named all drivers that it left out.
+	index      uint64          // of the last entry applied
+	timeMs     int64           // the latest wall-clock timestamp of any entry
+	clockMs    int64           // the latest log time; see State.ClockMs
+	set        uint32          // the highest command set of any entry; 0 while that is below 7
+	nextSeq    uint64          // Driver.Seq of the next driver to be accepted
+	nextFinish uint64          // Driver.FinishSeq of the next driver to end
+	nextReq    uint64          // request.seq of the next cached response
+	nextChange uint64          // Change.Number of the next change
+	nextAppSeq uint64          // App.Seq of the next application
+	policy     *Policy         // never nil
+	framework  Framework       // the dispatcher's own; each App has another
+	journal    []*ClusterEvent // oldest first
+	claims     []*Claim        // in order of precedence
+	// importWhole means that the importer has listed every driver that it left out; see View.ImportRecord.
 	importWhole bool
-	// fromArchive is only set in what PrepareRestore returns.
+	// fromArchive is set only in the View that PrepareRestoreAt returns. It makes Restore call continueFrom.
 	fromArchive bool
 }
 
@@ -62,6 +83,7 @@ func New() *State {
 	}
 }
 
+// freshScalars returns the scalars of an empty state. Counters start at 1, so that 0 can mean "none".
 func freshScalars() scalars {
 	return scalars{
 		nextSeq: 1, nextFinish: 1, nextReq: 1, nextChange: 1, nextAppSeq: 1,
@@ -70,11 +92,11 @@ func freshScalars() scalars {
 	}
 }
 
-// Apply applies a log entry and returns the encoded result. It never fails: what
-// can't be done is refused, in the same way on every node.
+// Apply applies a log entry and returns the encoded result. It never fails: a command that cannot be executed is
+// refused, in the same way on every node.
 func (s *State) Apply(index uint64, data []byte) []byte { return s.apply(index, data, nil) }
 
-// observer is the last argument of ApplyObserved.
+// observer is the callback of ApplyObserved.
 type observer = func(e *Executor, result []byte) error
 
 // ApplyObserved is like Apply, but calls observe once when an executor or a task is launched, and once when it ends,
@@ -85,15 +107,17 @@ func (s *State) ApplyObserved(index uint64, data []byte, observe func(e *Executo
 	return s.apply(index, data, observe)
 }
 
+// apply implements Apply and ApplyObserved. o may be nil.
 func (s *State) apply(index uint64, data []byte, o observer) []byte {
 	s.mu.Lock()
 	t := &txn{State: s, index: index, changes: s.changes[:0], observer: o}
 	retired := s.scalars.framework.Retired
 	r := t.run(data)
-	s.announceRetirement(retired)
+	s.notifyRetirement(retired)
 	s.scalars.index = index
-	s.feed.publish(t.changes) // under the lock, so that no View is ahead of the feed
-	clear(t.changes)
+	// Publish under the lock, so that a reader who takes a View finds all of its changes in the feed.
+	s.feed.publish(t.changes)
+	clear(t.changes) // so that the buffer doesn't keep old records alive
 	s.changes = t.changes
 	s.mu.Unlock()
 	r.Index = index
@@ -104,25 +128,28 @@ func (s *State) apply(index uint64, data []byte, o observer) []byte {
 	return out
 }
 
-// txn holds the context for applying a single entry.
+// txn holds the context for applying a single entry. The handlers of commands and the hooks of lifecycles reach the
+// state through it, with State.mu held. Restores also use a txn, without an entry, to store records in a State that is
+// not shared yet.
 type txn struct {
 	*State
-	index   uint64
-	timeMs  int64
-	clockMs int64  // 0 if an earlier release wrote the entry
-	set     uint32 // command set in use; 0 if it predates commandset.SetSince
-	origin  Origin // for the record that this entry creates; zero before commandset.OriginsSince
-	changes []Change
-	evict   bool // the request windows may be over their limit
+	index        uint64
+	timeMs       int64    // the proposer's wall-clock time, which may be wrong or go backward
+	clockMs      int64    // the leader's log time; 0 if the entry predates commandset.ClockSince
+	set          uint32   // the command set that gates compare with; 0 if the entry predates commandset.SetSince
+	origin       Origin   // for the record that this entry creates; zero before commandset.OriginsSince
+	changes      []Change // emitted so far
+	checkWindows bool     // the request windows may be over their limit; see forgetRequests
 
-	observer observer
-	result   []byte // of the status that is being recorded
+	observer   observer // may be nil
+	taskResult []byte   // the result in the executor status that is being recorded, for the observer
 }
 
-// logMs returns the log time of this entry or, if it has none, its timestamp.
+// logMs returns the log time of this entry or, if the entry has none, its wall-clock timestamp.
 func (t *txn) logMs() int64 { return cmp.Or(t.clockMs, t.timeMs) }
 
-// emit numbers a change, which the feed gets when the entry has been applied.
+// emit numbers a change and queues it for the feed, which gets it once the whole entry has been applied. The counter is
+// part of the replicated state, so making a released command emit one more change needs a gate.
 func (t *txn) emit(c Change) {
 	c.Number, c.Index, c.TimeMs = t.scalars.nextChange, t.index, t.timeMs
 	t.scalars.nextChange++
@@ -134,20 +161,20 @@ func (t *txn) observe(e *Executor) error {
 	if t.observer == nil {
 		return nil
 	}
-	return t.observer(e, t.result)
+	return t.observer(e, t.taskResult)
 }
 
-// decoding drops unknown fields. Kept as raw bytes, they would be state of
-// unbounded size that nothing here can read.
-var decoding = proto.UnmarshalOptions{DiscardUnknown: true}
+// unmarshalOptions drops unknown fields. Kept as raw bytes, they would be state of unbounded size that nothing here can read.
+var unmarshalOptions = proto.UnmarshalOptions{DiscardUnknown: true}
 
+// run decodes and validates an entry, executes its command unless it repeats an earlier request, and returns the result.
 func (t *txn) run(data []byte) *fsmpb.Result {
 	if len(data) > maxCommand {
 		return refuse(CodeMalformed, "log entry of %d bytes is longer than %d", len(data), maxCommand)
 	}
 	c := &t.command
 	defer c.Reset()
-	if decoding.Unmarshal(data, c) != nil {
+	if unmarshalOptions.Unmarshal(data, c) != nil {
 		return refuse(CodeMalformed, "log entry is not a command")
 	}
 	row, known := commands[Number(c.Number)]
@@ -160,7 +187,8 @@ func (t *txn) run(data []byte) *fsmpb.Result {
 	if c.TimeMs == 0 || !validTime(c.TimeMs) || !validTime(c.ClockMs) {
 		return refuse(CodeMalformed, "%s stamped with a time out of range", row.name)
 	}
-	if r := t.repeated(c); r != nil {
+	// A repeated request must have no effect, so this check precedes even the update of the clocks.
+	if r := t.cachedResponse(c); r != nil {
 		return r
 	}
 	body, ok := row.body(c.Body)
@@ -177,16 +205,18 @@ func (t *txn) run(data []byte) *fsmpb.Result {
 		t.scalars.set = max(t.scalars.set, t.set)
 	}
 	t.scalars.clockMs = max(t.scalars.clockMs, c.ClockMs)
-	if t.scalars.framework.Retired && !worksWhenRetired[Number(c.Number)] {
+	if t.scalars.framework.Retired && !allowedWhenRetired[Number(c.Number)] {
 		return refuse(CodeNotReady, "%s", cmp.Or(t.scalars.framework.Message, RetiredReason))
 	}
 	r := row.apply(t, body)
-	t.startBlocked()
-	t.forgetExcess()
-	t.remember(c, r)
+	// Apply has no timers and no background work. So deferred work follows each command, even a refused one, and is
+	// done in portions (see maxRecordsPerEntry).
+	t.startBlockedRuns()
+	t.forgetExcessDrivers()
+	t.cacheResponse(c, r)
 	t.keepAnswer(c.Answer, r)
 	t.forgetMemos()
-	if t.evict {
+	if t.checkWindows {
 		t.forgetRequests()
 	}
 	return r
@@ -199,7 +229,7 @@ func (s *State) Driver(id string) (*Driver, bool) {
 	return s.records.driver(id)
 }
 
-// Framework returns our current registration.
+// Framework returns the dispatcher's current registration with Mesos.
 func (s *State) Framework() Framework {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -254,17 +284,19 @@ func (s *State) Counts() Counts {
 // Feed returns the stream of changes.
 func (s *State) Feed() *Feed { return s.feed }
 
-// View is the state at one index. Taking it is O(1), and it never changes.
+// View is the state at one index. Taking it is O(1), and it never changes, so any number of goroutines may read it. The
+// records that it returns are shared with the State and must not be modified.
 type View struct {
 	records trees
 	scalars scalars
 
 	countBacklog sync.Once
-	backlog      Backlog
+	backlog      Backlog // computed by the first call of Backlog
 }
 
 // View returns the current state.
 func (s *State) View() *View {
+	// A read lock is not enough: copying a tree writes to the original, to mark its nodes as shared.
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return &View{records: s.records.copy(), scalars: s.scalars}
@@ -279,7 +311,7 @@ func (v *View) TimeMs() int64 { return v.scalars.timeMs }
 // Policy returns the policy, which must not be modified.
 func (v *View) Policy() *Policy { return v.scalars.policy }
 
-// Framework returns our registration with Mesos.
+// Framework returns the dispatcher's registration with Mesos.
 func (v *View) Framework() Framework { return v.scalars.framework }
 
 // NextChange returns the number of the first change after this view.
@@ -307,7 +339,9 @@ func (v *View) Active(visit func(*Driver) bool) {
 
 // Finished visits the terminal drivers, latest first.
 func (v *View) Finished(visit func(*Driver) bool) {
+	// Terminal drivers are in three trees, each keyed by FinishSeq. Merge them from their ends.
 	all := []btree.MapIter[uint64, *Driver]{asMap(v.records.finished).Iter(), asMap(v.records.kept).Iter(), asMap(v.records.endedRuns).Iter()}
+	// Drop the empty trees. DeleteFunc passes copies of the iterators, so the loop below must position the originals.
 	all = slices.DeleteFunc(all, func(i btree.MapIter[uint64, *Driver]) bool { return !i.Last() })
 	for i := range all {
 		all[i].Last()
@@ -366,7 +400,7 @@ func (v *View) Nodes(visit func(*Node) bool) {
 // Counts is the number of drivers by state.
 type Counts struct{ Waiting, Active, Retrying, Finished int }
 
-// Limited returns the number of drivers that the policy limits.
+// Limited returns the number of drivers that count against p.MaxDrivers.
 func (c Counts) Limited(p *Policy) int {
 	if p.MaxDriversCountsLaunched {
 		return c.Active
@@ -387,6 +421,8 @@ func DefaultPolicy() *Policy {
 	return &Policy{MaxDrivers: 200, RetainedDrivers: 200, RetryWaitMaxS: 60, DedupWindow: 65536}
 }
 
+// applySetPolicy replaces the policy. If a limit is lowered, this entry deletes only part of the excess, and later
+// entries delete the rest.
 func applySetPolicy(t *txn, c *fsmpb.Policy) *fsmpb.Result {
 	if t.set < commandset.ScheduleRunsSince {
 		c.QueuePriorities = nil
@@ -394,17 +430,17 @@ func applySetPolicy(t *txn, c *fsmpb.Policy) *fsmpb.Result {
 	if proto.Equal(c, t.scalars.policy) {
 		return &fsmpb.Result{Code: uint32(CodeUnchanged)}
 	}
-	if why := invalidPolicy(c); why != "" {
-		return refuse(CodeMalformed, "%s", why)
+	if reason := invalidPolicy(c); reason != "" {
+		return refuse(CodeMalformed, "%s", reason)
 	}
 	t.scalars.policy = c
-	t.forgetFinished(min(t.records.finished.Len()-int(c.RetainedDrivers), forgetAtOnce))
-	t.evict = true
+	t.forgetFinished(min(t.records.finished.Len()-int(c.RetainedDrivers), maxRecordsPerEntry))
+	t.checkWindows = true
 	t.emit(Change{Kind: ChangePolicy, Event: "set"})
 	return ok()
 }
 
-// retryStates are the task states allowed in policy.retry_on: those that end a
+// retryStates is the mask of the task states allowed in Policy.RetryOn: those that end a
 // task without success.
 const retryStates uint32 = 1<<TaskFailed | 1<<TaskKilled | 1<<TaskLost | 1<<TaskError | 1<<TaskDropped |
 	1<<TaskUnreachable | 1<<TaskGone | 1<<TaskGoneByOperator | 1<<TaskUnknown
@@ -430,6 +466,8 @@ type Node = fsmpb.Node
 // Certificate describes a certificate that a node uses, and when it expires.
 type Certificate = fsmpb.Certificate
 
+// applyUpsertNode adds or replaces the record of a member. It clears the fields that the entry's command set lacks,
+// because a node of that set drops them as unknown, and all nodes must store the same record.
 func applyUpsertNode(t *txn, c *fsmpb.UpsertNode) *fsmpb.Result {
 	if c.Node.GetId() == "" {
 		return refuse(CodeMalformed, "node without an id")

@@ -9,8 +9,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 )
 
-// trees holds the records and their indexes. The trees are copy-on-write:
-// copying one is O(1), and a write copies only the path that it touches.
+// trees holds the records and their indexes. The trees are copy-on-write: copying one is O(1), and a write copies only
+// the path that it touches. Only the nodes of a tree are copied, never the records that they point to, which is why
+// records must be immutable.
+//
+// Snapshots contain only the records. Restore rebuilds the indexes with the functions that Apply uses, such as
+// indexDriver, so an index must be derivable from the records alone. A new tree must be added to newTrees and copy.
 type trees struct {
 	bySeq    orderedMap[uint64, *Driver]  // all drivers, in order of acceptance
 	foreign  orderedMap[string, *Driver]  // drivers whose id doesn't end with Seq, by id
@@ -18,12 +22,12 @@ type trees struct {
 	retrying orderedSet[*Driver]          // RETRYING, by due time
 	active   orderedMap[string, *Driver]  // LAUNCHING, RUNNING, KILLING
 	finished orderedMap[uint64, *Driver]  // terminal, by FinishSeq, without those in kept and endedRuns
-	kept     orderedMap[uint64, *Driver]  // terminal with their own retention time, by FinishSeq
-	jobs     orderedSet[jobEntry]         // not terminal and not runs, by user and name
-	reqOrder orderedMap[uint64, *request] // oldest first
-	keyed    orderedMap[uint64, *request] // requests with a client-supplied key, oldest first
-	nodes    orderedMap[string, *Node]
-	tokens   orderedMap[string, *Token] // by hash
+	kept     orderedMap[uint64, *Driver]  // terminal, with their own retention time (TimeLimits.KeepMs), by FinishSeq
+	jobs     orderedSet[jobEntry]         // neither terminal nor runs of schedules, by user and name
+	reqOrder orderedMap[uint64, *request] // cached responses without an idempotency key, oldest first
+	keyed    orderedMap[uint64, *request] // cached responses with an idempotency key, oldest first
+	nodes    orderedMap[string, *Node]    // by id
+	tokens   orderedMap[string, *Token]   // by hash
 
 	schedules orderedMap[string, *Schedule] // by name
 	endedRuns orderedMap[uint64, *Driver]   // terminal runs of schedules, by FinishSeq
@@ -35,12 +39,12 @@ type trees struct {
 	groups  watchedSet[group]        // of the drivers in waiting
 	grouped orderedSet[*Driver]      // like waiting, but by group first
 
-	blocked        orderedSet[*Schedule] // those with Blocked, by time
+	blocked        orderedSet[*Schedule] // schedules that are Blocked, by the time of their next run
 	blockedGrouped watchedSet[*Schedule] // like blocked, but by the group of their runs first
 
 	apps      orderedMap[string, *App]      // by id
 	executors orderedMap[string, *Executor] // by application and number
-	live      orderedMap[string, *Executor] // not terminal
+	live      orderedMap[string, *Executor] // not terminal, by application and number
 	ended     orderedMap[string, *Executor] // terminal, by application and EndSeq
 
 	files     orderedMap[string, File]      // see fileKey
@@ -49,9 +53,9 @@ type trees struct {
 	imports orderedMap[string, *fsmpb.ImportEntry] // by driver id
 
 	memos     [memoTables]memos
-	namedRuns orderedMap[string, string] // the ids of their drivers, by key and Seq
+	namedRuns orderedMap[string, string] // driver ids; see namedRunEntry
 
-	allowances *allowances // nil until Apply needs them; a copy has none
+	allowances *allowances // a cache: nil until Apply needs it, and always nil in a View
 }
 
 // treeDegree is small, because after each View, Apply copies one node per level
@@ -59,7 +63,7 @@ type trees struct {
 const treeDegree = 16
 
 func newTrees() trees {
-	noLocks := btree.Options{NoLocks: true, Degree: treeDegree}
+	noLocks := btree.Options{NoLocks: true, Degree: treeDegree} // State.mu protects the trees, and a View only reads its copies
 	return trees{
 		bySeq:    btree.NewMap[uint64, *Driver](treeDegree),
 		foreign:  btree.NewMap[string, *Driver](treeDegree),
@@ -77,7 +81,7 @@ func newTrees() trees {
 		schedules: btree.NewMap[string, *Schedule](treeDegree),
 		endedRuns: btree.NewMap[uint64, *Driver](treeDegree),
 
-		deadlines: btree.NewBTreeGOptions(endsBefore, noLocks),
+		deadlines: btree.NewBTreeGOptions(expiresBefore, noLocks),
 		quotas:    watchMap(btree.NewMap[string, *Quota](treeDegree)),
 
 		usage:   watchSet(btree.NewBTreeGOptions(accountBefore, noLocks)),
@@ -102,6 +106,7 @@ func newTrees() trees {
 	}
 }
 
+// copy returns an O(1) copy that later writes to t don't affect. It modifies t's trees, so the caller needs exclusive access.
 func (t *trees) copy() trees {
 	return trees{
 		bySeq: asMap(t.bySeq).IsoCopy(), foreign: asMap(t.foreign).IsoCopy(), waiting: asSet(t.waiting).IsoCopy(),
@@ -117,30 +122,29 @@ func (t *trees) copy() trees {
 	}
 }
 
-// driver finds a driver by its id. The id ends with the driver's Seq, unless it
-// came from another dispatcher.
+// driver finds a driver by its id. A generated id ends with the driver's Seq, so bySeq doubles as the index by id. Only
+// ids that were chosen elsewhere, such as those of imported drivers, need an entry in foreign.
 func (t *trees) driver(id string) (*Driver, bool) {
-	if d, found := t.bySeq.Get(numberIn(id)); found && d.ID == id {
+	if d, found := t.bySeq.Get(trailingNumber(id)); found && d.ID == id {
 		return d, true
 	}
 	return t.foreign.Get(id)
 }
 
-// numberIn returns the number at the end of an id, or 0.
-func numberIn(id string) (n uint64) {
+// trailingNumber returns the decimal number at the end of an id, or 0 if there is none.
+func trailingNumber(id string) (n uint64) {
 	digits := len(id)
 	for digits > 0 && id[digits-1] >= '0' && id[digits-1] <= '9' {
 		digits--
 	}
-	if digits < len(id) { // an error would be allocated
+	if digits < len(id) { // ParseUint would allocate an error for an empty string
 		n, _ = strconv.ParseUint(id[digits:], 10, 64)
 	}
 	return n
 }
 
-// launchesBefore orders the queue: higher priority first, then order of
-// acceptance. Upstream orders by millisecond and loses all but one of the
-// submissions within the same millisecond (SPARK-40902).
+// launchesBefore orders the queue: higher priority first, then order of acceptance. Spark's dispatcher orders by
+// millisecond instead, and loses all but one of the submissions within the same millisecond (SPARK-40902).
 func launchesBefore(a, b *Driver) bool {
 	if a.Priority != b.Priority {
 		return a.Priority > b.Priority
@@ -148,6 +152,8 @@ func launchesBefore(a, b *Driver) bool {
 	return a.Seq < b.Seq
 }
 
+// dueBefore orders retrying drivers by the end of their backoff. Seq breaks ties, because a set treats items that
+// compare equal as the same item.
 func dueBefore(a, b *Driver) bool {
 	if a.Due() != b.Due() {
 		return a.Due() < b.Due()
@@ -158,7 +164,7 @@ func dueBefore(a, b *Driver) bool {
 // The state holds its trees as interfaces. If it named btree's types, the compiler would instantiate all their methods
 // again in every package that mentions State or View, which takes seconds for each.
 
-// orderedMap is a btree.Map.
+// orderedMap has the methods of btree.Map that this package uses.
 type orderedMap[K cmp.Ordered, V any] interface {
 	Len() int
 	Get(K) (V, bool)
@@ -174,7 +180,7 @@ type orderedMap[K cmp.Ordered, V any] interface {
 	Descend(K, func(K, V) bool)
 }
 
-// orderedSet is a btree.BTreeG.
+// orderedSet has the methods of btree.BTreeG that this package uses.
 type orderedSet[T any] interface {
 	Len() int
 	Get(T) (T, bool)
@@ -191,7 +197,8 @@ type orderedSet[T any] interface {
 func asMap[K cmp.Ordered, V any](m orderedMap[K, V]) *btree.Map[K, V] { return m.(*btree.Map[K, V]) }
 func asSet[T any](s orderedSet[T]) *btree.BTreeG[T]                   { return s.(*btree.BTreeG[T]) }
 
-// watchedSet is an orderedSet that reports its writes, so that no writer has to know what is derived from it.
+// watchedSet is an orderedSet that calls onWrite before each write. That lets the allowances find out which of their
+// counts are stale, without the writers having to know about them.
 type watchedSet[T any] struct {
 	orderedSet[T]
 	onWrite func(T) // may be nil
@@ -199,7 +206,7 @@ type watchedSet[T any] struct {
 
 func watchSet[T any](s orderedSet[T]) watchedSet[T] { return watchedSet[T]{orderedSet: s} }
 
-// copyWatched returns a copy that reports to nobody.
+// copyWatched returns a copy-on-write copy of s without its callback.
 func copyWatched[T any](s watchedSet[T]) watchedSet[T] {
 	return watchSet(asSet(s.orderedSet).IsoCopy())
 }
@@ -214,7 +221,7 @@ func (s *watchedSet[T]) report(x T) {
 	}
 }
 
-// watchedMap is an orderedMap that reports its writes.
+// watchedMap is an orderedMap that calls onWrite before each write, like watchedSet.
 type watchedMap[K cmp.Ordered, V any] struct {
 	orderedMap[K, V]
 	onWrite func() // may be nil

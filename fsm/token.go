@@ -35,6 +35,7 @@ func (v *View) Tokens(visit func(*Token) bool) {
 // Expired reports whether a token is no longer valid at a log time.
 func Expired(k *Token, logMs int64) bool { return k.ExpiresMs != 0 && k.ExpiresMs <= logMs }
 
+// applyCreateToken adds a token. Its expiry is in log time, so that all nodes agree on it whatever their clocks say.
 func applyCreateToken(t *txn, c *fsmpb.CreateToken) *fsmpb.Result {
 	if c.Token == nil || c.ValidMs < 0 || !validTime(t.logMs()+c.ValidMs) {
 		return refuse(CodeMalformed, "no token, or its time is out of range")
@@ -43,10 +44,11 @@ func applyCreateToken(t *txn, c *fsmpb.CreateToken) *fsmpb.Result {
 	if c.ValidMs > 0 {
 		k.ExpiresMs = t.logMs() + c.ValidMs
 	}
-	if why := invalidToken(k); why != "" {
-		return refuse(CodeMalformed, "%s", why)
+	if reason := invalidToken(k); reason != "" {
+		return refuse(CodeMalformed, "%s", reason)
 	}
-	t.forgetExpired()
+	// This deletes expired tokens even if the command is then refused.
+	t.forgetExpiredTokens()
 	if _, taken := t.records.tokenNamed(k.Name); taken {
 		return refuse(CodeConflict, "there is a token '%s' already; revoke it first, or choose another name", k.Name)
 	}
@@ -62,6 +64,7 @@ func applyCreateToken(t *txn, c *fsmpb.CreateToken) *fsmpb.Result {
 	return ok()
 }
 
+// applyRevokeToken deletes a token by its name.
 func applyRevokeToken(t *txn, c *fsmpb.RevokeToken) *fsmpb.Result {
 	k, found := t.records.tokenNamed(c.Name)
 	if !found {
@@ -73,6 +76,7 @@ func applyRevokeToken(t *txn, c *fsmpb.RevokeToken) *fsmpb.Result {
 	return ok()
 }
 
+// applyMarkTokens sets Token.InUse, which means that the token's expiry deserves a warning. It skips unknown hashes.
 func applyMarkTokens(t *txn, c *fsmpb.MarkTokens) *fsmpb.Result {
 	for _, hash := range c.Hashes {
 		if k, found := t.records.tokens.Get(string(hash)); found {
@@ -84,6 +88,7 @@ func applyMarkTokens(t *txn, c *fsmpb.MarkTokens) *fsmpb.Result {
 	return ok()
 }
 
+// tokenNamed finds a token by its name. It scans all tokens, because they are indexed only by hash, for authentication.
 func (t *trees) tokenNamed(name string) (named *Token, found bool) {
 	t.tokens.Scan(func(_ string, k *Token) bool {
 		if k.Name == name {
@@ -94,8 +99,8 @@ func (t *trees) tokenNamed(name string) (named *Token, found bool) {
 	return named, found
 }
 
-// forgetExpired deletes expired tokens, which makes room for new ones and frees their names.
-func (t *txn) forgetExpired() {
+// forgetExpiredTokens deletes expired tokens, which makes room for new ones and frees their names.
+func (t *txn) forgetExpiredTokens() {
 	var expired []*Token
 	t.records.tokens.Scan(func(_ string, k *Token) bool {
 		if Expired(k, t.logMs()) {

@@ -8,12 +8,17 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/uploadref"
 )
 
+// The log carries only the hashes of uploaded files. The state keeps one record for each hash and user, limits the size
+// of those records' files, and counts the drivers and schedules that refer to each record. Storing a driver or a
+// schedule calls retainFiles, and deleting one calls releaseFiles, so File.References follows from the other records
+// and is not part of a snapshot.
+
 // File is one user's record of an uploaded file. The nodes keep the contents, outside the log, for as long as
 // any user has a record of them.
 type File struct {
 	SHA256     string
 	User       string
-	Size       int64
+	Size       int64 // in bytes
 	UsedMs     int64 // in log time: when it was last uploaded, renewed or released
 	Lost       bool  // no node has it
 	Offline    bool  // only nodes that don't respond may have it
@@ -21,8 +26,9 @@ type File struct {
 }
 
 const (
+	// fileKeepMs is how long a file without references is kept after its last use, in log time.
 	fileKeepMs = 60 * 60 * 1000
-	// maxFiles keeps the header of a snapshot, which has the records, below maxRecord.
+	// maxFiles keeps the header of a snapshot, which contains all File records, below maxRecord.
 	maxFiles        = 50_000
 	maxFilesPerUser = 10_000
 )
@@ -45,22 +51,26 @@ func (v *View) Files(yield func(File) bool) {
 
 // CheckFileLimits returns a *RefusedError unless a user may add this many files, with this total size.
 func (v *View) CheckFileLimits(user string, files int, size, userLimit, clusterLimit int64) error {
-	return ResultError(v.records.fileLimits(user, fileUsage{files, size}, userLimit, clusterLimit))
+	return ResultError(v.records.checkFileLimits(user, fileUsage{files, size}, userLimit, clusterLimit))
 }
 
+// applyAddFile records a file that a majority of the nodes has stored. The limits come with the command, so that all nodes
+// apply the same ones. Uploading a known file again is exempt from them, renews the record, and clears Lost and Offline.
 func applyAddFile(t *txn, c *fsmpb.AddFile) *fsmpb.Result {
 	p := c.File
 	if !uploadref.ValidSHA256(p.GetSha256()) || p.Size < 0 || len(p.User) > maxName {
 		return refuse(CodeMalformed, "the hash, size or user of the file is invalid")
 	}
 	old, found := t.records.files.Get(fileKey(p.Sha256, p.User))
-	if r := t.records.fileLimits(p.User, fileUsage{1, p.Size}, c.UserLimit, c.ClusterLimit); !found && Code(r.Code).Refused() {
+	if r := t.records.checkFileLimits(p.User, fileUsage{1, p.Size}, c.UserLimit, c.ClusterLimit); !found && Code(r.Code).Refused() {
 		return r
 	}
 	t.records.setFile(File{SHA256: p.Sha256, User: p.User, Size: p.Size, UsedMs: t.logMs(), References: old.References})
 	return ok()
 }
 
+// applyUpdateFiles renews, expires, marks and prunes the records that the command lists. The proposer has decided on an
+// earlier state, so each step checks its condition again.
 func applyUpdateFiles(t *txn, c *fsmpb.UpdateFiles) *fsmpb.Result {
 	for _, p := range c.Renew {
 		if f, found := t.records.files.Get(fileKey(p.Sha256, p.User)); found {
@@ -73,6 +83,7 @@ func applyUpdateFiles(t *txn, c *fsmpb.UpdateFiles) *fsmpb.Result {
 			t.records.deleteFile(f)
 		}
 	}
+	// If UsedMs has changed, the file may have been uploaded again since the proposer looked for it.
 	for _, p := range c.Mark {
 		if f, found := t.records.files.Get(fileKey(p.Sha256, p.User)); found && f.UsedMs == p.UsedMs {
 			f.Lost, f.Offline = p.Lost, p.Offline
@@ -85,6 +96,7 @@ func applyUpdateFiles(t *txn, c *fsmpb.UpdateFiles) *fsmpb.Result {
 	return ok()
 }
 
+// applyPruneFiles deletes a user's files, except those that a schedule or an unfinished driver refers to.
 func applyPruneFiles(t *txn, c *fsmpb.PruneFiles) *fsmpb.Result {
 	var own []*fsmpb.File
 	t.records.files.Scan(func(_ string, f File) bool {
@@ -100,10 +112,11 @@ func applyPruneFiles(t *txn, c *fsmpb.PruneFiles) *fsmpb.Result {
 	return r
 }
 
-// pruneFiles deletes and returns those of the records that only finished drivers refer to. It also deletes their references.
+// pruneFiles deletes those of the given records that only finished drivers refer to, if any do, and returns them. It
+// also removes their hashes from those drivers, so that restoring a snapshot does not bring the records back.
 func (t *txn) pruneFiles(files []*fsmpb.File) (pruned []*fsmpb.File) {
 	var finished []*Driver
-	references := make(map[string]int)
+	references := make(map[string]int) // by finished drivers
 	t.records.bySeq.Scan(func(_ uint64, d *Driver) bool {
 		if len(d.Files) > 0 && d.State.Terminal() {
 			finished = append(finished, d)
@@ -126,7 +139,7 @@ func (t *txn) pruneFiles(files []*fsmpb.File) (pruned []*fsmpb.File) {
 		if gone := func(hash string) bool { return deleted[fileKey(hash, d.User)] }; slices.ContainsFunc(d.Files, gone) {
 			next := *d
 			if next.Files = slices.DeleteFunc(slices.Clone(d.Files), gone); len(next.Files) == 0 {
-				next.Files = nil // as after a snapshot
+				next.Files = nil // as it would be after a snapshot is restored
 			}
 			t.updateSilently(d, &next)
 		}
@@ -134,19 +147,24 @@ func (t *txn) pruneFiles(files []*fsmpb.File) (pruned []*fsmpb.File) {
 	return pruned
 }
 
+// fileKey returns the key in trees.files. The hash comes first, so that all records of one file are adjacent.
 func fileKey(sha256, user string) string { return sha256 + "/" + user }
 
-// fileUsage is what a user, or the cluster, has uploaded.
+// fileUsage is the number and the total size of the files that a user, or the whole cluster, has uploaded.
 type fileUsage struct {
 	files int
 	bytes int64
 }
 
+// clusterUsageKey is the key of the cluster's total in trees.fileUsage.
 const clusterUsageKey = ""
 
+// userUsageKey returns a user's key in trees.fileUsage. The prefix keeps the empty user apart from clusterUsageKey.
 func userUsageKey(user string) string { return "/" + user }
 
-func (t *trees) fileLimits(user string, more fileUsage, userLimit, clusterLimit int64) *fsmpb.Result {
+// checkFileLimits returns a refusal if adding more would take a user or the cluster beyond a limit, or else a result
+// with CodeOK. userLimit and clusterLimit are in bytes.
+func (t *trees) checkFileLimits(user string, more fileUsage, userLimit, clusterLimit int64) *fsmpb.Result {
 	const tooMuch = "%s has %s of uploaded files, and another %s would exceed the limit of %s"
 	own, _ := t.fileUsage.Get(userUsageKey(user))
 	all, _ := t.fileUsage.Get(clusterUsageKey)
@@ -164,6 +182,7 @@ func (t *trees) fileLimits(user string, more fileUsage, userLimit, clusterLimit 
 	return ok()
 }
 
+// anyFile returns the first record of a file, whichever user it belongs to.
 func (t *trees) anyFile(sha256 string) (first File, found bool) {
 	t.files.Ascend(fileKey(sha256, ""), func(_ string, f File) bool {
 		if found = f.SHA256 == sha256; found {
@@ -174,6 +193,7 @@ func (t *trees) anyFile(sha256 string) (first File, found bool) {
 	return first, found
 }
 
+// setFile adds or replaces a record, and keeps fileUsage up to date.
 func (t *trees) setFile(f File) {
 	if old, replaced := t.files.Set(fileKey(f.SHA256, f.User), f); replaced {
 		t.chargeFile(old, -1)
@@ -186,6 +206,7 @@ func (t *trees) deleteFile(f File) {
 	t.chargeFile(f, -1)
 }
 
+// chargeFile adds f to the usage of its user and of the cluster, or subtracts it if sign is -1.
 func (t *trees) chargeFile(f File, sign int) {
 	for _, key := range []string{clusterUsageKey, userUsageKey(f.User)} {
 		u, _ := t.fileUsage.Get(key)
@@ -211,7 +232,7 @@ func (t *txn) retainFiles(user string, hashes []string) {
 	}
 }
 
-// releaseFiles undoes retainFiles.
+// releaseFiles undoes retainFiles. It counts as a use, so a file outlives its last reference by fileKeepMs.
 func (t *txn) releaseFiles(user string, hashes []string) {
 	for _, hash := range hashes {
 		if f, found := t.records.files.Get(fileKey(hash, user)); found {
@@ -221,21 +242,22 @@ func (t *txn) releaseFiles(user string, hashes []string) {
 	}
 }
 
-// requireFile returns a refusal unless one of the users has the file. It doesn't reveal whether others do.
+// requireFile returns a refusal unless one of the users has the file. The refusal doesn't reveal whether other users have it.
 func (t *txn) requireFile(hash string, users ...string) *fsmpb.Result {
-	why := "has not been uploaded by this user, or has been deleted"
+	reason := "has not been uploaded by this user, or has been deleted"
 	for _, user := range users {
 		switch f, found := t.records.files.Get(fileKey(hash, user)); {
 		case f.Lost:
-			why = "is no longer on any node"
+			reason = "is no longer on any node"
 		case found:
 			return nil
 		}
 	}
-	return refuse(CodeConflict, "the file %s%s %s; send it with --upload", uploadref.Prefix, clip(hash), why)
+	return refuse(CodeConflict, "the file %s%s %s; send it with --upload", uploadref.Prefix, clip(hash), reason)
 }
 
-// requireDriverFiles checks the files of a submission. A resubmission may use those of the original.
+// requireDriverFiles returns a refusal unless the submitter has all files of a submission. A resubmission may also use
+// the files of the driver that it repeats.
 func (t *txn) requireDriverFiles(c *fsmpb.SubmitDriver) *fsmpb.Result {
 	for _, hash := range c.Files {
 		owner := c.User
@@ -249,7 +271,8 @@ func (t *txn) requireDriverFiles(c *fsmpb.SubmitDriver) *fsmpb.Result {
 	return nil
 }
 
-// requireScheduleFiles checks the files that a change adds to a schedule. before is nil for a new one.
+// requireScheduleFiles returns a refusal unless the editor or the owner of a schedule has all files that a change adds
+// to it. before is the schedule's previous submission, or nil for a new schedule.
 func (t *txn) requireScheduleFiles(before *fsmpb.SubmitDriver, want *Schedule) *fsmpb.Result {
 	for _, hash := range want.Driver.Files {
 		if r := t.requireFile(hash, want.User, want.Driver.User); r != nil && !slices.Contains(before.GetFiles(), hash) {
@@ -259,7 +282,8 @@ func (t *txn) requireScheduleFiles(before *fsmpb.SubmitDriver, want *Schedule) *
 	return nil
 }
 
-// filesToPB omits the references, which are counted again as drivers and schedules are restored.
+// filesToPB returns the records for a snapshot. It omits the references, which are counted again as drivers and
+// schedules are restored.
 func filesToPB(v *View) (out []*fsmpb.File) {
 	for f := range v.Files {
 		out = append(out, &fsmpb.File{Sha256: f.SHA256, User: f.User, Size: f.Size, UsedMs: f.UsedMs, Lost: f.Lost, Offline: f.Offline})

@@ -51,25 +51,28 @@ func FromEvents[S, E ~string](events looplab.Events) []Transition[S, E] {
 	return transitions
 }
 
+// mayHoldInterface reports whether a value of type T may be or contain an interface. Using such a value as a map key
+// panics if the interface holds something that is not comparable.
 func mayHoldInterface[T any]() bool {
 	kind := reflect.TypeFor[T]().Kind()
 	return kind == reflect.Interface || kind == reflect.Struct || kind == reflect.Array
 }
 
+// build fills in the table from the transitions, and returns all mistakes in them as one error.
 func (t *Table[S, E]) build(transitions []Transition[S, E]) error {
 	if len(transitions) == 0 {
 		return errors.New("it has no transitions")
 	}
 	var (
-		states   numbering[S]
-		events   numbering[E]
-		mistakes []error
-		seen     = make(map[arrow]bool)
+		states numbering[S]
+		events numbering[E]
+		errs   []error
+		seen   = make(map[arrow]bool)
 	)
-	states.number(t.initial)
+	states.number(t.initial) // the initial state is number 0, which checkReachability and Mermaid rely on
 	for i, tr := range transitions {
 		if len(tr.From) == 0 {
-			mistakes = append(mistakes, fmt.Errorf("transition %d (on %q to %q) has no From", i+1, fmt.Sprint(tr.On), fmt.Sprint(tr.To)))
+			errs = append(errs, fmt.Errorf("transition %d (on %q to %q) has no From", i+1, fmt.Sprint(tr.On), fmt.Sprint(tr.To)))
 		}
 		for _, from := range tr.From {
 			if a := (arrow{states.number(from), events.number(tr.On), states.number(tr.To)}); !seen[a] {
@@ -82,7 +85,7 @@ func (t *Table[S, E]) build(transitions []Transition[S, E]) error {
 		return err
 	}
 	t.states, t.events = states.values, events.values
-	if err := errors.Join(append(mistakes, t.checkAmbiguity(), t.checkReachability())...); err != nil {
+	if err := errors.Join(append(errs, t.checkAmbiguity(), t.checkReachability())...); err != nil {
 		return err
 	}
 	t.next = make(map[step[S, E]]arrow, len(t.arrows))
@@ -92,13 +95,15 @@ func (t *Table[S, E]) build(transitions []Transition[S, E]) error {
 	return nil
 }
 
-// numbering numbers distinct values, starting at 0.
+// numbering assigns consecutive numbers to distinct values, starting at 0. Its zero value is ready for use.
 type numbering[T comparable] struct {
-	values  []T
+	values  []T // indexed by number
 	numbers map[T]int
-	err     error
+	err     error // set if a value could not be numbered
 }
 
+// number returns the number of value, and assigns the next one if the value is new. For a value that cannot be a map
+// key, it sets n.err and returns 0.
 func (n *numbering[T]) number(value T) int {
 	if !equalsItself(value) {
 		n.err = fmt.Errorf("%#v cannot be compared with ==", value)
@@ -114,22 +119,25 @@ func (n *numbering[T]) number(value T) int {
 	return n.numbers[value]
 }
 
+// checkAmbiguity returns an error for each event that leads from one state to different states. It relies on t.arrows
+// having no duplicates.
 func (t *Table[S, E]) checkAmbiguity() error {
-	var mistakes []error
+	var errs []error
 	states, events := displayNames(t.states), displayNames(t.events)
 	first := make(map[step[int, int]]int)
 	for _, a := range t.arrows {
 		key := step[int, int]{a.from, a.on}
 		if to, taken := first[key]; taken {
-			mistakes = append(mistakes, fmt.Errorf("event %q in state %q is ambiguous: it leads to %q and to %q",
+			errs = append(errs, fmt.Errorf("event %q in state %q is ambiguous: it leads to %q and to %q",
 				events[a.on], states[a.from], states[to], states[a.to]))
 		} else {
 			first[key] = a.to
 		}
 	}
-	return errors.Join(mistakes...)
+	return errors.Join(errs...)
 }
 
+// checkReachability returns an error that lists the states that a breadth-first search from the initial state doesn't reach.
 func (t *Table[S, E]) checkReachability() error {
 	successors := make([][]int, len(t.states))
 	for _, a := range t.arrows {

@@ -45,8 +45,8 @@ type Hooks[S, E comparable, R, A any] struct {
 type Machine[S, E comparable, R, A any] struct {
 	table *Table[S, E]
 	hooks Hooks[S, E, R, A]
-	// A looplab.FSM has a current state and holds locks during callbacks, so each call of
-	// Fire borrows one for itself.
+	// idle is a pool of *runner[R, A]. A looplab.FSM has a current state and holds locks during callbacks, so each call
+	// of Fire, including a nested one, borrows a runner for itself.
 	idle sync.Pool
 }
 
@@ -56,17 +56,17 @@ func Bind[S, E comparable, R, A any](table *Table[S, E], hooks Hooks[S, E, R, A]
 	if table == nil {
 		return nil, errors.New("fsm: the table is nil: get one from Declare")
 	}
-	mistakes := slices.Concat(
+	problems := slices.Concat(
 		unknownKeys("Guards", "event", hooks.Guards, table.events),
 		unknownKeys("Leave", "state", hooks.Leave, table.states),
 		unknownKeys("Enter", "state", hooks.Enter, table.states),
 		unknownKeys("Actions", "event", hooks.Actions, table.events),
 	)
 	if hooks.State == nil {
-		mistakes = append(mistakes, "Hooks.State is required")
+		problems = append(problems, "Hooks.State is required")
 	}
-	if len(mistakes) > 0 {
-		return nil, fmt.Errorf("fsm: lifecycle %q: %s", table.name, strings.Join(mistakes, "\n"))
+	if len(problems) > 0 {
+		return nil, fmt.Errorf("fsm: lifecycle %q: %s", table.name, strings.Join(problems, "\n"))
 	}
 	hooks.Guards, hooks.Leave, hooks.Enter = maps.Clone(hooks.Guards), maps.Clone(hooks.Leave), maps.Clone(hooks.Enter)
 	hooks.Actions = maps.Clone(hooks.Actions)
@@ -83,15 +83,17 @@ func MustBind[S, E comparable, R, A any](table *Table[S, E], hooks Hooks[S, E, R
 	return m
 }
 
+// unknownKeys returns a message for each key of hooks that is not in known. field is the name of the map in Hooks, and
+// kind says whether its keys are states or events. The messages are sorted, so that the error is deterministic.
 func unknownKeys[K comparable, F any](field, kind string, hooks map[K]F, known []K) []string {
-	var mistakes []string
+	var problems []string
 	for key := range hooks { //lint:ordered sorted below
 		if !slices.Contains(known, key) {
-			mistakes = append(mistakes, fmt.Sprintf("Hooks.%s has the %s %q, which is not in the table", field, kind, fmt.Sprint(key)))
+			problems = append(problems, fmt.Sprintf("Hooks.%s has the %s %q, which is not in the table", field, kind, fmt.Sprint(key)))
 		}
 	}
-	slices.Sort(mistakes)
-	return mistakes
+	slices.Sort(problems)
+	return problems
 }
 
 // Fire applies event to record. It runs the event's guard, then the Leave callback of the old
@@ -123,7 +125,8 @@ func (m *Machine[S, E, R, A]) Accepted(record *R, arg A) []E {
 	})
 }
 
-// runner is a looplab.FSM with the transition that it is running.
+// runner is a looplab.FSM together with the transition that it is running. The FSM's callbacks are created once, and
+// find the record and the argument here. Only one call of Fire uses a runner at a time.
 type runner[R, A any] struct {
 	fsm    *looplab.FSM
 	arrow  arrow
@@ -131,9 +134,9 @@ type runner[R, A any] struct {
 	arg    A
 }
 
-// newRunner gives states and events numbers as names, because different values may print the
-// same, and looplab/fsm takes some names, such as the empty one, for wildcards. Hooks never
-// see the looplab.Event, so they can't cancel a transition halfway or make it asynchronous.
+// newRunner returns a runner whose callbacks call the machine's hooks. It names states and events by their numbers,
+// because different values may print the same, and looplab/fsm takes some names, such as the empty one, for wildcards.
+// Hooks never see the looplab.Event, so they can't cancel a transition halfway or make it asynchronous.
 func (m *Machine[S, E, R, A]) newRunner() *runner[R, A] {
 	t, r := m.table, new(runner[R, A])
 	events := make(looplab.Events, len(t.arrows))
@@ -175,16 +178,17 @@ func (m *Machine[S, E, R, A]) newRunner() *runner[R, A] {
 	return r
 }
 
+// run takes the transition a on record. It returns the guard's error if the guard refuses.
 func (r *runner[R, A]) run(a arrow, record *R, arg A) error {
 	r.arrow, r.record, r.arg = a, record, arg
 	r.fsm.SetState(strconv.Itoa(a.from))
 	// A context that can end would stop the transition on some nodes only.
 	err := r.fsm.Event(context.Background(), strconv.Itoa(a.on))
-	*r = runner[R, A]{fsm: r.fsm}
+	*r = runner[R, A]{fsm: r.fsm} // so that the pool doesn't keep the record alive
 	if refused, ok := errors.AsType[looplab.CanceledError](err); ok {
 		return refused.Err
 	}
-	if errors.Is(err, looplab.NoTransitionError{}) {
+	if errors.Is(err, looplab.NoTransitionError{}) { // how looplab/fsm reports an event that keeps the state
 		return nil
 	}
 	return err

@@ -14,7 +14,7 @@ import (
 func (t *Table[S, E]) Mermaid() string {
 	var b strings.Builder
 	b.WriteString("stateDiagram-v2\n")
-	if len(t.states) == 0 {
+	if len(t.states) == 0 { // the zero Table
 		return b.String()
 	}
 	states, events := displayNames(t.states), displayNames(t.events)
@@ -24,7 +24,7 @@ func (t *Table[S, E]) Mermaid() string {
 			fmt.Fprintf(&b, "    state \"%s\" as %s\n", mermaidLabel(states[i]), id)
 		}
 	}
-	fmt.Fprintf(&b, "    [*] --> %s\n", ids[0])
+	fmt.Fprintf(&b, "    [*] --> %s\n", ids[0]) // state 0 is the initial one
 	for _, a := range slices.SortedStableFunc(slices.Values(t.arrows), func(x, y arrow) int {
 		return cmp.Or(cmp.Compare(ids[x.from], ids[y.from]), cmp.Compare(mermaidLabel(events[x.on]), mermaidLabel(events[y.on])))
 	}) {
@@ -52,6 +52,7 @@ func mermaidIDs(names []string) []string {
 		if oneWord && mermaidLabel(name) == name && !slices.Contains(mermaidReserved, strings.ToLower(name)) {
 			continue
 		}
+		// ids[i] starts as the state's own name, which is taken, so the loop runs at least once.
 		for taken[ids[i]] {
 			last++
 			ids[i] = "s" + strconv.Itoa(last)
@@ -60,8 +61,9 @@ func mermaidIDs(names []string) []string {
 	return ids
 }
 
-// mermaidLabel escapes, as entity codes, anything that Mermaid could mistake for its own syntax, Markdown or
-// HTML.
+// mermaidLabel returns name with entity codes in place of anything that Mermaid could mistake for its own syntax,
+// Markdown or HTML. Letters and digits stay, as does a space, a hyphen or an underscore between two of them. An empty
+// name becomes an escaped space.
 func mermaidLabel(name string) string {
 	const keyword = "direction" // Mermaid looks for it anywhere in a line
 	runes := []rune(cmp.Or(name, " "))

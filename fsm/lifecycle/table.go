@@ -25,7 +25,7 @@ type Transition[S, E comparable] struct {
 type Table[S, E comparable] struct {
 	name    string
 	initial S
-	states  []S
+	states  []S // the initial state comes first
 	events  []E
 	next    map[step[S, E]]arrow
 	arrows  []arrow // the entries of next, in the order of their declaration
@@ -33,7 +33,7 @@ type Table[S, E comparable] struct {
 	mayHoldInterface bool
 }
 
-// step is an event in a state.
+// step is a state together with an event: the key under which a transition is looked up.
 type step[S, E comparable] struct {
 	state S
 	event E
@@ -90,6 +90,7 @@ func (t *Table[S, E]) Next(state S, event E) (S, error) {
 	return t.states[a.to], nil
 }
 
+// find is like lookup, but returns an *IllegalTransition if there is no such transition.
 func (t *Table[S, E]) find(state S, event E) (arrow, error) {
 	if a, ok := t.lookup(state, event); ok {
 		return a, nil
@@ -97,6 +98,8 @@ func (t *Table[S, E]) find(state S, event E) (arrow, error) {
 	return arrow{}, &IllegalTransition{Lifecycle: t.name, State: fmt.Sprint(state), Event: fmt.Sprint(event)}
 }
 
+// lookup returns the transition for event in state. A value that cannot be a map key has no transition, instead of
+// causing a panic.
 func (t *Table[S, E]) lookup(state S, event E) (a arrow, ok bool) {
 	key := step[S, E]{state, event}
 	if !t.mayHoldInterface || equalsItself(key) {
@@ -105,8 +108,8 @@ func (t *Table[S, E]) lookup(state S, event E) (a arrow, ok bool) {
 	return a, ok
 }
 
-// equalsItself is false for NaN, and for an interface that holds a slice, a map
-// or a function.
+// equalsItself reports whether value == value holds without a panic. It is false for NaN, and for an interface that
+// holds a slice, a map or a function.
 func equalsItself(value any) bool {
 	v := reflect.ValueOf(&value).Elem()
 	return v.Comparable() && v.Equal(v)

@@ -18,7 +18,11 @@ func NewClock(clock func() time.Time) *Clock {
 // Now returns the log time.
 func (c *Clock) Now() time.Time { return c.log.Now() }
 
-// observe feeds the state's latest timestamp to the clock.
+// Machine.Clock is optional, so the methods below accept a nil receiver. A state whose ClockMs is 0 has no log time
+// yet, and leaves the clock alone.
+
+// observe passes the log time of the latest applied entry to the clock, so that this node can continue from it if it
+// becomes the leader.
 func (c *Clock) observe(s *fsm.State) {
 	if c == nil {
 		return
@@ -28,14 +32,14 @@ func (c *Clock) observe(s *fsm.State) {
 	}
 }
 
-// reset sets the clock to the latest timestamp of a state that was just restored.
+// reset sets the clock to the log time of a state that was just restored. Unlike observe, it may move the clock back.
 func (c *Clock) reset(s *fsm.State) {
 	if ms := s.ClockMs(); c != nil && ms != 0 {
 		c.log.Reset(time.UnixMilli(ms))
 	}
 }
 
-// wall returns the time on the node's own clock.
+// wall returns the node's own wall-clock time.
 func (c *Clock) wall() time.Time {
 	if c == nil || c.log.Clock == nil {
 		return time.Now()

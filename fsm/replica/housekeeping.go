@@ -12,9 +12,13 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 )
 
+// After a recovery, two clusters may claim to continue the same log. To choose between them, raftstore asks the machine
+// whether the commands that a cluster has committed are real work, or only what any running cluster writes by itself.
+
 var _ commandset.Housekeeper = Machine{}
 
-// housekeeping lists what nodes write by themselves when they start, subscribe and reconcile.
+// housekeeping lists the commands that nodes write by themselves when they start, subscribe and reconcile. Any command
+// that is not listed counts as work.
 var housekeeping = []fsm.Number{
 	fsm.NumberSetPolicy, fsm.NumberUpsertNode, fsm.NumberRemoveNode, fsm.NumberRecordEvent, fsm.NumberUpdateFiles, fsm.NumberMarkTokens,
 	fsm.NumberFrameworkEvent, fsm.NumberSetOwner, fsm.NumberRecordStatuses, fsm.NumberRecordFailure, fsm.NumberConfirmLaunches,
@@ -23,8 +27,8 @@ var housekeeping = []fsm.Number{
 	fsm.NumberAdvanceSchedule, fsm.NumberSetRetired,
 }
 
-// IsHousekeeping reports whether a command neither comes from a user nor launches anything. raftstore asks that when it must
-// choose between two clusters. A retired cluster refuses work, so nothing counts there.
+// IsHousekeeping reports whether a command neither comes from a user nor launches anything. raftstore asks this when it
+// must choose between two clusters. A retired cluster refuses work, so all of its commands count as housekeeping.
 func (m Machine) IsHousekeeping(command []byte) bool {
 	if m.State.Framework().Retired {
 		return true
@@ -33,7 +37,8 @@ func (m Machine) IsHousekeeping(command []byte) bool {
 	return proto.Unmarshal(command, &c) == nil && slices.Contains(housekeeping, fsm.Number(c.Number))
 }
 
-// setRetiredPrefix spares other commands the decoding. The number is always the first field.
+// setRetiredPrefix is how every encoded SetRetired command begins, because fsm.Encode writes the number first. It lets
+// IsReinstatement reject other commands without decoding them.
 var setRetiredPrefix = protowire.AppendVarint(protowire.AppendTag(nil, 1, protowire.VarintType), uint64(fsm.NumberSetRetired))
 
 // IsReinstatement reports whether a command is an operator's choice of this cluster over its copies. raftstore then ignores

@@ -13,7 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// Machine adapts the replicated state to raftstore.
+// Machine adapts the replicated state to raftstore. State is required.
 type Machine struct {
 	State *fsm.State
 	// Clock provides the log time. Without it, the log time of a command is the time at which
@@ -31,14 +31,15 @@ var (
 	_ raftstore.Versioner       = Machine{}
 )
 
-// Apply applies a log entry. fsm copies the data that it keeps.
+// Apply applies a log entry, and advances the clock to the entry's log time. fsm copies the data that it keeps.
 func (m Machine) Apply(e raftstore.Entry) []byte {
 	out := m.State.Apply(e.Index, e.Data)
 	m.Clock.observe(m.State)
 	return out
 }
 
-// Stamp adds the log time and the command set.
+// Stamp adds the log time and the command set to a command. The leader calls it just before it appends the command, and
+// version is the lowest command set among the members.
 func (m Machine) Stamp(data []byte, version uint32) []byte {
 	if m.Clock != nil {
 		return fsm.StampClock(data, m.Clock.Now().UnixMilli(), version)
@@ -62,7 +63,7 @@ func (m Machine) Snapshot() (raftstore.Snapshot, error) { return m.State.View(),
 // DeterministicSnapshot is Snapshot: equal states have equal snapshots.
 func (m Machine) DeterministicSnapshot() (raftstore.Snapshot, error) { return m.Snapshot() }
 
-// Restore replaces the state.
+// Restore replaces the state with a snapshot, and sets the clock to the snapshot's log time.
 func (m Machine) Restore(r io.Reader) error {
 	if err := m.State.Restore(r); err != nil {
 		return err
@@ -77,11 +78,13 @@ func (m Machine) Recover(now time.Time) error {
 	return nil
 }
 
-// PrepareRestore accepts archives of this cluster. A cluster that has had no
-// drivers or applications yet accepts any archive.
+// PrepareRestore reads the state in an archive, and returns the state to continue with; see fsm.PrepareRestoreAt. It
+// accepts archives of this cluster or of its framework. A cluster that has had no drivers or applications yet accepts
+// any archive. For other archives, the error wraps raftstore.ErrWrongCluster.
 func (m Machine) PrepareRestore(a raftstore.ArchiveMeta, cluster string, state io.Reader) (raftstore.Snapshot, error) {
 	now := m.State.View()
 	present := fsm.Present{State: now, Time: m.Clock.wall()}
+	// Log time must not go back within one cluster. That of another cluster is unrelated to this one's.
 	if m.Clock != nil && a.Cluster == cluster && m.State.ClockMs() != 0 {
 		present.ClockMs = m.Clock.Now().UnixMilli()
 	}
@@ -96,7 +99,8 @@ func (m Machine) PrepareRestore(a raftstore.ArchiveMeta, cluster string, state i
 			"restore it into a new cluster. Before you empty this one's data directories, kill its drivers and stop its applications, "+
 			"or they will keep running in an abandoned framework", raftstore.ErrWrongCluster, cmp.Or(a.Cluster, "without an id"))
 	}
-	// The restore would tear down a framework that this cluster has only inherited, with drivers that are older than the archive.
+	// Restoring an archive with another framework tears down the current one. Refuse that while a framework that this
+	// cluster has itself inherited from a restore still has active drivers.
 	if fw := now.Framework(); fw.Restored && !fw.Retired && fw.ID != restored.Framework().ID && now.Counts().Active > 0 {
 		return nil, fmt.Errorf("%w: the archive has another Mesos framework, so restoring it would kill all running drivers; "+
 			"check that it is the right file, and kill them first if it is", raftstore.ErrWrongCluster)

@@ -8,20 +8,25 @@ import (
 	"strings"
 )
 
+// This file reads the hooks of the lifecycles, with their names and doc comments, from the source of package fsm. It
+// expects each lifecycle's hooks to be bound in one file, as map literals from constants to named functions.
+
 // hook is an entry in one of the maps of a lifecycle.Hooks.
 type hook struct {
 	field    string // Guards, Leave, Actions or Enter
 	on       string // the state or event
-	function string
+	function string // the name of the function
 }
 
-// source is what the document takes from the source of package fsm. A compiled machine has no comments.
+// source is what the document needs from the source of package fsm, because a compiled machine has neither the names
+// nor the comments of its hooks.
 type source struct {
-	constants map[string]string
-	comments  map[string]string // of functions, without their names
-	files     map[string]*ast.File
+	constants map[string]string    // the values of constants and variables that are literals, by name
+	comments  map[string]string    // the doc comments of functions, on one line and without the leading name
+	files     map[string]*ast.File // by base name
 }
 
+// readSource parses the Go files in dir, other than tests.
 func readSource(dir string) (*source, error) {
 	paths, err := filepath.Glob(filepath.Join(dir, "*.go"))
 	if err != nil {
@@ -37,12 +42,13 @@ func readSource(dir string) (*source, error) {
 			return nil, err
 		}
 		s.files[filepath.Base(path)] = file
-		ast.Inspect(file, s.noteDeclaration)
+		ast.Inspect(file, s.recordDeclaration)
 	}
 	return s, nil
 }
 
-func (s *source) noteDeclaration(node ast.Node) bool {
+// recordDeclaration is a visitor for ast.Inspect that fills in s.comments and s.constants. It skips the bodies of functions.
+func (s *source) recordDeclaration(node ast.Node) bool {
 	switch n := node.(type) {
 	case *ast.FuncDecl:
 		if n.Recv == nil {
@@ -59,7 +65,8 @@ func (s *source) noteDeclaration(node ast.Node) bool {
 	return true
 }
 
-// hooksIn returns the hooks that a file binds. It panics unless each is a named function under a constant.
+// hooksIn returns the hooks that a file binds, in the order of the source. It panics unless each is a named function
+// whose key is a constant.
 func (s *source) hooksIn(file string) (hooks []hook) {
 	for node := range ast.Preorder(s.files[file]) {
 		field, ok := node.(*ast.KeyValueExpr)
