@@ -37,7 +37,8 @@ func applyExcludeHost(t *txn, c *fsmpb.ExcludeHost) *fsmpb.Result {
 	}
 	x := &Exclusion{AgentId: c.AgentId, Host: c.Host, Excluded: true, UntilMs: c.UntilMs, Reason: clip(c.Reason)}
 	next := *a
-	if next.Exclusions = t.withExclusion(a.Exclusions, x); len(next.Exclusions) > maxExclusions {
+	next.Exclusions = t.withExclusion(a.Exclusions, x)
+	if len(next.Exclusions) > maxExclusions {
 		return refuse(CodeQueueFull, "application %s has %d exclusions already; lift some", a.ID, maxExclusions)
 	}
 	t.setApp(&next, "exclude", x.Reason)
@@ -152,7 +153,8 @@ func (t *txn) backOffAgent(e *Executor) {
 		return
 	}
 	maxMs := a.Options.MaxBackoffMs
-	if e.RunningClockMs > 0 && t.clockMs-e.RunningClockMs >= maxMs || t.logMs()-x.NotBeforeMs >= failureWindowMs+maxMs {
+	ranLong := e.RunningClockMs > 0 && t.clockMs-e.RunningClockMs >= maxMs
+	if ranLong || t.logMs()-x.NotBeforeMs >= failureWindowMs+maxMs {
 		x.Failures = 0
 	}
 	x.NotBeforeMs = t.logMs() + min(int64(initialBackoffMs)<<min(x.Failures, 30), maxMs) // 30 keeps the shift from overflowing
@@ -199,7 +201,8 @@ func (t *txn) countFailure(e *Executor) {
 	}
 	x.FailedMs = t.clockMs
 	event := "failure"
-	if x.Failures++; !x.Excluded && x.Failures >= uint32(a.MaxAgentFailures) {
+	x.Failures++
+	if !x.Excluded && x.Failures >= uint32(a.MaxAgentFailures) {
 		event, x.Excluded = "exclude", true
 		x.Reason = fmt.Sprintf("%d executors failed on it", x.Failures)
 		if a.ExcludeMs > 0 {
@@ -241,7 +244,7 @@ func (t *txn) countDrop(e *Executor) {
 func (t *txn) delayLaunches(e *Executor, initialMs, maxMs int64, coalesce bool) {
 	a, _ := t.records.apps.Get(e.AppID)
 	x := t.failuresOn(a, e)
-	if x == nil || e.AgentID == "" || coalesce && x.NotBeforeMs > t.logMs() {
+	if x == nil || e.AgentID == "" || (coalesce && x.NotBeforeMs > t.logMs()) {
 		return
 	}
 	pending := x.NotBeforeMs
@@ -266,7 +269,8 @@ func (t *txn) forgetDrops(e *Executor) {
 	x := t.failuresOn(a, e)
 	x.Drops, x.NotBeforeMs = 0, 0
 	next := *a
-	if next.Exclusions = t.withExclusion(a.Exclusions, x); x.Failures == 0 && !x.Excluded {
+	next.Exclusions = t.withExclusion(a.Exclusions, x)
+	if x.Failures == 0 && !x.Excluded {
 		next.Exclusions = slices.DeleteFunc(next.Exclusions, func(o *Exclusion) bool { return o == x })
 	}
 	t.records.apps.Set(next.ID, &next)

@@ -126,7 +126,8 @@ func (a *App) Excluded(agentID, host string, nowMs int64) *Exclusion {
 		return &Exclusion{Host: host, Excluded: true, Reason: ExcludedByDriver}
 	}
 	for _, x := range a.Exclusions {
-		if x.Excluded && !exclusionExpired(x, nowMs) && (x.AgentId != "" && x.AgentId == agentID || x.AgentId == "" && x.Host == host) {
+		applies := (x.AgentId != "" && x.AgentId == agentID) || (x.AgentId == "" && x.Host == host)
+		if x.Excluded && !exclusionExpired(x, nowMs) && applies {
 			return x
 		}
 	}
@@ -208,7 +209,8 @@ func invalidTotals(totals []*ProfileTotal, hosts ...[]string) string {
 	for _, p := range totals {
 		first := len(preferred)
 		for _, h := range p.Hosts {
-			if preferred = append(preferred, h.Host); h.Tasks < 1 || h.Tasks > Unlimited {
+			preferred = append(preferred, h.Host)
+			if h.Tasks < 1 || h.Tasks > Unlimited {
 				return fmt.Sprintf("number of tasks that prefer a host is %d; it must lie between 1 and %d", h.Tasks, Unlimited)
 			}
 		}
@@ -218,7 +220,8 @@ func invalidTotals(totals []*ProfileTotal, hosts ...[]string) string {
 		switch {
 		case p.Total < 0 || p.Total > Unlimited:
 			return fmt.Sprintf("total of profile %d is %d; it must lie between 0 and %d", p.Profile, p.Total, Unlimited)
-		case p.Cores < 0, p.HeapMib < 0, p.MemMib < 0, p.Gpus < 0, p.Cores > Unlimited, p.HeapMib > Unlimited, p.MemMib > Unlimited, p.Gpus > Unlimited, len(p.Resources) > maxName:
+		case p.Cores < 0, p.HeapMib < 0, p.MemMib < 0, p.Gpus < 0,
+			p.Cores > Unlimited, p.HeapMib > Unlimited, p.MemMib > Unlimited, p.Gpus > Unlimited, len(p.Resources) > maxName:
 			return fmt.Sprintf("resources of profile %d are out of range", p.Profile)
 		case slices.Contains(profiles, p.Profile):
 			return fmt.Sprintf("profile %d comes twice", p.Profile)

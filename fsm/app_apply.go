@@ -163,7 +163,8 @@ func applyAppFrameworkEvent(t *txn, c *fsmpb.AppFrameworkEvent) *fsmpb.Result {
 	}
 	a, _ = t.records.apps.Get(a.ID) // the hooks may have ended executors, which stores a new version
 	next := *a
-	if next.Framework = fw; e.Event == FrameworkRemove || e.Event == FrameworkTearDown {
+	next.Framework = fw
+	if e.Event == FrameworkRemove || e.Event == FrameworkTearDown {
 		t.releaseAgentExecutors(&next, a.AgentExecutors)
 		next.AgentExecutors = nil
 	}
@@ -209,7 +210,7 @@ func applyStopApp(t *txn, c *fsmpb.StopApp) *fsmpb.Result {
 		return r
 	}
 	force := c.Force && t.set >= commandset.ForcedStopSince
-	if a.Over() || a.Stopped && !force {
+	if a.Over() || (a.Stopped && !force) {
 		return &fsmpb.Result{Code: uint32(CodeUnchanged), AppId: a.ID}
 	}
 	if !a.Stopped {
@@ -238,7 +239,8 @@ func (t *txn) abandonApp(id, reason string) {
 		events = []string{FrameworkSubscribe, FrameworkTearDown}
 	}
 	for _, event := range events {
-		applyAppFrameworkEvent(t, &fsmpb.AppFrameworkEvent{AppId: id, Event: &fsmpb.FrameworkEvent{Event: event, FrameworkId: a.Framework.ID}})
+		e := &fsmpb.FrameworkEvent{Event: event, FrameworkId: a.Framework.ID}
+		applyAppFrameworkEvent(t, &fsmpb.AppFrameworkEvent{AppId: id, Event: e})
 	}
 }
 
@@ -353,7 +355,7 @@ func (t *txn) reattachApp(old *App, c *fsmpb.HostApp) *fsmpb.Result {
 func (t *txn) frameworkInUse(id string) bool {
 	inUse := t.scalars.framework.ID == id
 	t.records.apps.Scan(func(_ string, a *App) bool {
-		inUse = inUse || a.Framework.ID == id && !a.Over()
+		inUse = inUse || (a.Framework.ID == id && !a.Over())
 		return !inUse
 	})
 	return inUse

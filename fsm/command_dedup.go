@@ -54,7 +54,7 @@ func (t *txn) cachedResponse(c *fsmpb.Command) *fsmpb.Result {
 		// An earlier release may have stored the request under its former id. That id was not unique to a user, so
 		// ignore what it finds unless that could have been written by such a release and matches c.
 		prev = t.findRequest(RequestID(c.FormerId))
-		if prev != nil && (prev.keyed && !prev.early || !prev.matches(c)) {
+		if prev != nil && ((prev.keyed && !prev.early) || !prev.matches(c)) {
 			prev = nil
 		}
 	}
@@ -127,7 +127,7 @@ func (o Origin) request(n Number, subject string) *request {
 
 // cacheResponse caches the response r if c is a command that must not be executed twice.
 func (t *txn) cacheResponse(c *fsmpb.Command, r *fsmpb.Result) {
-	if n := Number(c.Number); !commands[n].deduplicated || n == NumberSetQuota && t.set < commandset.QuotaRequestsSince {
+	if n := Number(c.Number); !commands[n].deduplicated || (n == NumberSetQuota && t.set < commandset.QuotaRequestsSince) {
 		return
 	}
 	if Code(r.Code) == CodeNotReady || Code(r.Code) == CodeQueueFull || Code(r.Code) == CodeForbidden {

@@ -166,7 +166,9 @@ func (d *Driver) scheduled() bool { return d.Run.Schedule != "" && !d.Run.Detach
 
 // Held reports whether a queued or retrying driver must not be launched yet, because it is Replacing or its Run is Held
 // or Uncertain. A change with EventRelease announces that the driver may be launched.
-func (d *Driver) Held() bool { return d.Replacing || d.Run.Held || d.Run.Uncertain && d.awaitsLaunch() }
+func (d *Driver) Held() bool {
+	return d.Replacing || d.Run.Held || (d.Run.Uncertain && d.awaitsLaunch())
+}
 
 // awaitsLaunch reports whether the driver is queued or between two attempts.
 func (d *Driver) awaitsLaunch() bool { return d.State == DriverQueued || d.State == DriverRetrying }
@@ -365,7 +367,8 @@ func (t *txn) moveCostToDriver(a *App) {
 func driverToPB(d *Driver) *fsmpb.Driver {
 	p := &fsmpb.Driver{
 		Id: d.ID, Seq: d.Seq, State: string(d.State), Name: d.Name, MainClass: d.MainClass,
-		Queue: d.Queue, Priority: d.Priority, Cores: d.Cores, MemMib: d.MemMiB, ExecutorCores: d.ExecutorCores, ExecutorMemMib: d.ExecutorMemMiB,
+		Queue: d.Queue, Priority: d.Priority, Cores: d.Cores, MemMib: d.MemMiB,
+		ExecutorCores: d.ExecutorCores, ExecutorMemMib: d.ExecutorMemMiB,
 		Supervise: d.Supervise, MaxRetries: d.MaxRetries, Spec: d.Spec, Files: d.Files, User: d.User,
 		SubmittedMs: d.SubmittedMs, ChangedMs: d.ChangedMs, FinishedMs: d.FinishedMs, FinishSeq: d.FinishSeq,
 		AttemptsForgotten: d.AttemptsForgotten, NextAttempt: d.NextAttempt, Retries: d.Retries,
@@ -373,7 +376,8 @@ func driverToPB(d *Driver) *fsmpb.Driver {
 		Exclusive: d.Exclusive, Replacing: d.Replacing, Spent: d.Spent, NamedRun: d.NamedRun,
 		DueMs: d.DueMs, WaitingMs: d.WaitingMs, Origin: originToPB(d.Origin),
 		Schedule: d.Run.Schedule, ScheduledMs: d.Run.TimeMs, TimeLimits: d.TimeLimits, FinishedClockMs: d.FinishedClockMs,
-		RunKind: string(d.Run.Kind), RunCron: d.Run.Cron, RunTimezone: d.Run.Timezone, RunHeld: d.Run.Held, RunDetached: d.Run.Detached, TimedOut: d.TimedOut,
+		RunKind: string(d.Run.Kind), RunCron: d.Run.Cron, RunTimezone: d.Run.Timezone,
+		RunHeld: d.Run.Held, RunDetached: d.Run.Detached, TimedOut: d.TimedOut,
 		ResubmissionOf: d.ResubmissionOf, ResubmittedAs: d.ResubmittedAs, Unconfirmed: d.Unconfirmed, RunUncertain: d.Run.Uncertain,
 	}
 	for _, a := range d.Attempts {
@@ -391,7 +395,8 @@ func driverToPB(d *Driver) *fsmpb.Driver {
 func driverFromPB(p *fsmpb.Driver) *Driver {
 	d := &Driver{
 		ID: p.Id, Seq: p.Seq, State: DriverState(p.State), Name: p.Name, MainClass: p.MainClass,
-		Queue: p.Queue, Priority: p.Priority, Cores: p.Cores, MemMiB: p.MemMib, ExecutorCores: p.ExecutorCores, ExecutorMemMiB: p.ExecutorMemMib,
+		Queue: p.Queue, Priority: p.Priority, Cores: p.Cores, MemMiB: p.MemMib,
+		ExecutorCores: p.ExecutorCores, ExecutorMemMiB: p.ExecutorMemMib,
 		Supervise: p.Supervise, MaxRetries: p.MaxRetries, Spec: p.Spec, Files: p.Files, User: p.User,
 		SubmittedMs: p.SubmittedMs, ChangedMs: p.ChangedMs, FinishedMs: p.FinishedMs, FinishSeq: p.FinishSeq,
 		AttemptsForgotten: p.AttemptsForgotten, NextAttempt: p.NextAttempt, Retries: p.Retries,

@@ -287,7 +287,8 @@ func (t *txn) expireDriver(d *Driver) {
 	if d.State == DriverQueued {
 		reason = "it has waited for its maximum time of " + formatDuration(d.TimeLimits.QueueMs)
 	} else if d.Current().StartedClockMs == 0 {
-		reason = "it has not started within its maximum time of " + formatDuration(launchLimit(d.TimeLimits)) + "; check that its files and its image can be downloaded"
+		reason = "it has not started within its maximum time of " + formatDuration(launchLimit(d.TimeLimits)) +
+			"; check that its files and its image can be downloaded"
 	}
 	if t.set >= commandset.ScheduleRunsSince {
 		next := *d

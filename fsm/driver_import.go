@@ -189,7 +189,7 @@ func (t *txn) recordImport(e *fsmpb.ImportEntry) {
 	if t.set < commandset.ImportRecordSince || t.scalars.framework.State != FrameworkNew {
 		return
 	}
-	if old, found := t.records.imports.Get(e.Id); old.GetLeftOut() || !found && t.records.imports.Len() < maxImportEntries {
+	if old, found := t.records.imports.Get(e.Id); old.GetLeftOut() || (!found && t.records.imports.Len() < maxImportEntries) {
 		t.records.imports.Set(e.Id, e)
 	}
 }
@@ -199,7 +199,8 @@ func (t *txn) recordImport(e *fsmpb.ImportEntry) {
 func (t *txn) recordLeftOut(c *fsmpb.ImportLeftOut) *fsmpb.Result {
 	for _, e := range c.Entries {
 		if e.Id == "" || len(e.Id) > maxDriverID || len(e.Digest) > maxImportDigest {
-			return refuse(CodeMalformed, "a driver that is left out needs an id of 1 to %d bytes, and a digest of at most %d", maxDriverID, maxImportDigest)
+			return refuse(CodeMalformed, "a driver that is left out needs an id of 1 to %d bytes, and a digest of at most %d",
+				maxDriverID, maxImportDigest)
 		}
 	}
 	switch fw := t.scalars.framework; {

@@ -157,7 +157,8 @@ func forgetFailure(attempts []*Attempt) {
 		if a.Failure == nil {
 			continue
 		}
-		if kept++; kept > keptFailures {
+		kept++
+		if kept > keptFailures {
 			forgotten := *a
 			forgotten.Failure = nil
 			attempts[i] = &forgotten
@@ -248,7 +249,7 @@ func neverStarted(st *Status) bool {
 	if state == TaskDropped {
 		return true
 	}
-	if state != TaskLost && state != TaskGone || !st.HasReason {
+	if (state != TaskLost && state != TaskGone) || !st.HasReason {
 		return false
 	}
 	return st.Reason == ReasonInvalidOffers || st.Reason == ReasonReconciliation

@@ -23,7 +23,9 @@ func (t *txn) addDriver(d *Driver, event, taskID string) {
 // emits c, in which the caller sets only Event, TaskID and Reason. To change the driver's state, use fireDriver.
 func (t *txn) updateDriver(old, next *Driver, c Change) {
 	t.updateSilently(old, next)
-	c.Kind, c.ID, c.From, c.To, c.Driver = ChangeDriver, next.ID, string(old.State), string(next.State), next
+	c.Kind, c.ID = ChangeDriver, next.ID
+	c.From, c.To = string(old.State), string(next.State)
+	c.Driver = next
 	t.emit(c)
 }
 
@@ -234,7 +236,8 @@ func (in interner) intern(text string) string {
 // internDriver interns the strings of d and its attempts. Like the methods below, it writes to its argument, which must
 // not be stored yet.
 func (in interner) internDriver(d *Driver) {
-	d.Name, d.MainClass, d.Queue, d.User = in.intern(d.Name), in.intern(d.MainClass), in.intern(d.Queue), in.intern(d.User)
+	d.Name, d.MainClass = in.intern(d.Name), in.intern(d.MainClass)
+	d.Queue, d.User = in.intern(d.Queue), in.intern(d.User)
 	if r := &d.Run; r.Schedule != "" {
 		r.Schedule, r.Cron, r.Timezone = in.intern(r.Schedule), in.intern(r.Cron), in.intern(r.Timezone)
 	}

@@ -118,7 +118,8 @@ func (t *txn) launchExecutor(appID string, l *fsmpb.ExecutorLaunch, live map[uin
 	case l.Number != a.NextNumber:
 		return refuse(CodeConflict, "application %s is at executor %d, not %d", a.ID, a.NextNumber, l.Number)
 	case live[l.Profile] >= a.Total(l.Profile):
-		return refuse(CodeConflict, "application %s has %d executors of profile %d already, and wants no more", a.ID, live[l.Profile], l.Profile)
+		return refuse(CodeConflict, "application %s has %d executors of profile %d already, and wants no more",
+			a.ID, live[l.Profile], l.Profile)
 	case a.FineGrained && t.set >= commandset.PortableArchivesSince: // no release could restore the result
 		return refuse(CodeIllegal, "application %s is fine-grained, so its tasks start its executors", a.ID)
 	case len(l.AgentId)+len(l.Host) > maxText:
@@ -155,7 +156,7 @@ func applyKillExecutors(t *txn, c *fsmpb.KillExecutors) *fsmpb.Result {
 	for _, id := range c.TaskIds {
 		n, valid := executorNumber(id)
 		switch e, found := t.records.executors.Get(executorKey(a.ID, n)); {
-		case !valid || !found && n >= a.NextNumber:
+		case !valid || (!found && n >= a.NextNumber):
 			return refuse(CodeNotFound, "application %s never had an executor %s; no executor is killed", a.ID, clip(id))
 		case found && !e.State.Terminal():
 			kill = append(kill, e)
@@ -200,7 +201,7 @@ func (t *txn) recordExecutorStatus(appID string, st *Status) *fsmpb.StatusResult
 	n, valid := executorNumber(st.TaskId)
 	e, found := t.records.executors.Get(executorKey(appID, n))
 	switch {
-	case !valid || !found && n >= a.NextNumber:
+	case !valid || (!found && n >= a.NextNumber):
 		return &fsmpb.StatusResult{Code: uint32(CodeUnknownTask), Kill: state.Alive()}
 	case !found: // it has ended and been deleted
 		return &fsmpb.StatusResult{Code: uint32(CodeStale), Kill: state.Alive()}

@@ -61,7 +61,7 @@ func applyEnforceGuarantees(t *txn, c *fsmpb.EnforceGuarantees) *fsmpb.Result {
 func (t *txn) isLastExecutor(e *Executor) bool {
 	last := true
 	t.records.liveOf(e.AppID, func(other *Executor) bool {
-		mayStay := other.Preemptible() || other.PreemptedBy != "" && other.State != ExecutorDraining
+		mayStay := other.Preemptible() || (other.PreemptedBy != "" && other.State != ExecutorDraining)
 		last = other.Number == e.Number || !mayStay
 		return last
 	})
@@ -119,11 +119,14 @@ func (t *txn) victimsFor(refs []*fsmpb.ExecutorRef, c *Claim, kept keptByQueue) 
 		// victim that would have stayed.
 		last := true
 		t.records.liveOf(a.ID, func(other *Executor) bool {
-			last = taken[other] || !other.Preemptible() || e.Staying() && !other.Staying()
+			last = taken[other] || !other.Preemptible() || (e.Staying() && !other.Staying())
 			return last
 		})
 		queue := a.Owner.GetQueue()
-		if last || !a.Hosted() || a.FineGrained || !checked[queue] && !t.outranks(c.Queue, queue) && !t.keepsGuarantee(queue, victims, kept) {
+		if last || !a.Hosted() || a.FineGrained {
+			return nil
+		}
+		if !checked[queue] && !t.outranks(c.Queue, queue) && !t.keepsGuarantee(queue, victims, kept) {
 			return nil
 		}
 		checked[queue] = true
@@ -188,8 +191,9 @@ func (t *txn) keepsGuarantee(queue string, victims []*Executor, kept keptByQueue
 			left = left.plus(e.usage(), -1)
 		}
 	}
-	return q.GuaranteedCores > 0 && left.TotalCores >= thousandths(q.GuaranteedCores) ||
-		q.GuaranteedMemMib > 0 && left.TotalMemMiB >= q.GuaranteedMemMib
+	keepsCores := q.GuaranteedCores > 0 && left.TotalCores >= thousandths(q.GuaranteedCores)
+	keepsMemory := q.GuaranteedMemMib > 0 && left.TotalMemMiB >= q.GuaranteedMemMib
+	return keepsCores || keepsMemory
 }
 
 // preempt gives e notice to leave within graceMs for the claim c, and reports whether it did. The deadline is kept

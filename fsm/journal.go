@@ -115,7 +115,7 @@ func (t *txn) appendEvent(e *ClusterEvent) *ClusterEvent {
 	journal := make([]*ClusterEvent, 0, len(t.scalars.journal)+1)
 	for _, old := range t.scalars.journal {
 		similar := old.What == e.What && old.Node == e.Node && old.User == e.User && e.ClockMs-old.ClockMs < mergeWindowMs
-		if similar && (!detailed || !isAdministrative(e) && !isAdministrative(old)) {
+		if similar && (!detailed || (!isAdministrative(e) && !isAdministrative(old))) {
 			e.Count, e.FirstMs = e.Count+old.Count, old.FirstMs
 		} else {
 			journal = append(journal, old)
@@ -293,7 +293,7 @@ func scheduleChange(old, s *Schedule, submission string) string {
 		}
 	}
 	changes := changedSettings(settings(cmp.Or(old, &Schedule{})), settings(s))
-	if submission != "" || old != nil && !slices.Equal(old.Driver.Spec, s.Driver.Spec) {
+	if submission != "" || (old != nil && !slices.Equal(old.Driver.Spec, s.Driver.Spec)) {
 		changes = append(changes, cmp.Or(submission, "submission changed"))
 	}
 	return strings.Join(changes, ", ")

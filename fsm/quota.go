@@ -306,13 +306,15 @@ const maxAllowedBytes = 64 << 10
 func invalidAllowedUsers(users []string) string {
 	size := 0
 	for _, user := range users {
-		switch size += len(user); {
+		size += len(user)
+		switch {
 		case strings.TrimSpace(user) == "":
 			return "the name of an allowed user is empty"
 		case user == AnyUser:
 			return "'*' is not the name of a user; an empty list opens the queue to everybody"
 		case size > maxAllowedBytes:
-			return fmt.Sprintf("the names of the allowed users can have %d bytes together; name fewer users, or open the queue", maxAllowedBytes)
+			return fmt.Sprintf("the names of the allowed users can have %d bytes together; name fewer users, or open the queue",
+				maxAllowedBytes)
 		}
 	}
 	return ""
@@ -327,9 +329,12 @@ func (t *trees) checkAccess(queue, user string) *fsmpb.Result {
 	case found || len(allowed) == 0:
 		return nil
 	case user == "":
-		return refuse(CodeForbidden, "%s is restricted, so it cannot be used without credentials; use the token of an allowed user, or another queue", account)
+		return refuse(CodeForbidden,
+			"%s is restricted, so it cannot be used without credentials; use the token of an allowed user, or another queue", account)
 	default:
-		return refuse(CodeForbidden, "user %s may not use %s; use another queue, or ask an operator for access ('ha-dispatcher queue allow')", Clip(user, maxName), account)
+		return refuse(CodeForbidden,
+			"user %s may not use %s; use another queue, or ask an operator for access ('ha-dispatcher queue allow')",
+			Clip(user, maxName), account)
 	}
 }
 

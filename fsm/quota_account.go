@@ -228,7 +228,8 @@ type groupKey struct {
 }
 
 func (d *Driver) group() groupKey {
-	return groupKey{cmp.Or(d.Queue, defaultQueue), d.User, d.Cores, d.MemMiB, Usage{TotalCores: d.ExecutorCores, TotalMemMiB: d.ExecutorMemMiB}}
+	executor := Usage{TotalCores: d.ExecutorCores, TotalMemMiB: d.ExecutorMemMiB}
+	return groupKey{cmp.Or(d.Queue, defaultQueue), d.User, d.Cores, d.MemMiB, executor}
 }
 
 // group returns the group of the schedule's runs.
@@ -236,7 +237,8 @@ func (s *Schedule) group() groupKey { return groupOf(s.Driver) }
 
 // groupOf returns the group that the driver of a submission would join.
 func groupOf(c *fsmpb.SubmitDriver) groupKey {
-	return groupKey{cmp.Or(c.Queue, defaultQueue), c.User, c.Cores, c.MemMib, Usage{TotalCores: c.ExecutorCores, TotalMemMiB: c.ExecutorMemMib}}
+	executor := Usage{TotalCores: c.ExecutorCores, TotalMemMiB: c.ExecutorMemMib}
+	return groupKey{cmp.Or(c.Queue, defaultQueue), c.User, c.Cores, c.MemMib, executor}
 }
 
 // pivot returns a dummy driver with the group's accounts and size, which is ordered before all drivers of the group.
@@ -260,7 +262,8 @@ func (k groupKey) compare(o groupKey) int {
 	if k == o {
 		return 0
 	}
-	return cmp.Or(cmp.Compare(k.queue, o.queue), cmp.Compare(k.user, o.user), cmp.Compare(k.cores, o.cores), cmp.Compare(k.memMiB, o.memMiB),
+	return cmp.Or(cmp.Compare(k.queue, o.queue), cmp.Compare(k.user, o.user),
+		cmp.Compare(k.cores, o.cores), cmp.Compare(k.memMiB, o.memMiB),
 		cmp.Compare(k.executor.TotalCores, o.executor.TotalCores), cmp.Compare(k.executor.TotalMemMiB, o.executor.TotalMemMiB))
 }
 

@@ -173,7 +173,7 @@ func (s *State) skipExecutorNumbers(now Present) {
 		next, age := *a, s.ageAt(now)
 		if current, found := now.State.App(a.ID); found && current.NextNumber > 0 {
 			next.NextNumber, age = max(a.NextNumber, current.NextNumber), 0
-			next.FineGrained = a.FineGrained || current.FineGrained && len(a.Totals) == 0 && a.NextNumber == 0
+			next.FineGrained = a.FineGrained || (current.FineGrained && len(a.Totals) == 0 && a.NextNumber == 0)
 		}
 		switch {
 		case next.FineGrained:

@@ -98,7 +98,8 @@ func (s *Schedule) uncertain() []int64 {
 // setUncertain sets UncertainMs to the sorted times, and DoubtfulMs to the last of them. s must be a copy that is not
 // stored yet.
 func (s *Schedule) setUncertain(times []int64) {
-	if s.UncertainMs, s.DoubtfulMs = nil, 0; len(times) > 0 {
+	s.UncertainMs, s.DoubtfulMs = nil, 0
+	if len(times) > 0 {
 		s.UncertainMs, s.DoubtfulMs = times, times[len(times)-1]
 	}
 }
@@ -154,7 +155,8 @@ func invalidSchedule(s *fsmpb.Schedule) string {
 	case s == nil || s.Driver == nil:
 		return "no schedule, or none that says what to submit"
 	case s.Name == "" || len(s.Name) > maxScheduleName || strings.ContainsFunc(s.Name, bad) || strings.ContainsRune("._-", rune(s.Name[0])):
-		return fmt.Sprintf("the name of a schedule has 1 to %d letters, digits, '.', '_' and '-', and begins with a letter or a digit", maxScheduleName)
+		return fmt.Sprintf("the name of a schedule has 1 to %d letters, digits, '.', '_' and '-', and begins with a letter or a digit",
+			maxScheduleName)
 	case s.Cron == "" || len(s.Cron)+len(s.Timezone)+len(s.User)+len(s.Note) > maxText:
 		return "the schedule does not say when, or its texts are too long"
 	case !slices.Contains(Overlaps, s.Overlap):
@@ -256,12 +258,14 @@ func (t *txn) setSchedule(s *Schedule) {
 // a snapshot would differ from one that applied the log.
 func scheduleToPB(s *Schedule) *fsmpb.Schedule {
 	return &fsmpb.Schedule{
-		Name: s.Name, Cron: s.Cron, Timezone: s.Timezone, Overlap: s.Overlap, CatchUpMs: s.CatchUpMs, JitterMs: s.JitterMs, Keep: s.Keep, Driver: s.Driver,
+		Name: s.Name, Cron: s.Cron, Timezone: s.Timezone, Overlap: s.Overlap,
+		CatchUpMs: s.CatchUpMs, JitterMs: s.JitterMs, Keep: s.Keep, Driver: s.Driver,
 		Revision: s.Revision, User: s.User, ChangedMs: s.ChangedMs, Paused: s.Paused, Note: s.Note,
 		NextMs: s.NextMs, QueuedMs: s.QueuedMs, WaitingMs: s.WaitingMs, Blocked: s.Blocked, Runs: s.Runs,
 		SuccessMs: s.SuccessMs, Missed: s.Missed, Skipped: s.Skipped, Refused: s.Refused,
 		MissedMs: s.MissedMs, Restored: s.Restored, DoubtfulMs: s.DoubtfulMs,
-		HandledMs: s.HandledMs, SinceMs: s.SinceMs, PhaseMs: s.PhaseMs, Former: s.Former, DelayedMs: s.DelayedMs, UncertainMs: s.UncertainMs, Backfill: backfillToPB(s.Backfill),
+		HandledMs: s.HandledMs, SinceMs: s.SinceMs, PhaseMs: s.PhaseMs, Former: s.Former,
+		DelayedMs: s.DelayedMs, UncertainMs: s.UncertainMs, Backfill: backfillToPB(s.Backfill),
 		Failures: s.Failures, FailedRun: s.FailedRun, FailedForMs: s.FailedForMs, OwnerRevoked: s.OwnerRevoked, Outcomes: s.Outcomes,
 		RestoredFromMs: s.RestoredFromMs,
 	}
@@ -269,12 +273,14 @@ func scheduleToPB(s *Schedule) *fsmpb.Schedule {
 
 func scheduleFromPB(p *fsmpb.Schedule) *Schedule {
 	return &Schedule{
-		Name: p.Name, Cron: p.Cron, Timezone: p.Timezone, Overlap: p.Overlap, CatchUpMs: p.CatchUpMs, JitterMs: p.JitterMs, Keep: p.Keep, Driver: p.Driver,
+		Name: p.Name, Cron: p.Cron, Timezone: p.Timezone, Overlap: p.Overlap,
+		CatchUpMs: p.CatchUpMs, JitterMs: p.JitterMs, Keep: p.Keep, Driver: p.Driver,
 		Revision: p.Revision, User: p.User, ChangedMs: p.ChangedMs, Paused: p.Paused, Note: p.Note,
 		NextMs: p.NextMs, QueuedMs: p.QueuedMs, WaitingMs: p.WaitingMs, Blocked: p.Blocked, Runs: p.Runs,
 		SuccessMs: p.SuccessMs, Missed: p.Missed, Skipped: p.Skipped, Refused: p.Refused,
 		MissedMs: p.MissedMs, Restored: p.Restored, DoubtfulMs: p.DoubtfulMs,
-		HandledMs: p.HandledMs, SinceMs: p.SinceMs, PhaseMs: p.PhaseMs, Former: p.Former, DelayedMs: p.DelayedMs, UncertainMs: p.UncertainMs, Backfill: backfillFromPB(p.Backfill),
+		HandledMs: p.HandledMs, SinceMs: p.SinceMs, PhaseMs: p.PhaseMs, Former: p.Former,
+		DelayedMs: p.DelayedMs, UncertainMs: p.UncertainMs, Backfill: backfillFromPB(p.Backfill),
 		Failures: p.Failures, FailedRun: p.FailedRun, FailedForMs: p.FailedForMs, OwnerRevoked: p.OwnerRevoked, Outcomes: p.Outcomes,
 		RestoredFromMs: p.RestoredFromMs,
 	}

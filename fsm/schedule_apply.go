@@ -59,8 +59,10 @@ func applySetSchedule(t *txn, c *fsmpb.SetSchedule) *fsmpb.Result {
 		}
 		t.resetNextTime(&next, c.AtMs, phaseMs)
 	}
-	next.Name, next.Cron, next.Timezone, next.Overlap = want.Name, want.Cron, want.Timezone, want.Overlap
-	next.CatchUpMs, next.JitterMs, next.Keep, next.Driver = want.CatchUpMs, want.JitterMs, want.Keep, want.Driver
+	next.Name, next.Driver = want.Name, want.Driver
+	next.Cron, next.Timezone = want.Cron, want.Timezone
+	next.CatchUpMs, next.JitterMs = want.CatchUpMs, want.JitterMs
+	next.Overlap, next.Keep = want.Overlap, want.Keep
 	t.storeRevision(&next, JournalScheduleSet, want.User, scheduleChange(old, &next, c.SubmissionChange))
 	t.forgetRuns(next.Name)
 	if t.set >= commandset.ScheduleRunsSince {
@@ -177,7 +179,8 @@ func applyAdvanceSchedule(t *txn, c *fsmpb.AdvanceSchedule) *fsmpb.Result {
 		return t.settleRestore(s, c.ReconciledMs)
 	case !found || s.Paused || s.Revision != c.Revision || s.NextMs != c.DueMs:
 		return refuse(CodeConflict, "the schedule '%s' has moved on", Clip(c.Name, maxScheduleName))
-	case !validTime(c.NextMs) || !validTime(c.RunMs) || !validTime(c.MissedMs) || c.NextMs < max(c.DueMs, 1) || c.NextMs <= max(c.RunMs, c.MissedMs):
+	case !validTime(c.NextMs) || !validTime(c.RunMs) || !validTime(c.MissedMs) ||
+		c.NextMs < max(c.DueMs, 1) || c.NextMs <= max(c.RunMs, c.MissedMs):
 		return refuse(CodeMalformed, "times of a schedule are out of order")
 	}
 	next, run := *s, c.RunMs

@@ -118,11 +118,12 @@ func (t *txn) requestBackfill(s *Schedule, c *fsmpb.RunSchedule) *fsmpb.Result {
 		})
 	}
 	if open := int(b.Total - b.Succeeded - b.Failed - b.Cancelled); open+len(times) > MaxRuns {
-		return refuse(CodeConflict, "a backfill can have %d unfinished runs, and that of '%s' would have %d; ask for fewer times", MaxRuns, s.Name, open+len(times))
+		return refuse(CodeConflict, "a backfill can have %d unfinished runs, and that of '%s' would have %d; ask for fewer times",
+			MaxRuns, s.Name, open+len(times))
 	}
 	b.User, b.Total = Clip(c.User, maxName), b.Total+uint32(len(times))
 	b.WaitingMs, b.FailedMs = slices.Concat(b.WaitingMs, times), without(b.FailedMs, times...)
-	b.IgnorePause = b.IgnorePause || c.IgnorePause && t.set >= commandset.IgnorePauseSince
+	b.IgnorePause = b.IgnorePause || (c.IgnorePause && t.set >= commandset.IgnorePauseSince)
 	if c.Period && t.set >= commandset.PeriodBackfillSince {
 		b.useRule(s.rule(), times, t.records.outcomes(s, t.timeMs))
 	}
@@ -287,8 +288,8 @@ func backfillToPB(b *Backfill) *fsmpb.Backfill {
 		return nil
 	}
 	return &fsmpb.Backfill{
-		User: b.User, Total: b.Total, Succeeded: b.Succeeded, Failed: b.Failed, Cancelled: b.Cancelled, WaitingMs: b.WaitingMs, FailedMs: b.FailedMs,
-		IgnorePause: b.IgnorePause, Rules: backfillRulesToPB(b.Rules),
+		User: b.User, Total: b.Total, Succeeded: b.Succeeded, Failed: b.Failed, Cancelled: b.Cancelled,
+		WaitingMs: b.WaitingMs, FailedMs: b.FailedMs, IgnorePause: b.IgnorePause, Rules: backfillRulesToPB(b.Rules),
 	}
 }
 
@@ -297,8 +298,8 @@ func backfillFromPB(p *fsmpb.Backfill) *Backfill {
 		return nil
 	}
 	return &Backfill{
-		User: p.User, Total: p.Total, Succeeded: p.Succeeded, Failed: p.Failed, Cancelled: p.Cancelled, WaitingMs: p.WaitingMs, FailedMs: p.FailedMs,
-		IgnorePause: p.IgnorePause, Rules: backfillRulesFromPB(p.Rules),
+		User: p.User, Total: p.Total, Succeeded: p.Succeeded, Failed: p.Failed, Cancelled: p.Cancelled,
+		WaitingMs: p.WaitingMs, FailedMs: p.FailedMs, IgnorePause: p.IgnorePause, Rules: backfillRulesFromPB(p.Rules),
 	}
 }
 

@@ -143,7 +143,8 @@ func recordEnd(r *scheduleoutcome.Record, s *Schedule, d *Driver) {
 		r.MarkUncertain(e.Ms, d.Run.rule())
 		return
 	case d.State == DriverFinished:
-		if e.Outcome, e.Flags = scheduleoutcome.Succeeded, 0; d.Run.Kind == RunRegular {
+		e.Outcome, e.Flags = scheduleoutcome.Succeeded, 0
+		if d.Run.Kind == RunRegular {
 			r.Dismiss(scheduleoutcome.Failing, e.Ms)
 			// Also dismiss the failures of times that are still in the future. They ran early, for example because of
 			// wrong clocks.
@@ -151,7 +152,8 @@ func recordEnd(r *scheduleoutcome.Record, s *Schedule, d *Driver) {
 		}
 		return
 	case d.Failed():
-		if e.Outcome = scheduleoutcome.Failed; d.Run.Kind != RunBackfill {
+		e.Outcome = scheduleoutcome.Failed
+		if d.Run.Kind != RunBackfill {
 			e.Flags |= scheduleoutcome.Failing
 		}
 	// The run was killed. If it was never launched, it counts only for a time without an outcome, and only if its

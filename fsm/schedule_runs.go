@@ -49,18 +49,19 @@ func (t *txn) liveRuns(s *Schedule) (live liveRuns) {
 		case d.Run.Kind == RunRegular:
 			live.regular++
 		default:
-			if live.extra++; t.canGiveWay(d) {
+			live.extra++
+			if t.canGiveWay(d) {
 				live.queued = append(live.queued, d)
 			}
 		}
-		live.backfillQueued = live.backfillQueued || d.Run.Kind == RunBackfill && d.State == DriverQueued
+		live.backfillQueued = live.backfillQueued || (d.Run.Kind == RunBackfill && d.State == DriverQueued)
 	}
 	return live
 }
 
 // canGiveWay reports whether a run is in a state in which it can be held.
 func (t *txn) canGiveWay(d *Driver) bool {
-	return d.State == DriverQueued || d.State == DriverRetrying && t.set >= commandset.OutcomesSince
+	return d.State == DriverQueued || (d.State == DriverRetrying && t.set >= commandset.OutcomesSince)
 }
 
 // handleDueRun makes the regular run that is due at ms pending, or skips it, according to the overlap rule. Other kinds

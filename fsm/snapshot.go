@@ -59,7 +59,8 @@ func (v *View) write(w io.Writer) error {
 	imports, _ := v.ImportRecord()
 	out.put(&fsmpb.Header{
 		Magic: snapshotMagic, Version: SnapshotVersion, Index: v.scalars.index,
-		NextSeq: v.scalars.nextSeq, NextFinishSeq: v.scalars.nextFinish, NextChange: v.scalars.nextChange, TimeMs: v.scalars.timeMs, ClockMs: v.scalars.clockMs,
+		NextSeq: v.scalars.nextSeq, NextFinishSeq: v.scalars.nextFinish, NextChange: v.scalars.nextChange,
+		TimeMs: v.scalars.timeMs, ClockMs: v.scalars.clockMs,
 		Policy: v.scalars.policy, Framework: frameworkToPB(v.scalars.framework),
 		Drivers:   uint64(v.records.bySeq.Len()),
 		Requests:  uint64(v.records.reqOrder.Len() + v.records.keyed.Len() + v.records.memoRecords()),
@@ -112,7 +113,9 @@ func (s *State) Restore(r io.Reader) error {
 		restored.scalars.continueFrom(&s.scalars)
 	}
 	retired := s.scalars.framework.Retired
-	s.records, s.requests, s.origins, s.interner, s.scalars = restored.records, restored.requests, restored.origins, restored.interner, restored.scalars
+	s.records, s.scalars = restored.records, restored.scalars
+	s.requests, s.origins = restored.requests, restored.origins
+	s.interner = restored.interner
 	s.feed.restart(s.scalars.nextChange)
 	s.notifyRetirement(retired)
 	s.mu.Unlock()
@@ -419,7 +422,8 @@ func (r runSpecs) driver(rec *fsmpb.Record) *Driver {
 	}
 	if same {
 		spec, found := r[p.Schedule]
-		if p.Spec = spec; !found {
+		p.Spec = spec
+		if !found {
 			return nil
 		}
 	}

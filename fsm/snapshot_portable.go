@@ -37,7 +37,9 @@ func (p *portableRecords) schedule(s *Schedule) *fsmpb.Record {
 	if accepted || p.v.scalars.set < commandset.PortableArchivesSince {
 		return rec
 	}
-	standIn := &fsmpb.Schedule{Name: p.unusedName(), Cron: "@yearly", Overlap: OverlapForbid, Keep: 1, Paused: true, Driver: &fsmpb.SubmitDriver{}}
+	standIn := &fsmpb.Schedule{
+		Name: p.unusedName(), Cron: "@yearly", Overlap: OverlapForbid, Keep: 1, Paused: true, Driver: &fsmpb.SubmitDriver{},
+	}
 	return &fsmpb.Record{Kind: &fsmpb.Record_Schedule{Schedule: standIn}, Actual: rec}
 }
 

@@ -340,7 +340,9 @@ func (v *View) Active(visit func(*Driver) bool) {
 // Finished visits the terminal drivers, latest first.
 func (v *View) Finished(visit func(*Driver) bool) {
 	// Terminal drivers are in three trees, each keyed by FinishSeq. Merge them from their ends.
-	all := []btree.MapIter[uint64, *Driver]{asMap(v.records.finished).Iter(), asMap(v.records.kept).Iter(), asMap(v.records.endedRuns).Iter()}
+	all := []btree.MapIter[uint64, *Driver]{
+		asMap(v.records.finished).Iter(), asMap(v.records.kept).Iter(), asMap(v.records.endedRuns).Iter(),
+	}
 	// Drop the empty trees. DeleteFunc passes copies of the iterators, so the loop below must position the originals.
 	all = slices.DeleteFunc(all, func(i btree.MapIter[uint64, *Driver]) bool { return !i.Last() })
 	for i := range all {

@@ -111,14 +111,16 @@ func (t *trees) copy() trees {
 	return trees{
 		bySeq: asMap(t.bySeq).IsoCopy(), foreign: asMap(t.foreign).IsoCopy(), waiting: asSet(t.waiting).IsoCopy(),
 		retrying: asSet(t.retrying).IsoCopy(), active: asMap(t.active).IsoCopy(), finished: asMap(t.finished).IsoCopy(),
-		reqOrder: asMap(t.reqOrder).IsoCopy(), keyed: asMap(t.keyed).IsoCopy(), nodes: asMap(t.nodes).IsoCopy(), tokens: asMap(t.tokens).IsoCopy(),
+		reqOrder: asMap(t.reqOrder).IsoCopy(), keyed: asMap(t.keyed).IsoCopy(),
+		nodes: asMap(t.nodes).IsoCopy(), tokens: asMap(t.tokens).IsoCopy(),
 		schedules: asMap(t.schedules).IsoCopy(), endedRuns: asMap(t.endedRuns).IsoCopy(),
 		blocked: asSet(t.blocked).IsoCopy(), blockedGrouped: copyWatched(t.blockedGrouped),
 		kept: asMap(t.kept).IsoCopy(), deadlines: asSet(t.deadlines).IsoCopy(), quotas: watchMap(asMap(t.quotas.orderedMap).IsoCopy()),
 		usage: copyWatched(t.usage), groups: copyWatched(t.groups), grouped: asSet(t.grouped).IsoCopy(), jobs: asSet(t.jobs).IsoCopy(),
 		files: asMap(t.files).IsoCopy(), fileUsage: asMap(t.fileUsage).IsoCopy(), imports: asMap(t.imports).IsoCopy(),
 		memos: copyMemos(t.memos), namedRuns: asMap(t.namedRuns).IsoCopy(),
-		apps: asMap(t.apps).IsoCopy(), executors: asMap(t.executors).IsoCopy(), live: asMap(t.live).IsoCopy(), ended: asMap(t.ended).IsoCopy(),
+		apps: asMap(t.apps).IsoCopy(), executors: asMap(t.executors).IsoCopy(),
+		live: asMap(t.live).IsoCopy(), ended: asMap(t.ended).IsoCopy(),
 	}
 }
 

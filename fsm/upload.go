@@ -136,9 +136,11 @@ func (t *txn) pruneFiles(files []*fsmpb.File) (pruned []*fsmpb.File) {
 		}
 	}
 	for _, d := range finished {
-		if gone := func(hash string) bool { return deleted[fileKey(hash, d.User)] }; slices.ContainsFunc(d.Files, gone) {
+		gone := func(hash string) bool { return deleted[fileKey(hash, d.User)] }
+		if slices.ContainsFunc(d.Files, gone) {
 			next := *d
-			if next.Files = slices.DeleteFunc(slices.Clone(d.Files), gone); len(next.Files) == 0 {
+			next.Files = slices.DeleteFunc(slices.Clone(d.Files), gone)
+			if len(next.Files) == 0 {
 				next.Files = nil // as it would be after a snapshot is restored
 			}
 			t.updateSilently(d, &next)
@@ -185,7 +187,8 @@ func (t *trees) checkFileLimits(user string, more fileUsage, userLimit, clusterL
 // anyFile returns the first record of a file, whichever user it belongs to.
 func (t *trees) anyFile(sha256 string) (first File, found bool) {
 	t.files.Ascend(fileKey(sha256, ""), func(_ string, f File) bool {
-		if found = f.SHA256 == sha256; found {
+		found = f.SHA256 == sha256
+		if found {
 			first = f
 		}
 		return false
@@ -210,7 +213,8 @@ func (t *trees) deleteFile(f File) {
 func (t *trees) chargeFile(f File, sign int) {
 	for _, key := range []string{clusterUsageKey, userUsageKey(f.User)} {
 		u, _ := t.fileUsage.Get(key)
-		if u = (fileUsage{u.files + sign, u.bytes + int64(sign)*f.Size}); u.files == 0 {
+		u = fileUsage{u.files + sign, u.bytes + int64(sign)*f.Size}
+		if u.files == 0 {
 			t.fileUsage.Delete(key)
 		} else {
 			t.fileUsage.Set(key, u)

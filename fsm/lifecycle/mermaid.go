@@ -74,7 +74,7 @@ func mermaidLabel(name string) string {
 	for i, r := range runes {
 		joinsWords := strings.ContainsRune(" -_", r) && inWord(i-1) && inWord(i+1)
 		startsKeyword := strings.EqualFold(string(runes[i:min(i+len(keyword), len(runes))]), keyword)
-		if joinsWords || inWord(i) && !startsKeyword {
+		if joinsWords || (inWord(i) && !startsKeyword) {
 			b.WriteRune(r)
 		} else {
 			fmt.Fprintf(&b, "#%d;", r)
