@@ -306,6 +306,7 @@ const (
 	CodeForbidden       Code = 110 // the user may not use the queue
 )
 
+// codeNames has the names that Code.String returns.
 var codeNames = map[Code]string{
 	CodeOK: "ok", CodeKillingRunning: "killing_running", CodeKilledQueued: "killed_queued",
 	CodeKilledRetrying: "killed_retrying", CodeStale: "stale", CodeDuplicate: "duplicate",
@@ -316,6 +317,7 @@ var codeNames = map[Code]string{
 	CodeFrameworkID: "framework_id", CodeForbidden: "forbidden", CodeAttached: "attached", CodeSucceeded: "succeeded",
 }
 
+// String returns the code's name, such as "queue_full".
 func (c Code) String() string {
 	if n, ok := codeNames[c]; ok {
 		return n
@@ -332,6 +334,7 @@ type RefusedError struct {
 	Message string
 }
 
+// Error returns the message or, if there is none, the code's name.
 func (e *RefusedError) Error() string {
 	if e.Message == "" {
 		return e.Code.String()

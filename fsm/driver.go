@@ -36,7 +36,7 @@ type Driver struct {
 	AttemptsForgotten uint32     // how many attempts are missing from Attempts
 	NextAttempt       uint32     // the number of the next attempt
 	Retries           int32      // consecutive failed attempts
-	WaitSeconds       int32      // the back-off after the latest retry
+	WaitSeconds       int32      // the backoff after the latest retry
 	NotBeforeMs       int64      // earliest next launch, only for display; 0: at once
 	Drops             int32      // consecutive launches that never reached an agent
 	Reason            string     // why it ended or is being killed
@@ -91,7 +91,7 @@ const (
 	DriverLaunching DriverState = "LAUNCHING" // intent committed, no status yet
 	DriverRunning   DriverState = "RUNNING"   // Mesos reported that the attempt is alive
 	DriverKilling   DriverState = "KILLING"   // kill committed; KILL is repeated until a terminal status arrives
-	DriverRetrying  DriverState = "RETRYING"  // supervised and failed; waiting for its back-off
+	DriverRetrying  DriverState = "RETRYING"  // supervised and failed; waiting for its backoff
 	DriverFinished  DriverState = "FINISHED"  // TASK_FINISHED
 	DriverFailed    DriverState = "FAILED"    // TASK_FAILED
 	DriverKilled    DriverState = "KILLED"    // killed on request or by Mesos

@@ -44,14 +44,14 @@ const (
 //     record.TaskOf, where taskOf translates DriverKilling to framework.TaskKilling. That is the engine's word for a
 //     task that must be killed. It is unrelated to this package's TaskKilling, which is Mesos' TASK_KILLING. A new
 //     leader has missed the Change, and gets the same translation from record.VisitLiveTasks.
-//  4. The call. For a task in that state, pendingCalls.follow schedules a KILL, and pendingCalls.run sends it with
-//     sendKills. A KILL can be lost, so run repeats it with backoff for as long as the driver is KILLING.
-//  5. The final status update. Mesos reports the end of the task, usually as TASK_KILLED. Session.recordBatch commits
+//  4. The call. For a task in that state, pendingCalls.onTaskChange schedules a KILL, and pendingCalls.sendDue sends it
+//     with sendKills. A KILL can be lost, so sendDue repeats it with backoff for as long as the driver is KILLING.
+//  5. The final status update. Mesos reports the end of the task, usually as TASK_KILLED. Session.commitBatch commits
 //     the update as NumberRecordStatuses (see record.StatusCommand), and only then has it acknowledged.
 //     applyRecordStatuses passes it to recordStatus, which fires the event from eventOf: EventEnded for TASK_KILLED.
 //     The driver becomes KILLED, and endDriver moves it to the history.
-//  6. The end of the calls. record.TaskOf translates that last Change to framework.TaskEnded, and pendingCalls.follow
-//     drops the KILL.
+//  6. The end of the calls. record.TaskOf translates that last Change to framework.TaskEnded, and
+//     pendingCalls.onTaskChange drops the KILL.
 //
 // However the task of a KILLING driver ends, the driver is never retried: retryable is false for it, and the table has
 // no EventRetry from KILLING. (Spark's dispatcher relaunches it if the task ends as TASK_FAILED.) It ends as KILLED, or
@@ -340,7 +340,7 @@ func explainEnd(d *Driver, e driverEvent) {
 	}
 }
 
-// startWaiting notes when the wait began, and then does the same as announceDriver.
+// startWaiting records when the wait began, and then does the same as announceDriver.
 func startWaiting(d *Driver, e driverEvent) {
 	d.WaitingMs = e.t.clockMs
 	announceDriver(d, e)

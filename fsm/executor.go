@@ -433,7 +433,7 @@ func applyEndAgentExecutor(t *txn, c *fsmpb.EndAgentExecutor) *fsmpb.Result {
 		after.Reason = cmp.Or(e.Reason, reason)
 		t.fireExecutor(e, &after, executorEvent{name: EventLost})
 	}
-	// If the executor fails to start, don't restart it in a tight loop. The back-off ends when a task runs on
+	// If the executor fails to start, don't restart it in a tight loop. The backoff ends when a task runs on
 	// its successor.
 	t.countDrop(&Executor{AppID: a.ID, AgentID: c.AgentId, Host: a.AgentExecutors[i].Host, Reason: reason})
 	return &fsmpb.Result{AppId: a.ID}

@@ -227,6 +227,7 @@ type groupKey struct {
 	executor    Usage // the size of the first executor; see Driver.ExecutorCores
 }
 
+// group returns the key of the group that d belongs to while it is queued.
 func (d *Driver) group() groupKey {
 	executor := Usage{TotalCores: d.ExecutorCores, TotalMemMiB: d.ExecutorMemMiB}
 	return groupKey{cmp.Or(d.Queue, defaultQueue), d.User, d.Cores, d.MemMiB, executor}

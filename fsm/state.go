@@ -491,6 +491,7 @@ func applyUpsertNode(t *txn, c *fsmpb.UpsertNode) *fsmpb.Result {
 	return ok()
 }
 
+// applyRemoveNode deletes the record of a member.
 func applyRemoveNode(t *txn, c *fsmpb.RemoveNode) *fsmpb.Result {
 	if _, found := t.records.nodes.Delete(c.Id); !found {
 		return &fsmpb.Result{Code: uint32(CodeUnchanged)}
