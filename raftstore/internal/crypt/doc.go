@@ -1,2 +1,3 @@
-// Package crypt reads encryption keys, and encrypts log entries and files with them.
+// Package crypt encrypts a node's data at rest. It reads the operator's keys into a Keyring, which encrypts log entries
+// individually with AES-GCM, and snapshots, archives and temporary files as age streams.
 package crypt

@@ -11,13 +11,17 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
-// The header of an age file contains the file key, encrypted for each recipient.
+// Snapshots, archives and temporary files are encrypted as age files, because age detects truncation and reordering in
+// a stream. age encrypts each file with a random file key, and stores that key in the header, in a stanza for each
+// recipient. Here, the recipient is the Keyring, which encrypts the file key with its primary key.
+
 const (
-	ageMagic     = "age-encryption.org/v1\n"
-	ageRecipient = "raftstore" // followed by the id of our key
+	ageMagic     = "age-encryption.org/v1\n" // starts every age file
+	ageRecipient = "raftstore"               // the type of the Keyring's stanza, whose argument is the ID of the key
 )
 
-// Writer returns a writer that encrypts to w. Its Close ends the stream, but doesn't close w.
+// Writer returns a writer that encrypts to w, or passes the data through if there are no keys. Its Close must be called
+// to end the stream, but doesn't close w.
 func (r *Keyring) Writer(w io.Writer) (io.WriteCloser, error) {
 	if r.Empty() {
 		return plainWriter{w}, nil
@@ -25,34 +29,35 @@ func (r *Keyring) Writer(w io.Writer) (io.WriteCloser, error) {
 	return age.Encrypt(w, r)
 }
 
+// plainWriter adds a Close that does nothing.
 type plainWriter struct{ io.Writer }
 
 func (plainWriter) Close() error { return nil }
 
-// Reader reads a stream written by Writer, whether it is encrypted or not.
+// Reader returns the plaintext of a stream that was written by Writer, whether it is encrypted or not.
 func (r *Keyring) Reader(in io.Reader) (io.Reader, error) {
 	buf := bufio.NewReader(in)
 	if start, _ := buf.Peek(len(ageMagic)); string(start) != ageMagic {
 		return buf, nil // in's error, if any, comes with the next read
 	}
-	return age.Decrypt(buf, &opener{Keyring: r})
+	return age.Decrypt(buf, &identity{Keyring: r})
 }
 
-// File is the content of a file that was written by Keyring.Writer.
+// File is the plaintext of an open file that was written by Keyring.Writer.
 type File struct {
 	io.Reader
 	io.Closer
-	Size         int64 // of the content
-	KeyIsCurrent bool  // it is encrypted with the first key, or there are no keys
+	Size         int64 // of the plaintext, in bytes
+	KeyIsCurrent bool  // the file is encrypted with the primary key, or there are no keys
 }
 
-// Open opens a file for reading, whether it is encrypted or not.
+// Open opens a file for reading, whether it is encrypted or not. It returns an *errs.KeyError if the file's key is missing.
 func (r *Keyring) Open(path string) (*File, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
-	out, err := r.content(f)
+	out, err := r.decryptFile(f)
 	if err != nil {
 		f.Close()
 		var missing *errs.KeyError
@@ -64,7 +69,9 @@ func (r *Keyring) Open(path string) (*File, error) {
 	return out, nil
 }
 
-func (r *Keyring) content(f *os.File) (*File, error) {
+// decryptFile returns the plaintext of f. Unlike Reader, it uses random access, which reveals the plaintext's size in
+// advance.
+func (r *Keyring) decryptFile(f *os.File) (*File, error) {
 	st, err := f.Stat()
 	if err != nil {
 		return nil, err
@@ -73,41 +80,43 @@ func (r *Keyring) content(f *os.File) (*File, error) {
 	size, current := st.Size(), r.Empty()
 	start := make([]byte, len(ageMagic))
 	if _, err := f.ReadAt(start, 0); err == nil && string(start) == ageMagic {
-		o := &opener{Keyring: r}
+		o := &identity{Keyring: r}
 		if content, size, err = age.DecryptReaderAt(f, size, o); err != nil {
 			return nil, err
 		}
-		current = o.first
+		current = o.usedPrimary
 	}
 	// age decrypts 64 KiB at a time, however little is read.
 	buf := bufio.NewReaderSize(io.NewSectionReader(content, 0, size), 64<<10)
 	return &File{buf, f, size, current}, nil
 }
 
-// Wrap implements age.Recipient.
+// Wrap implements age.Recipient. It encrypts the file key with the primary key, so the Keyring must not be empty.
 func (r *Keyring) Wrap(fileKey []byte) ([]*age.Stanza, error) {
 	k := r.Keys[0]
 	return []*age.Stanza{{Type: ageRecipient, Args: []string{k.ID}, Body: k.Encrypt(fileKey, []byte(ageRecipient))}}, nil
 }
 
-// opener is an age.Identity for a single file.
-type opener struct {
+// identity is an age.Identity for a single file, which remembers whether that file has the primary key.
+type identity struct {
 	*Keyring
-	first bool // the file is encrypted with the first key
+	usedPrimary bool // set by Unwrap
 }
 
-func (o *opener) Unwrap(stanzas []*age.Stanza) ([]byte, error) {
+// Unwrap implements age.Identity. It decrypts the file key in the stanza that Keyring.Wrap has written.
+func (o *identity) Unwrap(stanzas []*age.Stanza) ([]byte, error) {
 	for _, s := range stanzas {
 		if s.Type != ageRecipient || len(s.Args) != 1 {
 			continue
 		}
-		o.first = o.IsPrimary(s.Args[0])
+		o.usedPrimary = o.IsPrimary(s.Args[0])
 		return o.Decrypt(s.Args[0], s.Body, []byte(ageRecipient))
 	}
 	return nil, age.ErrIncorrectIdentity
 }
 
-// LabeledWriter is like Writer, but an encrypted stream also carries a text that anyone can read.
+// LabeledWriter is like Writer, but an encrypted stream also carries text in its header, where ReadLabel finds it
+// without a key.
 func (r *Keyring) LabeledWriter(w io.Writer, text []byte) (io.WriteCloser, error) {
 	if r.Empty() {
 		return plainWriter{w}, nil
@@ -115,7 +124,7 @@ func (r *Keyring) LabeledWriter(w io.Writer, text []byte) (io.WriteCloser, error
 	return age.Encrypt(w, r, &label{text})
 }
 
-// ReadLabel returns the text that LabeledWriter has put in a stream, or nil. It is not authenticated.
+// ReadLabel returns the text that LabeledWriter has put in a stream, or nil if there is none. The text is not authenticated.
 func ReadLabel(in io.Reader) []byte {
 	var l label
 	_, _ = age.Decrypt(in, &l) // it always fails, because a label is no key

@@ -9,58 +9,64 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
-// StableStore is raft's store for its term and vote. It tells the coordinator about each new term, and saves a candidate's
-// term and its vote for itself in one write.
+// StableStore is the raft.StableStore that raft uses. It wraps the store on disk in order to tell the Coordinator about
+// each new term, and to save a candidate's term and its vote for itself in one write.
 //
-// Raft panics if it cannot save either, and a node that has not saved them must not answer. So Votes retries until the disk works.
+// A node must not respond to a request before the term and the vote that the response implies are durable, and raft
+// panics if it cannot save them. So a failed write is never reported to raft. It is retried until the disk works, or
+// the node stops.
 type StableStore struct {
 	*storage.StableStore
 	Disk        *storage.Storage
 	Coordinator *Coordinator
-	Stop        func(error) // is called if the node closes first, and must not return
+	// Stop is called if the node closes before a write has succeeded. It must not return, or raft would take the write
+	// for durable.
+	Stop func(error)
 }
 
-// Set saves a vote, unless the candidate has saved it with its term.
-func (v StableStore) Set(key, val []byte) error {
-	if !v.HasVote(key, val) {
-		v.persist(func() error { return v.StableStore.Set(key, val) })
+// Set saves the candidate of a vote. It skips the write if SetUint64 has already saved this node's vote for itself.
+func (s StableStore) Set(key, val []byte) error {
+	if !s.HasVote(key, val) {
+		s.persist(func() error { return s.StableStore.Set(key, val) })
 	}
 	return nil
 }
 
-// SetUint64 saves a term, or prepares to save a vote.
-func (v StableStore) SetUint64(key []byte, value uint64) error {
-	c, write := v.Coordinator, func() error { return v.StableStore.SetUint64(key, value) }
+// SetUint64 saves the current term, or prepares to save a vote. If a candidate starts a new term, its vote for itself
+// is saved too, and the others see it in stageSaving for the duration of the write.
+func (s StableStore) SetUint64(key []byte, value uint64) error {
+	c, write := s.Coordinator, func() error { return s.StableStore.SetUint64(key, value) }
 	if !storage.NeedsWrite(key) {
 		return write()
 	}
-	if v.IsNewTerm(key, value) {
-		defer c.termSaved()
-		if c.advanceCandidate(saving) {
-			defer c.advanceCandidate(canvassing)
-			write = func() error { return v.SaveCampaign(value, []byte(c.node.Addr)) }
+	if s.IsNewTerm(key, value) {
+		defer c.recordNewTerm()
+		if c.advanceCandidate(stageSaving) {
+			defer c.advanceCandidate(stageRequestingVotes)
+			write = func() error { return s.SaveCampaign(value, []byte(c.node.Addr)) }
 		}
 	}
-	v.persist(write)
+	s.persist(write)
 	return nil
 }
 
-func (v StableStore) persist(write func() error) {
-	if err := v.Disk.Dir.Retrier.Do("save term or vote", func() error { return v.Disk.RunStableWrite(write) }); err != nil {
-		v.Stop(fmt.Errorf("raftstore: cannot save the term or the vote: %w", err))
+// persist retries write until it succeeds, and returns only then.
+func (s StableStore) persist(write func() error) {
+	if err := s.Disk.Dir.Retrier.Do("save term or vote", func() error { return s.Disk.RunStableWrite(write) }); err != nil {
+		s.Stop(fmt.Errorf("raftstore: cannot save the term or the vote: %w", err))
 	}
 }
 
-// advanceCandidate sets the stage, and returns false instead if the node is not a candidate. It needs no bid, because
-// a leader that hands over makes its successor stand without one.
+// advanceCandidate sets the stage, and reports true, if raft is a candidate. Unlike advance, it needs no attempt,
+// because a leader that hands over makes its successor campaign without one.
 func (c *Coordinator) advanceCandidate(to stage) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.node.Raft.State() != raft.Candidate {
 		return false
 	}
-	if c.stage < saving { // it stands out of turn, so a bid must not withdraw it
-		c.endBid()
+	if c.stage < stageSaving { // the node campaigns out of turn, so a waiting attempt must not reset the stage
+		c.endAttempt()
 	}
 	c.stage, c.denials = to, 0
 	c.waitingSince = time.Time{}

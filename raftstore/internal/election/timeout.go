@@ -10,6 +10,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
+// Raft assumes that an election is over long before the next node times out. On slow disks and links, that is not true
+// of a fixed timeout. So the election timeout follows the sync times and round trips that the voters report, and backs
+// off while elections keep failing. "The election timeout" in DESIGN.md has the formula.
+
 const (
 	// An election needs up to seven syncs in a row: two for the candidate's vote, one for an entry that the voter is
 	// still storing, and two each for the voter's term and vote. It needs up to five round trips, most of them to
@@ -23,69 +27,74 @@ const (
 	maxSync = 2 * time.Second
 	// maxDoublings limits how far failed elections raise the timeout.
 	maxDoublings = 3
-	// speedLasts is how long a member's speed counts after its last answer.
-	speedLasts = 10 * time.Second
-	// overdue is how long an election may last before it is reported, although it has not failed.
-	overdue = 5 * time.Second
+	// latencyLifetime is how long a member's latency counts after its last response.
+	latencyLifetime = 10 * time.Second
+	// slowElection is how long an election may last before Problem reports it, even though it has not failed.
+	slowElection = 5 * time.Second
 )
 
-// speed is how fast a member's disk and link are.
-type speed struct {
-	sync      time.Duration
-	roundTrip time.Duration // the shorter of the latest two, so that one pause doesn't count
-	lastCall  time.Duration
-	heard     time.Time
+// latency is how long a member's disk and link take.
+type latency struct {
+	sync       time.Duration // as the member reports it; 0 for releases before 0.6.0
+	roundTrip  time.Duration // the shorter of the latest two calls, so that one pause doesn't count
+	lastCall   time.Duration // the duration of the latest call
+	observedAt time.Time
 }
 
-// failures counts the terms since the node last knew a leader. All but the latest have failed.
+// failures counts the terms that have begun since the node last knew a leader. The elections of all but the latest have
+// failed.
 type failures struct {
 	terms int
-	since time.Time // the beginning of the first
+	since time.Time // when the first of them began
 }
 
-// ObserveLatency takes a member's speed from its answer to the Position call.
+// ObserveLatency records the latency of the member id, from its response r to a Position call that took this long. It
+// then adapts the election timeout.
 func (c *Coordinator) ObserveLatency(id string, r wire.Reply, took time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s := speed{sync: r.SyncTime, roundTrip: took, lastCall: took, heard: time.Now()}
-	if earlier, known := c.speeds[id]; known {
+	s := latency{sync: r.SyncTime, roundTrip: took, lastCall: took, observedAt: time.Now()}
+	if earlier, known := c.latencies[id]; known {
 		s.roundTrip = min(took, earlier.lastCall)
 	}
-	c.speeds[id] = s
+	c.latencies[id] = s
 	c.adaptTimeout()
 }
 
-// slowest returns the longest sync and the longest round trip among the voters that answer. A disk counts as at most slowSync
-// if a majority with this node can do without it. The caller holds mu.
-func (c *Coordinator) slowest() speed {
-	maps.DeleteFunc(c.speeds, func(_ string, s speed) bool { return time.Since(s.heard) > speedLasts })
-	worst, fast := speed{sync: c.cfg.SyncTime()}, 1
-	limit := max(worst.sync, slowSync)
+// slowest returns the longest sync and the longest round trip among this node and the voters that have responded
+// recently. One slow disk should not delay every election. So if this node can form a majority without the slow disks,
+// they count as no slower than slowSync or this node's own. The caller holds mu.
+func (c *Coordinator) slowest() latency {
+	maps.DeleteFunc(c.latencies, func(_ string, s latency) bool { return time.Since(s.observedAt) > latencyLifetime })
+	worst, fast := latency{sync: c.cfg.SyncTime()}, 1
+	syncCap := max(worst.sync, slowSync)
 	for _, voter := range c.node.Voters() {
-		s, known := c.speeds[string(voter.ID)]
+		s, known := c.latencies[string(voter.ID)]
 		worst.sync = max(worst.sync, s.sync)
 		worst.roundTrip = max(worst.roundTrip, s.roundTrip)
-		if known && s.sync <= limit {
+		if known && s.sync <= syncCap {
 			fast++
 		}
 	}
 	if fast >= c.node.Quorum() {
-		worst.sync = min(worst.sync, limit)
+		worst.sync = min(worst.sync, syncCap)
 	}
 	worst.sync = min(worst.sync, maxSync)
 	return worst
 }
 
-// MuchSlower reports whether a disk is too slow for a leader, given that another one is available.
+// MuchSlower reports whether a disk with the sync time sync is too slow for a leader, given that one with the sync time
+// other is available.
 func MuchSlower(sync, other time.Duration) bool { return sync > slowSync && sync > 4*other }
 
-// Timeout returns how long an election may take now. It is never shorter than the profile says.
+// Timeout returns the current election timeout. It is never shorter than Config.ElectionTimeout.
 func (c *Coordinator) Timeout() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.timeout()
 }
 
+// timeout is Timeout for a caller that holds mu.
 func (c *Coordinator) timeout() time.Duration {
 	s := c.slowest()
 	needed := c.cfg.ElectionTimeout/2 + syncsPerElection*s.sync + roundTripsPerElection*s.roundTrip
@@ -96,15 +105,17 @@ func (c *Coordinator) timeout() time.Duration {
 // adaptTimeout passes the timeout on to raft. The caller holds mu.
 func (c *Coordinator) adaptTimeout() { c.node.SetMinElectionTimeout(c.timeout()) }
 
-// patience returns how long to wait for another node's write. It goes by this node's disk, so that a node with a fast
-// one doesn't wait for a slow one.
-func (c *Coordinator) patience() time.Duration {
+// peerWriteTimeout returns how long this node waits for another one to finish a write. It goes by this node's own disk,
+// so that a node with a fast disk doesn't wait for one with a slow disk.
+func (c *Coordinator) peerWriteTimeout() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.cfg.HeartbeatTimeout/5 + 4*min(c.cfg.SyncTime(), maxSync) + c.slowest().roundTrip
 }
 
-func (c *Coordinator) termSaved() {
+// recordNewTerm is called after a new term has been saved. It counts the term towards the backoff of the election
+// timeout, and warns if elections keep failing or the disk is too slow.
+func (c *Coordinator) recordNewTerm() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.failures.terms == 0 {
@@ -120,12 +131,12 @@ func (c *Coordinator) termSaved() {
 	}
 }
 
-// Problem describes elections that keep failing, or returns "".
+// Problem describes, for the operator, elections that keep failing or take too long. It returns "" if there are none.
 func (c *Coordinator) Problem() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f := c.failures
-	if f.terms == 0 || f.terms <= 2 && time.Since(f.since) < overdue {
+	if f.terms == 0 || (f.terms <= 2 && time.Since(f.since) < slowElection) {
 		return ""
 	}
 	return fmt.Sprintf("elections have found no leader since %s; a sync takes %s; if that is over %v, the disk is too slow, "+
@@ -138,8 +149,8 @@ func (c *Coordinator) syncTimes() string {
 		return fmt.Sprintf("%v on %s", sync.Round(100*time.Microsecond), id)
 	}
 	times := []string{describe(c.node.ID, c.cfg.SyncTime())}
-	for _, id := range slices.Sorted(maps.Keys(c.speeds)) {
-		if sync := c.speeds[id].sync; sync > 0 {
+	for _, id := range slices.Sorted(maps.Keys(c.latencies)) {
+		if sync := c.latencies[id].sync; sync > 0 {
 			times = append(times, describe(id, sync))
 		}
 	}

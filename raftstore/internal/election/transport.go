@@ -9,8 +9,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
 
-// Transport makes the elections that raft's timers start wait for their turn. raft stands as soon as a majority has
-// granted its pre-vote, so the transport holds back the deciding grant.
+// Transport wraps raft's transport, so that the elections that raft's own timers start wait for their turn too. raft
+// campaigns as soon as a majority has granted its pre-vote, so the transport holds back the deciding grant. It also
+// retries requests that fail, and tells the Coordinator about denied votes.
 type Transport struct {
 	workaround.Transport
 	Coordinator *Coordinator
@@ -21,93 +22,100 @@ var (
 	_ raft.WithClose   = Transport{}
 )
 
-// preVoteRound is raft's request for pre-votes from all voters.
+// preVoteRound is one of raft's requests for pre-votes. raft sends it to each voter on a goroutine of its own, and
+// those goroutines share the round.
 type preVoteRound struct {
-	request  *raft.RequestPreVoteRequest // raft passes the same one for each voter
-	bid      *bid
+	request  *raft.RequestPreVoteRequest // identifies the round, because raft passes the same pointer for each voter
+	attempt  *attempt
 	majority int
-	grants   atomic.Int64
+	grants   atomic.Int64  // from other voters
 	decided  chan struct{} // closed once hasTurn is set
-	hasTurn  bool
+	hasTurn  bool          // the result of awaitTurn
 }
 
-// RequestPreVote repeats a request that fails at the pace of the profile, however long the election timeout has become.
+// RequestPreVote asks one voter for its pre-vote. It retries a request that fails or is denied until the attempt ends,
+// or the voter turns out to have a later term. The retries follow the profile's election timeout, however long the
+// adapted one has become.
 func (t Transport) RequestPreVote(
-	id raft.ServerID, target raft.ServerAddress, q *raft.RequestPreVoteRequest, r *raft.RequestPreVoteResponse,
+	id raft.ServerID, target raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
 ) error {
 	c := t.Coordinator
-	round := c.roundOf(q)
-	if round == nil {
+	round := c.roundOf(req)
+	if round == nil { // resp stays empty, which raft takes as a denial
 		return nil
 	}
 	for {
-		*r = raft.RequestPreVoteResponse{}
+		*resp = raft.RequestPreVoteResponse{}
 		var err error
-		if c.node.PendingWrite() == nil { // otherwise it would win with its longer log, and then fail to write
-			err = workaround.RetryStaleConnections(func() error { return t.Transport.RequestPreVote(id, target, q, r) })
+		if c.node.PendingWrite() == nil { // otherwise, this node would win with its longer log, and then fail to write
+			err = workaround.RetryStaleConnections(func() error { return t.Transport.RequestPreVote(id, target, req, resp) })
 		}
-		if err == nil && r.Granted {
-			r.Granted = c.mayCount(round)
+		if err == nil && resp.Granted {
+			resp.Granted = c.awaitGrantCounts(round)
 			return nil
 		}
-		if r.Term > q.Term || !retry.Sleep(round.bid.ctx, c.cfg.ElectionTimeout) {
+		if resp.Term > req.Term || !retry.Sleep(round.attempt.ctx, c.cfg.ElectionTimeout) {
 			return err
 		}
 	}
 }
 
-// mayCount reports whether raft may count one more grant. If that would make a majority, it waits for this node's turn.
-func (c *Coordinator) mayCount(round *preVoteRound) bool {
+// awaitGrantCounts records a granted pre-vote, and reports whether raft may count it. Grants short of a majority pass
+// at once. The one that completes the majority waits for this node's turn, and later ones share its result.
+func (c *Coordinator) awaitGrantCounts(round *preVoteRound) bool {
 	votes := int(round.grants.Add(1)) + 1 // with the node's own
 	if votes < round.majority {
 		return true
 	}
 	if votes == round.majority {
-		round.hasTurn = c.awaitTurn(round.bid, true)
+		round.hasTurn = c.awaitTurn(round.attempt, true)
 		close(round.decided)
 	}
 	<-round.decided
 	return round.hasTurn
 }
 
-// roundOf returns the round of a request, which may be a new one. It returns nil if raft has moved on.
-func (c *Coordinator) roundOf(q *raft.RequestPreVoteRequest) *preVoteRound {
+// roundOf returns the round to which req belongs. The first call for a request starts a new round, and a new attempt.
+// It returns nil if raft has moved on, or if this node is a majority by itself.
+func (c *Coordinator) roundOf(req *raft.RequestPreVoteRequest) *preVoteRound {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.round != nil && c.round.request == q {
+	if c.round != nil && c.round.request == req {
 		return c.round
 	}
-	if c.node.Raft.State() != raft.Candidate || c.node.Raft.CurrentTerm() >= q.Term || c.node.Quorum() < 2 {
+	if c.node.Raft.State() != raft.Candidate || c.node.Raft.CurrentTerm() >= req.Term || c.node.Quorum() < 2 {
 		return nil
 	}
-	c.round = &preVoteRound{request: q, bid: c.beginBid(q.Term), majority: c.node.Quorum(), decided: make(chan struct{})}
+	c.round = &preVoteRound{request: req, attempt: c.beginAttempt(req.Term), majority: c.node.Quorum(), decided: make(chan struct{})}
 	return c.round
 }
 
-// RequestVote asks for a vote. Once a candidate cannot win any more, the others stop waiting for it. A request that fails is
-// repeated at the pace of the profile, because the voter may return long before the election timeout is over.
+// RequestVote asks one voter for its vote. A request that fails is retried at the pace of the profile's election
+// timeout, because the voter may return long before the adapted timeout is over.
 func (t Transport) RequestVote(
-	id raft.ServerID, target raft.ServerAddress, q *raft.RequestVoteRequest, r *raft.RequestVoteResponse,
+	id raft.ServerID, target raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse,
 ) error {
-	c, ask := t.Coordinator, func() error { return t.Transport.RequestVote(id, target, q, r) }
+	c, ask := t.Coordinator, func() error { return t.Transport.RequestVote(id, target, req, resp) }
 	err := workaround.RetryStaleConnections(ask)
-	if err != nil || !r.Granted {
-		c.voteDenied(q.Term)
+	if err != nil || !resp.Granted {
+		c.recordDenial(req.Term)
 	}
-	for err != nil && retry.Sleep(c.node.Gate.Ctx, c.cfg.ElectionTimeout) && c.node.Raft.State() == raft.Candidate && !c.TermEnded(q.Term) {
+	for err != nil && retry.Sleep(c.node.Gate.Ctx, c.cfg.ElectionTimeout) && c.node.Raft.State() == raft.Candidate && !c.TermEnded(req.Term) {
 		err = ask()
 	}
 	return err
 }
 
-func (c *Coordinator) voteDenied(term uint64) {
+// recordDenial counts a voter that has denied its vote in term, or has not responded. Once this node cannot win any
+// more, it returns to stageWaiting, so that the others stop waiting for it.
+func (c *Coordinator) recordDenial(term uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.stage != canvassing || term != c.node.Raft.CurrentTerm() {
+	if c.stage != stageRequestingVotes || term != c.node.Raft.CurrentTerm() {
 		return
 	}
 	c.denials++
 	if len(c.node.Voters())-c.denials < c.node.Quorum() {
-		c.stage = waiting
+		c.stage = stageWaiting
 	}
 }

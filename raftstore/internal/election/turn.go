@@ -9,127 +9,141 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
-// CampaignAfterCrash is for a follower that knows that the leader of a term is dead. It calls stand if this node gets its turn.
-// It returns without that if another node stands, or once raft's own timer is due.
-func (c *Coordinator) CampaignAfterCrash(term uint64, stand func() error) {
-	b := c.beginTakeOver(term)
-	if b == nil {
+// Nodes take turns to campaign, so that they don't split the vote. A node that wants to campaign announces a bid,
+// surveys the other voters, and gives way if one of them is already campaigning or has a better bid. The better bid is
+// that of the node with the more up-to-date log or, for equal logs, with the smaller ID. "Taking turns" in DESIGN.md
+// has a table of the cases.
+
+// CampaignAfterCrash is called on a follower that knows that the leader of term is dead. It waits for this node's turn,
+// and then calls campaign, which must make raft a candidate. It returns without that call if another node campaigns
+// first, or once raft's own timer is due.
+func (c *Coordinator) CampaignAfterCrash(term uint64, campaign func() error) {
+	a := c.beginAttemptAfterCrash(term)
+	if a == nil {
 		return
 	}
-	limit := time.AfterFunc(2*c.cfg.HeartbeatTimeout+c.patience(), func() { c.abandon(b) })
-	mine := c.awaitTurn(b, false)
-	limit.Stop()
-	if !mine {
+	timer := time.AfterFunc(2*c.cfg.HeartbeatTimeout+c.peerWriteTimeout(), func() { c.abandon(a) })
+	hasTurn := c.awaitTurn(a, false)
+	timer.Stop()
+	if !hasTurn {
 		return
 	}
-	if err := stand(); err != nil {
-		c.abandon(b)
+	if err := campaign(); err != nil {
+		c.abandon(a)
 		c.node.Logger.Warn("raftstore: could not start an election; waiting for the timers instead", "error", err)
 	}
 }
 
-func (c *Coordinator) beginTakeOver(term uint64) *bid {
+// beginAttemptAfterCrash begins an attempt for the term after term. It returns nil if the node is no longer a follower
+// in term, or if another node has already asked for votes in a later one.
+func (c *Coordinator) beginAttemptAfterCrash(term uint64) *attempt {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.askedTerm > term || c.node.Raft.State() != raft.Follower || c.node.Raft.CurrentTerm() != term {
 		return nil
 	}
-	return c.beginBid(term + 1)
+	return c.beginAttempt(term + 1)
 }
 
-// DeferralHeartbeats is for how many heartbeat timeouts a node leaves an election to others, besides the time that its disk would need.
+// DeferralHeartbeats is the number of heartbeat timeouts for which a node leaves an election to others, in addition to
+// peerWriteTimeout. The wait must be bounded, because another node may be stuck at any stage.
 const DeferralHeartbeats = 10
 
-// awaitTurn waits until this node may stand, and returns false if the bid ends first. backed means that a majority
-// has granted its pre-vote.
+// awaitTurn waits until this node may campaign, and leaves the attempt in stageSaving. It returns false if the attempt
+// ends first. wonPreVote means that a majority has granted the node's pre-vote.
 //
-// A node announces its claim before it asks the others for theirs. So of two nodes that claim at the same time, at
-// least one sees the other.
-func (c *Coordinator) awaitTurn(b *bid, backed bool) bool {
-	t := turn{id: c.node.ID, backed: backed, began: time.Now(), savingSince: make(map[string]time.Time)}
-	now := claiming
+// The invariant is that a node only campaigns after a survey that began while its own bid was announced. So of two
+// nodes that bid at the same time, at least one sees the other.
+func (c *Coordinator) awaitTurn(a *attempt, wonPreVote bool) bool {
+	t := turn{id: c.node.ID, wonPreVote: wonPreVote, began: time.Now(), savingSince: make(map[string]time.Time)}
+	current := stageBidding
 	backoff := retry.Exponential{Min: time.Millisecond, Max: c.cfg.HeartbeatTimeout / 20}
-	for c.advance(b, now) {
-		others := c.survey(b.ctx)
-		next := t.next(c.situation(), others)
-		if next == saving && now == claiming {
-			return c.advance(b, saving)
+	for c.advance(a, current) {
+		others := c.survey(a.ctx)
+		next := t.next(c.localState(), others)
+		if next == stageSaving && current == stageBidding {
+			return c.advance(a, stageSaving)
 		}
-		if next == saving {
-			now = claiming
+		if next == stageSaving { // the way is clear, but the others could not see this node's bid: announce it, and ask again
+			current = stageBidding
 			continue
 		}
-		now = min(now, next) // a node that has given way claims again only when the way is clear
-		if !c.advance(b, now) || !backoff.Wait(b.ctx) {
+		current = min(current, next) // a node that has given way bids again only when the way is clear
+		if !c.advance(a, current) || !backoff.Wait(a.ctx) {
 			break
 		}
 	}
-	c.abandon(b)
+	c.abandon(a)
 	return false
 }
 
-// situation is what a node knows without asking the others.
-type situation struct {
-	log      format.Position
-	majority int
-	ledTerm  uint64
-	patience time.Duration
-	defers   bool // see Config.Defers
-	overdue  bool // it has waited for long enough, over all of its bids
+// localState is what a node knows without asking the others.
+type localState struct {
+	log              format.Position // the end of its log
+	majority         int             // how many votes win an election
+	ledTerm          uint64          // the latest term whose leader it has known
+	peerWriteTimeout time.Duration
+	defers           bool // see Config.ShouldDefer
+	overdue          bool // it has waited for long enough, over all of its attempts; see DeferralHeartbeats
 }
 
-func (c *Coordinator) situation() situation {
-	s := situation{log: c.node.Position(), majority: c.node.Quorum(), patience: c.patience(), defers: c.cfg.ShouldDefer()}
+func (c *Coordinator) localState() localState {
+	s := localState{log: c.node.Position(), majority: c.node.Quorum(), peerWriteTimeout: c.peerWriteTimeout(), defers: c.cfg.ShouldDefer()}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s.ledTerm, s.overdue = c.ledTerm, time.Since(c.waitingSince) > DeferralHeartbeats*c.cfg.HeartbeatTimeout+s.patience
+	s.ledTerm, s.overdue = c.ledTerm, time.Since(c.waitingSince) > DeferralHeartbeats*c.cfg.HeartbeatTimeout+s.peerWriteTimeout
 	return s
 }
 
-// turn is what a node remembers while it waits.
+// turn is what a node remembers from one survey to the next, while it waits for its turn.
 type turn struct {
-	id          string
-	backed      bool
+	id          string // of this node
+	wonPreVote  bool
 	began       time.Time
-	savingSince map[string]time.Time // when each node was first seen at that stage
+	savingSince map[string]time.Time // when each other node was first seen in stageSaving
 }
 
-// next returns saving if nothing keeps this node from standing, claiming if a node with a worse claim has yet to
-// withdraw it, and waiting if this node must give way.
-func (t *turn) next(s situation, others []report) stage {
-	if s.overdue && t.backed { // whatever the others say, no leader has come of it
-		return saving
+// next returns the stage that this node should be in, given the reports of the other voters:
+//
+//   - stageSaving if nothing keeps it from campaigning;
+//   - stageBidding if it must wait for a node with a worse bid to withdraw, because that node may not have seen this
+//     one's;
+//   - stageWaiting if it must give way, or cannot expect to win.
+func (t *turn) next(s localState, others []report) stage {
+	if s.overdue && t.wonPreVote { // whatever the others say, no leader has come of it
+		return stageSaving
 	}
-	patient := time.Since(t.began) < s.patience
-	votes := 1 // its own
-	var contested, overtakes bool
+	withinTimeout := time.Since(t.began) < s.peerWriteTimeout
+	votes := 1         // how many votes this node can expect, starting with its own
+	var contested bool // another node has a worse bid
+	var overtakes bool // another node is campaigning, but takes too long to save its vote
 	for _, o := range others {
-		ahead := s.log.Before(o.log) || s.log == o.log && o.id < t.id
+		outranks := s.log.Before(o.log) || (s.log == o.log && o.id < t.id)
 		switch o.stage {
-		case unreported: // after a crash, such nodes stand in the order of their claims
-			if ahead && patient && !t.backed {
-				return waiting
+		case stageUnreported: // after a crash, such nodes campaign in the order of their rank, so give a better one a head start
+			if outranks && withinTimeout && !t.wonPreVote {
+				return stageWaiting
 			}
-		case following: // it may still be storing the last entries of the leader
-			if patient {
+		case stageFollowing: // it may still be storing the leader's last entries, so don't count on its vote at first
+			if withinTimeout {
 				continue
 			}
-		case claiming:
-			if ahead {
-				return waiting
+		case stageBidding:
+			if outranks {
+				return stageWaiting
 			}
 			contested = true
-		case saving:
-			if t.savesFor(o.id) < s.patience {
-				return waiting
+		case stageSaving:
+			if t.savingDuration(o.id) < s.peerWriteTimeout {
+				return stageWaiting
 			}
 			overtakes = true
 			continue
-		case canvassing:
-			return waiting
-		case leading:
-			if o.ledTerm > s.ledTerm {
-				return waiting
+		case stageRequestingVotes:
+			return stageWaiting
+		case stageLeading:
+			if o.ledTerm > s.ledTerm { // a new leader, and not the one that this node has lost
+				return stageWaiting
 			}
 		}
 		if !s.log.Before(o.log) {
@@ -137,16 +151,17 @@ func (t *turn) next(s situation, others []report) stage {
 		}
 	}
 	switch {
-	case s.defers, votes < s.majority && (overtakes || !t.backed):
-		return waiting
+	case s.defers, votes < s.majority && (overtakes || !t.wonPreVote):
+		return stageWaiting
 	case contested:
-		return claiming
+		return stageBidding
 	}
-	return saving
+	return stageSaving
 }
 
-// savesFor returns how long a node has been seen to save its vote.
-func (t *turn) savesFor(id string) time.Duration {
+// savingDuration returns how long ago the node id was first seen saving its vote. The first call for a node starts that
+// clock.
+func (t *turn) savingDuration(id string) time.Duration {
 	if t.savingSince[id].IsZero() {
 		t.savingSince[id] = time.Now()
 	}

@@ -12,24 +12,24 @@ import (
 )
 
 func TestANodeStandsOnlyIfItCanWinAndDisturbsNoOther(t *testing.T) {
-	longer, voter := format.Position{Term: 1, Index: 1}, report{id: "n4", stage: waiting}
+	longer, voter := format.Position{Term: 1, Index: 1}, report{id: "n4", stage: stageWaiting}
 	for name, c := range map[string]struct {
 		others []report
 		want   stage
 	}{
-		"the way is clear":            {[]report{voter}, saving},
-		"nobody answers":              {nil, waiting},
-		"the other has a longer log":  {[]report{{id: "n3", stage: waiting, log: longer}}, waiting},
-		"the other still follows":     {[]report{{id: "n3", stage: following}}, waiting},
-		"a claim with a longer log":   {[]report{voter, {id: "n3", stage: claiming, log: longer}}, waiting},
-		"a claim with a lower id":     {[]report{voter, {id: "n1", stage: claiming}}, waiting},
-		"a worse claim":               {[]report{voter, {id: "n3", stage: claiming}}, claiming},
-		"an earlier release is ahead": {[]report{voter, {id: "n1", stage: unreported}}, waiting},
-		"another saves its vote":      {[]report{voter, {id: "n3", stage: saving}}, waiting},
-		"another has been elected":    {[]report{voter, {id: "n3", stage: leading, ledTerm: 1}}, waiting},
+		"the way is clear":            {[]report{voter}, stageSaving},
+		"nobody answers":              {nil, stageWaiting},
+		"the other has a longer log":  {[]report{{id: "n3", stage: stageWaiting, log: longer}}, stageWaiting},
+		"the other still follows":     {[]report{{id: "n3", stage: stageFollowing}}, stageWaiting},
+		"a claim with a longer log":   {[]report{voter, {id: "n3", stage: stageBidding, log: longer}}, stageWaiting},
+		"a claim with a lower id":     {[]report{voter, {id: "n1", stage: stageBidding}}, stageWaiting},
+		"a worse claim":               {[]report{voter, {id: "n3", stage: stageBidding}}, stageBidding},
+		"an earlier release is ahead": {[]report{voter, {id: "n1", stage: stageUnreported}}, stageWaiting},
+		"another saves its vote":      {[]report{voter, {id: "n3", stage: stageSaving}}, stageWaiting},
+		"another has been elected":    {[]report{voter, {id: "n3", stage: stageLeading, ledTerm: 1}}, stageWaiting},
 	} {
 		own := turn{id: "n2", began: time.Now(), savingSince: make(map[string]time.Time)}
-		if got := own.next(situation{majority: 2, patience: time.Hour}, c.others); got != c.want {
+		if got := own.next(localState{majority: 2, peerWriteTimeout: time.Hour}, c.others); got != c.want {
 			t.Errorf("%s: got the stage %d, want %d", name, got, c.want)
 		}
 	}
@@ -37,10 +37,10 @@ func TestANodeStandsOnlyIfItCanWinAndDisturbsNoOther(t *testing.T) {
 
 func TestARequestForAVoteEndsTheNodesOwnBid(t *testing.T) {
 	c := New(raftnode.New("n1", nil, nil), nil, Config{})
-	b := c.beginBid(2)
+	b := c.beginAttempt(2)
 	c.Observe(raft.RequestVoteRequest{Term: 2})
-	assert.Equal(t, "whether the bid advances against the candidate", c.advance(b, saving), false)
-	if c.beginTakeOver(1) != nil {
+	assert.Equal(t, "whether the bid advances against the candidate", c.advance(b, stageSaving), false)
+	if c.beginAttemptAfterCrash(1) != nil {
 		t.Error("a take-over against the candidate: got a bid, want none")
 	}
 }

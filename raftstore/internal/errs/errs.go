@@ -6,7 +6,8 @@ import (
 	"fmt"
 )
 
-// The errors that package raftstore exports, and documents, under the same names.
+// Package raftstore exports these errors under the same names, and documents what each means for a caller. Other nodes
+// recognize some of them by their text, so the texts must not change.
 var (
 	ErrNoLeader       = errors.New("raftstore: no leader known; try again shortly")
 	ErrOutcomeUnknown = errors.New("raftstore: outcome unknown; the command may or may not be executed")
@@ -34,26 +35,30 @@ var (
 	ErrUntrusted      = errors.New("raftstore: peer not trusted")
 )
 
-// ErrKeyForgotten is for a key with a mark; see typed.KeyMark.
+// ErrKeyForgotten means that an idempotency key is not known, and that its key mark cannot prove that the key is new;
+// see typed.KeyMark.
 var ErrKeyForgotten = errors.New("the cluster may have forgotten this idempotency key, so it cannot tell whether an earlier " +
 	"attempt was executed; nothing was executed now, so read the state to find out")
 
 // ErrChecksum means that data does not match its checksum.
 var ErrChecksum = errors.New("wrong checksum")
 
-// ErrCannotBatch means that commands cannot be proposed together, and that none of them was executed. It never reaches users.
+// ErrCannotBatch means that commands cannot be proposed together, and that none of them was executed. The proposer then
+// sends them separately, so this error never reaches users.
 var ErrCannotBatch = errors.New("raftstore: these commands must be proposed separately")
 
-// OutcomeUnknown wraps err in ErrOutcomeUnknown.
+// OutcomeUnknown wraps err in ErrOutcomeUnknown, for a request that may have taken effect although it has failed.
+// errors.Is matches both.
 func OutcomeUnknown(err error) error { return fmt.Errorf("%w: %w", ErrOutcomeUnknown, err) }
 
-// ErrNotYetFollowing answers the heartbeats of a leader that this node does not follow yet.
+// ErrNotYetFollowing is the response to the heartbeats of a leader that this node does not follow yet.
 var ErrNotYetFollowing = errors.New("this node does not follow the leader yet; the next log message makes it")
 
-// DamagedError reports a damaged file. Callers of raftstore get it as a raftstore.DamagedError.
+// DamagedError reports a file whose content is damaged, as opposed to one that cannot be read at the moment. Callers of
+// raftstore get it as a raftstore.DamagedError.
 type DamagedError struct {
-	Path string
-	What string
+	Path string // of the file or directory
+	What string // the damaged part, such as "log entry 7"
 	Err  error
 }
 
@@ -64,7 +69,11 @@ func (e *DamagedError) Error() string {
 func (e *DamagedError) Unwrap() error { return e.Err }
 
 // KeyError reports a missing encryption key. Callers of raftstore get it as a raftstore.KeyError.
-type KeyError struct{ Path, Key, File string }
+type KeyError struct {
+	Path string // of the encrypted data; "" for an archive
+	Key  string // the ID of the missing key
+	File string // the key file; "" if none was given
+}
 
 func (e *KeyError) Error() string {
 	what := cmp.Or(e.Path, "the archive")
@@ -74,8 +83,10 @@ func (e *KeyError) Error() string {
 	return fmt.Sprintf("raftstore: %s is encrypted with the key %s, which %s does not have", what, e.Key, e.File)
 }
 
-// CannotWritePrefix begins the problem that a node reports to the others while its disk fails.
+// CannotWritePrefix begins the problem that a node reports to the others while its disk fails. They search for this
+// text, so it must not change.
 const CannotWritePrefix = "it cannot write its log: "
 
-// ErrNotAccepted is for a command whose context ended while it waited for its turn.
+// ErrNotAccepted means that a command's context ended while the command was waiting to be proposed, so that it was not
+// executed. It wraps ErrNoLeader.
 var ErrNotAccepted = fmt.Errorf("%w: the leader is not accepting commands; not executed", ErrNoLeader)

@@ -13,30 +13,29 @@ import (
 // are part of the log format. An entry without extensions is a command.
 const (
 	EntryCommand byte = iota // a command for the machine, or one of raft's own entries
-	// EntryNoOp is an entry that a new leader commits to learn that everything
-	// before it is applied. raft's own no-op and barrier entries won't do: they
-	// never reach the state machine, so they would leave gaps in its position.
-	// Its data, if any, is a new offset as a uvarint; see offset.go.
+	// EntryNoOp is the entry that a new leader commits in order to learn that all earlier entries are applied. raft's
+	// own no-op and barrier entries won't do: they never reach the state machine, so they would leave gaps in its
+	// position. Its data, if any, is a new Offset.Add as a uvarint.
 	EntryNoOp
-	EntryMetadata      // see metadata.go
-	EntryProposalBatch // several commands; see raftstore/propose_batch.go
+	EntryMetadata      // replaces the cluster's Metadata
+	EntryProposalBatch // several commands that were proposed together
 	// EntryEncrypted is only used on disk; see storage/log_encrypt.go.
 	EntryEncrypted
-	EntryRestoreChunk // a part of a state to restore; see raftstore/restore.go
-	EntryRestore      // replaces the state with the parts before it; see restore.go
+	EntryRestoreChunk // a part of a state to restore
+	EntryRestore      // replaces the state with the chunks before it; see Restore
 	// EntryMetadata2 replaces EntryMetadata in data format 2, so that releases up to 0.6.0 stop at it.
 	EntryMetadata2
 )
 
-// ExtensionsLen is the length of the extensions of an entry with a checksum.
-// The kind is followed by a checksum of everything that matters in the entry. The
-// leader adds it, and it is checked whenever the entry is stored or read from disk.
+// ExtensionsLen is the length of the extensions of an entry with a checksum: the kind, followed by a CRC-32 of the
+// entry's header and data. The leader adds the checksum, and every node verifies it whenever it stores the entry or
+// reads it from disk.
 const ExtensionsLen = 1 + 4
 
-// Castagnoli is the table for all CRC-32 checksums.
+// Castagnoli is the table for the CRC-32 checksums of entries, snapshots and the files of package storage.
 var Castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// EntryKind returns one of the Entry constants.
+// EntryKind returns the kind of an entry, which is one of the Entry constants unless a later release has written it.
 func EntryKind(l *raft.Log) byte {
 	if len(l.Extensions) == 0 {
 		return EntryCommand
@@ -44,7 +43,7 @@ func EntryKind(l *raft.Log) byte {
 	return l.Extensions[0]
 }
 
-// AddChecksum sets an entry's checksum.
+// AddChecksum replaces an entry's extensions with its kind and its checksum. The entry's index and term must be final.
 func AddChecksum(l *raft.Log) {
 	kind := EntryKind(l)
 	l.Extensions = binary.BigEndian.AppendUint32([]byte{kind}, checksum(l, kind))
@@ -54,15 +53,16 @@ func checksum(l *raft.Log, kind byte) uint32 {
 	return crc32.Update(crc32.Checksum(EntryHeader(l, kind), Castagnoli), Castagnoli, l.Data)
 }
 
-// EntryHeader returns the fields of an entry, other than its data, that checksums and encryption protect.
+// EntryHeader encodes the fields of an entry, other than its data, that checksums and encryption protect: its index,
+// term, type and kind.
 func EntryHeader(l *raft.Log, kind byte) []byte {
-	b := make([]byte, 0, 18)
+	b := make([]byte, 0, 8+8+1+1)
 	b = binary.BigEndian.AppendUint64(b, l.Index)
 	b = binary.BigEndian.AppendUint64(b, l.Term)
 	return append(b, byte(l.Type), kind)
 }
 
-// VerifyChecksum returns nil for an entry without a checksum.
+// VerifyChecksum returns errs.ErrChecksum if an entry has a checksum that does not match. It accepts an entry without one.
 func VerifyChecksum(l *raft.Log) error {
 	if len(l.Extensions) == ExtensionsLen && binary.BigEndian.Uint32(l.Extensions[1:]) != checksum(l, l.Extensions[0]) {
 		return errs.ErrChecksum
@@ -70,7 +70,8 @@ func VerifyChecksum(l *raft.Log) error {
 	return nil
 }
 
-// NoOp returns an EntryNoOp that raises the offset, unless that is 0.
+// NoOp returns an entry of the kind EntryNoOp. Unless offset is 0, the entry also raises the index offset to that
+// value; see Metadata.WithOffsetOf.
 func NoOp(offset uint64) raft.Log {
 	l := raft.Log{Extensions: []byte{EntryNoOp}}
 	if offset > 0 {
@@ -79,11 +80,11 @@ func NoOp(offset uint64) raft.Log {
 	return l
 }
 
-// Restore is the data of an EntryRestore, as three uvarints. Releases up to 0.6.0 neither write nor read it.
+// Restore is the data of an EntryRestore, encoded as three uvarints. Releases up to 0.6.0 neither write nor read it.
 type Restore struct {
-	Version    uint32 // the cluster's
-	DataFormat uint32 // the cluster's, before the state was prepared
-	Offset     uint64 // the new offset, or 0
+	Version    uint32 // the cluster's command set
+	DataFormat uint32 // the cluster's data format, before the state was prepared
+	Offset     uint64 // the new index offset, or 0 to keep the current one
 }
 
 // Entry returns the log entry for the restore.
@@ -95,7 +96,8 @@ func (r Restore) Entry() raft.Log {
 	return l
 }
 
-// DecodeRestore reads the data of an EntryRestore, which may be empty.
+// DecodeRestore decodes the data of an EntryRestore. Missing fields are 0, except that DataFormat is at least 1,
+// because releases up to 0.6.0 leave the data empty.
 func DecodeRestore(data []byte) Restore {
 	next := func() uint64 {
 		n, size := binary.Uvarint(data)

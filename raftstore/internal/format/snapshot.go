@@ -13,16 +13,25 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
-// SnapshotHeader is the beginning of a snapshot.
+// A snapshot is a stream with this layout, in which all numbers are big-endian:
 //
-// A snapshot is a stream: magic number and format, index, term; since format 2,
-// the length of the metadata and the metadata; the state as the machine wrote it;
-// and, since format 2, a checksum over metadata and state.
-// Format 3 has the same layout. It marks a state in data format 2, so that releases up to 0.6.0 refuse it.
+//	magic            7 bytes
+//	format           1 byte: 1, 2 or 3
+//	index, term      8 bytes each
+//	metadata length  4 bytes; since format 2
+//	metadata         JSON; since format 2
+//	state            as the machine wrote it
+//	checksum         CRC-32 of the metadata and the state; since format 2
 //
-// On disk, index and term are zero, so that equal states have equal bytes. The
-// store fills them in when it opens the snapshot, because only raft's SnapshotMeta says
-// at which index the state was actually installed.
+// Format 1 is used by a cluster without metadata. Format 3 has the same layout as format 2. It marks a state in data
+// format 2, so that releases up to 0.6.0 reject it. The state has no length, so a reader only recognizes the checksum
+// when the stream ends.
+
+// SnapshotHeader is the part of a snapshot that precedes the state.
+//
+// On disk, Index and Term are zero, so that equal states have equal bytes. The store fills them in when it opens the
+// snapshot, because only raft's SnapshotMeta says at which index the state was actually installed. The checksum does
+// not cover them.
 type SnapshotHeader struct {
 	Index, Term uint64
 	Metadata    *Metadata // nil in format 1
@@ -30,20 +39,23 @@ type SnapshotHeader struct {
 }
 
 const (
-	streamFixed = 8 + 8 + 8
-	streamSum   = 4
+	formatOffset   = 7                  // of the byte with the format
+	fixedHeaderLen = 8 + 8 + 8          // magic and format, index, term
+	metadataOffset = fixedHeaderLen + 4 // after the metadata's length
+	checksumLen    = 4
 )
 
-var streamMagic = [7]byte{'R', 'S', 'S', 'N', 'A', 'P', 0} // followed by the format
+var snapshotMagic = [7]byte{'R', 'S', 'S', 'N', 'A', 'P', 0} // followed by the format
 
-// Encode returns the bytes that precede the state.
+// Encode returns the bytes that precede the state. It uses the metadata as it was read or first encoded, so that the
+// checksum stays valid.
 func (h *SnapshotHeader) Encode() []byte {
-	b := append(streamMagic[:len(streamMagic):len(streamMagic)], 1)
+	b := append(snapshotMagic[:len(snapshotMagic):len(snapshotMagic)], 1)
 	if h.Metadata != nil {
-		b[7] = 2
+		b[formatOffset] = 2
 	}
 	if h.Metadata.EffectiveDataFormat() >= DataFormat2 {
-		b[7] = 3
+		b[formatOffset] = 3
 	}
 	b = binary.BigEndian.AppendUint64(b, h.Index)
 	b = binary.BigEndian.AppendUint64(b, h.Term)
@@ -57,22 +69,23 @@ func (h *SnapshotHeader) Encode() []byte {
 func (h *SnapshotHeader) Overhead() int64 {
 	n := len(h.Encode())
 	if h.Metadata != nil {
-		n += streamSum
+		n += checksumLen
 	}
 	return int64(n)
 }
 
-// ReadSnapshotHeader reads up to the first byte of the state.
+// ReadSnapshotHeader reads the header, and leaves r at the first byte of the state. It returns errs.ErrWrongVersion for
+// an unknown magic number or format, and errs.ErrBadSnapshot for an incomplete or invalid header.
 func ReadSnapshotHeader(r io.Reader) (h SnapshotHeader, err error) {
-	var fixed [streamFixed]byte
+	var fixed [fixedHeaderLen]byte
 	if _, err := io.ReadFull(r, fixed[:]); err != nil {
 		return h, fmt.Errorf("%w: short header: %w", errs.ErrBadSnapshot, err)
 	}
-	if [7]byte(fixed[:7]) != streamMagic || fixed[7] == 0 || fixed[7] > 3 {
+	if [7]byte(fixed[:formatOffset]) != snapshotMagic || fixed[formatOffset] == 0 || fixed[formatOffset] > 3 {
 		return h, fmt.Errorf("%w: snapshot header % x", errs.ErrWrongVersion, fixed[:8])
 	}
 	h.Index, h.Term = binary.BigEndian.Uint64(fixed[8:]), binary.BigEndian.Uint64(fixed[16:])
-	if fixed[7] == 1 {
+	if fixed[formatOffset] == 1 {
 		return h, nil
 	}
 	var n [4]byte
@@ -80,7 +93,7 @@ func ReadSnapshotHeader(r io.Reader) (h SnapshotHeader, err error) {
 		return h, fmt.Errorf("%w: short header: %w", errs.ErrBadSnapshot, err)
 	}
 	size := binary.BigEndian.Uint32(n[:])
-	if size > maxMetadata {
+	if size > maxMetadataBytes {
 		return h, fmt.Errorf("%w: metadata of %d bytes", errs.ErrBadSnapshot, size)
 	}
 	h.raw = make([]byte, size)
@@ -91,16 +104,16 @@ func ReadSnapshotHeader(r io.Reader) (h SnapshotHeader, err error) {
 	return h, err
 }
 
-// WriteSnapshot writes a snapshot whose state comes from write.
-func WriteSnapshot(w io.Writer, c *Metadata, write func(io.Writer) error) error {
-	h := SnapshotHeader{Metadata: c}
-	if c != nil {
-		h.raw, _ = json.Marshal(c) // can't fail: strings and numbers
+// WriteSnapshot writes a whole snapshot to w, and calls write for the state. If meta is nil, the snapshot has format 1.
+func WriteSnapshot(w io.Writer, meta *Metadata, write func(io.Writer) error) error {
+	h := SnapshotHeader{Metadata: meta}
+	if meta != nil {
+		h.raw, _ = json.Marshal(meta) // can't fail: strings and numbers
 	}
 	if _, err := w.Write(h.Encode()); err != nil {
 		return err
 	}
-	if c == nil {
+	if meta == nil {
 		return write(w)
 	}
 	sum := summingWriter{w: w, sum: crc32.Checksum(h.raw, Castagnoli)}
@@ -111,6 +124,7 @@ func WriteSnapshot(w io.Writer, c *Metadata, write func(io.Writer) error) error 
 	return err
 }
 
+// summingWriter computes the checksum of what it passes on to w.
 type summingWriter struct {
 	w   io.Writer
 	sum uint32
@@ -121,8 +135,8 @@ func (s *summingWriter) Write(p []byte) (int, error) {
 	return s.w.Write(p)
 }
 
-// OpenSnapshot returns the header of a stream and a reader for its state. The reader
-// fails at the end if the checksum is wrong.
+// OpenSnapshot returns the header of a stream, and a reader for its state. If the checksum is wrong, that reader
+// returns an error instead of io.EOF. So the state is only verified once it has been read to its end.
 func OpenSnapshot(r io.Reader) (SnapshotHeader, io.Reader, error) {
 	h, err := ReadSnapshotHeader(r)
 	if err != nil || h.Metadata == nil {
@@ -131,43 +145,46 @@ func OpenSnapshot(r io.Reader) (SnapshotHeader, io.Reader, error) {
 	return h, &stateReader{r: bufio.NewReaderSize(r, 64<<10), sum: trailingSum{sum: crc32.Checksum(h.raw, Castagnoli)}}, nil
 }
 
-// trailingSum computes a checksum over everything but the last four bytes, which may be
-// the checksum itself.
+// trailingSum computes the checksum of a stream that ends with its own checksum. It holds back the latest four bytes,
+// because it cannot know whether more will follow.
 type trailingSum struct {
-	sum  uint32
-	last []byte
+	sum  uint32 // of everything before last
+	last []byte // the latest bytes, at most checksumLen
 }
 
+// add adds the next bytes of the stream.
 func (t *trailingSum) add(p []byte) {
-	if len(p) < streamSum {
+	if len(p) < checksumLen {
 		p = append(t.last, p...)
 	} else {
 		t.sum = crc32.Update(t.sum, Castagnoli, t.last)
 	}
-	n := max(len(p)-streamSum, 0)
+	n := max(len(p)-checksumLen, 0)
 	t.sum = crc32.Update(t.sum, Castagnoli, p[:n])
 	t.last = append(t.last[:0], p[n:]...)
 }
 
+// check verifies the checksum, once the whole stream has been added.
 func (t *trailingSum) check() error {
-	if len(t.last) != streamSum || binary.BigEndian.Uint32(t.last) != t.sum {
+	if len(t.last) != checksumLen || binary.BigEndian.Uint32(t.last) != t.sum {
 		return fmt.Errorf("%w: %w", errs.ErrBadSnapshot, errs.ErrChecksum)
 	}
 	return nil
 }
 
-// stateReader returns all but the last four bytes of a stream, and checks them at the end.
+// stateReader returns all but the last four bytes of a stream, and verifies at the end that those are its checksum.
 type stateReader struct {
 	r   *bufio.Reader
 	sum trailingSum
-	err error
+	err error // returned by all further reads
 }
 
 func (s *stateReader) Read(p []byte) (int, error) {
 	if s.err != nil {
 		return 0, s.err
 	}
-	ahead, err := s.r.Peek(max(s.r.Buffered(), streamSum+1))
+	// A byte is only known to be part of the state if at least checksumLen more follow it.
+	ahead, err := s.r.Peek(max(s.r.Buffered(), checksumLen+1))
 	if err != nil {
 		s.err = err
 		if err == io.EOF {
@@ -176,31 +193,33 @@ func (s *stateReader) Read(p []byte) (int, error) {
 		}
 		return 0, s.err
 	}
-	n := copy(p, ahead[:len(ahead)-streamSum])
+	n := copy(p, ahead[:len(ahead)-checksumLen])
 	s.sum.add(p[:n])
 	_, err = s.r.Discard(n)
 	return n, err
 }
 
-// SnapshotChecker is a writer that checks whether a complete stream passed through it.
+// SnapshotChecker is an io.Writer that verifies the snapshot that is written to it, without storing the state. A
+// snapshot in format 1 has no checksum, so only the length of its header is checked. The zero value is ready to use.
 type SnapshotChecker struct {
-	header []byte       // collected until it is complete
-	sum    *trailingSum // set after that; nil for format 1
-	done   bool         // the header is complete
+	header     []byte       // collected until it is complete
+	sum        *trailingSum // set once the header is complete; nil for format 1
+	headerDone bool         // the header is complete
 }
 
+// Write adds the next bytes of the snapshot. It never fails; see Check.
 func (c *SnapshotChecker) Write(p []byte) (int, error) {
 	n := len(p)
-	if !c.done {
+	if !c.headerDone {
 		c.header = append(c.header, p...)
 		p = nil
-		switch need := c.need(); {
+		switch need := c.headerLen(); {
 		case len(c.header) < need:
-		case c.header[7] == 1:
-			c.done = true
+		case c.header[formatOffset] == 1:
+			c.headerDone = true
 		default:
-			c.sum = &trailingSum{sum: crc32.Checksum(c.header[streamFixed+4:need], Castagnoli)}
-			c.done, p = true, c.header[need:]
+			c.sum = &trailingSum{sum: crc32.Checksum(c.header[metadataOffset:need], Castagnoli)}
+			c.headerDone, p = true, c.header[need:]
 		}
 	}
 	if c.sum != nil {
@@ -209,15 +228,15 @@ func (c *SnapshotChecker) Write(p []byte) (int, error) {
 	return n, nil
 }
 
-// need returns the length of the header, as far as it is known.
-func (c *SnapshotChecker) need() int {
+// headerLen returns the length of the header, or a lower bound while the bytes that determine it have yet to arrive.
+func (c *SnapshotChecker) headerLen() int {
 	switch {
-	case len(c.header) < streamFixed || c.header[7] == 1:
-		return streamFixed
-	case len(c.header) < streamFixed+4:
-		return streamFixed + 4
+	case len(c.header) < fixedHeaderLen || c.header[formatOffset] == 1:
+		return fixedHeaderLen
+	case len(c.header) < metadataOffset:
+		return metadataOffset
 	}
-	return streamFixed + 4 + int(binary.BigEndian.Uint32(c.header[streamFixed:]))
+	return metadataOffset + int(binary.BigEndian.Uint32(c.header[fixedHeaderLen:]))
 }
 
 // Metadata returns the metadata of a complete stream, or the zero value if it has none.
@@ -232,7 +251,7 @@ func (c *SnapshotChecker) Metadata() Metadata {
 // Check returns an error if what was written is incomplete or has the wrong checksum.
 func (c *SnapshotChecker) Check() error {
 	switch {
-	case !c.done:
+	case !c.headerDone:
 		return fmt.Errorf("%w: short header", errs.ErrBadSnapshot)
 	case c.sum != nil:
 		return c.sum.check()

@@ -50,7 +50,7 @@ func TestDamagedSnapshotsAreNoticed(t *testing.T) {
 			continue // format 1 has no checksum
 		}
 		for i := range whole.Len() {
-			if i >= 8 && i < streamFixed {
+			if i >= 8 && i < fixedHeaderLen {
 				continue // index and term, which the store fills in
 			}
 			b := bytes.Clone(whole.Bytes())
@@ -66,7 +66,7 @@ func TestDamagedSnapshotsAreNoticed(t *testing.T) {
 }
 
 func TestASnapshotWithUnusableMetadataIsRefused(t *testing.T) {
-	for _, cluster := range []string{"", strings.Repeat("c", maxMetadata)} {
+	for _, cluster := range []string{"", strings.Repeat("c", maxMetadataBytes)} {
 		var b bytes.Buffer
 		if err := WriteSnapshot(&b, &Metadata{Cluster: cluster}, writeText("state")); err != nil {
 			t.Fatal(err)

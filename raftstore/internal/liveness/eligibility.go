@@ -9,113 +9,126 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
-// standing is what a member has said on the current connection. An earlier one may have led to another process.
-type standing struct {
-	asked      time.Time // for the latest answer; zero before the first
-	cannotLead string
-	committed  uint64
-	pace       CatchUpTracker // only for an earlier release, which does not judge itself
+// A member is eligible for leadership if it keeps up with the log, and passes the program's own checks. Since release
+// 0.7.0, each node assesses itself, and reports the result when it is polled. For a member of an earlier release, this
+// node can only track whether it keeps up.
+
+// eligibilityReport is what a member has said about itself on the current liveness connection. It is reset with each
+// new connection, because the previous one may have led to another process.
+type eligibilityReport struct {
+	asked            time.Time      // when the request for this report was sent; zero before the first response
+	ineligibleReason string         // "" if the member is eligible
+	committed        uint64         // its commit index; for an earlier release, its last index
+	catchUp          CatchUpTracker // only for an earlier release, which does not assess itself
 }
 
-// IneligibleReason returns why the member could not take over, or "".
-func (st *Member) IneligibleReason() string {
-	if st.standing.asked.IsZero() {
+// IneligibleReason returns why the member could not take over as the leader, or "" if it could.
+func (m *Member) IneligibleReason() string {
+	if m.report.asked.IsZero() {
 		return "it has yet to report whether it has caught up"
 	}
-	return st.standing.cannotLead
+	return m.report.ineligibleReason
 }
 
-// CommitIndex returns how far the log of a leader is committed, or 0 if it cannot be asked. ok is false while the
-// first answer is on its way.
-func (st *Member) CommitIndex() (index uint64, ok bool) {
-	if !st.Up {
-		return 0, st.down || !st.LastContact.IsZero()
+// CommitIndex returns the commit index that the member, normally the leader, has last reported, or 0 if it is down. ok
+// is false while the result of the first dial, or the first response on a connection, is still outstanding.
+func (m *Member) CommitIndex() (index uint64, ok bool) {
+	if !m.Up {
+		return 0, m.dialFailed || !m.LastContact.IsZero()
 	}
-	return st.standing.committed, !st.standing.asked.IsZero()
+	return m.report.committed, !m.report.asked.IsZero()
 }
 
-// ConnectionToken returns a value that changes whenever this node connects to the member.
-func (st *Member) ConnectionToken() <-chan struct{} { return st.reconnected }
+// ConnectionToken returns a value that changes whenever this node connects to the member. It is only meant to be compared.
+func (m *Member) ConnectionToken() <-chan struct{} { return m.reconnected }
 
-// RefreshEligibility updates what is known about a member's fitness, ahead of the next poll.
+// RefreshEligibility asks the member id for its eligibility ahead of the next poll, and waits up to EchoInterval for
+// the response. It does nothing if the member is down.
 func (m *Monitor) RefreshEligibility(ctx context.Context, id string) {
-	st, _ := m.Member(id)
-	if !st.Up {
+	member, _ := m.Member(id)
+	if !member.Up {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, EchoInterval)
 	defer cancel()
 	asked := time.Now()
-	if r, err := m.peers.Call(ctx, st.peer, "Position", wire.Request{Fitness: true}); err == nil {
-		m.recordFitness(ctx, &st, asked, r)
+	if r, err := m.peers.Call(ctx, member.peer, "Position", wire.Request{Fitness: true}); err == nil {
+		m.recordEligibility(ctx, &member, asked, r)
 	}
 }
 
-// recordFitness records the answer to a poll. before is a copy of the member from the time of the question.
-func (m *Monitor) recordFitness(ctx context.Context, before *Member, asked time.Time, r wire.Reply) {
-	next := standing{asked: asked, cannotLead: r.CannotLead, pace: before.standing.pace}
+// recordEligibility records the eligibility in the response r. asked is when the request was sent, and before is a copy
+// of the member from that time.
+func (m *Monitor) recordEligibility(ctx context.Context, before *Member, asked time.Time, r wire.Reply) {
+	next := eligibilityReport{asked: asked, ineligibleReason: r.CannotLead, catchUp: before.report.catchUp}
 	if r.Fitness != nil {
 		next.committed = r.Fitness.Committed
 	} else {
-		m.judge(ctx, before, r.Index, &next.pace)
-		next.cannotLead, next.committed = next.pace.Problem(), r.Index
+		m.trackLegacyCatchUp(ctx, before, r.Index, &next.catchUp)
+		next.ineligibleReason, next.committed = next.catchUp.Problem(), r.Index
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if st := m.members[before.peer.ID]; st != nil && st.reconnected == before.reconnected && !asked.Before(st.standing.asked) {
-		st.standing, st.Eligibility = next, r.Fitness
-		st.Warning = r.Warning
+	// Drop the response if the member has reconnected since, or if a later request has overtaken it.
+	if member := m.members[before.peer.ID]; member != nil && member.reconnected == before.reconnected && !asked.Before(member.report.asked) {
+		member.report, member.Eligibility = next, r.Fitness
+		member.Warning = r.Warning
 	}
 }
 
-// judge notes the pace of a member of an earlier release. Only its hello says what it has applied, and that takes a new
-// connection. So once it has caught up, the end of its log stands in for that.
-func (m *Monitor) judge(ctx context.Context, st *Member, stored uint64, pace *CatchUpTracker) {
+// trackLegacyCatchUp updates catchUp for a member of an earlier release, whose log ends at the index stored. Only such
+// a member's hello says what it has applied, and a fresh hello takes a new connection. So once the member has caught
+// up, the end of its log stands in for its applied index.
+func (m *Monitor) trackLegacyCatchUp(ctx context.Context, member *Member, stored uint64, catchUp *CatchUpTracker) {
 	committed := m.node.Raft.CommitIndex()
 	switch {
 	case committed == 0: // this node has just started itself
-	case pace.CaughtUp():
-		pace.Observe(stored, committed)
-	case st.Hello.Applied >= committed:
-		pace.Observe(st.Hello.Applied, committed)
+	case catchUp.CaughtUp():
+		catchUp.Observe(stored, committed)
+	case member.Hello.Applied >= committed:
+		catchUp.Observe(member.Hello.Applied, committed)
 	default:
-		if h, err := m.Probe(ctx, st.peer); err == nil {
-			pace.Observe(h.Applied, committed)
+		if h, err := m.Probe(ctx, member.peer); err == nil {
+			catchUp.Observe(h.Applied, committed)
 		}
 	}
 }
 
-// CatchUpTracker tells whether a node keeps up with the log. Under load, no node has applied everything. So it is enough to apply,
-// within SilenceTimeout, what was committed at an earlier moment. The zero value has yet to catch up.
+// CatchUpTracker tells whether a node keeps up with the log. Under load, no node has applied everything that is
+// committed. So the tracker sets the current commit index as a target, and the node keeps up as long as it reaches each
+// target within SilenceTimeout.
+//
+// The zero value describes a node that has yet to catch up. A CatchUpTracker is not safe for concurrent use.
 type CatchUpTracker struct {
-	keepsUp bool
-	lacks   uint64
-	goal    uint64
-	goalAt  time.Time
+	caughtUp    bool
+	lag         uint64 // committed minus applied, at the latest observation
+	target      uint64 // the commit index at targetSetAt
+	targetSetAt time.Time
 }
 
-// Observe records how far the node has come, and how far the log.
-func (p *CatchUpTracker) Observe(applied, committed uint64) {
-	p.lacks = committed - min(applied, committed)
-	inTime := time.Since(p.goalAt) < SilenceTimeout
-	if applied < min(p.goal, committed) {
-		p.keepsUp = p.keepsUp && inTime
+// Observe records the node's applied index and the cluster's commit index. Once the node has reached the target,
+// committed becomes the next one.
+func (t *CatchUpTracker) Observe(applied, committed uint64) {
+	t.lag = committed - min(applied, committed)
+	inTime := time.Since(t.targetSetAt) < SilenceTimeout
+	if applied < min(t.target, committed) {
+		t.caughtUp = t.caughtUp && inTime
 		return
 	}
-	p.keepsUp = p.lacks == 0 || inTime
-	p.goal, p.goalAt = committed, time.Now()
+	t.caughtUp = t.lag == 0 || inTime
+	t.target, t.targetSetAt = committed, time.Now()
 }
 
 // CaughtUp reports whether the node has caught up, and has not fallen behind since.
-func (p *CatchUpTracker) CaughtUp() bool { return p.keepsUp }
+func (t *CatchUpTracker) CaughtUp() bool { return t.caughtUp }
 
-// Problem returns "" if the node keeps up.
-func (p *CatchUpTracker) Problem() string {
+// Problem describes how far the node is behind, or returns "" if it keeps up.
+func (t *CatchUpTracker) Problem() string {
 	switch {
-	case p.keepsUp:
+	case t.caughtUp:
 		return ""
-	case p.lacks == 0, p.lacks >= format.MinIndexGap: // skipped indexes are not entries
+	case t.lag == 0, t.lag >= format.MinIndexGap: // skipped indexes are not entries
 		return "it has yet to catch up with the log"
 	}
-	return fmt.Sprintf("it has yet to catch up with the log, and to apply %d of its entries", p.lacks)
+	return fmt.Sprintf("it has yet to catch up with the log, and to apply %d of its entries", t.lag)
 }

@@ -19,25 +19,29 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 )
 
-// Hello is a node's description of itself, sent when a liveness connection opens.
+// The protocol of a liveness connection is simple. The accepting node sends its Hello as JSON, after a length of two
+// bytes, and from then on echoes every byte that it receives. A node that needs to update its hello closes the
+// connection; see RenewHello.
+
+// Hello is a node's description of itself, sent when a liveness connection opens. Its JSON keys are part of the wire
+// protocol. A field is zero if the sender's release does not know it.
 type Hello struct {
 	ID          string `json:"id"`
-	Incarnation string `json:"incarnation"`
-	Version     uint32 `json:"version"`
+	Incarnation string `json:"incarnation"` // random, and new with each start of the node
+	Version     uint32 `json:"version"`     // the highest command set that it supports
 	Profile     Timers `json:"profile"`
-	Applied     uint64 `json:"applied"`
+	Applied     uint64 `json:"applied"`            // the index of the latest entry that it has applied
 	Encrypts    bool   `json:"encrypts,omitempty"` // it has encryption keys; since release 0.7.0
 
-	// Sent since protocol 2.
-	Protocol        byte            `json:"protocol,omitempty"`
-	Cluster         string          `json:"cluster,omitempty"`
+	Protocol        byte            `json:"protocol,omitempty"` // its network.ProtocolVersion
+	Cluster         string          `json:"cluster,omitempty"`  // its cluster's ID
 	LostData        bool            `json:"forgot,omitempty"`   // it is not admitted; see membership/admission.go
 	Empty           bool            `json:"empty,omitempty"`    // it has never had any data
 	Bootstrapper    string          `json:"founder,omitempty"`  // the first node in its Config.Peers
-	CallerLog       format.Position `json:"remembers,omitzero"` // the latest known log position of the calling node
-	Members         []string        `json:"members,omitempty"`
+	CallerLog       format.Position `json:"remembers,omitzero"` // the latest log position that it knows of the calling node
+	Members         []string        `json:"members,omitempty"`  // the IDs in its latest configuration
 	IsLeader        bool            `json:"leads,omitempty"`
-	ClockMs         int64           `json:"clock,omitempty"`    // Unix time
+	ClockMs         int64           `json:"clock,omitempty"`    // Unix time by its wall clock
 	LogTimeMs       int64           `json:"logTime,omitempty"`  // of a Replicated; the log lacks the time since its latest command
 	Features        []string        `json:"features,omitempty"` // of a Replicated; see typed.Feature
 	EmbeddedVersion uint32          `json:"embedded,omitempty"` // the command set of its embedded machine
@@ -45,19 +49,19 @@ type Hello struct {
 	AcceptsBatches  bool            `json:"batches,omitempty"`  // it accepts ProposeBatch; since release 0.6.0
 	Replaying       bool            `json:"behind,omitempty"`   // it has yet to receive the log up to its admission; since release 0.6.0
 
-	HasRecoveries bool `json:"recoveries,omitempty"` // it knows of some; since release 0.7.0
+	HasRecoveries bool `json:"recoveries,omitempty"` // it knows of a recovery; since release 0.7.0
 
 	Formats DataFormats `json:"formats,omitzero"` // of a Replicated; since release 0.7.0
 }
 
-// DataFormats is what a node says about data formats. It is zero if the node knows only format 1.
+// DataFormats is what a node says about data formats. It is zero if the node knows only data format 1.
 type DataFormats struct {
 	MaxSupported uint32 `json:"k,omitempty"` // the highest that it can read
-	Configured   uint32 `json:"w,omitempty"` // its Config.DataFormat
+	Configured   uint32 `json:"w,omitempty"` // its raftstore.Config.DataFormat
 	Active       uint32 `json:"u,omitempty"` // its cluster's, as far as it knows
 }
 
-const maxHello = 4096
+const maxHelloBytes = 4096
 
 // RenewHello makes the other nodes reconnect, and thereby get this node's current hello and certificate.
 func (m *Monitor) RenewHello() {
@@ -67,9 +71,11 @@ func (m *Monitor) RenewHello() {
 	m.helloValid, m.expireHello = context.WithCancel(context.Background())
 }
 
-// Serve sends hello and then echoes every byte.
+// Serve handles a liveness connection from the node with the ID from. It sends this node's hello, and then echoes every
+// byte until the connection breaks or RenewHello is called.
 func (m *Monitor) Serve(conn net.Conn, from string) {
 	m.mu.Lock()
+	// Take the context before building the hello, so that a change in between closes this connection too.
 	valid := m.helloValid
 	m.mu.Unlock()
 	b, err := json.Marshal(m.cfg.Hello(from))
@@ -92,7 +98,7 @@ func (m *Monitor) Serve(conn net.Conn, from string) {
 	}
 }
 
-// connect opens a liveness connection.
+// connect opens a liveness connection to p, and reads its hello. If p.ID is not empty, the hello must come from that node.
 func (m *Monitor) connect(ctx context.Context, p raftnode.Peer) (net.Conn, Hello, error) {
 	var h Hello
 	conn, err := m.mux.Dial(ctx, network.KindLiveness, p.Addr, p.ID)
@@ -108,7 +114,7 @@ func (m *Monitor) connect(ctx context.Context, p raftnode.Peer) (net.Conn, Hello
 	var n [2]byte
 	if _, err = io.ReadFull(conn, n[:]); err == nil {
 		b := make([]byte, binary.BigEndian.Uint16(n[:]))
-		if len(b) > maxHello {
+		if len(b) > maxHelloBytes {
 			err = errors.New("the peer's handshake message is too long")
 		} else if _, err = io.ReadFull(conn, b); err == nil {
 			err = json.Unmarshal(b, &h)
@@ -137,11 +143,11 @@ func (m *Monitor) Probe(ctx context.Context, p raftnode.Peer) (Hello, error) {
 	return h, err
 }
 
-// ProbeAll queries the other members concurrently and yields each hello with its node id. Nodes that don't
-// respond before ctx is done are skipped.
+// ProbeAll probes the members concurrently, except for this node, and yields each ID with its hello as it arrives.
+// Members that don't respond before ctx is done are skipped.
 func (m *Monitor) ProbeAll(ctx context.Context, members []raft.Server) iter.Seq2[string, Hello] {
 	return func(yield func(string, Hello) bool) {
-		answers := make(chan *Hello, len(members))
+		hellos := make(chan *Hello, len(members))
 		asked := 0
 		for _, srv := range members {
 			if string(srv.ID) == m.node.ID {
@@ -151,14 +157,14 @@ func (m *Monitor) ProbeAll(ctx context.Context, members []raft.Server) iter.Seq2
 			m.node.Background.Go(func() {
 				h, err := m.Probe(ctx, raftnode.PeerOf(srv))
 				if err != nil {
-					answers <- nil
+					hellos <- nil
 					return
 				}
-				answers <- &h
+				hellos <- &h
 			})
 		}
 		for range asked {
-			if h := <-answers; h != nil && !yield(h.ID, *h) {
+			if h := <-hellos; h != nil && !yield(h.ID, *h) {
 				return
 			}
 		}

@@ -22,18 +22,20 @@ import (
 )
 
 const (
-	// EchoInterval is the interval between echoes.
+	// EchoInterval is the interval between echoes to a member. A poll follows each echo.
 	EchoInterval = time.Second
 	// SilenceTimeout is how long a member may be silent before it counts as unhealthy and all connections to it are
 	// reopened. Silence never triggers an election.
 	SilenceTimeout = 4 * time.Second
-	// MaxRedialBackoff is the longest pause between two dials.
+	// MaxRedialBackoff is the longest pause between two dials of a member.
 	MaxRedialBackoff = 500 * time.Millisecond
-	// MaxRefusedBackoff applies while nothing listens. A member that starts with a new disk waits only briefly for a call.
+	// MaxRefusedBackoff replaces MaxRedialBackoff while nothing listens at the member's address. It is short, because a
+	// member that starts with an empty disk listens only briefly for its old cluster before it bootstraps a new one.
 	MaxRefusedBackoff = 100 * time.Millisecond
 )
 
-// Monitor maintains the liveness connections as the membership changes.
+// Monitor maintains a liveness connection to each other member, as the membership changes. Each member has a goroutine
+// of its own; see stayConnected. Monitor is safe for concurrent use.
 type Monitor struct {
 	node  *raftnode.Node
 	mux   *network.Mux
@@ -41,10 +43,11 @@ type Monitor struct {
 	cfg   Config
 
 	Positions LogPositions
-	changed   chan struct{}
+	changed   chan struct{} // wakes Run; see Refresh
 
+	// mu guards the fields below, and the mutable fields of each Member in members.
 	mu      sync.Mutex
-	members map[string]*Member
+	members map[string]*Member // by ID; without this node
 	// helloValid ends when this node's hello changes. That closes the connections on which the hello was sent.
 	helloValid  context.Context
 	expireHello context.CancelFunc
@@ -53,16 +56,17 @@ type Monitor struct {
 // Config connects a Monitor to the rest of the node.
 type Config struct {
 	Profile Timers
-	Hello   func(to string) Hello // describes this node
-	OnHello func(Hello)           // receives each description of another node
+	Hello   func(to string) Hello // describes this node to the node with the ID to
+	OnHello func(Hello)           // receives each hello of another node
 
-	// OnPoll receives each member's answer to the Position call, and how long it took.
+	// OnPoll receives each member's response to a poll, and how long the call took.
 	OnPoll func(id string, r wire.Reply, took time.Duration)
 
 	// AppendsFailing reports whether this node leads, and its latest append to a member has failed.
 	AppendsFailing func(id string) bool
 
-	// OnLeaderCrash is called once the process that led in this term is dead. nil disables the crash detector.
+	// OnLeaderCrash is called, on a goroutine of its own, when the process that led in term has died. If it is nil, the
+	// crash detector is disabled.
 	OnLeaderCrash func(term uint64)
 }
 
@@ -74,7 +78,7 @@ func NewMonitor(node *raftnode.Node, mux *network.Mux, peers *peerrpc.Client, cf
 	return m
 }
 
-// Refresh triggers a check of the membership. It never blocks.
+// Refresh makes Run compare its connections with the current members. It never blocks.
 func (m *Monitor) Refresh() {
 	select {
 	case m.changed <- struct{}{}:
@@ -90,19 +94,21 @@ func (m *Monitor) Run() {
 		cancel()
 		wg.Wait()
 	}()
-	tick := time.NewTicker(EchoInterval)
-	defer tick.Stop()
+	ticker := time.NewTicker(EchoInterval)
+	defer ticker.Stop()
 	for {
 		m.reconcile(ctx, &wg)
 		select {
 		case <-m.changed:
-		case <-tick.C: // raft does not tell when it takes the members from a snapshot, or undoes a change
+		case <-ticker.C: // raft does not report when it takes the members from a snapshot, or undoes a change
 		case <-m.node.Stopped:
 			return
 		}
 	}
 }
 
+// reconcile starts a goroutine for each member that has none, and cancels those of nodes that have left or changed
+// their address.
 func (m *Monitor) reconcile(ctx context.Context, wg *sync.WaitGroup) {
 	want := map[string]raftnode.Peer{}
 	if leader := m.node.Leader(); leader.ID != "" && leader.ID != m.node.ID {
@@ -115,12 +121,12 @@ func (m *Monitor) reconcile(ctx context.Context, wg *sync.WaitGroup) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for id, st := range m.members {
-		if want[id] != st.peer {
-			st.cancel()
+	for id, member := range m.members {
+		if want[id] != member.peer {
+			member.cancel()
 			delete(m.members, id)
 		}
-		if _, watched := want[id]; !watched { // nothing would notice if this connection died
+		if _, watched := want[id]; !watched { // without echoes, nothing would notice if its RPC connection died
 			m.mux.Disconnect(func(c network.Connection) bool { return c.To == id && c.Kind == network.KindRPC })
 		}
 	}
@@ -129,22 +135,23 @@ func (m *Monitor) reconcile(ctx context.Context, wg *sync.WaitGroup) {
 			continue
 		}
 		cctx, cancel := context.WithCancel(ctx)
-		st := &Member{peer: p, cancel: cancel, reconnected: make(chan struct{}), link: &peerrpc.Link{Client: m.peers, Peer: p}}
-		m.members[id] = st
-		wg.Go(func() { m.stayConnected(cctx, st) })
+		member := &Member{peer: p, cancel: cancel, reconnected: make(chan struct{}), link: &peerrpc.Link{Client: m.peers, Peer: p}}
+		m.members[id] = member
+		wg.Go(func() { m.stayConnected(cctx, member) })
 	}
 }
 
-// stayConnected maintains a connection to one member until ctx ends.
-func (m *Monitor) stayConnected(ctx context.Context, st *Member) {
+// stayConnected maintains the connection to one member until ctx ends. It dials, sends echoes until the connection
+// breaks, and dials again.
+func (m *Monitor) stayConnected(ctx context.Context, member *Member) {
 	backoff := retry.Exponential{Min: time.Millisecond, Max: MaxRedialBackoff}
-	var process string // the incarnation that answered last
-	var lost time.Time // when it was last found to be unreachable
+	var incarnation string // of the process that responded last
+	var lost time.Time     // when the member was last found to be unreachable
 	for ctx.Err() == nil {
-		term := m.termLedBy(st.peer) // read before dialing, so that the result refers to this leader
+		term := m.termLedBy(member.peer) // read before dialing, so that the result refers to this leader
 		dialed := time.Now()
 		dctx, cancel := context.WithTimeout(ctx, network.HandshakeTimeout)
-		conn, h, err := m.connect(dctx, st.peer)
+		conn, h, err := m.connect(dctx, member.peer)
 		cancel()
 		if ctx.Err() != nil {
 			if conn != nil {
@@ -152,19 +159,19 @@ func (m *Monitor) stayConnected(ctx context.Context, st *Member) {
 			}
 			return
 		}
-		if err == nil && process != "" && h.Incarnation != process {
-			m.hangUp(st, lost) // after a reboot, connections to the old process stall as they do after a silence
+		if err == nil && incarnation != "" && h.Incarnation != incarnation {
+			m.disconnect(member, lost) // after a reboot, connections to the old process stall as they do after a silence
 		}
-		m.recordDial(st, term, h, err)
+		m.recordDial(member, term, h, err)
 		if err == nil {
 			backoff.Reset()
-			process = h.Incarnation
-			m.hangUpIfSilent(st, m.sendEchoes(ctx, st, conn))
+			incarnation = h.Incarnation
+			m.disconnectIfSilent(member, m.sendEchoes(ctx, member, conn))
 			lost = time.Now()
 			continue // redial at once to find out whether the process is still alive
 		}
 		lost = dialed
-		m.hangUpIfSilent(st, err)
+		m.disconnectIfSilent(member, err)
 		if errors.Is(err, syscall.ECONNREFUSED) {
 			backoff.Shorten(MaxRefusedBackoff)
 		}
@@ -172,95 +179,103 @@ func (m *Monitor) stayConnected(ctx context.Context, st *Member) {
 	}
 }
 
-// hangUpIfSilent closes this node's connections to a member if err shows that packets are being lost. The kernel sends
-// them again at ever longer intervals, so those connections would stay stalled long after the network is back.
-func (m *Monitor) hangUpIfSilent(st *Member, err error) {
+// disconnectIfSilent closes this node's connections to a member if err shows that packets are being lost. The kernel
+// retransmits at ever longer intervals, so those connections would stay stalled long after the network is back.
+// Connections that were opened in the last few seconds are spared.
+func (m *Monitor) disconnectIfSilent(member *Member, err error) {
 	if network.IsPacketLoss(err) {
-		m.hangUp(st, time.Now().Add(-(SilenceTimeout - EchoInterval)))
+		m.disconnect(member, time.Now().Add(-(SilenceTimeout - EchoInterval)))
 	}
 }
 
-// hangUp closes the connections that this node opened to a member before the given time.
-func (m *Monitor) hangUp(st *Member, before time.Time) {
-	m.mux.Disconnect(func(c network.Connection) bool { return c.To == st.peer.ID && c.Dialed.Before(before) })
+// disconnect closes the connections that this node opened to a member before the given time.
+func (m *Monitor) disconnect(member *Member, before time.Time) {
+	m.mux.Disconnect(func(c network.Connection) bool { return c.To == member.peer.ID && c.Dialed.Before(before) })
 }
 
-// Reconnected returns a channel that is closed when this node next connects to a member. It is nil for other nodes.
+// Reconnected returns a channel that is closed when this node next connects to the member id. It returns nil if id is
+// not being watched.
 func (m *Monitor) Reconnected(id string) <-chan struct{} {
-	st, _ := m.Member(id)
-	return st.reconnected
+	member, _ := m.Member(id)
+	return member.reconnected
 }
 
-// recordDial records the result of a dial. term is the term in which the member led
-// when the dial began, or 0.
-func (m *Monitor) recordDial(st *Member, term uint64, h Hello, err error) {
+// recordDial records the result of a dial, which is either the hello h or err, and checks it for proof that the leader
+// has crashed. term is the term in which the member led when the dial began, or 0.
+func (m *Monitor) recordDial(member *Member, term uint64, h Hello, err error) {
 	m.mu.Lock()
-	known, process := st.Hello, st.process
-	st.problem = ""
+	known, incarnation := member.Hello, member.liveIncarnation
+	member.problem = ""
 	if err != nil {
-		st.Up, st.problem = false, err.Error()
+		member.Up, member.problem = false, err.Error()
 	} else {
-		st.Up, st.LastContact, st.Hello, st.process = true, time.Now(), h, h.Incarnation
-		st.clock = readClock(h.ClockMs, st.LastContact)
-		st.standing = standing{}
-		close(st.reconnected)
-		st.reconnected = make(chan struct{})
+		member.Up, member.LastContact = true, time.Now()
+		member.Hello, member.liveIncarnation = h, h.Incarnation
+		member.clock = readClock(h.ClockMs, member.LastContact)
+		member.report = eligibilityReport{}
+		close(member.reconnected)
+		member.reconnected = make(chan struct{})
 		if !h.Profile.Matches(m.cfg.Profile) {
-			st.problem = fmt.Sprintf("%v: this node has %v, the other node has %v", errs.ErrTimersDiffer, m.cfg.Profile, h.Profile)
+			member.problem = fmt.Sprintf("%v: this node has %v, the other node has %v", errs.ErrTimersDiffer, m.cfg.Profile, h.Profile)
 		}
 	}
-	problem, was := st.problem, st.down
-	st.down = err != nil
+	problem, wasUnreachable := member.problem, member.dialFailed
+	member.dialFailed = err != nil
 	m.mu.Unlock()
 	switch {
-	case err != nil && !was:
-		m.node.Logger.Warn("raftstore: cannot reach a member", "member", st.peer.ID, "address", st.peer.Addr, "error", err)
-	case err == nil && was:
-		m.node.Logger.Info("raftstore: a member can be reached again", "member", st.peer.ID)
+	case err != nil && !wasUnreachable:
+		m.node.Logger.Warn("raftstore: cannot reach a member", "member", member.peer.ID, "address", member.peer.Addr, "error", err)
+	case err == nil && wasUnreachable:
+		m.node.Logger.Info("raftstore: a member can be reached again", "member", member.peer.ID)
 	}
 	if err == nil && problem != "" {
-		m.node.Logger.Error("raftstore: member uses different timers", "member", st.peer.ID, "problem", problem)
+		m.node.Logger.Error("raftstore: member uses different timers", "member", member.peer.ID, "problem", problem)
 	}
 	if err == nil && (h.Incarnation != known.Incarnation || h.LostData != known.LostData || h.Formats.Configured > h.Formats.Active) {
-		m.node.Leadership.Notify() // it may have lost data, run a different release, or be the last that a switch waits for
+		// The member may have lost data, run a different release, or be the last one that a switch of the data format
+		// waits for.
+		m.node.Leadership.Notify()
 	}
-	replaced := err == nil && h.Incarnation != process && !h.IsLeader
-	refused := errors.Is(err, syscall.ECONNREFUSED) && !m.mux.HasRaftConn(st.peer.ID)
-	if process != "" && (replaced || refused) && m.died(st.peer, term) && refused {
+	// The process that this node was connected to is dead if another one responds in its place and does not lead. It is
+	// also dead if nothing listens, and its raft has no connection to this node.
+	replaced := err == nil && h.Incarnation != incarnation && !h.IsLeader
+	refused := errors.Is(err, syscall.ECONNREFUSED) && !m.mux.HasRaftConn(member.peer.ID)
+	if incarnation != "" && (replaced || refused) && m.handleLeaderCrash(member.peer, term) && refused {
 		m.mu.Lock()
-		st.process = "" // a process dies only once, no matter what refuses our dials later
+		member.liveIncarnation = "" // a process dies only once, whatever refuses later dials
 		m.mu.Unlock()
 	}
 }
 
-// sendEchoes sends periodic echoes until the connection breaks, and returns the reason.
-func (m *Monitor) sendEchoes(ctx context.Context, st *Member, conn net.Conn) (err error) {
+// sendEchoes runs one connection until it breaks or falls silent, closes it, and returns the reason. One goroutine
+// sends the echoes and polls the member, while the calling goroutine reads the responses.
+func (m *Monitor) sendEchoes(ctx context.Context, member *Member, conn net.Conn) (err error) {
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	ctx, quit := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		m.peers.Connect(ctx, st.peer) // for the calls after a crash
-		m.RefreshEligibility(ctx, st.peer.ID)
+		m.peers.Connect(ctx, member.peer) // so that the calls after a leader's crash need not dial
+		m.RefreshEligibility(ctx, member.peer.ID)
 	})
 	wg.Go(func() {
-		tick := time.NewTicker(EchoInterval)
-		defer tick.Stop()
-		committed := uint64(0)
+		ticker := time.NewTicker(EchoInterval)
+		defer ticker.Stop()
+		committed := uint64(0) // the commit index after the previous poll
 		for {
 			select {
 			case <-ctx.Done():
 				return
-			case <-tick.C:
+			case <-ticker.C:
 				m.mu.Lock()
-				st.echoes.sent()
+				member.echoes.recordSent()
 				m.mu.Unlock()
 				conn.SetWriteDeadline(time.Now().Add(SilenceTimeout))
 				if _, err := conn.Write([]byte{0}); err != nil {
 					conn.Close()
 					return
 				}
-				m.pollPosition(ctx, st, committed)
+				m.pollPosition(ctx, member, committed)
 				committed = m.node.Raft.CommitIndex()
 			}
 		}
@@ -272,13 +287,13 @@ func (m *Monitor) sendEchoes(ctx context.Context, st *Member, conn net.Conn) (er
 			break
 		}
 		m.mu.Lock()
-		st.LastContact = time.Now()
-		st.echoes.end(false)
+		member.LastContact = time.Now()
+		member.echoes.recordEnd(false)
 		m.mu.Unlock()
 	}
 	m.mu.Lock()
-	st.Up = false
-	st.echoes.end(true)
+	member.Up = false
+	member.echoes.recordEnd(true)
 	m.mu.Unlock()
 	quit()
 	conn.Close()
@@ -290,32 +305,32 @@ func (m *Monitor) sendEchoes(ctx context.Context, st *Member, conn net.Conn) (er
 func (m *Monitor) recordIncoming(id string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if st := m.members[id]; st != nil {
-		st.incoming = time.Now()
+	if member := m.members[id]; member != nil {
+		member.lastInbound = time.Now()
 	}
 }
 
-// Member returns a copy of what is known about a member.
+// Member returns a copy of what is known about the member id. It returns false if id is not being watched, which
+// includes this node itself.
 func (m *Monitor) Member(id string) (Member, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	st := m.members[id]
-	if st == nil {
+	member := m.members[id]
+	if member == nil {
 		return Member{}, false
 	}
-	return *st, true
+	return *member, true
 }
 
-// The crash detector. When a process dies, its connections break, and its port
-// refuses the next dial or a new process answers there. That is proof, not just
-// silence, so a follower that sees it happen to the leader needn't wait for a
-// timer. The worst it can cause is an unnecessary election: raft's voting
-// rules still decide who wins, and with which log.
+// The rest of this file is the crash detector. When a process dies, its connections break, and its port refuses the
+// next dial, or a new process responds there. Unlike silence, that is proof, so a follower that sees it happen to the
+// leader need not wait for raft's timer. The worst that a false alarm can cause is an unnecessary election, because
+// raft's voting rules still decide who wins.
 //
-// DESIGN.md defines what counts as proof; Monitor.recordDial collects it.
+// DESIGN.md defines what counts as proof, and recordDial collects it.
 
-// termLedBy returns the current term if this node is a voter that follows p and the detector is enabled, or else
-// 0. Only the leader's death matters here.
+// termLedBy returns the current term if p is its leader, this node is a voter that follows p, and the crash detector is
+// enabled. Otherwise, it returns 0.
 func (m *Monitor) termLedBy(p raftnode.Peer) uint64 {
 	term := m.node.Raft.CurrentTerm()
 	if m.cfg.OnLeaderCrash == nil || m.node.ReportedLeader() != p || m.node.Raft.State() != raft.Follower || !m.node.IsVoter(m.node.ID) {
@@ -324,10 +339,10 @@ func (m *Monitor) termLedBy(p raftnode.Peer) uint64 {
 	return term
 }
 
-// died handles proof that p, the leader in the given term, is dead. It never blocks, and reports whether it
-// started a takeover.
-func (m *Monitor) died(p raftnode.Peer, term uint64) bool {
-	// If a later term has begun, election.Coordinator.OnLeaderCrash does nothing either.
+// handleLeaderCrash handles proof that p, which led in term, is dead. It calls Config.OnLeaderCrash in the background,
+// and reports whether it has done so. It never blocks.
+func (m *Monitor) handleLeaderCrash(p raftnode.Peer, term uint64) bool {
+	// A later term may begin after this check, but election.Coordinator.CampaignAfterCrash then does nothing.
 	if term == 0 || m.termLedBy(p) != term || !m.node.Gate.Enter() {
 		return false
 	}

@@ -5,34 +5,37 @@ import (
 	"time"
 )
 
-// Timers is a raftstore.Profile.
+// Timers holds raft's heartbeat timeout, election timeout and leader lease. It must stay convertible from
+// raftstore.Profile, and its field names are the JSON keys in a Hello.
 type Timers struct {
 	Name                       string
 	Heartbeat, Election, Lease time.Duration
 }
 
-func (p Timers) String() string {
-	return fmt.Sprintf("%s(%s/%s)", p.Name, p.Heartbeat, p.Election)
+func (t Timers) String() string {
+	return fmt.Sprintf("%s(%s/%s)", t.Name, t.Heartbeat, t.Election)
 }
 
-// Timeouts returns raft's settings for a leader or a follower. A leader has no heartbeat timeout, but sends a heartbeat
-// after every 10 to 20 % of that setting. Heartbeats are most of an idle cluster's work, and three per lease are enough.
-// A short lease needs more of them, because nothing else renews it during a pending write.
-func (p Timers) Timeouts(leads bool) (heartbeat, election time.Duration) {
-	if leads {
-		p.Heartbeat = min(max(p.Heartbeat, p.Lease*3/2), 2*p.Lease)
+// Timeouts returns the heartbeat and election timeouts to give raft on a leader or on a follower.
+//
+// A leader has no heartbeat timeout, but sends a heartbeat after every 10 to 20 % of that setting. Heartbeats are most
+// of an idle cluster's work, and three per lease are enough, so a leader gets 1.5 to 2 leases. A short lease thus means
+// more heartbeats, which it needs, because nothing else renews it during a pending write.
+func (t Timers) Timeouts(isLeader bool) (heartbeat, election time.Duration) {
+	if isLeader {
+		t.Heartbeat = min(max(t.Heartbeat, t.Lease*3/2), 2*t.Lease)
 	}
-	return p.Heartbeat, max(p.Election, p.Heartbeat)
+	return t.Heartbeat, max(t.Election, t.Heartbeat)
 }
 
-// Matches compares two profiles, ignoring the lease, which only affects the leader itself.
-func (p Timers) Matches(q Timers) bool {
-	return p.Heartbeat == q.Heartbeat && p.Election == q.Election
+// Matches reports whether two nodes' timers are compatible. It ignores the lease, which only affects the leader itself.
+func (t Timers) Matches(other Timers) bool {
+	return t.Heartbeat == other.Heartbeat && t.Election == other.Election
 }
 
-// WithLegacyLease returns p with the lease that earlier releases expect for LAN and WAN. They compare leases, and
-// would otherwise report a mismatch with every upgraded node.
-func (p Timers) WithLegacyLease() Timers {
-	p.Lease = p.Heartbeat / 2
-	return p
+// WithLegacyLease returns t with the lease that earlier releases expect for the LAN and WAN profiles, for use in a
+// Hello. Those releases compare leases, and would otherwise report a mismatch with every upgraded node.
+func (t Timers) WithLegacyLease() Timers {
+	t.Lease = t.Heartbeat / 2
+	return t
 }

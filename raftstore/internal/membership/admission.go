@@ -14,41 +14,47 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
-// A node that may have lost acknowledged data must not vote: it could help elect a leader that lacks
-// committed entries. A node with an empty directory may be new or may have lost its disk, and there is no way
-// to tell which. So it stays out of the cluster, refusing raft's connections and keeping its timers off,
-// until a leader has committed it as a non-voter and tells it so. The node then catches up and is promoted
-// like any new member.
+// A node that may have lost acknowledged data must not vote, because it could help elect a leader that lacks committed
+// entries. A node with an empty directory may be new or may have lost its disk, and there is no way to tell which. So
+// both are admitted in the same way:
 //
-// Such a node doesn't bootstrap a cluster on its own either: see bootstrap.go.
+//   - The node stays out of the cluster. It rejects raft's connections, and keeps raft's timers off.
+//   - A leader commits a configuration in which the node has no vote, and only then calls Admit on it.
+//   - The node receives the log. It takes no part in elections until it has replayed the log up to its admission.
+//   - Once the node has caught up, the leader promotes it; see maintenance.go.
+//
+// Such a node doesn't bootstrap a cluster on its own either; see bootstrap.go.
 
-// DisabledTimeout is the raft timeout of a node that is not admitted. It is too long to ever fire.
+// DisabledTimeout is raft's heartbeat and election timeout on a node that must not campaign. It is too long to fire in
+// practice.
 const DisabledTimeout = 1000 * time.Hour
 
 // Admission is what a leader tells a node that it admits.
 type Admission struct {
-	Cluster string
-	Version uint32
-	Log     format.Position // the end of the leader's; zero from a founder, and from releases up to 0.5.0
+	Cluster string          // the cluster's ID
+	Version uint32          // the cluster's command set
+	Log     format.Position // the end of the leader's log; zero during a bootstrap, and from releases up to 0.5.0
 
-	DataFormat uint32
+	DataFormat uint32 // the cluster's data format
 }
 
-// CheckAdmitted returns nil if this node is admitted to a cluster, or else the reason why not.
+// CheckAdmitted returns nil if this node is a member of a cluster. Otherwise, it returns errs.ErrNotAdmitted or
+// errs.ErrRemoved, with an explanation for the operator.
 func (m *Manager) CheckAdmitted() error {
 	info := m.dir.Info()
-	switch now := info.Status(); {
-	case now == storage.StatusMember:
-		return cmp.Or(m.removal(), m.checkNotMistaken())
-	case now == storage.StatusDataLost:
-		if c := m.foreignCaller(); c != nil {
+	switch status := info.Status(); {
+	case status == storage.StatusMember:
+		return cmp.Or(m.removalError(), m.checkNotAccidentalBootstrap())
+	case status == storage.StatusDataLost:
+		if c := m.recentForeignCall(); c != nil {
 			return fmt.Errorf("%w: it has lost the data of cluster %s, and %v; %s", errs.ErrNotAdmitted, info.Cluster, c, howToRejoin)
 		}
 		return fmt.Errorf("%w: it has lost data", errs.ErrNotAdmitted)
 	case len(m.cfg.Peers) > 0 && m.cfg.Peers[0].ID != m.node.ID:
-		return fmt.Errorf("%w: its data directory is empty; it is waiting for %s to found the cluster, or for a leader to admit it", errs.ErrNotAdmitted, m.cfg.Peers[0].ID)
+		return fmt.Errorf("%w: its data directory is empty; it is waiting for %s to found the cluster, or for a leader to admit it",
+			errs.ErrNotAdmitted, m.cfg.Peers[0].ID)
 	}
-	if err := m.checkNotCalled(); err != nil {
+	if err := m.checkNoForeignCall(); err != nil {
 		return fmt.Errorf("%w: %w", errs.ErrNotAdmitted, err)
 	}
 	if err := m.bootstrapErr.Load(); err != nil && *err != nil {
@@ -57,10 +63,11 @@ func (m *Manager) CheckAdmitted() error {
 	return fmt.Errorf("%w: its data directory is empty; it is waiting to be joined to a cluster", errs.ErrNotAdmitted)
 }
 
-// Admit handles the Admit call, which a leader makes once it has committed this node as a non-voter.
+// Admit makes this node a member. A leader calls it once the node is a non-voter in a committed configuration. The
+// admission is durable when Admit returns nil, and repeating it has no effect.
 func (m *Manager) Admit(a Admission) error {
-	m.entering.Lock()
-	defer m.entering.Unlock()
+	m.admitMu.Lock()
+	defer m.admitMu.Unlock()
 	info := m.dir.Info()
 	switch {
 	case info.Cluster != "" && info.Cluster != a.Cluster:
@@ -71,7 +78,8 @@ func (m *Manager) Admit(a Admission) error {
 	case info.Status() == storage.StatusMember:
 		return nil
 	}
-	// With its data, the node has lost its term. It would help a deposed leader to a majority.
+	// The node has lost its term along with its data, and could help a deposed leader to a majority. So it must adopt
+	// the leader's term before it accepts any entry.
 	if a.Log.Term > 0 {
 		if err := m.cfg.RaiseTerm(a.Log.Term); err != nil {
 			return err
@@ -91,7 +99,8 @@ func (m *Manager) Admit(a Admission) error {
 	return nil
 }
 
-// participate lets other nodes' raft connect, and starts raft's timers as soon as the node may stand for election.
+// participate lets other nodes' raft connect, and starts raft's timers as soon as this node may campaign, which is once
+// it is not Replaying.
 func (m *Manager) participate() {
 	m.participating.Store(true)
 	m.monitor.RenewHello()
@@ -105,7 +114,7 @@ func (m *Manager) participate() {
 	}
 	m.node.Leadership.Notify()
 	m.node.Background.Go(func() {
-		for retry.Sleep(m.node.Gate.Ctx, maintainEvery) {
+		for retry.Sleep(m.node.Gate.Ctx, maintainInterval) {
 			if !m.Replaying() {
 				startTimers()
 				return
@@ -115,23 +124,25 @@ func (m *Manager) participate() {
 }
 
 // Replaying reports whether this node has yet to receive the log up to its admission. Its list of members is then one
-// from the past, in which it may be the only voter, and the leader no member at all.
+// from the past, in which it may be the only voter, and the leader no member at all. So it must neither campaign nor
+// vote.
 func (m *Manager) Replaying() bool {
 	admitted := m.dir.Info().AdmittedAt
 	return admitted != format.Position{} && m.node.Position().Before(admitted)
 }
 
-// MemberUntil returns the position up to which this node knows that it has been a member: the end of its log, or that
-// of the leader that admitted it. Only a node with at least that much log can tell it that it was removed.
+// MemberUntil returns the position up to which this node knows that it has been a member. That is the end of its own
+// log, or of the leader's log at its admission if that is later. Only a node with at least that much log can tell it
+// that it was removed.
 func (m *Manager) MemberUntil() format.Position {
 	return m.node.Position().Max(m.dir.Info().AdmittedAt)
 }
 
-// detectRollback finds out, from its files or from the other members, whether this node once had a longer log. That
-// happens when an old copy of its disk is restored.
-func (m *Manager) detectRollback(ctx context.Context, mine format.Position, members []raft.Server) error {
+// detectRollback records a loss of data if this node's files, or another member, show that it once had a longer log
+// than own. That happens when an old copy of its disk is restored. Members that don't respond in time are skipped.
+func (m *Manager) detectRollback(ctx context.Context, own format.Position, members []raft.Server) error {
 	if m.dir.Info().LostTail {
-		if len(members) > 1 { // a sole member has nobody to wait for
+		if len(members) > 1 { // nobody could admit a sole member again, so it carries on
 			return m.dir.RecordDataLoss(m.node.Logger, "its log lacks entries that were synced, as in a copy of a running node; "+
 				"if the other voters are no majority, recover the node with the longest log")
 		}
@@ -141,12 +152,13 @@ func (m *Manager) detectRollback(ctx context.Context, mine format.Position, memb
 	}
 	ctx, cancel := context.WithTimeout(ctx, m.probeTimeout())
 	defer cancel()
+	// The others may rightly remember a later position than own, from before an admission or a truncation.
 	explained := m.MemberUntil().Max(m.dir.Info().MaxTruncated)
 	for id, h := range m.monitor.ProbeAll(ctx, members) {
 		if explained.Before(h.CallerLog) {
 			return m.dir.RecordDataLoss(m.node.Logger, fmt.Sprintf("its log ends at entry %d of term %d, but %s has seen it reach entry %d "+
 				"of term %d",
-				mine.Index, mine.Term, id, h.CallerLog.Index, h.CallerLog.Term))
+				own.Index, own.Term, id, h.CallerLog.Index, h.CallerLog.Term))
 		}
 	}
 	return nil

@@ -12,7 +12,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
 )
 
-// Authorize returns nil if the caller may open a connection of this kind.
+// Authorize returns nil if the caller may open a connection of the kind that it asks for.
+//
+// In general, only members may connect. But a caller that this node does not know may either have been removed, or have
+// joined while this node was down. The caller's log position tells the two cases apart; see "Removed nodes" in
+// DESIGN.md. Authorize returns errs.ErrRemoved only for a removal that is committed.
 func (m *Manager) Authorize(c network.Caller) error {
 	if !m.participating.Load() {
 		// This node has no member list, or an outdated one. All that other nodes can do is admit it.
@@ -22,8 +26,8 @@ func (m *Manager) Authorize(c network.Caller) error {
 		if err := m.CheckAdmitted(); err != nil {
 			return err
 		}
-		// If it acknowledged entries now, the others would remember them, and it would
-		// then conclude that it has lost data.
+		// This member is still checking for lost data. If it acknowledged entries meanwhile, the others would report a
+		// longer log than the one that it started with, and it would conclude that it has lost data.
 		return fmt.Errorf("%w: it is starting", errs.ErrNotAdmitted)
 	}
 	own := m.dir.Info().Cluster
@@ -33,28 +37,31 @@ func (m *Manager) Authorize(c network.Caller) error {
 	if err := m.CheckFormatOf(c.ID); err != nil {
 		return err
 	}
-	end := m.node.Position() // before the members, which then include all who had joined by there
+	// Read the position first, so that members includes every node that had joined up to there.
+	end := m.node.Position()
 	members := m.node.Servers()
 	known := slices.ContainsFunc(members, func(srv raft.Server) bool { return string(srv.ID) == c.ID })
 	switch same := own != "" && c.Cluster == own; {
-	case known, len(members) == 0 && c.Cluster == own: // just admitted: the member list arrives with the log
+	case known, len(members) == 0 && c.Cluster == own: // a node that was just admitted gets its member list with the log
 		return nil
-	case same && m.Replaying():
+	case same && m.Replaying(): // this node's member list is outdated
 		return nil
 	case same && (end.Before(c.Log) || !m.cfg.MembersCommitted()):
-		// It may have joined while this node was down, or its removal may yet be undone.
-		if listed, denied := m.askAbout(c); listed || (!denied && end.Before(c.Log)) {
+		// The caller may have joined while this node was down, or its removal may yet be undone.
+		if listed, denied := m.lookUpMembership(c); listed || (!denied && end.Before(c.Log)) {
 			return nil
 		}
-	case same && c.Log != format.Position{}:
+	case same && c.Log != format.Position{}: // this node's log is at least as long, and its members are committed
 		return fmt.Errorf("%w: %s is no longer a member", errs.ErrRemoved, c.ID)
 	}
 	return fmt.Errorf("%w: %q is not a member of this cluster", errs.ErrUntrusted, c.ID)
 }
 
-// askAbout reports whether another member lists the caller as a member, and if not, whether one of them would know.
-// A member that is behind the caller may have missed its join too.
-func (m *Manager) askAbout(c network.Caller) (listed, denied bool) {
+// lookUpMembership asks the other members about a caller that this node does not know. listed means that one of them
+// lists the caller as a member. Otherwise, denied means that some node would know if it were one: the leader, or a
+// member that has applied as much as the caller has stored. A member that is behind the caller may have missed its
+// joining too.
+func (m *Manager) lookUpMembership(c network.Caller) (listed, denied bool) {
 	if !m.node.Gate.Enter() {
 		return false, true // a node that is stopping lets nobody in
 	}
@@ -71,17 +78,17 @@ func (m *Manager) askAbout(c network.Caller) (listed, denied bool) {
 	return false, denied
 }
 
-// RecordRemoval is called when a member has refused this node as a non-member. The
-// node counts as removed until its log grows, since only members receive entries.
+// RecordRemoval is called when a member has rejected this node as a non-member. The node counts as removed until its
+// log changes, since only members receive entries.
 func (m *Manager) RecordRemoval() {
-	if m.removed.Swap(new(m.node.Position())) == nil {
-		m.node.Logger.Error("raftstore: this node is no longer part of the cluster", "error", m.removal())
+	if m.removedAt.Swap(new(m.node.Position())) == nil {
+		m.node.Logger.Error("raftstore: this node is no longer part of the cluster", "error", m.removalError())
 	}
 }
 
-// removal returns errs.ErrRemoved with advice if this node was removed, or else nil.
-func (m *Manager) removal() error {
-	if at := m.removed.Load(); at == nil || *at != m.node.Position() {
+// removalError returns errs.ErrRemoved, with advice, if this node counts as removed. Otherwise, it returns nil.
+func (m *Manager) removalError() error {
+	if at := m.removedAt.Load(); at == nil || *at != m.node.Position() {
 		return nil
 	}
 	return fmt.Errorf("%w: %s is no longer a member; %s", errs.ErrRemoved, m.node.ID, m.cfg.JoinHelp)

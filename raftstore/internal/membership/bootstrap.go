@@ -17,20 +17,20 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
-// A cluster is founded once, by the first node in Config.Peers, after every other
-// node has reported that its directory is empty too: a node that doesn't answer
-// may hold the data. The founder starts alone, with all others as members without
-// a vote, and then admits them like any other node; see admission.go. The cluster
-// starts with the lowest version that any of them has reported.
+// A cluster is bootstrapped once, by the first node in Config.Peers. That node waits until every other peer has
+// reported that its directory is empty too, because a node that doesn't respond may hold a cluster's data. It then
+// starts as the only voter, with all others as non-voters, and they are admitted and promoted like any other node; see
+// admission.go. The cluster starts with the lowest command set and data format that any peer has reported.
 //
-// A first start may fail at any point. Until the first entry is in the log, the
-// founder starts over; after that, it continues from the log.
+// A bootstrap may fail at any point. Until the first entry is in the log, the node starts over. After that, it
+// continues from the log.
 
-const bootstrapEvery = 100 * time.Millisecond
+const bootstrapRetryInterval = 100 * time.Millisecond
 
-// startFounding waits for a sole founder's first attempt, because callers count on a single node to lead right after its start.
-func (m *Manager) startFounding(ctx context.Context) {
-	ctx, tried := context.WithTimeout(ctx, m.foundingDelay()+m.probeTimeout()) // the disk may hang
+// startBootstrap begins to bootstrap in the background. If this node is the only peer, it also waits for the first
+// attempt, because callers count on a single node to lead right after its start.
+func (m *Manager) startBootstrap(ctx context.Context) {
+	ctx, tried := context.WithTimeout(ctx, m.bootstrapDelay()+m.probeTimeout()) // the disk may hang
 	defer tried()
 	m.node.Background.Go(func() { m.bootstrapWhenReady(tried) })
 	if len(m.cfg.Peers) == 1 {
@@ -38,8 +38,8 @@ func (m *Manager) startFounding(ctx context.Context) {
 	}
 }
 
-// bootstrapWhenReady founds the cluster as soon as possible. It also returns once this node is
-// admitted to an existing one. It calls tried after each attempt.
+// bootstrapWhenReady keeps trying to bootstrap the cluster until this node is a member, or stops. The node may also
+// become a member by being admitted to an existing cluster. tried is called after each attempt.
 func (m *Manager) bootstrapWhenReady(tried func()) {
 	defer tried()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -51,16 +51,17 @@ func (m *Manager) bootstrapWhenReady(tried func()) {
 		case <-ctx.Done():
 		}
 	}()
-	retry.Sleep(ctx, m.foundingDelay())
+	retry.Sleep(ctx, m.bootstrapDelay())
 	for ctx.Err() == nil {
 		if m.dir.Info().Status() == storage.StatusMember {
 			return
 		}
-		common, err := m.probeFounders(ctx)
+		params, err := m.probeInitialPeers(ctx)
 		if err == nil {
-			err = m.bootstrap(ctx, common)
+			err = m.bootstrap(ctx, params)
 		}
 		previous := m.bootstrapErr.Swap(&err)
+		// Log each reason only once in a row.
 		if err != nil && ctx.Err() == nil && (previous == nil || *previous == nil || (*previous).Error() != err.Error()) {
 			m.node.Logger.Warn("raftstore: cannot create a new cluster yet", "why", err)
 		}
@@ -68,7 +69,7 @@ func (m *Manager) bootstrapWhenReady(tried func()) {
 			m.awaitLeading(ctx)
 		}
 		tried()
-		retry.Sleep(ctx, bootstrapEvery)
+		retry.Sleep(ctx, bootstrapRetryInterval)
 	}
 }
 
@@ -81,12 +82,13 @@ func (m *Manager) awaitLeading(ctx context.Context) {
 	}
 }
 
-// commonGround is what a cluster is founded with.
-type commonGround struct{ version, dataFormat uint32 }
+// bootstrapParams is the command set and the data format with which a cluster starts.
+type bootstrapParams struct{ version, dataFormat uint32 }
 
-// probeFounders returns what all nodes in the list support. It fails unless all the others are empty too.
-func (m *Manager) probeFounders(ctx context.Context) (commonGround, error) {
-	lowest := commonGround{m.cfg.Version, foundingFormat(m.cfg.Formats)}
+// probeInitialPeers returns the parameters that all of Config.Peers support. It fails unless every other peer responds,
+// is empty, and expects this node to bootstrap the cluster.
+func (m *Manager) probeInitialPeers(ctx context.Context) (bootstrapParams, error) {
+	lowest := bootstrapParams{m.cfg.Version, bootstrapFormat(m.cfg.Formats)}
 	for _, p := range m.cfg.Peers {
 		if p.ID == m.node.ID {
 			continue
@@ -103,38 +105,42 @@ func (m *Manager) probeFounders(ctx context.Context) (commonGround, error) {
 			return lowest, fmt.Errorf("%s lists %q as the first node, not %s; all nodes need the same list", p.ID, h.Bootstrapper, m.node.ID)
 		}
 		lowest.version = min(lowest.version, h.Version)
-		lowest.dataFormat = min(lowest.dataFormat, foundingFormat(h.Formats))
+		lowest.dataFormat = min(lowest.dataFormat, bootstrapFormat(h.Formats))
 	}
-	return lowest, m.checkNotCalled()
+	return lowest, m.checkNoForeignCall()
 }
 
-// beginFounding gives the node a cluster of its own, unless it has just been admitted to one.
-func (m *Manager) beginFounding(common commonGround) error {
-	m.entering.Lock()
-	defer m.entering.Unlock()
+// recordBootstrap records the new cluster's ID and parameters in node.json, unless this node has just been admitted to
+// a cluster. A repeated attempt keeps the ID.
+func (m *Manager) recordBootstrap(params bootstrapParams) error {
+	m.admitMu.Lock()
+	defer m.admitMu.Unlock()
 	if m.dir.Info().Status() == storage.StatusMember {
 		return errors.New("this node has been admitted to a cluster")
 	}
 	return m.dir.Update(func(info *storage.NodeInfo) {
-		info.Bootstrapping, info.Version = true, common.version
-		info.DataFormat = 0 // an earlier attempt may have had other founders
-		info.RaiseDataFormat(common.dataFormat)
+		info.Bootstrapping, info.Version = true, params.version
+		info.DataFormat = 0 // an earlier attempt may have had other peers, and a higher format
+		info.RaiseDataFormat(params.dataFormat)
 		if info.Cluster == "" {
 			info.Cluster = format.NewClusterID()
 		}
 	})
 }
 
-func (m *Manager) bootstrap(ctx context.Context, common commonGround) error {
-	if err := m.beginFounding(common); err != nil {
+// bootstrap makes one attempt to create the cluster. node.json says that a bootstrap is under way before the first
+// entry is written, and the node becomes a member only afterward. So after a crash, the next start can tell from the
+// log how far it got.
+func (m *Manager) bootstrap(ctx context.Context, params bootstrapParams) error {
+	if err := m.recordBootstrap(params); err != nil {
 		return err
 	}
 	if m.node.Raft.LastIndex() == 0 {
 		// raft refuses to bootstrap if an attempt that failed has left its term behind.
-		if err := m.votes.ResetTerm(); err != nil {
+		if err := m.stable.ResetTerm(); err != nil {
 			return err
 		}
-		if err := m.node.WaitFuture(m.node.Raft.BootstrapCluster(firstMembers(m.node.ID, m.cfg.Peers))); err != nil {
+		if err := m.node.WaitFuture(m.node.Raft.BootstrapCluster(initialConfiguration(m.node.ID, m.cfg.Peers))); err != nil {
 			return err
 		}
 	}
@@ -142,8 +148,8 @@ func (m *Manager) bootstrap(ctx context.Context, common commonGround) error {
 		return err
 	}
 	m.node.Logger.Info("raftstore: founded a cluster", "cluster", m.dir.Info().Cluster, "nodes", len(m.cfg.Peers))
-	// The others are recorded as non-voters on the founder's disk, which is the only one that counts so far.
-	// Admit them now; the leader admits any that miss this call.
+	// The others are non-voters in a configuration that is committed, because this node is its only voter. So they can
+	// be admitted right away. The leader admits any node that misses this call.
 	var calls sync.WaitGroup
 	for _, p := range m.cfg.Peers {
 		if p.ID != m.node.ID {
@@ -157,11 +163,11 @@ func (m *Manager) bootstrap(ctx context.Context, common commonGround) error {
 	return nil
 }
 
-// firstMembers returns the configuration in which only the founder votes.
-func firstMembers(founder string, peers []raftnode.Peer) (c raft.Configuration) {
+// initialConfiguration returns raft's first configuration, which has all peers, but only bootstrapper as a voter.
+func initialConfiguration(bootstrapper string, peers []raftnode.Peer) (c raft.Configuration) {
 	for _, p := range peers {
 		srv := raft.Server{ID: raft.ServerID(p.ID), Address: raft.ServerAddress(p.Addr)}
-		if p.ID != founder {
+		if p.ID != bootstrapper {
 			srv.Suffrage = raft.Nonvoter
 		}
 		c.Servers = append(c.Servers, srv)
@@ -169,7 +175,8 @@ func firstMembers(founder string, peers []raftnode.Peer) (c raft.Configuration) 
 	return c
 }
 
-// AwaitInitialVoters waits until enough founders of a new cluster have a vote, and its data format is in the log.
+// AwaitInitialVoters blocks a new leader until enough initial voters have their votes, and the log has the data format
+// that the members use. It returns false if ctx ends first.
 func (m *Manager) AwaitInitialVoters(ctx context.Context) bool {
 	for {
 		_, _, changed := m.node.Leadership.Watch()
@@ -184,8 +191,9 @@ func (m *Manager) AwaitInitialVoters(ctx context.Context) bool {
 	}
 }
 
-// Bootstrapping reports whether this may be a new cluster in which not enough founders have a vote.
+// Bootstrapping reports whether this may be a new cluster in which too few initial voters have their votes. Such a
+// cluster accepts no commands.
 func (m *Manager) Bootstrapping() bool {
-	c := m.cfg.Metadata()
-	return c == nil && m.dir.Info().Cluster != "" || c != nil && c.InitialVoters > 0
+	meta := m.cfg.Metadata()
+	return (meta == nil && m.dir.Info().Cluster != "") || (meta != nil && meta.InitialVoters > 0)
 }

@@ -13,31 +13,36 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
-// foundersWait is how long a new cluster waits for the remaining founders once a majority can vote.
-const foundersWait = 5 * time.Second
+// The leader runs a reconciliation loop, which brings the metadata and each member's vote in line with what it knows
+// about the members. Each pass starts from the current state, so a new leader simply continues where its predecessor
+// has stopped.
 
-// maintainEvery is how often the leader rechecks a pending promotion or demotion.
-const maintainEvery = 50 * time.Millisecond
+// initialVotersTimeout is how long the leader of a new cluster waits for all initial voters. After that, a majority of
+// them is enough.
+const initialVotersTimeout = 5 * time.Second
 
-// MaintainMembers runs while this node is the leader. It keeps the metadata up to date, demotes members that
-// have lost data, and promotes those that have caught up.
+// maintainInterval is how often a pending change, such as a promotion or a demotion, is checked again.
+const maintainInterval = 50 * time.Millisecond
+
+// MaintainMembers runs on the leader until the epoch ends. It keeps the metadata up to date, demotes and admits members
+// that have lost data, and promotes those that have caught up.
 func (m *Manager) MaintainMembers(ep *raftnode.Epoch) {
-	t := maintainer{Manager: m, since: time.Now(), targets: make(map[string]uint64), demoting: make(map[string]bool)}
+	mt := maintainer{Manager: m, since: time.Now(), catchUpTargets: make(map[string]uint64), demoting: make(map[string]bool)}
 	for ep.Ctx.Err() == nil {
 		_, _, changed := m.node.Leadership.Watch()
-		again, err := t.maintainOnce(ep.Ctx)
+		again, err := mt.maintainOnce(ep.Ctx)
 		if err != nil && ep.Ctx.Err() == nil {
 			m.node.Logger.Warn("raftstore: could not update the membership; retrying", "error", err)
 			again = true
 		}
-		var tick <-chan time.Time
+		var recheck <-chan time.Time
 		if again {
-			tick = time.After(maintainEvery)
+			recheck = time.After(maintainInterval)
 		}
 		select {
 		case <-ep.Ctx.Done():
 		case <-changed:
-		case <-tick:
+		case <-recheck:
 		}
 	}
 }
@@ -45,23 +50,28 @@ func (m *Manager) MaintainMembers(ep *raftnode.Epoch) {
 // maintainer is the state of MaintainMembers during one epoch.
 type maintainer struct {
 	*Manager
-	since   time.Time
-	targets map[string]uint64 // index that each non-voter must reach: our applied index when it was first seen
-	// demoting lists the members whose demotion may not be committed yet, because raft shows a configuration
-	// change before it commits. Demotions by earlier leaders are known to be committed.
+	since time.Time // when MaintainMembers began
+	// catchUpTargets has the index that each non-voter must apply before it is promoted: the leader's applied index
+	// when it first considered the promotion. The target is fixed, because under load no follower has applied
+	// everything.
+	catchUpTargets map[string]uint64
+	// demoting has the members whose demotion may not be committed yet, because raft shows a configuration before it is
+	// committed. Such a member must not be admitted. Demotions by earlier leaders are known to be committed.
 	demoting map[string]bool
 }
 
-// maintainOnce makes one pass over the members. again reports whether work remains.
+// maintainOnce updates the metadata, and makes one pass over the members. again reports whether work remains.
 func (m *maintainer) maintainOnce(ctx context.Context) (again bool, err error) {
 	if err := m.updateMetadata(ctx); err != nil {
 		return true, err
 	}
 	c := m.cfg.Metadata()
 	if c == nil {
-		return true, nil // a member may be upgraded in the meantime
+		return true, nil // the cluster gets metadata once its last member is upgraded
 	}
 	again = c.InitialVoters > 0
+	// Connections are only authorized when they open, so close those of nodes that have been removed since, or that
+	// cannot read the current data format.
 	m.mux.Disconnect(func(c network.Connection) bool {
 		_, member := m.node.Server(c.From)
 		return c.From != "" && (!member || m.CheckFormatOf(c.From) != nil)
@@ -70,51 +80,54 @@ func (m *maintainer) maintainOnce(ctx context.Context) (again bool, err error) {
 		if string(srv.ID) == m.node.ID {
 			continue
 		}
-		left, e := m.maintainMember(ctx, c, srv)
-		again, err = again || left, errors.Join(err, e)
+		pending, e := m.maintainMember(ctx, c, srv)
+		again, err = again || pending, errors.Join(err, e)
 	}
 	return again, err
 }
 
-func (m *maintainer) maintainMember(ctx context.Context, c *format.Metadata, srv raft.Server) (again bool, err error) {
+// maintainMember takes the next step, if any, for one member. A member that has lost data is first demoted, is admitted
+// only once that demotion is committed, and is promoted after it has caught up. again reports whether further steps
+// remain.
+func (m *maintainer) maintainMember(ctx context.Context, meta *format.Metadata, srv raft.Server) (again bool, err error) {
 	p := raftnode.PeerOf(srv)
-	votes, should := srv.Suffrage == raft.Voter, c.ShouldVote(p.ID)
+	isVoter, shouldVote := srv.Suffrage == raft.Voter, meta.ShouldVote(p.ID)
 	known, _ := m.monitor.Member(p.ID)
-	if votes && should && !known.Hello.LostData {
+	if isVoter && shouldVote && !known.Hello.LostData {
 		return false, nil
 	}
 	h, err := m.monitor.Probe(ctx, p) // the last hello may be outdated
 	if err != nil {
-		return true, nil // it is down; the liveness monitor reports that
+		return true, nil // the member is down, which the liveness monitor reports
 	}
 	switch {
-	case votes && (h.LostData || !should), m.demoting[p.ID]:
+	case isVoter && (h.LostData || !shouldVote), m.demoting[p.ID]:
 		if h.LostData {
 			m.node.Logger.Warn("raftstore: a member has lost data; demoting it until it has caught up", "member", p.ID)
 		}
 		m.demoting[p.ID] = true
-		return true, m.changeIfCurrent(c, srv, func() error {
+		return true, m.changeIfCurrent(meta, srv, func() error {
 			err := m.node.Demote(ctx, srv)
 			m.demoting[p.ID] = err != nil
 			return err
 		})
 	case m.checkFormat(h) != nil:
-		return false, nil // its next hello wakes this node
+		return false, nil // its next hello triggers another pass
 	case h.LostData:
-		delete(m.targets, p.ID)
+		delete(m.catchUpTargets, p.ID)
 		end := m.node.Position()
-		q := wire.Request{Cluster: c.Cluster, Version: c.Version, DataFormat: c.DataFormat, Term: end.Term, Index: end.Index}
-		_, err := m.peers.Call(ctx, p, "Admit", q)
+		req := wire.Request{Cluster: meta.Cluster, Version: meta.Version, DataFormat: meta.DataFormat, Term: end.Term, Index: end.Index}
+		_, err := m.peers.Call(ctx, p, "Admit", req)
 		return true, err
-	case !should:
+	case !shouldVote:
 		return false, nil
 	}
-	if m.targets[p.ID] == 0 {
-		m.targets[p.ID] = max(m.cfg.Applied(), 1)
+	if m.catchUpTargets[p.ID] == 0 {
+		m.catchUpTargets[p.ID] = max(m.cfg.Applied(), 1)
 	}
-	if h.Applied >= m.targets[p.ID] && !h.Replaying {
-		delete(m.targets, p.ID)
-		return true, m.changeIfCurrent(c, srv, func() error {
+	if h.Applied >= m.catchUpTargets[p.ID] && !h.Replaying {
+		delete(m.catchUpTargets, p.ID)
+		return true, m.changeIfCurrent(meta, srv, func() error {
 			m.node.Logger.Info("raftstore: a member has caught up; promoting it to voter", "member", p.ID)
 			return m.node.Promote(ctx, srv)
 		})
@@ -122,12 +135,12 @@ func (m *maintainer) maintainMember(ctx context.Context, c *format.Metadata, srv
 	return true, nil
 }
 
-// changeIfCurrent runs change, unless the metadata c or the member's entry has changed since the
-// decision was made.
-func (m *maintainer) changeIfCurrent(c *format.Metadata, was raft.Server, change func() error) error {
-	m.changing.Lock()
-	defer m.changing.Unlock()
-	if now, _ := m.node.Server(string(was.ID)); now != was || m.cfg.Metadata() != c {
+// changeIfCurrent runs change while it holds changeMu, unless the metadata or the member's configuration differs from
+// meta and was, on which the decision was based.
+func (m *maintainer) changeIfCurrent(meta *format.Metadata, was raft.Server, change func() error) error {
+	m.changeMu.Lock()
+	defer m.changeMu.Unlock()
+	if current, _ := m.node.Server(string(was.ID)); current != was || m.cfg.Metadata() != meta {
 		return nil // the next pass decides again
 	}
 	return change()
@@ -135,63 +148,69 @@ func (m *maintainer) changeIfCurrent(c *format.Metadata, was raft.Server, change
 
 // updateMetadata commits new metadata if the current metadata is out of date.
 func (m *maintainer) updateMetadata(ctx context.Context) error {
-	m.changing.Lock()
-	defer m.changing.Unlock()
-	now := m.cfg.Metadata()
-	next, ok := m.nextMetadata(now)
-	if !ok || now != nil && next.Equal(now) {
+	m.changeMu.Lock()
+	defer m.changeMu.Unlock()
+	current := m.cfg.Metadata()
+	next, ok := m.nextMetadata(current)
+	if !ok || (current != nil && next.Equal(current)) {
 		return nil
 	}
-	if now != nil && next.EffectiveDataFormat() > now.EffectiveDataFormat() {
+	if current != nil && next.EffectiveDataFormat() > current.EffectiveDataFormat() {
 		m.node.Logger.Info("raftstore: switching to data format 2")
 	}
 	_, err := m.node.Commit(ctx, next.Entry())
 	return err
 }
 
-// nextMetadata returns the desired metadata, or false if the cluster can't have any yet.
-func (m *maintainer) nextMetadata(now *format.Metadata) (*format.Metadata, bool) {
-	version, all := m.cfg.Version, true // the lowest version, if all members are known
+// nextMetadata returns the metadata that the cluster should have. current may be nil. It returns false if the cluster
+// cannot have metadata yet, because a member may run a release that does not support it. The command set and the data
+// format never decrease.
+func (m *maintainer) nextMetadata(current *format.Metadata) (*format.Metadata, bool) {
+	// version is the highest command set that all members support, provided that all of them have reported theirs.
+	version, allKnown := m.cfg.Version, true
 	for _, srv := range m.node.Servers() {
 		if string(srv.ID) == m.node.ID {
 			continue
 		}
-		st, _ := m.monitor.Member(string(srv.ID))
-		if st.Hello.Protocol < network.ProtocolVersion {
-			all = false
+		state, _ := m.monitor.Member(string(srv.ID))
+		if state.Hello.Protocol < network.ProtocolVersion {
+			allKnown = false
 			continue
 		}
-		version = min(version, st.Hello.Version)
+		version = min(version, state.Hello.Version)
 	}
 	var next format.Metadata
 	switch own := m.dir.Info().Cluster; {
-	case now != nil:
-		next = *now
-	case own != "": // founded by this node
+	case current != nil:
+		next = *current
+	case own != "": // this node has bootstrapped the cluster
 		next = format.Metadata{Cluster: own, Version: m.MinVersion(), InitialVoters: len(m.cfg.Peers)}
-	case all:
+	case allKnown: // the last member without support for metadata has been upgraded
 		next = format.Metadata{Cluster: format.NewClusterID(), Version: version}
 	default:
 		return nil, false
 	}
-	if all {
+	if allKnown {
 		next.Version = max(next.Version, version)
 	}
-	if m.anyUsesFormat2() || (now != nil && m.allAskForFormat2()) {
+	if m.anyUsesFormat2() || (current != nil && m.allAskForFormat2()) {
 		next.DataFormat = format.DataFormat2
 	}
-	// A majority is enough to lose nothing. But all nodes were up a moment ago, and
-	// if all of them vote, the cluster survives the loss of one from the first
-	// command on.
-	if n := len(m.node.Voters()); next.InitialVoters > 0 &&
-		(n >= next.InitialVoters && m.votersAreUpToDate() || n > next.InitialVoters/2 && time.Since(m.since) > foundersWait) {
-		next.InitialVoters = 0
+	// End the bootstrap once the initial voters have their votes. A majority would be enough to lose nothing. But all
+	// nodes were up a moment ago, and if all of them vote, the cluster survives the loss of one from the first command
+	// on.
+	if n := len(m.node.Voters()); next.InitialVoters > 0 {
+		allVote := n >= next.InitialVoters && m.votersAreUpToDate()
+		if allVote || (n > next.InitialVoters/2 && time.Since(m.since) > initialVotersTimeout) {
+			next.InitialVoters = 0
+		}
 	}
 	return &next, true
 }
 
-// votersAreUpToDate reports whether every voter's log has the current configuration. Releases up to 0.6.0 reject a
-// candidate that is a non-voter in their own, so if the leader died now, a voter with an old one could block the next election.
+// votersAreUpToDate reports whether every voter has the leader's whole log, and so the current configuration. Releases
+// up to 0.6.0 reject a candidate that is a non-voter in their own configuration. If the leader died now, a voter with
+// an old one could therefore block the next election.
 func (m *maintainer) votersAreUpToDate() bool {
 	end := m.node.Position()
 	for _, srv := range m.node.Voters() {
@@ -204,6 +223,6 @@ func (m *maintainer) votersAreUpToDate() bool {
 
 // ShouldVote reports whether a member gets a vote once it has caught up.
 func (m *Manager) ShouldVote(id string) bool {
-	c := m.cfg.Metadata()
-	return c != nil && c.ShouldVote(id)
+	meta := m.cfg.Metadata()
+	return meta != nil && meta.ShouldVote(id)
 }

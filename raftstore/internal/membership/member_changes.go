@@ -16,8 +16,13 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 )
 
-// Join records in the metadata whether the node should have a vote, and adds
-// it as a non-voter. MaintainMembers does the rest, as for every member.
+// This file has the changes that an operator requests: joining a node, changing its vote, and removing it. They run on
+// the leader, one at a time. The changes that the leader makes by itself are in maintenance.go.
+
+// Join adds p to the cluster, or changes the address or the vote of a member. This node must be the leader.
+//
+// Join records in the metadata whether the node should have a vote, and adds it as a non-voter. MaintainMembers then
+// admits, promotes or demotes it, as for every member, and Join waits for the result.
 func (m *Manager) Join(ctx context.Context, p raftnode.Peer, voter bool) error {
 	if _, _, err := m.node.WaitConfirmed(ctx); err != nil {
 		return err
@@ -30,7 +35,8 @@ func (m *Manager) Join(ctx context.Context, p raftnode.Peer, voter bool) error {
 		return fmt.Errorf("%w: some members run an earlier release; upgrade them first", errs.ErrTooOld)
 	}
 	err = m.changeMembers(ctx, func(ctx context.Context) error {
-		if err := m.checkFormat(joiner); err != nil { // not earlier, or the cluster could switch in between
+		// Check the data format while changeMu is held, or the cluster could switch formats between the check and the join.
+		if err := m.checkFormat(joiner); err != nil {
 			return err
 		}
 		if !voter {
@@ -38,8 +44,8 @@ func (m *Manager) Join(ctx context.Context, p raftnode.Peer, voter bool) error {
 				return err
 			}
 		}
-		c := m.cfg.Metadata()
-		if next := c.WithSuffrage(p.ID, voter); !next.Equal(c) {
+		meta := m.cfg.Metadata()
+		if next := meta.WithSuffrage(p.ID, voter); !next.Equal(meta) {
 			if _, err := m.node.Commit(ctx, next.Entry()); err != nil {
 				return m.node.ClassifyProposeError(err)
 			}
@@ -56,8 +62,8 @@ func (m *Manager) Join(ctx context.Context, p raftnode.Peer, voter bool) error {
 	return m.awaitSuffrage(ctx, p.ID, voter)
 }
 
-// checkJoiner asks the node itself whether it has the right id, the same timers
-// and no other cluster.
+// checkJoiner probes p, and returns its hello. It fails unless the node has the expected ID, runs a recent enough
+// release, has the same timers, and belongs to no other cluster.
 func (m *Manager) checkJoiner(ctx context.Context, p raftnode.Peer) (liveness.Hello, error) {
 	if p.ID == m.node.ID {
 		return liveness.Hello{ID: p.ID, Formats: m.cfg.Formats}, nil
@@ -85,7 +91,7 @@ func (m *Manager) checkJoiner(ctx context.Context, p raftnode.Peer) (liveness.He
 	return h, nil
 }
 
-// Remove takes another node out of the cluster. This node must be the leader.
+// Remove takes another node out of the cluster, unless the rest would have no working majority. This node must be the leader.
 func (m *Manager) Remove(ctx context.Context, id string) error {
 	return m.changeMembers(ctx, func(ctx context.Context) error {
 		if _, known := m.node.Server(id); !known {
@@ -98,8 +104,9 @@ func (m *Manager) Remove(ctx context.Context, id string) error {
 	})
 }
 
-// CheckMajorityWithout returns an error if the other voters would have no working majority once id has lost its vote. The
-// cluster could then not even undo that change. It asks them now, because one may have failed a moment ago.
+// CheckMajorityWithout returns an error if the other voters would have no working majority once id has lost its vote.
+// The cluster could then not even undo that change. The voters are probed during the call, because one may have failed
+// a moment ago.
 func (m *Manager) CheckMajorityWithout(ctx context.Context, id string) error {
 	if !m.node.IsVoter(id) {
 		return nil
@@ -108,6 +115,7 @@ func (m *Manager) CheckMajorityWithout(ctx context.Context, id string) error {
 	if len(others) == 0 {
 		return fmt.Errorf("raftstore: %s is the only voter; removing it would end the cluster", id)
 	}
+	// Every voter but this node counts as failing until its probe shows otherwise.
 	var failing []string
 	for _, srv := range others {
 		if string(srv.ID) != m.node.ID {
@@ -132,9 +140,11 @@ func (m *Manager) CheckMajorityWithout(ctx context.Context, id string) error {
 		id, len(others)-len(failing), len(others), strings.Join(failing, " or "))
 }
 
-// changeMembers runs a change to the metadata or the membership. Changes are serialized, because each builds
-// on the previous state, and a change continues even if ctx is canceled. raft shows a change before it is committed, so
-// only change can rely on the list of members.
+// changeMembers runs change, which modifies the metadata or the members, while it holds changeMu. raft shows a new
+// configuration before it is committed, so only code that runs as such a change can rely on the list of members.
+//
+// change gets the context of the leader's epoch. If ctx ends first, the change continues, and changeMembers returns
+// errs.ErrOutcomeUnknown.
 func (m *Manager) changeMembers(ctx context.Context, change func(context.Context) error) error {
 	ep, _, err := m.node.WaitConfirmed(ctx)
 	if err != nil {
@@ -142,9 +152,9 @@ func (m *Manager) changeMembers(ctx context.Context, change func(context.Context
 	}
 	done := make(chan error, 1)
 	m.node.Background.Go(func() {
-		m.changing.Lock()
-		defer m.changing.Unlock()
-		if ep.Ctx.Err() != nil { // the previous change may not be committed
+		m.changeMu.Lock()
+		defer m.changeMu.Unlock()
+		if ep.Ctx.Err() != nil { // the epoch has ended, so the previous change may not be committed
 			done <- m.node.NotLeaderError()
 			return
 		}
@@ -172,8 +182,10 @@ func (m *Manager) awaitSuffrage(ctx context.Context, id string, voter bool) erro
 	}
 }
 
+// errSuffragePending tells awaitSuffrage to keep waiting.
 var errSuffragePending = errors.New("the vote has yet to change")
 
+// checkSuffrage returns nil if the member id is a voter or a non-voter, as requested.
 func (m *Manager) checkSuffrage(id string, voter bool) error {
 	switch srv, known := m.node.Server(id); {
 	case !known:

@@ -18,46 +18,60 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
-// Nodes tell each other of recoveries. That is the only thing that nodes of different clusters say to each other.
+// Nodes spread the recoveries that they know of by gossip, and not through the log, because the news must travel
+// without a majority. In an exchange, two nodes each send one report and merge the other's. That is the only
+// conversation between nodes of different clusters.
+//
+// Members exchange reports when a hello or a rejection suggests that there is news. In addition, a recovered cluster
+// announces itself at the addresses of the old one.
 
-const maxReport = 1 << 20 // bytes
+// maxReportBytes limits how much is read from the other node, which may belong to another cluster.
+const maxReportBytes = 1 << 20
 
 // report is what each side of a network.KindRecoveries connection sends, the caller first.
 type report struct {
-	Cluster          string             `json:"cluster"`
-	Now              time.Time          `json:"now"` // turns the times of the recoveries into ages, so that clocks may differ
-	Recoveries       []storage.Recovery `json:"recoveries"`
-	ToMember         bool               `json:"toMember,omitempty"`    // the caller lists the other node as a member, at this address
-	ToLeftOut        bool               `json:"toLeftOut,omitempty"`   // the caller's predecessor did, and no member has that id now
-	IdleBootstrapper bool               `json:"idleFounder,omitempty"` // the answering node heeds ToLeftOut, for as long as the calls last
+	Cluster    string             `json:"cluster"` // the sender's cluster
+	Now        time.Time          `json:"now"`     // by the sender's clock, so that the receiver can turn the recoveries' times into ages
+	Recoveries []storage.Recovery `json:"recoveries"`
+
+	// ToMember means that the caller lists the other node as a member, at the address that it has dialed.
+	ToMember bool `json:"toMember,omitempty"`
+	// ToLeftOut means that no member of the caller's cluster has the other node's ID; see isLeftOut.
+	ToLeftOut bool `json:"toLeftOut,omitempty"`
+	// IdleBootstrapper means, in a response, that the node takes ToLeftOut for a call from its own old cluster, and
+	// holds back for as long as such calls last. So the caller must not slow down.
+	IdleBootstrapper bool `json:"idleFounder,omitempty"`
 }
 
-// Recoveries returns those that have led to this node's cluster, and those that were made of it.
+// Recoveries returns a copy of the recoveries that this node knows of: those that have led to its cluster, and those
+// that were made of it.
 func (m *Manager) Recoveries() []storage.Recovery {
-	m.standing.mu.Lock()
-	defer m.standing.mu.Unlock()
-	return slices.Clone(m.standing.recoveries)
+	m.serving.mu.Lock()
+	defer m.serving.mu.Unlock()
+	return slices.Clone(m.serving.recoveries)
 }
 
-// ServeRecoveries answers another node's report.
+// ServeRecoveries handles the receiving side of an exchange, on a connection from the node with the ID from.
 func (m *Manager) ServeRecoveries(conn net.Conn, from string) {
 	conn.SetDeadline(time.Now().Add(m.probeTimeout()))
 	r, err := m.receiveReport(conn)
 	if err != nil {
 		return
 	}
-	heeds := r.ToLeftOut && m.isIdleFounder()
-	if own := m.dir.Info().Cluster; r.Cluster != "" && r.Cluster != own && (r.ToMember || heeds || anyOf(r.Recoveries, own)) {
-		m.noteCall(network.Caller{ID: from, Cluster: r.Cluster})
+	// A report from another cluster counts as a foreign call if that cluster regards this node as one of its own.
+	heeds := r.ToLeftOut && m.isIdleBootstrapper()
+	if own := m.dir.Info().Cluster; r.Cluster != "" && r.Cluster != own && (r.ToMember || heeds || hasRecoveryOf(r.Recoveries, own)) {
+		m.storeForeignCall(network.Caller{ID: from, Cluster: r.Cluster})
 	}
 	_ = m.sendReport(conn, report{IdleBootstrapper: heeds}) // the caller tries again
 }
 
-// anyOf reports whether one of the recoveries was made of a cluster.
-func anyOf(recoveries []storage.Recovery, cluster string) bool {
+// hasRecoveryOf reports whether one of the recoveries was made of the given cluster.
+func hasRecoveryOf(recoveries []storage.Recovery, cluster string) bool {
 	return slices.ContainsFunc(recoveries, func(r storage.Recovery) bool { return r.OldCluster == cluster })
 }
 
+// exchange sends this node's report to p, and merges and returns p's.
 func (m *Manager) exchange(ctx context.Context, p raftnode.Peer) (report, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*m.probeTimeout())
 	defer cancel()
@@ -73,6 +87,7 @@ func (m *Manager) exchange(ctx context.Context, p raftnode.Peer) (report, error)
 	return m.receiveReport(conn)
 }
 
+// exchangeWithAll exchanges reports with the peers concurrently, and waits for all of them.
 func (m *Manager) exchangeWithAll(ctx context.Context, peers []raftnode.Peer) {
 	var calls sync.WaitGroup
 	for _, p := range peers {
@@ -81,8 +96,9 @@ func (m *Manager) exchangeWithAll(ctx context.Context, peers []raftnode.Peer) {
 	calls.Wait()
 }
 
+// sendReport completes r with this node's cluster, time and recoveries, and writes it.
 func (m *Manager) sendReport(conn net.Conn, r report) error {
-	_, _ = m.review() // notes the latest work
+	_, _ = m.updateServingState() // so that the report includes the latest activity
 	r.Cluster = m.dir.Info().Cluster
 	r.Now = time.Now()
 	r.Recoveries = m.Recoveries()
@@ -93,22 +109,26 @@ func (m *Manager) sendReport(conn net.Conn, r report) error {
 	return err
 }
 
+// receiveReport reads a report and merges it.
 func (m *Manager) receiveReport(conn net.Conn) (r report, _ error) {
-	if err := json.NewDecoder(io.LimitReader(conn, maxReport)).Decode(&r); err != nil {
+	if err := json.NewDecoder(io.LimitReader(conn, maxReportBytes)).Decode(&r); err != nil {
 		return report{}, err
 	}
 	if m.merge(r) {
-		_, _ = m.review() // before the next command, and before the answer
-		m.standing.wake()
+		_, _ = m.updateServingState() // takes effect before the next command, and before the response
+		m.serving.wake()
 	}
 	return r, nil
 }
 
-// merge takes over what concerns this node's cluster.
+// merge adopts the recoveries in another node's report that concern this node's cluster, and the Void and HadActivity
+// flags of those that it already knows. Both flags are only ever set, so the order of exchanges does not matter to
+// them. merge reports whether anything has changed.
 func (m *Manager) merge(from report) (changed bool) {
 	info := m.dir.Info()
-	canJudge := info.Status() == storage.StatusMember && !m.Replaying()
-	s := &m.standing
+	// A node only adopts a pending recovery if it can evaluate it, for which it needs its data and a current list of members.
+	canEvaluate := info.Status() == storage.StatusMember && !m.Replaying()
+	s := &m.serving
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, r := range from.Recoveries {
@@ -116,15 +136,16 @@ func (m *Manager) merge(from report) (changed bool) {
 		concerns := info.Cluster != "" && (r.OldCluster == info.Cluster || from.Cluster == info.Cluster)
 		switch {
 		case i >= 0 && r.Void && !s.recoveries[i].Void:
-			m.void(i, "another node knows that the cluster goes on")
+			m.voidRecovery(i, "another node knows that the cluster goes on")
 		case i >= 0 && r.HadActivity && !s.recoveries[i].HadActivity:
 			s.recoveries[i].HadActivity = true
-		case i < 0 && concerns && (canJudge || !m.isOpen(r)):
+		case i < 0 && concerns && (canEvaluate || !m.isPending(r)):
+			// StoppedAt and the times are the sender's own. Keep each time's age, but date it by this node's clock.
 			r.StoppedAt = 0
 			r.At = time.Now().Add(-max(from.Now.Sub(r.At), 0))
 			if !r.Started.IsZero() {
 				r.Started = time.Now().Add(-max(from.Now.Sub(r.Started), 0))
-			} else if m.isOpen(r) { // the new cluster is starting right now
+			} else if m.isPending(r) { // the new cluster is starting right now
 				r.Started = time.Now()
 			}
 			s.recoveries = append(s.recoveries, r)
@@ -136,63 +157,68 @@ func (m *Manager) merge(from report) (changed bool) {
 	return changed
 }
 
-// AskForRecoveries is called when a node may know of a recovery. Only members are asked.
+// AskForRecoveries schedules an exchange with the node id, which may know of a recovery. Only members are asked. It
+// does not block.
 func (m *Manager) AskForRecoveries(id string) {
-	m.wanted.Store(id, true)
-	m.standing.wake()
+	m.exchangeDue.Store(id, true)
+	m.serving.wake()
 }
 
-func (m *Manager) takeWanted() []raftnode.Peer {
+// takeDueExchanges returns the members that AskForRecoveries has named, and removes them from exchangeDue.
+func (m *Manager) takeDueExchanges() []raftnode.Peer {
 	return slices.DeleteFunc(m.otherMembers(), func(p raftnode.Peer) bool {
-		_, wanted := m.wanted.LoadAndDelete(p.ID)
-		return !wanted
+		_, due := m.exchangeDue.LoadAndDelete(p.ID)
+		return !due
 	})
 }
 
-// callWanted starts the exchanges that are due.
-func (m *Manager) callWanted() {
-	for _, p := range m.takeWanted() {
-		m.once(p, func() {
+// startDueExchanges starts, in the background, the exchanges that AskForRecoveries has scheduled, and an announcement
+// to each node that is left behind.
+func (m *Manager) startDueExchanges() {
+	for _, p := range m.takeDueExchanges() {
+		m.goExclusive(p, func() {
 			_, err := m.exchange(m.node.Gate.Ctx, p)
-			if st, _ := m.monitor.Member(p.ID); err != nil && st.Up && st.Hello.HasRecoveries { // no new hello would prompt another attempt
-				m.wanted.Store(p.ID, true)
+			// If the member stays connected, no new hello would prompt another attempt.
+			if state, _ := m.monitor.Member(p.ID); err != nil && state.Up && state.Hello.HasRecoveries {
+				m.exchangeDue.Store(p.ID, true)
 			}
 		})
 	}
-	for _, p := range m.leftBehind() {
-		m.once("announce "+p.ID+" "+p.Addr, func() { m.announce(p) })
+	for _, p := range m.leftBehindPeers() {
+		m.goExclusive("announce "+p.ID+" "+p.Addr, func() { m.announce(p) })
 	}
 }
 
-// A recovered cluster calls the old addresses, whose nodes may not know the new ones.
+// A recovered cluster announces itself at the old addresses, because the nodes there may not know the new ones.
 const (
-	announceEvery = 250 * time.Millisecond
-	announceFor   = 30 * 24 * time.Hour
-	// maxAnnouncePause applies while a stranger has the address.
+	announceInterval = 250 * time.Millisecond
+	announceDuration = 30 * 24 * time.Hour // counted from the recovery
+	// maxAnnouncePause limits the backoff while an unrelated node has the address.
 	maxAnnouncePause = time.Minute
 )
 
-// announce calls a node for as long as it is left behind.
+// announce keeps exchanging reports with p for as long as p is left behind, or until this node stops.
 func (m *Manager) announce(p raftnode.Peer) {
 	ctx := m.node.Gate.Ctx
-	for pause := announceEvery; ctx.Err() == nil && slices.Contains(m.leftBehind(), p); retry.Sleep(ctx, pause) {
-		answer, err := m.exchange(ctx, p)
-		unrelated := answer.Cluster != "" && !answer.IdleBootstrapper && !anyOf(m.Recoveries(), answer.Cluster)
+	for pause := announceInterval; ctx.Err() == nil && slices.Contains(m.leftBehindPeers(), p); retry.Sleep(ctx, pause) {
+		resp, err := m.exchange(ctx, p)
+		unrelated := resp.Cluster != "" && !resp.IdleBootstrapper && !hasRecoveryOf(m.Recoveries(), resp.Cluster)
 		switch {
 		case unrelated, errors.Is(err, errs.ErrRefused), errors.Is(err, errs.ErrUntrusted):
 			pause = min(2*pause, maxAnnouncePause)
 		case errors.As(err, new(*net.DNSError)):
-			pause = announceEvery
-		default: // a sole founder and a complete cluster listen only briefly
+			pause = announceInterval
+		default: // a sole bootstrapper, or a cluster with no member missing, listens only briefly after its start
 			pause = liveness.MaxRefusedBackoff
 		}
 	}
 }
 
-// leftBehind returns the nodes of this cluster's predecessors, except where a member has taken their address.
-func (m *Manager) leftBehind() (peers []raftnode.Peer) {
+// leftBehindPeers returns the members of the clusters from which this one was recovered within announceDuration. It
+// omits the addresses that a current member uses.
+func (m *Manager) leftBehindPeers() (peers []raftnode.Peer) {
 	for _, r := range m.Recoveries() {
-		if r.OldCluster == m.dir.Info().Cluster || time.Since(r.At) > announceFor {
+		if r.OldCluster == m.dir.Info().Cluster || time.Since(r.At) > announceDuration {
 			continue
 		}
 		for id, addr := range r.Members {
@@ -204,7 +230,8 @@ func (m *Manager) leftBehind() (peers []raftnode.Peer) {
 	return peers
 }
 
-// isLeftOut tells a node that has yet to rejoin from one that has only changed its address.
+// isLeftOut reports whether no member has p's ID. That tells a node that has yet to rejoin from one that has only
+// changed its address.
 func (m *Manager) isLeftOut(p raftnode.Peer) bool {
 	_, member := m.node.Server(p.ID)
 	return !member

@@ -12,36 +12,46 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
-// This file decides whether a recovery has replaced this node's cluster. DESIGN.md has the rules.
+// A recovery is meant for a cluster that has lost its majority for good. If the old cluster comes back all the same,
+// only one of the two may serve. This file makes that decision on the nodes of the old cluster.
+//
+// A recovery of this node's cluster is pending until some node finds a reason why the old cluster should go on, and
+// marks it as void. That flag is never reset, and spreads to the other nodes. A pending recovery that the cluster
+// cannot outlast first keeps the node from serving, and then stops it. "Replaced clusters" in DESIGN.md lists the
+// reasons.
 
-// appealTime is how long a running node asks the other members for a reason to go on. It serves nothing meanwhile.
-const appealTime = 2 * time.Second
+// voidTimeout is how long a running node that has been replaced asks the other members for a reason to void the
+// recovery, before it stops. It serves nothing meanwhile.
+const voidTimeout = 2 * time.Second
 
-// isOpen reports whether a recovery claims to replace this node's cluster, and nothing speaks against that so far.
-func (m *Manager) isOpen(r storage.Recovery) bool {
+// isPending reports whether r is a recovery of this node's cluster that has not been voided.
+func (m *Manager) isPending(r storage.Recovery) bool {
 	return !r.Void && r.OldCluster == m.dir.Info().Cluster
 }
 
-func (m *Manager) openRecoveries() []storage.Recovery {
-	return slices.DeleteFunc(m.Recoveries(), func(r storage.Recovery) bool { return !m.isOpen(r) })
+func (m *Manager) pendingRecoveries() []storage.Recovery {
+	return slices.DeleteFunc(m.Recoveries(), func(r storage.Recovery) bool { return !m.isPending(r) })
 }
 
-// judge voids the recoveries that do not count, and returns errs.ErrReplaced if one does. The caller has locked the standing.
-func (m *Manager) judge() (err error) {
-	s := &m.standing
+// evaluateRecoveries voids the pending recoveries for which this node knows a reason. It returns errs.ErrReplaced if
+// one of the others has replaced the cluster. A recovery stays undecided while the cluster may yet prove that it was
+// serving at the time. The caller holds serving.mu.
+func (m *Manager) evaluateRecoveries() (err error) {
+	s := &m.serving
 	for i, r := range s.recoveries {
-		if !m.isOpen(r) {
+		if !m.isPending(r) {
 			continue
 		}
-		end := m.node.Position() // before the members, which then include all who had joined by there
+		// Read the position first, so that the members include every node that had joined up to there.
+		end := m.node.Position()
 		_, member := m.node.Server(r.Node)
 		switch {
 		case r.Node == m.node.ID && !r.Moved:
-			m.void(i, "it was made from a copy of this node's data")
-		case !member && !end.Before(r.Log): // otherwise, this node may have missed its join
-			m.void(i, "that node is not a member")
+			m.voidRecovery(i, "it was made from a copy of this node's data")
+		case !member && !end.Before(r.Log): // with a shorter log, this node may have missed its joining
+			m.voidRecovery(i, "that node is not a member")
 		case s.service.outlasted(r):
-			m.void(i, keptServing)
+			m.voidRecovery(i, reasonKeptServing)
 		case !s.service.mayOutlast(r.At):
 			if last := m.node.Raft.LastIndex(); r.StoppedAt != last {
 				s.recoveries[i].StoppedAt, s.unsaved = last, true
@@ -54,68 +64,74 @@ func (m *Manager) judge() (err error) {
 	return err
 }
 
-// Reinstate voids all recoveries so far, including those that this node has yet to hear of. The cluster must have a leader.
+// Reinstate voids all past recoveries, including those that this node has yet to hear of, by recording that the cluster
+// has always served. The cluster must have a leader.
 func (m *Manager) Reinstate() {
-	_, _ = m.review() // notes that leader
-	m.standing.mu.Lock()
-	m.standing.service.coverThePast()
-	m.standing.mu.Unlock()
-	m.saveStanding()
+	_, _ = m.updateServingState() // makes the last period reach up to now
+	m.serving.mu.Lock()
+	m.serving.service.extendToAllPast()
+	m.serving.mu.Unlock()
+	m.saveServingState()
 }
 
-const keptServing = "the cluster has kept serving"
+const reasonKeptServing = "the cluster has kept serving"
 
-// void needs the standing to be locked.
-func (m *Manager) void(i int, why string) {
-	s := &m.standing
+// voidRecovery marks the recovery at index i as void. The caller holds serving.mu.
+func (m *Manager) voidRecovery(i int, reason string) {
+	s := &m.serving
 	s.recoveries[i].Void, s.unsaved = true, true
 	r := s.recoveries[i]
-	m.node.Logger.Warn("raftstore: a recovery does not replace the old cluster", "recovered", r.Node, "cluster", r.OldCluster, "why", why)
+	m.node.Logger.Warn("raftstore: a recovery does not replace the old cluster", "recovered", r.Node, "cluster", r.OldCluster, "why", reason)
 }
 
-// checkNotReplaced is for a node that is starting, and has probed the other members.
+// checkNotReplaced returns errs.ErrReplaced if a recovery has replaced the cluster. It runs at startup, after the other
+// members have been probed, and first asks those that know of recoveries. Before it gives up, it asks all members,
+// because any of them may have voided the recovery.
 func (m *Manager) checkNotReplaced(ctx context.Context) error {
-	m.exchangeWithAll(ctx, m.takeWanted())
-	if _, err := m.review(); errors.Is(err, errs.ErrReplaced) {
+	m.exchangeWithAll(ctx, m.takeDueExchanges())
+	if _, err := m.updateServingState(); errors.Is(err, errs.ErrReplaced) {
 		m.exchangeWithAll(ctx, m.otherMembers())
 	}
-	if _, err := m.review(); errors.Is(err, errs.ErrReplaced) {
-		m.saveStanding()
+	if _, err := m.updateServingState(); errors.Is(err, errs.ErrReplaced) {
+		m.saveServingState()
 		return err
 	}
 	return nil
 }
 
-// decide returns once all open recoveries are void, or the node stops.
-func (m *Manager) decide() {
+// resolveRecoveries looks for reasons to void the pending recoveries, and returns once none is left. If the cluster
+// still counts as replaced after voidTimeout, it stops the node.
+func (m *Manager) resolveRecoveries() {
 	ctx := m.node.Gate.Ctx
-	for began := time.Now(); len(m.openRecoveries()) > 0; {
-		m.proveService(ctx)
+	for began := time.Now(); len(m.pendingRecoveries()) > 0; {
+		m.voidIfLeaderConfirmed(ctx)
 		m.exchangeWithAll(ctx, m.otherMembers())
-		_, err := m.review()
-		m.saveStanding()
-		if errors.Is(err, errs.ErrReplaced) && time.Since(began) >= appealTime && ctx.Err() == nil {
+		_, err := m.updateServingState()
+		m.saveServingState()
+		if errors.Is(err, errs.ErrReplaced) && time.Since(began) >= voidTimeout && ctx.Err() == nil {
 			m.cfg.Stop(err)
 			return
 		}
-		if !retry.Sleep(ctx, announceEvery) {
+		if !retry.Sleep(ctx, announceInterval) {
 			return
 		}
 	}
 }
 
-// proveService settles recoveries that are too recent for the record of service, by having a majority confirm the leader.
-func (m *Manager) proveService(ctx context.Context) {
+// voidIfLeaderConfirmed settles the recoveries that are too recent for the service history. If a majority confirms the
+// leader, and there has been no outage since before a recovery, the cluster has kept serving.
+func (m *Manager) voidIfLeaderConfirmed(ctx context.Context) {
+	// The confirmation proves nothing about a recovery that this node hears of after it has begun.
 	known := len(m.Recoveries())
-	if _, err := m.review(); err != nil || m.cfg.ConfirmLeader(ctx) != nil {
+	if _, err := m.updateServingState(); err != nil || m.cfg.ConfirmLeader(ctx) != nil {
 		return
 	}
-	s := &m.standing
+	s := &m.serving
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i, r := range s.recoveries[:known] {
-		if m.isOpen(r) && s.service.mayOutlast(r.At) {
-			m.void(i, keptServing)
+		if m.isPending(r) && s.service.mayOutlast(r.At) {
+			m.voidRecovery(i, reasonKeptServing)
 		}
 	}
 }

@@ -8,22 +8,30 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
-// establishedAfter is how long a cluster must have served since a recovery to be safe from it, even if it was down at the time.
+// Logs cannot tell a majority that has kept serving from one that failed long after the recovered node fell behind. So
+// each node keeps a history of the periods in which it saw a leader, and compares the time of a recovery with that.
+// storage.ServiceHistory stores the periods.
+
+// establishedAfter is how long a cluster must have served since a recovery in order to void it, even if the cluster was
+// down at the time.
 const establishedAfter = 10 * time.Minute
 
-// resumedAfter is how long a cluster without new work counts as merely starting.
+// resumedAfter is how long a cluster that has a leader, but no new commands, counts as merely starting.
 const resumedAfter = 5 * time.Second
 
-// Activity describes the first command of a term that was not housekeeping, or its latest reinstatement.
+// Activity describes a sign that a cluster is in use: the first command of a term that was not housekeeping, or a
+// reinstatement.
 type Activity struct {
-	Term       uint64
+	Term       uint64    // of the command's entry
 	At         time.Time // when this node applied it
 	Reinstates bool      // an operator has chosen this cluster over its copies
 }
 
-// instant is a time by both of a machine's clocks. The monotonic one may stop while a virtual machine is paused.
+// instant is a point in time by both of a machine's clocks. The monotonic clock may stop while a virtual machine is
+// paused, and the wall clock may be set, so neither is enough to rule out a gap.
 type instant struct{ monotonic, wall time.Time }
 
+// instantOf returns the instant of a recent time t, which must have a monotonic reading.
 func instantOf(t time.Time) instant {
 	now := time.Now()
 	return instant{t, now.Add(t.Sub(now)).Round(0)}
@@ -35,25 +43,28 @@ func (i instant) within(d time.Duration) bool {
 	return max(now.Sub(i.monotonic), now.Sub(i.wall)) < d
 }
 
-// service is what a node has seen of its cluster's leaders.
-type service struct {
-	outage time.Duration // a shorter time without a leader is only a failover
-	slack  time.Duration // for this long, a leader may not know that it has lost its majority
+// serviceTracker builds the service history from a node's sightings of a leader. servingState.mu guards it, except for
+// the two durations, which never change.
+type serviceTracker struct {
+	outageAfter time.Duration // a shorter time without a leader is only a failover, and does not end a period
+	slack       time.Duration // for this long, a leader may not know that it has lost its majority
 
-	periods []storage.ServicePeriod
-	term    uint64    // in which this process saw the last of the periods begin, or 0
-	seen    instant   // when this process last saw a leader, which was in the last of the periods
-	noted   *Activity // the latest that has counted
+	periods      []storage.ServicePeriod // oldest first; at most storage.MaxServicePeriods
+	term         uint64                  // in which the last period began; 0 if it has ended, or is from an earlier process
+	seen         instant                 // when this process last saw a leader, which was in the last period
+	lastActivity *Activity               // the latest one that observeActivity has counted
 }
 
-// note records that there was a leader at a recent time, and reports whether that begins a period.
-func (s *service) note(at time.Time, term uint64) (begins bool) {
-	begins = !s.ongoing()
+// observeLeader records that there was a leader at the recent time at, and reports whether that begins a new period.
+// The period is only extended up to slack before at, because the leader may have lost its majority since.
+func (s *serviceTracker) observeLeader(at time.Time, term uint64) (begins bool) {
+	begins = !s.isOngoing()
 	if begins {
 		s.term = term
 		s.periods = append(s.periods, storage.ServicePeriod{From: time.Now()})
 	}
-	if len(s.periods) > storage.MaxServicePeriods { // in doubt, it has served
+	// Merge the two oldest periods. The outage between them then counts as service, which errs in favor of this cluster.
+	if len(s.periods) > storage.MaxServicePeriods {
 		s.periods[1].From = s.periods[0].From
 		s.periods[1].Resumed = cmp.Or(s.periods[0].Resumed, s.periods[1].Resumed)
 		s.periods[1].HadActivity = s.periods[0].HadActivity || s.periods[1].HadActivity
@@ -68,33 +79,34 @@ func (s *service) note(at time.Time, term uint64) (begins bool) {
 	return begins
 }
 
-// noteWork ignores the commands of earlier terms, which a node only replays. w may be nil.
-// Each counts only once, because a term can outlast an outage.
-func (s *service) noteWork(w *Activity) {
-	if w == nil || w == s.noted || s.term == 0 || w.Term < s.term {
+// observeActivity credits a, which may be nil, to the last period. It ignores the commands of terms before that period,
+// which the node only replays. Each Activity counts only once, because a term can outlast an outage.
+func (s *serviceTracker) observeActivity(a *Activity) {
+	if a == nil || a == s.lastActivity || s.term == 0 || a.Term < s.term {
 		return
 	}
-	s.noted = w
-	if w.Reinstates {
-		s.coverThePast()
+	s.lastActivity = a
+	if a.Reinstates {
+		s.extendToAllPast()
 	}
 	p := &s.periods[len(s.periods)-1]
 	p.HadActivity = true
 	if p.Resumed.IsZero() {
-		p.Resumed = p.From.Add(max(w.At.Sub(p.From), 0))
+		p.Resumed = p.From.Add(max(a.At.Sub(p.From), 0))
 	}
 }
 
-// coverThePast makes the cluster count as having always served, up to the end of the last period.
-func (s *service) coverThePast() {
+// extendToAllPast makes the cluster count as having always served, up to the end of the last period.
+func (s *serviceTracker) extendToAllPast() {
 	if n := len(s.periods); n > 0 {
 		s.periods = []storage.ServicePeriod{{From: time.Unix(0, 0), Until: s.periods[n-1].Until}}
 	}
 }
 
-// noteOutage ends the last period if there is an outage. It dates the period by the wall clock, which has not missed a pause.
-func (s *service) noteOutage() {
-	if s.term == 0 || s.ongoing() {
+// detectOutage ends the last period if no leader has been seen for outageAfter. It converts the period's times to the
+// wall clock, because the monotonic clock may have missed a pause, and would then date the period too late.
+func (s *serviceTracker) detectOutage() {
+	if s.term == 0 || s.isOngoing() {
 		return
 	}
 	p := &s.periods[len(s.periods)-1]
@@ -106,29 +118,30 @@ func (s *service) noteOutage() {
 	s.term = 0
 }
 
-func (s *service) ongoing() bool { return s.term != 0 && s.seen.within(s.outage) }
+// isOngoing reports whether the last period is still open: this process has seen a leader, and no outage since.
+func (s *serviceTracker) isOngoing() bool { return s.term != 0 && s.seen.within(s.outageAfter) }
 
-// mayOutlast reports whether the cluster has served since before t, and has had no outage yet.
-func (s *service) mayOutlast(t time.Time) bool {
-	return s.ongoing() && s.periods[len(s.periods)-1].From.Before(t)
+// mayOutlast reports whether the cluster has served since before t, and has had no outage yet. It may then still turn
+// out to have been serving at t.
+func (s *serviceTracker) mayOutlast(t time.Time) bool {
+	return s.isOngoing() && s.periods[len(s.periods)-1].From.Before(t)
 }
 
-// outlasted reports whether the cluster was serving at the time of a recovery, was back at work before the new cluster
-// started, is the only one with new work, or has served for long since.
-func (s *service) outlasted(r storage.Recovery) bool {
-	var since time.Duration
+// outlasted reports whether the history gives a reason to void r.
+func (s *serviceTracker) outlasted(r storage.Recovery) bool {
+	var servedSince time.Duration
 	for _, p := range s.periods {
 		switch {
-		case p.Resumed.After(r.At) && !p.Resumed.After(r.Started):
+		case p.Resumed.After(r.At) && !p.Resumed.After(r.Started): // this cluster was back before the new one started
 			return true
-		case p.From.After(r.At) && p.HadActivity && !r.HadActivity:
+		case p.From.After(r.At) && p.HadActivity && !r.HadActivity: // only this cluster has applied new commands
 			return true
-		case p.Until.Before(r.At):
-		case p.From.Before(r.At):
+		case p.Until.Before(r.At): // the period ended before the recovery
+		case p.From.Before(r.At): // this cluster was serving at the time of the recovery
 			return true
 		default:
-			since += p.Until.Sub(p.From)
+			servedSince += p.Until.Sub(p.From)
 		}
 	}
-	return since >= establishedAfter
+	return servedSince >= establishedAfter
 }

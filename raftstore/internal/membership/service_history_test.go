@@ -12,7 +12,7 @@ import (
 
 func TestAClusterThatHasServedForLongOutlastsARecoveryDuringAnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := service{outage: 3 * time.Second}
+		s := serviceTracker{outageAfter: 3 * time.Second}
 		recovered := storage.Recovery{At: time.Now(), Started: time.Now()}
 		for minutes := range 2 * storage.MaxServicePeriods {
 			got := s.outlasted(recovered)
@@ -23,7 +23,7 @@ func TestAClusterThatHasServedForLongOutlastsARecoveryDuringAnOutage(t *testing.
 			}
 			time.Sleep(time.Hour)
 			for range 61 {
-				s.note(time.Now(), 1)
+				s.observeLeader(time.Now(), 1)
 				time.Sleep(time.Second)
 			}
 		}
@@ -32,15 +32,15 @@ func TestAClusterThatHasServedForLongOutlastsARecoveryDuringAnOutage(t *testing.
 
 func TestAPauseThatOnlyTheWallClockShowsIsAnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := service{outage: 3 * time.Second}
+		s := serviceTracker{outageAfter: 3 * time.Second}
 		for range 120 {
 			time.Sleep(time.Second)
-			s.note(time.Now(), 1)
+			s.observeLeader(time.Now(), 1)
 		}
 		s.seen.wall = s.seen.wall.Add(-time.Hour)
-		s.noteOutage()
+		s.detectOutage()
 		during := time.Now().Add(-time.Minute)
-		assert.Equal(t, "whether a new period begins after the pause", s.note(time.Now(), 1), true)
+		assert.Equal(t, "whether a new period begins after the pause", s.observeLeader(time.Now(), 1), true)
 		if s.mayOutlast(during) {
 			t.Errorf("with the periods %v, the service may outlast a recovery during the pause, want the pause to count as an outage",
 				s.periods)
@@ -55,19 +55,19 @@ func TestAPauseThatOnlyTheWallClockShowsIsAnOutage(t *testing.T) {
 func TestAnOldReinstatementDoesNotVoidALaterRecovery(t *testing.T) {
 	for name, restarts := range map[string]bool{"its term outlasts the outage": false, "a restarted node replays it": true} {
 		synctest.Test(t, func(t *testing.T) {
-			s, term := service{outage: 3 * time.Second}, uint64(1)
+			s, term := serviceTracker{outageAfter: 3 * time.Second}, uint64(1)
 			reinstatement := &Activity{Term: term, At: time.Now(), Reinstates: true}
-			s.note(time.Now(), term)
-			s.noteWork(reinstatement)
+			s.observeLeader(time.Now(), term)
+			s.observeActivity(reinstatement)
 			time.Sleep(time.Minute)
 			recovered := storage.Recovery{At: time.Now(), Started: time.Now()}
 			time.Sleep(time.Minute)
 			if restarts {
-				s, term = service{outage: s.outage, periods: s.periods}, 2
+				s, term = serviceTracker{outageAfter: s.outageAfter, periods: s.periods}, 2
 			}
-			s.noteOutage()
-			s.note(time.Now(), term)
-			s.noteWork(reinstatement)
+			s.detectOutage()
+			s.observeLeader(time.Now(), term)
+			s.observeActivity(reinstatement)
 			if s.outlasted(recovered) {
 				t.Errorf("%s: the outage counts as service: %v", name, s.periods)
 			}
@@ -77,12 +77,12 @@ func TestAnOldReinstatementDoesNotVoidALaterRecovery(t *testing.T) {
 
 func TestManyRestartsDoNotReviveAMistakenRecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, began := service{outage: 3 * time.Second}, time.Now()
-		s.note(began, 1)
-		s.noteWork(&Activity{Term: 1, At: began})
+		s, began := serviceTracker{outageAfter: 3 * time.Second}, time.Now()
+		s.observeLeader(began, 1)
+		s.observeActivity(&Activity{Term: 1, At: began})
 		time.Sleep(2 * time.Second)
 		for range storage.MaxServicePeriods + 1 {
-			s.note(time.Now(), 1)
+			s.observeLeader(time.Now(), 1)
 			time.Sleep(time.Minute)
 		}
 		for name, r := range map[string]storage.Recovery{

@@ -17,27 +17,36 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
-// A majority is not enough to serve: the cluster may have been replaced (replaced.go), or founded by mistake (callers.go).
+// Winning an election is not enough for a leader to serve. A recovery may have replaced its cluster (replaced.go), or
+// the cluster may have been bootstrapped by accident (foreign_calls.go). This file combines those checks into MayServe,
+// and runs the two goroutines that keep their inputs current: watchServingState in memory, and persistLoop on disk.
 
-// standing is what decides whether this node's cluster may serve.
-type standing struct {
-	cleared atomic.Pointer[instant] // service.seen, or nil if the node may not serve; spares commands the lock
-	changed chan struct{}           // holds a value if watchStanding has work
+// servingState holds the inputs and the latest result of the decision whether this node's cluster may serve.
+type servingState struct {
+	// clearedAt lets MayServe skip mu for each command. It is nil if the latest update has found that the node may not
+	// serve. Otherwise, it is when a leader was last seen, and the result holds for as long as no outage can have
+	// followed.
+	clearedAt atomic.Pointer[instant]
+	changed   chan struct{} // wakes watchServingState; has a buffer of one
 
-	mu          sync.Mutex
-	service     service
-	listenUntil time.Time // after an outage, a recovered node gets this long to be heard
-	recoveries  []storage.Recovery
-	unsaved     bool // node.json lacks a change of them
+	mu          sync.Mutex // guards the fields below, and is not held during writes or calls to other nodes
+	service     serviceTracker
+	listenUntil time.Time          // after an outage, a recovered node has until then to announce itself
+	recoveries  []storage.Recovery // append-only, so an index stays valid
+	unsaved     bool               // recoveries has a change that node.json lacks
 }
 
-func (s *standing) init(timers liveness.Timers, disk *storage.Storage) {
+// init loads what the previous process has saved.
+func (s *servingState) init(timers liveness.Timers, disk *storage.Storage) {
 	s.changed = make(chan struct{}, 1)
-	s.service = service{outage: observeEvery + 10*timers.Election, slack: 2 * timers.Lease, periods: slices.Clone(disk.ServiceHistory.Previous)}
+	s.service = serviceTracker{
+		outageAfter: observeInterval + 10*timers.Election, slack: 2 * timers.Lease, periods: slices.Clone(disk.ServiceHistory.Previous),
+	}
 	s.recoveries = disk.Dir.Info().Recoveries()
 }
 
-func (s *standing) wake() {
+// wake makes watchServingState run another pass. It never blocks.
+func (s *servingState) wake() {
 	select {
 	case s.changed <- struct{}{}:
 	default:
@@ -45,25 +54,26 @@ func (s *standing) wake() {
 }
 
 const (
-	observeEvery   = time.Second
-	recordsPerSync = 4 // while a member is missing
-	listenEvery    = 5 * time.Millisecond
+	observeInterval    = time.Second          // the longest time between two passes of watchServingState
+	savesPerSync       = 4                    // saves of the service history per observeInterval, while a member is missing
+	listenPollInterval = 5 * time.Millisecond // how often a waiting MayServe checks again
 )
 
-// MayServe returns nil if this node may act as the leader. After an outage, it first waits briefly for the members that are missing.
+// MayServe returns nil if this node may act as the leader, or else an error that wraps errs.ErrNoLeader. After an
+// outage or a restart, it first waits briefly, so that a recovered node can announce itself.
 func (m *Manager) MayServe(ctx context.Context) error {
-	if seen := m.standing.cleared.Load(); seen != nil && seen.within(m.standing.service.outage) {
+	if seen := m.serving.clearedAt.Load(); seen != nil && seen.within(m.serving.service.outageAfter) {
 		return nil
 	}
 	for {
-		listens, err := m.review()
+		wait, err := m.updateServingState()
 		if err != nil {
 			return fmt.Errorf("%w: not executed: %w", errs.ErrNoLeader, err)
 		}
-		if !listens {
+		if !wait {
 			return nil
 		}
-		if !retry.Sleep(ctx, listenEvery) {
+		if !retry.Sleep(ctx, listenPollInterval) {
 			return fmt.Errorf("%w: not executed: %w", errs.ErrNoLeader, ctx.Err())
 		}
 	}
@@ -72,59 +82,66 @@ func (m *Manager) MayServe(ctx context.Context) error {
 // AwaitMayServe waits until MayServe succeeds. It returns false if ctx ends first.
 func (m *Manager) AwaitMayServe(ctx context.Context) bool {
 	for m.MayServe(ctx) != nil {
-		if !retry.Sleep(ctx, maintainEvery) {
+		if !retry.Sleep(ctx, maintainInterval) {
 			return false
 		}
 	}
 	return true
 }
 
-// review brings the standing up to date. The node may serve unless it still listens, or there is an objection.
-func (m *Manager) review() (listens bool, objection error) {
-	s := &m.standing
+// updateServingState brings the servingState up to date, and decides whether the node may serve. It may not if err is
+// set. Otherwise, wait means that it is too early to tell.
+func (m *Manager) updateServingState() (wait bool, err error) {
+	s := &m.serving
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.service.noteOutage()
-	if at, ok := m.leaderSeen(); ok && s.service.note(at, m.node.Raft.CurrentTerm()) {
-		s.listenUntil = time.Now().Add(liveness.MaxRedialBackoff + m.callTime())
+	s.service.detectOutage()
+	// A new period of service follows an outage, during which a member may have been recovered.
+	if at, ok := m.lastLeaderContact(); ok && s.service.observeLeader(at, m.node.Raft.CurrentTerm()) {
+		s.listenUntil = time.Now().Add(liveness.MaxRedialBackoff + m.callAllowance())
 	}
-	s.service.noteWork(m.cfg.LatestActivity())
-	m.noteProgress()
-	listens = time.Now().Before(s.listenUntil) && slices.ContainsFunc(m.node.Servers(), m.isMissing)
-	if !listens {
+	s.service.observeActivity(m.cfg.LatestActivity())
+	m.recordProgress()
+	// A member that is present has not been recovered, so listening can end early if none is missing.
+	wait = time.Now().Before(s.listenUntil) && slices.ContainsFunc(m.node.Servers(), m.isMissing)
+	if !wait {
 		s.listenUntil = time.Time{}
 	}
-	listens = listens || m.justRestarted() || (m.mayBeMistaken() != nil && !m.hasReplayed())
-	objection = cmp.Or(m.judge(), m.checkNotMistaken())
-	if listens || objection != nil {
-		s.cleared.Store(nil)
+	wait = wait || m.justRestarted() || (m.conflictingCall() != nil && !m.hasReplayed())
+	err = cmp.Or(m.evaluateRecoveries(), m.checkNotAccidentalBootstrap())
+	if wait || err != nil {
+		s.clearedAt.Store(nil)
 	} else {
-		s.cleared.Store(new(s.service.seen))
+		s.clearedAt.Store(new(s.service.seen))
 	}
-	return listens, objection
+	return wait, err
 }
 
-// noteProgress records how far this cluster has got since the recoveries that led to it. The caller has locked the standing.
-func (m *Manager) noteProgress() {
-	s, work := &m.standing, m.cfg.LatestActivity()
+// recordProgress records, in the recoveries, that this node's cluster has had a leader, and that it has applied new
+// commands. The old cluster's nodes compare that with their own history. The caller holds serving.mu.
+func (m *Manager) recordProgress() {
+	s, activity := &m.serving, m.cfg.LatestActivity()
 	for i, r := range s.recoveries {
-		if r.Started.IsZero() && s.service.ongoing() {
+		if r.Started.IsZero() && s.service.isOngoing() {
 			s.recoveries[i].Started, s.unsaved = time.Now(), true
 		}
-		if !r.HadActivity && r.OldCluster != m.dir.Info().Cluster && work != nil && work.Term > r.Log.Term {
+		if !r.HadActivity && r.OldCluster != m.dir.Info().Cluster && activity != nil && activity.Term > r.Log.Term {
 			s.recoveries[i].HadActivity, s.unsaved = true, true
 		}
 	}
 }
 
-// justRestarted reports whether an announcement may not have reached this member yet. If all members have moved to new
-// addresses, the old hosts find none missing. The members at the start count, or a join would end the leadership of a sole member.
+// justRestarted reports whether this member has been listening too briefly for the announcement of a recovery to have
+// reached it. It must wait even if no member is missing: if the whole cluster has moved to new addresses, the old hosts
+// still find each other. A sole member is exempt. What counts is whether it started alone, or a join would interrupt
+// its leadership.
 func (m *Manager) justRestarted() bool {
-	return m.logEnd > 0 && time.Since(m.cfg.ListeningSince) < liveness.MaxRefusedBackoff+m.callTime()/2 && !m.startedAlone.Load()
+	return m.startIndex > 0 && time.Since(m.cfg.ListeningSince) < liveness.MaxRefusedBackoff+m.callAllowance()/2 && !m.startedAlone.Load()
 }
 
-// leaderSeen returns when this node last knew that there was a leader, if that was just now.
-func (m *Manager) leaderSeen() (at time.Time, ok bool) {
+// lastLeaderContact returns when this node last knew that there was a leader, which may be itself. ok is false unless
+// that was within the last two heartbeat timeouts.
+func (m *Manager) lastLeaderContact() (at time.Time, ok bool) {
 	if m.node.IsLeader() {
 		return time.Now(), true
 	}
@@ -132,62 +149,66 @@ func (m *Manager) leaderSeen() (at time.Time, ok bool) {
 	return at, m.node.Leader().ID != "" && time.Since(at) < 2*m.cfg.Profile.Heartbeat
 }
 
-// isMissing reports whether a member's data may have been recovered, because it is not here with them.
+// isMissing reports whether another member's data may have been recovered, because the member is unreachable or has
+// lost its data.
 func (m *Manager) isMissing(srv raft.Server) bool {
-	st, _ := m.monitor.Member(string(srv.ID))
-	present := st.Up && !st.Hello.LostData && time.Since(st.LastContact) < 2*liveness.EchoInterval
+	state, _ := m.monitor.Member(string(srv.ID))
+	present := state.Up && !state.Hello.LostData && time.Since(state.LastContact) < 2*liveness.EchoInterval
 	return !present && string(srv.ID) != m.node.ID
 }
 
-// watchStanding runs until the node stops. It waits neither for the disk nor for other nodes.
-func (m *Manager) watchStanding() {
+// watchServingState keeps the servingState up to date until the node stops, and ends the leader's epoch if it may not
+// serve. It waits neither for the disk nor for other nodes, but starts background tasks for that.
+func (m *Manager) watchServingState() {
 	for {
 		ep, _, changed := m.node.Leadership.Watch()
-		if listens, objection := m.review(); ep != nil && (listens || objection != nil) {
-			m.node.Leadership.RenewEpoch() // the next one waits in AwaitMayServe
+		if wait, err := m.updateServingState(); ep != nil && (wait || err != nil) {
+			m.node.Leadership.RenewEpoch() // the next epoch waits in AwaitMayServe
 		}
-		m.callWanted()
-		if len(m.openRecoveries()) > 0 {
-			m.once("decide", m.decide)
+		m.startDueExchanges()
+		if len(m.pendingRecoveries()) > 0 {
+			m.goExclusive("decide", m.resolveRecoveries)
 		}
 		select {
 		case <-changed:
-		case <-m.standing.changed:
-		case <-time.After(observeEvery):
+		case <-m.serving.changed:
+		case <-time.After(observeInterval):
 		case <-m.node.Stopped:
 			return
 		}
 	}
 }
 
-// keepStanding saves the standing until the node stops. While a member is missing, it may be recovered at any moment. So
-// the record of service must then be recent, and survive a power failure.
-func (m *Manager) keepStanding() {
-	for round := 1; retry.Sleep(m.node.Gate.Ctx, observeEvery/recordsPerSync); round++ {
-		_, serves := m.leaderSeen()
-		atRisk, due := serves && slices.ContainsFunc(m.node.Servers(), m.isMissing), round%recordsPerSync == 0
+// persistLoop saves the servingState regularly until the node stops. A member that is missing may be recovered at any
+// moment, and the service history must then be able to prove that the cluster was serving. So in that case it is saved
+// more often, and synced.
+func (m *Manager) persistLoop() {
+	for round := 1; retry.Sleep(m.node.Gate.Ctx, observeInterval/savesPerSync); round++ {
+		_, serves := m.lastLeaderContact()
+		atRisk, due := serves && slices.ContainsFunc(m.node.Servers(), m.isMissing), round%savesPerSync == 0
 		if atRisk || due {
-			m.saveStanding()
+			m.saveServingState()
 		}
 		if atRisk && due {
-			m.served.Sync()
+			m.history.Sync()
 		}
 	}
-	m.saveStanding()
+	m.saveServingState()
 }
 
-// saveStanding writes what the next start must know. If that fails, the next call tries again.
-func (m *Manager) saveStanding() {
-	m.saving.Lock()
-	defer m.saving.Unlock()
-	_, _ = m.review() // only for the record
-	s := &m.standing
+// saveServingState writes the service history and the recoveries, which the next start must know. If a write fails, the
+// next call tries again.
+func (m *Manager) saveServingState() {
+	m.saveMu.Lock()
+	defer m.saveMu.Unlock()
+	_, _ = m.updateServingState() // to save the latest state
+	s := &m.serving
 	s.mu.Lock()
 	periods, recoveries := slices.Clone(s.service.periods), slices.Clone(s.recoveries)
 	unsaved := s.unsaved
 	s.unsaved = false
 	s.mu.Unlock()
-	m.served.Save(periods)
+	m.history.Save(periods)
 	if unsaved && m.dir.Update(func(info *storage.NodeInfo) { info.SetRecoveries(recoveries) }) != nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()

@@ -12,36 +12,40 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
-// MinVersion returns the command version that all members support. It reads node.json rather than the
-// metadata, which a node that has just started may not have applied yet. While any member runs a release
-// without metadata, it returns the lowest version that the members report.
+// A cluster has two versions, which only ever rise: its command set and its data format. The leader raises them in the
+// metadata when all members allow it; see maintainer.nextMetadata. Each node copies them to node.json, so that it knows
+// them before it has replayed its log. "The gate" in typed/FORMAT.md has the rules for the data format.
+
+// MinVersion returns the command set that all members support. It reads node.json rather than the metadata, which a
+// node that has just started may not have applied yet. While any member runs a release without metadata, it returns the
+// lowest command set that the members report.
 func (m *Manager) MinVersion() uint32 {
 	info := m.dir.Info()
 	if info.Version > 0 || info.Cluster != "" {
 		return max(info.Version, 1)
 	}
-	lowest, early := m.cfg.Version, false
+	lowest, anyLegacy := m.cfg.Version, false
 	for _, srv := range m.node.Servers() {
 		if id := string(srv.ID); id != m.node.ID {
-			st, _ := m.monitor.Member(id)
-			lowest, early = min(lowest, st.Hello.Version), early || st.Hello.Protocol < network.ProtocolVersion
+			state, _ := m.monitor.Member(id)
+			lowest, anyLegacy = min(lowest, state.Hello.Version), anyLegacy || state.Hello.Protocol < network.ProtocolVersion
 		}
 	}
-	if !early {
+	if !anyLegacy {
 		return 1
 	}
 	return max(lowest, 1)
 }
 
 // PersistMetadata records committed metadata in node.json. If it fails, the node must stop.
-func (m *Manager) PersistMetadata(c *format.Metadata) error {
-	if c.Version > m.cfg.Version {
-		return fmt.Errorf("%w: it needs command version %d, but this release has %d", errs.ErrTooOld, c.Version, m.cfg.Version)
+func (m *Manager) PersistMetadata(meta *format.Metadata) error {
+	if meta.Version > m.cfg.Version {
+		return fmt.Errorf("%w: it needs command version %d, but this release has %d", errs.ErrTooOld, meta.Version, m.cfg.Version)
 	}
 	// After a restart, the log may begin with metadata older than node.json.
 	err := m.dir.Update(func(info *storage.NodeInfo) {
-		info.Cluster, info.Version = c.Cluster, max(info.Version, c.Version)
-		info.RaiseDataFormat(c.DataFormat)
+		info.Cluster, info.Version = meta.Cluster, max(info.Version, meta.Version)
+		info.RaiseDataFormat(meta.DataFormat)
 	})
 	if err != nil {
 		return err
@@ -50,18 +54,16 @@ func (m *Manager) PersistMetadata(c *format.Metadata) error {
 	return nil
 }
 
-// This file decides which data format a cluster has; see "The gate" in typed/FORMAT.md.
-
 // DataFormat returns the cluster's data format. Like MinVersion, it reads node.json.
 func (m *Manager) DataFormat() uint32 {
 	info := m.dir.Info()
-	if info.Bootstrapping { // it may start over
+	if info.Bootstrapping { // the bootstrap may start over with another format
 		return format.DataFormat1
 	}
 	return max(info.DataFormat, format.DataFormat1)
 }
 
-// Formats returns this node's Hello.Formats.
+// Formats returns what this node reports in liveness.Hello.Formats.
 func (m *Manager) Formats() liveness.DataFormats {
 	f := m.cfg.Formats
 	if f.MaxSupported > 0 {
@@ -70,73 +72,78 @@ func (m *Manager) Formats() liveness.DataFormats {
 	return f
 }
 
-// foundingFormat returns the highest format that a node accepts for a new cluster.
-func foundingFormat(f liveness.DataFormats) uint32 {
+// bootstrapFormat returns the highest data format that a node accepts for a new cluster.
+func bootstrapFormat(f liveness.DataFormats) uint32 {
 	return cmp.Or(f.Configured, f.MaxSupported, format.DataFormat1)
 }
 
-// members yields what is known about each member. For this node, that has only Up and Hello.Formats.
-func (m *Manager) members() iter.Seq2[string, liveness.Member] {
+// memberStates yields the ID of each member, with what the liveness monitor knows about it. For this node, only Up and
+// Hello.Formats are set.
+func (m *Manager) memberStates() iter.Seq2[string, liveness.Member] {
 	return func(yield func(string, liveness.Member) bool) {
 		for _, srv := range m.node.Servers() {
 			id := string(srv.ID)
-			st, _ := m.monitor.Member(id)
+			state, _ := m.monitor.Member(id)
 			if id == m.node.ID {
-				st.Up, st.Hello.Formats = true, m.Formats()
+				state.Up, state.Hello.Formats = true, m.Formats()
 			}
-			if !yield(id, st) {
+			if !yield(id, state) {
 				return
 			}
 		}
 	}
 }
 
-// FormatSwitchBlockers returns what keeps the cluster from switching to format 2, and whether any member asks for that.
-func (m *Manager) FormatSwitchBlockers() (obstacles []string, asked bool) {
-	for id, st := range m.members() {
-		f := st.Hello.Formats
+// FormatSwitchBlockers describes each member that keeps the cluster from switching to data format 2, and reports
+// whether any member asks for that format.
+func (m *Manager) FormatSwitchBlockers() (blockers []string, asked bool) {
+	for id, state := range m.memberStates() {
+		f := state.Hello.Formats
 		asked = asked || f.Configured >= format.DataFormat2
 		switch {
-		case !st.Up:
-			obstacles = append(obstacles, id+" does not respond, so start it or remove it")
+		case !state.Up:
+			blockers = append(blockers, id+" does not respond, so start it or remove it")
 		case f.MaxSupported < format.DataFormat2:
-			obstacles = append(obstacles, id+" does not know data format 2, so upgrade it")
+			blockers = append(blockers, id+" does not know data format 2, so upgrade it")
 		case f.Configured < format.DataFormat2:
-			obstacles = append(obstacles, id+" does not ask for data format 2, so restart it with Config.DataFormat 2")
+			blockers = append(blockers, id+" does not ask for data format 2, so restart it with Config.DataFormat 2")
 		}
 	}
-	return obstacles, asked
+	return blockers, asked
 }
 
+// allAskForFormat2 reports whether every member is up and is configured for data format 2.
 func (m *Manager) allAskForFormat2() bool {
-	obstacles, asked := m.FormatSwitchBlockers()
-	return asked && len(obstacles) == 0
+	blockers, asked := m.FormatSwitchBlockers()
+	return asked && len(blockers) == 0
 }
 
-// anyUsesFormat2 reports whether a member's node.json has format 2. The metadata lacks it while the cluster is being founded,
-// and after a recovery from a log that ends before the switch.
+// anyUsesFormat2 reports whether any member's node.json has data format 2. The metadata can lag behind that while the
+// cluster is being bootstrapped, and after a recovery from a log that ends before the switch.
 func (m *Manager) anyUsesFormat2() bool {
-	for _, st := range m.members() {
-		if st.Hello.Formats.Active >= format.DataFormat2 {
+	for _, state := range m.memberStates() {
+		if state.Hello.Formats.Active >= format.DataFormat2 {
 			return true
 		}
 	}
 	return false
 }
 
-// switchWasLost reports whether the leader must repeat the switch, because a member already writes format 2.
+// switchWasLost reports whether the leader must repeat the switch, because a member already writes data format 2, but
+// the metadata does not have it.
 func (m *Manager) switchWasLost() bool {
 	return m.cfg.Metadata().EffectiveDataFormat() < format.DataFormat2 && m.anyUsesFormat2()
 }
 
-// CheckFormatOf returns an error if a connected member cannot read the cluster's data.
+// CheckFormatOf returns an error if the member id is connected, and cannot read the cluster's data format.
 func (m *Manager) CheckFormatOf(id string) error {
-	if st, _ := m.monitor.Member(id); st.Up {
-		return m.checkFormat(st.Hello)
+	if state, _ := m.monitor.Member(id); state.Up {
+		return m.checkFormat(state.Hello)
 	}
 	return nil
 }
 
+// checkFormat returns errs.ErrTooOld if the node that has sent h cannot read the cluster's data format.
 func (m *Manager) checkFormat(h liveness.Hello) error {
 	if used := m.DataFormat(); used > max(h.Formats.MaxSupported, format.DataFormat1) {
 		return fmt.Errorf("%w: %s cannot read data format %d; start it with a program that uses Replicate of release 0.7.0 or later",

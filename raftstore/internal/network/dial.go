@@ -12,30 +12,36 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
-// ErrNoResponse is what a caller gets from a node that speaks version 1.
+// ErrNoResponse means that the other node has sent no response to the preamble. A node that only speaks version 1
+// causes this error, because it closes a connection with a later version.
 var ErrNoResponse = errors.New("the connection ended without an answer")
 
-// version1For is how long a node is assumed to speak version 1.
-const version1For = 5 * time.Second
+// version1Lifetime is how long a node is assumed to speak version 1, before the current version is tried again.
+const version1Lifetime = 5 * time.Second
 
-// Dial connects to addr for one purpose. target is the id of the node expected there.
+// Dial opens a connection of the given kind to addr, and performs the handshake. target is the ID of the node that is
+// expected there, or "" for any. ctx only applies to the dial and the handshake.
+//
+// Until its cluster has an ID, a member may still run a release that only speaks version 1. So in that case, Dial falls
+// back on version 1 if it gets no response.
 func (m *Mux) Dial(ctx context.Context, kind byte, addr, target string) (net.Conn, error) {
 	if kind == KindRaft && m.handlers.DataFormat != nil && m.handlers.DataFormat() >= format.DataFormat2 {
 		return m.dialVersion(ctx, format2Protocol, kind, addr, target)
 	}
-	until, old := m.version1.Load(addr)
+	until, old := m.version1Until.Load(addr)
 	if !old || time.Now().After(until.(time.Time)) {
 		conn, err := m.dialVersion(ctx, ProtocolVersion, kind, addr, target)
 		if cluster, _ := m.handlers.Self(); !errors.Is(err, ErrNoResponse) || cluster != "" {
 			return conn, err
 		}
-		m.version1.Store(addr, time.Now().Add(version1For))
+		m.version1Until.Store(addr, time.Now().Add(version1Lifetime))
 	}
 	return m.dialVersion(ctx, 1, kind, addr, target)
 }
 
+// dialVersion is Dial with a given version of the preamble.
 func (m *Mux) dialVersion(ctx context.Context, version, kind byte, addr, target string) (net.Conn, error) {
-	raw, err := m.connectPromptly(ctx, addr)
+	raw, err := m.connectWithRedial(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
@@ -43,9 +49,9 @@ func (m *Mux) dialVersion(ctx context.Context, version, kind byte, addr, target 
 		raw.Close()
 		return nil, errs.ErrClosed
 	}
-	keep := context.AfterFunc(ctx, func() { raw.Close() })
+	stopClosing := context.AfterFunc(ctx, func() { raw.Close() })
 	conn, err := m.sendPreamble(ctx, raw, version, kind, target)
-	if !keep() {
+	if !stopClosing() { // ctx has ended, and closes the connection
 		err = fmt.Errorf("%s accepted the connection, but has not answered: %w", addr, ctx.Err())
 	}
 	if err != nil {
@@ -56,16 +62,18 @@ func (m *Mux) dialVersion(ctx context.Context, version, kind byte, addr, target 
 	return &muxConn{Conn: conn, done: make(chan struct{}), onClose: func() { m.untrack(raw) }}, nil
 }
 
-// redialEvery is how often a dial that gets no answer is repeated. The kernel would pause for up to four seconds.
-const redialEvery = 500 * time.Millisecond
+// redialInterval is how often a dial that gets no response is repeated. The kernel's own retransmissions would pause
+// for up to four seconds.
+const redialInterval = 500 * time.Millisecond
 
-// connectPromptly opens a connection soon after the path to addr begins to work. The first attempt goes on beside the
-// later ones, because the path may only be slow.
-func (m *Mux) connectPromptly(ctx context.Context, addr string) (net.Conn, error) {
+// connectWithRedial opens a connection, and succeeds soon after a broken path to addr begins to work. If the first
+// attempt takes longer than redialInterval, further attempts run beside it. The first is not canceled, because the path
+// may only be slow.
+func (m *Mux) connectWithRedial(ctx context.Context, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	repeated := make(chan net.Conn, 1)
-	timer := time.AfterFunc(redialEvery, func() {
+	timer := time.AfterFunc(redialInterval, func() {
 		repeated <- m.redial(ctx, addr)
 		cancel()
 	})
@@ -74,6 +82,7 @@ func (m *Mux) connectPromptly(ctx context.Context, addr string) (net.Conn, error
 		return conn, err
 	}
 	cancel()
+	// redial has started, so wait for it. If both have connected, keep only one of the connections.
 	other := <-repeated
 	if other == nil {
 		return conn, err
@@ -84,10 +93,10 @@ func (m *Mux) connectPromptly(ctx context.Context, addr string) (net.Conn, error
 	return other, nil
 }
 
-// redial returns nil if ctx ends first.
+// redial starts a dial every redialInterval until one succeeds. It returns nil if ctx ends first.
 func (m *Mux) redial(ctx context.Context, addr string) net.Conn {
 	for ctx.Err() == nil {
-		attempt, cancel := context.WithTimeout(ctx, redialEvery)
+		attempt, cancel := context.WithTimeout(ctx, redialInterval)
 		conn, err := m.connect(attempt, addr)
 		if err == nil {
 			cancel()
@@ -99,7 +108,8 @@ func (m *Mux) redial(ctx context.Context, addr string) net.Conn {
 	return nil
 }
 
-// IsPacketLoss reports whether an error means that packets to a node are being lost.
+// IsPacketLoss reports whether err suggests that packets to a node are being lost: it is a timeout, or there is no
+// route. A failed DNS lookup says nothing about the path to the node.
 func IsPacketLoss(err error) bool {
 	if errors.As(err, new(*net.DNSError)) {
 		return false

@@ -17,15 +17,15 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/telemetry"
 )
 
-// The first byte of a connection says what it is for. The values are part of the
-// wire protocol; never reuse them.
+// The kinds of connection. The first byte of the preamble is one of these. The values are part of the wire protocol, so
+// they must never be reused.
 const (
 	KindRaft     byte = 'R' // hashicorp/raft's network transport
 	KindRPC      byte = 'C' // calls between stores, net/rpc
 	KindLiveness byte = 'L' // hello, then echo; see liveness/hello.go
 	KindSidecar  byte = 'S' // data that is kept beside the log
 	KindArchive  byte = 'A' // the state, for a backup; since release 0.6.0
-	// KindRecoveries is open to other clusters too; see membership/exchange.go. Since release 0.7.0.
+	// KindRecoveries is open to other clusters too; see membership/recovery_exchange.go. Since release 0.7.0.
 	KindRecoveries byte = 'V'
 )
 
@@ -33,40 +33,41 @@ const (
 	// ProtocolVersion is the version of the preamble. Releases that speak version 1 don't support metadata.
 	// They may connect, and are dialed with version 1, until the cluster has metadata.
 	ProtocolVersion = 2
-	// format2Protocol has the same preamble. raft dials with it in data format 2, so that releases up to 0.6.0 hang up
-	// instead of storing what they cannot read.
+	// format2Protocol has the same preamble as ProtocolVersion. raft dials with it once the cluster uses data format 2,
+	// so that releases up to 0.6.0 close the connection instead of storing entries that they cannot read.
 	format2Protocol = 3
 	// HandshakeTimeout bounds the TLS handshake and the preamble.
 	HandshakeTimeout = 5 * time.Second
-	maxConns         = 1024 // far more than any reasonable cluster needs
-	maxUnidentified  = maxConns / 2
+	maxConns         = 1024         // while this many are open, no more are accepted; far more than a cluster needs
+	maxUnidentified  = maxConns / 2 // see addUnidentified
 )
 
-// Mux owns the node's only port and every connection to and from it, so that
-// closing it leaves nothing behind.
+// Mux owns the node's only port and tracks every connection to and from it, so that closing the Mux leaves nothing
+// behind. It is safe for concurrent use once SetHandlers has been called.
 type Mux struct {
-	id        string
-	Addr      string
+	id        string // of this node
+	Addr      string // at which other nodes reach this one
 	connect   func(ctx context.Context, addr string) (net.Conn, error)
-	TLS       *TLSFiles
+	TLS       *TLSFiles // nil for plain connections
 	log       *slog.Logger
 	ln        net.Listener
-	raftConns chan net.Conn
-	serve     map[byte]func(conn net.Conn, from string)
+	raftConns chan net.Conn                             // hands accepted connections to raft
+	serve     map[byte]func(conn net.Conn, from string) // the handler for each kind of connection
 	handlers  Handlers
 
-	refused telemetry.RecentMessages // callers that were refused, with the reason
+	refused telemetry.RecentMessages // recently rejected callers, with the reason
 
-	version1 sync.Map // address → time.Time until which its node is assumed to speak version 1
+	version1Until sync.Map // from an address to the time.Time until which its node is assumed to speak version 1
 
-	ctx            context.Context // canceled by Close; aborts hanging dials
-	cancel         context.CancelFunc
-	closed         <-chan struct{} // ctx.Done()
-	wg             sync.WaitGroup
-	mu             sync.Mutex
-	conns          map[net.Conn]Connection
-	raftConnCounts map[string]int // number of raft connections from each node
-	// unidentified are connections whose callers have not identified themselves yet, oldest first.
+	ctx    context.Context // canceled by Close; aborts hanging dials
+	cancel context.CancelFunc
+	closed <-chan struct{} // ctx.Done()
+	wg     sync.WaitGroup  // acceptLoop, and the handlers of accepted connections
+
+	mu             sync.Mutex              // guards the fields below
+	conns          map[net.Conn]Connection // keyed by the connection below TLS; nil after Close
+	raftConnCounts map[string]int          // the number of raft connections from each node
+	// unidentified has the accepted connections whose preamble has not been processed yet, oldest first.
 	unidentified []net.Conn
 }
 
@@ -82,22 +83,24 @@ type Config struct {
 
 // Handlers connects a mux to the rest of the node.
 type Handlers struct {
-	RPC, Liveness, Sidecar, Archive, Recoveries func(conn net.Conn, from string) // serve a connection of that kind
+	// Each of these serves one connection of its kind, from the node with the ID from. The connection is closed when
+	// the handler returns.
+	RPC, Liveness, Sidecar, Archive, Recoveries func(conn net.Conn, from string)
 
-	MemberAt  func(addr string) string // id of the member at an address, or ""
-	Authorize func(Caller) error       // nil if the caller may connect
+	MemberAt  func(addr string) string // returns the ID of the member at an address, or ""
+	Authorize func(Caller) error       // returns nil if the caller may connect
 	OnRemoved func()                   // called when a member rejects this node as a non-member
-	// OnForeignCall is called when an authenticated node of another cluster dials this one by its id, and OnForeignResponse when
+	// OnForeignCall is called when an authenticated node of another cluster dials this one by its ID, and OnForeignResponse when
 	// this node probes a node that turns out to be in another cluster. Both are optional.
 	OnForeignCall     func(Caller)
 	OnForeignResponse func(id string)
-	// Self returns this node's cluster id and log position.
+	// Self returns the cluster ID and the log position that this node sends in its preambles.
 	Self func() (cluster string, log format.Position)
-	// DataFormat returns that of the cluster. Optional.
+	// DataFormat returns the cluster's data format. It is optional.
 	DataFormat func() uint32
 }
 
-// NewMux takes over the listener. Call Handle, and then Start.
+// NewMux returns a Mux that owns cfg.Listener. The caller must call SetHandlers, and then Start.
 func NewMux(cfg Config) *Mux {
 	ctx, cancel := context.WithCancel(context.Background())
 	m := &Mux{
@@ -111,11 +114,11 @@ func NewMux(cfg Config) *Mux {
 	return m
 }
 
-// SetHandlers sets the handlers, before any connection is opened.
+// SetHandlers sets the handlers. It must be called before Start and Dial.
 func (m *Mux) SetHandlers(h Handlers) {
 	m.handlers = h
 	m.serve = map[byte]func(net.Conn, string){
-		KindRaft: m.offerRaft, KindRPC: h.RPC, KindLiveness: h.Liveness, KindSidecar: h.Sidecar, KindArchive: h.Archive,
+		KindRaft: m.handOverToRaft, KindRPC: h.RPC, KindLiveness: h.Liveness, KindSidecar: h.Sidecar, KindArchive: h.Archive,
 		KindRecoveries: h.Recoveries,
 	}
 }
@@ -125,6 +128,7 @@ func (m *Mux) Start() {
 	m.wg.Go(m.acceptLoop)
 }
 
+// acceptLoop accepts connections until the Mux is closed, and serves each on a goroutine of its own.
 func (m *Mux) acceptLoop() {
 	backoff := retry.Exponential{Min: 5 * time.Millisecond, Max: time.Second}
 	for {
@@ -140,7 +144,7 @@ func (m *Mux) acceptLoop() {
 				return
 			}
 			m.addUnidentified(conn)
-			m.wg.Go(func() { m.accepted(conn) })
+			m.wg.Go(func() { m.serveConn(conn) })
 			continue
 		}
 		select {
@@ -158,7 +162,8 @@ func (m *Mux) acceptLoop() {
 	}
 }
 
-func (m *Mux) accepted(raw net.Conn) {
+// serveConn performs the handshake on an accepted connection, and then runs the handler for its kind.
+func (m *Mux) serveConn(raw net.Conn) {
 	defer m.untrack(raw)
 	raw.SetDeadline(time.Now().Add(HandshakeTimeout))
 	conn, kind, from, err := m.readPreamble(raw)
@@ -167,7 +172,9 @@ func (m *Mux) accepted(raw net.Conn) {
 		raw.Close()
 		level := slog.LevelWarn
 		host, _, _ := net.SplitHostPort(raw.RemoteAddr().String())
-		if m.refused.SeenRecently(host+withoutPorts(err)) || errors.Is(err, io.EOF) || errors.Is(err, errs.ErrNotAdmitted) || errors.Is(err, errs.ErrRemoved) { // Status reports these, and the other nodes keep trying
+		// Rejected nodes keep dialing, so don't warn of repeats, or of the conditions that the node's status reports.
+		expected := errors.Is(err, io.EOF) || errors.Is(err, errs.ErrNotAdmitted) || errors.Is(err, errs.ErrRemoved)
+		if m.refused.SeenRecently(host+withoutPorts(err)) || expected {
 			level = slog.LevelDebug
 		}
 		m.log.Log(context.Background(), level, "raftstore: connection refused", "remote", raw.RemoteAddr().String(), "error", err)
@@ -179,7 +186,8 @@ func (m *Mux) accepted(raw net.Conn) {
 	tc.Close()
 }
 
-// withoutPorts returns an error's text without addresses, so that it is the same for every connection.
+// withoutPorts returns an error's text without the addresses that a net.OpError adds, so that it is the same for every
+// connection from a host.
 func withoutPorts(err error) string {
 	if op, ok := errors.AsType[*net.OpError](err); ok {
 		err = op.Err
@@ -189,19 +197,20 @@ func withoutPorts(err error) string {
 
 // Connection describes an open connection.
 type Connection struct {
-	Kind   byte
-	From   string    // the id of the node that has opened it; "" if this node did, or if it is not known yet
-	To     string    // the id of the node that this one has dialed, or ""
-	Dialed time.Time // when it did
+	Kind   byte      // 0 for an accepted connection whose preamble has not arrived yet
+	From   string    // the ID of the node that has opened it; "" if this node did, or if it is not known yet
+	To     string    // the ID of the node that this one has dialed, or ""
+	Dialed time.Time // when this node dialed it; zero for an accepted connection
 }
 
-func (m *Mux) track(c net.Conn, about Connection) bool {
+// track registers an open connection. It returns false if the Mux is closed, in which case the caller must close c.
+func (m *Mux) track(c net.Conn, info Connection) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.conns == nil {
 		return false
 	}
-	m.conns[c] = about
+	m.conns[c] = info
 	return true
 }
 
@@ -211,6 +220,7 @@ func (m *Mux) untrack(c net.Conn) {
 	m.mu.Unlock()
 }
 
+// setCaller records the kind and the caller of an accepted connection, unless it is no longer tracked.
 func (m *Mux) setCaller(c net.Conn, kind byte, from string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -219,13 +229,13 @@ func (m *Mux) setCaller(c net.Conn, kind byte, from string) {
 	}
 }
 
-// Disconnect closes the connections that match.
+// Disconnect closes the connections for which matches returns true. It calls matches without holding a lock.
 func (m *Mux) Disconnect(matches func(Connection) bool) {
 	m.mu.Lock()
 	conns := maps.Clone(m.conns)
 	m.mu.Unlock() // matches may take other locks
-	for c, about := range conns {
-		if matches(about) {
+	for c, info := range conns {
+		if matches(info) {
 			c.Close()
 		}
 	}
@@ -256,7 +266,7 @@ func (m *Mux) NumConnections() int {
 	return len(m.conns)
 }
 
-// Close closes the port and all connections at once.
+// Close closes the port and all connections, and aborts running dials. It does not wait for the handlers; see Wait.
 func (m *Mux) Close() {
 	m.mu.Lock()
 	conns := m.conns
@@ -272,12 +282,12 @@ func (m *Mux) Close() {
 // Wait waits, after Close, until the handlers of all connections have returned.
 func (m *Mux) Wait() { m.wg.Wait() }
 
-// muxConn signals when it is closed.
+// muxConn is an established connection that signals when it is closed.
 type muxConn struct {
 	net.Conn
 	once    sync.Once
-	done    chan struct{}
-	onClose func()
+	done    chan struct{} // closed by the first Close
+	onClose func()        // called by the first Close; may be nil
 }
 
 func (c *muxConn) Close() error {

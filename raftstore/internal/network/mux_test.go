@@ -64,7 +64,7 @@ func TestIdleConnectionsDoNotKeepNodesOut(t *testing.T) {
 	c.Close()
 }
 
-// The leader's condition asks the liveness monitor, which hangs up while it holds its own lock.
+// The leader's condition asks the liveness monitor, which disconnects while it holds its own lock.
 func TestTheConditionOfHangUpMayTakeOtherLocks(t *testing.T) {
 	conn, _ := net.Pipe()
 	m := &Mux{conns: map[net.Conn]Connection{conn: {}}}

@@ -15,28 +15,40 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
+// After the TLS handshake, if any, the caller sends a preamble:
+//
+//	kind          1 byte
+//	version       1 byte
+//	caller        the caller's node ID
+//	target        the ID of the node that the caller expects
+//	cluster       the caller's cluster ID; since version 2
+//	log position  term and index, 8 bytes each, big-endian; since version 2
+//
+// Each ID is preceded by its length in one byte, and may be empty. An empty target accepts any node. Since version 2,
+// the other node responds with a zero byte, or with the length and the text of its reason for rejecting the caller. In
+// version 1, it just closes the connection of a rejected caller.
+
 // Caller is what a connection's preamble says about its caller.
 type Caller struct {
 	Kind     byte
-	Protocol byte
+	Protocol byte // the version of the preamble
 	ID       string
-	Cluster  string // "" if it has none, or speaks version 1
-	Log      format.Position
+	Cluster  string          // "" if it has none, or speaks version 1
+	Log      format.Position // up to where it knows that it has been a member; zero in version 1
 }
 
-// readPreamble does the TLS handshake and reads the preamble: kind, protocol version,
-// the caller's id, the id it expects here ("" = any) and, since version 2, the
-// caller's cluster and how far its log reaches. The answer is a zero byte, or the
-// length and text of a refusal; in version 1, the connection of a refused caller
-// is just closed.
+// readPreamble performs the accepting side of the handshake. It returns the connection to use from then on, its kind,
+// and the caller's ID, or an error if the caller is rejected.
 func (m *Mux) readPreamble(conn net.Conn) (net.Conn, byte, string, error) {
 	raw := conn
 	if m.TLS != nil {
-		tc := tls.Server(conn, m.TLS.server())
+		tc := tls.Server(conn, m.TLS.serverConfig())
 		if err := tc.Handshake(); err != nil {
 			return nil, 0, "", fmt.Errorf("TLS: %w", err)
 		}
-		if tc.ConnectionState().ServerName == nextCertificateName { // it was checked against CAs that are not in use yet
+		// This handshake was only an exchange of certificates. The caller may have been verified against CAs that are
+		// not in use yet, so it must not get any further.
+		if tc.ConnectionState().ServerName == nextCertificateName {
 			return nil, 0, "", io.EOF
 		}
 		conn = tc
@@ -48,36 +60,41 @@ func (m *Mux) readPreamble(conn net.Conn) (net.Conn, byte, string, error) {
 	if m.serve[head[0]] == nil || head[1] < 1 || head[1] > format2Protocol {
 		return nil, 0, "", fmt.Errorf("not a raftstore peer, or another protocol version (first bytes % x)", head)
 	}
-	from, err := readShort(conn)
+	from, err := readID(conn)
 	if err != nil {
 		return nil, 0, "", err
 	}
-	target, err := readShort(conn)
+	target, err := readID(conn)
 	if err != nil {
 		return nil, 0, "", err
 	}
-	m.setCaller(raw, head[0], from) // before the check, so that a node removed after it is disconnected
+	// Record the caller before it is authorized, so that Disconnect finds this connection if the caller is removed
+	// right afterward.
+	m.setCaller(raw, head[0], from)
 	c := Caller{Kind: head[0], Protocol: head[1], ID: from}
 	if c.Protocol > 1 {
-		if c.Cluster, err = readShort(conn); err != nil {
+		if c.Cluster, err = readID(conn); err != nil {
 			return nil, 0, "", err
 		}
 		if err := binary.Read(conn, binary.BigEndian, &c.Log); err != nil {
 			return nil, 0, "", err
 		}
 	}
-	err = m.check(conn, c, target)
+	err = m.checkCaller(conn, c, target)
 	if c.Protocol > 1 {
-		err = errors.Join(err, answer(conn, err))
+		err = errors.Join(err, writeResponse(conn, err))
 	}
 	return conn, c.Kind, c.ID, err
 }
 
-func (m *Mux) check(conn net.Conn, c Caller, target string) error {
+// checkCaller returns nil if the caller may connect. It must have reached the node that it expects and, with TLS, have
+// a certificate for the ID that it claims. Except for KindRecoveries, it must also not belong to another cluster, and
+// pass Handlers.Authorize.
+func (m *Mux) checkCaller(conn net.Conn, c Caller, target string) error {
 	if target != "" && target != m.id {
 		return fmt.Errorf("%w: %q dialled %q, but this is %q", errs.ErrWrongNode, c.ID, target, m.id)
 	}
-	if tc, ok := conn.(*tls.Conn); ok && !names(tc.ConnectionState().PeerCertificates[0], c.ID) {
+	if tc, ok := conn.(*tls.Conn); ok && !namesNode(tc.ConnectionState().PeerCertificates[0], c.ID) {
 		return fmt.Errorf("%w: certificate does not name node %q", errs.ErrUntrusted, c.ID)
 	}
 	if c.Kind == KindRecoveries {
@@ -94,8 +111,9 @@ func (m *Mux) check(conn net.Conn, c Caller, target string) error {
 	return m.handlers.Authorize(c)
 }
 
-// answer tells the caller whether it may connect.
-func answer(conn net.Conn, refusal error) error {
+// writeResponse tells the caller whether it may connect. refusal is nil if it may. Its text is cut to the 255 bytes
+// that a length of one byte allows.
+func writeResponse(conn net.Conn, refusal error) error {
 	text := ""
 	if refusal != nil {
 		text = refusal.Error()
@@ -105,6 +123,8 @@ func answer(conn net.Conn, refusal error) error {
 	return err
 }
 
+// sendPreamble performs the dialing side of the handshake, and returns the connection to use from then on. If the other
+// node rejects this one as removed or as part of another cluster, it also tells the handlers.
 func (m *Mux) sendPreamble(ctx context.Context, conn net.Conn, version, kind byte, target string) (net.Conn, error) {
 	deadline := time.Now().Add(HandshakeTimeout)
 	if d, ok := ctx.Deadline(); ok && d.Before(deadline) {
@@ -112,7 +132,7 @@ func (m *Mux) sendPreamble(ctx context.Context, conn net.Conn, version, kind byt
 	}
 	conn.SetDeadline(deadline)
 	if m.TLS != nil {
-		tc := tls.Client(conn, m.TLS.client(target))
+		tc := tls.Client(conn, m.TLS.clientConfig(target))
 		if err := tc.HandshakeContext(ctx); err != nil {
 			return nil, fmt.Errorf("TLS with %q: %w", target, err)
 		}
@@ -129,7 +149,7 @@ func (m *Mux) sendPreamble(ctx context.Context, conn net.Conn, version, kind byt
 		return nil, err
 	}
 	if version > 1 {
-		if err := readAnswer(conn, m.id); err != nil {
+		if err := readResponse(conn, m.id); err != nil {
 			if errors.Is(err, errs.ErrRemoved) {
 				m.handlers.OnRemoved()
 			}
@@ -142,8 +162,9 @@ func (m *Mux) sendPreamble(ctx context.Context, conn net.Conn, version, kind byt
 	return conn, conn.SetDeadline(time.Time{})
 }
 
-// readAnswer returns the refusal that the node with this id has received, if any.
-func readAnswer(conn io.Reader, id string) error {
+// readResponse reads the response to a preamble from this node, whose ID is id. It returns nil if the node is accepted.
+// A rejection wraps errs.ErrRefused and, where the text starts with that of a known error, that error too.
+func readResponse(conn io.Reader, id string) error {
 	var n [1]byte
 	if _, err := io.ReadFull(conn, n[:]); err != nil {
 		return fmt.Errorf("%w: %w", ErrNoResponse, err)
@@ -156,22 +177,23 @@ func readAnswer(conn io.Reader, id string) error {
 		return err
 	}
 	for _, known := range []error{errs.ErrWrongCluster, errs.ErrWrongNode, errs.ErrUntrusted, errs.ErrRemoved} {
-		if why, ok := strings.CutPrefix(string(text), known.Error()+": "); ok {
-			if errors.Is(known, errs.ErrRemoved) && !strings.HasPrefix(why, id+" ") {
+		if reason, ok := strings.CutPrefix(string(text), known.Error()+": "); ok {
+			if errors.Is(known, errs.ErrRemoved) && !strings.HasPrefix(reason, id+" ") {
 				break // the other node reports its own removal
 			}
-			return fmt.Errorf("%w: %w: %s", errs.ErrRefused, known, why)
+			return fmt.Errorf("%w: %w: %s", errs.ErrRefused, known, reason)
 		}
 	}
 	return fmt.Errorf("%w: %s", errs.ErrRefused, text)
 }
 
-func readShort(r io.Reader) (string, error) {
+// readID reads a node ID or a cluster ID, which is preceded by its length and may be empty.
+func readID(r io.Reader) (string, error) {
 	var n [1]byte
 	if _, err := io.ReadFull(r, n[:]); err != nil {
 		return "", err
 	}
-	if n[0] > 63 { // ValidID refuses it too
+	if n[0] > maxIDLen {
 		return "", errors.New("node id too long in preamble")
 	}
 	b := make([]byte, n[0])
@@ -184,13 +206,17 @@ func readShort(r io.Reader) (string, error) {
 	return string(b), nil
 }
 
-// ValidID reports whether id can name a node.
+// maxIDLen is the maximum length of an ID, in bytes.
+const maxIDLen = 63
+
+// ValidID reports whether id can name a node: it must consist of 1 to 63 ASCII letters, digits, dots, underscores and
+// hyphens.
 func ValidID(id string) bool {
-	if len(id) == 0 || len(id) > 63 {
+	if len(id) == 0 || len(id) > maxIDLen {
 		return false
 	}
 	for _, r := range id {
-		ok := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '.' || r == '_' || r == '-'
+		ok := (r >= 'a' && r <= 'z') || (r >= 'A' && r <= 'Z') || (r >= '0' && r <= '9') || r == '.' || r == '_' || r == '-'
 		if !ok {
 			return false
 		}

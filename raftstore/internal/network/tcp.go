@@ -6,11 +6,12 @@ import (
 	"time"
 )
 
-// keepAlive makes the kernel drop a peer that has been silent for about 10 s. The probes are frequent, because only
-// they end the wait for an answer from a host that has rebooted.
+// keepAlive makes the kernel drop a connection whose peer has been silent for about 10 s. The probes are frequent,
+// because nothing else ends the wait for a response from a host that has rebooted.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second, Count: 9}
 
-// ListenTCP opens a TCP port.
+// ListenTCP opens a TCP port, whose connections use keep-alive probes. The port can be opened again right after the
+// listener is closed.
 func ListenTCP(addr string) (net.Listener, error) {
 	ln, err := listenTCP(net.ListenConfig{KeepAliveConfig: keepAlive}, addr)
 	if err != nil {
@@ -19,7 +20,7 @@ func ListenTCP(addr string) (net.Listener, error) {
 	return tcpListener{ln.(*net.TCPListener)}, nil
 }
 
-// DialTCP connects to a TCP port.
+// DialTCP opens a TCP connection that uses keep-alive probes.
 func DialTCP(ctx context.Context, addr string) (net.Conn, error) {
 	d := net.Dialer{KeepAliveConfig: keepAlive}
 	return d.DialContext(ctx, "tcp", addr)
@@ -36,14 +37,16 @@ func (l tcpListener) Close() error {
 	return l.TCPListener.Close()
 }
 
-// WriteChunkSize is how many bytes a connection must send within one timeout.
+// WriteChunkSize is how many bytes WriteInChunks must be able to send within one timeout.
 const WriteChunkSize = 64 << 10
 
-// WriteInChunks writes all of p, however long that takes, unless a chunk takes longer than limit.
-func WriteInChunks(c net.Conn, p []byte, limit time.Duration) (written int, err error) {
+// WriteInChunks writes all of p, and fails if any chunk takes longer than timeout. Unlike a single deadline, that lets
+// a large message cross a slow link, and still detects a peer that has stopped reading. It leaves a write deadline set
+// on c.
+func WriteInChunks(c net.Conn, p []byte, timeout time.Duration) (written int, err error) {
 	for err == nil && written < len(p) {
 		var n int
-		c.SetWriteDeadline(time.Now().Add(limit))
+		c.SetWriteDeadline(time.Now().Add(timeout))
 		n, err = c.Write(p[written:min(len(p), written+WriteChunkSize)])
 		written += n
 	}

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// listenTCP tries for a second, because a child process that is just being started
-// may still hold a copy of the previous listener.
+// listenTCP opens a port. If the address is in use, it retries for about a second, because a child process that is just
+// being started may still hold a copy of the previous listener.
 func listenTCP(lc net.ListenConfig, addr string) (net.Listener, error) {
 	for wait := time.Millisecond; ; wait *= 2 {
 		ln, err := lc.Listen(context.Background(), "tcp", addr)

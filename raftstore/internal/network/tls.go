@@ -15,15 +15,19 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
-// TLSPaths is a raftstore.TLSConfig.
+// TLSPaths names a node's PEM files. It must stay convertible from raftstore.TLSConfig.
 type TLSPaths struct{ CertFile, KeyFile, CAFile string }
 
-// TLSFiles holds the parsed contents of a node's certificate, key and CA files.
+// TLSFiles holds a node's certificate, key and trusted CAs, and reloads them when their files change. A reload only
+// affects new connections. It is rejected if the new certificate is unusable, and postponed if it would cut the node
+// off from the majority; see tls_peers.go.
+//
+// Only one goroutine may call Refresh. The other methods are safe for concurrent use.
 type TLSFiles struct {
 	cfg TLSPaths
 	id  string // the node id that new certificates must name
 
-	mu    sync.Mutex
+	mu    sync.Mutex // guards the fields from cert to nextRoots
 	cert  *tls.Certificate
 	ca    *x509.Certificate // the CA that signed cert; nil if it isn't in CAFile
 	roots *x509.CertPool
@@ -32,11 +36,12 @@ type TLSFiles struct {
 	// trusted is false if the node started with a certificate that its own CA file rejects. That can work, for
 	// example in a single-node cluster, so the CA file then says nothing about the next certificate.
 	trusted bool
-	// next is a certificate that waits for the other members to change their CA too, or nil. nextRoots come with it.
+	// next is a certificate that is postponed until the other members are ready for it, or nil. nextRoots are the CAs
+	// that come with it.
 	next      *tls.Certificate
 	nextRoots *x509.CertPool
 
-	// Used by Refresh.
+	// Only Refresh uses these.
 	files   filewatch.Files
 	refused error // why the new files can't be used, until that is reported
 }
@@ -44,16 +49,19 @@ type TLSFiles struct {
 // NewTLSFiles reads the files of node id. The initial certificate may name another node, because nobody
 // checks it in a single-node cluster. A reloaded certificate must name this node.
 func NewTLSFiles(cfg TLSPaths, id string) (*TLSFiles, error) {
-	f := &TLSFiles{cfg: cfg, host: func() string { return "" }, files: filewatch.Files{Paths: []string{cfg.CertFile, cfg.KeyFile, cfg.CAFile}}}
+	f := &TLSFiles{
+		cfg: cfg, host: func() string { return "" }, files: filewatch.Files{Paths: []string{cfg.CertFile, cfg.KeyFile, cfg.CAFile}},
+	}
 	contents, err := f.files.Changed()
 	if err != nil {
 		return nil, fmt.Errorf("raftstore: TLS file: %w", err)
 	}
-	err = f.use(contents, nil)
+	err = f.load(contents, nil)
 	f.id = id
 	return f, err
 }
 
+// current returns the certificate and the CAs that are in use.
 func (f *TLSFiles) current() (*tls.Certificate, *x509.CertPool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -66,18 +74,21 @@ func (f *TLSFiles) KeyPair() *tls.Certificate {
 	return cert
 }
 
-// RequireHost sets a function that returns the host to pass to certs.CheckHost, or "".
+// RequireHost sets a function that returns the host name that a renewed certificate must keep, or "" for none; see
+// certs.CheckHost.
 func (f *TLSFiles) RequireHost(host func() string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.host = host
 }
 
-// Refresh reloads the files if they have changed. It reports unusable files once, and only if they are still
-// the same at the next check, since an operator may be in the middle of replacing them. It calls peers if the
-// CAs or the certificate have changed.
+// Refresh reloads the files if they have changed, and reports whether they are now in use. If the CAs or the
+// certificate have changed, it calls peers to find out whether the other members are ready.
+//
+// An operator may be in the middle of replacing the files. So Refresh returns the error for unusable files only if they
+// are still the same at the next call, and only once.
 func (f *TLSFiles) Refresh(peers CertificateExchangeFunc) (renewed bool, err error) {
-	renewed, err = f.files.Reload(func(contents [][]byte) error { return f.use(contents, peers) })
+	renewed, err = f.files.Reload(func(contents [][]byte) error { return f.load(contents, peers) })
 	if !renewed && err == nil {
 		err, f.refused = f.refused, nil
 		f.setError(f.files.Err())
@@ -110,9 +121,10 @@ func (f *TLSFiles) setError(err error) {
 	f.err = err
 }
 
-// use parses the contents of the files and makes them current. If it refuses the certificate, it still takes a CA
-// file that suits the old one, because the other nodes may be about to change their CA.
-func (f *TLSFiles) use(contents [][]byte, peers CertificateExchangeFunc) error {
+// load parses the contents of the certificate, key and CA files, in that order, and puts them to use. If it rejects or
+// postpones the certificate, it still adopts a CA file that suits the old one, because the other nodes may be about to
+// change their CA. peers is not called for the initial load.
+func (f *TLSFiles) load(contents [][]byte, peers CertificateExchangeFunc) error {
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(contents[2]) {
 		return fmt.Errorf("raftstore: TLS CA: no certificate in %s", f.cfg.CAFile)
@@ -122,17 +134,18 @@ func (f *TLSFiles) use(contents [][]byte, peers CertificateExchangeFunc) error {
 	if err == nil {
 		offered = &cert
 	}
-	answers := sync.OnceValue(func() []PeerCertificate { return peers(offered) })
-	peersErr := f.checkPeers(roots, answers)
-	trustErr := f.checkTrusted(offered, answers)
+	// Ask the other members at most once, and before mu is taken.
+	peerCerts := sync.OnceValue(func() []PeerCertificate { return peers(offered) })
+	peersErr := f.checkPeers(roots, peerCerts)
+	trustErr := f.checkTrusted(offered, peerCerts)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.next, f.nextRoots = nil, nil
 	if err == nil && f.cert != nil {
 		err = f.checkRenewal(&cert, roots, signer(&cert, contents[2]))
 	}
-	wait := cmp.Or(peersErr, trustErr)
-	if err == nil && wait == nil {
+	waitErr := cmp.Or(peersErr, trustErr)
+	if err == nil && waitErr == nil {
 		f.set(&cert, roots, contents[2])
 		return nil
 	}
@@ -143,23 +156,27 @@ func (f *TLSFiles) use(contents [][]byte, peers CertificateExchangeFunc) error {
 		return fmt.Errorf("raftstore: TLS certificate: %w", err)
 	}
 	f.next, f.nextRoots = &cert, roots
-	return wait
+	return waitErr
 }
 
+// set puts a certificate and the CAs from caFile to use. The caller holds mu.
 func (f *TLSFiles) set(cert *tls.Certificate, roots *x509.CertPool, caFile []byte) {
 	f.cert, f.ca, f.roots = cert, signer(cert, caFile), roots
 	err := certs.CheckTrust(cert, roots)
 	invalid, ok := errors.AsType[x509.CertificateInvalidError](err)
-	f.trusted = err == nil || ok && invalid.Reason == x509.Expired && f.ca != nil
+	// A certificate that has only expired still shows that the CA file is the right one to check its successor against.
+	f.trusted = err == nil || (ok && invalid.Reason == x509.Expired && f.ca != nil)
 }
 
-// checkRenewal returns why cert and roots must not replace those in use, or nil. ca is the signer of cert, or nil.
+// checkRenewal returns an error if cert and roots must not replace those in use. ca is the signer of cert, or nil. The
+// caller holds mu.
 func (f *TLSFiles) checkRenewal(cert *tls.Certificate, roots *x509.CertPool, ca *x509.Certificate) error {
 	chain := slices.Clone(cert.Certificate)
 	if ca != nil {
 		chain = append(chain, ca.Raw)
 	}
-	err := cmp.Or(checkName(cert.Leaf, f.id), certs.CheckRenewal(f.cert.Leaf, cert.Leaf), certs.CheckHost(f.cert.Leaf, cert.Leaf, f.host()), filewatch.CheckValid(chain...))
+	err := cmp.Or(checkName(cert.Leaf, f.id), certs.CheckRenewal(f.cert.Leaf, cert.Leaf),
+		certs.CheckHost(f.cert.Leaf, cert.Leaf, f.host()), filewatch.CheckValid(chain...))
 	if err != nil || !f.trusted {
 		return err
 	}
@@ -173,7 +190,7 @@ func (f *TLSFiles) checkRenewal(cert *tls.Certificate, roots *x509.CertPool, ca 
 	}
 }
 
-// signer returns the CA in a PEM file that signed cert, or nil.
+// signer returns the CA in a PEM file that has signed the last certificate in cert's chain, or nil.
 func signer(cert *tls.Certificate, file []byte) *x509.Certificate {
 	signed, err := x509.ParseCertificate(cert.Certificate[len(cert.Certificate)-1])
 	for block, rest := pem.Decode(file); err == nil && block != nil; block, rest = pem.Decode(rest) {
@@ -184,9 +201,9 @@ func signer(cert *tls.Certificate, file []byte) *x509.Certificate {
 	return nil
 }
 
-// server returns the accepting side's configuration. The client's identity is
-// checked after the handshake, against the id in its preamble.
-func (f *TLSFiles) server() *tls.Config {
+// serverConfig returns the accepting side's configuration, which looks up the current files for each handshake. It
+// verifies the client's chain. The client's identity is checked after the handshake, against the ID in its preamble.
+func (f *TLSFiles) serverConfig() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
 		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
@@ -204,10 +221,10 @@ func (f *TLSFiles) server() *tls.Config {
 	}
 }
 
-// client returns the configuration for dialing node target; "" accepts any node
-// of our CA. VerifyConnection replaces the verification by crypto/tls, because
-// node ids are not host names and the roots may have been reloaded.
-func (f *TLSFiles) client(target string) *tls.Config {
+// clientConfig returns the configuration for dialing the node target; "" accepts any node that the CAs trust.
+// VerifyConnection replaces the verification by crypto/tls, because node IDs are not host names and the roots may have
+// been reloaded.
+func (f *TLSFiles) clientConfig(target string) *tls.Config {
 	cert, roots := f.current()
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS13,
@@ -219,6 +236,7 @@ func (f *TLSFiles) client(target string) *tls.Config {
 	}
 }
 
+// verifyServer returns errs.ErrUntrusted unless the peer's certificate chains up to roots, and names the node target.
 func verifyServer(cs tls.ConnectionState, roots *x509.CertPool, target string) error {
 	inter := x509.NewCertPool()
 	for _, c := range cs.PeerCertificates[1:] {
@@ -240,14 +258,14 @@ func verifyServer(cs tls.ConnectionState, roots *x509.CertPool, target string) e
 
 // checkName returns an error if a certificate is not for node id; "" stands for any node.
 func checkName(leaf *x509.Certificate, id string) error {
-	if id != "" && !names(leaf, id) {
+	if id != "" && !namesNode(leaf, id) {
 		return fmt.Errorf("certificate is for %q %q, not for node %q", leaf.Subject.CommonName, leaf.DNSNames, id)
 	}
 	return nil
 }
 
-// names reports whether a certificate is for a node id. It must match exactly;
+// namesNode reports whether a certificate has the node ID as its common name or as a DNS name. The match must be exact;
 // there are no wildcards.
-func names(c *x509.Certificate, id string) bool {
+func namesNode(c *x509.Certificate, id string) bool {
 	return c.Subject.CommonName == id || slices.Contains(c.DNSNames, id)
 }

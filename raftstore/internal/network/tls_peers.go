@@ -16,6 +16,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/filewatch"
 )
 
+// An operator may replace the certificates and CAs of the nodes in any order. A node that switched too early would be
+// cut off from the others. So before it switches, it exchanges certificates with the other members, and checks both
+// directions: that its new CAs trust a majority (checkPeers), and that a majority trusts its new certificate
+// (checkTrusted). Until then, it keeps its old files in use and tries again.
+
 // nextCertificateName is the TLS server name that asks a node for the certificate that it is waiting to use.
 // Without it, members that all got a new CA at once would wait for each other.
 const nextCertificateName = "next-certificate.invalid"
@@ -24,36 +29,44 @@ const nextCertificateName = "next-certificate.invalid"
 type PeerCertificate struct {
 	ID    string
 	Voter bool
-	Chain []*x509.Certificate // empty if the member did not answer
-	// Trusts means that the member accepts the certificate that it was offered, or is waiting to.
+	Chain []*x509.Certificate // empty if the member did not respond
+	// Trusts means that the member accepts the certificate that it was offered, with the CAs that it uses or is waiting
+	// to use.
 	Trusts bool
 }
 
-// CertificateExchangeFunc offers a certificate to the other members. It returns all members, including this node.
+// CertificateExchangeFunc offers a certificate to the other members, and returns theirs. The result lists all members,
+// including this node.
 type CertificateExchangeFunc func(offered *tls.Certificate) []PeerCertificate
 
-// ExchangeCertificates offers a certificate to a member, and asks for the member's. It sends nothing after the handshake.
-func (m *Mux) ExchangeCertificates(ctx context.Context, id, addr string, offered *tls.Certificate) (chain []*x509.Certificate, trusts bool) {
+// ExchangeCertificates performs a TLS handshake with the member id, in which this node presents offered. It returns the
+// member's chain, unverified, and whether the member has accepted the offer. chain is nil if the handshake fails. No
+// data is sent after the handshake.
+func (m *Mux) ExchangeCertificates(
+	ctx context.Context, id, addr string, offered *tls.Certificate,
+) (chain []*x509.Certificate, trusts bool) {
 	raw, err := m.connect(ctx, addr)
 	if err != nil {
 		return nil, false
 	}
 	defer raw.Close()
 	defer context.AfterFunc(ctx, func() { raw.Close() })()
-	cfg := m.TLS.client(id)
+	cfg := m.TLS.clientConfig(id)
 	cfg.Certificates = []tls.Certificate{*offered}
 	cfg.ServerName, cfg.VerifyConnection = nextCertificateName, nil // checkPeers verifies it
 	conn := tls.Client(raw, cfg)
 	if conn.HandshakeContext(ctx) != nil {
 		return nil, false
 	}
-	// The member checks the offer only now. It sends an alert, or else closes the connection. Release 0.5.0 waits for
-	// our end first. Sending that at once could reset the connection of a later release.
+	// In TLS 1.3, the member verifies the offer only after the client's handshake is complete. It then sends an alert,
+	// or else closes the connection. Release 0.5.0 waits for this side to close first, but doing that at once could
+	// reset the connection of a later release.
 	defer time.AfterFunc(time.Second/2, func() { _ = conn.CloseWrite() }).Stop() // a failure shows in Read
 	_, err = conn.Read(make([]byte, 1))
 	return conn.ConnectionState().PeerCertificates, errors.Is(err, io.EOF)
 }
 
+// trustedBy reports whether a node with these CAs would accept the member's certificate. p.Chain must not be empty.
 func (p PeerCertificate) trustedBy(roots *x509.CertPool) bool {
 	return verifyServer(tls.ConnectionState{PeerCertificates: p.Chain}, roots, p.ID) == nil
 }
@@ -65,75 +78,78 @@ func (f *TLSFiles) upcoming() (*tls.Certificate, *x509.CertPool) {
 	return cmp.Or(f.next, f.cert), cmp.Or(f.nextRoots, f.roots)
 }
 
-// Rejects reports whether a member answered with a certificate that the CAs in use reject.
+// Rejects reports whether a member has responded with a certificate that the CAs in use reject.
 func (f *TLSFiles) Rejects(p PeerCertificate) bool {
 	_, roots := f.current()
 	return len(p.Chain) > 0 && !p.trustedBy(roots)
 }
 
-// checkPeers returns an error if changing to roots would cut this node off from the majority. A minority has no
-// say, or a stolen key could keep its own CA trusted. peers returns all members, including this node.
+// checkPeers returns an error that wraps filewatch.ErrTryAgain if changing to roots would cut this node off from the
+// majority. A minority cannot block the change, or a stolen key could keep its own CA trusted. peers returns all
+// members, including this node.
 func (f *TLSFiles) checkPeers(roots *x509.CertPool, peers func() []PeerCertificate) error {
 	own, old := f.current()
 	if own == nil || roots.Equal(old) {
 		return nil
 	}
-	// A member that neither set of CAs trusts may be waiting to change to a third one.
-	leaves := certs.CheckTrust(own, old) == nil && certs.CheckTrust(own, roots) != nil
+	// Normally, only a member that the old CAs trust can hold up the change. But if this node is leaving its own CA, a
+	// member that neither set trusts counts too, because it may be waiting to change to a third one.
+	leavesOldCA := certs.CheckTrust(own, old) == nil && certs.CheckTrust(own, roots) != nil
 	var rejected string
-	var voters, kept int
+	var voters, reachableVoters int
 	for _, p := range peers() {
-		answered := len(p.Chain) > 0
-		keeps := p.ID == f.id || answered && p.trustedBy(roots)
-		if answered && !keeps && (leaves || p.trustedBy(old)) {
+		responded := len(p.Chain) > 0
+		reachable := p.ID == f.id || (responded && p.trustedBy(roots))
+		if responded && !reachable && (leavesOldCA || p.trustedBy(old)) {
 			rejected = p.ID
 		}
 		if p.Voter {
 			voters++
-			if keeps {
-				kept++
+			if reachable {
+				reachableVoters++
 			}
 		}
 	}
-	if rejected == "" || kept > voters/2 {
+	if rejected == "" || reachableVoters > voters/2 {
 		return nil
 	}
 	return fmt.Errorf("raftstore: the changed %s rejects the certificate of node %s, so this node could not reach a majority; "+
 		"%w", f.cfg.CAFile, rejected, filewatch.ErrTryAgain)
 }
 
-// checkTrusted returns an error if this node would drop out with a new certificate, because no majority trusts it yet.
-// Members that don't answer are assumed to trust the issuer of the certificate in use, and no other.
+// checkTrusted returns an error that wraps filewatch.ErrTryAgain if no majority trusts the certificate offered yet, so
+// that this node would drop out by using it. Members that don't respond are assumed to trust the issuer of the
+// certificate in use, and no other.
 func (f *TLSFiles) checkTrusted(offered *tls.Certificate, peers func() []PeerCertificate) error {
 	own := f.KeyPair()
 	if own == nil || offered.Leaf.Equal(own.Leaf) {
 		return nil
 	}
-	if f.expired() || filewatch.CheckValid(own.Certificate...) != nil { // it has nothing to lose
+	if f.isExpired() || filewatch.CheckValid(own.Certificate...) != nil { // the certificate in use does not work either
 		return nil
 	}
 	_, ca := f.Certificates()
 	sameIssuer := ca != nil && signer(offered, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.Raw})) != nil
 	var voters int
-	var doubters []string
+	var untrusting []string
 	for _, p := range peers() {
 		if !p.Voter {
 			continue
 		}
 		voters++
 		if assumed := len(p.Chain) == 0 && sameIssuer; p.ID != f.id && !p.Trusts && !assumed {
-			doubters = append(doubters, p.ID)
+			untrusting = append(untrusting, p.ID)
 		}
 	}
-	if len(doubters) == 0 || voters-len(doubters) > voters/2 {
+	if len(untrusting) == 0 || voters-len(untrusting) > voters/2 {
 		return nil
 	}
 	return fmt.Errorf("raftstore: no majority trusts the new certificate in %s yet; add its CA to the CA file of %s; %w",
-		f.cfg.CertFile, strings.Join(doubters, " and "), filewatch.ErrTryAgain)
+		f.cfg.CertFile, strings.Join(untrusting, " and "), filewatch.ErrTryAgain)
 }
 
-// expired reports whether the certificate in use is rejected because it, an intermediate or their CA has expired.
-func (f *TLSFiles) expired() bool {
+// isExpired reports whether the certificate in use is rejected because it, an intermediate or their CA has expired.
+func (f *TLSFiles) isExpired() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	invalid, ok := errors.AsType[x509.CertificateInvalidError](certs.CheckTrust(f.cert, f.roots))

@@ -80,7 +80,7 @@ func TestEachSideChecksTheIssuerAndTheNameOfTheOther(t *testing.T) {
 			"TLS 1.2":              func(c *tls.Config) { c.MinVersion, c.MaxVersion = tls.VersionTLS12, tls.VersionTLS12 },
 			"the next certificate": func(c *tls.Config) { c.ServerName = nextCertificateName },
 		} {
-			cfg := m.TLS.client("n1")
+			cfg := m.TLS.clientConfig("n1")
 			change(cfg)
 			conn, err := m.connect(t.Context(), m.Addr)
 			assert.NoError(t, err)
@@ -163,7 +163,7 @@ func TestAnExpiredCertificateIsReplacedWithoutWaitingForTrust(t *testing.T) {
 		}
 		renew := func() error {
 			pair := issue(t, next, "n1")
-			return files.use([][]byte{pair.Certificate, pair.Key, slices.Concat(old.PEM(), next.PEM())}, silent)
+			return files.load([][]byte{pair.Certificate, pair.Key, slices.Concat(old.PEM(), next.PEM())}, silent)
 		}
 		if err := renew(); !errors.Is(err, filewatch.ErrTryAgain) {
 			t.Fatalf("while the old certificate is valid: got %v, want the node to wait", err)

@@ -18,46 +18,54 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
-// Client keeps one connection to each node that this one calls.
+// Client makes calls to other nodes. It opens one connection to each on demand, which all calls share. It is safe for
+// concurrent use.
 type Client struct {
-	node    *raftnode.Node
-	mux     *network.Mux
-	grace   time.Duration // how long a deposed leader may still answer
-	last    atomic.Uint64 // the latest Request.Call
-	dialing sync.Map      // a *longlock.Mutex for each node, so that its callers share one dial
-	mu      sync.Mutex
-	byID    map[string]*connection
+	node       *raftnode.Node
+	mux        *network.Mux
+	grace      time.Duration // how long to keep waiting for the response of a deposed leader
+	lastCallID atomic.Uint64 // the latest wire.Request.Call
+	dialing    sync.Map      // a *longlock.Mutex for each raftnode.Peer, so that its callers share one dial
+
+	mu    sync.Mutex             // guards conns, and the closed flag of each connection
+	conns map[string]*connection // by node ID; nil after Close
 }
 
+// connection is the RPC connection to one node.
 type connection struct {
-	addr     string
-	client   *rpc.Client
-	closed   bool // by this node, so running calls fail like calls that were never sent
-	progress atomic.Uint64
+	addr   string
+	client *rpc.Client
+	// closed means that this node has closed the connection. net/rpc then fails running calls with rpc.ErrShutdown,
+	// which otherwise means that a call was never sent.
+	closed   bool
+	progress atomic.Uint64 // see progressConn
 }
 
-// NewClient returns a client without connections.
+// NewClient returns a client without connections. heartbeat is the profile's heartbeat timeout.
 func NewClient(node *raftnode.Node, mux *network.Mux, heartbeat time.Duration) *Client {
-	return &Client{node: node, mux: mux, grace: heartbeat / 4, byID: map[string]*connection{}}
+	return &Client{node: node, mux: mux, grace: heartbeat / 4, conns: map[string]*connection{}}
 }
 
-// Call calls a method on a peer, which stops working on it when ctx ends. It
-// returns errs.ErrNoLeader if the request was not sent, and errs.ErrOutcomeUnknown if it
-// may have been.
-func (c *Client) Call(ctx context.Context, p raftnode.Peer, method string, q wire.Request) (wire.Reply, error) {
+// Call calls a method on p, and waits for the response. If ctx ends first, p is told to cancel the call.
+//
+// Callers rely on the errors to decide whether a retry is safe. Call returns errs.ErrNoLeader if the request was not
+// sent, and errs.ErrOutcomeUnknown if it may have been, but no response has arrived. An error in the response is
+// translated by replyError.
+func (c *Client) Call(ctx context.Context, p raftnode.Peer, method string, req wire.Request) (wire.Reply, error) {
 	if d, ok := ctx.Deadline(); ok {
-		q.Timeout = max(time.Until(d), time.Millisecond)
+		req.Timeout = max(time.Until(d), time.Millisecond)
 	}
-	q.Call = c.last.Add(1)
+	req.Call = c.lastCallID.Add(1)
+	// Any node can serve these methods. All others need the leader, so the call gives up once p is deposed.
 	toLeader := !slices.Contains([]string{"Position", "Admit", "Able", "Checksum", "Verified", "Results"}, method)
-	for range 2 {
+	for range 2 { // a cached connection may turn out to be dead, so allow for one more
 		pc, err := c.get(ctx, p, toLeader)
 		if err != nil {
 			return wire.Reply{}, unreachable(p, err)
 		}
-		done, err := c.await(ctx, p, toLeader, c.send(pc, method, q))
+		done, err := c.await(ctx, p, toLeader, c.send(pc, method, req))
 		if err != nil {
-			c.send(pc, "Cancel", wire.Request{Call: q.Call})
+			c.send(pc, "Cancel", wire.Request{Call: req.Call})
 			return wire.Reply{}, errs.OutcomeUnknown(err)
 		}
 		r, err := c.result(p, done)
@@ -66,32 +74,32 @@ func (c *Client) Call(ctx context.Context, p raftnode.Peer, method string, q wir
 			if !pc.isClosed(c) {
 				continue // the connection turned out to be dead before anything was sent
 			}
-			err = errs.OutcomeUnknown(c.whyClosed(p))
+			err = errs.OutcomeUnknown(c.closeReason(p))
 		}
 		return r, err
 	}
 	return wire.Reply{}, fmt.Errorf("%w: connection to %s at %s keeps breaking", errs.ErrNoLeader, p.ID, p.Addr)
 }
 
-// whyClosed explains why this node has closed its connection to p.
-func (c *Client) whyClosed(p raftnode.Peer) error {
+// closeReason returns why this node has closed its connection to p.
+func (c *Client) closeReason(p raftnode.Peer) error {
 	if c.node.Gate.Ctx.Err() != nil {
 		return errs.ErrClosed
 	}
 	return fmt.Errorf("%s has moved to another address", p.ID)
 }
 
-// send doesn't block, even if the connection is stuck.
-func (c *Client) send(pc *connection, method string, q wire.Request) <-chan *rpc.Call {
-	answer := make(chan *rpc.Call, 1)
-	c.node.Background.Go(func() { pc.client.Go("Store."+method, &q, &wire.Reply{}, answer) })
-	return answer
+// send starts a call, and returns the channel that receives it when it is done. It never blocks, even if the connection
+// is stuck, because it writes the request on another goroutine.
+func (c *Client) send(pc *connection, method string, req wire.Request) <-chan *rpc.Call {
+	done := make(chan *rpc.Call, 1)
+	c.node.Background.Go(func() { pc.client.Go("Store."+method, &req, &wire.Reply{}, done) })
+	return done
 }
 
-// await waits for the answer. If it should come from the leader, await also gives
-// up soon after another node becomes leader: a leader that is cut off would never
-// answer.
-func (c *Client) await(ctx context.Context, p raftnode.Peer, toLeader bool, answer <-chan *rpc.Call) (*rpc.Call, error) {
+// await waits for the response to a call. If toLeader is set, it also gives up soon after another node has become the
+// leader, because a leader that is cut off would never respond.
+func (c *Client) await(ctx context.Context, p raftnode.Peer, toLeader bool, response <-chan *rpc.Call) (*rpc.Call, error) {
 	var deposed <-chan time.Time
 	for {
 		_, _, changed := c.node.Leadership.Watch()
@@ -101,7 +109,7 @@ func (c *Client) await(ctx context.Context, p raftnode.Peer, toLeader bool, answ
 			deposed = t.C
 		}
 		select {
-		case done := <-answer:
+		case done := <-response:
 			return done, nil
 		case <-ctx.Done():
 			return nil, ctx.Err()
@@ -114,6 +122,7 @@ func (c *Client) await(ctx context.Context, p raftnode.Peer, toLeader bool, answ
 	}
 }
 
+// result returns the reply and the error of a finished call. It passes rpc.ErrShutdown on unchanged, for Call to interpret.
 func (c *Client) result(from raftnode.Peer, done *rpc.Call) (wire.Reply, error) {
 	if errors.Is(done.Error, rpc.ErrShutdown) {
 		return wire.Reply{}, rpc.ErrShutdown
@@ -128,7 +137,8 @@ func (c *Client) result(from raftnode.Peer, done *rpc.Call) (wire.Reply, error) 
 // Connect opens the connection to p ahead of an urgent call. If that fails, the call reports it.
 func (c *Client) Connect(ctx context.Context, p raftnode.Peer) { _, _ = c.get(ctx, p, false) }
 
-// ConnectToLeader opens the connection to the leader, unless it is open. It fails as Call does if nothing was sent.
+// ConnectToLeader opens the connection to the leader p, unless it is already open. Like a call that was not sent, it
+// fails with errs.ErrNoLeader.
 func (c *Client) ConnectToLeader(ctx context.Context, p raftnode.Peer) error {
 	if _, err := c.get(ctx, p, true); err != nil {
 		return unreachable(p, err)
@@ -136,16 +146,17 @@ func (c *Client) ConnectToLeader(ctx context.Context, p raftnode.Peer) error {
 	return nil
 }
 
+// unreachable returns the error for a request that could not be sent to p.
 func unreachable(p raftnode.Peer, err error) error {
 	return fmt.Errorf("%w: cannot reach %s at %s: %w", errs.ErrNoLeader, p.ID, p.Addr, err)
 }
 
-// get returns the connection to p, and opens one if necessary.
+// get returns the connection to p, and dials if there is none. If toLeader is set, it gives up once p is deposed.
 func (c *Client) get(ctx context.Context, p raftnode.Peer, toLeader bool) (*connection, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	if pc := c.open(p); pc != nil {
+	if pc := c.lookup(p); pc != nil {
 		return pc, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, network.HandshakeTimeout)
@@ -160,22 +171,23 @@ func (c *Client) get(ctx context.Context, p raftnode.Peer, toLeader bool) (*conn
 		return nil, err
 	}
 	defer dialing.Unlock()
-	if pc := c.open(p); pc != nil {
+	if pc := c.lookup(p); pc != nil { // another caller has dialed in the meantime
 		return pc, nil
 	}
 	return c.dial(ctx, p)
 }
 
-// open returns the connection to p, or nil.
-func (c *Client) open(p raftnode.Peer) *connection {
+// lookup returns the open connection to p at its current address, or nil.
+func (c *Client) lookup(p raftnode.Peer) *connection {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if pc := c.byID[p.ID]; pc != nil && pc.addr == p.Addr {
+	if pc := c.conns[p.ID]; pc != nil && pc.addr == p.Addr {
 		return pc
 	}
 	return nil
 }
 
+// dial opens a connection to p, which replaces any to its previous address. The caller holds p's lock in dialing.
 func (c *Client) dial(ctx context.Context, p raftnode.Peer) (*connection, error) {
 	conn, err := c.mux.Dial(ctx, network.KindRPC, p.Addr, p.ID)
 	if err != nil {
@@ -188,39 +200,41 @@ func (c *Client) dial(ctx context.Context, p raftnode.Peer) (*connection, error)
 	}})
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if pc := c.byID[p.ID]; pc != nil { // to its old address
+	if pc := c.conns[p.ID]; pc != nil { // to its old address
 		pc.closed = true
 		pc.client.Close()
 	}
-	if c.byID == nil {
+	if c.conns == nil {
 		fresh.client.Close()
 		return nil, io.ErrClosedPipe
 	}
-	c.byID[p.ID] = fresh
+	c.conns[p.ID] = fresh
 	return fresh, nil
 }
 
+// drop forgets the connection pc, unless another one has already replaced it.
 func (c *Client) drop(id string, pc *connection) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.byID[id] == pc {
-		delete(c.byID, id)
+	if c.conns[id] == pc {
+		delete(c.conns, id)
 	}
 }
 
-func (p *connection) isClosed(c *Client) bool {
+// isClosed reports whether c, which owns the connection, has closed it.
+func (pc *connection) isClosed(c *Client) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return p.closed
+	return pc.closed
 }
 
 // Close closes all connections. Running and later calls fail.
 func (c *Client) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, pc := range c.byID {
+	for _, pc := range c.conns {
 		pc.closed = true
 		pc.client.Close()
 	}
-	c.byID = nil
+	c.conns = nil
 }

@@ -8,33 +8,38 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/network"
 )
 
-// writeLimit is how long a peer may refuse to read before its connection is closed. It leaves the liveness monitor
-// the time to notice the stall first.
-const writeLimit = 8 * time.Second
+// net/rpc has no timeouts, and gives no access to the state of its connection. These two wrappers add what the client
+// and the server need.
 
-// rpcConn reports the end of input at once; net/rpc would first wait for running
-// calls. It also closes a connection whose peer has stopped reading.
+// writeTimeout is how long a peer may refuse to read before its connection is closed. It is longer than
+// liveness.SilenceTimeout, so that the liveness monitor notices the stall first.
+const writeTimeout = 8 * time.Second
+
+// rpcConn is the connection that net/rpc runs on. It reports the end of its input at once, whereas net/rpc would first
+// wait for running calls. It also closes itself if the peer stops reading.
 type rpcConn struct {
 	net.Conn
-	ended func()
+	onEOF func() // called whenever a read fails, for any reason
 }
 
 func (c *rpcConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if err != nil {
-		c.ended()
+		c.onEOF()
 	}
 	return n, err
 }
 
 func (c *rpcConn) Write(p []byte) (written int, err error) {
-	if written, err = network.WriteInChunks(c.Conn, p, writeLimit); err != nil {
+	if written, err = network.WriteInChunks(c.Conn, p, writeTimeout); err != nil {
 		c.Close()
 	}
 	return written, err
 }
 
-// progressConn counts the signs that a connection is moving. A small write is none, because the kernel buffers it in any case.
+// progressConn increments progress at each sign that data is moving, which lets a Link tell a slow connection from a
+// stalled one. Every read counts, but a write only if it is a full chunk, because the kernel buffers a small write even
+// on a stalled connection.
 type progressConn struct {
 	net.Conn
 	progress *atomic.Uint64

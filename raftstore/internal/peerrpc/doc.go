@@ -1,4 +1,6 @@
-// Package peerrpc carries calls between nodes, with cancellation and typed errors, over one net/rpc connection per
-// pair. The methods themselves are in package raftstore. net/http would provide cancellation for free, but it is
-// slower with many concurrent clients, and earlier releases use net/rpc.
+// Package peerrpc carries calls between nodes, over one net/rpc connection from each caller to each callee. It adds
+// cancellation, deadlines and typed errors, and detects links that lose large messages.
+//
+// The methods themselves are in package raftstore, and their argument types in package wire. net/http would provide
+// cancellation for free, but it is slower with many concurrent clients, and earlier releases use net/rpc.
 package peerrpc

@@ -10,12 +10,15 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
-// Codes are part of the wire protocol; never renumber them.
+// net/rpc reduces an error to its text. So the methods put their errors into the wire.Reply instead, as a code and a
+// text, from which the caller rebuilds an error that works with errors.Is.
+
+// The values of wire.Reply.Code. They are part of the wire protocol, so they must never be renumbered.
 const (
-	codeOK = iota
-	codeFailed
-	codeUnknown
-	codeNotLeader
+	codeOK        = iota
+	codeFailed    // an error without a code of its own
+	codeUnknown   // errs.ErrOutcomeUnknown
+	codeNotLeader // the reply names the leader, if it is known
 	codeNoLeader
 	codeClosed
 	codeTooLarge
@@ -29,23 +32,25 @@ const (
 	codeNotAdmitted
 	codeNotTransferred
 	codeDataLoss
-	codeOneByOne
+	codeCannotBatch
 )
 
+// codeErrors maps codes to the sentinel errors that they stand for.
 var codeErrors = map[int]error{
 	codeNoLeader: errs.ErrNoLeader, codeClosed: errs.ErrClosed, codeTooLarge: errs.ErrTooLarge,
 	codeTimersDiffer: errs.ErrTimersDiffer, codeWrongNode: errs.ErrWrongNode, codeDiskStalled: errs.ErrDiskStalled,
 	codeUnknownMember: errs.ErrUnknownMember, codeDeadline: context.DeadlineExceeded,
 	codeWrongCluster: errs.ErrWrongCluster, codeTooOld: errs.ErrTooOld, codeNotAdmitted: errs.ErrNotAdmitted,
-	codeNotTransferred: errs.ErrNotTransferred, codeDataLoss: errs.ErrDataLoss, codeOneByOne: errs.ErrCannotBatch,
+	codeNotTransferred: errs.ErrNotTransferred, codeDataLoss: errs.ErrDataLoss, codeCannotBatch: errs.ErrCannotBatch,
 }
 
-// SetNotLeader puts a raftstore.NotLeaderError into a reply.
+// SetNotLeader puts a raftstore.NotLeaderError into a reply, together with the leader to redirect to.
 func SetNotLeader(r *wire.Reply, err error, leader raftnode.Peer) {
 	r.Code, r.Detail, r.LeaderID, r.LeaderAddr = codeNotLeader, err.Error(), leader.ID, leader.Addr
 }
 
-// SetError puts any other error into a reply.
+// SetError puts an error into a reply; use SetNotLeader for a redirection. errs.ErrOutcomeUnknown takes precedence over
+// all other causes, because the caller must not assume that the call had no effect.
 func SetError(r *wire.Reply, err error) {
 	r.Detail = err.Error()
 	if errors.Is(err, errs.ErrOutcomeUnknown) {
@@ -53,21 +58,22 @@ func SetError(r *wire.Reply, err error) {
 		return
 	}
 	r.Code = codeFailed
-	if errors.Is(err, errs.ErrRemoved) { // that is not true of the caller, which only needs another leader
+	if errors.Is(err, errs.ErrRemoved) { // the caller has not been removed, and only needs another leader
 		r.Code = codeNoLeader
 	}
 	for c, e := range codeErrors {
-		if errors.Is(err, e) && (r.Code == codeFailed || c < r.Code) { // of several, the lowest code wins
+		if errors.Is(err, e) && (r.Code == codeFailed || c < r.Code) { // the lowest code wins, whatever the map's order
 			r.Code = c
 		}
 	}
 }
 
-// ErrPeerNotAdmitted is another node's errs.ErrNotAdmitted.
+// ErrPeerNotAdmitted is what a caller gets for the callee's errs.ErrNotAdmitted, which would wrongly suggest that the
+// caller itself is not admitted.
 var ErrPeerNotAdmitted = errors.New("it is not admitted to the cluster")
 
-// replyError returns the error in another node's reply. What that node says about itself is not true of the caller,
-// which only needs to try another.
+// replyError returns the error in a reply from the node with the ID from, or nil. Errors that describe that node's own
+// state, such as that it is stopping, become errs.ErrNoLeader, because the caller only needs to try another node.
 func (c *Client) replyError(from string, r *wire.Reply) error {
 	switch r.Code {
 	case codeOK:
@@ -87,12 +93,12 @@ func (c *Client) replyError(from string, r *wire.Reply) error {
 	return errors.New(r.Detail)
 }
 
-// remoteError has the other node's text and wraps the corresponding local error.
+// remoteError has the text of another node's error, and wraps the corresponding local error.
 type remoteError struct {
-	text string
-	is   error
+	text  string
+	cause error
 }
 
 func (e *remoteError) Error() string { return e.text }
 
-func (e *remoteError) Unwrap() error { return e.is }
+func (e *remoteError) Unwrap() error { return e.cause }

@@ -14,32 +14,39 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
-// Echoes and heartbeats are small, so they pass a link that drops large packets. But TCP delivers nothing after a lost packet,
-// so one large command or result blocks all later calls to that node. A leader never sees a command that is lost on its way.
+// A link with a wrong MTU drops large packets, but passes echoes and heartbeats, which are small. TCP delivers nothing
+// after a lost packet, so one large command or result blocks all later calls to that node, although the node looks
+// healthy. The leader cannot notice that, because it never sees a command that is lost on its way. So each node checks
+// its own links; see "Links that lose large messages" in liveness/DESIGN.md.
 
 const (
-	// stalledPolls is how many polls in a row must time out while their echoes return. After a short outage, TCP resumes sooner.
+	// stalledPolls is how many polls in a row must time out, while their echoes return, before a connection counts as
+	// stalled. After a short outage, TCP resumes sooner than that.
 	stalledPolls = 4
-	// probeBytes is more than the largest MTU in use, that of jumbo frames.
+	// probeBytes is the size of a probe. It exceeds the largest MTU in use, that of jumbo frames.
 	probeBytes = 16 << 10
-	// A probe on a sound link takes a few round trips: to connect, for TLS, and for TCP's slow start. It may take probeTime more.
-	probeRoundTrips = 10
-	probeTime       = time.Second
+	// A probe on a working link takes a few round trips: to connect, for TLS, and for TCP's slow start. It is allowed
+	// probeRoundTrips of them, plus probeBaseTimeout.
+	probeRoundTrips  = 10
+	probeBaseTimeout = time.Second
 )
 
-// Link finds out whether large messages get through to one peer, and back. It probes only after something has gone wrong.
+// Link finds out whether large messages get through to one peer, and back. It only probes after something has gone
+// wrong. Stalled is safe for concurrent use, but the Observe methods must be called by one goroutine at a time.
 type Link struct {
 	Client *Client
 	Peer   raftnode.Peer
 
-	due atomic.Pointer[time.Time] // when a probe should have been answered; nil unless the link is being probed
+	// probeDeadline is when a probe should have succeeded. It is nil unless the link is being probed, and it is not
+	// extended when a probe is retried.
+	probeDeadline atomic.Pointer[time.Time]
 
-	// Only the goroutine that polls uses the rest.
+	// Only the Observe methods use the remaining fields.
 	stopProbing context.CancelFunc
-	polls       [2]time.Duration // how long the latest ones took that were answered
-	conn        *connection      // at the previous poll
-	progress    uint64           // of conn
-	missed      int              // polls in a row during which conn has not moved
+	roundTrips  [2]time.Duration // of the latest two polls that got a response
+	conn        *connection      // the RPC connection at the previous poll, or nil
+	progress    uint64           // conn's counter at the previous poll
+	missed      int              // polls in a row that have timed out while conn made no progress
 }
 
 // Stalled reports whether large messages are known not to get through. l may be nil.
@@ -47,16 +54,17 @@ func (l *Link) Stalled() bool {
 	if l == nil {
 		return false
 	}
-	due := l.due.Load()
+	due := l.probeDeadline.Load()
 	return due != nil && time.Now().After(*due)
 }
 
-// ObserveRoundTrip must be called when a poll is answered.
+// ObserveRoundTrip records the duration of a poll that got a response.
 func (l *Link) ObserveRoundTrip(took time.Duration) {
-	l.polls = [...]time.Duration{took, cmp.Or(l.polls[0], took)}
+	l.roundTrips = [...]time.Duration{took, cmp.Or(l.roundTrips[0], took)}
 }
 
-// ObserveSilence must be called instead of ObservePoll if not even an echo has returned. Nothing can be said about large messages then.
+// ObserveSilence must be called instead of ObservePoll if not even the echo has returned. It stops any probing, because
+// nothing can be said about large messages while small ones are lost too.
 func (l *Link) ObserveSilence() {
 	l.missed = 0
 	if l.stopProbing != nil {
@@ -64,14 +72,17 @@ func (l *Link) ObserveSilence() {
 	}
 }
 
-// ObservePoll must be called after each poll. If the connection has stalled, ObservePoll closes it, so that its callers can try again.
-// Then, or if the caller has another reason to suspect the link, it probes the link until a probe is answered or ctx ends.
+// ObservePoll must be called after each poll. If the RPC connection has stalled, ObservePoll closes it, so that its
+// callers can retry.
+//
+// It starts probing the link if the connection has stalled or broken, or if the caller has set suspect. The probing
+// continues in the background until a probe gets through or ctx ends.
 func (l *Link) ObservePoll(ctx context.Context, timedOut, suspect bool) {
-	conn, progress := l.Client.open(l.Peer), uint64(0)
+	conn, progress := l.Client.lookup(l.Peer), uint64(0)
 	if conn != nil {
 		progress = conn.progress.Load()
 	}
-	suspect = suspect || (l.conn != nil && l.conn != conn) // some firewalls reset a connection instead
+	suspect = suspect || (l.conn != nil && l.conn != conn) // some firewalls reset a connection instead of dropping packets
 	l.missed++
 	if !timedOut || progress != l.progress {
 		l.missed = 0
@@ -81,19 +92,21 @@ func (l *Link) ObservePoll(ctx context.Context, timedOut, suspect bool) {
 		l.missed, suspect = 0, true
 		l.Client.mux.Disconnect(func(c network.Connection) bool { return c.To == l.Peer.ID && c.Kind == network.KindRPC })
 	}
-	allowed := probeTime + probeRoundTrips*min(l.polls[0], l.polls[1]) // one pause does not count
-	if suspect && l.due.CompareAndSwap(nil, new(time.Now().Add(allowed))) {
+	allowed := probeBaseTimeout + probeRoundTrips*min(l.roundTrips[0], l.roundTrips[1]) // one pause does not count
+	if suspect && l.probeDeadline.CompareAndSwap(nil, new(time.Now().Add(allowed))) {
 		ctx, l.stopProbing = context.WithCancel(ctx)
 		l.startProbing(ctx, l.stopProbing, max(allowed, network.HandshakeTimeout))
 	}
 }
 
-func (l *Link) startProbing(ctx context.Context, release context.CancelFunc, limit time.Duration) {
+// startProbing sends probes in the background until one is not lost, or ctx ends. It then calls release and clears
+// probeDeadline. timeout applies to each probe.
+func (l *Link) startProbing(ctx context.Context, release context.CancelFunc, timeout time.Duration) {
 	node := l.Client.node
 	node.Background.Go(func() {
-		defer l.due.Store(nil)
+		defer l.probeDeadline.Store(nil)
 		defer release()
-		for failures := 0; l.probeIsLost(ctx, limit) && retry.Sleep(ctx, probeTime); failures++ {
+		for failures := 0; l.probeIsLost(ctx, timeout) && retry.Sleep(ctx, probeBaseTimeout); failures++ {
 			if failures == 0 {
 				node.Logger.Warn("raftstore: large messages do not reach a member, although small ones do; check the MTU", "member", l.Peer.ID)
 			}
@@ -101,9 +114,10 @@ func (l *Link) startProbing(ctx context.Context, release context.CancelFunc, lim
 	})
 }
 
-// probeIsLost makes a large call with a large answer. It has a connection of its own, so that it holds up no other call.
-func (l *Link) probeIsLost(ctx context.Context, limit time.Duration) bool {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+// probeIsLost makes a large call with a large response, and reports whether it has failed in a way that a loss of large
+// packets would explain. It uses a connection of its own, so that it holds up no other call.
+func (l *Link) probeIsLost(ctx context.Context, timeout time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	own := NewClient(l.Client.node, l.Client.mux, 0)
 	defer own.Close()

@@ -10,69 +10,73 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
-// Serve answers the calls on a connection until it ends. service returns the receiver of the calls, which embeds
-// the session.
+// Serve serves the calls on a connection until it ends. service returns the receiver of the calls, which must embed the
+// ServerConn, so that it has the Cancel method. The contexts of running calls end with the connection.
 func Serve(conn net.Conn, service func(*ServerConn) any) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	srv := rpc.NewServer()
-	if err := srv.RegisterName("Store", service(&ServerConn{conn: ctx, calls: make(map[uint64]runningCall)})); err != nil {
+	if err := srv.RegisterName("Store", service(&ServerConn{ctx: ctx, calls: make(map[uint64]runningCall)})); err != nil {
 		panic(err) // its methods have the wrong signatures
 	}
 	srv.ServeConn(&rpcConn{conn, cancel})
 }
 
-// ServerConn tracks the running calls of one connection.
+// ServerConn tracks the running calls of one connection, so that the caller can cancel them.
 type ServerConn struct {
-	conn context.Context // ends with the connection
+	ctx context.Context // ends with the connection
 
 	mu    sync.Mutex
-	calls map[uint64]runningCall // calls that can be cancelled, by Request.Call
+	calls map[uint64]runningCall // by wire.Request.Call; guarded by mu
 }
 
-// Handle calls f with a context that ends when the caller gives up.
-func (s *ServerConn) Handle(q *wire.Request, f func(context.Context) error) error {
-	ctx := s.conn
-	if q.Call != 0 { // earlier releases don't cancel calls
-		ctx = s.call(q.Call).ctx
-		defer s.end(q.Call)
+// Handle calls f with a context that ends when the caller cancels the call, its timeout expires, or the connection ends.
+func (s *ServerConn) Handle(req *wire.Request, f func(context.Context) error) error {
+	ctx := s.ctx
+	if req.Call != 0 { // earlier releases don't cancel calls
+		ctx = s.call(req.Call).ctx
+		defer s.end(req.Call)
 	}
-	if q.Timeout > 0 {
+	if req.Timeout > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, q.Timeout)
+		ctx, cancel = context.WithTimeout(ctx, req.Timeout)
 		defer cancel()
 	}
 	return f(ctx)
 }
 
+// runningCall is the context of one call.
 type runningCall struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 }
 
-// lateCall is how long a cancellation is remembered. It may arrive before its call starts, or after the call
-// has ended.
-const lateCall = 10 * time.Second
+// cancellationLifetime is how long a cancellation is remembered, in case it has overtaken its call. It cannot be kept
+// forever, because the call may have ended already.
+const cancellationLifetime = 10 * time.Second
 
-// Cancel cancels a call whose caller has given up. net/rpc runs each call in its
-// own goroutine, so the call itself may start later or have ended.
-func (s *ServerConn) Cancel(q *wire.Request, _ *wire.Reply) error {
-	s.call(q.Call).cancel()
-	time.AfterFunc(lateCall, func() { s.end(q.Call) })
+// Cancel is the RPC method that cancels the call req.Call, whose caller has given up. net/rpc runs each call in its own
+// goroutine, so that call may not have started yet, or may have ended.
+func (s *ServerConn) Cancel(req *wire.Request, _ *wire.Reply) error {
+	s.call(req.Call).cancel()
+	time.AfterFunc(cancellationLifetime, func() { s.end(req.Call) })
 	return nil
 }
 
+// call returns the entry for a call, and creates it if necessary. Handle and Cancel both use it, so their order does
+// not matter.
 func (s *ServerConn) call(id uint64) runningCall {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c, ok := s.calls[id]
 	if !ok {
-		c.ctx, c.cancel = context.WithCancel(s.conn)
+		c.ctx, c.cancel = context.WithCancel(s.ctx)
 		s.calls[id] = c
 	}
 	return c
 }
 
+// end releases the entry for a call, if there is one.
 func (s *ServerConn) end(id uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

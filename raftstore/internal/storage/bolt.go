@@ -13,14 +13,17 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
 )
 
-// boltStore is a raft-boltdb file whose failed writes can be repeated. It has one writer.
+// bbolt holds three things: the stable store, the log if its kind is Bolt, and raft-wal's list of segments. This file
+// has what they share: opening a file that may be damaged, and committing safely after a failed sync.
+
+// boltStore is a raft-boltdb file whose failed writes can be retried. It allows only one writer at a time.
 type boltStore struct {
 	*raftboltdb.BoltStore
-	commits boltCommits
+	committer boltCommitter
 }
 
-// newBolt has the freelist rebuilt at startup instead of written with each commit, because a past burst would
-// otherwise slow down every small write.
+// newBolt opens a raft-boltdb file. The freelist is rebuilt at startup instead of being written with each commit,
+// because the free pages of a past burst would otherwise slow down every small write.
 func newBolt(path string, readOnly bool) (*raftboltdb.BoltStore, error) {
 	return raftboltdb.New(raftboltdb.Options{
 		Path:                    path,
@@ -29,7 +32,8 @@ func newBolt(path string, readOnly bool) (*raftboltdb.BoltStore, error) {
 	})
 }
 
-// readBolt checks a file, and opens it for reading. It returns nil if the file is missing or has never been used.
+// readBolt verifies the structure of a file, and opens it read-only. It returns nil and no error if the file is missing
+// or has never been used.
 func readBolt(path string) (*boltStore, error) {
 	transaction, err := boltcheck.Transaction(path)
 	if err = cmp.Or(boltcheck.File(path), err); err != nil {
@@ -38,7 +42,7 @@ func readBolt(path string) (*boltStore, error) {
 	if transaction < boltcheck.FirstTransaction {
 		return nil, nil
 	}
-	b := &boltStore{commits: boltCommits{path: path}}
+	b := &boltStore{committer: boltCommitter{path: path}}
 	if b.BoltStore, err = newBolt(path, true); err != nil {
 		return nil, damage(path, "the file", err)
 	}
@@ -55,15 +59,16 @@ func readBolt(path string) (*boltStore, error) {
 	return b, nil
 }
 
-// openBolt creates a file, or opens one that readBolt has accepted. Everything that can be read from it is durable.
+// openBolt opens a file for writing, and creates it if it is missing or empty. An existing file must have passed
+// readBolt. Everything that can be read from the result is durable.
 func openBolt(path string) (*boltStore, error) {
 	if info, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) || (err == nil && info.Size() == 0) {
 		if err := createBolt(path); err != nil {
 			return nil, cannotUse(path, err)
 		}
 	}
-	b := &boltStore{commits: boltCommits{path: path}}
-	err := b.commits.run(func() (err error) { // opening the file commits a transaction
+	b := &boltStore{committer: boltCommitter{path: path}}
+	err := b.committer.run(func() (err error) { // opening the file commits a transaction
 		b.BoltStore, err = newBolt(path, false)
 		return err
 	})
@@ -76,7 +81,8 @@ func openBolt(path string) (*boltStore, error) {
 	return b, nil
 }
 
-// createBolt uses a temporary file, because bbolt's first write is not atomic.
+// createBolt creates an empty database. bbolt's first write is not atomic, so it goes to a temporary file, which is
+// then renamed.
 func createBolt(path string) error {
 	tmp := path + tmpSuffix
 	if err := os.RemoveAll(tmp); err != nil {
@@ -96,22 +102,27 @@ func createBolt(path string) error {
 	return os.Rename(tmp, path)
 }
 
+// Set stores a value durably.
 func (b *boltStore) Set(key, value []byte) error {
-	return b.commits.run(func() error { return b.BoltStore.Set(key, value) })
+	return b.committer.run(func() error { return b.BoltStore.Set(key, value) })
 }
 
-// boltCommits runs the transactions of a bbolt file. If the last sync of one fails, bbolt goes on from a meta page
-// that is not on the disk, and overwrites pages that the one on the disk still needs. So the meta pages are made
-// durable first.
-type boltCommits struct {
+// boltCommitter runs the write transactions of a bbolt file.
+//
+// If the last sync of a transaction fails, bbolt continues from a meta page that may not be on the disk. The next
+// transaction would then overwrite pages that the meta page on the disk still refers to. So the invariant is that no
+// transaction starts until the meta pages are known to be durable. The zero value of synced makes that hold after a
+// restart too.
+type boltCommitter struct {
 	path   string
 	synced bool // the meta pages are known to be on the disk
 }
 
-// boltMetaBytes covers both meta pages at any page size.
+// boltMetaBytes is the length of a prefix that covers both meta pages at any page size.
 const boltMetaBytes = 2 * 64 << 10
 
-func (c *boltCommits) settle() (err error) {
+// ensureSynced rewrites and syncs the meta pages, unless they are known to be durable.
+func (c *boltCommitter) ensureSynced() (err error) {
 	if !c.synced {
 		err = resync(c.path, boltMetaBytes)
 		c.synced = err == nil
@@ -119,17 +130,18 @@ func (c *boltCommits) settle() (err error) {
 	return err
 }
 
-func (c *boltCommits) run(commit func() error) error {
-	if err := c.settle(); err != nil {
+// run calls commit, which performs a write transaction, once the meta pages are durable. It turns a panic into an error.
+func (c *boltCommitter) run(commit func() error) error {
+	if err := c.ensureSynced(); err != nil {
 		return err
 	}
 	err := durable.Delegate(func() error { return boltcheck.Recover(commit) }, c.path)
 	if err != nil {
 		c.synced = false
-		_ = c.settle() // the next transaction tries again
+		_ = c.ensureSynced() // the next transaction tries again
 	}
 	return err
 }
 
-// boltSyncs is the number of syncs in a transaction of bbolt, which holds the votes.
+// boltSyncs is the number of syncs in a bbolt transaction: one for the data pages, and one for the meta page.
 const boltSyncs = 2

@@ -12,14 +12,18 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
-// notDamage lists the reasons for which intact data can be unreadable.
+// An errs.DamagedError tells the operator to discard the node's data, so it must be reserved for data that really is
+// damaged. This file separates damage from the other reasons for which a file can be unusable.
+
+// notDamage lists the errors with which a read of intact data can fail: exhausted resources, missing permissions, and a
+// store that is closed.
 var notDamage = []error{
 	syscall.ENOSPC, syscall.EDQUOT, syscall.EFBIG, syscall.EROFS, syscall.EACCES, syscall.EPERM, syscall.EMFILE, syscall.ENFILE,
 	syscall.ENOMEM, wal.ErrClosed, bolterrors.ErrDatabaseNotOpen, bolterrors.ErrInvalidMapping,
 }
 
-// damage returns an errs.DamagedError for a failed read, unless the cause is one such as missing permissions: then the
-// operator must not be advised to discard the data.
+// damage wraps the error of a failed read in an errs.DamagedError, unless its cause is in notDamage. what names the
+// unreadable part of path, such as "the log".
 func damage(path, what string, err error) error {
 	if slices.ContainsFunc(notDamage, func(cause error) bool { return errors.Is(err, cause) }) {
 		return cannotUse(path, err)
@@ -27,9 +31,12 @@ func damage(path, what string, err error) error {
 	return &errs.DamagedError{Path: path, What: what, Err: err}
 }
 
-// cannotUse describes an error that is no sign of damage, such as any failed write or sync.
+// cannotUse wraps an error that is no sign of damage, such as that of any failed write or sync.
 func cannotUse(path string, err error) error {
 	return fmt.Errorf("raftstore: cannot read or write %s: %w", path, err)
 }
 
-func isFull(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) }
+// isDiskFull reports whether err means that the disk or the user's quota is exhausted.
+func isDiskFull(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+}

@@ -145,7 +145,7 @@ func damageFiles(t *testing.T, sample int) {
 	}
 }
 
-// Earlier releases write no mark, and a power failure can leave an old one.
+// Earlier releases write no watermark, and a power failure can leave an old one.
 func TestDamageThatACompleteWriteFollowsIsNoticedWithoutTheMark(t *testing.T) {
 	n := newMember(t, WAL, "", 4096)
 	for i := uint64(2); i < 10; i += 2 {
@@ -154,7 +154,7 @@ func TestDamageThatACompleteWriteFollowsIsNoticedWithoutTheMark(t *testing.T) {
 	earlier, err := readFrames(n.tail())
 	assert.NoError(t, errors.Join(err, n.append(1, 10, 10, 5)))
 	r := newTrial(n)
-	delete(r.intact, filepath.Join(n.path(), logPaths[WAL], walMarkFile))
+	delete(r.intact, filepath.Join(n.path(), logPaths[WAL], walWatermarkFile))
 	tail := n.tail()
 	for _, h := range harms(r.intact[tail], rand.New(rand.NewPCG(1, 0))) {
 		if h.to <= len(earlier) {
@@ -176,7 +176,7 @@ func TestALogThatWasCopiedBeforeItsMarkOpens(t *testing.T) {
 			if err := n.restart(); !isDamage(err) || !strings.Contains(err.Error(), `delete the file "mark"`) {
 				t.Fatalf("got %v, want a DamagedError with advice for a copy", err)
 			}
-			assert.NoError(t, os.Remove(filepath.Join(n.path(), logPaths[WAL], walMarkFile)))
+			assert.NoError(t, os.Remove(filepath.Join(n.path(), logPaths[WAL], walWatermarkFile)))
 		}
 		assert.NoError(t, n.restart())
 		if got := n.contents(); got != want {
@@ -186,7 +186,9 @@ func TestALogThatWasCopiedBeforeItsMarkOpens(t *testing.T) {
 }
 
 func TestALongLogThatIsOlderThanItsMarkCountsAsShortened(t *testing.T) {
-	for kind, mark := range map[LogKind]string{WAL: filepath.Join(logPaths[WAL], walMarkFile), Bolt: logPaths[Bolt] + boltMarkSuffix} {
+	for kind, mark := range map[LogKind]string{
+		WAL: filepath.Join(logPaths[WAL], walWatermarkFile), Bolt: logPaths[Bolt] + boltWatermarkSuffix,
+	} {
 		n := newMember(t, kind, "", 4096)
 		assert.NoError(t, n.append(1, 2, 9, 10))
 		earlier, path := n.image(), filepath.Join(n.path(), mark)
@@ -205,10 +207,10 @@ func TestALongLogThatIsOlderThanItsMarkCountsAsShortened(t *testing.T) {
 func TestASpareCopyOfASnapshotIsIgnored(t *testing.T) {
 	n := newMember(t, WAL, "", 4096)
 	assert.NoError(t, errors.Join(n.append(1, 2, 9, 10), n.snapshot(1, 2, "n1")))
-	original := filepath.Join(n.path(), snapshotsDir, *n.Snapshots.latest.Load())
+	original := filepath.Join(n.path(), snapshotsDir, *n.Snapshots.latestID.Load())
 	assert.NoError(t, os.CopyFS(original+".bak", os.DirFS(original)))
 	wrong := fmt.Appendf(nil, `{"Version":1,"ID":%q,"Index":99,"Term":1}`, filepath.Base(original))
-	assert.NoError(t, os.WriteFile(filepath.Join(original+".bak", description), wrong, 0o600))
+	assert.NoError(t, os.WriteFile(filepath.Join(original+".bak", snapshotMetaFile), wrong, 0o600))
 	for i, want := range []int{1, 2, 2} {
 		assert.NoError(t, n.restart())
 		if list, err := n.Snapshots.List(); len(list) != want || list[0].Index != uint64(2+i) {
@@ -403,7 +405,7 @@ func TestAnEarlierListOfSegmentsIsDamage(t *testing.T) {
 	newTrial(n).try(path, harm{how: "an earlier version", apply: func([]byte) []byte { return earlier }})
 }
 
-// After a power failure, the mark may know of the segment, but not of its entries.
+// After a power failure, the watermark may know of the segment, but not of its entries.
 func TestAMissingSegmentThatTheMarkNamesIsDamage(t *testing.T) {
 	n := newMember(t, WAL, "", 1024)
 	assert.NoError(t, errors.Join(n.append(1, 2, 2, 2000), n.restart()))
@@ -421,7 +423,7 @@ func TestTheMarkOfABoltLogIsCurrentButNeverAheadOfTheDisk(t *testing.T) {
 	defer log.Close()
 	defer durable.Mount(path, unsyncedDisk{})()
 	err = log.StoreLog(entry(1))
-	if mark, found := readMark[boltMark](path + boltMarkSuffix); err == nil || !found || mark.LastIndex != 0 {
+	if mark, found := readRecord[boltWatermark](path + boltWatermarkSuffix); err == nil || !found || mark.LastIndex != 0 {
 		t.Errorf("got the error %v and the mark %+v, want a failure and the mark of the empty log", err, mark)
 	}
 }
@@ -437,7 +439,7 @@ func (unsyncedDisk) Delegate(write func() error, _ ...string) error {
 func TestADamagedMarkIsIgnored(t *testing.T) {
 	n := newMember(t, WAL, "", 4096)
 	files := n.image()
-	files[filepath.Join(n.path(), logPaths[WAL], walMarkFile)][crc32.Size]++
+	files[filepath.Join(n.path(), logPaths[WAL], walWatermarkFile)][crc32.Size]++
 	n.load(files)
 	assert.NoError(t, n.restart())
 	if n.Dir.Info().LostTail {

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	formatVersion = 2 // of a new directory; see also format3.go and format4.go
+	formatVersion = 2 // the directory format of a new directory; see dir_format.go
 	metaFile      = "node.json"
 	lockFile      = "LOCK"
 	snapshotsDir  = "snapshots" // chosen by raft.FileSnapshotStore
@@ -31,86 +31,90 @@ const (
 // RestoreFilePattern matches the temporary files of a restore.
 const RestoreFilePattern = "restore-*.tmp"
 
-// NodeInfo is what a node must know about itself before it reads its log.
+// NodeInfo is the content of node.json: what a node must know about itself before it reads its log. It must stay
+// comparable, because Dir.Update uses == to skip needless writes.
 type NodeInfo struct {
-	Format int     `json:"format"`
+	Format int     `json:"format"` // the directory format; see dir_format.go
 	NodeID string  `json:"node_id"`
-	Log    LogKind `json:"log,omitempty"`
-	// Unconverted means that the log and the votes are still in format 1, although Format is higher.
+	Log    LogKind `json:"log,omitempty"` // which log is in force
+	// Unconverted means that the log and the stable store are still in format 1, although Format is higher.
 	Unconverted bool `json:"unconverted,omitempty"`
-	// Cluster is the id of the node's cluster. It is empty if the node doesn't
-	// belong to one yet, or if the cluster has no id yet.
+	// Cluster is the ID of the node's cluster. It is empty if the node doesn't
+	// belong to one yet, or if the cluster has no ID yet.
 	Cluster string `json:"cluster,omitempty"`
-	// Version is the highest version seen in the cluster's metadata.
+	// Version is the highest command set that the cluster is known to have committed, or is being bootstrapped with.
 	Version uint32 `json:"version,omitempty"`
-	// DataFormat is the data format that the cluster is known to have committed, or is being founded with. 0 means 1.
+	// DataFormat is the data format that the cluster is known to have committed, or is being bootstrapped with. 0 means 1.
 	DataFormat uint32 `json:"data_format,omitempty"`
 	// LostData means that the node may have lost acknowledged data, or never had any.
 	// It stays out of the cluster until a leader admits it; see membership/admission.go.
 	LostData bool `json:"forgot,omitempty"`
-	// Bootstrapping means that this node is founding a cluster, and may have to start over.
+	// Bootstrapping means that this node is bootstrapping a cluster, and may have to start over.
 	Bootstrapping bool `json:"founding,omitempty"`
 	// AdmittedAt is the end of the leader's log when it admitted the node. Until the node's own log has got that far,
 	// its list of members is outdated.
 	AdmittedAt format.Position `json:"admitted_at,omitzero"`
-	// MaxTruncated is the furthest that the log had got when a leader replaced its end. Other nodes may remember that
-	// position, although the log now ends before it.
+	// MaxTruncated is the furthest position that the log had reached before a leader truncated it. Other nodes may
+	// remember that position, and it must not be taken as a sign of lost data that the log ends before it.
 	MaxTruncated format.Position `json:"discarded,omitzero"`
-	// LostTail means that the log lacks entries that were synced, and that the node has yet to act on that.
+	// LostTail means that the log was found to end before its watermark, and that package membership has yet to act on it.
 	LostTail bool `json:"shortened,omitempty"`
 	// KnownRecoveries is a pointer so that NodeInfo can be compared. Use Recoveries and SetRecoveries.
 	KnownRecoveries *[]Recovery `json:"recoveries,omitempty"`
 }
 
-// Status says whether a node may take part in a cluster. Only a member may.
+// Status says whether a node may take part in a cluster. Only a node with StatusMember may.
 type Status int
 
 // The statuses of a node.
 const (
 	StatusEmpty         Status = iota // has never had any data, as far as it knows
-	StatusBootstrapping               // is founding a cluster
+	StatusBootstrapping               // is bootstrapping a cluster
 	StatusDataLost                    // belongs to a cluster, but may have lost acknowledged data
-	StatusMember
+	StatusMember                      // has been admitted, and is not known to have lost data since
 )
 
 // Status derives the node's status from the stored fields.
-func (m NodeInfo) Status() Status {
+func (n NodeInfo) Status() Status {
 	switch {
-	case !m.LostData:
+	case !n.LostData:
 		return StatusMember
-	case m.Bootstrapping:
+	case n.Bootstrapping:
 		return StatusBootstrapping
-	case m.Cluster != "":
+	case n.Cluster != "":
 		return StatusDataLost
 	}
 	return StatusEmpty
 }
 
-// BecomeMember makes the node a member.
-func (m *NodeInfo) BecomeMember() {
-	m.LostData, m.Bootstrapping = false, false
-	m.LostTail = false
-	m.AdmittedAt = format.Position{}
+// BecomeMember changes the status to StatusMember, and clears what earlier losses and admissions have left.
+func (n *NodeInfo) BecomeMember() {
+	n.LostData, n.Bootstrapping = false, false
+	n.LostTail = false
+	n.AdmittedAt = format.Position{}
 }
 
-// Dir is a locked data directory.
+// Dir is a data directory that this process has locked. It owns node.json, and caches the file's content.
 type Dir struct {
 	Path    string
 	lock    *os.File
 	Keys    *crypt.Keyring
 	Retrier Retrier
 
-	format3Since uint32    // see UseFormat3Since; 0 means never
-	presence     *presence // nil unless the node runs
+	format3Since uint32           // see UseFormat3Since; 0 means never
+	presence     *presenceChecker // nil during startup and in offline tools
 
-	updating longlock.Mutex // held while node.json is written, so that readers don't wait for the disk
-	unsure   bool           // the last write failed, and may have replaced the file all the same; guarded by updating
-	mu       sync.Mutex     // guards meta once the node runs
-	meta     NodeInfo
+	// updateMu serializes updates, and is held while node.json is written. It is separate from mu, so that readers
+	// don't wait for the disk.
+	updateMu    longlock.Mutex
+	writeFailed bool       // the last write failed, but may have replaced the file all the same; guarded by updateMu
+	mu          sync.Mutex // guards meta once the node runs
+	meta        NodeInfo   // changes only after the new content is durable
 }
 
-// OpenDir opens the directory of node id, or creates it. With id "", any
-// owner is accepted but the directory must exist.
+// OpenDir locks the data directory of the node id, and reads its node.json. It creates both if necessary, and completes
+// an interrupted repair. Offline tools pass an empty id, which accepts any node's directory, but requires that it
+// exists and that no repair is under way.
 func OpenDir(path, id string, keys *crypt.Keyring) (*Dir, error) {
 	if id != "" {
 		if err := os.Mkdir(path, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
@@ -123,13 +127,13 @@ func OpenDir(path, id string, keys *crypt.Keyring) (*Dir, error) {
 	}
 	d := &Dir{Path: path, lock: lock, Keys: keys}
 	// An interrupted restore leaves a copy of the whole state behind, secrets included.
-	left, _ := filepath.Glob(filepath.Join(path, RestoreFilePattern))
-	for _, file := range left {
-		if filepath.Base(file) != servedFile {
+	leftovers, _ := filepath.Glob(filepath.Join(path, RestoreFilePattern))
+	for _, file := range leftovers {
+		if filepath.Base(file) != serviceHistoryFile {
 			_ = os.Remove(file) // harmless if it stays
 		}
 	}
-	if err = d.checkMeta(id); err == nil {
+	if err = d.loadMeta(id); err == nil {
 		err = d.resumeRepair(id)
 	}
 	if err != nil {
@@ -139,6 +143,7 @@ func OpenDir(path, id string, keys *crypt.Keyring) (*Dir, error) {
 	return d, nil
 }
 
+// lockDir takes the directory's exclusive lock without waiting. It returns errs.ErrLocked if the lock is taken.
 func lockDir(path string) (*os.File, error) {
 	f, err := os.OpenFile(filepath.Join(path, lockFile), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
@@ -151,8 +156,8 @@ func lockDir(path string) (*os.File, error) {
 	return f, nil
 }
 
-// Close unlocks explicitly: a child process that is just being started holds a
-// copy of the descriptor until it calls exec, and would keep the lock.
+// Close releases the directory's lock. It unlocks explicitly, because a child process that is just being started holds
+// a copy of the descriptor until it calls exec, and would keep the lock until then.
 func (d *Dir) Close() {
 	_ = syscall.Flock(int(d.lock.Fd()), syscall.LOCK_UN)
 	d.lock.Close()
@@ -165,19 +170,20 @@ func (d *Dir) Info() NodeInfo {
 	return d.meta
 }
 
-// HasCluster reports whether the node's cluster has an id. Only then do all members understand checksums and
+// HasCluster reports whether the node's cluster has an ID. Only then do all members understand checksums and
 // entries with several commands.
 func (d *Dir) HasCluster() bool { return d.Info().Cluster != "" }
 
-// Update changes node.json. The change is durable when it returns.
+// Update applies change to a copy of the NodeInfo, and replaces node.json atomically. If it returns nil, the change is
+// durable. If it fails, Info is unchanged, but the file may have either content. Update is safe for concurrent use.
 func (d *Dir) Update(change func(*NodeInfo)) error {
-	d.updating.Lock()
-	defer d.updating.Unlock()
-	was := d.Info()
-	next := was
+	d.updateMu.Lock()
+	defer d.updateMu.Unlock()
+	prev := d.Info()
+	next := prev
 	change(&next)
 	d.raiseFormat(&next)
-	if next == was && !d.unsure {
+	if next == prev && !d.writeFailed {
 		return nil
 	}
 	if err := d.presence.checkAll(); err != nil { // the path may lead to other data by now
@@ -188,7 +194,7 @@ func (d *Dir) Update(change func(*NodeInfo)) error {
 		return err
 	}
 	err = writeFileDurably(filepath.Join(d.Path, metaFile), withChecksum(b))
-	d.unsure = err != nil
+	d.writeFailed = err != nil
 	if err != nil {
 		return fmt.Errorf("raftstore: %w", err)
 	}
@@ -198,18 +204,19 @@ func (d *Dir) Update(change func(*NodeInfo)) error {
 	return nil
 }
 
-// metaSum starts the last field of node.json: a checksum of everything before it.
-const metaSum = `,"sum":"`
+// metaSumPrefix starts the last field of node.json, which is a checksum of everything before it.
+const metaSumPrefix = `,"sum":"`
 
+// withChecksum adds the checksum field to an encoded JSON object. It may overwrite its argument.
 func withChecksum(object []byte) []byte {
 	object = object[:len(object)-1] // without the closing brace
-	return fmt.Appendf(object, "%s%08x\"}\n", metaSum, crc32.Checksum(object, format.Castagnoli))
+	return fmt.Appendf(object, "%s%08x\"}\n", metaSumPrefix, crc32.Checksum(object, format.Castagnoli))
 }
 
-// checkMetaSum detects damage that leaves valid JSON. Files without a checksum
-// come from earlier releases.
+// checkMetaSum verifies the checksum of node.json, which detects damage that leaves valid JSON. It accepts a file
+// without a checksum, as earlier releases write it.
 func checkMetaSum(b []byte) error {
-	at := bytes.LastIndex(b, []byte(metaSum))
+	at := bytes.LastIndex(b, []byte(metaSumPrefix))
 	if at < 0 {
 		strict := json.NewDecoder(bytes.NewReader(b))
 		strict.DisallowUnknownFields() // such as a checksum with a damaged name
@@ -221,16 +228,20 @@ func checkMetaSum(b []byte) error {
 	return errors.New("wrong checksum")
 }
 
-// RecordDataLoss records that the node may have lost acknowledged data.
-func (d *Dir) RecordDataLoss(log *slog.Logger, why string) error {
+// RecordDataLoss durably records that the node may have lost acknowledged data, which keeps it out of the cluster until
+// a leader admits it again. It does nothing unless the node is a member.
+func (d *Dir) RecordDataLoss(log *slog.Logger, reason string) error {
 	if d.Info().Status() != StatusMember {
 		return nil
 	}
-	log.Error("raftstore: this node has lost data; it stays out of the cluster until a leader admits it again", "why", why, "data_dir", d.Path)
+	log.Error("raftstore: this node has lost data; it stays out of the cluster until a leader admits it again",
+		"why", reason, "data_dir", d.Path)
 	return d.Update(func(m *NodeInfo) { m.LostData = true })
 }
 
-func (d *Dir) checkMeta(id string) error {
+// loadMeta reads node.json, or creates it if it is missing. It checks that this release knows the directory's format,
+// and that the directory belongs to the node id, unless id is empty.
+func (d *Dir) loadMeta(id string) error {
 	b, err := os.ReadFile(filepath.Join(d.Path, metaFile))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -256,6 +267,8 @@ func (d *Dir) checkMeta(id string) error {
 	return nil
 }
 
+// initMeta writes the node.json of a new node. The node starts with LostData set, because an empty directory may as
+// well belong to a member that has lost its disk.
 func (d *Dir) initMeta(id string) error {
 	if id == "" {
 		return fmt.Errorf("%w: %s is not a data directory", errs.ErrWrongNode, d.Path)
@@ -270,8 +283,8 @@ func (d *Dir) initMeta(id string) error {
 	return d.Update(func(m *NodeInfo) { *m = NodeInfo{Format: formatVersion, NodeID: id, LostData: true} })
 }
 
-// remove deletes a file or directory, and the mark that may belong to it.
+// remove deletes a file or subdirectory, together with its watermark if it has one.
 func (d *Dir) remove(name string) error {
 	path := filepath.Join(d.Path, name)
-	return errors.Join(os.RemoveAll(path), os.RemoveAll(path+boltMarkSuffix))
+	return errors.Join(os.RemoveAll(path), os.RemoveAll(path+boltWatermarkSuffix))
 }

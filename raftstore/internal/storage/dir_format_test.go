@@ -84,7 +84,7 @@ func TestFilesInFormat1SurviveFormat3(t *testing.T) {
 	assert.NoError(t, d.Update(func(m *NodeInfo) { m.Cluster, m.Version = "c", 9 }))
 	assert.NoError(t, files.Close())
 	for range 2 {
-		assert.NoError(t, d.checkMeta("n1"))
+		assert.NoError(t, d.loadMeta("n1"))
 		if d.Info().Format != 3 {
 			t.Errorf("got %+v, want format 3", d.Info())
 		}
@@ -93,7 +93,7 @@ func TestFilesInFormat1SurviveFormat3(t *testing.T) {
 		last, err := files.Log.LastIndex()
 		assert.NoError(t, errors.Join(err, files.Close()))
 		assert.Equal(t, "the last index after the conversion", last, 3)
-		assert.Equal(t, "whether the log of format 1 exists after the conversion", d.has(format1Log), false)
+		assert.Equal(t, "whether the log of format 1 exists after the conversion", d.hasFile(format1Log), false)
 		assert.Equal(t, "the status after the conversion", d.Info().Status(), StatusMember)
 	}
 }
@@ -144,7 +144,7 @@ func TestFormat4ComesWithASnapshotAndOutlastsARepair(t *testing.T) {
 	assert.NoError(t, err)
 	assert.NoError(t, errors.Join(format.WriteSnapshot(sink, switched, writeSomeState), sink.Close()))
 	file, err := os.ReadFile(filepath.Join(store.dir, sink.ID(), stateFile))
-	assert.NoError(t, errors.Join(err, d.forgetData("n1")))
+	assert.NoError(t, errors.Join(err, d.resetNodeInfo("n1")))
 	if info := d.Info(); info.Format != 4 || info.DataFormat != 2 || file[7] != 3 {
 		t.Errorf("got %+v and the header %q, want format 4, data format 2 and header 3", info, file[:8])
 	}

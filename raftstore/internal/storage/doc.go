@@ -1,3 +1,6 @@
-// Package storage keeps a node's data directory: its log, term and vote, and snapshots. DESIGN.md describes the
-// layers of the log, and what happens when a disk fails.
+// Package storage manages a node's data directory: the raft log, the term and vote, the snapshots, and node.json.
+//
+// Open is the entry point for a running node, and OpenOffline for tools that work on a stopped one. log_layers.go lists
+// the layers through which a log entry passes on its way to the disk. DESIGN.md describes what happens when a disk
+// hangs, fails or loses power.
 package storage

@@ -45,7 +45,7 @@ func (l *faultyLog) open() {
 	s, err := dir.openChecked(l.kind, slog.New(slog.DiscardHandler))
 	l.must(err)
 	l.dir, l.LogFiles = dir, s
-	l.Log.checksums = func() bool { return true }
+	l.Log.checksumsSupported = func() bool { return true }
 }
 
 func (l *faultyLog) stop() {

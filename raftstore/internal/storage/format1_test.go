@@ -39,10 +39,10 @@ func TestVotesInFormat1SurviveATornWriteButNotDamage(t *testing.T) {
 	n.wantAfterRestart("after the third vote", n.contents())
 
 	files, path := n.image(), filepath.Join(n.path(), format1Votes)
-	files[path][slotHeader]++
+	files[path][slotHeaderLen]++
 	n.load(files)
 	n.wantAfterRestart("with the third vote torn", second)
-	files[path][slotSize+slotHeader]++
+	files[path][slotSize+slotHeaderLen]++
 	n.load(files)
 	if err := n.restart(); !isDamage(err) {
 		t.Errorf("without a valid slot: got %v, want a DamagedError", err)

@@ -7,21 +7,28 @@ import (
 )
 
 const (
-	cachedEntries = 128
-	cachedBytes   = 32 << 20
+	cacheSlots     = 128      // the maximum number of cached entries
+	maxCachedBytes = 32 << 20 // the maximum total size of their data
 )
 
-// cachedLog keeps the latest entries in memory, because raft reads each of them once for every follower.
+// cachedLog is the layer that keeps the latest entries in memory, because raft reads each entry once for every follower.
+//
+// The cache is a ring in which an entry occupies the slot Index % cacheSlots. Only an append fills it, and only after
+// the lower layers have succeeded, so a cached entry is always durable.
 type cachedLog struct {
 	raft.LogStore
-	mu     sync.RWMutex
-	latest [cachedEntries]*raft.Log // by index
-	bytes  int
+
+	// mu guards slots and bytes. It is never held during a call to the lower layers.
+	mu    sync.RWMutex
+	slots [cacheSlots]*raft.Log // nil where empty
+	bytes int                   // the total length of Data in slots
 }
 
+// GetLog returns an entry from the cache, or else from the lower layers. A cached entry's slices are shared, so the
+// caller must not modify them.
 func (c *cachedLog) GetLog(index uint64, l *raft.Log) error {
 	c.mu.RLock()
-	cached := c.latest[index%cachedEntries]
+	cached := c.slots[index%cacheSlots]
 	c.mu.RUnlock()
 	if cached != nil && cached.Index == index {
 		*l = *cached
@@ -32,6 +39,7 @@ func (c *cachedLog) GetLog(index uint64, l *raft.Log) error {
 
 func (c *cachedLog) StoreLog(l *raft.Log) error { return c.StoreLogs([]*raft.Log{l}) }
 
+// StoreLogs appends entries, and caches them once they are stored.
 func (c *cachedLog) StoreLogs(logs []*raft.Log) error {
 	if err := c.LogStore.StoreLogs(logs); err != nil {
 		return err
@@ -40,16 +48,17 @@ func (c *cachedLog) StoreLogs(logs []*raft.Log) error {
 	defer c.mu.Unlock()
 	for _, l := range logs {
 		c.put(l.Index, l)
-		for next := l.Index + 1; c.bytes > cachedBytes; next++ { // the oldest entry follows the latest
+		// Evict the oldest entries until the rest fits. In the ring, the oldest entry follows the latest.
+		for next := l.Index + 1; c.bytes > maxCachedBytes; next++ {
 			c.put(next, nil)
 		}
 	}
 	return nil
 }
 
-// put replaces the entry in the slot for an index. l may be nil.
+// put replaces the entry in the slot for index with l, or empties the slot if l is nil. The caller holds mu.
 func (c *cachedLog) put(index uint64, l *raft.Log) {
-	slot := &c.latest[index%cachedEntries]
+	slot := &c.slots[index%cacheSlots]
 	if *slot != nil {
 		c.bytes -= len((*slot).Data)
 	}
@@ -59,9 +68,10 @@ func (c *cachedLog) put(index uint64, l *raft.Log) {
 	*slot = l
 }
 
+// DeleteRange empties the whole cache before it deletes the entries, so that the cache cannot serve a deleted one.
 func (c *cachedLog) DeleteRange(first, last uint64) error {
 	c.mu.Lock()
-	clear(c.latest[:])
+	clear(c.slots[:])
 	c.bytes = 0
 	c.mu.Unlock()
 	return c.LogStore.DeleteRange(first, last)

@@ -13,19 +13,19 @@ import (
 
 func TestTheLogCacheIsLimitedInBytes(t *testing.T) {
 	c := &cachedLog{LogStore: raft.NewInmemStore()}
-	data := make([]byte, cachedBytes/2)
+	data := make([]byte, maxCachedBytes/2)
 	for i := uint64(1); i <= 3; i++ {
 		if err := c.StoreLog(&raft.Log{Index: i, Data: data}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if c.latest[1] != nil {
+	if c.slots[1] != nil {
 		t.Error("entry 1, the oldest: got it cached, want it dropped")
 	}
-	if c.latest[2] == nil {
+	if c.slots[2] == nil {
 		t.Error("entry 2, which fits: got it dropped, want it cached")
 	}
-	if c.latest[3] == nil {
+	if c.slots[3] == nil {
 		t.Error("entry 3, which fits: got it dropped, want it cached")
 	}
 	for i := uint64(1); i <= 3; i++ {
@@ -37,12 +37,12 @@ func TestTheLogCacheIsLimitedInBytes(t *testing.T) {
 }
 
 func TestTheLogCacheReturnsOnlyWhatTheLogHas(t *testing.T) {
-	c := &cachedLog{LogStore: &ChecksumLog{LogStore: raft.NewInmemStore(), required: true}}
+	c := &cachedLog{LogStore: &ChecksumLog{LogStore: raft.NewInmemStore(), checksumsRequired: true}}
 	assert.NoError(t, errors.Join(c.StoreLog(entry(1)), c.DeleteRange(1, 1), c.StoreLog(entry(2))))
 	if c.StoreLog(&raft.Log{Index: 3, Extensions: make([]byte, format.ExtensionsLen)}) == nil {
 		t.Error("the log's refusal was not passed on")
 	}
-	for _, index := range []uint64{1, 3, 2 + cachedEntries} {
+	for _, index := range []uint64{1, 3, 2 + cacheSlots} {
 		if err := c.GetLog(index, new(raft.Log)); !errors.Is(err, raft.ErrLogNotFound) {
 			t.Errorf("entry %d: got %v, want ErrLogNotFound", index, err)
 		}

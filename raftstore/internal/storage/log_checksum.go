@@ -12,56 +12,60 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
-// ChecksumLog is a log on disk that neither accepts nor returns damaged entries.
+// ChecksumLog is the layer that neither accepts nor returns a damaged entry. It also turns the panics with which bbolt
+// reacts to a damaged file into errors.
 type ChecksumLog struct {
 	raft.LogStore
-	path string // for messages
-	// checksums reports whether every member understands checksums. Older releases mistake
-	// an entry with extensions for a tick and skip its command.
-	checksums func() bool
-	// required means that every entry in this log has a checksum.
-	required bool
-	// damaged stops the node and doesn't return, because raft would panic on an error. It is nil
-	// unless raft runs.
-	damaged func(error)
+	path string // of the log, for error messages
+	// checksumsSupported reports whether every member understands checksums. Releases that don't would mistake an entry
+	// with extensions for a no-op entry, and skip its command.
+	checksumsSupported func() bool
+	// checksumsRequired means that every entry in this log has a checksum, so that a missing one is damage.
+	checksumsRequired bool
+	// onDamage stops the node and doesn't return, because raft would panic if GetLog returned the error. It is nil
+	// during startup and in offline tools.
+	onDamage func(error)
 }
 
-// FirstIndex returns an error where a damaged store would panic.
-func (s *ChecksumLog) FirstIndex() (uint64, error) { return s.end(s.LogStore.FirstIndex) }
+// FirstIndex implements raft.LogStore. It returns an error where a damaged store would panic.
+func (c *ChecksumLog) FirstIndex() (uint64, error) { return c.readIndex(c.LogStore.FirstIndex) }
 
-// LastIndex returns an error where a damaged store would panic.
-func (s *ChecksumLog) LastIndex() (uint64, error) { return s.end(s.LogStore.LastIndex) }
+// LastIndex implements raft.LogStore. It returns an error where a damaged store would panic.
+func (c *ChecksumLog) LastIndex() (uint64, error) { return c.readIndex(c.LogStore.LastIndex) }
 
-func (s *ChecksumLog) end(read func() (uint64, error)) (index uint64, err error) {
+// readIndex calls read, and reports its error or panic as damage.
+func (c *ChecksumLog) readIndex(read func() (uint64, error)) (index uint64, err error) {
 	if err = boltcheck.Recover(func() (err error) { index, err = read(); return err }); err != nil {
-		err = damage(s.path, "the log", err)
+		err = damage(c.path, "the log", err)
 	}
 	return index, err
 }
 
 // StoreLog is StoreLogs for one entry.
-func (s *ChecksumLog) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
+func (c *ChecksumLog) StoreLog(l *raft.Log) error { return c.StoreLogs([]*raft.Log{l}) }
 
-// StoreLogs verifies the entries' checksums, and adds missing ones if all members understand them.
-func (s *ChecksumLog) StoreLogs(logs []*raft.Log) error {
+// StoreLogs verifies the entries' checksums and appends the entries. It adds missing checksums, in place, if this log
+// requires them or all members understand them.
+func (c *ChecksumLog) StoreLogs(logs []*raft.Log) error {
 	for _, l := range logs {
 		if err := format.VerifyChecksum(l); err != nil {
 			return fmt.Errorf("raftstore: log entry %d was damaged in transit: %w", l.Index, err)
 		}
-		if len(l.Extensions) != format.ExtensionsLen && (s.required || s.checksums()) {
+		if len(l.Extensions) != format.ExtensionsLen && (c.checksumsRequired || c.checksumsSupported()) {
 			format.AddChecksum(l)
 		}
 	}
-	return s.LogStore.StoreLogs(logs)
+	return c.LogStore.StoreLogs(logs)
 }
 
-// GetLog reads and verifies an entry. A gap in the log counts as damage.
-func (s *ChecksumLog) GetLog(index uint64, l *raft.Log) error {
-	absent, err := s.read(index, l)
+// GetLog reads and verifies an entry. It returns raft.ErrLogNotFound only for an index outside the log; a gap within
+// the log is damage.
+func (c *ChecksumLog) GetLog(index uint64, l *raft.Log) error {
+	absent, err := c.read(index, l)
 	if err != nil {
-		// Damage stays. But a deletion can make raft-wal close a file under its reader, and an entry that was appended
-		// just after it was looked for seems to be a gap.
-		absent, err = s.read(index, l)
+		// Read once more, because real damage is permanent, whereas a race with the writer is not. A deletion can make
+		// raft-wal close a file under its reader, and an entry that is appended just after the lookup looks like a gap.
+		absent, err = c.read(index, l)
 	}
 	if absent {
 		return raft.ErrLogNotFound // unwrapped, because raft compares it with ==
@@ -70,29 +74,29 @@ func (s *ChecksumLog) GetLog(index uint64, l *raft.Log) error {
 		return nil
 	}
 	if missing := new(errs.KeyError); errors.As(err, &missing) {
-		err = &errs.KeyError{Path: s.path, Key: missing.Key, File: missing.File}
+		err = &errs.KeyError{Path: c.path, Key: missing.Key, File: missing.File}
 	} else {
-		err = damage(s.path, fmt.Sprintf("log entry %d", index), err)
+		err = damage(c.path, fmt.Sprintf("log entry %d", index), err)
 	}
-	if s.damaged != nil {
-		s.damaged(err)
+	if c.onDamage != nil {
+		c.onDamage(err)
 	}
 	return err
 }
 
-// read reports an entry as absent if it is outside the log.
-func (s *ChecksumLog) read(index uint64, l *raft.Log) (absent bool, err error) {
+// read makes one attempt to read and verify an entry. absent means that index is outside the log, which is no error.
+func (c *ChecksumLog) read(index uint64, l *raft.Log) (absent bool, err error) {
 	*l = raft.Log{} // raft-boltdb would keep the fields that it doesn't find, and decode into the old slices
-	err = boltcheck.Recover(func() error { return s.LogStore.GetLog(index, l) })
+	err = boltcheck.Recover(func() error { return c.LogStore.GetLog(index, l) })
 	switch {
 	case errors.Is(err, raft.ErrLogNotFound), errors.Is(err, fs.ErrClosed):
-		first, _ := s.FirstIndex()
-		last, _ := s.LastIndex()
+		first, _ := c.FirstIndex()
+		last, _ := c.LastIndex()
 		if first == 0 || index < first || index > last {
 			return true, nil
 		}
 	case err != nil:
-	case l.Index != index || (s.required && len(l.Extensions) != format.ExtensionsLen):
+	case l.Index != index || (c.checksumsRequired && len(l.Extensions) != format.ExtensionsLen):
 		err = errs.ErrChecksum
 	default:
 		err = format.VerifyChecksum(l)

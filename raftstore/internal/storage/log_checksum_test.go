@@ -97,7 +97,7 @@ func TestAChangedEntryIsNeitherStoredNorRead(t *testing.T) {
 		"kind":  func(l *raft.Log) { l.Extensions[0] = format.EntryNoOp },
 		"data":  func(l *raft.Log) { l.Data[0]++ },
 	} {
-		log, l := &ChecksumLog{LogStore: raft.NewInmemStore(), required: true}, entry(1)
+		log, l := &ChecksumLog{LogStore: raft.NewInmemStore(), checksumsRequired: true}, entry(1)
 		format.AddChecksum(l)
 		change(l)
 		if err := log.StoreLog(l); !errors.Is(err, errs.ErrChecksum) || extent(log).last != 0 {
@@ -112,7 +112,7 @@ func TestAChangedEntryIsNeitherStoredNorRead(t *testing.T) {
 
 func TestAnEntryThatIsMissingMisplacedOrWithoutItsChecksumIsDamage(t *testing.T) {
 	store := raft.NewInmemStore() // it keeps the pointers
-	log := (&Dir{Keys: keyring(t, "")}).lowerLayers(logPaths[Bolt], noLog{store}).Log
+	log := (&Dir{Keys: keyring(t, "")}).lowerLayers(logPaths[Bolt], emptyLog{store}).Log
 	entries := []*raft.Log{entry(1), entry(3), entry(4), entry(5)}
 	assert.NoError(t, log.StoreLogs(entries))
 	*entries[1] = *entries[0]

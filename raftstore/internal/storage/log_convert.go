@@ -12,14 +12,19 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
-// convert copies log and votes into files of format 2 and the requested kind. The
-// old files are used until node.json names the new ones.
+// At startup, a log is copied into a new store if it is in directory format 1, is not of the configured kind, or is not
+// encrypted with the primary key. Each copy takes effect with a single update of node.json. Before that update, a crash
+// leaves the old log in force, and after it the new one; dropOtherLogs removes the other at the next start.
+
+// convert copies the log into a new store of the kind to, and switches to that store. A stable store in format 1 is
+// converted too. convert takes ownership of from: the caller must not use or close it afterward, even after an error.
 func (d *Dir) convert(from *LogFiles, to LogKind, log *slog.Logger) (_ *LogFiles, err error) {
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("raftstore: copy the log into another store: %w", errors.Join(err, from.Close()))
 		}
 	}()
+	// An interrupted conversion may have left a partial copy.
 	if err := d.remove(logPaths[to]); err != nil {
 		return nil, err
 	}
@@ -36,6 +41,7 @@ func (d *Dir) convert(from *LogFiles, to LogKind, log *slog.Logger) (_ *LogFiles
 			return nil, errors.Join(err, next.closeLog())
 		}
 	}
+	// The new files must be durable before node.json names them.
 	err = durable.SyncDir(d.Path)
 	if err == nil {
 		err = d.Update(func(m *NodeInfo) {
@@ -46,6 +52,7 @@ func (d *Dir) convert(from *LogFiles, to LogKind, log *slog.Logger) (_ *LogFiles
 	if err != nil {
 		return nil, errors.Join(err, next.Close())
 	}
+	// The conversion is committed, so a failure to clean up is only worth a warning.
 	err = from.closeLog()
 	if next.Stable != from.Stable {
 		err = errors.Join(err, from.Stable.close())
@@ -56,7 +63,8 @@ func (d *Dir) convert(from *LogFiles, to LogKind, log *slog.Logger) (_ *LogFiles
 	return next, nil
 }
 
-// copyVotes replaces what an interrupted conversion may have left.
+// copyVotes copies the term and the vote into a new stable store of format 2. It replaces any that an interrupted
+// conversion has left.
 func (d *Dir) copyVotes(from *StableStore) (*StableStore, error) {
 	if err := d.remove(votesFile); err != nil {
 		return nil, err
@@ -71,22 +79,23 @@ func (d *Dir) copyVotes(from *StableStore) (*StableStore, error) {
 	return votes, nil
 }
 
-// reencrypt moves the log to the other store and back, because it can't be copied onto itself.
-func (d *Dir) reencrypt(s *LogFiles, log *slog.Logger) (*LogFiles, error) {
+// reencrypt rewrites the log with the primary key. A log cannot be copied onto itself, so it is converted to the other
+// kind of store and back.
+func (d *Dir) reencrypt(files *LogFiles, log *slog.Logger) (*LogFiles, error) {
 	log.Info("raftstore: encrypting the log with the first key", "file", d.Keys.File)
 	kind, other := d.meta.Log, WAL
 	if kind == WAL {
 		other = Bolt
 	}
-	s, err := d.convert(s, other, log)
+	files, err := d.convert(files, other, log)
 	if err != nil {
 		return nil, err
 	}
-	return d.convert(s, kind, log)
+	return d.convert(files, kind, log)
 }
 
-// dropOtherLogs removes what a conversion leaves behind, even if it was
-// interrupted: the old log may not be encrypted.
+// dropOtherLogs removes the files of format 1, and any log that node.json does not name. A conversion leaves these
+// behind, and they may not be encrypted.
 func (d *Dir) dropOtherLogs() (err error) {
 	for _, name := range []string{format1Log, format1Votes, logPaths[WAL], logPaths[Bolt]} {
 		if name != logPaths[d.meta.Log] {
@@ -99,6 +108,8 @@ func (d *Dir) dropOtherLogs() (err error) {
 // copyBatch is how many entries are copied at a time.
 const copyBatch = 256
 
+// copyLog appends all entries of from to the empty log to, and adds checksums to those that lack one. It logs its
+// progress once a second.
 func copyLog(to, from *ChecksumLog, log *slog.Logger) error {
 	first, err := from.FirstIndex()
 	if err != nil {

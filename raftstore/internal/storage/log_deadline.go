@@ -12,35 +12,39 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
-// DeadlineLog bounds how long raft waits for its disk. hashicorp/raft sends
-// heartbeats independently of the log, so a leader whose disk hangs would stay
-// leader forever. Here, a write that misses its deadline fails, which makes raft
-// step down; the write itself continues in the background.
+// DeadlineLog is the layer that bounds how long raft waits for the disk. hashicorp/raft sends heartbeats independently
+// of the log, so a leader whose disk hangs would otherwise stay the leader forever. An append that misses its deadline
+// fails, which makes raft step down. The write itself cannot be canceled, and continues in the background.
 //
-// A write that failed for raft may still be, or become, visible on disk. raft has
-// forgotten those entries, and a later, shorter write would leave their tail
-// behind with a lower term. So a failed range is erased before anything else is
-// written.
+// An append that has failed for raft may therefore still be, or become, visible on disk. raft has forgotten its
+// entries, and a later, shorter append would leave their tail behind with a lower term. Two invariants prevent that
+// from doing harm:
+//
+//   - The entries of a failed append are erased before anything else is written (see toErase).
+//   - Until then, GetLog and LastIndex behave as if they did not exist (see hidden).
 type DeadlineLog struct {
 	raft.LogStore
-	Syncs    SyncTimes // of the log and the votes
-	kind     LogKind
-	hook     Hook
-	deadline time.Duration
-	adaptive bool // the deadline grows with Syncs
-	appended func(time.Duration)
-	missed   func()
-	failed   func(err error) // called before the error goes to raft
+	Syncs     SyncTimes // of the log and the stable store
+	kind      LogKind
+	hook      Hook
+	deadline  time.Duration // Config.DiskDeadline
+	adaptive  bool          // the deadline grows with Syncs
+	onAppend  func(time.Duration)
+	onStall   func()
+	onFailure func(err error) // called before the error is returned to raft
 
-	slot    chan struct{} // held during a write
-	jobs    chan *logWrite
-	closing chan struct{}
-	erase   logRange // the last failed append; owned by whoever holds slot
-	closed  chan struct{}
+	// writeSem is a semaphore that is held during each write, so that the lower layers have one writer at a time. It is
+	// released by the caller of the write, or by run if the caller has abandoned the write.
+	writeSem chan struct{}
+	writes   chan *logWrite // to run; the sender holds writeSem
+	closing  chan struct{}  // closed by close
+	toErase  logRange       // the latest failed append, until it is erased; guarded by writeSem
+	closed   chan struct{}  // closed once no write is running, and none can start
 
-	// lastError is why the latest append failed, or nil if it succeeded.
+	// lastError is the error of the latest append, or nil if that append succeeded.
 	lastError atomic.Pointer[error]
 
+	// mu guards hidden, and the finished and abandoned flags of each logWrite. Writes to the disk don't hold it.
 	mu sync.RWMutex
 	// hidden is the range of failed appends, which raft must not see even if the
 	// disk has them. Otherwise a leader that pipelines its entries would find
@@ -48,10 +52,11 @@ type DeadlineLog struct {
 	hidden logRange
 }
 
+// logRange is an inclusive range of log indexes. It is empty if first is 0.
 type logRange struct{ first, last uint64 }
 
-// union returns a range that covers both. Failed appends all lie after raft's last
-// entry, so nothing that raft knows about is in between.
+// union returns the smallest range that covers r and q. Failed appends all lie after raft's last entry, so the result
+// includes no entry that raft knows about.
 func (r logRange) union(q logRange) logRange {
 	if r.first == 0 {
 		return q
@@ -62,21 +67,23 @@ func (r logRange) union(q logRange) logRange {
 	return logRange{min(r.first, q.first), max(r.last, q.last)}
 }
 
+// logWrite is one append or deletion.
 type logWrite struct {
-	op    WriteOp
-	rng   logRange // of an append
-	write func() error
-	done  chan error
-	// Set under DeadlineLog.mu. Either the writer finishes first or the caller gives
-	// up first; the other one then knows what is left to do.
+	op      WriteOp
+	indexes logRange // of an append; empty for a deletion
+	write   func() error
+	done    chan error // receives the result, if run executes the write
+	// The writer sets finished, and a caller that times out sets abandoned, both under DeadlineLog.mu. Whichever comes
+	// first decides whether the write counts, and who releases writeSem.
 	finished, abandoned bool
 }
 
+// newDeadlineLog wraps inner and starts the writer goroutine, which runs until close is called.
 func newDeadlineLog(inner raft.LogStore, cfg Config) *DeadlineLog {
 	d := &DeadlineLog{
 		LogStore: inner, kind: cfg.LogStore, hook: cfg.Hook, deadline: cfg.DiskDeadline, adaptive: cfg.AdaptiveDeadline,
-		appended: cfg.OnAppend, missed: cfg.OnStall, failed: cfg.OnFailure,
-		slot: make(chan struct{}, 1), jobs: make(chan *logWrite), closing: make(chan struct{}), closed: make(chan struct{}),
+		onAppend: cfg.OnAppend, onStall: cfg.OnStall, onFailure: cfg.OnFailure,
+		writeSem: make(chan struct{}, 1), writes: make(chan *logWrite), closing: make(chan struct{}), closed: make(chan struct{}),
 	}
 	go d.run()
 	return d
@@ -85,26 +92,30 @@ func newDeadlineLog(inner raft.LogStore, cfg Config) *DeadlineLog {
 // StoreLog is StoreLogs for one entry.
 func (d *DeadlineLog) StoreLog(l *raft.Log) error { return d.StoreLogs([]*raft.Log{l}) }
 
-// StoreLogs appends entries. It returns errs.ErrDiskStalled after a deadline that grows with their size.
+// StoreLogs appends entries, which are durable if it returns nil. It returns errs.ErrDiskStalled after a deadline that
+// grows with their size. After any error, the entries are not part of the log.
 func (d *DeadlineLog) StoreLogs(logs []*raft.Log) error {
 	start := time.Now()
-	j, size := d.newAppend(logs)
-	return d.report(start, size, d.do(d.currentDeadline()+ExtraTimeout(size), j))
+	w, size := d.newAppend(logs)
+	return d.recordAppend(start, size, d.writeWithTimeout(d.currentDeadline()+ExtraTimeout(size), w))
 }
 
-// StoreLogsBlocking is StoreLogs for a caller that waits however long the disk takes, so it writes on the caller's goroutine. A missed
-// deadline is reported as usual, but the append still counts if it then succeeds. onFailure learns of a missed
-// deadline or an error, whichever comes first, before Await returns.
+// StoreLogsBlocking appends the entries of a pending write. raft already counts on them, so the append is never
+// abandoned: it runs on the caller's goroutine for as long as the disk takes. A missed deadline is reported as usual,
+// but the append still counts if it then succeeds.
+//
+// onFailure is called at most once, for a missed deadline or an error, whichever comes first. That call ends before
+// StoreLogsBlocking returns.
 func (d *DeadlineLog) StoreLogsBlocking(logs []*raft.Log, onFailure func(error)) error {
 	start := time.Now()
-	j, size := d.newAppend(logs)
-	limit := d.currentDeadline() + ExtraTimeout(size)
+	w, size := d.newAppend(logs)
+	timeout := d.currentDeadline() + ExtraTimeout(size)
 	reported := make(chan struct{})
-	overdue := time.AfterFunc(limit, func() {
+	overdue := time.AfterFunc(timeout, func() {
 		defer close(reported)
-		onFailure(d.report(start, size, d.stalled(j, limit)))
+		onFailure(d.recordAppend(start, size, d.reportStall(w, timeout)))
 	})
-	err := d.doHere(j)
+	err := d.writeBlocking(w)
 	if !overdue.Stop() {
 		<-reported
 		if err == nil {
@@ -112,34 +123,39 @@ func (d *DeadlineLog) StoreLogsBlocking(logs []*raft.Log, onFailure func(error))
 		}
 		return err
 	}
-	if d.report(start, size, err) != nil {
+	if d.recordAppend(start, size, err) != nil {
 		onFailure(err)
 	}
 	return err
 }
 
-func (d *DeadlineLog) newAppend(logs []*raft.Log) (j *logWrite, size int) {
+// newAppend returns the write that appends logs, and the size of their data in bytes. logs must not be empty.
+func (d *DeadlineLog) newAppend(logs []*raft.Log) (w *logWrite, size int) {
 	for _, l := range logs {
 		size += len(l.Data)
 	}
 	return &logWrite{
-		op:    WriteOp{Kind: "append", Entries: len(logs)},
-		rng:   logRange{logs[0].Index, logs[len(logs)-1].Index},
-		write: func() error { return d.LogStore.StoreLogs(logs) },
+		op:      WriteOp{Kind: "append", Entries: len(logs)},
+		indexes: logRange{logs[0].Index, logs[len(logs)-1].Index},
+		write:   func() error { return d.LogStore.StoreLogs(logs) },
 	}, size
 }
 
-// report records the outcome of an append, and returns err.
-func (d *DeadlineLog) report(start time.Time, size int, err error) error {
+// recordAppend updates lastError and Syncs with the outcome of an append of size bytes, and calls the callbacks. It
+// returns err.
+func (d *DeadlineLog) recordAppend(start time.Time, size int, err error) error {
 	took := time.Since(start)
-	d.appended(took)
+	d.onAppend(took)
 	if err != nil {
 		d.lastError.Store(&err)
-		d.failed(err)
+		d.onFailure(err)
 		return err
 	}
 	d.lastError.Store(nil)
-	if size > smallAppend { // how long its data took is unknown, so only correct a median that cannot be right
+	// A large append spends an unknown part of its time on the data, so it says little about the syncs. It counts as
+	// the current median, unless it proves the median wrong: the syncs took at most the whole time, and at least what
+	// remains of it after the allowance for the data.
+	if size > smallAppend {
 		took = min(max(d.Syncs.Median()*time.Duration(d.syncsPerAppend()), took-ExtraTimeout(size)), took)
 	}
 	d.Syncs.record(took, d.syncsPerAppend())
@@ -147,19 +163,21 @@ func (d *DeadlineLog) report(start time.Time, size int, err error) error {
 }
 
 const (
-	// smallAppend is the size up to which the time of an append is that of its syncs.
+	// smallAppend is the size in bytes up to which an append is assumed to spend all of its time syncing.
 	smallAppend = 64 << 10
-	// syncsPerDeadline allows for an append that starts a new file and waits for a compaction.
+	// syncsPerDeadline is the adaptive deadline in syncs. It allows for an append that starts a new file and waits for
+	// a compaction.
 	syncsPerDeadline = 12
-	// slowestSync limits how far the deadline grows, so that a leader whose disk keeps getting slower still steps down.
-	slowestSync = 250 * time.Millisecond
+	// maxAdaptiveSync limits how far the deadline grows, so that a leader whose disk keeps getting slower still steps down.
+	maxAdaptiveSync = 250 * time.Millisecond
 )
 
+// currentDeadline returns how long an append may take, without the ExtraTimeout for its size.
 func (d *DeadlineLog) currentDeadline() time.Duration {
 	if !d.adaptive {
 		return d.deadline
 	}
-	return max(d.deadline, syncsPerDeadline*min(d.Syncs.Expected(), slowestSync))
+	return max(d.deadline, syncsPerDeadline*min(d.Syncs.Expected(), maxAdaptiveSync))
 }
 
 func (d *DeadlineLog) syncsPerAppend() int {
@@ -175,14 +193,14 @@ const minThroughput = 10 << 20
 // ExtraTimeout returns the extra time allowed for storing n bytes.
 func ExtraTimeout(n int) time.Duration { return time.Duration(n) * time.Second / minThroughput }
 
-// compactStep is how many entries are deleted at a time when raft compacts the
-// log, which it does concurrently with appends. Deleting everything a busy
-// cluster has written since the last time at once would make appends miss their
-// deadline. Each step leaves a valid log. Deleting the whole log is a single
-// step, because without its start the rest would not be one.
+// compactStep is how many entries are deleted at a time when raft compacts the log, which it does concurrently with
+// appends. Deleting everything that a busy cluster has written between two snapshots in one step would make those
+// appends miss their deadline.
 const compactStep = 4096
 
-// DeleteRange deletes entries, in several steps if that is a compaction.
+// DeleteRange deletes the entries from first to last, inclusive. A compaction, which removes a prefix, takes several
+// steps, each of which leaves a valid log. Any other deletion is a single step. That includes deleting the whole log,
+// whose remainder would not be valid without its start.
 func (d *DeadlineLog) DeleteRange(first, last uint64) error {
 	oldest, err := d.FirstIndex()
 	newest, newestErr := d.LastIndex()
@@ -199,26 +217,26 @@ func (d *DeadlineLog) DeleteRange(first, last uint64) error {
 	return d.deleteRange(first, last)
 }
 
-// deleteRange has no deadline, because a truncation that raft believes failed
-// must not happen later after all. Only followers truncate on raft's main
-// goroutine, and with a hung disk they have nothing else to do.
+// deleteRange performs one step of DeleteRange. It has no deadline, because a truncation that raft believes to have
+// failed must not take effect later. Only followers truncate on raft's main goroutine, and with a hung disk they have
+// nothing else to do.
 func (d *DeadlineLog) deleteRange(first, last uint64) error {
-	return d.doHere(&logWrite{op: WriteOp{Kind: "truncate"}, write: func() error { return d.LogStore.DeleteRange(first, last) }})
+	return d.writeBlocking(&logWrite{op: WriteOp{Kind: "truncate"}, write: func() error { return d.LogStore.DeleteRange(first, last) }})
 }
 
-// doHere writes on the caller's goroutine.
-func (d *DeadlineLog) doHere(j *logWrite) error {
+// writeBlocking executes w on the caller's goroutine, without a deadline.
+func (d *DeadlineLog) writeBlocking(w *logWrite) error {
 	select {
-	case d.slot <- struct{}{}: // writes that are already waiting go first
-	case <-d.closed: // a shutdown waits without a limit only for raft, which is not the only caller
+	case d.writeSem <- struct{}{}: // writes that are already waiting go first
+	case <-d.closed: // a shutdown waits for raft's writes, but raft is not the only caller
 		return errs.ErrClosed
 	}
-	defer func() { <-d.slot }()
-	_, err := d.execute(j)
+	defer func() { <-d.writeSem }()
+	_, err := d.execute(w)
 	return err
 }
 
-// GetLog hides the entries of failed appends.
+// GetLog reads an entry. It returns raft.ErrLogNotFound for the entries of failed appends.
 func (d *DeadlineLog) GetLog(index uint64, l *raft.Log) error {
 	d.mu.RLock()
 	h := d.hidden
@@ -229,7 +247,7 @@ func (d *DeadlineLog) GetLog(index uint64, l *raft.Log) error {
 	return d.LogStore.GetLog(index, l)
 }
 
-// LastIndex ignores the entries of failed appends.
+// LastIndex returns the index of the last entry, ignoring the entries of failed appends.
 func (d *DeadlineLog) LastIndex() (uint64, error) {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
@@ -240,95 +258,104 @@ func (d *DeadlineLog) LastIndex() (uint64, error) {
 	return last, err
 }
 
-func (d *DeadlineLog) do(limit time.Duration, j *logWrite) error {
-	timer := time.NewTimer(limit)
+// writeWithTimeout hands w to the writer goroutine and waits for the result. The timeout includes the wait for earlier
+// writes.
+func (d *DeadlineLog) writeWithTimeout(timeout time.Duration, w *logWrite) error {
+	timer := time.NewTimer(timeout)
 	defer timer.Stop()
-	j.done = make(chan error, 1)
+	w.done = make(chan error, 1)
 	select {
-	case d.slot <- struct{}{}:
+	case d.writeSem <- struct{}{}:
 	case <-timer.C:
-		return d.stalled(j, limit)
+		return d.reportStall(w, timeout)
 	}
-	d.jobs <- j
+	d.writes <- w
 	select {
-	case err := <-j.done:
-		<-d.slot
+	case err := <-w.done:
+		<-d.writeSem
 		return err
 	case <-timer.C:
-		if d.abandon(j) {
-			return d.stalled(j, limit)
+		// If the write has finished at the same moment, its result is on the way, and counts.
+		if d.abandon(w) {
+			return d.reportStall(w, timeout)
 		}
-		err := <-j.done
-		<-d.slot
+		err := <-w.done
+		<-d.writeSem
 		return err
 	}
 }
 
-// abandon gives up on a write. It returns false if the write has finished.
-func (d *DeadlineLog) abandon(j *logWrite) bool {
+// abandon gives up on w and hides its entries. It returns false, and does nothing, if w has already finished.
+func (d *DeadlineLog) abandon(w *logWrite) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if j.finished {
+	if w.finished {
 		return false
 	}
-	j.abandoned = true
-	d.hidden = d.hidden.union(j.rng)
+	w.abandoned = true
+	d.hidden = d.hidden.union(w.indexes)
 	return true
 }
 
-// finish reports whether the caller is still waiting for the result.
-func (d *DeadlineLog) finish(j *logWrite, err error) bool {
+// finish marks w as finished, and hides its entries if it has failed. It reports whether the caller is still waiting
+// for the result.
+func (d *DeadlineLog) finish(w *logWrite, err error) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	j.finished = true
+	w.finished = true
 	if err != nil {
-		d.hidden = d.hidden.union(j.rng)
+		d.hidden = d.hidden.union(w.indexes)
 	}
-	return !j.abandoned
+	return !w.abandoned
 }
 
-func (d *DeadlineLog) stalled(j *logWrite, limit time.Duration) error {
-	d.missed()
-	return fmt.Errorf("%w: %s of %d entries took longer than %s", errs.ErrDiskStalled, j.op.Kind, j.op.Entries, limit)
+// reportStall calls onStall, and returns the error for a write that has missed its deadline.
+func (d *DeadlineLog) reportStall(w *logWrite, timeout time.Duration) error {
+	d.onStall()
+	return fmt.Errorf("%w: %s of %d entries took longer than %s", errs.ErrDiskStalled, w.op.Kind, w.op.Entries, timeout)
 }
 
-// run executes the writes that their callers may abandon. In the end, it takes the slot for good.
+// run is the writer goroutine, which executes the writes that their callers may abandon. After close, it keeps serving
+// them until it acquires writeSem. It never releases the semaphore, so no write can follow.
 func (d *DeadlineLog) run() {
 	defer close(d.closed)
-	var slot chan struct{}
+	var writeSem chan struct{} // nil, and so never selected, until close is called
 	for closing := d.closing; ; {
 		select {
-		case j := <-d.jobs:
-			if waited, err := d.execute(j); waited {
-				j.done <- err
+		case w := <-d.writes:
+			if waited, err := d.execute(w); waited {
+				w.done <- err
 			} else {
-				<-d.slot
+				<-d.writeSem // on behalf of the caller, which has left
 			}
 		case <-closing:
-			closing, slot = nil, d.slot
-		case slot <- struct{}{}:
+			closing, writeSem = nil, d.writeSem
+		case writeSem <- struct{}{}:
 			return
 		}
 	}
 }
 
-// execute runs a write that holds the slot. It reports whether the caller is still waiting.
-func (d *DeadlineLog) execute(j *logWrite) (waited bool, err error) {
-	err = d.eraseFailed(j)
+// execute erases the remains of the previous failed append, and then performs w. It reports whether the caller of w is
+// still waiting. writeSem must be held.
+func (d *DeadlineLog) execute(w *logWrite) (waited bool, err error) {
+	err = d.eraseFailed(w)
 	ran := err == nil
 	if ran {
-		err = d.hook.Run(j.op, j.write)
+		err = d.hook.Run(w.op, w.write)
 	}
-	waited = d.finish(j, err)
+	waited = d.finish(w, err)
+	// An abandoned append must be erased even if it has succeeded, because raft was told that it had failed.
 	if ran && (err != nil || !waited) {
-		d.erase = j.rng
+		d.toErase = w.indexes
 	}
 	return waited, err
 }
 
-// eraseFailed removes what a failed append may have left behind, before next runs.
+// eraseFailed deletes what a failed append may have left on disk, and stops hiding its range. next is the write that is
+// about to run. writeSem must be held.
 func (d *DeadlineLog) eraseFailed(next *logWrite) error {
-	r := d.erase
+	r := d.toErase
 	if r.first == 0 {
 		return nil
 	}
@@ -336,24 +363,24 @@ func (d *DeadlineLog) eraseFailed(next *logWrite) error {
 	if err != nil {
 		return fmt.Errorf("erase a failed write: %w", err)
 	}
-	d.erase = logRange{}
+	d.toErase = logRange{}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.hidden = logRange{}
-	if next.abandoned { // it was abandoned meanwhile, but is about to be written
-		d.hidden = next.rng
+	if next.abandoned { // its caller has timed out during the erasure, but it will be written all the same
+		d.hidden = next.indexes
 	}
 	return nil
 }
 
-// close stops the writer after raft has shut down. It waits at most limit for a
-// hanging write, and returns false if the write goes on.
-func (d *DeadlineLog) close(limit time.Duration) bool {
+// close stops the writer goroutine. It must be called once, after raft has shut down. It returns false if a write is
+// still running after timeout.
+func (d *DeadlineLog) close(timeout time.Duration) bool {
 	close(d.closing)
 	select {
 	case <-d.closed:
 		return true
-	case <-time.After(limit):
+	case <-time.After(timeout):
 		return false
 	}
 }

@@ -266,9 +266,9 @@ func TestAFailingDiskIsAProblemUntilItWorksAgain(t *testing.T) {
 	}
 }
 
-// The writer has not noted it for erasure, and would never release its turn.
+// The writer has not recorded it for erasure, and would never release its turn.
 func TestAnAppendThatEndsJustAtItsDeadlineCounts(t *testing.T) {
-	w, write := &DeadlineLog{LogStore: raft.NewInmemStore()}, &logWrite{rng: logRange{1, 1}}
+	w, write := &DeadlineLog{LogStore: raft.NewInmemStore()}, &logWrite{indexes: logRange{1, 1}}
 	w.finish(write, w.LogStore.StoreLog(entry(1)))
 	assert.Equal(t, "whether an append that has succeeded is given up", w.abandon(write), false)
 	assert.Equal(t, "the last index", extent(w).last, 1)

@@ -10,20 +10,23 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
-// encryptedLog encrypts the data of each entry on its way to disk. It sits below the checksum layer, because
-// a stored checksum of the plaintext would help an attacker guess a password in it.
+// encryptedLog is the layer that encrypts the data of each entry on its way to the disk. Without keys, it stores
+// entries unchanged. It sits below the checksum layer and does not store the checksum, because a checksum of the
+// plaintext would help an attacker guess a password in it.
 //
-// The extensions of an encrypted entry are format.EntryEncrypted, the kind of the entry
-// and the id of the key.
+// The extensions of an encrypted entry consist of the byte format.EntryEncrypted, the entry's real kind, and the ID of
+// the key. The entry's header is authenticated with the data, so the data cannot be moved to another index or term.
 type encryptedLog struct {
 	raft.LogStore
 	keys *crypt.Keyring
-	// old is set after reading an entry that is not encrypted with the first key.
-	old atomic.Bool
+	// needsReencryption is set once GetLog has read an entry that should be encrypted with the primary key, but is not.
+	// Startup reads the whole log, and then rewrites it if this is set; see Dir.reopenWritable.
+	needsReencryption atomic.Bool
 }
 
 func (e *encryptedLog) StoreLog(l *raft.Log) error { return e.StoreLogs([]*raft.Log{l}) }
 
+// StoreLogs stores copies of the entries, encrypted with the primary key.
 func (e *encryptedLog) StoreLogs(logs []*raft.Log) error {
 	if e.keys.Empty() {
 		return e.LogStore.StoreLogs(logs)
@@ -40,13 +43,14 @@ func (e *encryptedLog) StoreLogs(logs []*raft.Log) error {
 	return e.LogStore.StoreLogs(encrypted)
 }
 
+// GetLog reads an entry, and decrypts it if it is encrypted. It returns an *errs.KeyError if the key is not in the keyring.
 func (e *encryptedLog) GetLog(index uint64, l *raft.Log) error {
 	if err := e.LogStore.GetLog(index, l); err != nil {
 		return err
 	}
 	if format.EntryKind(l) != format.EntryEncrypted {
 		if !e.keys.Empty() {
-			e.old.Store(true)
+			e.needsReencryption.Store(true)
 		}
 		return nil
 	}
@@ -54,14 +58,15 @@ func (e *encryptedLog) GetLog(index uint64, l *raft.Log) error {
 		return errs.ErrChecksum
 	}
 	kind, id := l.Extensions[1], string(l.Extensions[2:])
-	text, err := e.keys.Decrypt(id, l.Data, format.EntryHeader(l, kind))
+	plaintext, err := e.keys.Decrypt(id, l.Data, format.EntryHeader(l, kind))
 	if err != nil {
 		return err
 	}
 	if !e.keys.IsPrimary(id) {
-		e.old.Store(true)
+		e.needsReencryption.Store(true)
 	}
-	l.Data = text
+	// Decryption has authenticated the entry. Restore the extensions with which it was passed to StoreLogs.
+	l.Data = plaintext
 	l.Extensions = []byte{kind}
 	format.AddChecksum(l)
 	return nil

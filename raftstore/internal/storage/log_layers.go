@@ -28,25 +28,31 @@ func (d *Dir) upperLayers(lower *ChecksumLog, cfg Config) *DeadlineLog {
 	return newDeadlineLog(&cachedLog{LogStore: dirLog{lower, d, cfg.VersionOf}}, cfg)
 }
 
-// lowerLayers adds checksums and encryption to a log. In format 1, checksums are optional, and nothing is encrypted.
+// lowerLayers adds checksums and encryption to store, which is the log with the given file name. In directory format 1,
+// checksums are optional, and nothing is encrypted. The caller sets the result's Stable.
 func (d *Dir) lowerLayers(name string, store closableLog) *LogFiles {
-	s := &LogFiles{Log: &ChecksumLog{LogStore: store, path: filepath.Join(d.Path, name), checksums: d.HasCluster}, closeLog: store.Close}
+	files := &LogFiles{
+		Log:      &ChecksumLog{LogStore: store, path: filepath.Join(d.Path, name), checksumsSupported: d.HasCluster},
+		closeLog: store.Close,
+	}
+	// Register the files that the next start must find. A walLog keeps the list of its segments up to date by itself.
 	if w, ok := store.(*walLog); ok {
-		s.needed = &w.files.needed
-		s.needed.add(filepath.Join(s.Log.path, metadb.FileName))
+		files.needed = &w.files.needed
+		files.needed.add(filepath.Join(files.Log.path, metadb.FileName))
 	} else {
-		s.needed = new(neededFiles)
-		s.needed.addTail(s.Log.path)
+		files.needed = new(neededFiles)
+		files.needed.addTail(files.Log.path)
 	}
 	if name != format1Log {
-		s.Unchecked = &encryptedLog{LogStore: store, keys: d.Keys}
-		s.Log.LogStore, s.Log.required = s.Unchecked, true
+		files.Unchecked = &encryptedLog{LogStore: store, keys: d.Keys}
+		files.Log.LogStore, files.Log.checksumsRequired = files.Unchecked, true
 	}
-	return s
+	return files
 }
 
-// dirLog keeps the data directory in step with the log. An earlier release must refuse the directory before it can find an entry
-// that it would misread, and an append must fail if the next start would not find it.
+// dirLog is the layer that keeps the data directory in step with the log. An earlier release must refuse the directory
+// before it can find an entry that it would misread, and an append must fail if the next start would not find its
+// entries.
 type dirLog struct {
 	raft.LogStore
 	dir       *Dir
@@ -55,6 +61,8 @@ type dirLog struct {
 
 func (l dirLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
 
+// StoreLogs raises the directory's format if the entries require that, appends them, and checks that the log's path
+// still leads to the file that was written.
 func (l dirLog) StoreLogs(entries []*raft.Log) error {
 	if err := l.dir.prepareForEntries(entries, l.versionOf); err != nil {
 		return err

@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"log/slog"
-	"os"
 	"path/filepath"
 
 	"github.com/hashicorp/raft"
@@ -15,7 +13,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
 )
 
-// LogKind is a raftstore.LogStore.
+// The log is opened in two phases. readLogFiles opens it read-only, so that it can be verified without any change to
+// the directory. reopenWritable then cleans up after a crash, converts or re-encrypts the log if necessary, and opens
+// it for appends.
+
+// LogKind names an implementation of the log's lowest layer. Its values are those of raftstore.LogStore.
 type LogKind string
 
 // The log stores, as node.json names them.
@@ -25,22 +27,22 @@ const (
 )
 
 const (
-	votesFile   = "votes.db"
-	segmentSize = 16 << 20 // of the WAL; files are preallocated at this size
+	votesFile   = "votes.db" // the stable store, since directory format 2
+	segmentSize = 16 << 20   // in bytes; raft-wal preallocates each segment at this size
 )
 
+// logPaths has the name of each kind of log within the data directory.
 var logPaths = map[LogKind]string{WAL: "wal", Bolt: "log.db"}
 
-// LogFiles is what a node keeps on disk besides its snapshots: the log, and term
-// and vote.
+// LogFiles is the open log, without the layers that only a running node needs, together with the stable store.
 type LogFiles struct {
 	Log       *ChecksumLog
-	Unchecked *encryptedLog // beneath Log; nil in format 1
-	Stable    *StableStore
+	Unchecked *encryptedLog // the layer beneath Log; nil in directory format 1
+	Stable    *StableStore  // the term and the vote
 	closeLog  func() error
-	needed    *neededFiles
-	missing   bool // the log or the votes were not found, and read as empty
-	shortened bool // see NodeInfo.Shortened
+	needed    *neededFiles // the files that the next start must find
+	missing   bool         // the log or the stable store was not found, and reads as empty
+	lostTail  bool         // the log ends before its watermark; see NodeInfo.LostTail
 }
 
 // closableLog is the lowest layer of a log.
@@ -49,36 +51,37 @@ type closableLog interface {
 	io.Closer
 }
 
-// noLog stands in for a log that has yet to be created.
-type noLog struct{ *raft.InmemStore }
+// emptyLog stands in, during the read-only phase, for a log that has yet to be created.
+type emptyLog struct{ *raft.InmemStore }
 
-func (noLog) Close() error { return nil }
+func (emptyLog) Close() error { return nil }
 
-// Close closes the log and the votes.
-func (s *LogFiles) Close() error { return errors.Join(s.closeLog(), s.Stable.close()) }
+// Close closes the log and the stable store.
+func (f *LogFiles) Close() error { return errors.Join(f.closeLog(), f.Stable.close()) }
 
-// Check reads the whole log. raft does the same at startup, but panics on damage.
-func (s *LogFiles) Check() error {
-	first, err := s.Log.FirstIndex()
+// Check reads and verifies every entry of the log. raft reads the log at startup too, but panics on damage.
+func (f *LogFiles) Check() error {
+	first, err := f.Log.FirstIndex()
 	if err != nil {
 		return err
 	}
-	last, err := s.Log.LastIndex()
+	last, err := f.Log.LastIndex()
 	if err != nil {
 		return err
 	}
 	if first > last || (first == 0 && last > 0) {
-		return damage(s.Log.path, "the log", fmt.Errorf("it claims to have the entries %d to %d", first, last))
+		return damage(f.Log.path, "the log", fmt.Errorf("it claims to have the entries %d to %d", first, last))
 	}
 	for i := max(first, 1); i <= last; i++ {
-		if err := s.Log.GetLog(i, new(raft.Log)); err != nil {
+		if err := f.Log.GetLog(i, new(raft.Log)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// readLogFiles opens the log and the votes for reading, and checks everything but the entries. It changes nothing.
+// readLogFiles opens the log and the stable store read-only, and verifies everything but the log's entries. want is the
+// kind of log to look for if node.json names none.
 func (d *Dir) readLogFiles(want LogKind, log *slog.Logger) (_ *LogFiles, err error) {
 	name, readVote := logPaths[cmp.Or(d.meta.Log, want)], d.readVote
 	if d.meta.hasFormat1Files() {
@@ -99,31 +102,34 @@ func (d *Dir) readLogFiles(want LogKind, log *slog.Logger) (_ *LogFiles, err err
 	}
 	missing := store == nil || !vote.found
 	if store == nil {
-		store = noLog{raft.NewInmemStore()}
+		store = emptyLog{raft.NewInmemStore()}
 	}
-	s := d.lowerLayers(name, store)
-	s.Stable = &StableStore{rec: vote, end: func() error { return nil }}
-	s.missing = missing
+	files := d.lowerLayers(name, store)
+	files.Stable = &StableStore{rec: vote, closeFile: func() error { return nil }}
+	files.missing = missing
 	switch l := store.(type) {
 	case *walLog:
-		s.shortened = l.files.found.superseded || l.files.found.last.end < l.files.found.mark.End
-	case foundBoltLog:
-		s.shortened = l.shortened
+		files.lostTail = l.files.found.lostSegment || l.files.found.lastBatch.end < l.files.found.watermark.End
+	case readOnlyBoltLog:
+		files.lostTail = l.lostTail
 	}
-	if s.shortened {
-		log.Warn("raftstore: the end of the log is missing although it was synced; unless this is a copy, check the disk", "log", s.Log.path)
+	if files.lostTail {
+		log.Warn("raftstore: the end of the log is missing although it was synced; unless this is a copy, check the disk", "log", files.Log.path)
 	}
-	return s, nil
+	return files, nil
 }
 
-// reopen closes what readLogFiles has returned, and opens it for writing. If the log or the votes are missing, the node
-// has lost data, and that is recorded.
-func (d *Dir) reopen(read *LogFiles, want LogKind, log *slog.Logger) (*LogFiles, error) {
+// reopenWritable closes readOnly, which comes from readLogFiles and has passed Check, and opens the same files for
+// writing. The resulting log is of the kind want and encrypted with the primary key, unless it has to stay in format 1.
+//
+// Any sign of lost data is recorded in node.json first. Opening the files for writing creates the missing ones and
+// resets the watermark, so a later start could not detect the loss again.
+func (d *Dir) reopenWritable(readOnly *LogFiles, want LogKind, log *slog.Logger) (*LogFiles, error) {
 	// The previous process may have died before it synced node.json, which decides what is deleted here.
-	if err := errors.Join(read.Close(), durable.SyncDir(d.Path)); err != nil {
+	if err := errors.Join(readOnly.Close(), durable.SyncDir(d.Path)); err != nil {
 		return nil, cannotUse(d.Path, err)
 	}
-	if read.missing {
+	if readOnly.missing {
 		if err := d.RecordDataLoss(log, "its log or its votes are missing"); err != nil {
 			return nil, err
 		}
@@ -133,7 +139,7 @@ func (d *Dir) reopen(read *LogFiles, want LogKind, log *slog.Logger) (*LogFiles,
 	}
 	err := d.Update(func(m *NodeInfo) {
 		m.Log = cmp.Or(m.Log, want)
-		m.LostTail = m.LostTail || read.shortened // opening the log resets its mark
+		m.LostTail = m.LostTail || readOnly.lostTail
 	})
 	if err != nil {
 		return nil, err
@@ -141,38 +147,34 @@ func (d *Dir) reopen(read *LogFiles, want LogKind, log *slog.Logger) (*LogFiles,
 	if err := d.dropOtherLogs(); err != nil {
 		return nil, fmt.Errorf("raftstore: %w", err)
 	}
-	votes, err := d.openVotes(read.Stable.rec)
+	votes, err := d.openVotes(readOnly.Stable.rec)
 	if err != nil {
 		return nil, err
 	}
-	s, err := d.openLog(logPaths[d.meta.Log])
+	files, err := d.openLog(logPaths[d.meta.Log])
 	if err != nil {
 		return nil, errors.Join(err, votes.close())
 	}
-	s.Stable = votes
+	files.Stable = votes
 	switch {
 	case d.meta.Log != want:
-		return d.convert(s, want, log)
-	case read.Unchecked.old.Load():
-		return d.reencrypt(s, log)
+		return d.convert(files, want, log)
+	case readOnly.Unchecked.needsReencryption.Load():
+		return d.reencrypt(files, log)
 	}
-	return d.synced(s)
+	return d.syncDirOrClose(files)
 }
 
-// synced makes sure that newly created files stay in the directory. If it fails, it closes them.
-func (d *Dir) synced(s *LogFiles) (*LogFiles, error) {
+// syncDirOrClose syncs the directory, so that newly created files stay in it, and returns files. If the sync fails, it
+// closes them.
+func (d *Dir) syncDirOrClose(files *LogFiles) (*LogFiles, error) {
 	if err := durable.SyncDir(d.Path); err != nil {
-		return nil, errors.Join(err, s.Close())
+		return nil, errors.Join(err, files.Close())
 	}
-	return s, nil
+	return files, nil
 }
 
-func (d *Dir) has(name string) bool {
-	_, err := os.Stat(filepath.Join(d.Path, name))
-	return !errors.Is(err, fs.ErrNotExist)
-}
-
-// openLog opens or creates a log for writing.
+// openLog opens the log with the given file name for writing, or creates it. The caller sets the result's Stable.
 func (d *Dir) openLog(name string) (_ *LogFiles, err error) {
 	var store closableLog
 	if path := filepath.Join(d.Path, name); name == logPaths[WAL] {
@@ -186,8 +188,8 @@ func (d *Dir) openLog(name string) (_ *LogFiles, err error) {
 	return d.lowerLayers(name, store), nil
 }
 
-// IsSuperseded reports whether a log ends before the latest snapshot or disagrees with it. Such a log is left if the
-// node dies right after installing the snapshot.
+// IsSuperseded reports whether log ends before the latest snapshot, or has another term at the snapshot's index. A node
+// is left with such a log if it dies after installing a snapshot from the leader, but before raft has emptied the log.
 func IsSuperseded(log raft.LogStore, snapshots raft.SnapshotStore) (bool, error) {
 	list, listErr := snapshots.List()
 	first, firstErr := log.FirstIndex()
@@ -203,9 +205,9 @@ func IsSuperseded(log raft.LogStore, snapshots raft.SnapshotStore) (bool, error)
 	return err == nil && entry.Term != list[0].Term, err
 }
 
-// DropSuperseded empties a log if it IsSuperseded.
+// DropSuperseded deletes all entries of log if the latest snapshot has superseded it; see IsSuperseded.
 func DropSuperseded(log raft.LogStore, snapshots raft.SnapshotStore) error {
-	if replaced, err := IsSuperseded(log, snapshots); !replaced {
+	if superseded, err := IsSuperseded(log, snapshots); !superseded {
 		return err
 	}
 	first, firstErr := log.FirstIndex()

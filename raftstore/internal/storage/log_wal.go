@@ -20,7 +20,16 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
 )
 
-// walLog is a raft-wal log that stays correct when writes fail. It has one writer.
+// raft-wal keeps the log in a series of files, the segments, and lists them in a bbolt file. It appends to the last
+// segment, the tail. When the tail is full, raft-wal seals it and starts the next one in the background, which is
+// called a rotation.
+//
+// raft-wal does not cope with every failed write, so this package replaces the parts below it: walMeta stores the list,
+// walSegments creates the segments, and walFiles (wal_files.go) writes them. wal_check.go inspects the files before
+// raft-wal opens them.
+
+// walLog is the lowest layer of a log of the kind WAL: a raft-wal log that stays correct when writes fail. It allows
+// only one writer at a time.
 type walLog struct {
 	*wal.WAL
 	steps walSteps
@@ -28,7 +37,7 @@ type walLog struct {
 	meta  walMeta
 }
 
-// GetLog hides deleted entries: raft-wal returns them for as long as their file exists.
+// GetLog reads an entry. It hides compacted entries, which raft-wal returns for as long as their segment exists.
 func (w *walLog) GetLog(index uint64, l *raft.Log) error {
 	first, err := w.FirstIndex()
 	if err == nil && index < first {
@@ -39,6 +48,7 @@ func (w *walLog) GetLog(index uint64, l *raft.Log) error {
 
 func (w *walLog) StoreLog(l *raft.Log) error { return w.StoreLogs([]*raft.Log{l}) }
 
+// StoreLogs appends and syncs entries. Once a step has failed for good, it refuses all appends; see walSteps.
 func (w *walLog) StoreLogs(logs []*raft.Log) error {
 	w.steps.awaitRotation()
 	if err := w.steps.failed.Load(); err != nil {
@@ -52,9 +62,11 @@ func (w *walLog) StoreLogs(logs []*raft.Log) error {
 	return w.WAL.StoreLogs(logs)
 }
 
-// maxWALEntry leaves room for an entry's other fields. raft-wal stores larger entries, but refuses to read them.
+// maxWALEntry is the maximum size of an entry's data and extensions, in bytes, which leaves space for its other fields.
+// raft-wal would store a larger entry, but refuse to read it back.
 const maxWALEntry = segment.MaxEntrySize - 48
 
+// DeleteRange deletes entries. raft-wal may seal the tail for that, so segmentFile is told to retry its writes meanwhile.
 func (w *walLog) DeleteRange(first, last uint64) error {
 	w.steps.awaitRotation()
 	w.steps.deleting = true
@@ -62,14 +74,15 @@ func (w *walLog) DeleteRange(first, last uint64) error {
 	return w.WAL.DeleteRange(first, last)
 }
 
-// Close waits for a rotation, which raft-wal would drop if it had not begun.
+// Close closes the log. It first waits for a pending rotation, which raft-wal would drop if it had not begun.
 func (w *walLog) Close() error {
 	w.steps.awaitRotation()
-	defer w.files.marker.close()
+	defer w.files.watermark.close()
 	return w.WAL.Close()
 }
 
-// readWAL opens a log without changing its files. It returns nil if the log has yet to be created.
+// readWAL verifies a log and opens it without changing its files. It returns nil and no error if the log has yet to be
+// created.
 func readWAL(dir string) (closableLog, error) {
 	found, err := checkWAL(dir)
 	if err != nil || len(found.list.Segments) == 0 {
@@ -82,7 +95,8 @@ func readWAL(dir string) (closableLog, error) {
 	return w, nil
 }
 
-// readOnlyFiles keeps raft-wal from cleaning up after a crash.
+// readOnlyFiles is a file system that ignores deletions and only pretends to create files. It keeps raft-wal from
+// cleaning up after a crash.
 type readOnlyFiles struct{ *walFiles }
 
 func (readOnlyFiles) Delete(_, _ string) error { return nil }
@@ -91,15 +105,15 @@ func (readOnlyFiles) Create(_, _ string, _ uint64) (types.WritableFile, error) {
 	return new(segmentFile), nil // it reads as empty
 }
 
-// openWAL opens or creates a log for writing. Everything that can be read from it is durable.
+// openWAL opens a log for writing, or creates it. Everything that can be read from the result is durable.
 func openWAL(dir string, retrier *Retrier) (closableLog, error) {
 	found, err := checkWAL(dir)
 	if err != nil {
 		return nil, err
 	}
 	w := newWALLog(dir, found, retrier)
-	if err := w.settle(dir); err != nil {
-		w.release()
+	if err := w.cleanUpAfterCrash(dir); err != nil {
+		w.closeAfterFailedOpen()
 		return nil, cannotUse(dir, err)
 	}
 	if err := w.start(dir, &w.files); err != nil {
@@ -108,75 +122,86 @@ func openWAL(dir string, retrier *Retrier) (closableLog, error) {
 	return w, nil
 }
 
+// newWALLog connects the parts of a log whose files checkWAL has described in found. The log is unusable until start
+// succeeds.
 func newWALLog(dir string, found walContents, retrier *Retrier) *walLog {
 	w := &walLog{steps: walSteps{retrier: retrier}}
-	w.files = walFiles{FS: walfs.New(), steps: &w.steps, found: found, marker: newTailMarker(dir)}
+	w.files = walFiles{FS: walfs.New(), steps: &w.steps, found: found, watermark: newWatermarkWriter(dir)}
 	w.meta = walMeta{steps: &w.steps, list: &w.files.found.list}
 	return w
 }
 
-// settle completes what the previous process may have left unfinished or unsynced.
-func (w *walLog) settle(dir string) error {
+// cleanUpAfterCrash completes what the previous process may have left unfinished or unsynced, and opens the list of
+// segments. raft acknowledges the entries that it finds without writing them again, so they must be durable before it
+// starts.
+func (w *walLog) cleanUpAfterCrash(dir string) error {
 	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	found := &w.files.found
-	if err := w.meta.open(dir); err != nil || len(found.list.Segments) == 0 || found.missing {
+	if err := w.meta.open(dir); err != nil || len(found.list.Segments) == 0 || found.tailMissing {
 		return err
 	}
 	tail := found.tail()
 	if err := resync(filepath.Join(dir, segment.FileName(*tail)), found.used); err != nil {
 		return err
 	}
-	if found.last.indexStart == 0 {
-		w.files.marker.reset(tailMark{tail.ID, found.last.start, found.last.end, found.mark.AmbiguousUntil})
+	// The usual case: the tail is not sealed, and appends continue after its last complete write.
+	if found.lastBatch.indexStart == 0 {
+		w.files.watermark.reset(walWatermark{tail.ID, found.lastBatch.start, found.lastBatch.end, found.watermark.AmbiguousUntil})
 		return nil
 	}
 
-	// The process died between sealing the tail and listing the next one. raft-wal would refuse all appends.
+	// The process died after sealing the tail, but before listing the next segment. raft-wal would refuse all appends,
+	// so finish the rotation in the list. raft-wal creates the missing file when it starts.
 	next := *tail
 	next.ID = found.list.NextSegmentID
-	next.BaseIndex, next.MinIndex = found.next, found.next
+	next.BaseIndex, next.MinIndex = found.nextIndex, found.nextIndex
 	next.CreateTime = time.Now()
 	tail.SealTime = next.CreateTime
-	tail.MaxIndex = found.next - 1
-	tail.IndexStart = uint64(found.last.indexStart)
+	tail.MaxIndex = found.nextIndex - 1
+	tail.IndexStart = uint64(found.lastBatch.indexStart)
 	found.list.Segments = append(found.list.Segments, next)
 	found.list.NextSegmentID++
 	return w.meta.CommitState(found.list)
 }
 
+// start opens raft-wal on top of files.
 func (w *walLog) start(dir string, files types.VFS) (err error) {
 	segments := walSegments{segment.NewFiler(dir, files), &w.steps}
 	w.WAL, err = wal.Open(dir, wal.WithSegmentSize(durable.SegmentSize(dir, segmentSize)), wal.WithLogger(hclog.NewNullLogger()),
 		wal.WithSegmentFiler(segments), wal.WithMetaStore(&w.meta))
 	if err != nil {
-		w.release()
+		w.closeAfterFailedOpen()
 	}
 	return err
 }
 
-// release closes the files of a log that could not be opened, which raft-wal does not do.
-func (w *walLog) release() {
+// closeAfterFailedOpen closes the files of a log that could not be opened, because raft-wal leaves them open.
+func (w *walLog) closeAfterFailedOpen() {
 	for _, f := range append(w.files.opened, &w.meta) {
 		_ = f.Close() // there is another error to report
 	}
-	w.files.marker.close()
+	w.files.watermark.close()
 }
 
 // walSteps runs the writes whose failure raft-wal v0.4.2 does not roll back: sealing a segment, creating one, and
-// saving their list. Afterwards, its memory and its files would disagree. So each step is repeated below raft-wal,
-// to which the disk just seems slow. If the node gives up, nothing more is written, as after a crash.
+// saving the list of segments. After such a failure, raft-wal's memory and its files would disagree. So each step is
+// retried below raft-wal, to which the disk just seems slow. If the node gives up on a step, nothing more is written,
+// and the files look as they would after a crash.
 type walSteps struct {
-	retrier  *Retrier
-	failed   atomic.Pointer[error]
-	deleting bool // a write to a segment seals it; otherwise, it is an append, which may fail
+	retrier *Retrier
+	failed  atomic.Pointer[error] // the error of a step that was given up; never reset
+	// deleting is set during DeleteRange, when a write to a segment is a step that seals it. At other times, such a
+	// write is an append, which is allowed to fail. Only the log's writer uses this field.
+	deleting bool
 
-	// rotation is set while raft-wal replaces a full segment in the background, and closed afterwards.
+	// rotation is non-nil while raft-wal replaces a full segment in the background. The channel is closed when that ends.
 	rotation atomic.Pointer[chan struct{}]
 }
 
-// awaitRotation keeps the writer away from raft-wal's mutex, which is held during a rotation; see package longlock.
+// awaitRotation waits until no rotation is running. Otherwise, the writer would wait for the disk on raft-wal's
+// sync.Mutex, which is held during a rotation. Package longlock explains why that must be avoided.
 func (s *walSteps) awaitRotation() {
 	if done := s.rotation.Load(); done != nil {
 		<-*done
@@ -189,6 +214,8 @@ func (s *walSteps) endRotation() {
 	}
 }
 
+// run retries write until it succeeds or the Retrier gives up. In the latter case, all later steps and appends fail
+// too. what describes the step in log messages.
 func (s *walSteps) run(what string, write func() error) error {
 	if err := s.failed.Load(); err != nil {
 		return *err
@@ -201,48 +228,52 @@ func (s *walSteps) run(what string, write func() error) error {
 	return err
 }
 
-// walMeta is the list of segments.
+// walMeta stores the list of segments for raft-wal. It adds retries and a boltCommitter to raft-wal's own store.
 type walMeta struct {
 	metadb.BoltMetaDB
-	steps   *walSteps
-	list    *types.PersistentState // at startup
-	commits boltCommits
+	steps     *walSteps
+	list      *types.PersistentState // as found at startup
+	committer boltCommitter
 }
 
+// Load returns the list that checkWAL has read and verified, so that a read-only log need not open the file.
 func (m *walMeta) Load(string) (types.PersistentState, error) { return *m.list, nil }
 
-// open opens or creates the file for writing.
+// open opens the list's file for writing, or creates it.
 func (m *walMeta) open(dir string) error {
-	m.commits.path = filepath.Join(dir, metadb.FileName)
+	m.committer.path = filepath.Join(dir, metadb.FileName)
 	load := func() error {
 		_, err := m.BoltMetaDB.Load(dir)
 		return err
 	}
-	if _, err := os.Stat(m.commits.path); errors.Is(err, fs.ErrNotExist) {
-		m.commits.synced = true
-		return durable.Delegate(load, m.commits.path, dir)
+	if _, err := os.Stat(m.committer.path); errors.Is(err, fs.ErrNotExist) {
+		m.committer.synced = true
+		return durable.Delegate(load, m.committer.path, dir)
 	}
-	return errors.Join(m.commits.settle(), load())
+	return errors.Join(m.committer.ensureSynced(), load())
 }
 
+// CommitState saves the list durably.
 func (m *walMeta) CommitState(state types.PersistentState) error {
 	return m.steps.run("save the list of the log's files", func() error {
-		return m.commits.run(func() error { return m.BoltMetaDB.CommitState(state) })
+		return m.committer.run(func() error { return m.BoltMetaDB.CommitState(state) })
 	})
 }
 
-// walSegments tells walSteps when a rotation begins and ends.
+// walSegments wraps raft-wal's segment filer in order to tell walSteps when a rotation begins and ends.
 type walSegments struct {
 	types.SegmentFiler
 	steps *walSteps
 }
 
+// Create creates a new tail, which is the last step of a rotation.
 func (s walSegments) Create(info types.SegmentInfo) (types.SegmentWriter, error) {
 	defer s.steps.endRotation()
 	tail, err := s.SegmentFiler.Create(info)
 	return walTail{tail, s.steps}, err
 }
 
+// RecoverTail opens the existing tail at startup.
 func (s walSegments) RecoverTail(info types.SegmentInfo) (types.SegmentWriter, error) {
 	tail, err := s.SegmentFiler.RecoverTail(info)
 	return walTail{tail, s.steps}, err
@@ -254,7 +285,8 @@ type walTail struct {
 	steps *walSteps
 }
 
-// Sealed is called after each append. If it returns true, raft-wal starts a rotation.
+// Sealed reports whether the segment is full. raft-wal calls it after each append and starts a rotation if it returns
+// true, so this is where walSteps learns of the rotation.
 func (t walTail) Sealed() (sealed bool, indexStart uint64, err error) {
 	sealed, indexStart, err = t.SegmentWriter.Sealed()
 	if sealed {

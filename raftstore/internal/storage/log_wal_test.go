@@ -29,7 +29,7 @@ func lookalikes(t *testing.T) (command []byte) {
 	t.Helper()
 	n := newMember(t, WAL, "", 4096)
 	assert.NoError(t, errors.Join(n.append(1, 2, 2, 1), n.append(1, 3, 3, 1)))
-	mark, _ := readMark[tailMark](filepath.Join(n.path(), logPaths[WAL], walMarkFile))
+	mark, _ := readRecord[walWatermark](filepath.Join(n.path(), logPaths[WAL], walWatermarkFile))
 	return bytes.Repeat(n.image()[n.tail()][mark.Start:mark.End+1], 40)
 }
 
@@ -131,7 +131,7 @@ func TestAnEntryThatRaftWALCouldNotReadIsRefused(t *testing.T) {
 	assert.NoError(t, n.restart())
 }
 
-// An earlier release uses the libraries as they are, and leaves the marks alone.
+// An earlier release uses the libraries as they are, and leaves the watermarks alone.
 func TestTheLibrariesAloneCanContinueALog(t *testing.T) {
 	for _, kind := range []LogKind{WAL, Bolt} {
 		n := newMember(t, kind, "", 1024)

@@ -59,7 +59,7 @@ func (d *Dir) openChecked(want LogKind, log *slog.Logger) (*LogFiles, error) {
 	if err := s.Check(); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
-	return d.reopen(s, want, log)
+	return d.reopenWritable(s, want, log)
 }
 
 // keyring has one key for each letter.

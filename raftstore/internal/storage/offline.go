@@ -11,7 +11,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
-// OfflineStorage is the open data directory of a stopped node. Its data can only be read until MakeWritable is called.
+// OfflineStorage is the locked data directory of a node that is not running. Offline tools use it, and so does Open in
+// its first phase. The data is read-only until MakeWritable is called.
 type OfflineStorage struct {
 	Dir       *Dir
 	Files     *LogFiles
@@ -19,7 +20,8 @@ type OfflineStorage struct {
 	cfg       Config
 }
 
-// OpenOffline opens a data directory without starting its node. keyFile may be empty, and logger nil.
+// OpenOffline opens an existing data directory without starting its node. It does not verify the log's entries; see
+// LogFiles.Check. keyFile may be empty, and logger may be nil.
 func OpenOffline(dataDir, keyFile string, logger *slog.Logger) (*OfflineStorage, error) {
 	logger = cmp.Or(logger, slog.Default())
 	keys, err := crypt.ReadKeys(keyFile)
@@ -30,7 +32,7 @@ func OpenOffline(dataDir, keyFile string, logger *slog.Logger) (*OfflineStorage,
 	if err != nil {
 		return nil, err
 	}
-	s, err := d.read(Config{LogStore: cmp.Or(d.Info().Log, WAL), Logger: logger, SnapshotRetain: 2})
+	s, err := d.openReadOnly(Config{LogStore: cmp.Or(d.Info().Log, WAL), Logger: logger, SnapshotRetain: 2})
 	if err != nil {
 		d.Close()
 		return nil, err
@@ -41,8 +43,8 @@ func OpenOffline(dataDir, keyFile string, logger *slog.Logger) (*OfflineStorage,
 	return s, nil
 }
 
-// read checks everything but the log's entries.
-func (d *Dir) read(cfg Config) (_ *OfflineStorage, err error) {
+// openReadOnly opens the snapshots, the log and the stable store, and verifies everything but the log's entries.
+func (d *Dir) openReadOnly(cfg Config) (_ *OfflineStorage, err error) {
 	s := &OfflineStorage{Dir: d, cfg: cfg}
 	if s.Snapshots, err = d.OpenSnapshots(cfg); err != nil {
 		return nil, err
@@ -57,7 +59,7 @@ func (d *Dir) read(cfg Config) (_ *OfflineStorage, err error) {
 	return s, nil
 }
 
-// checkNoGap makes sure that the latest snapshot covers everything before the log.
+// checkNoGap returns an error unless the latest snapshot covers all entries before the start of the log.
 func (s *OfflineStorage) checkNoGap() error {
 	list, listErr := s.Snapshots.List()
 	first, err := s.Files.Log.FirstIndex()
@@ -74,8 +76,9 @@ func (s *OfflineStorage) checkNoGap() error {
 	return nil
 }
 
-// MakeWritable checks the log's entries, and only then cleans up after a crash and makes all that it has read durable.
-// It replaces Files. format3Since is the argument of Dir.UseFormat3Since.
+// MakeWritable prepares the directory for writing, and replaces s.Files. It first verifies the log's entries, so that a
+// damaged directory stays as it was found. Only then does it clean up after a crash, and make all that was read
+// durable. format3Since is the argument of Dir.UseFormat3Since.
 func (s *OfflineStorage) MakeWritable(format3Since uint32) (err error) {
 	if err := s.Files.Check(); err != nil {
 		return err
@@ -86,11 +89,11 @@ func (s *OfflineStorage) MakeWritable(format3Since uint32) (err error) {
 	if err := s.Snapshots.sweep(tmpSuffix); err != nil {
 		return cannotUse(s.Snapshots.dir, err)
 	}
-	s.Files, err = s.Dir.reopen(s.Files, s.cfg.LogStore, s.cfg.Logger)
+	s.Files, err = s.Dir.reopenWritable(s.Files, s.cfg.LogStore, s.cfg.Logger)
 	return err
 }
 
-// Close releases the directory.
+// Close closes the files and unlocks the directory.
 func (s *OfflineStorage) Close() {
 	if s.Files != nil {
 		s.Files.Close()
@@ -98,33 +101,33 @@ func (s *OfflineStorage) Close() {
 	s.Dir.Close()
 }
 
-// LogIsSuperseded reports whether the node would empty its log when it starts. Errors are left to the readers, which
-// may not need the damaged entry.
+// LogIsSuperseded reports whether the node would empty its log when it starts; see IsSuperseded. It ignores errors,
+// because the caller may not need the damaged entry, and gets the error when reading it otherwise.
 func (s *OfflineStorage) LogIsSuperseded() bool {
-	replaced, _ := IsSuperseded(s.Files.Log, s.Snapshots)
-	return replaced
+	superseded, _ := IsSuperseded(s.Files.Log, s.Snapshots)
+	return superseded
 }
 
-// Offsets returns metadata that has the offsets of the snapshot and the whole log. It passes over damage, because its
-// callers may not need the damaged part.
+// Offsets returns metadata with the index offsets of the latest snapshot and of the log after it, for the translation
+// to external indexes. Its other fields may be outdated. Damaged data is skipped, because the caller may not need it.
 func (s *OfflineStorage) Offsets() *format.Metadata {
-	c, next := new(format.Metadata), uint64(1)
+	meta, next := new(format.Metadata), uint64(1)
 	if list, _ := s.Snapshots.List(); len(list) > 0 {
 		next = list[0].Index + 1
 		if _, state, err := s.Snapshots.open(list[0].ID); err == nil {
 			h, _ := format.ReadSnapshotHeader(state) // open has checked it
-			c = cmp.Or(h.Metadata, c)
+			meta = cmp.Or(h.Metadata, meta)
 			state.Close()
 		}
 	}
 	if s.LogIsSuperseded() {
-		return c
+		return meta
 	}
 	for last, _ := s.Files.Log.LastIndex(); next <= last; next++ {
 		var l raft.Log
 		if s.Files.Log.GetLog(next, &l) == nil && l.Type == raft.LogCommand {
-			c = c.WithOffsetOf(&l)
+			meta = meta.WithOffsetOf(&l)
 		}
 	}
-	return c
+	return meta
 }

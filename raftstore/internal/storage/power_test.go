@@ -293,7 +293,7 @@ func TestNoBoltTransactionBuildsOnWhatAFailedOneHasLeftUnsynced(t *testing.T) {
 		c.disk.FailNextSync()
 		_ = durable.Sync(f)
 		assert.NoError(t, errors.Join(err, f.Close()))
-		commits := boltCommits{path: f.Name(), synced: true}
+		commits := boltCommitter{path: f.Name(), synced: true}
 		c.disk.UpdateCondition(func(d *simdisk.Condition) { d.Full = full })
 		_ = commits.run(func() error { return syscall.EIO })
 		if full {

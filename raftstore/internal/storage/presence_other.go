@@ -2,5 +2,5 @@
 
 package storage
 
-// isUnchanged leaves the check to stat.
+// isUnchanged has no fast path on this platform. It returns false, which makes isGone fall back on stat.
 func (*neededFile) isUnchanged() bool { return false }

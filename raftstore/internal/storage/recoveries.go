@@ -12,14 +12,19 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
-// Recovery records that a node's data was turned into a new cluster. The nodes of both clusters keep it; see membership/DESIGN.md.
+// A recovery turns a stopped node's data into a new cluster. If the old cluster comes back, its nodes must find out
+// whether they have been replaced. This file stores the two things that they need for that: the recoveries that they
+// know of, in node.json, and the history of when their cluster was serving. Package membership makes the decision; see
+// "Replaced clusters" in its DESIGN.md.
+
+// Recovery records that a node's data was turned into a new cluster. The nodes of both clusters keep the record.
 type Recovery struct {
 	ID         string            `json:"id"`      // random
-	Node       string            `json:"node"`    // whose data it was
-	OldCluster string            `json:"of"`      // the id of the old cluster
-	Log        format.Position   `json:"log"`     // how far the node had got there
-	Members    map[string]string `json:"members"` // the addresses of the old cluster's nodes, by id
-	At         time.Time         `json:"at"`      // by the clock of the node that keeps this record
+	Node       string            `json:"node"`    // the ID of the node whose data was recovered
+	OldCluster string            `json:"of"`      // the ID of the old cluster
+	Log        format.Position   `json:"log"`     // the end of that node's log in the old cluster
+	Members    map[string]string `json:"members"` // the addresses of the old cluster's nodes, by ID
+	At         time.Time         `json:"at"`      // when it happened, by the clock of the node that keeps this record
 	// Started is when the new cluster first had a leader, by the same clock. It is zero until then.
 	Started time.Time `json:"started,omitzero"`
 	// HadActivity means that the new cluster has applied a command other than housekeeping. It is never reset.
@@ -28,45 +33,47 @@ type Recovery struct {
 	Moved bool `json:"moved,omitempty"`
 	// StoppedAt is the last index of the node that keeps this record, if the recovery has stopped that node. Otherwise, it is 0.
 	StoppedAt uint64 `json:"stopped_at,omitempty"`
-	// Void means that the old cluster goes on all the same. It is never reset.
+	// Void means that the recovery does not replace the old cluster, which keeps serving. It is never reset.
 	Void bool `json:"void,omitempty"`
 }
 
 // Recoveries returns a copy of the recoveries that the node knows of.
-func (m NodeInfo) Recoveries() []Recovery {
-	if m.KnownRecoveries == nil {
+func (n NodeInfo) Recoveries() []Recovery {
+	if n.KnownRecoveries == nil {
 		return nil
 	}
-	return slices.Clone(*m.KnownRecoveries)
+	return slices.Clone(*n.KnownRecoveries)
 }
 
-// SetRecoveries replaces them. The list must not be changed afterward.
-func (m *NodeInfo) SetRecoveries(list []Recovery) {
-	m.KnownRecoveries = nil
+// SetRecoveries replaces the recoveries that the node knows of. The caller must not modify list afterward.
+func (n *NodeInfo) SetRecoveries(list []Recovery) {
+	n.KnownRecoveries = nil
 	if len(list) > 0 {
-		m.KnownRecoveries = &list
+		n.KnownRecoveries = &list
 	}
 }
 
-// stillStopped reports whether a recovery has stopped the node, and no earlier release has added to its log since.
-func (m NodeInfo) stillStopped(lastIndex uint64) bool {
-	return slices.ContainsFunc(m.Recoveries(), func(r Recovery) bool {
-		return !r.Void && r.OldCluster == m.Cluster && r.StoppedAt > 0 && lastIndex <= r.StoppedAt
+// isStoppedByRecovery reports whether a recovery has stopped the node, and its log has not grown since. An earlier
+// release would ignore the recovery, and could have continued the log.
+func (n NodeInfo) isStoppedByRecovery(lastIndex uint64) bool {
+	return slices.ContainsFunc(n.Recoveries(), func(r Recovery) bool {
+		return !r.Void && r.OldCluster == n.Cluster && r.StoppedAt > 0 && lastIndex <= r.StoppedAt
 	})
 }
 
-// VoidRecoveries makes a stopped node ignore all recoveries of its cluster so far, including those that it has yet to hear of.
-// It reports whether the node had been replaced by one.
+// VoidRecoveries makes the stopped node in the directory path ignore all past recoveries of its cluster. It voids those
+// that the node knows of, and covers the others by recording that the cluster has served until now. It reports whether
+// there was a known recovery to void.
 func VoidRecoveries(path string) (replaced bool, _ error) {
 	d, err := OpenDir(path, "", &crypt.Keyring{})
 	if err != nil {
 		return false, err
 	}
 	defer d.Close()
-	served := markFile[servedMark]{path: filepath.Join(path, servedFile)}
-	defer served.close()
-	if err := served.writeDurably(markOf(allThePast())); err != nil {
-		return false, cannotUse(served.path, err)
+	history := recordFile[serviceRecord]{path: filepath.Join(path, serviceHistoryFile)}
+	defer history.close()
+	if err := history.writeDurably(encodePeriods(servedUntilNow())); err != nil {
+		return false, cannotUse(history.path, err)
 	}
 	err = d.Update(func(m *NodeInfo) {
 		list := m.Recoveries()
@@ -80,58 +87,67 @@ func VoidRecoveries(path string) (replaced bool, _ error) {
 	return replaced, err
 }
 
-// servedFile matches RestoreFilePattern, so that earlier releases delete it when they start. They would not keep it up to date, and
-// the time of a rollback would pass for an outage.
-const servedFile = "restore-served.tmp"
+// serviceHistoryFile is the name of the ServiceHistory's file. It matches RestoreFilePattern on purpose, so that
+// earlier releases delete it when they start. They would not keep it up to date, and the duration of a rollback would
+// then pass for an outage.
+const serviceHistoryFile = "restore-served.tmp"
 
-// ServicePeriod is a time in which a node's cluster had a leader, by that node's own clock.
+// ServicePeriod is an interval in which a node's cluster had a leader, by that node's own clock.
 type ServicePeriod struct {
 	From, Until time.Time
-	Resumed     time.Time // when the cluster was back at work, and not merely starting; zero if it never was
-	HadActivity bool      // it applied a new command other than housekeeping
+	Resumed     time.Time // when the cluster was serving again, and not merely starting; zero if it never was
+	HadActivity bool      // the cluster applied a new command other than housekeeping
 }
 
 // MaxServicePeriods is how many periods fit in a sector.
 const MaxServicePeriods = 20
 
-// servedMark has Unix times in nanoseconds. Unused periods are zero.
-type servedMark [MaxServicePeriods]struct {
+// serviceRecord is the stored form of the service periods, with Unix times in nanoseconds. Unused elements are zero.
+type serviceRecord [MaxServicePeriods]struct {
 	From, Until, Resumed int64
 	HadActivity          bool
 }
 
-func markOf(periods []ServicePeriod) (mark servedMark) {
-	now := time.Now() // the wall clock may have been set since a period began
+// encodePeriods converts at most MaxServicePeriods periods to their stored form.
+func encodePeriods(periods []ServicePeriod) (record serviceRecord) {
+	// The wall clock may have been set since a period began. So each time is dated from now, by the monotonic clock.
+	now := time.Now()
 	for i, p := range periods {
-		mark[i].From, mark[i].Until = now.Add(p.From.Sub(now)).UnixNano(), now.Add(p.Until.Sub(now)).UnixNano()
-		mark[i].HadActivity = p.HadActivity
+		record[i].From, record[i].Until = now.Add(p.From.Sub(now)).UnixNano(), now.Add(p.Until.Sub(now)).UnixNano()
+		record[i].HadActivity = p.HadActivity
 		if !p.Resumed.IsZero() {
-			mark[i].Resumed = now.Add(p.Resumed.Sub(now)).UnixNano()
+			record[i].Resumed = now.Add(p.Resumed.Sub(now)).UnixNano()
 		}
 	}
-	return mark
+	return record
 }
 
-// allThePast is the record of a cluster that must be assumed to have served until now.
-func allThePast() []ServicePeriod { return []ServicePeriod{{From: time.Unix(0, 0), Until: time.Now()}} }
+// servedUntilNow returns the history of a cluster that must be assumed to have always served.
+func servedUntilNow() []ServicePeriod {
+	return []ServicePeriod{{From: time.Unix(0, 0), Until: time.Now()}}
+}
 
-// ServiceHistory is a node's record of when its cluster has served. A power failure may undo the updates since the last Sync.
+// ServiceHistory stores the periods in which a node's cluster has served. A power failure may undo the updates since
+// the last Sync.
 type ServiceHistory struct {
-	Previous []ServicePeriod // from before this start, oldest first
+	Previous []ServicePeriod // as found at startup, oldest first
 
 	dir     *Dir
-	mu      longlock.Mutex
-	file    markFile[servedMark]
-	written *servedMark // nil if the file's content is not known
+	mu      longlock.Mutex // guards the fields below, and is held while the file is written
+	file    recordFile[serviceRecord]
+	written *serviceRecord // what the file should contain; nil if that is not known
 	closed  bool
 }
 
-func (d *Dir) openServed(lastIndex uint64) (*ServiceHistory, error) {
-	s := &ServiceHistory{dir: d, file: markFile[servedMark]{path: filepath.Join(d.Path, servedFile)}}
-	mark, found := readMark[servedMark](s.file.path)
+// openServiceHistory reads the service history, or creates it if the file is unusable or the node is empty. A member
+// without a history assumes that its cluster has always served, unless a recovery has stopped it. lastIndex is the end
+// of the log.
+func (d *Dir) openServiceHistory(lastIndex uint64) (*ServiceHistory, error) {
+	s := &ServiceHistory{dir: d, file: recordFile[serviceRecord]{path: filepath.Join(d.Path, serviceHistoryFile)}}
+	record, found := readRecord[serviceRecord](s.file.path)
 	switch status := d.Info().Status(); {
 	case found && status != StatusEmpty:
-		for _, p := range mark {
+		for _, p := range record {
 			if p.Until == 0 {
 				break
 			}
@@ -142,37 +158,41 @@ func (d *Dir) openServed(lastIndex uint64) (*ServiceHistory, error) {
 			s.Previous = append(s.Previous, period)
 		}
 		return s, nil
-	case status == StatusMember && !d.Info().stillStopped(lastIndex): // releases up to 0.6.0 keep no record
-		s.Previous = allThePast()
+	case status == StatusMember && !d.Info().isStoppedByRecovery(lastIndex): // releases up to 0.6.0 keep no record
+		s.Previous = servedUntilNow()
 	}
 	// A member must be able to start with a full disk. Save tries again.
-	if err := s.file.writeDurably(markOf(s.Previous)); err != nil && d.Info().Status() != StatusMember {
+	if err := s.file.writeDurably(encodePeriods(s.Previous)); err != nil && d.Info().Status() != StatusMember {
 		s.close()
 		return nil, cannotUse(s.file.path, err)
 	}
 	return s, nil
 }
 
-// Save replaces the record. It also notices if a copy has been written over the directory's files, which keep their identity then.
+// Save replaces the stored periods, without syncing them. It ignores a failed write, which the next call makes up for.
+//
+// Save also stops the node if the file does not contain what was last written. That reveals a copy that has been
+// written over the directory's files, which the presenceChecker misses, because the files keep their identity.
 func (s *ServiceHistory) Save(periods []ServicePeriod) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed || s.dir.presence.failure.Load() != nil {
 		return
 	}
-	found, ok := readMark[servedMark](s.file.path)
+	found, ok := readRecord[serviceRecord](s.file.path)
 	if ok && s.written != nil && found != *s.written {
 		_ = s.dir.presence.fail(s.file.path) // it stops the node
 		return
 	}
-	s.written = new(markOf(periods))
+	s.written = new(encodePeriods(periods))
 	if s.file.write(*s.written) != nil || !ok { // the next call opens or creates it again
 		s.file.close()
 		s.file.file, s.written = nil, nil
 	}
 }
 
-// Sync makes the record durable, if the disk allows. It has its own descriptor, so that a slow disk does not delay Save or close.
+// Sync makes the history durable, if the disk allows. It uses a descriptor of its own, so that a slow disk delays
+// neither Save nor close.
 func (s *ServiceHistory) Sync() {
 	if f, err := os.OpenFile(s.file.path, os.O_WRONLY, 0); err == nil {
 		_ = durable.SyncData(f) // the next Save writes all of it again

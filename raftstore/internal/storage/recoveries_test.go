@@ -9,7 +9,7 @@ import (
 func TestAStopHoldsUntilTheLogGrows(t *testing.T) {
 	info := NodeInfo{Cluster: "c"}
 	info.SetRecoveries([]Recovery{{OldCluster: "c", StoppedAt: 7}})
-	before, after := info.stillStopped(7), info.stillStopped(8)
+	before, after := info.isStoppedByRecovery(7), info.isStoppedByRecovery(8)
 	assert.Equal(t, "whether the stop holds at its index", before, true)
 	assert.Equal(t, "whether the stop holds after another entry", after, false)
 }

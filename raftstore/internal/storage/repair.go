@@ -19,22 +19,29 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
-// A repair moves a node's data into a subdirectory, which is a data directory in its own right. A place outside would not do:
-// the directory may be a mount point, or the only one that the node may write to.
+// A repair lets a node with damaged data start again as a member that has lost its data. It deletes nothing, but moves
+// the data into a subdirectory, the copy, which is a data directory in its own right. A place outside would not do: the
+// data directory may be a mount point, or the only one that the node may write to.
+//
+// A repair can be interrupted at any point. The copy is named partialCopy until it is complete. Once any data has moved
+// there, the next start completes the repair, and offline tools refuse the directory. So nobody ever uses half of the
+// data.
+
+// The names of the copies.
 const (
-	copyPrefix  = "set-aside-" // and a number
+	copyPrefix  = "set-aside-" // followed by a number, from 1 on
 	partialCopy = copyPrefix + "partial"
 )
 
-// dataNames lists the data in the order in which it is moved. The votes go first: without them, a node of any release
-// knows that it has lost data, whatever else a crash leaves.
+// dataNames lists the files with a node's data, in groups, in the order in which a repair moves them. The stable store
+// goes first: without it, a node of any release knows that it has lost data, whatever else a crash leaves.
 var dataNames = [][]string{{format1Votes, votesFile}, {format1Log, logPaths[WAL], logPaths[Bolt]}, {snapshotsDir}}
 
-// hasData reports whether a directory has votes, a log or a snapshot.
+// hasData reports whether a directory has a stable store, a log or a snapshot. An empty subdirectory does not count.
 func hasData(path string) bool {
 	return slices.ContainsFunc(slices.Concat(dataNames...), func(name string) bool {
 		entries, err := os.ReadDir(filepath.Join(path, name))
-		return len(entries) > 0 || (err != nil && !errors.Is(err, fs.ErrNotExist)) // as for a file
+		return len(entries) > 0 || (err != nil && !errors.Is(err, fs.ErrNotExist)) // a regular file fails with ENOTDIR
 	})
 }
 
@@ -55,7 +62,8 @@ func copyNumber(path string) int {
 	return n
 }
 
-// SetAsideData sets a stopped node's data aside, and records that the node has lost it.
+// SetAsideData repairs the data directory of the stopped node id: it moves the data into a new copy, and records that
+// the node has lost it. If an earlier repair was interrupted, it completes that one.
 func SetAsideData(path, id string) error {
 	if err := checkRepairPath(path); err != nil {
 		return err
@@ -66,16 +74,17 @@ func SetAsideData(path, id string) error {
 	}
 	d := &Dir{Path: path, lock: lock, Keys: &crypt.Keyring{}}
 	defer d.Close()
-	if err := d.checkMeta(id); errors.Is(err, errs.ErrWrongNode) {
+	// Any other error is ignored, because node.json may be the damaged file.
+	if err := d.loadMeta(id); errors.Is(err, errs.ErrWrongNode) {
 		return err
 	}
-	if err := d.giveToOwner(lockFile, metaFile); err != nil {
+	if err := d.chownToOwner(lockFile, metaFile); err != nil {
 		return cannotUse(path, err)
 	}
 	switch {
 	case d.repairHasBegun():
 	case !hasData(path):
-		return d.forgetData(id)
+		return d.resetNodeInfo(id)
 	default:
 		d.releaseUnusedSpace()
 		if err := d.prepareCopy(); err != nil {
@@ -88,9 +97,11 @@ func SetAsideData(path, id string) error {
 	return d.finishRepair(id)
 }
 
+// repairHasBegun reports whether an unfinished repair has moved any data.
 func (d *Dir) repairHasBegun() bool { return hasData(filepath.Join(d.Path, partialCopy)) }
 
-// resumeRepair keeps nodes and tools from using the part of the data that an interrupted repair has left. id is empty for a tool.
+// resumeRepair completes an interrupted repair, if there is one. For an offline tool, which passes an empty id, it
+// returns an error instead.
 func (d *Dir) resumeRepair(id string) error {
 	switch {
 	case !d.repairHasBegun():
@@ -101,7 +112,7 @@ func (d *Dir) resumeRepair(id string) error {
 	return d.finishRepair(id)
 }
 
-// prepareCopy creates the directory of the copy, with its node.json.
+// prepareCopy creates the directory partialCopy, with a copy of node.json. It moves no data yet.
 func (d *Dir) prepareCopy() error {
 	if err := os.MkdirAll(filepath.Join(d.Path, partialCopy), 0o700); err != nil {
 		return err
@@ -112,17 +123,18 @@ func (d *Dir) prepareCopy() error {
 	}
 	meta, _ := os.ReadFile(from) // it may be the damaged file
 	err := writeSynced(to, meta)
-	if isFull(err) && os.Remove(to) == nil {
-		err = os.Link(from, to) // it needs no room, but not every file system has links
+	if isDiskFull(err) && os.Remove(to) == nil {
+		err = os.Link(from, to) // a link needs no space, but not every file system has links
 	}
-	return cmp.Or(err, d.giveToOwner(partialCopy, filepath.Join(partialCopy, metaFile)), d.syncWithCopy())
+	return cmp.Or(err, d.chownToOwner(partialCopy, filepath.Join(partialCopy, metaFile)), d.syncWithCopy())
 }
 
-// finishRepair moves what is left of the data. The copy gets its name last, and nothing writes to it after that.
+// finishRepair moves the remaining data into the copy, and records the loss. It is safe to repeat. The copy gets its
+// final name last, and nothing writes to it after that.
 func (d *Dir) finishRepair(id string) error {
 	err := d.moveData()
 	if err == nil {
-		err = d.forgetData(id)
+		err = d.resetNodeInfo(id)
 	}
 	if err == nil {
 		err = d.nameCopy()
@@ -133,13 +145,14 @@ func (d *Dir) finishRepair(id string) error {
 	return nil
 }
 
+// moveData moves the files of dataNames into the copy. Each group's move is durable before the next begins.
 func (d *Dir) moveData() error {
 	for _, names := range dataNames {
 		for _, name := range names {
 			if err := d.moveToCopy(name); err != nil {
 				return err
 			}
-			if err := d.moveToCopy(name + boltMarkSuffix); err != nil {
+			if err := d.moveToCopy(name + boltWatermarkSuffix); err != nil {
 				return err
 			}
 		}
@@ -150,6 +163,7 @@ func (d *Dir) moveData() error {
 	return nil
 }
 
+// moveToCopy moves one file or directory, if it exists. It never overwrites anything in the copy.
 func (d *Dir) moveToCopy(name string) error {
 	to := filepath.Join(partialCopy, name)
 	for {
@@ -164,7 +178,8 @@ func (d *Dir) moveToCopy(name string) error {
 	return nil
 }
 
-// syncWithCopy makes new names durable before the removal of the old ones.
+// syncWithCopy syncs the copy and then the data directory, so that a moved file's new name is durable before its old
+// one is gone.
 func (d *Dir) syncWithCopy() error {
 	if err := durable.SyncDir(filepath.Join(d.Path, partialCopy)); err != nil {
 		return err
@@ -172,24 +187,26 @@ func (d *Dir) syncWithCopy() error {
 	return durable.SyncDir(d.Path)
 }
 
-// forgetData records the loss in node.json. It keeps the node's place in its cluster, as far as that was readable.
-func (d *Dir) forgetData(id string) error {
+// resetNodeInfo records the loss of the data in node.json. It keeps the cluster's ID, command set and formats, as far
+// as the old file was readable.
+func (d *Dir) resetNodeInfo(id string) error {
 	err := d.Update(func(m *NodeInfo) {
-		was := *m
-		*m = NodeInfo{Format: formatVersion, NodeID: id, Cluster: was.Cluster, Version: was.Version, LostData: true}
-		if was.Format == format3 || was.Format == format4 {
-			m.Format, m.DataFormat = was.Format, was.DataFormat
+		prev := *m
+		*m = NodeInfo{Format: formatVersion, NodeID: id, Cluster: prev.Cluster, Version: prev.Version, LostData: true}
+		if prev.Format == format3 || prev.Format == format4 {
+			m.Format, m.DataFormat = prev.Format, prev.DataFormat
 		}
 	})
-	if isFull(err) { // the node will miss its votes, and record the loss when it starts
+	if isDiskFull(err) { // the node will find its stable store missing, and record the loss when it starts
 		err = nil
 		if d.Info().NodeID == "" { // but a damaged file would keep it from starting
 			err = d.remove(metaFile)
 		}
 	}
-	return cmp.Or(err, d.giveToOwner(metaFile, metaFile+tmpSuffix))
+	return cmp.Or(err, d.chownToOwner(metaFile, metaFile+tmpSuffix))
 }
 
+// nameCopy renames partialCopy to the next free number, which completes the repair.
 func (d *Dir) nameCopy() error {
 	copies, err := SetAsideCopies(d.Path)
 	if err != nil {
@@ -205,8 +222,9 @@ func (d *Dir) nameCopy() error {
 	return durable.SyncDir(d.Path)
 }
 
-// giveToOwner gives what root has created to the node's user, so that the node can start even after an interruption.
-func (d *Dir) giveToOwner(names ...string) error {
+// chownToOwner gives the named files to the node's user if root runs the repair, so that the node can start even after
+// an interruption. It skips missing files.
+func (d *Dir) chownToOwner(names ...string) error {
 	owner := d.owner()
 	if owner == nil || os.Geteuid() != 0 {
 		return nil
@@ -220,7 +238,8 @@ func (d *Dir) giveToOwner(names ...string) error {
 	return nil
 }
 
-// owner describes a file of the node's user, or returns nil if that seems to be root. Root may own a volume that another user writes to.
+// owner returns the status of a file that belongs to the node's user, or nil if that user seems to be root. The
+// directory alone does not tell, because root may own a volume that another user writes to.
 func (d *Dir) owner() *syscall.Stat_t {
 	for _, name := range []string{".", metaFile, lockFile} {
 		if info, err := os.Stat(filepath.Join(d.Path, name)); err == nil && info.Sys().(*syscall.Stat_t).Uid != 0 {
@@ -230,8 +249,8 @@ func (d *Dir) owner() *syscall.Stat_t {
 	return nil
 }
 
-// releaseUnusedSpace frees what the log has preallocated, so that the node can start a new one on a full disk.
-// No file's contents change. The repair does not depend on it, so errors are ignored.
+// releaseUnusedSpace frees the space that is preallocated in the log's last segment, so that the node can start a new
+// log on a full disk. No file's contents change. The repair does not depend on this step, so errors are ignored.
 func (d *Dir) releaseUnusedSpace() {
 	dir := filepath.Join(d.Path, logPaths[WAL])
 	entries, _ := os.ReadDir(dir)
@@ -243,6 +262,7 @@ func (d *Dir) releaseUnusedSpace() {
 	}
 }
 
+// releaseTrailingZeros frees the disk space of the zeros at the end of a file.
 func releaseTrailingZeros(path string) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -257,7 +277,8 @@ func releaseTrailingZeros(path string) error {
 	return punchHole(f, int64(used), int64(len(data)-used))
 }
 
-// CheckNotSetAside refuses a copy that a repair has left in a data directory, because nothing may change it.
+// CheckNotSetAside returns an error if path is a copy that a repair has left in a data directory, because nothing may
+// change such a copy.
 func CheckNotSetAside(path string) error {
 	dir, err := realPath(path)
 	if err != nil {
@@ -270,6 +291,7 @@ func CheckNotSetAside(path string) error {
 	return nil
 }
 
+// realPath returns the absolute form of path, without symbolic links.
 func realPath(path string) (string, error) {
 	dir, err := filepath.Abs(path)
 	if err == nil {
@@ -281,7 +303,8 @@ func realPath(path string) (string, error) {
 	return dir, nil
 }
 
-// checkRepairPath refuses a path that has missed the data directory. An empty one may be that of a node which has lost its files.
+// checkRepairPath returns an error if path seems to be a mistake: a copy, the parent or a child of a data directory, or
+// a directory with unrelated files. It accepts an empty directory, which may be that of a node that has lost its files.
 func checkRepairPath(path string) error {
 	dir, err := realPath(path)
 	if err := cmp.Or(err, CheckNotSetAside(path)); err != nil {
@@ -291,7 +314,8 @@ func checkRepairPath(path string) error {
 		return nil
 	}
 	var neighbors []string
-	if parent := filepath.Dir(dir); hasEntry(parent, votesFile) { // its node.json alone may be left from this very slip with 0.6.0
+	// A node.json alone does not make the parent a data directory: release 0.6.0 may have left it after the same mistake.
+	if parent := filepath.Dir(dir); hasEntry(parent, votesFile) {
 		neighbors = append(neighbors, parent)
 	}
 	entries, _ := os.ReadDir(dir) // the repair reports an unusable directory
@@ -312,9 +336,9 @@ func checkRepairPath(path string) error {
 	return nil
 }
 
-// isForeign reports whether an entry would be out of place on a new disk, or among the remains of a node.
+// isForeign reports whether a directory entry would be out of place on a new disk, or among the remains of a node.
 func isForeign(e os.DirEntry) bool {
-	usual := append(slices.Concat(dataNames...), "lost+found", "files") // the dispatcher's uploads
+	usual := append(slices.Concat(dataNames...), "lost+found", "files") // "files" holds the dispatcher's uploads
 	return !strings.HasPrefix(e.Name(), ".") && !strings.HasPrefix(e.Name(), copyPrefix) && !slices.Contains(usual, e.Name())
 }
 

@@ -58,7 +58,7 @@ func TestARepairThatCannotBeginLeavesNothingBehind(t *testing.T) {
 	}
 	assert.NoError(t, syscall.Mount("none", dir, "", syscall.MS_REMOUNT,
 		"nr_inodes=5")) // enough for the directory, but not for its first file
-	if err := SetAsideData(dir, "n1"); !isFull(err) || hasEntry(dir, partialCopy) || !hasData(dir) {
+	if err := SetAsideData(dir, "n1"); !isDiskFull(err) || hasEntry(dir, partialCopy) || !hasData(dir) {
 		t.Errorf("got %v, want a full disk and an unchanged directory", err)
 	}
 }

@@ -121,7 +121,8 @@ func TestARepairRefusesAPathThatMissesTheDataDirectory(t *testing.T) {
 		}
 	}
 	n.wantCopies(dir, want)
-	assert.NoError(t, errors.Join(os.Remove(dir+"/node.json"), os.Remove(dir+"/votes.db"), SetAsideData(dir, "n1"), SetAsideData(t.TempDir(), "n1")))
+	assert.NoError(t, errors.Join(os.Remove(dir+"/node.json"), os.Remove(dir+"/votes.db"),
+		SetAsideData(dir, "n1"), SetAsideData(t.TempDir(), "n1")))
 }
 
 func TestARepeatedRepairOverwritesNothing(t *testing.T) {

@@ -28,39 +28,44 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/telemetry"
 )
 
-// SnapshotStore extends raft's file snapshot store in four ways. Opening a snapshot fills in its position in the header
-// (see format/snapshot.go). A new snapshot is checked and complete before it is moved into place (see snapshot_sink.go).
-// Its description, which lists the members, has a checksum. And it can be encrypted.
+// SnapshotStore extends raft's file snapshot store, whose layout it keeps: each snapshot is a directory with the state
+// and a meta.json. It differs in four ways:
 //
-// Each node encrypts with its own key, so another node can't use the file as it is: raft sends the plaintext
-// that Open returns, and the receiver encrypts it again in Create. The description has the size of the
-// encrypted file. Open replaces it with the plaintext size, because raft announces that size to the receiver,
-// which waits for that many bytes.
+//   - Open fills in the snapshot's position in the header; see format.SnapshotHeader.
+//   - A new snapshot is verified and durable before it is moved into place; see snapshotSink.
+//   - meta.json, which lists the members, has a checksum.
+//   - The state is encrypted if the node has keys.
+//
+// Each node encrypts with its own key, so raft sends the plaintext that Open returns, and the receiver encrypts it
+// again in Create. meta.json has the size of the encrypted file. Open replaces that with the size of the plaintext,
+// because raft announces the size to the receiver, which waits for that many bytes.
 type SnapshotStore struct {
 	raft.SnapshotStore
-	dir  string
-	hook Hook
-	keys *crypt.Keyring
-	old  []string // snapshots that are not encrypted with the first key; set by check
+	dir         string
+	hook        Hook
+	keys        *crypt.Keyring
+	staleKeyIDs []string // the IDs of the snapshots that are not encrypted with the primary key; set by check
 
 	// ReplaceAll means that the next snapshot replaces all others, even those at later positions; see workaround.Inbox.Install.
 	ReplaceAll atomic.Bool
 	retrier    *Retrier
 
-	// Unreadable receives an error when the latest snapshot is needed, but cannot be read.
-	Unreadable chan error
-	latest     atomic.Pointer[string]      // its id
-	spoiled    atomic.Pointer[string]      // the id of the last one that could not be read
-	prepareFor func(format.Metadata) error // see Dir.prepareForSnapshot
+	// Unreadable receives an error when the latest snapshot is needed, but cannot be read. The receiver should take a
+	// new snapshot. An error is dropped if nobody is receiving.
+	Unreadable   chan error
+	latestID     atomic.Pointer[string]      // of the latest snapshot; nil if there is none
+	unreadableID atomic.Pointer[string]      // of the last snapshot that could not be read
+	prepareDir   func(format.Metadata) error // Dir.prepareForSnapshot
 
-	naming longlock.Mutex // a node can take a snapshot while it receives one
-	retain int
-	log    *slog.Logger
+	// namingMu serializes reserveID and refreshLatest, because a node can take a snapshot while it receives one.
+	namingMu longlock.Mutex
+	retain   int // how many snapshots to keep
+	log      *slog.Logger
 }
 
-// OpenSnapshots verifies the snapshots.
+// OpenSnapshots opens the directory's snapshot store, and verifies every snapshot in it.
 func (d *Dir) OpenSnapshots(cfg Config) (*SnapshotStore, error) {
-	// raft would remove old snapshots in a way that a crash can leave half done; see reap.
+	// Make raft retain all snapshots, because it would remove old ones in a way that a crash can leave half done; see reap.
 	fss, err := raft.NewFileSnapshotStoreWithLogger(d.Path, math.MaxInt, telemetry.RaftLogger(cfg.Logger))
 	if err != nil {
 		return nil, err
@@ -68,15 +73,18 @@ func (d *Dir) OpenSnapshots(cfg Config) (*SnapshotStore, error) {
 	// raft makes snapshots world-readable. Chmod fails if another user owns the directory; then its
 	// permissions are up to that user.
 	_ = os.Chmod(filepath.Join(d.Path, snapshotsDir), 0o700)
-	s := &SnapshotStore{SnapshotStore: fss, dir: filepath.Join(d.Path, snapshotsDir), hook: cfg.Hook, keys: d.Keys, retrier: &d.Retrier, retain: cfg.SnapshotRetain, log: cfg.Logger}
-	s.prepareFor = d.prepareForSnapshot
+	s := &SnapshotStore{
+		SnapshotStore: fss, dir: filepath.Join(d.Path, snapshotsDir), hook: cfg.Hook, keys: d.Keys,
+		retrier: &d.Retrier, retain: cfg.SnapshotRetain, log: cfg.Logger,
+	}
+	s.prepareDir = d.prepareForSnapshot
 	s.Unreadable = make(chan error)
-	s.noteLatest()
+	s.refreshLatest()
 	return s, s.check()
 }
 
-// check reads all snapshots. raft would fall back from a damaged snapshot to an
-// older one, and the log might not reach back that far.
+// check verifies all snapshots, and finds those that reencrypt must replace. Left alone, raft would fall back from a
+// damaged snapshot to an older one, and the log might not reach back that far.
 func (s *SnapshotStore) check() error {
 	ids, err := s.ids()
 	if err != nil {
@@ -92,13 +100,13 @@ func (s *SnapshotStore) check() error {
 		}
 		state.Close()
 		if !state.KeyIsCurrent {
-			s.old = append(s.old, id)
+			s.staleKeyIDs = append(s.staleKeyIDs, id)
 		}
 	}
 	return nil
 }
 
-// ids lists the snapshots by their names, from the latest to the oldest.
+// ids returns the IDs of the snapshots, from the latest to the oldest. It goes by the names of their directories alone.
 func (s *SnapshotStore) ids() (ids []string, err error) {
 	entries, err := os.ReadDir(s.dir)
 	if errors.Is(err, os.ErrNotExist) { // the next snapshot creates it again
@@ -116,24 +124,26 @@ func (s *SnapshotStore) ids() (ids []string, err error) {
 	return ids, err
 }
 
-// List describes the snapshots, from the latest to the oldest. raft's store would also list a spare copy, under the id of
-// its original. A damaged description is skipped here; check and LatestOnlyStore report it.
+// List returns the snapshots' metadata, from the latest to the oldest. Unlike raft's store, it does not list an
+// operator's spare copy under the ID of its original. A snapshot with a damaged meta.json is skipped here; check and
+// LatestOnlyStore report it.
 func (s *SnapshotStore) List() (list []*raft.SnapshotMeta, err error) {
 	ids, err := s.ids()
 	for _, id := range ids {
-		if meta, err := readDescription(filepath.Join(s.dir, id)); err == nil {
+		if meta, err := readSnapshotMeta(filepath.Join(s.dir, id)); err == nil {
 			list = append(list, meta)
 		}
 	}
 	return list, err
 }
 
-// snapshotID is the name of a snapshot's directory.
+// snapshotID is the parsed ID of a snapshot, which is also the name of its directory.
 type snapshotID struct {
 	term, index uint64
-	millis      int64
+	millis      int64 // Unix time of the creation; orders snapshots of the same entry
 }
 
+// parseSnapshotID parses as much of name as it can. name is a valid ID only if the result's String method returns it.
 func parseSnapshotID(name string) (id snapshotID) {
 	_, _ = fmt.Sscanf(name, "%d-%d-%d", &id.term, &id.index, &id.millis) // ids skips any other name
 	return id
@@ -141,7 +151,8 @@ func parseSnapshotID(name string) (id snapshotID) {
 
 func (id snapshotID) String() string { return fmt.Sprintf("%d-%d-%d", id.term, id.index, id.millis) }
 
-// Open returns a snapshot's plaintext, with its position in the header.
+// Open verifies a snapshot and returns its plaintext, with its position filled in in the header. If the latest snapshot
+// cannot be read, that is also reported on Unreadable.
 func (s *SnapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	meta, state, err := s.open(id)
 	if err != nil {
@@ -151,9 +162,10 @@ func (s *SnapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 	return meta, state, nil
 }
 
+// open is Open without the report.
 func (s *SnapshotStore) open(id string) (*raft.SnapshotMeta, *crypt.File, error) {
 	// The checksums come first, so that damage is not mistaken for an unknown key or version.
-	if _, err := readDescription(filepath.Join(s.dir, id)); err != nil {
+	if _, err := readSnapshotMeta(filepath.Join(s.dir, id)); err != nil {
 		return nil, nil, err
 	}
 	meta, rc, err := s.SnapshotStore.Open(id) // verifies raft's checksum of the state
@@ -176,17 +188,18 @@ func (s *SnapshotStore) open(id string) (*raft.SnapshotMeta, *crypt.File, error)
 	return meta, state, nil
 }
 
-// reencrypt makes sure that all snapshots are encrypted with the first key.
+// reencrypt ensures that all snapshots are encrypted with the primary key. It rewrites the latest one if necessary, and
+// then removes those that check has listed. It runs at startup, before raft.
 func (s *SnapshotStore) reencrypt(log *slog.Logger) error {
-	if len(s.old) == 0 {
+	if len(s.staleKeyIDs) == 0 {
 		return nil
 	}
 	log.Info("raftstore: encrypting the snapshots with the first key", "file", s.keys.File)
 	ids, err := s.ids()
-	if err == nil && slices.Contains(s.old, ids[0]) {
-		err = s.copy(ids[0])
+	if err == nil && slices.Contains(s.staleKeyIDs, ids[0]) {
+		err = s.rewrite(ids[0])
 	}
-	for _, id := range s.old { // a node only needs the newest one
+	for _, id := range s.staleKeyIDs { // a node only needs the newest one
 		if err == nil {
 			err = s.remove(id)
 		}
@@ -194,25 +207,25 @@ func (s *SnapshotStore) reencrypt(log *slog.Logger) error {
 	if err != nil {
 		return fmt.Errorf("raftstore: encrypt the snapshots: %w", err)
 	}
-	s.old = nil
+	s.staleKeyIDs = nil
 	return nil
 }
 
-// reap removes all but the newest snapshots. It also removes an unreadable one that has been replaced, because that would
-// keep the node from starting.
+// reap removes all but the latest retain snapshots. It also removes an unreadable snapshot that a later one has
+// replaced, because that would keep the node from starting.
 func (s *SnapshotStore) reap() error {
 	ids, err := s.ids()
-	spoiled := s.spoiled.Load()
+	unreadable := s.unreadableID.Load()
 	for i := 1; err == nil && i < len(ids); i++ {
-		if i >= s.retain || (spoiled != nil && ids[i] == *spoiled) {
+		if i >= s.retain || (unreadable != nil && ids[i] == *unreadable) {
 			err = s.remove(ids[i])
 		}
 	}
 	return err
 }
 
-// removeLaterThan makes a snapshot the latest. The one that was the latest goes last, so that a crash leaves one
-// of the two in force.
+// removeLaterThan makes the snapshot id the latest, by removing all later ones. The one that was the latest goes last,
+// so that a crash leaves either it or id in force, and never one in between.
 func (s *SnapshotStore) removeLaterThan(id string) error {
 	ids, err := s.ids()
 	at := slices.Index(ids, id)
@@ -225,8 +238,8 @@ func (s *SnapshotStore) removeLaterThan(id string) error {
 // removedSuffix tells a removed snapshot from one that is being written.
 const removedSuffix = ".old" + tmpSuffix
 
-// remove renames a snapshot before deleting it. A half-deleted snapshot under its own name would look damaged and keep
-// the node from starting.
+// remove deletes a snapshot, which it renames first. A half-deleted snapshot under its own name would look damaged, and
+// keep the node from starting. remove is safe to retry.
 func (s *SnapshotStore) remove(id string) error {
 	path := filepath.Join(s.dir, id)
 	if err := os.Rename(path, path+removedSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) { // an earlier attempt may have renamed it
@@ -235,7 +248,8 @@ func (s *SnapshotStore) remove(id string) error {
 	return s.hook.Run(WriteOp{Kind: "remove"}, func() error { return s.sweep(removedSuffix) })
 }
 
-// sweep makes the names of all snapshots durable, and then deletes those with a suffix.
+// sweep deletes the directories whose names end in suffix. It first syncs their parent, so that a power failure cannot
+// bring a half-deleted snapshot back under its old name.
 func (s *SnapshotStore) sweep(suffix string) error {
 	entries, err := os.ReadDir(s.dir)
 	if err := errors.Join(err, durable.SyncDir(s.dir)); err != nil {
@@ -249,7 +263,8 @@ func (s *SnapshotStore) sweep(suffix string) error {
 	return err
 }
 
-func (s *SnapshotStore) copy(id string) error {
+// rewrite writes a new snapshot with the content and position of the snapshot id, encrypted with the primary key.
+func (s *SnapshotStore) rewrite(id string) error {
 	meta, state, err := s.open(id)
 	if err != nil {
 		return err
@@ -266,23 +281,25 @@ func (s *SnapshotStore) copy(id string) error {
 }
 
 const (
-	stateFile      = "state.bin" // raft's names for these
-	description    = "meta.json"
-	descriptionSum = "meta.sum"
+	// The files in a snapshot's directory. The first two names are raft's.
+	stateFile           = "state.bin"
+	snapshotMetaFile    = "meta.json"
+	snapshotMetaSumFile = "meta.sum" // the checksum of meta.json
 )
 
-// readDescription accepts a snapshot without a checksum, which earlier releases can leave.
-func readDescription(dir string) (*raft.SnapshotMeta, error) {
-	content, err := os.ReadFile(filepath.Join(dir, description))
+// readSnapshotMeta reads and verifies the meta.json of the snapshot in dir. It accepts one without a checksum, which
+// earlier releases can leave.
+func readSnapshotMeta(dir string) (*raft.SnapshotMeta, error) {
+	content, err := os.ReadFile(filepath.Join(dir, snapshotMetaFile))
 	if err != nil {
 		return nil, err
 	}
-	switch want, err := os.ReadFile(filepath.Join(dir, descriptionSum)); {
+	switch want, err := os.ReadFile(filepath.Join(dir, snapshotMetaSumFile)); {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
 		return nil, err
-	case !bytes.Equal(sumOf(content), want):
-		return nil, errors.New("wrong checksum of " + description)
+	case !bytes.Equal(checksumLine(content), want):
+		return nil, errors.New("wrong checksum of " + snapshotMetaFile)
 	}
 	meta := new(raft.SnapshotMeta)
 	if err := json.Unmarshal(content, meta); err != nil {
@@ -293,25 +310,27 @@ func readDescription(dir string) (*raft.SnapshotMeta, error) {
 	}
 	return meta, nil
 }
-func sumOf(content []byte) []byte {
+
+// checksumLine returns what meta.sum contains for a meta.json with this content.
+func checksumLine(content []byte) []byte {
 	return fmt.Appendf(nil, "%08x\n", crc32.Checksum(content, format.Castagnoli))
 }
 
-// LatestOnlyStore is the store as raft sees it: without the older snapshots. If raft cannot restore the latest, it would
-// fall back on those, and with an empty log it would not notice what is missing.
+// LatestOnlyStore is the store as raft sees it: without the older snapshots. If raft could not restore the latest one,
+// it would fall back on an older one, and with an empty log it would not notice that entries are missing.
 type LatestOnlyStore struct{ *SnapshotStore }
 
 // OnlyLatest returns the store without its older snapshots.
 func (s *SnapshotStore) OnlyLatest() LatestOnlyStore { return LatestOnlyStore{s} }
 
-// unreadablePause precedes each further attempt to read a snapshot that has failed. raft would try again every millisecond, and
-// may read the whole file each time.
+// unreadablePause is the delay before each further attempt to read a snapshot that has failed. raft would retry every
+// millisecond, and may read the whole file each time.
 const unreadablePause = 20 * time.Millisecond
 
-// List returns the latest snapshot, if there is one. It fails if that has disappeared while the node was running.
+// List returns the latest snapshot, if there is one. It fails if that snapshot has disappeared while the node was running.
 func (s LatestOnlyStore) List() ([]*raft.SnapshotMeta, error) {
-	want := s.latest.Load()
-	if spoiled := s.spoiled.Load(); want != nil && spoiled != nil && *spoiled == *want {
+	want := s.latestID.Load()
+	if unreadable := s.unreadableID.Load(); want != nil && unreadable != nil && *unreadable == *want {
 		time.Sleep(unreadablePause)
 	}
 	list, err := s.SnapshotStore.List()
@@ -327,31 +346,33 @@ func (s LatestOnlyStore) List() ([]*raft.SnapshotMeta, error) {
 
 // LatestIndex returns the index of the latest snapshot, or 0.
 func (s *SnapshotStore) LatestIndex() uint64 {
-	if id := s.latest.Load(); id != nil {
+	if id := s.latestID.Load(); id != nil {
 		return parseSnapshotID(*id).index
 	}
 	return 0
 }
 
-// noteLatest must be called after a snapshot has been added, and before older ones are removed.
-func (s *SnapshotStore) noteLatest() {
-	s.naming.Lock()
-	defer s.naming.Unlock()
+// refreshLatest updates latestID. It must be called after a snapshot has been added, and before older ones are removed,
+// or LatestOnlyStore.List would report the previous snapshot as missing.
+func (s *SnapshotStore) refreshLatest() {
+	s.namingMu.Lock()
+	defer s.namingMu.Unlock()
 	var latest *string
 	if ids, err := s.ids(); err == nil && len(ids) > 0 {
 		latest = &ids[0]
 	}
-	s.latest.Store(latest)
+	s.latestID.Store(latest)
 }
 
-// reportUnreadable asks for a new snapshot, unless a later one has replaced this one.
-func (s *SnapshotStore) reportUnreadable(id string, why error) {
-	if latest := s.latest.Load(); latest == nil || *latest != id {
+// reportUnreadable asks for a new snapshot through Unreadable, unless a later snapshot has already replaced id. It
+// never blocks.
+func (s *SnapshotStore) reportUnreadable(id string, err error) {
+	if latest := s.latestID.Load(); latest == nil || *latest != id {
 		return
 	}
-	s.spoiled.Store(&id)
+	s.unreadableID.Store(&id)
 	select {
-	case s.Unreadable <- fmt.Errorf("%s: %w", filepath.Join(s.dir, id), why):
+	case s.Unreadable <- fmt.Errorf("%s: %w", filepath.Join(s.dir, id), err):
 	default:
 	}
 }

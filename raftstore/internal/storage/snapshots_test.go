@@ -90,7 +90,7 @@ func TestADescriptionThatIsDamagedWhileTheNodeRunsIsNotBelieved(t *testing.T) {
 	assert.NoError(t, n.snapshot(1, 1, "n1"))
 	ids, err := n.Snapshots.ids()
 	assert.NoError(t, err)
-	path := filepath.Join(n.Snapshots.dir, ids[0], description)
+	path := filepath.Join(n.Snapshots.dir, ids[0], snapshotMetaFile)
 	for _, change := range [][2]string{{`"n1"`, `"n3"`}, {`"Term":1`, `"Term":3`}} {
 		assert.NoError(t, os.WriteFile(path, bytes.Replace(n.image()[path], []byte(change[0]), []byte(change[1]), 1), 0o600))
 		if meta, _, err := n.Snapshots.Open(ids[0]); err == nil {
@@ -147,7 +147,7 @@ func TestALargeSnapshotFailsIfAnyOfItsSyncsHas(t *testing.T) {
 	assert.NoError(t, err)
 	c.disk.FailNextSync()
 	writeErr := format.WriteSnapshot(sink, nil, func(w io.Writer) error {
-		_, err := w.Write(make([]byte, syncEvery))
+		_, err := w.Write(make([]byte, maxUnsyncedBytes))
 		return err
 	})
 	if closeErr := sink.Close(); writeErr == nil || closeErr == nil {
@@ -159,9 +159,9 @@ func TestALargeSnapshotFailsIfAnyOfItsSyncsHas(t *testing.T) {
 func TestADescriptionMustMatchTheNameOfItsSnapshot(t *testing.T) {
 	n := newMember(t, WAL, "", 1024)
 	assert.NoError(t, n.snapshot(1, 1, "n1"))
-	dir := filepath.Join(n.Snapshots.dir, *n.Snapshots.latest.Load())
-	assert.NoError(t, errors.Join(os.Remove(filepath.Join(dir, descriptionSum)), n.restart()))
-	files, path := n.image(), filepath.Join(dir, description)
+	dir := filepath.Join(n.Snapshots.dir, *n.Snapshots.latestID.Load())
+	assert.NoError(t, errors.Join(os.Remove(filepath.Join(dir, snapshotMetaSumFile)), n.restart()))
+	files, path := n.image(), filepath.Join(dir, snapshotMetaFile)
 	for _, field := range []string{`"ID":"`, `"Term":`, `"Index":`} {
 		n.load(files.with(path, bytes.Replace(files[path], []byte(field+"1"), []byte(field+"3"), 1)))
 		if err := n.restart(); !isDamage(err) {
@@ -178,7 +178,7 @@ func TestRaftNeverSeesAnOlderSnapshotThanTheLatest(t *testing.T) {
 		if err != nil || len(list) != 1 || list[0].Index != 100 {
 			t.Fatalf("got %+v, %v; want only the snapshot at entry 100", list, err)
 		}
-		path := filepath.Join(n.Snapshots.dir, list[0].ID, description)
+		path := filepath.Join(n.Snapshots.dir, list[0].ID, snapshotMetaFile)
 		assert.NoError(t, os.Truncate(path, 1))
 		if list, err := n.Snapshots.OnlyLatest().List(); err == nil {
 			t.Fatalf("while the latest is damaged, List returns %+v", list[0])

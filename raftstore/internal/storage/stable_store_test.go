@@ -83,7 +83,7 @@ func TestRaftCanFoundAClusterOnceTheTermIsReset(t *testing.T) {
 
 func TestWhatDoesNotFitInAVoteIsRefused(t *testing.T) {
 	v := newMember(t, WAL, "", 1024).Files.Stable
-	for key, size := range map[string]int{"another key": 1, keyCandidate: maxCandidate + 1} {
+	for key, size := range map[string]int{"another key": 1, keyCandidate: maxCandidateLen + 1} {
 		if v.Set([]byte(key), make([]byte, size)) == nil {
 			t.Errorf("%d bytes for %s have replaced the vote", size, key)
 		}

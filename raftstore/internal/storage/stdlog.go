@@ -6,8 +6,9 @@ import (
 	"reflect"
 )
 
-// raft-wal imports capnslog, whose init takes over the standard logger, and with it slog's default. This package
-// imports raft-wal, so it is initialized after that, and before any package that uses raftstore.
+// init gives the standard logger back to the program. raft-wal imports capnslog, whose init function takes over that
+// logger, and with it slog's default. This package imports raft-wal, so it is initialized after capnslog, and before
+// any package that uses raftstore.
 func init() { restoreLogger(log.Default()) }
 
 // restoreLogger undoes capnslog's changes, unless another package has set its own writer since.

@@ -11,41 +11,43 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
-// Config has the settings of raftstore.Config that concern the disk.
+// Config holds the settings of raftstore.Config that concern the disk, and the callbacks through which the storage
+// reports to the node.
 type Config struct {
 	DataDir, NodeID string
-	Version         uint32
+	Version         uint32 // the highest command set that this node supports
 	Keys            *crypt.Keyring
-	LogStore        LogKind
-	SnapshotRetain  int
-	DiskDeadline    time.Duration
+	LogStore        LogKind       // a log of the other kind is converted at startup
+	SnapshotRetain  int           // how many snapshots to keep
+	DiskDeadline    time.Duration // how long an append may take; see DeadlineLog
 	Logger          *slog.Logger
 	Hook            Hook
 
-	// Format3Since is the argument of Dir.UseFormat3Since, or 0. It needs VersionOf, which returns a version that
-	// the cluster had committed when an entry was created, or 0.
+	// Format3Since is the argument of Dir.UseFormat3Since. Unless it is 0, VersionOf must be set.
 	Format3Since uint32
-	VersionOf    func(*raft.Log) uint32
+	// VersionOf returns a command set that the cluster had committed when the entry was created, or 0.
+	VersionOf func(*raft.Log) uint32
 
-	AdaptiveDeadline bool // DiskDeadline is only a lower bound
+	// AdaptiveDeadline makes DiskDeadline a lower bound, which is raised on a disk whose syncs are slow.
+	AdaptiveDeadline bool
 
-	OnAppend  func(took time.Duration)
-	OnStall   func()      // an append has missed its deadline
-	OnFailure func(error) // an append has failed, and raft is about to learn of it
-	OnDamage  func(error) // stops the node and doesn't return
-	OnGone    func(error) // stops the node, because its files have disappeared
+	OnAppend  func(took time.Duration) // an append has ended, successfully or not
+	OnStall   func()                   // an append has missed its deadline
+	OnFailure func(error)              // an append has failed, and raft is about to learn of it
+	OnDamage  func(error)              // a log entry is unreadable; must stop the node, and not return
+	OnGone    func(error)              // one of the node's files has disappeared; must stop the node
 }
 
-// WriteOp is a raftstore.DiskOp.
+// WriteOp describes a write to a Hook. It must stay convertible to raftstore.DiskOp.
 type WriteOp struct {
-	Kind    string
-	Entries int
+	Kind    string // "append", "truncate", "stable", "snapshot" or "remove"
+	Entries int    // the number of entries in an append
 }
 
-// Hook lets tests wrap each write. It may be nil.
+// Hook wraps a write to the disk, so that a test can delay it or make it fail. A nil Hook is valid.
 type Hook func(op WriteOp, write func() error) error
 
-// Run runs a write through the hook.
+// Run passes write to the hook, or calls it directly if h is nil.
 func (h Hook) Run(op WriteOp, write func() error) error {
 	if h == nil {
 		return write()
@@ -57,14 +59,16 @@ func (h Hook) Run(op WriteOp, write func() error) error {
 type Storage struct {
 	Dir            *Dir
 	Log            *DeadlineLog // the top layer of the log
-	Files          *LogFiles
+	Files          *LogFiles    // the lower layers of the log, and the stable store
 	Snapshots      *SnapshotStore
 	ServiceHistory *ServiceHistory
 	Hook           Hook
 	logger         *slog.Logger
 }
 
-// Open locks a data directory, checks all of its data, and completes whatever a crash has interrupted.
+// Open locks a data directory, verifies all of its data, and completes whatever a crash has interrupted. It creates the
+// directory if necessary. The log and the snapshots are verified before they are modified, so damaged data stays as it
+// was found.
 func Open(cfg Config) (_ *Storage, err error) {
 	s := &Storage{Hook: cfg.Hook, logger: cfg.Logger}
 	if s.Dir, err = OpenDir(cfg.DataDir, cfg.NodeID, cfg.Keys); err != nil {
@@ -74,20 +78,22 @@ func Open(cfg Config) (_ *Storage, err error) {
 		_ = s.Close(time.Second) // err is the error to report
 		return nil, err
 	}
-	s.Files.Log.damaged = cfg.OnDamage
+	s.Files.Log.onDamage = cfg.OnDamage
 	return s, nil
 }
 
+// open performs the steps of Open that follow the locking of the directory. If it fails, the caller must call Close.
 func (s *Storage) open(cfg Config) (err error) {
 	if v := s.Dir.meta.Version; v > cfg.Version {
 		return fmt.Errorf("%w: its log needs command version %d, but this release has %d", errs.ErrTooOld, v, cfg.Version)
 	}
-	found, err := s.Dir.read(cfg)
+	offline, err := s.Dir.openReadOnly(cfg)
 	if err != nil {
 		return err
 	}
-	err = found.MakeWritable(cfg.Format3Since)
-	s.Files, s.Snapshots = found.Files, found.Snapshots
+	err = offline.MakeWritable(cfg.Format3Since)
+	// Take the files even after an error, so that Close releases them.
+	s.Files, s.Snapshots = offline.Files, offline.Snapshots
 	if err != nil {
 		return err
 	}
@@ -101,10 +107,10 @@ func (s *Storage) open(cfg Config) (err error) {
 	if err != nil {
 		return err
 	}
-	if s.ServiceHistory, err = s.Dir.openServed(last); err != nil {
+	if s.ServiceHistory, err = s.Dir.openServiceHistory(last); err != nil {
 		return err
 	}
-	s.Dir.presence = newPresence(s.Dir, s.Files.needed, cfg.OnGone)
+	s.Dir.presence = newPresenceChecker(s.Dir, s.Files.needed, cfg.OnGone)
 	s.Log = s.Dir.upperLayers(s.Files.Log, cfg)
 	if err := DropSuperseded(s.Log, s.Snapshots); err != nil {
 		return fmt.Errorf("raftstore: %w", err)
@@ -112,8 +118,10 @@ func (s *Storage) open(cfg Config) (err error) {
 	return nil
 }
 
-// detectDataLoss detects whether the node has lost everything, or was interrupted
-// while founding a cluster.
+// detectDataLoss reconciles the status in node.json with the data that the node really has.
+//
+// An interrupted bootstrap counts as complete if its first entry has reached the log. Otherwise, the term that it may
+// have left is cleared, so that it can start over. A member with neither a log nor a snapshot has lost its data.
 func (s *Storage) detectDataLoss() error {
 	last, err := s.Files.Log.LastIndex()
 	if err != nil {
@@ -123,10 +131,10 @@ func (s *Storage) detectDataLoss() error {
 	if err != nil {
 		return fmt.Errorf("raftstore: list snapshots: %w", err)
 	}
-	switch founding := s.Dir.meta.Status() == StatusBootstrapping; {
-	case founding && last > 0:
+	switch bootstrapping := s.Dir.meta.Status() == StatusBootstrapping; {
+	case bootstrapping && last > 0:
 		return s.Dir.Update((*NodeInfo).BecomeMember)
-	case founding:
+	case bootstrapping:
 		return s.Files.Stable.write(voteRecord{})
 	case last == 0 && len(snaps) == 0:
 		return s.Dir.RecordDataLoss(s.logger, "its log is empty; if it stopped right after its admission, it had nothing to lose")
@@ -134,10 +142,10 @@ func (s *Storage) detectDataLoss() error {
 	return nil
 }
 
-// Problem returns why the node cannot write, or "".
+// Problem describes why the node cannot write to its disk at the moment. It returns "" if no write is failing.
 func (s *Storage) Problem() string {
-	if why := s.Dir.Retrier.problem.Load(); why != nil {
-		return *why
+	if problem := s.Dir.Retrier.problem.Load(); problem != nil {
+		return *problem
 	}
 	if err := s.Log.lastError.Load(); err != nil {
 		return errs.CannotWritePrefix + (*err).Error()
@@ -145,7 +153,9 @@ func (s *Storage) Problem() string {
 	return ""
 }
 
-// RunStableWrite runs a write to the votes through the hook, and times it.
+// RunStableWrite runs a write to the stable store through the hook, and records its duration in Log.Syncs. It then
+// checks that the node's files are still in place, because a vote that the next start cannot find must not be
+// acknowledged.
 func (s *Storage) RunStableWrite(write func() error) error {
 	began := time.Now()
 	err := s.Hook.Run(WriteOp{Kind: "stable"}, write)
@@ -156,9 +166,10 @@ func (s *Storage) RunStableWrite(write func() error) error {
 	return err
 }
 
-// Close closes the files. If a write hangs for longer than limit, they are closed once it returns.
-func (s *Storage) Close(limit time.Duration) error {
-	if s.Log == nil || s.Log.close(limit) {
+// Close closes the files and unlocks the directory. If a write to the log is still running after timeout, Close returns
+// errs.ErrDiskStalled, and the files are closed in the background once that write returns.
+func (s *Storage) Close(timeout time.Duration) error {
+	if s.Log == nil || s.Log.close(timeout) {
 		return s.closeFiles()
 	}
 	s.logger.Error("raftstore: a write to the log is hung; the files stay open until it returns")

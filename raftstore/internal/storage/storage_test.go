@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -121,8 +122,8 @@ func TestLogMovesFromStoreToStore(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.Log.damaged = func(err error) { t.Error(err) }
-		s.Log.checksums = func() bool { return checksums }
+		s.Log.onDamage = func(err error) { t.Error(err) }
+		s.Log.checksumsSupported = func() bool { return checksums }
 		return s
 	}
 	s := open(WAL, false)
@@ -137,7 +138,7 @@ func TestLogMovesFromStoreToStore(t *testing.T) {
 	holds(t, s, 401, 700)
 	s.Close()
 	assert.Equal(t, "the format before the conversion", d.meta.Format, 1)
-	assert.Equal(t, "whether a WAL exists before the conversion", d.has("wal"), false)
+	assert.Equal(t, "whether a WAL exists before the conversion", d.hasFile("wal"), false)
 	if err := d.Update(func(m *NodeInfo) { m.Cluster = "c" }); err != nil {
 		t.Fatal(err)
 	}
@@ -149,12 +150,18 @@ func TestLogMovesFromStoreToStore(t *testing.T) {
 		last++
 		s.Close()
 		assert.Equal(t, fmt.Sprintf("the kind of log after the move to %v", kind), d.meta.Log, kind)
-		assert.Equal(t, fmt.Sprintf("whether the log of format 1 exists after the move to %v", kind), d.has(format1Log), false)
-		assert.Equal(t, fmt.Sprintf("whether the votes of format 1 exist after the move to %v", kind), d.has(format1Votes), false)
-		assert.Equal(t, fmt.Sprintf("whether a WAL exists after the move to %v", kind), d.has(logPaths[WAL]), kind == WAL)
-		assert.Equal(t, fmt.Sprintf("whether a Bolt log exists after the move to %v", kind), d.has(logPaths[Bolt]), kind == Bolt)
+		assert.Equal(t, fmt.Sprintf("whether the log of format 1 exists after the move to %v", kind), d.hasFile(format1Log), false)
+		assert.Equal(t, fmt.Sprintf("whether the votes of format 1 exist after the move to %v", kind), d.hasFile(format1Votes), false)
+		assert.Equal(t, fmt.Sprintf("whether a WAL exists after the move to %v", kind), d.hasFile(logPaths[WAL]), kind == WAL)
+		assert.Equal(t, fmt.Sprintf("whether a Bolt log exists after the move to %v", kind), d.hasFile(logPaths[Bolt]), kind == Bolt)
 	}
 	if d.meta.LostData {
 		t.Error("it believes that it has lost data")
 	}
+}
+
+// hasFile reports whether the directory may contain name. An error other than a missing file counts as yes.
+func (d *Dir) hasFile(name string) bool {
+	_, err := os.Stat(filepath.Join(d.Path, name))
+	return !errors.Is(err, fs.ErrNotExist)
 }

@@ -6,18 +6,20 @@ import (
 	"time"
 )
 
-// SyncTimes remembers how long the latest syncs took. The zero value is ready to use.
+// SyncTimes estimates how long a sync takes on this node's disk, from the latest few writes. The disk deadline and the
+// election timeout adapt to that estimate. SyncTimes is safe for concurrent use, and its zero value is ready to use.
 type SyncTimes struct {
 	mu     sync.Mutex
-	recent [5]time.Duration
-	count  int
-	last   time.Time
+	recent [5]time.Duration // a ring; the next sample goes to count % len(recent)
+	count  int              // of all samples so far
+	last   time.Time        // when the latest sample was recorded
 }
 
-// outlierLasts is how long a single slow sync counts.
-const outlierLasts = 30 * time.Second
+// outlierLifetime is how long a single slow sync raises the estimate. Without this limit, an idle node would keep it
+// indefinitely.
+const outlierLifetime = 30 * time.Second
 
-// record notes a small write that needed this many syncs.
+// record adds a sample from a small write that took this long, and consisted of this many syncs.
 func (s *SyncTimes) record(took time.Duration, syncs int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -26,13 +28,15 @@ func (s *SyncTimes) record(took time.Duration, syncs int) {
 	s.last = time.Now()
 }
 
-// Expected returns how long the next sync is likely to take. That is the median, or the latest one
-// if that was slower and is recent.
+// Expected returns how long the next sync is likely to take, or 0 before the first sample. That is the median, or the
+// latest sample if it was slower and is recent. So the estimate rises at once, but only a series of slow syncs keeps it
+// up.
 func (s *SyncTimes) Expected() time.Duration {
 	median := s.Median()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if time.Since(s.last) > outlierLasts {
+	// This also covers the case without samples, in which last is zero.
+	if time.Since(s.last) > outlierLifetime {
 		return median
 	}
 	return max(s.recent[(s.count-1)%len(s.recent)], median)

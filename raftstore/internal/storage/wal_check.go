@@ -20,24 +20,30 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
-// walContents is what checkWAL has found.
+// When raft-wal finds an invalid write in the tail, it assumes that a crash has torn it, and drops it with all that
+// follows. If the cause was damage instead, that would silently discard acknowledged entries. This file tells the two
+// cases apart before raft-wal opens the log. It relies on two kinds of proof that a write was synced: the watermark,
+// and a complete write after it. See "Damage" in DESIGN.md.
+
+// walContents describes the files of a raft-wal log, as checkWAL has found them.
 type walContents struct {
 	list types.PersistentState // has no segments if the log has yet to be created
 
-	// The rest describes the tail, which is the last segment.
-	mark    tailMark
-	last    batch  // its last complete write
-	next    uint64 // the index that follows its entries
-	used    int64  // it has only zeros from this offset on
-	missing bool   // a crash has prevented its creation
+	// The remaining fields describe the tail, which is the last segment.
+	watermark   walWatermark
+	lastBatch   batch  // the last complete write
+	nextIndex   uint64 // the index that follows the last complete entry
+	used        int64  // the file has only zeros from this offset on
+	tailMissing bool   // the tail is listed, but a crash has prevented the creation of its file
 
-	superseded bool // the mark belongs to a later segment
+	lostSegment bool // the watermark belongs to a later segment, so the list is outdated
 }
 
+// tail returns the last segment. The list must not be empty.
 func (c *walContents) tail() *types.SegmentInfo { return &c.list.Segments[len(c.list.Segments)-1] }
 
-// checkWAL finds the damage to which raft-wal would respond by dropping entries. It changes nothing. Damage to the
-// sealed segments shows when their entries are read.
+// checkWAL returns an error for any damage to which raft-wal would respond by dropping entries. It changes nothing, and
+// does not read the sealed segments, whose damage shows when their entries are read.
 func checkWAL(dir string) (c walContents, err error) {
 	files, err := segment.NewFiler(dir, walfs.New()).List()
 	if errors.Is(err, fs.ErrNotExist) {
@@ -62,6 +68,7 @@ func checkWAL(dir string) (c walContents, err error) {
 	return c, nil
 }
 
+// readSegmentList reads raft-wal's list of segments. The list is empty if its file does not exist.
 func readSegmentList(dir string) (list types.PersistentState, err error) {
 	path := filepath.Join(dir, metadb.FileName)
 	info, err := os.Stat(path)
@@ -85,8 +92,12 @@ func readSegmentList(dir string) (list types.PersistentState, err error) {
 	return list, err
 }
 
-// checkSegmentList compares the list, which has no checksum, with itself and with the files. files has their first
-// indexes by id. raft-wal lists a segment before it creates the file, and the tail always has the latest id.
+// checkSegmentList checks the list, which has no checksum, for consistency with itself and with the files. files maps
+// the ID of each segment on disk to its first index.
+//
+// In a valid list, IDs increase, the segments' ranges are contiguous, only the first segment can be partly compacted,
+// and all but the last are sealed. raft-wal lists a segment before it creates the file, so no file has a higher ID than
+// the tail.
 func checkSegmentList(list types.PersistentState, files map[uint64]uint64) error {
 	var nextID uint64
 	for i, s := range list.Segments {
@@ -115,65 +126,72 @@ func checkSegmentList(list types.PersistentState, files map[uint64]uint64) error
 	return nil
 }
 
-// checkTail finds the end of the complete writes, and makes sure that at most a torn one follows.
+// checkTail finds the end of the tail's complete writes, and returns an error unless at most one torn write follows. It
+// fills in the fields that describe the tail.
 func (c *walContents) checkTail(path string) error {
 	tail := c.tail()
-	mark, marked := readMark[tailMark](filepath.Join(filepath.Dir(path), walMarkFile))
-	c.superseded = marked && mark.Segment > tail.ID
-	if marked = marked && mark.Segment == tail.ID; !marked {
-		mark = tailMark{Segment: tail.ID}
+	watermark, hasWatermark := readRecord[walWatermark](filepath.Join(filepath.Dir(path), walWatermarkFile))
+	c.lostSegment = hasWatermark && watermark.Segment > tail.ID
+	if hasWatermark = hasWatermark && watermark.Segment == tail.ID; !hasWatermark {
+		watermark = walWatermark{Segment: tail.ID}
 	}
 	data, err := readFrames(path)
-	c.missing = errors.Is(err, fs.ErrNotExist) && !marked
-	if err != nil && !c.missing {
+	// A watermark proves that the file once existed.
+	c.tailMissing = errors.Is(err, fs.ErrNotExist) && !hasWatermark
+	if err != nil && !c.tailMissing {
 		return err
 	}
-	c.mark = mark
+	c.watermark = watermark
 	c.used = int64(len(data))
-	c.next = tail.BaseIndex
+	c.nextIndex = tail.BaseIndex
 	for b, ok := data.batchAt(0); ok; b, ok = data.batchAt(b.end) {
-		c.last = b
-		c.next += b.entries
+		c.lastBatch = b
+		c.nextIndex += b.entries
 	}
 
-	end := c.last.end
-	if err := c.checkMark(path, data); err != nil {
+	end := c.lastBatch.end
+	if err := c.checkWatermark(path, data); err != nil {
 		return err
 	}
-	for at := max(end, mark.AmbiguousUntil); at < c.used; at += frameHeader {
-		if !data[end:].mayStartBatch(at-end, c.next) {
+	// Each write is synced before the next begins. So a complete batch after the unreadable bytes proves that they were
+	// synced, and have been damaged since.
+	for at := max(end, watermark.AmbiguousUntil); at < c.used; at += frameHeaderLen {
+		if !data[end:].mayStartBatch(at-end, c.nextIndex) {
 			continue
 		}
 		if _, complete := data.batchAt(at); complete {
-			return fmt.Errorf("it is unreadable from entry %d at offset %d, but continues at offset %d", c.next, end, at)
+			return fmt.Errorf("it is unreadable from entry %d at offset %d, but continues at offset %d", c.nextIndex, end, at)
 		}
 	}
-	if tail.MinIndex > tail.BaseIndex && tail.MinIndex >= c.next {
+	if tail.MinIndex > tail.BaseIndex && tail.MinIndex >= c.nextIndex {
 		return fmt.Errorf("it lacks entry %d, with which the log starts", tail.MinIndex)
 	}
 	return nil
 }
 
-// checkMark makes sure that a tail which ends before its mark has a torn write, or is an earlier version of itself. A copy
-// of a running node's directory can have such a version.
-func (c *walContents) checkMark(path string, data frames) error {
-	end, mark := c.last.end, c.mark
-	if end > mark.Start || end >= mark.End || (end == mark.Start && data.looksTorn(end, mark.End)) {
+// checkWatermark returns an error if the tail's complete writes end before the watermark, with two exceptions. The last
+// write may look torn, or the file may be an intact earlier version of itself, as in a copy of a running node's
+// directory. In both cases, the caller of checkWAL treats the log as having lost its tail.
+func (c *walContents) checkWatermark(path string, data frames) error {
+	end, watermark := c.lastBatch.end, c.watermark
+	reachesWatermark := end > watermark.Start || end >= watermark.End
+	if reachesWatermark || (end == watermark.Start && data.looksTorn(end, watermark.End)) {
 		return nil
 	}
-	short := fmt.Errorf("it is unreadable from entry %d at offset %d, but was written up to offset %d", c.next, end, mark.End)
+	errTruncated := fmt.Errorf("it is unreadable from entry %d at offset %d, but was written up to offset %d", c.nextIndex, end, watermark.End)
 	if c.used > end {
-		return short
+		return errTruncated
 	}
-	// Damage leaves such a clean end only at the start of a sector, or by cutting the file off.
-	if info, err := os.Stat(path); err == nil && info.Size() >= mark.End && end%sectorSize != 0 {
+	// Only zeros follow the last complete write. Damage leaves such a clean end only at the start of a sector, or by
+	// cutting the file off. Anything else is an earlier version of the file.
+	if info, err := os.Stat(path); err == nil && info.Size() >= watermark.End && end%sectorSize != 0 {
 		return nil
 	}
 	return fmt.Errorf("%w; if this is a copy of a running node, and no other node has the data, delete the file %q beside it",
-		short, walMarkFile)
+		errTruncated, walWatermarkFile)
 }
 
-// readFrames reads a segment without the zeros at its end.
+// readFrames reads a segment, without the zeros that follow its last frame.
 func readFrames(path string) (frames, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -209,84 +227,92 @@ func endOfData(f io.ReaderAt) (end int64, err error) {
 	}
 }
 
-// A segment of raft-wal has a header, and then one batch of frames for each write. A batch has entries, an index if it
-// seals the segment, and a commit. A frame starts at a multiple of 8, with 4 bytes for its type and 4 for its length.
-// In place of a length, a commit has the checksum of all bytes since the previous one.
+// The layout of a raft-wal segment. After its header, a segment has one batch of frames for each write. A batch
+// consists of entry frames, an index frame if it seals the segment, and a commit frame.
+//
+// Each frame starts at a multiple of 8, with 4 bytes for its type and 4 for the length of its payload. In place of a
+// length, a commit frame has the checksum of all bytes since the previous commit.
 const (
-	segmentHeader = 32
-	frameHeader   = 8
-	minEntry      = 20 // five numbers, of which the first is the index, and a time
+	segmentHeaderLen = 32
+	frameHeaderLen   = 8
+	minEntryLen      = 20 // an encoded entry has five varints, of which the first is its index, and a time
 
 	entryFrame  = uint32(segment.FrameEntry)
 	indexFrame  = uint32(segment.FrameIndex)
 	commitFrame = uint32(segment.FrameCommit)
 )
 
-// frames is a part of a segment that starts at a multiple of 8.
+// frames is the content of a segment, or a part of one that starts at a multiple of 8.
 type frames []byte
 
-// header returns zeros beyond the end.
+// header decodes the frame header at an offset. value is the frame's length or checksum. Beyond the end of f, both
+// results are 0.
 func (f frames) header(at int64) (kind, value uint32) {
-	if at+frameHeader > int64(len(f)) {
+	if at+frameHeaderLen > int64(len(f)) {
 		return 0, 0
 	}
 	return binary.LittleEndian.Uint32(f[at:]), binary.LittleEndian.Uint32(f[at+4:])
 }
 
-func padded(n int64) int64 { return (n + frameHeader - 1) &^ (frameHeader - 1) }
+// padded rounds n up to a multiple of 8, the alignment of frames.
+func padded(n int64) int64 { return (n + frameHeaderLen - 1) &^ (frameHeaderLen - 1) }
 
-// batch describes a complete write.
+// batch describes one complete write to a segment.
 type batch struct {
-	start, end int64
-	entries    uint64
-	indexStart int64 // 0 unless it seals the segment
+	start, end int64  // offsets in the segment; end is exclusive
+	entries    uint64 // the number of entry frames
+	indexStart int64  // the offset of the index frame's payload; 0 unless the batch seals the segment
 }
 
-// batchAt returns false unless a batch with the right checksum starts at this offset of a whole segment.
+// batchAt parses the batch at offset start, and reports whether it is complete and has the right checksum. f must be a
+// whole segment. The batch at offset 0 includes the segment's header.
 func (f frames) batchAt(start int64) (batch, bool) {
 	b := batch{start: start}
-	for at := max(start, segmentHeader); ; {
+	for at := max(start, segmentHeaderLen); ; {
 		kind, value := f.header(at)
 		switch kind {
 		case entryFrame:
 			b.entries++
 		case indexFrame:
-			b.indexStart = at + frameHeader
+			b.indexStart = at + frameHeaderLen
 		case commitFrame:
-			b.end = at + frameHeader
+			b.end = at + frameHeaderLen
 			return b, at > start && value == crc32.Checksum(f[start:at], format.Castagnoli)
 		default:
 			return b, false
 		}
-		at += frameHeader + padded(int64(value))
+		at += frameHeaderLen + padded(int64(value))
 	}
 }
 
-// mayStartBatch reports whether a later batch could start at an offset. f starts with the batch of entry first.
+// mayStartBatch reports whether the bytes at an offset look like the start of a later batch. f must start with the
+// batch whose first entry has the index first. The test is cheap, and does not verify a checksum.
 func (f frames) mayStartBatch(at int64, first uint64) bool {
 	switch kind, length := f.header(at); kind {
 	case entryFrame:
-		index, _ := binary.Uvarint(f[at+frameHeader:])
-		return length >= minEntry && index > first && index-first <= uint64(at)/(frameHeader+minEntry)
+		// The index must be later than first, but by no more entries than fit into the bytes before it.
+		index, _ := binary.Uvarint(f[at+frameHeaderLen:])
+		return length >= minEntryLen && index > first && index-first <= uint64(at)/(frameHeaderLen+minEntryLen)
 	case indexFrame:
-		firstOffset, _ := f.header(at + frameHeader)
-		return firstOffset == segmentHeader
+		// An index frame lists the offsets of the segment's entries, and the first entry follows the segment's header.
+		firstOffset, _ := f.header(at + frameHeaderLen)
+		return firstOffset == segmentHeaderLen
 	}
 	return false
 }
 
-// hasLookalike reports whether the entries of a batch contain bytes that could pass for the start of a later batch.
-// offset is the batch's place in its segment.
-func (f frames) hasLookalike(offset int64) bool {
-	frame := max(segmentHeader-offset, 0)
+// hasFalseBatchStart reports whether the entries in the batch f contain bytes that could pass for the start of a later
+// batch. If such a batch were torn, checkTail could mistake it for damage. offset is the position of f in its segment.
+func (f frames) hasFalseBatchStart(offset int64) bool {
+	frame := max(segmentHeaderLen-offset, 0) // the offset in f of the next real frame
 	if kind, _ := f.header(frame); kind != entryFrame {
 		return false
 	}
-	first, _ := binary.Uvarint(f[frame+frameHeader:])
-	for at := frame; at < int64(len(f)); at += frameHeader {
+	first, _ := binary.Uvarint(f[frame+frameHeaderLen:])
+	for at := frame; at < int64(len(f)); at += frameHeaderLen {
 		if at == frame {
 			_, length := f.header(at)
-			frame += frameHeader + padded(int64(length))
+			frame += frameHeaderLen + padded(int64(length))
 		} else if f[at] <= segment.FrameIndex && f.mayStartBatch(at, first) {
 			return true
 		}
@@ -297,9 +323,10 @@ func (f frames) hasLookalike(offset int64) bool {
 // sectorSize is how many bytes a disk writes atomically.
 const sectorSize = 512
 
-// looksTorn reports whether a write lacks its end or one of its sectors.
+// looksTorn reports whether the write from start to end lacks its final checksum or one of its sectors, which then
+// reads as zeros.
 func (f frames) looksTorn(start, end int64) bool {
-	if _, sum := f.header(end - frameHeader); sum == 0 {
+	if _, sum := f.header(end - frameHeaderLen); sum == 0 {
 		return true
 	}
 	for start < end {

@@ -18,7 +18,7 @@ import (
 
 func newWALFiles(t *testing.T) *walFiles {
 	w := newWALLog(t.TempDir(), walContents{}, new(Retrier))
-	t.Cleanup(w.release)
+	t.Cleanup(w.closeAfterFailedOpen)
 	return &w.files
 }
 

@@ -14,117 +14,132 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
-// walMarkFile is in the log's directory, so that earlier releases delete it together with the log.
-const walMarkFile = "mark"
+// A log that has lost its end still looks complete, and checksums cannot reveal the loss. So each log has a watermark:
+// a small file that says how far the log had been synced.
+//
+// The invariant is that a watermark is never ahead of its log, because it is only written after the log's sync. It is
+// usually not synced itself, so it may lag or be missing after a power failure. A log that ends before its watermark
+// has therefore lost durable entries, whereas one that ends after it is fine.
 
-// tailMark says that a segment exists, and how far it has been synced. That stays true if an earlier release continues
-// the log, because raft-wal neither shortens a segment nor reuses its id.
-type tailMark struct {
-	Segment    uint64
-	Start, End int64 // of the last write
-	// AmbiguousUntil is the offset up to which commands may contain what looks like a batch.
+// walWatermarkFile is the name of a raft-wal log's watermark. The file is inside the log's directory, so that earlier
+// releases delete it together with the log.
+const walWatermarkFile = "mark"
+
+// walWatermark says that a segment exists, and how far it has been synced. That stays true if an earlier release
+// continues the log without updating the watermark, because raft-wal neither shortens a segment nor reuses its ID.
+type walWatermark struct {
+	Segment    uint64 // the ID of the tail
+	Start, End int64  // the offsets of the last synced write
+	// AmbiguousUntil is the offset up to which commands may contain bytes that look like a batch. checkTail does not
+	// search for complete writes before it.
 	AmbiguousUntil int64
 }
 
-// tailMarker keeps the mark of the segment to which raft-wal appends.
-type tailMarker struct {
-	markFile[tailMark]
-	mark tailMark
+// watermarkWriter maintains the watermark of the segment to which raft-wal appends.
+type watermarkWriter struct {
+	recordFile[walWatermark]
+	current walWatermark
 }
 
-func newTailMarker(dir string) *tailMarker {
-	return &tailMarker{markFile: markFile[tailMark]{path: filepath.Join(dir, walMarkFile)}}
+func newWatermarkWriter(dir string) *watermarkWriter {
+	return &watermarkWriter{recordFile: recordFile[walWatermark]{path: filepath.Join(dir, walWatermarkFile)}}
 }
 
-// reset is called when a segment has been created or opened.
-func (m *tailMarker) reset(mark tailMark) {
-	m.mark = mark
-	_ = m.writeDurably(mark) // a mark may be outdated
+// reset replaces the watermark after a tail has been created or opened.
+func (w *watermarkWriter) reset(watermark walWatermark) {
+	w.current = watermark
+	_ = w.writeDurably(watermark) // a watermark is allowed to lag
 }
 
-// beforeWrite makes sure that a torn write will not be mistaken for damage that complete writes follow.
-func (m *tailMarker) beforeWrite(p frames, offset int64) error {
-	if !p.hasLookalike(offset) {
+// beforeWrite must be called before the batch p is written at offset. If p contains bytes that look like a batch, it
+// first raises AmbiguousUntil durably. Otherwise, tearing p could look like damage that a complete write follows.
+func (w *watermarkWriter) beforeWrite(p frames, offset int64) error {
+	if !p.hasFalseBatchStart(offset) {
 		return nil
 	}
-	m.mark.AmbiguousUntil = max(m.mark.AmbiguousUntil, offset+int64(len(p)))
-	return m.writeDurably(m.mark)
+	w.current.AmbiguousUntil = max(w.current.AmbiguousUntil, offset+int64(len(p)))
+	return w.writeDurably(w.current)
 }
 
-func (m *tailMarker) afterSync(start, end int64) {
-	m.mark.Start, m.mark.End = start, end
-	_ = m.write(m.mark) // a mark may be outdated
+// afterSync advances the watermark to a write that has just been synced.
+func (w *watermarkWriter) afterSync(start, end int64) {
+	w.current.Start, w.current.End = start, end
+	_ = w.write(w.current) // a watermark is allowed to lag
 }
 
-// boltMark says where the log ended after a transaction. bbolt's pages have no checksums, so a flipped bit in a page's
-// number can lead to an earlier version of that page, which is valid but lacks the latest entries.
-type boltMark struct {
-	File        uint64 // a random id, because an earlier release may replace the log and leave the mark
-	Transaction uint64
+// boltWatermark says where a bbolt log ended after a transaction. bbolt's pages have no checksums, so a flipped bit in
+// a page number can lead to an earlier version of that page, which is valid but lacks the latest entries.
+type boltWatermark struct {
+	File        uint64 // the log's random ID, because an earlier release may replace the log and leave the watermark
+	Transaction uint64 // bbolt's transaction ID
 	LastIndex   uint64
 }
 
-const boltMarkSuffix = ".mark"
+// boltWatermarkSuffix turns the name of a bbolt log into that of its watermark.
+const boltWatermarkSuffix = ".mark"
 
-// fileIDKey is the key of boltMark.File in the log's file.
+// fileIDKey is the key under which a bbolt log stores its boltWatermark.File.
 var fileIDKey = []byte("file")
 
-func (b *boltStore) currentMark() (mark boltMark, err error) {
+// currentWatermark returns the watermark that describes the file as it reads now. Its File is 0 if the file has no ID.
+func (b *boltStore) currentWatermark() (watermark boltWatermark, err error) {
 	err = boltcheck.Recover(func() (err error) {
-		if mark.File, err = b.GetUint64(fileIDKey); err != nil && !errors.Is(err, raftboltdb.ErrKeyNotFound) {
+		if watermark.File, err = b.GetUint64(fileIDKey); err != nil && !errors.Is(err, raftboltdb.ErrKeyNotFound) {
 			return err
 		}
-		if mark.LastIndex, err = b.LastIndex(); err != nil {
+		if watermark.LastIndex, err = b.LastIndex(); err != nil {
 			return err
 		}
-		mark.Transaction, err = boltcheck.Transaction(b.commits.path)
+		watermark.Transaction, err = boltcheck.Transaction(b.committer.path)
 		return err
 	})
-	return mark, err
+	return watermark, err
 }
 
-// markFile holds a note of how far a log has got, because a log that has lost its end may look complete. The note is
-// written after the log's sync, and is not synced with it. So it may be outdated or missing, but it is never ahead.
-// T has a fixed size, which fits in a sector.
-type markFile[T any] struct {
+// recordFile is a file that holds a CRC-32 followed by one value of type T, and is overwritten in place. T must have a
+// fixed size that fits in a sector, so that the disk writes it atomically. The watermarks and the service history are
+// stored this way.
+type recordFile[T any] struct {
 	path string
 	file *os.File // nil until the first write
 }
 
-// readMark returns false if the mark is missing or damaged. The log is usable without it.
-func readMark[T any](path string) (mark T, ok bool) {
+// readRecord reads a recordFile. It returns false if the file is missing or damaged, which all callers tolerate.
+func readRecord[T any](path string) (record T, ok bool) {
 	b, err := os.ReadFile(path)
 	if err != nil || len(b) < crc32.Size || binary.BigEndian.Uint32(b) != crc32.Checksum(b[crc32.Size:], format.Castagnoli) {
-		return mark, false
+		return record, false
 	}
-	_, err = binary.Decode(b[crc32.Size:], binary.BigEndian, &mark)
-	return mark, err == nil
+	_, err = binary.Decode(b[crc32.Size:], binary.BigEndian, &record)
+	return record, err == nil
 }
 
-func (m *markFile[T]) write(mark T) error {
-	b, err := binary.Append(make([]byte, crc32.Size, 64), binary.BigEndian, mark)
+// write replaces the record without syncing it.
+func (f *recordFile[T]) write(record T) error {
+	b, err := binary.Append(make([]byte, crc32.Size, 64), binary.BigEndian, record)
 	if err != nil {
 		return err
 	}
 	binary.BigEndian.PutUint32(b, crc32.Checksum(b[crc32.Size:], format.Castagnoli))
-	if m.file == nil {
-		if m.file, err = os.OpenFile(m.path, os.O_CREATE|os.O_WRONLY, 0o600); err != nil {
+	if f.file == nil {
+		if f.file, err = os.OpenFile(f.path, os.O_CREATE|os.O_WRONLY, 0o600); err != nil {
 			return err
 		}
 	}
-	_, err = durable.WriteAt(m.file, b, 0)
+	_, err = durable.WriteAt(f.file, b, 0)
 	return err
 }
 
-func (m *markFile[T]) writeDurably(mark T) error {
-	if err := m.write(mark); err != nil {
+// writeDurably replaces the record, and syncs the file and its directory.
+func (f *recordFile[T]) writeDurably(record T) error {
+	if err := f.write(record); err != nil {
 		return err
 	}
-	return errors.Join(durable.SyncData(m.file), durable.SyncDir(filepath.Dir(m.path)))
+	return errors.Join(durable.SyncData(f.file), durable.SyncDir(filepath.Dir(f.path)))
 }
 
-func (m *markFile[T]) close() {
-	if m.file != nil {
-		_ = m.file.Close() // the log doesn't depend on it
+func (f *recordFile[T]) close() {
+	if f.file != nil {
+		_ = f.file.Close() // the record is allowed to lag
 	}
 }

@@ -15,22 +15,26 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
-// Retrier waits for a failing disk, for the writes whose failure raft or raft-wal cannot handle. It only waits
-// while the node runs: before that, and in the tools for stopped nodes, the caller gets the error.
+// This file has the building blocks for durable writes: retrying on a failing disk, making data durable after a failed
+// sync, and replacing a file atomically.
+
+// Retrier retries the writes whose failure raft or raft-wal cannot handle, until the disk works again. It only does so
+// after Start. During startup and in offline tools, the caller gets the first error. The zero value is ready to use.
 type Retrier struct {
-	running atomic.Bool
+	running atomic.Bool // set by Start, after log and closed
 	log     *slog.Logger
 	closed  <-chan struct{}
-	problem atomic.Pointer[string] // nil unless a write is being repeated
+	problem atomic.Pointer[string] // for Storage.Problem; nil unless a write is being retried
 }
 
-// Start makes Do wait for the disk, until closed is closed.
+// Start enables retries. Closing the channel closed makes Do give up.
 func (r *Retrier) Start(log *slog.Logger, closed <-chan struct{}) {
 	r.log, r.closed = log, closed
 	r.running.Store(true)
 }
 
-// Do repeats a write until it succeeds. The write must be safe to repeat, however far it got.
+// Do calls write until it succeeds, and returns its latest error if the node stops first. write must be safe to retry,
+// however far the failed attempt got. what completes the log message "cannot ...".
 func (r *Retrier) Do(what string, write func() error) error {
 	err := write()
 	if err == nil || !r.running.Load() {
@@ -52,8 +56,9 @@ func (r *Retrier) Do(what string, write func() error) error {
 	return nil
 }
 
-// resync makes a file's name and its first bytes durable as they read now. Syncing again is not enough: after a failed
-// sync, Linux keeps the data in its cache, but never writes it, not even for the next process. So it is written again.
+// resync makes a file's name, and its first size bytes as they read now, durable. Syncing again would not be enough:
+// after a failed sync, Linux keeps the data in its cache, but never writes it, not even for the next process. So resync
+// writes the data again first.
 func resync(path string, size int64) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -80,7 +85,8 @@ func writeFileDurably(name string, b []byte) error {
 	return durable.SyncDir(filepath.Dir(name))
 }
 
-// writeSynced makes a file's content durable, but not its name.
+// writeSynced creates or truncates a file, and makes its content durable. The caller must sync the directory to make
+// the name durable.
 func writeSynced(name string, b []byte) error {
 	f, err := os.OpenFile(name, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {

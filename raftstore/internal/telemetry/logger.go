@@ -15,9 +15,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
-// RaftLogger adapts slog to the hclog.Logger that hashicorp/raft needs. Messages that operators should see keep
-// their level; the rest are logged at debug level.
+// RaftLogger adapts slog to the hclog.Logger that hashicorp/raft needs. Warnings and errors that an operator should see
+// keep their level. Informational, routine and repeated messages are logged at debug level.
 func RaftLogger(l *slog.Logger) hclog.Logger {
+	// The logger itself prints nothing, but a sink receives every message, whatever the logger's level.
 	h := hclog.NewInterceptLogger(&hclog.LoggerOptions{Level: hclog.Off, Output: io.Discard})
 	h.RegisterSink(&slogSink{log: l})
 	return h
@@ -29,9 +30,9 @@ type slogSink struct {
 	recent RecentMessages
 }
 
-// routine lists raft's warnings and errors that are expected at every start, stop, election and snapshot, or that
-// raftstore reports itself: an unreachable member, and a leader that can't commit.
-var routine = map[string]bool{
+// routineMessages lists raft's warnings and errors that are expected at every start, stop, election and snapshot, or
+// whose cause raftstore reports itself: an unreachable member, and a leader that can't commit.
+var routineMessages = map[string]bool{
 	"heartbeat timeout reached, starting election":     true,
 	"no known peers, aborting election":                true,
 	"appendEntries rejected, sending older logs":       true,
@@ -49,6 +50,7 @@ var routine = map[string]bool{
 	"failed to decode incoming command":                true,
 }
 
+// slogLevel converts an hclog level. slog has no trace level, so that becomes one step below debug.
 func slogLevel(l hclog.Level) slog.Level {
 	switch l {
 	case hclog.Trace:
@@ -63,15 +65,17 @@ func slogLevel(l hclog.Level) slog.Level {
 	return slog.LevelInfo
 }
 
-// Accept implements hclog.SinkAdapter.
+// Accept implements hclog.SinkAdapter. It lowers the level of a message that needs no attention, and passes it on to slog.
 func (s *slogSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	l := slogLevel(level)
-	if l > slog.LevelDebug && (l == slog.LevelInfo || routine[msg] || harmless(args) || s.recent.SeenRecently(dedupKey(msg, args))) {
+	if l > slog.LevelDebug &&
+		(l == slog.LevelInfo || routineMessages[msg] || isHarmless(args) || s.recent.SeenRecently(dedupKey(msg, args))) {
 		l = slog.LevelDebug
 	}
 	if !s.log.Enabled(context.Background(), l) {
 		return
 	}
+	// An hclog.Format is a format string with its arguments, which slog would print as a list.
 	for i, v := range args {
 		if f, ok := v.(hclog.Format); ok && len(f) > 0 {
 			if format, ok := f[0].(string); ok {
@@ -85,10 +89,11 @@ func (s *slogSink) Accept(_ string, level hclog.Level, msg string, args ...any) 
 // dedupKey returns the message with its first attribute, which names the node concerned.
 func dedupKey(msg string, args []any) string { return fmt.Sprint(msg, args[:min(2, len(args))]) }
 
-// harmless reports whether the error only means that this node closed the connection or listener itself, or
-// that a leader was just elected. raft logs these as errors at every shutdown or election.
-func harmless(args []any) bool {
+// isHarmless reports whether args has an error that only means that this node has closed a connection or listener
+// itself, or that a leader was just elected. raft logs these as errors at every shutdown or election.
+func isHarmless(args []any) bool {
 	for _, v := range args {
+		// ErrNotYetFollowing comes from another node, so only its text arrives.
 		if err, ok := v.(error); ok && (errors.Is(err, net.ErrClosed) || err.Error() == errs.ErrNotYetFollowing.Error()) {
 			return true
 		}
@@ -96,8 +101,9 @@ func harmless(args []any) bool {
 	return false
 }
 
-// RecentMessages suppresses repeated log messages by remembering when each last occurred. A node that is
-// down, removed or without a quorum causes the same message over and over, which would bury everything else.
+// RecentMessages suppresses repeated log messages by remembering when each last occurred. A node that is down, removed
+// or without a quorum causes the same message over and over, which would bury everything else. It is safe for
+// concurrent use, and its zero value is ready to use.
 type RecentMessages struct {
 	mu    sync.Mutex
 	texts map[string]time.Time
@@ -111,13 +117,13 @@ const (
 )
 
 // SeenRecently records text, and reports whether it already occurred within repeatAfter.
-func (s *RecentMessages) SeenRecently(text string) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	last, found := s.texts[text]
-	if s.texts == nil || len(s.texts) >= maxRecent {
-		s.texts = make(map[string]time.Time)
+func (r *RecentMessages) SeenRecently(text string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	last, found := r.texts[text]
+	if r.texts == nil || len(r.texts) >= maxRecent {
+		r.texts = make(map[string]time.Time)
 	}
-	s.texts[text] = time.Now()
+	r.texts[text] = time.Now()
 	return found && time.Since(last) < repeatAfter
 }

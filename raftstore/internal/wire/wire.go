@@ -1,46 +1,74 @@
-// Package wire contains the RPC types that stores exchange. net/rpc requires them
-// to be exported, but they are not for users, so they have their own package.
+// Package wire contains the RPC types that nodes exchange. net/rpc requires them to be exported, but they are not for
+// users, so they have their own package.
 //
-// They are encoded with gob, which ignores unknown fields and leaves missing ones
-// at zero. So fields can be added, but their meaning must never change.
+// They are encoded with gob, which matches fields by name, ignores unknown ones, and leaves missing ones at zero. So
+// fields can be added, but neither their names nor their meanings may ever change. Some names therefore differ from the
+// terms of the rest of the code: Fitness and Able stand for leader eligibility.
+//
+// All methods share one request type and one reply type. A field's comment starts with the methods that use it:
+//
+//	Propose, ProposeBatch   append one command, or several, through the leader
+//	ReadIndex               get the index for a linearizable read from the leader
+//	Ask                     put a question to the leader, outside the log
+//	Join, Remove, Transfer  change the members, or hand leadership over
+//	Admit                   admit the callee to the caller's cluster
+//	Position                poll the callee's log position and health
+//	Able                    check the callee's leader eligibility
+//	Checksum, Results       get the checksum of the callee's state, or of its commands' results
+//	Verified                tell the callee the outcome of such a comparison
+//	Cancel                  cancel a running call
 package wire
 
 import "time"
 
 // Request is the argument of every call.
 type Request struct {
-	Timeout  time.Duration // time left until the caller's deadline; 0 = none
-	Call     uint64        // identifies the call on its connection, for Cancel; 0 = never cancelled
-	Data     []byte        // Propose: the command; ProposeBatch: a list; Ask: the question; Verified: the result, as JSON; Position: padding
-	PeerID   string        // Join, Remove, Transfer
-	PeerAddr string        // Join
-	Voter    bool          // Join
-	Cluster  string        // Admit
-	Version  uint32        // Admit, Checksum, Results
-	Index    uint64        // Checksum: the index of the state; Results: the index after which they start; Admit: the leader's last
-	Term     uint64        // Checksum: the callee must have applied an entry of this term first; Admit: the term of that entry
-	Routine  bool          // Checksum: it must not hold up commands
-	Duties   []string      // Able: what the callee would have to do as the leader
-	Embedded uint32        // Checksum: the command set of the embedded machine
-	Fitness  bool          // Position: reply with Fitness; Able: only renew what Position reports
+	Timeout time.Duration // all methods: the time left until the caller's deadline, or 0 for none
+	Call    uint64        // all methods: identifies the call on its connection, for Cancel; 0 if it is never canceled
+
+	// Propose: the command. ProposeBatch: a list of commands. Ask: the question. Verified: the outcome, as JSON.
+	// Position: padding that the callee echoes, to probe the link.
+	Data []byte
+
+	PeerID   string // Join, Remove, Transfer: the node concerned
+	PeerAddr string // Join: its address
+	Voter    bool   // Join: whether it should get a vote
+	Cluster  string // Admit: the cluster's ID
+	Version  uint32 // Admit: the cluster's command set. Checksum, Results: the caller's
+
+	// Checksum: the index of the state. Results: the index after which they start. Admit: the leader's last index.
+	Index uint64
+	// Checksum: the callee must have applied an entry of this term first. Admit: the term of the leader's last entry.
+	Term uint64
+
+	Routine  bool     // Checksum: this is a periodic check, which must not hold up commands
+	Duties   []string // Able: what the callee would have to do as the leader
+	Embedded uint32   // Checksum: the command set of the embedded machine
+
+	// Position: include Reply.Fitness. Able: only repeat the callee's own checks, whose result Position then reports.
+	Fitness bool
 
 	Marshaled  bool   // Checksum: include the types with their own JSON or text methods
 	Flat       bool   // Checksum: see fingerprint.Scope; only in data format 2
-	DataFormat uint32 // Admit
+	DataFormat uint32 // Admit: the cluster's data format
 }
 
-// Reply is the answer to every call. Code is nonzero if the call failed.
+// Reply is the response to every call.
 type Reply struct {
-	Code       int
-	Detail     string // error text for humans
-	LeaderID   string // hint if the callee is not the leader
+	Code       int    // nonzero if the call has failed; see package peerrpc
+	Detail     string // the text of that error. Position: the callee's problem, or "" if it is healthy
+	LeaderID   string // the leader, if the callee is not the leader and knows it
 	LeaderAddr string
-	Data       []byte // Propose: the result of Apply; ProposeBatch: a list; Ask: the answer; Checksum; Results; Position: the padding
-	Index      uint64 // ReadIndex: the index; Position: last log index; Results: the applied index
-	Term       uint64 // the term of that entry; for ReadIndex, 0 in earlier releases
-	Reach      int    // Position: how many voters the callee could serve as leader; 0 in earlier releases
-	ClockMs    int64  // Position: Unix time by the callee's clock; 0 in earlier releases
-	Duties     int    // Able: how many duties the answer covers; 0 in earlier releases
+
+	// Propose: the result of Apply. ProposeBatch: a list of results. Ask: the response. Checksum, Results: what was
+	// asked for. Position: the request's padding.
+	Data []byte
+
+	Index   uint64 // ReadIndex: the index to read at. Position: the last index. Results: the applied index
+	Term    uint64 // the term of that entry; for ReadIndex, 0 in earlier releases
+	Reach   int    // Position: how many voters the callee could serve as leader; 0 in earlier releases
+	ClockMs int64  // Position: Unix time by the callee's clock; 0 in earlier releases
+	Duties  int    // Able: how many duties the response covers; 0 in earlier releases
 
 	Marshaled bool // Checksum: as in the request; false up to release 0.6.0
 
@@ -51,35 +79,39 @@ type Reply struct {
 
 	// Position, since release 0.7.0.
 	Warning    string   // what needs attention on the callee
-	CannotLead string   // why it could not take over
-	Fitness    *Fitness // if the request asks for it
+	CannotLead string   // why it is not eligible for leadership, or ""
+	Fitness    *Fitness // set if the request asks for it
 
 	// Position, since release 0.8.0.
 	Stalled []string // the voters to which the callee's large messages do not get through
-	Backers int      // how many sound voters it is linked to, with itself and without the leader
+	Backers int      // how many votes it could expect without the leader's, including its own
 }
 
-// Fitness is what the nodes compare, to tell whether one could take the place of another.
+// Fitness is a node's report on its leader eligibility. The nodes compare their reports, to tell whether one could take
+// the place of another.
 type Fitness struct {
-	Committed uint64
-	Duties    []string
+	Committed uint64   // its commit index
+	Duties    []string // the names of the duties that it is set up for
 	Settings  []Setting
-	Notes     map[string]string // by topic
+	Notes     map[string]string // the texts that it shares with the other members, by topic
 	Check     Check
-	// Converted is the index of the switch of data formats, once the node needs nothing from before it.
+	// Converted is the index at which the cluster switched its data format, once the node needs nothing from before
+	// that entry.
 	Converted uint64
-	// Offset is what the node adds to its indexes, now that it has applied at least the given entry.
+	// Offset is the node's index offset, as of a state in which it has applied at least the entry with the term
+	// AppliedTerm and the index Applied.
 	AppliedTerm, Applied, Offset uint64
 }
 
-// Check is the result of the program's own checks. It is zero if there are none, or if the node itself is at fault.
+// Check is the result of the program's own eligibility checks. It is zero if there are none, or if one has failed
+// through the node's own fault.
 type Check struct {
-	Passed bool
-	Outage string
+	Passed bool   // there are checks, and all have passed
+	Outage string // the error, if checks have failed only because another system does not respond
 }
 
 // Setting is a value that should be equal on all nodes, or on all that have a duty.
 type Setting struct {
-	Duty, Name string
-	Hash       uint32
+	Duty, Name string // Duty is "" for a setting of the node itself
+	Hash       uint32 // of the name and the value, which is not sent because it may be secret
 }
