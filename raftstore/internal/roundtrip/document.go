@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/json"
 	"maps"
+	"math/big"
+	"slices"
 )
 
 // document is valid JSON without leading space. It is examined in place, because its parsed form
@@ -121,4 +123,111 @@ func (d document) members() map[string]document {
 		all[c.name()] = c.value
 	}
 	return all
+}
+
+// parse returns valid JSON as maps, slices and scalars. Numbers keep all their digits.
+func parse(data []byte) (tree any) {
+	d := json.NewDecoder(bytes.NewReader(data))
+	d.UseNumber()
+	_ = d.Decode(&tree) // it is valid
+	return tree
+}
+
+// sameJSON reports whether two values have the same JSON, ignoring formatting.
+func sameJSON(a, b any) bool {
+	x, errX := json.Marshal(a)
+	y, errY := json.Marshal(b)
+	return errX == nil && errY == nil && (bytes.Equal(x, y) || sameTree(parse(x), parse(y)))
+}
+
+func sameTree(a, b any) bool {
+	switch a := a.(type) {
+	case map[string]any:
+		b, ok := b.(map[string]any)
+		return ok && maps.EqualFunc(a, b, sameTree)
+	case []any:
+		b, ok := b.([]any)
+		return ok && slices.EqualFunc(a, b, sameTree)
+	case json.Number:
+		b, ok := b.(json.Number)
+		return ok && sameNumber(a, b)
+	}
+	return a == b
+}
+
+func sameNumber(a, b json.Number) bool {
+	if a == b {
+		return true
+	}
+	precision := uint(64 + 4*(len(a)+len(b))) // more bits than the digits need
+	x, _, errX := big.ParseFloat(string(a), 10, precision, big.ToNearestEven)
+	y, _, errY := big.ParseFloat(string(b), 10, precision, big.ToNearestEven)
+	return errX == nil && errY == nil && x.Cmp(y) == 0
+}
+
+// fitsFloats reports whether a float64 holds each integer in a parsed document exactly.
+func fitsFloats(tree any) bool {
+	switch v := tree.(type) {
+	case map[string]any:
+		return fitsFloats(slices.Collect(maps.Values(v)))
+	case []any:
+		return !slices.ContainsFunc(v, func(e any) bool { return !fitsFloats(e) })
+	case json.Number:
+		if n, whole := new(big.Int).SetString(string(v), 10); whole {
+			_, accuracy := n.Float64()
+			return accuracy == big.Exact
+		}
+	}
+	return true
+}
+
+// MaxDepth is how deeply objects and arrays may be nested in a document that encoding/json reads.
+const MaxDepth = 10_000
+
+// deepestState leaves room for the snapshot around a state.
+const deepestState = MaxDepth - 1
+
+// ExceedsDepth reports whether a valid document has more than that many levels of objects and arrays.
+func ExceedsDepth(data []byte, levels int) bool {
+	if len(data)/2 <= levels || bytes.Count(data, []byte("["))+bytes.Count(data, []byte("{")) <= levels {
+		return false
+	}
+	for i, depth := 0, 0; i < len(data); i++ {
+		switch data[i] {
+		case '"':
+			i = endOfString(data, i)
+		case '{', '[':
+			depth++
+			if depth > levels {
+				return true
+			}
+		case '}', ']':
+			depth--
+		}
+	}
+	return false
+}
+
+// endOfString returns the position of the quote that closes the one at start, or the end of the data.
+func endOfString(data []byte, start int) int {
+	i := start + 1
+	for ; i < len(data) && data[i] != '"'; i++ {
+		if data[i] == '\\' {
+			i++
+		}
+	}
+	return i
+}
+
+// tooDeep returns the error for a state that is nested too deeply. It names the outermost parts that lead there.
+func tooDeep(state document) error {
+	const longestPath = 4
+	var at path
+	for c := state.parts(); len(at) < longestPath && c.object && c.next(); {
+		if ExceedsDepth(c.value, deepestState-len(at)-1) {
+			at = append(at, c.name())
+			c = c.value.parts()
+		}
+	}
+	return lossAt(at, "is nested too deeply: a state may have at most %d levels, so replace or delete that value", deepestState)
 }

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"io"
 	"reflect"
+	"runtime"
+	"slices"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
@@ -192,4 +194,50 @@ func countDown(v reflect.Value, n int) int {
 		n = countDown(v.Elem(), n-1)
 	}
 	return n
+}
+
+// pieceSize is the most that is copied at once. A copy cannot be preempted, so a long one stalls
+// the garbage collector, and with it every goroutine of the program.
+const pieceSize = 256 << 10
+
+// Buffer collects a large document. Unlike a bytes.Buffer, it does not move its content as it grows.
+type Buffer struct {
+	full [][]byte
+	last []byte
+	size int
+}
+
+// Write appends p. It never fails.
+func (b *Buffer) Write(p []byte) (int, error) {
+	for piece := range slices.Chunk(p, pieceSize) {
+		if len(b.last) > 0 && len(b.last)+len(piece) > cap(b.last) {
+			b.full, b.last = append(b.full, b.last), make([]byte, 0, min(b.size, 4*pieceSize))
+		}
+		b.last, b.size = append(b.last, piece...), b.size+len(piece)
+	}
+	return len(p), nil
+}
+
+// Take returns the content, and empties the buffer.
+func (b *Buffer) Take() []byte {
+	all := b.last
+	if len(b.full) > 0 {
+		all = make([]byte, 0, b.size)
+		for i, block := range b.full {
+			all, b.full[i] = append(all, block...), nil
+			runtime.Gosched() // the loop spends too little time outside of copies to be preempted
+		}
+		all = append(all, b.last...)
+	}
+	*b = Buffer{}
+	return all
+}
+
+// encodeAgain encodes a value that was decoded from a document of that size.
+func encodeAgain(v reflect.Value, size int) (document, error) {
+	buffer := Buffer{last: make([]byte, 0, size+size/3)} // with room for new fields
+	if err := encode(&buffer, v); err != nil {
+		return nil, locate(v.Elem(), err)
+	}
+	return buffer.Take(), nil
 }

@@ -3,6 +3,7 @@ package roundtrip
 import (
 	"encoding/json"
 	"fmt"
+	"iter"
 	"reflect"
 
 	jsonv2 "github.com/go-json-experiment/json"
@@ -90,4 +91,37 @@ func (c *comparison) lostPointer(a, b reflect.Value) error {
 	c.restore = append(c.restore, Link{At: c.here().path(), New: true})
 	c.enter(a, b)
 	return nil
+}
+
+// Entry is an entry in the JSON of a map.
+type Entry struct {
+	Step  string
+	Key   []byte // only in an ordered map
+	Value []byte
+}
+
+// Entries yields the entries in the valid JSON of either kind of map.
+func Entries(data []byte) iter.Seq[Entry] {
+	return func(yield func(Entry) bool) {
+		for step, part := range Children(data) {
+			e := Entry{Step: step, Value: part}
+			if data[0] == '[' {
+				e = orderedEntry(part)
+			}
+			if !yield(e) {
+				return
+			}
+		}
+	}
+}
+
+func orderedEntry(data []byte) (e Entry) {
+	for name, part := range Children(data) {
+		if name == "Key" {
+			e.Step, e.Key = stepOf(part), part
+		} else {
+			e.Value = part
+		}
+	}
+	return e
 }

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
@@ -207,4 +208,68 @@ func (p *position) path() (steps path) {
 	}
 	slices.Reverse(steps)
 	return steps
+}
+
+// In a path, the step to an entry of either kind of map is the JSON of its key, without the quotes of a string.
+
+func stepTo(m, key reflect.Value) string {
+	if m.Kind() == reflect.Map || hasPlainText(key.Type()) {
+		return keyText(key)
+	}
+	data, _ := json.Marshal(addressable(key).Addr().Interface()) // encoding the map reports the error
+	return stepOf(data)
+}
+
+func hasPlainText(key reflect.Type) bool { return !infoOf(key).custom() && isReadableKey(key) }
+
+func stepOf(key []byte) string {
+	if hasPrefix(key, `"`) {
+		return (&cursor{key: key}).name()
+	}
+	return string(key)
+}
+
+// keyAt is the inverse of stepTo.
+func keyAt(m reflect.Value, step string) (reflect.Value, bool) {
+	t := anymap.Key(m.Type())
+	if m.Kind() == reflect.Map || hasPlainText(t) {
+		return parseKey(t, step)
+	}
+	quoted, _ := json.Marshal(step) // can't fail: a string
+	for _, data := range [][]byte{quoted, []byte(step)} {
+		if key := reflect.New(t); json.Unmarshal(data, key.Interface()) == nil {
+			return key.Elem(), true
+		}
+	}
+	return reflect.Value{}, false
+}
+
+// hasInvalidText reports whether a key has a string that is not valid UTF-8.
+func hasInvalidText(key reflect.Value) bool {
+	for _, part := range parts(addressable(key)) {
+		if hasInvalidText(part) {
+			return true
+		}
+	}
+	return key.Kind() == reflect.String && !utf8.ValidString(key.String())
+}
+
+// parseKey is the inverse of keyText.
+func parseKey(t reflect.Type, text string) (reflect.Value, bool) {
+	if t.Kind() == reflect.String {
+		return reflect.ValueOf(text).Convert(t), true
+	}
+	if n, err := strconv.ParseInt(text, 10, 64); err == nil && !infoOf(t).custom() && reflect.ValueOf(n).CanConvert(t) {
+		return reflect.ValueOf(n).Convert(t), true
+	}
+	return unmarshalKey(t, text)
+}
+
+func unmarshalKey(t reflect.Type, text string) (reflect.Value, bool) {
+	m := reflect.New(reflect.MapOf(t, reflect.TypeFor[bool]()))
+	data, err := json.Marshal(map[string]bool{text: true})
+	if err != nil || json.Unmarshal(data, m.Interface()) != nil {
+		return reflect.Value{}, false
+	}
+	return m.Elem().MapKeys()[0], true
 }

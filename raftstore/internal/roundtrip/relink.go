@@ -1,7 +1,6 @@
 package roundtrip
 
 import (
-	"encoding/json"
 	"errors"
 	"reflect"
 	"slices"
@@ -183,24 +182,4 @@ func visitField(v reflect.Value, to path, change func(reflect.Value) error) erro
 		return visitField(v, to[1:], change)
 	}
 	return errNoSuchPlace
-}
-
-// parseKey is the inverse of keyText.
-func parseKey(t reflect.Type, text string) (reflect.Value, bool) {
-	if t.Kind() == reflect.String {
-		return reflect.ValueOf(text).Convert(t), true
-	}
-	if n, err := strconv.ParseInt(text, 10, 64); err == nil && !infoOf(t).custom() && reflect.ValueOf(n).CanConvert(t) {
-		return reflect.ValueOf(n).Convert(t), true
-	}
-	return unmarshalKey(t, text)
-}
-
-func unmarshalKey(t reflect.Type, text string) (reflect.Value, bool) {
-	m := reflect.New(reflect.MapOf(t, reflect.TypeFor[bool]()))
-	data, err := json.Marshal(map[string]bool{text: true})
-	if err != nil || json.Unmarshal(data, m.Interface()) != nil {
-		return reflect.Value{}, false
-	}
-	return m.Elem().MapKeys()[0], true
 }

@@ -155,6 +155,29 @@ func (c *comparison) check(v reflect.Value, data []byte) error {
 	return c.values(v, decoded.Elem())
 }
 
+var sharedCodecs sync.Map // by type
+
+// CodecFor returns a codec for messages that are not stored, and so need no version.
+func CodecFor(t reflect.Type) *Codec {
+	c, ok := sharedCodecs.Load(t)
+	if !ok {
+		c, _ = sharedCodecs.LoadOrStore(t, new(NewCodec(t, 0)))
+	}
+	return c.(*Codec)
+}
+
+// Copy returns what a message would be after it was sent.
+func (c Codec) Copy(v any) (any, error) {
+	data, err := c.EncodeMessage(v)
+	if err != nil {
+		return nil, err
+	}
+	if copied, ok := c.DecodeMessage(data); ok {
+		return copied, nil
+	}
+	return c.Decode(data, c.Notes(v))
+}
+
 // Dropped is a field that accepts any value and discards it. Types that embed it behave the same way.
 type Dropped struct{}
 

@@ -221,3 +221,28 @@ func (b *batch) alone(i int, shape string) []byte {
 	c.key, _ = cutMark(c.key)
 	return b.appendTo(encodeAlone(head, c, b.KeyLimits, roundtrip.Notes{TypeHash: shape}))
 }
+
+// decodeBatch sets b.decoded. It fails with errs.ErrDataLoss if this release cannot read one of the commands.
+func (m *Machine) decodeBatch(b *batch) error {
+	if err := m.types.learn(b.TypeHash, b.description); err != nil {
+		return err
+	}
+	for _, c := range b.commands {
+		command, err := m.decodeBatched(b.TypeHash, c.kind, c.data)
+		if err != nil {
+			return err
+		}
+		b.decoded = append(b.decoded, command)
+	}
+	return nil
+}
+
+// decodeBatched decodes one command of a batch whose description has that id.
+func (m *Machine) decodeBatched(types, kind string, data []byte) (any, error) {
+	if types == m.types.commands.ID {
+		if command, ok := m.Commands.decodeOwnBatched(kind, data); ok {
+			return command, nil
+		}
+	}
+	return m.Commands.read(joinKind(kind, data), roundtrip.Notes{TypeHash: types})
+}

@@ -1,9 +1,13 @@
 package typed
 
 import (
+	"bytes"
 	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
 // This file defines the JSON that the nodes of a Replicated store and exchange. Fields may be added, but none
@@ -50,39 +54,62 @@ type logEntry struct {
 // entryOverhead is the usual size of an entry without its command.
 const entryOverhead = 144
 
-// bookkeeping is the part of the state that is not the program's.
-type bookkeeping struct {
-	Sessions          map[string]*writer `json:"writers"`
-	EvictionWatermark uint64             `json:"lost"`           // up to this index, results of forgotten writers may be missing
-	TimeMs            int64              `json:"time,omitempty"` // the latest log time
-	UsedFeatures      []Feature          `json:"features,omitempty"`
-	// Fence is set once a feature is used. raftstore 0.4.0 takes it for Lost, and so fails instead of ignoring them.
-	Fence string `json:"LOST,omitempty"`
-	keyTable
-	KeyMark         KeyMark                    `json:"keyMark,omitzero"`
-	HintsByTypeHash map[string]json.RawMessage `json:"hints,omitempty"` // of the answers in Writers and Keys
-	// EmbeddedVersion is the highest one of any entry.
-	EmbeddedVersion uint32 `json:"commandSet,omitempty"`
-	// AnnouncedSchemas has the ids of the descriptions that batches may leave out, oldest first.
-	AnnouncedSchemas []string `json:"announced,omitempty"`
+// envelopePrefix starts the entries that need a feature. To raftstore 0.4.0, it is a command that no type can hold,
+// so such a node stops instead of diverging.
+const envelopePrefix = `{"shape":"-","writer":"-","command":{"needs raftstore 0.5.0":1e999},`
+
+// envelope is the rest of such an entry. It fires timers, records kinds, has a command with a key, or has one for
+// the embedded machine.
+type envelope struct {
+	stamp
+	Fire     bool            `json:"fire"`
+	Key      *Key            `json:"key"`
+	Entry    json.RawMessage `json:"entry"`
+	Embedded []byte          `json:"embedded"`
+	Kinds    []string        `json:"kinds"`
+	Nonce    string          `json:"nonce"` // only if the program has an outbox
 }
 
-// writer holds the results of commands that the writer may still retry.
-type writer struct {
-	AckedBelow        uint64  `json:"answered"`
-	CachedResponses   results `json:"results"`
-	EvictionWatermark uint64  `json:"lost"`  // bookkeeping.Lost when this record was created
-	LastIndex         uint64  `json:"index"` // of the latest command
+func isEnvelope(data []byte) bool { return bytes.HasPrefix(data, []byte(envelopePrefix)) }
+
+var errNotACommand = errors.New("this is not a command of the program, or one that JSON cannot represent")
+
+// decode returns the command in a JSON entry, errs.ErrDataLoss or errNotACommand.
+func (m *Machine) decode(data []byte) (logEntry, error) {
+	if c, ok := m.scanEntry(data); ok {
+		return c, nil
+	}
+	return m.parse(data)
 }
 
-// snapshot is what a snapshot contains.
-type snapshot struct {
-	Value json.RawMessage `json:"value"`
-	bookkeeping
-	Embedded []byte          `json:"embedded,omitempty"`
-	Notes    roundtrip.Notes `json:"notes,omitzero"`
+// parse is like decode, but slower. It reads every JSON entry that any release has written.
+func (m *Machine) parse(data []byte) (c logEntry, err error) {
+	if isEnvelope(data) {
+		var e envelope
+		if json.Unmarshal(data, &e) != nil {
+			return c, errNotACommand
+		}
+		switch {
+		case e.Embedded != nil:
+			c.embedded, err = e.Embedded, m.checkEmbedded(e.EmbeddedVersion)
+		case e.Kinds != nil:
+			c.kinds = e.Kinds
+		case !e.Fire:
+			c, err = m.parseCommand(e.Entry, e.Key != nil)
+		case m.program.Timers == nil:
+			err = fmt.Errorf("%w: the entry fires timers, but the state has no raftstore.Timers", errs.ErrDataLoss)
+		}
+		c.stamp, c.key, c.fire = e.stamp, e.Key, e.Fire
+		c.nonce = e.Nonce
+		return c, err
+	}
+	return m.parseCommand(data, false)
+}
 
-	// These are set in format 2. Release 0.6.0 takes Fence2 for TimeMs, and so fails.
-	Types  map[string]json.RawMessage `json:"types,omitempty"` // descriptions, by id
-	Fence2 string                     `json:"TIME,omitempty"`
+// timeOfStamp returns the zero time for 0.
+func timeOfStamp(ms int64) time.Time {
+	if ms == 0 {
+		return time.Time{}
+	}
+	return time.UnixMilli(ms).UTC()
 }

@@ -2,8 +2,11 @@ package typed
 
 import (
 	"bytes"
+	"encoding/binary"
 	"encoding/json"
 	"slices"
+
+	"github.com/cespare/xxhash/v2"
 )
 
 // Feature is something that a cluster may only use once all its members have it.
@@ -15,24 +18,6 @@ const (
 	FeatureTimers   Feature = "timers"
 	featureEmbedded Feature = "embedded"
 )
-
-// envelopePrefix starts the entries that need a feature. To raftstore 0.4.0, it is a command that no type can hold,
-// so such a node stops instead of diverging.
-const envelopePrefix = `{"shape":"-","writer":"-","command":{"needs raftstore 0.5.0":1e999},`
-
-// envelope is the rest of such an entry. It fires timers, records kinds, has a command with a key, or has one for
-// the embedded machine.
-type envelope struct {
-	stamp
-	Fire     bool            `json:"fire"`
-	Key      *Key            `json:"key"`
-	Entry    json.RawMessage `json:"entry"`
-	Embedded []byte          `json:"embedded"`
-	Kinds    []string        `json:"kinds"`
-	Nonce    string          `json:"nonce"` // only if the program has an outbox
-}
-
-func isEnvelope(data []byte) bool { return bytes.HasPrefix(data, []byte(envelopePrefix)) }
 
 // Features returns the features that this node has.
 func (m *Machine) Features() []string {
@@ -51,3 +36,42 @@ func (m *Machine) use(f Feature) {
 		m.inUse.Store(new(m.UsedFeatures))
 	}
 }
+
+// A kind may only be sent once all members know it. Nodes tell each other their kinds when they connect. The leader
+// also records in the log which kinds all members have, so that these remain available while a member is down.
+
+// kindHashSize is the number of bytes that stand for a kind in KindHashes.
+const kindHashSize = 4
+
+func hashOfKind(name string) uint32 { return uint32(xxhash.Sum64String(name)) }
+
+// KindHashes returns the program's kinds in the compact form that nodes exchange.
+func (m *Machine) KindHashes() (hashes []byte) {
+	for _, k := range m.program.Kinds {
+		hashes = binary.BigEndian.AppendUint32(hashes, hashOfKind(k.Name))
+	}
+	return hashes
+}
+
+// HasKind reports whether a kind is among another node's KindHashes.
+func HasKind(hashes []byte, name string) bool {
+	want := hashOfKind(name)
+	for ; len(hashes) >= kindHashSize; hashes = hashes[kindHashSize:] {
+		if binary.BigEndian.Uint32(hashes) == want {
+			return true
+		}
+	}
+	return false
+}
+
+// KindsEntry returns the log entry that records that all members have these kinds.
+func KindsEntry(names []string) []byte {
+	list, _ := json.Marshal(names) // can't fail: strings
+	return slices.Concat([]byte(envelopePrefix+`"kinds":`), list, []byte("}"))
+}
+
+// IsKindsEntry reports whether a command comes from KindsEntry.
+func IsKindsEntry(data []byte) bool { return bytes.HasPrefix(data, []byte(envelopePrefix+`"kinds":`)) }
+
+// FeatureOfKind returns the feature that is in use once a KindsEntry has named the kind.
+func FeatureOfKind(name string) Feature { return Feature("kind " + name) }

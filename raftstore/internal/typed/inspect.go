@@ -1,8 +1,6 @@
 package typed
 
 import (
-	"bytes"
-	"encoding/json"
 	"errors"
 	"reflect"
 	"time"
@@ -41,21 +39,6 @@ type Release struct {
 
 // Scope returns what the release wants to have compared between nodes.
 func (r Release) Scope() fingerprint.Scope { return fingerprint.Scope{Marshaled: r.marshaled} }
-
-// ExtractCommand returns the JSON of the command in an entry that has been applied.
-func ExtractCommand(entry []byte) []byte {
-	var e struct{ Command, Entry json.RawMessage }
-	_ = json.Unmarshal(entry, &e) // the machine has already parsed it
-	switch {
-	case e.Entry != nil:
-		return ExtractCommand(e.Entry)
-	case bytes.HasPrefix(entry, []byte(embeddedPrefix)):
-		return []byte("for a task")
-	case isEnvelope(entry):
-		return []byte("of a timer")
-	}
-	return e.Command
-}
 
 // inspect leaves the execution of a command to Config.Inspect.
 func (m *Machine) inspect(e execution) Response {

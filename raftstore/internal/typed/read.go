@@ -2,6 +2,7 @@ package typed
 
 import (
 	"context"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -145,3 +146,21 @@ func (m *Machine) Sample(limit int) (agrees func(state any) bool) {
 
 // State returns a pointer to the program's state. The caller must be the machine's only user.
 func (m *Machine) State() any { return m.value }
+
+// stateLock is like a sync.RWMutex, but callers of Acquire can give up.
+type stateLock struct{ *semaphore.Weighted }
+
+// The weights for Acquire.
+const (
+	shared    = 1
+	exclusive = math.MaxInt32
+)
+
+func newStateLock() stateLock { return stateLock{semaphore.NewWeighted(exclusive)} }
+
+// Acquire cannot fail with a context that never ends.
+
+func (l stateLock) Lock()    { _ = l.Acquire(context.Background(), exclusive) }
+func (l stateLock) Unlock()  { l.Release(exclusive) }
+func (l stateLock) RLock()   { _ = l.Acquire(context.Background(), shared) }
+func (l stateLock) RUnlock() { l.Release(shared) }

@@ -1,9 +1,11 @@
 package typed
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
@@ -66,4 +68,60 @@ func (m *Machine) EncodeBatch(h EntryHead, limits KeyLimits, describe bool, coun
 		head.description = m.types.commands.JSON
 	}
 	return head.encode(count, func(i int) *batched { return &draft(i).batched })
+}
+
+// Accept returns an error for a command that Apply would fail to read.
+func (m *Machine) Accept(data []byte) error {
+	if IsBatch(data) {
+		if id, _ := SchemaOf(data); string(id) == m.types.commands.ID {
+			return nil
+		}
+	} else if m.described.Load() && isFormat1Command(data) { // Apply asks for a batch
+		return nil
+	}
+	if rest, ok := bytes.CutPrefix(data, []byte(`{"shape":"`)); ok && bytes.HasPrefix(rest, []byte(m.Commands.TypeHash())) {
+		return nil
+	}
+	var err error
+	if b, ok := parseBatch(data); ok {
+		err = m.decodeBatch(&b)
+	} else {
+		_, err = m.decode(data)
+	}
+	if errors.Is(err, errs.ErrDataLoss) {
+		return fmt.Errorf("the leader cannot read the command: %w", err)
+	}
+	return nil
+}
+
+// LacksSchema reports whether Accept cannot judge an entry, because this node has not seen its description.
+func (m *Machine) LacksSchema(data []byte) bool {
+	id, description := SchemaOf(data)
+	return id != nil && len(description) == 0 && string(id) != m.types.commands.ID && m.types.find(string(id)) == nil
+}
+
+// NeedsTime reports whether the leader adds the log time to an entry.
+func (m *Machine) NeedsTime(data []byte) bool {
+	return m.program.LogTime || isEnvelope(data) || (IsBatch(data) && data[1]&flagKeys != 0)
+}
+
+// Stamp adds a stamp to an entry. timers says whether all members have them.
+func (m *Machine) Stamp(data []byte, timers bool, embeddedVersion uint32) []byte {
+	s := stamp{Timers: timers, Init: m.program.Init != nil, EmbeddedVersion: embeddedVersion}
+	if m.program.WallTime {
+		s.WallMs = m.cfg.WallClock().UnixMilli()
+	}
+	if m.NeedsTime(data) {
+		s.TimeMs = m.cfg.Clock.Now().UnixMilli()
+	}
+	switch {
+	case IsBatch(data):
+		s.put(data)
+	case len(data) >= len(`{"":0}`) && data[len(data)-1] == '}':
+		if len(m.program.Outboxes) > 0 {
+			data = withNonce(data)
+		}
+		data = s.appendTo(data)
+	}
+	return data
 }

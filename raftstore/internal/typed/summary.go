@@ -61,14 +61,6 @@ func describeOne(data []byte) CommandSummary {
 	return d
 }
 
-// timeOfStamp returns the zero time for 0.
-func timeOfStamp(ms int64) time.Time {
-	if ms == 0 {
-		return time.Time{}
-	}
-	return time.UnixMilli(ms).UTC()
-}
-
 // ExtractState returns the JSON of the program's state in a snapshot.
 func ExtractState(snapshot []byte) (json.RawMessage, error) {
 	stored, err := readSnapshot(bytes.NewReader(snapshot))
@@ -76,4 +68,19 @@ func ExtractState(snapshot []byte) (json.RawMessage, error) {
 		return nil, errors.New("the state was not written by a program that uses raftstore.Replicate")
 	}
 	return stored.Value, nil
+}
+
+// ExtractCommand returns the JSON of the command in an entry that has been applied.
+func ExtractCommand(entry []byte) []byte {
+	var e struct{ Command, Entry json.RawMessage }
+	_ = json.Unmarshal(entry, &e) // the machine has already parsed it
+	switch {
+	case e.Entry != nil:
+		return ExtractCommand(e.Entry)
+	case bytes.HasPrefix(entry, []byte(embeddedPrefix)):
+		return []byte("for a task")
+	case isEnvelope(entry):
+		return []byte("of a timer")
+	}
+	return e.Command
 }

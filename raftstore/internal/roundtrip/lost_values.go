@@ -14,13 +14,21 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
-// encodeAgain encodes a value that was decoded from a document of that size.
-func encodeAgain(v reflect.Value, size int) (document, error) {
-	buffer := Buffer{last: make([]byte, 0, size+size/3)} // with room for new fields
-	if err := encode(&buffer, v); err != nil {
-		return nil, locate(v.Elem(), err)
-	}
-	return buffer.Take(), nil
+// search looks for a stored value that was lost in decoding.
+type search struct {
+	notes    Notes    // in format 1
+	zeroTest ZeroTest // in format 2
+	at       path
+	// decoder is the innermost enclosing type that decodes itself, and input is the JSON it was given.
+	decoder   reflect.Type
+	input     any
+	converted map[member]bool
+}
+
+// member is a place in the input of a decoder. The name is empty for elements and map values.
+type member struct {
+	decoder reflect.Type
+	name    string
 }
 
 // documents is like compare, but parses large documents one part at a time.
@@ -61,23 +69,6 @@ func (s *search) keepsParts(element reflect.Type, stored, again document) bool {
 		}
 	}
 	return true
-}
-
-// search looks for a stored value that was lost in decoding.
-type search struct {
-	notes    Notes    // in format 1
-	zeroTest ZeroTest // in format 2
-	at       path
-	// decoder is the innermost enclosing type that decodes itself, and input is the JSON it was given.
-	decoder   reflect.Type
-	input     any
-	converted map[member]bool
-}
-
-// member is a place in the input of a decoder. The name is empty for elements and map values.
-type member struct {
-	decoder reflect.Type
-	name    string
 }
 
 // compare compares the stored JSON of a value with its new JSON. t is its type, or nil if that is
