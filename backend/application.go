@@ -18,6 +18,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/hold"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/board"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/propose"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -129,18 +130,6 @@ func (c *application) register(ctx context.Context, command *fsmpb.RegisterApp) 
 	return nil
 }
 
-// catchUp waits until this node's state has everything that is committed, if the log can tell.
-func (c *application) catchUp(ctx context.Context) error {
-	log, ok := c.cfg.Log.(linearLog)
-	if !ok {
-		return nil
-	}
-	return raftstore.Retry(ctx, c.cfg.Log, func() error {
-		_, err := log.Linearize(ctx)
-		return err
-	})
-}
-
 // registeredWithMesos is the condition that Start waits for.
 func registeredWithMesos(a *fsm.App) (bool, error) {
 	switch {
@@ -154,36 +143,52 @@ func registeredWithMesos(a *fsm.App) (bool, error) {
 	return false, nil
 }
 
-// leading counts how often this node has become the leader.
-func (c *application) leading() uint64 {
+// StartAgain registers the application as a new framework after Mesos has removed its previous one, and waits as Start
+// does. Call it after Start has returned ErrFrameworkRemoved, or after the scheduler's Error has reported the removal.
+// One node's call is enough, but all of them may make it: it does not change a framework that has not been removed.
+//
+// The application keeps its name, its totals and its exclusions, and the ids of its tasks keep increasing.
+// ApplicationID changes.
+//
+// Errors: ErrNotStarted; *InvalidError if the properties prescribe the framework id; those of Start.
+func (c *application) StartAgain(ctx context.Context) error {
 	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.leads
-}
-
-// await waits until this node's record of the application satisfies ok.
-func (c *application) await(ctx context.Context, ok func(*fsm.App) (bool, error)) error {
-	feed := c.cfg.Feed
-	for {
-		_, _, wake := feed.Since(feed.Next(), 0)
-		if a, found := c.app(); found {
-			if done, err := ok(a); done || err != nil {
-				return err
-			}
-		}
-		select {
-		case <-wake:
-		case <-ctx.Done():
-			return errors.Join(ctx.Err(), c.Status().Err)
+	started := c.started
+	c.mu.Unlock()
+	if !started {
+		return ErrNotStarted
+	}
+	if err := c.catchUp(ctx); err != nil {
+		return err
+	}
+	a, found := c.app()
+	switch {
+	case !found:
+		return ErrNotStarted
+	case a.Stopped:
+		return ErrStopped
+	case !removed(a):
+		return c.await(ctx, registeredWithMesos)
+	case c.settings.Framework.ID != "":
+		return &InvalidError{
+			Key: sparkconf.FrameworkID.Name, Value: c.settings.Framework.ID,
+			Reason: "Mesos never accepts the id of a removed framework again; remove the property on all nodes",
 		}
 	}
-}
-
-func (c *application) app() (*fsm.App, bool) { return c.cfg.State.App(c.cfg.AppID) }
-
-func (c *application) registered() bool {
-	_, found := c.app()
-	return found
+	// The event names the removed framework, so the log refuses it if another node was faster.
+	old := a.Framework.ID
+	r, err := c.resolve(ctx, fsm.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{
+		AppId: a.ID, Event: &fsmpb.FrameworkEvent{Event: fsm.FrameworkReset, FrameworkId: old},
+	})
+	if code := fsm.Code(r.GetCode()); err != nil && code != fsm.CodeIllegal && code != fsm.CodeFrameworkID {
+		return err
+	}
+	return c.await(ctx, func(a *fsm.App) (bool, error) {
+		if a.Framework.ID == old {
+			return false, nil
+		}
+		return registeredWithMesos(a)
+	})
 }
 
 // Stop ends the application permanently, on all nodes. Its executors are killed. Once they are gone,
@@ -215,15 +220,6 @@ func (c *application) stop(ctx context.Context, reason string) error {
 	return nil
 }
 
-func (c *application) kill(ctx context.Context, ids ...string) error {
-	_, err := c.request(ctx, fsm.NumberKillExecutors, c.killCommand(ids))
-	return err
-}
-
-func (c *application) killCommand(ids []string) *fsmpb.KillExecutors {
-	return &fsmpb.KillExecutors{AppId: c.cfg.AppID, TaskIds: ids, Reason: "asked for by the application"}
-}
-
 // Close stops the backend on this node only. The executors keep running, and the other nodes or a
 // later Start take over: whenever this node leads, it hands over to one that runs this backend and all
 // of this node's others. Close may be called more than once.
@@ -245,6 +241,63 @@ func (c *application) ApplicationID() string {
 	}
 	c.cfg.Logger.Warn("Application ID is not initialized yet.")
 	return fmt.Sprintf("spark-application-%d", c.created.UnixMilli())
+}
+
+func (c *application) kill(ctx context.Context, ids ...string) error {
+	_, err := c.request(ctx, fsm.NumberKillExecutors, c.killCommand(ids))
+	return err
+}
+
+func (c *application) killCommand(ids []string) *fsmpb.KillExecutors {
+	return &fsmpb.KillExecutors{AppId: c.cfg.AppID, TaskIds: ids, Reason: "asked for by the application"}
+}
+
+func (c *application) app() (*fsm.App, bool) { return c.cfg.State.App(c.cfg.AppID) }
+
+func (c *application) registered() bool {
+	_, found := c.app()
+	return found
+}
+
+func removed(a *fsm.App) bool {
+	return a.Framework.State == fsm.FrameworkRemoved || a.Framework.State == fsm.FrameworkTornDown
+}
+
+// leading counts how often this node has become the leader.
+func (c *application) leading() uint64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.leads
+}
+
+// await waits until this node's record of the application satisfies ok.
+func (c *application) await(ctx context.Context, ok func(*fsm.App) (bool, error)) error {
+	feed := c.cfg.Feed
+	for {
+		_, _, wake := feed.Since(feed.Next(), 0)
+		if a, found := c.app(); found {
+			if done, err := ok(a); done || err != nil {
+				return err
+			}
+		}
+		select {
+		case <-wake:
+		case <-ctx.Done():
+			return errors.Join(ctx.Err(), c.Status().Err)
+		}
+	}
+}
+
+// catchUp waits until this node's state has everything that is committed, if the log can tell.
+func (c *application) catchUp(ctx context.Context) error {
+	log, ok := c.cfg.Log.(linearLog)
+	if !ok {
+		return nil
+	}
+	return raftstore.Retry(ctx, c.cfg.Log, func() error {
+		_, err := log.Linearize(ctx)
+		return err
+	})
 }
 
 // needs returns nil if all members of the log know a command set.

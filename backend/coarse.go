@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
@@ -226,4 +227,56 @@ func (c *Coarse) ExcludeHost(ctx context.Context, host string, d time.Duration, 
 func (c *Coarse) AdmitHost(ctx context.Context, host string) error {
 	_, err := c.request(ctx, fsm.NumberExcludeHost, &fsmpb.ExcludeHost{AppId: c.cfg.AppID, Host: host, Lift: true})
 	return err
+}
+
+// Shortage explains why executors are missing, or returns nil if the application has all that it
+// requested. Only the leader knows the agents.
+func (c *Coarse) Shortage() *Shortage {
+	v := c.cfg.State.View()
+	a, found := v.App(c.cfg.AppID)
+	if !found || a.Stopped {
+		return nil
+	}
+	now := c.cfg.LogTime()
+	d := newDecision(Situation{App: a, Settings: c.settings, Live: liveOf(v, a.ID)})
+	wanted := d.lacking()
+	if wanted == nil {
+		return nil
+	}
+	need := c.settings.need(wanted)
+	out := &Shortage{
+		Profile: wanted.Profile, Paused: a.Excluded(AnyHost, AnyHost, now.UnixMilli()), Agents: make(map[Reason]int),
+		Needs:    Room{float64(need.cores), float64(need.mem), float64(need.gpus)},
+		MaxCores: d.cores+max(need.cores, 1) > c.settings.MaxCores,
+		MaxGPUs:  need.gpus > 0 && c.settings.MaxGPUs > 0 && d.gpus+need.gpus > c.settings.MaxGPUs,
+	}
+	if size := c.settings.least(wanted); !c.member.Load().Allowance(a).Allows(size) {
+		out.OverLimit = size
+	}
+	for _, r := range need.custom {
+		out.Resources += fmt.Sprintf(";%s:%d", r.name, r.n)
+	}
+	out.Resources = strings.TrimPrefix(out.Resources, ";")
+	c.countAgents(out, a, now)
+	return out
+}
+
+// follow tells the task scheduler of executors that are over, and of the end of
+// the framework.
+func (c *Coarse) follow(ctx context.Context, from *fsm.View) { c.changes(ctx, from, c.notify) }
+
+func (c *Coarse) notify(ch *fsm.Change) {
+	if ch.ID != c.cfg.AppID {
+		return
+	}
+	switch {
+	case ch.Executor != nil && ch.Executor.State.Terminal():
+		id := ch.Executor.TaskID()
+		c.ExecutorUnregistered(id)
+		if a, found := c.app(); c.cfg.Scheduler != nil && found && !a.Stopped {
+			c.cfg.Scheduler.ExecutorLost(id, "Executor finished with state "+string(ch.Executor.State))
+		}
+	default:
+		c.notifyRemoved(ch)
+	}
 }

@@ -351,7 +351,10 @@ func (p *coarsePolicy) commit(ctx context.Context, a *fsm.App, plan Plan, upload
 	return committed, nil
 }
 
-// committedTasks returns the tasks whose intents are committed.
-func committedTasks(tasks []mesos.TaskInfo, committed map[string]bool) []mesos.TaskInfo {
-	return slices.DeleteFunc(tasks, func(t mesos.TaskInfo) bool { return !committed[t.TaskID.Value] })
+func liveOf(v *fsm.View, appID string) (live []*fsm.Executor) {
+	v.Live(appID, func(e *fsm.Executor) bool {
+		live = append(live, e)
+		return true
+	})
+	return live
 }

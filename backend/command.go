@@ -11,12 +11,9 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
-	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/classdata"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/container"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
 )
 
 // JavaModuleOptions are the options that Java 17 needs to run Spark 3.3 and later. A SparkContext
@@ -58,67 +55,14 @@ type ExecutorSpec struct {
 	Prepare string
 }
 
-// CommandBuilder builds the command of an executor.
-type CommandBuilder func(ExecutorSpec) (*mesos.CommandInfo, error)
-
 // replaceShell makes the JVM receive SIGTERM, so that it can delete its files, and Mesos
 // receive its exit code.
 const replaceShell = "exec "
 
 const executorClass = "org.apache.spark.executor.CoarseGrainedExecutorBackend"
 
-// Command builds the same executor command as Spark's coarse-grained backend.
-func (s *Settings) Command(e ExecutorSpec) (*mesos.CommandInfo, error) {
-	return s.command(e, s.archive)
-}
-
-// command is Command with a choice of the commands that run first; see sparkClass.
-func (s *Settings) command(e ExecutorSpec, prepare func(home string) string) (*mesos.CommandInfo, error) {
-	variables, err := s.environment(e)
-	if err != nil {
-		return nil, err
-	}
-	value, uris, err := s.sparkClass(prepare, e.Prepare)
-	if err != nil {
-		return nil, err
-	}
-	value += s.arguments(e)
-	return &mesos.CommandInfo{
-		Value: &value, URIs: slices.Concat(uris, mesosutil.FetchURIs(sparkconf.URIs.Get(s.conf), s.cache), e.URIs),
-		Environment: &mesos.Environment{Variables: s.localDirs(variables, e.AppID)},
-	}, nil
-}
-
-// libraryPath returns the command prefix for `spark.executor.extraLibraryPath`, or "" if that is
-// unset.
-func (s *Settings) libraryPath() string {
-	var paths []string
-	if p := sparkconf.ExecutorLibraryPath.Get(s.conf); p != "" {
-		paths = append(paths, p)
-	}
-	return mesosutil.LibraryPathPrefix(paths)
-}
-
-// packageLine returns the command that starts a class from a Spark package, and the package to fetch.
-// Both are empty if no package is configured. last has the commands to run just before the class.
-func (s *Settings) packageLine(last, start, class string, cache bool) (string, []mesos.CommandInfo_URI, error) {
-	uri := strings.TrimSpace(sparkconf.ExecutorURI.GetOr(s.conf, s.context.ExecutorURI))
-	if uri == "" {
-		return "", nil, nil
-	}
-	if base := mesosutil.PackageBaseName(uri); base == "" || base[0] == '-' {
-		return "", nil, &InvalidError{Key: sparkconf.ExecutorURI.Name, Value: uri, Reason: "cannot derive the Spark directory from the " +
-			"package's file name; use a name such as spark-3.5.1.tgz"}
-	}
-	leave, base := s.leaveReadOnly(".")
-	script := "./bin/spark-class"
-	if base != "" {
-		script = `"` + base + script + `"`
-	}
-	line := s.preparation() + s.enterSandbox() + mesosutil.EnterPackage(uri) + "; " + leave + last +
-		s.libraryPath() + " " + start + script + " " + class
-	return line, mesosutil.FetchURIs([]string{uri}, cache), nil
-}
+// A command in an image starts in the image's working directory, not in the sandbox. Executors put the files of
+// their application into their working directory, so they leave it if they may not write there.
 
 // sparkClass returns the command that starts Spark's executor, without its arguments, and the package to
 // fetch. prepare returns extra commands to run first if Spark is already installed on the agent. last
@@ -145,57 +89,72 @@ func (s *Settings) sparkClass(prepare func(home string) string, last string) (st
 	return s.preparation() + leave + last + s.libraryPath() + " " + replaceShell + script + " " + executorClass, nil, nil
 }
 
+// noArchive is the alternative to Settings.archive.
+func noArchive(string) string { return "" }
+
+// packageLine returns the command that starts a class from a Spark package, and the package to fetch.
+// Both are empty if no package is configured. last has the commands to run just before the class.
+func (s *Settings) packageLine(last, start, class string, cache bool) (string, []mesos.CommandInfo_URI, error) {
+	uri := strings.TrimSpace(sparkconf.ExecutorURI.GetOr(s.conf, s.context.ExecutorURI))
+	if uri == "" {
+		return "", nil, nil
+	}
+	if base := mesosutil.PackageBaseName(uri); base == "" || base[0] == '-' {
+		return "", nil, &InvalidError{Key: sparkconf.ExecutorURI.Name, Value: uri, Reason: "cannot derive the Spark directory from the " +
+			"package's file name; use a name such as spark-3.5.1.tgz"}
+	}
+	leave, base := s.leaveReadOnly(".")
+	script := "./bin/spark-class"
+	if base != "" {
+		script = `"` + base + script + `"`
+	}
+	line := s.preparation() + s.enterSandbox() + mesosutil.EnterPackage(uri) + "; " + leave + last +
+		s.libraryPath() + " " + start + script + " " + class
+	return line, mesosutil.FetchURIs([]string{uri}, cache), nil
+}
+
+// libraryPath returns the command prefix for `spark.executor.extraLibraryPath`, or "" if that is
+// unset.
+func (s *Settings) libraryPath() string {
+	var paths []string
+	if p := sparkconf.ExecutorLibraryPath.Get(s.conf); p != "" {
+		paths = append(paths, p)
+	}
+	return mesosutil.LibraryPathPrefix(paths)
+}
+
 // preparation returns the commands that precede those of any executor.
 func (s *Settings) preparation() string {
 	return container.RequireSecretFiles(s.secrets) + s.findSandbox()
 }
 
-// archive returns the commands that speed up the JVM's start with a class data sharing archive. It returns
-// none in an image, where the archive would disappear with the container, or if the Java options already
-// configure class data sharing.
-func (s *Settings) archive(home string) string {
-	if s.container.Image != "" || classdata.IsConfigured(s.javaOptions()) {
+// findSandbox returns the commands that keep the data of an executor in an image in its sandbox.
+func (s *Settings) findSandbox() string {
+	if s.container.Image == "" {
 		return ""
 	}
-	return classdata.PrepareExecutor(path.Clean(home))
+	return container.WritableSandbox(s.container.Containerizer) + `export SPARK_LOCAL_DIRS="${SPARK_LOCAL_DIRS:-$MESOS_SANDBOX}"; `
 }
 
-// noArchive is the alternative to Settings.archive.
-func noArchive(string) string { return "" }
-
-func (s *Settings) javaOptions() string {
-	return strings.TrimSpace(sparkconf.ExecutorDefaultJavaOptions.Get(s.conf) + " " + sparkconf.ExecutorJavaOptions.Get(s.conf))
+// enterSandbox returns the command that leads to the fetched files.
+func (s *Settings) enterSandbox() string {
+	if s.container.Image == "" {
+		return ""
+	}
+	return `cd "$MESOS_SANDBOX"; `
 }
 
-func (s *Settings) arguments(e ExecutorSpec) string {
-	esc := mesosutil.ShellEscape
-	cores := " --cores " + strconv.FormatInt(e.Cores, 10)
-	named := len(s.container.Info().NetworkInfos) > 0
-	line := " --driver-url " + esc(s.DriverURL) + " --executor-id " + esc(e.ExecutorID)
-	if strings.HasPrefix(s.context.SparkVersion, "2.") {
-		host := sparkconf.Host(e.Host)
-		if named { // the container has an address of its own
-			host = "0.0.0.0"
-		}
-		return line + " --hostname " + mesosutil.ShellWord(host) + cores + " --app-id " + esc(e.AppID)
+// leaveReadOnly returns the commands that lead to a working directory in which an executor may write, and
+// what then has to precede Spark's home.
+func (s *Settings) leaveReadOnly(home string) (commands, base string) {
+	const leave = `[ -w . ] || cd "$MESOS_SANDBOX"; `
+	switch {
+	case s.container.Image == "":
+		return "", ""
+	case strings.HasPrefix(home, "/") || strings.HasPrefix(home, "$"):
+		return leave, ""
 	}
-	line += cores + " --app-id " + esc(e.AppID)
-	if !named { // SPARK-28778
-		line += " --hostname " + mesosutil.ShellWord(sparkconf.Host(e.Host))
-	}
-	if e.Profile != 0 {
-		line += " --resourceProfileId " + strconv.FormatUint(uint64(e.Profile), 10)
-	}
-	return line
-}
-
-func (s *Settings) environment(e ExecutorSpec) ([]mesos.Environment_Variable, error) {
-	out, err := s.variables(e)
-	if err != nil {
-		return nil, err
-	}
-	secrets, err := container.SecretVariables(s.container, s.secrets)
-	return append(append(out, s.secretVariables()...), secrets...), invalid(err, "")
+	return `start=$PWD; ` + leave, "$start/"
 }
 
 // variables returns the environment variables that are not secret.
@@ -248,41 +207,33 @@ func (s *Settings) executorEnv(e ExecutorSpec) map[string]string {
 // logFiles are the files in a sandbox that Mesos writes.
 var logFiles = []string{"stdout", "stderr"}
 
-// logLinks returns links to the logs of a task, and to its sandbox if the web UI of Mesos
-// is known.
-func (s *Settings) logLinks(f sandbox.File, agent *mesos.URL) map[string]string {
-	links := make(map[string]string)
-	if page := sparkconf.ProxyBaseURL.Get(s.conf); page != "" {
-		links["sandbox"] = f.Page(page)
-	}
-	if agent != nil {
-		for _, f.Name = range logFiles {
-			links[f.Name] = f.Download(agent)
-		}
-	}
-	return links
+func (s *Settings) javaOptions() string {
+	return strings.TrimSpace(sparkconf.ExecutorDefaultJavaOptions.Get(s.conf) + " " + sparkconf.ExecutorJavaOptions.Get(s.conf))
 }
 
-// task builds the Mesos task of a launch.
-func (s *Settings) task(l *Launch, on *Accept, fw *fsm.Framework, build CommandBuilder) (mesos.TaskInfo, error) {
-	id := strconv.FormatUint(l.Number, 10)
-	spec := ExecutorSpec{
-		AppID: fw.ID, ExecutorID: id, Host: on.Host, Cores: l.Cores + s.ExtraCores, HeapMiB: l.HeapMiB, Profile: l.Profile,
-		AgentID: on.AgentID, Logs: s.logLinks(sandbox.File{FrameworkID: fw.ID, AgentID: on.AgentID, TaskID: id}, on.AgentURL),
+// startupPrefixes are the prefixes of the properties that an executor needs to connect
+// to its driver, which sends it the others. They are those of
+// SparkConf.isExecutorStartupConf, except for ports, which are not needed that early.
+var startupPrefixes = []string{"spark.auth", "spark.rpc", "spark.network", "spark.ssl"}
+
+// startupOptions returns these properties as Java options.
+func (s *Settings) startupOptions() (options []string) {
+	for key, value := range s.conf.All() {
+		starts := func(prefix string) bool { return strings.HasPrefix(key, prefix) }
+		if slices.ContainsFunc(startupPrefixes, starts) && !strings.HasPrefix(key, sparkconf.AuthSecret.Name) && !strings.Contains(key, "Password") {
+			options = append(options, quoteOption("-D"+key+"="+value))
+		}
 	}
-	command, err := build(spec)
-	if err != nil {
-		return mesos.TaskInfo{}, err
+	slices.Sort(options)
+	return options
+}
+
+// quoteOption quotes an option for Spark's launcher, which splits them at blanks.
+func quoteOption(option string) string {
+	if !strings.ContainsAny(option, " \t\n\"'\\") {
+		return option
 	}
-	info, err := s.containerInfo()
-	if err != nil {
-		return mesos.TaskInfo{}, err
-	}
-	return mesos.TaskInfo{
-		Name: s.AppName + " " + id, TaskID: mesos.TaskID{Value: id}, AgentID: mesos.AgentID{Value: on.AgentID},
-		Resources: l.Resources, Command: s.asTaskUser(command), Container: info, Labels: &mesos.Labels{Labels: s.labels},
-		KillPolicy: s.killPolicy(),
-	}, nil
+	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(option) + `"`
 }
 
 // asTaskUser returns a command that runs as Context.TaskUser, if that is set.

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/taskfault"
 )
@@ -77,4 +79,9 @@ func ExitOf(e *fsm.Executor) (Exit, bool) {
 	out.Meaning = meanings[out.Code]
 	out.CausedByApp = out.CausedByApp || !slices.Contains(infrastructureExitCodes, out.Code) && !leftAsTold(e, out.Code)
 	return out, true
+}
+
+// leftAsTold reports whether an executor exited with this code because it had to leave its agent.
+func leftAsTold(e *fsm.Executor, code int) bool {
+	return e.LeaveReason != "" && (code == 0 || mesos.TaskStatus_Reason(e.Last.Reason) == mesos.REASON_AGENT_DRAINING)
 }

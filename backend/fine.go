@@ -5,11 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"strconv"
 	"sync/atomic"
 
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/container"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
 // messageLimit is the maximum size of external text in the log, in bytes.
@@ -146,10 +150,88 @@ func (*Fine) MaxNumConcurrentTasks() int { return 0 }
 // SufficientResourcesRegistered always returns true: this mode does not wait for executors.
 func (*Fine) SufficientResourcesRegistered() bool { return true }
 
+// Shortage explains why tasks are waiting, or returns nil if none is. Only the leader knows the
+// agents.
+func (f *Fine) Shortage() *Shortage {
+	a, found := f.app()
+	if !found || a.Stopped || f.async != nil && !f.async.HasTasks() {
+		return nil
+	}
+	now := f.cfg.LogTime()
+	out := &Shortage{
+		Paused: a.Excluded(AnyHost, AnyHost, now.UnixMilli()), Agents: make(map[Reason]int),
+		Needs: Room{Cores: float64(f.settings.TaskCPUs), MemMiB: float64(f.settings.MemoryMiB)},
+	}
+	fresh, refused := f.agentsWithoutExecutor(a)
+	if fresh {
+		out.Needs.Cores += f.settings.AgentExecutorCores
+	}
+	f.countAgents(out, a, now)
+	allowed := f.member.Load().Allowance(a)
+	if size := f.settings.taskSize(len(a.AgentExecutors) == 0); !allowed.Allows(size) {
+		out.OverLimit = size
+	} else if size = f.settings.taskSize(true); refused && !allowed.Allows(size) {
+		out.OverLimit = size
+	}
+	return out
+}
+
+// agentsWithoutExecutor reports whether a task would need a new executor on some agent, and whether a limit
+// has kept one from starting.
+func (f *Fine) agentsWithoutExecutor(a *fsm.App) (found, refused bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for id, g := range f.agents {
+		if a.OnAgent(id) == nil {
+			found, refused = true, refused || g.reason == reasonTotals
+		}
+	}
+	return found, refused
+}
+
+// refuse reports a task that cannot be launched as described.
+func (f *Fine) refuse(t TaskDescription, err *TaskError) {
+	f.cfg.Logger.Error("a task cannot be launched", "error", err)
+	f.scheduler.TaskRefused(t, err)
+}
+
 // unknownTask rewords the log's refusals about executors to be about tasks.
 func unknownTask(err error) error {
 	if errors.Is(err, ErrUnknownExecutor) {
 		return fmt.Errorf("%w: %w", ErrUnknownTask, err)
 	}
 	return err
+}
+
+// ParseFineSettings is like ParseSettings for an application in fine-grained mode.
+func ParseFineSettings(sc Context) (*Settings, error) { return parseSettings(sc, fineGrained) }
+
+// offerFractions shows the scheduler offers of less than a core, unless its tasks need more than one by default.
+func (s *Settings) offerFractions() {
+	if s.TaskCPUs == 1 {
+		s.leastCPUs = minCPUs
+	}
+}
+
+// fine reads the properties that only fine-grained mode has.
+func (r *reader) fine(s *Settings) {
+	if _, valid := taskCPUs(r.Conf); !valid {
+		r.wrong(sparkconf.TaskCPUs.Name, fmt.Sprintf("must be a number from %g to %d", minCPUs, math.MaxInt32))
+	}
+	s.TaskCPUs = int64(math.Ceil(s.taskCPUs))
+	s.leastCPUs = float64(s.TaskCPUs)
+	s.DefaultParallelism = r.Int(sparkconf.DefaultParallelism)
+	s.AgentExecutorCores = r.Double(sparkconf.MesosExecutorCores)
+	if s.AgentExecutorCores < 0 || s.AgentExecutorCores > math.MaxInt32 {
+		r.wrong(sparkconf.MesosExecutorCores.Name, fmt.Sprintf("must be a number from 0 to %d", math.MaxInt32))
+	}
+	s.Ports = container.WithHostPorts(nil, s.container) // as in Spark, the block manager's port need not be offered
+	s.ShutdownTimeout = 0                               // no executor has anything to clean up
+	conf := r.Conf.Map()
+	if conf[sparkconf.AppName.Name] == "" {
+		conf[sparkconf.AppName.Name] = s.AppName
+	}
+	if len(s.context.TaskExecutor) == 0 {
+		s.fineData = javaPairs(conf)
+	}
 }

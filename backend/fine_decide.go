@@ -284,3 +284,13 @@ func (g *agentOffers) take(name string, amount float64) []mesos.Resource {
 	g.left = rest
 	return used
 }
+
+// noRoom returns an error if an application has no executor, and all offers of a plan are too small for one.
+func (p *finePlan) noRoom(a *fsm.App, set *Settings) error {
+	other := func(d Decline) bool { return d.Reason != ReasonCores && d.Reason != ReasonMemory }
+	if len(a.AgentExecutors)+len(p.usable) > 0 || slices.ContainsFunc(p.declines, other) {
+		return nil
+	}
+	return fmt.Errorf("the latest offers are too small: an executor and its first task need %g CPUs and %d MiB; make the executor smaller, or free an agent",
+		fsm.UsageOf(set.AgentExecutorCores+set.leastCPUs, 0).TotalCores, set.MemoryMiB)
+}

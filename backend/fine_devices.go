@@ -144,16 +144,3 @@ func (o WorkerOffer) HasPorts(ports ...int) bool {
 	}
 	return len(ports) == 0 || len(ports) <= commandset.MaxTaskPorts && choosePorts(ports, free, nil) != nil
 }
-
-// portsOfTask returns the ports that the log has for a task.
-func portsOfTask(e *fsm.Executor) (ports []int) {
-	if e.Ports == "" {
-		return nil
-	}
-	for item := range strings.SplitSeq(e.Ports, ",") {
-		if port, err := strconv.Atoi(item); err == nil {
-			ports = append(ports, port)
-		}
-	}
-	return ports
-}

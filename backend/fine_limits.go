@@ -160,3 +160,11 @@ func (p *finePlan) grant(a *fsm.App, set *Settings) (out planner.Grant) {
 	}
 	return out
 }
+
+// trimAgents also forgets for which of these agents the scheduler had no task.
+func (f *finePolicy) trimAgents() {
+	f.fine.trimAgents()
+	if len(f.unused) > maxAgentsWhenIdle {
+		f.unused = make(map[string]uint64)
+	}
+}

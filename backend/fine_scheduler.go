@@ -154,24 +154,6 @@ func taskNumber(id string) (int64, bool) {
 	return n, err == nil && n >= 0 && strconv.FormatInt(n, 10) == id
 }
 
-// taskState converts a task's state to Spark's. A task that is being killed counts as running until it
-// has ended.
-func taskState(s fsm.ExecutorState) mesosutil.SparkTaskState {
-	switch s {
-	case fsm.ExecutorLaunching, fsm.ExecutorStarting:
-		return mesosutil.TaskLaunching
-	case fsm.ExecutorRunning, fsm.ExecutorDraining:
-		return mesosutil.TaskRunning
-	case fsm.ExecutorFinished:
-		return mesosutil.TaskFinished
-	case fsm.ExecutorFailed:
-		return mesosutil.TaskFailed
-	case fsm.ExecutorKilled:
-		return mesosutil.TaskKilled
-	}
-	return mesosutil.TaskLost
-}
-
 func adoptionOf(v *fsm.View, a *fsm.App) Adoption {
 	out := Adoption{NextTaskID: int64(a.NextNumber)}
 	for _, x := range a.AgentExecutors {

@@ -5,10 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -136,4 +141,76 @@ func (d *duty) problem() error {
 		return fmt.Errorf("the leader's backend is closed: %w", d.closedWhy)
 	}
 	return nil
+}
+
+// newFitness returns nil for a program with its own NewMesos, which alone knows the master and the credentials.
+func (c *application) newFitness(topic string) *framework.Eligibility {
+	peers, ok := c.cfg.Log.(framework.Peers)
+	if !ok || c.customMesos {
+		return nil
+	}
+	state := func() (fw fsm.Framework) {
+		if a, found := c.app(); found {
+			fw = a.Framework
+		}
+		return fw
+	}
+	f := &framework.Eligibility{
+		Peers: peers, Topic: topic, Master: c.cfg.Master, Framework: state, Status: c.engine.Status,
+		ClientConfig: sync.OnceValues(func() (scheduler.Config, error) {
+			return c.cfg.driverConfig(c.settings.Framework, c.cfg.Log.VerifyLeader)
+		}),
+	}
+	f.Announce()
+	return f
+}
+
+// gate returns the gate for each of the application's subscriptions.
+func (c *application) gate(next func(context.Context) error) func(context.Context) error {
+	if d := c.duty.Load(); d != nil && d.fitness != nil {
+		return d.fitness.Gate(next)
+	}
+	return next
+}
+
+func (c *application) watchFitness(ctx context.Context) {
+	if d := c.duty.Load(); d != nil && d.fitness != nil {
+		d.fitness.Watch(ctx, c.unreachable)
+	}
+}
+
+// sharedSettings returns the settings that should be equal on all nodes.
+func (c *application) sharedSettings() map[string]string {
+	all := map[string]string{"Context.User": c.cfg.Context.User}
+	for name, value := range c.cfg.Context.Conf {
+		// These describe the node itself, or have a check of their own.
+		own := strings.Contains(name, ".driver.") || name == sparkconf.Master.Name ||
+			name == sparkconf.PrincipalFile.Name || strings.HasPrefix(name, sparkconf.MesosSecret.Name)
+		if !own {
+			all[name] = value
+		}
+	}
+	all[sparkconf.Principal.Name] = c.cfg.Credentials.Principal()
+	return all
+}
+
+// ErrOtherOwner is in Status.Problem while the cluster stays away from its framework, because a copy of the cluster owns
+// it. That can happen after a restore or a recovery. raftstore.Store.Reinstate takes the framework back.
+var ErrOtherOwner = framework.ErrOtherOwner
+
+// yielded is a raftstore.Duty's Yielded.
+func (c *application) yielded() error {
+	if a, found := c.app(); found && !a.Stopped {
+		return c.engine.OwnershipErr()
+	}
+	return nil
+}
+
+// reinstate is a raftstore.Duty's Reinstate.
+func (c *application) reinstate(ctx context.Context) error {
+	if err := c.needs(commandset.OwnersSince); err != nil {
+		return fmt.Errorf("%w; until then, stop the other cluster and restart this one", err)
+	}
+	_, err := c.request(ctx, fsm.NumberSetRetired, &fsmpb.SetRetired{})
+	return err
 }

@@ -2,7 +2,6 @@ package backend
 
 import (
 	"cmp"
-	"math"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
@@ -49,26 +48,6 @@ func (c *application) awaitsMaster(s *framework.Session) bool {
 // wantNothing withdraws what the application has asked for.
 func (c *application) wantNothing() { c.member.Load().SetRequest(board.Request{}) }
 
-// least returns the size of the smallest executor of a profile that is launched under a limit.
-func (s *Settings) least(t *fsm.ProfileTotal) fsm.Usage {
-	n := s.need(t)
-	return fsm.UsageOf(cmp.Or(float64(n.cores), math.Ceil(s.taskCPUs), 1), n.mem)
-}
-
-// want returns the executors that the application lacks and could launch.
-func (d *decision) want() board.Request {
-	w := board.Request{App: d.App, Idle: len(d.Live) == 0}
-	if d.App.Stopped || d.cores >= d.Settings.MaxCores || d.App.Excluded(AnyHost, AnyHost, d.Now.UnixMilli()) != nil {
-		return w
-	}
-	for _, p := range d.totals {
-		if d.live[p.Profile] < p.Total {
-			w.Sizes = append(w.Sizes, d.Settings.least(p))
-		}
-	}
-	return w
-}
-
 // forPlanner describes the application.
 func (s *Settings) forPlanner() planner.App {
 	return planner.App{
@@ -112,32 +91,4 @@ func (c *application) yield(allowed planner.Allowance, plan *Plan) {
 	for i := range plan.Accepts {
 		yields(plan.Accepts[i].reason, plan.Accepts[i].AgentID)
 	}
-}
-
-// reasonBesideClaims corrects the reason of an offer that claims have cut down. Either they are to blame, or the offer lacks
-// something even with the claimed room.
-func (d *decision) reasonBesideClaims(m *slot) Reason {
-	why := m.reason
-	if why != ReasonCores && why != ReasonMemory && why != ReasonGPUs {
-		return why
-	}
-	kept, by := d.allowed.ClaimedByOthers(m.offer.AgentID.Value, m.offer.Resources)
-	if by == nil {
-		return why
-	}
-	free := room.OfResources(m.left).Plus(kept).Min(room.OfResources(m.offer.Resources))
-	for _, t := range d.totals {
-		switch n, _ := d.Settings.smallestExecutor(t); {
-		case d.live[t.Profile] >= t.Total:
-		case free.Contains(n.Size):
-			return reasonClaimed
-		case free.GPUs < n.GPUs:
-			why = ReasonGPUs
-		case free.MilliCores < n.MilliCores:
-			why = ReasonCores
-		default:
-			why = ReasonMemory
-		}
-	}
-	return why
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
 // program is what a backend knows about the Program that it belongs to.
@@ -94,4 +95,24 @@ func (c *application) awaitSet(ctx context.Context, set uint32, option string, n
 			return ctx.Err()
 		}
 	}
+}
+
+// checkpoints returns the choice that was recorded at registration, and warns if the property contradicts it.
+func (c *application) checkpoints() bool {
+	a, found := c.app()
+	recorded := found && a.Checkpoint
+	if recorded != c.settings.Framework.Checkpoint && sparkconf.Checkpoint.IsSet(c.settings.conf) {
+		c.cfg.Logger.Warn(sparkconf.Checkpoint.Name+" cannot change after registration; to change it, register a new application",
+			"checkpoint", recorded)
+	}
+	return recorded
+}
+
+// checkCheckpoint returns ErrOldMember if a new application explicitly asks for checkpointing, but the log
+// cannot record that.
+func (c *application) checkCheckpoint(ctx context.Context) error {
+	if !c.settings.Framework.Checkpoint || !sparkconf.Checkpoint.IsSet(c.settings.conf) {
+		return nil
+	}
+	return c.awaitSet(ctx, commandset.AgentRestartsSince, sparkconf.Checkpoint.Name, c.registered)
 }

@@ -1,9 +1,19 @@
 package backend
 
 import (
+	"cmp"
+	"context"
 	"errors"
+	"fmt"
 	"log/slog"
+	"strconv"
+	"sync"
+	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -79,4 +89,191 @@ func (p Program[S, C, R]) check() error {
 		return errors.New("backend: set both Program.Schedule and Program.HasTasks, or neither for a coarse-grained framework")
 	}
 	return nil
+}
+
+// Framework is one node of a Mesos framework whose own state shares a log with its backend. It has Do, Read, Wait and
+// everything else of a raftstore.Replicated.
+type Framework[S, C, R any] struct {
+	*raftstore.Replicated[S, C, R]
+	// Fine is the backend if the Program has a Schedule function, and Coarse otherwise. The other one is nil.
+	// Start and close it through the Framework.
+	Fine   *Fine
+	Coarse *Coarse
+
+	app    *application
+	log    embeddedLog
+	cancel context.CancelFunc
+	work   sync.WaitGroup
+}
+
+// Replicate opens a node of a framework, as raftstore.Replicate does. Nothing is sent to Mesos before Start.
+//
+// node.Version is the version of the program alone: the nodes agree on the backend's command set by themselves.
+// cfg needs a Master, a Context and a Worker. Leave its State, Log, Feed and LogTime unset. Its Scheduler is optional, and only hears of
+// errors and lost executors. Its Logger and Registerer default to those of the node.
+func Replicate[S, C, R any](ctx context.Context, node raftstore.Config, cfg Config, p Program[S, C, R]) (*Framework[S, C, R], error) {
+	if err := cmp.Or(p.check(), checkShared(node, cfg)); err != nil {
+		return nil, err
+	}
+	cfg.Logger = cmp.Or(cfg.Logger, node.Logger, slog.Default())
+	if cfg.Registerer == nil {
+		cfg.Registerer = node.Registerer
+	}
+	m := newEmbeddedState(p.OnTask, cfg.Logger)
+	node.Embedded = m
+	r, err := raftstore.Replicate(ctx, node, p.Apply)
+	if err != nil {
+		return nil, err
+	}
+	open, cancel := context.WithCancel(context.Background())
+	f := &Framework[S, C, R]{Replicated: r, log: embeddedLog{r.Store, m.host}, cancel: cancel}
+	cfg.State, cfg.Log, cfg.LogTime = m.state, f.log, r.Now
+	if err := f.newBackend(open, cfg, p, node.Version); err != nil {
+		cancel()
+		if bad, ok := errors.AsType[*InvalidError](err); ok && bad.Key == sparkconf.ExecutorHome.Name {
+			err = fmt.Errorf("backend: set Config.Worker to the executable that runs on the agents; Spark's executor cannot be used: %w", err)
+		}
+		return nil, errors.Join(err, r.Close(ctx))
+	}
+	if p.Kill != nil {
+		f.whileLeader(open, func(ctx context.Context) { f.killUnwanted(ctx, p.Kill) })
+	}
+	return f, nil
+}
+
+func checkShared(node raftstore.Config, cfg Config) error {
+	switch {
+	case cfg.State != nil || cfg.Log != nil || cfg.Feed != nil || cfg.LogTime != nil:
+		return errors.New("backend: Replicate opens the log itself; leave Config.State, Log, Feed and LogTime unset")
+	case node.Embedded != nil:
+		return errors.New("backend: Replicate embeds its own state in the log; leave raftstore.Config.Embedded unset")
+	case node.MaxCommandBytes != 0 && node.MaxCommandBytes < 2*framework.MaxBatchBytes:
+		return fmt.Errorf("backend: MaxCommandBytes must be at least %d, for the backend's commands", 2*framework.MaxBatchBytes)
+	}
+	return nil
+}
+
+func (f *Framework[S, C, R]) newBackend(open context.Context, cfg Config, p Program[S, C, R], version uint32) (err error) {
+	agreed := f.MinVersion()      // before an upgrade that this node completes is committed
+	if f.Status().Cluster == "" { // its disk is empty
+		agreed = version
+	}
+	if p.Schedule == nil {
+		if f.Coarse, err = New(cfg); err == nil {
+			f.app = &f.Coarse.application
+			f.describeProgram(p, version)
+		}
+		return err
+	}
+	s := &programScheduler[S]{TaskScheduler: cfg.Scheduler, schedule: p.Schedule, hasTasks: p.HasTasks, wait: f.Wait, open: open, idle: make(chan struct{}, 1)}
+	if s.TaskScheduler == nil {
+		s.TaskScheduler = noScheduler{}
+	}
+	cfg.Scheduler = s
+	if f.Fine, err = newFine(cfg, MaxTaskResult); err == nil {
+		f.app, s.fine = &f.Fine.application, f.Fine
+		f.describeProgram(p, version)
+		f.app.program.agreedAtOpen = max(agreed, 1)
+		f.app.settings.offerFractions()
+		f.whileLeader(open, s.reviveWhenBusy)
+		f.whileLeader(open, f.commitFirstRelease)
+	}
+	return err
+}
+
+// describeProgram tells the backend about the program that it belongs to.
+func (f *Framework[S, C, R]) describeProgram(p Program[S, C, R], version uint32) {
+	f.app.program = program{version: version, agreed: f.MinVersion, reportRunning: p.ReportRunning}
+}
+
+func (f *Framework[S, C, R]) whileLeader(open context.Context, lead func(context.Context)) {
+	f.work.Go(func() {
+		_ = f.RunWhileLeader(open, func(ctx context.Context, _ uint64) error { lead(ctx); return nil }) // only fails when the node stops
+	})
+}
+
+// commitFirstRelease commits the options as soon as the members allow it, even without Mesos. After a restart, this node
+// would no longer know which version it was upgraded from.
+func (f *Framework[S, C, R]) commitFirstRelease(ctx context.Context) {
+	_, term, _ := f.Leader()
+	w := &framework.Writer{Log: f.log, Term: term, Clock: f.app.cfg.Clock}
+	for retry.Sleep(ctx, 100*time.Millisecond) {
+		if a, found := f.app.app(); found && (a.Stopped || a.Options.GetFirstRelease() != 0) {
+			return
+		}
+		_ = f.app.commitOptions(ctx, w) // tried again
+	}
+}
+
+// killUnwanted commits the kills that the program's state asks for.
+func (f *Framework[S, C, R]) killUnwanted(ctx context.Context, unwanted func(*S) []int64) {
+	var live []string
+	anyLive := func(state *S) bool {
+		live = nil
+		for _, id := range unwanted(state) {
+			if t := (record{state: f.app.cfg.State, appID: f.app.cfg.AppID}).Task(strconv.FormatInt(id, 10)); t.State == framework.TaskLive {
+				live = append(live, t.ID)
+			}
+		}
+		return len(live) > 0
+	}
+	for ctx.Err() == nil && f.Wait(ctx, anyLive) == nil {
+		_, term, _ := f.Leader()
+		w := framework.Writer{Log: f.log, Term: term, Clock: f.app.cfg.Clock}
+		if w.Do(ctx, fsm.NumberKillExecutors, f.app.killCommand(live[:min(len(live), tasksPerEntry)])) != nil {
+			retry.Sleep(ctx, 100*time.Millisecond)
+		}
+	}
+}
+
+// Start starts the backend, and returns once the framework is registered with Mesos. Call it on every node. The very
+// first Start waits for all members. ctx limits only the wait.
+//
+// Errors: those of Fine.Start or Coarse.Start.
+func (f *Framework[S, C, R]) Start(ctx context.Context) error {
+	if err := f.Read(ctx, func(*S) {}); err != nil {
+		return err
+	}
+	for f.log.host.Version() == 0 {
+		if !retry.Sleep(ctx, 10*time.Millisecond) {
+			return fmt.Errorf("%w: a new framework needs all members to be up, and to use backend.Replicate: %w", ErrOldMember, ctx.Err())
+		}
+	}
+	if err := f.checkName(); err != nil {
+		return err
+	}
+	if f.Fine != nil {
+		return f.Fine.Start(ctx)
+	}
+	return f.Coarse.Start(ctx)
+}
+
+// checkName refuses a second application in the log, because nobody would end the tasks of the first.
+func (f *Framework[S, C, R]) checkName() (err error) {
+	f.app.cfg.State.View().Apps(func(a *fsm.App) bool {
+		if a.ID != f.app.cfg.AppID && !a.Over() {
+			err = fmt.Errorf("backend: this log belongs to the framework %q, not %q; set Config.AppID to the former", a.ID, f.app.cfg.AppID)
+		}
+		return err == nil
+	})
+	return err
+}
+
+// Close stops this node, and hands leadership over. The tasks keep running. To end them for good, first call the
+// backend's Stop.
+func (f *Framework[S, C, R]) Close(ctx context.Context) error {
+	defer f.closeBackend()
+	return f.Replicated.Close(ctx)
+}
+
+// Crash stops this node as if its process had died. It is for tests.
+func (f *Framework[S, C, R]) Crash() {
+	f.Replicated.Crash()
+	f.closeBackend()
+}
+
+func (f *Framework[S, C, R]) closeBackend() {
+	f.cancel()
+	f.app.Close()
+	f.work.Wait()
 }

@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
@@ -117,4 +119,17 @@ func (l embeddedLog) Status() raftstore.Status {
 	st := l.Store.Status()
 	st.MinVersion = l.MinVersion()
 	return st
+}
+
+// portsOfTask returns the ports that the log has for a task.
+func portsOfTask(e *fsm.Executor) (ports []int) {
+	if e.Ports == "" {
+		return nil
+	}
+	for item := range strings.SplitSeq(e.Ports, ",") {
+		if port, err := strconv.Atoi(item); err == nil {
+			ports = append(ports, port)
+		}
+	}
+	return ports
 }

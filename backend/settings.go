@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -356,4 +358,46 @@ func (r *reader) task(s *Settings) {
 	s.secrets, err = mesosutil.ParseSecrets(r.Conf.Lookup, "executor")
 	r.note(err, "")
 	s.cache = r.Bool(sparkconf.FetcherCache)
+}
+
+// resources reads the amounts in spark.executor.resource.*. Executors find the addresses
+// with Spark's discovery script.
+func (r *reader) resources(s *Settings) {
+	all := sparkconf.ExecutorResources.Get(r.Conf)
+	for _, suffix := range slices.Sorted(maps.Keys(all)) {
+		name, isAmount := strings.CutSuffix(suffix, ".amount")
+		if !isAmount {
+			continue
+		}
+		key := sparkconf.ExecutorResources.Name + suffix
+		switch n := r.NamedInt(key, 0, 0, math.MaxInt32); {
+		case n <= 0:
+		case name == sparkGPU:
+			s.ExecutorGPUs = n
+			if s.MaxGPUs > 0 && n > s.MaxGPUs {
+				r.wrong(key, fmt.Sprintf("no executor can ever start under spark.mesos.gpus.max=%d", s.MaxGPUs))
+			}
+		case !customName(name):
+			r.wrong(key, "this is not a valid custom resource; for built-in resources, "+
+				"use spark.executor.cores, spark.executor.memory, "+sparkconf.ExecutorResources.Name+"gpu.amount or a port")
+		default:
+			s.custom = append(s.custom, amount{name, n})
+		}
+	}
+}
+
+// checkpoint reports whether a new application asks Mesos to keep its executors while their agent restarts.
+// Fine-grained ones must opt in, because their own executor has to subscribe to the agent again.
+func (r *reader) checkpoint(m mode) bool {
+	return r.Bool(sparkconf.Checkpoint) && (m == coarseGrained || sparkconf.Checkpoint.IsSet(r.Conf))
+}
+
+const minCPUs = 0.001 // the smallest amount that Mesos counts
+
+// taskCPUs returns the cores of a task, or the default if the property is invalid.
+func taskCPUs(conf sparkconf.Conf) (cpus float64, valid bool) {
+	if cpus, err := sparkconf.TaskCPUs.Get(conf); err == nil && cpus >= minCPUs && cpus <= math.MaxInt32 {
+		return cpus, true
+	}
+	return sparkconf.TaskCPUs.DefaultValue(), false
 }

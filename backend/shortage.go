@@ -2,8 +2,6 @@ package backend
 
 import (
 	"cmp"
-	"fmt"
-	"strings"
 	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
@@ -99,85 +97,6 @@ func (c *application) trimAgents() {
 	}
 }
 
-// trimAgents also forgets for which of these agents the scheduler had no task.
-func (f *finePolicy) trimAgents() {
-	f.fine.trimAgents()
-	if len(f.unused) > maxAgentsWhenIdle {
-		f.unused = make(map[string]uint64)
-	}
-}
-
-// Shortage explains why executors are missing, or returns nil if the application has all that it
-// requested. Only the leader knows the agents.
-func (c *Coarse) Shortage() *Shortage {
-	v := c.cfg.State.View()
-	a, found := v.App(c.cfg.AppID)
-	if !found || a.Stopped {
-		return nil
-	}
-	now := c.cfg.LogTime()
-	d := newDecision(Situation{App: a, Settings: c.settings, Live: liveOf(v, a.ID)})
-	wanted := d.lacking()
-	if wanted == nil {
-		return nil
-	}
-	need := c.settings.need(wanted)
-	out := &Shortage{
-		Profile: wanted.Profile, Paused: a.Excluded(AnyHost, AnyHost, now.UnixMilli()), Agents: make(map[Reason]int),
-		Needs:    Room{float64(need.cores), float64(need.mem), float64(need.gpus)},
-		MaxCores: d.cores+max(need.cores, 1) > c.settings.MaxCores,
-		MaxGPUs:  need.gpus > 0 && c.settings.MaxGPUs > 0 && d.gpus+need.gpus > c.settings.MaxGPUs,
-	}
-	if size := c.settings.least(wanted); !c.member.Load().Allowance(a).Allows(size) {
-		out.OverLimit = size
-	}
-	for _, r := range need.custom {
-		out.Resources += fmt.Sprintf(";%s:%d", r.name, r.n)
-	}
-	out.Resources = strings.TrimPrefix(out.Resources, ";")
-	c.countAgents(out, a, now)
-	return out
-}
-
-// Shortage explains why tasks are waiting, or returns nil if none is. Only the leader knows the
-// agents.
-func (f *Fine) Shortage() *Shortage {
-	a, found := f.app()
-	if !found || a.Stopped || f.async != nil && !f.async.HasTasks() {
-		return nil
-	}
-	now := f.cfg.LogTime()
-	out := &Shortage{
-		Paused: a.Excluded(AnyHost, AnyHost, now.UnixMilli()), Agents: make(map[Reason]int),
-		Needs: Room{Cores: float64(f.settings.TaskCPUs), MemMiB: float64(f.settings.MemoryMiB)},
-	}
-	fresh, refused := f.agentsWithoutExecutor(a)
-	if fresh {
-		out.Needs.Cores += f.settings.AgentExecutorCores
-	}
-	f.countAgents(out, a, now)
-	allowed := f.member.Load().Allowance(a)
-	if size := f.settings.taskSize(len(a.AgentExecutors) == 0); !allowed.Allows(size) {
-		out.OverLimit = size
-	} else if size = f.settings.taskSize(true); refused && !allowed.Allows(size) {
-		out.OverLimit = size
-	}
-	return out
-}
-
-// agentsWithoutExecutor reports whether a task would need a new executor on some agent, and whether a limit
-// has kept one from starting.
-func (f *Fine) agentsWithoutExecutor(a *fsm.App) (found, refused bool) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for id, g := range f.agents {
-		if a.OnAgent(id) == nil {
-			found, refused = true, refused || g.reason == reasonTotals
-		}
-	}
-	return found, refused
-}
-
 // countAgents fills in why the agents were not used.
 func (c *application) countAgents(out *Shortage, a *fsm.App, now time.Time) {
 	claimed := c.member.Load().BlockingClaims()
@@ -228,12 +147,4 @@ func (c *application) sinceOffer(id string, g seen, needs Room) seen {
 		g.reason = ReasonCores
 	}
 	return g
-}
-
-func liveOf(v *fsm.View, appID string) (live []*fsm.Executor) {
-	v.Live(appID, func(e *fsm.Executor) bool {
-		live = append(live, e)
-		return true
-	})
-	return live
 }

@@ -2,14 +2,16 @@ package backend
 
 import (
 	"cmp"
-	"context"
-	"iter"
-	"log/slog"
+	"errors"
+	"fmt"
 	"maps"
+	"slices"
+	"strings"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/taskfault"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
-	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
 // LeaderStatus is the state of this node's connection to Mesos while it leads.
@@ -122,50 +124,164 @@ func (c *application) setProblemIfNone(err error) {
 	}
 }
 
-func (c *application) holdBack(declines []Decline) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for run := range groupDeclines(declines) {
-		c.held[run[0].Reason] += uint64(len(run))
+// startFailureShownFor is how long a refused launch remains a problem after its back-off. So does a failed start, if
+// executors work elsewhere.
+const startFailureShownFor = time.Minute
+
+var (
+	errNoneChosen  = errors.New("Program.HasTasks reports work, but Schedule chose no task for the latest offers; check that an agent has the resources and attributes that it looks for")
+	errConstraints = errors.New("no offered agent meets spark.mesos.constraints; compare them with the agents' attributes")
+)
+
+// lifecycleProblem says why an application with a Worker asks Mesos for nothing. The caller holds c.mu.
+func (c *application) lifecycleProblem(v *fsm.View) error {
+	a, found := v.App(c.cfg.AppID)
+	switch {
+	case c.cfg.Worker == nil:
+	case !found:
+		return ErrNotStarted
+	case a.Stopped:
+		return ErrStopped
+	case removed(a):
+		return fmt.Errorf("%w; call StartAgain to continue", ErrFrameworkRemoved)
 	}
+	return nil
 }
 
-// groupDeclines yields the runs of declines with the same reason and refusal. In a large cluster, they are long.
-func groupDeclines(declines []Decline) iter.Seq[[]Decline] {
-	return func(yield func([]Decline) bool) {
-		for rest := declines; len(rest) > 0; {
-			n := 1
-			for n < len(rest) && rest[n].Reason == rest[0].Reason && rest[n].Refuse == rest[0].Refuse {
-				n++
-			}
-			if !yield(rest[:n]) {
-				return
-			}
-			rest = rest[n:]
+// noneMeetsConstraints reports whether the constraints have ruled out every offered agent. The caller holds c.mu.
+func (c *application) noneMeetsConstraints() bool {
+	for _, agent := range c.agents {
+		if agent.reason != ReasonConstraints {
+			return false
 		}
 	}
+	return len(c.agents) > 0
 }
 
-// decline gives offers back, and says why in the log and the metrics.
-func (c *application) decline(ctx context.Context, s *framework.Session, declines []Decline) {
-	debug := c.cfg.Logger.Enabled(ctx, slog.LevelDebug)
-	ids := make([]string, 0, len(declines))
-	for run := range groupDeclines(declines) {
-		ids = ids[:0]
-		for _, d := range run {
-			if ids = append(ids, d.OfferID); debug {
-				c.cfg.Logger.Debug(mesosutil.DeclineText(d.offer, string(d.Reason), d.Refuse))
-			}
-		}
-		refuse := framework.DefaultRefusal
-		if run[0].Refuse != nil {
-			refuse = *run[0].Refuse
-		}
-		if run[0].Reason == ReasonConstraints {
-			s.DeclineUnusable(refuse, ids...)
-		} else {
-			s.Decline(refuse, ids...)
-		}
-		c.m.Declines.WithLabelValues(string(run[0].Reason)).Add(float64(len(run)))
+// explain completes the leader's problem, which may be nil, with the failures of executors in the log.
+func (c *application) explain(v *fsm.View, problem error) error {
+	a, found := v.App(c.cfg.AppID)
+	if !found || a.Stopped {
+		return problem
 	}
+	now := c.cfg.LogTime()
+	if e := latestRefusal(v, a); e != nil && now.Add(-startFailureShownFor).UnixMilli() < a.NotBeforeMs(e.AgentID) {
+		if taskfault.LacksUser(e.Last, e.StartedMs != 0) {
+			return errors.New(taskfault.ExplainUser(e.Last, e.Host))
+		}
+		return fmt.Errorf("mesos refused the launch on %s: %s; check the ACLs of the master and that agent, and the settings that Mesos names",
+			e.Host, strings.TrimSpace(e.Last.Message))
+	}
+	if e := backingOff(v, a, now); e != nil {
+		wait := time.UnixMilli(a.NotBeforeMs(e.AgentID)).Sub(now).Truncate(time.Second) + time.Second
+		return fmt.Errorf("the next worker on %s starts in %v, because worker %d ended there: %s; read stderr in its sandbox",
+			e.Host, wait, e.Number, strings.TrimSpace(e.Reason))
+	}
+	switch {
+	case problem == nil && c.cfg.Worker != nil && c.noneMeetsConstraints():
+		return errConstraints
+	case a.FineGrained && (problem == nil || errors.Is(problem, errNoneChosen)):
+		if e := failedStart(v, a, now); e != nil {
+			return fmt.Errorf("the executor on %s ended before it started a task: %s", e.Host, c.failureText(e))
+		}
+	case c.cfg.Worker != nil && errors.Is(problem, ErrAllExcluded): // other programs may compare it with ==
+		if e := latestFailure(v, a); e != nil {
+			return fmt.Errorf("%w; executor %d failed on %s: %s", problem, e.Number, e.Host, c.failureText(e))
+		}
+	}
+	return problem
+}
+
+// failureText says why an executor has ended, and what to do about it.
+func (c *application) failureText(e *fsm.Executor) string {
+	program := "its command"
+	if p := c.cfg.Worker; p != nil {
+		program = p.Args[0]
+	}
+	return fmt.Sprintf("%s; check that %s can run on that agent, and read stderr in the executor's sandbox",
+		strings.TrimSpace(cmp.Or(e.Last.GetMessage(), e.Reason, "Mesos gave no reason")), program)
+}
+
+func latestFailure(v *fsm.View, a *fsm.App) (latest *fsm.Executor) {
+	v.Executors(a.ID, func(e *fsm.Executor) bool {
+		if (e.State == fsm.ExecutorFailed && !refused(e)) || taskfault.AgentBroken(e.Last) {
+			latest = e
+		}
+		return true
+	})
+	return latest
+}
+
+// failedStart returns the latest task whose executor did not start, on an agent where none has started since.
+func failedStart(v *fsm.View, a *fsm.App, now time.Time) (latest *fsm.Executor) {
+	if !slices.ContainsFunc(a.Exclusions, func(x *fsm.Exclusion) bool { return x.Drops > 0 }) {
+		return nil // the end of an executor counts as a drop
+	}
+	failed, othersWork := make(map[string]*fsm.Executor), false
+	v.Executors(a.ID, func(e *fsm.Executor) bool {
+		switch {
+		case e.StartedMs != 0 || e.State == fsm.ExecutorFinished:
+			delete(failed, e.AgentID)
+			x := a.OnAgent(e.AgentID)
+			othersWork = othersWork || x != nil && x.First == e.First
+		case e.Number == e.First && endedWithExecutor(e):
+			failed[e.AgentID] = e
+		}
+		return true
+	})
+	for agent, e := range failed {
+		recent := now.Add(-startFailureShownFor).UnixMilli() < a.NotBeforeMs(agent)
+		if (recent || !othersWork) && (latest == nil || e.Number > latest.Number) {
+			latest = e
+		}
+	}
+	return latest
+}
+
+// endedWithExecutor reports whether Mesos blames a task's end on its executor.
+func endedWithExecutor(e *fsm.Executor) bool {
+	cause := causeOf(e)
+	return cause.ExecutorEnded && (cause.Fault == taskfault.Task || taskfault.AgentBroken(e.Last))
+}
+
+// refused reports whether Mesos has refused to launch an executor or a task.
+func refused(e *fsm.Executor) bool { return causeOf(e).Fault == taskfault.Refusal }
+
+// latestRefusal returns the latest launch that Mesos has refused, unless a later one has been started.
+func latestRefusal(v *fsm.View, a *fsm.App) (latest *fsm.Executor) {
+	if !slices.ContainsFunc(a.Exclusions, func(x *fsm.Exclusion) bool { return x.Drops > 0 }) {
+		return nil // a refusal counts as a drop
+	}
+	v.Executors(a.ID, func(e *fsm.Executor) bool {
+		if refused(e) {
+			latest = e
+		} else if e.StartedMs != 0 {
+			latest = nil
+		}
+		return true
+	})
+	return latest
+}
+
+// backingOff returns the latest executor that has ended by itself on an agent whose delay has not yet passed.
+func backingOff(v *fsm.View, a *fsm.App, now time.Time) (latest *fsm.Executor) {
+	if a.Options.GetMaxBackoffMs() == 0 {
+		return nil
+	}
+	var live int64
+	v.Executors(a.ID, func(e *fsm.Executor) bool {
+		if !e.State.Terminal() {
+			live++
+		} else if _, exited := ExitOf(e); exited && a.NotBeforeMs(e.AgentID) > now.UnixMilli() {
+			latest = e
+		}
+		return true
+	})
+	for _, t := range a.Totals {
+		live -= t.Total
+	}
+	if live >= 0 { // other agents have taken over
+		return nil
+	}
+	return latest
 }

@@ -56,10 +56,6 @@ func (c *application) Watch(ctx context.Context, visit func(ExecutorEvent) error
 	}
 }
 
-// follow tells the task scheduler of executors that are over, and of the end of
-// the framework.
-func (c *Coarse) follow(ctx context.Context, from *fsm.View) { c.changes(ctx, from, c.notify) }
-
 // changes calls tell for each change after a view, and reports the application's state to the
 // launcher. Changes made before ctx ends are still delivered; if they come too fast, some are skipped,
 // but not the removal of the current framework.
@@ -112,25 +108,19 @@ func (c *application) changes(ctx context.Context, from *fsm.View, notify func(*
 	}
 }
 
-func (c *Coarse) notify(ch *fsm.Change) {
-	if ch.ID != c.cfg.AppID {
-		return
-	}
-	switch {
-	case ch.Executor != nil && ch.Executor.State.Terminal():
-		id := ch.Executor.TaskID()
-		c.ExecutorUnregistered(id)
-		if a, found := c.app(); c.cfg.Scheduler != nil && found && !a.Stopped {
-			c.cfg.Scheduler.ExecutorLost(id, "Executor finished with state "+string(ch.Executor.State))
-		}
-	default:
-		c.notifyRemoved(ch)
-	}
-}
-
 // notifyRemoved tells the task scheduler of the end of the framework, on every node.
 func (c *application) notifyRemoved(ch *fsm.Change) {
 	if ch.App != nil && ch.ID == c.cfg.AppID && ch.Event == fsm.FrameworkRemove && c.cfg.Scheduler != nil {
 		c.cfg.Scheduler.Error("Mesos error: " + ch.Reason)
 	}
+}
+
+// outdatedRemoval reports whether a change is the removal of a framework that had been replaced before Start. A node
+// that restarts replays such changes, and must not take them for the end of the application.
+func (c *application) outdatedRemoval(ch *fsm.Change) bool {
+	if ch.App == nil || ch.ID != c.cfg.AppID || !removed(ch.App) {
+		return false
+	}
+	<-c.atStart.known
+	return ch.Index <= c.atStart.index && ch.App.Framework.ID != c.atStart.frameworkID
 }

@@ -14,6 +14,15 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/agent"
 )
 
+// Errors of this package. Run also returns the errors of agent.Client: agent.ErrAgentLost,
+// agent.ErrUnknown, agent.ErrRefused and mesosutil.ErrUnauthorized.
+var (
+	// ErrConfig: the configuration for Run is invalid.
+	ErrConfig = errors.New("invalid executor configuration")
+	// ErrCommand: the data of a task is not a valid Command. The task fails.
+	ErrCommand = errors.New("the task's data is not a command")
+)
+
 // Config configures an executor. Mesos is required; the other fields have
 // defaults.
 type Config struct {

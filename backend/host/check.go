@@ -8,7 +8,12 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
+	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/mesossize"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
@@ -126,4 +131,46 @@ func checkProperties(properties map[string]string) error {
 		errs = append(errs, wrong)
 	}
 	return invalidFrom(errors.Join(errs...), "properties")
+}
+
+// checkSize refuses an application whose executors an agent may be unable to start. Errors: *InvalidError.
+func checkSize(s *completed, set *backend.Settings) error {
+	task, err := sampleTask(s, set)
+	if err != nil {
+		return invalidFrom(err, "properties")
+	}
+	if t := mesossize.LargestExecArg(task); !t.Fits() {
+		return invalid("properties", "'properties': executors would be too large to start: %s. %s", t.Problem(), t.Largest.Remedy())
+	}
+	return nil
+}
+
+// sampleTask returns a task with an executor's command and container, and generous placeholders for ids, the
+// host name and log links.
+func sampleTask(s *completed, set *backend.Settings) (*mesos.TaskInfo, error) {
+	container, err := mesosutil.ParseContainer(sparkconf.View(s.backend.Context.Conf).Lookup)
+	if err != nil {
+		return nil, err
+	}
+	id, link := strings.Repeat("x", 100), strings.Repeat("x", 400)
+	if s.fine {
+		executor, err := set.AgentExecutor(backend.AgentExecutorSpec{AppID: id, ExecutorID: id, Host: id})
+		return &mesos.TaskInfo{Executor: executor}, err
+	}
+	command, err := set.Command(backend.ExecutorSpec{
+		AppID: id, ExecutorID: "1000000", Host: id, AgentID: id, Logs: map[string]string{"stdout": link, "stderr": link, "sandbox": link},
+	})
+	return &mesos.TaskInfo{Command: command, Container: container.Info()}, err
+}
+
+func checkTasks(hosts map[string]int) error {
+	for host, tasks := range hosts {
+		if err := checkHost("hosts", host); err != nil {
+			return err
+		}
+		if tasks < 0 || tasks > fsm.Unlimited {
+			return invalid("hosts", "'hosts': the number of tasks of %s must lie between 0 and %d", host, int64(fsm.Unlimited))
+		}
+	}
+	return nil
 }

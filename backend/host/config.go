@@ -14,6 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/hold"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/board"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/state/claim"
@@ -181,4 +182,14 @@ func (c *Config) newDriver(framework scheduler.Framework, credentials *mesosutil
 		Master: c.Master, Framework: info, Suppressed: true, Credentials: credentials, Gate: gate, Logger: c.Logger, Registerer: c.Registerer,
 		ReadOnlyOffers: true,
 	})
+}
+
+// newBoard returns the board that the applications share with the drivers, or else one of their own.
+func (c *Config) newBoard() *board.Board {
+	if b := claim.BoardOf(c.Claims); b != nil {
+		return b
+	}
+	rules := board.DefaultRules()
+	rules.Role = cmp.Or(c.Role, rules.Role)
+	return board.New(board.Config{Rules: rules, State: c.State, Clock: c.Clock, LogTime: c.LogTime, Logger: c.Logger, NextInLine: c.DriverTurns})
 }

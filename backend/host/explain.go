@@ -131,3 +131,17 @@ func heldBack(s *backend.Shortage, set *backend.Settings, by *planner.Claim) (ou
 	}
 	return out
 }
+
+// Shortage returns what an application lacks, and its settings. Both are nil if it lacks nothing, or if this
+// node is not subscribed to Mesos for it.
+func (h *Host) Shortage(a *fsm.App) (*backend.Shortage, *backend.Settings) {
+	e := h.known(a)
+	if e == nil || e.err != nil {
+		return nil, nil
+	}
+	s := e.backend.Shortage()
+	if s == nil || !e.backend.Status().Subscribed {
+		return nil, nil
+	}
+	return s, e.backend.Settings()
+}

@@ -194,3 +194,11 @@ func (h *Host) build(s *completed) (b runner, tasks *remoteTasks, err error) {
 	}
 	return b, tasks, nil
 }
+
+// Settings returns the settings of a hosted application, or nil if it cannot run.
+func (h *Host) Settings(a *fsm.App) *backend.Settings {
+	if e := h.entry(a); e.err == nil {
+		return e.backend.Settings()
+	}
+	return nil
+}

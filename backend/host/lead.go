@@ -1,7 +1,6 @@
 package host
 
 import (
-	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -13,7 +12,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/board"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/state/claim"
 )
 
 // leading is the part of a host that acts while its node leads.
@@ -26,16 +24,6 @@ type leading struct {
 	mu        sync.Mutex
 	running   map[string]*entry // with a backend that acts, by application
 	ofAttempt map[string]int    // how many of these each attempt of a driver has, by task id
-}
-
-// newBoard returns the board that the applications share with the drivers, or else one of their own.
-func (c *Config) newBoard() *board.Board {
-	if b := claim.BoardOf(c.Claims); b != nil {
-		return b
-	}
-	rules := board.DefaultRules()
-	rules.Role = cmp.Or(c.Role, rules.Role)
-	return board.New(board.Config{Rules: rules, State: c.State, Clock: c.Clock, LogTime: c.LogTime, Logger: c.Logger, NextInLine: c.DriverTurns})
 }
 
 // lead acts for the applications until ctx ends.

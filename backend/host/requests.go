@@ -3,14 +3,11 @@ package host
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/binary"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
-	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
@@ -19,91 +16,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/propose"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/secret"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
-
-// Register registers an application. If one with the same id and content exists, it returns that one
-// and sets known. It returns once the registration is committed; Mesos may not know the application
-// yet. Without an id and an idempotency key, each call registers a new application. The secret is
-// returned only if the key is the one that the application was registered with. If a driver in cluster
-// mode has already used its framework id, the application gets that id with a number appended.
-//
-// Errors: *InvalidError; errors from the log, including raftstore.ErrOutcomeUnknown; *fsm.RefusedError
-// with CodeConflict if the id exists with different content, CodeTerminated if it belongs to a stopped
-// application, CodeQueueFull if Config.MaxApplications is reached, CodeFrameworkID if
-// `spark.mesos.driver.frameworkId` is in use, CodeForbidden if the user may not use the queue, or CodeNotReady
-// while a node runs a release without applications.
-func (h *Host) Register(ctx context.Context, a api.Application, r api.Request) (out api.AppRegistration, known bool, err error) {
-	s, err := h.cfg.complete(&a)
-	if err != nil {
-		return out, false, err
-	}
-	if err := h.cfg.checkUser(&a); err != nil {
-		return out, false, err
-	}
-	spec, err := encode(&a)
-	if err != nil {
-		return out, false, err
-	}
-	s.backend.AppID = "(new)" // which no application can have
-	b, _, err := h.build(s)
-	if err != nil {
-		return out, false, err
-	}
-	if _, stored := h.cfg.State.App(a.ID); !stored { // one that an earlier release has accepted may be running
-		if err := cmp.Or(checkSize(s, b.Settings()), h.cfg.checkCheckpoint(s)); err != nil {
-			return out, false, err
-		}
-	}
-	if set := h.cfg.CommandSet(); set < commandset.HostedAppsSince || s.fine && set < commandset.HostedFineSince {
-		return out, false, &fsm.RefusedError{Code: fsm.CodeNotReady, Message: h.cfg.tooOld(set+1, "to host this application")}
-	}
-	var fingerprint uint64
-	if r.Key != "" {
-		sum := sha256.Sum256(append([]byte(a.ID+"\x00"), spec...))
-		fingerprint = binary.BigEndian.Uint64(sum[:8]) | 1
-	}
-	set, namedQueue := b.Settings(), sparkconf.AppQueue.Get(sparkconf.New(a.Properties))
-	body := &fsmpb.HostApp{
-		IdPrefix: "app-" + h.cfg.Clock().UTC().Format("20060102150405") + "-",
-		App: &fsmpb.RegisterApp{
-			AppId: a.ID, Name: a.Name, Spec: spec, User: s.user, FrameworkId: cmp.Or(set.Framework.ID, uuid.NewString()),
-			MaxAgentFailures: backend.MaxAgentFailures, ExcludeMs: set.ExcludeFor.Milliseconds(),
-			Totals: []*fsm.ProfileTotal{{Total: set.InitialTotal}}, Checkpoint: set.Framework.Checkpoint,
-		},
-		FailoverTimeoutMs: s.timeout.Milliseconds(), MaxApps: uint32(h.cfg.MaxApplications),
-		Queue: h.cfg.queueFor(namedQueue),
-	}
-	if s.fine { // no executors are requested, and Spark itself excludes agents after failures
-		body.FineGrained, body.App.Totals, body.App.MaxAgentFailures = true, nil, 0
-	}
-	key := cmp.Or(r.Key, secret.Random()) // without one, the client cannot ask for the secret again
-	h.addSecret(body, key)
-	if h.cfg.CommandSet() >= fsm.RegisteredBySince {
-		body.RegisteredBy = strings.ToValidUTF8(r.User, "\uFFFD")
-	}
-	res, err := h.hostApp(ctx, body, r, fingerprint, set.Framework.ID != "")
-	if err != nil {
-		return out, false, err
-	}
-	if err := registrationError(res, namedQueue); err != nil {
-		return out, false, err
-	}
-	known = res.RepeatedRequest || fsm.Code(res.Code) == fsm.CodeUnchanged
-	if err = h.Linearize(ctx); err == nil {
-		out, err = h.registration(res.AppId, key)
-	}
-	if err != nil && known { // the client needs the secret, and may repeat the request
-		return out, true, fmt.Errorf("%w: %w", raftstore.ErrOutcomeUnknown, err)
-	}
-	if err != nil { // it is registered all the same; a later read tells the rest
-		out.AppStatus = api.AppStatus{ID: res.AppId, Name: a.Name, State: api.AppStarting, FailoverTimeoutMs: s.timeout.Milliseconds()}
-		out.Secret = secretOf(body.SecretSalt, body.SecretHash, key)
-	}
-	return out, known, nil
-}
 
 // SetTotals sets the total number of executors, and the hosts that the driver excludes. Once it
 // returns nil, the request takes effect even if a node fails. Executors beyond the total are neither
@@ -160,18 +74,6 @@ func (h *Host) SetTotals(ctx context.Context, id string, want api.AppTotals, r a
 		body.Excluded, body.KeepTotals = &fsmpb.Hosts{Names: want.ExcludedHosts}, want.Totals == nil
 	}
 	return h.change(ctx, "totals", id, r, fsm.NumberSetTotals, body)
-}
-
-func checkTasks(hosts map[string]int) error {
-	for host, tasks := range hosts {
-		if err := checkHost("hosts", host); err != nil {
-			return err
-		}
-		if tasks < 0 || tasks > fsm.Unlimited {
-			return invalid("hosts", "'hosts': the number of tasks of %s must lie between 0 and %d", host, int64(fsm.Unlimited))
-		}
-	}
-	return nil
 }
 
 // Kill kills all of these executors, or none if it returns an error. If the application never had one

@@ -102,3 +102,16 @@ func (s *programScheduler[S]) TaskRefused(t TaskDescription, err error) {
 func (*programScheduler[S]) StatusUpdateAsync(_ TaskUpdate, received func()) { received() }
 func (*programScheduler[S]) StatusUpdate(TaskUpdate)                         {}
 func (*programScheduler[S]) ExecutorAdded(_, _ string, _ int)                {}
+
+// noneChosen explains that Schedule has chosen no task for these offers.
+func noneChosen(offers []WorkerOffer) error {
+	var most float64
+	for _, o := range offers {
+		most = max(most, o.CPUs)
+	}
+	if most >= 1 {
+		return errNoneChosen
+	}
+	return fmt.Errorf("%w. The latest offers have no whole core for a task: "+
+		"the largest leaves %g CPUs after the worker's share", errNoneChosen, most)
+}

@@ -2,24 +2,14 @@ package backend
 
 import (
 	"cmp"
-	"fmt"
-	"maps"
 	"math"
-	"slices"
 	"strconv"
 	"strings"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
-)
-
-// Spark's names of resources are those of Mesos, but for GPUs.
-const (
-	sparkGPU = "gpu"
-	mesosGPU = "gpus"
 )
 
 // amount is how much of a scalar resource an executor needs.
@@ -80,28 +70,8 @@ func customName(name string) bool {
 	return !strings.ContainsAny(name, ";:")
 }
 
-// resources reads the amounts in spark.executor.resource.*. Executors find the addresses
-// with Spark's discovery script.
-func (r *reader) resources(s *Settings) {
-	all := sparkconf.ExecutorResources.Get(r.Conf)
-	for _, suffix := range slices.Sorted(maps.Keys(all)) {
-		name, isAmount := strings.CutSuffix(suffix, ".amount")
-		if !isAmount {
-			continue
-		}
-		key := sparkconf.ExecutorResources.Name + suffix
-		switch n := r.NamedInt(key, 0, 0, math.MaxInt32); {
-		case n <= 0:
-		case name == sparkGPU:
-			s.ExecutorGPUs = n
-			if s.MaxGPUs > 0 && n > s.MaxGPUs {
-				r.wrong(key, fmt.Sprintf("no executor can ever start under spark.mesos.gpus.max=%d", s.MaxGPUs))
-			}
-		case !customName(name):
-			r.wrong(key, "this is not a valid custom resource; for built-in resources, "+
-				"use spark.executor.cores, spark.executor.memory, "+sparkconf.ExecutorResources.Name+"gpu.amount or a port")
-		default:
-			s.custom = append(s.custom, amount{name, n})
-		}
-	}
+// least returns the size of the smallest executor of a profile that is launched under a limit.
+func (s *Settings) least(t *fsm.ProfileTotal) fsm.Usage {
+	n := s.need(t)
+	return fsm.UsageOf(cmp.Or(float64(n.cores), math.Ceil(s.taskCPUs), 1), n.mem)
 }

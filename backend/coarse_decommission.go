@@ -44,8 +44,3 @@ func (c *application) killGrace() *time.Duration {
 	}
 	return c.cfg.KillGrace
 }
-
-// leftAsTold reports whether an executor exited with this code because it had to leave its agent.
-func leftAsTold(e *fsm.Executor, code int) bool {
-	return e.LeaveReason != "" && (code == 0 || mesos.TaskStatus_Reason(e.Last.Reason) == mesos.REASON_AGENT_DRAINING)
-}

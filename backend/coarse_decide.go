@@ -10,37 +10,10 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/board"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
-
-// Reason says why an offer is not used.
-type Reason string
-
-// The reasons, in the order in which they are checked.
-const (
-	ReasonStopping    Reason = "application is stopping"
-	ReasonPaused      Reason = "every host is excluded"
-	ReasonLimit       Reason = "executor limit reached"
-	ReasonConstraints Reason = "unmet constraints"
-	ReasonMaxCores    Reason = "reached spark.cores.max"
-	ReasonCores       Reason = "too few cpus"
-	ReasonMemory      Reason = "too little memory"
-	ReasonGPUs        Reason = "too few gpus"
-	ReasonMaxGPUs     Reason = "reached spark.mesos.gpus.max"
-	ReasonResources   Reason = "too little of a custom resource"
-	ReasonExcluded    Reason = "agent or host is excluded"
-	ReasonMaintenance Reason = "agent goes down for maintenance"
-	ReasonDropped     Reason = "launches did not reach the agent"
-	ReasonPorts       Reason = "fixed ports are not offered"
-	ReasonLocality    Reason = "waiting for a preferred host"
-	ReasonBatch       Reason = "enough launches for one step"
-)
-
-// AnyHost excludes or admits all hosts. As an agent id, it excludes all agents. Package host uses it
-// that way while an application's driver is disconnected, which leaves the exclusions of hosts to
-// users.
-const AnyHost = "*"
 
 // Situation contains everything that a decision depends on.
 type Situation struct {
@@ -66,36 +39,6 @@ type Launch struct {
 	HeapMiB   int64 // 0: the application's
 	GPUs      int64
 	Resources []mesos.Resource
-}
-
-// Accept is one offer to use.
-type Accept struct {
-	OfferID, AgentID, Host string
-	AgentURL               *mesos.URL
-	Launches               []Launch // in the order of their numbers
-
-	reason Reason           // why there are no more
-	left   []mesos.Resource // of the offer
-}
-
-// Decline is one offer to decline.
-type Decline struct {
-	OfferID string
-	Reason  Reason
-	Refuse  *time.Duration // nil: Mesos' own default
-
-	offer *mesos.Offer
-}
-
-// Plan is the result of Decide.
-type Plan struct {
-	Accepts       []Accept
-	Declines      []Decline
-	Launching     bool
-	LocalitySince time.Time
-	// Retry is when offers that are of no use now may become useful; zero if there is no such fixed
-	// time.
-	Retry time.Time
 }
 
 // Decide distributes executors over offers as Spark's coarse-grained backend does: in full rounds over
@@ -329,4 +272,46 @@ func (m *slot) take(to []mesos.Resource, name string, amount int64) []mesos.Reso
 	rest, used := mesosutil.PartitionResources(m.left, name, float64(amount), mesosutil.ReservedFirst)
 	m.left = rest
 	return append(to, used...)
+}
+
+// reasonBesideClaims corrects the reason of an offer that claims have cut down. Either they are to blame, or the offer lacks
+// something even with the claimed room.
+func (d *decision) reasonBesideClaims(m *slot) Reason {
+	why := m.reason
+	if why != ReasonCores && why != ReasonMemory && why != ReasonGPUs {
+		return why
+	}
+	kept, by := d.allowed.ClaimedByOthers(m.offer.AgentID.Value, m.offer.Resources)
+	if by == nil {
+		return why
+	}
+	free := room.OfResources(m.left).Plus(kept).Min(room.OfResources(m.offer.Resources))
+	for _, t := range d.totals {
+		switch n, _ := d.Settings.smallestExecutor(t); {
+		case d.live[t.Profile] >= t.Total:
+		case free.Contains(n.Size):
+			return reasonClaimed
+		case free.GPUs < n.GPUs:
+			why = ReasonGPUs
+		case free.MilliCores < n.MilliCores:
+			why = ReasonCores
+		default:
+			why = ReasonMemory
+		}
+	}
+	return why
+}
+
+// want returns the executors that the application lacks and could launch.
+func (d *decision) want() board.Request {
+	w := board.Request{App: d.App, Idle: len(d.Live) == 0}
+	if d.App.Stopped || d.cores >= d.Settings.MaxCores || d.App.Excluded(AnyHost, AnyHost, d.Now.UnixMilli()) != nil {
+		return w
+	}
+	for _, p := range d.totals {
+		if d.live[p.Profile] < p.Total {
+			w.Sizes = append(w.Sizes, d.Settings.least(p))
+		}
+	}
+	return w
 }

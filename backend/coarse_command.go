@@ -1,0 +1,141 @@
+package backend
+
+import (
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/classdata"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/container"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
+)
+
+// CommandBuilder builds the command of an executor.
+type CommandBuilder func(ExecutorSpec) (*mesos.CommandInfo, error)
+
+// Command builds the same executor command as Spark's coarse-grained backend.
+func (s *Settings) Command(e ExecutorSpec) (*mesos.CommandInfo, error) {
+	return s.command(e, s.archive)
+}
+
+// command is Command with a choice of the commands that run first; see sparkClass.
+func (s *Settings) command(e ExecutorSpec, prepare func(home string) string) (*mesos.CommandInfo, error) {
+	variables, err := s.environment(e)
+	if err != nil {
+		return nil, err
+	}
+	value, uris, err := s.sparkClass(prepare, e.Prepare)
+	if err != nil {
+		return nil, err
+	}
+	value += s.arguments(e)
+	return &mesos.CommandInfo{
+		Value: &value, URIs: slices.Concat(uris, mesosutil.FetchURIs(sparkconf.URIs.Get(s.conf), s.cache), e.URIs),
+		Environment: &mesos.Environment{Variables: s.localDirs(variables, e.AppID)},
+	}, nil
+}
+
+// archive returns the commands that speed up the JVM's start with a class data sharing archive. It returns
+// none in an image, where the archive would disappear with the container, or if the Java options already
+// configure class data sharing.
+func (s *Settings) archive(home string) string {
+	if s.container.Image != "" || classdata.IsConfigured(s.javaOptions()) {
+		return ""
+	}
+	return classdata.PrepareExecutor(path.Clean(home))
+}
+
+func (s *Settings) arguments(e ExecutorSpec) string {
+	esc := mesosutil.ShellEscape
+	cores := " --cores " + strconv.FormatInt(e.Cores, 10)
+	named := len(s.container.Info().NetworkInfos) > 0
+	line := " --driver-url " + esc(s.DriverURL) + " --executor-id " + esc(e.ExecutorID)
+	if strings.HasPrefix(s.context.SparkVersion, "2.") {
+		host := sparkconf.Host(e.Host)
+		if named { // the container has an address of its own
+			host = "0.0.0.0"
+		}
+		return line + " --hostname " + mesosutil.ShellWord(host) + cores + " --app-id " + esc(e.AppID)
+	}
+	line += cores + " --app-id " + esc(e.AppID)
+	if !named { // SPARK-28778
+		line += " --hostname " + mesosutil.ShellWord(sparkconf.Host(e.Host))
+	}
+	if e.Profile != 0 {
+		line += " --resourceProfileId " + strconv.FormatUint(uint64(e.Profile), 10)
+	}
+	return line
+}
+
+func (s *Settings) environment(e ExecutorSpec) ([]mesos.Environment_Variable, error) {
+	out, err := s.variables(e)
+	if err != nil {
+		return nil, err
+	}
+	secrets, err := container.SecretVariables(s.container, s.secrets)
+	return append(append(out, s.secretVariables()...), secrets...), invalid(err, "")
+}
+
+// startupSecrets are only passed through the environment, because any user can read
+// command lines.
+var startupSecrets = []struct{ on, key, variable string }{
+	{sparkconf.Authenticate.Name, sparkconf.AuthSecret.Name, "_SPARK_AUTH_SECRET"},
+	{sparkconf.SSL.Name, sparkconf.SSLKeyPassword.Name, "_SPARK_SSL_RPC_KEY_PASSWORD"},
+	{sparkconf.SSL.Name, sparkconf.SSLPrivateKeyPassword.Name, "_SPARK_SSL_RPC_PRIVATE_KEY_PASSWORD"},
+	{sparkconf.SSL.Name, sparkconf.SSLKeyStorePassword.Name, "_SPARK_SSL_RPC_KEY_STORE_PASSWORD"},
+	{sparkconf.SSL.Name, sparkconf.SSLTrustStorePassword.Name, "_SPARK_SSL_RPC_TRUST_STORE_PASSWORD"},
+}
+
+// secretVariables returns the variables that executors authenticate with.
+func (s *Settings) secretVariables() (out []mesos.Environment_Variable) {
+	for _, secret := range startupSecrets {
+		on, _ := s.conf.Bool(secret.on, false)
+		if value := s.conf.Text(secret.key, ""); on && value != "" {
+			out = append(out, mesos.Environment_Variable{Name: secret.variable, Value: &value})
+		}
+	}
+	return out
+}
+
+// task builds the Mesos task of a launch.
+func (s *Settings) task(l *Launch, on *Accept, fw *fsm.Framework, build CommandBuilder) (mesos.TaskInfo, error) {
+	id := strconv.FormatUint(l.Number, 10)
+	spec := ExecutorSpec{
+		AppID: fw.ID, ExecutorID: id, Host: on.Host, Cores: l.Cores + s.ExtraCores, HeapMiB: l.HeapMiB, Profile: l.Profile,
+		AgentID: on.AgentID, Logs: s.logLinks(sandbox.File{FrameworkID: fw.ID, AgentID: on.AgentID, TaskID: id}, on.AgentURL),
+	}
+	command, err := build(spec)
+	if err != nil {
+		return mesos.TaskInfo{}, err
+	}
+	info, err := s.containerInfo()
+	if err != nil {
+		return mesos.TaskInfo{}, err
+	}
+	return mesos.TaskInfo{
+		Name: s.AppName + " " + id, TaskID: mesos.TaskID{Value: id}, AgentID: mesos.AgentID{Value: on.AgentID},
+		Resources: l.Resources, Command: s.asTaskUser(command), Container: info, Labels: &mesos.Labels{Labels: s.labels},
+		KillPolicy: s.killPolicy(),
+	}, nil
+}
+
+// logLinks returns links to the logs of a task, and to its sandbox if the web UI of Mesos
+// is known.
+func (s *Settings) logLinks(f sandbox.File, agent *mesos.URL) map[string]string {
+	links := make(map[string]string)
+	if page := sparkconf.ProxyBaseURL.Get(s.conf); page != "" {
+		links["sandbox"] = f.Page(page)
+	}
+	if agent != nil {
+		for _, f.Name = range logFiles {
+			links[f.Name] = f.Download(agent)
+		}
+	}
+	return links
+}

@@ -1,0 +1,165 @@
+package backend
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"iter"
+	"log/slog"
+	"slices"
+	"time"
+
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/mesossize"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
+)
+
+// Reason says why an offer is not used.
+type Reason string
+
+// The reasons, in the order in which they are checked.
+const (
+	ReasonStopping    Reason = "application is stopping"
+	ReasonPaused      Reason = "every host is excluded"
+	ReasonLimit       Reason = "executor limit reached"
+	ReasonConstraints Reason = "unmet constraints"
+	ReasonMaxCores    Reason = "reached spark.cores.max"
+	ReasonCores       Reason = "too few cpus"
+	ReasonMemory      Reason = "too little memory"
+	ReasonGPUs        Reason = "too few gpus"
+	ReasonMaxGPUs     Reason = "reached spark.mesos.gpus.max"
+	ReasonResources   Reason = "too little of a custom resource"
+	ReasonExcluded    Reason = "agent or host is excluded"
+	ReasonMaintenance Reason = "agent goes down for maintenance"
+	ReasonDropped     Reason = "launches did not reach the agent"
+	ReasonPorts       Reason = "fixed ports are not offered"
+	ReasonLocality    Reason = "waiting for a preferred host"
+	ReasonBatch       Reason = "enough launches for one step"
+)
+
+// AnyHost excludes or admits all hosts. As an agent id, it excludes all agents. Package host uses it
+// that way while an application's driver is disconnected, which leaves the exclusions of hosts to
+// users.
+const AnyHost = "*"
+
+// Plan is the result of Decide.
+type Plan struct {
+	Accepts       []Accept
+	Declines      []Decline
+	Launching     bool
+	LocalitySince time.Time
+	// Retry is when offers that are of no use now may become useful; zero if there is no such fixed
+	// time.
+	Retry time.Time
+}
+
+// Accept is one offer to use.
+type Accept struct {
+	OfferID, AgentID, Host string
+	AgentURL               *mesos.URL
+	Launches               []Launch // in the order of their numbers
+
+	reason Reason           // why there are no more
+	left   []mesos.Resource // of the offer
+}
+
+// Decline is one offer to decline.
+type Decline struct {
+	OfferID string
+	Reason  Reason
+	Refuse  *time.Duration // nil: Mesos' own default
+
+	offer *mesos.Offer
+}
+
+// Spark's names of resources are those of Mesos, but for GPUs.
+const (
+	sparkGPU = "gpu"
+	mesosGPU = "gpus"
+)
+
+func (c *application) holdBack(declines []Decline) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for run := range groupDeclines(declines) {
+		c.held[run[0].Reason] += uint64(len(run))
+	}
+}
+
+// decline gives offers back, and says why in the log and the metrics.
+func (c *application) decline(ctx context.Context, s *framework.Session, declines []Decline) {
+	debug := c.cfg.Logger.Enabled(ctx, slog.LevelDebug)
+	ids := make([]string, 0, len(declines))
+	for run := range groupDeclines(declines) {
+		ids = ids[:0]
+		for _, d := range run {
+			if ids = append(ids, d.OfferID); debug {
+				c.cfg.Logger.Debug(mesosutil.DeclineText(d.offer, string(d.Reason), d.Refuse))
+			}
+		}
+		refuse := framework.DefaultRefusal
+		if run[0].Refuse != nil {
+			refuse = *run[0].Refuse
+		}
+		if run[0].Reason == ReasonConstraints {
+			s.DeclineUnusable(refuse, ids...)
+		} else {
+			s.Decline(refuse, ids...)
+		}
+		c.m.Declines.WithLabelValues(string(run[0].Reason)).Add(float64(len(run)))
+	}
+}
+
+// groupDeclines yields the runs of declines with the same reason and refusal. In a large cluster, they are long.
+func groupDeclines(declines []Decline) iter.Seq[[]Decline] {
+	return func(yield func([]Decline) bool) {
+		for rest := declines; len(rest) > 0; {
+			n := 1
+			for n < len(rest) && rest[n].Reason == rest[0].Reason && rest[n].Refuse == rest[0].Refuse {
+				n++
+			}
+			if !yield(rest[:n]) {
+				return
+			}
+			rest = rest[n:]
+		}
+	}
+}
+
+// exclusionOf returns the exclusion that applies to an agent, or nil. It tries both forms of the host name,
+// because operators use Mesos' form and drivers use Spark's.
+func exclusionOf(a *fsm.App, agentID, host string, nowMs int64) *fsm.Exclusion {
+	x := a.Excluded(agentID, host, nowMs)
+	if other := sparkconf.Host(host); other != host {
+		return cmp.Or(x, a.Excluded(agentID, other, nowMs))
+	}
+	return x
+}
+
+// startable returns an error if no agent could start the executor of a task.
+func startable(task *mesos.TaskInfo) error {
+	if t := mesossize.LargestExecArg(task); !t.MayFit() {
+		return fmt.Errorf("executors are too large to start: %s. %s", t.Problem(), t.Largest.Remedy())
+	}
+	return nil
+}
+
+// fitting returns how many tasks, from the first on, fit into a call of this size.
+func fitting(tasks []mesos.TaskInfo, limit int) int {
+	room := mesossize.Budget{Limit: limit}
+	for i := range tasks {
+		if !room.Take(mesossize.Task(&tasks[i])) {
+			return i
+		}
+	}
+	return len(tasks)
+}
+
+// committedTasks returns the tasks whose intents are committed.
+func committedTasks(tasks []mesos.TaskInfo, committed map[string]bool) []mesos.TaskInfo {
+	return slices.DeleteFunc(tasks, func(t mesos.TaskInfo) bool { return !committed[t.TaskID.Value] })
+}
