@@ -22,180 +22,207 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
 
-// applier is the thin layer between raft and the Machine. It tracks the applied
-// position and handles the entries that are not for the machine.
+// applier is raft's state machine: the thin layer between raft and the user's Machine. It unpacks log entries into
+// commands, handles raftstore's own entries, and tracks how far the log has been applied. Offline commands and the
+// rebuilder use appliers of their own.
+//
+// Raft calls Apply, StoreConfiguration, Snapshot and Restore on one goroutine. Each holds the applier's lock, so another
+// goroutine that takes the lock sees the machine between two entries, in exactly the state at the index applied. The atomic
+// fields may be read without the lock.
 type applier struct {
-	machine   Machine
-	typed     *replicatedMachine // nil unless the machine belongs to a Replicated
-	rebuilder *rebuilder         // nil without Config.BackgroundSnapshots
-	hooks     Hooks
-	applied   position
-	shown     atomic.Uint64 // applied plus the offset; see index_offset.go
-	// appliedTerm is the term of the applied entry. It is set after the index.
-	appliedTerm position
-	tally       tally
-	onConfig    func() // a membership change was committed
-	onCommit    func() // an entry is about to be applied
-	restored    atomic.Uint64
-	work        atomic.Pointer[membership.Activity] // of the latest term that had any
-	// disturbed counts the snapshots that failed because of a restore or an unusable copy, and can be repeated.
-	disturbed atomic.Uint64
-	// metadata is nil until the cluster has any. onMetadata is called whenever it changes.
+	machine         Machine
+	typed           *replicatedMachine // nil unless the machine belongs to a Replicated
+	rebuilder       *rebuilder         // nil unless that Replicated has Config.BackgroundSnapshots
+	hooks           Hooks
+	applied         watermark     // raft's index of the last entry that the state includes
+	externalApplied atomic.Uint64 // applied as users see it; see externalIndex
+	// appliedTerm is the term of that entry. It is set after applied, so whoever has waited for a term also sees an index
+	// of it.
+	appliedTerm watermark
+	counts      appliedCounts
+	onConfig    func()                              // called after a change of members is committed, or a snapshot is restored
+	onCommit    func()                              // called when an entry is about to be applied
+	restores    atomic.Uint64                       // how often a snapshot or an archive has replaced the state
+	activity    atomic.Pointer[membership.Activity] // of the latest term that had any; see recordActivity
+	// abortedSnapshots counts the snapshots that failed because of a restore or an unusable copy, and are worth repeating.
+	abortedSnapshots atomic.Uint64
+	// metadata is the cluster's replicated metadata, or nil until it has any. The value is replaced, never modified.
+	// onMetadata is called with the metadata from each metadata entry or snapshot.
 	metadata   atomic.Pointer[format.Metadata]
 	onMetadata func(*format.Metadata)
-	stopping   <-chan struct{}      // aborts a running snapshot
-	snapshot   *workaround.Snapshot // the latest; only used on raft's goroutine that calls Snapshot and Restore
-	// known returns why the machine can't execute a command, or nil.
-	known func(data []byte) error
-	// halted is the reason why this node could not apply an entry or a snapshot, or nil. Once it is set, the
-	// node applies nothing more, but still responds to raft, whose goroutines would otherwise block forever.
+	stopping   <-chan struct{}      // aborts a running snapshot; nil unless this is a running node's applier
+	snapshot   *workaround.Snapshot // the latest; only Snapshot and Restore use it
+	// checkCommand returns an error for a command that this release cannot execute; see CommandChecker.
+	checkCommand func(data []byte) error
+	// halted is the reason why this node could not apply an entry or a snapshot, or nil. Once it is set, the node applies
+	// nothing more, because its state would diverge. It still responds to raft, whose goroutines would otherwise block
+	// forever.
 	halted atomic.Pointer[error]
-	onHalt func(error)
-	log    raft.LogStore // for stubs, and the parts of a restore
+	onHalt func(error)   // called once, when halted is set
+	log    raft.LogStore // for resolving stubs, and for reading the chunks of a restore
 	// snapshotErr is the machine's error from the latest attempt to take a snapshot, or nil.
 	snapshotErr atomic.Pointer[error]
 	// restoreErr is the machine's error from the latest failed attempt to restore a snapshot.
-	restoreErr error
-	parts      atomic.Pointer[parts] // nil unless a restore is under way; only changed by Apply and Restore
+	restoreErr    error
+	restoreChunks atomic.Pointer[chunkList] // nil unless a restore is in progress; only Apply and Restore change it
 
 	applying atomic.Bool           // Apply is running
-	stall    atomic.Pointer[stall] // nil unless it has been for long
+	stall    atomic.Pointer[stall] // nil unless reporter.watchApply has found that applying is stuck
 
-	inUse     chan struct{} // holds a value while the machine is being used
-	capturing sync.Mutex
-	captures  []*capture
+	inUse      chan struct{} // the lock: holds a value while the machine is being used
+	capturesMu sync.Mutex    // guards captures; taken after the lock, if both are needed
+	captures   []*capture
 }
 
 var _ raft.ConfigurationStore = (*applier)(nil)
 
-// tally counts what has been applied since the node started.
-type tally struct{ entries, commands, bytes atomic.Uint64 }
+// appliedCounts counts what has been applied since the node started. The compactor goes by it.
+type appliedCounts struct{ entries, commands, bytes atomic.Uint64 }
 
+// newApplier returns an applier for an empty machine. The caller must set its log, and may replace its callbacks.
 func newApplier(m Machine, h Hooks, onConfig func()) *applier {
 	a := &applier{machine: m, hooks: h, inUse: make(chan struct{}, 1), onConfig: onConfig, onMetadata: func(*format.Metadata) {}}
-	a.known = func([]byte) error { return nil }
+	a.checkCommand = func([]byte) error { return nil }
 	a.onHalt = func(error) {}
 	a.onCommit = func() {}
 	if a.typed, _ = m.(*replicatedMachine); a.typed != nil {
 		a.typed.halt = a.halt
-		a.typed.BeforeApply, a.hooks.BeforeApply = a.typed.hook(h.BeforeApply), nil // it runs between the commands of a batch
+		// One call of Machine.Apply executes a whole batch, so only the machine can run the hook before each command.
+		a.typed.BeforeApply, a.hooks.BeforeApply = a.typed.hook(h.BeforeApply), nil
 	}
 	if c, ok := m.(CommandChecker); ok {
-		a.known = c.CheckCommand
+		a.checkCommand = c.CheckCommand
 	}
 	a.applied.changed, a.appliedTerm.changed = make(chan struct{}), make(chan struct{})
 	return a
 }
 
-// Apply returns []byte for a command, [][]byte for a shared entry, an error or nil for
-// a restore, and the term (uint64) for this package's other entries.
-func (a *applier) Apply(l *raft.Log) any {
+// Apply applies a committed entry. It implements raft.FSM, and raft passes the result to the entry's future on the leader.
+// The type of the result depends on the kind of entry:
+//
+//   - a command: []byte
+//   - a proposal batch: [][]byte, with a result for each command
+//   - the final entry of a restore: an error, or nil
+//   - any other entry: its term, as a uint64
+//
+// Once the applier has halted, the result is raftnode.NotApplied, and the applied index stays where it is.
+func (a *applier) Apply(entry *raft.Log) any {
 	a.onCommit()
 	a.applying.Store(true)
 	defer a.applying.Store(false)
-	l = a.load(l)
-	a.exclusive()
-	defer a.release()
-	if a.whyHalted() != nil {
+	entry = a.resolveStub(entry)
+	a.lock()
+	defer a.unlock()
+	if a.haltErr() != nil {
 		return raftnode.NotApplied{}
 	}
-	a.metadata.Store(a.metadata.Load().WithOffsetOf(l))
-	var result any = l.Term
-	switch format.EntryKind(l) {
+	a.metadata.Store(a.metadata.Load().WithOffsetOf(entry))
+	var result any = entry.Term
+	switch format.EntryKind(entry) {
 	case format.EntryCommand:
-		result = a.command(l, l.Data)
+		result = a.applyCommand(entry, entry.Data)
 	case format.EntryProposalBatch:
-		result = a.shared(l)
+		result = a.applyBatch(entry)
 	case format.EntryMetadata, format.EntryMetadata2:
-		if c, err := format.DecodeMetadata(l.Data); err == nil {
-			if was := a.metadata.Load(); was != nil {
-				if c.Offsets = was.Offsets; was.EffectiveDataFormat() < c.EffectiveDataFormat() {
-					c.SwitchedAt = l.Index
+		if md, err := format.DecodeMetadata(entry.Data); err == nil {
+			if previous := a.metadata.Load(); previous != nil {
+				md.Offsets = previous.Offsets // only restores and no-op entries change them
+				if previous.EffectiveDataFormat() < md.EffectiveDataFormat() {
+					md.SwitchedAt = entry.Index
 				}
 			}
-			a.passFormat(l, c)
-			a.adopt(c)
+			a.announceFormat(entry, md)
+			a.setMetadata(md)
 		} else {
-			a.halt(fmt.Errorf("%w: log entry %d has metadata that this release cannot read", ErrTooOld, a.show(l.Index)))
+			a.halt(fmt.Errorf("%w: log entry %d has metadata that this release cannot read", ErrTooOld, a.externalIndex(entry.Index)))
 		}
 	case format.EntryNoOp:
-		a.parts.Store(nil)
+		a.restoreChunks.Store(nil) // a new epoch abandons any unfinished restore
 	case format.EntryRestoreChunk:
-		a.collect(l)
+		a.recordChunk(entry)
 	case format.EntryRestore:
-		result = a.replace(l)
+		result = a.applyRestore(entry)
 	default:
-		a.halt(fmt.Errorf("%w: log entry %d", ErrTooOld, a.show(l.Index)))
+		a.halt(fmt.Errorf("%w: log entry %d", ErrTooOld, a.externalIndex(entry.Index)))
 	}
-	if a.whyHalted() != nil {
+	if a.haltErr() != nil {
 		return raftnode.NotApplied{}
 	}
-	a.tally.entries.Add(1)
-	a.tally.bytes.Add(uint64(len(l.Data)))
-	a.advance(l.Term, l.Index)
+	a.counts.entries.Add(1)
+	a.counts.bytes.Add(uint64(len(entry.Data)))
+	a.advance(entry.Term, entry.Index)
 	return result
 }
 
-// load returns an entry from raft's queue with its data. If that cannot be read, it halts the applier.
-func (a *applier) load(queued *raft.Log) *raft.Log {
+// resolveStub returns an entry from raft's queue with its data; see workaround.ResolveStub. If the entry cannot be read, it
+// halts the applier and returns nil.
+func (a *applier) resolveStub(queued *raft.Log) *raft.Log {
 	entry, err := workaround.ResolveStub(a.log, queued)
 	if err != nil {
-		a.halt(fmt.Errorf("raftstore: cannot read the committed log entry %d: %w; restart the node", a.show(queued.Index), err))
+		a.halt(fmt.Errorf("raftstore: cannot read the committed log entry %d: %w; restart the node", a.externalIndex(queued.Index), err))
 	}
 	return entry
 }
 
-func (a *applier) command(l *raft.Log, data []byte) []byte {
-	if err := a.known(data); err != nil {
-		a.halt(fmt.Errorf("%w: log entry %d: %w", ErrTooOld, a.show(l.Index), err))
+// applyCommand passes one command of an entry to the machine, and returns its result. It halts the applier at a command
+// that this release does not know.
+func (a *applier) applyCommand(entry *raft.Log, data []byte) []byte {
+	if err := a.checkCommand(data); err != nil {
+		a.halt(fmt.Errorf("%w: log entry %d: %w", ErrTooOld, a.externalIndex(entry.Index), err))
 		return nil
 	}
-	e := Entry{Index: a.show(l.Index), Term: l.Term, Data: data}
+	e := Entry{Index: a.externalIndex(entry.Index), Term: entry.Term, Data: data}
 	if a.hooks.BeforeApply != nil {
 		a.hooks.BeforeApply(e)
 	}
-	a.tally.commands.Add(uint64(a.count(data)))
-	a.noteWork(e)
+	a.counts.commands.Add(uint64(a.countCommands(data)))
+	a.recordActivity(e)
 	return a.machine.Apply(e)
 }
 
-func (a *applier) shared(l *raft.Log) [][]byte {
-	results := make([][]byte, 0, proposal.ListLen(l.Data))
-	for rest := l.Data; len(rest) > 0 && a.whyHalted() == nil; {
+// applyBatch applies the commands of an entry of the kind format.EntryProposalBatch in order, and returns their results.
+func (a *applier) applyBatch(entry *raft.Log) [][]byte {
+	results := make([][]byte, 0, proposal.ListLen(entry.Data))
+	for rest := entry.Data; len(rest) > 0 && a.haltErr() == nil; {
 		command, more, ok := proposal.CutList(rest)
 		if !ok {
-			a.halt(fmt.Errorf("log entry %d: %w", a.show(l.Index), errCutOff))
+			a.halt(fmt.Errorf("log entry %d: %w", a.externalIndex(entry.Index), errTruncatedList))
 			break
 		}
-		results, rest = append(results, a.command(l, command)), more
+		results, rest = append(results, a.applyCommand(entry, command)), more
 	}
 	return results
 }
 
-// count returns how many of the program's commands one call of Machine.Apply executes.
-func (a *applier) count(data []byte) int {
+// countCommands returns how many of the program's commands one call of Machine.Apply executes. For a Replicated, data may
+// be a whole batch of its sender.
+func (a *applier) countCommands(data []byte) int {
 	if a.typed == nil {
 		return 1
 	}
 	return typed.CountCommands(data)
 }
 
-// passFormat tells a Replicated of format 2. It goes through Apply, because an offline command may have wrapped the machine.
-func (a *applier) passFormat(l *raft.Log, c *format.Metadata) {
-	if c.DataFormat >= format.DataFormat2 {
-		a.machine.Apply(Entry{Index: a.show(l.Index), Term: l.Term, Data: []byte(typed.FormatSwitchEntry)})
+// announceFormat tells the machine of a Replicated that the cluster has data format 2. The notice goes through Apply,
+// because an offline command may have wrapped the machine.
+func (a *applier) announceFormat(entry *raft.Log, md *format.Metadata) {
+	if md.DataFormat >= format.DataFormat2 {
+		a.machine.Apply(Entry{Index: a.externalIndex(entry.Index), Term: entry.Term, Data: []byte(typed.FormatSwitchEntry)})
 	}
 }
 
-func (a *applier) adopt(c *format.Metadata) {
-	a.metadata.Store(c)
-	a.onMetadata(c)
+// setMetadata installs the metadata from an entry or a snapshot.
+func (a *applier) setMetadata(md *format.Metadata) {
+	a.metadata.Store(md)
+	a.onMetadata(md)
 }
 
-// advance records the entry that the state has reached.
+// advance records that the state has reached an entry, and wakes whoever waits for that. The caller holds the lock. The
+// watermarks move only after the machine has finished the entry, because a linearizable read may go ahead as soon as they
+// do.
 func (a *applier) advance(term, index uint64) {
 	offset := a.metadata.Load().Offset().Add
-	if offset != a.shown.Load()-a.applied.get() {
+	if offset != a.externalApplied.Load()-a.applied.get() { // the offset has changed
 		a.machine.Apply(offsetNotice(index, offset))
 	}
 	if a.typed != nil {
@@ -204,62 +231,72 @@ func (a *applier) advance(term, index uint64) {
 		}
 		a.typed.FinishIndex(index)
 	}
-	a.shown.Store(index + offset)
+	a.externalApplied.Store(index + offset)
 	a.applied.set(index)
 	a.appliedTerm.set(term)
 	a.serveCaptures()
 }
 
-// StoreConfiguration is called for each committed membership change.
+// StoreConfiguration implements raft.ConfigurationStore. Raft calls it instead of Apply for each committed change of
+// members.
 func (a *applier) StoreConfiguration(index uint64, _ raft.Configuration) {
-	a.exclusive()
-	defer a.release()
-	if a.whyHalted() == nil {
-		a.advance(a.appliedTerm.get(), index) // a leader's first entry is never a configuration
+	a.lock()
+	defer a.unlock()
+	if a.haltErr() == nil {
+		// Raft does not pass the term. Keeping the previous one is safe, because a leader's first entry is never a change
+		// of members.
+		a.advance(a.appliedTerm.get(), index)
 	}
 	a.onConfig()
 }
 
-// progress grows while commands or entries are being applied.
+// progress returns a number that changes while entries are being applied, even within one long entry.
 func (a *applier) progress() uint64 {
-	n := a.tally.commands.Load() + a.applied.get()
+	n := a.counts.commands.Load() + a.applied.get()
 	if a.typed != nil {
 		n += a.typed.Stats.ApplySteps.Load()
 	}
 	return n
 }
 
+// halt stops the applier for good because of err. Only the first call has an effect.
 func (a *applier) halt(err error) {
 	if a.halted.CompareAndSwap(nil, &err) {
 		a.onHalt(err)
 	}
 }
 
-func (a *applier) whyHalted() error {
+// haltErr returns why the applier has halted, or nil.
+func (a *applier) haltErr() error {
 	if err := a.halted.Load(); err != nil {
 		return *err
 	}
 	return nil
 }
 
+// Snapshot captures the state for raft, which persists it later on another goroutine. It implements raft.FSM.
 func (a *applier) Snapshot() (raft.FSMSnapshot, error) {
-	a.exclusive()
-	defer a.release()
-	if err := a.whyHalted(); err != nil {
+	a.lock()
+	defer a.unlock()
+	if err := a.haltErr(); err != nil {
 		return nil, err
 	}
-	if a.parts.Load() != nil && a.stopping != nil { // offline, an unfinished restore is dropped
-		a.disturbed.Add(1)
+	// A snapshot between the chunks of a restore would let raft compact the earlier ones before the final entry reads them.
+	// Offline, an unfinished restore is dropped instead.
+	if a.restoreChunks.Load() != nil && a.stopping != nil {
+		a.abortedSnapshots.Add(1)
 		return nil, errors.New("raftstore: cannot take a snapshot while a restore is in progress")
 	}
 	s, err := a.snapshotState()
 	if err != nil {
 		return nil, err
 	}
-	a.snapshot = workaround.NewSnapshot(&machineSnapshot{s: s, metadata: a.metadata.Load(), stopping: a.stopping})
+	a.snapshot = workaround.NewSnapshot(&machineSnapshot{state: s, metadata: a.metadata.Load(), stopping: a.stopping})
 	return a.snapshot, nil
 }
 
+// snapshotState captures the machine's state: through the rebuilder if there is one and its latest copy was usable, or else
+// directly.
 func (a *applier) snapshotState() (Snapshot, error) {
 	if a.rebuilder != nil && !a.rebuilder.failed.Swap(false) {
 		return a.rebuilder.snapshot(), nil
@@ -273,7 +310,8 @@ func (a *applier) snapshotState() (Snapshot, error) {
 	return s, nil
 }
 
-// snapshotCause returns the machine's own error if that is the cause of err. raft keeps only its text.
+// snapshotCause returns the machine's own error if that is the cause of err, and otherwise err. It compares texts, because
+// raft does not wrap the error.
 func (a *applier) snapshotCause(err error) error {
 	if cause := a.snapshotErr.Load(); cause != nil && strings.HasSuffix(err.Error(), (*cause).Error()) {
 		return *cause
@@ -281,85 +319,91 @@ func (a *applier) snapshotCause(err error) error {
 	return err
 }
 
+// machineSnapshot is a Snapshot of the machine, together with the cluster's metadata at the same index. It implements
+// raft.FSMSnapshot.
 type machineSnapshot struct {
-	s        Snapshot
+	state    Snapshot
 	metadata *format.Metadata
 	stopping <-chan struct{}
 }
 
-// Persist leaves it to raft to close or cancel the sink.
+// Persist writes the header and the state. It leaves it to raft to close or cancel the sink.
 func (s *machineSnapshot) Persist(sink raft.SnapshotSink) error {
 	var w io.Writer = sink
-	_, ofCopy := s.s.(laterSnapshot)  // resting would keep the second copy of the state in memory for longer
-	if s.stopping != nil && !ofCopy { // offline, there is no need to pace
+	// Don't pace a snapshot of the rebuilder, which would keep the second copy of the state in memory for longer. Offline,
+	// there are no clients to make way for.
+	_, ofCopy := s.state.(lazySnapshot)
+	if s.stopping != nil && !ofCopy {
 		w = &pacedWriter{w: sink, stopping: s.stopping, since: time.Now()}
 	}
 	return format.WriteSnapshot(w, s.metadata, func(w io.Writer) error {
-		_, err := s.s.WriteTo(w)
+		_, err := s.state.WriteTo(w)
 		return err
 	})
 }
 
-func (s *machineSnapshot) Release() { s.s.Release() }
+func (s *machineSnapshot) Release() { s.state.Release() }
 
-// Restore reads what machineSnapshot.Persist wrote, with the position filled in by
-// storage.SnapshotStore.Open.
+// Restore replaces the state with one of raft's snapshots, at startup or when the leader has sent one. It implements
+// raft.FSM. It reads what machineSnapshot.Persist wrote, with the position filled in by storage.SnapshotStore.Open.
 func (a *applier) Restore(rc io.ReadCloser) error {
 	defer rc.Close()
-	a.exclusive()
-	defer a.release()
-	if err := a.whyHalted(); err != nil {
+	a.lock()
+	defer a.unlock()
+	if err := a.haltErr(); err != nil {
 		return err
 	}
-	h, state, err := format.OpenSnapshot(rc)
+	header, state, err := format.OpenSnapshot(rc)
 	if err != nil {
 		return err
 	}
-	if err := a.restoreMachine(state, h.Index); err != nil {
-		if errors.Is(err, ErrDataLoss) { // raft would try an older snapshot, or fetch this one forever
-			a.halt(fmt.Errorf("the snapshot at log entry %d: %w", h.Metadata.ExternalIndex(h.Index), err))
+	if err := a.restoreMachine(state, header.Index); err != nil {
+		if errors.Is(err, ErrDataLoss) { // without a halt, raft would try an older snapshot, or fetch this one forever
+			a.halt(fmt.Errorf("the snapshot at log entry %d: %w", header.Metadata.ExternalIndex(header.Index), err))
 		}
 		a.restoreErr = err
 		return err
 	}
-	if h.Metadata != nil {
-		a.adopt(h.Metadata)
+	if header.Metadata != nil {
+		a.setMetadata(header.Metadata)
 	}
-	a.parts.Store(nil)
-	a.restored.Add(1)
+	a.restoreChunks.Store(nil)
+	a.restores.Add(1)
 	if a.snapshot != nil {
-		a.disturbed.Add(a.snapshot.AbortOrWait())
+		a.abortedSnapshots.Add(a.snapshot.AbortOrWait())
 	}
-	a.advance(h.Term, h.Index)
+	a.advance(header.Term, header.Index)
 	a.onConfig()
 	return nil
 }
 
-// restoreMachine replaces the machine's state with the one at an index.
+// restoreMachine replaces the machine's state with the one at an index, from a snapshot or an archive.
 func (a *applier) restoreMachine(state io.Reader, index uint64) error {
 	if a.typed != nil {
-		a.typed.clock.replacing(index)
+		a.typed.clock.beforeRestore(index)
 	}
 	return a.machine.Restore(state)
 }
 
-// hasWork reports whether the state may hold something that a user has put there.
-func (a *applier) hasWork() bool {
+// hasUserData reports whether the state may hold something that a user has put there.
+func (a *applier) hasUserData() bool {
 	if m, ok := a.machine.(commandset.WorkHolder); ok {
 		return m.HasWork()
 	}
-	return a.work.Load() != nil || a.restored.Load() > 0
+	return a.activity.Load() != nil || a.restores.Load() > 0
 }
 
-// noteWork is called before a command is applied.
-func (a *applier) noteWork(e Entry) {
+// recordActivity is called before a command is applied. It records the first command of each term that is not housekeeping,
+// and every reinstatement. From these, package membership tells whether the cluster has really been in use.
+func (a *applier) recordActivity(e Entry) {
 	m, ok := a.machine.(commandset.Housekeeper)
 	reinstates := ok && m.IsReinstatement(e.Data)
-	if w := a.work.Load(); reinstates || ((w == nil || w.Term < e.Term) && !a.isHousekeeping(e.Data)) {
-		a.work.Store(&membership.Activity{Term: e.Term, At: time.Now(), Reinstates: reinstates})
+	if w := a.activity.Load(); reinstates || ((w == nil || w.Term < e.Term) && !a.isHousekeeping(e.Data)) {
+		a.activity.Store(&membership.Activity{Term: e.Term, At: time.Now(), Reinstates: reinstates})
 	}
 }
 
+// isHousekeeping reports whether the nodes have written a command on their own, rather than for a user.
 func (a *applier) isHousekeeping(command []byte) bool {
 	if m, ok := a.machine.(commandset.Housekeeper); ok {
 		return m.IsHousekeeping(command)
@@ -367,12 +411,12 @@ func (a *applier) isHousekeeping(command []byte) bool {
 	return a.typed != nil && typed.IsKindsEntry(command)
 }
 
-// exclusive waits until nobody else uses the machine. The caller must then call release.
-func (a *applier) exclusive() { a.inUse <- struct{}{} }
-func (a *applier) release()   { <-a.inUse }
+// lock waits for exclusive use of the machine. The caller must then call unlock.
+func (a *applier) lock()   { a.inUse <- struct{}{} }
+func (a *applier) unlock() { <-a.inUse }
 
-// acquire is like exclusive, but gives up when ctx ends.
-func (a *applier) acquire(ctx context.Context) error {
+// lockContext is like lock, but gives up when ctx ends.
+func (a *applier) lockContext(ctx context.Context) error {
 	select {
 	case a.inUse <- struct{}{}:
 		return nil
@@ -381,33 +425,36 @@ func (a *applier) acquire(ctx context.Context) error {
 	}
 }
 
-// capture is a request for the state exactly at a log index.
+// capture is a request for the state at exactly one log index. Verify uses it to compare all nodes at the same index.
 type capture struct {
 	index uint64
-	take  func() (Snapshot, error)
-	done  chan struct{} // closed when the rest is set
+	take  func() (Snapshot, error) // called with the applier's lock held
+	done  chan struct{}            // closed when state and err are set
 
 	state Snapshot // nil if the node has passed the index
 	err   error
 }
 
-// captureAt waits until the machine reaches an index, and calls take there. It returns nil if the machine has passed it.
+// captureAt waits until the machine has reached an index, and calls take before the next entry is applied. It returns nil
+// and no error if the machine has already passed that index.
 func (a *applier) captureAt(ctx context.Context, index uint64, take func() (Snapshot, error)) (Snapshot, error) {
 	c := &capture{index: index, take: take, done: make(chan struct{})}
-	if err := a.acquire(ctx); err != nil {
+	if err := a.lockContext(ctx); err != nil {
 		return nil, err
 	}
-	a.capturing.Lock()
+	a.capturesMu.Lock()
 	a.captures = append(a.captures, c)
-	a.capturing.Unlock()
+	a.capturesMu.Unlock()
 	a.serveCaptures()
-	a.release()
+	a.unlock()
 
 	select {
 	case <-c.done:
 	case <-ctx.Done():
-		a.capturing.Lock()
-		defer a.capturing.Unlock()
+		a.capturesMu.Lock()
+		defer a.capturesMu.Unlock()
+		// If the capture is no longer listed, it was served just now. Return it then, so that the caller releases the
+		// snapshot.
 		if i := slices.Index(a.captures, c); i >= 0 {
 			a.captures = slices.Delete(a.captures, i, i+1)
 			return nil, ctx.Err()
@@ -416,16 +463,16 @@ func (a *applier) captureAt(ctx context.Context, index uint64, take func() (Snap
 	return c.state, c.err
 }
 
-// serveCaptures completes the captures that are due. The caller has exclusive use of the machine.
+// serveCaptures completes the captures whose index has been reached or passed. The caller holds the lock.
 func (a *applier) serveCaptures() {
-	a.capturing.Lock()
-	defer a.capturing.Unlock()
+	a.capturesMu.Lock()
+	defer a.capturesMu.Unlock()
 	a.captures = slices.DeleteFunc(a.captures, func(c *capture) bool {
 		applied := a.applied.get()
 		if applied < c.index {
 			return false
 		}
-		if c.err = a.whyHalted(); c.err == nil && applied == c.index {
+		if c.err = a.haltErr(); c.err == nil && applied == c.index {
 			c.state, c.err = c.take()
 		}
 		close(c.done)
@@ -433,30 +480,33 @@ func (a *applier) serveCaptures() {
 	})
 }
 
-// position is an increasing number that callers can wait for.
-type position struct {
+// watermark is a log index or a term that goroutines can wait for. Moving it takes no lock unless somebody is waiting. Its
+// owner must create the channel changed.
+type watermark struct {
 	value   atomic.Uint64
 	waiters atomic.Int32
-	mu      sync.Mutex
+	mu      sync.Mutex    // guards changed
 	changed chan struct{} // closed and replaced when value changes and somebody is waiting
 }
 
-func (p *position) get() uint64 { return p.value.Load() }
+func (p *watermark) get() uint64 { return p.value.Load() }
 
-func (p *position) set(v uint64) {
+// set moves the watermark to v. Calls must not overlap.
+func (p *watermark) set(v uint64) {
 	p.value.Store(v)
 	p.notify()
 }
 
-// raise is like set for concurrent callers, of whom the highest wins.
-func (p *position) raise(v uint64) {
+// raise moves the watermark up to v, unless it is already higher. It is safe for concurrent use.
+func (p *watermark) raise(v uint64) {
 	for old := p.get(); old < v && !p.value.CompareAndSwap(old, v); {
 		old = p.get()
 	}
 	p.notify()
 }
 
-func (p *position) notify() {
+// notify wakes the waiters, if there are any.
+func (p *watermark) notify() {
 	if p.waiters.Load() == 0 {
 		return
 	}
@@ -466,8 +516,9 @@ func (p *position) notify() {
 	p.mu.Unlock()
 }
 
-// wait returns once the position is at least v.
-func (p *position) wait(ctx context.Context, v uint64, closed <-chan struct{}) error {
+// wait returns nil once the watermark is at least v. It fails if ctx ends first, or with ErrClosed if closed, which may be
+// nil, is closed.
+func (p *watermark) wait(ctx context.Context, v uint64, closed <-chan struct{}) error {
 	if p.get() >= v {
 		return nil
 	}

@@ -19,11 +19,23 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
-// An archive is a portable snapshot: magic number, data format, length and JSON of
-// ArchiveMeta, the state as the machine wrote it, and the SHA-256 of everything
-// before. If the node has keys, all of it is encrypted; but see labeledWriter.
+// An archive is a portable snapshot, which is the format of backups. It has these parts:
+//
+//	magic       7 bytes, archiveMagic
+//	format      1 byte, the data format of the state
+//	length      4 bytes, big-endian, of the description
+//	description the ArchiveMeta, as JSON
+//	state       ArchiveMeta.Size bytes, as the machine wrote them
+//	checksum    the SHA-256 of everything before it
+//	trailer     optional; see TrailerWriter
+//
+// The first four parts are the head. If the node has keys, the whole archive is encrypted, and a copy of the head precedes
+// it in plain text; see labeledWriter.
+
+// archiveMagic begins every unencrypted archive.
 var archiveMagic = [7]byte{'R', 'S', 'A', 'R', 'C', 'H', 0}
 
+// maxArchiveMeta limits the description, in bytes, so that a damaged length cannot cause a huge allocation.
 const maxArchiveMeta = 64 << 10
 
 // ArchiveMeta describes an archive.
@@ -59,12 +71,13 @@ type ArchiveContents struct {
 	OmittedBits uint64 `json:"omittedBits,omitempty"`
 }
 
-// setCluster copies what an archive says about its cluster, and adds the offset to Index. c may be nil.
-func (m *ArchiveMeta) setCluster(c *format.Metadata) {
-	if c != nil {
-		m.Cluster, m.Version = c.Cluster, c.Version
-		m.Index, m.RestoredAt = c.ExternalIndex(m.Index), c.ExternalIndex(c.RestoredAt)
-		m.DataFormat = c.DataFormat
+// setCluster fills in what the archive says about its cluster, and turns m.Index from raft's index into an external one. md
+// may be nil.
+func (m *ArchiveMeta) setCluster(md *format.Metadata) {
+	if md != nil {
+		m.Cluster, m.Version = md.Cluster, md.Version
+		m.Index, m.RestoredAt = md.ExternalIndex(m.Index), md.ExternalIndex(md.RestoredAt)
+		m.DataFormat = md.DataFormat
 	}
 }
 
@@ -81,6 +94,7 @@ func WriteArchive(w io.Writer, meta ArchiveMeta, state io.WriterTo) error {
 	})
 }
 
+// writeArchive writes an unencrypted archive up to its checksum. state must write exactly meta.Size bytes.
 func writeArchive(w io.Writer, meta ArchiveMeta, state func(io.Writer) error) error {
 	if meta.DataFormat > format.DataFormat2 {
 		return fmt.Errorf("%w: DataFormat %d; use that of the archive which the state is from", ErrWrongVersion, meta.DataFormat)
@@ -103,15 +117,15 @@ func writeArchive(w io.Writer, meta ArchiveMeta, state func(io.Writer) error) er
 	return err
 }
 
-// writeSnapshot writes one of raft's snapshots as an archive. out has what the snapshot does not say.
+// writeSnapshot writes one of raft's snapshots as an archive. out has the fields that the snapshot cannot supply.
 func writeSnapshot(w io.Writer, out ArchiveMeta, meta *raft.SnapshotMeta, state io.Reader) error {
-	h, state, err := format.OpenSnapshot(state)
+	header, state, err := format.OpenSnapshot(state)
 	if err != nil {
 		return err
 	}
 	out.Index, out.Term = meta.Index, meta.Term
-	out.Size = meta.Size - h.Overhead()
-	out.setCluster(h.Metadata)
+	out.Size = meta.Size - header.Overhead()
+	out.setCluster(header.Metadata)
 	return writeArchive(w, out, func(w io.Writer) error {
 		n, err := io.Copy(w, state)
 		if err == nil && n != out.Size {
@@ -121,12 +135,12 @@ func writeSnapshot(w io.Writer, out ArchiveMeta, meta *raft.SnapshotMeta, state 
 	})
 }
 
-// labeledWriter encrypts an archive, and repeats its head in plain text. So a backup script without the key can tell
-// whether one archive may replace another. The first Write must be the head.
+// labeledWriter encrypts an archive, and repeats its head in plain text as a label. That lets a backup script without the
+// key tell whether one archive may replace another. The first Write must be exactly the head.
 type labeledWriter struct {
 	keys *crypt.Keyring
 	to   io.Writer
-	out  io.WriteCloser
+	out  io.WriteCloser // encrypts into to; nil until the first Write
 }
 
 func (w *labeledWriter) Write(p []byte) (_ int, err error) {
@@ -138,6 +152,7 @@ func (w *labeledWriter) Write(p []byte) (_ int, err error) {
 	return w.out.Write(p)
 }
 
+// Close ends the encrypted stream, but does not close the underlying writer. It must follow a successful Write.
 func (w *labeledWriter) Close() error { return w.out.Close() }
 
 // ReadArchive verifies an archive and copies its state to state. If both are
@@ -182,6 +197,8 @@ func DecryptArchive(r io.Reader, keyFile string) (_ io.Reader, err error) {
 	return decryptArchive(keys, r)
 }
 
+// decryptArchive returns the plain text of an archive, which need not be encrypted. Any error but a missing key is an
+// ErrBadSnapshot.
 func decryptArchive(keys *crypt.Keyring, in io.Reader) (io.Reader, error) {
 	plain, err := keys.Reader(in)
 	if err != nil && !errors.As(err, new(*errs.KeyError)) {
@@ -190,6 +207,8 @@ func decryptArchive(keys *crypt.Keyring, in io.Reader) (io.Reader, error) {
 	return plain, err
 }
 
+// readEncryptedArchive is readArchive for an archive that may be encrypted. If the archive is valid and trailer is not nil,
+// it then passes the rest to trailer.
 func readEncryptedArchive(keys *crypt.Keyring, in io.Reader, state io.Writer, machine string, trailer TrailerReader) (ArchiveMeta, error) {
 	plain, err := decryptArchive(keys, in)
 	if err != nil {
@@ -202,6 +221,8 @@ func readEncryptedArchive(keys *crypt.Keyring, in io.Reader, state io.Writer, ma
 	return meta, err
 }
 
+// readArchive copies the state of an unencrypted archive to state, and verifies the checksum. It reads nothing beyond the
+// checksum. The copy is valid only if the error is nil.
 func readArchive(r io.Reader, state io.Writer, machine string) (ArchiveMeta, error) {
 	sum := sha256.New()
 	in := io.TeeReader(r, sum)
@@ -212,7 +233,7 @@ func readArchive(r io.Reader, state io.Writer, machine string) (ArchiveMeta, err
 	if machine != "" && meta.Machine != "" && machine != meta.Machine {
 		return meta, fmt.Errorf("%w: it is from machine %q, not %q", ErrBadSnapshot, meta.Machine, machine)
 	}
-	out := &watchedWriter{to: state}
+	out := &errTrackingWriter{to: state}
 	_, err = io.CopyN(out, in, meta.Size)
 	switch {
 	case out.err != nil: // a full disk says nothing about the archive
@@ -220,12 +241,12 @@ func readArchive(r io.Reader, state io.Writer, machine string) (ArchiveMeta, err
 	case err != nil:
 		return meta, fmt.Errorf("%w: truncated: %w", ErrBadSnapshot, err)
 	}
-	return meta, checkSum(r, sum)
+	return meta, verifyChecksum(r, sum)
 }
 
-// readArchiveHead reads what precedes the state.
+// readArchiveHead reads and validates everything that precedes the state.
 func readArchiveHead(in io.Reader) (meta ArchiveMeta, _ error) {
-	var head [12]byte
+	var head [12]byte // magic (7), data format (1), length of the description (4)
 	if _, err := io.ReadFull(in, head[:]); err != nil {
 		return meta, fmt.Errorf("%w: too short: %w", ErrBadSnapshot, err)
 	}
@@ -246,7 +267,8 @@ func readArchiveHead(in io.Reader) (meta ArchiveMeta, _ error) {
 	return meta, nil
 }
 
-func checkSum(r io.Reader, sum hash.Hash) error {
+// verifyChecksum reads an archive's checksum from r, and compares it with sum.
+func verifyChecksum(r io.Reader, sum hash.Hash) error {
 	var want [sha256.Size]byte
 	if _, err := io.ReadFull(r, want[:]); err != nil {
 		return fmt.Errorf("%w: truncated: %w", ErrBadSnapshot, err)
@@ -257,13 +279,14 @@ func checkSum(r io.Reader, sum hash.Hash) error {
 	return nil
 }
 
-// watchedWriter remembers the error of its latest write.
-type watchedWriter struct {
+// errTrackingWriter remembers the error of its latest write, so that the caller of io.Copy can tell it from an error in
+// reading.
+type errTrackingWriter struct {
 	to  io.Writer
 	err error
 }
 
-func (w *watchedWriter) Write(p []byte) (n int, _ error) {
+func (w *errTrackingWriter) Write(p []byte) (n int, _ error) {
 	n, w.err = w.to.Write(p)
 	return n, w.err
 }

@@ -18,10 +18,17 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
+// A backup is normally one of raft's snapshots, taken for the purpose and converted into an archive (see archive.go). A
+// node whose disk is full can neither write a snapshot nor follow the log. But its backups usually go to another disk, and
+// are never more needed. Such a node therefore fetches the leader's state, or encodes its own in memory.
+//
+// In every case, the state includes all commands that were acknowledged before the backup began. If the node cannot be sure
+// of that, the backup fails, because an outdated one would replace better ones.
+
 // archiver takes the snapshots for backups, and writes their archives.
 type archiver struct {
 	*Store
-	snapshotFailure atomic.Pointer[error] // of the latest snapshot for an archive
+	snapshotFailure atomic.Pointer[error] // the outcome of the latest snapshot for a backup; see Sidecar.SnapshotFailure
 }
 
 // SaveSnapshot writes the state to w as an archive, which RestoreSnapshot can
@@ -32,6 +39,7 @@ func (s *Store) SaveSnapshot(ctx context.Context, w io.Writer) error {
 	return s.Sidecar().SaveSnapshot(ctx, w, nil)
 }
 
+// saveSnapshot implements SaveSnapshot and its variants in Sidecar.
 func (ar *archiver) saveSnapshot(ctx context.Context, w io.Writer, describe ArchiveDescriber) (err error) {
 	defer exportError(&err)
 	if !ar.node.Gate.Enter() {
@@ -59,11 +67,12 @@ func (ar *archiver) saveSnapshot(ctx context.Context, w io.Writer, describe Arch
 	return out.Close()
 }
 
-// archiveSource is a state that is ready to be written as an archive.
+// archiveSource is a state that is ready to be written as an unencrypted archive. Its user calls write at most once, and
+// then close.
 type archiveSource struct {
 	write   func(io.Writer, ArchiveContents) error
 	close   func()
-	fetched []byte // the state, if it is from another node
+	fetched []byte // the encoded state if it is from another node, or else nil
 }
 
 // openArchive returns a state that includes everything acknowledged so far.
@@ -78,7 +87,8 @@ func (ar *archiver) openArchive(ctx context.Context) (archiveSource, error) {
 	if ctx.Err() == nil { // a caller that gives up says nothing about the disk
 		ar.snapshotFailure.Store(new(err)) // a copy, because err is assigned again below
 	}
-	if err != nil && ctx.Err() == nil && ar.node.Gate.Ctx.Err() == nil && ar.applier.snapshotErr.Load() == nil { // the disk may be full
+	// If neither the caller, nor a shutdown, nor the machine has caused the failure, the disk may be full.
+	if err != nil && ctx.Err() == nil && ar.node.Gate.Ctx.Err() == nil && ar.applier.snapshotErr.Load() == nil {
 		return ar.archiveFromMemory(ctx)
 	}
 	if err != nil {
@@ -96,18 +106,19 @@ func (ar *archiver) openArchive(ctx context.Context) (archiveSource, error) {
 	}, nil
 }
 
-// takeSnapshot makes raft take a snapshot and returns the id of the newest one.
+// takeSnapshot makes raft take a snapshot, and returns the id of the newest one. It tries again if the snapshot was aborted
+// by a restore, or because the rebuilder's copy was unusable.
 func (ar *archiver) takeSnapshot(ctx context.Context) (string, error) {
 	for {
-		disturbed, applied := ar.applier.disturbed.Load(), ar.applier.applied.get()
+		aborted, applied := ar.applier.abortedSnapshots.Load(), ar.applier.applied.get()
 		err := ar.node.AwaitRequest(ctx, func() error { return ar.node.WaitFuture(ar.node.Raft.Snapshot()) })
 		if err == nil || errors.Is(err, raft.ErrNothingNewToSnapshot) {
 			break
 		}
-		if ctx.Err() != nil || ar.applier.disturbed.Load() == disturbed {
+		if ctx.Err() != nil || ar.applier.abortedSnapshots.Load() == aborted {
 			return "", ar.applier.snapshotCause(err)
 		}
-		if ar.applier.parts.Load() != nil { // until the restore ends, every snapshot is refused
+		if ar.applier.restoreChunks.Load() != nil { // until the restore ends, every snapshot is refused
 			if err := ar.applier.applied.wait(ctx, applied+1, ar.node.Closing); err != nil {
 				return "", err
 			}
@@ -123,26 +134,25 @@ func (ar *archiver) takeSnapshot(ctx context.Context) (string, error) {
 	return list[0].ID, nil
 }
 
-// A node whose disk is full can neither write a snapshot nor follow the log. But its backups usually go to another disk,
-// and are never more needed. They must not be outdated, or they would replace better ones.
+// archiveTimeout is how long the transfer of a state between members may take.
+const archiveTimeout = 10 * time.Minute
 
-// archiveLimit is how long the transfer of a state between members may take.
-const archiveLimit = 10 * time.Minute
-
-// archiveWithoutDisk returns the leader's state, or this node's own if the cluster has stopped there.
+// archiveWithoutDisk is openArchive for a node that cannot write its log. It returns the leader's state. If no other node
+// is known to lead, it returns this node's own state, provided that nothing was acknowledged beyond it.
 func (ar *archiver) archiveWithoutDisk(ctx context.Context) (archiveSource, error) {
 	if leader, err := ar.forwarder.otherLeader(); err == nil {
 		return ar.fetchArchive(ctx, leader)
 	}
-	if !ar.hasEverything(ctx) {
+	if !ar.hasAllAcknowledged(ctx) {
 		return archiveSource{}, fmt.Errorf("%w: this node may be missing recent commands, because %s", ErrNoLeader, ar.storage.Problem())
 	}
 	return ar.archiveFromMemory(ctx)
 }
 
-// hasEverything reports whether this node has applied every acknowledged command. A majority has stored each, so that is
-// the case if a majority has nothing beyond what this node has applied.
-func (ar *archiver) hasEverything(ctx context.Context) bool {
+// hasAllAcknowledged reports whether this node is known to have applied every acknowledged command. Each such command is
+// stored on a majority, and any two majorities overlap. So it is enough that the logs of a majority end no later than what
+// this node has applied.
+func (ar *archiver) hasAllAcknowledged(ctx context.Context) bool {
 	own := ar.node.Position()
 	if ar.node.Raft.AppliedIndex() < own.Index || ar.membership.CheckAdmitted() != nil {
 		return false
@@ -156,23 +166,23 @@ func (ar *archiver) hasEverything(ctx context.Context) bool {
 			agreeing++
 			continue
 		}
-		r, err := ar.peers.Call(ctx, raftnode.PeerOf(srv), "Position", wire.Request{})
+		reply, err := ar.peers.Call(ctx, raftnode.PeerOf(srv), "Position", wire.Request{})
 		// A node with an empty log may have lost its data. A failed call has index 0 too, so that check also covers err.
-		if err == nil && r.Index > 0 && !own.Before(format.Position{Term: r.Term, Index: r.Index}) {
+		if err == nil && reply.Index > 0 && !own.Before(format.Position{Term: reply.Term, Index: reply.Index}) {
 			agreeing++
 		}
 	}
 	return agreeing > len(voters)/2
 }
 
-// archiveFromMemory returns the state that this node has applied. Commands wait while it is encoded.
+// archiveFromMemory encodes the state that this node has applied, without using the disk. No command is applied meanwhile.
 func (ar *archiver) archiveFromMemory(ctx context.Context) (archiveSource, error) {
 	a := ar.applier
-	if err := a.acquire(ctx); err != nil {
+	if err := a.lockContext(ctx); err != nil {
 		return archiveSource{}, err
 	}
-	defer a.release()
-	if err := a.whyHalted(); err != nil {
+	defer a.unlock()
+	if err := a.haltErr(); err != nil {
 		return archiveSource{}, err
 	}
 	snapshot, err := a.machine.Snapshot()
@@ -189,6 +199,7 @@ func (ar *archiver) archiveFromMemory(ctx context.Context) (archiveSource, error
 	return archiveOf(meta, state.Bytes()), nil
 }
 
+// archiveOf returns the archiveSource for a state that is already encoded in memory.
 func archiveOf(meta ArchiveMeta, state []byte) archiveSource {
 	return archiveSource{
 		write: func(w io.Writer, c ArchiveContents) error {
@@ -199,8 +210,9 @@ func archiveOf(meta ArchiveMeta, state []byte) archiveSource {
 	}
 }
 
+// fetchArchive receives the leader's state into memory, and verifies it. The other end is serveArchive.
 func (ar *archiver) fetchArchive(ctx context.Context, leader raftnode.Peer) (archiveSource, error) {
-	ctx, cancel := context.WithTimeout(ctx, archiveLimit)
+	ctx, cancel := context.WithTimeout(ctx, archiveTimeout)
 	defer cancel()
 	var state bytes.Buffer
 	var meta ArchiveMeta
@@ -210,7 +222,7 @@ func (ar *archiver) fetchArchive(ctx context.Context, leader raftnode.Peer) (arc
 		defer context.AfterFunc(ctx, func() { conn.Close() })()
 		meta, err = readArchive(conn, &state, ar.cfg.MachineName)
 	}
-	if err != nil { // not wrapped, because the caller has no archive that could be bad
+	if err != nil { // don't wrap an ErrBadSnapshot: the caller has passed no archive
 		return archiveSource{}, fmt.Errorf("%w: this node is behind, and %s did not send its state: %v", ErrNoLeader, leader.ID, err.Error())
 	}
 	archive := archiveOf(meta, state.Bytes())
@@ -218,17 +230,18 @@ func (ar *archiver) fetchArchive(ctx context.Context, leader raftnode.Peer) (arc
 	return archive, nil
 }
 
-// serveArchive sends the state to a member that cannot write its log.
+// serveArchive sends this node's state to a member that cannot write its log. To decline, it sends nothing.
 func (ar *archiver) serveArchive(conn net.Conn, from string) {
 	if !ar.node.Gate.Enter() {
 		return
 	}
 	defer ar.node.Gate.Leave()
-	// If this node's disk fails too, it must not pass the request on. openArchive itself never returns an outdated state.
-	if ar.storage.Problem() != "" || ar.verifier.findings.of(ar.cfg.NodeID) != "" {
+	// If this node's disk fails too, openArchive would pass the request on. And a state that was found to differ from the
+	// others' must not become a backup.
+	if ar.storage.Problem() != "" || ar.verifier.findings.problemOf(ar.cfg.NodeID) != "" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ar.node.Gate.Ctx, archiveLimit)
+	ctx, cancel := context.WithTimeout(ar.node.Gate.Ctx, archiveTimeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	archive, err := ar.openArchive(ctx)

@@ -23,9 +23,9 @@ type TLSConfig struct {
 	CertFile, KeyFile, CAFile string
 }
 
-// watchCertificates picks up new certificates. It makes the other nodes
-// reconnect, so that a node that doesn't trust the new ones complains now and not
-// at the next restart.
+// watchCertificates checks the TLS files once a second, until the node stops. After it has picked up new certificates, it
+// makes the other nodes reconnect, so that a node that doesn't trust them complains right away, and not at its next
+// restart.
 func (cw *certWatcher) watchCertificates() {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -35,6 +35,8 @@ func (cw *certWatcher) watchCertificates() {
 		case <-cw.node.Stopped:
 			return
 		}
+		// Refresh asks for the members' certificates if it needs them to judge the new files. Keep them for the warning
+		// below.
 		var peers []network.PeerCertificate
 		renewed, err := cw.mux.TLS.Refresh(func(offered *tls.Certificate) []network.PeerCertificate {
 			peers = cw.peerCertificates(offered)
@@ -56,7 +58,8 @@ func (cw *certWatcher) watchCertificates() {
 	}
 }
 
-// peerCertificates lists the members, and exchanges certificates with the others.
+// peerCertificates returns an element for each member. For the other members, it has the certificate that the member
+// presents, and whether the member trusts the offered one, as far as they respond within two seconds.
 func (cw *certWatcher) peerCertificates(offered *tls.Certificate) []network.PeerCertificate {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()

@@ -9,23 +9,22 @@ import (
 	"time"
 )
 
-// stopper ends the node, on request or after a failure.
+// stopper shuts the node down, on request or after a failure.
 type stopper struct{ *Store }
 
-// stuckLimit is how long a shutdown waits for anything that only a hung disk or
-// machine can delay.
-const stuckLimit = 5 * time.Second
+// shutdownTimeout is how long a shutdown waits for each thing that only a hung disk or state machine can delay.
+const shutdownTimeout = 5 * time.Second
 
-// exit records how a node stops.
-type exit struct {
-	crashed atomic.Bool // it hands nothing over
-	begun   atomic.Bool
-	ended   chan struct{} // closed when everything is released
-	endErr  error
+// exitState records how far a node has got in stopping, and why it stops.
+type exitState struct {
+	crashed  atomic.Bool   // the shutdown skips the handover
+	begun    atomic.Bool   // Close has been called
+	ended    chan struct{} // closed when everything is released
+	closeErr error         // the result of Close; set before ended is closed
 
-	failing sync.Once
-	failed  chan struct{} // closed when the node stops because of a failure
-	failure error
+	failOnce sync.Once
+	failed   chan struct{} // closed when the node stops because of a failure
+	failure  error         // set before failed is closed
 }
 
 // Close stops the node with the least disruption to the cluster. It refuses new
@@ -35,11 +34,11 @@ type exit struct {
 // second Close waits for the first.
 func (s *Store) Close(ctx context.Context) error {
 	if !s.exit.begun.Swap(true) {
-		s.exit.endErr = s.stopper.shutdown(ctx)
+		s.exit.closeErr = s.stopper.shutdown(ctx)
 		close(s.exit.ended)
 	}
 	<-s.exit.ended
-	return s.exit.endErr
+	return s.exit.closeErr
 }
 
 // Crash stops the node as SIGKILL would, for tests: it first cuts all connections
@@ -47,7 +46,7 @@ func (s *Store) Close(ctx context.Context) error {
 // node can be opened again.
 func (s *Store) Crash() {
 	s.exit.crashed.Store(true)
-	s.mux.Close() // first, so that running calls cannot send their answers
+	s.mux.Close() // first, so that running calls cannot send their responses
 	done, cancel := context.WithCancel(context.Background())
 	cancel()
 	s.Close(done)
@@ -67,9 +66,9 @@ func (s *Store) Err() error {
 	}
 }
 
+// shutdown stops the node. Close calls it once. Every wait has a timeout, so a hung disk can delay it, but not prevent it.
 func (st *stopper) shutdown(ctx context.Context) error {
-	// 1. Refuse new calls and let running ones finish: they were promised an answer,
-	// and raft is still there to give it.
+	// 1. Reject new calls, and let the running ones finish while raft can still complete them.
 	st.node.Gate.Close()
 	st.waitIdle(ctx)
 
@@ -84,7 +83,7 @@ func (st *stopper) shutdown(ctx context.Context) error {
 
 	// 3. Cancel the leader tasks and wait for them. Anything they still call returns ErrClosed.
 	st.node.Leadership.Close()
-	waitFor(ctx, stuckLimit, &st.leader.tasks)
+	waitFor(ctx, shutdownTimeout, &st.leader.tasks)
 
 	// 4. Wait for the calls that have just given up. After them, nothing more is passed to raft.
 	st.waitIdle(context.Background())
@@ -92,6 +91,7 @@ func (st *stopper) shutdown(ctx context.Context) error {
 		<-st.node.Gate.Idle
 		st.node.CloseFutures()
 	}()
+
 	// 5. Stop our goroutines, then raft, then what they depend on. Cut connections
 	// before waiting for raft: a call to a peer must not delay its shutdown.
 	close(st.node.Stopped)
@@ -104,33 +104,34 @@ func (st *stopper) shutdown(ctx context.Context) error {
 	var err error
 	select {
 	case err = <-down:
-	case <-time.After(stuckLimit + st.cfg.DiskDeadline):
+	case <-time.After(shutdownTimeout + st.cfg.DiskDeadline):
 		st.log.Error("raftstore: raft is not stopping, probably because the disk is hung; its files stay open until it does")
 		st.metrics.unregister()
-		go func() { _, _ = <-down, st.storage.Close(stuckLimit) }()
+		go func() { _, _ = <-down, st.storage.Close(shutdownTimeout) }()
 		return ErrDiskStalled
 	}
 	st.mux.Wait()
-	waitFor(context.Background(), stuckLimit, &st.node.Background)
+	waitFor(context.Background(), shutdownTimeout, &st.node.Background)
 	st.metrics.unregister()
-	return errors.Join(err, st.storage.Close(stuckLimit))
+	return errors.Join(err, st.storage.Close(shutdownTimeout))
 }
 
-// waitIdle waits for running calls. A crash doesn't wait; its callers get an error.
+// waitIdle waits until the running calls have left the gate, for at most shutdownTimeout or until ctx ends.
 func (st *stopper) waitIdle(ctx context.Context) {
 	select {
 	case <-st.node.Gate.Idle:
 	case <-ctx.Done():
-	case <-time.After(stuckLimit):
+	case <-time.After(shutdownTimeout):
 	}
 }
 
-// fail shuts this node down because of err. While raft starts, Open returns the error instead.
+// fail shuts this node down as if it had crashed, and makes Store.Err return err. It does not wait for the shutdown, and
+// only its first call counts. While raft is still starting, it does nothing, because Open then returns the error.
 func (st *stopper) fail(err error) {
 	if st.node.Raft == nil {
 		return
 	}
-	st.exit.failing.Do(func() {
+	st.exit.failOnce.Do(func() {
 		st.log.Error("raftstore: stopping this node", "error", err)
 		exportError(&err)
 		st.exit.failure = err
@@ -140,12 +141,12 @@ func (st *stopper) fail(err error) {
 	})
 }
 
-// stop is like fail, but also exits the calling goroutine, which belongs to raft and would otherwise panic or continue with
-// bad data. It is used for a damaged log, and for a write that must not fail but is still failing when the node closes.
-// While raft starts, it makes Open return err.
-func (st *stopper) stop(err error) {
+// failAndExit is like fail, but never returns. It ends the calling goroutine, which belongs to raft and would otherwise
+// panic or continue with bad data. It is used for a damaged log, and for a write that must not fail but is still failing
+// when the node closes. While raft is starting, it makes Open return err.
+func (st *stopper) failAndExit(err error) {
 	if st.node.Raft == nil {
-		panic(unreadable{err}) // for openRaft
+		panic(startupError{err}) // openRaft recovers it
 	}
 	select {
 	case <-st.node.Stopped:
@@ -155,14 +156,15 @@ func (st *stopper) stop(err error) {
 	runtime.Goexit()
 }
 
-func waitFor(ctx context.Context, limit time.Duration, wg *sync.WaitGroup) bool {
+// waitFor waits for wg, and returns false if ctx ends or the timeout passes first.
+func waitFor(ctx context.Context, timeout time.Duration, wg *sync.WaitGroup) bool {
 	done := make(chan struct{})
 	go func() { wg.Wait(); close(done) }()
 	select {
 	case <-done:
 		return true
 	case <-ctx.Done():
-	case <-time.After(limit):
+	case <-time.After(timeout):
 	}
 	return false
 }

@@ -25,7 +25,7 @@ type Peer struct{ ID, Addr string }
 // time than Election while syncs or round trips are slow, or elections fail.
 type Profile struct {
 	Name      string
-	Heartbeat time.Duration // a follower waits [Heartbeat, 2*Heartbeat) before it stands for election
+	Heartbeat time.Duration // a follower waits [Heartbeat, 2*Heartbeat) before it starts an election
 	Election  time.Duration // a candidate retries after this long; >= Heartbeat
 	Lease     time.Duration // a leader steps down after this long without a majority; <= Heartbeat
 }
@@ -48,6 +48,7 @@ func ParseProfile(name string) (Profile, error) {
 	return Profile{}, fmt.Errorf("raftstore: unknown timer profile %q, use \"lan\" or \"wan\"", name)
 }
 
+// String describes the profile for messages.
 func (p Profile) String() string { return liveness.Timers(p).String() }
 
 // Config describes a node. NodeID, DataDir and an address are required: BindAddr,
@@ -121,7 +122,7 @@ type Config struct {
 	// Able returns nil if this node could do what the leader does besides the log,
 	// such as reaching another system; see Store.HandOver. nil means always able.
 	Able func(context.Context) error
-	// Fit is like Able, but also counts for health: its error shows in Member.IneligibleReason. It is called every few seconds,
+	// Fit is like Able, but also counts for health: its error shows in Member.CannotLead. It is called every few seconds,
 	// possibly concurrently and before Open returns. It must change nothing, and return when its context ends.
 	// See also ErrOutage. Optional.
 	Fit func(context.Context) error
@@ -207,6 +208,7 @@ type Hooks struct {
 	Inspect func(call any)
 }
 
+// withDefaults returns a copy of c in which the unset fields have their defaults.
 func (c Config) withDefaults() Config {
 	c.Profile = cmp.Or(c.Profile, LAN)
 	c.Version = cmp.Or(c.Version, 1)
@@ -248,6 +250,7 @@ func (c Config) Check() error {
 	return errors.Join(err, keysErr)
 }
 
+// validate checks a configuration that already has its defaults. It reads no files.
 func (c Config) validate() error {
 	if !network.ValidID(c.NodeID) {
 		return fmt.Errorf("raftstore: node id %q must have 1 to 63 characters from [A-Za-z0-9._-]", c.NodeID)
@@ -274,6 +277,8 @@ func (c Config) validate() error {
 	return c.validatePeers()
 }
 
+// validatePeers checks that the ids and addresses in Peers are unique, and that the list includes this node. Only the peer
+// of a single-node cluster may omit its address.
 func (c Config) validatePeers() error {
 	if len(c.Peers) == 0 {
 		return nil

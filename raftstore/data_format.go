@@ -12,14 +12,17 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 )
 
+// This file has each node's part in a switch from data format 1 to 2. Package membership decides on the switch, and commits
+// it as an entry with new metadata. Every node then takes a snapshot in the new format, so that nothing from before the
+// switch needs to be replayed again. See "The gate" in internal/typed/FORMAT.md.
+
 // converter converts this node's files once the cluster has switched to data format 2.
 type converter struct {
 	*Store
 	conversion conversion
 }
 
-// This file has a node's part in a switch of data formats; see "The gate" in internal/typed/FORMAT.md.
-
+// ownFormats returns the data formats that this node supports and asks for. They are zero unless it is a Replicated.
 func (cv *converter) ownFormats() liveness.DataFormats {
 	if cv.applier.typed == nil {
 		return liveness.DataFormats{}
@@ -29,10 +32,11 @@ func (cv *converter) ownFormats() liveness.DataFormats {
 
 // conversion tracks whether this node still depends on data from before the switch.
 type conversion struct {
-	due  chan struct{} // the metadata has changed
-	done atomic.Uint64 // Metadata.SwitchedAt, once it does not
+	due         chan struct{} // holds a value after the metadata has changed
+	completedAt atomic.Uint64 // the Metadata.SwitchedAt of the switch that this node has completed, or 0
 }
 
+// wake makes convertAfterSwitch look at the metadata again. It does not block.
 func (c *conversion) wake() {
 	select {
 	case c.due <- struct{}{}:
@@ -40,7 +44,8 @@ func (c *conversion) wake() {
 	}
 }
 
-// convertAfterSwitch runs until the node stops. A restarted node applies the metadata again, and so continues its work.
+// convertAfterSwitch calls convert after each change of the metadata, and retries until that succeeds. It runs until the
+// node closes. Its progress need not be stored, because a restarted node applies the metadata again.
 func (cv *converter) convertAfterSwitch() {
 	ctx := cv.node.Gate.Ctx
 	for {
@@ -64,10 +69,11 @@ func (cv *converter) convertAfterSwitch() {
 	}
 }
 
-// convert makes sure that neither this node nor a new member replays what precedes the switch.
+// convert makes sure that neither this node nor a new member replays the entries before the switch. It does nothing if
+// there was no switch, or if this node has completed it.
 func (cv *converter) convert(ctx context.Context) error {
 	at := cv.applier.metadata.Load().SwitchedAt
-	if at == 0 || at == cv.conversion.done.Load() {
+	if at == 0 || at == cv.conversion.completedAt.Load() {
 		return nil
 	}
 	if cv.storage.Snapshots.LatestIndex() < at {
@@ -79,45 +85,46 @@ func (cv *converter) convert(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		cv.log.Info("raftstore: switched to data format 2, and took a snapshot", "index", cv.applier.show(at))
+		cv.log.Info("raftstore: switched to data format 2, and took a snapshot", "index", cv.applier.externalIndex(at))
 	}
-	// Without the first entry, a leader sends its snapshot to an empty node. The others stay for followers that lag.
+	// Delete entry 1, so that a leader sends an empty node its snapshot instead of the log. The other entries stay for
+	// followers that lag.
 	first, err := cv.storage.Log.FirstIndex()
 	if err == nil && first == 1 {
 		err = cv.storage.Log.DeleteRange(1, 1)
 	}
 	if err == nil {
-		cv.conversion.done.Store(at)
+		cv.conversion.completedAt.Store(at)
 	}
 	return err
 }
 
-// formatWaiting returns Status.DataFormatWaiting.
+// formatWaiting returns Status.DataFormatWaiting. used is the cluster's current data format.
 func (cv *converter) formatWaiting(used uint32) string {
-	c := cv.applier.metadata.Load()
+	md := cv.applier.metadata.Load()
 	switch {
 	case cv.applier.typed == nil:
 	case used == format.DataFormat1:
-		if obstacles, asked := cv.membership.FormatSwitchBlockers(); asked {
-			return cmp.Or(strings.Join(obstacles, "; "), "all members ask for data format 2, but no leader has reached them all yet")
+		if blockers, asked := cv.membership.FormatSwitchBlockers(); asked {
+			return cmp.Or(strings.Join(blockers, "; "), "all members ask for data format 2, but no leader has reached them all yet")
 		}
-	case c.EffectiveDataFormat() < used:
+	case md.EffectiveDataFormat() < used:
 		return cv.cfg.NodeID + " has yet to catch up"
-	case c.SwitchedAt > 0:
-		return strings.Join(cv.missingSnapshots(c.SwitchedAt), "; ")
+	case md.SwitchedAt > 0:
+		return strings.Join(cv.missingSnapshots(md.SwitchedAt), "; ")
 	}
 	return ""
 }
 
-// missingSnapshots describes the members that are not known to have completed the switch at an index.
+// missingSnapshots describes each member that is not known to have completed the switch at the index switchedAt.
 func (cv *converter) missingSnapshots(switchedAt uint64) (missing []string) {
 	for _, srv := range cv.node.Servers() {
 		id := string(srv.ID)
-		st, _ := cv.liveness.Member(id)
+		peer, _ := cv.liveness.Member(id)
 		switch own := id == cv.cfg.NodeID; {
-		case own && cv.conversion.done.Load() == switchedAt:
-		case st.Eligibility != nil && st.Eligibility.Converted == switchedAt:
-		case own || st.Up:
+		case own && cv.conversion.completedAt.Load() == switchedAt:
+		case peer.Eligibility != nil && peer.Eligibility.Converted == switchedAt:
+		case own || peer.Up:
 			missing = append(missing, id+" has yet to take a snapshot in data format 2")
 		default:
 			missing = append(missing, id+" does not respond and may lack a snapshot in data format 2, so start it or remove it")
@@ -126,7 +133,7 @@ func (cv *converter) missingSnapshots(switchedAt uint64) (missing []string) {
 	return missing
 }
 
-// formatWarning says if Config.DataFormat promises a rollback that is no longer possible.
+// formatWarning returns a warning if Config.DataFormat promises a rollback that is no longer possible, or else "".
 func (cv *converter) formatWarning() string {
 	if cv.cfg.DataFormat == format.DataFormat1 && cv.versions.dataFormat() > format.DataFormat1 {
 		return "its Config.DataFormat is 1, but the cluster has format 2 and cannot go back; remove the setting"

@@ -22,12 +22,14 @@ func TestARestoreBringsNoOldDataFormatPastTheSwitch(t *testing.T) {
 		switched := *g.applier.metadata.Load()
 		switched.DataFormat = format.DataFormat2
 		var result any
-		for _, l := range []raft.Log{entryOfKind(format.EntryRestoreChunk, state), switched.Entry(), format.Restore{DataFormat: format.DataFormat1}.Entry()} {
+		for _, l := range []raft.Log{
+			entryOfKind(format.EntryRestoreChunk, state), switched.Entry(), format.Restore{DataFormat: format.DataFormat1}.Entry(),
+		} {
 			result, err = g.node.Commit(g.ctx(), l)
 			g.want("an entry", err, nil)
 		}
 		refused, _ := result.(error)
-		g.want("a switch after the last part", refused, errSwitched)
+		g.want("a switch after the last part", refused, errFormatSwitched)
 		g.want("a switch before the first", g.restorer.replaceState(g.ctx(), g.Status().Term, format.DataFormat1, bytes.NewReader(state), 0),
 			ErrNotLeader)
 		command()

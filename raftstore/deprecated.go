@@ -32,16 +32,18 @@ func InitWith[S any](init func(*S)) Initializer {
 // Deprecated: use Config.Embedded.
 func Embed(machine any) Conversion { return Conversion{legacy: legacyOption{embedded: machine}} }
 
-// legacyOption is what InitWith and Embed put in a Conversion.
+// legacyOption is what InitWith and Embed put in a Conversion, so that it can travel in Config.Init or Config.Conversions.
 type legacyOption struct {
 	setup    Setup
 	embedded any
 }
 
+// isSet reports whether the Conversion that holds o comes from InitWith or Embed, rather than from Convert.
 func (o legacyOption) isSet() bool { return o.setup.state != nil || o.embedded != nil }
 
-// withLegacyOptions fills Setup and Embedded from the results of InitWith and Embed. If there are several setups, it
-// keeps the first that fits the state, and returns an error.
+// withLegacyOptions returns a copy of c whose Setup and Embedded are filled in from the results of InitWith and Embed,
+// unless they are already set. state is the type of the program's state. If there are several setups, or one for another
+// type, it keeps the first that fits and also returns an error.
 func (c Config) withLegacyOptions(state reflect.Type) (_ Config, err error) {
 	var machine embedded.Machine
 	for _, conversion := range append([]Conversion{c.Init}, c.Conversions...) {

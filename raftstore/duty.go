@@ -16,11 +16,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
+// Duties keep leadership on a node that can do the leader's work. This file has the node's own registry of duties, and the
+// handovers that it causes. eligibility.go runs the duties' checks, and handover.go transfers leadership.
+
 const (
-	// resignedEvery is how often a leader that has resigned from a duty looks for a successor.
-	resignedEvery = time.Second
-	// dutiesAtOnce limits the concurrent calls of Duty.Able or Duty.Fit for one question.
-	dutiesAtOnce = 16
+	// resignedCheckInterval is how often a leader that has resigned from a duty looks for a successor.
+	resignedCheckInterval = time.Second
+	// maxConcurrentChecks limits the concurrent calls of Duty.Able or Duty.Fit within one check of eligibility.
+	maxConcurrentChecks = 16
 )
 
 // Duty is work that only the leader does, and that not every node may be set up for. Each backend of package backend
@@ -35,7 +38,7 @@ type Duty struct {
 	// Stuck is called whenever this node has resigned from the duty, but finds no node to hand over to. Optional.
 	Stuck func(why error)
 	// Yielded returns an error while the cluster leaves the work to a copy of itself, until Reinstate is called. It must not
-	// block. The error shows in Member.IneligibleReason, and stops automatic backups. Both are optional.
+	// block. The error shows in Member.CannotLead, and stops automatic backups. Both are optional.
 	Yielded   func() error
 	Reinstate func(context.Context) error
 	// Fit is like Able, but also counts for health; see Config.Fit. Optional.
@@ -44,6 +47,7 @@ type Duty struct {
 	Settings map[string]string
 }
 
+// done reports whether the duty has ended for good.
 func (d *Duty) done() bool { return d.Done != nil && d.Done() }
 
 // AddDuty declares that this node does some work whenever it leads, until resign is called. From then on, it hands
@@ -57,7 +61,7 @@ func (s *Store) AddDuty(d Duty) (resign func()) {
 			return
 		}
 		defer s.node.Gate.Leave()
-		s.duties.watch.Do(func() { s.node.Background.Go(s.succession.watchResigned) })
+		s.duties.watchOnce.Do(func() { s.node.Background.Go(s.succession.watchResigned) })
 	})
 }
 
@@ -69,8 +73,8 @@ func (s *Store) HandOverDuties(ctx context.Context) error {
 
 // Yielded returns an error if the cluster leaves one of this node's duties to a copy of itself; see Duty.Yielded.
 func (s *Store) Yielded() error {
-	_, why := s.duties.yielded()
-	return errors.Join(why...)
+	_, reasons := s.duties.yielded()
+	return errors.Join(reasons...)
 }
 
 // Reinstate takes back the duties that Yielded reports. A backend then kills the tasks that only the other cluster
@@ -93,9 +97,10 @@ func (s *Store) Reinstate(ctx context.Context) error {
 	return nil
 }
 
+// handOverFor transfers leadership to a voter that confirms that it can do all the named duties.
 func (su *succession) handOverFor(ctx context.Context, duties []string) error {
 	return su.handOver(ctx, func(p raftnode.Peer) error {
-		confirmed, err := su.askAble(ctx, p, duties)
+		confirmed, err := su.askEligible(ctx, p, duties)
 		if err == nil && !confirmed {
 			return errors.New("its release is too old to report which duties it can run; upgrade it")
 		}
@@ -103,10 +108,11 @@ func (su *succession) handOverFor(ctx context.Context, duties []string) error {
 	})
 }
 
-// watchResigned hands over while this node leads and has resigned from a duty. Each successor does more duties than
-// this node, so leadership can't go around in circles.
+// watchResigned tries to hand over whenever this node leads although it has resigned from a duty. It starts with the first
+// resignation, and runs until the node closes. Each successor does more duties than this node, so leadership cannot go
+// around in circles.
 func (su *succession) watchResigned() {
-	for ctx := su.node.Gate.Ctx; retry.Sleep(ctx, resignedEvery); {
+	for ctx := su.node.Gate.Ctx; retry.Sleep(ctx, resignedCheckInterval); {
 		_, resigned := su.duties.list()
 		for _, d := range resigned {
 			switch err := su.handOverFor(ctx, append(su.duties.names(), d.Name)); {
@@ -119,23 +125,26 @@ func (su *succession) watchResigned() {
 	}
 }
 
-// duties holds what was passed to AddDuty.
+// duties is the registry of the duties that were passed to AddDuty. It never calls a function of a Duty with mu held,
+// because those belong to the user's program.
 type duties struct {
-	watch sync.Once // starts watchResigned
+	watchOnce sync.Once // starts watchResigned
 
-	mu      sync.Mutex
-	held    map[*Duty]bool // false once this node has resigned
-	summary *heldDuties    // nil after a change
+	mu      sync.Mutex     // guards held and summary
+	held    map[*Duty]bool // false for a duty from which this node has resigned
+	summary *heldDuties    // cached by current; nil after a change
 }
 
-// heldDuties describes the duties from which this node has not resigned, in the order of their names. It never changes.
+// heldDuties summarizes the duties from which this node has not resigned, in the order of their names. It is immutable, so
+// comparing pointers tells whether the duties have changed.
 type heldDuties struct {
 	names    []string
 	settings []wire.Setting
 	watched  []*Duty // those with Fit or Yielded; the functions of any other are only called for a handover
-	checked  bool    // one has Fit
+	hasFit   bool    // at least one has Fit
 }
 
+// set adds a duty or, if held is false, records that this node has resigned from it.
 func (ds *duties) set(d *Duty, held bool) {
 	ds.mu.Lock()
 	defer ds.mu.Unlock()
@@ -145,7 +154,7 @@ func (ds *duties) set(d *Duty, held bool) {
 	ds.held[d], ds.summary = held, nil
 }
 
-// current returns the same value until the duties change.
+// current returns the summary of the held duties. It returns the same pointer until they change.
 func (ds *duties) current() *heldDuties {
 	ds.mu.Lock()
 	defer ds.mu.Unlock()
@@ -162,7 +171,7 @@ func (ds *duties) current() *heldDuties {
 	for _, name := range h.names {
 		d := byName[name]
 		h.settings = append(h.settings, hashSettings(name, d.Settings)...)
-		h.checked = h.checked || d.Fit != nil
+		h.hasFit = h.hasFit || d.Fit != nil
 		if d.Fit != nil || d.Yielded != nil {
 			h.watched = append(h.watched, d)
 		}
@@ -176,7 +185,8 @@ func (h *heldDuties) unfinished() []*Duty {
 	return slices.DeleteFunc(slices.Clone(h.watched), (*Duty).done)
 }
 
-// list returns the duties that are not done, by name. It forgets the resigned ones that are done or replaced.
+// list returns the held and the resigned duties that are not done, by name. It forgets each resigned duty that is done, or
+// that a held one of the same name has replaced.
 func (ds *duties) list() (held, resigned map[string]*Duty) {
 	ds.mu.Lock()
 	all := maps.Clone(ds.held)
@@ -201,14 +211,14 @@ func (ds *duties) list() (held, resigned map[string]*Duty) {
 	return held, resigned
 }
 
-// names returns the duties that a successor has to take over.
+// names returns the sorted names of the duties that a successor has to take over.
 func (ds *duties) names() []string {
 	held, _ := ds.list()
 	return slices.Sorted(maps.Keys(held))
 }
 
-// able returns nil if this node could do all the named duties.
-func (ds *duties) able(ctx context.Context, names []string) error {
+// check returns nil if this node holds all the named duties, and Able and Fit succeed for each.
+func (ds *duties) check(ctx context.Context, names []string) error {
 	held, _ := ds.list()
 	for _, name := range names {
 		if held[name] == nil {
@@ -216,7 +226,7 @@ func (ds *duties) able(ctx context.Context, names []string) error {
 		}
 	}
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(dutiesAtOnce)
+	g.SetLimit(maxConcurrentChecks)
 	for _, name := range names {
 		g.Go(func() error {
 			if err := ctx.Err(); err != nil {
@@ -228,20 +238,21 @@ func (ds *duties) able(ctx context.Context, names []string) error {
 	return g.Wait()
 }
 
-func (ds *duties) yielded() (yielded []*Duty, why []error) {
+// yielded returns the duties that the cluster leaves to a copy of itself, and the reason for each.
+func (ds *duties) yielded() (yielded []*Duty, reasons []error) {
 	for _, d := range ds.current().watched {
 		if d.Yielded == nil {
 			continue
 		}
 		if err := d.Yielded(); err != nil && !d.done() {
 			yielded = append(yielded, d)
-			why = append(why, fmt.Errorf("%s: %w", d.Name, err))
+			reasons = append(reasons, fmt.Errorf("%s: %w", d.Name, err))
 		}
 	}
-	return yielded, why
+	return yielded, reasons
 }
 
-// firstError calls the functions that are not nil, until one fails.
+// firstError calls the checks that are not nil in order, and returns the first error.
 func firstError(ctx context.Context, checks ...func(context.Context) error) error {
 	for _, check := range checks {
 		if check == nil {

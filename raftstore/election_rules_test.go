@@ -53,7 +53,7 @@ func TestAVoterStandsAtOnceOnlyIfTheLeadersProcessHasEnded(t *testing.T) {
 		"its connections break":   {func(g *rig) { g.n2.hangUp() }, false},
 		"the other follower dies": {func(g *rig) { g.n3.die() }, false},
 		"this node has no vote": {func(g *rig) {
-			members := configuration(g.config.Peers)
+			members := configurationOf(g.config.Peers)
 			members.Servers[0].Suffrage = raft.Nonvoter
 			g.n2.replicate(raft.Log{Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(members)})
 			g.n2.die()
@@ -70,7 +70,7 @@ func TestAVoterStandsAtOnceOnlyIfTheLeadersProcessHasEnded(t *testing.T) {
 func TestALateProofOfDeathDoesNotDeposeTheNextLeader(t *testing.T) {
 	asFollower(t, func(g *rig) {
 		g.n3.lead()
-		g.succession.takeOver(g.n2.term)
+		g.succession.campaignAfterCrash(g.n2.term)
 		synctest.Wait()
 		g.must(g.LeaderID() == "n3", "%q leads, want n3", g.LeaderID())
 	})

@@ -113,7 +113,7 @@ func TestTheCrashDetectorPassesOverACandidateThatCannotStand(t *testing.T) {
 func TestACrashAfterAFollowersRestartCostsOneTerm(t *testing.T) {
 	clustertest.InVirtualTime(t, func(t *testing.T) {
 		w := newWorld(t, conditions{nodes: 3, profile: raftstore.LAN, sync: 10 * ms}, 1)
-		w.settle() // n1 has founded the cluster, and keeps its connections to the others
+		w.settle() // n1 has bootstrapped the cluster, and keeps its connections to the others
 		restarted, leader := w.Nodes[1], w.Nodes[2]
 		leader.Lead()
 		restarted.Stop()

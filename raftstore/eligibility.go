@@ -23,136 +23,146 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
-// fitnessChecker finds out whether this node could lead.
-type fitnessChecker struct {
+// A node is eligible to lead if it keeps up with the log, and if the program's own checks (Config.Fit and Duty.Fit) pass. A
+// leader that looks for a successor has the candidates run these checks on demand. Each node also runs them regularly, and
+// reports the result to the members that poll it, for Member.CannotLead.
+//
+// That report, a wire.Fitness, also carries the node's notes and the hashes of its settings. They are handled at the end of
+// this file.
+
+// eligibilityChecker finds out whether this node could take over as the leader.
+type eligibilityChecker struct {
 	*Store
-	fitness fitness
+	state eligibilityState
 }
 
-// One check says whether a node could lead: it keeps up with the log, and Config.Fit and its duties agree. A leader that
-// looks for a successor has the others run it. Each node also runs it regularly, and reports the result to those that poll it.
-
 const (
-	// The pauses after a check that has passed, and after one that has failed.
-	checkEvery, checkAgain = 10 * time.Second, 2 * time.Second
-	// checkValid is for how long CheckMembers accepts the previous check. It limits the load that clients can cause.
-	checkValid = time.Second
-	// checkWait is how long CheckMembers waits for the checks. A node may use half of it to catch up.
-	checkWait = 500 * time.Millisecond
+	// The regular checks pause for checkInterval after a success, and for recheckInterval after a failure.
+	checkInterval, recheckInterval = 10 * time.Second, 2 * time.Second
+	// maxCheckAge is for how long CheckMembers accepts the previous result. It limits the load that clients can cause.
+	maxCheckAge = time.Second
+	// checkTimeout is how long CheckMembers waits for the checks. A node may use half of it to catch up.
+	checkTimeout = 500 * time.Millisecond
 )
 
 // ErrOutage marks an error of Config.Fit or Duty.Fit that only means that another system does not respond. While no
-// voter passes its checks, such an error is in Member.Warning instead of Member.IneligibleReason, because no node is to blame.
+// voter passes its checks, such an error is in Member.Warning instead of Member.CannotLead, because no node is to blame.
 var ErrOutage = errors.New("there is an outage")
 
-// fitness is what this node knows about its own ability to lead.
-type fitness struct {
+// eligibilityState is what this node knows about its own eligibility.
+type eligibilityState struct {
 	latest   atomic.Pointer[checkResult] // nil before the first check
-	checking longlock.Mutex
+	checking longlock.Mutex              // held while checkSelf runs the program's checks
 
-	mu     sync.Mutex
-	pace   liveness.CatchUpTracker
-	leader <-chan struct{} // the connection to the leader for which pace holds
+	mu         sync.Mutex // guards the fields below
+	catchUp    liveness.CatchUpTracker
+	leaderConn <-chan struct{} // identifies the connection to the leader during which catchUp has observed
 }
 
-// checkResult is what Config.Fit and the duties have said.
+// checkResult is the outcome of one run of the program's checks.
 type checkResult struct {
 	at     time.Time
-	duties *heldDuties
-	why    string
-	outage bool // why is an ErrOutage
-	passed bool // there was something to check, and why is empty
+	duties *heldDuties // the duties that were checked; the result holds only for those
+	reason string      // why a check has failed, or ""
+	outage bool        // the only failures were of the kind ErrOutage
+	passed bool        // there was something to check, and nothing has failed
 }
 
-// CheckMembers has all members check whether they could lead, so that Member.IneligibleReason is one second old instead of ten.
+// CheckMembers has all members check whether they could lead, so that Member.CannotLead is one second old instead of ten.
 // It returns within a second, and Status keeps the previous result of a member that needs longer.
 func (s *Store) CheckMembers(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, checkWait*3/2)
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout*3/2)
 	defer cancel()
-	check, endCheck := context.WithTimeout(ctx, checkWait)
+	check, endCheck := context.WithTimeout(ctx, checkTimeout)
 	defer endCheck()
 	var all sync.WaitGroup
 	for _, srv := range s.node.Servers() {
 		p := raftnode.PeerOf(srv)
-		if st, _ := s.liveness.Member(p.ID); st.Up {
+		if peer, _ := s.liveness.Member(p.ID); peer.Up {
 			all.Go(func() {
-				_, _ = s.peers.Call(check, p, "Able", wire.Request{Fitness: true}) // the poll brings the result
+				_, _ = s.peers.Call(check, p, "Able", wire.Request{Fitness: true}) // the poll below fetches the result
 				s.liveness.RefreshEligibility(ctx, p.ID)
 			})
 		}
 	}
 	if s.node.Gate.Ctx.Err() == nil {
-		all.Go(func() { s.checker.checkSelf(check, checkValid, checkValid) })
+		all.Go(func() { s.checker.checkSelf(check, maxCheckAge, maxCheckAge) })
 	}
-	waitFor(ctx, stuckLimit, &all) // the program's functions may ignore their context
+	waitFor(ctx, shutdownTimeout, &all) // the program's functions may ignore their context
 }
 
-// Able returns an error if this node could not lead.
-func (v *service) Able(q *wire.Request, r *wire.Reply) error {
-	r.Duties = len(q.Duties)
-	return v.run(q, r, func(ctx context.Context) error {
-		if q.Fitness {
-			v.s.checker.checkSelf(ctx, checkValid, checkValid)
+// Able serves a leader's question whether this node could lead with req.Duties, and fails if it could not. With
+// req.Fitness, the call is from CheckMembers instead, and only refreshes the result that this node reports.
+func (svc *service) Able(req *wire.Request, reply *wire.Reply) error {
+	reply.Duties = len(req.Duties) // tells the caller that this release has considered them
+	return svc.run(req, reply, func(ctx context.Context) error {
+		if req.Fitness {
+			svc.store.checker.checkSelf(ctx, maxCheckAge, maxCheckAge)
 			return nil
 		}
-		return v.s.checker.able(ctx, q.Duties)
+		return svc.store.checker.checkEligible(ctx, req.Duties)
 	})
 }
 
-// able returns nil if this node could lead with these duties.
-func (fc *fitnessChecker) able(ctx context.Context, duties []string) error {
-	if fc.succession.defersCandidacy() {
+// checkEligible returns nil if this node could lead now with the named duties. It uses no earlier result, and unlike the
+// regular checks, it also calls Config.Able and Duty.Able.
+func (ec *eligibilityChecker) checkEligible(ctx context.Context, duties []string) error {
+	if ec.succession.defersCandidacy() {
 		return errDefers
 	}
-	if why := fc.awaitLog(ctx); why != "" {
-		return errors.New(why)
+	if problem := ec.awaitCatchUp(ctx); problem != "" {
+		return errors.New(problem)
 	}
-	ctx, cancel := context.WithTimeout(ctx, ableLimit)
+	ctx, cancel := context.WithTimeout(ctx, eligibilityTimeout)
 	defer cancel()
-	if err := fc.duties.able(ctx, duties); err != nil {
+	if err := ec.duties.check(ctx, duties); err != nil {
 		return err
 	}
-	return firstError(ctx, fc.cfg.Able, fc.cfg.Fit)
+	return firstError(ctx, ec.cfg.Able, ec.cfg.Fit)
 }
 
-func (fc *fitnessChecker) checkRegularly() {
-	for ctx := fc.node.Gate.Ctx; retry.Sleep(ctx, liveness.EchoInterval); {
-		fc.checkSelf(ctx, checkEvery, checkAgain)
+// checkRegularly keeps the result of the program's checks current, until the node closes.
+func (ec *eligibilityChecker) checkRegularly() {
+	for ctx := ec.node.Gate.Ctx; retry.Sleep(ctx, liveness.EchoInterval); {
+		ec.checkSelf(ctx, checkInterval, recheckInterval)
 	}
 }
 
-// checkSelf runs the check, unless it has passed or failed within these times.
-func (fc *fitnessChecker) checkSelf(ctx context.Context, passed, failed time.Duration) {
-	if fc.awaitLog(ctx) != "" { // the program would judge by an old state
+// checkSelf runs the program's checks and stores the result. It skips them if the latest result is a success younger than
+// maxAgePassed, or a failure younger than maxAgeFailed.
+func (ec *eligibilityChecker) checkSelf(ctx context.Context, maxAgePassed, maxAgeFailed time.Duration) {
+	if ec.awaitCatchUp(ctx) != "" { // the program's checks would see an outdated state
 		return
 	}
-	if fc.fitness.checking.Acquire(ctx) != nil {
+	if ec.state.checking.Acquire(ctx) != nil {
 		return
 	}
-	defer fc.fitness.checking.Unlock()
-	if latest := fc.latestCheck(); latest != nil {
-		if age := time.Since(latest.at); age < failed || (latest.why == "" && age < passed) {
+	defer ec.state.checking.Unlock()
+	if latest := ec.latestCheck(); latest != nil {
+		if age := time.Since(latest.at); age < maxAgeFailed || (latest.reason == "" && age < maxAgePassed) {
 			return
 		}
 	}
-	result := fc.runChecks(ctx)
-	deadline, set := ctx.Deadline()
-	impatient := ctx.Err() != nil || (set && !time.Now().Before(deadline))
-	if result.why == "" || !impatient {
-		fc.fitness.latest.Store(result)
+	result := ec.runChecks(ctx)
+	// A check that has failed because the caller gave up says nothing about this node.
+	deadline, hasDeadline := ctx.Deadline()
+	expired := ctx.Err() != nil || (hasDeadline && !time.Now().Before(deadline))
+	if result.reason == "" || !expired {
+		ec.state.latest.Store(result)
 	}
 }
 
-// runChecks calls Config.Fit and each Duty.Fit. An outage does not hide another error.
-func (fc *fitnessChecker) runChecks(ctx context.Context) *checkResult {
-	ctx, cancel := context.WithTimeout(ctx, ableLimit)
+// runChecks calls Config.Fit and each Duty.Fit concurrently. An ErrOutage is reported only if there is no other error, so
+// that it never hides a fault of this node.
+func (ec *eligibilityChecker) runChecks(ctx context.Context) *checkResult {
+	ctx, cancel := context.WithTimeout(ctx, eligibilityTimeout)
 	defer cancel()
-	result := &checkResult{at: time.Now(), duties: fc.duties.current()}
-	all := append(result.duties.unfinished(), &Duty{Fit: fc.cfg.Fit})
+	result := &checkResult{at: time.Now(), duties: ec.duties.current()}
+	all := append(result.duties.unfinished(), &Duty{Fit: ec.cfg.Fit})
 	all = slices.DeleteFunc(all, func(d *Duty) bool { return d.Fit == nil })
 	outages := make([]error, len(all))
 	var g errgroup.Group
-	g.SetLimit(dutiesAtOnce)
+	g.SetLimit(maxConcurrentChecks)
 	for i, d := range all {
 		g.Go(func() error {
 			err := d.Fit(ctx)
@@ -164,103 +174,107 @@ func (fc *fitnessChecker) runChecks(ctx context.Context) *checkResult {
 	}
 	fault := g.Wait()
 	if err := cmp.Or(fault, cmp.Or(outages...)); err != nil {
-		result.why, result.outage = strings.ReplaceAll(err.Error(), "\n", "; "), fault == nil
+		result.reason, result.outage = strings.ReplaceAll(err.Error(), "\n", "; "), fault == nil
 	}
-	result.passed = result.why == "" && len(all) > 0
+	result.passed = result.reason == "" && len(all) > 0
 	return result
 }
 
-// latestCheck returns nil if the current duties have not been checked.
-func (fc *fitnessChecker) latestCheck() *checkResult {
-	if latest := fc.fitness.latest.Load(); latest != nil && latest.duties == fc.duties.current() {
+// latestCheck returns the latest result, or nil if the current duties have not been checked yet.
+func (ec *eligibilityChecker) latestCheck() *checkResult {
+	if latest := ec.state.latest.Load(); latest != nil && latest.duties == ec.duties.current() {
 		return latest
 	}
 	return nil
 }
 
-// behind returns "" if this process has applied what was committed, and keeps up.
-func (fc *fitnessChecker) behind() string {
+// lagProblem describes how this node lags behind the log. It returns "" if this process has applied what was committed, and
+// keeps up.
+func (ec *eligibilityChecker) lagProblem() string {
 	// A follower's own commit index ends with the entries that it has received, so it needs the leader's.
-	id := fc.LeaderID()
-	leader, _ := fc.liveness.Member(id)
+	id := ec.LeaderID()
+	leader, _ := ec.liveness.Member(id)
 	committed, known := leader.CommitIndex()
 	// A new leader learns what is committed with the first entry of its term.
-	known = (known || id == fc.cfg.NodeID) && fc.applier.appliedTerm.get() >= fc.node.Raft.CurrentTerm()
+	known = (known || id == ec.cfg.NodeID) && ec.applier.appliedTerm.get() >= ec.node.Raft.CurrentTerm()
 
-	f := &fc.fitness
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if via := leader.ConnectionToken(); via != nil && via != f.leader { // it may have missed any number of entries
-		f.pace, f.leader = liveness.CatchUpTracker{}, via
+	state := &ec.state
+	state.mu.Lock()
+	defer state.mu.Unlock()
+	if conn := leader.ConnectionToken(); conn != nil && conn != state.leaderConn { // a new connection: entries may have been missed
+		state.catchUp, state.leaderConn = liveness.CatchUpTracker{}, conn
 	}
-	if known || f.pace.CaughtUp() {
-		f.pace.Observe(fc.applier.applied.get(), max(committed, fc.node.Raft.CommitIndex()))
+	if known || state.catchUp.CaughtUp() {
+		state.catchUp.Observe(ec.applier.applied.get(), max(committed, ec.node.Raft.CommitIndex()))
 	}
-	return cmp.Or(fc.reporter.applyProblem(), f.pace.Problem())
+	return cmp.Or(ec.reporter.applyProblem(), state.catchUp.Problem())
 }
 
-// awaitLog is like behind, but waits for a node that has nearly caught up.
-func (fc *fitnessChecker) awaitLog(ctx context.Context) string {
-	ctx, cancel := context.WithTimeout(ctx, checkWait/2)
+// awaitCatchUp is like lagProblem, but first gives a node that has nearly caught up a moment to do so.
+func (ec *eligibilityChecker) awaitCatchUp(ctx context.Context) string {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout/2)
 	defer cancel()
 	for {
-		if why := fc.behind(); why == "" || !retry.Sleep(ctx, 10*time.Millisecond) {
-			return why
+		if problem := ec.lagProblem(); problem == "" || !retry.Sleep(ctx, 10*time.Millisecond) {
+			return problem
 		}
 	}
 }
 
-// cannotLead returns this node's Member.IneligibleReason. It does not block.
-func (fc *fitnessChecker) cannotLead() string {
-	if fc.exit.begun.Load() {
+// ineligibleReason returns this node's Member.CannotLead. It goes by the latest check, and does not block.
+func (ec *eligibilityChecker) ineligibleReason() string {
+	if ec.exit.begun.Load() {
 		return "it is stopping"
 	}
-	if why := fc.behind(); why != "" {
-		return why
+	if reason := ec.lagProblem(); reason != "" {
+		return reason
 	}
-	// A node that is about to get its vote counts too, because the others keep its report beyond the promotion.
-	if c := fc.applier.metadata.Load(); c != nil && !c.ShouldVote(fc.cfg.NodeID) {
+	// For a permanent non-voter, only the log counts. A node that is about to get its vote is judged as a voter, because
+	// the others keep its report beyond the promotion.
+	if md := ec.applier.metadata.Load(); md != nil && !md.ShouldVote(ec.cfg.NodeID) {
 		return ""
 	}
-	if _, why := fc.duties.yielded(); len(why) > 0 {
-		return why[0].Error()
+	if _, reason := ec.duties.yielded(); len(reason) > 0 {
+		return reason[0].Error()
 	}
-	if latest := fc.latestCheck(); latest != nil {
-		return latest.why
+	if latest := ec.latestCheck(); latest != nil {
+		return latest.reason
 	}
-	if fc.cfg.Fit == nil && !fc.duties.current().checked {
+	if ec.cfg.Fit == nil && !ec.duties.current().hasFit {
 		return ""
 	}
 	return "it has yet to check whether it can do the leader's work"
 }
 
-// describeFitness returns what this node tells the members that poll it.
-func (fc *fitnessChecker) describeFitness() *wire.Fitness {
-	duties := fc.duties.current()
+// report returns what this node tells the members that poll it.
+func (ec *eligibilityChecker) report() *wire.Fitness {
+	duties := ec.duties.current()
 	return &wire.Fitness{
-		AppliedTerm: fc.applier.appliedTerm.get(), Applied: fc.applier.applied.get(), Offset: fc.applier.metadata.Load().Offset().Add,
-		Committed: fc.node.Raft.CommitIndex(), Duties: duties.names, Settings: slices.Concat(fc.settings, duties.settings),
-		Notes: fc.notes.all(), Check: fc.describeCheck(), Converted: fc.converter.conversion.done.Load(),
+		AppliedTerm: ec.applier.appliedTerm.get(), Applied: ec.applier.applied.get(), Offset: ec.applier.metadata.Load().Offset().Add,
+		Committed: ec.node.Raft.CommitIndex(), Duties: duties.names, Settings: slices.Concat(ec.settings, duties.settings),
+		Notes: ec.notes.all(), Check: ec.describeCheck(), Converted: ec.converter.conversion.completedAt.Load(),
 	}
 }
 
-func (fc *fitnessChecker) describeCheck() wire.Check {
-	latest := fc.latestCheck()
+// describeCheck returns the latest result of the program's checks, as it appears in the report.
+func (ec *eligibilityChecker) describeCheck() wire.Check {
+	latest := ec.latestCheck()
 	if latest != nil && latest.outage {
-		return wire.Check{Outage: latest.why}
+		return wire.Check{Outage: latest.reason}
 	}
 	return wire.Check{Passed: latest != nil && latest.passed}
 }
 
-// excuseOutage turns an ErrOutage into a warning, unless a voter is known not to share it.
-func (fc *fitnessChecker) excuseOutage(members []Member) {
+// downgradeOutages moves each member's ErrOutage from CannotLead to Warning. It changes nothing if a voter has passed its
+// checks, because that shows that the outage does not affect everyone.
+func (ec *eligibilityChecker) downgradeOutages(members []Member) {
 	outages := make([]string, len(members))
 	for i, m := range members {
 		var c wire.Check
-		if m.ID == fc.cfg.NodeID {
-			c = fc.describeCheck()
-		} else if st, _ := fc.liveness.Member(m.ID); st.Up && st.Eligibility != nil {
-			c = st.Eligibility.Check
+		if m.ID == ec.cfg.NodeID {
+			c = ec.describeCheck()
+		} else if peer, _ := ec.liveness.Member(m.ID); peer.Up && peer.Eligibility != nil {
+			c = peer.Eligibility.Check
 		}
 		if m.Voter && c.Passed {
 			return
@@ -300,28 +314,29 @@ func (s *Store) Notes(topic string) map[string]Note {
 	out := make(map[string]Note)
 	for _, srv := range s.node.Voters() {
 		id := string(srv.ID)
-		if st, _ := s.liveness.Member(id); st.Eligibility != nil {
-			out[id] = Note{Text: st.Eligibility.Notes[topic], Down: !st.Up}
+		if peer, _ := s.liveness.Member(id); peer.Eligibility != nil {
+			out[id] = Note{Text: peer.Eligibility.Notes[topic], Down: !peer.Up}
 		} else if id != s.cfg.NodeID {
-			out[id] = Note{Down: !st.Up}
+			out[id] = Note{Down: !peer.Up}
 		}
 	}
 	return out
 }
 
-// notes holds what was passed to SetNote.
+// notes holds this node's notes; see SetNote.
 type notes struct {
 	mu      sync.Mutex
 	byTopic map[string]string
 }
 
+// all returns a copy of the notes, by topic.
 func (n *notes) all() map[string]string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return maps.Clone(n.byTopic)
 }
 
-// settingsOf returns the settings of a node that should be equal on all.
+// settingsOf returns the hashed settings that should be equal on all nodes: some of raftstore's own, and Config.Settings.
 func settingsOf(c Config) []wire.Setting {
 	all := map[string]string{
 		"KeyRetention": c.KeyRetention.String(), "MaxKeys": fmt.Sprint(c.MaxKeys),
@@ -331,7 +346,8 @@ func settingsOf(c Config) []wire.Setting {
 	return hashSettings("", all)
 }
 
-// hashSettings keeps the values from leaving this node, because any of them may be secret.
+// hashSettings returns a short hash of each setting, sorted by name. duty is empty for the node's own settings. The values
+// never leave this node, because any of them may be secret.
 func hashSettings(duty string, settings map[string]string) (out []wire.Setting) {
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
 		sum := sha256.Sum256([]byte(name + "=" + settings[name]))
@@ -340,40 +356,42 @@ func hashSettings(duty string, settings map[string]string) (out []wire.Setting) 
 	return out
 }
 
-// comparedSettings holds until this node's duties change, or a member reports again.
+// comparedSettings caches a comparison of the members' settings. It is valid until this node's duties change, or another
+// member sends a new report.
 type comparedSettings struct {
-	duties  *heldDuties
-	reports map[string]*wire.Fitness // of the other members
-	odd     map[string]string        // the names of the settings, by member
+	duties   *heldDuties
+	reports  map[string]*wire.Fitness // of the other members
+	minority map[string]string        // by member, the result of minoritySettings as one text
 }
 
-// warnOfSettings adds a warning to each member with a setting that most of those who report theirs don't share.
-func (rp *reporter) warnOfSettings(members []Member) {
+// warnAboutSettings adds a warning to each member that has a setting in which at least half of the reporting members differ
+// from it.
+func (rp *reporter) warnAboutSettings(members []Member) {
 	duties, reports := rp.duties.current(), make(map[string]*wire.Fitness)
 	for _, m := range members {
-		if st, _ := rp.liveness.Member(m.ID); st.Up && st.Eligibility != nil {
-			reports[m.ID] = st.Eligibility
+		if peer, _ := rp.liveness.Member(m.ID); peer.Up && peer.Eligibility != nil {
+			reports[m.ID] = peer.Eligibility
 		}
 	}
 	c := rp.compared.Load()
 	if c == nil || c.duties != duties || !maps.Equal(c.reports, reports) {
-		c = &comparedSettings{duties: duties, reports: maps.Clone(reports), odd: make(map[string]string)}
-		reports[rp.cfg.NodeID] = rp.checker.describeFitness()
+		c = &comparedSettings{duties: duties, reports: maps.Clone(reports), minority: make(map[string]string)}
+		reports[rp.cfg.NodeID] = rp.checker.report()
 		for id, report := range reports {
-			c.odd[id] = strings.Join(oddSettings(report, reports), ", ")
+			c.minority[id] = strings.Join(minoritySettings(report, reports), ", ")
 		}
 		rp.compared.Store(c)
 	}
 	for i, m := range members {
-		if names := c.odd[m.ID]; names != "" {
+		if names := c.minority[m.ID]; names != "" {
 			members[i].warn("it differs from other nodes in settings that should be equal: " + names)
 		}
 	}
 }
 
-// oddSettings returns the settings in which own differs from at least half of all. Those of a duty are only compared
-// among the nodes that have it.
-func oddSettings(own *wire.Fitness, all map[string]*wire.Fitness) (names []string) {
+// minoritySettings returns the names of the settings in which own differs from at least half of all reports, which include
+// own. The settings of a duty are only compared among the nodes that have that duty.
+func minoritySettings(own *wire.Fitness, all map[string]*wire.Fitness) (names []string) {
 	has := func(f *wire.Fitness, duty string) bool { return duty == "" || slices.Contains(f.Duties, duty) }
 	dissent := make(map[wire.Setting]int)
 	for _, other := range all {
@@ -391,14 +409,15 @@ func oddSettings(own *wire.Fitness, all map[string]*wire.Fitness) (names []strin
 			}
 		}
 		if 2*against >= compared {
-			names = append(names, strings.TrimSuffix(key.Name+" of "+key.Duty, " of "))
+			names = append(names, strings.TrimSuffix(key.Name+" of "+key.Duty, " of ")) // just the name if there is no duty
 		}
 	}
 	slices.Sort(names)
 	return names
 }
 
-// differingSettings returns, without their hashes, the settings that a and b don't have in common.
+// differingSettings returns the settings that only one of a and b has, or that have different hashes in them. The results
+// have no Hash.
 func differingSettings(a, b []wire.Setting) []wire.Setting {
 	if slices.Equal(a, b) {
 		return nil

@@ -151,8 +151,8 @@ func (e *NotLeaderError) Error() string {
 // Is makes errors.Is(err, ErrNotLeader) true.
 func (e *NotLeaderError) Is(target error) bool { return target == ErrNotLeader }
 
-// exportError makes errors.As find a DamagedError or KeyError in an error from the internal packages. Every
-// exported function that reads stored data defers it.
+// exportError makes errors.As find a DamagedError or KeyError in *err. The internal packages cannot import this one, so
+// they return types of their own with the same fields. Every exported function that reads stored data defers exportError.
 func exportError(err *error) {
 	if e, ok := errors.AsType[*errs.DamagedError](*err); ok {
 		*err = withExported(*err, e, (*DamagedError)(e))
@@ -162,6 +162,8 @@ func exportError(err *error) {
 	}
 }
 
+// withExported returns an error like err, in which errors.As also finds exported. internal is the counterpart of exported
+// that err is or wraps.
 func withExported(err, internal, exported error) error {
 	if err == internal { //nolint:errorlint // callers may use a type assertion on an error that is not wrapped
 		return exported
@@ -169,6 +171,7 @@ func withExported(err, internal, exported error) error {
 	return &exportedError{err, exported}
 }
 
+// exportedError has the text and the chain of the embedded error, and also matches exported in errors.As.
 type exportedError struct {
 	error
 	exported error
@@ -184,6 +187,7 @@ func (e *exportedError) As(target any) bool { return errors.As(e.exported, targe
 // Retry gives up when ctx ends. Its error wraps ErrOutcomeUnknown if the error of any attempt did;
 // otherwise, nothing was executed.
 func Retry(ctx context.Context, log interface{ WaitLeader(context.Context) error }, try func() error) error {
+	// Once an attempt may have been executed, no later error can prove that nothing was.
 	unknown := false
 	backoff := retry.Exponential{Min: time.Millisecond, Max: 50 * time.Millisecond}
 	for {

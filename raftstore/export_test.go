@@ -83,7 +83,7 @@ func (s *Store) ElectionTimeout() time.Duration {
 }
 
 // CountAsApplied makes the entries since the latest snapshot count as this many bytes more.
-func (s *Store) CountAsApplied(bytes uint64) { s.applier.tally.bytes.Add(bytes) }
+func (s *Store) CountAsApplied(bytes uint64) { s.applier.counts.bytes.Add(bytes) }
 
 // DescriptionSizes returns the size of each description of types in the entries that a node has applied.
 func (s *Store) DescriptionSizes() (sizes []int, err error) {
@@ -111,8 +111,8 @@ func (s *Store) DescriptionSizes() (sizes []int, err error) {
 // LoseOffsets leaves a node as if release 0.6.0 had written its snapshot.
 func (s *Store) LoseOffsets() {
 	a := s.applier
-	a.exclusive()
-	defer a.release()
+	a.lock()
+	defer a.unlock()
 	c := *a.metadata.Load()
 	c.Offsets = nil
 	a.metadata.Store(&c)

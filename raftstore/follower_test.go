@@ -110,7 +110,8 @@ func (l *simLeader) write(changeMembers bool) {
 	e := raft.Log{Index: l.log.last() + 1, Term: l.term}
 	e.Data = fmt.Appendf(nil, "%d.%d ", e.Term, e.Index)
 	if _, m := l.log.state(l.log.last()); e.Index == 1 || changeMembers && m.Index <= l.commit && l.log[l.commit].Term == l.term {
-		e.Type, e.Data = raft.LogConfiguration, raft.EncodeConfiguration(configuration([]Peer{{"f", "f:1"}, {"l", fmt.Sprintf("l%d:%d", e.Term, e.Index)}}))
+		members := configurationOf([]Peer{{"f", "f:1"}, {"l", fmt.Sprintf("l%d:%d", e.Term, e.Index)}})
+		e.Type, e.Data = raft.LogConfiguration, raft.EncodeConfiguration(members)
 	}
 	format.AddChecksum(&e)
 	l.log = append(l.log, e)
@@ -351,7 +352,7 @@ func (w *world) check() {
 	w.must(members.Index == 0 || bytes.Equal(got, current.Data), "wrong members: %v", raft.DecodeConfiguration(got))
 }
 
-// catchUp repairs the disk and replicates as raft's leader does. That leader takes no further snapshot, which could
+// initObservedIndex repairs the disk and replicates as raft's leader does. That leader takes no further snapshot, which could
 // rescue a node that is stuck.
 func (w *world) catchUp() {
 	w.plan()

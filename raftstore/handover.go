@@ -19,34 +19,39 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
+// A handover moves leadership to another voter without an election timeout. This file has three parts: the API, which
+// chooses a successor; the transfer itself; and the search for a better leader, which the progress checks in stepdown.go
+// start.
+
 // succession decides when this node gives up its leadership, and to whom.
 type succession struct {
 	*Store
-	diskErrors telemetry.RecentMessages
+	diskErrors telemetry.RecentMessages // limits how often onDiskFailure logs an error
 }
 
 // ErrNoneAble means that no other node is able to lead.
 var ErrNoneAble = errors.New("raftstore: no other node is able to lead")
 
-// ableLimit is how long to wait for each node's answer.
-const ableLimit = 5 * time.Second
+// eligibilityTimeout bounds one node's check of whether it could lead.
+const eligibilityTimeout = 5 * time.Second
 
 // HandOver transfers leadership to a voter that keeps up with the log, and whose Config.Able and Config.Fit return nil. The
 // leader calls it when it can't do its own work. Errors: ErrNoneAble (nothing has
 // changed), ErrNotLeader, and those of Transfer.
 func (s *Store) HandOver(ctx context.Context) error {
 	return s.succession.handOver(ctx, func(p raftnode.Peer) error {
-		_, err := s.succession.askAble(ctx, p, nil)
+		_, err := s.succession.askEligible(ctx, p, nil)
 		return err
 	})
 }
 
-// handOver transfers leadership to the first voter for which suitable returns nil.
+// handOver transfers leadership to the first other voter for which suitable returns nil. If there is none, it returns
+// ErrNoneAble with each voter's reason.
 func (su *succession) handOver(ctx context.Context, suitable func(raftnode.Peer) error) error {
 	if !su.IsLeader() { // the loop checks this again before it transfers anything
 		return su.node.NotLeaderError()
 	}
-	var why []error
+	var reasons []error
 	for _, srv := range su.node.Voters() {
 		p := raftnode.PeerOf(srv)
 		if p.ID == su.cfg.NodeID {
@@ -59,26 +64,28 @@ func (su *succession) handOver(ctx context.Context, suitable func(raftnode.Peer)
 		if err == nil {
 			return su.Transfer(ctx, p.ID)
 		}
-		why = append(why, fmt.Errorf("%s: %w", p.ID, err))
+		reasons = append(reasons, fmt.Errorf("%s: %w", p.ID, err))
 	}
-	if len(why) == 0 {
+	if len(reasons) == 0 {
 		return fmt.Errorf("%w: there is no other voter", ErrNoneAble)
 	}
-	return fmt.Errorf("%w: %w", ErrNoneAble, errors.Join(why...))
+	return fmt.Errorf("%w: %w", ErrNoneAble, errors.Join(reasons...))
 }
 
-// askAble returns an error if p could not lead with these duties. Earlier releases ignore duties, and don't confirm.
-func (su *succession) askAble(ctx context.Context, p raftnode.Peer, duties []string) (confirmed bool, _ error) {
-	ctx, cancel := context.WithTimeout(ctx, ableLimit)
+// askEligible asks p whether it could lead with the named duties, and returns an error if not. confirmed is false if p runs
+// an earlier release, which ignores the duties.
+func (su *succession) askEligible(ctx context.Context, p raftnode.Peer, duties []string) (confirmed bool, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, eligibilityTimeout)
 	defer cancel()
-	r, err := su.peers.Call(ctx, p, "Able", wire.Request{Duties: duties})
-	if st, _ := su.liveness.Member(p.ID); err == nil && st.Eligibility == nil { // an earlier release does not notice that it lags
+	reply, err := su.peers.Call(ctx, p, "Able", wire.Request{Duties: duties})
+	// An earlier release does not notice that it lags, so go by what this node observes of it.
+	if peer, _ := su.liveness.Member(p.ID); err == nil && peer.Eligibility == nil {
 		su.liveness.RefreshEligibility(ctx, p.ID)
-		if st, _ = su.liveness.Member(p.ID); st.Eligibility == nil && st.IneligibleReason() != "" {
-			err = errors.New(st.IneligibleReason())
+		if peer, _ = su.liveness.Member(p.ID); peer.Eligibility == nil && peer.IneligibleReason() != "" {
+			err = errors.New(peer.IneligibleReason())
 		}
 	}
-	return r.Duties == len(duties), err
+	return reply.Duties == len(duties), err
 }
 
 // Transfer hands leadership to a voter, and returns when the old leader has been replaced, or has stepped down and
@@ -88,7 +95,7 @@ func (s *Store) Transfer(ctx context.Context, toID string) error {
 	from := s.LeaderID()
 	err := s.forwarder.onLeader(ctx, "Transfer", wire.Request{PeerID: toID}, func() error { return s.succession.transferLocal(ctx, toID) })
 	if errors.Is(err, ErrOutcomeUnknown) && s.succession.leadershipMoved(from, toID) {
-		return nil // the successor was elected before the old leader could answer
+		return nil // the successor was elected before the old leader could respond
 	}
 	return err
 }
@@ -99,6 +106,7 @@ func (su *succession) leadershipMoved(from, toID string) bool {
 	return from != "" && now != "" && now != from && (toID == "" || now == toID)
 }
 
+// transferLocal implements Transfer on the leader. It never forwards.
 func (su *succession) transferLocal(ctx context.Context, toID string) error {
 	if !su.IsLeader() {
 		return su.node.NotLeaderError()
@@ -116,19 +124,26 @@ func (su *succession) transferLocal(ctx context.Context, toID string) error {
 	return su.transferAway(ctx, toID)
 }
 
-// A leadership transfer follows section 3.10 of Ongaro's thesis. Raft's own is not used, because it refuses commands while it waits for
-// a follower that lags, and goes on refusing them after it has failed (https://github.com/hashicorp/raft/issues/696).
+// A leadership transfer follows section 3.10 of Ongaro's thesis:
+//
+//  1. Wait until a successor has caught up, and keep accepting commands meanwhile (awaitSuccessor).
+//  2. Reject commands until the successor has the whole log (transferTo).
+//  3. Tell it to campaign at once, and wait for the election (awaitElection).
+//
+// Raft's own transfer is not used, because it rejects commands while it waits for a follower that lags, and goes on
+// rejecting them after it has failed (https://github.com/hashicorp/raft/issues/696).
 
 const (
-	// maxTransferStep limits how long each of the two steps of a transfer refuses commands. The election timeout grows with the
-	// slowest disk, which may be neither the leader's nor its successor's.
+	// maxTransferStep limits how long each of steps 2 and 3 rejects commands. They take at most an election timeout, but
+	// that grows with the slowest disk, which may be neither the leader's nor its successor's.
 	maxTransferStep = 5 * time.Second
-	transferPoll    = 200 * time.Microsecond
+	// transferPollInterval is how often step 2 looks at the successor's log.
+	transferPollInterval = 200 * time.Microsecond
 )
 
 var errTransferTimeout = errors.New("leadership transfer timeout")
 
-// transferAway hands leadership over to a voter, or to any of them if toID is empty.
+// transferAway transfers leadership to the voter toID, or to any other voter if toID is empty.
 func (su *succession) transferAway(ctx context.Context, toID string) error {
 	if len(su.node.Voters()) < 2 {
 		return errors.New("raftstore: no other voter to hand leadership to")
@@ -143,18 +158,18 @@ func (su *succession) transferAway(ctx context.Context, toID string) error {
 	return err
 }
 
-// awaitSuccessor waits until the voter toID has the whole log, and accepts commands meanwhile. If toID is empty, it prefers the
-// voters that could lead. Failing that, any will do, because a leader that cannot do its work still accepts commands.
+// awaitSuccessor waits until the voter toID has caught up, and returns it. If toID is empty, it prefers the eligible
+// voters. Failing those, any voter will do, because a leader that cannot do its other work still accepts commands.
 func (su *succession) awaitSuccessor(ctx context.Context, toID string) (raft.Server, error) {
-	var fit []string
+	var eligible []string
 	if toID == "" {
-		if fit = su.fitVoters(); len(fit) == 0 {
+		if eligible = su.eligibleVoters(); len(eligible) == 0 {
 			su.CheckMembers(ctx)
-			fit = su.fitVoters()
+			eligible = su.eligibleVoters()
 		}
 	}
-	if len(fit) > 0 {
-		if to, found := su.awaitUpToDate(ctx, func(id string) bool { return slices.Contains(fit, id) }); found {
+	if len(eligible) > 0 {
+		if to, found := su.awaitUpToDate(ctx, func(id string) bool { return slices.Contains(eligible, id) }); found {
 			return to, nil
 		}
 	}
@@ -167,7 +182,8 @@ func (su *succession) awaitSuccessor(ctx context.Context, toID string) (raft.Ser
 	return raft.Server{}, fmt.Errorf("%s does not respond or lacks log entries", cmp.Or(toID, "every other voter"))
 }
 
-// awaitUpToDate waits for an election timeout until one of the wanted voters has the log as it is now.
+// awaitUpToDate waits until one of the wanted voters has the log as it was at the time of the call. It gives up after an
+// election timeout, or when this node stops leading.
 func (su *succession) awaitUpToDate(ctx context.Context, wanted func(id string) bool) (_ raft.Server, found bool) {
 	ctx, cancel := context.WithTimeout(ctx, su.election.Timeout())
 	defer cancel()
@@ -182,32 +198,35 @@ func (su *succession) awaitUpToDate(ctx context.Context, wanted func(id string) 
 	return raft.Server{}, false
 }
 
-// fitVoters returns the other voters that could lead, by their latest reports. If some of them have all of this node's
-// checked duties, it returns only those.
-func (su *succession) fitVoters() []string {
-	var fit, best []string
+// eligibleVoters returns the other voters that could lead, by their latest reports. If some of them also have all of this
+// node's watched duties, it returns only those.
+func (su *succession) eligibleVoters() []string {
+	var eligible, withAllDuties []string
 	duties := su.duties.current().unfinished()
 	for _, srv := range su.node.Voters() {
 		m := su.reporter.member(srv)
-		if m.ID == su.cfg.NodeID || !m.Healthy || m.CannotLead != "" || su.verifier.findings.of(m.ID) != "" {
+		if m.ID == su.cfg.NodeID || !m.Healthy || m.CannotLead != "" || su.verifier.findings.problemOf(m.ID) != "" {
 			continue
 		}
-		fit = append(fit, m.ID)
-		st, _ := su.liveness.Member(m.ID)
-		lacks := func(d *Duty) bool { return st.Eligibility == nil || !slices.Contains(st.Eligibility.Duties, d.Name) }
+		eligible = append(eligible, m.ID)
+		peer, _ := su.liveness.Member(m.ID)
+		lacks := func(d *Duty) bool {
+			return peer.Eligibility == nil || !slices.Contains(peer.Eligibility.Duties, d.Name)
+		}
 		if !slices.ContainsFunc(duties, lacks) {
-			best = append(best, m.ID)
+			withAllDuties = append(withAllDuties, m.ID)
 		}
 	}
-	if len(best) > 0 {
-		return best
+	if len(withAllDuties) > 0 {
+		return withAllDuties
 	}
-	return fit
+	return eligible
 }
 
-// transferTo refuses commands until a voter has the whole log, and then has it campaign. It returns raft's errors.
+// transferTo rejects commands until a voter has the whole log, and then makes it campaign. If the transfer fails, the node
+// accepts commands again. The errors are raft's, for AwaitRequest to translate.
 func (su *succession) transferTo(to raft.Server) error {
-	term, limit := su.node.Leadership.View().Term, min(su.election.Timeout(), maxTransferStep)
+	term, timeout := su.node.Leadership.View().Term, min(su.election.Timeout(), maxTransferStep)
 	abort, ok := su.node.BeginTransfer(term)
 	switch {
 	case ok:
@@ -215,27 +234,28 @@ func (su *succession) transferTo(to raft.Server) error {
 	case su.IsLeader():
 		return raft.ErrLeadershipTransferInProgress
 	}
-	for began := time.Now(); ok && su.node.IsLeaderInTerm(term); time.Sleep(transferPoll) {
-		// Commands in flight may have yet to reach the log. But they may also be waiting for a state machine that hangs.
-		drained := su.proposer.awaited.Load() == 0 || time.Since(began) > limit/2
+	for began := time.Now(); ok && su.node.IsLeaderInTerm(term); time.Sleep(transferPollInterval) {
+		// Commands in flight may have yet to reach the log, so wait for them. But give up on that after half the time,
+		// because they may also be waiting for a state machine that hangs.
+		drained := su.proposer.entriesInFlight.Load() == 0 || time.Since(began) > timeout/2
 		if drained && su.liveness.HasLog(string(to.ID), format.Position{Term: term, Index: su.node.Raft.LastIndex()}) {
-			return su.awaitElection(raftnode.PeerOf(to), term, limit)
+			return su.awaitElection(raftnode.PeerOf(to), term, timeout)
 		}
-		if time.Since(began) > limit {
+		if time.Since(began) > timeout {
 			return errTransferTimeout
 		}
 	}
 	return raft.ErrNotLeader
 }
 
-// awaitElection tells a voter to campaign, and succeeds if that ends this node's term. Even then it waits for the next
-// leader, up to limit, because a node that is about to close may be needed for its vote.
-func (su *succession) awaitElection(to raftnode.Peer, term uint64, limit time.Duration) error {
-	ctx, fail := context.WithCancelCause(context.Background())
-	defer time.AfterFunc(limit, func() { fail(errTransferTimeout) }).Stop()
+// awaitElection tells a voter to campaign, and succeeds if that ends this node's term. Even then, it waits for the next
+// leader until the timeout, because a node that is about to close may be needed for its vote.
+func (su *succession) awaitElection(to raftnode.Peer, term uint64, timeout time.Duration) error {
+	ctx, cancel := context.WithCancelCause(context.Background())
+	defer time.AfterFunc(timeout, func() { cancel(errTransferTimeout) }).Stop()
 	su.node.Background.Go(func() {
 		if err := su.transport.SendTimeoutNow(to); err != nil {
-			fail(err)
+			cancel(err)
 		}
 	})
 	replaced, release := su.node.UntilDeposed(ctx, su.cfg.NodeID)
@@ -253,19 +273,19 @@ func (su *succession) awaitElection(to raftnode.Peer, term uint64, limit time.Du
 // such handover raises the leader's count, so these can't go around in circles.
 //
 // A leader also hands over if its disk is much slower than those of a majority, because every commit waits for its own sync. That
-// can lower the count, and the work of leading can itself slow a disk down. So those handovers back off; see progress.go.
+// can lower the count, and the work of leading can itself slow a disk down. So those handovers back off; see stepdown.go.
 
-// votersWhere returns the ids of the other voters that meet a condition.
+// votersWhere returns the ids of the other voters for which meets returns true.
 func (su *succession) votersWhere(meets func(*liveness.Member) bool) (ids []string) {
 	for _, srv := range su.node.Voters() {
-		if st, other := su.liveness.Member(string(srv.ID)); other && meets(&st) {
+		if peer, other := su.liveness.Member(string(srv.ID)); other && meets(&peer) {
 			ids = append(ids, string(srv.ID))
 		}
 	}
 	return ids
 }
 
-// reachableVoters returns how many voters this node could serve as the leader.
+// reachableVoters returns how many voters this node could serve as the leader, including itself.
 func (su *succession) reachableVoters() int {
 	n := len(su.votersWhere((*liveness.Member).FullyConnected))
 	if su.node.IsVoter(su.cfg.NodeID) {
@@ -274,97 +294,100 @@ func (su *succession) reachableVoters() int {
 	return n
 }
 
-// fasterVoters returns the voters that could lead with a much faster disk, if a majority has such disks.
+// fasterVoters returns the voters that have a much faster disk than this node, and can reach a majority. It returns nil
+// unless a majority has such disks, because commits would otherwise still wait for a slow one.
 func (su *succession) fasterVoters() []string {
 	own := su.storage.Log.Syncs.Median() // one slow sync is no reason to move
-	faster := func(st *liveness.Member) bool {
-		return st.CouldVote() && election.MuchSlower(own, st.LastPoll.SyncTime)
+	faster := func(peer *liveness.Member) bool {
+		return peer.CouldVote() && election.MuchSlower(own, peer.LastPoll.SyncTime)
 	}
 	if len(su.votersWhere(faster)) < su.node.Quorum() {
 		return nil
 	}
-	return su.votersWhere(func(st *liveness.Member) bool { return faster(st) && st.LastPoll.Reach >= su.node.Quorum() })
+	return su.votersWhere(func(peer *liveness.Member) bool { return faster(peer) && peer.LastPoll.Reach >= su.node.Quorum() })
 }
 
 // betterConnectedVoters returns the voters that could serve more nodes than this one, unless their disks are much slower. If this
 // node's links to a majority lose large messages, disks don't matter, and any voter that could be elected without it is better too.
 func (su *succession) betterConnectedVoters() []string {
-	own, least := su.storage.Log.Syncs.Median(), max(su.reachableVoters()+1, su.node.Quorum())
-	stalls := su.stallsToMajority()
-	better := su.votersWhere(func(st *liveness.Member) bool {
-		return st.CouldVote() && st.LastPoll.Reach >= least && (stalls || !election.MuchSlower(st.LastPoll.SyncTime, own))
+	own, minReach := su.storage.Log.Syncs.Median(), max(su.reachableVoters()+1, su.node.Quorum())
+	stalls := su.quorumLinksStalled()
+	better := su.votersWhere(func(peer *liveness.Member) bool {
+		return peer.CouldVote() && peer.LastPoll.Reach >= minReach && (stalls || !election.MuchSlower(peer.LastPoll.SyncTime, own))
 	})
 	if !stalls {
 		return better
 	}
-	// Their reports may not get through either. A voter that is no better off refuses the handover.
-	unknown := su.votersWhere(func(st *liveness.Member) bool { return st.CouldVote() && !st.PollIsFresh() })
+	// The voters' reports may not get through either, so include those without one. A voter that is no better off rejects the handover.
+	unknown := su.votersWhere(func(peer *liveness.Member) bool { return peer.CouldVote() && !peer.PollIsFresh() })
 	return slices.Concat(better, su.electableVoters(), unknown)
 }
 
-// yield transfers leadership to one of the candidates, unless only this node is able to lead. what completes the log message.
-// It reports whether it has.
-func (su *succession) yield(candidates []string, what string) (done bool) {
-	if len(candidates) == 0 || !su.leader.restoring.TryLock() { // another handover is running, or a restore, which needs this leader
+// handOverToOneOf transfers leadership to one of the candidates, and reports whether it has. It does not if only this node
+// is eligible. description says what is better about the candidates, and completes the log message.
+func (su *succession) handOverToOneOf(candidates []string, description string) (done bool) {
+	// If the lock is taken, another such handover is running, or a restore, which needs this leader.
+	if len(candidates) == 0 || !su.leader.restoreLock.TryLock() {
 		return false
 	}
-	defer su.leader.restoring.Unlock()
+	defer su.leader.restoreLock.Unlock()
 	if !su.node.Gate.Enter() {
 		return false
 	}
 	defer su.node.Gate.Leave()
-	ctx, cancel := context.WithTimeout(context.Background(), 3*ableLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), 3*eligibilityTimeout)
 	defer cancel()
-	to, err := su.ableAmong(ctx, su.leader.untried(candidates))
+	to, err := su.firstEligible(ctx, su.leader.untried(candidates))
 	if err == nil {
 		err = su.transferLocal(ctx, to)
 	}
-	su.leader.tried = append(su.leader.tried, to)
+	su.leader.failedTargets = append(su.leader.failedTargets, to)
 	if err == nil {
-		su.leader.tried = nil
+		su.leader.failedTargets = nil
 	}
-	if err == nil || !su.leader.failedYields.SeenRecently(what) {
-		su.log.Warn("raftstore: handing leadership to a node "+what, "to", to, "error", err)
+	if err == nil || !su.leader.failedHandovers.SeenRecently(description) {
+		su.log.Warn("raftstore: handing leadership to a node "+description, "to", to, "error", err)
 	}
 	return err == nil
 }
 
-// untried returns the candidates to which no handover has failed, because such a handover may keep failing. Once all have had
-// their turn, it starts over.
+// untried returns the candidates to which no handover has failed yet, because such a handover may keep failing. Once all
+// have failed, it starts over. The caller holds restoreLock.
 func (l *leaderState) untried(candidates []string) []string {
-	left := slices.DeleteFunc(slices.Clone(candidates), func(id string) bool { return slices.Contains(l.tried, id) })
+	left := slices.DeleteFunc(slices.Clone(candidates), func(id string) bool { return slices.Contains(l.failedTargets, id) })
 	if len(left) > 0 {
 		return left
 	}
-	l.tried = slices.DeleteFunc(l.tried, func(id string) bool { return slices.Contains(candidates, id) })
+	l.failedTargets = slices.DeleteFunc(l.failedTargets, func(id string) bool { return slices.Contains(candidates, id) })
 	return candidates
 }
 
-// ableAmong returns the first candidate to answer that it could do this node's work. If this node cannot lead either, any will do.
-func (su *succession) ableAmong(ctx context.Context, candidates []string) (string, error) {
-	type answer struct {
+// firstEligible asks all candidates at once, and returns the first to respond that it could do this node's duties. If this
+// node is not eligible either, any candidate will do.
+func (su *succession) firstEligible(ctx context.Context, candidates []string) (string, error) {
+	type response struct {
 		id  string
 		err error
 	}
 	if su.defersCandidacy() {
-		return candidates[0], nil // their answers might not even arrive
+		return candidates[0], nil // their responses might not even arrive
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	duties, answers := su.duties.names(), make(chan answer, len(candidates))
+	duties, responses := su.duties.names(), make(chan response, len(candidates))
 	for _, id := range candidates {
 		su.node.Background.Go(func() {
-			_, err := su.askAble(ctx, raftnode.Peer{ID: id, Addr: su.node.AddrOf(id)}, duties)
-			answers <- answer{id, err}
+			_, err := su.askEligible(ctx, raftnode.Peer{ID: id, Addr: su.node.AddrOf(id)}, duties)
+			responses <- response{id, err}
 		})
 	}
-	var last answer
+	var last response
 	for range candidates {
-		if last = <-answers; last.err == nil {
+		if last = <-responses; last.err == nil {
 			return last.id, nil
 		}
 	}
-	if su.checker.able(ctx, duties) != nil {
+	if su.checker.checkEligible(ctx, duties) != nil {
 		return candidates[0], nil
 	}
 	return last.id, last.err

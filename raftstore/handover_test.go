@@ -15,7 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
-// successors returns the stand-ins that were told to stand for election.
+// successors returns the stand-ins that were told to campaign.
 func (g *rig) successors() (ids string) {
 	synctest.Wait()
 	for _, p := range []*standIn{g.n2, g.n3} {
@@ -233,7 +233,7 @@ func TestALeaderLooksAtEachCandidateForOneThatIsAble(t *testing.T) {
 		g.n3.play(script{calls: replies{"Able": repliesSlowly}})
 		for _, unable := range (replies{"fails": failsWith(syscall.EHOSTUNREACH), "hangs": func(*wire.Request, *wire.Reply) { g.hang() }}) {
 			g.n2.play(script{calls: replies{"Able": unable}})
-			id, err := g.succession.ableAmong(g.within(time.Second), []string{"n2", "n3"})
+			id, err := g.succession.firstEligible(g.within(time.Second), []string{"n2", "n3"})
 			g.must(id == "n3" && err == nil, "it has chosen %s (%v), want n3", id, err)
 		}
 	})
@@ -261,7 +261,7 @@ func TestAfterAFailedHandoverTheLeaderTriesAnotherCandidate(t *testing.T) {
 		g.n2.play(script{timeoutNow: g.hang}) // it answers first that it is able, but never campaigns
 		g.n3.play(script{calls: replies{"Able": repliesSlowly}})
 		for range 2 {
-			g.succession.yield([]string{"n2", "n3"}, "that is better")
+			g.succession.handOverToOneOf([]string{"n2", "n3"}, "that is better")
 			time.Sleep(3 * time.Second)
 		}
 		g.must(g.n3.count("TimeoutNow") > 0, "n2 was asked to campaign %d times and n3 never, want both", g.n2.count("TimeoutNow"))

@@ -115,7 +115,7 @@ func TestARecoveredNodeDropsItsEntriesBeforeItStoresTheLeadersSnapshot(t *testin
 		g.must(g.node.Position() == base, "its log ends at %v, want %v", g.node.Position(), base)
 
 		// Only the leader's snapshot may replace a later one.
-		sink, err := g.storage.Snapshots.Create(1, base.Index-1, base.Term, configuration(g.config.Peers), 1, g.transport)
+		sink, err := g.storage.Snapshots.Create(1, base.Index-1, base.Term, configurationOf(g.config.Peers), 1, g.transport)
 		g.want("beginning an earlier snapshot", err, nil)
 		g.want("storing it", errors.Join(format.WriteSnapshot(sink, nil, writeState), sink.Close()), nil)
 		list, err := g.storage.Snapshots.List()
@@ -128,7 +128,7 @@ func TestRaftDoesNotGoOnIfItsNodeStopsDuringAFailingTruncation(t *testing.T) {
 	asFollower(t, func(g *rig) {
 		g.n2.replicate(raft.Log{})
 		g.diskFull.Store(true)
-		log, end := workaround.NewLog(g.transport, g.storage, g.stopper.stop), g.Status().LastIndex
+		log, end := workaround.NewLog(g.transport, g.storage, g.stopper.failAndExit), g.Status().LastIndex
 		go func() {
 			err := log.DeleteRange(end, end)
 			g.t.Errorf("the truncation has returned %v", err)

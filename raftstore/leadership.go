@@ -17,19 +17,24 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/telemetry"
 )
 
-// epochRunner follows raft's elections, and begins and ends the epochs in which this node leads.
+// The leader's tasks run in epochs. raftnode.Leadership begins an epoch with each election, and a restore begins another
+// within the same term. An epoch is confirmed once this node has committed and applied a no-op entry in it. Only then is
+// its state known to include everything that was acknowledged before, so linearizable reads and the tasks of RunWhileLeader
+// wait for a confirmed epoch.
+
+// epochRunner follows raft's elections, confirms each new epoch, and runs the leader's tasks in it.
 type epochRunner struct{ *Store }
 
 // leaderState is what a node keeps for the times when it leads.
 type leaderState struct {
-	tasks     sync.WaitGroup            // RunWhileLeader calls
-	restoring longlock.Mutex            // held during RestoreSnapshot, and while this node yields leadership
-	stamps    stampFence                // closed while a restore replaces the state
-	stall     atomic.Pointer[stall]     // nil unless commits are stalled
-	gaveWay   atomic.Pointer[time.Time] // the latest time that this node stepped down because of a stall
+	tasks         sync.WaitGroup            // the running calls of RunWhileLeader, for Close
+	restoreLock   longlock.Mutex            // held during a restore, and by whatever must not disturb one
+	fence         stampFence                // closed while a restore replaces the state
+	stall         atomic.Pointer[stall]     // nil unless commits are stalled
+	steppedDownAt atomic.Pointer[time.Time] // when this node last stepped down because of a stall
 
-	failedYields telemetry.RecentMessages
-	tried        []string // the nodes to which this one has failed to yield; guarded by restoring
+	failedHandovers telemetry.RecentMessages // limits how often handOverToOneOf logs a failure
+	failedTargets   []string                 // the nodes to which those handovers have failed; guarded by restoreLock
 }
 
 // Leader returns the leader known to this node, and this node's term. It may be
@@ -87,6 +92,8 @@ func (s *Store) RunWhileLeader(ctx context.Context, lead func(ctx context.Contex
 	if !s.node.Gate.Enter() {
 		return ErrClosed
 	}
+	// Register inside the gate, so that Close waits for this call. But don't stay inside, because Close waits for the gate
+	// before it ends the leadership.
 	s.leader.tasks.Add(1)
 	s.node.Gate.Leave()
 	defer s.leader.tasks.Done()
@@ -102,7 +109,7 @@ func (s *Store) RunWhileLeader(ctx context.Context, lead func(ctx context.Contex
 		if s.epochs.runEpoch(ctx, ep, term, lead) {
 			backoff.Reset()
 		} else {
-			s.epochs.passOn(ctx, ep, backoff.Next())
+			s.epochs.transferOrBackOff(ctx, ep, backoff.Next())
 		}
 		if err := ctx.Err(); err != nil {
 			return err
@@ -110,7 +117,8 @@ func (s *Store) RunWhileLeader(ctx context.Context, lead func(ctx context.Contex
 	}
 }
 
-// runEpoch calls lead and waits for the epoch to end. It returns false if lead fails before that.
+// runEpoch calls lead, and then waits until the epoch or ctx ends, so that lead runs only once in each epoch. It returns
+// false at once if lead fails before that. The caller has entered ep.Tasks, and runEpoch leaves it.
 func (er *epochRunner) runEpoch(ctx context.Context, ep *raftnode.Epoch, term uint64, lead func(context.Context, uint64) error) bool {
 	defer ep.Tasks.Leave()
 	ctx, cancel := context.WithCancel(ctx)
@@ -124,8 +132,9 @@ func (er *epochRunner) runEpoch(ctx context.Context, ep *raftnode.Epoch, term ui
 	return true
 }
 
-// passOn transfers leadership. If no other node takes over, it backs off before returning.
-func (er *epochRunner) passOn(ctx context.Context, ep *raftnode.Epoch, backoff time.Duration) {
+// transferOrBackOff gives leadership away after a task has failed. If no other node takes over, it waits for backoff before
+// it returns.
+func (er *epochRunner) transferOrBackOff(ctx context.Context, ep *raftnode.Epoch, backoff time.Duration) {
 	if ctx.Err() == nil && er.succession.transferAway(ctx, "") == nil {
 		return
 	}
@@ -137,7 +146,8 @@ func (er *epochRunner) passOn(ctx context.Context, ep *raftnode.Epoch, backoff t
 	}
 }
 
-// observe passes raft's observations on. It runs on raft's own goroutine, so it must never block.
+// observe is the filter of a raft.Observer, which makes raft call it synchronously for each observation. It runs on raft's
+// own goroutines, so it must never block.
 func (er *epochRunner) observe(o *raft.Observation) bool {
 	switch o.Data.(type) {
 	case raft.RaftState, raft.LeaderObservation:
@@ -146,26 +156,26 @@ func (er *epochRunner) observe(o *raft.Observation) bool {
 		er.liveness.Refresh()
 	}
 	er.election.Observe(o.Data)
-	return false // no channel waits for it
+	return false // the observer has no channel to send to
 }
 
-// watchLeadership adapts the node to each change of its leadership, until it stops.
+// watchLeadership adapts raft's timeouts, the transport and the metrics to each change of leadership, until the node stops.
 func (er *epochRunner) watchLeadership() {
-	was := new(raftnode.View)
+	previous := new(raftnode.View)
 	for {
 		_, _, changed := er.node.Leadership.Watch()
-		now := er.node.Leadership.View()
-		er.reporter.noteLeader()
-		if now.Term != was.Term {
+		current := er.node.Leadership.View()
+		er.reporter.observeLeader()
+		if current.Term != previous.Term {
 			er.metrics.terms.Inc()
 		}
-		if leads := now.State.Leads(); leads != was.State.Leads() {
-			er.node.SetTimeouts(liveness.Timers(er.cfg.Profile).Timeouts(leads))
+		if isLeader := current.State.Leads(); isLeader != previous.State.Leads() {
+			er.node.SetTimeouts(liveness.Timers(er.cfg.Profile).Timeouts(isLeader))
 		}
-		if now != was && !now.State.Leads() {
+		if current != previous && !current.State.Leads() {
 			er.transport.OnStepDown()
 		}
-		was = now
+		previous = current
 		select {
 		case <-changed:
 		case <-er.node.Stopped:
@@ -174,13 +184,13 @@ func (er *epochRunner) watchLeadership() {
 	}
 }
 
-// confirmLeadership commits an entry in the new term: once it is applied, so is
-// everything that any earlier leader acknowledged. It retries for as long as this
-// node leads, because giving up would leave a leader that serves nothing. In a
-// new cluster, it then waits until the founders have their votes.
+// confirmLeadership runs once for each epoch. It commits a no-op entry: once that is applied, so is everything that any
+// earlier leader acknowledged. It retries for as long as the epoch lasts, because giving up would leave a leader that
+// serves nothing. Before it confirms the epoch, it also waits until package membership lets this node serve and, in a new
+// cluster, until the initial voters have their votes.
 func (er *epochRunner) confirmLeadership(ep *raftnode.Epoch) {
 	for ep.Ctx.Err() == nil {
-		term, err := er.tick(ep.Ctx)
+		term, err := er.commitNoOp(ep.Ctx)
 		if err == nil {
 			if !er.membership.AwaitMayServe(ep.Ctx) {
 				return
@@ -203,9 +213,10 @@ func (er *epochRunner) confirmLeadership(ep *raftnode.Epoch) {
 	}
 }
 
-// tick commits an entry without a command, and returns its term.
-func (er *epochRunner) tick(ctx context.Context) (uint64, error) {
-	result, err := er.node.Commit(ctx, format.NoOp(er.restorer.offsetForTick(ctx)))
+// commitNoOp commits a no-op entry, and returns its term. Unlike raft's own no-op, this entry reaches the applier, and so
+// moves the applied index that readers wait for.
+func (er *epochRunner) commitNoOp(ctx context.Context) (uint64, error) {
+	result, err := er.node.Commit(ctx, format.NoOp(er.restorer.offsetForNoOp(ctx)))
 	term, _ := result.(uint64)
 	return term, err
 }

@@ -14,6 +14,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
+// Apply must not read a clock, so time enters the state machine only as timestamps that the leader adds to commands. This
+// file has the clock behind those timestamps (LogClock), the types through which the commands of a Replicated receive them
+// (Timed and Dated), and Timers, which execute commands at a later log time.
+
 // LogClock provides the log time: the latest timestamp in the log plus what this node's monotonic
 // clock has measured since. Waits that are measured in log time depend neither on adjusted clocks
 // nor on differences between nodes. It begins at the first leader's wall-clock time. After all
@@ -27,31 +31,33 @@ type LogClock struct {
 	// Clock is the node's own clock. Default time.Now.
 	Clock func() time.Time
 
-	mu  sync.Mutex
-	own reading
+	mu  sync.Mutex // guards the fields below
+	own clockReading
 
-	// These are only used by a Replicated, whose nodes tell each other their log time.
-	other        reading // of the node that had applied the most
-	otherApplied uint64
-	replacedAt   uint64 // the index at which the state was last replaced
+	// Only a Replicated uses the remaining fields. Its nodes tell each other their log time when they connect, because the
+	// log does not record the time that has passed since its last command.
+	peer        clockReading // from the node that had applied the most
+	peerApplied uint64       // that node's applied index
+	replacedAt  uint64       // the index at which the state was last replaced
 }
 
-// reading is a log time, with the time on the node's own clock when it was learned.
-type reading struct {
-	stamp time.Time // zero if there is none yet; then the wall clock is used
-	heard time.Time
+// clockReading is a log time, together with the time on the node's own clock at which it was observed.
+type clockReading struct {
+	stamp      time.Time // zero if there is none yet; then the wall clock is used
+	observedAt time.Time
 }
 
-func (r reading) at(now time.Time) time.Time {
+// at extrapolates the reading to the time now on the node's own clock.
+func (r clockReading) at(now time.Time) time.Time {
 	if r.stamp.IsZero() {
 		return now
 	}
-	return r.stamp.Add(now.Sub(r.heard))
+	return r.stamp.Add(now.Sub(r.observedAt))
 }
 
-// advance replaces the reading with a later one.
-func (r *reading) advance(to reading) {
-	if !to.stamp.IsZero() && (r.stamp.IsZero() || to.stamp.After(r.at(to.heard))) {
+// advance replaces r with to, if that makes the log time later.
+func (r *clockReading) advance(to clockReading) {
+	if !to.stamp.IsZero() && (r.stamp.IsZero() || to.stamp.After(r.at(to.observedAt))) {
 		*r = to
 	}
 }
@@ -68,7 +74,7 @@ func (c *LogClock) Now() time.Time {
 func (c *LogClock) Observe(stamp time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.own.advance(reading{stamp, c.local()})
+	c.own.advance(clockReading{stamp, c.local()})
 }
 
 // Reset sets the clock to the latest timestamp of a state that replaces the current one. That may be earlier, because
@@ -76,31 +82,33 @@ func (c *LogClock) Observe(stamp time.Time) {
 func (c *LogClock) Reset(stamp time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.own = reading{stamp, c.local()}
-	if c.otherApplied >= c.replacedAt {
-		c.own.advance(c.other)
+	c.own = clockReading{stamp, c.local()}
+	// A peer that had already reached the new state has the same history, and may know a later time.
+	if c.peerApplied >= c.replacedAt {
+		c.own.advance(c.peer)
 	}
 }
 
-// hear takes over the log time of another node, unless that node may still have a state that was replaced.
-func (c *LogClock) hear(stamp time.Time, applied uint64) {
+// observePeer advances the clock to the log time of another node, which has applied the given index. It ignores a node that
+// may still have the state from before the latest replacement, whose log time may be unrelated.
+func (c *LogClock) observePeer(stamp time.Time, applied uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if applied < c.replacedAt {
 		return
 	}
-	heard := reading{stamp, c.local()}
-	c.own.advance(heard)
+	received := clockReading{stamp, c.local()}
+	c.own.advance(received)
 	switch {
-	case applied > c.otherApplied:
-		c.other, c.otherApplied = heard, applied
-	case applied == c.otherApplied:
-		c.other.advance(heard)
+	case applied > c.peerApplied:
+		c.peer, c.peerApplied = received, applied
+	case applied == c.peerApplied:
+		c.peer.advance(received)
 	}
 }
 
-// replacing announces that the state is about to be replaced with the one at an index.
-func (c *LogClock) replacing(index uint64) {
+// beforeRestore records that the state is about to be replaced with the one at an index. Reset follows.
+func (c *LogClock) beforeRestore(index uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.replacedAt = index
@@ -116,6 +124,7 @@ func (c *LogClock) knownMs() int64 {
 	return c.own.at(c.local()).UnixMilli()
 }
 
+// local reads the node's own clock.
 func (c *LogClock) local() time.Time {
 	if c.Clock == nil {
 		return time.Now()
@@ -140,6 +149,7 @@ type Timed struct {
 
 func (t *Timed) setLogTime(now time.Time) { t.Now = now }
 
+// timed is implemented by pointers to the types that embed Timed.
 type timed interface{ setLogTime(time.Time) }
 
 var _ timed = (*Timed)(nil)
@@ -156,6 +166,7 @@ type Dated struct {
 
 func (d *Dated) setWallTime(now time.Time) { d.WallTime = now }
 
+// dated is implemented by pointers to the types that embed Dated.
 type dated interface{ setWallTime(time.Time) }
 
 var _ dated = (*Dated)(nil)
@@ -165,7 +176,7 @@ var _ dated = (*Dated)(nil)
 // node has heard of a command with a time, such as one that embeds Timed or has a kind or a key, this is just the node's clock.
 func (r *Replicated[S, C, R]) Now() time.Time { return r.inner.machine.clock.Now().UTC() }
 
-// setTimes sets the Timed and the Dated of a command, which may be a struct or a pointer to one.
+// setTimes fills in the Timed and the Dated that a command embeds. command points to a struct, or to a pointer to one.
 func setTimes(command any, at typed.Times) {
 	if inner := reflect.ValueOf(command).Elem(); inner.Kind() == reflect.Pointer {
 		if inner.IsNil() {
@@ -182,8 +193,9 @@ func setTimes(command any, at typed.Times) {
 	stamps.Set(command, at.Log, at.Wall)
 }
 
-// useTimes makes a program's leader add the times that commands of type t take. It returns the function that passes
-// them on, or nil if they take none.
+// useTimes records in p which timestamps the leader must add for commands of type t. It returns the function that copies
+// them into such a command, or nil if t takes none. Package stamps has the same types for programs that don't link
+// raftstore.
 func useTimes(p *typed.Program, t reflect.Type) (set func(command any, at typed.Times), err error) {
 	for _, h := range []struct {
 		holder, setter reflect.Type
@@ -206,13 +218,13 @@ func useTimes(p *typed.Program, t reflect.Type) (set func(command any, at typed.
 	return set, nil
 }
 
-// takesTime reports whether commands of type t embed holder, whose method is in the interface setter. It returns an
-// error if they seem to expect the time in a place where it never arrives.
+// takesTime reports whether commands of type t embed holder, such as Timed, whose method is in the interface setter. It
+// returns an error if t contains holder in a place where the time would never be set. which names the time for that error.
 func takesTime(t, holder, setter reflect.Type, which string) (bool, error) {
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
-	if reaches(t, holder, setter) {
+	if embedsByValue(t, holder, setter) {
 		return true, nil
 	}
 	if containsType(t, func(t reflect.Type) bool { return t == holder }, map[reflect.Type]bool{}) {
@@ -222,13 +234,14 @@ func takesTime(t, holder, setter reflect.Type, which string) (bool, error) {
 	return false, nil
 }
 
-// reaches reports whether t is holder, or embeds it without a pointer in between.
-func reaches(t, holder, setter reflect.Type) bool {
+// embedsByValue reports whether t is holder, or embeds it without a pointer in between, such that setter's method is
+// promoted to t.
+func embedsByValue(t, holder, setter reflect.Type) bool {
 	if t.Kind() != reflect.Struct || !reflect.PointerTo(t).Implements(setter) {
 		return false
 	}
 	for f := range t.Fields() {
-		if f.Anonymous && reaches(f.Type, holder, setter) {
+		if f.Anonymous && embedsByValue(f.Type, holder, setter) {
 			return true
 		}
 	}
@@ -252,6 +265,7 @@ func reaches(t, holder, setter reflect.Type) bool {
 // apply sets is dropped and logged as an error. If the leader runs that release, Do returns ErrResultLost too.
 type Timers[C any] struct{ timers[C] }
 
+// timers lets Timers embed the implementation without exporting a field.
 type timers[C any] = typed.Timers[C]
 
 // Set schedules a command at a log time, such as c.Now.Add(time.Minute). It replaces any timer of that name.
@@ -273,8 +287,8 @@ func (t *Timers[C]) Each(visit func(name string, at time.Time, command C)) {
 
 var _ typed.AnyTimers = (*Timers[int])(nil)
 
-// findTimers returns a function that finds the Timers in a state, or nil if it has none. It returns an error for
-// Timers that would never fire.
+// findTimers returns a function that locates the Timers in a state, or nil if the type state has none. want is the type of
+// Timers for the program's commands. It returns an error for Timers that would never fire.
 func findTimers(state, want reflect.Type) (find func(state any) typed.AnyTimers, err error) {
 	isTimers := func(t reflect.Type) bool { return reflect.PointerTo(t).Implements(reflect.TypeFor[typed.AnyTimers]()) }
 	hasTimers := func(t reflect.Type) bool { return containsType(t, isTimers, map[reflect.Type]bool{}) }
@@ -299,11 +313,12 @@ const (
 	// maxTimerSleep is how often the leader writes the log time while timers wait. After a restart of all nodes, the
 	// log time continues from the latest entry, so this limits how much later they fire.
 	maxTimerSleep = time.Minute
-	// timerRetry is the pause after timers could not be fired.
-	timerRetry = 100 * time.Millisecond
+	// timerRetryDelay is the pause after a failed attempt to fire timers.
+	timerRetryDelay = 100 * time.Millisecond
 )
 
-// fireTimers appends an entry whenever timers are due. It runs on the leader.
+// fireTimers is a leader task that calls fire whenever a timer is due, and at least every maxTimerSleep while one is
+// pending.
 func (r *replicated) fireTimers(ctx context.Context, _ uint64) error {
 	for {
 		var due <-chan time.Time
@@ -317,12 +332,14 @@ func (r *replicated) fireTimers(ctx context.Context, _ uint64) error {
 		case <-changed:
 		case <-due:
 			if r.fire(ctx) != nil {
-				retry.Sleep(ctx, timerRetry)
+				retry.Sleep(ctx, timerRetryDelay)
 			}
 		}
 	}
 }
 
+// fire commits an entry that has only a timestamp. Each node fires the timers that are due by then when it applies the
+// entry, so a repeated or early entry does no harm.
 func (r *replicated) fire(ctx context.Context) error {
 	if err := r.versions.checkFeature(typed.FeatureTimers); err != nil {
 		return err

@@ -16,11 +16,11 @@ func TestTheLogTimeOfAnotherNodeCountsUnlessItsStateWasReplaced(t *testing.T) {
 	restored, heard := time.Unix(100, 0), time.Unix(200, 0)
 	for applied, want := range map[uint64]time.Time{replacedAt - 1: restored, replacedAt: heard} {
 		c := LogClock{Clock: func() time.Time { return time.Unix(1e9, 0) }}
-		c.hear(heard, applied)
-		c.replacing(replacedAt)
+		c.observePeer(heard, applied)
+		c.beforeRestore(replacedAt)
 		c.Reset(restored)
 		first := c.Now()
-		c.hear(heard, applied)
+		c.observePeer(heard, applied)
 		if !first.Equal(want) || !c.Now().Equal(want) {
 			t.Errorf("with a node at index %d, the log time is %v and then %v, want %v", applied, first, c.Now(), want)
 		}

@@ -15,9 +15,9 @@ func TestHalfOfTheVotersCannotVouchForABackup(t *testing.T) {
 		next := g.node.Position().Index + 1
 		ahead := reports(func(r *wire.Reply) { r.Index = next })
 		g.n2.play(ahead)
-		g.must(g.archiver.hasEverything(g.ctx()), "three of four voters are not enough")
+		g.must(g.archiver.hasAllAcknowledged(g.ctx()), "three of four voters are not enough")
 		g.n3.play(ahead)
-		g.must(!g.archiver.hasEverything(g.ctx()), "two of four voters are enough")
+		g.must(!g.archiver.hasAllAcknowledged(g.ctx()), "two of four voters are enough")
 	})
 }
 

@@ -12,7 +12,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
-// memberChanger carries out joins and removals on the leader.
+// memberChanger carries out joins and removals on the leader. Package membership makes the changes. This type adds the case
+// in which the leader itself is to lose its vote: it first hands over, and then asks the new leader.
 type memberChanger struct{ *Store }
 
 // Join adds a node to the cluster, or changes its address or its vote. The node
@@ -29,8 +30,8 @@ func (s *Store) Join(ctx context.Context, p Peer, voter bool) error {
 		return fmt.Errorf("raftstore: join %q at %q: an address is required, "+
 			"and the id must have 1 to 63 characters from [A-Za-z0-9._-]", p.ID, p.Addr)
 	}
-	q := wire.Request{PeerID: p.ID, PeerAddr: p.Addr, Voter: voter}
-	return s.forwarder.onLeader(ctx, "Join", q, func() error { return s.members.joinLocal(ctx, p, voter) })
+	req := wire.Request{PeerID: p.ID, PeerAddr: p.Addr, Voter: voter}
+	return s.forwarder.onLeader(ctx, "Join", req, func() error { return s.members.joinLocal(ctx, p, voter) })
 }
 
 // CheckJoin returns an error if Join would put a node in the place of another: if p has the address of another member,
@@ -40,10 +41,13 @@ func (s *Store) CheckJoin(ctx context.Context, p Peer) error {
 		switch {
 		case m.ID != p.ID && m.Addr == p.Addr:
 			return fmt.Errorf("the member %s has the address %s; remove it first, or give the new node another address", m.ID, m.Addr)
+		// Only a healthy member with the same id and another address can be in the way, and this node is not in its own
+		// way.
 		case m.ID != p.ID, m.Addr == p.Addr, !m.Healthy, p == Peer{s.cfg.NodeID, s.Address()}:
 			continue
 		}
-		if running := s.members.processAt(ctx, Peer{m.ID, m.Addr}); running != "" && running != s.members.processAt(ctx, p) {
+		// The two addresses may lead to the same process.
+		if running := s.members.incarnationAt(ctx, Peer{m.ID, m.Addr}); running != "" && running != s.members.incarnationAt(ctx, p) {
 			return fmt.Errorf("%s is already running at %s; give the new node another id", m.ID, m.Addr)
 		}
 	}
@@ -66,7 +70,7 @@ func (s *Store) Remove(ctx context.Context, id string) error {
 	if !errors.Is(err, ErrOutcomeUnknown) {
 		return err
 	}
-	// A leader that is being removed may not be able to answer. Asking again is
+	// A leader that is being removed may not be able to respond. Asking again is
 	// harmless, and shows what became of the first request.
 	for retry.Sleep(ctx, 20*time.Millisecond) {
 		switch again := remove(); {
@@ -80,22 +84,24 @@ func (s *Store) Remove(ctx context.Context, id string) error {
 	return err
 }
 
+// joinLocal implements Join on the leader.
 func (mc *memberChanger) joinLocal(ctx context.Context, p Peer, voter bool) error {
 	if p.ID != mc.cfg.NodeID || voter {
 		return mc.membership.Join(ctx, raftnode.Peer(p), voter)
 	}
-	if err := mc.makeWay(ctx); err != nil {
+	if err := mc.handOverBeforeLosingVote(ctx); err != nil {
 		return err
 	}
 	return mc.Join(ctx, p, voter)
 }
 
+// removeLocal implements Remove on the leader.
 func (mc *memberChanger) removeLocal(ctx context.Context, id string) error {
 	if _, _, err := mc.node.WaitConfirmed(ctx); err != nil {
 		return err
 	}
 	if id == mc.cfg.NodeID {
-		if err := mc.makeWay(ctx); err != nil {
+		if err := mc.handOverBeforeLosingVote(ctx); err != nil {
 			return err
 		}
 		return mc.Remove(ctx, id)
@@ -103,8 +109,8 @@ func (mc *memberChanger) removeLocal(ctx context.Context, id string) error {
 	return mc.membership.Remove(ctx, id)
 }
 
-// processAt returns the incarnation of the node that answers at an address, or "". One process may have several addresses.
-func (mc *memberChanger) processAt(ctx context.Context, p Peer) string {
+// incarnationAt returns the incarnation of the process that responds as p, or "" if none does.
+func (mc *memberChanger) incarnationAt(ctx context.Context, p Peer) string {
 	h, err := mc.liveness.Probe(ctx, raftnode.Peer(p))
 	if err != nil {
 		return ""
@@ -112,8 +118,9 @@ func (mc *memberChanger) processAt(ctx context.Context, p Peer) string {
 	return h.Incarnation
 }
 
-// makeWay hands leadership to a node that can then take this one's vote away. Without its vote, a leader would be ignored.
-func (mc *memberChanger) makeWay(ctx context.Context) error {
+// handOverBeforeLosingVote transfers leadership to another node, which can then take this one's vote away. A leader without
+// a vote would be ignored by the others. It fails first if the cluster would be left without a working majority.
+func (mc *memberChanger) handOverBeforeLosingVote(ctx context.Context) error {
 	if err := mc.membership.CheckMajorityWithout(ctx, mc.cfg.NodeID); err != nil {
 		return err
 	}

@@ -138,7 +138,7 @@ func TestAVoterThatAnswersButCannotWorkMakesNoMajority(t *testing.T) {
 		"it has lost data": {hello: func(h *liveness.Hello) { h.LostData = true }},
 		"its disk is full": reports(func(r *wire.Reply) { r.Detail = errs.CannotWritePrefix + "no space" }),
 	}, func(g *rig, broken script) {
-		time.Sleep(LAN.Heartbeat) // until the leader has stopped probing the founders
+		time.Sleep(LAN.Heartbeat) // until the leader has stopped probing the initial voters
 		g.n3.play(broken)
 		time.Sleep(liveness.EchoInterval)
 		for _, id := range []string{"n1", "n2"} {
@@ -186,7 +186,7 @@ func TestRemoveFindsOutWhatBecameOfARequestWithoutAnAnswer(t *testing.T) {
 		for last, want := range map[error]error{ErrUnknownMember: nil, errors.New("refused"): ErrOutcomeUnknown} {
 			answers := []error{ErrOutcomeUnknown, ErrNoLeader, &NotLeaderError{}, ErrOutcomeUnknown, last}
 			var asked atomic.Int32
-			g.n2.play(script{calls: replies{"Remove": func(_ *wire.Request, r *wire.Reply) { fail(r, answers[asked.Add(1)-1]) }}})
+			g.n2.play(script{calls: replies{"Remove": func(_ *wire.Request, r *wire.Reply) { setReplyError(r, answers[asked.Add(1)-1]) }}})
 			g.want("Remove", g.Remove(g.ctx(), "n3"), want)
 		}
 	})
@@ -228,7 +228,7 @@ func TestAMemberOfAReleaseWithoutMetadataGetsOnlyEntriesThatItKnows(t *testing.T
 		})
 		g.config.Version++
 		g.open()
-		g.want("founding as that release did", g.node.Raft.BootstrapCluster(configuration(g.config.Peers)).Error(), nil)
+		g.want("founding as that release did", g.node.Raft.BootstrapCluster(configurationOf(g.config.Peers)).Error(), nil)
 		g.must(!g.n2.probe().Empty, "a node with a log says that it is empty")
 		g.want("becoming a member", g.storage.Dir.Update((*storage.NodeInfo).BecomeMember), nil)
 		g.open()

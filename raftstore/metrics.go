@@ -9,7 +9,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/telemetry"
 )
 
-// metrics holds the metrics of one store. They exist even without a Registerer.
+// metrics holds the metrics of one store; newMetrics has their descriptions. They exist even without a Registerer, so code
+// that updates them need not check for one.
 type metrics struct {
 	proposals   *prometheus.CounterVec
 	proposeTime prometheus.Histogram
@@ -21,9 +22,11 @@ type metrics struct {
 	differs     *prometheus.GaugeVec
 	mismatches  *prometheus.CounterVec
 	verified    prometheus.Gauge
-	unregister  func()
+	unregister  func() // undoes the registration, so that the node can be opened again
 }
 
+// newMetrics creates the metrics of s, and registers them with cfg.Registerer if there is one. If that fails, none stays
+// registered.
 func newMetrics(cfg Config, s *Store) (*metrics, error) {
 	name := func(n, help string) prometheus.Opts {
 		return prometheus.Opts{Namespace: "ha_dispatcher", Subsystem: "raftstore", Name: n, Help: help,
@@ -32,7 +35,7 @@ func newMetrics(cfg Config, s *Store) (*metrics, error) {
 	histogram := func(n, help string) prometheus.Histogram {
 		o := name(n, help)
 		return prometheus.NewHistogram(prometheus.HistogramOpts{Namespace: o.Namespace, Subsystem: o.Subsystem,
-			Name: o.Name, Help: o.Help, ConstLabels: o.ConstLabels, Buckets: prometheus.ExponentialBuckets(0.0001, 2, 16)})
+			Name: o.Name, Help: o.Help, ConstLabels: o.ConstLabels, Buckets: prometheus.ExponentialBuckets(0.0001, 2, 16)}) // 0.1 ms to 3.3 s
 	}
 	counter := func(n, help string) prometheus.Counter {
 		return prometheus.NewCounter(prometheus.CounterOpts(name(n, help)))
@@ -59,11 +62,12 @@ func newMetrics(cfg Config, s *Store) (*metrics, error) {
 			"When the states of all members were last compared; 0 if not since this node started."))),
 		unregister: func() {},
 	}
-	m.differs.WithLabelValues(cfg.NodeID)
+	m.differs.WithLabelValues(cfg.NodeID) // export this node's series as 0 from the start
 	if cfg.Registerer == nil {
 		return m, nil
 	}
-	all := []prometheus.Collector{m.proposals, m.proposeTime, m.diskWrite, m.diskStalls, m.readRounds, m.terms, m.takeovers, m.differs, m.mismatches, m.verified,
+	all := []prometheus.Collector{
+		m.proposals, m.proposeTime, m.diskWrite, m.diskStalls, m.readRounds, m.terms, m.takeovers, m.differs, m.mismatches, m.verified,
 		gauge("applied_index", "Last log index applied to the state machine.", func() float64 { return float64(s.AppliedIndex()) }),
 		gauge("commit_stalled_seconds", "How long this leader has been unable to commit what it has written; 0 if all is well.", func() float64 {
 			if st := s.leader.stall.Load(); st != nil {

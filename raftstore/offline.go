@@ -10,6 +10,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
+// This file has the operations on the data directory of a stopped node, except for a recovery, which is in recover.go.
+// Without a cluster, nobody can tell which of the last entries were committed, so these operations take the whole log as it
+// is.
+
 // Info describes the data directory of a stopped node.
 type Info struct {
 	Cluster              string // id; empty if it has none yet
@@ -27,9 +31,10 @@ type Info struct {
 	Version uint32
 }
 
-// offline is the open data directory of a stopped node.
+// offline is the data directory of a stopped node, opened and locked.
 type offline struct{ *storage.OfflineStorage }
 
+// openOffline opens the data directory of a stopped node. It fails with ErrLocked if the node is running.
 func openOffline(dataDir, keyFile string, logger *slog.Logger) (*offline, error) {
 	stopped, err := storage.OpenOffline(dataDir, keyFile, logger)
 	return &offline{stopped}, err
@@ -49,7 +54,7 @@ func Inspect(dataDir, keyFile string) (_ Info, err error) {
 	return info, err
 }
 
-// inspect returns raft's indexes.
+// inspect returns the directory's Info with raft's indexes, not the external ones.
 func (o *offline) inspect() (info Info, err error) {
 	info = Info{NodeID: o.Dir.Info().NodeID, Cluster: o.Dir.Info().Cluster, Version: o.Dir.Info().Version}
 	if info.FirstIndex, err = o.Files.Log.FirstIndex(); err != nil {
@@ -58,6 +63,7 @@ func (o *offline) inspect() (info Info, err error) {
 	if info.LastIndex, err = o.Files.Log.LastIndex(); err != nil {
 		return info, err
 	}
+	// The node would empty such a log when it starts, so only the snapshot counts.
 	if o.LogIsSuperseded() {
 		info.FirstIndex, info.LastIndex = 0, 0
 	}
@@ -75,6 +81,7 @@ func (o *offline) inspect() (info Info, err error) {
 	return info, o.fillMembers(&info)
 }
 
+// fillSnapshot describes the newest snapshot in info, and takes the members from it.
 func (o *offline) fillSnapshot(info *Info) error {
 	list, err := o.Snapshots.List()
 	if err != nil || len(list) == 0 {
@@ -87,21 +94,23 @@ func (o *offline) fillSnapshot(info *Info) error {
 	return nil
 }
 
-// fillMembers looks for a newer membership in the log.
+// fillMembers replaces the members in info with those of the latest configuration entry after the snapshot, if there is
+// one.
 func (o *offline) fillMembers(info *Info) error {
 	for i := info.LastIndex; i > 0 && i >= info.FirstIndex && i > info.SnapshotIndex; i-- {
-		var l raft.Log
-		if err := o.Files.Log.GetLog(i, &l); err != nil {
+		var entry raft.Log
+		if err := o.Files.Log.GetLog(i, &entry); err != nil {
 			return fmt.Errorf("raftstore: log entry %d: %w", i, err)
 		}
-		if l.Type == raft.LogConfiguration {
-			info.ConfigurationIndex, info.Members = i, membersOf(raft.DecodeConfiguration(l.Data))
+		if entry.Type == raft.LogConfiguration {
+			info.ConfigurationIndex, info.Members = i, membersOf(raft.DecodeConfiguration(entry.Data))
 			return nil
 		}
 	}
 	return nil
 }
 
+// membersOf lists the members in a raft configuration, with only ID, Addr and Voter set.
 func membersOf(c raft.Configuration) (out []Member) {
 	for _, srv := range c.Servers {
 		out = append(out, Member{ID: string(srv.ID), Addr: string(srv.Address), Voter: srv.Suffrage == raft.Voter})
@@ -127,25 +136,26 @@ func ExportSnapshot(dataDir, keyFile, machineName string, m Machine, w io.Writer
 	return out.Close()
 }
 
+// export rebuilds the node's state in the empty machine m, and writes it to w as an unencrypted archive.
 func (o *offline) export(machineName string, m Machine, w io.Writer) error {
-	f := newApplier(m, Hooks{}, func() {})
-	f.log = o.Files.Log
-	meta, err := o.replay(f)
+	a := newApplier(m, Hooks{}, func() {})
+	a.log = o.Files.Log
+	meta, err := o.replay(a)
 	if err != nil {
 		return err
 	}
-	snap, err := f.machine.Snapshot()
+	snap, err := a.machine.Snapshot()
 	if err != nil {
 		return err
 	}
 	defer snap.Release()
 	out := ArchiveMeta{Machine: machineName, Index: meta.Index, Term: meta.Term}
-	out.setCluster(f.metadata.Load())
-	// The size precedes the state, so the state is written twice, the first time
-	// only to count.
-	return writeCounted(w, out, snap, func() (Snapshot, error) { return f.machine.Snapshot() })
+	out.setCluster(a.metadata.Load())
+	return writeCounted(w, out, snap, func() (Snapshot, error) { return a.machine.Snapshot() })
 }
 
+// writeCounted writes an archive of a state whose size is not known yet. The size precedes the state, and a Snapshot can be
+// written only once. So first is written only to count its bytes, and again must return another snapshot of the same state.
 func writeCounted(w io.Writer, out ArchiveMeta, first Snapshot, again func() (Snapshot, error)) (err error) {
 	out.Size, err = first.WriteTo(io.Discard)
 	if err != nil {
@@ -159,8 +169,9 @@ func writeCounted(w io.Writer, out ArchiveMeta, first Snapshot, again func() (Sn
 	return WriteArchive(w, out, snap)
 }
 
-// replay applies the newest snapshot and the whole log to f.
-func (o *offline) replay(f *applier) (meta raft.SnapshotMeta, err error) {
+// replay restores the newest snapshot into a, and applies all later entries. Only Index and Term are set in the result,
+// which is the position of the last entry.
+func (o *offline) replay(a *applier) (meta raft.SnapshotMeta, err error) {
 	list, err := o.Snapshots.List()
 	if err != nil {
 		return meta, err
@@ -170,7 +181,7 @@ func (o *offline) replay(f *applier) (meta raft.SnapshotMeta, err error) {
 		if err != nil {
 			return meta, fmt.Errorf("raftstore: open snapshot: %w", err)
 		}
-		if err := f.Restore(rc); err != nil {
+		if err := a.Restore(rc); err != nil {
 			return meta, fmt.Errorf("raftstore: restore snapshot: %w", err)
 		}
 		meta.Index, meta.Term = m.Index, m.Term
@@ -180,17 +191,17 @@ func (o *offline) replay(f *applier) (meta raft.SnapshotMeta, err error) {
 		return meta, err
 	}
 	for i := meta.Index + 1; i <= last; i++ {
-		var l raft.Log
-		if err := o.Files.Log.GetLog(i, &l); err != nil {
+		var entry raft.Log
+		if err := o.Files.Log.GetLog(i, &entry); err != nil {
 			return meta, fmt.Errorf("raftstore: log entry %d: %w", i, err)
 		}
-		if l.Type == raft.LogCommand {
-			f.Apply(&l)
+		if entry.Type == raft.LogCommand {
+			a.Apply(&entry)
 		}
-		if err := f.whyHalted(); err != nil {
+		if err := a.haltErr(); err != nil {
 			return meta, err
 		}
-		meta.Index, meta.Term = l.Index, l.Term
+		meta.Index, meta.Term = entry.Index, entry.Term
 	}
 	return meta, nil
 }

@@ -29,7 +29,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
 
-// opener has the steps of Open.
+// opener has the steps of Open, which run in this order: openNetwork, storage.Open, connectParts, openRaft and start.
 type opener struct {
 	*Store
 	adaptiveDeadline bool // Config.DiskDeadline was left at its default
@@ -90,6 +90,7 @@ func Open(ctx context.Context, cfg Config, m Machine) (_ *Store, err error) {
 		return nil, err
 	}
 	o.start()
+	// From here on, goroutines are running, so only a full shutdown can release everything.
 	undo = nil
 	if err := s.membership.Start(ctx); err != nil {
 		s.Crash()
@@ -98,17 +99,18 @@ func Open(ctx context.Context, cfg Config, m Machine) (_ *Store, err error) {
 	return s, nil
 }
 
-// newStore returns a store that has neither a port nor files yet.
+// newStore returns a store that has neither a port nor files yet. Its callbacks refer to parts that the later steps of Open
+// create.
 func newStore(cfg Config, m Machine) *Store {
 	s := &Store{
 		cfg: cfg, log: cfg.Logger.With("node", cfg.NodeID), incarnation: newIncarnation(), settings: settingsOf(cfg),
-		exit: exit{ended: make(chan struct{}), failed: make(chan struct{})},
+		exit: exitState{ended: make(chan struct{}), failed: make(chan struct{})},
 	}
 	s.proposer = proposer{Store: s}
 	s.archiver = archiver{Store: s}
 	s.restorer = restorer{Store: s}
 	s.verifier = verifier{Store: s}
-	s.checker = fitnessChecker{Store: s}
+	s.checker = eligibilityChecker{Store: s}
 	s.succession = succession{Store: s}
 	s.converter = converter{Store: s, conversion: conversion{due: make(chan struct{}, 1)}}
 	s.epochs = epochRunner{Store: s}
@@ -123,7 +125,7 @@ func newStore(cfg Config, m Machine) *Store {
 	s.server = peerServer{Store: s}
 	s.node = raftnode.New(cfg.NodeID, s.log, func(leader raftnode.Peer) error { return &NotLeaderError{leader.ID, leader.Addr} })
 	s.proposer.toLog = proposal.NewQueue(1, s.proposer.prepareEntry)
-	s.proposer.toLeader = proposal.NewQueue(maxForwarded, s.proposer.prepareCall)
+	s.proposer.toLeader = proposal.NewQueue(maxForwardedCalls, s.proposer.prepareCall)
 	s.applier = newApplier(m, cfg.Hooks, func() {
 		s.liveness.Refresh()
 		s.node.Leadership.Notify()
@@ -132,24 +134,26 @@ func newStore(cfg Config, m Machine) *Store {
 	if s.applier.typed != nil {
 		s.applier.typed.attach(s)
 		if cfg.BackgroundSnapshots {
-			s.applier.rebuilder = &rebuilder{s: s, turn: semaphore.NewWeighted(1)}
+			s.applier.rebuilder = &rebuilder{store: s, copySlot: semaphore.NewWeighted(1)}
 		}
 	}
-	s.applier.onMetadata = func(c *format.Metadata) {
-		if err := s.membership.PersistMetadata(c); err != nil {
-			s.stopper.stop(err)
+	s.applier.onMetadata = func(md *format.Metadata) {
+		if err := s.membership.PersistMetadata(md); err != nil {
+			s.stopper.failAndExit(err)
 		}
 		s.converter.conversion.wake()
 	}
 	return s
 }
 
+// newIncarnation returns a random value for Store.incarnation.
 func newIncarnation() string {
 	var b [12]byte
 	rand.Read(b[:])
 	return hex.EncodeToString(b[:])
 }
 
+// openNetwork opens the node's port. Connections are not served until start.
 func (o *opener) openNetwork() (err error) {
 	var files *network.TLSFiles
 	if o.cfg.TLS != nil {
@@ -166,18 +170,21 @@ func (o *opener) openNetwork() (err error) {
 	})
 	o.node.Addr, o.cfg.AdvertiseAddr = o.mux.Addr, o.mux.Addr
 	if o.cfg.TLS == nil && !onlyLocal(o.cfg) {
-		o.log.Warn("raftstore: without TLS, everyone who can reach this address can read and change the log; set Config.TLS", "address", o.cfg.BindAddr)
+		o.log.Warn("raftstore: without TLS, everyone who can reach this address can read and change the log; set Config.TLS",
+			"address", o.cfg.BindAddr)
 	}
 	return nil
 }
 
+// storageConfig returns the storage's settings, and connects its events to the metrics, to stepping down, and to stopping
+// the node.
 func (o *opener) storageConfig(keys *crypt.Keyring) storage.Config {
 	c := storage.Config{
 		DataDir: o.cfg.DataDir, NodeID: o.cfg.NodeID, Version: o.cfg.Version, Keys: keys, LogStore: storage.LogKind(o.cfg.LogStore),
 		SnapshotRetain: o.cfg.SnapshotRetain, DiskDeadline: o.cfg.DiskDeadline, AdaptiveDeadline: o.adaptiveDeadline, Logger: o.log,
 		Format3Since: format3Since(o.applier.machine), VersionOf: o.versions.commandSetOf,
 		OnAppend: func(took time.Duration) { o.metrics.diskWrite.Observe(took.Seconds()) },
-		OnStall:  o.metrics.diskStalls.Inc, OnFailure: o.succession.diskFailed, OnDamage: o.stopper.stop, OnGone: o.stopper.fail,
+		OnStall:  o.metrics.diskStalls.Inc, OnFailure: o.succession.onDiskFailure, OnDamage: o.stopper.failAndExit, OnGone: o.stopper.fail,
 	}
 	if hook := o.cfg.Hooks.Disk; hook != nil {
 		c.Hook = func(op storage.WriteOp, write func() error) error { return hook(DiskOp(op), write) }
@@ -185,7 +192,8 @@ func (o *opener) storageConfig(keys *crypt.Keyring) storage.Config {
 	return c
 }
 
-// connectParts creates the parts that need the port or the files. listening is when the port was opened.
+// connectParts creates the parts that need the port or the files, and connects them to each other. The internal packages
+// cannot reach the Store, so each gets functions for what it needs from the others. listening is when the port was opened.
 func (o *opener) connectParts(listening time.Time) {
 	profile := liveness.Timers(o.cfg.Profile)
 	o.peers = peerrpc.NewClient(o.node, o.mux, profile.Heartbeat)
@@ -195,36 +203,38 @@ func (o *opener) connectParts(listening time.Time) {
 		ShouldDefer: o.succession.defersCandidacy,
 	})
 
-	watch := liveness.Config{
+	monitor := liveness.Config{
 		Profile: profile, Hello: o.server.hello, OnHello: o.server.observeHello, OnPoll: o.election.ObserveLatency,
 		AppendsFailing: func(id string) bool { return o.IsLeader() && o.transport.LastSendFailed(raft.ServerID(id)) },
 	}
 	if !o.cfg.DisableCrashDetector {
-		watch.OnLeaderCrash = o.succession.takeOver
+		monitor.OnLeaderCrash = o.succession.campaignAfterCrash
 	}
-	o.liveness = liveness.NewMonitor(o.node, o.mux, o.peers, watch)
+	o.liveness = liveness.NewMonitor(o.node, o.mux, o.peers, monitor)
 
 	o.transport = workaround.NewTransport(o.node, workaround.Config{
 		Stream: o.mux.StreamLayer(), Log: o.storage.Log, Snapshots: o.storage.Snapshots.OnlyLatest(), MaxCommandBytes: o.cfg.MaxCommandBytes,
 		Timeout: max(10*profile.Heartbeat, 2*time.Second), Lease: profile.Lease, CommitTimeout: o.cfg.CommitTimeout,
-		OnAck: o.liveness.Positions.Record, PositionOf: o.liveness.Positions.Of, Reconnected: o.liveness.Reconnected, Disconnect: o.mux.DisconnectRaft,
+		OnAck: o.liveness.Positions.Record, PositionOf: o.liveness.Positions.Of,
+		Reconnected: o.liveness.Reconnected, Disconnect: o.mux.DisconnectRaft,
 	})
 	o.applier.onCommit = o.proposer.announceCommit
-	o.raftLog = workaround.NewLog(o.transport, o.storage, o.stopper.stop)
+	o.raftLog = workaround.NewLog(o.transport, o.storage, o.stopper.failAndExit)
 	members := membership.Config{
 		Profile: profile, Version: o.cfg.Version, JoinHelp: o.cfg.JoinHelp, Metadata: o.applier.metadata.Load, Applied: o.applier.applied.get,
 		Formats:          o.converter.ownFormats(),
 		MembersCommitted: o.raftLog.MembersCommitted,
-		RaiseTerm:        func(term uint64) error { return o.inbox.RaiseTerm(term) },
+		RaiseTerm:        func(term uint64) error { return o.inbox.RaiseTerm(term) }, // a closure, because openRaft creates the inbox later
 		ConfirmLeader: func(ctx context.Context) error {
 			_, err := o.reads.join(ctx, o.Store, false)
 			return err
 		},
-		LatestActivity: o.applier.work.Load, ListeningSince: listening,
-		HasUserData: o.applier.hasWork, Stop: o.stopper.fail, EphemeralPort: strings.HasSuffix(o.cfg.BindAddr, ":0"),
+		LatestActivity: o.applier.activity.Load, ListeningSince: listening,
+		HasUserData: o.applier.hasUserData, Stop: o.stopper.fail, EphemeralPort: strings.HasSuffix(o.cfg.BindAddr, ":0"),
 	}
 	for _, p := range o.cfg.Peers {
-		members.Peers = append(members.Peers, raftnode.Peer{ID: p.ID, Addr: cmp.Or(p.Addr, o.node.Addr)}) // only a single node may omit its address
+		// Only the peer of a single-node cluster may omit its address.
+		members.Peers = append(members.Peers, raftnode.Peer{ID: p.ID, Addr: cmp.Or(p.Addr, o.node.Addr)})
 	}
 	o.membership = membership.NewManager(o.node, o.storage, o.mux, o.peers, o.liveness, members)
 
@@ -238,29 +248,33 @@ func (o *opener) connectParts(listening time.Time) {
 	o.applier.log = o.storage.Log
 }
 
+// openRaft starts raft, which restores the latest snapshot into the machine before it returns.
 func (o *opener) openRaft() (err error) {
 	conf := raftConfig(o.cfg, o.log)
-	conf.HeartbeatTimeout, conf.ElectionTimeout = membership.DisabledTimeout, membership.DisabledTimeout // until it is admitted
-	defer func() {
-		why := recover()
-		switch u, ok := why.(unreadable); {
+	// The node must not campaign until it is admitted to a cluster. Package membership then sets the real timeouts.
+	conf.HeartbeatTimeout, conf.ElectionTimeout = membership.DisabledTimeout, membership.DisabledTimeout
+	defer func() { // turns the panic of failAndExit into an error
+		recovered := recover()
+		switch u, ok := recovered.(startupError); {
 		case ok:
 			err = u.error
-		case why != nil:
-			panic(why)
+		case recovered != nil:
+			panic(recovered)
 		}
 	}()
-	votes := election.StableStore{StableStore: o.storage.Files.Stable, Disk: o.storage, Coordinator: o.election, Stop: o.stopper.stop}
+	stable := election.StableStore{StableStore: o.storage.Files.Stable, Disk: o.storage, Coordinator: o.election, Stop: o.stopper.failAndExit}
 	transport := election.Transport{Transport: o.transport, Coordinator: o.election}
 	end, err := o.raftLog.LastPosition()
 	if err != nil {
 		return fmt.Errorf("raftstore: start raft: %w", err)
 	}
-	o.node.Raft, err = raft.NewRaft(conf, o.applier, o.raftLog, votes, o.storage.Snapshots.OnlyLatest(), transport)
+	o.node.Raft, err = raft.NewRaft(conf, o.applier, o.raftLog, stable, o.storage.Snapshots.OnlyLatest(), transport)
 	if err != nil {
-		return cmp.Or(o.applier.whyHalted(), fmt.Errorf("raftstore: start raft: %w", errors.Join(err, o.applier.restoreErr)))
+		return cmp.Or(o.applier.haltErr(), fmt.Errorf("raftstore: start raft: %w", errors.Join(err, o.applier.restoreErr)))
 	}
-	o.storage.Dir.Retrier.Start(o.log, o.node.Stopped) // not earlier, or Open would wait for the disk without a limit
+	// Start retrying failed writes only now, or Open would wait for the disk without a limit.
+	o.storage.Dir.Retrier.Start(o.log, o.node.Stopped)
+	// So far, the machine has only the snapshot, which may be ahead of the log.
 	base := format.Position{Term: o.applier.appliedTerm.get(), Index: o.applier.applied.get()}
 	o.node.SetPosition(end.Max(base))
 	o.inbox = workaround.NewInbox(o.transport, o.raftLog, o.storage.Snapshots, base)
@@ -268,40 +282,41 @@ func (o *opener) openRaft() (err error) {
 	return nil
 }
 
-// unreadable is the panic value that carries a disk error out of NewRaft.
-type unreadable struct{ error }
+// startupError is the panic value that carries a disk error out of raft.NewRaft; see stopper.failAndExit.
+type startupError struct{ error }
 
-// maxReadAhead is how many bytes of the log raft reads for one message.
+// maxReadAhead limits how many bytes of the log raft reads for one message, if all commands have the maximum size.
 const maxReadAhead = 64 << 20
 
+// raftConfig translates a configuration that has its defaults into raft's.
 func raftConfig(cfg Config, log *slog.Logger) *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID(cfg.NodeID)
 	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = cfg.Profile.Heartbeat, cfg.Profile.Election, cfg.Profile.Lease
-	c.CommitTimeout = min(cfg.CommitTimeout, workaround.RaftCommitTimeout) // raft refuses less
-	// Callers have their own timeouts, so raft's enqueue timeout needn't be exact.
+	c.CommitTimeout = min(cfg.CommitTimeout, workaround.RaftCommitTimeout) // raft rejects less than RaftCommitTimeout
+	// Buffering raft's queue makes its enqueue timeout inexact, which is fine, because callers have their own timeouts.
 	c.BatchApplyCh = true
 	c.MaxAppendEntries = max(1, min(c.MaxAppendEntries, maxReadAhead/cfg.MaxCommandBytes))
-	// raft would only shut down a leader that removes itself, which makeWay prevents by handing over first.
+	// Raft would only shut down a leader that removes itself, and a leader always hands over before it is removed.
 	c.ShutdownOnRemove = false
-	c.TrailingLogs, c.SnapshotThreshold = cfg.TrailingLogs, noSnapshotThreshold // see compact.go
+	c.TrailingLogs, c.SnapshotThreshold = cfg.TrailingLogs, noSnapshotThreshold // see snapshots.go
 	c.NoLegacyTelemetry = true
 	c.Logger = telemetry.RaftLogger(log)
 	return c
 }
 
-// start begins to serve. Nothing can fail from here on.
+// start launches the node's background goroutines, and begins to serve connections. It cannot fail.
 func (o *opener) start() {
 	o.node.Leadership.OnEpoch = func(ep *raftnode.Epoch) { o.node.Background.Go(func() { o.epochs.confirmLeadership(ep) }) }
 	o.node.Raft.RegisterObserver(raft.NewObserver(nil, false, o.epochs.observe))
 	o.election.Start()
-	o.node.Background.Go(func() { o.inbox.Run(o.succession.refusesElection) })
+	o.node.Background.Go(func() { o.inbox.Run(o.succession.electionObjection) })
 	o.node.Background.Go(o.node.RunFutureLoop)
 	o.node.Background.Go(o.raftLog.Run)
 	o.node.Background.Go(o.compactor.compact)
 	o.node.Background.Go(o.converter.convertAfterSwitch)
 	o.node.Background.Go(o.reporter.watchSetAside)
-	o.node.Background.Go(o.compactor.tendDataDir)
+	o.node.Background.Go(o.compactor.watchDataDir)
 	o.node.Background.Go(o.verifier.verifyRegularly)
 	o.node.Background.Go(o.succession.watchProgress)
 	o.node.Background.Go(o.reporter.watchApply)
@@ -314,12 +329,12 @@ func (o *opener) start() {
 	o.mux.Start()
 }
 
-// onlyLocal reports whether no other host can reach the node's address.
+// onlyLocal reports whether no other host can reach the node's address. A Transport other than TCP counts as local.
 func onlyLocal(c Config) bool {
 	if _, tcp := c.Transport.(TCP); !tcp {
 		return true
 	}
 	host, _, _ := net.SplitHostPort(c.BindAddr)
 	ip := net.ParseIP(host)
-	return host == "localhost" || ip != nil && ip.IsLoopback()
+	return host == "localhost" || (ip != nil && ip.IsLoopback())
 }

@@ -20,12 +20,31 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
-// proposer takes commands to the log, through the leader if this node does not lead.
+// This file is the middle of the write path, which replicated_do.go describes as a whole. Proposals enter through
+// Store.Propose, or through proposeGroup if they come from the sender of a Replicated. The functions appear in the order in
+// which a proposal meets them:
+//
+//	on a follower:  route, forward, the queue toLeader, prepareCall, callLeader
+//	on the leader:  service.Propose or service.ProposeBatch, proposeForwarded (both only if forwarded),
+//	                proposeLocal, the queue toLog, prepareEntry, enqueue
+//
+// The next stage is raftnode.Node.Enqueue.
+//
+// Nothing here retries a proposal that may have been executed. Every error tells which of two cases applies: it either
+// wraps ErrOutcomeUnknown, or the proposal is not in any log and never will be. The dividing line is the moment when a
+// batch leaves its queue. Until then, a proposal can be withdrawn. Afterward, only a rejection by the leader or by raft
+// proves that it was not executed.
+
+// proposer takes proposals to the log, through the leader if this node is a follower.
 type proposer struct {
 	*Store
-	toLog    *proposal.Queue // commands that wait for a log entry
-	awaited  atomic.Int32    // entries from that queue whose results this node waits for
-	toLeader *proposal.Queue // commands that wait to be forwarded
+	// toLog batches proposals into log entries while this node leads.
+	toLog *proposal.Queue
+	// entriesInFlight counts the entries from toLog that raft has not completed yet. While it is 0, nobody on this node
+	// waits for the result of Apply.
+	entriesInFlight atomic.Int32
+	// toLeader batches proposals into calls to the leader while this node follows.
+	toLeader *proposal.Queue
 }
 
 // Propose appends data to the log and returns the leader's result of Apply, once
@@ -48,6 +67,7 @@ func (s *Store) ProposeLocal(ctx context.Context, data []byte) ([]byte, error) {
 	return s.proposer.propose(ctx, data, false)
 }
 
+// propose implements Propose and, if forward is false, ProposeLocal.
 func (pr *proposer) propose(ctx context.Context, data []byte, forward bool) ([]byte, error) {
 	if !pr.node.Gate.Enter() {
 		return nil, ErrClosed
@@ -56,55 +76,63 @@ func (pr *proposer) propose(ctx context.Context, data []byte, forward bool) ([]b
 	if err := cmp.Or(pr.checkSize(data), ctx.Err()); err != nil {
 		return nil, err
 	}
-	start, leads := time.Now(), pr.IsLeader()
-	if !leads && !forward {
+	start, isLeader := time.Now(), pr.IsLeader()
+	if !isLeader && !forward {
 		return nil, pr.node.NotLeaderError()
 	}
-	result, err := only(pr.route(ctx, proposal.Commands{data}, leads))
-	pr.countProposals(leads, err, time.Since(start))
+	result, err := singleResult(pr.route(ctx, proposal.Commands{data}, isLeader))
+	pr.countProposals(isLeader, err, time.Since(start))
 	return result, err
 }
 
-// proposeGroup appends a group of commands to the log, in one entry. With errs.ErrCannotBatch, none of them was executed, and
+// proposeGroup makes one attempt to append a group of commands to the log, all in the same entry, and returns a result for
+// each. The sender calls it for each attempt of a batch. After errs.ErrCannotBatch, none of the commands was executed, and
 // the caller should propose them separately.
-func (pr *proposer) proposeGroup(ctx context.Context, group proposal.Group, leads bool) ([][]byte, error) {
+func (pr *proposer) proposeGroup(ctx context.Context, group proposal.Group, isLeader bool) ([][]byte, error) {
 	if !pr.node.Gate.Enter() {
 		return nil, ErrClosed
 	}
 	defer pr.node.Gate.Leave()
-	return pr.route(ctx, group, leads)
+	return pr.route(ctx, group, isLeader)
 }
 
-func (pr *proposer) route(ctx context.Context, group proposal.Group, leads bool) ([][]byte, error) {
-	if leads {
+// route proposes a group on this node if it is the leader, or else forwards it. isLeader may be outdated, in which case the
+// attempt fails without executing anything. The caller must be inside the gate.
+func (pr *proposer) route(ctx context.Context, group proposal.Group, isLeader bool) ([][]byte, error) {
+	if isLeader {
 		return pr.proposeLocal(ctx, group)
 	}
 	return pr.forward(ctx, group)
 }
 
-// maxForwarded is how many calls with commands a follower has in flight. With several, a few callers don't wait for each other.
-const maxForwarded = 4
+// maxForwardedCalls is how many calls with proposals a follower has in flight before further proposals wait in toLeader.
+// With more than one, a few concurrent callers don't wait for each other's round trips.
+const maxForwardedCalls = 4
 
-var errCutOff = errors.New("raftstore: a list of commands or results is incomplete")
+// errTruncatedList reports a list of commands or results that cannot be decoded; see proposal.DecodeList.
+var errTruncatedList = errors.New("raftstore: a list of commands or results is incomplete")
 
-// forward sends a group of commands to the leader.
+// forward queues a group for the leader, and waits for its results. The queue continues with prepareCall.
 func (pr *proposer) forward(ctx context.Context, group proposal.Group) ([][]byte, error) {
 	leader, err := pr.forwarder.otherLeader()
 	if err != nil {
 		return nil, err
 	}
-	// A caller that gives up here knows that nothing was executed. Once its batch has left the queue, it cannot know.
+	// Connect before queueing, so that a caller that gives up during the dial knows that nothing was executed. Once its
+	// batch has left the queue, it cannot know.
 	if err := pr.peers.ConnectToLeader(ctx, leader); err != nil {
 		return nil, err
 	}
 	results, err := pr.submit(ctx, pr.toLeader, group)
-	if errors.Is(err, errs.ErrNotAccepted) { // a forwarded call always says that its context has ended
+	if errors.Is(err, errs.ErrNotAccepted) { // ctx has ended, and the error of a forwarded call always says so
 		err = fmt.Errorf("%w: %w", err, ctx.Err())
 	}
 	return results, err
 }
 
-// prepareCall is the proposal.Prepare of a follower: it makes a call to the leader of a batch.
+// prepareCall is the proposal.PrepareFunc of toLeader. It copies a batch into the payload of one call, and returns the
+// function that starts that call. If the leader's release lacks ProposeBatch, a batch of several commands fails with
+// errs.ErrCannotBatch.
 func (pr *proposer) prepareCall(commands [][]byte) proposal.SendFunc {
 	leader, err := pr.forwarder.otherLeader()
 	if err != nil {
@@ -119,14 +147,16 @@ func (pr *proposer) prepareCall(commands [][]byte) proposal.SendFunc {
 	} else {
 		return failBatch(errs.ErrCannotBatch)
 	}
-	pr.node.Gate.Reenter() // the callers can't have left yet
+	// The queue is locked, so at least one proposer of this batch is still inside the gate, as Reenter requires.
+	pr.node.Gate.Reenter()
 	return func(ctx context.Context, finish func([][]byte, error)) {
 		defer pr.node.Gate.Leave()
 		pr.node.Background.Go(func() { finish(pr.callLeader(ctx, leader, n, data)) })
 	}
 }
 
-// callLeader sends one command, or a list of n.
+// callLeader makes the call to the leader, where service.Propose or service.ProposeBatch receives it. data is a single
+// command if n is 1, or else a list of n commands.
 func (pr *proposer) callLeader(ctx context.Context, leader raftnode.Peer, n int, data []byte) ([][]byte, error) {
 	method := "ProposeBatch"
 	if n == 1 {
@@ -141,36 +171,39 @@ func (pr *proposer) callLeader(ctx context.Context, leader raftnode.Peer, n int,
 	}
 	results, ok := proposal.DecodeList(reply.Data)
 	if !ok || len(results) != n {
-		return nil, errs.OutcomeUnknown(errCutOff)
+		return nil, errs.OutcomeUnknown(errTruncatedList)
 	}
 	return results, nil
 }
 
-// Propose executes a command of another node.
-func (v *service) Propose(q *wire.Request, r *wire.Reply) error {
-	return v.run(q, r, func(ctx context.Context) (err error) {
-		r.Data, err = only(v.s.proposer.proposeForwarded(ctx, [][]byte{q.Data}))
+// Propose serves a follower's call with one command.
+func (svc *service) Propose(req *wire.Request, reply *wire.Reply) error {
+	return svc.run(req, reply, func(ctx context.Context) (err error) {
+		reply.Data, err = singleResult(svc.store.proposer.proposeForwarded(ctx, [][]byte{req.Data}))
 		return err
 	})
 }
 
-// ProposeBatch executes a list of commands, in one entry.
-func (v *service) ProposeBatch(q *wire.Request, r *wire.Reply) error {
-	return v.run(q, r, func(ctx context.Context) error {
-		group, ok := proposal.DecodeList(q.Data)
+// ProposeBatch serves a follower's call with a list of commands, which all go into the same entry.
+func (svc *service) ProposeBatch(req *wire.Request, reply *wire.Reply) error {
+	return svc.run(req, reply, func(ctx context.Context) error {
+		group, ok := proposal.DecodeList(req.Data)
 		if !ok || len(group) == 0 {
-			return errCutOff
+			return errTruncatedList
 		}
-		results, err := v.s.proposer.proposeForwarded(ctx, group)
-		r.Data = proposal.EncodeList(results)
+		results, err := svc.store.proposer.proposeForwarded(ctx, group)
+		reply.Data = proposal.EncodeList(results)
 		return err
 	})
 }
 
+// proposeForwarded validates the commands of a follower, which may have another release or configuration, and passes them
+// to proposeLocal. A command that this node could not read must be rejected here, because it would halt the node once it is
+// in the log.
 func (pr *proposer) proposeForwarded(ctx context.Context, group proposal.Commands) ([][]byte, error) {
 	for _, command := range group {
 		if pr.checkSize(command) != nil {
-			return nil, pr.refuse(group, ErrTooLarge)
+			return nil, pr.rejectGroup(group, ErrTooLarge)
 		}
 	}
 	if !pr.IsLeader() {
@@ -178,6 +211,7 @@ func (pr *proposer) proposeForwarded(ctx context.Context, group proposal.Command
 	}
 	if m := pr.applier.typed; m != nil {
 		for _, command := range group {
+			// Without its schema, the command cannot be validated, so the follower must resend it with the schema.
 			// Appending it is not safe: an entry that has yet to be applied may announce types that this node cannot read.
 			if lacks := m.LacksSchema(command); lacks && len(group) > 1 {
 				return nil, errs.ErrCannotBatch
@@ -185,33 +219,37 @@ func (pr *proposer) proposeForwarded(ctx context.Context, group proposal.Command
 				return [][]byte{typed.NeedsSchemaResponse(pr.applier.applied.get(), command)}, nil
 			}
 			if err := m.Accept(command); err != nil {
-				return nil, pr.refuse(group, err)
+				return nil, pr.rejectGroup(group, err)
 			}
 		}
 	}
 	return pr.proposeLocal(ctx, group)
 }
 
-// proposeLocal proposes a group of commands if this node leads. It never forwards.
+// proposeLocal queues a group for this node's log once the node may serve it, and waits for the results. It never forwards.
+// The queue continues with prepareEntry.
 func (pr *proposer) proposeLocal(ctx context.Context, group proposal.Group) ([][]byte, error) {
+	// A group from this node's own sender is not encoded until the queue takes it, so there is nothing to inspect yet.
 	commands, encoded := group.(proposal.Commands)
 	count := 0
 	needsTime := !encoded // a command with a key may yet join it
 	for _, command := range commands {
-		if err := pr.applier.known(command); err != nil {
-			return nil, pr.refuse(commands, fmt.Errorf("%w: %w", ErrTooOld, err))
+		if err := pr.applier.checkCommand(command); err != nil {
+			return nil, pr.rejectGroup(commands, fmt.Errorf("%w: %w", ErrTooOld, err))
 		}
 		needsTime = needsTime || (pr.applier.typed != nil && pr.applier.typed.NeedsTime(command))
-		count += pr.applier.count(command)
+		count += pr.applier.countCommands(command)
 	}
 	if count > len(commands) {
-		group = batches{commands, count}
+		group = countedGroup{commands, count}
 	}
 	if err := pr.membership.MayServe(ctx); err != nil {
 		return nil, err
 	}
-	// A new leader knows the log time only once it has applied its predecessor's entries.
-	if needsTime || pr.membership.Bootstrapping() || pr.leader.stamps.isClosed() {
+	// Most proposals may be appended as soon as raft has elected this node. Three cases wait for a confirmed epoch: a new
+	// leader knows the log time only once it has applied its predecessor's entries, a new cluster accepts nothing before
+	// its initial voters have their votes, and during a restore the stamp must come from the restored state.
+	if needsTime || pr.membership.Bootstrapping() || pr.leader.fence.isClosed() {
 		if _, _, err := pr.node.WaitConfirmed(ctx); err != nil {
 			return nil, fmt.Errorf("%w: not executed: %w", ErrNoLeader, err)
 		}
@@ -219,37 +257,43 @@ func (pr *proposer) proposeLocal(ctx context.Context, group proposal.Group) ([][
 	return pr.submit(ctx, pr.toLog, group)
 }
 
-// batches is a group with batches of a Replicated. Each of their commands counts towards the limit of an entry.
-type batches struct {
+// countedGroup is a group whose items are encoded batches of a Replicated. It reports the number of commands inside them,
+// because each of those counts toward the limit of an entry.
+type countedGroup struct {
 	proposal.Commands
 	count int
 }
 
-func (b batches) Size() proposal.Size {
-	return proposal.Size{Commands: b.count, Bytes: b.Commands.Size().Bytes}
+// Size implements proposal.Group.
+func (g countedGroup) Size() proposal.Size {
+	return proposal.Size{Commands: g.count, Bytes: g.Commands.Size().Bytes}
 }
 
-// prepareEntry is the proposal.Prepare of the leader: it makes a log entry of a batch.
+// prepareEntry is the proposal.PrepareFunc of toLog. It stamps the commands of a batch and copies them into one log entry,
+// and returns the function that passes this entry to raft.
 func (pr *proposer) prepareEntry(commands [][]byte) proposal.SendFunc {
-	if len(commands) > 1 && !pr.storage.Dir.HasCluster() { // releases without metadata would skip a shared entry
+	// A cluster without an id may have members of a release that would skip an entry with several commands.
+	if len(commands) > 1 && !pr.storage.Dir.HasCluster() {
 		return failBatch(errs.ErrCannotBatch)
 	}
-	ticket := pr.leader.stamps.ticket()
-	entry := pr.entryOf(commands)
-	pr.node.Gate.Reenter() // the callers can't have left yet
+	// The ticket must be taken before the commands are stamped; see stampFence.
+	ticket := pr.leader.fence.ticket()
+	entry := pr.buildEntry(commands)
+	// The queue is locked, so at least one proposer of this batch is still inside the gate, as Reenter requires.
+	pr.node.Gate.Reenter()
 	return func(_ context.Context, finish func([][]byte, error)) {
 		defer pr.node.Gate.Leave()
 		if _, stamped := pr.applier.machine.(Stamper); !stamped {
 			pr.enqueue(entry, finish)
-		} else if !pr.leader.stamps.pass(ticket, func() { pr.enqueue(entry, finish) }) {
+		} else if !pr.leader.fence.runIfOpen(ticket, func() { pr.enqueue(entry, finish) }) {
 			finish(nil, errs.ErrNotAccepted)
 		}
 	}
 }
 
-// entryOf copies commands into one entry, each stamped and with a length prefix.
-// A single command has no prefix.
-func (pr *proposer) entryOf(commands [][]byte) raft.Log {
+// buildEntry copies commands into one log entry, and lets a Stamper stamp each. Several commands form a list as in
+// proposal.EncodeList, in an entry of the kind format.EntryProposalBatch. A single command is the entry's data as it is.
+func (pr *proposer) buildEntry(commands [][]byte) raft.Log {
 	size := 0
 	for _, command := range commands {
 		size += len(command) + proposal.MaxCommandOverhead
@@ -258,6 +302,7 @@ func (pr *proposer) entryOf(commands [][]byte) raft.Log {
 	version := pr.membership.MinVersion()
 	b := make([]byte, 0, size)
 	for _, command := range commands {
+		// Leave a gap for the length, which is known only after the command has been stamped in place.
 		start := len(b) + proposal.LengthSize
 		b = append(b[:start], command...)
 		if stamper != nil {
@@ -271,17 +316,19 @@ func (pr *proposer) entryOf(commands [][]byte) raft.Log {
 	return raft.Log{Data: b, Extensions: []byte{format.EntryProposalBatch}}
 }
 
-// enqueue passes an entry to raft, and calls finish with the results of its commands.
+// enqueue passes an entry to raft, after which it cannot be withdrawn. finish gets a result for each command once the entry
+// has been committed and applied here, or else an error.
 func (pr *proposer) enqueue(entry raft.Log, finish func([][]byte, error)) {
-	pr.awaited.Add(1)
+	pr.entriesInFlight.Add(1)
 	pr.node.Enqueue(entry, func(result any, err error) {
-		pr.awaited.Add(-1)
+		pr.entriesInFlight.Add(-1)
 		if err != nil {
 			finish(nil, pr.node.ClassifyProposeError(err))
 			return
 		}
-		results, shared := result.([][]byte)
-		if !shared {
+		// See applier.Apply for the types of result.
+		results, isBatch := result.([][]byte)
+		if !isBatch {
 			single, _ := result.([]byte)
 			results = [][]byte{single}
 		}
@@ -289,92 +336,103 @@ func (pr *proposer) enqueue(entry raft.Log, finish func([][]byte, error)) {
 	})
 }
 
-// announceCommit tells the followers of the commit index, unless the next entry is about to.
+// announceCommit is called whenever an entry is about to be applied. It tells the followers the new commit index, unless
+// the next entry is about to carry it anyway.
 func (pr *proposer) announceCommit() {
 	if !pr.toLog.HasNextBatch() {
 		pr.transport.OnCommit()
 	}
 }
 
-// submit adds a group to a queue and waits for its results. Only a group of several commands fails with errs.ErrCannotBatch.
+// submit adds a group to toLog or toLeader, and waits for its results. If the batch is rejected as a whole, the cause may
+// be another group in it, so submit tries once more in a queue of its own. Therefore, only a group of several commands
+// fails with errs.ErrCannotBatch.
 func (pr *proposer) submit(ctx context.Context, q *proposal.Queue, group proposal.Group) ([][]byte, error) {
 	results, err := pr.await(ctx, q.Add(group))
-	if errors.Is(err, errs.ErrCannotBatch) { // another group may be the cause
+	if errors.Is(err, errs.ErrCannotBatch) {
 		return pr.await(ctx, q.CloneEmpty().Add(group))
 	}
 	return results, err
 }
 
-func (pr *proposer) await(ctx context.Context, t proposal.Ticket) ([][]byte, error) {
-	var why error
+// await waits for the outcome of a queued group. If ctx ends or the node closes first, it withdraws the group. The outcome
+// is then unknown only if the group's batch had already left the queue.
+func (pr *proposer) await(ctx context.Context, ticket proposal.Ticket) ([][]byte, error) {
+	var cause error
 	select {
-	case <-t.Done():
-		return t.Outcome()
+	case <-ticket.Done():
+		return ticket.Outcome()
 	case <-ctx.Done():
-		why = ctx.Err()
+		cause = ctx.Err()
 	case <-pr.node.Closing:
-		why = ErrClosed
+		cause = ErrClosed
 	}
-	switch sent := t.Withdraw(); {
+	switch sent := ticket.Withdraw(); {
 	case sent:
-		return nil, errs.OutcomeUnknown(why)
-	case errors.Is(why, ErrClosed):
-		return nil, why
+		return nil, errs.OutcomeUnknown(cause)
+	case errors.Is(cause, ErrClosed):
+		return nil, cause
 	}
 	return nil, errs.ErrNotAccepted
 }
 
-// refuse returns the error for a group with a command that is not acceptable. The others must not fail because of it.
-func (pr *proposer) refuse(group [][]byte, why error) error {
-	if len(group) > 1 || pr.applier.count(group[0]) > 1 {
+// rejectGroup returns the error for a group in which one command is unacceptable because of err. The other commands must
+// not fail for that reason, so a group of several gets errs.ErrCannotBatch, which makes its sender split it.
+func (pr *proposer) rejectGroup(group [][]byte, err error) error {
+	if len(group) > 1 || pr.applier.countCommands(group[0]) > 1 {
 		return errs.ErrCannotBatch
 	}
-	return why
+	return err
 }
 
+// failBatch returns a proposal.SendFunc that sends nothing, and fails the batch with err.
 func failBatch(err error) proposal.SendFunc {
 	return func(_ context.Context, finish func([][]byte, error)) { finish(nil, err) }
 }
 
-// only returns the outcome of a group of one command.
-func only(results [][]byte, err error) ([]byte, error) {
+// singleResult unpacks the outcome of a group of one command.
+func singleResult(results [][]byte, err error) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
 	return results[0], nil
 }
 
-// maxStorable leaves room for a stamp and for encryption in the largest entry that raft-wal can read back.
-const maxStorable = maxFrame - 1024
+// maxEntryBytes caps Config.MaxCommandBytes. It leaves space for a stamp and for encryption in the largest entry that
+// raft-wal can read back.
+const maxEntryBytes = maxFrame - 1024
 
-// checkSize applies the limit to each command of a Replicated's batch, and to any other command as a whole.
+// checkSize returns ErrTooLarge if a proposal exceeds the size limit. For a batch of a Replicated, Config.MaxCommandBytes
+// applies to each command in it, and only maxEntryBytes to the whole.
 func (pr *proposer) checkSize(command []byte) error {
-	if len(command) > pr.cfg.MaxCommandBytes && len(command) <= maxStorable && pr.applier.typed != nil {
+	if len(command) > pr.cfg.MaxCommandBytes && len(command) <= maxEntryBytes && pr.applier.typed != nil {
 		return pr.checkLength(typed.MaxCommandSize(command))
 	}
 	return pr.checkLength(len(command))
 }
 
+// checkLength returns ErrTooLarge if a command of this many bytes exceeds the size limit.
 func (pr *proposer) checkLength(bytes int) error {
-	if limit := min(pr.cfg.MaxCommandBytes, maxStorable); bytes > limit {
+	if limit := min(pr.cfg.MaxCommandBytes, maxEntryBytes); bytes > limit {
 		return fmt.Errorf("%w: %d bytes, at most %d", ErrTooLarge, bytes, limit)
 	}
 	return nil
 }
 
-// countProposals records commands with the same outcome, and how long each has taken.
-func (pr *proposer) countProposals(leads bool, err error, took ...time.Duration) {
+// countProposals updates the metrics for commands that had the same outcome. took has the latency of each.
+func (pr *proposer) countProposals(isLeader bool, err error, took ...time.Duration) {
 	way := "forwarded"
-	if leads {
+	if isLeader {
 		way = "local"
 	}
 	for _, d := range took {
 		pr.metrics.proposeTime.Observe(d.Seconds())
 	}
-	pr.metrics.proposals.WithLabelValues(outcome(err), way).Add(float64(len(took)))
+	pr.metrics.proposals.WithLabelValues(outcomeLabel(err), way).Add(float64(len(took)))
 }
 
-func outcome(err error) string {
+// outcomeLabel returns the label "outcome" of the metric proposals_total.
+func outcomeLabel(err error) string {
 	switch {
 	case err == nil:
 		return "ok"

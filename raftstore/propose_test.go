@@ -96,7 +96,7 @@ func TestTheDecisionsOfAFormerLeaderAreNotForwarded(t *testing.T) {
 // doMany proposes so many commands at once that some have to wait, and could then travel together.
 func (g *rig) doMany() (err error) {
 	var results []func() error
-	for range maxForwarded + 2 {
+	for range maxForwardedCalls + 2 {
 		results = append(results, g.begin(func() error { return g.do("x") }))
 	}
 	for _, result := range results {
@@ -204,7 +204,9 @@ func TestTheDeadlineOfACallTravelsWithIt(t *testing.T) {
 		g.wantText("a call to this node", err, "deadline exceeded")
 
 		g.n2.lead()
-		g.n2.play(script{calls: replies{"Remove": func(q *wire.Request, r *wire.Reply) { fail(r, fmt.Errorf("%v were left", q.Timeout)) }}})
+		g.n2.play(script{calls: replies{"Remove": func(q *wire.Request, r *wire.Reply) {
+			setReplyError(r, fmt.Errorf("%v were left", q.Timeout))
+		}}})
 		g.wantText("a call from this node", g.Remove(g.within(3*time.Second), "n3"), "3s were left")
 	})
 }

@@ -15,7 +15,7 @@ func TestRaftHasTheFieldsThatTheWorkaroundsSet(t *testing.T) {
 
 func TestStatusSaysWhatIsLostWithAnotherVersionOfRaft(t *testing.T) {
 	asLeader(t, func(g *rig) {
-		g.reporter.raftLacks = []string{"something is lost"}
+		g.reporter.raftLimitations = []string{"something is lost"}
 		g.wantText("its warning", g.statusOf("n1").Warning, "with this version of hashicorp/raft, something is lost")
 	})
 }

@@ -10,6 +10,18 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
+// Linearizable reads use the ReadIndex protocol (section 6.4 of Ongaro's thesis). They write nothing, and depend on no
+// clock:
+//
+//  1. The leader waits until it has applied an entry of its own term. Until then, its commit index may be behind what an
+//     earlier leader acknowledged.
+//  2. It takes its commit index as the read index.
+//  3. It has a majority accept a message that was sent after step 2. So no other leader had committed anything by then.
+//  4. The reading node waits until its own machine has applied the read index.
+//
+// Steps 1 to 3 are a round, which concurrent readers share, and which a follower asks the leader to run. The second half of
+// this file has the reads of a Replicated, which build on that.
+
 // reader finds the index that a linearizable read must wait for.
 type reader struct{ *Store }
 
@@ -21,10 +33,10 @@ type reader struct{ *Store }
 // Errors: ErrNotLeader or ErrNoLeader (try again), ErrClosed, the ctx error.
 func (s *Store) Linearize(ctx context.Context) (uint64, error) {
 	index, err := s.reader.awaitCommitted(ctx)
-	return s.applier.show(index), err
+	return s.applier.externalIndex(index), err
 }
 
-// awaitCommitted is Linearize, but returns raft's index.
+// awaitCommitted is Linearize, but returns raft's index rather than the external one.
 func (rd *reader) awaitCommitted(ctx context.Context) (uint64, error) {
 	if !rd.node.Gate.Enter() {
 		return 0, ErrClosed
@@ -34,30 +46,35 @@ func (rd *reader) awaitCommitted(ctx context.Context) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	// The index alone is not enough: after RecoverPeers, this node may have reached it with other entries.
+	// The index alone is not enough. After RecoverPeers, this node may have reached it with entries that the leader lacks.
+	// Those have lower terms, so an applied entry of the leader's term proves that this node has the leader's history.
 	if err := rd.applier.appliedTerm.wait(ctx, at.Term, rd.node.Closing); err != nil {
 		return at.Index, err
 	}
 	return at.Index, rd.applier.applied.wait(ctx, at.Index, rd.node.Closing)
 }
 
-// readRounds lets concurrent readers share a round. A reader may only join a
-// round that has not begun, because the round's commit index must be read after
-// the reader arrived.
+// readRounds lets concurrent readers share a round. One round runs at a time, and the readers that arrive meanwhile all
+// join the next.
+//
+// A reader must never join a round that has begun. That round may have taken its read index before the reader arrived, and
+// so miss a command that was acknowledged in between.
 type readRounds struct {
-	mu      sync.Mutex
-	running bool
-	next    *readRound
+	mu      sync.Mutex // guards the fields below, and next.local
+	running bool       // a goroutine is in run
+	next    *readRound // the round that readers may still join, or nil
 }
 
+// readRound is one round, and its outcome.
 type readRound struct {
-	local bool // this node must be the leader
-	done  chan struct{}
-	at    format.Position
+	local bool            // some reader needs this node to be the leader, so the round must not be forwarded
+	done  chan struct{}   // closed when at and err are set
+	at    format.Position // the read index, and the leader's term
 	err   error
 }
 
-// join waits for a complete round that began after the call.
+// join waits for a round that begins after the call, and returns its read index with the leader's term. If local is true,
+// the round fails unless this node is the leader.
 func (r *readRounds) join(ctx context.Context, s *Store, local bool) (format.Position, error) {
 	r.mu.Lock()
 	if r.next == nil {
@@ -86,6 +103,7 @@ func (r *readRounds) join(ctx context.Context, s *Store, local bool) (format.Pos
 	}
 }
 
+// run runs rounds until no reader waits for another, and then leaves the gate that join has entered.
 func (r *readRounds) run(s *Store) {
 	defer s.node.Gate.Leave()
 	for {
@@ -104,7 +122,8 @@ func (r *readRounds) run(s *Store) {
 	}
 }
 
-// readIndex does one round, on this node if it leads or else on the leader.
+// readIndex runs one round: on this node if it leads or local is true, or else on the leader. The round serves many
+// readers, so it has a timeout of its own instead of any reader's context.
 func (rd *reader) readIndex(local bool) (format.Position, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*rd.election.Timeout())
 	defer cancel()
@@ -117,21 +136,22 @@ func (rd *reader) readIndex(local bool) (format.Position, error) {
 	}
 	reply, err := rd.peers.Call(ctx, leader, "ReadIndex", wire.Request{})
 	if errors.Is(err, ErrOutcomeUnknown) || errors.Is(err, context.DeadlineExceeded) {
-		// A read has no side effects, so its outcome doesn't matter. And the deadline was not the reader's.
+		// A read has no side effects, so an unknown outcome does not matter, and the deadline was not the reader's. Either
+		// way, the reader should try again.
 		return format.Position{}, ErrNoLeader
 	}
 	at := format.Position{Term: reply.Term, Index: reply.Index}
 	if err == nil {
-		rd.inbox.ObserveCommit(leader, at)
+		rd.inbox.ObserveCommit(leader, at) // so that step 4 need not wait for the leader's next message
 	}
 	return at, err
 }
 
-// localReadIndex waits for a committed entry in this term, reads the commit index, and then has a majority
-// confirm that this node is still the leader.
+// localReadIndex runs steps 1 to 3 on the leader. Their order matters: a confirmation vouches only for a commit index that
+// was read before it began.
 func (rd *reader) localReadIndex(ctx context.Context) (format.Position, error) {
 	_, term, err := rd.node.WaitConfirmed(ctx)
-	if errors.Is(err, context.DeadlineExceeded) { // the round's, not the reader's
+	if errors.Is(err, context.DeadlineExceeded) { // the round's deadline, not the reader's
 		err = rd.node.NotLeaderError()
 	}
 	if err != nil { // ConfirmLeadership would fail too, because no node leads in term 0
@@ -157,6 +177,7 @@ func (r *Replicated[S, C, R]) Read(ctx context.Context, read func(*S)) error {
 	return r.inner.machine.View(ctx, untyped(read))
 }
 
+// untyped adapts a function on the state for the code that has no type parameters.
 func untyped[S any](read func(*S)) func(state any) { return func(state any) { read(state.(*S)) } }
 
 // ReadWithIndex is like Read, and also returns the log index of the state, from which Watch can continue.
@@ -184,28 +205,32 @@ func (r *Replicated[S, C, R]) ReadStale(ctx context.Context, read func(*S)) (ind
 	return r.inner.readStale(ctx, untyped(read))
 }
 
+// readStale implements ReadStale.
 func (r *replicated) readStale(ctx context.Context, read func(state any)) (index uint64, err error) {
-	if err := r.reporter.removal(); err != nil {
+	if err := r.reporter.removalErr(); err != nil {
 		return 0, err
 	}
 	if r.node.Gate.Ctx.Err() != nil {
-		return 0, r.explain(ctx, ErrClosed)
+		return 0, r.withStopReason(ctx, ErrClosed)
 	}
 	serving, cancel := r.whileServing(ctx)
 	defer cancel()
 	index, err = r.viewWithIndex(serving, read)
-	return index, r.whyStopped(ctx, serving, err)
+	return index, r.stopCause(ctx, serving, err)
 }
 
-// viewWithIndex calls read with the state between two log entries, and returns the index of the earlier one.
+// viewWithIndex calls read with the state between two log entries, and returns the external index of the earlier one.
+//
+// The machine's own lock would also admit a reader in the middle of an entry, where no index describes the state. So
+// viewWithIndex holds the applier's lock until it has the machine's, and has noted the index.
 func (r *replicated) viewWithIndex(ctx context.Context, read func(state any)) (index uint64, err error) {
-	if err := r.applier.acquire(ctx); err != nil {
+	if err := r.applier.lockContext(ctx); err != nil {
 		return 0, err
 	}
-	release := sync.OnceFunc(r.applier.release)
+	release := sync.OnceFunc(r.applier.unlock)
 	defer release()
-	if r.applier.whyHalted() != nil { // perhaps in the middle of an entry
-		return 0, r.explain(ctx, ErrClosed)
+	if r.applier.haltErr() != nil { // it may have halted in the middle of an entry
+		return 0, r.withStopReason(ctx, ErrClosed)
 	}
 	err = r.machine.View(ctx, func(state any) {
 		index = r.AppliedIndex()
@@ -225,30 +250,31 @@ func (r *Replicated[S, C, R]) Wait(ctx context.Context, fulfilled func(*S) bool)
 	return r.inner.wait(ctx, func(state any) bool { return fulfilled(state.(*S)) })
 }
 
+// wait implements Wait.
 func (r *replicated) wait(ctx context.Context, fulfilled func(state any) bool) error {
 	serving, cancel := r.whileServing(ctx)
 	defer cancel()
-	err := r.reporter.removal()
+	err := r.reporter.removalErr()
 	if err == nil {
-		err = r.latest.wait(serving, 1, nil)
+		err = r.observedIndex.wait(serving, 1, nil) // until initObservedIndex, or any other call, has heard from a leader
 	}
 	if err == nil {
-		err = r.applier.applied.wait(serving, r.latest.get(), nil)
+		err = r.applier.applied.wait(serving, r.observedIndex.get(), nil)
 	}
 	if err == nil {
 		err = r.machine.Wait(serving, fulfilled)
 	}
-	return r.whyStopped(ctx, serving, err)
+	return r.stopCause(ctx, serving, err)
 }
 
-// linearize is Linearize with retries.
+// linearize is like Linearize, but retries until there is a leader. It also gives up when the node closes or is removed.
 func (r *replicated) linearize(ctx context.Context) error {
 	serving, cancel := r.whileServing(ctx)
 	defer cancel()
 	err := Retry(serving, r.Store, func() error {
 		index, err := r.reader.awaitCommitted(serving)
 		if err == nil {
-			r.latest.raise(index)
+			r.observedIndex.raise(index)
 		}
 		return err
 	})
@@ -256,14 +282,15 @@ func (r *replicated) linearize(ctx context.Context) error {
 		err = context.Cause(serving)
 	}
 	if err != nil {
-		return r.explain(ctx, err)
+		return r.withStopReason(ctx, err)
 	}
 	return nil
 }
 
-// catchUp finds out how much of the log Wait must see.
-func (r *replicated) catchUp() {
-	for ctx := r.node.Gate.Ctx; r.latest.get() == 0 && ctx.Err() == nil; {
+// initObservedIndex runs at startup, until r.observedIndex is set. Only then does Wait know how much of the log it must
+// see.
+func (r *replicated) initObservedIndex() {
+	for ctx := r.node.Gate.Ctx; r.observedIndex.get() == 0 && ctx.Err() == nil; {
 		if r.linearize(ctx) != nil {
 			retry.Sleep(ctx, r.cfg.Profile.Heartbeat)
 		}

@@ -16,6 +16,16 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
+// A recovery turns the data of a stopped node into a new cluster, after the majority was lost. It replays the whole log,
+// writes the result as a snapshot with the new members, and empties the log. That snapshot may include entries that were
+// never committed, so Raft's usual guarantees don't cover it. These invariants take their place (see also "Recovery" in
+// DESIGN.md):
+//
+//   - The new cluster has a new id, so the nodes that were left out can never count toward its majority (recoveredID).
+//   - Nodes that are recovered together may have different snapshots. Every new entry has a higher term than all of those,
+//     so a follower can tell from terms alone that it must take the leader's state (recoveryTerms, and workaround.Inbox).
+//   - A recovery is not atomic, but it can be repeated after a crash at any step (recordRecovery, isRepeatedRecovery).
+
 // RecoverPeers forces a new membership on a stopped node, for when so many nodes are permanently lost
 // that there is no majority left. Every entry in its log then counts as committed, acknowledged or
 // not. Stop all surviving nodes, then run it on each of them with the same list, or only on the most
@@ -61,7 +71,7 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 	if info.LastIndex == 0 && info.SnapshotIndex == 0 {
 		return fmt.Errorf("raftstore: %s has neither a log nor a snapshot; %s", dataDir, adviceWithoutData(dataDir))
 	}
-	repeated := recoveredWith(info, peers)
+	repeated := isRepeatedRecovery(info, peers)
 	if !repeated {
 		if err := o.recordRecovery(info, peers); err != nil {
 			return err
@@ -74,28 +84,31 @@ func RecoverPeers(dataDir, keyFile string, m Machine, peers []Peer) (err error) 
 	if err := o.Files.Stable.SkipTerms(info.LastTerm, skipped); err != nil {
 		return fmt.Errorf("raftstore: recover: %w", err)
 	}
-	f := newApplier(m, Hooks{}, func() {})
-	f.log = o.Files.Log
+	a := newApplier(m, Hooks{}, func() {})
+	a.log = o.Files.Log
 	id := ""
-	f.onMetadata = func(c *format.Metadata) {
-		next := *c
+	// Rewrite all metadata that the replay meets, so that the snapshot describes the new cluster. id gets that cluster's
+	// id.
+	a.onMetadata = func(md *format.Metadata) {
+		next := *md
 		if !repeated {
-			next.Cluster, next.InitialVoters = recoveredID(c.Cluster, peers), 0
+			next.Cluster, next.InitialVoters = recoveredID(md.Cluster, peers), 0
 		}
 		for _, p := range peers {
 			next = *next.WithSuffrage(p.ID, true)
 		}
 		id = next.Cluster
-		f.metadata.Store(&next)
+		a.metadata.Store(&next)
 	}
-	_, trans := raft.NewInmemTransport("")
-	defer trans.Close()
-	r := newRecovery(f, max(info.LastIndex, info.SnapshotIndex), len(peers) == 1)
+	_, transport := raft.NewInmemTransport("")
+	defer transport.Close()
+	r := newRecovery(a, max(info.LastIndex, info.SnapshotIndex), len(peers) == 1)
 	snapshots := recoverySnapshots{o.Snapshots.OnlyLatest(), r.index}
-	err = raft.RecoverCluster(raftConfig(cfg, cfg.Logger), r, o.Files.Log, o.Files.Stable, snapshots, trans, configuration(peers))
+	err = raft.RecoverCluster(raftConfig(cfg, cfg.Logger), r, o.Files.Log, o.Files.Stable, snapshots, transport, configurationOf(peers))
 	if err != nil {
-		return fmt.Errorf("raftstore: recover: %w", cmp.Or(f.whyHalted(), errors.Join(f.snapshotCause(err), f.restoreErr)))
+		return fmt.Errorf("raftstore: recover: %w", cmp.Or(a.haltErr(), errors.Join(a.snapshotCause(err), a.restoreErr)))
 	}
+	// The directory takes the new id last, when the snapshot that belongs to it is complete.
 	return o.Dir.Update(func(m *storage.NodeInfo) {
 		m.Cluster = id
 		m.BecomeMember()
@@ -110,33 +123,34 @@ func Revive(dataDir string) (replaced bool, err error) {
 	return storage.VoidRecoveries(dataDir)
 }
 
-// recoveryTerms is how many terms a recovery of several nodes skips. A term must have only one leader, but the
-// nodes that elect the first one may have missed elections that another survivor has seen.
+// recoveryTerms is how many terms a recovery of several nodes skips. A term must have only one leader, but the nodes that
+// elect the first new one may have missed elections that another survivor has seen.
 const recoveryTerms = 1_000_000
 
-// recoveredID returns the id of the cluster that RecoverPeers creates. It differs from the old id, so that
-// nodes that were left out can't rejoin, and is the same on every node given the same peers. A single node need not agree
-// with any other, so two copies of its data become two clusters.
+// recoveredID returns the id of the cluster that RecoverPeers creates from the cluster old. It differs from the old id, so
+// that nodes that were left out cannot rejoin. Several nodes derive it from the peers, because they must agree without
+// talking to each other. A single node gets a random one, so two copies of its data become two clusters.
 func recoveredID(old string, peers []Peer) string {
 	if len(peers) == 1 {
 		return format.NewClusterID()
 	}
 	h := sha256.New()
 	fmt.Fprintf(h, "%q %q", old, slices.SortedFunc(slices.Values(peers), func(a, b Peer) int { return cmp.Compare(a.ID, b.ID) }))
-	return fmt.Sprintf("%X", h.Sum(nil)[:13])
+	return fmt.Sprintf("%X", h.Sum(nil)[:13]) // 26 characters, as long as a random id
 }
 
-// recoveredWith reports whether the members are still the several that an earlier recovery has set. The cluster
-// then keeps its id, so that it does not matter how often each of them is recovered.
-func recoveredWith(info Info, peers []Peer) bool {
+// isRepeatedRecovery reports whether an earlier recovery has already set exactly these members, and there are several. The
+// cluster then keeps its id, so that it does not matter how often each of them is recovered.
+func isRepeatedRecovery(info Info, peers []Peer) bool {
 	same := len(info.Members) == len(peers) && !slices.ContainsFunc(info.Members, func(m Member) bool {
 		return !m.Voter || !slices.Contains(peers, Peer{m.ID, m.Addr})
 	})
 	return same && len(peers) > 1 && info.ConfigurationIndex == 1 // the index that raft.RecoverCluster writes
 }
 
-// recordRecovery notes whom a recovery leaves behind. It comes first, because an interrupted recovery may have replaced the members
-// and skipped indexes.
+// recordRecovery stores in the directory which cluster and members the recovery leaves behind, so that the new cluster can
+// tell them to stop; see ErrReplaced. It must precede the snapshot, because an interrupted recovery may already have
+// replaced the members and skipped indexes.
 func (o *offline) recordRecovery(old Info, peers []Peer) error {
 	r := storage.Recovery{
 		ID: rand.Text(), Node: old.NodeID, OldCluster: old.Cluster, At: time.Now(), Members: make(map[string]string),
@@ -147,6 +161,7 @@ func (o *offline) recordRecovery(old Info, peers []Peer) error {
 		for _, m := range old.Members {
 			r.Members[m.ID] = m.Addr
 		}
+		// For the same reason, the record of an earlier attempt knows the old cluster better than the directory does now.
 		for _, attempt := range list {
 			if attempt.OldCluster == r.OldCluster && attempt.Node == r.Node && !attempt.Void {
 				r.Members, r.Log = attempt.Members, attempt.Log
@@ -171,16 +186,17 @@ func countMoved(old map[string]string, peers []Peer) (n int) {
 	return n
 }
 
-// recovery is the applier of a node that is being recovered. raft replays the log on it, and then takes one snapshot.
+// recovery is the state machine that raft.RecoverCluster gets. Raft replays the log on it, and then takes one snapshot.
 type recovery struct {
 	*applier
-	last  uint64 // the index of the last entry, which the applier may not see
-	index uint64 // of the recovered state
+	last  uint64 // the index of the last entry, which the applier does not see if it is one of raft's own
+	index uint64 // the index that the recovered state gets
 	alone bool   // no other node is recovered with it
 }
 
-// newRecovery lets only a single node skip indexes. Several must keep theirs, because raft elects by them, and an earlier
-// release may recover the others. Their leader skips instead; see offsetForTick.
+// newRecovery chooses the index of the recovered state. A single node skips far ahead, so that Watch rejects the old
+// cluster's indexes. Several nodes must keep their indexes, because raft elects by them, and an earlier release may recover
+// the others. Their leader raises the offset instead; see offsetForNoOp.
 func newRecovery(a *applier, last uint64, alone bool) recovery {
 	r := recovery{applier: a, last: last, index: last, alone: alone}
 	if alone {
@@ -189,19 +205,20 @@ func newRecovery(a *applier, last uint64, alone bool) recovery {
 	return r
 }
 
-// Snapshot lets a Recoverer change its state first. Nodes that are recovered together must arrive at the same state, however
-// often each of them is recovered.
+// Snapshot takes the snapshot of the recovered state, after a Recoverer has changed it. Nodes that are recovered together
+// must arrive at the same state, however often each of them is recovered. So Recover is skipped for them if no entry has
+// followed the previous recovery.
 func (r recovery) Snapshot() (raft.FSMSnapshot, error) {
 	m, ok := r.machine.(Recoverer)
-	c := r.metadata.Load()
-	repeated := !r.alone && c != nil && c.RecoveredAt == r.last
-	if ok && c != nil {
-		next := *c
+	md := r.metadata.Load()
+	repeated := !r.alone && md != nil && md.RecoveredAt == r.last
+	if ok && md != nil {
+		next := *md
 		next.RecoveredAt = r.index
 		r.metadata.Store(&next)
 	}
-	if !ok || repeated || r.whyHalted() != nil { // a halted applier also refuses the snapshot
-		return r.tidySnapshot()
+	if !ok || repeated || r.haltErr() != nil { // a halted applier also refuses the snapshot
+		return r.takeSnapshot()
 	}
 	var now time.Time
 	if r.alone {
@@ -210,18 +227,20 @@ func (r recovery) Snapshot() (raft.FSMSnapshot, error) {
 	if err := m.Recover(now); err != nil {
 		return nil, err
 	}
-	return r.tidySnapshot()
+	return r.takeSnapshot()
 }
 
-func (r recovery) tidySnapshot() (raft.FSMSnapshot, error) {
+// takeSnapshot returns the applier's snapshot as a releasingSnapshot.
+func (r recovery) takeSnapshot() (raft.FSMSnapshot, error) {
 	s, err := r.applier.Snapshot()
-	return tidySnapshot{s}, err
+	return releasingSnapshot{s}, err
 }
 
-// tidySnapshot cleans up after itself. raft.RecoverCluster neither releases a snapshot nor cancels one that fails.
-type tidySnapshot struct{ raft.FSMSnapshot }
+// releasingSnapshot cleans up after itself, because raft.RecoverCluster neither releases a snapshot nor cancels one that
+// fails.
+type releasingSnapshot struct{ raft.FSMSnapshot }
 
-func (s tidySnapshot) Persist(sink raft.SnapshotSink) error {
+func (s releasingSnapshot) Persist(sink raft.SnapshotSink) error {
 	defer s.Release()
 	if err := s.FSMSnapshot.Persist(sink); err != nil {
 		return errors.Join(err, sink.Cancel())
@@ -229,7 +248,7 @@ func (s tidySnapshot) Persist(sink raft.SnapshotSink) error {
 	return nil
 }
 
-// recoverySnapshots gives the snapshot of a recovery its index.
+// recoverySnapshots is a snapshot store that creates its snapshot at recovery.index, whichever index raft asks for.
 type recoverySnapshots struct {
 	raft.SnapshotStore
 	index uint64
@@ -240,17 +259,18 @@ func (s recoverySnapshots) Create(version raft.SnapshotVersion, _, term uint64, 
 	return s.SnapshotStore.Create(version, s.index, term, members, membersIndex, trans)
 }
 
-func configuration(peers []Peer) (c raft.Configuration) {
+// configurationOf returns the raft configuration in which all peers are voters.
+func configurationOf(peers []Peer) (c raft.Configuration) {
 	for _, p := range peers {
 		c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(p.ID), Address: raft.ServerAddress(p.Addr)})
 	}
 	return c
 }
 
-// adviceWithoutData says what to do if a node that is to be recovered has no data.
+// adviceWithoutData tells the operator what to do if the node that is to be recovered has no data.
 func adviceWithoutData(dataDir string) string {
 	const others = "recover another node, or restore a backup"
-	copies, _ := storage.SetAsideCopies(dataDir) // the rest of the advice still applies
+	copies, _ := storage.SetAsideCopies(dataDir) // after an error, the rest of the advice still applies
 	if len(copies) == 0 {
 		return others
 	}

@@ -31,14 +31,14 @@ func answersInTurn(answers ...any) script {
 		switch answer := answers[min(int(asked.Add(1)), len(answers))-1].(type) {
 		case error:
 			objected.CompareAndSwap(false, errors.Is(answer, errs.ErrCannotBatch))
-			fail(r, answer)
+			setReplyError(r, answer)
 		case string:
 			r.Data = []byte(answer)
 		}
 	}
 	return script{calls: replies{"Propose": next, "ProposeBatch": func(q *wire.Request, r *wire.Reply) {
 		if objected.Load() { // a leader does not change its mind
-			fail(r, errs.ErrCannotBatch)
+			setReplyError(r, errs.ErrCannotBatch)
 		} else {
 			next(q, r)
 		}

@@ -17,7 +17,28 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
-// Thousands of callers wait in this file, and the collector scans the stack of each. So the way from Do to Ticket.Wait is short.
+// This file is the start of the write path of a Replicated. A command travels from Do to the disk as follows:
+//
+//  1. This file encodes it on the caller's goroutine, and waits for space in the proposal.Window, which bounds the node's
+//     memory.
+//  2. Package sender gives it a sequence number in this node's client session, and retries it until it has a response.
+//  3. propose.go forwards it to the leader if necessary. The leader stamps it and puts it into a log entry.
+//  4. raftnode.Node.Enqueue hands the entry to raft.
+//  5. Raft calls workaround.Log.StoreLogs, which starts the write and lets replication begin.
+//     internal/storage/log_layers.go lists the layers from there to the disk.
+//
+// Once the entry is committed, applier.go applies it on every node, and the leader's result returns the same way.
+//
+// Commands are batched in three stages, each of which shares a different cost:
+//
+//   - A batch of the sender joins the commands of this node's callers. They share one envelope, one goroutine that retries
+//     them, and one record of cached responses in the state.
+//   - On a follower, the queue proposer.toLeader joins what is waiting to be forwarded, so that it shares one call to the
+//     leader.
+//   - On the leader, the queue proposer.toLog joins the proposals of all nodes, so that they share one log entry, and thus
+//     one sync and one round of replication.
+//
+// No stage uses a timer. A batch grows while it waits for those ahead of it, so a lone command is not delayed.
 
 // Do executes a command exactly once and returns its result. It works on any node, and waits for a
 // leader if there is none, or until ctx ends; then the error wraps ctx.Err().
@@ -81,164 +102,184 @@ func (r *Replicated[S, C, R]) DoAll(ctx context.Context, commands []C) ([]Outcom
 	r.inner.execute(ctx, &manyCommands[C, R]{commands, outcomes}, len(commands), "")
 	var failures firstErrors
 	for i := range outcomes {
-		failures.note(i, outcomes[i].Err)
+		failures.record(i, outcomes[i].Err)
 	}
 	return outcomes, cmp.Or(failures.other, failures.ofApply)
 }
 
-// execute gives each command an outcome. The key may be empty.
+// execute runs the count commands of one call in order, and stores an outcome for each in c. key is the idempotency key, or
+// empty. Only one chunk is outstanding at a time, so a retry can never overtake a later command of the same call.
+//
+// Thousands of callers may be blocked here, and the garbage collector scans the stack of each. That is why execute calls
+// Ticket.Wait itself, after sendChunk has returned, and keeps the stack shallow.
 func (r *replicated) execute(ctx context.Context, c commands, count int, key string) {
-	q := request{commands: c, count: count, key: key, renewed: -1, chunkSize: firstChunk}
+	req := request{commands: c, count: count, key: key, resent: -1, chunkSize: firstChunk}
 	if r.machine.program.Timers != nil {
 		r.awaitFeature(ctx, typed.FeatureTimers)
 	}
 	if len(r.machine.program.Kinds) > 0 {
-		r.checkKinds(ctx, &q)
+		r.checkKinds(ctx, &req)
 	}
-	for q.next < q.count {
-		if ticket, sent := r.sendChunk(ctx, &q); sent {
-			r.receiveChunk(ctx, &q, ticket.Wait(ctx))
+	for req.next < req.count {
+		if ticket, sent := r.sendChunk(ctx, &req); sent {
+			r.receiveChunk(ctx, &req, ticket.Wait(ctx))
 		}
 	}
 }
 
-// sendChunk sends the next commands, or else gives at least one of them an error.
-func (r *replicated) sendChunk(ctx context.Context, q *request) (ticket sender.Ticket, sent bool) {
+// sendChunk encodes the next chunk of req, waits for space in the window, and passes the chunk to the sender, the next
+// stage of the write path. If sent is false, at least one command has been given an error instead, so execute always makes
+// progress.
+func (r *replicated) sendChunk(ctx context.Context, req *request) (ticket sender.Ticket, sent bool) {
 	drafts := make([]typed.Draft, 1)
 	var size proposal.Size
-	room, err := r.window.Acquire(ctx, func() proposal.Size {
-		if count := min(q.chunkSize, q.count-q.next); count > 1 {
+	space, err := r.window.Acquire(ctx, func() proposal.Size {
+		if count := min(req.chunkSize, req.count-req.next); count > 1 {
 			drafts = make([]typed.Draft, count)
 		}
-		size = r.fill(drafts, q)
+		size = r.fill(drafts, req)
 		return size
 	})
 	switch {
 	case err != nil:
-		err, room = errs.ErrNotAccepted, 0
-	case size.Commands == 0:
+		// A failed Acquire has taken no space.
+		err, space = errs.ErrNotAccepted, 0
+	case size.Commands == 0: // fill has rejected the first command
 		return ticket, false
 	case r.node.Gate.Ctx.Err() != nil:
 		err = ErrClosed
 	case ctx.Err() != nil:
 		err = ctx.Err()
 	default:
-		return r.sender.Add(drafts[:size.Commands], size, room), true
+		return r.sender.Add(drafts[:size.Commands], size, space), true
 	}
-	r.window.Release(room)
-	q.stop(r.explain(ctx, err))
+	r.window.Release(space)
+	req.failRemaining(r.withStopReason(ctx, err))
 	return ticket, false
 }
 
-// fill encodes commands until the chunk is full, or one of them is rejected. That one gets its error when it is the first.
-func (r *replicated) fill(drafts []typed.Draft, q *request) (size proposal.Size) {
+// fill encodes the next commands of req into drafts until the chunk is full or a command is rejected, and returns the size
+// of the chunk. Commands are settled in order, so a rejected command gets its error only once it is the first of a chunk.
+func (r *replicated) fill(drafts []typed.Draft, req *request) (size proposal.Size) {
 	for i := range drafts {
-		err := r.encode(&drafts[i], q, q.next+i)
+		err := r.encode(&drafts[i], req, req.next+i)
 		if err != nil && i == 0 {
-			q.settle(err)
+			req.settle(err)
 		}
 		added := sender.SizeOf(&drafts[i])
 		if err != nil || (i > 0 && !size.FitsWith(added)) {
 			break
 		}
 		size = size.Plus(added)
-		if !size.FitsWith(added) { // a similar command would be encoded in vain
+		if !size.FitsWith(added) { // if the next command is as large, encoding it would be in vain
 			break
 		}
 	}
 	return size
 }
 
-func (r *replicated) encode(draft *typed.Draft, q *request, i int) error {
-	command, _, _ := q.at(i)
-	if c, ok := command.(*Command); ok && q.refusedKinds[c.Kind()] != nil {
-		return q.refusedKinds[c.Kind()]
+// encode fills draft with command i of req. An error means that the command can never be sent.
+func (r *replicated) encode(draft *typed.Draft, req *request, i int) error {
+	command, _, _ := req.at(i)
+	if c, ok := command.(*Command); ok && req.rejectedKinds[c.Kind()] != nil {
+		return req.rejectedKinds[c.Kind()]
 	}
-	if err := r.machine.Encode(draft, command, q.key); err != nil {
+	if err := r.machine.Encode(draft, command, req.key); err != nil {
 		return fmt.Errorf("%w: %w", ErrDataLoss, err)
 	}
 	r.sender.PrepareDraft(draft, command)
 	return r.proposer.checkLength(draft.Size())
 }
 
+// newSender creates this node's client session, and connects it to the next stage of the write path, proposer.proposeGroup.
 func (r *replicated) newSender() *sender.Sender {
 	return sender.New(sender.Config{
 		Machine:                r.machine.Machine,
 		KeyLimits:              typed.KeyLimits{RetentionMs: r.cfg.KeyRetention.Milliseconds(), MaxKeys: r.cfg.MaxKeys},
 		HasFormat2:             func() bool { return r.versions.dataFormat() >= format.DataFormat2 },
-		CommittedIndex:         func() uint64 { return max(r.applier.applied.get(), r.latest.get()) },
+		CommittedIndex:         func() uint64 { return max(r.applier.applied.get(), r.observedIndex.get()) },
 		CheckSize:              r.proposer.checkSize,
 		IsLeader:               r.IsLeader,
 		Propose:                r.proposer.proposeGroup,
 		Retry:                  func(ctx context.Context, try func() error) error { return Retry(ctx, r.Store, try) },
-		OnResponse:             r.latest.raise,
+		OnResponse:             r.observedIndex.raise,
 		OnResponseWithoutIndex: r.askForIndex,
 		ObserveAttempt:         r.proposer.countProposals,
-		ReleaseWindow:          r.leaveWindow,
+		ReleaseWindow:          r.releaseWindow,
 	})
 }
 
-// askForIndex brings r.latest up to date. The results of commands are valid even if that fails.
+// askForIndex raises r.observedIndex to the leader's commit index. It is needed after responses from a release that does
+// not report their log index. The responses are valid even if it fails.
 func (r *replicated) askForIndex(ctx context.Context) {
 	_ = Retry(ctx, r.Store, func() error {
 		at, err := r.reads.join(ctx, r.Store, false)
-		r.latest.raise(at.Index)
+		r.observedIndex.raise(at.Index)
 		return err
 	})
 }
 
-// receiveChunk passes the outcomes of a chunk on.
-func (r *replicated) receiveChunk(ctx context.Context, q *request, chunk []sender.Command) {
+// receiveChunk settles the commands of a chunk with the sender's outcomes, and decides whether req continues. It stops
+// after a failure that concerns more than one command. In particular, nothing is sent after a command with an unknown
+// outcome, which might yet be executed and would then be out of order.
+func (r *replicated) receiveChunk(ctx context.Context, req *request, chunk []sender.Command) {
 	for i := range chunk {
 		if c := &chunk[i]; c.Err != nil {
-			q.settle(r.explain(ctx, c.Err))
-		} else if !r.receive(ctx, q, chunk[i:]) {
+			req.settle(r.withStopReason(ctx, c.Err))
+		} else if !r.receive(ctx, req, chunk[i:]) {
 			return
 		}
 	}
 	switch last := &chunk[len(chunk)-1]; {
-	case q.next == q.count:
+	case req.next == req.count:
 	case last.Err == nil || last.Refused:
-		q.resize(chunk)
+		req.resize(chunk)
 	case errors.Is(last.Err, ErrOutcomeUnknown):
-		q.stop(r.explain(ctx, sender.ErrNotSent))
+		req.failRemaining(r.withStopReason(ctx, sender.ErrNotSent))
 	default:
-		q.stop(r.explain(ctx, last.Err))
+		req.failRemaining(r.withStopReason(ctx, last.Err))
 	}
 }
 
-// receive settles the first of the remaining commands of a chunk. It returns false if they must be sent again, because this node was
-// too far behind to prove that they are new. Now it knows a later index.
-func (r *replicated) receive(ctx context.Context, q *request, rest []sender.Command) bool {
-	var a typed.Response
-	err := a.Decode(rest[0].Response)
+// receive decodes the response to rest[0], where rest is the unsettled end of a chunk, and settles that command.
+//
+// It returns false instead if all of rest must be sent again under new sequence numbers. That is the case if the state
+// machine reported them as expired, although no attempt can have executed them: this node was only too far behind to prove
+// that they are new. The response has told it a later index, so each command gets one more try.
+func (r *replicated) receive(ctx context.Context, req *request, rest []sender.Command) bool {
+	var resp typed.Response
+	err := resp.Decode(rest[0].Response)
 	switch {
 	case err != nil:
-		q.settle(r.explain(ctx, errs.OutcomeUnknown(err)))
-	case a.Expired && q.renewed != q.next && !slices.ContainsFunc(rest, mayHaveRun):
-		q.renewed = q.next
+		req.settle(r.withStopReason(ctx, errs.OutcomeUnknown(err)))
+	case resp.Expired && req.resent != req.next && !slices.ContainsFunc(rest, mayHaveRun):
+		req.resent = req.next
 		return false
 	default:
-		command, result, _ := q.at(q.next)
-		q.settle(r.decodeResult(command, &a, errorOf(&a), result))
+		command, result, _ := req.at(req.next)
+		req.settle(r.decodeResult(command, &resp, errorOf(&resp), result))
 	}
 	return true
 }
 
+// mayHaveRun reports whether any attempt may have executed c. If so, sending it under a new sequence number could execute
+// it twice.
 func mayHaveRun(c sender.Command) bool {
 	if c.Err != nil {
 		return errors.Is(c.Err, ErrOutcomeUnknown)
 	}
-	a, err := typed.DecodeResponse(c.Response)
-	return c.MaybeExecuted || err != nil || !a.Expired
+	resp, err := typed.DecodeResponse(c.Response)
+	return c.MaybeExecuted || err != nil || !resp.Expired
 }
 
-// commands has the commands of one call of Do, DoWithKey or DoAll, and their outcomes.
+// commands holds the commands of one call of Do, DoWithKey or DoAll, and their outcomes. It hides their types, so that the
+// write path needs no type parameters.
 type commands interface {
 	// at returns pointers to a command, to its result and to its error.
 	at(i int) (command, result any, err *error)
 }
 
+// oneCommand implements commands for Do and DoWithKey.
 type oneCommand[C, R any] struct {
 	command C
 	Outcome[R]
@@ -248,6 +289,7 @@ func (c *oneCommand[C, R]) at(int) (command, result any, err *error) {
 	return &c.command, &c.Result, &c.Err
 }
 
+// manyCommands implements commands for DoAll.
 type manyCommands[C, R any] struct {
 	commands []C
 	outcomes []Outcome[R]
@@ -257,54 +299,56 @@ func (c *manyCommands[C, R]) at(i int) (command, result any, err *error) {
 	return &c.commands[i], &c.outcomes[i].Result, &c.outcomes[i].Err
 }
 
-// request is such a call. It sends its commands in chunks, one at a time, so that they keep their order when they are repeated.
+// request is the progress of one call of Do, DoWithKey or DoAll. Only the caller's goroutine uses it.
 type request struct {
 	commands
 	count int
-	key   string
-	// refusedKinds has the reasons why commands of these kinds cannot be sent.
-	refusedKinds map[string]error
+	key   string // the idempotency key, or ""
+	// rejectedKinds has, by name, the kinds that cannot be sent because a member does not know them; see checkKinds.
+	rejectedKinds map[string]error
 
-	next      int // the first command without an outcome
-	renewed   int // the latest command that was sent again under a new number
-	chunkSize int // the most commands in the next chunk
+	next      int // position of the first command without an outcome
+	resent    int // position of the latest command that was resent under a new sequence number, or -1
+	chunkSize int // maximum number of commands in the next chunk
 }
 
-// Every node keeps the answers to a chunk until the next one arrives. So the first chunk is small, and each later one is
-// at most chunkGrowth times as large as the last, and expected to return at most chunkAnswerBytes.
+// Every node caches the responses to a chunk until the next chunk arrives, and their size is not known in advance. So the
+// first chunk has only firstChunk commands. Each later one has at most chunkGrowth times as many as the last, and is sized
+// to return at most chunkResponseBytes.
 const (
-	firstChunk       = 128
-	chunkGrowth      = 4
-	chunkAnswerBytes = 4 << 20
+	firstChunk         = 128
+	chunkGrowth        = 4
+	chunkResponseBytes = 4 << 20
 )
 
-// resize chooses the size of the next chunk from the latest answers.
-func (q *request) resize(chunk []sender.Command) {
+// resize chooses the size of the next chunk from the average size of the responses to the latest one.
+func (req *request) resize(chunk []sender.Command) {
 	bytes := 0
 	for i := range chunk {
 		bytes += len(chunk[i].Response)
 	}
-	fitting := chunkAnswerBytes / (bytes/len(chunk) + 1)
-	q.chunkSize = max(1, min(fitting, chunkGrowth*len(chunk), proposal.MaxCommands))
+	fitting := chunkResponseBytes / (bytes/len(chunk) + 1)
+	req.chunkSize = max(1, min(fitting, chunkGrowth*len(chunk), proposal.MaxCommands))
 }
 
-// settle sets the error of the next command.
-func (q *request) settle(err error) {
-	_, _, into := q.at(q.next)
+// settle records err, which may be nil, as the outcome of the next command, and moves past that command.
+func (req *request) settle(err error) {
+	_, _, into := req.at(req.next)
 	*into = err
-	q.next++
+	req.next++
 }
 
-// stop sets the error of all remaining commands.
-func (q *request) stop(err error) {
-	for q.next < q.count {
-		q.settle(err)
+// failRemaining settles all remaining commands with err.
+func (req *request) failRemaining(err error) {
+	for req.next < req.count {
+		req.settle(err)
 	}
 }
 
 // maxKeyBytes is the maximum length of an idempotency key.
 const maxKeyBytes = 256
 
+// checkKey returns an error if key is malformed, or if the cluster does not support idempotency keys yet.
 func (r *replicated) checkKey(ctx context.Context, key string) error {
 	if key == "" || len(key) > maxKeyBytes || !utf8.ValidString(key) {
 		return fmt.Errorf("%w: it must be 1 to %d bytes of UTF-8", ErrInvalidKey, maxKeyBytes)
@@ -312,7 +356,7 @@ func (r *replicated) checkKey(ctx context.Context, key string) error {
 	return r.awaitKeys(ctx)
 }
 
-// awaitKeys returns an error unless all members support keys.
+// awaitKeys returns an error unless all members support idempotency keys. Just after an upgrade, it waits briefly for that.
 func (r *replicated) awaitKeys(ctx context.Context) error {
 	if !r.machine.InUse(typed.FeatureKeys) {
 		if err := r.linearize(ctx); err != nil { // this node may lag
@@ -326,49 +370,52 @@ func (r *replicated) awaitKeys(ctx context.Context) error {
 	return nil
 }
 
-// A follower gets the results of its commands before it has applied them. Thousands of callers would then take the
-// processor from the one goroutine that applies the log, and the node would fall ever further behind. So commands keep
-// their room in the window until this node has applied them.
+// backlogTimeout is how long the backlog holds on to its space while this node applies nothing. A node that has stopped
+// applying must still be able to forward commands.
+const backlogTimeout = 500 * time.Millisecond
 
-// backlogPatience ends the wait for a node that applies nothing for this long. It must still be able to forward commands.
-const backlogPatience = 500 * time.Millisecond
-
-// backlog has the room of the commands that have ended, but that this node has yet to apply.
+// backlog holds the window space of commands that have their responses, but that this node has yet to apply.
+//
+// A follower gets responses from the leader before it has applied the commands itself. If their space were freed at once,
+// thousands of callers would take the processor from the one goroutine that applies the log, and the node would fall ever
+// further behind. Holding the space back slows the callers down to the speed of that goroutine.
 type backlog struct {
 	mu       sync.Mutex
-	room     int64
-	draining bool // drainBacklog is running
+	space    int64 // in the units of proposal.Window
+	draining bool  // drainBacklog is running
 }
 
-// take returns all room. If there is none, the caller must stop draining.
-func (b *backlog) take() (room int64) {
+// take empties the backlog and returns its space. If that is 0, the caller must stop draining.
+func (b *backlog) take() (space int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	room, b.room = b.room, 0
-	b.draining = room > 0
-	return room
+	space, b.space = b.space, 0
+	b.draining = space > 0
+	return space
 }
 
-// leaveWindow frees the room of commands that have ended, now or when this node has applied them.
-func (r *replicated) leaveWindow(room int64) {
-	if r.applier.applied.get() >= r.latest.get() {
-		r.window.Release(room)
+// releaseWindow frees the window space of settled commands: at once if this node has applied them, or else through the
+// backlog. It does not block, because the sender may call it with its lock held.
+func (r *replicated) releaseWindow(space int64) {
+	if r.applier.applied.get() >= r.observedIndex.get() {
+		r.window.Release(space)
 		return
 	}
 	b := &r.backlog
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.room += room
+	b.space += space
 	if !b.draining {
 		b.draining = true
 		go r.drainBacklog() // not in the node's Background, because callers may still arrive after Close
 	}
 }
 
+// drainBacklog frees the backlog's space as this node catches up, and returns when none is left.
 func (r *replicated) drainBacklog() {
-	for room := r.backlog.take(); room > 0; room = r.backlog.take() {
-		r.awaitApplied(r.latest.get())
-		r.window.Release(room)
+	for space := r.backlog.take(); space > 0; space = r.backlog.take() {
+		r.awaitApplied(r.observedIndex.get())
+		r.window.Release(space)
 	}
 }
 
@@ -376,7 +423,7 @@ func (r *replicated) drainBacklog() {
 func (r *replicated) awaitApplied(index uint64) {
 	for {
 		before := r.applier.progress()
-		ctx, cancel := context.WithTimeout(context.Background(), backlogPatience)
+		ctx, cancel := context.WithTimeout(context.Background(), backlogTimeout)
 		err := r.applier.applied.wait(ctx, index, r.node.Closing)
 		cancel()
 		if !errors.Is(err, context.DeadlineExceeded) || r.applier.progress() == before {
@@ -399,10 +446,10 @@ func (e *CommandError) Error() string { return e.Text }
 // have run on another node, which has only sent the texts.
 func (e *CommandError) Is(target error) bool {
 	text := typed.ToValidUTF8(target.Error())
-	return text == e.Text || e.causes != nil && slices.Contains(*e.causes, text)
+	return text == e.Text || (e.causes != nil && slices.Contains(*e.causes, text))
 }
 
-// lostResult is ErrResultLost with the reason.
+// lostResult is an ErrResultLost whose value is the reason. It also matches ErrOutcomeUnknown.
 type lostResult string
 
 var _ interface{ Unwrap() []error } = lostResult("")
@@ -410,44 +457,48 @@ var _ interface{ Unwrap() []error } = lostResult("")
 func (e lostResult) Error() string { return ErrResultLost.Error() + ": " + string(e) }
 func (lostResult) Unwrap() []error { return []error{ErrResultLost, ErrOutcomeUnknown} }
 
-func errorOf(a *typed.Response) error {
+// errorOf returns the error that a response from the state machine stands for, or nil if the command has succeeded.
+func errorOf(resp *typed.Response) error {
 	switch {
-	case a.Expired:
+	case resp.Expired:
 		return errs.OutcomeUnknown(errors.New("the cluster has forgotten this node's latest commands"))
-	case a.KeyForgotten:
+	case resp.KeyForgotten:
 		return errs.ErrKeyForgotten
-	case a.KeyReused && a.LostReason != "":
+	case resp.KeyReused && resp.LostReason != "":
 		return fmt.Errorf("%w: it was used for a different command %s; if this is the same request, it was executed then, "+
-			"so don't send it with a new key", ErrInvalidKey, a.LostReason)
-	case a.KeyReused:
+			"so don't send it with a new key", ErrInvalidKey, resp.LostReason)
+	case resp.KeyReused:
 		return fmt.Errorf("%w: it was used for a different command; repeat that command exactly, or use a new key", ErrInvalidKey)
-	case a.KeyUnverified:
-		return errs.OutcomeUnknown(errors.New(a.LostReason + "; nothing was executed now, so read the state to find out what the first command was"))
-	case a.LostReason != "":
-		return lostResult(a.LostReason)
-	case a.Error != nil && a.Causes != nil:
-		return &CommandError{*a.Error, new(a.Causes)}
-	case a.Error != nil:
-		return &CommandError{Text: *a.Error}
+	case resp.KeyUnverified:
+		return errs.OutcomeUnknown(errors.New(resp.LostReason +
+			"; nothing was executed now, so read the state to find out what the first command was"))
+	case resp.LostReason != "":
+		return lostResult(resp.LostReason)
+	case resp.Error != nil && resp.Causes != nil:
+		return &CommandError{*resp.Error, new(resp.Causes)}
+	case resp.Error != nil:
+		return &CommandError{Text: *resp.Error}
 	}
 	return nil
 }
 
-// decodeResult decodes the result of a command into a zero value, unless the command has failed.
-func (r *replicated) decodeResult(command any, a *typed.Response, failure error, into any) error {
+// decodeResult returns failure if that is not nil. Otherwise, it decodes the command's result into the zero value that into
+// points to. The command has been executed by then, so a decoding error is an ErrResultLost.
+func (r *replicated) decodeResult(command any, resp *typed.Response, failure error, into any) error {
 	if failure != nil {
 		return failure
 	}
-	if err := r.machine.DecodeResult(command, a, into); err != nil {
+	if err := r.machine.DecodeResult(command, resp, into); err != nil {
 		return lostResult(err.Error())
 	}
 	return nil
 }
 
-// firstErrors has the first error of each kind among the commands of a DoAll.
+// firstErrors has the first error from the apply function, and the first other error, among the commands of a DoAll.
 type firstErrors struct{ ofApply, other error }
 
-func (f *firstErrors) note(i int, err error) {
+// record keeps err, the outcome of command i, if it is the first of its class.
+func (f *firstErrors) record(i int, err error) {
 	if err == nil {
 		return
 	}
@@ -460,8 +511,9 @@ func (f *firstErrors) note(i int, err error) {
 	}
 }
 
-// explain adds the reason why retrying stopped to err.
-func (r *replicated) explain(ctx context.Context, err error) error {
+// withStopReason adds to err why the call stopped retrying: the node has failed or is closing, or ctx has ended. The result
+// matches ErrOutcomeUnknown whenever err does.
+func (r *replicated) withStopReason(ctx context.Context, err error) error {
 	if failure := r.Err(); failure != nil {
 		if failure = fmt.Errorf("%w: %w", ErrClosed, failure); errors.Is(err, ErrOutcomeUnknown) {
 			return errs.OutcomeUnknown(failure)

@@ -98,6 +98,7 @@ func (k Kind[S, A, R]) Command(args A) Command { return Command{inside.Unwrap(k)
 // Command is a command of any kind; see Kind.Command. A state may hold such commands only in its Timers.
 type Command struct{ command }
 
+// command lets Command embed the implementation without exporting a field.
 type command = typed.Command
 
 // Kind returns the name of the command's kind.
@@ -107,7 +108,8 @@ func (c Command) Kind() string { return c.StoredKind }
 // returns nil: copy the timers' commands as they are, and they are converted afterward.
 func (c Command) Args() any { return typed.ArgsOf(&c.command) }
 
-// findKinds completes a program whose commands have the type Command.
+// findKinds completes a program whose commands have the type Command: it discovers the registered kinds, and records the
+// timestamps and outboxes that they need.
 func findKinds(p *typed.Program) error {
 	if p.Result != reflect.TypeFor[any]() {
 		return errors.New("raftstore: an apply function that takes a Command must have the result type any, " +
@@ -125,7 +127,8 @@ func findKinds(p *typed.Program) error {
 	return err
 }
 
-// checkCommandsIn returns an error if a program keeps a Command where it would not be converted after an upgrade.
+// checkCommandsIn returns an error if a program stores a Command anywhere but in the state's Timers. Only there would its
+// arguments be converted after an upgrade.
 func checkCommandsIn(p typed.Program) error {
 	types := []reflect.Type{p.State, p.Result}
 	if len(p.Kinds) == 0 {
@@ -136,6 +139,7 @@ func checkCommandsIn(p typed.Program) error {
 	}
 	i := slices.IndexFunc(types, func(t reflect.Type) bool {
 		isCommand := func(t reflect.Type) bool { return t == reflect.TypeFor[Command]() }
+		// Marking Timers[Command] as seen makes the search skip it.
 		return containsType(t, isCommand, map[reflect.Type]bool{reflect.TypeFor[Timers[Command]](): true})
 	})
 	if i >= 0 {
@@ -144,32 +148,34 @@ func checkCommandsIn(p typed.Program) error {
 	return nil
 }
 
-// This file keeps commands away from members that don't know their kind.
+// A member would stop at a command whose kind it does not know. So before a node sends a command, it checks that all
+// members have announced its kind in their hellos. The leader also records in the log which kinds all members know. From
+// then on, a member that is down no longer holds such commands back.
 
-// askKindsLimit is how long a command waits for a member that is not connected to say which kinds it has.
-const askKindsLimit = time.Second
+// askKindsTimeout is how long a command waits for a member that is not connected to say which kinds it has.
+const askKindsTimeout = time.Second
 
-// checkKinds sets q.refusedKinds.
-func (r *replicated) checkKinds(ctx context.Context, q *request) {
+// checkKinds checks each kind among the commands of req once, and records those that cannot be sent in req.rejectedKinds.
+func (r *replicated) checkKinds(ctx context.Context, req *request) {
 	checked := make([]string, 0, 8)
-	for i := range q.count {
-		command, _, _ := q.at(i)
+	for i := range req.count {
+		command, _, _ := req.at(i)
 		name := command.(*Command).Kind()
 		if slices.Contains(checked, name) {
 			continue
 		}
 		checked = append(checked, name)
 		if err := r.checkKind(ctx, name); err != nil {
-			if q.refusedKinds == nil {
-				q.refusedKinds = map[string]error{}
+			if req.rejectedKinds == nil {
+				req.rejectedKinds = map[string]error{}
 			}
-			q.refusedKinds[name] = err
+			req.rejectedKinds[name] = err
 		}
 	}
 }
 
-// checkKind returns an error unless all members know a kind. Once the log says so, only the connected members count,
-// of which one may have been rolled back.
+// checkKind returns an error unless all members know a kind. Even after the log has recorded that, it checks the connected
+// members, because one of them may have been rolled back.
 func (r *replicated) checkKind(ctx context.Context, name string) error {
 	if !slices.ContainsFunc(r.machine.program.Kinds, func(k *typed.Kind) bool { return k.Name == name }) {
 		return fmt.Errorf("%w: this node does not know the kind %q; register it with the Kinds that the node was started with", ErrTooOld, name)
@@ -185,9 +191,9 @@ func (r *replicated) checkKind(ctx context.Context, name string) error {
 		p := raftnode.PeerOf(srv)
 		m, _ := r.liveness.Member(p.ID)
 		switch {
-		case p.ID == r.cfg.NodeID || typed.HasKind(m.Hello.KindHashes, name) || recorded && !m.Up:
+		case p.ID == r.cfg.NodeID || typed.HasKind(m.Hello.KindHashes, name) || (recorded && !m.Up):
 		case m.Up:
-			return lacksKind(p.ID, name)
+			return unknownKindError(p.ID, name)
 		default:
 			if err := r.askForKind(ctx, p, name); err != nil {
 				return err
@@ -197,27 +203,30 @@ func (r *replicated) checkKind(ctx context.Context, name string) error {
 	return nil
 }
 
-// askForKind asks a member that this node is not connected to. It may just have started, or been upgraded.
+// askForKind returns an error unless a member that this node is not connected to confirms that it knows a kind. The member
+// may just have started, or been upgraded.
 func (r *replicated) askForKind(ctx context.Context, p raftnode.Peer, name string) error {
-	ctx, cancel := context.WithTimeout(ctx, askKindsLimit)
+	ctx, cancel := context.WithTimeout(ctx, askKindsTimeout)
 	defer cancel()
 	hello, err := r.liveness.Probe(ctx, p)
-	// The next check would refuse an empty answer too, but with the wrong advice.
+	// The next check would reject an empty hello too, but with the wrong advice.
 	if err != nil {
 		return fmt.Errorf("%w: %s does not respond, and may not know the kind %q; start it with this release, or remove it",
 			ErrTooOld, p.ID, name)
 	}
 	if !typed.HasKind(hello.KindHashes, name) {
-		return lacksKind(p.ID, name)
+		return unknownKindError(p.ID, name)
 	}
 	return nil
 }
 
-func lacksKind(id, name string) error {
+// unknownKindError returns the error for a member that has said that it does not know a kind.
+func unknownKindError(id, name string) error {
 	return fmt.Errorf("%w: %s does not know the kind %q; upgrade it first", ErrTooOld, id, name)
 }
 
-// recordKinds writes to the log which kinds all members know, until that includes all of this node's. It runs on the leader.
+// recordKinds is a leader task that writes to the log which kinds all members know. It returns once the log has all of this
+// node's kinds.
 func (r *replicated) recordKinds(ctx context.Context, _ uint64) error {
 	for {
 		var known []string
@@ -232,7 +241,7 @@ func (r *replicated) recordKinds(ctx context.Context, _ uint64) error {
 			}
 		}
 		if len(known) > 0 {
-			_, _ = r.ProposeLocal(ctx, typed.KindsEntry(known)) // the next round repeats it if necessary
+			_, _ = r.ProposeLocal(ctx, typed.KindsEntry(known)) // after an error, the next iteration tries again
 		}
 		if complete || !retry.Sleep(ctx, liveness.EchoInterval/10) {
 			return nil

@@ -101,7 +101,7 @@ func TestNodesAgreeOnTheirIndexesAgainAfterARollback(t *testing.T) {
 		for _, n := range c.Nodes {
 			n.Store().LoseOffsets()
 			time.Sleep(5 * time.Second)
-			index += 2 // one tick, and one command
+			index += 2 // one no-op entry, and one command
 			if got := clustertest.WantFreshIndexes(t, c.Nodes, old); got != index {
 				t.Fatalf("after the rollback of %s, the index is %d, want %d", n.ID, got, index)
 			}

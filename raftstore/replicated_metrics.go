@@ -7,7 +7,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// collectors returns the metrics that only a Replicated has.
+// collectors returns the metrics that only a Replicated has. name supplies the prefix and the labels that all metrics of
+// the store share. The values are computed when they are scraped, and never wait for the state.
 func (m *replicatedMachine) collectors(name func(n, help string) prometheus.Opts) []prometheus.Collector {
 	gauge := func(n, help string, value func() float64) prometheus.Collector {
 		return prometheus.NewGaugeFunc(prometheus.GaugeOpts(name(n, help)), value)
@@ -24,10 +25,11 @@ func (m *replicatedMachine) collectors(name func(n, help string) prometheus.Opts
 		gauge("timers_overdue_seconds", "Log time since the earliest of them should have fired; 0 if none is due.", m.timersOverdue),
 		counter("timers_fired_total", "Timers that have fired on this node, also while it replayed its log.", of(&m.Stats.FiredTimers)),
 		gauge("watchers", "Calls of Watch that are running.", of(&m.watchers)),
-		counter("watchers_behind_total", "Calls of Watch that ended because the node no longer had their next commands.", of(&m.outrun)),
+		counter("watchers_behind_total", "Calls of Watch that ended because the node no longer had their next commands.", of(&m.watchersBehind)),
 	}
 }
 
+// oldestKeyAge returns the seconds of log time since the oldest idempotency key was first used, or 0 if there is none.
 func (m *replicatedMachine) oldestKeyAge() float64 {
 	usedMs := m.Stats.OldestKeyMs.Load()
 	if usedMs == 0 {
@@ -36,6 +38,7 @@ func (m *replicatedMachine) oldestKeyAge() float64 {
 	return m.secondsSince(time.UnixMilli(usedMs))
 }
 
+// timersOverdue returns the seconds of log time since the earliest timer became due, or 0 if none is due.
 func (m *replicatedMachine) timersOverdue() float64 {
 	at, pending, _ := m.NextTimer()
 	if !pending {
@@ -44,6 +47,7 @@ func (m *replicatedMachine) timersOverdue() float64 {
 	return m.secondsSince(at)
 }
 
+// secondsSince returns how far the log time has advanced beyond logTime, or 0 if it has not reached it.
 func (m *replicatedMachine) secondsSince(logTime time.Time) float64 {
 	return max(0, m.clock.Now().Sub(logTime).Seconds())
 }

@@ -17,6 +17,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
+// A program is the user's apply function, together with the types of its state, commands and results. This file has the
+// options that complete a program, and the checks that run before a node opens. They reject types that JSON would store
+// incompletely, and features that are set up so that they could never work.
+
 // Setup is the type of Config.Setup; see SetupWith. The zero value does nothing.
 type Setup struct {
 	state reflect.Type
@@ -44,6 +48,7 @@ func SetupWith[S any](setup func(*S)) Setup {
 //	}
 type Dropped struct{ dropped }
 
+// dropped lets Dropped embed the implementation without exporting a field.
 type dropped = roundtrip.Dropped
 
 // Conversion reads a format of an earlier release; see Convert.
@@ -73,8 +78,9 @@ func (c Conversion) ForKinds(names ...string) Conversion {
 	return c
 }
 
-// completeProgram adds the optional parts of a program. timers is the type of Timers for its commands. If it finds a
-// mistake, it leaves that part out.
+// completeProgram adds the optional parts to a program: its setup, embedded machine, kinds, timestamps and timers. timers
+// is the type of Timers for its commands. The error is the first mistake that it finds. The program is usable even then,
+// because MachineFor cannot fail.
 func completeProgram(cfg Config, p typed.Program, timers reflect.Type) (typed.Program, error) {
 	var commandErr, timersErr error
 	cfg, setupErr := cfg.withLegacyOptions(p.State)
@@ -96,6 +102,7 @@ func completeProgram(cfg Config, p typed.Program, timers reflect.Type) (typed.Pr
 	return p, cmp.Or(checkTypes(p), commandErr, timersErr, setupErr, checkCommandsIn(p), checkOutboxes(p), conversionErr)
 }
 
+// checkTypes returns an error if one of the program's types has a field that JSON would omit, or an unusable ordered map.
 func checkTypes(p typed.Program) error {
 	for _, t := range p.Types() {
 		if field := roundtrip.FindUnexportedField(t); field != "" {
@@ -108,7 +115,8 @@ func checkTypes(p typed.Program) error {
 	return nil
 }
 
-// unexportedError says what to do about an unexported field within t. The field's name starts with that of its struct.
+// unexportedError returns the error for an unexported field within t, with advice. field is qualified with the name of its
+// struct type.
 func unexportedError(t reflect.Type, field string) error {
 	for _, part := range fingerprint.WalkTypes(t, nil) {
 		if fingerprint.IsProtobuf(part) && strings.HasPrefix(field, part.String()+".") {
@@ -133,8 +141,9 @@ func checkOrderedMaps(t reflect.Type) error {
 	return nil
 }
 
-// warnOfMapKeys logs the maps that JSON cannot store. They are no error, because a program runs as long as it stores none.
-func warnOfMapKeys(log *slog.Logger, p typed.Program) {
+// warnAboutMapKeys logs a warning for each map whose keys JSON cannot store. That is not an error, because the program
+// works as long as it stores no such map.
+func warnAboutMapKeys(log *slog.Logger, p typed.Program) {
 	check := func(what string, t reflect.Type) {
 		for path, part := range fingerprint.WalkTypes(t, nil) {
 			if part.Kind() == reflect.Map && !fingerprint.IsOpaque(part) && !isJSONKey(part.Key()) {
@@ -153,6 +162,7 @@ func warnOfMapKeys(log *slog.Logger, p typed.Program) {
 	}
 }
 
+// isJSONKey reports whether encoding/json can both write and read map keys of type t.
 func isJSONKey(t reflect.Type) bool {
 	if zero := reflect.Zero(t); t.Kind() == reflect.String || zero.CanInt() || zero.CanUint() {
 		return true
@@ -161,8 +171,8 @@ func isJSONKey(t reflect.Type) bool {
 		reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
 }
 
-// conversionsFor returns the conversions of a program. It also returns an error if one would never apply, or might apply to a
-// kind that it is not meant for.
+// conversionsFor returns the conversions of a program, without the deprecated options among them. It also returns an error
+// for the first conversion that would never apply, or that might apply to a kind that it is not meant for.
 func conversionsFor(p typed.Program, conversions []Conversion) (all []typed.Conversion, first error) {
 	var old []reflect.Type
 	conversionsTo := map[reflect.Type]int{}
@@ -176,8 +186,10 @@ func conversionsFor(p typed.Program, conversions []Conversion) (all []typed.Conv
 		if c.legacy.isSet() {
 			continue
 		}
+		// A conversion that does not fit a whole value is still valid if its type occurs inside one.
 		err := checkAsWhole(p, c.typed, conversionsTo[c.typed.To] > 1)
-		if c.typed.Nested = err != nil; c.typed.Nested && occursInside(p, c.typed, old) {
+		c.typed.Nested = err != nil
+		if c.typed.Nested && occursInside(p, c.typed, old) {
 			err = nil
 		}
 		if err != nil {
@@ -190,12 +202,14 @@ func conversionsFor(p typed.Program, conversions []Conversion) (all []typed.Conv
 	return all, first
 }
 
-// checkAsWhole checks a conversion of whole states, commands or results. several means that others return the same type.
+// checkAsWhole returns an error unless c is a valid conversion of whole states, commands, arguments or results. several
+// means that other conversions return the same type.
 func checkAsWhole(p typed.Program, c typed.Conversion, several bool) error {
 	if !slices.Contains(p.Types(), c.To) && c.Kinds == nil {
 		return fmt.Errorf("returns %v, but must return the state type %v or the command type %v, the type of a result or of a kind's "+
 			"arguments, or a type within those; conversions are not chained", c.To, p.State, p.Command)
 	}
+	// using lists the kinds that c may name. sharing lists those among which it would be ambiguous without names.
 	var using, sharing []string
 	for _, k := range p.Kinds {
 		if k.Args == c.To || k.Result == c.To {
@@ -216,7 +230,8 @@ func checkAsWhole(p typed.Program, c typed.Conversion, several bool) error {
 	return nil
 }
 
-// occursInside reports whether the type that a conversion returns is part of the program's types, or of the old ones.
+// occursInside reports whether the type that c returns occurs within the program's types, or within old, the types that the
+// conversions read. If c names kinds, the type must occur in each of those instead.
 func occursInside(p typed.Program, c typed.Conversion, old []reflect.Type) bool {
 	if c.Kinds == nil {
 		return schema.TypesWithin(append(p.Types(), old...)...)[c.To]
@@ -229,7 +244,8 @@ func occursInside(p typed.Program, c typed.Conversion, old []reflect.Type) bool 
 	return len(c.Kinds) > 0 && !slices.ContainsFunc(c.Kinds, lacksIt)
 }
 
-// checkOutboxes returns an error unless each outbox in the state is registered once. Otherwise, its messages would get no ids.
+// checkOutboxes returns an error unless each outbox in the state is registered exactly once. Otherwise, its messages would
+// get no ids. It matches the two by their addresses in a new state, which Setup must not add messages to.
 func checkOutboxes(p typed.Program) error {
 	state := reflect.New(p.State)
 	paths := map[uintptr]string{}
@@ -256,7 +272,8 @@ func checkOutboxes(p typed.Program) error {
 	return p.CheckNoNewMessages(state.Interface())
 }
 
-// findOutboxes adds the outboxes within v to paths, by their addresses.
+// findOutboxes adds the path of each outbox within v to paths, by its address. path is that of v. It returns an error for
+// an outbox that is not reached through struct fields alone.
 func findOutboxes(v reflect.Value, path string, paths map[uintptr]string) error {
 	switch {
 	case typed.IsOutbox(v.Type()):
@@ -277,7 +294,8 @@ func findOutboxes(v reflect.Value, path string, paths map[uintptr]string) error 
 	return nil
 }
 
-// containsType reports whether t or a type within it matches.
+// containsType reports whether t or a type within it matches. For pointers, slices, arrays and maps, it tests only the
+// element type. It skips the types in seen, and adds those that it visits, so that it ends for recursive types.
 func containsType(t reflect.Type, matches func(reflect.Type) bool, seen map[reflect.Type]bool) bool {
 	if seen[t] {
 		return false

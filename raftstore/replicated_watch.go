@@ -61,7 +61,7 @@ func (r *Replicated[S, C, R]) Watch(ctx context.Context, after uint64, topics ..
 		for index := after; ; {
 			change, err := r.nextChange(serving, index, topics)
 			if err != nil {
-				yield(Change[C, R]{Index: change.Index}, r.inner.whyStopped(ctx, serving, err))
+				yield(Change[C, R]{Index: change.Index}, r.inner.stopCause(ctx, serving, err))
 				return
 			}
 			if index = change.Index; !yield(change, nil) {
@@ -71,6 +71,8 @@ func (r *Replicated[S, C, R]) Watch(ctx context.Context, after uint64, topics ..
 	}
 }
 
+// checkWatch validates the arguments of Watch. An index that this node has not applied may come from a node that is ahead
+// of it, so the index is rejected only if it is still too high after this node has caught up.
 func (r *replicated) checkWatch(ctx context.Context, after uint64, topics []string) error {
 	if len(topics) > 0 && !hasTopics(r.machine.program) {
 		return errors.New("raftstore: to watch topics, give the command or result type a WatchTopics method")
@@ -85,20 +87,24 @@ func (r *replicated) checkWatch(ctx context.Context, after uint64, topics []stri
 	return err
 }
 
+// hasTopics reports whether any command, argument or result type of the program is Watchable.
 func hasTopics(p typed.Program) bool {
 	kindHasTopics := func(k *typed.Kind) bool { return isWatchable(k.Args) || isWatchable(k.Result) }
 	return isWatchable(p.Command) || isWatchable(p.Result) || slices.ContainsFunc(p.Kinds, kindHasTopics)
 }
 
+// isWatchable reports whether t or a pointer to it implements Watchable.
 func isWatchable(t reflect.Type) bool {
 	watchable := reflect.TypeFor[Watchable]()
 	return t.Implements(watchable) || reflect.PointerTo(t).Implements(watchable)
 }
 
+// nextChange waits for the first log entry beyond the index after that has a command with one of the topics. It decodes
+// those commands and their results anew, so that watchers share no memory.
 func (r *Replicated[S, C, R]) nextChange(ctx context.Context, after uint64, topics []string) (Change[C, R], error) {
 	entry, err := r.inner.feed.Next(ctx, after, topics)
 	if errors.Is(err, ErrTooFarBehind) {
-		r.inner.machine.outrun.Add(1)
+		r.inner.machine.watchersBehind.Add(1)
 	}
 	change := Change[C, R]{Index: entry.Index}
 	for _, c := range entry.Commands {
@@ -123,11 +129,11 @@ func (r *Replicated[S, C, R]) nextChange(ctx context.Context, after uint64, topi
 // with the profile WAN.
 func (r *Replicated[S, C, R]) WatchWithLeader(ctx context.Context, after uint64, topics ...string) iter.Seq2[Change[C, R], error] {
 	return func(yield func(Change[C, R], error) bool) {
-		led, cancel := r.inner.whileLed(ctx)
+		leaderCtx, cancel := r.inner.untilLeaderLost(ctx)
 		defer cancel()
-		for change, err := range r.Watch(led, after, topics...) {
-			if errors.Is(err, context.Canceled) && ctx.Err() == nil && led.Err() != nil {
-				err = context.Cause(led)
+		for change, err := range r.Watch(leaderCtx, after, topics...) {
+			if errors.Is(err, context.Canceled) && ctx.Err() == nil && leaderCtx.Err() != nil {
+				err = context.Cause(leaderCtx)
 			}
 			if !yield(change, err) {
 				return
@@ -136,21 +142,23 @@ func (r *Replicated[S, C, R]) WatchWithLeader(ctx context.Context, after uint64,
 	}
 }
 
-// A node has lost the leader if a read takes longer than both of these.
+// A node has lost the leader if a linearizable read takes longer than both of these.
 const (
-	leaderPatience    = 3 * time.Second
-	electionsPatience = 10 // election timeouts
+	minLeaderTimeout       = 3 * time.Second
+	leaderTimeoutElections = 10 // election timeouts
 )
 
-// leaderCheck lets all watchers of a node share one read a second. Without watchers, it does nothing.
+// leaderCheck lets all calls of WatchWithLeader on a node share one linearizable read a second. Without such calls, it does
+// nothing.
 type leaderCheck struct {
-	mu       sync.Mutex
-	running  bool
+	mu       sync.Mutex // guards the fields below
+	running  bool       // a goroutine is in checkLeader
 	watchers map[context.Context]context.CancelCauseFunc
 }
 
-// whileLed returns a context that also ends when the node has lost the leader.
-func (r *replicated) whileLed(ctx context.Context) (context.Context, context.CancelFunc) {
+// untilLeaderLost derives a context that also ends when the node has lost the leader, with an ErrNoLeader as its cause. It
+// starts checkLeader if that is not running.
+func (r *replicated) untilLeaderLost(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	c := &r.leaderCheck
 	c.mu.Lock()
@@ -172,35 +180,38 @@ func (r *replicated) whileLed(ctx context.Context) (context.Context, context.Can
 	}
 }
 
-// checkLeader runs for as long as there are watchers. Knowing a leader would prove too little: heartbeats also reach a
-// node that gets or stores no entries.
+// checkLeader makes a linearizable read once a second, and fails all watchers if one times out. It runs for as long as
+// there are watchers. Merely knowing a leader would prove too little, because heartbeats also reach a node that receives or
+// stores no entries.
 func (r *replicated) checkLeader() {
-	for open := r.node.Gate.Ctx; r.leaderCheck.needed(); {
-		patience := max(leaderPatience, electionsPatience*r.election.Timeout())
-		ctx, cancel := context.WithTimeout(open, patience)
+	for running := r.node.Gate.Ctx; r.leaderCheck.keepRunning(); {
+		timeout := max(minLeaderTimeout, leaderTimeoutElections*r.election.Timeout())
+		ctx, cancel := context.WithTimeout(running, timeout)
 		if errors.Is(r.linearize(ctx), context.DeadlineExceeded) { // Watch itself reports that the node is closed or removed
 			r.leaderCheck.fail(fmt.Errorf("%w: %s could not catch up with a leader for %v; continue the watch on another node",
-				ErrNoLeader, r.cfg.NodeID, patience.Round(time.Second)))
+				ErrNoLeader, r.cfg.NodeID, timeout.Round(time.Second)))
 		}
 		cancel()
-		if !retry.Sleep(open, liveness.EchoInterval) {
+		if !retry.Sleep(running, liveness.EchoInterval) {
 			return
 		}
 	}
 }
 
-// needed reports whether there are watchers. If not, the next one starts the check again.
-func (c *leaderCheck) needed() bool {
+// keepRunning reports whether there are still watchers. If not, it records that checkLeader ends, so that the next watcher
+// starts it again.
+func (c *leaderCheck) keepRunning() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.running = len(c.watchers) > 0
 	return c.running
 }
 
-func (c *leaderCheck) fail(why error) {
+// fail ends the contexts of all current watchers with cause.
+func (c *leaderCheck) fail(cause error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, cancel := range c.watchers {
-		cancel(why)
+		cancel(cause)
 	}
 }

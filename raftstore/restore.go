@@ -24,16 +24,26 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
+// A restore goes through the log like any command. The leader appends the archive's state in chunks, and then a final entry
+// that makes every node replace its state with those chunks. Raft's own Restore is not used, because it writes a snapshot
+// before any other node has it: after a power failure, the node would come back with a state that the others have never
+// seen.
+//
+// The code relies on these invariants:
+//
+//   - Only the final entry changes the state, so the restore commits entirely or not at all, even if nodes crash.
+//   - The chunks stay in the log until the final entry reads them, because no node takes a snapshot in between
+//     (applier.Snapshot).
+//   - Chunks of different restores never mix. The leader runs one restore at a time, and each ends with a new epoch, whose
+//     no-op entry discards any chunks that are left.
+//   - No leader task sees both the old state and the new one, because the epoch ends before the final entry is appended.
+//   - No command with a timestamp from the old state follows the final entry (stampFence).
+
 // restorer replaces the cluster's state with that of an archive, and keeps the indexes of the two histories apart.
 type restorer struct{ *Store }
 
-// A restore goes through the log like everything else: the leader appends the state in parts, and then an
-// entry that replaces the state with them. So the restore commits entirely or not at all, even if nodes crash
-// meanwhile. raft's own Restore is not used, because it writes a snapshot before any other node has it: after
-// a power failure, the node would come back with a state that the others have never seen.
-
-// partSize is the size of a part in bytes. It is small, because the log cache holds many entries.
-const partSize = 256 << 10
+// restoreChunkSize is the size of a chunk in bytes. It is small, because the log cache holds many entries.
+const restoreChunkSize = 256 << 10
 
 // RestoreSnapshot replaces the state of the whole cluster with an archive. It can
 // be called on any node with a vote, which then becomes the leader. The archive
@@ -47,13 +57,15 @@ func (s *Store) RestoreSnapshot(ctx context.Context, r io.Reader) error {
 	return s.restorer.restoreSnapshot(ctx, r, nil)
 }
 
+// restoreSnapshot implements RestoreSnapshot. It makes every check that could reject the archive before it appends
+// anything.
 func (rs *restorer) restoreSnapshot(ctx context.Context, r io.Reader, trailer TrailerReader) (err error) {
 	defer exportError(&err)
 	if !rs.node.Gate.Enter() {
 		return ErrClosed
 	}
 	defer rs.node.Gate.Leave()
-	archive, meta, err := rs.receive(cancelableReader{ctx, io.NopCloser(r)}, trailer)
+	archive, meta, err := rs.spoolArchive(cancelableReader{ctx, io.NopCloser(r)}, trailer)
 	if err != nil {
 		return cmp.Or(ctx.Err(), err) // an archive that was not read to its end is not bad
 	}
@@ -61,39 +73,39 @@ func (rs *restorer) restoreSnapshot(ctx context.Context, r io.Reader, trailer Tr
 	if meta.Version > rs.cfg.Version {
 		return fmt.Errorf("%w: the archive needs command version %d, but this release has %d", ErrTooOld, meta.Version, rs.cfg.Version)
 	}
-	if err := rs.leader.restoring.Acquire(ctx); err != nil { // the parts of two restores must not mix
+	if err := rs.leader.restoreLock.Acquire(ctx); err != nil { // the chunks of two restores must not mix
 		return err
 	}
-	defer rs.leader.restoring.Unlock()
-	term, err := rs.lead(ctx)
+	defer rs.leader.restoreLock.Unlock()
+	term, err := rs.becomeLeader(ctx)
 	if err != nil {
 		return err
 	}
-	c := rs.applier.metadata.Load()
-	if c == nil || c.Version < rs.cfg.Version {
+	md := rs.applier.metadata.Load()
+	if md == nil || md.Version < rs.cfg.Version {
 		return fmt.Errorf("%w: some members run an earlier release; upgrade them first", ErrTooOld)
 	}
-	if meta.DataFormat > c.EffectiveDataFormat() {
+	if meta.DataFormat > md.EffectiveDataFormat() {
 		return fmt.Errorf("%w: the archive has data format %d, but the cluster has %d; restart all members with Config.DataFormat %[2]d first",
-			ErrWrongVersion, meta.DataFormat, c.EffectiveDataFormat())
+			ErrWrongVersion, meta.DataFormat, md.EffectiveDataFormat())
 	}
-	state, release, err := rs.prepare(archive, meta, c.Cluster)
+	state, release, err := rs.prepare(archive, meta, md.Cluster)
 	if err != nil {
 		return err
 	}
 	defer release()
-	return rs.replaceState(ctx, term, c.EffectiveDataFormat(), state, rs.offsetForRestore(ctx, meta))
+	return rs.replaceState(ctx, term, md.EffectiveDataFormat(), state, rs.offsetForRestore(ctx, meta))
 }
 
-// receive checks an archive and returns its state. Until it is closed, the state is in
-// a temporary file in the data directory.
-func (rs *restorer) receive(r io.Reader, trailer TrailerReader) (_ *crypt.File, meta ArchiveMeta, err error) {
+// spoolArchive verifies an archive, and returns its state. Until the caller closes it, the state is in a temporary file in
+// the data directory, encrypted with this node's key if it has one.
+func (rs *restorer) spoolArchive(r io.Reader, trailer TrailerReader) (_ *crypt.File, meta ArchiveMeta, err error) {
 	f, err := os.CreateTemp(rs.storage.Dir.Path, storage.RestoreFilePattern)
 	if err != nil {
 		return nil, meta, fmt.Errorf("raftstore: restore: %w", err)
 	}
 	defer f.Close()
-	defer os.Remove(f.Name()) // the open file remains
+	defer os.Remove(f.Name()) // the caller's open file stays readable
 	w, err := rs.storage.Dir.Keys.Writer(f)
 	if err != nil {
 		return nil, meta, err
@@ -108,9 +120,9 @@ func (rs *restorer) receive(r io.Reader, trailer TrailerReader) (_ *crypt.File, 
 	return opened, meta, err
 }
 
-// lead makes this node the leader. Another node may win the election that follows
-// a handover, so it tries again until ctx ends.
-func (rs *restorer) lead(ctx context.Context) (term uint64, _ error) {
+// becomeLeader makes this node the leader, and returns the term of its confirmed epoch. Another node may win the election
+// that follows a handover, so it tries again until ctx ends.
+func (rs *restorer) becomeLeader(ctx context.Context) (term uint64, _ error) {
 	for {
 		_, term, err := rs.node.WaitConfirmed(ctx)
 		if !errors.Is(err, ErrNotLeader) {
@@ -143,29 +155,34 @@ func (rs *restorer) prepare(archive *crypt.File, meta ArchiveMeta, cluster strin
 	return snap, snap.Release, nil
 }
 
-// replaceState appends the state to the log and then replaces the cluster's state with it.
+// replaceState appends state to the log in chunks, and then commits the final entry. term is the term in which this node
+// leads, and offset is the new offset of the external indexes, or 0 to keep it. The caller holds restoreLock.
 func (rs *restorer) replaceState(ctx context.Context, term uint64, dataFormat uint32, state io.WriterTo, offset uint64) error {
-	// The next epoch begins with a tick, which also drops the parts of a failed restore.
+	// Whatever happens, begin a new epoch. That restarts the leader's tasks, and its no-op entry discards the chunks of a
+	// failed restore.
 	defer rs.node.Leadership.RenewEpoch()
-	parts := &partWriter{ctx: ctx, s: rs.Store, term: term}
-	if _, err := state.WriteTo(parts); err != nil {
+	chunks := &chunkWriter{ctx: ctx, store: rs.Store, term: term}
+	if _, err := state.WriteTo(chunks); err != nil {
 		return err
 	}
-	if err := parts.flush(); err != nil {
+	if err := chunks.flush(); err != nil {
 		return err
 	}
-	// An epoch can also begin within a term. Its tick has then dropped the first parts, and the rest would pass for the state.
-	if p := rs.applier.parts.Load(); p == nil || len(p.entries) != parts.count {
+	// An epoch can also begin within a term. Its no-op entry has then discarded the first chunks, and the rest would pass
+	// for the whole state.
+	if recorded := rs.applier.restoreChunks.Load(); recorded == nil || len(recorded.indexes) != chunks.count {
 		return rs.node.NotLeaderError()
 	}
+	// Stop everything that depends on the old state: first the leader's tasks, and then the commands that have its
+	// timestamps.
 	rs.node.Leadership.EndEpoch(ctx)
-	rs.leader.stamps.close()
-	defer rs.leader.stamps.open()
-	if err := ctx.Err(); err != nil {
+	rs.leader.fence.close()
+	defer rs.leader.fence.open()
+	if err := ctx.Err(); err != nil { // EndEpoch may have given up on the tasks
 		return err
 	}
 	result, err := rs.node.Commit(ctx, format.Restore{Version: rs.MinVersion(), DataFormat: dataFormat, Offset: offset}.Entry())
-	switch refused, _ := result.(error); {
+	switch rejection, _ := result.(error); {
 	case errors.Is(err, ErrClosed):
 		return err
 	case err != nil && ctx.Err() != nil:
@@ -173,28 +190,29 @@ func (rs *restorer) replaceState(ctx context.Context, term uint64, dataFormat ui
 		return errs.OutcomeUnknown(ctx.Err())
 	case err != nil:
 		return rs.node.ClassifyProposeError(err)
-	case errors.Is(refused, errNoParts):
+	case errors.Is(rejection, errChunksGone):
 		return rs.node.NotLeaderError()
-	case errors.Is(refused, errSwitched): // callers know this as a failure that has changed nothing
-		return fmt.Errorf("%w%.0w", refused, rs.node.NotLeaderError()) // without its text
+	case errors.Is(rejection, errFormatSwitched): // callers know ErrNotLeader as a failure that has changed nothing
+		return fmt.Errorf("%w%.0w", rejection, rs.node.NotLeaderError()) // %.0w wraps it without its text
 	default:
-		return refused
+		return rejection
 	}
 }
 
-// partWriter appends its input to the log in parts, as long as this node is the leader in term.
-type partWriter struct {
+// chunkWriter appends its input to the log in chunks of restoreChunkSize, as long as this node is the leader in term. It
+// waits until each chunk is applied before it accepts more.
+type chunkWriter struct {
 	ctx   context.Context
-	s     *Store
+	store *Store
 	term  uint64
 	buf   []byte
-	count int // of the parts that have been applied
+	count int // chunks that have been applied
 }
 
-func (w *partWriter) Write(p []byte) (int, error) {
+func (w *chunkWriter) Write(p []byte) (int, error) {
 	n := len(p)
-	for len(w.buf)+len(p) >= partSize {
-		fits := partSize - len(w.buf)
+	for len(w.buf)+len(p) >= restoreChunkSize {
+		fits := restoreChunkSize - len(w.buf)
 		w.buf, p = append(w.buf, p[:fits]...), p[fits:]
 		if err := w.flush(); err != nil {
 			return 0, err
@@ -204,13 +222,14 @@ func (w *partWriter) Write(p []byte) (int, error) {
 	return n, nil
 }
 
-// flush appends the buffer as a part. If it fails, the restore has no effect.
-func (w *partWriter) flush() error {
-	term, err := w.s.node.Commit(w.ctx, raft.Log{Data: w.buf, Extensions: []byte{format.EntryRestoreChunk}})
-	w.buf = nil // the log cache keeps it
+// flush commits the buffer as a chunk, even if it is empty. If it fails, the restore has had no effect, so no error has an
+// unknown outcome.
+func (w *chunkWriter) flush() error {
+	term, err := w.store.node.Commit(w.ctx, raft.Log{Data: w.buf, Extensions: []byte{format.EntryRestoreChunk}})
+	w.buf = nil // don't reuse it, because the log cache keeps it
 	switch {
 	case err == nil && term != w.term, errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipLost):
-		return w.s.node.NotLeaderError()
+		return w.store.node.NotLeaderError()
 	case errors.Is(err, raft.ErrRaftShutdown):
 		return ErrClosed
 	case err == nil:
@@ -222,131 +241,146 @@ func (w *partWriter) flush() error {
 	return fmt.Errorf("raftstore: the restore failed, and nothing has changed: %w", err)
 }
 
-// parts is a state that is arriving through the log.
-type parts struct {
+// chunkList is the applier's record of the chunks that a restore in progress has committed.
+type chunkList struct {
 	term    uint64
-	entries []uint64 // their indexes
+	indexes []uint64 // of the chunks' entries, in order
 }
 
+// The reasons, other than a bad archive, for which a final entry leaves the state unchanged. All nodes find the same one.
 var (
-	errNoParts  = errors.New("raftstore: the parts of the restore are gone")
-	errSwitched = errors.New("raftstore: the cluster switched its data format during the restore, and nothing was restored; try again")
+	errChunksGone     = errors.New("raftstore: the parts of the restore are gone")
+	errFormatSwitched = errors.New("raftstore: the cluster switched its data format during the restore, and nothing was restored; try again")
 )
 
-// collect remembers a part. Only one restore at a time is under way in a term.
-func (a *applier) collect(l *raft.Log) {
-	p := a.parts.Load()
-	if p == nil || p.term != l.Term {
-		p = &parts{term: l.Term}
+// recordChunk applies a chunk's entry by remembering its index. A restore never spans terms, so chunks of an earlier term
+// are discarded.
+func (a *applier) recordChunk(entry *raft.Log) {
+	chunks := a.restoreChunks.Load()
+	if chunks == nil || chunks.term != entry.Term {
+		chunks = &chunkList{term: entry.Term}
 	}
-	a.parts.Store(&parts{l.Term, append(p.entries, l.Index)})
+	a.restoreChunks.Store(&chunkList{entry.Term, append(chunks.indexes, entry.Index)})
 }
 
-// replace replaces the state with the parts, which are read from the log again. It
-// returns nil, or why the state is unchanged.
-func (a *applier) replace(l *raft.Log) error {
-	p := a.parts.Swap(nil)
-	if p == nil || p.term != l.Term {
-		return errNoParts
+// applyRestore applies the final entry of a restore: it replaces the state with the recorded chunks, which it reads from
+// the log again. It returns nil, or why the state is unchanged.
+//
+// All nodes must come to the same result. So a failure that may be particular to this node, such as an unreadable log or a
+// release whose types cannot hold the state, halts the applier instead of letting it go on with the old state.
+func (a *applier) applyRestore(entry *raft.Log) error {
+	chunks := a.restoreChunks.Swap(nil)
+	if chunks == nil || chunks.term != entry.Term {
+		return errChunksGone
 	}
-	if format.DecodeRestore(l.Data).DataFormat < a.metadata.Load().EffectiveDataFormat() { // it would take the machine back to the old format
-		return errSwitched
+	// Chunks from before a switch of data formats would take the machine back to the old format.
+	if format.DecodeRestore(entry.Data).DataFormat < a.metadata.Load().EffectiveDataFormat() {
+		return errFormatSwitched
 	}
-	r := partReader{log: a.log, left: p.entries}
-	err := a.restoreMachine(&r, l.Index)
+	r := chunkReader{log: a.log, remaining: chunks.indexes}
+	err := a.restoreMachine(&r, entry.Index)
 	if r.err != nil {
-		a.halt(fmt.Errorf("raftstore: restore: %w", r.err)) // the other nodes may be able to read it
+		a.halt(fmt.Errorf("raftstore: restore: %w", r.err))
 	}
-	if errors.Is(err, ErrDataLoss) { // the other nodes may be able to restore it
-		a.halt(fmt.Errorf("the archive restored at log entry %d: %w", a.show(l.Index), err))
+	if errors.Is(err, ErrDataLoss) {
+		a.halt(fmt.Errorf("the archive restored at log entry %d: %w", a.externalIndex(entry.Index), err))
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrBadSnapshot, err)
 	}
-	if c := a.metadata.Load(); c != nil {
-		next := *c
-		next.RestoredAt = l.Index
+	if md := a.metadata.Load(); md != nil {
+		next := *md
+		next.RestoredAt = entry.Index
 		a.metadata.Store(&next)
 	}
-	a.restored.Add(1)
+	a.restores.Add(1)
 	return nil
 }
 
-type partReader struct {
-	log  raft.LogStore
-	left []uint64
-	part bytes.Reader
-	err  error // from reading the log
+// chunkReader reads the state of a restore from the log, one chunk at a time.
+type chunkReader struct {
+	log       raft.LogStore
+	remaining []uint64 // indexes of the chunks that have not been loaded yet
+	chunk     bytes.Reader
+	err       error // from reading the log, as opposed to an error of the machine
 }
 
-func (r *partReader) Read(p []byte) (int, error) {
-	for r.part.Len() == 0 {
-		if len(r.left) == 0 {
+func (r *chunkReader) Read(p []byte) (int, error) {
+	for r.chunk.Len() == 0 {
+		if len(r.remaining) == 0 {
 			return 0, io.EOF
 		}
-		var l raft.Log
-		if r.err = r.log.GetLog(r.left[0], &l); r.err != nil {
+		var entry raft.Log
+		if r.err = r.log.GetLog(r.remaining[0], &entry); r.err != nil {
 			return 0, r.err
 		}
-		r.part.Reset(l.Data)
-		r.left = r.left[1:]
+		r.chunk.Reset(entry.Data)
+		r.remaining = r.remaining[1:]
 	}
-	return r.part.Read(p)
+	return r.chunk.Read(p)
 }
 
-// stampFence keeps a command that was stamped before a restore from being appended after it. Its log time may be far
-// ahead of the archive's.
+// stampFence keeps a command that was stamped before a restore from being appended after it. Its log time may be far ahead
+// of the archive's, and would drag the restored state's clock along.
+//
+// A proposer takes a ticket before it stamps, and appends through runIfOpen. The restore closes the fence before it appends
+// its final entry, and opens it once that entry is applied or has failed.
 type stampFence struct {
-	appending sync.RWMutex
-	closed    atomic.Int32 // how many restores keep it closed
-	changes   atomic.Uint64
+	appending  sync.RWMutex  // held for reading by runIfOpen, so that close can wait for it
+	closed     atomic.Int32  // how many calls of close have not been followed by open
+	generation atomic.Uint64 // incremented by open, which invalidates all earlier tickets
 }
 
-// close returns once no command with an earlier stamp can be appended any more.
+// close closes the fence. When it returns, every command that has passed is already in raft's queue.
 func (f *stampFence) close() {
 	f.appending.Lock()
 	defer f.appending.Unlock()
 	f.closed.Add(1)
 }
 
+// open undoes one call of close. It invalidates the tickets first, so that none of them can find the fence open.
 func (f *stampFence) open() {
-	f.changes.Add(1)
+	f.generation.Add(1)
 	f.closed.Add(-1)
 }
 
 func (f *stampFence) isClosed() bool { return f.closed.Load() > 0 }
 
-// ticket must be called before a command is stamped.
-func (f *stampFence) ticket() uint64 { return f.changes.Load() }
+// ticket returns the value to pass to runIfOpen. It must be called before the command is stamped.
+func (f *stampFence) ticket() uint64 { return f.generation.Load() }
 
-// pass calls add and returns true, unless the fence has been closed since the ticket was taken.
-func (f *stampFence) pass(ticket uint64, add func()) bool {
+// runIfOpen calls add and returns true, unless the fence has been closed at any time since the ticket was taken.
+func (f *stampFence) runIfOpen(ticket uint64, add func()) bool {
 	f.appending.RLock()
 	defer f.appending.RUnlock()
-	if f.isClosed() || ticket != f.changes.Load() {
+	if f.isClosed() || ticket != f.generation.Load() {
 		return false
 	}
 	add()
 	return true
 }
 
-// fenceUntilNextEpoch is for a restore whose entry may still be applied. That has happened by the next epoch.
+// fenceUntilNextEpoch keeps the fence closed after a restore has given up waiting for its final entry, which may still be
+// applied. Once a later epoch is confirmed, that has happened or never will.
 func (rs *restorer) fenceUntilNextEpoch() {
-	rs.node.Leadership.RenewEpoch() // an epoch may have begun before the entry
-	rs.leader.stamps.close()
+	rs.node.Leadership.RenewEpoch() // the current epoch may have begun before the final entry
+	rs.leader.fence.close()
 	rs.node.Background.Go(func() {
-		defer rs.leader.stamps.open()
+		defer rs.leader.fence.open()
 		_, _, _ = rs.node.WaitConfirmed(context.Background()) // after an error, this node appends nothing more in this term
 	})
 }
 
-// raft's log cannot skip indexes while it runs. So the store of a Replicated shows them with an offset, which a restore or
-// a tick can raise. See "Indexes" in DESIGN.md.
+// A watcher keeps only an index, so no index may stand for two different states. When a cluster continues from another
+// one's data, its indexes must therefore skip far ahead. Raft's log cannot do that while it runs, so a Replicated adds an
+// offset to raft's indexes wherever users see them. The final entry of a restore can raise that offset, and so can a no-op
+// entry. See "Indexes" in DESIGN.md.
 
-// show returns the index that users see for one of raft's.
-func (a *applier) show(index uint64) uint64 { return a.metadata.Load().ExternalIndex(index) }
+// externalIndex converts one of raft's indexes into the index that users see.
+func (a *applier) externalIndex(index uint64) uint64 { return a.metadata.Load().ExternalIndex(index) }
 
-// offsetForRestore returns the offset with which to continue from an archive, or 0 to keep the current one.
+// offsetForRestore returns the offset with which to continue from an archive, or 0 to keep the current one. Only the
+// archive of another cluster needs a new offset, because this cluster's own indexes keep growing.
 func (rs *restorer) offsetForRestore(ctx context.Context, archive ArchiveMeta) uint64 {
 	if rs.applier.typed == nil || archive.Cluster == rs.applier.metadata.Load().Cluster {
 		return 0
@@ -354,36 +388,39 @@ func (rs *restorer) offsetForRestore(ctx context.Context, archive ArchiveMeta) u
 	return rs.offsetBeyond(ctx, archive.Index)
 }
 
-// offsetForTick returns an offset for the first tick of several recovered nodes, or else 0.
-func (rs *restorer) offsetForTick(ctx context.Context) uint64 {
-	c := rs.applier.metadata.Load()
-	if rs.applier.typed == nil || c == nil || c.RecoveredAt == 0 || c.RecoveredAt != rs.applier.applied.get() || len(rs.node.Servers()) == 1 {
+// offsetForNoOp returns a new offset if the next no-op entry is the first after a recovery of several nodes, or else 0.
+// Those nodes could not skip indexes while they were stopped; see newRecovery.
+func (rs *restorer) offsetForNoOp(ctx context.Context) uint64 {
+	md := rs.applier.metadata.Load()
+	justRecovered := md != nil && md.RecoveredAt != 0 && md.RecoveredAt == rs.applier.applied.get()
+	if rs.applier.typed == nil || !justRecovered || len(rs.node.Servers()) == 1 {
 		return 0
 	}
-	for i := c.RecoveredAt + 1; i <= rs.node.Raft.LastIndex(); i++ {
-		var l raft.Log
-		if rs.storage.Log.GetLog(i, &l) == nil && l.Type == raft.LogCommand { // an earlier tick has yet to be applied
+	for i := md.RecoveredAt + 1; i <= rs.node.Raft.LastIndex(); i++ {
+		var entry raft.Log
+		if rs.storage.Log.GetLog(i, &entry) == nil && entry.Type == raft.LogCommand { // an earlier no-op entry has yet to be applied
 			return 0
 		}
 	}
 	return rs.offsetBeyond(ctx, 0)
 }
 
-// offsetBeyond returns an offset that leads far beyond both an index and this node's own. It returns 0 if watchers could then
-// no longer change between the members.
+// offsetBeyond returns an offset that puts the external indexes far beyond both index and this node's own. It returns 0 if
+// a member would ignore the offset, because watchers could then no longer move between the members.
 func (rs *restorer) offsetBeyond(ctx context.Context, index uint64) uint64 {
-	c := rs.applier.metadata.Load()
-	if c.EffectiveDataFormat() == format.DataFormat1 && len(c.Offsets) == 0 {
+	md := rs.applier.metadata.Load()
+	if md.EffectiveDataFormat() == format.DataFormat1 && len(md.Offsets) == 0 {
 		if id := rs.memberWithoutOffsets(ctx); id != "" {
 			rs.log.Warn("raftstore: a member runs release 0.6.0 or earlier, so Watch cannot recognize the indexes of the old cluster; "+
 				"make all watchers read the state again", "member", id)
 			return 0
 		}
 	}
-	return c.Offset().Add + index - min(index, rs.AppliedIndex()) + format.RandomIndexGap()
+	return md.Offset().Add + index - min(index, rs.AppliedIndex()) + format.RandomIndexGap()
 }
 
-// memberWithoutOffsets returns a member that is known to ignore offsets, or "".
+// memberWithoutOffsets returns a member that is known to ignore offsets, or "". Such a release reports no data formats in
+// its hello.
 func (rs *restorer) memberWithoutOffsets(ctx context.Context) string {
 	var unknown []raft.Server
 	for _, srv := range rs.node.Servers() {
@@ -403,16 +440,16 @@ func (rs *restorer) memberWithoutOffsets(ctx context.Context) string {
 	return ""
 }
 
-// alignOffsets repeats the highest offset whenever this node leads and a member has another. A node loses its offset
-// with a snapshot that release 0.6.0 has written.
+// alignOffsets runs until the node closes. Whenever this node leads and the members have different offsets, it commits a
+// no-op entry with one for all. A node loses its offset when it restores a snapshot that release 0.6.0 has written.
 func (rs *restorer) alignOffsets() {
 	_ = rs.RunWhileLeader(rs.node.Gate.Ctx, func(ctx context.Context, term uint64) error { // only fails when the node stops
 		since := rs.applier.applied.get() // a restore ends ctx, so only this loop changes the offset from here on
 		for retry.Sleep(ctx, liveness.EchoInterval) {
 			offset, differ := rs.highestOffset(format.Position{Term: term, Index: since})
-			if differ && rs.leader.restoring.Acquire(ctx) == nil { // a tick would drop the parts of a restore
-				_, _ = rs.node.Commit(ctx, format.NoOp(offset)) // the next round checks the result
-				rs.leader.restoring.Unlock()
+			if differ && rs.leader.restoreLock.Acquire(ctx) == nil { // a no-op entry would discard the chunks of a restore
+				_, _ = rs.node.Commit(ctx, format.NoOp(offset)) // the next iteration checks the result
+				rs.leader.restoreLock.Unlock()
 				since = rs.applier.applied.get()
 			}
 		}
@@ -420,29 +457,34 @@ func (rs *restorer) alignOffsets() {
 	})
 }
 
-// highestOffset compares the offsets of the members that have applied an entry.
+// highestOffset compares this node's offset with those of the members that have applied the position since. If they differ,
+// it returns the offset for all to take: the highest, or one beyond that if two members have different offsets that are not
+// 0.
 func (rs *restorer) highestOffset(since format.Position) (highest uint64, differ bool) {
 	highest = rs.applier.metadata.Load().Offset().Add
 	for _, srv := range rs.node.Servers() {
 		m, _ := rs.liveness.Member(string(srv.ID))
-		if f := m.Eligibility; f != nil && f.AppliedTerm == since.Term && f.Applied >= since.Index && f.Offset != highest {
-			if highest > 0 && f.Offset > 0 { // the higher one may be from before a recovery by 0.6.0
-				return max(highest, f.Offset) + format.RandomIndexGap(), true
+		report := m.Eligibility
+		if report != nil && report.AppliedTerm == since.Term && report.Applied >= since.Index && report.Offset != highest {
+			if highest > 0 && report.Offset > 0 { // the higher one may be from before a recovery by 0.6.0
+				return max(highest, report.Offset) + format.RandomIndexGap(), true
 			}
-			highest, differ = max(highest, f.Offset), true
+			highest, differ = max(highest, report.Offset), true
 		}
 	}
 	return highest, differ
 }
 
+// offsetPrefix begins the data of an offsetNotice.
 const offsetPrefix = `{"indexOffset":`
 
-// offsetNotice tells the machine of a Replicated its offset. It goes through Apply, because an offline command may have
-// wrapped the machine. It has no term, so no entry of the log can pass for it.
+// offsetNotice returns a made-up Entry that tells the machine of a Replicated its offset. It goes through Apply, because an
+// offline command may have wrapped the machine. Its term is 0, so no entry of the log can pass for it.
 func offsetNotice(index, offset uint64) Entry {
 	return Entry{Index: index + offset, Data: fmt.Appendf(nil, "%s%d}", offsetPrefix, offset)}
 }
 
+// parseOffsetNotice returns the offset in an offsetNotice. ok is false for any other Entry.
 func parseOffsetNotice(e Entry) (offset uint64, ok bool) {
 	if e.Term != 0 || !bytes.HasPrefix(e.Data, []byte(offsetPrefix)) {
 		return 0, false

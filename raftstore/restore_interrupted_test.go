@@ -43,7 +43,7 @@ func TestARestoreThatIsInterruptedAfterItsLastPartSaysThatNothingHasChanged(t *t
 	}
 	eachCase(t, asLeader, map[string]interruption{
 		"the node closes":        {func(g *rig) { go g.Close(g.ctx()) }, ErrClosed},
-		"a tick drops the parts": {func(g *rig) { g.epochs.tick(g.ctx()) }, ErrNotLeader},
+		"a tick drops the parts": {func(g *rig) { g.epochs.commitNoOp(g.ctx()) }, ErrNotLeader},
 	}, func(g *rig, c interruption) {
 		finish := g.beginRestore()
 		c.cause(g)
@@ -70,8 +70,8 @@ func TestARestoreDoesNotGoOnWithoutOneOfItsParts(t *testing.T) {
 	}, func(g *rig, lose func(*rig, func())) {
 		g.want("a command", g.do("kept"), nil)
 		synctest.Wait()
-		state := laterSnapshot(func(w io.Writer) (_ int64, err error) {
-			lose(g, func() { _, err = w.Write(make([]byte, partSize+1)) })
+		state := lazySnapshot(func(w io.Writer) (_ int64, err error) {
+			lose(g, func() { _, err = w.Write(make([]byte, restoreChunkSize+1)) })
 			return 0, err
 		})
 		g.want("the restore", g.restorer.replaceState(g.ctx(), g.Status().Term, g.versions.dataFormat(), state, 0), ErrNotLeader)
@@ -82,7 +82,7 @@ func TestARestoreDoesNotGoOnWithoutOneOfItsParts(t *testing.T) {
 func TestALeaderDoesNotYieldDuringARestore(t *testing.T) {
 	asLeader(t, func(g *rig) {
 		finish := g.beginRestore()
-		g.succession.yield([]string{"n3"}, "that is better")
+		g.succession.handOverToOneOf([]string{"n3"}, "that is better")
 		g.must(g.successors() == "", "it has handed over")
 		g.want("the restore", finish(), nil)
 		g.wantState("restored")

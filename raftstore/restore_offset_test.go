@@ -15,7 +15,7 @@ func TestOutdatedMetadataKeepsTheOffset(t *testing.T) {
 	a.Apply(new(entryOfKind(format.EntryNoOp, []byte{100})))
 	metadata.Index = 3
 	a.Apply(&metadata)
-	if got := a.shown.Load(); got != 103 {
+	if got := a.externalApplied.Load(); got != 103 {
 		t.Errorf("got the index %d, want 103", got)
 	}
 }

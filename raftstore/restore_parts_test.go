@@ -48,7 +48,8 @@ func TestARestoreUsesExactlyItsOwnParts(t *testing.T) {
 		for term, words := range strings.Split(log, "|") {
 			for word := range strings.FieldsSeq(words) {
 				index++
-				l := &raft.Log{Index: index, Term: uint64(term + 1), Data: []byte(word), Extensions: []byte{cmp.Or(kinds[word], format.EntryRestoreChunk)}}
+				kind := cmp.Or(kinds[word], format.EntryRestoreChunk)
+				l := &raft.Log{Index: index, Term: uint64(term + 1), Data: []byte(word), Extensions: []byte{kind}}
 				if word != "missing" {
 					a.log.StoreLog(l)
 				}
@@ -56,7 +57,7 @@ func TestARestoreUsesExactlyItsOwnParts(t *testing.T) {
 			}
 		}
 		got := m.text
-		if a.whyHalted() != nil {
+		if a.haltErr() != nil {
 			got += "a halt"
 		} else if result != nil {
 			got += "a refusal"
@@ -73,8 +74,8 @@ func TestACommandThatWasStampedBeforeARestoreIsNotAppendedAfterIt(t *testing.T) 
 	before := fence.ticket()
 	fence.close()
 	during := fence.ticket()
-	fence.pass(during, late)
+	fence.runIfOpen(during, late)
 	fence.open()
-	fence.pass(before, late)
-	fence.pass(during, late)
+	fence.runIfOpen(before, late)
+	fence.runIfOpen(during, late)
 }

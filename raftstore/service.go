@@ -18,26 +18,31 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
+// Nodes call each other with net/rpc and gob, many calls at a time on one connection for each pair of nodes; see package
+// peerrpc. All calls share one request type and one reply type. The reply carries an error code, so that the caller gets an
+// error that errors.Is still recognizes.
+//
+// This file has both ends of the general calls. The methods of service that belong to one subject are in that subject's
+// file, such as Propose in propose.go.
+
 // peerServer serves the connections of other nodes.
 type peerServer struct{ *Store }
 
-// forwarder passes calls on to the leader, and serves those of Ask.
+// forwarder passes the calls that need the leader on to it.
 type forwarder struct{ *Store }
 
-// Calls between stores use net/rpc with gob, many at a time on one connection per
-// pair of nodes. All calls share one request and one reply type. The reply
-// carries an error code, so that the caller gets the same error.
-
+// serveRPC serves the calls on one connection, until it closes.
 func (ps *peerServer) serveRPC(conn net.Conn, _ string) {
 	peerrpc.Serve(conn, func(calls *peerrpc.ServerConn) any { return &service{ps.Store, calls} })
 }
 
+// hello returns this node's description of itself for the member with the id to; see liveness.Hello.
 func (ps *peerServer) hello(to string) liveness.Hello {
-	m := ps.storage.Dir.Info()
+	info := ps.storage.Dir.Info()
 	h := liveness.Hello{
 		ID: ps.cfg.NodeID, Incarnation: ps.incarnation, Version: ps.cfg.Version, Profile: liveness.Timers(ps.cfg.Profile).WithLegacyLease(),
-		Protocol: network.ProtocolVersion, Cluster: m.Cluster, CallerLog: ps.liveness.Positions.Of(to), IsLeader: ps.IsLeader(),
-		LostData: m.Status() != storage.StatusMember, Replaying: ps.membership.Replaying(), Applied: ps.applier.applied.get(),
+		Protocol: network.ProtocolVersion, Cluster: info.Cluster, CallerLog: ps.liveness.Positions.Of(to), IsLeader: ps.IsLeader(),
+		LostData: info.Status() != storage.StatusMember, Replaying: ps.membership.Replaying(), Applied: ps.applier.applied.get(),
 		ClockMs: ps.cfg.Clock().UnixMilli(), EmbeddedVersion: ps.versions.ownEmbeddedVersion(), AcceptsBatches: true,
 	}
 	if len(ps.cfg.Peers) > 0 {
@@ -53,115 +58,128 @@ func (ps *peerServer) hello(to string) liveness.Hello {
 	}
 	h.Formats = ps.membership.Formats()
 	h.HasRecoveries = len(ps.membership.Recoveries()) > 0
-	h.Empty = m.Status() == storage.StatusEmpty && ps.node.Raft.LastIndex() == 0
+	h.Empty = info.Status() == storage.StatusEmpty && ps.node.Raft.LastIndex() == 0
 	return h
 }
 
-// observeHello takes over another member's log time, and what it knows of recoveries.
+// observeHello is called with each hello from another node. It fetches the recoveries that the node knows of, and adopts
+// its log time.
 func (ps *peerServer) observeHello(h liveness.Hello) {
 	if h.HasRecoveries {
 		ps.membership.AskForRecoveries(h.ID)
 	}
 	if ps.applier.typed != nil && h.LogTimeMs != 0 && h.Cluster == ps.storage.Dir.Info().Cluster {
-		ps.applier.typed.clock.hear(time.UnixMilli(h.LogTimeMs), h.Applied)
+		ps.applier.typed.clock.observePeer(time.UnixMilli(h.LogTimeMs), h.Applied)
 	}
 }
 
-// service has the methods that peers can call on one connection. None of them forwards.
+// service has the methods that another node can call on one connection. Their names are part of the protocol. A call that
+// needs the leader fails on any other node, instead of being forwarded again. The methods return nil and put any error into
+// the reply, because net/rpc would send only its text.
 type service struct {
-	s *Store
+	store *Store
 	*peerrpc.ServerConn
 }
 
-// run calls f with the call's context and puts its error into the reply.
-func (v *service) run(q *wire.Request, r *wire.Reply, f func(context.Context) error) error {
-	if !v.s.node.Gate.Enter() {
-		fail(r, ErrClosed)
+// run serves a call with f, unless this node is closing or is not admitted to a cluster. The context of f ends when the
+// caller gives up.
+func (svc *service) run(req *wire.Request, reply *wire.Reply, f func(context.Context) error) error {
+	if !svc.store.node.Gate.Enter() {
+		setReplyError(reply, ErrClosed)
 		return nil
 	}
-	defer v.s.node.Gate.Leave()
-	if err := v.s.membership.CheckAdmitted(); err != nil {
-		fail(r, err)
+	defer svc.store.node.Gate.Leave()
+	if err := svc.store.membership.CheckAdmitted(); err != nil {
+		setReplyError(reply, err)
 		return nil
 	}
-	if err := v.Handle(q, f); err != nil {
-		fail(r, err)
+	if err := svc.Handle(req, f); err != nil {
+		setReplyError(reply, err)
 	}
 	return nil
 }
 
-func fail(r *wire.Reply, err error) {
+// setReplyError stores err in a reply, with the hint about the leader if it is a NotLeaderError. An unknown outcome takes
+// precedence, because ErrNotLeader would tell the caller that nothing was executed.
+func setReplyError(reply *wire.Reply, err error) {
 	if e, ok := errors.AsType[*NotLeaderError](err); ok && !errors.Is(err, ErrOutcomeUnknown) {
-		peerrpc.SetNotLeader(r, err, raftnode.Peer{ID: e.LeaderID, Addr: e.LeaderAddr})
+		peerrpc.SetNotLeader(reply, err, raftnode.Peer{ID: e.LeaderID, Addr: e.LeaderAddr})
 		return
 	}
-	peerrpc.SetError(r, err)
+	peerrpc.SetError(reply, err)
 }
 
-func (v *service) ReadIndex(q *wire.Request, r *wire.Reply) error {
-	return v.run(q, r, func(ctx context.Context) (err error) {
-		if !v.s.IsLeader() {
-			return v.s.node.NotLeaderError()
+// ReadIndex runs a round of the read protocol for a follower; see read.go.
+func (svc *service) ReadIndex(req *wire.Request, reply *wire.Reply) error {
+	return svc.run(req, reply, func(ctx context.Context) (err error) {
+		if !svc.store.IsLeader() {
+			return svc.store.node.NotLeaderError()
 		}
-		at, err := v.s.reads.join(ctx, v.s, true)
-		r.Term, r.Index = at.Term, at.Index
+		at, err := svc.store.reads.join(ctx, svc.store, true)
+		reply.Term, reply.Index = at.Term, at.Index
 		return err
 	})
 }
 
-func (v *service) Join(q *wire.Request, r *wire.Reply) error {
-	return v.run(q, r, func(ctx context.Context) error {
-		return v.s.members.joinLocal(ctx, Peer{ID: q.PeerID, Addr: q.PeerAddr}, q.Voter)
+// Join serves a forwarded Store.Join.
+func (svc *service) Join(req *wire.Request, reply *wire.Reply) error {
+	return svc.run(req, reply, func(ctx context.Context) error {
+		return svc.store.members.joinLocal(ctx, Peer{ID: req.PeerID, Addr: req.PeerAddr}, req.Voter)
 	})
 }
 
-func (v *service) Remove(q *wire.Request, r *wire.Reply) error {
-	return v.run(q, r, func(ctx context.Context) error { return v.s.members.removeLocal(ctx, q.PeerID) })
+// Remove serves a forwarded Store.Remove.
+func (svc *service) Remove(req *wire.Request, reply *wire.Reply) error {
+	return svc.run(req, reply, func(ctx context.Context) error { return svc.store.members.removeLocal(ctx, req.PeerID) })
 }
 
-func (v *service) Transfer(q *wire.Request, r *wire.Reply) error {
-	return v.run(q, r, func(ctx context.Context) error { return v.s.succession.transferLocal(ctx, q.PeerID) })
+// Transfer serves a forwarded Store.Transfer.
+func (svc *service) Transfer(req *wire.Request, reply *wire.Reply) error {
+	return svc.run(req, reply, func(ctx context.Context) error { return svc.store.succession.transferLocal(ctx, req.PeerID) })
 }
 
-// Admit is the only call that a node accepts before it is admitted.
-func (v *service) Admit(q *wire.Request, r *wire.Reply) error {
-	end := format.Position{Term: q.Term, Index: q.Index}
-	err := v.s.membership.Admit(membership.Admission{Cluster: q.Cluster, Version: q.Version, Log: end, DataFormat: q.DataFormat})
-	if errors.Is(err, ErrTooOld) && v.s.versions.holds() { // it would wait forever, and only the leader's log would say why
-		v.s.stopper.fail(err)
+// Admit receives a leader's admission of this node. It does not go through run, because the node is not admitted yet.
+func (svc *service) Admit(req *wire.Request, reply *wire.Reply) error {
+	end := format.Position{Term: req.Term, Index: req.Index}
+	err := svc.store.membership.Admit(membership.Admission{Cluster: req.Cluster, Version: req.Version, Log: end, DataFormat: req.DataFormat})
+	// A node that its own hold keeps out would wait forever, and only the leader's log would say why.
+	if errors.Is(err, ErrTooOld) && svc.store.versions.isHeld() {
+		svc.store.stopper.fail(err)
 	}
 	if err != nil {
-		fail(r, err)
+		setReplyError(reply, err)
 	}
 	return nil
 }
 
-// Position returns this node's log position and its part in elections (see package election), its current problem if it
-// has one, how many voters it could serve (see handover.go), its wall-clock time, and whether it could lead.
-func (v *service) Position(q *wire.Request, r *wire.Reply) error {
-	p := v.s.node.Position()
-	r.Index, r.Term = p.Index, p.Term
-	r.Detail, r.Reach = v.s.reporter.problem(), v.s.succession.reachableVoters()
-	r.ClockMs = v.s.cfg.Clock().UnixMilli()
-	v.s.election.FillReply(r)
-	r.Warning, r.CannotLead = v.s.reporter.warning(), v.s.checker.cannotLead()
-	r.Data, r.Stalled = q.Data, v.s.succession.votersWhere((*liveness.Member).OutboundStalled)
-	r.Backers = v.s.succession.backers()
-	if q.Fitness {
-		r.Fitness = v.s.checker.describeFitness()
-	} else if r.Detail == "" { // an earlier release knows no other way to fail its health check
-		r.Detail = v.s.checker.behind()
+// Position serves the other members' polls, and their questions before an election. It returns the durable end of this
+// node's log, its part in elections (see package election), its problems and warnings, its links to the other voters (see
+// handover.go), its wall-clock time, and its eligibility.
+func (svc *service) Position(req *wire.Request, reply *wire.Reply) error {
+	p := svc.store.node.Position()
+	reply.Index, reply.Term = p.Index, p.Term
+	reply.Detail, reply.Reach = svc.store.reporter.problem(), svc.store.succession.reachableVoters()
+	reply.ClockMs = svc.store.cfg.Clock().UnixMilli()
+	svc.store.election.FillReply(reply)
+	reply.Warning, reply.CannotLead = svc.store.reporter.warning(), svc.store.checker.ineligibleReason()
+	// req.Data is padding, with which the caller tests whether large messages get through in both directions.
+	reply.Data, reply.Stalled = req.Data, svc.store.succession.votersWhere((*liveness.Member).OutboundStalled)
+	reply.Backers = svc.store.succession.expectedVotes()
+	if req.Fitness {
+		reply.Fitness = svc.store.checker.report()
+	} else if reply.Detail == "" { // an earlier release knows no other way to fail its health check
+		reply.Detail = svc.store.checker.lagProblem()
 	}
 	return nil
 }
 
-// Ask answers a question if this node is the leader. It never forwards.
-func (v *service) Ask(q *wire.Request, r *wire.Reply) error {
-	return v.run(q, r, func(ctx context.Context) (err error) {
-		if !v.s.IsLeader() {
-			return v.s.node.NotLeaderError()
+// Ask serves a forwarded Store.Ask, if this node is the leader.
+func (svc *service) Ask(req *wire.Request, reply *wire.Reply) error {
+	return svc.run(req, reply, func(ctx context.Context) (err error) {
+		if !svc.store.IsLeader() {
+			return svc.store.node.NotLeaderError()
 		}
-		r.Data, err = v.s.forwarder.respond(ctx, q.Data)
+		reply.Data, err = svc.store.forwarder.respond(ctx, req.Data)
 		return err
 	})
 }
@@ -181,10 +199,11 @@ func (s *Store) Ask(ctx context.Context, question []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	r, err := s.peers.Call(ctx, leader, "Ask", wire.Request{Data: bytes.Clone(question)})
-	return r.Data, err
+	reply, err := s.peers.Call(ctx, leader, "Ask", wire.Request{Data: bytes.Clone(question)})
+	return reply.Data, err
 }
 
+// respond passes a question of Ask to Config.Answer.
 func (fw *forwarder) respond(ctx context.Context, question []byte) ([]byte, error) {
 	if fw.cfg.Answer == nil {
 		return nil, errors.New("raftstore: the leader has no Config.Answer")
@@ -192,8 +211,8 @@ func (fw *forwarder) respond(ctx context.Context, question []byte) ([]byte, erro
 	return fw.cfg.Answer(ctx, question)
 }
 
-// onLeader runs local if this node leads, or else calls method on the leader.
-func (fw *forwarder) onLeader(ctx context.Context, method string, q wire.Request, local func() error) error {
+// onLeader runs local if this node leads, or else calls method with req on the leader.
+func (fw *forwarder) onLeader(ctx context.Context, method string, req wire.Request, local func() error) error {
 	if !fw.node.Gate.Enter() {
 		return ErrClosed
 	}
@@ -205,12 +224,11 @@ func (fw *forwarder) onLeader(ctx context.Context, method string, q wire.Request
 	if err != nil {
 		return err
 	}
-	_, err = fw.peers.Call(ctx, leader, method, q)
+	_, err = fw.peers.Call(ctx, leader, method, req)
 	return err
 }
 
-// otherLeader returns the leader to forward to. It fails if the leader is unknown
-// or this node.
+// otherLeader returns the leader to forward to. It fails if no leader is known, or if that is this node.
 func (fw *forwarder) otherLeader() (raftnode.Peer, error) {
 	m, _, ok := fw.Leader()
 	if !ok {
@@ -218,13 +236,13 @@ func (fw *forwarder) otherLeader() (raftnode.Peer, error) {
 		switch {
 		case err == nil:
 			err = ErrNoLeader
-		case errors.Is(err, ErrNotAdmitted): // there may be one soon
+		case errors.Is(err, ErrNotAdmitted): // it may soon be admitted, so let the caller retry
 			err = fmt.Errorf("%w: %w", ErrNoLeader, err)
 		}
 		return raftnode.Peer{}, err
 	}
 	if m.ID == fw.cfg.NodeID {
-		// raft has only just changed its mind about this node.
+		// This node has only just been elected. The caller's retry finds that out.
 		return raftnode.Peer{}, &NotLeaderError{}
 	}
 	return raftnode.Peer{ID: m.ID, Addr: m.Addr}, nil

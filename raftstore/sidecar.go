@@ -28,6 +28,7 @@ func (c Sidecar) Handle(serve func(net.Conn)) error {
 	return nil
 }
 
+// serve passes an incoming connection to the function that Handle has set. Without one, it drops the connection.
 func (c Sidecar) serve(conn net.Conn, _ string) {
 	if serve := c.s.sidecar.Load(); serve != nil {
 		(*serve)(conn)
@@ -115,7 +116,7 @@ func (c Sidecar) RestoreSnapshot(ctx context.Context, r io.Reader, trailer Trail
 	return c.s.restorer.restoreSnapshot(ctx, r, trailer)
 }
 
-// CannotWritePrefix reports whether this node's disk keeps it from following the log. SaveSnapshot then saves the leader's state.
+// CannotWrite reports whether this node's disk keeps it from following the log. SaveSnapshot then saves the leader's state.
 func (c Sidecar) CannotWrite() bool { return c.s.storage.Problem() != "" }
 
 // SnapshotFailure returns why the latest SaveSnapshot could not write a snapshot to the data directory, or nil.

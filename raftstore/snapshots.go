@@ -19,37 +19,40 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
 )
 
+// This file decides when the node takes a snapshot and compacts its log (compactor), and keeps snapshots from slowing down
+// commands (pacedWriter and rebuilder). The snapshot itself is taken by applier.Snapshot.
+//
+// Raft goes by the number of entries to decide when to take a snapshot, and how much log to keep behind it. But an entry
+// can hold thousands of commands, so raft's own trigger is disabled, and the compactor counts commands and bytes instead.
+
 // compactor keeps the data directory in order: it takes snapshots, and checks that the files are in place.
 type compactor struct{ *Store }
 
-// raft decides by the number of entries when to take a snapshot and how much log
-// to keep behind it. Since an entry can hold hundreds of commands, this node does
-// its own counting.
-
 const (
 	noSnapshotThreshold = math.MaxInt64 // disables raft's own SnapshotThreshold
-	// maxTrailing is the maximum size of the log kept behind a snapshot, in bytes.
-	maxTrailing = 64 << 20
-	// By default, a snapshot is due after minCommands, or after one command for every bytesPerCommand of the latest
-	// snapshot if that is more. So the cost of snapshots per command doesn't grow with the state, and replaying the
-	// log after a restart takes about as long as reading the snapshot.
-	minCommands     = 8192
-	bytesPerCommand = 512
+	// maxTrailingBytes limits the log that is kept behind a snapshot. That much new log also makes a snapshot due.
+	maxTrailingBytes = 64 << 20
+	// By default, a snapshot is due after minSnapshotCommands, or after one command for every bytesPerCommand of the latest
+	// snapshot if that is more. So the cost of snapshots per command doesn't grow with the state, and replaying the log
+	// after a restart takes about as long as reading the snapshot.
+	minSnapshotCommands = 8192
+	bytesPerCommand     = 512
 )
 
-// compact takes snapshots until the node stops.
+// compact takes a snapshot whenever one is due, or when the latest cannot be read. Raft then compacts the log. It runs
+// until the node stops.
 func (co *compactor) compact() {
-	t := &co.applier.tally
-	var entries, commands, bytes uint64 // at the last snapshot
+	counts := &co.applier.counts
+	var entries, commands, bytes uint64 // the counts at the last snapshot
 	var replaced time.Time              // when an unreadable snapshot last called for a new one
 	for {
 		wait := co.cfg.SnapshotInterval + rand.N(co.cfg.SnapshotInterval) // jitter, so that nodes don't all snapshot at once
 		select {
 		case <-time.After(wait):
-			if !snapshotDue(t.commands.Load()-commands, t.bytes.Load()-bytes, co.cfg.SnapshotThreshold, co.latestSnapshotSize) {
+			if !snapshotDue(counts.commands.Load()-commands, counts.bytes.Load()-bytes, co.cfg.SnapshotThreshold, co.latestSnapshotSize) {
 				continue
 			}
-		case err := <-co.storage.Snapshots.Unreadable: // a follower that needs it could never catch up
+		case err := <-co.storage.Snapshots.Unreadable: // a follower that needs the snapshot could never catch up
 			if time.Since(replaced) < time.Second { // the disk may refuse the new one too
 				continue
 			}
@@ -58,38 +61,44 @@ func (co *compactor) compact() {
 		case <-co.node.Stopped:
 			return
 		}
+		// Raft counts the trailing log in entries, so convert maxTrailingBytes by the average size of the recent ones.
 		trailing := co.cfg.TrailingLogs
-		if size := t.bytes.Load() - bytes; size > 0 {
-			trailing = min(trailing, maxTrailing*(t.entries.Load()-entries)/size)
+		if size := counts.bytes.Load() - bytes; size > 0 {
+			trailing = min(trailing, maxTrailingBytes*(counts.entries.Load()-entries)/size)
 		}
-		e, c, b := t.entries.Load(), t.commands.Load(), t.bytes.Load() // later ones may not be in the snapshot
+		// Read the counts first, because entries that are applied later may not be in the snapshot.
+		newEntries := counts.entries.Load()
+		newCommands := counts.commands.Load()
+		newBytes := counts.bytes.Load()
 		err := co.node.Reconfigure(func(c *raft.ReloadableConfig) { c.TrailingLogs = trailing })
 		if err == nil {
 			err = co.node.Raft.Snapshot().Error() // raft logs failures
 		}
-		if r := co.applier.rebuilder; r != nil && r.failed.Load() {
+		if r := co.applier.rebuilder; r != nil && r.failed.Load() { // the copy was unusable, so this one uses the live state
 			err = co.node.Raft.Snapshot().Error()
 		}
 		if err == nil || errors.Is(err, raft.ErrNothingNewToSnapshot) {
-			entries, commands, bytes = e, c, b
+			entries = newEntries
+			commands = newCommands
+			bytes = newBytes
 		}
 	}
 }
 
-// snapshotDue reports whether this many commands and bytes of log call for a snapshot. threshold is
-// Config.SnapshotThreshold, and latest returns the size of the latest snapshot.
+// snapshotDue reports whether this many commands and bytes of log since the latest snapshot call for a new one. threshold
+// is Config.SnapshotThreshold. latest returns the size of the latest snapshot, and is called only if that matters.
 func snapshotDue(commands, bytes, threshold uint64, latest func() uint64) bool {
-	if commands < cmp.Or(threshold, minCommands) && bytes < maxTrailing {
+	if commands < cmp.Or(threshold, minSnapshotCommands) && bytes < maxTrailingBytes {
 		return false
 	}
 	if threshold != 0 {
 		return true
 	}
 	size := latest()
-	return commands >= max(minCommands, size/bytesPerCommand) || bytes >= max(maxTrailing, size)
+	return commands >= max(minSnapshotCommands, size/bytesPerCommand) || bytes >= max(maxTrailingBytes, size)
 }
 
-// latestSnapshotSize returns 0 if there is no snapshot, or if it cannot be read.
+// latestSnapshotSize returns the size of the latest snapshot in bytes, or 0 if there is none or it cannot be read.
 func (co *compactor) latestSnapshotSize() uint64 {
 	list, err := co.storage.Snapshots.List()
 	if err != nil || len(list) == 0 {
@@ -98,8 +107,9 @@ func (co *compactor) latestSnapshotSize() uint64 {
 	return uint64(list[0].Size)
 }
 
-// tendDataDir notices the loss of an idle node's files.
-func (co *compactor) tendDataDir() {
+// watchDataDir checks once a second that the node's files still exist, until the node stops. Each append checks that too,
+// but an idle node makes none.
+func (co *compactor) watchDataDir() {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for {
@@ -116,9 +126,9 @@ func (co *compactor) tendDataDir() {
 // slow down client requests, so it alternates between working and resting. On a busy machine the same work
 // takes longer, so the rests get longer too.
 const (
-	paceWork = 2 * time.Millisecond   // rest after this much work,
-	paceRest = 2                      // this many times as long as the work took,
-	paceMost = 100 * time.Millisecond // but at most this long
+	paceWork       = 2 * time.Millisecond   // rest after this much work,
+	paceRestFactor = 2                      // this many times as long as the work took,
+	maxPaceRest    = 100 * time.Millisecond // but at most this long
 )
 
 // pacedWriter rests between writes. It fails once stopping is closed, so that a
@@ -132,12 +142,13 @@ type pacedWriter struct {
 func (p *pacedWriter) Write(b []byte) (int, error) {
 	n, err := p.w.Write(b)
 	if worked := time.Since(p.since); err == nil && worked >= paceWork {
-		err = p.rest(min(paceRest*worked, paceMost))
+		err = p.rest(min(paceRestFactor*worked, maxPaceRest))
 		p.since = time.Now()
 	}
 	return n, err
 }
 
+// rest sleeps for d, or fails with ErrClosed when stopping is closed.
 func (p *pacedWriter) rest(d time.Duration) error {
 	select {
 	case <-time.After(d):
@@ -147,55 +158,58 @@ func (p *pacedWriter) rest(d time.Duration) error {
 	}
 }
 
-// With Config.BackgroundSnapshots, a node leaves its live state alone. It builds a second copy from the previous
-// snapshot and the log, encodes that, and drops it.
-
 const (
-	// quickChecksum is the number of values in a state whose checksum holds up commands for about 10 ms.
-	quickChecksum = 200_000
+	// quickChecksumValues is how many values of the live state can be hashed while holding up commands for about 10 ms.
+	quickChecksumValues = 200_000
 	// longPause is how long a snapshot may hold up commands before the node suggests BackgroundSnapshots.
 	longPause = 250 * time.Millisecond
 )
 
-// rebuilder builds copies of the state of a Replicated.
+// rebuilder implements Config.BackgroundSnapshots for a Replicated. Instead of encoding the live state, which would hold up
+// commands, it builds a second copy from the previous snapshot and the log, encodes that, and drops it. The entries that it
+// needs are still there, because raft compacts the log only after a snapshot.
+//
+// The copy equals the live state only if the program is deterministic. So it is compared with the live state before it is
+// written, and a snapshot of the live state takes its place if they differ.
 type rebuilder struct {
-	s    *Store
-	turn *semaphore.Weighted // there is only one copy at a time
+	store    *Store
+	copySlot *semaphore.Weighted // allows only one copy at a time, to bound the memory
 	// failed means that the latest copy was unusable, so the next snapshot is taken from the live state.
 	failed atomic.Bool
 }
 
-// laterSnapshot is a Snapshot that does all its work in WriteTo.
-type laterSnapshot func(io.Writer) (int64, error)
+// lazySnapshot is a Snapshot that captures nothing, and does all its work in WriteTo.
+type lazySnapshot func(io.Writer) (int64, error)
 
-func (f laterSnapshot) WriteTo(w io.Writer) (int64, error) { return f(w) }
-func (laterSnapshot) Release()                             {}
+func (f lazySnapshot) WriteTo(w io.Writer) (int64, error) { return f(w) }
+func (lazySnapshot) Release()                             {}
 
-// snapshot returns a snapshot of the current state. The caller has exclusive use of the machine.
+// snapshot returns a snapshot that rebuilds the state at the current index when it is written. The caller holds the
+// applier's lock.
 func (b *rebuilder) snapshot() Snapshot {
-	a := b.s.applier
-	index, restores := a.applied.get(), a.restored.Load()
-	agrees := a.typed.Sample(quickChecksum)
-	ctx := b.s.node.Gate.Ctx
+	a := b.store.applier
+	index, restores := a.applied.get(), a.restores.Load()
+	agrees := a.typed.Sample(quickChecksumValues)
+	ctx := b.store.node.Gate.Ctx
 	return b.detach(ctx, func(w io.Writer) (n int64, err error) {
-		var why error
-		if buildErr := b.withCopy(ctx, index, func(second *replicatedMachine) {
-			if why = b.compare(second, index, agrees); why == nil {
-				n, err = second.WriteSnapshot(w)
+		var copyErr error
+		if buildErr := b.withCopy(ctx, index, func(rebuilt *replicatedMachine) {
+			if copyErr = b.compare(rebuilt, index, agrees); copyErr == nil {
+				n, err = rebuilt.WriteSnapshot(w)
 			}
 		}); buildErr != nil {
-			why = buildErr
+			copyErr = buildErr
 		}
 		switch {
-		case why != nil && ctx.Err() != nil:
+		case copyErr != nil && ctx.Err() != nil:
 			return 0, ErrClosed
-		case why != nil:
-			if a.restored.Load() == restores { // otherwise the leader's snapshot has replaced the log
-				b.s.log.Warn("raftstore: taking a snapshot of the live state instead of a copy, which holds up commands", "why", why)
+		case copyErr != nil:
+			if a.restores.Load() == restores { // otherwise the leader's snapshot has replaced the log
+				b.store.log.Warn("raftstore: taking a snapshot of the live state instead of a copy, which holds up commands", "why", copyErr)
 				b.failed.Store(true)
 			}
-			a.disturbed.Add(1)
-			return 0, fmt.Errorf("raftstore: the snapshot cannot be built in the background: %w", why)
+			a.abortedSnapshots.Add(1)
+			return 0, fmt.Errorf("raftstore: the snapshot cannot be built in the background: %w", copyErr)
 		case err == nil:
 			a.snapshotErr.Store(nil)
 		case errors.Is(err, ErrDataLoss):
@@ -205,13 +219,14 @@ func (b *rebuilder) snapshot() Snapshot {
 	})
 }
 
-// detach returns a snapshot that fails as soon as ctx ends, even if write is busy decoding. raft waits for it to shut down.
-func (b *rebuilder) detach(ctx context.Context, write laterSnapshot) laterSnapshot {
+// detach runs write on a goroutine of its own, so that the returned snapshot can fail as soon as ctx ends, even while write
+// is busy decoding. Raft's shutdown waits for a running snapshot.
+func (b *rebuilder) detach(ctx context.Context, write lazySnapshot) lazySnapshot {
 	return func(w io.Writer) (int64, error) {
 		out, in := io.Pipe()
 		defer out.Close()
 		defer context.AfterFunc(ctx, func() { in.CloseWithError(ErrClosed) })()
-		b.s.node.Background.Go(func() {
+		b.store.node.Background.Go(func() {
 			_, err := write(in)
 			in.CloseWithError(err)
 		})
@@ -219,30 +234,33 @@ func (b *rebuilder) detach(ctx context.Context, write laterSnapshot) laterSnapsh
 	}
 }
 
-// compare returns an error if a copy is not what clients have seen. agrees is a sample of the live state.
-func (b *rebuilder) compare(second *replicatedMachine, index uint64, agrees func(any) bool) error {
-	mismatches := b.s.metrics.mismatches.WithLabelValues(b.s.cfg.NodeID)
-	if differ := b.s.applier.typed.ResultLog().Compare(second.ResultLog().Encode(0)); len(differ) > 0 {
+// compare returns an error if the rebuilt copy is not what clients have seen, either in its latest results or in its state.
+// agrees compares a state with a sample of the live one at index.
+func (b *rebuilder) compare(rebuilt *replicatedMachine, index uint64, agrees func(any) bool) error {
+	mismatches := b.store.metrics.mismatches.WithLabelValues(b.store.cfg.NodeID)
+	if differ := b.store.applier.typed.ResultLog().Compare(rebuilt.ResultLog().Encode(0)); len(differ) > 0 {
 		mismatches.Add(float64(len(differ)))
 		return fmt.Errorf("the command at log index %d had a different result when it was replayed; %s",
-			b.s.applier.show(differ[0]), determinismAdvice)
+			b.store.applier.externalIndex(differ[0]), determinismAdvice)
 	}
-	if !agrees(second.State()) {
+	if !agrees(rebuilt.State()) {
 		mismatches.Inc()
-		return fmt.Errorf("the state at log index %d was different when the log was replayed; %s", b.s.applier.show(index), determinismAdvice)
+		return fmt.Errorf("the state at log index %d was different when the log was replayed; %s",
+			b.store.applier.externalIndex(index), determinismAdvice)
 	}
 	return nil
 }
 
-// checksum is like snapshot, but the Snapshot writes only a checksum of the state.
+// checksum is like snapshot, but the result writes only a checksum of the state. A small state is hashed at once, without a
+// copy.
 func (b *rebuilder) checksum(ctx context.Context, scope fingerprint.Scope) Snapshot {
-	if sum, small := b.s.applier.typed.Checksum(scope, quickChecksum); small {
+	if sum, small := b.store.applier.typed.Checksum(scope, quickChecksumValues); small {
 		return checksumSnapshot(sum)
 	}
-	index := b.s.applier.applied.get()
-	return laterSnapshot(func(w io.Writer) (int64, error) {
+	index := b.store.applier.applied.get()
+	return lazySnapshot(func(w io.Writer) (int64, error) {
 		var sum uint64
-		if err := b.withCopy(ctx, index, func(second *replicatedMachine) { sum, _ = second.Checksum(scope, math.MaxInt) }); err != nil {
+		if err := b.withCopy(ctx, index, func(rebuilt *replicatedMachine) { sum, _ = rebuilt.Checksum(scope, math.MaxInt) }); err != nil {
 			return 0, err
 		}
 		return checksumSnapshot(sum).WriteTo(w)
@@ -251,53 +269,54 @@ func (b *rebuilder) checksum(ctx context.Context, scope fingerprint.Scope) Snaps
 
 // withCopy calls use with a copy of the state at an index.
 func (b *rebuilder) withCopy(ctx context.Context, index uint64, use func(*replicatedMachine)) error {
-	if err := b.turn.Acquire(ctx, 1); err != nil {
+	if err := b.copySlot.Acquire(ctx, 1); err != nil {
 		return err
 	}
-	defer b.turn.Release(1)
-	second, err := b.build(ctx, index)
+	defer b.copySlot.Release(1)
+	rebuilt, err := b.build(ctx, index)
 	if err == nil {
-		use(second)
+		use(rebuilt)
 	}
 	return err
 }
 
+// build returns a new machine with the state at an index. It turns a panic of the program into an error.
 func (b *rebuilder) build(ctx context.Context, index uint64) (_ *replicatedMachine, err error) {
 	defer func() {
-		if why := recover(); why != nil { // the live state has survived the same commands
-			b.s.metrics.mismatches.WithLabelValues(b.s.cfg.NodeID).Inc()
+		if recovered := recover(); recovered != nil { // the live state has survived the same commands
+			b.store.metrics.mismatches.WithLabelValues(b.store.cfg.NodeID).Inc()
 			err = fmt.Errorf("the program panicked when the log was replayed, as it would after a restart; "+
-				"rebuild caches in Config.Setup: %v\n%s", why, debug.Stack())
+				"rebuild caches in Config.Setup: %v\n%s", recovered, debug.Stack())
 		}
 	}()
-	second := newApplier(b.s.applier.typed.empty(), Hooks{}, func() {})
-	second.log = b.s.storage.Log
-	if err := b.restore(ctx, second, index); err != nil {
+	rebuilt := newApplier(b.store.applier.typed.newEmpty(), Hooks{}, func() {})
+	rebuilt.log = b.store.storage.Log
+	if err := b.restore(ctx, rebuilt, index); err != nil {
 		return nil, err
 	}
-	for i := second.applied.get() + 1; i <= index; i++ {
+	for i := rebuilt.applied.get() + 1; i <= index; i++ {
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
-		var l raft.Log
-		if err := second.log.GetLog(i, &l); err != nil {
+		var entry raft.Log
+		if err := rebuilt.log.GetLog(i, &entry); err != nil {
 			return nil, fmt.Errorf("read log entry %d: %w", i, err)
 		}
-		if l.Type == raft.LogCommand {
-			second.Apply(&l)
+		if entry.Type == raft.LogCommand {
+			rebuilt.Apply(&entry)
 		}
 	}
-	return second.typed, second.whyHalted()
+	return rebuilt.typed, rebuilt.haltErr()
 }
 
-// restore loads the latest snapshot that is not after index, if there is one.
+// restore loads the latest snapshot that is not after index into an applier. If there is none, the applier stays empty.
 func (b *rebuilder) restore(ctx context.Context, into *applier, index uint64) error {
-	list, err := b.s.storage.Snapshots.List()
+	list, err := b.store.storage.Snapshots.List()
 	i := slices.IndexFunc(list, func(m *raft.SnapshotMeta) bool { return m.Index <= index })
 	if err != nil || i < 0 {
 		return err
 	}
-	_, state, err := b.s.storage.Snapshots.Open(list[i].ID)
+	_, state, err := b.store.storage.Snapshots.Open(list[i].ID)
 	if err != nil {
 		return err
 	}

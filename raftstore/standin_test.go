@@ -54,7 +54,7 @@ type script struct {
 type replies map[string]func(*wire.Request, *wire.Reply)
 
 func failsWith(err error) func(*wire.Request, *wire.Reply) {
-	return func(_ *wire.Request, r *wire.Reply) { fail(r, err) }
+	return func(_ *wire.Request, r *wire.Reply) { setReplyError(r, err) }
 }
 
 // reports is the script of a node that changes its reply to polls.
@@ -144,8 +144,9 @@ func (p *standIn) authorize(network.Caller) error {
 func (p *standIn) hello(string) liveness.Hello {
 	cluster, end := p.self()
 	h := liveness.Hello{
-		ID: p.ID, Incarnation: "first", Version: rigVersion, Profile: liveness.Timers(LAN), Protocol: network.ProtocolVersion, AcceptsBatches: true,
-		Bootstrapper: "n1", Cluster: cluster, Empty: cluster == "", LostData: cluster == "", Applied: end.Index,
+		ID: p.ID, Incarnation: "first", Version: rigVersion, Profile: liveness.Timers(LAN), Protocol: network.ProtocolVersion,
+		AcceptsBatches: true,
+		Bootstrapper:   "n1", Cluster: cluster, Empty: cluster == "", LostData: cluster == "", Applied: end.Index,
 	}
 	if s := p.receive("hello"); s.hello != nil {
 		s.hello(&h)
@@ -317,5 +318,5 @@ func membersEntry(ids ...string) raft.Log {
 	for _, id := range ids {
 		peers = append(peers, Peer{id, id})
 	}
-	return raft.Log{Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(configuration(peers))}
+	return raft.Log{Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(configurationOf(peers))}
 }

@@ -18,12 +18,16 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/workaround"
 )
 
+// A node reports three levels of trouble for each member. A problem usually makes it unhealthy: it cannot do its part in
+// the cluster. Member.CannotLead only keeps it from taking over (see eligibility.go), and a warning merely needs attention.
+// Each node describes itself, and learns the others' descriptions by polling them; see service.Position.
+
 // reporter collects the problems and warnings for Status.
 type reporter struct {
 	*Store
-	leaderLost atomic.Pointer[time.Time] // nil while a leader is known
-	setAside   atomic.Pointer[string]    // the warning about data that a repair has kept, or nil
-	raftLacks  []string                  // see checkRaft
+	leaderLost      atomic.Pointer[time.Time] // when this node lost its leader; nil while one is known
+	setAside        atomic.Pointer[string]    // the warning about data that a repair has kept, or nil
+	raftLimitations []string                  // set once by checkRaft
 }
 
 // Member is a member of the cluster as this node sees it.
@@ -47,7 +51,7 @@ type Member struct {
 	// Differs means that its state was found to differ; see Store.Verify. It may be Healthy all the same, because
 	// it still stores the log and votes.
 	Differs bool
-	// IneligibleReason is why it could not take over as the leader, although it is Healthy: its process has yet to apply what
+	// CannotLead is why it could not take over as the leader, although it is Healthy: its process has yet to apply what
 	// is committed, or Config.Fit or a duty objects. For a non-voter, only the log counts. A health check should call
 	// Store.CheckMembers, and then fail on this.
 	CannotLead string
@@ -55,6 +59,7 @@ type Member struct {
 	Warning string
 }
 
+// warn appends text to m.Warning.
 func (m *Member) warn(text string) {
 	m.Warning = strings.TrimPrefix(m.Warning+"; also, "+text, "; also, ")
 }
@@ -113,7 +118,7 @@ func (s *Store) Status() Status {
 	st := Status{
 		NodeID: s.cfg.NodeID, Role: s.reporter.role(), Ready: ep != nil,
 		Term: s.node.Raft.CurrentTerm(), Commit: s.node.Raft.CommitIndex(), Applied: s.applier.applied.get(),
-		LastIndex: s.node.Position().Index, SnapshotAt: s.storage.Snapshots.LatestIndex(), Restores: s.applier.restored.Load(),
+		LastIndex: s.node.Position().Index, SnapshotAt: s.storage.Snapshots.LatestIndex(), Restores: s.applier.restores.Load(),
 		LeaderID: leader.ID, LeaderAddr: leader.Addr,
 	}
 	s.applier.metadata.Load().ToExternalIndexes(&st.Commit, &st.Applied, &st.LastIndex, &st.SnapshotAt)
@@ -126,7 +131,7 @@ func (s *Store) Status() Status {
 	st.Cluster = s.storage.Dir.Info().Cluster
 	for _, r := range s.membership.Recoveries() {
 		switch {
-		case r.OldCluster == st.Cluster:
+		case r.OldCluster == st.Cluster: // another cluster was recovered from this one
 		case r.Void:
 			st.Originals = append(st.Originals, r.OldCluster)
 		default:
@@ -140,13 +145,13 @@ func (s *Store) Status() Status {
 	}
 	for _, srv := range s.node.Servers() {
 		m := s.reporter.member(srv)
-		if finding := s.verifier.findings.of(m.ID); finding != "" {
+		if finding := s.verifier.findings.problemOf(m.ID); finding != "" {
 			m.Differs, m.Problem = true, strings.TrimPrefix(m.Problem+"; "+finding, "; ")
 		}
 		st.Members = append(st.Members, m)
 	}
-	s.checker.excuseOutage(st.Members)
-	s.reporter.warnOfSettings(st.Members)
+	s.checker.downgradeOutages(st.Members)
+	s.reporter.warnAboutSettings(st.Members)
 	return st
 }
 
@@ -156,6 +161,7 @@ func (s *Store) MinVersion() uint32 { return s.membership.MinVersion() }
 // LeaderID returns Status().LeaderID at a fraction of the cost.
 func (s *Store) LeaderID() string { return s.node.ReportedLeader().ID }
 
+// role returns this node's Role. A node that has stepped down is a follower, even if raft has not noticed yet.
 func (rp *reporter) role() Role {
 	switch state := rp.node.Raft.State(); {
 	case rp.IsLeader():
@@ -168,52 +174,55 @@ func (rp *reporter) role() Role {
 	return Follower
 }
 
+// member describes a member: this node from its own state, and any other from what the liveness monitor has heard. Status
+// adds the findings that involve several members.
 func (rp *reporter) member(srv raft.Server) Member {
 	m := Member{ID: string(srv.ID), Addr: string(srv.Address), Voter: srv.Suffrage == raft.Voter}
 	if m.ID == rp.cfg.NodeID {
 		m.LastContact, m.Version = time.Now(), rp.cfg.Version
-		m.Problem = cmp.Or(rp.problem(), rp.leaderless())
+		m.Problem = cmp.Or(rp.problem(), rp.leaderlessProblem())
 		if err := rp.membership.CheckAdmitted(); err != nil {
 			m.Problem = err.Error()
 		}
 		m.Healthy, m.Warning = m.Problem == "", rp.warning()
 		if m.Healthy {
-			m.CannotLead = rp.checker.cannotLead()
+			m.CannotLead = rp.checker.ineligibleReason()
 		}
-		if why := rp.election.Problem(); why != "" { // the node stays healthy, because the cause may be on another
-			m.Problem = strings.TrimPrefix(m.Problem+"; "+why, "; ")
+		if problem := rp.election.Problem(); problem != "" { // the node stays healthy, because another node may be the cause
+			m.Problem = strings.TrimPrefix(m.Problem+"; "+problem, "; ")
 		}
 		if !m.Voter && rp.membership.ShouldVote(m.ID) {
 			m.Problem = cmp.Or(m.Problem, liveness.ProblemJoining)
 		}
 		return m
 	}
-	st, ok := rp.liveness.Member(m.ID)
+	peer, ok := rp.liveness.Member(m.ID)
 	if !ok {
 		return m
 	}
-	m.LastContact, m.Version = st.LastContact, st.Hello.Version
-	m.ClockAhead = st.ClockAhead(rp.cfg.Clock())
-	m.Warning = st.Warning
-	m.Healthy, m.Problem = st.Health(raftnode.Peer{ID: rp.node.ID, Addr: rp.node.AddrOf(rp.node.ID)}, !m.Voter &&
-		rp.membership.ShouldVote(m.ID))
+	m.LastContact, m.Version = peer.LastContact, peer.Hello.Version
+	m.ClockAhead = peer.ClockAhead(rp.cfg.Clock())
+	m.Warning = peer.Warning
+	self := raftnode.Peer{ID: rp.node.ID, Addr: rp.node.AddrOf(rp.node.ID)}
+	joining := !m.Voter && rp.membership.ShouldVote(m.ID)
+	m.Healthy, m.Problem = peer.Health(self, joining)
 	if err := rp.membership.CheckFormatOf(m.ID); err != nil {
 		m.Healthy, m.Problem = false, err.Error()
 	}
 	if m.Healthy {
-		m.CannotLead = st.IneligibleReason()
+		m.CannotLead = peer.IneligibleReason()
 	}
 	return m
 }
 
-// problem returns why this node can't write its log, commit or apply what it has written, or
-// take a snapshot, or "".
+// problem describes why this node cannot write its log, commit or apply entries, or take a snapshot. It returns "" if it
+// can do all that.
 func (rp *reporter) problem() string {
 	if st := rp.leader.stall.Load(); st != nil {
-		return fmt.Sprintf("it is the leader, but has committed nothing since %s: %s", timeOfDay(st.since), st.why)
+		return fmt.Sprintf("it is the leader, but has committed nothing since %s: %s", timeOfDay(st.since), st.reason)
 	}
-	if why := cmp.Or(rp.storage.Problem(), rp.applyProblem()); why != "" {
-		return why
+	if problem := cmp.Or(rp.storage.Problem(), rp.applyProblem()); problem != "" {
+		return problem
 	}
 	if err := rp.applier.snapshotErr.Load(); err != nil {
 		return "it cannot take a snapshot, so its log keeps growing: " + (*err).Error()
@@ -221,19 +230,19 @@ func (rp *reporter) problem() string {
 	return ""
 }
 
-// removal returns an error if the node knows that it was removed from its cluster.
-func (rp *reporter) removal() error {
+// removalErr returns an ErrRemoved if the node knows that it was removed from its cluster, or else nil.
+func (rp *reporter) removalErr() error {
 	if err := rp.membership.CheckAdmitted(); errors.Is(err, ErrRemoved) {
 		return err
 	}
 	return nil
 }
 
-// leaderlessLimit is how long a node may be without a leader and still call itself healthy. It outlasts an election.
-const leaderlessLimit = 5 * time.Second
+// leaderlessTimeout is how long a node may be without a leader and still call itself healthy. It outlasts an election.
+const leaderlessTimeout = 5 * time.Second
 
-// noteLeader keeps track of when this node lost its leader.
-func (rp *reporter) noteLeader() {
+// observeLeader updates leaderLost. watchLeadership calls it after each change.
+func (rp *reporter) observeLeader() {
 	if rp.LeaderID() != "" {
 		rp.leaderLost.Store(nil)
 	} else if rp.leaderLost.Load() == nil {
@@ -241,10 +250,10 @@ func (rp *reporter) noteLeader() {
 	}
 }
 
-// leaderless returns a problem if this node has been without a leader for long, or else "".
-func (rp *reporter) leaderless() string {
+// leaderlessProblem returns a problem if this node has been without a leader for leaderlessTimeout, or else "".
+func (rp *reporter) leaderlessProblem() string {
 	lost := rp.leaderLost.Load()
-	if lost == nil || time.Since(*lost) < leaderlessLimit || rp.LeaderID() != "" {
+	if lost == nil || time.Since(*lost) < leaderlessTimeout || rp.LeaderID() != "" {
 		return ""
 	}
 	return "it has had no leader since " + timeOfDay(*lost)
@@ -271,9 +280,10 @@ func (rp *reporter) warning() string {
 	return strings.Join(all, "; also, ")
 }
 
-// raftWarnings says what does not work with the version of hashicorp/raft that the program has chosen, or with its metrics.
+// raftWarnings describes what does not work because the program was built with another version of hashicorp/raft, or
+// because raft's metrics don't reach this package.
 func (rp *reporter) raftWarnings() (warnings []string) {
-	for _, loss := range rp.raftLacks {
+	for _, loss := range rp.raftLimitations {
 		warnings = append(warnings, "with this version of hashicorp/raft, "+loss+"; build the program with v1.7.3")
 	}
 	if lost := telemetry.LostRaftMetrics(); lost != "" && rp.cfg.Registerer != nil {
@@ -282,15 +292,17 @@ func (rp *reporter) raftWarnings() (warnings []string) {
 	return warnings
 }
 
-// checkRaft must be called once raft has started.
+// checkRaft finds out which workarounds don't fit this version of raft, and logs the warnings. It must be called once raft
+// has started, and before the node serves.
 func (rp *reporter) checkRaft() {
-	rp.raftLacks = workaround.CheckRaftInternals(rp.node.Raft)
+	rp.raftLimitations = workaround.CheckRaftInternals(rp.node.Raft)
 	for _, warning := range rp.raftWarnings() {
 		rp.log.Warn("raftstore: " + warning)
 	}
 }
 
-// watchSetAside keeps the warning about old data current. No repair can add a copy while the node runs.
+// watchSetAside keeps the warning about the data that Repair has set aside current. It returns once no copy is left,
+// because no repair can add one while the node runs.
 func (rp *reporter) watchSetAside() {
 	for {
 		copies, err := storage.SetAsideCopies(rp.cfg.DataDir)
@@ -307,14 +319,14 @@ func (rp *reporter) watchSetAside() {
 	}
 }
 
-// stall describes why, and since when, a node can't commit or apply its entries.
+// stall describes since when, and why, a node has been unable to commit or to apply its entries.
 type stall struct {
-	since time.Time
-	why   string
+	since  time.Time
+	reason string
 }
 
-// whyNotCommitted describes which voters lack the entry at index.
-func (rp *reporter) whyNotCommitted(index uint64) string {
+// describeUncommitted describes the entry at index, and names the voters that have not stored it.
+func (rp *reporter) describeUncommitted(index uint64) string {
 	var lack []string
 	if rp.node.Position().Index < index {
 		lack = append(lack, rp.cfg.NodeID)
@@ -324,15 +336,16 @@ func (rp *reporter) whyNotCommitted(index uint64) string {
 			lack = append(lack, id)
 		}
 	}
-	var l raft.Log
-	_ = rp.raftLog.GetLog(index, &l) // on error, only the reported size is wrong
-	return fmt.Sprintf("entry %d (%d KiB) is not stored on %s yet", index, (len(l.Data)+1023)>>10, strings.Join(lack, ", "))
+	var entry raft.Log
+	_ = rp.raftLog.GetLog(index, &entry) // on error, only the reported size is wrong
+	return fmt.Sprintf("entry %d (%d KiB) is not stored on %s yet", index, (len(entry.Data)+1023)>>10, strings.Join(lack, ", "))
 }
 
-// watchApply detects when a command is not applied. If a reader is the cause, the other nodes are not affected, so a
-// leader hands over. It counts ticks instead of time, so that a pause of the whole process raises no alarm.
+// watchApply records a stall when the applier has work, but makes no progress for liveness.SilenceTimeout. If a reader is
+// the cause, the other nodes are not affected, so a leader hands over. It counts its own ticks instead of measuring time,
+// so that a pause of the whole process raises no alarm. It runs until the node closes.
 func (rp *reporter) watchApply() {
-	const limit = int(liveness.SilenceTimeout / liveness.EchoInterval)
+	const maxTicks = int(liveness.SilenceTimeout / liveness.EchoInterval)
 	a := rp.applier
 	last, ticks, since := uint64(0), 0, time.Now()
 	for ctx := rp.node.Gate.Ctx; retry.Sleep(ctx, liveness.EchoInterval); {
@@ -345,15 +358,16 @@ func (rp *reporter) watchApply() {
 			}
 			continue
 		}
-		if ticks++; ticks < limit {
+		ticks++
+		if ticks < maxTicks {
 			continue
 		}
 		current := stall{since, fmt.Sprintf("the entry after log index %d is still being applied", a.applied.get())}
 		if reading {
-			current.why = "a function that was passed to Read or Wait has not returned; it should only copy what it needs"
+			current.reason = "a function that was passed to Read or Wait has not returned; it should only copy what it needs"
 		}
 		if a.stall.Swap(&current) == nil {
-			rp.log.Error("raftstore: this node is not applying commands", "why", current.why)
+			rp.log.Error("raftstore: this node is not applying commands", "why", current.reason)
 		}
 		if reading && rp.IsLeader() && rp.HandOver(ctx) == nil {
 			rp.log.Warn("raftstore: handed leadership over, because a reader holds up commands")
@@ -364,9 +378,10 @@ func (rp *reporter) watchApply() {
 // applyProblem describes a stall that watchApply has found, or returns "".
 func (rp *reporter) applyProblem() string {
 	if st := rp.applier.stall.Load(); st != nil {
-		return fmt.Sprintf("it has applied no command since %s: %s", timeOfDay(st.since), st.why)
+		return fmt.Sprintf("it has applied no command since %s: %s", timeOfDay(st.since), st.reason)
 	}
 	return ""
 }
 
+// timeOfDay formats t for a problem's description.
 func timeOfDay(t time.Time) string { return t.UTC().Format("15:04:05 UTC") }

@@ -18,43 +18,48 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/raftnode"
 )
 
-// Heartbeats don't depend on commits. So raft would keep a leader that commits nothing, or does so slowly, or that the other
-// nodes' commands cannot reach. Each leader therefore checks once a second whether it should go on.
+// Heartbeats don't depend on commits, so raft would keep a leader that commits nothing, or commits slowly, or that the
+// other nodes' commands cannot reach. Each leader therefore checks once a second whether it should go on (progressWatch).
+// If it can still replicate, it hands over to a better node; see handover.go. Otherwise it steps down, which is the second
+// half of this file.
 
 const (
-	// betterChecks is in how many checks in a row another node must be the better leader, because nodes don't all notice a
-	// failure at the same time.
-	betterChecks = 3
-	// probeChecks is added if some of the leader's links have stalled. The others then need the time to probe their own.
+	// handoverChecks is in how many consecutive checks another node must be the better leader before this one hands over.
+	// Nodes don't all notice a failure at the same time.
+	handoverChecks = 3
+	// probeChecks is added to that if some of the leader's links have stalled. The others then need time to probe their
+	// own.
 	probeChecks = 2
 
-	// The pause between two attempts to give leadership away that may not help.
+	// The limits of the pause between two attempts to give leadership away; see tryBeginAttempt.
 	minAttemptPause, maxAttemptPause = 10 * time.Second, 10 * time.Minute
 )
 
-// progressWatch is what the checks remember.
+// progressWatch is what the progress checks remember from one to the next. Only the goroutine of watchProgress uses it.
 type progressWatch struct {
 	*succession
-	committed uint64
-	since     time.Time // when the commit index last moved, or nothing was waiting for it
-	outdone   int       // checks in a row in which another node was the better leader
+	committed   uint64    // the commit index at the latest check
+	since       time.Time // when the commit index last moved, or nothing was waiting for it
+	worseChecks int       // consecutive checks in which another node was the better leader
 
-	pause     time.Duration // after the latest attempt
-	attempted time.Time
-	term      uint64 // of that attempt
+	// These describe the latest attempt to give leadership away.
+	pause       time.Duration // how long to wait after it
+	attemptedAt time.Time
+	term        uint64 // in which it was made
 }
 
-// watchProgress runs the checks until the node closes.
+// watchProgress runs the progress checks until the node closes.
 func (su *succession) watchProgress() {
 	w := progressWatch{succession: su, since: time.Now()}
 	for retry.Sleep(su.node.Gate.Ctx, liveness.EchoInterval) {
 		if !w.checkCommits() {
-			w.checkRivals()
+			w.checkForBetterLeader()
 		}
 	}
 }
 
-// checkCommits reports whether commits have stalled, and gives way if another leader might do better.
+// checkCommits reports whether commits have stalled: this node leads and has uncommitted entries, but its commit index has
+// not moved for liveness.SilenceTimeout. It records the stall for Status, and steps down if another leader might do better.
 func (w *progressWatch) checkCommits() (stalled bool) {
 	view, committed := w.node.Leadership.View(), w.node.Raft.CommitIndex()
 	if !view.State.Leads() || committed != w.committed || committed >= w.node.Raft.LastIndex() {
@@ -66,62 +71,63 @@ func (w *progressWatch) checkCommits() (stalled bool) {
 	if time.Since(w.since) <= liveness.SilenceTimeout {
 		return false
 	}
-	current := stall{w.since, w.reporter.whyNotCommitted(committed + 1)}
+	current := stall{w.since, w.reporter.describeUncommitted(committed + 1)}
 	if w.leader.stall.Swap(&current) == nil {
-		w.log.Error("raftstore: this leader cannot commit anything", "why", current.why)
+		w.log.Error("raftstore: this leader cannot commit anything", "why", current.reason)
 	}
 	// If probes have confirmed the fault, no pause is needed: this node's links no longer count, so a successor with the same
-	// fault finds no majority to give way to.
-	if w.mayGiveWay() && (w.stallsToMajority() || w.mayAttempt()) {
-		w.giveWay(view.Term, current.why)
+	// fault finds no majority to step down for.
+	if w.shouldStepDown() && (w.quorumLinksStalled() || w.tryBeginAttempt()) {
+		w.stepDownAfterStall(view.Term, current.reason)
 	}
 	return true
 }
 
-// checkRivals hands over to a node with a faster disk, or with more links.
-func (w *progressWatch) checkRivals() {
+// checkForBetterLeader starts a handover if, for several checks in a row, another node has had a much faster disk or more
+// working links.
+func (w *progressWatch) checkForBetterLeader() {
 	if !w.IsLeader() {
-		w.outdone = 0
+		w.worseChecks = 0
 		return
 	}
 	faster, connected := w.fasterVoters(), w.betterConnectedVoters()
-	w.outdone++
+	w.worseChecks++
 	if len(faster) == 0 && len(connected) == 0 {
-		w.outdone = 0
+		w.worseChecks = 0
 	}
-	needed := betterChecks
+	needed := handoverChecks
 	if w.reachableVoters() >= w.node.Quorum() && len(w.votersWhere((*liveness.Member).LinkStalled)) > 0 {
 		needed += probeChecks
 	}
-	if w.outdone < needed {
+	if w.worseChecks < needed {
 		return
 	}
-	w.outdone = 0
-	if len(faster) > 0 && !w.mayAttempt() {
+	w.worseChecks = 0
+	if len(faster) > 0 && !w.tryBeginAttempt() {
 		faster = nil
 	}
 	w.node.Background.Go(func() {
-		if !w.yield(faster, "whose disk is much faster") {
-			w.yield(connected, "that is connected to more members")
+		if !w.handOverToOneOf(faster, "whose disk is much faster") {
+			w.handOverToOneOf(connected, "that is connected to more members")
 		}
 	})
 }
 
-// mayAttempt reports whether the pause after the latest attempt is over, and if so begins the next. The pause doubles as long as
-// attempts follow each other closely, as they do if all nodes share the fault. An attempt that leaves this node in office
-// may be repeated at once.
-func (w *progressWatch) mayAttempt() bool {
-	term, waited := w.node.Leadership.View().Term, time.Since(w.attempted)
+// tryBeginAttempt reports whether this node may try to give leadership away now, and if so, records the attempt. If all
+// nodes share the fault, leadership would keep moving, so the pause doubles as long as attempts follow each other closely.
+// An attempt that has left this node the leader of the same term may be repeated at once.
+func (w *progressWatch) tryBeginAttempt() bool {
+	term, waited := w.node.Leadership.View().Term, time.Since(w.attemptedAt)
 	if term == w.term {
 		return true
 	}
 	if waited < w.pause {
 		return false
 	}
-	if waited > 8*w.pause {
+	if waited > 8*w.pause { // the latest attempt was long ago, so start over
 		w.pause = 0
 	}
-	w.pause, w.attempted = min(max(2*w.pause, minAttemptPause), maxAttemptPause), time.Now()
+	w.pause, w.attemptedAt = min(max(2*w.pause, minAttemptPause), maxAttemptPause), time.Now()
 	w.term = term
 	return true
 }
@@ -129,12 +135,13 @@ func (w *progressWatch) mayAttempt() bool {
 // A handover needs a leader that can still write and replicate. One that cannot steps down instead, and then tells the
 // follower with the longest log to campaign, so that the cluster need not wait for a timer.
 
-// diskFailed is called after each failed append. A leader steps down.
-func (su *succession) diskFailed(err error) {
+// onDiskFailure is called by the storage after each failed append. A leader steps down, and starts an election in the
+// background.
+func (su *succession) onDiskFailure(err error) {
 	term := su.node.Leadership.View().Term
 	led := su.node.StepDown(term, err)
 	level := slog.LevelError
-	if su.diskErrors.SeenRecently("") { // the leader keeps sending, and Status keeps reporting it
+	if su.diskErrors.SeenRecently("") { // don't flood the log: the leader keeps sending, and Status reports it
 		level = slog.LevelDebug
 	}
 	su.log.Log(context.Background(), level, "raftstore: write to the raft log failed", "leader", led, "error", err)
@@ -142,65 +149,72 @@ func (su *succession) diskFailed(err error) {
 		return
 	}
 	end := su.node.Position()
-	if w := su.node.PendingWrite(); w != nil { // it counts in a vote
+	if w := su.node.PendingWrite(); w != nil { // raft includes it when it compares logs for a vote
 		end.Index = w.LastIndex()
 	}
 	su.node.Background.Go(func() {
 		defer su.node.Gate.Leave()
 		// The followers may still be writing the same entries. One that lacks them would not get the others' votes.
 		time.Sleep(min(2*su.storage.Log.Syncs.Expected(), su.cfg.Profile.Heartbeat/2))
-		if err := su.nameSuccessor(term, end); err != nil {
+		if err := su.startElection(term, end); err != nil {
 			su.log.Warn("raftstore: could not hand leadership over after a disk failure", "error", err)
 		}
 	})
 }
 
-// mayGiveWay reports whether a stall may be this leader's fault: its appends keep failing, but the other voters could elect
-// one of themselves, or one of them has the working links to a majority that this node lacks.
-func (su *succession) mayGiveWay() bool {
+// shouldStepDown reports whether a stall may be this leader's fault. That takes two things: its appends to a majority keep
+// failing, and another voter could do better. Such a voter could either be elected without this node, or has the working
+// links to a majority that this node lacks.
+func (su *succession) shouldStepDown() bool {
 	if su.canReplicateToMajority() {
 		return false
 	}
-	// Such a voter needs this node's vote too. So the link between the two must work, and the voter must have this node's log.
-	bridges := func(st *liveness.Member) bool {
-		behind := format.Position{Term: st.LastPoll.Term, Index: st.LastPoll.Index}.Before(su.node.Position())
-		return st.CouldVote() && st.FullyConnected() && !behind && st.LastPoll.Backers+1 >= su.node.Quorum()
+	// A voter of the second kind needs this node's vote too. So the link between the two must work, and the voter must have
+	// this node's log.
+	winsWithOwnVote := func(peer *liveness.Member) bool {
+		behind := format.Position{Term: peer.LastPoll.Term, Index: peer.LastPoll.Index}.Before(su.node.Position())
+		return peer.CouldVote() && peer.FullyConnected() && !behind && peer.LastPoll.Backers+1 >= su.node.Quorum()
 	}
-	return len(su.electableVoters()) > 0 || (su.stallsToMajority() && len(su.votersWhere(bridges)) > 0)
+	return len(su.electableVoters()) > 0 || (su.quorumLinksStalled() && len(su.votersWhere(winsWithOwnVote)) > 0)
 }
 
-// giveWay ends a term in which commits have stalled. With the longest log, the node would win again, so it defers its candidacy.
-func (su *succession) giveWay(term uint64, why string) {
-	su.leader.gaveWay.Store(new(time.Now()))
-	if !su.node.StepDown(term, fmt.Errorf("%w: the leader has stepped down, because %s", raft.ErrLeadershipLost, why)) {
+// stepDownAfterStall ends a term in which commits have stalled, and starts an election. With the longest log, this node
+// would win again, so it defers its candidacy for a while.
+func (su *succession) stepDownAfterStall(term uint64, reason string) {
+	su.leader.steppedDownAt.Store(new(time.Now()))
+	if !su.node.StepDown(term, fmt.Errorf("%w: the leader has stepped down, because %s", raft.ErrLeadershipLost, reason)) {
 		return
 	}
 	su.leader.stall.Store(nil)
-	su.log.Error("raftstore: stepping down, because the log does not reach the other voters; check the network and its MTU", "why", why)
-	if err := su.nameSuccessor(term, format.Position{}); err != nil { // mayGiveWay has found a voter that can win
+	su.log.Error("raftstore: stepping down, because the log does not reach the other voters; check the network and its MTU", "why", reason)
+	if err := su.startElection(term, format.Position{}); err != nil { // shouldStepDown has found a voter that can win
 		su.log.Warn("raftstore: could not start an election; waiting for the timers instead", "error", err)
 	}
 }
 
-// stallsToMajority reports whether some of this node's links lose large messages, and too few others work for it to commit one.
-func (su *succession) stallsToMajority() bool {
-	lost := su.votersWhere(func(st *liveness.Member) bool { return st.OutboundStalled() || !st.Up })
+// quorumLinksStalled reports whether some of this node's links lose large messages, and too few others work for it to
+// commit a large entry.
+func (su *succession) quorumLinksStalled() bool {
+	lost := su.votersWhere(func(peer *liveness.Member) bool { return peer.OutboundStalled() || !peer.Up })
 	return len(su.votersWhere((*liveness.Member).OutboundStalled)) > 0 && len(su.node.Voters())-len(lost) < su.node.Quorum()
 }
 
-// defersCandidacy reports whether this node would probably stall as the leader.
+// defersCandidacy reports whether this node should let others campaign first, because it would probably stall as the
+// leader.
 func (su *succession) defersCandidacy() bool {
-	at := su.leader.gaveWay.Load()
-	return (at != nil && time.Since(*at) < election.DeferralHeartbeats*su.cfg.Profile.Heartbeat) || su.stallsToMajority()
+	at := su.leader.steppedDownAt.Load()
+	return (at != nil && time.Since(*at) < election.DeferralHeartbeats*su.cfg.Profile.Heartbeat) || su.quorumLinksStalled()
 }
 
+// The reasons for which a node rejects a message of an election.
 var (
 	errAbstains = errors.New("this node takes no part in elections until it has caught up")
 	errDefers   = errors.New("this node cannot replicate large entries; check its network and the MTU")
 )
 
-// refusesElection returns why this node refuses another node's request for a vote, or to campaign. It is nil if there is no reason.
-func (su *succession) refusesElection(request any) error {
+// electionObjection returns why this node rejects another node's request for a vote or to campaign, or nil. The Inbox calls
+// it before raft sees the request.
+func (su *succession) electionObjection(request any) error {
 	if su.membership.Replaying() {
 		return errAbstains
 	}
@@ -210,11 +224,13 @@ func (su *succession) refusesElection(request any) error {
 	return nil
 }
 
+// canReplicateToMajority reports whether the voters to which this node's appends don't keep failing make a majority.
 func (su *succession) canReplicateToMajority() bool {
 	reached := 0
 	for _, srv := range su.node.Voters() { // including this node, for which nothing fails
-		st, _ := su.liveness.Member(string(srv.ID))
-		confirmed := su.transport.LastSendFailed(srv.ID) && st.OutboundStalled() // this is sooner if large commands make the timeouts long
+		peer, _ := su.liveness.Member(string(srv.ID))
+		// One failure is enough if a probe confirms it. That is known sooner if large commands make the timeouts long.
+		confirmed := su.transport.LastSendFailed(srv.ID) && peer.OutboundStalled()
 		if !confirmed && !su.transport.CannotReplicate(srv.ID) {
 			reached++
 		}
@@ -222,24 +238,27 @@ func (su *succession) canReplicateToMajority() bool {
 	return reached >= su.node.Quorum()
 }
 
-// backers returns how many votes this node could expect if the leader took no part in the next election.
-func (su *succession) backers() int {
+// expectedVotes returns how many votes this node could expect, including its own, if the leader took no part in the next
+// election. The other members learn it as wire.Reply.Backers.
+func (su *succession) expectedVotes() int {
 	leader := su.LeaderID()
-	sound := su.votersWhere(func(st *liveness.Member) bool { return st.FullyConnected() && st.CouldVote() })
-	return 1 + len(slices.DeleteFunc(sound, func(id string) bool { return id == leader }))
+	reachable := su.votersWhere(func(peer *liveness.Member) bool { return peer.FullyConnected() && peer.CouldVote() })
+	return 1 + len(slices.DeleteFunc(reachable, func(id string) bool { return id == leader }))
 }
 
-// electableVoters returns the other voters that could be elected without this node, which may not reach all of their backers.
+// electableVoters returns the other voters that could be elected without this node. It goes by their own counts of
+// expectedVotes, because this node may not reach all the nodes that would vote for them.
 func (su *succession) electableVoters() []string {
-	sound := len(su.votersWhere((*liveness.Member).CouldVote)) // release 0.7.0 does not count its backers
-	couldWin := func(st *liveness.Member) bool {
-		return st.CouldVote() && cmp.Or(st.LastPoll.Backers, sound) >= su.node.Quorum()
+	couldVote := len(su.votersWhere((*liveness.Member).CouldVote)) // an estimate for release 0.7.0, which reports no count
+	couldWin := func(peer *liveness.Member) bool {
+		return peer.CouldVote() && cmp.Or(peer.LastPoll.Backers, couldVote) >= su.node.Quorum()
 	}
 	return su.votersWhere(couldWin)
 }
 
-// nameSuccessor starts the election that follows this node's term. end is the log that a candidate needs for this node's vote.
-func (su *succession) nameSuccessor(term uint64, end format.Position) error {
+// startElection tells the best voter to campaign, after this node has stepped down in term. end is the log position that a
+// candidate needs for this node's vote. If no voter can win without that vote, this node campaigns again itself.
+func (su *succession) startElection(term uint64, end format.Position) error {
 	best := su.election.ChooseSuccessor(su.node.Gate.Ctx, term, end)
 	if best == su.cfg.NodeID {
 		return su.campaignAgain(term)
@@ -250,7 +269,8 @@ func (su *succession) nameSuccessor(term uint64, end format.Position) error {
 	return nil
 }
 
-// campaignAgain begins an election if this node's disk recovers before raft's own timer is due.
+// campaignAgain campaigns as soon as this node's disk has recovered. It gives up once another election has begun, or when
+// raft's own timer is due.
 func (su *succession) campaignAgain(term uint64) error {
 	ctx, cancel := context.WithTimeout(su.node.Gate.Ctx, su.cfg.Profile.Heartbeat)
 	defer cancel()
@@ -262,13 +282,14 @@ func (su *succession) campaignAgain(term uint64) error {
 	return nil
 }
 
-// campaign makes this node a candidate at once.
+// campaign makes this node a candidate at once, by giving its raft a TimeoutNow message.
 func (su *succession) campaign() error {
 	return su.inbox.Deliver(&raft.TimeoutNowRequest{RPCHeader: su.node.Header()}, nil).Error
 }
 
-// takeOver replaces the dead leader of a term, unless another node does.
-func (su *succession) takeOver(term uint64) {
+// campaignAfterCrash is called by the crash detector when the leader of a term has died. This node campaigns without
+// waiting for a timeout, unless another node does.
+func (su *succession) campaignAfterCrash(term uint64) {
 	if su.membership.Replaying() {
 		return
 	}

@@ -31,37 +31,38 @@ type Store struct {
 	inbox      *workaround.Inbox     // raft's incoming messages
 	peers      *peerrpc.Client       // calls to other nodes
 	liveness   *liveness.Monitor     // which nodes are up
-	election   *election.Coordinator // when this node stands for election
+	election   *election.Coordinator // when this node campaigns
 	membership *membership.Manager   // which nodes belong to the cluster
 	applier    *applier              // applies the log to the machine
 
-	// These parts work on the whole Store. Give new methods to a part if possible: Replicated embeds Store, so the compiler
-	// generates each method of Store again for each of a program's state types.
-	proposer   proposer
-	archiver   archiver
-	restorer   restorer
-	verifier   verifier
-	checker    fitnessChecker
-	succession succession
-	converter  converter
-	epochs     epochRunner
-	reporter   reporter
-	stopper    stopper
-	members    memberChanger
-	forwarder  forwarder
-	reader     reader
-	compactor  compactor
-	certs      certWatcher
-	versions   versions
-	server     peerServer
+	// Each of these parts embeds the Store, and is declared at the top of its file. Unexported methods belong on a part,
+	// not on Store: Replicated embeds Store, so the compiler generates each method of Store again for each of a program's
+	// state types.
+	proposer   proposer           // propose.go: takes commands to the log
+	archiver   archiver           // backup.go: writes backups
+	restorer   restorer           // restore.go: loads backups
+	verifier   verifier           // verify.go: compares the nodes' states
+	checker    eligibilityChecker // eligibility.go: whether this node could lead
+	succession succession         // handover.go: gives leadership away
+	converter  converter          // data_format.go: switches data formats
+	epochs     epochRunner        // leadership.go: runs the leader's tasks
+	reporter   reporter           // status.go: problems and warnings
+	stopper    stopper            // close.go: shuts the node down
+	members    memberChanger      // members.go: joins and removals
+	forwarder  forwarder          // service.go: calls the leader
+	reader     reader             // read.go: linearizable reads
+	compactor  compactor          // snapshots.go: takes snapshots
+	certs      certWatcher        // certificates.go: reloads the TLS files
+	versions   versions           // versions.go: what all members support
+	server     peerServer         // service.go: serves other nodes
 
-	reads    readRounds  // waiting for a majority
-	leader   leaderState // only used while this node leads
-	duties   duties      // what this node does whenever it leads
-	notes    notes
-	settings []wire.Setting
-	compared atomic.Pointer[comparedSettings]
-	exit     exit
+	reads    readRounds                       // the reads that wait for a majority
+	leader   leaderState                      // only used while this node leads
+	duties   duties                           // what this node does whenever it leads
+	notes    notes                            // see SetNote
+	settings []wire.Setting                   // hashes of the settings that should be equal on all nodes
+	compared atomic.Pointer[comparedSettings] // caches their comparison
+	exit     exitState
 
 	sidecar        atomic.Pointer[func(net.Conn)] // see Sidecar.Handle
 	sidecarWarning atomic.Pointer[func() string]  // see Sidecar.Warn
@@ -72,7 +73,7 @@ func (s *Store) AppliedIndex() uint64 {
 	if s.applier == nil {
 		return 0
 	}
-	return s.applier.shown.Load()
+	return s.applier.externalApplied.Load()
 }
 
 // Address returns the address that other nodes dial to reach this one.

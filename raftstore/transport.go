@@ -41,7 +41,7 @@ func (TCP) Dial(ctx context.Context, addr string) (net.Conn, error) {
 // of a cluster share one. The zero value is ready to use.
 type MemNetwork struct {
 	mu        sync.Mutex
-	listeners map[string]*memListener
+	listeners map[string]*memListener // by address; guarded by mu
 }
 
 // Listen accepts any non-empty string as an address.
@@ -59,7 +59,7 @@ func (n *MemNetwork) Listen(addr string) (net.Listener, error) {
 	return l, nil
 }
 
-// Dial connects to a listener of the same MemNetwork.
+// Dial connects to a listener of the same MemNetwork. If there is none, the connection is refused, as Transport requires.
 func (n *MemNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	n.mu.Lock()
 	l := n.listeners[addr]
@@ -79,17 +79,19 @@ func (n *MemNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	}
 }
 
+// memAddr is the net.Addr of a MemNetwork.
 type memAddr string
 
 func (memAddr) Network() string  { return "mem" }
 func (a memAddr) String() string { return string(a) }
 
+// memListener is the net.Listener of a MemNetwork.
 type memListener struct {
 	net    *MemNetwork
 	addr   memAddr
-	conns  chan net.Conn
+	conns  chan net.Conn // unbuffered, so Dial returns only once the connection is accepted
 	closed chan struct{}
-	once   sync.Once
+	once   sync.Once // for Close
 }
 
 func (l *memListener) Accept() (net.Conn, error) {
@@ -101,6 +103,7 @@ func (l *memListener) Accept() (net.Conn, error) {
 	}
 }
 
+// Close frees the address for another listener. Connections that were already accepted stay open.
 func (l *memListener) Close() error {
 	l.once.Do(func() {
 		l.net.mu.Lock()
@@ -113,12 +116,13 @@ func (l *memListener) Close() error {
 
 func (l *memListener) Addr() net.Addr { return l.addr }
 
-// memConn names the ends of a net.Pipe.
+// memConn is one end of a net.Pipe, with the addresses of a MemNetwork.
 type memConn struct {
 	net.Conn
 	local, remote memAddr
 }
 
+// newMemPipe returns the client's and the server's end of a new connection.
 func newMemPipe(client, server memAddr) (net.Conn, net.Conn) {
 	a, b := net.Pipe()
 	return &memConn{a, client, server}, &memConn{b, server, client}

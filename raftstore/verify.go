@@ -26,6 +26,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/wire"
 )
 
+// The same log must produce the same state on every node, which holds only if the user's machine is deterministic. This
+// file checks that in two ways, neither of which writes to the log. Verify compares checksums of the whole states at one
+// index, and findings keeps its results. For a Replicated, compareResults also compares checksums of the latest commands'
+// results all the time. See "Comparing states" in DESIGN.md.
+
 // verifier compares the nodes' states and results.
 type verifier struct {
 	*Store
@@ -53,25 +58,28 @@ type MemberChecksum struct {
 }
 
 const (
-	// reachLimit is how long a member may take to reach the index. After that, it is skipped.
-	reachLimit = 5 * time.Second
-	// quietLimit is how long to wait for the log to grow to an index that lies ahead.
-	quietLimit = time.Second
-	// verifyLimit bounds a regular comparison.
-	verifyLimit = 10 * time.Minute
-	// recheckEvery is the longest interval between comparisons until all members are known to agree.
-	recheckEvery = 10 * time.Second
-	// verifyRest is how many times as long as a regular comparison took the leader waits before the next.
-	verifyRest = 20
+	// reachTimeout is how long a member may take to reach the index. After that, it is skipped.
+	reachTimeout = 5 * time.Second
+	// quietTimeout is how long to wait for the log to grow to an index that lies ahead.
+	quietTimeout = time.Second
+	// verifyTimeout bounds each of the leader's regular comparisons.
+	verifyTimeout = 10 * time.Minute
+	// reverifyInterval is the longest interval between comparisons until all members are known to agree.
+	reverifyInterval = 10 * time.Second
+	// verifyRestFactor limits the share of time spent on comparisons: the leader waits this many times as long as the last
+	// one took.
+	verifyRestFactor = 20
 )
 
 var errNotDeterministic = fmt.Errorf("raftstore: the machine does not implement Deterministic: %w", errors.ErrUnsupported)
 
+// The reasons for which verify starts over with another index.
 var (
-	errPassed = errors.New("a member has passed the index")
-	errQuiet  = errors.New("the log has not reached the index")
+	errIndexPassed     = errors.New("a member has passed the index")
+	errIndexNotReached = errors.New("the log has not reached the index")
 )
 
+// Reasons for which a member is skipped; see MemberChecksum.Skipped.
 var (
 	errOtherRelease = errors.New("it runs another release")
 	errCatchingUp   = errors.New("it is catching up")
@@ -95,7 +103,8 @@ func (s *Store) Verify(ctx context.Context) (Verification, error) {
 	return s.verifier.verify(ctx, false)
 }
 
-// verify implements Verify. A routine comparison of a large Replicated uses copies instead of the live states.
+// verify implements Verify. If routine is true, the nodes of a large Replicated hash rebuilt copies instead of their live
+// states, so that no command is held up.
 func (vf *verifier) verify(ctx context.Context, routine bool) (Verification, error) {
 	if _, ok := vf.applier.machine.(Deterministic); !ok {
 		return Verification{}, errNotDeterministic
@@ -115,11 +124,11 @@ func (vf *verifier) verify(ctx context.Context, routine bool) (Verification, err
 		v, err := vf.compareAt(ctx, format.Position{Term: at.Term, Index: at.Index + ahead}, routine)
 		switch {
 		case err == nil:
-			v.judge()
+			v.markDiffering()
 			vf.announce(ctx, v)
-			v.Index = vf.applier.show(v.Index)
+			v.Index = vf.applier.externalIndex(v.Index)
 			return v, nil
-		case errors.Is(err, errPassed):
+		case errors.Is(err, errIndexPassed):
 			ahead = 2*ahead + 1
 		default:
 			ahead = 0
@@ -128,17 +137,20 @@ func (vf *verifier) verify(ctx context.Context, routine bool) (Verification, err
 	return Verification{}, context.Cause(ctx)
 }
 
-// compareAt collects the members' checksums. It fails with errPassed, with errQuiet, or because ctx has ended.
+// compareAt collects the members' checksums of the state at a position. It fails with errIndexPassed or errIndexNotReached,
+// or because ctx has ended. A member that cannot take part is only marked as skipped.
 func (vf *verifier) compareAt(ctx context.Context, at format.Position, routine bool) (Verification, error) {
 	ctx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
 	members := vf.node.Servers()
 	v := Verification{Index: at.Index, Members: make([]MemberChecksum, len(members))}
 	var wg sync.WaitGroup
-	q := wire.Request{Index: at.Index, Term: at.Term, Version: vf.versions.releaseVersion(), Embedded: vf.versions.ownEmbeddedVersion(), Routine: routine}
-	q.Flat = vf.versions.dataFormat() >= format.DataFormat2 // release 0.6.0 would ignore it
+	req := wire.Request{
+		Index: at.Index, Term: at.Term, Version: vf.versions.releaseVersion(), Embedded: vf.versions.ownEmbeddedVersion(), Routine: routine,
+	}
+	req.Flat = vf.versions.dataFormat() >= format.DataFormat2 // release 0.6.0 would ignore it
 	if opaque := vf.opaqueFields(); vf.cfg.VerifyMarshaled {
-		q.Marshaled = len(opaque) > 0
+		req.Marshaled = len(opaque) > 0
 	} else {
 		v.SkippedFields = opaque
 	}
@@ -146,20 +158,21 @@ func (vf *verifier) compareAt(ctx context.Context, at format.Position, routine b
 		m := &v.Members[i]
 		m.ID, m.Voter = string(srv.ID), srv.Suffrage == raft.Voter
 		wg.Go(func() {
-			switch sum, err := vf.askChecksum(ctx, raftnode.Peer{ID: m.ID, Addr: string(srv.Address)}, q); {
+			switch sum, err := vf.askChecksum(ctx, raftnode.Peer{ID: m.ID, Addr: string(srv.Address)}, req); {
 			case err != nil:
 				m.Skipped = err.Error()
 			case len(sum) == 0:
-				abort(errPassed)
+				abort(errIndexPassed)
 			default:
 				m.Checksum = hex.EncodeToString(sum)
 			}
 		})
 	}
+	// If the cluster has gone quiet, the log may never reach an index that lies ahead.
 	vf.node.Background.Go(func() {
-		if retry.Sleep(ctx, quietLimit) { // ask the leader, because this node may lag
+		if retry.Sleep(ctx, quietTimeout) { // ask the leader, because this node may lag
 			if committed, err := vf.reads.join(ctx, vf.Store, false); err == nil && committed.Index < at.Index {
-				abort(errQuiet)
+				abort(errIndexNotReached)
 			}
 		}
 	})
@@ -167,10 +180,11 @@ func (vf *verifier) compareAt(ctx context.Context, at format.Position, routine b
 	return v, context.Cause(ctx)
 }
 
-// askChecksum calls checksum on a member. A large state takes long, so it waits as long as the member is alive.
-func (vf *verifier) askChecksum(ctx context.Context, p raftnode.Peer, q wire.Request) ([]byte, error) {
+// askChecksum returns a member's checksum, or nothing if the member has passed the index. Hashing a large state takes long,
+// so the call has no timeout, and is only canceled if the member falls silent.
+func (vf *verifier) askChecksum(ctx context.Context, p raftnode.Peer, req wire.Request) ([]byte, error) {
 	if p.ID == vf.cfg.NodeID {
-		return vf.checksum(ctx, &q)
+		return vf.checksum(ctx, &req)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -181,49 +195,52 @@ func (vf *verifier) askChecksum(ctx context.Context, p raftnode.Peer, q wire.Req
 			}
 		}
 	})
-	r, err := vf.peers.Call(ctx, p, "Checksum", q)
+	reply, err := vf.peers.Call(ctx, p, "Checksum", req)
 	switch {
-	case errors.As(err, new(rpc.ServerError)): // it lacks the method
+	case errors.As(err, new(rpc.ServerError)): // its release lacks the method
 		return nil, errOtherRelease
 	case errors.Is(err, peerrpc.ErrPeerNotAdmitted):
 		return nil, errCatchingUp
 	case errors.Is(err, ErrNoLeader), errors.Is(err, ErrOutcomeUnknown), errors.Is(err, ErrClosed):
 		return nil, errors.New("it does not respond")
-	case err == nil && r.Marshaled != q.Marshaled:
+	case err == nil && reply.Marshaled != req.Marshaled:
 		return nil, errors.New("its release of the library lacks Config.VerifyMarshaled")
 	}
-	return r.Data, err
+	return reply.Data, err
 }
 
-// Checksum returns the checksum of the state at an index, or nothing if this node has passed it.
-func (v *service) Checksum(q *wire.Request, r *wire.Reply) error {
-	return v.run(q, r, func(ctx context.Context) (err error) {
-		r.Marshaled = q.Marshaled
-		r.Data, err = v.s.verifier.checksum(ctx, q)
+// Checksum serves askChecksum.
+func (svc *service) Checksum(req *wire.Request, reply *wire.Reply) error {
+	return svc.run(req, reply, func(ctx context.Context) (err error) {
+		reply.Marshaled = req.Marshaled
+		reply.Data, err = svc.store.verifier.checksum(ctx, req)
 		return err
 	})
 }
 
-func (vf *verifier) checksum(ctx context.Context, q *wire.Request) ([]byte, error) {
+// checksum returns the SHA-256 of this node's state at req.Index, or nothing if the node has passed that index. It captures
+// the state between two entries, and hashes it while later ones are applied. Checksums are comparable only between nodes of
+// the same release.
+func (vf *verifier) checksum(ctx context.Context, req *wire.Request) ([]byte, error) {
 	machine, ok := vf.applier.machine.(Deterministic)
-	if !ok || q.Version != vf.versions.releaseVersion() || q.Embedded != vf.versions.ownEmbeddedVersion() {
+	if !ok || req.Version != vf.versions.releaseVersion() || req.Embedded != vf.versions.ownEmbeddedVersion() {
 		return nil, errOtherRelease
 	}
 	ctx, cancel := vf.node.Gate.WhileOpen(ctx)
 	defer cancel()
-	scope := fingerprint.Scope{Marshaled: q.Marshaled, Flat: q.Flat}
+	scope := fingerprint.Scope{Marshaled: req.Marshaled, Flat: req.Flat}
 	take := machine.DeterministicSnapshot
-	if b := vf.applier.rebuilder; b != nil && q.Routine {
+	if b := vf.applier.rebuilder; b != nil && req.Routine {
 		take = func() (Snapshot, error) { return b.checksum(ctx, scope), nil }
 	} else if m := vf.applier.typed; m != nil {
 		take = func() (Snapshot, error) { return m.checksum(scope), nil }
 	}
-	reaching, cancel := context.WithTimeout(ctx, reachLimit)
+	reachCtx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
 	var state Snapshot
-	err := vf.applier.appliedTerm.wait(reaching, q.Term, vf.node.Closing) // as in Linearize
+	err := vf.applier.appliedTerm.wait(reachCtx, req.Term, vf.node.Closing) // as in Linearize
 	if err == nil {
-		state, err = vf.applier.captureAt(reaching, q.Index, take)
+		state, err = vf.applier.captureAt(reachCtx, req.Index, take)
 	}
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
@@ -241,9 +258,10 @@ func (vf *verifier) checksum(ctx context.Context, q *wire.Request) ([]byte, erro
 	return sum.Sum(nil), nil
 }
 
-// announce tells the result to the members that took part. One that misses it learns the next.
+// announce records the result of a comparison, and sends it to the members that took part, so that every node reports the
+// same findings. A member that misses it learns the next one.
 func (vf *verifier) announce(ctx context.Context, v Verification) {
-	vf.findings.record(v, vf.applier.show(v.Index), vf.log)
+	vf.findings.record(v, vf.applier.externalIndex(v.Index), vf.log)
 	data, _ := json.Marshal(v) // can't fail: strings and numbers
 	ctx, cancel := context.WithTimeout(ctx, liveness.SilenceTimeout)
 	defer cancel()
@@ -259,18 +277,19 @@ func (vf *verifier) announce(ctx context.Context, v Verification) {
 }
 
 // Verified receives the result of another node's comparison.
-func (v *service) Verified(q *wire.Request, r *wire.Reply) error {
-	return v.run(q, r, func(context.Context) error {
+func (svc *service) Verified(req *wire.Request, reply *wire.Reply) error {
+	return svc.run(req, reply, func(context.Context) error {
 		var result Verification
-		if err := json.Unmarshal(q.Data, &result); err != nil {
+		if err := json.Unmarshal(req.Data, &result); err != nil {
 			return err
 		}
-		v.s.verifier.findings.record(result, v.s.applier.show(result.Index), v.s.log)
+		svc.store.verifier.findings.record(result, svc.store.applier.externalIndex(result.Index), svc.store.log)
 		return nil
 	})
 }
 
-// verifyRegularly compares the states whenever this node leads.
+// verifyRegularly compares the states at intervals whenever this node leads, until it closes. A Replicated without
+// Config.BackgroundSnapshots is only compared while a difference is known, because that holds up its commands.
 func (vf *verifier) verifyRegularly() {
 	if _, ok := vf.applier.machine.(Deterministic); !ok || vf.cfg.VerifyInterval < 0 {
 		return
@@ -285,10 +304,10 @@ func (vf *verifier) verifyRegularly() {
 			}
 			interval := vf.cfg.VerifyInterval
 			if !vf.findings.allAgree() { // so that a repair shows soon, and restarted nodes learn of a difference
-				interval = min(interval, recheckEvery)
+				interval = min(interval, reverifyInterval)
 			}
-			if began := time.Now(); began.Sub(last) >= max(interval, verifyRest*took) {
-				round, cancel := context.WithTimeout(ctx, verifyLimit)
+			if began := time.Now(); began.Sub(last) >= max(interval, verifyRestFactor*took) {
+				round, cancel := context.WithTimeout(ctx, verifyTimeout)
 				_, _ = vf.verify(round, routine) // a metric shows if it keeps failing
 				cancel()
 				last, took = time.Now(), time.Since(began)
@@ -302,7 +321,7 @@ func (vf *verifier) verifyRegularly() {
 // handOverIfDifferent transfers leadership to a node that agreed with the majority, if this one did not.
 func (vf *verifier) handOverIfDifferent(ctx context.Context) {
 	for _, id := range vf.findings.betterThan(vf.cfg.NodeID) {
-		_, err := vf.succession.askAble(ctx, raftnode.Peer{ID: id, Addr: vf.node.AddrOf(id)}, vf.duties.names())
+		_, err := vf.succession.askEligible(ctx, raftnode.Peer{ID: id, Addr: vf.node.AddrOf(id)}, vf.duties.names())
 		if err == nil && vf.succession.transferLocal(ctx, id) == nil {
 			vf.log.Warn("raftstore: handed leadership over, because this node's state differs from the majority's", "to", id)
 			return
@@ -328,8 +347,8 @@ func (vf *verifier) opaqueFields() (paths []string) {
 	return paths
 }
 
-// majority returns the checksum that more than half of the voters have, or "", and how many different ones
-// there are.
+// majority returns the checksum that more than half of the voters have, or "", and how many different checksums there are.
+// Skipped voters count toward the total.
 func (v *Verification) majority() (checksum string, different int) {
 	votes, voters := make(map[string]int), 0
 	for _, m := range v.Members {
@@ -337,7 +356,8 @@ func (v *Verification) majority() (checksum string, different int) {
 		if m.Voter {
 			vote = 1
 		}
-		if voters += vote; m.Checksum != "" {
+		voters += vote
+		if m.Checksum != "" {
 			votes[m.Checksum] += vote
 		}
 	}
@@ -349,27 +369,28 @@ func (v *Verification) majority() (checksum string, different int) {
 	return checksum, len(votes)
 }
 
-// judge sets Differs.
-func (v *Verification) judge() {
+// markDiffering sets Differs for each member.
+func (v *Verification) markDiffering() {
 	agreed, different := v.majority()
 	for i, m := range v.Members {
 		v.Members[i].Differs = different > 1 && m.Checksum != "" && m.Checksum != agreed
 	}
 }
 
-// findings is what a node knows from comparisons. A finding stands until its member agrees with a majority or
-// leaves the cluster.
+// findings is what a node knows from comparisons. A finding stands until its member agrees with a majority or leaves the
+// cluster, so skipping a member does not clear it. Findings are kept only in memory.
 type findings struct {
-	mu       sync.Mutex
-	index    uint64            // of the latest comparison
-	problems map[string]string // by member
+	mu       sync.Mutex        // guards the fields below, except metrics
+	index    uint64            // raft's index of the latest comparison
+	problems map[string]string // the description of each finding, by member
 	agreeing []string          // the majority in the latest comparison
 	complete bool              // that comparison included all members
 	metrics  *metrics
 }
 
-// record takes a comparison with raft's index, and the index to show for it.
-func (f *findings) record(v Verification, shown uint64, log *slog.Logger) {
+// record updates the findings, the log and the metrics with a comparison, unless a later one is already recorded. v.Index
+// is raft's index, and externalIndex is the one for messages.
+func (f *findings) record(v Verification, externalIndex uint64, log *slog.Logger) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if v.Index < f.index {
@@ -379,18 +400,18 @@ func (f *findings) record(v Verification, shown uint64, log *slog.Logger) {
 	problems := make(map[string]string)
 	f.agreeing, f.complete = nil, true
 	for _, m := range v.Members {
-		was := f.problems[m.ID]
+		previous := f.problems[m.ID]
 		switch {
 		case m.Differs && agreed != "":
-			problems[m.ID] = fmt.Sprintf("its state differs from the majority's at log index %d", shown)
+			problems[m.ID] = fmt.Sprintf("its state differs from the majority's at log index %d", externalIndex)
 		case m.Differs:
-			problems[m.ID] = fmt.Sprintf("the nodes' states differ at log index %d, and no majority agrees", shown)
-		case was != "" && (agreed == "" || m.Checksum != agreed):
-			problems[m.ID] = was
-		case was != "":
-			log.Info("raftstore: a member's state agrees with the majority's again", "member", m.ID, "index", shown)
+			problems[m.ID] = fmt.Sprintf("the nodes' states differ at log index %d, and no majority agrees", externalIndex)
+		case previous != "" && (agreed == "" || m.Checksum != agreed):
+			problems[m.ID] = previous
+		case previous != "":
+			log.Info("raftstore: a member's state agrees with the majority's again", "member", m.ID, "index", externalIndex)
 		}
-		if m.Differs && was == "" {
+		if m.Differs && previous == "" {
 			log.Error("raftstore: the members' states differ", "member", m.ID, "problem", problems[m.ID], "checksum", m.Checksum)
 		}
 		if agreed != "" && m.Checksum == agreed {
@@ -404,7 +425,7 @@ func (f *findings) record(v Verification, shown uint64, log *slog.Logger) {
 		}
 	}
 	for _, m := range v.Members {
-		if gauge := f.metrics.differs.WithLabelValues(m.ID); problems[m.ID] != "" { // the others are 0
+		if gauge := f.metrics.differs.WithLabelValues(m.ID); problems[m.ID] != "" { // for the other members, this creates the series as 0
 			gauge.Set(1)
 		}
 	}
@@ -414,26 +435,29 @@ func (f *findings) record(v Verification, shown uint64, log *slog.Logger) {
 	}
 }
 
-// of returns what is wrong with a member's state, or "".
-func (f *findings) of(id string) string {
+// problemOf returns what is wrong with a member's state, or "".
+func (f *findings) problemOf(id string) string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.problems[id]
 }
 
+// anyDiffers reports whether any member is known to differ.
 func (f *findings) anyDiffers() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return len(f.problems) > 0
 }
 
+// allAgree reports whether the latest comparison included all members, and no member is known to differ.
 func (f *findings) allAgree() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.complete && len(f.problems) == 0
 }
 
-// betterThan returns the members of the majority, if this one differs from it.
+// betterThan returns the members that agreed with the majority in the latest comparison, if the member id is known to
+// differ.
 func (f *findings) betterThan(id string) []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -444,26 +468,27 @@ func (f *findings) betterThan(id string) []string {
 }
 
 const (
-	// compareResultsEvery is how often a Replicated with new results compares them with those of the other members.
-	compareResultsEvery = time.Second
-	// warnEvery is how often it warns about the same member.
-	warnEvery = time.Minute
+	// compareResultsInterval is how often a Replicated with new results compares them with those of the other members.
+	compareResultsInterval = time.Second
+	// mismatchWarnInterval is the minimum time between two warnings about the same member.
+	mismatchWarnInterval = time.Minute
 
+	// determinismAdvice ends each message about a program that is not deterministic.
 	determinismAdvice = "apply must not depend on map order, the clock, randomness or a cache that a restart loses, " +
 		"and nothing else may change the state; a test with storetest names the field"
 )
 
-// comparedResults is how far this node has got with another member.
+// comparedResults is how far this node has compared its results with those of another member.
 type comparedResults struct {
-	index  uint64
-	warned time.Time
+	index  uint64    // the results up to here have been compared
+	warned time.Time // when a mismatch was last logged
 }
 
-// compareResults compares checksums of the results of a Replicated with those of the other members, until the node
-// closes. It writes nothing to the log.
+// compareResults compares checksums of the results of a Replicated with those of the other members that have the same
+// Config.Version, until the node closes. It makes no calls while there are no new results.
 func (vf *verifier) compareResults() {
 	members := make(map[string]*comparedResults)
-	for ctx := vf.node.Gate.Ctx; retry.Sleep(ctx, compareResultsEvery); {
+	for ctx := vf.node.Gate.Ctx; retry.Sleep(ctx, compareResultsInterval); {
 		var wg sync.WaitGroup
 		for _, srv := range vf.node.Servers() {
 			p := raftnode.PeerOf(srv)
@@ -480,31 +505,34 @@ func (vf *verifier) compareResults() {
 	}
 }
 
+// compareResultsWith fetches a member's checksums after done.index, and compares those of the entries that both nodes have
+// applied.
 func (vf *verifier) compareResultsWith(ctx context.Context, p raftnode.Peer, done *comparedResults) {
 	ctx, cancel := context.WithTimeout(ctx, liveness.SilenceTimeout)
 	defer cancel()
-	r, err := vf.peers.Call(ctx, p, "Results", wire.Request{Index: done.index, Version: vf.cfg.Version})
+	reply, err := vf.peers.Call(ctx, p, "Results", wire.Request{Index: done.index, Version: vf.cfg.Version})
 	if err != nil {
 		return // the next round asks again
 	}
-	done.index = max(done.index, min(r.Index, vf.applier.applied.get()))
-	differ := slices.DeleteFunc(vf.applier.typed.ResultLog().Compare(r.Data), func(index uint64) bool { return index > done.index })
+	done.index = max(done.index, min(reply.Index, vf.applier.applied.get()))
+	differ := slices.DeleteFunc(vf.applier.typed.ResultLog().Compare(reply.Data), func(index uint64) bool { return index > done.index })
 	vf.metrics.mismatches.WithLabelValues(p.ID).Add(float64(len(differ)))
-	if len(differ) > 0 && time.Since(done.warned) >= warnEvery {
+	if len(differ) > 0 && time.Since(done.warned) >= mismatchWarnInterval {
 		done.warned = time.Now()
 		vf.log.Warn("raftstore: a command had different results on this node and on another member; "+determinismAdvice,
-			"member", p.ID, "index", vf.applier.show(differ[0]), "entries", len(differ))
+			"member", p.ID, "index", vf.applier.externalIndex(differ[0]), "entries", len(differ))
 	}
 }
 
-// Results returns the checksums of the results after an index, and an index up to which they are complete.
-func (v *service) Results(q *wire.Request, r *wire.Reply) error {
-	return v.run(q, r, func(context.Context) error {
-		if v.s.applier.typed == nil || q.Version != v.s.cfg.Version {
+// Results serves compareResultsWith. It returns the checksums of the results after req.Index, and an index up to which they
+// are complete.
+func (svc *service) Results(req *wire.Request, reply *wire.Reply) error {
+	return svc.run(req, reply, func(context.Context) error {
+		if svc.store.applier.typed == nil || req.Version != svc.store.cfg.Version {
 			return errOtherRelease
 		}
-		r.Index = v.s.applier.applied.get()
-		r.Data = v.s.applier.typed.ResultLog().Encode(q.Index)
+		reply.Index = svc.store.applier.applied.get()
+		reply.Data = svc.store.applier.typed.ResultLog().Encode(req.Index)
 		return nil
 	})
 }

@@ -65,7 +65,7 @@ func TestAFindingStandsUntilALaterComparisonClearsIt(t *testing.T) {
 			for i, sum := range step.checksums {
 				v.Members = append(v.Members, MemberChecksum{ID: fmt.Sprint("n", i+1), Voter: true, Checksum: sum})
 			}
-			v.judge()
+			v.markDiffering()
 			g.verifier.findings.record(v, v.Index, g.log)
 			g.must(g.statusOf("n1").Differs == step.differs, "after %+v, n1 is %+v", v, g.statusOf("n1"))
 		}

@@ -15,10 +15,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
+// During a rolling upgrade, a node must write only what every member can apply. This file answers what the cluster supports
+// so far: its data format, the command set of an embedded machine, and the features of a Replicated. Config.Version itself
+// is tracked by package membership.
+
 // versions knows which command sets, data formats and features this node and the cluster have.
 type versions struct{ *Store }
 
-// dataFormat returns the format in which to send commands, 1 or 2. It may be ahead of what this node has applied.
+// dataFormat returns the data format in which to send commands, 1 or 2. It may be ahead of what this node has applied.
 func (v *versions) dataFormat() uint32 { return v.membership.DataFormat() }
 
 // ownEmbeddedVersion returns the command set of this node's embedded machine, or 0 if it has none.
@@ -29,7 +33,8 @@ func (v *versions) ownEmbeddedVersion() (known uint32) {
 	return known
 }
 
-// embeddedVersion implements embedded.Host.Version. Once a command set is in the log, a node without it stops there.
+// embeddedVersion implements embedded.Host.Version. It returns the lowest command set among the members' embedded machines,
+// but never less than the highest in the log: a node without that one stops there anyway.
 func (v *versions) embeddedVersion() uint32 {
 	lowest, used := v.applier.typed.EmbeddedVersions()
 	if lowest == used {
@@ -44,11 +49,12 @@ func (v *versions) embeddedVersion() uint32 {
 	return max(lowest, used)
 }
 
-// firstFeatureVersion is the lowest Config.Version with timers and keys. A lower one has never been raised, so it
-// would not keep out the nodes that lack them.
+// firstFeatureVersion is the lowest Config.Version at which a Replicated may use timers and keys. A lower one has never
+// been raised from its default, so it would not keep out the nodes that lack these features.
 const firstFeatureVersion = 2
 
-// checkFeature returns ErrTooOld unless all members of a Replicated have a feature.
+// checkFeature returns ErrTooOld unless all members of a Replicated have a feature. Once the log shows that it is in use,
+// the members are not checked again, so the feature keeps working during later upgrades.
 func (v *versions) checkFeature(f typed.Feature) error {
 	if v.applier.typed.InUse(f) {
 		return nil
@@ -70,26 +76,30 @@ func (v *versions) checkFeature(f typed.Feature) error {
 	return nil
 }
 
-// settleTime is how long the members may take to find each other and to record a higher version.
-const settleTime = 5 * time.Second
+// upgradeSettleTime is how long the members may take to find each other and to record a higher version.
+const upgradeSettleTime = 5 * time.Second
 
-// awaitFeature waits briefly if all members may have just been upgraded, but MinVersion doesn't show it yet.
+// awaitFeature waits up to upgradeSettleTime if all members may just have been upgraded, but MinVersion does not show it
+// yet. It returns at once if a member is known to hold the version back. The caller must still check the feature.
 func (r *replicated) awaitFeature(ctx context.Context, f typed.Feature) {
 	holdsBack := func(srv raft.Server) bool {
 		m, _ := r.liveness.Member(string(srv.ID))
-		return string(srv.ID) != r.cfg.NodeID && (m.Up && m.Hello.Version < r.cfg.Version || !m.Up && time.Since(r.opened) > settleTime)
+		older := m.Up && m.Hello.Version < r.cfg.Version
+		missing := !m.Up && time.Since(r.opened) > upgradeSettleTime
+		return string(srv.ID) != r.cfg.NodeID && (older || missing)
 	}
 	const pause = 10 * time.Millisecond
-	for range settleTime / pause {
-		if r.machine.InUse(f) || r.MinVersion() >= r.cfg.Version || slices.ContainsFunc(r.node.Servers(), holdsBack) || !retry.Sleep(ctx, pause) {
+	for range upgradeSettleTime / pause {
+		ready := r.machine.InUse(f) || r.MinVersion() >= r.cfg.Version
+		if ready || slices.ContainsFunc(r.node.Servers(), holdsBack) || !retry.Sleep(ctx, pause) {
 			return
 		}
 	}
 }
 
-// This file has what applies only to the dispatcher, whose Config.Version is a command set.
+// The rest of this file applies only to the dispatcher, whose Config.Version is a command set; see package commandset.
 
-// format3Since returns the version from which a machine's data directory has format 3, or 0 for never.
+// format3Since returns the command set from which a machine's data directory has format 3, or 0 for never.
 func format3Since(m Machine) uint32 {
 	if _, ok := m.(commandset.Dispatcher); ok {
 		return commandset.DirectoryFormatSince
@@ -97,21 +107,22 @@ func format3Since(m Machine) uint32 {
 	return 0
 }
 
-// commandSetOf returns the command set that the cluster used when an entry was created, or 0 if the entry does not say.
-func (v *versions) commandSetOf(l *raft.Log) uint32 {
+// commandSetOf returns the command set that the cluster used when an entry was created, or 0 if the entry does not say. The
+// storage calls it before each append, so that an earlier release refuses the directory before it could meet the entry.
+func (v *versions) commandSetOf(entry *raft.Log) uint32 {
 	m, ok := v.applier.machine.(commandset.Dispatcher)
-	if !ok || l.Type != raft.LogCommand {
+	if !ok || entry.Type != raft.LogCommand {
 		return 0
 	}
-	switch format.EntryKind(l) {
+	switch format.EntryKind(entry) {
 	case format.EntryCommand:
-		return m.CommandSetOf(l.Data)
+		return m.CommandSetOf(entry.Data)
 	case format.EntryProposalBatch: // all its commands have the same set
-		if first, _, ok := proposal.CutList(l.Data); ok { // otherwise it is damaged, which its checksum will show
+		if first, _, ok := proposal.CutList(entry.Data); ok { // otherwise it is damaged, which its checksum will show
 			return m.CommandSetOf(first)
 		}
 	case format.EntryRestore:
-		return format.DecodeRestore(l.Data).Version
+		return format.DecodeRestore(entry.Data).Version
 	}
 	return 0
 }
@@ -124,5 +135,5 @@ func (v *versions) releaseVersion() uint32 {
 	return v.cfg.Version
 }
 
-// holds reports whether this node reports an older command set than it supports.
-func (v *versions) holds() bool { return v.cfg.Version < v.releaseVersion() }
+// isHeld reports whether this node has a hold, and so reports an older command set than it supports.
+func (v *versions) isHeld() bool { return v.cfg.Version < v.releaseVersion() }

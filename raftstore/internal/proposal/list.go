@@ -2,8 +2,10 @@ package proposal
 
 import "encoding/binary"
 
-// LengthSize is the size of the big-endian length that precedes each item of a list. Shared log entries are such
-// lists, and so are the commands and results that nodes exchange.
+// A list is a sequence of byte strings, each preceded by its length. It is the format of a log entry with several commands,
+// and of the commands and results in a call of ProposeBatch. Earlier releases read it too, so it must not change.
+
+// LengthSize is the size in bytes of the big-endian length that precedes each item of a list.
 const LengthSize = 4
 
 // EncodeList copies items into a list.
@@ -20,7 +22,7 @@ func EncodeList(items [][]byte) []byte {
 	return list
 }
 
-// DecodeList returns the items of a list, which share its memory. ok is false if the list is cut off.
+// DecodeList returns the items of a list, which share its memory. ok is false if the list is truncated.
 func DecodeList(list []byte) (items [][]byte, ok bool) {
 	items = make([][]byte, 0, ListLen(list))
 	for len(list) > 0 {
@@ -29,7 +31,7 @@ func DecodeList(list []byte) (items [][]byte, ok bool) {
 			return nil, false
 		}
 		if len(item) == 0 {
-			item = nil // as it is when it travels alone
+			item = nil // an empty item that is sent on its own also arrives as nil
 		}
 		items = append(items, item)
 	}
@@ -44,7 +46,8 @@ func ListLen(list []byte) (n int) {
 	return n
 }
 
-// CutList returns the first item of a list, and the list without it. ok is false if there is no complete item.
+// CutList returns the first item of a list, and the rest of the list. ok is false if there is no complete item. The item's
+// capacity is limited, so appending to it cannot overwrite the rest.
 func CutList(list []byte) (item, rest []byte, ok bool) {
 	if len(list) < LengthSize {
 		return nil, nil, false

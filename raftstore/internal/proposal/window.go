@@ -8,27 +8,30 @@ import (
 )
 
 const (
-	// windowBytes limits the encoded commands that wait for their results.
+	// windowBytes is the capacity of a Window.
 	windowBytes = 64 << 20
-	// commandCost is what a command counts besides its own bytes. It limits small commands to about 16,000.
+	// commandCost is how many bytes a command is charged besides its own. It limits small commands to about 16,000.
 	commandCost = 4 << 10
 )
 
-// Window bounds the memory of the commands that a node's callers have encoded. Other callers wait in order, and encode
-// nothing until it is their turn.
+// Window bounds the memory of the commands that a node's callers have encoded, and that are not finished yet.
+//
+// The size of a command is known only once it is encoded. So a few callers at a time may encode and then wait for space.
+// All others wait in order for one of those slots, and encode nothing until it is their turn.
 type Window struct {
-	encoders chan struct{} // has a value for each caller that is encoding, or waiting for room afterward
-	room     *semaphore.Weighted
+	encoders chan struct{}       // a semaphore: one value for each caller that is encoding, or waiting for space afterward
+	space    *semaphore.Weighted // in bytes
 }
 
 // NewWindow returns an empty window.
 func NewWindow() *Window {
-	return &Window{encoders: make(chan struct{}, 2*runtime.GOMAXPROCS(0)), room: semaphore.NewWeighted(windowBytes)}
+	return &Window{encoders: make(chan struct{}, 2*runtime.GOMAXPROCS(0)), space: semaphore.NewWeighted(windowBytes)}
 }
 
-// Acquire calls encode, and waits for room for the commands whose size it returns. The caller must pass that room to Leave.
-// Enter fails only if it has to wait and ctx ends.
-func (w *Window) Acquire(ctx context.Context, encode func() Size) (room int64, err error) {
+// Acquire calls encode, and waits for space for the commands whose size it returns. On success, the caller must later pass
+// that space to Release. Acquire fails only if it has to wait and ctx ends, and then holds no space.
+func (w *Window) Acquire(ctx context.Context, encode func() Size) (space int64, err error) {
+	// Try without ctx first, because a select would choose at random between a free slot and an ended context.
 	select {
 	case w.encoders <- struct{}{}:
 	default:
@@ -40,12 +43,14 @@ func (w *Window) Acquire(ctx context.Context, encode func() Size) (room int64, e
 	}
 	defer func() { <-w.encoders }()
 	size := encode()
-	room = min(int64(size.Bytes)+int64(size.Commands)*(commandCost-MaxCommandOverhead), windowBytes)
-	if w.room.TryAcquire(room) {
-		return room, nil
+	// size.Bytes already includes MaxCommandOverhead for each command. The cap lets even the largest commands into an empty
+	// window.
+	space = min(int64(size.Bytes)+int64(size.Commands)*(commandCost-MaxCommandOverhead), windowBytes)
+	if w.space.TryAcquire(space) {
+		return space, nil
 	}
-	return room, w.room.Acquire(ctx, room)
+	return space, w.space.Acquire(ctx, space)
 }
 
-// Release frees the room of commands that have ended.
-func (w *Window) Release(room int64) { w.room.Release(room) }
+// Release frees space that Acquire has returned.
+func (w *Window) Release(space int64) { w.space.Release(space) }

@@ -13,32 +13,44 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
-// enqueueLimit bounds how long a command waits for raft to accept it.
-const enqueueLimit = 10 * time.Second
+// Raft reports the outcome of a request through a future, which can only be waited for by blocking. This file adapts
+// futures to callbacks and contexts, and translates raft's errors into those of raftstore.
 
-// pending is an entry that raft has accepted.
-type pending struct {
-	view   *View // in which it was proposed
-	future raft.ApplyFuture
-	then   func(result any, err error)
+// enqueueTimeout bounds how long an entry or a change of members waits for raft to accept it.
+const enqueueTimeout = 10 * time.Second
+
+// maxQueuedFutures is the capacity of Node.futures. Enqueue does not block beyond it either.
+const maxQueuedFutures = 1024
+
+// queuedFuture is an entry that was passed to raft, and whose outcome RunFutureLoop has yet to deliver.
+type queuedFuture struct {
+	view     *View // the leadership in which the entry was proposed
+	future   raft.ApplyFuture
+	callback func(result any, err error)
 }
 
-// NotApplied is the result of each entry once the node has halted.
+// NotApplied is what the state machine returns for every entry once the node has halted.
 type NotApplied struct{}
 
-// Enqueue submits an entry to raft. The callback then receives the outcome and must not block. The caller
-// must be inside the gate.
-func (n *Node) Enqueue(l raft.Log, then func(result any, err error)) {
+// Enqueue passes an entry to raft, after which it cannot be withdrawn. On the write path, the next stage is
+// workaround.Log.StoreLogs, which raft calls on its main goroutine.
+//
+// callback is called exactly once, with the result of Apply or with one of raft's errors; see ClassifyProposeError. It
+// usually runs on the goroutine of RunFutureLoop, and must not block. The caller must be inside the gate, which keeps
+// n.futures open.
+func (n *Node) Enqueue(entry raft.Log, callback func(result any, err error)) {
 	view := n.Leadership.View()
 	if view.State != Leading {
-		then(nil, raft.ErrNotLeader)
+		callback(nil, raft.ErrNotLeader)
 		return
 	}
-	p := pending{view, n.Raft.ApplyLog(l, enqueueLimit), then}
+	p := queuedFuture{view, n.Raft.ApplyLog(entry, enqueueTimeout), callback}
 	select {
 	case n.futures <- p:
-	default: // the caller may be a callback, and so the channel's only reader
+	default:
 		n.Gate.Reenter()
+		// The channel is full. Blocking could deadlock, because the caller may be a callback, and thus the channel's only
+		// reader.
 		go func() {
 			defer n.Gate.Leave()
 			n.futures <- p
@@ -46,31 +58,34 @@ func (n *Node) Enqueue(l raft.Log, then func(result any, err error)) {
 	}
 }
 
-// RunFutureLoop waits for raft's futures, which can't be selected on together with
-// a context. They complete in log order, so one goroutine is enough.
+// RunFutureLoop waits for the futures of Enqueue and calls their callbacks, until CloseFutures. Futures complete in log
+// order, so one goroutine is enough for all of them.
 func (n *Node) RunFutureLoop() {
 	for p := range n.futures {
 		err := waitUntil(p.future, p.view.abandoned)
+		// A future also reports ErrRaftShutdown if it was abandoned because the node stepped down. Prefer the real cause,
+		// such as a disk error, if the view still has it.
 		if errors.Is(err, raft.ErrRaftShutdown) || errors.Is(err, raft.ErrLeadershipLost) {
 			err = raft.ErrLeadershipLost
-			if now := n.Leadership.View(); now.Term == p.view.Term || now.State == Closed {
-				err = cmp.Or(now.Cause, err)
+			if current := n.Leadership.View(); current.Term == p.view.Term || current.State == Closed {
+				err = cmp.Or(current.Cause, err)
 			}
 		}
 		if err != nil {
-			p.then(nil, err)
+			p.callback(nil, err)
 		} else if _, halted := p.future.Response().(NotApplied); halted {
-			p.then(nil, raft.ErrRaftShutdown)
+			p.callback(nil, raft.ErrRaftShutdown)
 		} else {
-			p.then(p.future.Response(), nil)
+			p.callback(p.future.Response(), nil)
 		}
 	}
 }
 
-// WaitFuture returns a future's error. raft never completes the futures that are still queued when it shuts down. They do
-// give up once their ShutdownCh is closed, but raft leaves that field nil, and does not export their types.
+// WaitFuture waits for a future and returns its error, or raft.ErrRaftShutdown once the node has stopped.
 func (n *Node) WaitFuture(f raft.Future) error { return waitUntil(f, n.Stopped) }
 
+// waitUntil waits for a future, but returns raft.ErrRaftShutdown once end is closed. Raft never completes the futures that
+// are still queued when it shuts down. They do give up when their ShutdownCh is closed, but raft leaves that field nil.
 func waitUntil(f raft.Future, end chan struct{}) error {
 	if field := ShutdownChOf(f); field != nil {
 		*field = end
@@ -78,7 +93,8 @@ func waitUntil(f raft.Future, end chan struct{}) error {
 	return f.Error()
 }
 
-// ShutdownChOf returns the field that ends the wait for a future. It is nil if the future has none, like one that has failed at once.
+// ShutdownChOf returns a pointer to the field ShutdownCh of a future. That takes reflection, because raft does not export
+// the types of its futures. The result is nil if there is no such field, as in a future that has failed at once.
 func ShutdownChOf(f raft.Future) (field *chan struct{}) {
 	if v := reflect.Indirect(reflect.ValueOf(f)); v.CanAddr() && v.Kind() == reflect.Struct {
 		if v = v.FieldByName("ShutdownCh"); v.CanSet() {
@@ -88,12 +104,12 @@ func ShutdownChOf(f raft.Future) (field *chan struct{}) {
 	return field
 }
 
-// CloseFutures makes RunFutureLoop end. The gate must be idle.
+// CloseFutures makes RunFutureLoop return once it has served the queued futures. The gate must be closed and idle.
 func (n *Node) CloseFutures() { close(n.futures) }
 
-// Commit appends one of raftstore's own entries to the log and returns what
-// Apply returned for it.
-func (n *Node) Commit(ctx context.Context, l raft.Log) (any, error) {
+// Commit appends one of raftstore's own entries to the log, without batching, and returns the result of Apply. Its errors
+// are not classified. If ctx ends first, the entry may still be committed.
+func (n *Node) Commit(ctx context.Context, entry raft.Log) (any, error) {
 	if !n.Gate.Enter() {
 		return nil, errs.ErrClosed
 	}
@@ -103,7 +119,7 @@ func (n *Node) Commit(ctx context.Context, l raft.Log) (any, error) {
 		err    error
 	}
 	done := make(chan outcome, 1)
-	n.Enqueue(l, func(result any, err error) { done <- outcome{result, err} })
+	n.Enqueue(entry, func(result any, err error) { done <- outcome{result, err} })
 	select {
 	case o := <-done:
 		return o.result, o.err
@@ -114,7 +130,8 @@ func (n *Node) Commit(ctx context.Context, l raft.Log) (any, error) {
 	}
 }
 
-// ClassifyProposeError distinguishes errors that mean "not executed" from those whose outcome is unknown.
+// ClassifyProposeError translates an error from Enqueue or Commit for the caller of a proposal. Only the errors that arise
+// before the entry is appended mean that it was not executed. All others wrap errs.ErrOutcomeUnknown.
 func (n *Node) ClassifyProposeError(err error) error {
 	switch {
 	case errors.Is(err, raft.ErrNotLeader):
@@ -128,7 +145,8 @@ func (n *Node) ClassifyProposeError(err error) error {
 	return errs.OutcomeUnknown(err)
 }
 
-// AwaitRequest runs a request that returns raft's errors, and waits for it until ctx ends. The request goes on in any case.
+// AwaitRequest runs a blocking request to raft in the background, waits for it, and translates its error. If ctx ends or
+// the node closes first, the request goes on, so its outcome is unknown.
 func (n *Node) AwaitRequest(ctx context.Context, request func() error) error {
 	if err := ctx.Err(); err != nil {
 		return err

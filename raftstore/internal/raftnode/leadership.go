@@ -13,7 +13,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
-// State is the one answer to the question whether this node leads. Raft's own state is only an input to it.
+// State says whether this node leads. All parts of raftstore go by it rather than by raft's own state, because raft cannot
+// be told to step down, and a failing disk can keep it from noticing that it should.
 type State int
 
 // The states. ../../DESIGN.md lists the causes of each transition.
@@ -22,21 +23,22 @@ const (
 	Leading                   // the node accepts proposals
 	Transferring              // it still leads, but refuses proposals, so that its successor's log stays complete
 	SteppingDown              // it has given up its term, but raft has yet to notice, perhaps because the disk holds raft up
-	Closed
+	Closed                    // the store is shutting down; final
 )
 
 // Leads reports whether a node in this state may send appends, confirm reads, run tasks and call itself the leader.
 func (s State) Leads() bool { return s == Leading || s == Transferring }
 
+// event is an input to the state machine of Leadership.
 type event int
 
 const (
-	elected event = iota
-	deposed
-	beginTransfer
-	abortTransfer
-	stepDown
-	shutDown
+	elected       event = iota // raft has become the leader
+	deposed                    // raft has become a follower or a candidate
+	beginTransfer              // see Node.BeginTransfer
+	abortTransfer              // the transfer is over, and this node still leads
+	stepDown                   // see Node.StepDown
+	shutDown                   // see Leadership.Close
 )
 
 // transitions has the next state for each state and event. An event that is missing changes nothing.
@@ -47,15 +49,16 @@ var transitions = map[State]map[event]State{
 	SteppingDown: {deposed: Following, shutDown: Closed},
 }
 
-// View is the node's leadership at one moment. It is never modified.
+// View is an immutable snapshot of the node's leadership.
 type View struct {
 	State State
 	Term  uint64 // the latest term that this node has won
 	Cause error  // why the node gave that term up, or nil
 
-	// abandoned ends the wait for the proposals so far. It is closed when raft may never answer them: when the node steps down or closes.
+	// abandoned is closed when the node steps down or closes, because raft may then never complete the proposals that were
+	// made in this view. RunFutureLoop stops waiting for them.
 	abandoned chan struct{}
-	// A node in SteppingDown learns the next leader from its heartbeats, because raft may be unable to.
+	// successor is the next leader, which a node in SteppingDown learns from its heartbeats; see ObserveHeartbeat.
 	successor     Peer
 	successorTerm uint64
 }
@@ -67,14 +70,14 @@ type View struct {
 //  3. There is an epoch only while the state leads, and its context ends in the transition that ends the leadership.
 //  4. An event that names an earlier term changes nothing, so a late caller cannot end a later leadership.
 type Leadership struct {
-	// OnEpoch is called with each new epoch, and must not block.
+	// OnEpoch is called with each new epoch. It runs with mu held, so it must neither block nor use the Leadership.
 	OnEpoch func(*Epoch)
 
 	view atomic.Pointer[View] // replaced under mu
 
-	mu      sync.Mutex
-	changed chan struct{}
-	epoch   *Epoch // the latest, which may have ended
+	mu      sync.Mutex    // serializes transitions, and guards the fields below
+	changed chan struct{} // closed and replaced at each change; see Watch
+	epoch   *Epoch        // the latest, which may have ended
 }
 
 // Epoch is a period in which the leader's tasks may run. Each election begins one, and so does a restore within a term.
@@ -92,6 +95,7 @@ func newEpoch() *Epoch {
 	return ep
 }
 
+// init starts in Following, with an epoch that has already ended.
 func (l *Leadership) init() {
 	l.changed = make(chan struct{})
 	l.view.Store(&View{abandoned: make(chan struct{})})
@@ -102,39 +106,41 @@ func (l *Leadership) init() {
 // View returns the current state. It takes no lock.
 func (l *Leadership) View() *View { return l.view.Load() }
 
-// fire applies an event that concerns a term, and reports whether the state has changed.
+// fire applies an event that concerns a term, and reports whether the state has changed. cause becomes View.Cause if the
+// event is stepDown or shutDown.
 func (l *Leadership) fire(e event, term uint64, cause error) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	was := l.View()
-	next, allowed := transitions[was.State][e]
-	if !allowed || term < was.Term {
+	previous := l.View()
+	next, allowed := transitions[previous.State][e]
+	if !allowed || term < previous.Term {
 		return false
 	}
-	view := View{State: next, Term: was.Term, Cause: was.Cause, abandoned: was.abandoned}
+	view := View{State: next, Term: previous.Term, Cause: previous.Cause, abandoned: previous.abandoned}
 	switch e {
 	case elected:
 		view.Term, view.Cause = term, nil
 	case stepDown, shutDown:
 		view.Cause, view.abandoned = cause, make(chan struct{})
-		defer close(was.abandoned) // after the waiters can see the cause
+		defer close(previous.abandoned) // deferred, so that the waiters find the cause in the new view
 	}
 	l.view.Store(&view)
-	if next.Leads() != was.State.Leads() {
-		l.replaceEpoch(next.Leads())
+	if next.Leads() != previous.State.Leads() {
+		l.replaceEpochLocked(next.Leads())
 	}
-	l.wakeLocked()
+	l.notifyLocked()
 	return true
 }
 
-// replaceEpoch ends the current epoch, and may begin another. The caller holds mu.
-func (l *Leadership) replaceEpoch(begin bool) {
+// replaceEpochLocked ends the current epoch, and begins another if begin is true.
+func (l *Leadership) replaceEpochLocked(begin bool) {
 	last := l.epoch
 	last.Tasks.Close()
 	if !begin {
 		return
 	}
 	next := newEpoch()
+	// The new epoch counts its predecessor as one of its tasks, so that it is idle only once all earlier ones are.
 	next.Tasks.Enter()
 	go func() {
 		<-last.Tasks.Idle
@@ -147,7 +153,8 @@ func (l *Leadership) replaceEpoch(begin bool) {
 // Close ends the leadership for good.
 func (l *Leadership) Close() { l.fire(shutDown, math.MaxUint64, raft.ErrRaftShutdown) }
 
-// Watch returns the current epoch and its term if the epoch is confirmed, and a channel that is closed at the next change.
+// Watch returns the current epoch and its term if that epoch is confirmed and has not ended, or else nil and 0. The channel
+// is closed at the next change. Get it before you check a condition, so that no change is missed.
 func (l *Leadership) Watch() (ep *Epoch, term uint64, changed <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -157,19 +164,19 @@ func (l *Leadership) Watch() (ep *Epoch, term uint64, changed <-chan struct{}) {
 	return ep, term, l.changed
 }
 
-// Notify closes the channel that Watch returned. It also signals changes of the leader, the members or the metadata.
+// Notify wakes the callers of Watch. Other parts also use it to signal a change of the leader, the members or the metadata.
 func (l *Leadership) Notify() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.wakeLocked()
+	l.notifyLocked()
 }
 
-func (l *Leadership) wakeLocked() {
+func (l *Leadership) notifyLocked() {
 	close(l.changed)
 	l.changed = make(chan struct{})
 }
 
-// Confirm makes ep visible to Watch, unless it has ended.
+// Confirm records that an entry of ep has been committed and applied. From then on, Watch returns ep until it ends.
 func (l *Leadership) Confirm(ep *Epoch) {
 	ep.confirmed.Store(true)
 	l.Notify()
@@ -179,14 +186,15 @@ func (l *Leadership) Confirm(ep *Epoch) {
 func (l *Leadership) RenewEpoch() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.replaceEpoch(l.View().State.Leads())
-	l.wakeLocked()
+	l.replaceEpochLocked(l.View().State.Leads())
+	l.notifyLocked()
 }
 
-// EndEpoch ends the current epoch, and waits until no task runs or ctx ends. The node serves nothing until RenewEpoch.
+// EndEpoch ends the current epoch without giving up leadership, and waits until its tasks have returned or ctx ends.
+// Whatever needs a confirmed epoch waits from then on, so the caller must follow up with RenewEpoch.
 func (l *Leadership) EndEpoch(ctx context.Context) {
 	l.mu.Lock()
-	l.replaceEpoch(false)
+	l.replaceEpochLocked(false)
 	idle := l.epoch.Tasks.Idle
 	l.mu.Unlock()
 	select {
@@ -195,7 +203,8 @@ func (l *Leadership) EndEpoch(ctx context.Context) {
 	}
 }
 
-// Observe follows raft's state. It must be called for each of raft's observations, on the goroutine that makes it.
+// Observe feeds a change of raft's state into the Leadership. It must be called for each such observation on the goroutine
+// that makes it, so that the Leadership has changed before raft acts on its new state.
 func (n *Node) Observe(observation any) {
 	switch observation {
 	case raft.Leader:
@@ -205,31 +214,35 @@ func (n *Node) Observe(observation any) {
 	}
 }
 
-// StepDown gives up the leadership of a term, and returns false if that has ended already. The proposals that are under
-// way fail with cause, and an unknown outcome.
+// StepDown gives up the leadership of a term. It returns false if that leadership has already ended. The proposals in
+// flight fail with cause, and with an unknown outcome.
 func (n *Node) StepDown(term uint64, cause error) bool {
 	if !n.Leadership.fire(stepDown, term, cause) {
 		return false
 	}
-	// Raft cannot be told to step down, but does so when the log refuses this entry. If it does not get that far, its lease runs out.
+	// Raft cannot be told to step down, but does so when an append fails, and workaround.Log rejects this entry in
+	// SteppingDown. If raft does not get that far, its lease runs out.
 	n.Raft.Barrier(time.Millisecond)
 	return true
 }
 
-// BeginTransfer makes the leader of a term refuse proposals until abort is called. ok is false unless the state was Leading.
+// BeginTransfer makes the leader of a term reject proposals until abort is called. ok is false unless the state was
+// Leading.
 func (n *Node) BeginTransfer(term uint64) (abort func(), ok bool) {
 	return func() { n.Leadership.fire(abortTransfer, term, nil) }, n.Leadership.fire(beginTransfer, term, nil)
 }
 
-// ObserveHeartbeat tells a node that is stepping down where to forward its requests.
-func (n *Node) ObserveHeartbeat(q *raft.AppendEntriesRequest) {
+// ObserveHeartbeat records the sender of a heartbeat as the next leader, if this node is stepping down and the heartbeat
+// has a later term. The node can then forward requests although its raft, which may be stuck on the disk, knows no new
+// leader.
+func (n *Node) ObserveHeartbeat(req *raft.AppendEntriesRequest) {
 	l := &n.Leadership
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if view := *l.View(); view.State == SteppingDown && q.Term > max(view.Term, view.successorTerm) {
-		view.successor, view.successorTerm = Peer{string(q.ID), string(q.Addr)}, q.Term
+	if view := *l.View(); view.State == SteppingDown && req.Term > max(view.Term, view.successorTerm) {
+		view.successor, view.successorTerm = Peer{string(req.ID), string(req.Addr)}, req.Term
 		l.view.Store(&view)
-		l.wakeLocked()
+		l.notifyLocked()
 	}
 }
 
@@ -242,13 +255,14 @@ func (n *Node) IsLeaderInTerm(term uint64) bool {
 	return view.State.Leads() && view.Term == term
 }
 
-// ReportedLeader returns the leader as far as this node knows, with the address that the leader has given. It is zero if there is none.
+// ReportedLeader returns the leader as far as this node knows, with the address that the leader itself has reported. The
+// result is zero if no leader is known.
 func (n *Node) ReportedLeader() Peer {
 	addr, id := n.Raft.LeaderWithID()
 	switch view := n.Leadership.View(); {
 	case view.State.Leads():
 		return Peer{n.ID, n.Addr}
-	case string(id) == n.ID:
+	case string(id) == n.ID: // this node has stepped down, but raft has not noticed yet
 		return view.successor
 	}
 	return Peer{string(id), string(addr)}
@@ -259,14 +273,14 @@ func (n *Node) Header() raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(n.ID), Addr: []byte(n.Addr)}
 }
 
-// Leader returns the leader as far as this node knows. Its ID is empty if there is none.
+// Leader is like ReportedLeader, but returns the address to dial.
 func (n *Node) Leader() Peer {
 	leader := n.ReportedLeader()
 	// The address that a leader reports may be wrong. The one in the member list has been verified.
 	return Peer{leader.ID, cmp.Or(n.AddrOf(leader.ID), leader.Addr)}
 }
 
-// NotLeaderError returns the error for a call that only the leader can serve.
+// NotLeaderError returns the error for a call that only the leader can serve, with a hint if another node is known to lead.
 func (n *Node) NotLeaderError() error {
 	leader := n.Leader()
 	if leader.ID == "" || leader.ID == n.ID {
@@ -287,8 +301,8 @@ func (n *Node) WaitChange(ctx context.Context, changed <-chan struct{}) error {
 	}
 }
 
-// WaitConfirmed waits until this node's leadership is confirmed. It fails if this
-// node doesn't lead.
+// WaitConfirmed waits until this node leads in a confirmed epoch, and returns that epoch and its term. By then, the node
+// has applied everything that earlier leaders committed. It fails if this node does not lead, if it closes, or if ctx ends.
 func (n *Node) WaitConfirmed(ctx context.Context) (*Epoch, uint64, error) {
 	for {
 		ep, term, changed := n.Leadership.Watch()

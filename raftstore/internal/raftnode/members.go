@@ -21,7 +21,7 @@ func (n *Node) Servers() []raft.Server {
 	return n.Raft.GetConfiguration().Configuration().Servers
 }
 
-// Server looks a member up in Servers.
+// Server returns the member with this id from Servers, if there is one.
 func (n *Node) Server(id string) (raft.Server, bool) {
 	for _, srv := range n.Servers() {
 		if string(srv.ID) == id {
@@ -56,8 +56,8 @@ func (n *Node) AddrOf(id string) string {
 	return string(srv.Address)
 }
 
-// MemberAt returns the id of the member that should be at an address, to verify
-// who answers there.
+// MemberAt returns the id of the member that should be listening at addr, or "" if there is none. It is used to verify who
+// responds there.
 func (n *Node) MemberAt(addr string) string {
 	if addr == n.Addr {
 		return n.ID
@@ -70,39 +70,42 @@ func (n *Node) MemberAt(addr string) string {
 	return ""
 }
 
-// AddNonvoter adds a member, or changes its address. An existing member keeps its vote.
+// AddNonvoter adds a member without a vote, or changes the address of an existing member, which keeps its vote. Like
+// Promote, Demote and Remove, it takes the context of the leader's epoch, and waits until the change is committed.
 func (n *Node) AddNonvoter(ctx context.Context, p Peer) error {
-	return n.change(ctx, func() raft.Future {
-		return n.Raft.AddNonvoter(raft.ServerID(p.ID), raft.ServerAddress(p.Addr), 0, enqueueLimit)
+	return n.changeMembers(ctx, func() raft.Future {
+		return n.Raft.AddNonvoter(raft.ServerID(p.ID), raft.ServerAddress(p.Addr), 0, enqueueTimeout)
 	})
 }
 
 // Promote gives a member a vote.
 func (n *Node) Promote(ctx context.Context, srv raft.Server) error {
-	return n.change(ctx, func() raft.Future { return n.Raft.AddVoter(srv.ID, srv.Address, 0, enqueueLimit) })
+	return n.changeMembers(ctx, func() raft.Future { return n.Raft.AddVoter(srv.ID, srv.Address, 0, enqueueTimeout) })
 }
 
 // Demote takes a member's vote away.
 func (n *Node) Demote(ctx context.Context, srv raft.Server) error {
-	return n.change(ctx, func() raft.Future { return n.Raft.DemoteVoter(srv.ID, 0, enqueueLimit) })
+	return n.changeMembers(ctx, func() raft.Future { return n.Raft.DemoteVoter(srv.ID, 0, enqueueTimeout) })
 }
 
-// Remove removes a member.
+// Remove removes a member from the cluster.
 func (n *Node) Remove(ctx context.Context, id string) error {
-	return n.change(ctx, func() raft.Future { return n.Raft.RemoveServer(raft.ServerID(id), 0, enqueueLimit) })
+	return n.changeMembers(ctx, func() raft.Future { return n.Raft.RemoveServer(raft.ServerID(id), 0, enqueueTimeout) })
 }
 
-// change waits until a change of members is committed. epoch is the context of the leadership that has decided on it.
-func (n *Node) change(epoch context.Context, request func() raft.Future) error {
+// changeMembers submits a change of members to raft, and waits until it is committed. epoch is the context of the epoch in
+// which the leader decided on the change, so a decision from an epoch that has ended is not submitted.
+func (n *Node) changeMembers(epoch context.Context, request func() raft.Future) error {
 	if epoch.Err() != nil {
 		return n.NotLeaderError()
 	}
 	if n.Leadership.View().State == Transferring {
 		return fmt.Errorf("raftstore: %w", raft.ErrLeadershipTransferInProgress)
 	}
-	future := request() // not in the background, where it could outlast the next decision
+	// Submit on this goroutine. In the background, the request could reach raft after a later decision.
+	future := request()
 	err := n.AwaitRequest(epoch, func() error { return n.WaitFuture(future) })
-	if errors.Is(err, context.Canceled) { // the caller's own context has not ended
+	if errors.Is(err, context.Canceled) { // the epoch has ended, not the context of the user's call
 		return errs.OutcomeUnknown(raft.ErrLeadershipLost)
 	}
 	return err

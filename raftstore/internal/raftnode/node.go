@@ -17,27 +17,29 @@ type Node struct {
 	Logger     *slog.Logger
 	Raft       *raft.Raft // nil until the node has opened its files
 	Leadership Leadership
-	// NewNotLeaderError returns a raftstore.NotLeaderError.
+	// NewNotLeaderError creates a raftstore.NotLeaderError, which this package cannot import.
 	NewNotLeaderError func(leader Peer) error
-	Gate              Gate           // running calls; closed first
-	Closing           chan struct{}  // when closed, waiting callers give up
-	Stopped           chan struct{}  // when closed, background goroutines end
-	Background        sync.WaitGroup // those goroutines
 
-	futures       chan pending                 // read by RunFutureLoop
-	write         atomic.Pointer[PendingWrite] // the pending one
-	position      atomic.Pointer[positions]
-	reconfiguring sync.Mutex
-	// raft's election timeout is the longer of these. They are guarded by reconfiguring.
-	election, minElection time.Duration
+	// A shutdown goes through these in order: it closes Gate, Closing and Stopped, and then waits for Background.
+	Gate       Gate           // counts the calls in progress
+	Closing    chan struct{}  // when closed, calls that are still waiting give up
+	Stopped    chan struct{}  // when closed, background goroutines return
+	Background sync.WaitGroup // counts those goroutines
+
+	futures      chan queuedFuture            // from Enqueue to RunFutureLoop
+	pendingWrite atomic.Pointer[PendingWrite] // nil if raft's whole log is durable
+	position     atomic.Pointer[positions]    // see Position
+	configMu     sync.Mutex                   // serializes Reconfigure, and guards the two fields below
+	// Raft's election timeout is the longer of the values from SetTimeouts and SetMinElectionTimeout.
+	electionTimeout, minElectionTimeout time.Duration
 }
 
-// New returns a node whose address and raft are still to be set.
-func New(id string, log *slog.Logger, redirectTo func(leader Peer) error) *Node {
+// New returns a node whose Addr and Raft the caller has yet to set.
+func New(id string, log *slog.Logger, newNotLeaderError func(leader Peer) error) *Node {
 	n := &Node{
-		ID: id, Logger: log, NewNotLeaderError: redirectTo,
+		ID: id, Logger: log, NewNotLeaderError: newNotLeaderError,
 		Closing: make(chan struct{}), Stopped: make(chan struct{}),
-		futures: make(chan pending, 1024),
+		futures: make(chan queuedFuture, maxQueuedFutures),
 	}
 	n.position.Store(new(positions))
 	n.Gate.init()
@@ -45,11 +47,14 @@ func New(id string, log *slog.Logger, redirectTo func(leader Peer) error) *Node 
 	return n
 }
 
-// positions is the end of the log after the latest append, and before it.
+// positions has the end of the log after the latest durable append, and before it.
 type positions struct{ latest, previous format.Position }
 
-// Position returns the durable end of this node's log, or its snapshot if that is later. A truncation changes it only
-// with the append that follows. An append counts once raft has taken the members from it.
+// Position returns the durable end of this node's log, or the position of its snapshot if that is later. Unlike raft's
+// LastIndex, it never includes the pending write, so it is safe to report to other nodes.
+//
+// A truncation changes the position only with the append that follows it. An append counts only once raft has raised its
+// own last index, because until then, Servers may lack a change of members that is in the append.
 func (n *Node) Position() format.Position {
 	p := n.position.Load()
 	if n.Raft.LastIndex() < p.latest.Index {
@@ -58,15 +63,17 @@ func (n *Node) Position() format.Position {
 	return p.latest
 }
 
-// SetPosition must be called at the start, and whenever an append is durable. Calls must not overlap.
+// SetPosition records the durable end of the log. It must be called at startup, and whenever an append has become durable.
+// Calls must not overlap.
 func (n *Node) SetPosition(p format.Position) {
 	n.position.Store(&positions{p, n.position.Load().latest})
 }
 
-// Reconfigure changes some of raft's settings while it runs.
+// Reconfigure changes some of raft's settings while it runs. Raft can only replace all of them at once, so concurrent
+// changes take turns.
 func (n *Node) Reconfigure(change func(*raft.ReloadableConfig)) error {
-	n.reconfiguring.Lock()
-	defer n.reconfiguring.Unlock()
+	n.configMu.Lock()
+	defer n.configMu.Unlock()
 	c := n.Raft.ReloadableConfig()
 	change(&c)
 	return n.Raft.ReloadConfig(c)
@@ -74,18 +81,20 @@ func (n *Node) Reconfigure(change func(*raft.ReloadableConfig)) error {
 
 // SetTimeouts changes raft's heartbeat and election timeouts.
 func (n *Node) SetTimeouts(heartbeat, election time.Duration) {
-	n.changeTimeouts(func(c *raft.ReloadableConfig) { c.HeartbeatTimeout, n.election = heartbeat, election })
+	n.changeTimeouts(func(c *raft.ReloadableConfig) { c.HeartbeatTimeout, n.electionTimeout = heartbeat, election })
 }
 
 // SetMinElectionTimeout keeps raft's election timeout at least this long, whatever SetTimeouts asks for.
-func (n *Node) SetMinElectionTimeout(least time.Duration) {
-	n.changeTimeouts(func(*raft.ReloadableConfig) { n.minElection = least })
+func (n *Node) SetMinElectionTimeout(timeout time.Duration) {
+	n.changeTimeouts(func(*raft.ReloadableConfig) { n.minElectionTimeout = timeout })
 }
 
+// changeTimeouts calls change with configMu held, and then derives raft's election timeout. Raft rejects one that is
+// shorter than the heartbeat timeout.
 func (n *Node) changeTimeouts(change func(*raft.ReloadableConfig)) {
 	err := n.Reconfigure(func(c *raft.ReloadableConfig) {
 		change(c)
-		c.ElectionTimeout = max(n.election, n.minElection, c.HeartbeatTimeout)
+		c.ElectionTimeout = max(n.electionTimeout, n.minElectionTimeout, c.HeartbeatTimeout)
 	})
 	if err != nil {
 		n.Logger.Error("raftstore: could not set the timers; restart this node", "error", err)

@@ -110,7 +110,7 @@ func TestAnOutcomeIsKnownOnlyIfRaftHasNotTakenTheRequest(t *testing.T) {
 		wantError(t, "a full queue", n.ClassifyProposeError(raft.ErrEnqueueTimeout), errs.ErrNoLeader)
 
 		epoch := n.Leadership.epoch
-		wantError(t, "a change whose epoch ends", n.change(epoch.Ctx, func() raft.Future {
+		wantError(t, "a change whose epoch ends", n.changeMembers(epoch.Ctx, func() raft.Future {
 			n.Leadership.RenewEpoch()
 			return failedFuture{}
 		}), errs.ErrOutcomeUnknown)

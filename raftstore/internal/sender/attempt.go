@@ -12,57 +12,66 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
-// describePause precedes an attempt for which the log has asked for a description. The leader may have yet to switch.
-const describePause = 5 * time.Millisecond
+// A delivery retries a batch until it is settled, and each of its tries is an attempt. An attempt is the proposal.Group
+// that Config.Propose puts into a queue. It is encoded only when the queue takes it, so callers can join and leave the
+// batch while the attempt waits there.
 
-// errUndescribed ends an attempt that has executed nothing. An earlier one may have, so the numbers stay.
-var errUndescribed = errors.New("the log lacks the description of the commands")
+// schemaRetryDelay is the pause before an attempt that was asked to include the schema. The leader may have yet to switch
+// to data format 2.
+const schemaRetryDelay = 5 * time.Millisecond
 
-// flight sends a whole batch, or a part of it, until that is settled.
-type flight struct {
+// errNeedsSchema ends an attempt that was not executed because the log lacks the schema of its commands. An earlier attempt
+// may have been executed, so the retry keeps the sequence numbers.
+var errNeedsSchema = errors.New("the log lacks the description of the commands")
+
+// delivery sends a whole batch, or a part of one that was split, until those commands are settled.
+type delivery struct {
 	*batch
 	part span // zero for the whole batch
 }
 
-// span has the positions of consecutive commands.
+// span is a range of consecutive positions in batch.commands.
 type span struct{ start, count int }
 
-// run returns an error if the later commands of the same call must not be sent. With errs.ErrCannotBatch, it has settled nothing.
-func (f *flight) run(ctx context.Context) error {
-	s := f.sender
+// run makes attempts until the commands are settled. It returns an error if later commands of the same call must not be
+// sent. The exception is errs.ErrCannotBatch, with which it has settled nothing, and the caller must send smaller parts.
+func (d *delivery) run(ctx context.Context) error {
+	s := d.sender
 	for {
 		var last error
 		err := s.cfg.Retry(ctx, func() error {
-			last = f.try(ctx)
+			last = d.try(ctx)
 			return last
 		})
 		switch {
 		case last == nil:
 			return nil
-		case errors.Is(last, errUndescribed):
-			s.switched.Store(true)
-			s.announced.Store(false)
-			retry.Sleep(ctx, describePause)
-		case errors.Is(last, errs.ErrCannotBatch) && f.part.count != 1:
+		case errors.Is(last, errNeedsSchema):
+			// Only data format 2 has schemas.
+			s.usesFormat2.Store(true)
+			s.schemaAnnounced.Store(false)
+			retry.Sleep(ctx, schemaRetryDelay)
+		case errors.Is(last, errs.ErrCannotBatch) && d.part.count != 1:
 			return last
 		default:
-			return f.giveUp(err, last)
+			return d.giveUp(err, last)
 		}
 	}
 }
 
-// try makes one attempt. Unless that fails, the flight's commands are settled.
-func (f *flight) try(ctx context.Context) error {
-	s := f.sender
-	a := f.begin()
-	leads := s.cfg.IsLeader()
-	results, err := s.cfg.Propose(ctx, a, leads)
+// try makes one attempt. If it returns nil, the delivery's commands are settled.
+func (d *delivery) try(ctx context.Context) error {
+	s := d.sender
+	a := d.begin()
+	isLeader := s.cfg.IsLeader()
+	results, err := s.cfg.Propose(ctx, a, isLeader)
+	// There are no results if all commands were withdrawn before Take.
 	if err = cmp.Or(a.tooLarge, err); err == nil && len(results) > 0 {
-		results, err = a.answers(results)
+		results, err = a.decodeResponses(results)
 	}
 	waits := a.end(results, err)
-	if !isRoutine(err) {
-		s.cfg.ObserveAttempt(leads, err, waits...)
+	if !needsReencoding(err) {
+		s.cfg.ObserveAttempt(isLeader, err, waits...)
 	}
 	if a.lacksIndex {
 		s.cfg.OnResponseWithoutIndex(ctx)
@@ -70,12 +79,14 @@ func (f *flight) try(ctx context.Context) error {
 	return err
 }
 
-// giveUp handles the error of Retry. last is that of the last attempt.
-func (f *flight) giveUp(err, last error) (stop error) {
-	refused := isRefusal(last) && f.Size().Commands == 1
-	f.sender.mu.Lock()
-	defer f.sender.mu.Unlock()
-	for _, c := range f.pending {
+// giveUp fails the unsettled commands with err, the error of Config.Retry. last is the error of the last attempt. It
+// returns nil if later commands of the same call may still be sent, because the leader has rejected just one command that
+// no attempt can have executed.
+func (d *delivery) giveUp(err, last error) (stop error) {
+	refused := isRejection(last) && d.Size().Commands == 1
+	d.sender.mu.Lock()
+	defer d.sender.mu.Unlock()
+	for _, c := range d.pending {
 		c.Refused = refused && !c.MaybeExecuted
 		c.fail(err)
 		if !c.Refused {
@@ -85,75 +96,80 @@ func (f *flight) giveUp(err, last error) (stop error) {
 	return stop
 }
 
-// isRoutine reports whether an attempt must only be repeated in another form.
-func isRoutine(err error) bool {
-	return errors.Is(err, errs.ErrCannotBatch) || errors.Is(err, errUndescribed)
+// needsReencoding reports whether an attempt only has to be repeated in another form: in smaller parts, or with the schema.
+// That does not count as a failure.
+func needsReencoding(err error) bool {
+	return errors.Is(err, errs.ErrCannotBatch) || errors.Is(err, errNeedsSchema)
 }
 
-// isRefusal reports whether the leader objects to a single command. For several, it returns errs.ErrCannotBatch.
-func isRefusal(err error) bool {
+// isRejection reports whether err is the leader's objection to a command itself, which no retry would change. The leader
+// returns such an error only for a single command, and errs.ErrCannotBatch for several.
+func isRejection(err error) bool {
 	return errors.Is(err, errs.ErrDataLoss) || errors.Is(err, errs.ErrTooLarge) || errors.Is(err, errs.ErrTooOld)
 }
 
-// pending yields the flight's commands that are not settled, with their positions in the batch. The sender must be locked.
-func (f *flight) pending(yield func(int, *Command) bool) {
-	end := len(f.commands)
-	if f.part.count > 0 {
-		end = f.part.start + f.part.count
+// pending yields the delivery's unsettled commands, with their positions in the batch. The caller holds Sender.mu.
+func (d *delivery) pending(yield func(int, *Command) bool) {
+	end := len(d.commands)
+	if d.part.count > 0 {
+		end = d.part.start + d.part.count
 	}
-	for i := f.part.start; i < end; i++ {
-		if !f.commands[i].settled && !yield(i, &f.commands[i]) {
+	for i := d.part.start; i < end; i++ {
+		if !d.commands[i].settled && !yield(i, &d.commands[i]) {
 			return
 		}
 	}
 }
 
-// Size implements proposal.Group.
-func (f *flight) Size() proposal.Size {
-	f.sender.mu.Lock()
-	defer f.sender.mu.Unlock()
-	size := proposal.Size{Growing: f.sender.open == f.batch}
-	for _, c := range f.pending {
+// Size returns the size of the unsettled commands. It implements proposal.Group for attempt.
+func (d *delivery) Size() proposal.Size {
+	d.sender.mu.Lock()
+	defer d.sender.mu.Unlock()
+	size := proposal.Size{Growing: d.sender.open == d.batch}
+	for _, c := range d.pending {
 		size = size.Plus(SizeOf(&c.draft))
 	}
 	return size
 }
 
-// attempt is the proposal.Crowd of one attempt. It is encoded at the last moment, so callers can come and go while it waits.
+// attempt is one try of a delivery. It implements proposal.MultiCallerGroup.
 type attempt struct {
-	*flight
-	began      time.Duration
-	over       chan struct{} // closed when it has ended
-	final      bool          // it has settled the whole batch, and wakes its callers at once
-	lacksIndex bool          // see Config.OnResponseWithoutIndex
-	// These are set by Take.
-	spans     []span // each has one envelope
-	count     int
-	format1   bool
-	describes bool
-	tooLarge  error // nothing was sent then
+	*delivery
+	startedAt  time.Duration // see Sender.now
+	finished   chan struct{} // closed by end
+	final      bool          // the attempt has settled the whole batch, whose callers are woken at once
+	lacksIndex bool          // the responses have no log index; see Config.OnResponseWithoutIndex
+	// The remaining fields are set by Take.
+	spans      []span // the commands that were sent; each span is encoded in one envelope
+	count      int    // number of commands in spans
+	format1    bool   // they were encoded in data format 1
+	withSchema bool   // the first envelope includes the schema
+	tooLarge   error  // if set, an envelope exceeded the size limit, and nothing was sent
 }
 
-func (f *flight) begin() *attempt {
-	s := f.sender
+// begin starts an attempt.
+func (d *delivery) begin() *attempt {
+	s := d.sender
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	f.began, f.resting = s.now(), false
-	return &attempt{flight: f, began: f.began, over: make(chan struct{})}
+	d.lastAttemptAt, d.betweenAttempts = s.now(), false
+	return &attempt{delivery: d, startedAt: d.lastAttemptAt, finished: make(chan struct{})}
 }
 
-// Take implements proposal.Group.
+// Take implements proposal.Group. It seals the batch, and encodes the unsettled commands. From here on, they count as in
+// flight: a caller that withdraws can no longer be told that its commands were not executed.
 func (a *attempt) Take() (entries [][]byte) {
 	s := a.sender
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	a.seal()
 	a.format1 = s.usesFormat1()
-	a.describes = !a.format1 && !s.announced.Load()
+	a.withSchema = !a.format1 && !s.schemaAnnounced.Load()
 	a.findSpans()
 	for i, span := range a.spans {
-		entry := a.encode(span, a.describes && i == 0)
-		if a.tooLarge = s.cfg.CheckSize(entry); a.tooLarge != nil { // because of its envelope
+		entry := a.encode(span, a.withSchema && i == 0)
+		// Each command has passed the size check on its own, but the envelope adds to it.
+		if a.tooLarge = s.cfg.CheckSize(entry); a.tooLarge != nil {
 			if a.count > 1 {
 				a.tooLarge = errs.ErrCannotBatch
 			}
@@ -167,7 +183,9 @@ func (a *attempt) Take() (entries [][]byte) {
 	return entries
 }
 
-// findSpans leaves out the commands that have been withdrawn. The others keep their numbers.
+// findSpans groups the unsettled commands into runs of consecutive positions. An envelope has only its first sequence
+// number, so each gap that a withdrawn command has left begins a new span. In data format 1, every command needs its own
+// envelope.
 func (a *attempt) findSpans() {
 	a.spans, a.count = nil, 0
 	end := -1
@@ -181,81 +199,89 @@ func (a *attempt) findSpans() {
 	}
 }
 
-func (a *attempt) encode(span span, describe bool) []byte {
+// encode returns the envelope for a span. A command's sequence number is that of the batch plus its position.
+func (a *attempt) encode(span span, withSchema bool) []byte {
 	cfg, commands := &a.sender.cfg, a.commands[span.start:]
 	head := a.head
 	head.Sequence += uint64(span.start)
 	if a.format1 {
 		return commands[0].draft.EncodeFormat1(head, cfg.KeyLimits)
 	}
-	return cfg.Machine.EncodeBatch(head, cfg.KeyLimits, describe, span.count, func(i int) *typed.Draft { return &commands[i].draft })
+	return cfg.Machine.EncodeBatch(head, cfg.KeyLimits, withSchema, span.count, func(i int) *typed.Draft { return &commands[i].draft })
 }
 
-// answers takes the result for each span, and returns that for each command.
-func (a *attempt) answers(results [][]byte) (answers [][]byte, err error) {
+// decodeResponses turns the results of Config.Propose, one for each span, into one response for each command. It also
+// reports their log index to Config.OnResponse.
+func (a *attempt) decodeResponses(results [][]byte) (responses [][]byte, err error) {
 	s := a.sender
 	var index uint64
-	if answers = results; !a.format1 {
-		answers = make([][]byte, 0, a.count)
+	if responses = results; !a.format1 {
+		responses = make([][]byte, 0, a.count)
 		for i, span := range a.spans {
-			if answers, index, err = s.cfg.Machine.AppendResponses(answers, results[i], span.count); err != nil {
+			if responses, index, err = s.cfg.Machine.AppendResponses(responses, results[i], span.count); err != nil {
 				return nil, errs.OutcomeUnknown(err)
 			}
 		}
 	}
-	// All are from the same log entry, so the first speaks for the others. If it is unreadable, its caller says so.
-	first, _ := typed.DecodeResponse(answers[0])
+	// All responses are from the same log entry, so the first one speaks for the others. If it cannot be decoded, the
+	// caller of that command finds out and reports it.
+	first, _ := typed.DecodeResponse(responses[0])
 	if first.NeedsSchema {
-		return nil, errUndescribed
+		return nil, errNeedsSchema
 	}
 	index = max(index, first.Index)
 	s.cfg.OnResponse(index)
 	a.lacksIndex = index == 0
-	if a.describes {
-		s.announced.Store(true)
+	if a.withSchema {
+		s.schemaAnnounced.Store(true)
 	}
-	return answers, nil
+	return responses, nil
 }
 
-// end records the outcome, and returns how long each command has waited for it.
-func (a *attempt) end(answers [][]byte, err error) (waits []time.Duration) {
+// end records the outcome of the attempt, and settles its commands if err is nil. It returns how long each command has
+// waited for this attempt. After an unknown outcome, the commands that were in flight stay marked as MaybeExecuted,
+// whatever happens to later attempts.
+func (a *attempt) end(responses [][]byte, err error) (waits []time.Duration) {
 	s := a.sender
 	now, unknown := s.now(), errors.Is(err, errs.ErrOutcomeUnknown)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	a.final = err == nil && a.part.count == 0 && !a.lacksIndex
-	close(a.over)
-	a.resting = true
-	a.stopGrowing() // a later caller may get another error
+	close(a.finished)
+	a.betweenAttempts = true
+	// If the attempt failed before Take, the batch is still open. A later caller must not inherit this attempt's error.
+	a.stopGrowing()
 	waits = make([]time.Duration, 0, a.count)
 	for _, c := range a.pending {
-		waits = append(waits, now-max(c.added, a.began))
+		waits = append(waits, now-max(c.addedAt, a.startedAt))
 		c.MaybeExecuted = c.MaybeExecuted || (c.inFlight && unknown)
 		c.inFlight = false
 	}
 	if err == nil {
-		a.deliver(answers)
-	} else if !isRoutine(err) && !isRefusal(err) {
+		a.settleCommands(responses)
+	} else if !needsReencoding(err) && !isRejection(err) {
 		a.lastErr = err
 	}
 	return waits
 }
 
-func (a *attempt) deliver(answers [][]byte) {
+// settleCommands gives each command that was sent its response, unless its caller has withdrawn it since.
+func (a *attempt) settleCommands(responses [][]byte) {
 	for _, span := range a.spans {
 		for i := range span.count {
 			if c := &a.commands[span.start+i]; !c.settled {
-				c.settle(answers[i], nil)
+				c.settle(responses[i], nil)
 			}
 		}
-		answers = answers[span.count:]
+		responses = responses[span.count:]
 	}
 }
 
-// AwaitCallers implements proposal.Crowd.
+// AwaitCallers implements proposal.MultiCallerGroup. It waits for the callers only if this attempt wakes them. Otherwise,
+// they may stay blocked until a later attempt, which needs the queue to go on.
 func (a *attempt) AwaitCallers() {
-	<-a.over
+	<-a.finished
 	if a.final {
-		a.asleep.Wait()
+		a.waiters.Wait()
 	}
 }

@@ -66,8 +66,8 @@ func withRig(t *testing.T, format2 bool, test func(g *rig)) {
 		if room != 0 {
 			t.Errorf("the room that is still taken: got that of %v commands, want none", room)
 		}
-		if len(g.numbers.pending) > 0 {
-			t.Errorf("the numbers that are still pending: got %v, want none", g.numbers.pending)
+		if len(g.sequences.pending) > 0 {
+			t.Errorf("the numbers that are still pending: got %v, want none", g.sequences.pending)
 		}
 		if g.open != nil {
 			t.Errorf("the batch that is still open: got %v, want none", g.open)

@@ -1,5 +1,12 @@
-// Package sender executes the commands of a Replicated exactly once. Callers only add their commands to the open batch, and wait.
-// One goroutine for each batch numbers it, proposes it, and repeats it if necessary. See typed/DESIGN.md.
+// Package sender executes the commands of a Replicated exactly once. It is the first stage of batching on the write path, which
+// raftstore/replicated_do.go describes as a whole.
+//
+// A caller only adds its commands to the open batch, and waits (sender.go). One goroutine for each batch does the rest (batch.go):
+// it proposes the batch, and retries it under the same sequence numbers until it has the responses (attempt.go). The state machine
+// recognizes a retry by those numbers, and returns its cached responses; see ../typed/DESIGN.md. The next stage is Config.Propose,
+// which puts each attempt into a proposal.Queue.
+//
+// Only this package tracks the callers of single commands. A proposal.Queue sees a whole attempt as one group.
 package sender
 
 import (
@@ -17,66 +24,74 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
-// Config connects a Sender with its node. Only the functions with a context may block: the others can run while the Sender is locked.
+// Config connects a Sender to its node. Only the functions that take a context may block, because the others can be called
+// with the Sender's lock held.
 type Config struct {
 	Machine   *typed.Machine
 	KeyLimits typed.KeyLimits
 	// HasFormat2 reports whether this node knows that the cluster has data format 2.
 	HasFormat2 func() bool
-	// CommittedIndex returns a log index that is committed.
+	// CommittedIndex returns a log index that is known to be committed, so that any later attempt gets a higher one.
 	CommittedIndex func() uint64
-	// CheckSize returns an error for an entry or a batch that the leader would refuse.
+	// CheckSize returns an error for an encoded command or batch that the leader would reject as too large.
 	CheckSize func(data []byte) error
 	// IsLeader reports whether this node is the leader. Otherwise, commands are forwarded.
 	IsLeader func() bool
-	// Propose makes one attempt, and Retry is raftstore.Retry.
+	// Propose makes one attempt to get a group into the log, and returns a result for each item that the group's Take
+	// returned.
 	Propose func(ctx context.Context, group proposal.Group, leads bool) (results [][]byte, err error)
-	Retry   func(ctx context.Context, try func() error) error
-	// OnResponse gets the log index of answers before any caller does.
+	// Retry is raftstore.Retry: it repeats try while there is no leader or the outcome is unknown.
+	Retry func(ctx context.Context, try func() error) error
+	// OnResponse is called with the log index of a batch's responses, before any caller sees them.
 	OnResponse func(index uint64)
-	// OnResponseWithoutIndex follows if the leader's release doesn't report it. Callers whose context ends don't wait for it.
+	// OnResponseWithoutIndex is called after that if the leader's release does not report the index. Callers wait for it to
+	// return, unless their contexts end.
 	OnResponseWithoutIndex func(ctx context.Context)
-	// ObserveAttempt gets the outcome of an attempt, and how long each command has waited for it.
+	// ObserveAttempt is called with the outcome of an attempt, and with how long each command has waited for it.
 	ObserveAttempt func(leads bool, err error, waits ...time.Duration)
-	// ReleaseWindow gets the room of commands that have ended.
+	// ReleaseWindow gives back the space in the proposal.Window that was passed to Add, once the commands no longer need
+	// it.
 	ReleaseWindow func(room int64)
 }
 
-// Sender is one writer. It is safe for concurrent use.
+// Sender is one client session. It is safe for concurrent use.
 type Sender struct {
-	cfg       Config
-	writer    string // identifies it in the log
-	started   time.Time
-	work      chan func() // see Work
-	switched  atomic.Bool // to data format 2
-	announced atomic.Bool // the log is believed to have the description of the types
+	cfg             Config
+	sessionID       string      // random; identifies the session in the log
+	started         time.Time   // the origin of now
+	work            chan func() // hands a batch to Run, if that is idle
+	usesFormat2     atomic.Bool // the cluster is known to have data format 2
+	schemaAnnounced atomic.Bool // the log is believed to have the schema of this node's types
 
-	mu       sync.Mutex // also guards all batches
-	open     *batch     // nil unless one accepts more commands
-	lastSize int        // how many commands the latest batch had
-	numbers  numbers
+	// mu guards the fields below, and all batches with their commands. A proposal.Queue takes it while holding its own
+	// lock, so nothing may call into a queue with mu held.
+	mu        sync.Mutex
+	open      *batch // the batch that accepts more commands, or nil
+	lastSize  int    // number of commands in the latest batch; sizes the next one's slice
+	sequences sequencer
 }
 
-// New returns a new writer.
+// New starts a client session.
 func New(cfg Config) *Sender {
-	return &Sender{cfg: cfg, writer: rand.Text(), started: time.Now(), work: make(chan func())}
+	return &Sender{cfg: cfg, sessionID: rand.Text(), started: time.Now(), work: make(chan func())}
 }
 
-// PrepareDraft adds what the cluster's data format needs to the draft of a command. Call it before Add.
+// PrepareDraft adds to the draft of a command whatever the cluster's data format needs. Call it before Add.
 func (s *Sender) PrepareDraft(draft *typed.Draft, command any) {
 	if s.usesFormat1() {
-		s.cfg.Machine.PrepareFormat1(draft, command, s.writer, s.cfg.KeyLimits)
+		s.cfg.Machine.PrepareFormat1(draft, command, s.sessionID, s.cfg.KeyLimits)
 	}
 }
 
-// SizeOf returns what a command counts towards the limits of a batch.
-func SizeOf(d *typed.Draft) proposal.Size {
-	return proposal.Size{Commands: 1, Bytes: d.Size() + proposal.MaxCommandOverhead}
+// SizeOf returns how much a command counts toward the limits of a batch.
+func SizeOf(draft *typed.Draft) proposal.Size {
+	return proposal.Size{Commands: 1, Bytes: draft.Size() + proposal.MaxCommandOverhead}
 }
 
-// Add sends commands, which are executed in order. size is theirs, and room is passed to Config.Release in the end.
-// The caller must call Wait.
-func (s *Sender) Add(drafts []typed.Draft, size proposal.Size, room int64) Ticket {
+// Add appends the commands of one call to the open batch, or to a new one if they don't fit. They are executed in order.
+// size is their total size, and space is what they occupy in the window, which the Sender passes to Config.ReleaseWindow in
+// the end. Add does not block. The caller must call Wait on the Ticket, exactly once.
+func (s *Sender) Add(drafts []typed.Draft, size proposal.Size, space int64) Ticket {
 	now := s.now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -84,17 +99,19 @@ func (s *Sender) Add(drafts []typed.Draft, size proposal.Size, room int64) Ticke
 		s.openBatch(len(drafts))
 	}
 	b := s.open
-	t := Ticket{batch: b, start: len(b.commands), end: len(b.commands) + len(drafts), room: room}
+	t := Ticket{batch: b, start: len(b.commands), end: len(b.commands) + len(drafts), space: space}
 	for i := range drafts {
-		b.commands = append(b.commands, Command{draft: drafts[i], added: now, continues: i > 0})
+		b.commands = append(b.commands, Command{draft: drafts[i], addedAt: now, sameCall: i > 0})
 	}
 	b.size = b.size.Plus(size)
-	b.room += room
+	b.space += space
 	b.callers++
-	b.asleep.Add(1)
+	b.waiters.Add(1)
 	return t
 }
 
+// openBatch replaces the open batch with an empty one, and starts its goroutine; see batch.run. The caller holds s.mu, so
+// it can add its commands before that goroutine looks at them.
 func (s *Sender) openBatch(commands int) {
 	if s.open != nil {
 		s.open.stopGrowing()
@@ -110,7 +127,8 @@ func (s *Sender) openBatch(commands int) {
 	}
 }
 
-// Run sends batches until done is closed. Those that find it busy get a goroutine of their own, which first has to grow its stack.
+// Run lends its goroutine to one batch after another, until done is closed. It is only an optimization: a batch that finds
+// Run busy gets a new goroutine, which first has to grow its stack.
 func (s *Sender) Run(done <-chan struct{}) {
 	for {
 		select {
@@ -122,36 +140,39 @@ func (s *Sender) Run(done <-chan struct{}) {
 	}
 }
 
-// usesFormat1 reports whether commands may still be sent in data format 1. Once it is false, it stays so.
+// usesFormat1 reports whether commands must still be sent in data format 1. Once it has returned false, it always does.
 func (s *Sender) usesFormat1() bool {
-	if !s.switched.Load() && s.cfg.HasFormat2() {
-		s.switched.Store(true)
+	if !s.usesFormat2.Load() && s.cfg.HasFormat2() {
+		s.usesFormat2.Store(true)
 	}
-	return !s.switched.Load()
+	return !s.usesFormat2.Load()
 }
 
+// now returns the monotonic time since the session began. It is only used to measure latencies.
 func (s *Sender) now() time.Duration { return time.Since(s.started) }
 
-// Ticket stands for the commands of one call of Add.
+// Ticket is a caller's handle on the commands of one call of Add.
 type Ticket struct {
 	batch      *batch
-	start, end int
-	room       int64
+	start, end int // positions in batch.commands, which may be reallocated while the batch grows
+	space      int64
 }
 
-// Wait returns the commands when they are settled. If ctx ends first, it withdraws those that are not.
+// Wait returns the caller's commands once they are settled. If ctx ends first, it withdraws the unsettled ones from all
+// later attempts, and gives each an error that says whether it may have been executed.
 func (t Ticket) Wait(ctx context.Context) []Command {
-	defer t.batch.asleep.Done()
+	defer t.batch.waiters.Done()
 	if await(ctx, t.batch.done) {
 		if t.batch.calls == nil {
 			return t.batch.commands[t.start:t.end]
 		}
+		// The batch was split, so this call is settled on its own.
 		await(ctx, t.batch.calls[t.start])
 	}
-	return t.leave(ctx.Err())
+	return t.withdraw(ctx.Err())
 }
 
-// await returns false if ctx ends first.
+// await waits until done is closed. It returns false if ctx ends first.
 func await(ctx context.Context, done <-chan struct{}) bool {
 	if ctx.Done() == nil { // after a select, all callers of a batch would contend for the channel's lock
 		<-done
@@ -165,11 +186,14 @@ func await(ctx context.Context, done <-chan struct{}) bool {
 	}
 }
 
-func (t Ticket) leave(why error) []Command {
+// withdraw fails the caller's unsettled commands, takes the caller out of the batch, and returns its commands. The last
+// caller to leave cancels the batch.
+func (t Ticket) withdraw(ctxErr error) []Command {
 	b, s := t.batch, t.batch.sender
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	own := b.commands[t.start:t.end]
+	// A batch that has ended has settled all commands, and releases their space itself.
 	if b.ended {
 		return own
 	}
@@ -178,52 +202,57 @@ func (t Ticket) leave(why error) []Command {
 		if c.settled {
 			continue
 		}
-		c.fail(b.reasonFor(c, why))
-		if !b.resting {
-			s.cfg.ObserveAttempt(s.cfg.IsLeader(), c.Err, s.now()-max(c.added, b.began))
+		c.fail(b.reasonFor(c, ctxErr))
+		if !b.betweenAttempts {
+			s.cfg.ObserveAttempt(s.cfg.IsLeader(), c.Err, s.now()-max(c.addedAt, b.lastAttemptAt))
 		}
 	}
-	b.room -= t.room
-	s.cfg.ReleaseWindow(t.room)
+	b.space -= t.space
+	s.cfg.ReleaseWindow(t.space)
 	b.callers--
 	if b.callers == 0 {
 		b.stopGrowing()
-		s.numbers.end(b.head.Sequence) // now, so that a lone caller's next command is not followed by this one
+		// End the range now rather than in batch.run. The caller's next command then acknowledges it, so that an abandoned
+		// attempt that is still on its way cannot be executed after that command.
+		s.sequences.end(b.head.Sequence)
 		b.cancel()
 	}
 	return own
 }
 
-// reasonFor returns what has kept a command from its answer, for a caller whose context has ended.
+// reasonFor returns the error for a command whose caller's context has ended with ctxErr. It prefers the error of the
+// latest failed attempt, which tells the caller why there was no response in time.
 func (b *batch) reasonFor(c *Command, ctxErr error) error {
 	switch {
 	case c.inFlight:
 		return ctxErr
 	case c.MaybeExecuted:
 		return cmp.Or(b.lastErr, ctxErr)
-	case errors.Is(b.lastErr, errs.ErrOutcomeUnknown): // that of another command
+	case errors.Is(b.lastErr, errs.ErrOutcomeUnknown): // c was not in that attempt
 		return errs.ErrNotAccepted
 	}
 	return cmp.Or(b.lastErr, errs.ErrNotAccepted)
 }
 
-// numbers assigns ranges of numbers to a writer's batches, and tracks the lowest one that is still pending. A range
-// ends as a whole, so an entry that arrives after its callers have given up is never executed in part.
-type numbers struct {
-	last    uint64
-	pending []uint64 // the first number of each range, in order
+// sequencer assigns a range of sequence numbers to each batch of a client session, and tracks the lowest number that may
+// still be retried. The state machine drops the cached responses below that number, and no longer executes such commands. A
+// range ends as a whole, so an entry that arrives after its callers have given up is never executed in part.
+type sequencer struct {
+	last    uint64   // the highest number assigned so far; the first is 1
+	pending []uint64 // the first number of each range that has not ended, in ascending order
 }
 
-// reserve returns the first of count new numbers, which must be passed to end, and the lowest number that is pending.
-func (n *numbers) reserve(count int) (first, lowest uint64) {
+// reserve assigns count new numbers. It returns the first of them, which must later be passed to end, and the lowest number
+// of all pending ranges.
+func (n *sequencer) reserve(count int) (first, lowest uint64) {
 	first = n.last + 1
 	n.last += uint64(count)
 	n.pending = append(n.pending, first)
 	return first, n.pending[0]
 }
 
-// end records that the commands of a range will not be proposed again.
-func (n *numbers) end(first uint64) {
+// end records that the range that begins at first will not be proposed again. It ignores a range that is not pending.
+func (n *sequencer) end(first uint64) {
 	if i, found := slices.BinarySearch(n.pending, first); found {
 		n.pending = slices.Delete(n.pending, i, i+1)
 	}

@@ -140,7 +140,7 @@ func TestAnIncompleteAnswerLeavesTheOutcomeUnknown(t *testing.T) {
 }
 
 func TestTheLowestPendingNumberIsAlwaysTheStartOfARange(t *testing.T) {
-	var n numbers
+	var n sequencer
 	reserve := func(count int, wantFirst, wantLowest uint64) {
 		t.Helper()
 		if first, lowest := n.reserve(count); first != wantFirst || lowest != wantLowest {

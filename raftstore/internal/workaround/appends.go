@@ -13,72 +13,80 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
-// After each failed append or snapshot, raft doubles a pause, up to ten seconds, and nothing can cut it short. So raft
-// is not told of failures. The transport repeats the message for as long as the follower needs it.
+// This file sends a leader's appends outside a pipeline, which is how raft serves a follower that is new or has failed.
+// pipeline.go shares prepare, limitAppend and processAck with it.
+//
+// After each failed append or snapshot, raft doubles a pause, up to ten seconds, and nothing can cut that pause short. So
+// raft is not told of failures. The transport retries the message itself for as long as the follower needs it.
 
-// maxPause is the longest pause between two attempts.
+// maxPause is the longest pause of retrySend between two attempts.
 const maxPause = 500 * time.Millisecond
 
-// fullAppend is raft's usual number of entries in a message.
-const fullAppend = 64
+// maxAppendEntries is raft's default limit on the entries in a message.
+const maxAppendEntries = 64
 
-// appendBytes is the maximum size of a log message. raft limits only the number
-// of entries, so a follower that is far behind on large ones would time out again
-// and again.
-const appendBytes = 4 << 20
+// maxAppendBytes limits the data in one append, unless it has a single entry. Raft limits only the number of entries, so a
+// follower that is far behind on large ones would time out again and again.
+const maxAppendBytes = 4 << 20
 
-// errNotLeading keeps a former leader silent. raft would go on sending heartbeats until its last append has returned.
+// errNotLeading fails the messages of a former leader. Raft would go on sending heartbeats until its last append has
+// returned, and those would keep the followers from campaigning.
 var errNotLeading = fmt.Errorf("this node no longer leads: %w", net.ErrClosed)
 
-// follower is the recipient of a leader's messages.
+// follower identifies the recipient of a leader's messages in one term.
 type follower struct {
 	id   raft.ServerID
 	addr raft.ServerAddress
 	term uint64 // the leader's
 }
 
+// isVoter reports whether srv is this follower, with a vote.
 func (f follower) isVoter(srv raft.Server) bool { return srv.ID == f.id && srv.Suffrage == raft.Voter }
 
-// AppendEntries sends a heartbeat once. It repeats an append until the follower has stored it, or asks for other entries.
+// AppendEntries implements raft.Transport. It sends a heartbeat only once. It retries any other append until the follower
+// has stored it or asks for other entries, or until this node no longer replicates to that follower.
 func (t Transport) AppendEntries(
-	id raft.ServerID, target raft.ServerAddress, q *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse,
+	id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) (err error) {
-	to := follower{id, target, q.Term}
-	if q.PrevLogEntry == 0 && len(q.Entries) == 0 {
-		return t.sendAppend(to, q, r)
+	to := follower{id, target, req.Term}
+	if req.PrevLogEntry == 0 && len(req.Entries) == 0 { // a heartbeat
+		return t.sendAppend(to, req, resp)
 	}
-	if err := t.prepare(to, q); err != nil {
+	if err := t.prepare(to, req); err != nil {
 		return err
 	}
-	t.insist(to, func() bool {
-		err = t.sendInParts(to, q, r)
-		return err == nil && !couldNotStore(q, r)
+	t.retrySend(to, func() bool {
+		err = t.sendInParts(to, req, resp)
+		return err == nil && !couldNotStore(req, resp)
 	})
 	return err
 }
 
-// couldNotStore reports whether a follower has refused entries that fit its log.
-func couldNotStore(q *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) bool {
-	return !r.Success && !r.NoRetryBackoff && r.Term == q.Term && r.LastLog >= q.PrevLogEntry
+// couldNotStore reports whether a follower has rejected entries although they fit its log, as it does if its disk fails.
+func couldNotStore(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) bool {
+	return !resp.Success && !resp.NoRetryBackoff && resp.Term == req.Term && resp.LastLog >= req.PrevLogEntry
 }
 
-// prepare completes the entries of an append that raft wants to send, and waits until the follower may have them.
-func (t Transport) prepare(to follower, q *raft.AppendEntriesRequest) (err error) {
-	for i, entry := range q.Entries {
-		if q.Entries[i], err = ResolveStub(t.cfg.Log, entry); err != nil {
+// prepare readies an append for sending. It resolves stubs, waits until the follower may have the entries, and adds more if
+// the follower is catching up.
+func (t Transport) prepare(to follower, req *raft.AppendEntriesRequest) (err error) {
+	for i, entry := range req.Entries {
+		if req.Entries[i], err = ResolveStub(t.cfg.Log, entry); err != nil {
 			return err
 		}
 	}
-	t.awaitChange(to, q)
-	t.fill(to, q)
+	t.withholdMemberChange(to, req)
+	t.fill(to, req)
 	return nil
 }
 
-// awaitChange withholds a change of members from a node that has no vote in it, until the change is committed. Otherwise, a node
-// that loses its vote could be the only one to get the entry before the leader dies. It would then neither campaign, nor vote
-// for the others, whose logs are shorter (section 4.2.2 of Ongaro's thesis). The leader needs no answer from it in order to commit.
-func (t Transport) awaitChange(to follower, q *raft.AppendEntriesRequest) {
-	for _, e := range q.Entries {
+// withholdMemberChange blocks an append that has an uncommitted change of members in which the follower has no vote.
+//
+// Otherwise, a node that loses its vote could be the only one to get the entry before the leader dies. It would then
+// neither campaign, nor vote for the others, whose logs are shorter (section 4.2.2 of Ongaro's thesis). The wait cannot
+// block the commit, because the leader needs no acknowledgement from a node without a vote.
+func (t Transport) withholdMemberChange(to follower, req *raft.AppendEntriesRequest) {
+	for _, e := range req.Entries {
 		if e.Type != raft.LogConfiguration || slices.ContainsFunc(raft.DecodeConfiguration(e.Data).Servers, to.isVoter) {
 			continue
 		}
@@ -86,105 +94,112 @@ func (t Transport) awaitChange(to follower, q *raft.AppendEntriesRequest) {
 			_, _, changed := t.node.Leadership.Watch()
 			// An entry of an earlier term may be followed by the node's promotion. One of this term is the latest, if it is not committed.
 			promoted := e.Term < to.term && t.node.IsVoter(string(to.id))
-			if promoted || e.Index <= t.commitIndex() || !t.leads(to.term) || t.node.WaitChange(context.Background(), changed) != nil {
+			maySend := promoted || e.Index <= t.commitIndex()
+			if maySend || !t.isLeaderInTerm(to.term) || t.node.WaitChange(context.Background(), changed) != nil {
 				break
 			}
 		}
 	}
 }
 
-// fill adds entries for a follower that is catching up. If commands may be large, raft may read only a few entries at a
-// time, however small they are, and each message costs the follower a sync. raft continues after the last entry in q.
-func (t Transport) fill(to follower, q *raft.AppendEntriesRequest) {
-	entries, size := q.Entries, 0
+// fill adds committed entries to an append for a follower that is catching up. If commands may be large, raft is configured
+// to read only a few entries at a time, however small they are, and each message costs the follower a sync. Raft continues
+// after the last entry in req, so it takes the added ones into account.
+func (t Transport) fill(to follower, req *raft.AppendEntriesRequest) {
+	entries, size := req.Entries, 0
 	for _, entry := range entries {
 		size += len(entry.Data)
 	}
-	for len(entries) > 0 && len(entries) < fullAppend && size < appendBytes {
+	for len(entries) > 0 && len(entries) < maxAppendEntries && size < maxAppendBytes {
 		index, next := entries[len(entries)-1].Index+1, new(raft.Log)
-		if index > q.LeaderCommitIndex || t.cfg.Log.GetLog(index, next) != nil {
+		if index > req.LeaderCommitIndex || t.cfg.Log.GetLog(index, next) != nil {
 			break
 		}
 		entries = append(entries, next)
 		size += len(next.Data)
 	}
-	if len(entries) > len(q.Entries) && t.replicatesTo(to) { // a removed node gets the log only up to its removal
-		q.Entries = entries
+	if len(entries) > len(req.Entries) && t.replicatesTo(to) { // a removed node gets the log only up to its removal
+		req.Entries = entries
 	}
 }
 
-// sendInParts sends the entries in as many messages as they need. If a message
-// after the first one fails, raft is told about the entries that arrived, and
-// runs into the failure with its next call.
-func (t Transport) sendInParts(to follower, q *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
-	all, sent := q.Entries, 0
+// sendInParts sends the entries of req in as many messages as limitAppend requires. If a message after the first one fails,
+// it shortens req to the entries that have arrived, and reports success. Raft then meets the failure with its next call.
+func (t Transport) sendInParts(to follower, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	all, sent := req.Entries, 0
 	for {
-		part, answer := *q, raft.AppendEntriesResponse{}
+		part, partResp := *req, raft.AppendEntriesResponse{}
 		part.Entries = all[sent:]
 		if sent > 0 {
 			part.PrevLogEntry, part.PrevLogTerm = all[sent-1].Index, all[sent-1].Term
 		}
 		limitAppend(&part)
-		err := t.sendAppend(to, &part, &answer)
-		if sent > 0 && (err != nil || !answer.Success) {
-			q.Entries = all[:sent]
+		err := t.sendAppend(to, &part, &partResp)
+		if sent > 0 && (err != nil || !partResp.Success) {
+			req.Entries = all[:sent]
 			return nil
 		}
-		*r = answer
+		*resp = partResp
 		if err != nil {
 			return err
 		}
-		if err := t.acknowledged(to.id, &part, r); err != nil {
+		if err := t.processAck(to.id, &part, resp); err != nil {
 			return err
 		}
 		sent += len(part.Entries)
-		if sent == len(all) || !r.Success {
+		if sent == len(all) || !resp.Success {
 			return nil
 		}
 	}
 }
 
-// limitAppend truncates the entries to what fits in one message. It also caps the commit index at the last entry
-// that the message confirms. Otherwise, raft v1.7.3 commits whatever the follower has after that entry, or
-// panics if a disk failure has left a gap there.
-func limitAppend(q *raft.AppendEntriesRequest) {
-	defer func() { q.LeaderCommitIndex = min(q.LeaderCommitIndex, q.PrevLogEntry+uint64(len(q.Entries))) }()
+// limitAppend truncates the entries of req to what fits in one message. It also caps the commit index at the last entry
+// that the message confirms. Otherwise, raft v1.7.3 commits whatever the follower has after that entry, or panics if a disk
+// failure has left a gap there.
+func limitAppend(req *raft.AppendEntriesRequest) {
+	defer func() { req.LeaderCommitIndex = min(req.LeaderCommitIndex, req.PrevLogEntry+uint64(len(req.Entries))) }()
 	size := 0
-	for i, l := range q.Entries {
-		if size += len(l.Data); size > appendBytes && i > 0 {
-			q.Entries = q.Entries[:i]
+	for i, entry := range req.Entries {
+		size += len(entry.Data)
+		if size > maxAppendBytes && i > 0 {
+			req.Entries = req.Entries[:i]
 			return
 		}
 	}
 }
 
-// sendAppend sends one message.
-func (t Transport) sendAppend(to follower, q *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
-	if !t.leads(to.term) {
+// sendAppend sends one append or heartbeat, unless this node has stopped leading. If the follower accepts it, that also
+// counts for ConfirmLeadership.
+func (t Transport) sendAppend(to follower, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if !t.isLeaderInTerm(to.term) {
 		return errNotLeading
 	}
+	// Read the round before sending, so that a message never confirms a read that arrived after it was sent.
 	round := t.confirmations.current()
-	err := t.NetworkTransport.AppendEntries(to.id, to.addr, q, r)
-	accepted := err == nil && r.Success
-	t.news.answered(to.id, q, accepted)
+	err := t.NetworkTransport.AppendEntries(to.id, to.addr, req, resp)
+	accepted := err == nil && resp.Success
+	t.notifier.observeResponse(to.id, req, accepted)
 	if accepted {
 		t.confirmations.record(to.id, confirmation{to.term, round})
 	}
 	return err
 }
 
-// acknowledged must be called before raft sees the answer to an append. After an error, raft must not take it for a success.
-func (t Transport) acknowledged(id raft.ServerID, q *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
-	if len(q.Entries) == 0 || !r.Success {
+// processAck must be called before raft sees the response to an append. It records how far the follower's log has got, and
+// waits until this node's own copy of those entries is durable. After an error, raft must not see the response as a
+// success.
+func (t Transport) processAck(id raft.ServerID, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if len(req.Entries) == 0 || !resp.Success {
 		return nil
 	}
-	last := q.Entries[len(q.Entries)-1]
+	last := req.Entries[len(req.Entries)-1]
 	t.cfg.OnAck(string(id), format.Position{Term: last.Term, Index: last.Index})
 	return t.awaitOwnCopy(last.Index)
 }
 
-// awaitOwnCopy holds back a follower's acknowledgement until this node has the entry on disk too. After an error, raft
-// must not see the acknowledgement.
+// awaitOwnCopy waits until this node's log is durable up to index, and fails if the pending write does. Raft already counts
+// the leader's copy of a pending write, so one early acknowledgement could commit an entry that is on a minority of the
+// disks.
 func (t Transport) awaitOwnCopy(index uint64) error {
 	if w := t.node.PendingWrite(); w != nil && index >= w.FirstIndex() && w.Await() != nil {
 		return errNotLeading
@@ -192,17 +207,18 @@ func (t Transport) awaitOwnCopy(index uint64) error {
 	return nil
 }
 
-// insist calls send until that returns true, or raft has no use for the answer any more.
-func (t Transport) insist(to follower, send func() (done bool)) {
+// retrySend calls send, with a backoff, until it returns true or this node no longer replicates to the follower. Meanwhile,
+// the follower is listed in t.failing.
+func (t Transport) retrySend(to follower, send func() (done bool)) {
 	backoff := retry.Exponential{Min: 10 * time.Millisecond, Max: maxPause}
 	for !send() && t.replicatesTo(to) {
-		t.noteFailure(to.id)
+		t.recordFailure(to.id)
 		t.pause(to, backoff.Next())
 	}
 	t.failing.Delete(to.id)
 }
 
-// pause ends early if the follower is reached anew, or the node stops.
+// pause sleeps for d, but returns early if the follower is reconnected or the node closes.
 func (t Transport) pause(to follower, d time.Duration) {
 	select {
 	case <-time.After(d):
@@ -211,14 +227,17 @@ func (t Transport) pause(to follower, d time.Duration) {
 	}
 }
 
+// replicatesTo reports whether this node still leads in the follower's term, and the follower is still a member at the same
+// address.
 func (t Transport) replicatesTo(f follower) bool {
 	return t.node.IsLeaderInTerm(f.term) && t.node.AddrOf(string(f.id)) == string(f.addr)
 }
 
-// failures is a series of messages to a follower that have all failed.
+// failures has the times of the first and the last in an unbroken series of failed messages to a follower.
 type failures struct{ first, last time.Time }
 
-func (t Transport) noteFailure(id raft.ServerID) {
+// recordFailure starts or extends the follower's series of failures.
+func (t Transport) recordFailure(id raft.ServerID) {
 	now := time.Now()
 	series, _ := t.failing.LoadOrStore(id, failures{now, now})
 	t.failing.Store(id, failures{series.(failures).first, now})
@@ -230,10 +249,12 @@ func (t Transport) LastSendFailed(id raft.ServerID) bool {
 	return found
 }
 
-// CannotReplicate reports whether the appends to a follower keep failing. A large one that is still moving does not fail, because
-// the timeout applies to each chunk. Nor does one reset count, since its failures all happen at the same moment.
+// CannotReplicate reports whether the appends to a follower have kept failing for at least Config.Timeout, and still do. A
+// large append that is making progress does not fail, because the timeout applies to each chunk. Nor does a single
+// connection reset count, because its failures all happen at the same moment.
 func (t Transport) CannotReplicate(id raft.ServerID) bool {
 	found, _ := t.failing.Load(id)
 	series, _ := found.(failures)
+	// The series is current unless more time has passed than one more attempt could take.
 	return series.last.Sub(series.first) >= t.cfg.Timeout && time.Since(series.last) < 2*t.cfg.Timeout+t.cfg.storeTime()
 }

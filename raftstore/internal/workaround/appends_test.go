@@ -116,7 +116,7 @@ func TestASnapshotIsRepeatedOnlyWithALaterOneAndItsOwnDescription(t *testing.T) 
 	synctest.Test(t, func(t *testing.T) {
 		trans := NewTransport(raftnode.New("leader", slog.New(slog.DiscardHandler), nil), Config{Stream: make(loopback), Timeout: time.Minute})
 		defer trans.Close()
-		trans.leads = func(uint64) bool { return true }
+		trans.isLeaderInTerm = func(uint64) bool { return true }
 		go func() {
 			rpc := <-trans.NetworkTransport.Consumer()
 			q := rpc.Command.(*raft.InstallSnapshotRequest)

@@ -11,56 +11,61 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 )
 
-// confirmations replaces raft's VerifyLeader, which counts non-voters, and answers to messages from before the call.
-// Each call here begins a round. A message belongs to the round in which it is sent, and so does its answer.
+// confirmations lets a leader prove that it still leads, for linearizable reads. It replaces raft's VerifyLeader, which
+// also counts non-voters, and responses to messages that were sent before the call.
+//
+// Each call of ConfirmLeadership begins a round. A message belongs to the round in which it is sent, and so does its
+// response. Only responses of the current round and term count.
 type confirmations struct {
-	mu       sync.Mutex
+	mu       sync.Mutex // guards round, latest and triggers
 	round    uint64
-	answered map[raft.ServerID]confirmation // the latest of each follower
-	prompts  map[follower]chan struct{}     // each wakes the goroutine that sends a follower heartbeats
-	changed  chan struct{}                  // holds a value after an answer
+	latest   map[raft.ServerID]confirmation // the newest confirmation from each follower
+	triggers map[follower]chan struct{}     // each wakes the follower's sendHeartbeats
+	changed  chan struct{}                  // holds a value after a new confirmation
 
-	// Only ConfirmLeadership uses the rest.
-	quickest []raft.Server // the majority that has answered first
-	racedAt  time.Time     // when all voters were last prompted
+	// Only ConfirmLeadership uses these fields, and its calls don't overlap.
+	fastest     []raft.Server // the majority that responded first in the latest round
+	probedAllAt time.Time     // when all voters were last sent a heartbeat
 }
 
-// raceEvery is how often all voters are prompted. In between, only the quickest majority is, which saves up to half of the
-// messages. If one of those fails just then, raft's own heartbeats complete the round.
-const raceEvery = 5 * time.Millisecond
+// probeAllInterval is how often a round sends heartbeats to all voters. The rounds in between ask only the fastest
+// majority, which saves up to half of the messages. If one of those voters fails just then, raft's own heartbeats complete
+// the round.
+const probeAllInterval = 5 * time.Millisecond
 
-// confirmation says that a follower was still in a term after a round had begun.
+// confirmation says that a follower still accepted the leader of a term after a round had begun.
 type confirmation struct{ term, round uint64 }
 
 func newConfirmations() *confirmations {
 	return &confirmations{
-		answered: make(map[raft.ServerID]confirmation), prompts: make(map[follower]chan struct{}), changed: make(chan struct{}, 1),
+		latest: make(map[raft.ServerID]confirmation), triggers: make(map[follower]chan struct{}), changed: make(chan struct{}, 1),
 	}
 }
 
-// ConfirmLeadership waits until a majority of the voters has accepted a message of this term that was sent after the
-// call began. No other node had been elected by then. It returns false if ctx or the leadership ends first. Calls must not overlap.
+// ConfirmLeadership waits until a majority of the voters has accepted a message of this term that was sent after the call
+// began. That proves that no other node had been elected when the call began. It returns false if ctx or the leadership
+// ends first. Calls must not overlap.
 func (t Transport) ConfirmLeadership(ctx context.Context, term uint64) bool {
 	gometrics.IncrCounter([]string{"raft", "verify_leader"}, 1) // as raft's VerifyLeader does
 	c := t.confirmations
 	want := confirmation{term, c.begin()}
 	voters := t.node.Voters()
-	if time.Since(c.racedAt) >= raceEvery {
-		c.quickest, c.racedAt = voters, time.Now()
+	if time.Since(c.probedAllAt) >= probeAllInterval {
+		c.fastest, c.probedAllAt = voters, time.Now()
 	}
-	for _, voter := range c.quickest {
+	for _, voter := range c.fastest {
 		if string(voter.ID) != t.node.ID {
-			t.prompt(follower{voter.ID, voter.Address, term})
+			t.triggerHeartbeat(follower{voter.ID, voter.Address, term})
 		}
 	}
 	for ; ; voters = t.node.Voters() {
 		_, _, changed := t.node.Leadership.Watch()
-		if !t.leads(term) {
+		if !t.isLeaderInTerm(term) {
 			return false
 		}
 		if confirmed := c.confirmedBy(voters, t.node.ID, want); len(confirmed) > len(voters)/2 {
-			c.quickest = confirmed
-			return t.leads(term) // already checked above; stepping down since then makes no read stale
+			c.fastest = confirmed
+			return t.isLeaderInTerm(term) // already checked above; stepping down since then makes no read stale
 		}
 		select {
 		case <-c.changed:
@@ -71,16 +76,17 @@ func (t Transport) ConfirmLeadership(ctx context.Context, term uint64) bool {
 	}
 }
 
-// prompt has a heartbeat sent after this call. Followers answer those without their disks.
-func (t Transport) prompt(to follower) {
+// triggerHeartbeat makes sure that the follower is sent a heartbeat after this call. It does not block. Followers respond
+// to heartbeats without touching their disks.
+func (t Transport) triggerHeartbeat(to follower) {
 	c := t.confirmations
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	wake := c.prompts[to]
+	wake := c.triggers[to]
 	if wake == nil {
 		wake = make(chan struct{}, 1)
-		c.prompts[to] = wake
-		t.node.Background.Go(func() { t.sendPrompts(to, wake) })
+		c.triggers[to] = wake
+		t.node.Background.Go(func() { t.sendHeartbeats(to, wake) })
 	}
 	select {
 	case wake <- struct{}{}:
@@ -88,11 +94,12 @@ func (t Transport) prompt(to follower) {
 	}
 }
 
-// sendPrompts runs for the whole term, because a goroutine for each read would spend a tenth of its time growing its stack.
-func (t Transport) sendPrompts(to follower, wake <-chan struct{}) {
-	defer t.confirmations.endPrompts(to)
+// sendHeartbeats sends the follower a heartbeat whenever wake has a value. It runs for the whole term, because a goroutine
+// for each read would spend a tenth of its time growing its stack.
+func (t Transport) sendHeartbeats(to follower, wake <-chan struct{}) {
+	defer t.confirmations.removeTrigger(to)
 	heartbeat := raft.AppendEntriesRequest{RPCHeader: t.node.Header(), Term: to.term}
-	for _, _, changed := t.node.Leadership.Watch(); t.leads(to.term); {
+	for _, _, changed := t.node.Leadership.Watch(); t.isLeaderInTerm(to.term); {
 		select {
 		case <-wake:
 			if t.sendAppend(to, &heartbeat, new(raft.AppendEntriesResponse)) != nil {
@@ -105,6 +112,7 @@ func (t Transport) sendPrompts(to follower, wake <-chan struct{}) {
 	}
 }
 
+// begin starts a new round, and returns its number.
 func (c *confirmations) begin() uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -112,36 +120,39 @@ func (c *confirmations) begin() uint64 {
 	return c.round
 }
 
+// current returns the round to which a message belongs if it is sent now.
 func (c *confirmations) current() uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.round
 }
 
-func (c *confirmations) endPrompts(to follower) {
+func (c *confirmations) removeTrigger(to follower) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.prompts, to)
+	delete(c.triggers, to)
 }
 
+// record stores a follower's confirmation, unless that follower has already confirmed a later round.
 func (c *confirmations) record(id raft.ServerID, got confirmation) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if got.round < c.answered[id].round {
+	if got.round < c.latest[id].round {
 		return
 	}
-	c.answered[id] = got
+	c.latest[id] = got
 	select {
 	case c.changed <- struct{}{}:
 	default:
 	}
 }
 
+// confirmedBy returns the voters that have given the wanted confirmation. The leader, self, counts if it is a voter.
 func (c *confirmations) confirmedBy(voters []raft.Server, self string, want confirmation) (confirmed []raft.Server) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, voter := range voters {
-		if string(voter.ID) == self || c.answered[voter.ID] == want {
+		if string(voter.ID) == self || c.latest[voter.ID] == want {
 			confirmed = append(confirmed, voter)
 		}
 	}

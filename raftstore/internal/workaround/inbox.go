@@ -15,43 +15,51 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
-// Inbox passes the other nodes' messages on to raft. raft v1.7.3 refuses entries unless the preceding one is in
-// its log or is its very last, so a follower that has just installed a snapshot refuses any message that is sent
-// twice. The leader then falls back on the snapshot, and raft installs every snapshot, even one that takes it
-// backwards. So the inbox does the consistency check for the part of a message that this node has applied.
+// Inbox stands between the network and raft's main goroutine. It corrects, rejects or adds to the other nodes' messages
+// before raft sees them. Where raft's API offers no way to change its state, the Inbox makes up a message that has the same
+// effect.
 //
-// That check only fails after RecoverPeers, which applies entries that may never have been committed. Such a node
-// then takes the leader's snapshot, even if that is at a lower index.
+// Its main job is the consistency check for the part of an append that this node has already applied. Raft v1.7.3 rejects
+// entries unless the preceding one is in its log or is its very last, so a follower that has just installed a snapshot
+// rejects any message that is sent twice. The leader then falls back on the snapshot, and raft installs every snapshot,
+// even one that takes it backward.
+//
+// Applied entries are committed, so they agree with every later leader's log, and the check passes. The exception is
+// RecoverPeers, which applies entries that may never have been committed. If its state conflicts with the leader's log,
+// such a node takes the leader's snapshot, even if that is at a lower index.
 type Inbox struct {
-	raft    *raft.Raft
-	log     *Log
-	snaps   *storage.SnapshotStore
-	trans   Transport
-	stopped <-chan struct{}
-	commits chan raft.RPC // see ObserveCommit
+	raft      *raft.Raft
+	log       *Log
+	snapshots *storage.SnapshotStore
+	transport Transport
+	stopped   <-chan struct{}
+	commits   chan raft.RPC // from ObserveCommit to Run
 
-	// base is the position of the snapshot that the node last restored. What it has applied since is committed.
+	// base is the position of the snapshot that the node last restored. Whatever it has applied since is committed, so only
+	// base can conflict with a leader's log.
 	base format.Position
-	// conflict is the term of a leader whose log disagrees with base, or 0.
-	conflict uint64
+	// conflictTerm is the term of a leader whose log disagrees with base, or 0.
+	conflictTerm uint64
 
-	steps atomic.Uint64 // grows before and after each message from another node
+	// steps is incremented before and after each message that Run handles, so it is odd while Run is busy; see shedLoad.
+	steps atomic.Uint64
 }
 
 // NewInbox returns the inbox of a node whose raft has just started from the snapshot at base.
-func NewInbox(t Transport, log *Log, snaps *storage.SnapshotStore, base format.Position) *Inbox {
+func NewInbox(t Transport, log *Log, snapshots *storage.SnapshotStore, base format.Position) *Inbox {
 	return &Inbox{
-		raft: t.node.Raft, log: log, snaps: snaps, trans: t, stopped: t.node.Stopped, base: base,
+		raft: t.node.Raft, log: log, snapshots: snapshots, transport: t, stopped: t.node.Stopped, base: base,
 		commits: make(chan raft.RPC, 1),
 	}
 }
 
-// Run delivers messages until the node stops. It refuses one that belongs to an election if objection returns an error.
+// Run delivers messages to raft, one at a time, until the node stops. It calls objection for each request for a vote, for a
+// pre-vote or to campaign, and rejects the request if that returns an error.
 func (in *Inbox) Run(objection func(command any) error) {
-	in.trans.node.Background.Go(in.shed)
+	in.transport.node.Background.Go(in.shedLoad)
 	for {
 		select {
-		case rpc := <-in.trans.NetworkTransport.Consumer():
+		case rpc := <-in.transport.NetworkTransport.Consumer():
 			in.receive(rpc, objection)
 		case rpc := <-in.commits:
 			in.receive(rpc, objection)
@@ -61,19 +69,20 @@ func (in *Inbox) Run(objection func(command any) error) {
 	}
 }
 
+// receive handles one message for Run.
 func (in *Inbox) receive(rpc raft.RPC, objection func(command any) error) {
 	in.steps.Add(1)
 	defer in.steps.Add(1)
-	switch q := rpc.Command.(type) {
+	switch req := rpc.Command.(type) {
 	case *raft.InstallSnapshotRequest:
-		data := in.trans.watched(rpc.Reader, string(q.ID))
-		r := in.Install(q, data)
-		if errors.Is(r.Error, errUnwritten) {
-			_, _ = io.Copy(io.Discard, data) // or it would be taken for the next message
+		data := in.transport.withIdleTimeout(rpc.Reader, string(req.ID))
+		resp := in.Install(req, data)
+		if errors.Is(resp.Error, errUnwritten) {
+			_, _ = io.Copy(io.Discard, data) // or the unread data would be taken for the next message
 		}
 		// After errs.ErrClosed, raft may still be reading the connection, which a response would release.
-		if !errors.Is(r.Error, errs.ErrClosed) {
-			rpc.Respond(r.Response, r.Error)
+		if !errors.Is(resp.Error, errs.ErrClosed) {
+			rpc.Respond(resp.Response, resp.Error)
 		}
 		return
 	case *raft.RequestVoteRequest, *raft.RequestPreVoteRequest, *raft.TimeoutNowRequest:
@@ -82,66 +91,73 @@ func (in *Inbox) receive(rpc raft.RPC, objection func(command any) error) {
 			return
 		}
 	}
-	switch q := rpc.Command.(type) {
+	switch req := rpc.Command.(type) {
 	case *raft.RequestVoteRequest:
-		q.ID = in.voterID(q.ID, format.Position{Term: q.LastLogTerm, Index: q.LastLogIndex})
+		req.ID = in.voterID(req.ID, format.Position{Term: req.LastLogTerm, Index: req.LastLogIndex})
 	case *raft.RequestPreVoteRequest:
-		q.ID = in.voterID(q.ID, format.Position{Term: q.LastLogTerm, Index: q.LastLogIndex})
+		req.ID = in.voterID(req.ID, format.Position{Term: req.LastLogTerm, Index: req.LastLogIndex})
 	}
 	in.deliver(rpc)
 }
 
-// Deliver delivers a message and waits for the response.
+// Deliver passes a message to raft with the same corrections as one from the network, and waits for the response.
 func (in *Inbox) Deliver(command any, data io.Reader) raft.RPCResponse {
-	return in.await(in.deliver, command, data)
+	return in.roundTrip(in.deliver, command, data)
 }
 
+// deliver waits for the pending write, corrects an append, and passes the message to raft. It responds to the message
+// itself if raft must not see it.
 func (in *Inbox) deliver(rpc raft.RPC) {
-	if !in.admits(rpc) {
+	if !in.awaitPendingWrite(rpc) {
 		return
 	}
-	if q, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
-		in.concede(q)
-		if in.conflicts(q) {
-			in.refuse(q, rpc)
+	if req, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
+		in.abandonCampaign(req)
+		if in.conflicts(req) {
+			in.rejectConflict(req, rpc)
 			return
 		}
-		in.commitFirst(q)
-		skipApplied(q, in.raft.AppliedIndex())
+		in.commitFirst(req)
+		skipApplied(req, in.raft.AppliedIndex())
 	}
-	in.pass(rpc)
+	in.passToRaft(rpc)
 }
 
-func (in *Inbox) await(send func(raft.RPC), command any, data io.Reader) raft.RPCResponse {
-	response := make(chan raft.RPCResponse, 1)
-	send(raft.RPC{Command: command, Reader: data, RespChan: response})
+// roundTrip sends a message through send, which is deliver or passToRaft, and waits for the response or until the node
+// stops.
+func (in *Inbox) roundTrip(send func(raft.RPC), command any, data io.Reader) raft.RPCResponse {
+	respChan := make(chan raft.RPCResponse, 1)
+	send(raft.RPC{Command: command, Reader: data, RespChan: respChan})
 	select {
-	case r := <-response:
-		return r
+	case resp := <-respChan:
+		return resp
 	case <-in.stopped:
 		return raft.RPCResponse{Error: errs.ErrClosed}
 	}
 }
 
-// pass hands a message to raft as it is.
-func (in *Inbox) pass(rpc raft.RPC) {
+// passToRaft hands a message to raft unchanged.
+func (in *Inbox) passToRaft(rpc raft.RPC) {
 	select {
-	case in.trans.inbox <- rpc:
+	case in.transport.inbox <- rpc:
 	case <-in.stopped:
 	}
 }
 
+// errUnwritten rejects a message because this node's pending write has failed.
 var errUnwritten = errors.New("this node has yet to write entries that it has sent as the leader; check its disk")
 
-// admits waits for the pending write. If that has failed, it refuses appends, snapshots and TimeoutNow in raft's place, and returns false.
-func (in *Inbox) admits(rpc raft.RPC) bool {
-	if in.trans.node.PendingWrite().Await() == nil {
+// awaitPendingWrite waits for the pending write, and reports whether raft may then see the message. Raft takes those
+// entries for stored, so it would acknowledge them to a later leader although they are not on the disk. If the write has
+// failed, awaitPendingWrite therefore rejects appends, snapshots and TimeoutNow in raft's place.
+func (in *Inbox) awaitPendingWrite(rpc raft.RPC) bool {
+	if in.transport.node.PendingWrite().Await() == nil {
 		return true
 	}
-	switch q := rpc.Command.(type) {
+	switch req := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
 		// raft must still learn who leads, so that the node can forward its requests.
-		in.await(in.pass, &raft.AppendEntriesRequest{RPCHeader: q.RPCHeader, Term: q.Term}, nil)
+		in.roundTrip(in.passToRaft, &raft.AppendEntriesRequest{RPCHeader: req.RPCHeader, Term: req.Term}, nil)
 	case *raft.InstallSnapshotRequest, *raft.TimeoutNowRequest:
 	default:
 		return true
@@ -150,83 +166,90 @@ func (in *Inbox) admits(rpc raft.RPC) bool {
 	return false
 }
 
-// conflicts reports whether the sender is a current leader whose log does not lead up to base.
-func (in *Inbox) conflicts(q *raft.AppendEntriesRequest) bool {
+// conflicts reports whether req comes from a current leader whose log does not lead up to base.
+func (in *Inbox) conflicts(req *raft.AppendEntriesRequest) bool {
+	// Terms never decrease along a log, so an entry before base cannot have a higher term than base.
 	differs := func(term, index uint64) bool {
-		return index < in.base.Index && term > in.base.Term || index == in.base.Index && term != in.base.Term
+		return (index < in.base.Index && term > in.base.Term) || (index == in.base.Index && term != in.base.Term)
 	}
-	found := q.Term == in.conflict || differs(q.PrevLogTerm, q.PrevLogEntry)
-	for _, e := range q.Entries {
+	found := req.Term == in.conflictTerm || differs(req.PrevLogTerm, req.PrevLogEntry)
+	for _, e := range req.Entries {
 		found = found || differs(e.Term, e.Index)
 	}
-	// The term is checked again in refuse, where raft rejects the heartbeat of a former leader.
-	return found && q.Term >= in.raft.CurrentTerm()
+	// rejectConflict checks the term again, because raft rejects the heartbeat of a former leader.
+	return found && req.Term >= in.raft.CurrentTerm()
 }
 
-// refuse tells the leader that this node has no entries at all, so that it sends its snapshot.
-func (in *Inbox) refuse(q *raft.AppendEntriesRequest, rpc raft.RPC) {
-	heartbeat := in.await(in.pass, &raft.AppendEntriesRequest{RPCHeader: q.RPCHeader, Term: q.Term}, nil)
+// rejectConflict responds to a conflicting append as if this node had no entries at all, so that the leader sends its
+// snapshot. Raft only gets a heartbeat, from which it learns the term and the leader.
+func (in *Inbox) rejectConflict(req *raft.AppendEntriesRequest, rpc raft.RPC) {
+	heartbeat := in.roundTrip(in.passToRaft, &raft.AppendEntriesRequest{RPCHeader: req.RPCHeader, Term: req.Term}, nil)
 	// conflicts has already ruled out earlier terms. A leader that was deposed since steps down at the term in the response.
-	if r, ok := heartbeat.Response.(*raft.AppendEntriesResponse); ok && r.Success { // raft has accepted the term
-		in.conflict = q.Term
-		r.Success, r.LastLog = false, 0
+	if resp, ok := heartbeat.Response.(*raft.AppendEntriesResponse); ok && resp.Success { // raft has accepted the term
+		in.conflictTerm = req.Term
+		resp.Success, resp.LastLog = false, 0
 	}
 	rpc.Respond(heartbeat.Response, heartbeat.Error)
 }
 
-// skipApplied removes from a message what this node has applied, so that raft need not look for the preceding
-// entry. It also caps the commit index as limitAppend does, because leaders before release 0.3.0 don't.
-func skipApplied(q *raft.AppendEntriesRequest, applied uint64) {
-	q.LeaderCommitIndex = min(q.LeaderCommitIndex, q.PrevLogEntry+uint64(len(q.Entries)))
-	if q.PrevLogEntry > applied {
+// skipApplied removes the entries up to applied from an append, and clears its previous entry, so that raft does not look
+// for one that may be compacted. It also caps the commit index as limitAppend does, because leaders before release 0.3.0
+// don't.
+func skipApplied(req *raft.AppendEntriesRequest, applied uint64) {
+	req.LeaderCommitIndex = min(req.LeaderCommitIndex, req.PrevLogEntry+uint64(len(req.Entries)))
+	if req.PrevLogEntry > applied {
 		return
 	}
-	for len(q.Entries) > 0 && q.Entries[0].Index <= applied {
-		q.Entries = q.Entries[1:]
+	for len(req.Entries) > 0 && req.Entries[0].Index <= applied {
+		req.Entries = req.Entries[1:]
 	}
-	q.PrevLogEntry, q.PrevLogTerm = 0, 0
+	req.PrevLogEntry, req.PrevLogTerm = 0, 0
 }
 
-// Install installs a snapshot, unless this node has the snapshot's last entry. An empty append that follows the
-// entry finds that out.
-func (in *Inbox) Install(q *raft.InstallSnapshotRequest, data io.Reader) raft.RPCResponse {
+// Install has raft install a snapshot, unless this node already has the snapshot's last entry. It finds that out with an
+// empty append that follows this entry.
+func (in *Inbox) Install(req *raft.InstallSnapshotRequest, data io.Reader) raft.RPCResponse {
 	probe := in.Deliver(&raft.AppendEntriesRequest{
-		RPCHeader: q.RPCHeader, Term: q.Term, PrevLogEntry: q.LastLogIndex, PrevLogTerm: q.LastLogTerm,
+		RPCHeader: req.RPCHeader, Term: req.Term, PrevLogEntry: req.LastLogIndex, PrevLogTerm: req.LastLogTerm,
 	}, nil)
-	r, ok := probe.Response.(*raft.AppendEntriesResponse)
+	resp, ok := probe.Response.(*raft.AppendEntriesResponse)
 	if !ok {
 		return probe
 	}
-	if r.Success || r.Term > q.Term {
+	if resp.Success || resp.Term > req.Term { // the snapshot is not needed, or is from a former leader
 		_, err := io.Copy(io.Discard, data)
-		return raft.RPCResponse{Response: &raft.InstallSnapshotResponse{RPCHeader: r.RPCHeader, Term: r.Term, Success: r.Success && err == nil}, Error: err}
+		skipped := &raft.InstallSnapshotResponse{RPCHeader: resp.RPCHeader, Term: resp.Term, Success: resp.Success && err == nil}
+		return raft.RPCResponse{Response: skipped, Error: err}
 	}
-	if in.conflict == q.Term || q.LastLogTerm < in.base.Term {
-		in.trans.node.Logger.Warn("raftstore: this node was recovered with entries that the leader lacks; taking the leader's state",
+	if in.conflictTerm == req.Term || req.LastLogTerm < in.base.Term {
+		in.transport.node.Logger.Warn("raftstore: this node was recovered with entries that the leader lacks; taking the leader's state",
 			"index", in.base.Index)
-		in.rewind(q.RPCHeader) // or a crash could leave this log behind that snapshot
-		in.snaps.ReplaceAll.Store(true)
-		defer in.snaps.ReplaceAll.Store(false)
+		// Drop the log first, or a crash could leave it behind the leader's snapshot, to which it does not belong.
+		in.rewind(req.RPCHeader)
+		in.snapshots.ReplaceAll.Store(true)
+		defer in.snapshots.ReplaceAll.Store(false)
 	}
-	response := in.Deliver(q, data)
-	if r, ok := response.Response.(*raft.InstallSnapshotResponse); ok && r.Success {
-		in.base, in.conflict = format.Position{Term: q.LastLogTerm, Index: q.LastLogIndex}, 0
-		in.rewind(q.RPCHeader) // raft has emptied its log, but still believes in the old end
+	installed := in.Deliver(req, data)
+	if resp, ok := installed.Response.(*raft.InstallSnapshotResponse); ok && resp.Success {
+		in.base, in.conflictTerm = format.Position{Term: req.LastLogTerm, Index: req.LastLogIndex}, 0
+		in.rewind(req.RPCHeader) // raft has emptied its log, but still believes in the old end
 	}
-	return response
+	return installed
 }
 
-// rewind makes raft's log end at base. Only an append can do that, so raft gets a marker to append in that place.
+// rewind makes raft's log end at base. Only an append can change where raft believes its log to end, so raft gets a marker
+// entry at that position. Log.GetLog makes the marker look like a conflict, which has raft delete any later entries, and
+// Log.StoreLogs then skips the marker itself.
 func (in *Inbox) rewind(from raft.RPCHeader) {
 	marker := &raft.Log{Index: in.base.Index, Term: in.base.Term, Type: raft.LogNoop}
 	in.log.marker.Store(marker)
 	for {
-		q := &raft.AppendEntriesRequest{RPCHeader: from, Term: in.raft.CurrentTerm(), Entries: []*raft.Log{marker}}
-		r, ok := in.await(in.pass, q, nil).Response.(*raft.AppendEntriesResponse)
+		req := &raft.AppendEntriesRequest{RPCHeader: from, Term: in.raft.CurrentTerm(), Entries: []*raft.Log{marker}}
+		resp, ok := in.roundTrip(in.passToRaft, req, nil).Response.(*raft.AppendEntriesResponse)
 		if !ok {
 			return // the node is stopping, and raft may yet append the marker
 		}
-		if r.Success {
+		if resp.Success {
 			in.log.marker.Store(nil)
 			return
 		}
@@ -236,19 +259,19 @@ func (in *Inbox) rewind(from raft.RPCHeader) {
 // RaiseTerm makes raft adopt a term, unless it has a later one. Only a message can do that, so raft gets a heartbeat without a sender.
 func (in *Inbox) RaiseTerm(term uint64) error {
 	heartbeat := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}, Term: term}
-	return in.await(in.pass, heartbeat, nil).Error
+	return in.roundTrip(in.passToRaft, heartbeat, nil).Error
 }
 
-// concede prepares a candidate for a leader's append. If it stands because of TimeoutNow, raft lets it take the winner's
-// entries, but keeps it a candidate. It then confirms no reads, and refuses to vote even after the winner has died.
-// No message ends that without a new term, so this clears raft's own flag.
-func (in *Inbox) concede(q *raft.AppendEntriesRequest) {
+// abandonCampaign makes a candidate follow the leader that has sent req. A node that campaigns because of TimeoutNow
+// accepts the winner's entries, but raft keeps it a candidate. It then confirms no reads, and refuses to vote even after
+// the winner has died. No message ends that without a new term, so abandonCampaign clears raft's private flag.
+func (in *Inbox) abandonCampaign(req *raft.AppendEntriesRequest) {
 	if in.raft.State() != raft.Candidate {
 		return
 	}
-	// raft answers only after it has raised its term, so it does not accept the leader that is handing over.
-	heartbeat := in.await(in.pass, &raft.AppendEntriesRequest{RPCHeader: q.RPCHeader, Term: q.Term}, nil)
-	if r, ok := heartbeat.Response.(*raft.AppendEntriesResponse); !ok || !r.Success {
+	// Raft responds only after it has raised its term for the campaign, so the leader that is handing over fails this test.
+	heartbeat := in.roundTrip(in.passToRaft, &raft.AppendEntriesRequest{RPCHeader: req.RPCHeader, Term: req.Term}, nil)
+	if resp, ok := heartbeat.Response.(*raft.AppendEntriesResponse); !ok || !resp.Success {
 		return
 	}
 	if flag := transferFlag(in.raft); flag != nil {
@@ -256,7 +279,8 @@ func (in *Inbox) concede(q *raft.AppendEntriesRequest) {
 	}
 }
 
-// transferFlag returns raft's private flag, or nil if this version of raft has none.
+// transferFlag returns raft's private flag for a campaign that TimeoutNow has started, or nil if this version of raft has
+// none.
 func transferFlag(r *raft.Raft) *atomic.Bool {
 	flag := reflect.ValueOf(r).Elem().FieldByName("candidateFromLeadershipTransfer")
 	if !flag.IsValid() || flag.Type() != reflect.TypeFor[atomic.Bool]() {
@@ -265,65 +289,71 @@ func transferFlag(r *raft.Raft) *atomic.Bool {
 	return (*atomic.Bool)(flag.Addr().UnsafePointer())
 }
 
-// CheckRaftInternals checks the two fields that raft's API does not promise, because a program may have chosen another version of raft.
-// For each that is missing, it says what is lost.
-func CheckRaftInternals(r *raft.Raft) (losses []string) {
+// CheckRaftInternals looks for the two private fields that the workarounds set, because a program may be built with another
+// version of raft. For each field that is missing, it describes the consequence.
+func CheckRaftInternals(r *raft.Raft) (limitations []string) {
 	if transferFlag(r) == nil {
-		losses = append(losses, "a node that has lost an election may serve no reads until its election timeout")
+		limitations = append(limitations, "a node that has lost an election may serve no reads until its election timeout")
 	}
 	if raftnode.ShutdownChOf(r.GetConfiguration()) == nil {
-		losses = append(losses, "commands may wait for a failed disk until their contexts end, and Close may take five seconds")
+		limitations = append(limitations, "commands may wait for a failed disk until their contexts end, and Close may take five seconds")
 	}
-	return losses
+	return limitations
 }
 
-// voterID returns the id that raft should see in a request for a vote. raft refuses a candidate that has no vote in this
-// node's log. If this node has missed the candidate's promotion, neither of the two could ever win. raft uses the id
-// for nothing else, so a candidate with a later log borrows that of a voter.
+// voterID returns the candidate's id as raft should see it in a request for a vote. log is the end of the candidate's log.
+//
+// Raft rejects a candidate that has no vote in this node's list of members. If this node has missed the candidate's
+// promotion, neither of the two could ever win. Raft uses the id for nothing else, so a candidate with a later log borrows
+// the id of a voter.
 func (in *Inbox) voterID(candidate []byte, log format.Position) []byte {
-	node := in.trans.node
+	node := in.transport.node
 	if voters := node.Voters(); len(voters) > 0 && node.Position().Before(log) {
 		return []byte(voters[0].ID)
 	}
 	return candidate
 }
 
-// ObserveCommit passes on a leader's word that it has committed an entry of its own term. raft gets the empty append that the
-// leader is about to send, and compares it with its log as usual. ObserveCommit does not block.
+// ObserveCommit tells raft that a leader has committed the entry at a position of its own term, so that a read need not
+// wait for the leader's next message. Raft gets the empty append that the leader is about to send, and checks it against
+// its log as usual. ObserveCommit does not block, and drops the hint if another one is waiting.
 func (in *Inbox) ObserveCommit(leader raftnode.Peer, at format.Position) {
 	if at.Term != in.raft.CurrentTerm() || at.Index <= in.raft.CommitIndex() || at.Index > in.raft.LastIndex() {
 		return
 	}
-	q := &raft.AppendEntriesRequest{
+	req := &raft.AppendEntriesRequest{
 		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.ID), Addr: []byte(leader.Addr)},
 		Term:      at.Term, PrevLogTerm: at.Term, PrevLogEntry: at.Index, LeaderCommitIndex: at.Index,
 	}
 	select {
-	case in.commits <- raft.RPC{Command: q, RespChan: make(chan raft.RPCResponse, 1)}:
+	case in.commits <- raft.RPC{Command: req, RespChan: make(chan raft.RPCResponse, 1)}:
 	default:
 	}
 }
 
-// commitFirst gives raft a message without its entries, before the whole one. raft would only read the commit index after its sync.
-func (in *Inbox) commitFirst(q *raft.AppendEntriesRequest) {
-	committed := min(q.LeaderCommitIndex, q.PrevLogEntry)
-	if len(q.Entries) == 0 || committed <= in.raft.AppliedIndex() || q.PrevLogEntry > in.raft.LastIndex() {
+// commitFirst gives raft a copy of an append without its entries, ahead of the append itself. Raft looks at the commit
+// index only after it has synced the entries, which would delay applying the earlier ones that are already committed.
+func (in *Inbox) commitFirst(req *raft.AppendEntriesRequest) {
+	committed := min(req.LeaderCommitIndex, req.PrevLogEntry)
+	if len(req.Entries) == 0 || committed <= in.raft.AppliedIndex() || req.PrevLogEntry > in.raft.LastIndex() {
 		return
 	}
-	if in.log.disk.Syncs.Expected() < RaftCommitTimeout { // such a sync is over sooner than an announcement would have come
+	if in.log.disk.Syncs.Expected() < RaftCommitTimeout { // such a sync is over before an empty append would have arrived
 		return
 	}
-	empty := *q
+	empty := *req
 	empty.Entries, empty.LeaderCommitIndex = nil, committed
-	in.pass(raft.RPC{Command: &empty, RespChan: make(chan raft.RPCResponse, 1)})
+	in.passToRaft(raft.RPC{Command: &empty, RespChan: make(chan raft.RPCResponse, 1)})
 }
 
-var errHeldUp = errors.New("this node is still busy with an earlier message; check its disk")
+// errBusy rejects a message that has waited while raft was stuck; see shedLoad.
+var errBusy = errors.New("this node is still busy with an earlier message; check its disk")
 
-// shed refuses the messages that wait while raft is held up, such as by its disk. Their senders give up and dial again,
-// but raft would keep each message, with its connection, until it has answered.
-func (in *Inbox) shed() {
-	tick := time.NewTicker(in.trans.cfg.Timeout)
+// shedLoad rejects the waiting messages whenever Run has been stuck on the same message for Config.Timeout, for example
+// because the disk hangs. Their senders give up and dial again, but raft would keep each message, with its connection,
+// until it has responded. shedLoad runs until the node stops.
+func (in *Inbox) shedLoad() {
+	tick := time.NewTicker(in.transport.cfg.Timeout)
 	defer tick.Stop()
 	for {
 		before := in.steps.Load()
@@ -333,19 +363,19 @@ func (in *Inbox) shed() {
 			return
 		}
 		for more := before%2 == 1; more && in.steps.Load() == before; {
-			more = in.refuseNext()
+			more = in.rejectNext()
 		}
 	}
 }
 
-// refuseNext returns false if no message is waiting.
-func (in *Inbox) refuseNext() bool {
+// rejectNext rejects one waiting message with errBusy. It returns false if there is none.
+func (in *Inbox) rejectNext() bool {
 	select {
-	case rpc := <-in.trans.NetworkTransport.Consumer():
-		if q, ok := rpc.Command.(*raft.InstallSnapshotRequest); ok { // or its data would be taken for the next message
-			_, _ = io.Copy(io.Discard, in.trans.watched(rpc.Reader, string(q.ID))) // after an error, the connection is closed
+	case rpc := <-in.transport.NetworkTransport.Consumer():
+		if req, ok := rpc.Command.(*raft.InstallSnapshotRequest); ok { // unread data would be taken for the next message
+			_, _ = io.Copy(io.Discard, in.transport.withIdleTimeout(rpc.Reader, string(req.ID))) // after an error, the connection is closed
 		}
-		rpc.Respond(nil, errHeldUp)
+		rpc.Respond(nil, errBusy)
 		return true
 	default:
 		return false

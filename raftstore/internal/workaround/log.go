@@ -14,41 +14,50 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 )
 
-// Log is the log as raft sees it. When raft v1.7.3 deletes the end of its log, it still believes in the old end
-// until its next append succeeds. Meanwhile it may refuse every entry, acknowledge entries after a gap, or panic.
-// So neither that deletion nor that append may fail.
+// This file is where the write path reaches the disk (raftstore/replicated_do.go describes the whole path). Raft calls
+// Log.StoreLogs for every append, on the leader and on followers. The next layer is storage.DeadlineLog, and
+// ../storage/log_layers.go lists it and those below.
+
+// Log is the log as raft sees it. It adds these things to the storage's log:
+//
+//   - A leader's append of commands becomes a pending write, so that raft replicates the entries while they are written.
+//   - Writes whose failure raft v1.7.3 mishandles are retried until they succeed; see mustStore.
+//   - Large committed entries are read as stubs, which bounds the memory of raft's queue for the state machine.
+//   - A compaction spares the entries that a follower needs after the snapshot that it is installing; see pins.
 type Log struct {
 	raft.LogStore
-	node *raftnode.Node
-	dir  *storage.Dir
-	stop func(error) // stops the node, unless it is stopping already, and ends the calling goroutine
-	news *news
-	pins *pins
+	node     *raftnode.Node
+	dir      *storage.Dir
+	stop     func(error) // stops the node, unless it is stopping already, and ends the calling goroutine
+	notifier *notifier   // shared with the Transport
+	pins     *pins       // likewise
 
-	disk   *storage.DeadlineLog        // the same as LogStore
-	writes chan *raftnode.PendingWrite // to Run
-	logOf  func(id string) format.Position
+	disk       *storage.DeadlineLog            // the embedded LogStore, with its concrete type
+	writes     chan *raftnode.PendingWrite     // from storeAsync to Run
+	positionOf func(id string) format.Position // see Config.PositionOf
 
-	lastChange atomic.Uint64 // no entry after this index changes the members
-	truncated  atomic.Bool   // raft has deleted conflicting entries and is about to append
-	// marker is an entry that seems to conflict with the log, and that is not stored; see Inbox.rewind.
+	lastMemberChange atomic.Uint64 // no entry after this index changes the members
+	truncated        atomic.Bool   // raft has deleted conflicting entries and is about to append
+	// marker is a made-up entry that seems to conflict with the log, and that is never stored; see Inbox.rewind.
 	marker atomic.Pointer[raft.Log]
 }
 
 var _ raft.MonotonicLogStore = (*Log)(nil)
 
-// NewLog wraps a node's log. stop is for the errors that raft could not handle, and must not return.
+// NewLog wraps a node's log. stop is called with errors that raft could not handle, and must not return.
 func NewLog(t Transport, disk *storage.Storage, stop func(error)) *Log {
 	l := &Log{
-		LogStore: disk.Log, node: t.node, dir: disk.Dir, stop: stop, news: t.news, pins: t.pins,
-		disk: disk.Log, writes: make(chan *raftnode.PendingWrite, 1), logOf: t.cfg.PositionOf,
+		LogStore: disk.Log, node: t.node, dir: disk.Dir, stop: stop, notifier: t.notifier, pins: t.pins,
+		disk: disk.Log, writes: make(chan *raftnode.PendingWrite, 1), positionOf: t.cfg.PositionOf,
 	}
 	last, _ := l.LastIndex() // raft reports the error
-	l.lastChange.Store(last)
+	l.lastMemberChange.Store(last)
 	return l
 }
 
-// StoreLogs appends entries. After a truncation, it retries until the disk works or the node stops.
+// StoreLogs appends entries. Raft calls it on its main goroutine, and treats the entries as durable once it returns. That
+// holds except for a pending write, for which the Transport and the Inbox keep anyone from counting this node's copy too
+// early.
 func (l *Log) StoreLogs(entries []*raft.Log) error {
 	last := entries[len(entries)-1]
 	end := format.Position{Term: last.Term, Index: last.Index}
@@ -56,6 +65,7 @@ func (l *Log) StoreLogs(entries []*raft.Log) error {
 		l.node.SetPosition(end)
 		return nil
 	}
+	// A gap is only legitimate after a snapshot, where the entries continue from what has been applied.
 	if first := entries[0].Index; first > l.applied()+1 {
 		if end, err := l.LastIndex(); err == nil && first > end+1 {
 			l.stop(fmt.Errorf("raftstore: entry %d would leave a gap in the log; restart the node", first))
@@ -64,46 +74,57 @@ func (l *Log) StoreLogs(entries []*raft.Log) error {
 	if err := l.store(entries); err != nil {
 		return err
 	}
-	if l.node.PendingWrite() == nil { // otherwise, the end of that write moves the position
+	if l.node.PendingWrite() == nil { // otherwise, PendingWrite.Finish moves the position
 		l.node.SetPosition(end)
 	}
-	l.news.appended(end.Index)
+	l.notifier.observeAppend(end.Index)
 	return nil
 }
 
 // StoreLog is StoreLogs for one entry.
 func (l *Log) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
 
-// store picks the way to write entries.
+// store writes entries in one of three ways: with retries if the write must not fail, in the background if they are this
+// leader's commands, or else directly. No entry reaches the disk before the pending write is durable, so the log on the
+// disk has no gaps.
 func (l *Log) store(entries []*raft.Log) error {
-	changesMembers := l.noteChanges(entries)
-	own := l.node.Raft.State() == raft.Leader // raft has made these entries, even if the node has stepped down
+	changesMembers := l.recordMemberChanges(entries)
+	ownEntries := l.node.Raft.State() == raft.Leader // raft has created them, even if the node has stepped down since
 	switch {
-	case l.truncated.Swap(false):
+	case l.truncated.Swap(false): // DeleteRange has already waited for the pending write
 		l.mustStore("replace the end of the log", entries)
 		return nil
-	case changesMembers && own:
-		l.storeOwnChange(entries)
+	case changesMembers && ownEntries:
+		l.storeMemberChange(entries)
 		return nil
 	}
 	if err := l.node.PendingWrite().Await(); err != nil {
 		return err
 	}
 	if view := l.node.Leadership.View(); view.State == raftnode.SteppingDown {
-		return view.Cause // which makes raft step down
+		return view.Cause // a failed append makes raft step down too
 	}
-	if own && l.mayDefer(entries) {
-		l.storeLater(entries)
+	if ownEntries && l.canStoreAsync(entries) {
+		l.storeAsync(entries)
 		return nil
 	}
 	return l.LogStore.StoreLogs(entries)
 }
 
-// raft replicates entries only after StoreLogs has returned. So a leader returns at once, and writes its commands in the
-// background. DESIGN.md explains why that is safe.
+// Raft replicates entries only after StoreLogs has returned, so a commit would take the leader's sync plus a follower's.
+// With a pending write, StoreLogs returns at once, and the two syncs overlap. A committed entry is still on a majority of
+// the disks, because of these rules (DESIGN.md has the full argument):
+//
+//   - At most one write is pending, and later appends and truncations wait for it (store, awaitDurable).
+//   - Raft sees a follower's acknowledgement only once the leader's own copy is durable (Transport.awaitOwnCopy). Every
+//     majority includes a follower, so the leader commits nothing that its own disk lacks.
+//   - Messages from a later leader wait for the write, so that leader cannot count it too early either
+//     (Inbox.awaitPendingWrite).
+//   - If the write fails or misses its deadline, the node steps down, and the write is retried (Run).
 
-// mayDefer reports whether a leader may replicate entries before it has written them.
-func (l *Log) mayDefer(entries []*raft.Log) bool {
+// canStoreAsync reports whether a leader's entries may become a pending write. Only commands may, and only if a follower is
+// needed to commit them.
+func (l *Log) canStoreAsync(entries []*raft.Log) bool {
 	size := 0
 	for _, e := range entries {
 		if kind := format.EntryKind(e); e.Type != raft.LogCommand || (kind != format.EntryCommand && kind != format.EntryProposalBatch) {
@@ -111,36 +132,40 @@ func (l *Log) mayDefer(entries []*raft.Log) bool {
 		}
 		size += len(e.Data)
 	}
-	// A log store may refuse a large entry for good. Without a cluster id, the entries cannot get their checksums in advance.
-	return size <= appendBytes && l.dir.HasCluster() && l.isDispensable(entries[0].Term)
+	// A pending write is retried forever, but a log store may never accept a large entry. And without a cluster id, the
+	// entries cannot get their checksums in advance.
+	return size <= maxAppendBytes && l.dir.HasCluster() && l.followersHaveQuorum(entries[0].Term)
 }
 
-// isDispensable reports whether the other voters that have written in this term make a majority. If a pending write does not fit
-// on the disk, its node stores nothing more, and that must not happen to one leader after another. Of two voters, the other will do.
-func (l *Log) isDispensable(term uint64) bool {
+// followersHaveQuorum reports whether the other voters that have stored an entry of this term make a majority without this
+// node. Of two voters, the other one will do. If a pending write does not fit on the disk, its node stores nothing more,
+// and that must not happen to one leader after another.
+func (l *Log) followersHaveQuorum(term uint64) bool {
 	voters, writers := l.node.Voters(), 0
 	for _, v := range voters {
-		if id := string(v.ID); id != l.node.ID && l.logOf(id).Term == term {
+		if id := string(v.ID); id != l.node.ID && l.positionOf(id).Term == term {
 			writers++
 		}
 	}
 	return writers > len(voters)/2 || (len(voters) == 2 && writers == 1)
 }
 
-// storeLater begins a pending write. The previous one must be durable.
-func (l *Log) storeLater(entries []*raft.Log) {
+// storeAsync makes entries the pending write, and hands it to Run. The previous pending write must be durable.
+func (l *Log) storeAsync(entries []*raft.Log) {
 	for _, e := range entries {
 		format.AddChecksum(e) // otherwise, the storage would add it while replication reads the entry
 	}
 	l.writes <- l.node.BeginWrite(entries)
 }
 
-// Run carries out the pending writes until the node stops.
+// Run writes each pending write to the disk, until the node stops. It retries a failed write for as long as that takes,
+// because the entries are already part of raft's log.
 func (l *Log) Run() {
 	for {
 		select {
 		case w := <-l.writes:
-			if l.dir.Retrier.Do("write entries that it has sent as the leader", func() error { return l.disk.StoreLogsBlocking(w.Entries, w.Fail) }) == nil {
+			write := func() error { return l.disk.StoreLogsBlocking(w.Entries, w.Fail) }
+			if l.dir.Retrier.Do("write entries that it has sent as the leader", write) == nil {
 				w.Finish()
 			}
 		case <-l.node.Stopped:
@@ -149,17 +174,18 @@ func (l *Log) Run() {
 	}
 }
 
-// awaitDurable waits for the pending write, however often that fails. If the node stops first, it ends the calling goroutine.
+// awaitDurable waits until the pending write is durable, however often it fails. If the node stops first, it ends the
+// calling goroutine.
 func (l *Log) awaitDurable() {
 	if !l.node.PendingWrite().AwaitDurable() {
 		l.stop(errs.ErrClosed)
 	}
 }
 
-// storeOwnChange writes a change of members on the leader. raft adopts the new members even if that write fails, and
-// later takes them for committed. So it is repeated instead, which holds raft up. The failure has made the node step down,
-// so the others elect a new leader meanwhile.
-func (l *Log) storeOwnChange(entries []*raft.Log) {
+// storeMemberChange writes the leader's own entry that changes the members. Raft adopts the new members even if that write
+// fails, and later takes them for committed. So a failed write is retried, which holds raft up. The failure has made the
+// node step down, so the others elect a new leader meanwhile.
+func (l *Log) storeMemberChange(entries []*raft.Log) {
 	if l.node.PendingWrite().Await() == nil && l.LogStore.StoreLogs(entries) == nil {
 		return
 	}
@@ -167,7 +193,8 @@ func (l *Log) storeOwnChange(entries []*raft.Log) {
 	l.mustStore("write a change of members", entries)
 }
 
-// mustStore repeats an append until it succeeds. If the node stops first, it ends the calling goroutine.
+// mustStore retries an append until it succeeds. If the node stops first, it ends the calling goroutine. what names the
+// write in log messages.
 func (l *Log) mustStore(what string, entries []*raft.Log) {
 	err := l.dir.Retrier.Do(what, func() error {
 		err := l.LogStore.StoreLogs(entries)
@@ -181,22 +208,28 @@ func (l *Log) mustStore(what string, entries []*raft.Log) {
 	}
 }
 
-// noteChanges must be called before entries are appended. It reports whether one of them changes the members.
-func (l *Log) noteChanges(entries []*raft.Log) (found bool) {
-	latest := min(l.lastChange.Load(), entries[0].Index-1) // later entries have been deleted
+// recordMemberChanges updates lastMemberChange, and reports whether one of the entries changes the members. It must be
+// called before they are appended.
+func (l *Log) recordMemberChanges(entries []*raft.Log) (found bool) {
+	latest := min(l.lastMemberChange.Load(), entries[0].Index-1) // later entries have been deleted
 	for _, e := range entries {
 		if e.Type == raft.LogConfiguration {
 			latest, found = e.Index, true
 		}
 	}
-	l.lastChange.Store(latest)
+	l.lastMemberChange.Store(latest)
 	return found
 }
 
-// MembersCommitted reports whether raft's latest list of members is known to be committed, which raft does not tell.
-func (l *Log) MembersCommitted() bool { return l.applied() >= l.lastChange.Load() }
+// MembersCommitted reports whether raft's latest list of members is known to be committed. Raft's API does not tell.
+func (l *Log) MembersCommitted() bool { return l.applied() >= l.lastMemberChange.Load() }
 
-// DeleteRange deletes entries. Except for a compaction, it retries until the disk works or the node stops.
+// DeleteRange deletes the entries from first to last. Raft calls it to compact the start of the log, to truncate a
+// conflicting end, and to empty the log after it has installed a snapshot.
+//
+// Only a compaction may fail. After a truncation, raft v1.7.3 believes in the old end of the log until its next append
+// succeeds. Meanwhile it may reject every entry, acknowledge entries after a gap, or panic. So both the deletion and that
+// append are retried until the disk works or the node stops.
 func (l *Log) DeleteRange(first, last uint64) error {
 	write := func() error { return l.LogStore.DeleteRange(first, last) }
 	if end, err := l.LastIndex(); err == nil && last < end && last <= l.applied() {
@@ -215,7 +248,7 @@ func (l *Log) DeleteRange(first, last uint64) error {
 		return write()
 	})
 	switch applied := l.applied(); {
-	case last <= applied: // a caller may be waiting for a snapshot, so this goroutine must go on
+	case last <= applied: // no conflict; a caller may be waiting for a snapshot, so this goroutine must go on
 	case err != nil:
 		l.stop(err)
 	case first > applied:
@@ -224,17 +257,18 @@ func (l *Log) DeleteRange(first, last uint64) error {
 	return err
 }
 
-// recordEnd saves how far the log has got, so that a shorter one is not mistaken for lost data after a crash.
+// recordEnd saves the current end of the log before a truncation. Other nodes may remember that position, so after a crash,
+// the shorter log would otherwise look like lost data.
 func (l *Log) recordEnd() error {
 	end := l.node.Position()
 	return l.dir.Update(func(info *storage.NodeInfo) { info.MaxTruncated = info.MaxTruncated.Max(end) })
 }
 
-// IsMonotonic tells raft to empty the log when it installs a snapshot. raft-wal refuses gaps. In bolt, an entry
-// could remain that the other nodes have replaced (https://github.com/hashicorp/raft/issues/697).
+// IsMonotonic tells raft to empty the log when it installs a snapshot. raft-wal rejects gaps, and in bolt, an entry could
+// remain that the other nodes have replaced (https://github.com/hashicorp/raft/issues/697).
 func (l *Log) IsMonotonic() bool { return true }
 
-// LastIndex includes the pending write.
+// LastIndex returns the index of the last entry, including those of the pending write.
 func (l *Log) LastIndex() (uint64, error) {
 	if w := l.node.PendingWrite(); w != nil {
 		return w.LastIndex(), nil
@@ -252,9 +286,12 @@ func (l *Log) LastPosition() (format.Position, error) {
 	return format.Position{Term: entry.Term, Index: entry.Index}, err
 }
 
+// applied returns the last index that raft has queued for the state machine. It is committed, but may not have been applied
+// yet.
 func (l *Log) applied() uint64 { return l.node.Raft.AppliedIndex() }
 
-// GetLog reads an entry, or its stub. At the marker's index, it returns one that conflicts with the marker.
+// GetLog reads an entry, from memory if it is part of the pending write. It may return a stub; see replaceWithStub. At the
+// marker's index, it returns an entry that conflicts with the marker.
 func (l *Log) GetLog(index uint64, entry *raft.Log) error {
 	if m := l.marker.Load(); m != nil && index == m.Index {
 		*entry = raft.Log{Index: index} // no entry has term 0
@@ -266,37 +303,41 @@ func (l *Log) GetLog(index uint64, entry *raft.Log) error {
 	}
 	err := l.LogStore.GetLog(index, entry)
 	if err == nil {
-		l.stub(entry)
+		l.replaceWithStub(entry)
 	}
 	return err
 }
 
-// raft reads committed entries as fast as it can, and queues about 8,000 of them for the state machine, whatever their
-// size. Making it wait would hold up its main goroutine. So it queues stubs, and each entry is read again in its turn.
+// Raft reads committed entries as fast as it can, and queues about 8,000 of them for the state machine, whatever their
+// size. Making it wait would hold up its main goroutine. So for a large entry, it gets a stub without the data, and the
+// applier reads the entry again in its turn. See "Replay" in ../../DESIGN.md.
 
 // maxQueuedData is the size up to which an entry is queued whole. It limits the data in raft's queue to about 8 MiB.
 const maxQueuedData = 1 << 10
 
-// stubMark is the extensions of a stub. No entry has this kind, so a stub is never taken for an empty command.
-var stubMark = []byte{0xff}
+// stubMagic marks a stub in raft.Log.Extensions. No real entry has this kind, so a stub is never taken for an empty
+// command.
+var stubMagic = []byte{0xff}
 
-// stub drops the data of a large command that raft may be reading for its queue: one that is committed, but not queued yet.
-// A leader may read the same entry for a follower at that moment, so Transport.prepare undoes this.
-func (l *Log) stub(entry *raft.Log) {
+// replaceWithStub drops the data of a large command that raft may be reading for its queue, which is one that is committed
+// but not queued yet. A leader may be reading the same entry for a follower instead, so Transport.prepare resolves stubs
+// before it sends anything.
+func (l *Log) replaceWithStub(entry *raft.Log) {
 	if entry.Type != raft.LogCommand || len(entry.Data) <= maxQueuedData || l.node.Raft == nil {
 		return
 	}
 	if entry.Index > l.applied() && entry.Index <= l.node.Raft.CommitIndex() {
-		entry.Data, entry.Extensions = nil, stubMark
+		entry.Data, entry.Extensions = nil, stubMagic
 	}
 }
 
-// ResolveStub returns the entry that a stub stands for, and any other entry as it is.
+// ResolveStub reads the entry that a stub stands for from log, which must be the storage's log and not a Log. It returns
+// any other entry as it is.
 func ResolveStub(log raft.LogStore, queued *raft.Log) (*raft.Log, error) {
-	if !bytes.Equal(queued.Extensions, stubMark) {
+	if !bytes.Equal(queued.Extensions, stubMagic) {
 		return queued, nil
 	}
-	entry := new(raft.Log) // raft keeps the stub until its whole batch is applied
+	entry := new(raft.Log) // not in place, because raft keeps the stub until its whole batch is applied
 	if err := log.GetLog(queued.Index, entry); err != nil {
 		return nil, err
 	}

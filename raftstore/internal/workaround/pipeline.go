@@ -8,7 +8,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// AppendEntriesPipeline opens a pipeline that buffers its responses.
+// Raft replicates to a follower that keeps up through a pipeline, in which it sends an append without waiting for the
+// previous response. This file wraps that pipeline for two reasons: to keep it from hanging, and to make it announce
+// commits promptly without keeping an idle cluster busy.
+
+// responseBuffer is how many responses a pipeline holds for raft; see pipeline.
+const responseBuffer = 256
+
+// AppendEntriesPipeline implements raft.Transport.
 func (t Transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
 	inner, err := t.NetworkTransport.AppendEntriesPipeline(id, target)
 	if err != nil {
@@ -16,65 +23,71 @@ func (t Transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAdd
 	}
 	p := &pipeline{
 		AppendPipeline: inner, transport: t, id: id, addr: target,
-		answers: make(chan raft.AppendFuture, 256), closed: make(chan struct{}),
+		responses: make(chan raft.AppendFuture, responseBuffer), closed: make(chan struct{}),
 	}
-	go p.pump()
+	go p.forwardResponses()
 	return p, nil
 }
 
-// pipeline keeps replication from hanging. When a follower rejects an append, raft v1.7.3 stops reading responses
-// but may still send one more request. With its limit of two requests in flight, that send blocks forever, and the
-// follower gets no entries until the leader changes. So responses are moved into a buffer that raft can't fill
-// before it notices.
+// pipeline wraps raft's pipeline to one follower.
+//
+// When a follower rejects an append, raft v1.7.3 stops reading responses, but may still send one more request. With its
+// limit of two requests in flight, that send blocks forever, and the follower gets no entries until the leader changes. So
+// the responses are moved into a buffer that raft cannot fill before it notices the rejection.
 type pipeline struct {
 	raft.AppendPipeline
 	transport Transport
 	id        raft.ServerID
 	addr      raft.ServerAddress
-	answers   chan raft.AppendFuture
+	responses chan raft.AppendFuture // that buffer
 	closed    chan struct{}
-	once      sync.Once
+	closeOnce sync.Once
 
-	unanswered atomic.Int32
-	told       uint64 // the latest commit index that was sent; only AppendEntries uses it
+	inFlight   atomic.Int32 // appends that were sent and have no response yet
+	sentCommit uint64       // the commit index in the latest append; only AppendEntries uses it
 }
 
-// AppendEntries returns no future for an empty append that it drops. raft only uses those from Consumer.
-func (p *pipeline) AppendEntries(q *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	if err := p.transport.prepare(follower{p.id, p.addr, q.Term}, q); err != nil {
+// AppendEntries sends an append, or holds an empty one until it is useful. It returns no future for an empty append that it
+// drops. That is safe, because raft only uses the futures from Consumer.
+func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	if err := p.transport.prepare(follower{p.id, p.addr, req.Term}, req); err != nil {
 		return nil, err
 	}
-	limitAppend(q) // raft looks at q afterwards and sends the rest next
-	needed := len(q.Entries) > 0 || p.awaitNews(q)
-	if !p.transport.leads(q.Term) { // or the commit index could be a later leader's
+	limitAppend(req) // raft looks at req afterward, and sends the rest next
+	needed := len(req.Entries) > 0 || p.holdEmptyAppend(req)
+	// Check the term after the commit index has been read, or that index could be a later leader's.
+	if !p.transport.isLeaderInTerm(req.Term) {
 		return nil, errNotLeading
 	}
 	if !needed {
 		return nil, nil
 	}
-	p.told = q.LeaderCommitIndex
-	p.unanswered.Add(1)
-	return p.AppendPipeline.AppendEntries(q, r)
+	p.sentCommit = req.LeaderCommitIndex
+	p.inFlight.Add(1)
+	return p.AppendPipeline.AppendEntries(req, resp)
 }
 
-func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.answers }
+// Consumer returns the buffered responses.
+func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.responses }
 
-func (p *pipeline) pump() {
+// forwardResponses moves responses from raft's own pipeline into the buffer, until Close. On the way, it holds back each
+// acknowledgement until this node's own copy is durable, and turns it into a rejection if that write fails.
+func (p *pipeline) forwardResponses() {
 	for {
 		select {
 		case f := <-p.AppendPipeline.Consumer():
 			if f.Error() != nil {
-				p.transport.noteFailure(p.id)
+				p.transport.recordFailure(p.id)
 			} else if f.Response().Success { // a pipeline of an earlier term may have timed out since this one began
 				p.transport.failing.Delete(p.id)
 			}
-			p.transport.news.answered(p.id, f.Request(), f.Response().Success)
-			if p.transport.acknowledged(p.id, f.Request(), f.Response()) != nil {
+			p.transport.notifier.observeResponse(p.id, f.Request(), f.Response().Success)
+			if p.transport.processAck(p.id, f.Request(), f.Response()) != nil {
 				f.Response().Success = false
 			}
-			p.unanswered.Add(-1)
+			p.inFlight.Add(-1)
 			select {
-			case p.answers <- f:
+			case p.responses <- f:
 			case <-p.closed:
 				return
 			}
@@ -84,120 +97,128 @@ func (p *pipeline) pump() {
 	}
 }
 
+// Close ends forwardResponses, and closes raft's pipeline.
 func (p *pipeline) Close() error {
-	p.once.Do(func() { close(p.closed) })
+	p.closeOnce.Do(func() { close(p.closed) })
 	return p.AppendPipeline.Close()
 }
 
-// Without new entries, raft tells a follower of a commit only in an empty append, which it repeats on a timer. That is
-// too late after a write, and most of an idle cluster's work. So raft gets its shortest timer, and the pipeline holds each
-// empty append until there is news. Entries that follow each other faster than that timer carry the news themselves.
+// Without new entries, raft tells a follower of a commit only in an empty append, which it repeats on a timer. A long timer
+// delays the followers after each write, and a short one is most of an idle cluster's work. So raft gets its shortest
+// timer, and the pipeline holds each empty append until there is a commit to announce. Entries that follow each other
+// faster than that timer carry the commit index themselves. See "How a follower learns of a commit" in DESIGN.md.
 
-// RaftCommitTimeout is raft's CommitTimeout. It offers an empty append after one to two times as long without a message.
+// RaftCommitTimeout is the value for raft's CommitTimeout. Raft offers an empty append after one to two times as long
+// without a message.
 const RaftCommitTimeout = time.Millisecond
 
-// maxRest is how much a follower's rest can add to the pause between two appends. Heartbeats are not affected.
-const maxRest = time.Second
+// maxIdlePause limits how much a follower's idle period adds to the pause between two empty appends. Heartbeats are not
+// affected.
+const maxIdlePause = time.Second
 
-// news wakes the held appends, and tracks which followers have nothing left to learn.
-type news struct {
-	// maxSilence ends the rest of a follower that has not answered for this long. Appends then keep up the leader's
-	// lease, in case the connection of the heartbeats hangs.
+// notifier wakes the held appends when the log or the commit index changes, and tracks which followers are idle. The
+// Transport and the Log share one.
+type notifier struct {
+	// maxSilence ends the idle period of a follower that has not responded for this long. Appends then keep up the leader's
+	// lease, in case the connection for heartbeats hangs.
 	maxSilence time.Duration
 
-	mu      sync.Mutex
-	end     uint64 // of the latest append to this node's log
-	resting map[raft.ServerID]rest
-	changed chan struct{} // nil if nobody waits
+	mu      sync.Mutex // guards the fields below
+	end     uint64     // last index of the latest append to this node's log; 0 after a step-down
+	idle    map[raft.ServerID]idlePeriod
+	changed chan struct{} // closed at the next change; nil if nobody waits
 }
 
-// rest is a period in which a follower knows that the whole log is committed.
-type rest struct {
+// idlePeriod is a period in which a follower knows that the whole log is committed, and so has nothing to learn.
+type idlePeriod struct {
 	since   time.Time
-	silence *time.Timer
+	silence *time.Timer // ends the period after maxSilence
 }
 
-// OnStepDown releases the held appends.
-func (t Transport) OnStepDown() { t.news.appended(0) }
+// OnStepDown releases the held appends when this node stops leading.
+func (t Transport) OnStepDown() { t.notifier.observeAppend(0) }
 
-// OnCommit tells the followers of raft's commit index.
+// OnCommit wakes the held appends, so that they carry raft's current commit index to the followers.
 func (t Transport) OnCommit() {
-	t.news.mu.Lock()
-	defer t.news.mu.Unlock()
-	t.news.wake()
+	t.notifier.mu.Lock()
+	defer t.notifier.mu.Unlock()
+	t.notifier.wakeLocked()
 }
 
-// wake makes the held appends look again. The caller holds mu.
-func (n *news) wake() {
+// wakeLocked makes the held appends check their conditions again.
+func (n *notifier) wakeLocked() {
 	if n.changed != nil {
 		close(n.changed)
 		n.changed = nil
 	}
 }
 
-// appended ends the rest of all followers.
-func (n *news) appended(end uint64) {
+// observeAppend records the new end of the log, which ends the idle period of every follower.
+func (n *notifier) observeAppend(end uint64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.end = end
-	for _, r := range n.resting {
-		r.silence.Stop()
+	for _, period := range n.idle {
+		period.silence.Stop()
 	}
-	clear(n.resting)
-	n.wake()
+	clear(n.idle)
+	n.wakeLocked()
 }
 
-// answered notes the outcome of an append or a heartbeat. A failure ends the rest, because a follower that has
-// restarted or is campaigning needs an append.
-func (n *news) answered(id raft.ServerID, q *raft.AppendEntriesRequest, success bool) {
+// observeResponse records the outcome of an append or a heartbeat. A follower becomes idle when it accepts a commit index
+// that covers the whole log. A failure ends its idle period, because a follower that has restarted or is campaigning needs
+// an append. req may be nil if success is false.
+func (n *notifier) observeResponse(id raft.ServerID, req *raft.AppendEntriesRequest, success bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	switch r, resting := n.resting[id]; {
-	case resting && !success:
-		r.silence.Stop()
-		delete(n.resting, id)
-		n.wake()
-	case resting:
-		r.silence.Reset(n.maxSilence)
-	case success && n.end > 0 && q.LeaderCommitIndex == n.end:
-		n.resting[id] = rest{time.Now(), time.AfterFunc(n.maxSilence, func() { n.answered(id, nil, false) })}
+	switch period, idle := n.idle[id]; {
+	case idle && !success:
+		period.silence.Stop()
+		delete(n.idle, id)
+		n.wakeLocked()
+	case idle:
+		period.silence.Reset(n.maxSilence)
+	case success && n.end > 0 && req.LeaderCommitIndex == n.end:
+		n.idle[id] = idlePeriod{time.Now(), time.AfterFunc(n.maxSilence, func() { n.observeResponse(id, nil, false) })}
 	}
 }
 
-// watch returns the end of the log, how long a follower had rested at some time, and a channel for the next change.
-func (n *news) watch(id raft.ServerID, at time.Time) (end uint64, rested time.Duration, changed <-chan struct{}) {
+// watch returns the end of the log, how long a follower had been idle at the given time, and a channel for the next change.
+func (n *notifier) watch(id raft.ServerID, at time.Time) (end uint64, idleFor time.Duration, changed <-chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if r, resting := n.resting[id]; resting {
-		rested = max(at.Sub(r.since), 0)
+	if period, idle := n.idle[id]; idle {
+		idleFor = max(at.Sub(period.since), 0)
 	}
 	if n.changed == nil {
 		n.changed = make(chan struct{})
 	}
-	return n.end, rested, n.changed
+	return n.end, idleFor, n.changed
 }
 
-// awaitNews holds an empty append, and keeps its commit index current. It returns false if new entries make the append needless.
-// Without news, it waits for a pause that grows with the follower's rest.
-func (p *pipeline) awaitNews(q *raft.AppendEntriesRequest) (needed bool) {
+// holdEmptyAppend blocks until an empty append has a new commit index to announce, which it stores in req, or until a pause
+// is over. The pause grows with the follower's idle period. It returns false if the append should be dropped, because new
+// entries will carry the commit index, or because this node no longer leads.
+func (p *pipeline) holdEmptyAppend(req *raft.AppendEntriesRequest) (needed bool) {
 	t, began := p.transport, time.Now()
-	pause := t.cfg.CommitTimeout * 3 / 2 // raft's average
+	pause := t.cfg.CommitTimeout * 3 / 2 // the average of raft's own randomized timer
 	for {
-		end, rested, changed := t.news.watch(p.id, began)
-		q.LeaderCommitIndex = min(t.commitIndex(), q.PrevLogEntry)
-		left := pause + min(rested, maxRest) - time.Since(began)
+		end, idleFor, changed := t.notifier.watch(p.id, began)
+		req.LeaderCommitIndex = min(t.commitIndex(), req.PrevLogEntry)
+		remaining := pause + min(idleFor, maxIdlePause) - time.Since(began)
 		switch {
-		case !t.leads(q.Term) || end > q.PrevLogEntry:
+		case !t.isLeaderInTerm(req.Term) || end > req.PrevLogEntry:
 			return false
-		case q.LeaderCommitIndex > p.told:
+		case req.LeaderCommitIndex > p.sentCommit:
 			return true
-		case left <= 0 && p.unanswered.Load() == 0:
+		case remaining <= 0 && p.inFlight.Load() == 0:
 			return true
-		case left <= 0: // raft allows two messages in flight, so this one would be in the way of the news
-			left = pause
+		case remaining <= 0:
+			// Raft allows only two messages in flight, so this one could delay the announcement of a commit.
+			remaining = pause
 		}
 		select {
-		case <-time.After(left):
+		case <-time.After(remaining):
 		case <-changed:
 		case <-t.node.Stopped:
 			return false

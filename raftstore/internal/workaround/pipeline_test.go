@@ -14,7 +14,7 @@ func TestEmptyAppendsPauseOnlyWhileAFollowerHasNothingToLearn(t *testing.T) {
 		event func(Transport)
 		sent  int64
 	}{
-		"a new entry": {func(trans Transport) { trans.news.appended(8) }, 0},
+		"a new entry": {func(trans Transport) { trans.notifier.observeAppend(8) }, 0},
 		"a rejected heartbeat": {func(trans Transport) {
 			_ = trans.AppendEntries("follower", "follower", &raft.AppendEntriesRequest{}, &raft.AppendEntriesResponse{})
 		}, 1},
@@ -22,7 +22,7 @@ func TestEmptyAppendsPauseOnlyWhileAFollowerHasNothingToLearn(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var appends atomic.Int64
 			trans, pipe := connectTo(t, func(q *raft.AppendEntriesRequest) bool { return q.PrevLogEntry > 0 && appends.Add(1) > 0 })
-			trans.news.appended(7)
+			trans.notifier.observeAppend(7)
 			offer := func() {
 				time.Sleep(RaftCommitTimeout)
 				sent, err := pipe.AppendEntries(&raft.AppendEntriesRequest{PrevLogEntry: 7}, &raft.AppendEntriesResponse{})
@@ -47,10 +47,10 @@ func TestEmptyAppendsPauseOnlyWhileAFollowerHasNothingToLearn(t *testing.T) {
 				t.Errorf("%d appends once everything is committed, want 5 to 15", got)
 			}
 			began := time.Now()
-			time.AfterFunc(maxRest/2, func() { c.event(trans) })
+			time.AfterFunc(maxIdlePause/2, func() { c.event(trans) })
 			offer()
-			if held, sent := time.Since(began), appends.Load(); held != maxRest/2 || sent != c.sent {
-				t.Errorf("%s after %v: raft waited %v and sent %d appends, want %d", name, maxRest/2, held, sent, c.sent)
+			if held, sent := time.Since(began), appends.Load(); held != maxIdlePause/2 || sent != c.sent {
+				t.Errorf("%s after %v: raft waited %v and sent %d appends, want %d", name, maxIdlePause/2, held, sent, c.sent)
 			}
 		})
 	}
@@ -60,7 +60,7 @@ func TestAHeldAppendDoesNotCarryTheCommitIndexOfALaterLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, pipe := connectTo(t, func(*raft.AppendEntriesRequest) bool { return true })
 		trans, leads := &pipe.(*pipeline).transport, true
-		trans.leads = func(uint64) bool { return leads }
+		trans.isLeaderInTerm = func(uint64) bool { return leads }
 		trans.commitIndex = func() uint64 {
 			leads = false
 			return 7

@@ -10,47 +10,55 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A follower that cannot store a snapshot says so only after it has received all of it. So large ones are repeated less often.
+// This file has three workarounds for snapshots: the Transport retries a failed installation itself (see appends.go for the
+// reason), pins keeps the log that the follower needs next, and Snapshot keeps a node's own snapshot from superseding a
+// later one.
+
+// A follower that cannot store a snapshot says so only after it has received all of it. So the pause before the next
+// attempt grows with the snapshot's size: a second for each resendBytesPerSecond, up to maxResendPause.
 const (
 	resendBytesPerSecond = 8 << 20
 	maxResendPause       = 10 * time.Second
 )
 
-// InstallSnapshot sends snapshots until the follower has this one or a later one.
+// InstallSnapshot implements raft.Transport. It retries until the follower has this snapshot or a later one, or until this
+// node no longer replicates to it.
 func (t Transport) InstallSnapshot(
-	id raft.ServerID, target raft.ServerAddress, q *raft.InstallSnapshotRequest, r *raft.InstallSnapshotResponse, data io.Reader,
+	id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader,
 ) (err error) {
-	to := follower{id, target, q.Term}
-	t.insist(to, func() bool {
+	to := follower{id, target, req.Term}
+	t.retrySend(to, func() bool {
+		// Raft's reader can be used only once. Later attempts open the latest snapshot themselves.
 		first := data
 		data = nil
 		if file, ok := first.(io.Closer); ok {
 			defer file.Close() // raft would keep it open, and its space in use, until the follower is back
 		}
 		// Reading a snapshot is expensive, so first make sure that the follower is there, and still needs it.
-		probe := raft.AppendEntriesRequest{RPCHeader: q.RPCHeader, Term: q.Term, PrevLogEntry: q.LastLogIndex, PrevLogTerm: q.LastLogTerm}
-		var answer raft.AppendEntriesResponse
-		if err = t.sendAppend(to, &probe, &answer); err != nil {
+		probe := raft.AppendEntriesRequest{RPCHeader: req.RPCHeader, Term: req.Term, PrevLogEntry: req.LastLogIndex, PrevLogTerm: req.LastLogTerm}
+		var probeResp raft.AppendEntriesResponse
+		if err = t.sendAppend(to, &probe, &probeResp); err != nil {
 			return false
 		}
-		*r = raft.InstallSnapshotResponse{RPCHeader: answer.RPCHeader, Term: answer.Term, Success: answer.Success}
-		if r.Success || r.Term > q.Term {
+		*resp = raft.InstallSnapshotResponse{RPCHeader: probeResp.RPCHeader, Term: probeResp.Term, Success: probeResp.Success}
+		if resp.Success || resp.Term > req.Term {
 			return true
 		}
 		if first == nil {
-			err = t.sendLatestSnapshot(to, *q, r)
-		} else if err = t.sendSnapshot(to, q, r, first); err != nil {
+			err = t.sendLatestSnapshot(to, *req, resp)
+		} else if err = t.sendSnapshot(to, req, resp, first); err != nil {
 			t.node.Logger.Warn("raftstore: could not send a snapshot; trying again", "member", id, "error", err)
 		}
-		return err == nil && r.Success
+		return err == nil && resp.Success
 	})
 	return err
 }
 
-// sendLatestSnapshot repeats a request whose own snapshot may have been deleted since.
-func (t Transport) sendLatestSnapshot(to follower, q raft.InstallSnapshotRequest, r *raft.InstallSnapshotResponse) error {
+// sendLatestSnapshot retries req with the latest snapshot, because the one that raft had chosen may have been deleted
+// since.
+func (t Transport) sendLatestSnapshot(to follower, req raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse) error {
 	list, err := t.cfg.Snapshots.List()
-	if len(list) == 0 || list[0].Index < q.LastLogIndex {
+	if len(list) == 0 || list[0].Index < req.LastLogIndex {
 		return errors.Join(errors.New("raftstore: the latest snapshot cannot be read"), err)
 	}
 	meta, data, err := t.cfg.Snapshots.Open(list[0].ID)
@@ -58,36 +66,40 @@ func (t Transport) sendLatestSnapshot(to follower, q raft.InstallSnapshotRequest
 		return err
 	}
 	defer data.Close()
-	q.LastLogIndex, q.LastLogTerm = meta.Index, meta.Term
-	q.Configuration, q.ConfigurationIndex = raft.EncodeConfiguration(meta.Configuration), meta.ConfigurationIndex
-	q.Size = meta.Size
-	if !t.leads(q.Term) { // the snapshot may be a later leader's
+	req.LastLogIndex, req.LastLogTerm = meta.Index, meta.Term
+	req.Configuration, req.ConfigurationIndex = raft.EncodeConfiguration(meta.Configuration), meta.ConfigurationIndex
+	req.Size = meta.Size
+	if !t.isLeaderInTerm(req.Term) { // the snapshot may be a later leader's
 		return errNotLeading
 	}
-	return t.sendSnapshot(to, &q, r, data)
+	return t.sendSnapshot(to, &req, resp, data)
 }
 
-func (t Transport) sendSnapshot(to follower, q *raft.InstallSnapshotRequest, r *raft.InstallSnapshotResponse, data io.Reader) error {
-	*r = raft.InstallSnapshotResponse{}
-	release := t.pins.pin(q.LastLogIndex)
-	err := t.NetworkTransport.InstallSnapshot(to.id, to.addr, q, r, data)
-	release(r.Success)
-	if refused := !r.Success && r.Term == q.Term; refused {
-		t.pause(to, min(time.Duration(q.Size/resendBytesPerSecond)*time.Second, maxResendPause))
+// sendSnapshot makes one attempt to install a snapshot, and pins the entries that follow it. If the follower rejects the
+// snapshot, it pauses before it returns.
+func (t Transport) sendSnapshot(to follower, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	*resp = raft.InstallSnapshotResponse{}
+	release := t.pins.pin(req.LastLogIndex)
+	err := t.NetworkTransport.InstallSnapshot(to.id, to.addr, req, resp, data)
+	release(resp.Success)
+	if refused := !resp.Success && resp.Term == req.Term; refused {
+		t.pause(to, min(time.Duration(req.Size/resendBytesPerSecond)*time.Second, maxResendPause))
 	}
 	return err
 }
 
-// pins keeps the entries that follow a snapshot while a follower installs it. raft would compact them away, so a follower
+// pins keeps the entries that follow a snapshot while a follower installs it. Raft would compact them away, so a follower
 // whose installation outlasts the leader's next snapshot would need one snapshot after another.
 type pins struct {
-	indexes sync.Map // its keys point to the last index of each such snapshot
+	indexes sync.Map // a set of *uint64, each a snapshot's last index; pointers keep equal indexes apart
 }
 
-// maxPinned keeps a follower that hangs from filling the leader's disk. raft would wait for hours if the snapshot is large.
+// maxPinned is how long an installation may keep its pin, so that a follower that hangs cannot fill the leader's disk. Raft
+// would wait for hours if the snapshot is large.
 const maxPinned = 5 * time.Minute
 
-// pin keeps the entries from index on. After an installation, they stay for as long again, so that the follower can fetch them.
+// pin protects the entries from index on until release is called. After a successful installation, they stay for as long
+// again as it took, so that the follower can fetch them.
 func (p *pins) pin(index uint64) (release func(installed bool)) {
 	began := time.Now()
 	p.indexes.Store(&index, nil)
@@ -101,7 +113,7 @@ func (p *pins) pin(index uint64) (release func(installed bool)) {
 	}
 }
 
-// limit returns how far a compaction that is meant to reach last may go.
+// limit returns the last index that a compaction may delete, if it is meant to reach last.
 func (p *pins) limit(last uint64) uint64 {
 	for index := range p.indexes.Range {
 		last = min(last, *index.(*uint64)-1)
@@ -109,11 +121,12 @@ func (p *pins) limit(last uint64) uint64 {
 	return last
 }
 
-// Snapshot is a snapshot that raft is writing while a later one may arrive.
+// Snapshot wraps a snapshot of this node's own state, which raft may still be writing when a later one arrives from the
+// leader; see AbortOrWait.
 type Snapshot struct {
 	inner    raft.FSMSnapshot
-	finished atomic.Bool   // it was persisted or overtaken
-	released chan struct{} // raft is done with it
+	finished atomic.Bool   // set by Persist or AbortOrWait, whichever comes first
+	released chan struct{} // closed when raft is done with the snapshot
 }
 
 // NewSnapshot wraps a snapshot before raft gets it.
@@ -121,29 +134,31 @@ func NewSnapshot(inner raft.FSMSnapshot) *Snapshot {
 	return &Snapshot{inner: inner, released: make(chan struct{})}
 }
 
-// Persist writes the snapshot. It fails if Overtake is called before it has finished.
+// Persist writes the snapshot. It fails if AbortOrWait is called before it has finished.
 func (s *Snapshot) Persist(sink raft.SnapshotSink) error {
 	err := s.inner.Persist(sink)
 	if !s.finished.CompareAndSwap(false, true) && err == nil {
-		err = errOvertaken
+		err = errSuperseded
 	}
 	return err
 }
 
-// Release frees the state, and lets a waiting Overtake return.
+// Release frees the state, and lets a waiting AbortOrWait return.
 func (s *Snapshot) Release() {
 	s.inner.Release()
 	s.inner = nil // the caller still references s, which would keep the state in memory
 	close(s.released)
 }
 
-var errOvertaken = errors.New("raftstore: another state was restored in the meantime")
+// errSuperseded fails a Persist that AbortOrWait has aborted.
+var errSuperseded = errors.New("raftstore: another state was restored in the meantime")
 
-// AbortOrWait works around https://github.com/hashicorp/raft/issues/248: once raft has persisted a snapshot, it
-// treats it as the latest, even if it has just restored a newer one. As the leader, it would then look for
-// log entries that are gone, and resend the same snapshot endlessly. So Overtake makes an unfinished snapshot
-// fail, or waits until raft has recorded a finished one. It returns the number of snapshots that fail, 0 or
-// 1.
+// AbortOrWait must be called when the state machine restores another snapshot. It makes an unfinished Persist fail and
+// returns 1, or waits until raft has recorded a finished one and returns 0.
+//
+// Once raft has persisted a snapshot, it treats it as the latest, even if it has just restored a newer one
+// (https://github.com/hashicorp/raft/issues/248). As the leader, it would then look for log entries that are gone, and
+// resend the same snapshot endlessly.
 func (s *Snapshot) AbortOrWait() uint64 {
 	if s.finished.CompareAndSwap(false, true) {
 		return 1

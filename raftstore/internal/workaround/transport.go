@@ -19,34 +19,36 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/telemetry"
 )
 
-// Transport is raft's network transport with the workarounds for its messages.
+// Transport wraps raft's network transport with the workarounds for outgoing messages: see appends.go, pipeline.go,
+// snapshots.go and confirm.go. Incoming messages pass through the Inbox, except for heartbeats. Copies of a Transport share
+// their state.
 type Transport struct {
 	*raft.NetworkTransport
-	node          *raftnode.Node
-	cfg           Config
-	leads         func(term uint64) bool
-	commitIndex   func() uint64
-	inbox         chan raft.RPC // see inbox.go
-	news          *news
-	confirmations *confirmations
-	pins          *pins
-	failing       *sync.Map // the failures of each follower whose messages are being repeated
+	node           *raftnode.Node
+	cfg            Config
+	isLeaderInTerm func(term uint64) bool // of node; replaced in tests
+	commitIndex    func() uint64          // of raft; likewise
+	inbox          chan raft.RPC          // from the Inbox to raft
+	notifier       *notifier
+	confirmations  *confirmations
+	pins           *pins
+	failing        *sync.Map // from raft.ServerID to failures, for each follower whose messages are failing
 }
 
 // Config connects a Transport to the rest of the node.
 type Config struct {
 	Stream          raft.StreamLayer
-	Log             raft.LogStore
+	Log             raft.LogStore // the storage's log, which has no stubs
 	Snapshots       raft.SnapshotStore
-	Timeout, Lease  time.Duration
-	CommitTimeout   time.Duration
+	Timeout, Lease  time.Duration // for each chunk of a message; the leader's lease
+	CommitTimeout   time.Duration // raftstore's Config.CommitTimeout, not raft's
 	MaxCommandBytes int
 
 	// OnAck is called whenever a follower acknowledges entries.
 	OnAck func(id string, end format.Position)
-	// PositionOf returns how far a member's log is known to have got.
+	// PositionOf returns the known end of a member's log.
 	PositionOf func(id string) format.Position
-	// Reconnected returns a channel that is closed when a member has been reached anew.
+	// Reconnected returns a channel that is closed when this node next connects to a member.
 	Reconnected func(id string) <-chan struct{}
 	// Disconnect closes the connections on which a member's raft calls this node.
 	Disconnect func(id string)
@@ -54,7 +56,7 @@ type Config struct {
 
 // storeTime is how long a follower may take to store the largest message.
 func (c Config) storeTime() time.Duration {
-	return storage.ExtraTimeout(max(appendBytes, c.MaxCommandBytes))
+	return storage.ExtraTimeout(max(maxAppendBytes, c.MaxCommandBytes))
 }
 
 // NewTransport returns a node's transport.
@@ -64,24 +66,25 @@ func NewTransport(node *raftnode.Node, cfg Config) Transport {
 		Logger: telemetry.RaftLogger(node.Logger), MsgpackUseNewTimeFormat: true,
 	})
 	return Transport{
-		NetworkTransport: inner, node: node, cfg: cfg, leads: node.IsLeaderInTerm, inbox: make(chan raft.RPC),
+		NetworkTransport: inner, node: node, cfg: cfg, isLeaderInTerm: node.IsLeaderInTerm, inbox: make(chan raft.RPC),
 		commitIndex:   func() uint64 { return node.Raft.CommitIndex() },
-		news:          &news{maxSilence: cfg.Lease / 2, resting: map[raft.ServerID]rest{}},
+		notifier:      &notifier{maxSilence: cfg.Lease / 2, idle: map[raft.ServerID]idlePeriod{}},
 		confirmations: newConfirmations(), pins: new(pins), failing: new(sync.Map),
 	}
 }
 
-// Consumer returns the messages that have passed through the Inbox.
+// Consumer implements raft.Transport. It returns the messages that have passed through the Inbox.
 func (t Transport) Consumer() <-chan raft.RPC { return t.inbox }
 
-// SetHeartbeatHandler keeps heartbeats from changing raft's term or state. raft handles them on the
-// connection's goroutine, so a leader that is about to write an entry could write it with its successor's
-// term (https://github.com/hashicorp/raft/issues/695). Other messages go through raft's main goroutine, and a
-// new leader sends one right away.
+// SetHeartbeatHandler implements raft.Transport, and rejects the heartbeats that would change raft's term or state.
+//
+// Raft handles heartbeats on the connection's goroutine, so a leader that is about to write an entry could write it with
+// its successor's term (https://github.com/hashicorp/raft/issues/695). Other messages go through raft's main goroutine, and
+// a new leader sends one right away.
 func (t Transport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	t.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
-		if q, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && !t.follows(q.Term) {
-			t.node.ObserveHeartbeat(q)
+		if req, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && !t.keepsRaftState(req.Term) {
+			t.node.ObserveHeartbeat(req)
 			rpc.Respond(nil, errs.ErrNotYetFollowing)
 			return
 		}
@@ -89,21 +92,22 @@ func (t Transport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	})
 }
 
-// follows reports whether a heartbeat of this term would leave raft's term and state as they are.
-func (t Transport) follows(term uint64) bool {
-	now := t.node.Raft.CurrentTerm()
-	return term < now || term == now && t.node.Raft.State() == raft.Follower
+// keepsRaftState reports whether a heartbeat of this term would leave raft's term and state as they are.
+func (t Transport) keepsRaftState(term uint64) bool {
+	current := t.node.Raft.CurrentTerm()
+	return term < current || (term == current && t.node.Raft.State() == raft.Follower)
 }
 
 // maxPool is how many idle connections raft keeps to each node.
 const maxPool = 3
 
-// RetryStaleConnections repeats a call until it has had a new connection. raft's idle connections break unnoticed when
-// the other node restarts, and it asks for a vote only once. A node gives the same answer to a repeated request.
+// RetryStaleConnections repeats a failed call often enough to use up raft's pool, so that the last attempt has a new
+// connection. It does not repeat a timeout. Pooled connections break unnoticed when the other node restarts, and raft asks
+// for a vote only once. Repeating is safe, because a node gives the same response to a repeated request.
 func RetryStaleConnections(call func() error) (err error) {
 	for range maxPool + 1 {
 		err = call()
-		if failure, ok := errors.AsType[net.Error](err); err == nil || ok && failure.Timeout() {
+		if failure, ok := errors.AsType[net.Error](err); err == nil || (ok && failure.Timeout()) {
 			break
 		}
 	}
@@ -112,9 +116,9 @@ func RetryStaleConnections(call func() error) (err error) {
 
 // SendTimeoutNow tells a successor to campaign at once. At worst, a repeated request costs another election.
 func (t Transport) SendTimeoutNow(p raftnode.Peer) error {
-	q := &raft.TimeoutNowRequest{RPCHeader: t.node.Header()}
+	req := &raft.TimeoutNowRequest{RPCHeader: t.node.Header()}
 	err := RetryStaleConnections(func() error {
-		return t.TimeoutNow(raft.ServerID(p.ID), raft.ServerAddress(p.Addr), q, new(raft.TimeoutNowResponse))
+		return t.TimeoutNow(raft.ServerID(p.ID), raft.ServerAddress(p.Addr), req, new(raft.TimeoutNowResponse))
 	})
 	if err != nil {
 		return fmt.Errorf("failed to make TimeoutNow RPC to %s: %w", p.ID, err)
@@ -122,32 +126,39 @@ func (t Transport) SendTimeoutNow(p raftnode.Peer) error {
 	return nil
 }
 
-// chunkedConn wraps a raft connection. raft sets one deadline for a whole call, regardless of its size;
-// chunkedConn applies the timeout to each chunk of the request instead, and then to the response.
+// chunkedConn wraps a connection that raft has dialed. Raft sets one deadline for a whole call, regardless of its size, so
+// a large message on a slow link could never arrive. chunkedConn applies the timeout to each chunk of the request instead,
+// and then to the response.
 type chunkedConn struct {
 	net.Conn
-	limit, store time.Duration // timeout per chunk; extra time for the response, to store the largest request
-	wait         atomic.Int64  // timeout for the response: raft's, plus store
+	chunkTimeout, storeTime time.Duration // storeTime is the receiver's extra time for storing the request
+	responseTimeout         atomic.Int64  // a time.Duration: raft's timeout plus storeTime
 }
 
-func (c *chunkedConn) Write(p []byte) (int, error) { return network.WriteInChunks(c.Conn, p, c.limit) }
+// Write gives each chunk of p its own deadline.
+func (c *chunkedConn) Write(p []byte) (int, error) {
+	return network.WriteInChunks(c.Conn, p, c.chunkTimeout)
+}
 
+// Read gives each call its own deadline.
 func (c *chunkedConn) Read(p []byte) (int, error) {
-	c.Conn.SetReadDeadline(time.Now().Add(time.Duration(c.wait.Load())))
+	c.Conn.SetReadDeadline(time.Now().Add(time.Duration(c.responseTimeout.Load())))
 	return c.Conn.Read(p)
 }
 
 func (c *chunkedConn) SetDeadline(t time.Time) error    { return c.SetReadDeadline(t) }
 func (c *chunkedConn) SetWriteDeadline(time.Time) error { return nil }
+
+// SetReadDeadline turns raft's deadline into a timeout, which starts anew with each Read.
 func (c *chunkedConn) SetReadDeadline(t time.Time) error {
-	c.wait.Store(int64(time.Until(t) + c.store))
+	c.responseTimeout.Store(int64(time.Until(t) + c.storeTime))
 	return nil
 }
 
 // chunkedStream makes each connection that raft dials a chunkedConn.
 type chunkedStream struct {
 	raft.StreamLayer
-	store time.Duration
+	storeTime time.Duration
 }
 
 func (s chunkedStream) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
@@ -155,22 +166,23 @@ func (s chunkedStream) Dial(addr raft.ServerAddress, timeout time.Duration) (net
 	if err != nil {
 		return nil, err
 	}
-	return &chunkedConn{Conn: conn, limit: timeout, store: s.store}, nil
+	return &chunkedConn{Conn: conn, chunkTimeout: timeout, storeTime: s.storeTime}, nil
 }
 
-// watched returns a reader for an incoming snapshot that fails if its sender falls silent. raft reads it without a
-// deadline, and can neither vote nor follow another leader meanwhile.
-func (t Transport) watched(data io.Reader, from string) io.Reader {
-	return watchedReader{data, t.cfg.Timeout, func() { t.cfg.Disconnect(from) }}
+// withIdleTimeout wraps the data of an incoming snapshot, so that reading fails if the sender falls silent. Raft reads a
+// snapshot without a deadline, and can neither vote nor follow another leader meanwhile.
+func (t Transport) withIdleTimeout(data io.Reader, from string) io.Reader {
+	return idleTimeoutReader{data, t.cfg.Timeout, func() { t.cfg.Disconnect(from) }}
 }
 
-type watchedReader struct {
+// idleTimeoutReader calls disconnect if a Read takes longer than timeout. Closing the connection then ends that Read.
+type idleTimeoutReader struct {
 	io.Reader
-	limit  time.Duration
-	hangUp func()
+	timeout    time.Duration
+	disconnect func()
 }
 
-func (r watchedReader) Read(p []byte) (int, error) {
-	defer time.AfterFunc(r.limit, r.hangUp).Stop()
+func (r idleTimeoutReader) Read(p []byte) (int, error) {
+	defer time.AfterFunc(r.timeout, r.disconnect).Stop()
 	return r.Reader.Read(p)
 }

@@ -46,7 +46,7 @@ func connectTo(t *testing.T, follower func(*raft.AppendEntriesRequest) bool) (Tr
 		Log: raft.NewInmemStore(), Stream: make(loopback), Timeout: time.Minute, Lease: time.Minute, CommitTimeout: 10 * time.Millisecond,
 		OnAck: func(string, format.Position) {},
 	})
-	trans.leads = func(uint64) bool { return true }
+	trans.isLeaderInTerm = func(uint64) bool { return true }
 	trans.commitIndex = func() uint64 { return 0 }
 	t.Cleanup(func() { trans.CloseStreams(); trans.Close() })
 	go func() {
@@ -88,7 +88,7 @@ func TestLargeAppendsAreSplit(t *testing.T) {
 		return true
 	})
 	q := &raft.AppendEntriesRequest{LeaderCommitIndex: 9}
-	for i, size := range []int{appendBytes - 1, 1, 1, appendBytes + 1} {
+	for i, size := range []int{maxAppendBytes - 1, 1, 1, maxAppendBytes + 1} {
 		q.Entries = append(q.Entries, &raft.Log{Index: uint64(i + 1), Term: 1, Data: make([]byte, size)})
 	}
 	want := []message{{0, 2, 2}, {2, 1, 3}, {3, 1, 4}}
@@ -110,7 +110,7 @@ func TestLargeAppendsAreSplit(t *testing.T) {
 }
 
 func TestRaftIsToldOnlyOfThePartsThatAFollowerHasStored(t *testing.T) {
-	large := make([]byte, appendBytes)
+	large := make([]byte, maxAppendBytes)
 	for parts := range uint64(2) {
 		trans, _ := connectTo(t, func(q *raft.AppendEntriesRequest) bool { return q.PrevLogEntry != parts })
 		var stored uint64
@@ -130,7 +130,7 @@ func TestRaftIsToldOnlyOfThePartsThatAFollowerHasStored(t *testing.T) {
 // Its log and its snapshots may already be those of its successor.
 func TestAFormerLeaderSendsNothing(t *testing.T) {
 	trans, _ := connectTo(t, func(*raft.AppendEntriesRequest) bool { return true })
-	trans.leads = func(uint64) bool { return false }
+	trans.isLeaderInTerm = func(uint64) bool { return false }
 	trans.cfg.Snapshots = snapshotAt(t, 5)
 	pipe, err := trans.AppendEntriesPipeline("follower", "follower")
 	if err != nil {
@@ -183,7 +183,7 @@ func TestAFollowerNeverGetsAStub(t *testing.T) {
 			t.Fatal(err)
 		}
 		withStub := func() *raft.AppendEntriesRequest {
-			return &raft.AppendEntriesRequest{Entries: []*raft.Log{{Index: 1, Extensions: stubMark}}}
+			return &raft.AppendEntriesRequest{Entries: []*raft.Log{{Index: 1, Extensions: stubMagic}}}
 		}
 		_, err := pipe.AppendEntries(withStub(), new(raft.AppendEntriesResponse))
 		if err = errors.Join(err, trans.AppendEntries("follower", "follower", withStub(), new(raft.AppendEntriesResponse))); err != nil {
