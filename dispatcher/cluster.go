@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
@@ -137,4 +138,19 @@ func (s *Service) Leader() string {
 		return ""
 	}
 	return m.ID
+}
+
+// clockTolerance is how far a node's clock may differ from another one without a warning.
+const clockTolerance = 10 * time.Second
+
+// wrongClock returns a warning if a node's clock is too far from the other node's, or "".
+func wrongClock(ahead time.Duration, other string) string {
+	if ahead.Abs() <= clockTolerance {
+		return ""
+	}
+	way := "ahead of"
+	if ahead < 0 {
+		way = "behind"
+	}
+	return fmt.Sprintf("its clock is %s %s that of %s; check NTP on both, or schedules may be late", ahead.Abs().Round(time.Second), way, other)
 }

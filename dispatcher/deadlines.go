@@ -50,38 +50,3 @@ func (l *Leader) expireDue(ctx context.Context, w *framework.Writer) (time.Durat
 		}
 	}
 }
-
-// unchangedSinceRestore reports whether a driver comes from a backup, and has neither been launched nor ended since the restore.
-func unchangedSinceRestore(d *fsm.Driver) bool {
-	if d.State.Active() {
-		return d.Current().Restored
-	}
-	return d.Unconfirmed && !d.State.Terminal()
-}
-
-// awaitChange waits for a change after seen that matches concerns, or until wait has elapsed.
-func awaitChange(ctx context.Context, feed *fsm.Feed, seen uint64, wait time.Duration, concerns func(*fsm.Change) bool) {
-	timer := time.NewTimer(wait)
-	defer timer.Stop()
-	var buffer []fsm.Change
-	for {
-		changes, lost, wake := feed.SinceInto(buffer, seen, 0)
-		buffer = changes
-		if lost {
-			return
-		}
-		for i := range changes {
-			if concerns(&changes[i]) {
-				return
-			}
-		}
-		seen += uint64(len(changes))
-		select {
-		case <-wake:
-		case <-timer.C:
-			return
-		case <-ctx.Done():
-			return
-		}
-	}
-}

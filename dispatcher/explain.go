@@ -7,17 +7,19 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/internal/driverplan"
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/internal/schedulequery"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/placement"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
-	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 const (
@@ -221,121 +223,169 @@ func (e *explainer) notOffered(d *fsm.Driver, n driverplan.Need, p api.Placement
 		p.Fits, p.Agents)
 }
 
-// Waiting explains what a driver waits for, or returns nil if it is not waiting. A running driver may
-// wait for its first executor from the nodes. It asks the leader and takes a second at most.
-func (s *Service) Waiting(ctx context.Context, d *fsm.Driver) *api.Placement {
-	switch d.State {
-	case fsm.DriverQueued, fsm.DriverRetrying:
-		p := s.placement(ctx, explainRequest{Driver: d.ID})
-		return &p
-	case fsm.DriverRunning:
-		app := withoutExecutor(s.state.View(), d.Current())
-		if app == "" {
-			return nil
+// whyReplacing says what a driver that is fsm.Driver.Replacing waits for.
+func whyReplacing(v *fsm.View, d *fsm.Driver) string {
+	old := v.Predecessors(d)
+	if len(old) == 0 { // the view is newer than d
+		return "the drivers that it replaces have just ended"
+	}
+	why := fmt.Sprintf("it replaces %s, which has not ended yet", old[0].ID)
+	if st := old[0].LastStatus(); st != nil && fsm.TaskState(st.State) == fsm.TaskUnreachable {
+		why += " and whose agent is unreachable"
+	}
+	if len(old) > 1 {
+		why += ", and " + wording.Count(float64(len(old)-1), "other driver")
+	}
+	return why
+}
+
+// whyHeld says what a run that is fsm.Run.Held waits for.
+func whyHeld(v *fsm.View, d *fsm.Driver) string {
+	if d.Run.Uncertain {
+		return "it may have run after the restored backup was made, so it continues only if Mesos still has it"
+	}
+	if s, found := v.Schedule(d.Run.Schedule); found {
+		if s.HoldsBackfill() && d.Run.Kind == fsm.RunBackfill {
+			return fmt.Sprintf("its backfill is on hold until schedule %s is resumed", s.Name)
 		}
-		p := s.WaitingApp(ctx, app)
-		if p != nil {
-			p.Reason = "no executor yet: " + p.Reason
-		}
-		return p
-	}
-	return nil
-}
-
-// withoutExecutor returns the id of an attempt's latest application if it has no executor, or "".
-func withoutExecutor(v *fsm.View, attempt *fsm.Attempt) (id string) {
-	for _, a := range query.Applications(v, attempt) {
-		if !a.Stopped && len(a.AgentExecutors) == 0 {
-			id = a.ID
-		}
-	}
-	v.Live(id, func(*fsm.Executor) bool {
-		id = ""
-		return false
-	})
-	return id
-}
-
-// Reasons returns what each of these drivers is waiting for, if the leader responds within a second.
-// Without ids, it covers the queued drivers that no known agent could ever run.
-func (s *Service) Reasons(ctx context.Context, ids []string) (reasons map[string]string) {
-	if s.ask(ctx, explainRequest{Drivers: ids, Impossible: len(ids) == 0}, &reasons) != nil { // an older leader cannot answer
-		return nil
-	}
-	return reasons
-}
-
-// WaitingApp explains why an application gets no more executors, or returns nil if it wants none.
-// It asks the leader and takes a second at most.
-func (s *Service) WaitingApp(ctx context.Context, id string) *api.Placement {
-	p := s.placement(ctx, explainRequest{App: id})
-	if p.Reason == "" {
-		return nil
-	}
-	return &p
-}
-
-// placement asks the leader for a placement. If that fails, the error becomes the reason.
-func (s *Service) placement(ctx context.Context, q explainRequest) api.Placement {
-	var p api.Placement
-	if err := s.ask(ctx, q, &p); err != nil {
-		p.Reason = "unknown, because the leader does not answer: " + err.Error()
-		if errors.Is(err, raftstore.ErrNoLeader) {
-			p.Reason = "no leader is known, and only a leader launches drivers"
-			if why := s.log.Status().Waiting; why != "" {
-				p.Reason += ": " + why
+		for _, other := range schedulequery.Runs(v, s) {
+			if !other.State.Terminal() && !other.Run.Held {
+				return fmt.Sprintf("run %s has not ended, and the overlap rule of its schedule is %s", other.ID, s.Overlap)
 			}
 		}
+	}
+	return "other runs of schedule " + d.Run.Schedule + " go first"
+}
+
+// redactPlacement redacts an explanation, which quotes the driver's constraints and role.
+func (s *Service) redactPlacement(d *fsm.Driver, p api.Placement) api.Placement {
+	p.Reason, p.HeldBack = s.redact(d.Spec, p.Reason), slices.Clone(p.HeldBack)
+	for i := range p.HeldBack {
+		p.HeldBack[i].Needs = s.redact(d.Spec, p.HeldBack[i].Needs)
 	}
 	return p
 }
 
-func (s *Service) ask(ctx context.Context, q explainRequest, answer any) error {
-	ctx, cancel := context.WithTimeout(ctx, askLimit)
-	defer cancel()
-	data, err := json.Marshal(q)
-	if err != nil {
-		return err
+// queueScanLimit is how much of the queue is searched for drivers that could never be launched.
+const queueScanLimit = 2000
+
+// impossible returns the drivers in the queue that no known agent could ever run or that are larger than
+// a limit, and why. Only a subscribed leader knows any.
+func (l *Leader) impossible(ctx context.Context) map[string]string {
+	if !l.engine.Status().Subscribed {
+		return nil
 	}
-	if data, err = s.log.Ask(ctx, data); err != nil {
-		return err
-	}
-	return json.Unmarshal(data, answer)
+	found := make(map[string]string)
+	known, now := l.answers.About(l.board.Agents()), l.svc.cfg.LogTime()
+	l.findImpossible(known, func(d *fsm.Driver, need *placement.Need, tooLarge string) bool {
+		if found[d.ID] = tooLarge; tooLarge == "" {
+			found[d.ID] = l.svc.redact(d.Spec, known.Explain(onAgent(need), planner.Hold{}, now).Reason)
+		}
+		return ctx.Err() == nil
+	})
+	return found
 }
 
-// MesosProblem asks the leader why it is not subscribed to Mesos, which takes a second at most. It
-// returns "" if that is unknown.
-func (s *Service) MesosProblem(ctx context.Context) (why string) {
-	_ = s.ask(ctx, explainRequest{Mesos: true}, &why) // an older leader cannot answer
-	return why
+// countImpossible counts the same drivers, which is much cheaper than explaining them.
+func (l *Leader) countImpossible() (n int) {
+	if l.engine.Status().Subscribed {
+		l.findImpossible(l.answers.About(l.board.Agents()), func(*fsm.Driver, *placement.Need, string) bool {
+			n++
+			return true
+		})
+	}
+	return n
 }
 
-// DryRun checks a submission and returns what would happen to it. It returns the same errors as
-// Submit, except those about a full queue.
-func (s *Service) DryRun(ctx context.Context, sub launch.Submission) (api.DryRun, error) {
-	return s.DryRunAs(ctx, sub, "")
+// findImpossible visits those drivers until visit returns false. tooLarge is "" if no agent could run the driver.
+func (l *Leader) findImpossible(known *driverplan.Agents, visit func(d *fsm.Driver, need *placement.Need, tooLarge string) bool) {
+	v := l.svc.state.View()
+	for _, d := range sampleOfQueue(v) {
+		need, err := l.needs.of(d)
+		if err != nil {
+			continue // it will be rejected
+		}
+		never, tooLarge := known.Never(onAgent(need)), ""
+		if !never && v.HasQuotas() {
+			tooLarge = need.TooLarge(v, d)
+		}
+		if (never || tooLarge != "") && !visit(d, need, tooLarge) {
+			return
+		}
+	}
 }
 
-// DryRunAs is like DryRun, but also applies the limit of the user who would submit.
-func (s *Service) DryRunAs(ctx context.Context, sub launch.Submission, user string) (api.DryRun, error) {
-	d, warnings, err := launch.Describe(s.cfg.Launch, sub)
-	if err != nil {
-		return api.DryRun{}, err
+// sampleOfQueue returns the first queued drivers of each group in turns, so that a long paused queue doesn't
+// hide the others.
+func sampleOfQueue(v *fsm.View) (sample []*fsm.Driver) {
+	var next []*fsm.Driver
+	v.Groups(func(first *fsm.Driver, _ int) bool {
+		next = append(next, first)
+		return len(next) < queueScanLimit
+	})
+	for len(next) > 0 && len(sample) < queueScanLimit {
+		sample = append(sample, next...)
+		for i, d := range next {
+			next[i] = v.NextInGroup(d)
+		}
+		next = slices.DeleteFunc(next, func(d *fsm.Driver) bool { return d == nil })
 	}
-	cmd, err := s.submission(d)
-	if err != nil {
-		return api.DryRun{}, err
+	return sample[:min(len(sample), queueScanLimit)]
+}
+
+const (
+	// refreshEvery is the minimum time between two requests for offers on behalf of dry runs.
+	refreshEvery = time.Second
+	// refreshLimit is how long a dry run waits for those offers. A full cluster sends none.
+	refreshLimit = askLimit / 2
+)
+
+// freshOffers lets dry runs wait for new offers. It is safe for concurrent use.
+type freshOffers struct {
+	wanted atomic.Bool
+
+	mu      sync.Mutex
+	askedAt time.Time     // when they were last wanted
+	arrived chan struct{} // closed by the next offers; nil unless they were asked for
+}
+
+// refreshOffers asks Mesos for new offers and waits briefly for them, because an idle leader gets none.
+func (l *Leader) refreshOffers(ctx context.Context) {
+	if !l.engine.Status().Subscribed {
+		return
 	}
-	cmd.User = user
-	if err := s.checkAccess(ctx, cmd); err != nil {
-		return api.DryRun{}, err
+	arrived := l.fresh.ask(l.svc.cfg.Clock())
+	if arrived == nil {
+		return
 	}
-	out := api.DryRun{Warnings: make([]string, 0, len(warnings)), Placement: s.placement(ctx, explainRequest{Spec: cmd.Spec, User: user, Fresh: true})}
-	for _, w := range warnings {
-		out.Warnings = append(out.Warnings, w.String())
+	l.engine.Wake()
+	select {
+	case <-arrived:
+	case <-ctx.Done():
+	case <-time.After(refreshLimit):
 	}
-	if w := s.adviseOnLimits(d, cmd); w != "" {
-		out.Warnings = append(out.Warnings, w)
+}
+
+// ask returns a channel that the next offers close, or nil if offers have been asked for and received
+// just now.
+func (a *freshOffers) ask(now time.Time) <-chan struct{} {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if now.Sub(a.askedAt).Abs() >= refreshEvery {
+		a.askedAt = now
+		a.wanted.Store(true)
+		if a.arrived == nil {
+			a.arrived = make(chan struct{})
+		}
 	}
-	return out, nil
+	return a.arrived
+}
+
+func (a *freshOffers) received() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.arrived != nil {
+		close(a.arrived)
+		a.arrived = nil
+	}
 }

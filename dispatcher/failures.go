@@ -2,6 +2,8 @@ package dispatcher
 
 import (
 	"context"
+	"errors"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -11,7 +13,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
 )
 
 // After an attempt's failure is committed, its cause is read from the sandbox. Separate goroutines do this,
@@ -143,4 +148,40 @@ func (l *Leader) explainFailure(ctx context.Context, w *framework.Writer, task s
 		return err
 	}
 	return w.Do(ctx, fsm.NumberRecordFailure, &fsmpb.RecordFailure{TaskId: task, Failure: why})
+}
+
+// endOf returns the end of a file, retrying until the agent responds.
+func (s *Service) endOf(ctx context.Context, file sandbox.File) (string, error) {
+	for {
+		_, size, err := s.Output(ctx, file, math.MaxInt64)
+		var end []byte
+		if err == nil {
+			end, _, err = s.Output(ctx, file, max(0, size-sandbox.PageSize))
+		}
+		if err == nil || errors.Is(err, sandbox.ErrNotFound) || !retry.Sleep(ctx, failureRetryDelay) {
+			return string(end), err
+		}
+	}
+}
+
+// ErrNoOutput means that Mesos does not have the output of a task: it has not started, its
+// sandbox was deleted, or its agent is gone.
+var ErrNoOutput = sandbox.ErrNotFound
+
+// FileOf locates a file of an attempt, such as its stdout. framework is the id of the dispatcher's
+// current framework.
+func FileOf(a *fsm.Attempt, framework, name string) sandbox.File {
+	return sandbox.File{FrameworkID: query.LaunchedBy(a, framework), AgentID: a.AgentID, TaskID: a.TaskID, Name: name}
+}
+
+// Output returns what a file of a task contains from offset on, at most 64 KiB, and the size of the
+// file. Errors: ErrNoOutput, or why the agent did not respond in time.
+func (s *Service) Output(ctx context.Context, f sandbox.File, offset int64) (data []byte, size int64, err error) {
+	if s.cfg.ReadFile == nil {
+		return nil, 0, errors.New("this node is not configured to read the output of tasks")
+	}
+	if s.stillFetching(f.TaskID) { // the fetcher logs its token, which is still valid
+		return nil, 0, ErrNoOutput
+	}
+	return s.cfg.ReadFile(ctx, f, offset)
 }

@@ -1,25 +1,30 @@
 package dispatcher
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/internal/driverplan"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworkid"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/board"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/state/claim"
 )
 
 // Mesos is the scheduler client that a leader needs. *scheduler.Client implements it.
@@ -31,9 +36,6 @@ type MesosFactory func(frameworkID string, gate func(context.Context) error) (Me
 
 // LeaderStatus is the state of this node's connection to Mesos while it leads.
 type LeaderStatus = framework.Status
-
-// endLimit is the time limit for removing the old framework after a restore.
-const endLimit = 10 * time.Second
 
 // Leader is the part of a node that is active while the node leads. It subscribes
 // to Mesos, places drivers, records their statuses and kills them.
@@ -171,30 +173,85 @@ func (l *Leader) ready(ctx context.Context, w *framework.Writer) error {
 	return nil
 }
 
-// settleWithoutMesos lets submissions go ahead after a restore, once a client has failed to reach Mesos.
-func (l *Leader) settleWithoutMesos(ctx context.Context, w *framework.Writer, m Mesos) {
-	for retry.Sleep(ctx, 100*time.Millisecond) && l.svc.state.Framework().Message == frameworkid.OwnerCheckMessage {
-		if why := m.Status().Err; why != nil {
-			event := &fsmpb.FrameworkEvent{Event: fsm.FrameworkDisconnect, Message: why.Error()}
-			_ = w.Do(ctx, fsm.NumberFrameworkEvent, event) // the loop tries again
+// policy returns the policy to commit.
+func (l *Leader) policy() *fsm.Policy {
+	p := proto.CloneOf(l.svc.cfg.Policy)
+	if l.svc.log.Status().MinVersion >= commandset.ScheduleRunsSince {
+		queues := l.svc.cfg.Launch.Queues
+		for _, name := range slices.Sorted(maps.Keys(queues)) {
+			p.QueuePriorities = append(p.QueuePriorities, &fsmpb.QueuePriority{Queue: name, Priority: queues[name]})
+		}
+	}
+	return p
+}
+
+// commitPriorities adds the priorities of queues to the policy if the last member was upgraded during this term.
+func (l *Leader) commitPriorities(ctx context.Context, w *framework.Writer) {
+	if len(l.svc.cfg.Launch.Queues) > 0 && l.svc.state.Policy().QueuePriorities == nil {
+		if p := l.policy(); p.QueuePriorities != nil {
+			_, _ = w.Write(ctx, fsm.NumberSetPolicy, p) // tried again before the next run
 		}
 	}
 }
 
-// endFramework removes the cluster's previous framework after the restore of an
-// archive with a different one: its tasks are no longer known here.
-func (l *Leader) endFramework(ctx context.Context, w *framework.Writer, id string) {
-	ctx, cancel := context.WithTimeout(ctx, endLimit)
-	defer cancel()
-	m, err := l.svc.cfg.NewMesos(id, l.svc.log.VerifyLeader)
-	if err == nil {
-		var watch sync.WaitGroup
-		watch.Go(func() { l.settleWithoutMesos(ctx, w, m) })
-		err = framework.TearDown(ctx, l.svc.log, m, id)
-		cancel()
-		watch.Wait()
+// newBoard returns the board on which the leader plans.
+func (l *Leader) newBoard() *board.Board {
+	cfg, rules := &l.svc.cfg, board.DefaultRules()
+	rules.Role = cmp.Or(cfg.Role, rules.Role)
+	rules.HoldAfter, rules.HoldFor = cfg.HoldAfter, cfg.HoldFor
+	return board.New(board.Config{
+		Rules: rules, State: l.svc.state, Clock: cfg.Clock, LogTime: cfg.LogTime, Logger: l.logger,
+		Driver: l.needs.forPlanner, UnreconciledSeq: l.unreconciled.Load, Master: cfg.Master,
+		OnClaimsChanged: func() {
+			l.claimsChanged.Store(true)
+			l.engine.Wake()
+		},
+	})
+}
+
+// Turns returns the queued drivers whose turn it is under a limit, by id, with the room that each needs there.
+// It is safe for concurrent use.
+func (l *Leader) Turns() map[string]fsm.Usage {
+	sizes := make(map[string]fsm.Usage)
+	v := l.svc.state.View()
+	limited := func(a fsm.Account) bool { return v.QuotaOf(a) != nil }
+	for _, c := range l.board.Claims() {
+		if d, found := v.Driver(c.Driver); found && c.Stage == planner.StageQueued && slices.ContainsFunc(d.Accounts(), limited) {
+			sizes[c.Driver] = c.Usage
+		}
 	}
-	if err != nil {
-		l.logger.Warn("the framework from before the restore is still registered with Mesos; tear it down there", "framework", id, "error", err)
+	return sizes
+}
+
+// Claims returns the claims that drivers and hosted applications share. Pass it to host.Config.Claims.
+func (l *Leader) Claims() SharedClaims { return claim.HandleOf(l.board) }
+
+// SharedClaims is an opaque reference to a leader's claims.
+type SharedClaims = claim.Handle
+
+// awaitChange waits for a change after seen that matches concerns, or until wait has elapsed.
+func awaitChange(ctx context.Context, feed *fsm.Feed, seen uint64, wait time.Duration, concerns func(*fsm.Change) bool) {
+	timer := time.NewTimer(wait)
+	defer timer.Stop()
+	var buffer []fsm.Change
+	for {
+		changes, lost, wake := feed.SinceInto(buffer, seen, 0)
+		buffer = changes
+		if lost {
+			return
+		}
+		for i := range changes {
+			if concerns(&changes[i]) {
+				return
+			}
+		}
+		seen += uint64(len(changes))
+		select {
+		case <-wake:
+		case <-timer.C:
+			return
+		case <-ctx.Done():
+			return
+		}
 	}
 }

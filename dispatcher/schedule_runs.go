@@ -1,19 +1,20 @@
 package dispatcher
 
 import (
+	"cmp"
 	"context"
-	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"time"
 
-	"google.golang.org/protobuf/proto"
+	"github.com/tidwall/btree"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/internal/schedulequery"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/scheduleoutcome"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 )
 
@@ -22,8 +23,6 @@ const (
 	scheduleCheck = time.Minute
 	// runRetryDelay is how soon a due run is looked at again if it could not be started.
 	runRetryDelay = 100 * time.Millisecond
-	// clockTolerance is how far a node's clock may differ from another one without a warning.
-	clockTolerance = 10 * time.Second
 )
 
 // runSchedules starts runs when their time comes. It only looks at schedules that are due or have changed.
@@ -88,27 +87,6 @@ func (l *Leader) advanceFirst(ctx context.Context, w *framework.Writer, due *sch
 	return 0
 }
 
-// policy returns the policy to commit.
-func (l *Leader) policy() *fsm.Policy {
-	p := proto.CloneOf(l.svc.cfg.Policy)
-	if l.svc.log.Status().MinVersion >= commandset.ScheduleRunsSince {
-		queues := l.svc.cfg.Launch.Queues
-		for _, name := range slices.Sorted(maps.Keys(queues)) {
-			p.QueuePriorities = append(p.QueuePriorities, &fsmpb.QueuePriority{Queue: name, Priority: queues[name]})
-		}
-	}
-	return p
-}
-
-// commitPriorities adds the priorities of queues to the policy if the last member was upgraded during this term.
-func (l *Leader) commitPriorities(ctx context.Context, w *framework.Writer) {
-	if len(l.svc.cfg.Launch.Queues) > 0 && l.svc.state.Policy().QueuePriorities == nil {
-		if p := l.policy(); p.QueuePriorities != nil {
-			_, _ = w.Write(ctx, fsm.NumberSetPolicy, p) // tried again before the next run
-		}
-	}
-}
-
 func allSchedules(v *fsm.View) (out []*fsm.Schedule) {
 	v.Schedules(func(s *fsm.Schedule) bool {
 		out = append(out, s)
@@ -130,18 +108,6 @@ func (s *Service) scheduleTime() time.Time {
 	}
 	slices.Sort(ahead)
 	return s.cfg.Clock().Add(ahead[(len(ahead)-1)/2])
-}
-
-// wrongClock returns a warning if a node's clock is too far from the other node's, or "".
-func wrongClock(ahead time.Duration, other string) string {
-	if ahead.Abs() <= clockTolerance {
-		return ""
-	}
-	way := "ahead of"
-	if ahead < 0 {
-		way = "behind"
-	}
-	return fmt.Sprintf("its clock is %s %s that of %s; check NTP on both, or schedules may be late", ahead.Abs().Round(time.Second), way, other)
 }
 
 // advance starts a schedule's run if one is due. It returns when to look at the schedule again, in Unix milliseconds.
@@ -220,4 +186,101 @@ func (u *unreconciledRuns) has(task string, now time.Time) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.tasks[task] && (u.until.IsZero() || now.Before(u.until))
+}
+
+// awaitsAdoption reports whether d is a restored run that is held until Mesos says whether it has a task.
+func awaitsAdoption(d *fsm.Driver) bool { return d != nil && d.Run.Uncertain && d.Held() }
+
+// unsettled reports whether a restored schedule is waiting for settleRestore.
+func unsettled(v *fsm.View, s *fsm.Schedule) bool {
+	return s.Restored && s.Paused && scheduleoutcome.Decode(s.Outcomes).Pause.Outcome == scheduleoutcome.Uncertain ||
+		slices.ContainsFunc(schedulequery.Runs(v, s), awaitsAdoption)
+}
+
+// settleRestore ends the runs from a backup that Mesos does not have.
+// It returns once they are settled, because the next restore begins a new leadership.
+func (l *Leader) settleRestore(ctx context.Context, w *framework.Writer) {
+	feed, backoff := l.svc.state.Feed(), retry.Backoff{Min: runRetryDelay, Max: time.Second}
+	for ctx.Err() == nil {
+		seen, v := feed.Next(), l.svc.state.View()
+		open := slices.DeleteFunc(allSchedules(v), func(s *fsm.Schedule) bool { return !unsettled(v, s) })
+		if len(open) == 0 {
+			if !v.Framework().Restored {
+				return
+			}
+			backoff.Reset()
+			awaitChange(ctx, feed, seen, time.Hour, func(c *fsm.Change) bool { return awaitsAdoption(c.Driver) })
+			continue
+		}
+		if !backoff.Wait(ctx) || l.unreconciled.Load() != 0 {
+			continue
+		}
+		for _, s := range open {
+			if err := l.settle(ctx, w, s); err != nil {
+				break // the next round tries again
+			}
+		}
+	}
+}
+
+// settle ends the runs of a schedule that await adoption. If a member is too old to do that in one entry, it kills each of them.
+func (l *Leader) settle(ctx context.Context, w *framework.Writer, s *fsm.Schedule) error {
+	if l.svc.commandSet() >= commandset.OutcomesSince {
+		_, err := w.Write(ctx, fsm.NumberAdvanceSchedule, &fsmpb.AdvanceSchedule{Name: s.Name, ReconciledMs: l.svc.scheduleTime().UnixMilli()})
+		return err
+	}
+	for _, id := range s.Runs {
+		if d, _ := l.svc.state.Driver(id); !awaitsAdoption(d) {
+			continue
+		}
+		if _, err := w.Write(ctx, fsm.NumberKillDriver, &fsmpb.KillDriver{DriverId: id, Reason: scheduleoutcome.UncertainReason}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// scheduleQueue orders schedules by the time at which the leader must look at them next.
+type scheduleQueue struct {
+	byTime interface { // a btree.BTreeG, which every importer would compile again if it were named here
+		Set(queuedSchedule) (queuedSchedule, bool)
+		Delete(queuedSchedule) (queuedSchedule, bool)
+		Min() (queuedSchedule, bool)
+	}
+	byName map[string]int64
+}
+
+type queuedSchedule struct {
+	atMs int64
+	name string
+}
+
+func newScheduleQueue() *scheduleQueue {
+	before := func(a, b queuedSchedule) bool {
+		return cmp.Or(cmp.Compare(a.atMs, b.atMs), cmp.Compare(a.name, b.name)) < 0
+	}
+	return &scheduleQueue{btree.NewBTreeGOptions(before, btree.Options{NoLocks: true}), make(map[string]int64)}
+}
+
+func (q *scheduleQueue) put(name string, atMs int64) {
+	q.drop(name)
+	q.byName[name] = atMs
+	q.byTime.Set(queuedSchedule{atMs, name})
+}
+
+func (q *scheduleQueue) putAll(v *fsm.View) {
+	v.Schedules(func(s *fsm.Schedule) bool {
+		q.put(s.Name, checkAt(s))
+		return true
+	})
+}
+
+func (q *scheduleQueue) drop(name string) {
+	q.byTime.Delete(queuedSchedule{q.byName[name], name})
+	delete(q.byName, name)
+}
+
+func (q *scheduleQueue) first() (name string, atMs int64, found bool) {
+	first, found := q.byTime.Min()
+	return first.name, first.atMs, found
 }

@@ -20,8 +20,42 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/scheduleoutcome"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
+
+// SetSchedule creates a schedule, or changes the one with this revision. This never starts a run.
+// A text with a redacted secret stands for the stored one, and is invalid if that is ambiguous.
+//
+// Errors: *launch.InvalidError; *fsm.RefusedError with CodeConflict if the revision is not the
+// current one; those of the log.
+func (s *Service) SetSchedule(ctx context.Context, name string, when ScheduleTimes, sub launch.Submission, revision uint64, req Request) (warnings []launch.Warning, err error) {
+	d, err := s.draftSchedule(ctx, name, when, sub, req.User)
+	if err != nil {
+		return nil, err
+	}
+	cmd := &fsmpb.SetSchedule{Revision: revision, AtMs: s.scheduleTime().UnixMilli(), Schedule: d.schedule, SubmissionChange: d.submissionChange(s.Redaction())}
+	return d.warnings, s.change(ctx, fsm.NumberSetSchedule, "set schedule "+name, req, cmd)
+}
+
+// DiffSchedule validates a schedule like SetSchedule, and returns what that would change. It changes nothing.
+func (s *Service) DiffSchedule(ctx context.Context, name string, when ScheduleTimes, sub launch.Submission) (*api.ScheduleDiff, error) {
+	d, err := s.draftSchedule(ctx, name, when, sub, "")
+	if err != nil {
+		return nil, err
+	}
+	if err := s.trySchedule(d.schedule); err != nil {
+		return nil, err
+	}
+	out := &api.ScheduleDiff{Name: name, Changes: d.changes(s.Redaction())}
+	if d.old != nil {
+		out.Revision = strconv.FormatUint(d.old.Revision, 10)
+	}
+	for _, w := range d.warnings {
+		out.Warnings = append(out.Warnings, w.String())
+	}
+	return out, nil
+}
 
 // scheduleDraft is a schedule that is about to be set.
 type scheduleDraft struct {
@@ -127,25 +161,6 @@ func hasInnerPlaceholder(sub launch.Submission) bool {
 	})
 }
 
-// DiffSchedule validates a schedule like SetSchedule, and returns what that would change. It changes nothing.
-func (s *Service) DiffSchedule(ctx context.Context, name string, when ScheduleTimes, sub launch.Submission) (*api.ScheduleDiff, error) {
-	d, err := s.draftSchedule(ctx, name, when, sub, "")
-	if err != nil {
-		return nil, err
-	}
-	if err := s.trySchedule(d.schedule); err != nil {
-		return nil, err
-	}
-	out := &api.ScheduleDiff{Name: name, Changes: d.changes(s.Redaction())}
-	if d.old != nil {
-		out.Revision = strconv.FormatUint(d.old.Revision, 10)
-	}
-	for _, w := range d.warnings {
-		out.Warnings = append(out.Warnings, w.String())
-	}
-	return out, nil
-}
-
 // trySchedule applies a schedule to an empty state, so that the state machine's rules need no copy here.
 func (s *Service) trySchedule(c *fsmpb.Schedule) error {
 	c = proto.CloneOf(c)
@@ -194,6 +209,26 @@ func (d *scheduleDraft) changes(pattern *regexp.Regexp) []api.FieldChange {
 	return changes
 }
 
+// submissionChange describes the changes to the submission for the journal, without secrets.
+func (d *scheduleDraft) submissionChange(pattern *regexp.Regexp) string {
+	if d.old == nil {
+		return ""
+	}
+	var texts []string
+	timing := settingsOf(d.schedule, launch.Submission{}, nil) // the state machine describes these
+	for _, c := range d.changes(pattern) {
+		switch field := strings.TrimPrefix(c.Field, "sparkProperties."); {
+		case timing[c.Field] != "":
+		case c.New == nil:
+			texts = append(texts, "removed "+field)
+		default:
+			texts = append(texts, field+"="+wording.Truncate(*c.New))
+		}
+	}
+	keys := redact.New(nil, secretsOf(pattern, d.sub, d.oldSub))       // the values are redacted already
+	return fsm.Clip(keys.TextIfKnown(strings.Join(texts, ", ")), 2000) // the journal keeps no more
+}
+
 // settingsOf returns the settings of a schedule by name, with the given secrets redacted.
 func settingsOf(c *fsmpb.Schedule, sub launch.Submission, secrets []string) map[string]string {
 	redactor := redact.New(nil, secrets)
@@ -223,27 +258,46 @@ func settingsOf(c *fsmpb.Schedule, sub launch.Submission, secrets []string) map[
 	return out
 }
 
-// GiveSchedule makes a schedule, and the runs that it starts from now on, belong to another user.
-func (s *Service) GiveSchedule(ctx context.Context, name, owner string, req Request) error {
-	return s.change(ctx, fsm.NumberGiveSchedule, "give schedule "+name, req, &fsmpb.GiveSchedule{Name: name, Owner: owner, User: req.User})
+// daysWithoutRun returns the first and the last date that are passed over if a schedule changes to other times now, or ""
+// if none is. A day is passed over if both expressions have a time on it, but the old one's is still to come, and the new
+// one's is over. Weekly and monthly schedules are compared by week and by month. Each time counts in its own zone.
+func daysWithoutRun(old *fsm.Schedule, next *schedule.Times, now time.Time) (first, last string) {
+	if old == nil {
+		return "", ""
+	}
+	before, err := timesOf(old)
+	if err != nil {
+		return "", ""
+	}
+	dropped := before.After(now)
+	passed, coming := next.Before(now.Add(time.Millisecond)), next.After(now)
+	if dropped.IsZero() || passed.IsZero() {
+		return "", ""
+	}
+	periodOf := periodsOf(before.After(dropped).Sub(dropped), coming.Sub(passed))
+	period := periodOf(dropped)
+	inPeriod := func(ms int64) bool { return periodOf(time.UnixMilli(ms).In(before.Zone())) == period }
+	hasRun := inPeriod(old.HandledMs) || old.NextMs <= now.UnixMilli() && inPeriod(old.NextMs) ||
+		slices.ContainsFunc(scheduleoutcome.Decode(old.Outcomes).Times, func(t scheduleoutcome.Time) bool {
+			return !scheduleoutcome.IsExtraRun(t.Ms) && inPeriod(t.Ms)
+		})
+	if hasRun || periodOf(passed) < period || periodOf(coming) <= period {
+		return "", ""
+	}
+	last = passed.Format(time.DateOnly)
+	return min(dropped.Format(time.DateOnly), last), last
 }
 
-// submissionChange describes the changes to the submission for the journal, without secrets.
-func (d *scheduleDraft) submissionChange(pattern *regexp.Regexp) string {
-	if d.old == nil {
-		return ""
+// periodsOf returns a function that names the day, the week or the month of a time, whichever suits two expressions with
+// these distances between their times.
+func periodsOf(a, b time.Duration) func(time.Time) string {
+	const day = 24 * time.Hour
+	between := func(least, most time.Duration) bool { return min(a, b) > least && max(a, b) < most }
+	switch {
+	case between(6*day, 8*day):
+		return func(t time.Time) string { return t.AddDate(0, 0, -(int(t.Weekday())+6)%7).Format(time.DateOnly) } // its Monday
+	case between(27*day, 63*day): // not every month has a 30th
+		return func(t time.Time) string { return t.Format("2006-01") }
 	}
-	var texts []string
-	timing := settingsOf(d.schedule, launch.Submission{}, nil) // the state machine describes these
-	for _, c := range d.changes(pattern) {
-		switch field := strings.TrimPrefix(c.Field, "sparkProperties."); {
-		case timing[c.Field] != "":
-		case c.New == nil:
-			texts = append(texts, "removed "+field)
-		default:
-			texts = append(texts, field+"="+wording.Truncate(*c.New))
-		}
-	}
-	keys := redact.New(nil, secretsOf(pattern, d.sub, d.oldSub))       // the values are redacted already
-	return fsm.Clip(keys.TextIfKnown(strings.Join(texts, ", ")), 2000) // the journal keeps no more
+	return func(t time.Time) string { return t.Format(time.DateOnly) }
 }

@@ -4,12 +4,10 @@ import (
 	"context"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
-	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/scheduleoutcome"
 )
 
 // ScheduleTimes is when a schedule runs. Zero values mean the defaults.
@@ -42,31 +40,6 @@ func (c ScheduleTimes) withDefaults() ScheduleTimes {
 	return c
 }
 
-// SetSchedule creates a schedule, or changes the one with this revision. This never starts a run.
-// A text with a redacted secret stands for the stored one, and is invalid if that is ambiguous.
-//
-// Errors: *launch.InvalidError; *fsm.RefusedError with CodeConflict if the revision is not the
-// current one; those of the log.
-func (s *Service) SetSchedule(ctx context.Context, name string, when ScheduleTimes, sub launch.Submission, revision uint64, req Request) (warnings []launch.Warning, err error) {
-	d, err := s.draftSchedule(ctx, name, when, sub, req.User)
-	if err != nil {
-		return nil, err
-	}
-	cmd := &fsmpb.SetSchedule{Revision: revision, AtMs: s.scheduleTime().UnixMilli(), Schedule: d.schedule, SubmissionChange: d.submissionChange(s.Redaction())}
-	return d.warnings, s.change(ctx, fsm.NumberSetSchedule, "set schedule "+name, req, cmd)
-}
-
-// change writes a command that clients may retry with the same request key.
-func (s *Service) change(ctx context.Context, n fsm.Number, kind string, req Request, body proto.Message) error {
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.SubmitWait)
-	defer cancel()
-	r, err := s.write(ctx, n, s.stamp(kind, req.Key), body)
-	if err != nil {
-		return err
-	}
-	return fsm.ResultError(r)
-}
-
 // PauseSchedule stops a schedule from starting runs until it is resumed. Runs that fall due in the
 // meantime are skipped.
 func (s *Service) PauseSchedule(ctx context.Context, name, note string, req Request) error {
@@ -93,6 +66,73 @@ func (s *Service) ResumeSchedule(ctx context.Context, name string, req Request) 
 // DeleteSchedule deletes a schedule with this revision, or with any if it is 0. Its runs are kept.
 func (s *Service) DeleteSchedule(ctx context.Context, name string, revision uint64, req Request) error {
 	return s.change(ctx, fsm.NumberDeleteSchedule, "delete schedule "+name, req, &fsmpb.DeleteSchedule{Name: name, Revision: revision, User: req.User})
+}
+
+// GiveSchedule makes a schedule, and the runs that it starts from now on, belong to another user.
+func (s *Service) GiveSchedule(ctx context.Context, name, owner string, req Request) error {
+	return s.change(ctx, fsm.NumberGiveSchedule, "give schedule "+name, req, &fsmpb.GiveSchedule{Name: name, Owner: owner, User: req.User})
+}
+
+// RunSchedule starts a run now, or a backfill with a run for each given time, in order and as the overlap rule
+// allows. It returns the first driver's id, or "" if that has to wait.
+func (s *Service) RunSchedule(ctx context.Context, name string, times []time.Time, req Request) (id string, err error) {
+	if len(times) == 0 {
+		now := s.scheduleTime()
+		if !scheduleoutcome.IsExtraRun(now.UnixMilli()) {
+			now = now.Add(time.Millisecond)
+		}
+		return s.requestRuns(ctx, &fsmpb.RunSchedule{Name: name, Kind: string(fsm.RunRegular)}, req, now)
+	}
+	return s.requestRuns(ctx, &fsmpb.RunSchedule{Name: name, Kind: string(fsm.RunBackfill)}, req, times...)
+}
+
+// BackfillIgnoringPause is RunSchedule for a backfill that no pause holds. If one is in progress, that also applies
+// to the times that it has already.
+func (s *Service) BackfillIgnoringPause(ctx context.Context, name string, times []time.Time, req Request) (id string, err error) {
+	return s.backfill(ctx, Backfill{Schedule: name, Times: times, IgnorePause: true}, req)
+}
+
+func (s *Service) backfill(ctx context.Context, b Backfill, req Request) (id string, err error) {
+	if b.IgnorePause {
+		if err := s.requireCommandSet(ctx, commandset.IgnorePauseSince, "a backfill that ignores a pause"); err != nil {
+			return "", err
+		}
+	}
+	body := &fsmpb.RunSchedule{Name: b.Schedule, Kind: string(fsm.RunBackfill), Period: b.Period, IgnorePause: b.IgnorePause}
+	return s.requestRuns(ctx, body, req, b.Times...)
+}
+
+// BackfillMissing is RunSchedule for those of the times that are still failed, killed, skipped, missed or paused.
+func (s *Service) BackfillMissing(ctx context.Context, name string, times []time.Time, ignorePause bool, req Request) (id string, err error) {
+	if err := s.requireCommandSet(ctx, commandset.OutcomesSince, "a backfill of missing times"); err != nil {
+		return "", err
+	}
+	return s.requestRuns(ctx, &fsmpb.RunSchedule{Name: name, Kind: string(fsm.RunBackfill), Missing: true, IgnorePause: ignorePause}, req, times...)
+}
+
+// RunUncertain is RunSchedule for one of the times that may have run before a backup was restored.
+func (s *Service) RunUncertain(ctx context.Context, name string, at time.Time, req Request) (id string, err error) {
+	return s.requestRuns(ctx, &fsmpb.RunSchedule{Name: name, Kind: string(fsm.RunAgain)}, req, at)
+}
+
+// requestRuns proposes runs. Before command set 7, every member ignores their kind.
+func (s *Service) requestRuns(ctx context.Context, body *fsmpb.RunSchedule, req Request, times ...time.Time) (id string, err error) {
+	body.User = req.User
+	for _, t := range times {
+		body.TimesMs = append(body.TimesMs, t.UnixMilli())
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.SubmitWait)
+	defer cancel()
+	r, err := s.write(ctx, fsm.NumberRunSchedule, s.stamp("run schedule "+body.Name, req.Key), body)
+	if err == nil {
+		err = fsm.ResultError(r)
+	}
+	return r.GetDriverId(), err
+}
+
+// CancelBackfill drops the runs of a schedule's backfill that have not been launched. The others continue.
+func (s *Service) CancelBackfill(ctx context.Context, name string, req Request) error {
+	return s.change(ctx, fsm.NumberCancelBackfill, "cancel backfill "+name, req, &fsmpb.CancelBackfill{Name: name, User: req.User})
 }
 
 // timesRequest asks the leader for a schedule's run times, because nodes may have different time zone data.

@@ -1,24 +1,22 @@
 package dispatcher
 
 import (
-	"bytes"
 	"context"
-	"crypto/sha256"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"regexp"
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworkid"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/specwire"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/hold"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
@@ -41,155 +39,6 @@ type Service struct {
 func NewService(cfg Config, log Log, state *fsm.State) *Service {
 	cfg = cfg.withDefaults()
 	return &Service{cfg: cfg, defaults: validDefaults(&cfg), log: log, state: state, events: make(chan event, maxQueuedEvents), started: time.Now()}
-}
-
-// Submit puts a driver into the queue. When it returns without an error the
-// driver is in the log of a majority and will run.
-//
-// Errors: *launch.InvalidError for a submission that could never be launched; *fsm.RefusedError with
-// CodeNotReady, CodeQueueFull, CodeForbidden or CodeRequestMismatch; raftstore.ErrNoLeader and ErrNotLeader if no
-// leader was found within Config.SubmitWait (nothing was done); raftstore.ErrOutcomeUnknown if the
-// response was lost: retry with the same Request.Key.
-func (s *Service) Submit(ctx context.Context, sub launch.Submission, req Request) (Receipt, error) {
-	return s.describeAndSubmit(ctx, sub, submitOptions{}, req)
-}
-
-func (s *Service) describeAndSubmit(ctx context.Context, sub launch.Submission, opts submitOptions, req Request) (Receipt, error) {
-	d, warnings, err := launch.Describe(s.cfg.Launch, sub)
-	if err == nil && opts.replace {
-		err = s.checkReplacement(d)
-	}
-	if err != nil {
-		return Receipt{}, err
-	}
-	return s.submit(ctx, d, warnings, opts, req)
-}
-
-// submitOptions relate a submission to earlier drivers.
-type submitOptions struct {
-	repeats   string // the id of the driver that is submitted again
-	once      bool   // unless that has been resubmitted already
-	replace   bool   // see Service.Replace
-	run       *fsmpb.NamedRun
-	supersede bool // see api.NamedRun
-}
-
-// submit proposes a driver.
-func (s *Service) submit(ctx context.Context, d *launch.Description, warnings []launch.Warning, opts submitOptions, req Request) (Receipt, error) {
-	cmd, err := s.submission(d)
-	if err != nil {
-		return Receipt{}, err
-	}
-	cmd.User, cmd.Repeats, cmd.Once, cmd.Replace = req.User, opts.repeats, opts.once, opts.replace
-	cmd.NamedRun, cmd.Supersede = opts.run, opts.supersede
-	if !framework.AwaitOwnerCheck(ctx, s.state) { // a copy would never run the driver
-		return Receipt{}, &fsm.RefusedError{Code: fsm.CodeNotReady, Message: frameworkid.OwnerCheckMessage}
-	}
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.SubmitWait)
-	defer cancel()
-	if err := s.registered(ctx); err != nil {
-		return Receipt{}, err
-	}
-	if cmd.TimeLimits != nil {
-		if own, _ := limitsOf(d, nil); own.times == nil && errors.As(s.requireCommandSet(ctx, fsm.TimeLimitsSince, "time limits"), new(*fsm.RefusedError)) {
-			// A default must not stop all submissions during an upgrade.
-			cmd.TimeLimits, warnings = nil, append(warnings, defaultLimitsIgnored)
-		}
-	}
-	if err := s.requireGatedFields(ctx, cmd); err != nil {
-		return Receipt{}, err
-	}
-	stamp := s.stamp("submit", req.Key)
-	stamp.Fingerprint = fingerprint(req.Key, cmd)
-	r, err := s.write(ctx, fsm.NumberSubmitDriver, stamp, cmd)
-	if err == nil {
-		r.Message = query.WithFileName(r.Message, cmd.Spec)
-		err = fsm.ResultError(r)
-	}
-	if err != nil {
-		return Receipt{}, err
-	}
-	if err := s.cfg.failpoint(ctx, FailSubmitted); err != nil {
-		return Receipt{}, err
-	}
-	out := Receipt{DriverID: r.DriverId, Repeated: r.RepeatedRequest, Skipped: fsm.Code(r.Code) == fsm.CodeUnchanged}
-	if opts.run != nil {
-		out.Run = runDecisions[fsm.Code(r.Code)]
-	}
-	if fsm.Code(r.Code) != fsm.CodeOK { // there is no new driver to warn about
-		return out, nil
-	}
-	for _, w := range warnings {
-		out.Warnings = append(out.Warnings, w.String())
-	}
-	for _, w := range []string{s.advise(ctx, d, cmd.Spec), s.adviseOnLimits(d, cmd)} {
-		if w != "" {
-			out.Warnings = append(out.Warnings, w)
-		}
-	}
-	return out, nil
-}
-
-// submission returns the command that submits a driver.
-func (s *Service) submission(d *launch.Description) (*fsmpb.SubmitDriver, error) {
-	limits, wrong := limitsOf(d, s.defaults)
-	if len(wrong) > 0 {
-		return nil, wrong[0]
-	}
-	if err := s.checkWithoutBundles(d); err != nil {
-		return nil, err
-	}
-	return s.submissionWith(d, limits)
-}
-
-func (s *Service) submissionWith(d *launch.Description, limits driverLimits) (*fsmpb.SubmitDriver, error) {
-	spec, err := EncodeSpec(d)
-	if err != nil {
-		return nil, fmt.Errorf("encode the specification: %w", err)
-	}
-	files, err := uploadedFiles(d)
-	if err != nil {
-		return nil, err
-	}
-	queue, priority := s.queueOf(d)
-	executor := s.executorToStore(d)
-	return &fsmpb.SubmitDriver{
-		TimeLimits: limits.times,
-		IdPrefix:   "driver-" + s.cfg.Clock().In(s.cfg.Location).Format("20060102150405") + "-",
-		Name:       s.storedName(d),
-		MainClass:  wording.Truncate(query.Redact(d.WithoutSecrets(s.Redaction(), d.MainClass))),
-		Queue:      queue,
-		Priority:   priority,
-		Cores:      d.Cores,
-		MemMib:     d.MemoryMiB + d.OverheadMiB,
-		Supervise:  d.Supervise,
-		MaxRetries: limits.retries,
-		Spec:       spec,
-		Files:      files,
-
-		ExecutorCores: executor.CPUs, ExecutorMemMib: int64(executor.MemMiB),
-	}, nil
-}
-
-// storedName returns a driver's name as the state has it, because lists show it for every driver.
-func (s *Service) storedName(d *launch.Description) string {
-	return wording.Truncate(query.Redact(d.DisplayName(s.Redaction())))
-}
-
-// fingerprint hashes a submission, so that its key cannot be used for a different one. It omits the id
-// prefix, which contains the time.
-func fingerprint(key string, c *fsmpb.SubmitDriver) uint64 {
-	if key == "" {
-		return 0
-	}
-	sum := sha256.Sum256(bytes.TrimSuffix(c.Spec, fetchMark))
-	if c.Replace {
-		sum = sha256.Sum256(sum[:])
-	}
-	if run := c.NamedRun; run != nil {
-		sum = sha256.Sum256(binary.BigEndian.AppendUint64(append(sum[:], run.Key...), run.Generations[0]))
-	}
-	return binary.BigEndian.Uint64(sum[:8]) | 1
 }
 
 // Kill kills a driver in any state. It returns as soon as the kill is committed; the driver's state
@@ -312,3 +161,111 @@ func (s *Service) Property(d *fsm.Driver, key string) (string, error) {
 
 // Redaction returns the pattern that matches secret properties.
 func (s *Service) Redaction() *regexp.Regexp { return s.cfg.Launch.Redaction }
+
+// Consistency is how fresh a read must be.
+type Consistency int
+
+const (
+	// Linearizable reads see everything that any node acknowledged before the read
+	// began. They need a leader.
+	Linearizable Consistency = iota
+	// Stale reads return what this node has applied, without asking other nodes.
+	Stale
+)
+
+// Request identifies a client's request.
+type Request = api.Request
+
+// KillReceipt is the result of a kill request.
+type KillReceipt struct {
+	Code    fsm.Code
+	Success bool
+	Message string // as worded by Spark
+}
+
+// Errors that callers can act on. Errors from raftstore (no leader, outcome
+// unknown), *launch.InvalidError and *fsm.RefusedError are returned unchanged.
+var (
+	// ErrNotFound: no driver has this id.
+	ErrNotFound = errors.New("no such driver")
+)
+
+// Log is the part of the replicated log that the dispatcher needs.
+// *raftstore.Store implements it.
+type Log interface {
+	Propose(ctx context.Context, data []byte) ([]byte, error)
+	ProposeLocal(ctx context.Context, data []byte) ([]byte, error)
+	Linearize(ctx context.Context) (uint64, error)
+	VerifyLeader(ctx context.Context) error
+	WaitLeader(ctx context.Context) error
+	Ask(ctx context.Context, question []byte) ([]byte, error)
+	Leader() (m raftstore.Member, term uint64, known bool)
+	Status() raftstore.Status
+}
+
+// write proposes a client's command until its outcome is known. The result may be a refusal. Commands that some
+// member does not support yet are refused.
+func (s *Service) write(ctx context.Context, n fsm.Number, stamp fsm.Stamp, body proto.Message) (*fsmpb.Result, error) {
+	if n.Since() > 1 {
+		if err := s.requireCommandSet(ctx, n.Since(), "'"+n.Name()+"'"); err != nil {
+			return nil, err
+		}
+	}
+	r, err := propose.WithRetry(ctx, s.log, n, stamp, body)
+	if r.GetMessage() == fsm.RetiredReason { // in command set 9, Apply knows no other reason
+		r.Message = s.state.View().WhyRetired()
+	}
+	return r, err
+}
+
+// change writes a command that clients may retry with the same request key.
+func (s *Service) change(ctx context.Context, n fsm.Number, kind string, req Request, body proto.Message) error {
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.SubmitWait)
+	defer cancel()
+	r, err := s.write(ctx, n, s.stamp(kind, req.Key), body)
+	if err != nil {
+		return err
+	}
+	return fsm.ResultError(r)
+}
+
+// do is write for requests that clients don't repeat. It returns refusals as errors.
+func (s *Service) do(ctx context.Context, n fsm.Number, body proto.Message) error {
+	r, err := s.write(ctx, n, s.stamp("", ""), body)
+	if err != nil {
+		return err
+	}
+	return fsm.ResultError(r)
+}
+
+// stamp returns the stamp that identifies a client's request. key may be empty.
+func (s *Service) stamp(kind, key string) fsm.Stamp {
+	return propose.Stamp(s.cfg.Clock(), kind, key)
+}
+
+// commandSet returns the latest command set that all members support.
+func (s *Service) commandSet() uint32 {
+	if store, ok := s.log.(*raftstore.Store); ok {
+		return store.MinVersion()
+	}
+	return s.log.Status().MinVersion
+}
+
+// requireCommandSet returns an error unless all members support the command set.
+func (s *Service) requireCommandSet(ctx context.Context, set uint32, what string) error {
+	known := func() bool { return set <= 1 || set <= s.commandSet() }
+	if !known() {
+		if err := s.fresh(ctx, Linearizable); err != nil { // this node may just be lagging
+			return err
+		}
+	}
+	if !known() {
+		return &fsm.RefusedError{Code: fsm.CodeNotReady, Message: s.tooOld(set, "for "+what)}
+	}
+	return nil
+}
+
+// tooOld explains why the cluster lacks a command set; see hold.Obstacle.Refusal.
+func (s *Service) tooOld(set uint32, purpose string) string {
+	return hold.BlockersOf(set, s.state, s.log.Status().Members).Refusal(purpose)
+}

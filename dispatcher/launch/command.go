@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/internal/bootstrap"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/spark/container"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -197,80 +197,25 @@ func (f sparkForm) file(name string) string {
 	return `"file:` + dir + "/" + url.PathEscape(name) + `"`
 }
 
-// properties returns the driver's properties, sorted by key: the dispatcher's defaults, overridden by the
-// submission's properties, except those that only the client or the dispatcher uses. The values in hidden
-// must not appear in a command line. Neither must the variables that the placeholders in expanded refer to.
-func (b *builder) properties() (shown, hidden, expanded []KV) {
-	for _, p := range b.layered() {
-		if !b.isForwarded(p) {
-			continue
-		}
-		isSecret := func(key string) bool { return redact.Value(b.conf.Redaction, key, p.Value) != p.Value }
-		variable := placeholder.FindStringSubmatch(p.Value)
-		switch {
-		case !b.hideSecrets || !isSecret(p.Key) && (variable == nil || !isSecret(variable[1])):
-			shown = append(shown, p)
-		case variable != nil:
-			expanded = append(expanded, p)
-		default:
-			hidden = append(hidden, p)
-		}
-	}
-	return shown, hidden, expanded
-}
-
-// layered returns the submission's properties on top of the dispatcher's
-// defaults.
-func (b *builder) layered() []KV {
-	if len(b.conf.DriverDefaults) == 0 {
-		return b.d.Properties
-	}
-	return sortedKV(sparkconf.New(b.conf.DriverDefaults).With(AsMap(b.d.Properties)).Map())
-}
-
-// isForwarded reports whether a property is passed on to the driver. The driver needs neither the address that
-// the client submitted to nor our extensions for the dispatcher, and file lists are passed as separate
-// options.
-func (b *builder) isForwarded(p KV) bool {
-	key := p.Key
-	switch key {
-	case sparkconf.Jars.Name, sparkconf.Files.Name, sparkconf.Archives.Name:
-		return p.Value == "" && b.conf.KeepAgentSettings // an empty list has no option, but overrides the agent's
-	case sparkconf.PyFiles.Name:
-		if bundled, _ := b.splitUploads(); len(bundled) > 0 && p.Value != "" {
-			return false // there is no room for the list twice, and --py-files overrides it
-		}
-		// spark-submit, which always names its master, sends an empty list if the user has given none.
-		return p.Value != "" || sparkconf.Master.Get(b.submitted) == "" || !b.conf.KeepAgentSettings
-	case sparkconf.DeployMode.Name, sparkconf.Master.Name:
-		return false
-	case sparkconf.DriverCores.Name: // Spark accepts only whole numbers
-		_, whole := sparkconf.ParseInt(p.Value)
-		return whole
-	}
-	if !strings.HasPrefix(key, sparkconf.MesosPrefix) {
-		return true
-	}
-	k, known := sparkconf.FindKey(key)
-	return !known || !k.Extension() || k.Readers.Has(sparkconf.Application)
-}
-
-func confOptions(properties []KV) []string {
-	words := make([]string, 0, 2*len(properties))
-	for _, p := range properties {
-		word := mesosutil.ShellWord(p.Key + "=" + p.Value)
-		if placeholder.MatchString(p.Value) {
-			word = mesosutil.ShellWord(p.Key+"=") + variableWord(p.Value)
-		}
-		words = append(words, "--conf", word)
-	}
-	return words
-}
-
 func arguments(args []string) string {
 	words := make([]string, len(args))
 	for i, a := range args {
 		words[i] = mesosutil.ShellWord(a)
 	}
 	return strings.Join(words, " ")
+}
+
+// supervisor returns the words that precede a driver with a grace period, followed by a space, or "".
+//
+// Mesos sends SIGTERM to all processes of a task, but ends the task as soon as the first process has exited. That
+// may be a shell, or the JVM that started Python. Docker signals only the first process.
+func (b *builder) supervisor() (string, error) {
+	if policy, err := b.killPolicy(); policy == nil || b.shortened {
+		return "", err
+	}
+	container, err := b.container()
+	if err != nil {
+		return "", err
+	}
+	return bootstrap.Supervisor(container.Docker != nil) + " ", nil
 }

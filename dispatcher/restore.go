@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
@@ -14,6 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/frameworkid"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
@@ -98,4 +100,43 @@ func (l *Leader) confirm(ctx context.Context, w *framework.Writer, open map[stri
 		return fmt.Errorf("the Mesos master does not list %d of their tasks; if they still run, let the nodes' principal view them", missing)
 	}
 	return nil
+}
+
+// endLimit is the time limit for removing the old framework after a restore.
+const endLimit = 10 * time.Second
+
+// endFramework removes the cluster's previous framework after the restore of an
+// archive with a different one: its tasks are no longer known here.
+func (l *Leader) endFramework(ctx context.Context, w *framework.Writer, id string) {
+	ctx, cancel := context.WithTimeout(ctx, endLimit)
+	defer cancel()
+	m, err := l.svc.cfg.NewMesos(id, l.svc.log.VerifyLeader)
+	if err == nil {
+		var watch sync.WaitGroup
+		watch.Go(func() { l.settleWithoutMesos(ctx, w, m) })
+		err = framework.TearDown(ctx, l.svc.log, m, id)
+		cancel()
+		watch.Wait()
+	}
+	if err != nil {
+		l.logger.Warn("the framework from before the restore is still registered with Mesos; tear it down there", "framework", id, "error", err)
+	}
+}
+
+// settleWithoutMesos lets submissions go ahead after a restore, once a client has failed to reach Mesos.
+func (l *Leader) settleWithoutMesos(ctx context.Context, w *framework.Writer, m Mesos) {
+	for retry.Sleep(ctx, 100*time.Millisecond) && l.svc.state.Framework().Message == frameworkid.OwnerCheckMessage {
+		if why := m.Status().Err; why != nil {
+			event := &fsmpb.FrameworkEvent{Event: fsm.FrameworkDisconnect, Message: why.Error()}
+			_ = w.Do(ctx, fsm.NumberFrameworkEvent, event) // the loop tries again
+		}
+	}
+}
+
+// unchangedSinceRestore reports whether a driver comes from a backup, and has neither been launched nor ended since the restore.
+func unchangedSinceRestore(d *fsm.Driver) bool {
+	if d.State.Active() {
+		return d.Current().Restored
+	}
+	return d.Unconfirmed && !d.State.Terminal()
 }
