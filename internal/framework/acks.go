@@ -12,53 +12,56 @@ import (
 )
 
 const (
-	// ackSenders is how many acknowledgments are sent at once. The scheduler client keeps that many connections open.
-	ackSenders = 16
-	// ackBacklog is how many acknowledgments may be queued before the session waits for them.
-	ackBacklog = 1024
+	// maxConcurrentAcks is how many acknowledgments are sent at once. The scheduler client keeps that many connections open.
+	maxConcurrentAcks = 16
+	// maxAckBacklog is the queue length at which the session stops committing updates until the queue has shrunk.
+	maxAckBacklog = 1024
 )
 
-// ack identifies a status update, without holding on to its data.
+// ack identifies a status update to acknowledge. It does not refer to the update, whose data may be large.
 type ack struct{ agent, task, uuid string }
 
-// acks sends acknowledgments in the background. Mesos needs a call for each, so several are sent at once. Their
-// order doesn't matter, because an agent holds back a task's next update until the previous one is acknowledged.
+// ackSender sends a session's acknowledgments in the background. Mesos needs a call for each, so several are sent at
+// once. Their order doesn't matter, because an agent holds back a task's next update until the previous one is
+// acknowledged. A failed call is not retried: Mesos resends the update, which is then acknowledged again.
+//
 // It is safe for concurrent use.
-type acks struct {
+type ackSender struct {
 	mesos Mesos
 	log   *slog.Logger
-	ctx   context.Context // the session's
+	ctx   context.Context // ends with the session
 
-	mu       sync.Mutex
-	progress sync.Cond // the queue has shrunk, or a sender has ended
-	senders  int
-	queue    []ack // empty unless all senders are busy
-	queued   map[ack]bool
+	mu       sync.Mutex   // guards the fields below; never held during a call to Mesos
+	progress sync.Cond    // broadcast when the queue has shrunk, or a worker has exited
+	workers  int          // goroutines that are running send
+	queue    []ack        // empty unless there are maxConcurrentAcks workers
+	queued   map[ack]bool // the elements of queue
 }
 
-func newAcks(ctx context.Context, m Mesos, log *slog.Logger) *acks {
-	a := &acks{mesos: m, log: log, ctx: ctx, queued: make(map[ack]bool)}
+func newAckSender(ctx context.Context, m Mesos, log *slog.Logger) *ackSender {
+	a := &ackSender{mesos: m, log: log, ctx: ctx, queued: make(map[ack]bool)}
 	a.progress.L = &a.mu
 	return a
 }
 
-// add acknowledges an update, unless it repeats one that is still queued. It never blocks.
-func (a *acks) add(st *mesos.TaskStatus) {
+// add schedules the acknowledgment of an update, which must be committed. It does nothing if the same acknowledgment is
+// still queued, or if the session has ended. It never blocks.
+func (a *ackSender) add(st *mesos.TaskStatus) {
 	k := ack{st.GetAgentID().GetValue(), st.TaskID.Value, string(st.UUID)}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	switch {
 	case a.ctx.Err() != nil, a.queued[k]:
-	case a.senders < ackSenders:
-		a.senders++
+	case a.workers < maxConcurrentAcks:
+		a.workers++
 		go a.send(k)
 	default:
 		a.queue, a.queued[k] = append(a.queue, k), true
 	}
 }
 
-// send sends k, and then works through the queue.
-func (a *acks) send(k ack) {
+// send is the body of a worker. It sends k, and then works through the queue until that is empty.
+func (a *ackSender) send(k ack) {
 	for more := true; more; {
 		err := a.mesos.Acknowledge(a.ctx, k.agent, k.task, []byte(k.uuid))
 		if err != nil {
@@ -68,17 +71,19 @@ func (a *acks) send(k ack) {
 	}
 }
 
-// next returns what a sender should send after a call that returned err. If there is nothing, the sender must end.
-func (a *acks) next(err error) (k ack, more bool) {
+// next returns the acknowledgment that a worker should send after a call that returned err. If more is false, the
+// worker is no longer counted and must exit.
+func (a *ackSender) next(err error) (k ack, more bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	defer a.progress.Broadcast()
-	if a.ctx.Err() != nil || err != nil && !errors.Is(err, mesosutil.ErrCallRejected) {
+	unreachable := err != nil && !errors.Is(err, mesosutil.ErrCallRejected)
+	if a.ctx.Err() != nil || unreachable {
 		a.queue = nil // every further call would time out too, and Mesos resends all of these updates
 		clear(a.queued)
 	}
 	if len(a.queue) == 0 {
-		a.senders--
+		a.workers--
 		return ack{}, false
 	}
 	k, a.queue = a.queue[0], a.queue[1:]
@@ -86,14 +91,16 @@ func (a *acks) next(err error) (k ack, more bool) {
 	return k, true
 }
 
-// awaitRoom waits until the queue is shorter than ackBacklog. Mesos offers a task's resources again before its end
-// is acknowledged, so nothing else keeps launches from outrunning the acknowledgments.
-func (a *acks) awaitRoom() { a.await(func() bool { return len(a.queue) < ackBacklog }) }
+// awaitCapacity waits until the queue is shorter than maxAckBacklog. This is the session's backpressure: Mesos offers a
+// task's resources again before its end is acknowledged, so nothing else keeps launches from outrunning the
+// acknowledgments.
+func (a *ackSender) awaitCapacity() { a.await(func() bool { return len(a.queue) < maxAckBacklog }) }
 
-// awaitIdle waits until nothing is being sent.
-func (a *acks) awaitIdle() { a.await(func() bool { return a.senders == 0 }) }
+// awaitIdle waits until all workers have exited.
+func (a *ackSender) awaitIdle() { a.await(func() bool { return a.workers == 0 }) }
 
-func (a *acks) await(done func() bool) {
+// await waits until done returns true. done is called with mu held.
+func (a *ackSender) await(done func() bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for !done() {

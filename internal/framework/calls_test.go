@@ -161,7 +161,7 @@ func (r restored) Framework() fsm.Framework {
 	return fw
 }
 
-// A new master does not answer for the first task while an agent is missing.
+// A new master does not respond for the first sentinel while an agent is missing.
 func TestARestoredStateIsCompleteOnceMesosKnowsAllAgents(t *testing.T) {
 	var s *framework.Session
 	run(t, func(r *rig) {

@@ -21,12 +21,12 @@ func TestDueQueueIsAMapOrderedByTime(t *testing.T) {
 				q.put(task, due, i)
 				model[task] = due
 			case 0, 1:
-				q.drop(task)
+				q.remove(task)
 				delete(model, task)
 			case 2, 3:
 				now := at("now")
 				last := time.Time{}
-				for _, e := range q.take(now) {
+				for _, e := range q.popDue(now) {
 					if e.due.Before(last) || e.due.After(now) || !model[e.task].Equal(e.due) {
 						rt.Fatalf("at %v got %s, due %v", now, e.task, e.due)
 					}
@@ -40,7 +40,7 @@ func TestDueQueueIsAMapOrderedByTime(t *testing.T) {
 				}
 			case 4:
 				due := at("all")
-				q.moveAll(due, func(v *int) { *v = 0 })
+				q.rescheduleAll(due, func(v *int) { *v = 0 })
 				for task := range model {
 					model[task] = due
 				}
@@ -48,7 +48,7 @@ func TestDueQueueIsAMapOrderedByTime(t *testing.T) {
 			if len(q.heap) != len(model) || len(q.byTask) != len(model) {
 				rt.Fatalf("%d entries of %d", len(q.heap), len(model))
 			}
-			first, some := q.first()
+			first, some := q.nextDue()
 			for task, due := range model {
 				if e := q.get(task); e == nil || !e.due.Equal(due) || !some || due.Before(first) {
 					rt.Fatalf("%s: %+v, want %v; first is %v", task, e, due, first)

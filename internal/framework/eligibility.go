@@ -19,147 +19,168 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
+// This file decides whether a node could run a framework, which is part of its leader eligibility. A node must reach a
+// Mesos master, be accepted by it, and use the same Mesos as the rest of the cluster. The last condition matters
+// because a leader at another Mesos would find none of the cluster's tasks there, and launch them a second time.
+//
+// Each node probes its configured masters (eligibility_probe.go), and publishes the result as a note to the other
+// nodes. It then counts their notes to see which Mesos the majority uses (eligibility_quorum.go).
+
 const (
 	// lastMasterTimeout is how long to wait for the master of the latest subscription, which may be gone.
 	lastMasterTimeout = time.Second
-	// noticeWithin is how long the other nodes may need to report a newly elected master, once they are asked.
-	noticeWithin = 3 * time.Second
+	// electionNoticeTimeout is how long the other nodes may need to report a newly elected Mesos master, once they are
+	// asked. Until then, their disagreement is not held against a node.
+	electionNoticeTimeout = 3 * time.Second
 )
 
-// errRefusesAll marks a refusal against which another leader would not help.
-var errRefusesAll = errors.New("all nodes subscribe in the same way")
+// errAllNodesRefused marks a refusal by Mesos that every node would get, so that a handover would not help.
+var errAllNodesRefused = errors.New("all nodes subscribe in the same way")
 
-// Peers is the part of the replicated log through which nodes compare their setups.
+// Peers is the part of the replicated log through which nodes compare their setups. *raftstore.Store implements it.
 type Peers interface {
+	// SetNote publishes this node's note on a topic. An empty note deletes it.
 	SetNote(topic, note string)
+	// Notes returns the latest note on a topic from each other voter, by ID.
 	Notes(topic string) map[string]raftstore.Note
+	// CheckMembers has all members check their eligibility, which refreshes their notes.
 	CheckMembers(context.Context)
 	LeaderID() string
 }
 
 var _ Peers = (*raftstore.Store)(nil)
 
-// Eligibility tells whether this node could run a framework. Dispatcher nodes and backends both use it, for their health,
-// for handovers, and before they subscribe.
+// Eligibility tells whether this node could run a framework. Dispatcher nodes and backends both use it, for their
+// health, for handovers, and before they subscribe. The exported fields must be set before Announce is called, after
+// which it is safe for concurrent use.
 type Eligibility struct {
 	Peers Peers
-	Topic string // names the framework on all nodes
-	// Master is the configured one, in the format of mesosutil.ParseMaster.
+	Topic string // the topic of the notes; it names the framework on all nodes
+	// Master is this node's configured master, in the format of mesosutil.ParseMaster.
 	Master string
 	// ClientConfig returns the configuration with which this node would subscribe.
 	ClientConfig func() (scheduler.Config, error)
-	Framework    func() fsm.Framework
-	Status       func() Status
+	Framework    func() fsm.Framework // see Record.Framework
+	Status       func() Status        // see Engine.Status
 
-	mu   sync.Mutex
-	own  setup
-	seen sightings
-	// refusal is Mesos' answer to a subscription that no probe could foresee, as for a role. It outlasts the leadership, so
-	// that the next leader does not hand back.
+	mu      sync.Mutex // guards the fields below; never held during a probe
+	own     nodeSetup  // as last published
+	history probeHistory
+	// refusal is why Mesos has refused this node's subscription, for a reason that no probe could foresee, such as its
+	// role. It outlasts the leadership, so that the next leader does not hand back to this node.
 	refusal error
 }
 
-// Announce tells the other nodes how this one is set up. Call it before anything else.
-func (f *Eligibility) Announce() {
-	cfg, _ := f.ClientConfig() // Check reports the error
-	f.publish(cfg, nil)
+// Announce tells the other nodes how this one is set up. Call it before any other method.
+func (e *Eligibility) Announce() {
+	cfg, _ := e.ClientConfig() // Check reports the error
+	e.publish(cfg, nil)
 }
 
-// Withdraw tells them that it no longer runs the framework.
-func (f *Eligibility) Withdraw() { f.Peers.SetNote(f.Topic, "") }
+// Withdraw tells the other nodes that this one no longer runs the framework.
+func (e *Eligibility) Withdraw() { e.Peers.SetNote(e.Topic, "") }
 
-func (f *Eligibility) publish(cfg scheduler.Config, found map[string]string) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	master, _ := mesosutil.ParseMaster(f.Master) // no node starts with an invalid one
-	f.seen.note(found)
-	f.own = setup{Leader: f.seen.leader, Current: f.seen.current}
-	if f.seen.mixed != nil {
-		f.own = setup{Mixed: true}
+// publish records the result of a probe, which may be nil, and publishes this node's setup as its note.
+func (e *Eligibility) publish(cfg scheduler.Config, found map[string]string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	master, _ := mesosutil.ParseMaster(e.Master) // no node starts with an invalid one
+	e.history.record(found)
+	e.own = nodeSetup{Leader: e.history.leader, Current: e.history.current}
+	if e.history.mixed != nil {
+		e.own = nodeSetup{Mixed: true}
 	}
-	f.own.Master, f.own.Principal = master.String(), cfg.Credentials.Principal()
-	f.own.User, f.own.Roles = cfg.Framework.GetUser(), cfg.Framework.GetRoles()
-	note, _ := json.Marshal(f.own) // it has only strings
-	f.Peers.SetNote(f.Topic, string(note))
+	e.own.Master, e.own.Principal = master.String(), cfg.Credentials.Principal()
+	e.own.User, e.own.Roles = cfg.Framework.GetUser(), cfg.Framework.GetRoles()
+	note, _ := json.Marshal(e.own) // cannot fail for strings and bools
+	e.Peers.SetNote(e.Topic, string(note))
 }
 
-func (f *Eligibility) setups() setups {
-	notes := f.Peers.Notes(f.Topic)
-	f.mu.Lock()
-	v := setups{own: f.own, others: make(map[string]setup), voters: len(notes) + 1}
-	f.mu.Unlock()
+// clusterSetup returns this node's setup together with those in the other voters' latest notes.
+func (e *Eligibility) clusterSetup() clusterSetup {
+	notes := e.Peers.Notes(e.Topic)
+	e.mu.Lock()
+	cs := clusterSetup{own: e.own, others: make(map[string]nodeSetup), voters: len(notes) + 1}
+	e.mu.Unlock()
 	for id, note := range notes {
-		var s setup
+		var s nodeSetup
 		if json.Unmarshal([]byte(note.Text), &s) == nil {
 			s.down, s.Current = note.Down, s.Current && !note.Down
-			v.others[id] = s
+			cs.others[id] = s
 		}
 	}
-	return v
+	return cs
 }
 
 // Check returns nil if this node could subscribe, and would be allowed to. It changes nothing in Mesos.
-func (f *Eligibility) Check(ctx context.Context) error {
-	cfg, err := f.ClientConfig()
+func (e *Eligibility) Check(ctx context.Context) error {
+	cfg, err := e.ClientConfig()
 	if err != nil {
 		return err
 	}
-	found, failure := f.probe(ctx, cfg)
-	if len(found) == 0 && f.Framework().State != fsm.FrameworkSubscribed { // so not even a leader of an earlier release gets through
-		return fmt.Errorf("%w: %w", raftstore.ErrOutage, failure)
+	found, probeErr := e.probe(ctx, cfg)
+	// If no master responds and no leader is subscribed, not even one of an earlier release, the fault may lie with
+	// Mesos and not with this node.
+	if len(found) == 0 && e.Framework().State != fsm.FrameworkSubscribed {
+		return fmt.Errorf("%w: %w", raftstore.ErrOutage, probeErr)
 	}
-	if err := errors.Join(failure, f.compare(ctx, found)); err != nil {
+	if err := errors.Join(probeErr, e.checkSameMesos(ctx, found)); err != nil {
 		return err
 	}
-	return f.refused()
+	return e.checkRefusal()
 }
 
-// probe asks this node's Mesos, and tells the other nodes which master it has found.
-func (f *Eligibility) probe(ctx context.Context, cfg scheduler.Config) (map[string]string, error) {
-	if cfg.Detector != nil && f.Status().Subscribed { // the subscription uses the detector, and outlasts its failures
-		cfg.Master, cfg.Detector = f.Framework().Master, nil
+// probe asks this node's masters for their leader, and publishes the result. It returns the result of scheduler.Probe.
+func (e *Eligibility) probe(ctx context.Context, cfg scheduler.Config) (map[string]string, error) {
+	// While there is a subscription, ask its master directly. The subscription is using the detector, and outlasts the
+	// detector's failures.
+	if cfg.Detector != nil && e.Status().Subscribed {
+		cfg.Master, cfg.Detector = e.Framework().Master, nil
 	}
-	found, err := f.askMesos(ctx, cfg)
-	f.publish(cfg, found)
+	found, err := e.probeMesos(ctx, cfg)
+	e.publish(cfg, found)
 	if errors.Is(err, mesosutil.ErrUnauthorized) {
 		return found, fmt.Errorf("%w; correct this node's Mesos principal or secret, and restart it", err)
 	}
-	if err != nil && ctx.Err() == nil { // the master may come back with other rules
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		f.refusal = nil
+	// Forget a refusal when the master is down, because it may come back with other rules.
+	if err != nil && ctx.Err() == nil {
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		e.refusal = nil
 	}
 	return found, err
 }
 
-// compare returns an ErrOtherMesos if this node would not be allowed to subscribe at what its probe has found.
-func (f *Eligibility) compare(ctx context.Context, found map[string]string) error {
-	f.mu.Lock()
-	seen := f.seen
-	f.mu.Unlock()
-	if err := seen.mixture(); err != nil {
+// checkSameMesos returns an error that wraps ErrOtherMesos if this node would not be allowed to subscribe at the master
+// that its probe has found. If the probe has found none, the master that the node found last is checked.
+func (e *Eligibility) checkSameMesos(ctx context.Context, found map[string]string) error {
+	e.mu.Lock()
+	history := e.history
+	e.mu.Unlock()
+	if err := history.mixedErr(); err != nil {
 		return err
 	}
-	v := f.setups()
+	cs := e.clusterSetup()
 	if len(found) == 0 {
-		return f.judge(ctx, v, v.own.candidate())
+		return e.checkCandidate(ctx, cs, cs.own.candidate())
 	}
-	for id, s := range v.others {
-		if s.Current && s.Leader == seen.former && time.Since(seen.replacedAt) < noticeWithin { // no alarm for an election
-			s.Leader = seen.leader
-			v.others[id] = s
+	for id, s := range cs.others {
+		// Shortly after an election in Mesos, a node that still reports the former master is only late.
+		if s.Current && s.Leader == history.former && time.Since(history.replacedAt) < electionNoticeTimeout {
+			s.Leader = history.leader
+			cs.others[id] = s
 		}
 	}
-	return f.judge(ctx, v, f.candidate(cmp.Or(leadersIn(found)...), slices.Collect(maps.Keys(found))...))
+	return e.checkCandidate(ctx, cs, e.candidate(cmp.Or(leadersIn(found)...), slices.Collect(maps.Keys(found))...))
 }
 
-// candidate describes the leading master that this node has found through these masters.
-func (f *Eligibility) candidate(name string, masters ...string) candidate {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	c := candidate{name: name, followed: f.seen.followed[name]}
-	if m, _ := mesosutil.ParseMaster(f.Master); m.ZooKeeper {
-		c.via = addresses(f.Master)
+// candidate describes the leading master with this name, which this node has found by asking masters.
+func (e *Eligibility) candidate(name string, masters ...string) candidate {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	c := candidate{name: name, followed: e.history.followed[name]}
+	if m, _ := mesosutil.ParseMaster(e.Master); m.ZooKeeper {
+		c.via = addresses(e.Master)
 	}
 	for _, master := range masters {
 		c.via = append(c.via, addresses(master)...)
@@ -167,97 +188,103 @@ func (f *Eligibility) candidate(name string, masters ...string) candidate {
 	return c
 }
 
-// judge returns nil if this node may subscribe at c. It asks the master of the latest subscription if the nodes leave a doubt.
-func (f *Eligibility) judge(ctx context.Context, v setups, c candidate) error {
-	url := f.Framework().Master
+// checkCandidate returns nil if this node may subscribe at c, and otherwise the reason. If the nodes' setups don't
+// settle that, it first asks the master of the framework's latest subscription who leads its Mesos.
+func (e *Eligibility) checkCandidate(ctx context.Context, cs clusterSetup, c candidate) error {
+	url := e.Framework().Master
 	last := candidate{via: addresses(url)}
-	if url != "" && !v.backed(c) && !v.outvoted(c) && !v.stays(c, last) {
-		cfg, err := f.ClientConfig()
+	if url != "" && !cs.majoritySupports(c) && !cs.majorityOpposes(c) && !cs.isSameMesos(c, last) {
+		cfg, err := e.ClientConfig()
 		if err != nil {
 			return err
 		}
-		limited, cancel := context.WithTimeout(ctx, lastMasterTimeout)
+		probeCtx, cancel := context.WithTimeout(ctx, lastMasterTimeout)
 		defer cancel()
-		found, _ := f.askMesos(limited, scheduler.Config{Master: url, TLS: cfg.TLS, Dialer: cfg.Dialer}) // only its name matters
+		found, _ := e.probeMesos(probeCtx, scheduler.Config{Master: url, TLS: cfg.TLS, Dialer: cfg.Dialer}) // only the name matters
 		if err := ctx.Err(); err != nil {
 			return err
 		}
 		last.name = cmp.Or(leadersIn(found)...)
 	}
-	if v.allows(c, last) {
+	if cs.allows(c, last) {
 		return nil
 	}
-	return v.objection(c, last)
+	return cs.rejection(c, last)
 }
 
-// refused returns why Mesos would refuse this node's subscription, although it accepts its credentials.
-func (f *Eligibility) refused() error {
-	v, status := f.setups(), f.Status()
-	id := f.Peers.LeaderID()
-	leader, accepted := v.others[id]
-	accepted = accepted && f.Framework().State == fsm.FrameworkSubscribed && leader.backs(v.own.candidate())
+// checkRefusal returns why Mesos would refuse this node's subscription although it accepts the node's credentials, or
+// nil. A probe cannot show that, so checkRefusal goes by the node's own refusals, and by how its setup differs from
+// that of a leader that Mesos has accepted.
+func (e *Eligibility) checkRefusal() error {
+	cs, status := e.clusterSetup(), e.Status()
+	id := e.Peers.LeaderID()
+	leader, accepted := cs.others[id]
+	accepted = accepted && e.Framework().State == fsm.FrameworkSubscribed && leader.supports(cs.own.candidate())
 
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	e.mu.Lock()
+	defer e.mu.Unlock()
 	switch {
-	case status.Subscribed, accepted && v.own.subscribesLike(leader):
-		f.refusal = nil
-	case accepted && leader.Principal != v.own.Principal:
+	case status.Subscribed, accepted && cs.own.subscribesLike(leader):
+		e.refusal = nil
+	case accepted && leader.Principal != cs.own.Principal:
 		return fmt.Errorf("its Mesos principal is %q, but the framework's is %q, and Mesos allows no change; give it the principal of %s",
-			v.own.Principal, leader.Principal, id)
-	case IsSubscriptionRefused(status.Err) && 1+v.count(v.own.subscribesLike) == v.voters:
-		return fmt.Errorf("%w; %w", status.Err, errRefusesAll)
+			cs.own.Principal, leader.Principal, id)
+	case IsSubscriptionRefused(status.Err) && 1+cs.count(cs.own.subscribesLike) == cs.voters:
+		return fmt.Errorf("%w; %w", status.Err, errAllNodesRefused)
 	case IsSubscriptionRefused(status.Err):
-		f.refusal = fmt.Errorf("%w; correct this node's settings or those of Mesos, and restart the node", status.Err)
+		e.refusal = fmt.Errorf("%w; correct this node's settings or those of Mesos, and restart the node", status.Err)
 	}
-	return f.refusal
+	return e.refusal
 }
 
 // Gate returns a scheduler.Config.Gate that keeps this node away from another Mesos, and then calls next.
-func (f *Eligibility) Gate(next func(context.Context) error) func(context.Context) error {
+func (e *Eligibility) Gate(next func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
-		if err := f.admit(ctx); err != nil {
+		if err := e.checkTarget(ctx); err != nil {
 			return err
 		}
 		return next(ctx)
 	}
 }
 
-// admit judges the master at which the client is about to subscribe.
-func (f *Eligibility) admit(ctx context.Context) error {
+// checkTarget returns nil if this node may subscribe at the master that the scheduler client has chosen, which ctx
+// names. In case of doubt, it has all nodes probe again, and gives them electionNoticeTimeout to agree.
+func (e *Eligibility) checkTarget(ctx context.Context) error {
 	target, found := frameworklist.TargetOf(ctx)
-	if !found {
+	if !found { // the gate is called again after Mesos has accepted the subscription
 		return nil
 	}
 	name, err := target.Leader()
 	if err != nil {
 		return err
 	}
-	v, c := f.setups(), f.candidate(name, target.URL)
-	if v.confirmed(c) || (!v.outvoted(c) && v.stays(c, candidate{via: addresses(f.Framework().Master)})) {
-		return nil // a new leader normally waits for nobody
+	cs, c := e.clusterSetup(), e.candidate(name, target.URL)
+	if cs.majorityFound(c) || (!cs.majorityOpposes(c) && cs.isSameMesos(c, candidate{via: addresses(e.Framework().Master)})) {
+		return nil // the usual case after a failover, which must not wait for other nodes
 	}
-	cfg, err := f.ClientConfig()
+	cfg, err := e.ClientConfig()
 	if err != nil {
 		return err
 	}
-	limited, cancel := context.WithTimeout(ctx, probeTimeout)
+	probeCtx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	_, _ = f.probe(limited, cfg) // the subscription reports its own errors
-	for began := time.Now(); !f.setups().confirmed(c); {
-		if err := f.askPeers(ctx); err != nil {
+	_, _ = e.probe(probeCtx, cfg) // the subscription reports its own errors
+	for began := time.Now(); !e.clusterSetup().majorityFound(c); {
+		if err := e.refreshPeers(ctx); err != nil {
 			return err
 		}
-		if err := f.judge(ctx, f.setups(), c); err == nil || time.Since(began) > noticeWithin || !retry.Sleep(ctx, 2*answerKept) {
+		// The pause outlasts the cached result of refreshPeers, so that the next iteration asks again.
+		err := e.checkCandidate(ctx, e.clusterSetup(), c)
+		if err == nil || time.Since(began) > electionNoticeTimeout || !retry.Sleep(ctx, 2*probeCacheTTL) {
 			return err
 		}
 	}
 	return nil
 }
 
-// Watch calls handOver every second while Mesos refuses this node, or the cluster uses another Mesos. That can begin
-// after it has subscribed. Call it while the node leads.
-func (f *Eligibility) Watch(ctx context.Context, handOver func(ctx context.Context, why error)) {
+// Watch calls handOver every second while Mesos refuses this node, or the cluster uses another Mesos. The latter can
+// begin after the node has subscribed. Call Watch while the node leads. It returns when ctx is done.
+func (e *Eligibility) Watch(ctx context.Context, handOver func(ctx context.Context, reason error)) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for {
@@ -266,9 +293,9 @@ func (f *Eligibility) Watch(ctx context.Context, handOver func(ctx context.Conte
 		case <-ctx.Done():
 			return
 		}
-		if err := f.Status().Err; IsSubscriptionRefused(err) || errors.Is(err, ErrOtherMesos) {
+		if err := e.Status().Err; IsSubscriptionRefused(err) || errors.Is(err, ErrOtherMesos) {
 			handOver(ctx, err)
-		} else if v := f.setups(); v.own.Current && v.outvoted(v.own.candidate()) {
+		} else if cs := e.clusterSetup(); cs.own.Current && cs.majorityOpposes(cs.own.candidate()) {
 			handOver(ctx, ErrOtherMesos)
 		}
 	}

@@ -99,12 +99,12 @@ func TestARefusalIsRememberedUntilMesosMayHaveChangedItsMind(t *testing.T) {
 				Framework: func() fsm.Framework { return fsm.Framework{State: fsm.FrameworkSubscribed} },
 			}
 			f.publish(scheduler.Config{}, nil)
-			if err := f.refused(); !IsSubscriptionRefused(err) {
+			if err := f.checkRefusal(); !IsSubscriptionRefused(err) {
 				t.Fatalf("got %v, want the refusal", err)
 			}
 			status = Status{}
 			tc.then(t.Context(), f, n)
-			if err := f.refused(); (err == nil) != tc.forgotten {
+			if err := f.checkRefusal(); (err == nil) != tc.forgotten {
 				t.Errorf("%s: got %v", name, err)
 			}
 		})
@@ -114,7 +114,7 @@ func TestARefusalIsRememberedUntilMesosMayHaveChangedItsMind(t *testing.T) {
 func TestANodeThatIsDownDoesNotObjectToANewlyElectedMaster(t *testing.T) {
 	note := raftstore.Note{Text: `{"master":"a,b","leader":"a:5050","current":true}`, Down: true}
 	f := Eligibility{Peers: &amongPeers{notes: map[string]raftstore.Note{"n1": note, "n2": {}}}}
-	if !f.setups().backed(f.candidate("b:5050", "b:5050")) {
+	if !f.clusterSetup().majoritySupports(f.candidate("b:5050", "b:5050")) {
 		t.Error("its last sighting counts against a master that it lists")
 	}
 }
@@ -127,7 +127,7 @@ func TestFrameworksWithDifferentCredentialsDoNotShareAProbe(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			_, err = (&Eligibility{Peers: n}).askMesos(t.Context(), scheduler.Config{Master: "a", Dialer: n, Credentials: credentials})
+			_, err = (&Eligibility{Peers: n}).probeMesos(t.Context(), scheduler.Config{Master: "a", Dialer: n, Credentials: credentials})
 			if n.dials != i+1 {
 				t.Fatalf("%s has got another's answer: %v", login, err)
 			}
@@ -141,7 +141,7 @@ func (f dialingFunc) Dial(ctx context.Context, addr string) (net.Conn, error) { 
 
 func TestAProgramsDialerMayBeAFunction(t *testing.T) {
 	cfg := scheduler.Config{Master: "a", Dialer: dialingFunc(new(cutOff).Dial)}
-	if _, err := new(Eligibility).askMesos(t.Context(), cfg); !errors.Is(err, syscall.ECONNREFUSED) {
+	if _, err := new(Eligibility).probeMesos(t.Context(), cfg); !errors.Is(err, syscall.ECONNREFUSED) {
 		t.Errorf("got %v, want the dialer's error", err)
 	}
 }
@@ -151,7 +151,7 @@ func TestTheErrorOfAnImpatientCallerIsNotShared(t *testing.T) {
 		canceled, cancel := context.WithCancel(t.Context())
 		cancel()
 		for _, ctx := range []context.Context{canceled, t.Context()} {
-			if _, err := share(ctx, t, func() (map[string]string, error) { return nil, ctx.Err() }); !errors.Is(err, ctx.Err()) {
+			if _, err := cachedProbe(ctx, t, func() (map[string]string, error) { return nil, ctx.Err() }); !errors.Is(err, ctx.Err()) {
 				t.Errorf("got %v, want %v", err, ctx.Err())
 			}
 		}

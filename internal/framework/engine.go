@@ -42,10 +42,10 @@ type Log interface {
 	Leader() (m raftstore.Member, term uint64, known bool)
 }
 
-// Feed is a stream of changes to the state; *fsm.Feed implements it.
+// Feed is the stream of committed changes to the state, numbered consecutively. *fsm.Feed implements it.
 type Feed interface {
-	// Since returns the changes starting at number. lost reports that some are no longer available. wake is closed
-	// when there may be more.
+	// Since returns up to limit changes starting at number, or all of them if limit is 0. lost reports that some are no
+	// longer available. wake is closed when there may be more.
 	Since(number uint64, limit int) (changes []fsm.Change, lost bool, wake <-chan struct{})
 	// Next returns the number of the next change.
 	Next() uint64
@@ -56,43 +56,47 @@ type Config struct {
 	Log    Log
 	Feed   Feed
 	Record Record
-	// AppID is empty for the dispatcher's framework. For an application, Parent returns that framework. Optional.
-	AppID  string
+	// AppID is the application whose framework the engine runs, and is empty for the dispatcher's framework.
+	AppID string
+	// Parent returns the dispatcher's framework, whose owner check an application waits for. Optional.
 	Parent func() fsm.Framework
-	// Origin identifies an application in all copies of its cluster, even after it has got a new framework. Optional.
+	// Origin identifies an application in all copies of its cluster, even after the application has restarted with a
+	// new framework ID. The owner check uses it to find that later framework. Optional.
 	Origin func() string
-	// View returns the state, for its journal. Optional.
+	// View returns the current state. The owner check reads its journal. Optional.
 	View func() *fsm.View
-	// Ready returns nil once the framework has a committed id to subscribe with.
-	// ErrFrameworkEnded ends Run, a *BlockedError waits for the state to change, and any other
-	// error is retried.
+	// Ready is called before each session, and returns nil once the framework has a committed ID to subscribe with.
+	// ErrFrameworkEnded ends Run, a *BlockedError makes it wait for the state to change, and any other error is
+	// retried.
 	Ready func(context.Context, *Writer) error
-	// NewMesos creates the scheduler client of one subscription. It must call gate
-	// before it subscribes.
+	// NewMesos creates the scheduler client of one session. The client must call gate before it subscribes. gate fails
+	// if this node is no longer the leader.
 	NewMesos func(frameworkID string, gate func(context.Context) error) (Mesos, error)
-	// NewPolicy creates the policy of one subscription.
+	// NewPolicy creates the policy of one session.
 	NewPolicy func(*Session) Policy
 	// CheckStatus returns nil, or a slow check that may rewrite the status before it is committed. The check runs on its
 	// own goroutine, and only later statuses of the same task wait for it. Optional.
 	CheckStatus func(*fsm.Status) (check func(context.Context))
-	// MaxResultBytes, unless it is 0, commits the data of each task's final update with it. A task with more bytes fails.
+	// MaxResultBytes, unless it is 0, makes the engine commit the data of each task's final update as the task's
+	// result. A task whose result is larger is recorded as failed.
 	MaxResultBytes int
-	// AwaitFailures keeps a failure out of the log until the agent's own update arrives, because the answer to a
-	// reconciliation does not say whose fault it was. Optional.
+	// AwaitFailures keeps TASK_FAILED out of the log until the agent's own update arrives, because the master's
+	// response to a reconciliation does not say whose fault the failure was. Optional.
 	AwaitFailures bool
 	// Stopped reports whether the framework should be torn down. Optional.
 	Stopped func() bool
-	// NothingRunning reports that Mesos cannot be running anything of the framework. Optional.
+	// NothingRunning reports whether Mesos cannot be running any task of the framework, so that a stopped framework
+	// that is unable to subscribe may end without a TEARDOWN. Optional.
 	NothingRunning func() bool
 	// StopTimeout is how long a stopped framework waits for its tasks to end.
 	StopTimeout time.Duration
 	// OnRemoved is called when Mesos has removed the framework or torn it down, after the session has ended and before
-	// that is committed. If this node dies in between, the next leader's is called. Optional.
+	// the removal is committed. If this node dies in between, the next leader calls its own OnRemoved. Optional.
 	OnRemoved func()
 
-	// OnUnreachable is called every few seconds while Mesos does not respond. It must
-	// not block. Optional.
-	OnUnreachable func(ctx context.Context, why error)
+	// OnUnreachable is called on the session's goroutine every few seconds while there is no subscription. It must not
+	// block. Optional.
+	OnUnreachable func(ctx context.Context, reason error)
 	// SubscribeSlots is a semaphore that limits how many engines subscribe at once. Without it, a thousand engines would
 	// overload the node after a failover. Optional.
 	SubscribeSlots chan struct{}
@@ -103,7 +107,8 @@ type Config struct {
 	Logger       *slog.Logger
 	TaskLogLevel slog.Level // log level for routine task events. Optional.
 	Metrics      *Metrics
-	// Failpoint is for tests: an error aborts the current operation. Optional.
+	// Failpoint is called at the points that the Fail constants name. It is for tests: an error aborts the current
+	// operation. Optional.
 	Failpoint func(ctx context.Context, name string) error
 }
 
@@ -142,7 +147,7 @@ func TimingWithDefaults(t Timing) Timing {
 	}
 }
 
-// Failpoint names: the points at which a crash matters.
+// The names that are passed to Config.Failpoint. Each is a point at which a crash leaves Mesos and the log out of step.
 const (
 	FailSubscribed      = "subscribed"       // Mesos knows the framework, but the subscription is not committed
 	FailIntentCommitted = "intent-committed" // before ACCEPT
@@ -163,27 +168,31 @@ func (e *BlockedError) Unwrap() error { return e.Err }
 
 // Status is the state of this node's connection to Mesos.
 type Status struct {
-	Leading    bool
-	Subscribed bool
-	Err        error     // why it is not subscribed, if known
+	Leading    bool      // Run is in progress
+	Subscribed bool      // Mesos has accepted the subscription, and the log has recorded it
+	Err        error     // why there is no subscription, if known
 	Since      time.Time // when Leading or Subscribed last changed
 }
 
-// Engine runs one framework. Run may be called again after it has returned; the
+// Engine runs one framework. Run must not be called concurrently, but may be called again after it has returned. The
 // other methods are safe for concurrent use.
 type Engine struct {
 	cfg    Config
-	wakeup chan struct{}
-	rival  atomic.Pointer[rivalError] // see yield
-	mu     sync.Mutex
+	wakeup chan struct{} // holds at most one pending Wake
+	// yielded is set if this process has yielded the framework, and the command set has no way to store that. See
+	// leadership.yield.
+	yielded atomic.Pointer[otherOwnerError]
+
+	mu     sync.Mutex // guards status and mesos
 	status Status
-	mesos  Mesos // the current session's client
+	mesos  Mesos // the current session's client; nil between sessions
 }
 
 // New returns an engine. It does nothing until Run is called.
 func New(cfg Config) *Engine { return &Engine{cfg: cfg, wakeup: make(chan struct{}, 1)} }
 
-// Status returns the state of the subscription.
+// Status returns the state of the subscription. While the scheduler client is trying to subscribe, Err is the client's
+// latest error.
 func (e *Engine) Status() Status {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -204,6 +213,8 @@ func (e *Engine) Wake() {
 	}
 }
 
+// setStatus replaces the status. It ignores s.Since, which advances only when Leading or Subscribed changes, so that it
+// identifies an outage however often the error changes.
 func (e *Engine) setStatus(s Status) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -219,6 +230,7 @@ func (e *Engine) setMesos(m Mesos) {
 	e.mesos = m
 }
 
+// failpoint calls Config.Failpoint, if that is set.
 func (e *Engine) failpoint(ctx context.Context, name string) error {
 	if e.cfg.Failpoint == nil {
 		return nil
@@ -226,6 +238,7 @@ func (e *Engine) failpoint(ctx context.Context, name string) error {
 	return e.cfg.Failpoint(ctx, name)
 }
 
+// origin returns the result of Config.Origin, or "" if that is not set.
 func (c *Config) origin() string {
 	if c.Origin == nil {
 		return ""
@@ -233,6 +246,7 @@ func (c *Config) origin() string {
 	return c.Origin()
 }
 
+// parent returns the result of Config.Parent, or a zero Framework if that is not set.
 func (c *Config) parent() fsm.Framework {
 	if c.Parent == nil {
 		return fsm.Framework{}

@@ -12,36 +12,43 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
+// This file keeps a session's offers, launches tasks on them, and controls their flow. Mesos has two ways to withhold
+// offers from a framework: a DECLINE or an ACCEPT installs a filter on the unused resources for a refusal duration, and
+// SUPPRESS stops all offers. REVIVE ends both. The session tracks which of them may apply, so that it sends REVIVE only
+// if that can bring new offers.
+
 // DefaultRefusal is the refusal duration that selects Mesos' default of 5 s.
 const DefaultRefusal time.Duration = -1
 
-// inverseRefuse is how long Mesos waits before it repeats an inverse offer to a framework that still has tasks on
+// inverseOfferRefusal is how long Mesos waits before it repeats an inverse offer to a framework that still has tasks on
 // the agent.
-const inverseRefuse = 2 * time.Minute
+const inverseOfferRefusal = 2 * time.Minute
 
-// offers tracks the offers that the framework holds, and what Mesos has been told about the rest. While one
+// offerState tracks the offers that the framework holds, and what Mesos has been told about the rest. While one
 // framework holds an offer, no other is offered those resources, so a failed DECLINE is retried for as long as the
 // subscription lasts.
-type offers struct {
-	held     []mesos.Offer              // its elements are never changed, so a policy may keep reading them
-	gone     []string                   // used, declined or rescinded since the last sweep
-	declined map[time.Duration][]string // not sent yet, keyed by refusal duration
+type offerState struct {
+	// held is in the order of arrival. Its elements are never overwritten, because a policy may still be reading a
+	// slice that Session.Offers has returned.
+	held     []mesos.Offer
+	removed  []string                   // IDs of offers that were used, declined or rescinded since the last sweep
+	declined map[time.Duration][]string // IDs whose DECLINE has not been sent yet, by refusal duration
 
-	wanted     bool // offers that Mesos withholds may be useful
-	heldBack   bool // Mesos may be withholding offers other than those declined as unfit
-	suppressed bool
-	revived    time.Time // time of the last REVIVE
-	reviveAt   time.Time // when withheld offers become useful
-	idleSince  time.Time
+	wantRevive bool      // offers that Mesos withholds may be useful
+	filtered   bool      // Mesos may have filters, other than those of DeclineUnusable
+	suppressed bool      // Mesos sends no offers until the next REVIVE
+	revivedAt  time.Time // time of the last REVIVE
+	reviveAt   time.Time // when to set wantRevive; see Session.ReviveIn
+	idleSince  time.Time // since when the demand has been DemandNone; zero if it is not
 }
 
 // reset prepares for a new subscription, with no offers. Mesos sends none before the first REVIVE (see
 // scheduler.Config.Suppressed), so a framework without demand costs nothing. That REVIVE also clears the previous
 // leader's filters, which Mesos keeps if that leader was still connected.
-func (o *offers) reset() { *o = offers{wanted: true, heldBack: true, suppressed: true} }
+func (o *offerState) reset() { *o = offerState{wantRevive: true, filtered: true, suppressed: true} }
 
 // add stores new offers. It clears an offer's Unavailability unless the maintenance is imminent.
-func (o *offers) add(offers []mesos.Offer, now time.Time) {
+func (o *offerState) add(offers []mesos.Offer, now time.Time) {
 	o.suppressed = false
 	for i := range offers {
 		if !mesosutil.InMaintenance(offers[i].Unavailability, now) {
@@ -55,21 +62,23 @@ func (o *offers) add(offers []mesos.Offer, now time.Time) {
 	}
 }
 
-func (o *offers) remove(ids ...string) { o.gone = append(o.gone, ids...) }
+// remove marks offers as no longer held. They stay in held until the next sweep.
+func (o *offerState) remove(ids ...string) { o.removed = append(o.removed, ids...) }
 
-// sweep drops the offers that were removed, in one pass.
-func (o *offers) sweep() {
-	ids := o.gone
-	if o.gone = nil; len(ids) == 0 {
+// sweep drops the removed offers from held in one pass. It builds a new slice, and leaves the old one intact for its
+// readers.
+func (o *offerState) sweep() {
+	ids := o.removed
+	if o.removed = nil; len(ids) == 0 {
 		return
 	}
-	gone := make(map[string]struct{}, len(ids))
+	removed := make(map[string]struct{}, len(ids))
 	for _, id := range ids {
-		gone[id] = struct{}{}
+		removed[id] = struct{}{}
 	}
-	kept := make([]mesos.Offer, 0, max(len(o.held)-len(gone), 0))
+	kept := make([]mesos.Offer, 0, max(len(o.held)-len(removed), 0))
 	for i := range o.held {
-		if _, found := gone[o.held[i].ID.Value]; !found {
+		if _, found := removed[o.held[i].ID.Value]; !found {
 			kept = append(kept, o.held[i])
 		}
 	}
@@ -84,7 +93,7 @@ func (s *Session) Offers() []mesos.Offer {
 	return slices.Clip(s.offers.held)
 }
 
-// OfferIDs returns the ids of offers.
+// OfferIDs returns the IDs of offers.
 func OfferIDs(offers []mesos.Offer) []string {
 	ids := make([]string, len(offers))
 	for i := range offers {
@@ -95,12 +104,12 @@ func OfferIDs(offers []mesos.Offer) []string {
 
 // OffersReceived returns how many offers have arrived so far, so that a policy can
 // detect new ones.
-func (s *Session) OffersReceived() int { return s.received }
+func (s *Session) OffersReceived() int { return s.offersReceived }
 
-// Decline returns offers to Mesos. Mesos offers their resources again after refuse, or
-// after Revive.
+// Decline returns offers to Mesos at the end of the step. Mesos offers their resources again after refuse, or after
+// Revive.
 func (s *Session) Decline(refuse time.Duration, ids ...string) {
-	s.offers.heldBack = s.offers.heldBack || refuse != 0 && len(ids) > 0
+	s.offers.filtered = s.offers.filtered || (refuse != 0 && len(ids) > 0)
 	s.DeclineUnusable(refuse, ids...)
 }
 
@@ -118,19 +127,20 @@ func (s *Session) DeclineUnusable(refuse time.Duration, ids ...string) {
 	o.remove(ids...)
 }
 
-// Revive asks for the offers that Mesos withholds.
-func (s *Session) Revive() { s.offers.wanted = true }
+// Revive asks for the offers that Mesos withholds. It has an effect only if the policy's next demand, other than
+// DemandPending, is DemandNow.
+func (s *Session) Revive() { s.offers.wantRevive = true }
 
-// ResourcesFreed reports that resources have become free. Mesos offers them at its next allocation, up to a
-// second later, or after a REVIVE.
-func (s *Session) ResourcesFreed() { s.offers.wanted, s.offers.heldBack = true, true }
+// ResourcesFreed is like Revive, but causes a REVIVE even if there are no filters. Mesos would otherwise offer freed
+// resources only at its next allocation, up to a second later.
+func (s *Session) ResourcesFreed() { s.offers.wantRevive, s.offers.filtered = true, true }
 
 // ReviveIn is like Revive, but takes effect after d.
 func (s *Session) ReviveIn(d time.Duration) { s.offers.reviveAt = s.engine.cfg.Clock().Add(d) }
 
-// settle sends the policy's decisions about offers, and adapts the flow of offers to
-// its demand.
-func (s *Session) settle(ctx context.Context, demand Demand) {
+// updateOfferFlow sends the pending DECLINE calls, and then revives or suppresses offers according to the policy's
+// demand.
+func (s *Session) updateOfferFlow(ctx context.Context, demand Demand) {
 	o, now := &s.offers, s.engine.cfg.Clock()
 	for refuse, ids := range o.declined {
 		if err := s.mesos.Decline(ctx, ids, refuse); err != nil {
@@ -148,28 +158,29 @@ func (s *Session) settle(ctx context.Context, demand Demand) {
 		if wait := o.reviveAt.Sub(now); wait > 0 {
 			s.WakeIn(wait)
 		} else {
-			o.reviveAt, o.wanted = time.Time{}, true
+			o.reviveAt, o.wantRevive = time.Time{}, true
 		}
 	}
 	switch demand {
 	case DemandNone:
 		s.suppress(ctx, now)
 	case DemandLater:
-		o.idleSince, o.wanted = time.Time{}, false
+		o.idleSince, o.wantRevive = time.Time{}, false
 	case DemandNow:
 		o.idleSince = time.Time{}
 		s.revive(ctx, now)
 	}
 }
 
-// revive asks for the offers that Mesos is withholding, at most once per ReviveEvery.
+// revive sends REVIVE if offers are suppressed, or if the policy wants offers that a filter may withhold. It sends at
+// most one per Timing.ReviveEvery.
 func (s *Session) revive(ctx context.Context, now time.Time) {
 	o, cfg := &s.offers, &s.engine.cfg
-	if !o.suppressed && (!o.wanted || !o.heldBack) {
-		o.wanted = false
+	if !o.suppressed && (!o.wantRevive || !o.filtered) {
+		o.wantRevive = false
 		return
 	}
-	if wait := o.revived.Add(cfg.ReviveEvery).Sub(now); wait > 0 {
+	if wait := o.revivedAt.Add(cfg.ReviveEvery).Sub(now); wait > 0 {
 		s.WakeIn(wait)
 		return
 	}
@@ -179,13 +190,14 @@ func (s *Session) revive(ctx context.Context, now time.Time) {
 		return
 	}
 	cfg.Metrics.revives.Inc()
-	o.revived, o.wanted, o.heldBack, o.suppressed = now, false, false, false
+	o.revivedAt, o.wantRevive = now, false
+	o.filtered, o.suppressed = false, false
 }
 
-// suppress stops the offers once there has been no demand for a while.
+// suppress sends SUPPRESS once there has been no demand for Timing.SuppressAfter.
 func (s *Session) suppress(ctx context.Context, now time.Time) {
 	o, cfg := &s.offers, &s.engine.cfg
-	o.wanted = false
+	o.wantRevive = false
 	if o.suppressed {
 		return
 	}
@@ -204,44 +216,46 @@ func (s *Session) suppress(ctx context.Context, now time.Time) {
 	o.suppressed = true
 }
 
-// answerInverse responds to inverse offers, which announce maintenance. If a call is lost, Mesos asks again.
-func (s *Session) answerInverse(ctx context.Context) error {
-	if len(s.inverse) == 0 {
+// respondToInverseOffers responds to inverse offers, with which Mesos announces maintenance. Those for imminent
+// maintenance are accepted if Policy.Drain says that the tasks will end in time, and all others are declined. If a call
+// is lost, Mesos asks again.
+func (s *Session) respondToInverseOffers(ctx context.Context) error {
+	if len(s.inverseOffers) == 0 {
 		return nil
 	}
-	var near, far []string // ids of the inverse offers
+	var imminent, distant []string // IDs of the inverse offers, by how soon their maintenance starts
 	agents := make(map[string]time.Time)
-	for i := range s.inverse {
-		o := &s.inverse[i]
+	for i := range s.inverseOffers {
+		o := &s.inverseOffers[i]
 		if mesosutil.InMaintenance(&o.Unavailability, s.engine.cfg.Clock()) {
-			near = append(near, o.OfferID.Value)
+			imminent = append(imminent, o.OfferID.Value)
 			agents[o.AgentID.GetValue()] = mesosutil.MaintenanceStart(&o.Unavailability)
 		} else {
-			far = append(far, o.OfferID.Value)
+			distant = append(distant, o.OfferID.Value)
 		}
 	}
-	s.inverse = nil
-	send := func(answer func(context.Context, []string, time.Duration) error, ids []string) {
+	s.inverseOffers = nil
+	send := func(respond func(context.Context, []string, time.Duration) error, ids []string) {
 		if len(ids) == 0 {
 			return
 		}
-		if err := answer(ctx, ids, inverseRefuse); err != nil {
+		if err := respond(ctx, ids, inverseOfferRefusal); err != nil {
 			s.log.Debug("inverse offers were not answered; mesos will ask again", "error", err)
 		}
 	}
-	answer := s.mesos.DeclineInverse
-	if len(near) > 0 {
-		leaves, err := s.policy.Drain(ctx, agents)
+	respond := s.mesos.DeclineInverse
+	if len(imminent) > 0 {
+		drained, err := s.policy.Drain(ctx, agents)
 		if err != nil {
 			return err
 		}
-		s.log.Info("agents are going down for maintenance", "agents", agents, "tasks_end_before", leaves)
-		if leaves {
-			answer = s.mesos.AcceptInverse
+		s.log.Info("agents are going down for maintenance", "agents", agents, "tasks_end_before", drained)
+		if drained {
+			respond = s.mesos.AcceptInverse
 		}
 	}
-	send(answer, near)
-	send(s.mesos.DeclineInverse, far)
+	send(respond, imminent)
+	send(s.mesos.DeclineInverse, distant)
 	return nil
 }
 
@@ -254,8 +268,13 @@ type Accept struct {
 	More          bool             // more tasks would fit on the agent, but not in the call
 }
 
-// Launch launches tasks whose intents are committed. Tasks that Mesos did not accept
-// are recorded as dropped.
+// Launch sends one ACCEPT for each element of accepts. The caller must have committed the intents of all tasks, and
+// must return any error from Launch, which ends the session.
+//
+// If Mesos has certainly not acted on an ACCEPT, Launch commits its tasks as dropped, so that they can be launched
+// again. If the outcome is unknown, the call may still arrive, and launching again could start a task twice. Launch
+// then returns errFence. The next session subscribes, which makes Mesos reject the old call, and only then reconciles
+// the tasks.
 func (s *Session) Launch(ctx context.Context, accepts []Accept) error {
 	if err := s.engine.failpoint(ctx, FailIntentCommitted); err != nil {
 		return err
@@ -271,7 +290,7 @@ func (s *Session) Launch(ctx context.Context, accepts []Accept) error {
 			a.RefuseFor = 0
 			s.ResourcesFreed()
 		}
-		s.offers.heldBack = s.offers.heldBack || a.RefuseFor != 0
+		s.offers.filtered = s.offers.filtered || a.RefuseFor != 0
 		err := s.mesos.Accept(ctx, a.OfferIDs, a.Tasks, a.RefuseFor)
 		var call *mesosutil.CallError
 		switch {
@@ -302,9 +321,10 @@ func (s *Session) Launch(ctx context.Context, accepts []Accept) error {
 	return s.engine.failpoint(ctx, FailAccepted)
 }
 
-func (s *Session) droppedStatus(task, agentID string, why error) *fsm.Status {
+// droppedStatus returns the status that records a task whose ACCEPT had no effect.
+func (s *Session) droppedStatus(task, agentID string, reason error) *fsm.Status {
 	return &fsm.Status{
-		TaskId: task, State: int32(fsm.TaskDropped), AgentId: agentID, Message: fsm.Clip("not sent to Mesos: "+why.Error(), messageLimit),
+		TaskId: task, State: int32(fsm.TaskDropped), AgentId: agentID, Message: fsm.Clip("not sent to Mesos: "+reason.Error(), maxStringBytes),
 		Timestamp: float64(s.engine.cfg.Clock().UnixMilli()) / 1000,
 	}
 }

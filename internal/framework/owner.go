@@ -16,20 +16,34 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
+// A restored or recovered cluster has the framework IDs of the original, and Mesos gives a framework to whoever
+// subscribes last. Two such clusters would take it from each other forever, and each would kill the tasks that it does
+// not know. So one of them is the framework's owner, and the other yields. "Who owns a framework" in
+// docs/architecture.md describes the protocol, which is spread over three files:
+//
+//   - owner_rule.go decides who may take a framework, from its labels in Mesos. The rules are pure functions.
+//   - owner_check.go reads the labels before each SUBSCRIBE, applies the rules, and commits the new generation.
+//   - This file records that the cluster has yielded, and keeps the engine away from the framework from then on.
+//
+// Invariant: a cluster that has yielded does not subscribe again until an operator reinstates it. Yielding is committed
+// wherever the command set allows, because a copy that only looked at Mesos would find the framework free during the
+// owner's next failover.
+
 // ErrOtherOwner means that this cluster stays away from a framework, because another cluster owns it.
 var ErrOtherOwner = errors.New("another cluster owns the framework")
 
-// yieldedError is an ErrOtherOwner with the message that the state has for it.
+// yieldedError is an ErrOtherOwner with the message that was recorded when the cluster yielded.
 type yieldedError string
 
 func (e yieldedError) Error() string { return string(e) }
 func (yieldedError) Unwrap() error   { return ErrOtherOwner }
 
-// OwnershipErr returns an ErrOtherOwner if the cluster stays away from the framework, or else nil.
+// OwnershipErr returns an error that wraps ErrOtherOwner if the cluster, or only this process, has yielded the
+// framework. Otherwise it returns nil.
 func (e *Engine) OwnershipErr() error {
 	fw := e.cfg.Record.Framework()
-	if rival := e.rival.Load(); rival != nil && rival.framework == fw.ID {
-		return yieldedError(rival.advice())
+	if other := e.yielded.Load(); other != nil && other.framework == fw.ID {
+		return yieldedError(other.advice())
 	}
 	if fw.Owner.YieldedTo == "" {
 		return nil
@@ -37,81 +51,94 @@ func (e *Engine) OwnershipErr() error {
 	return yieldedError(cmp.Or(fw.Message, ErrOtherOwner.Error()))
 }
 
-// rivalError ends a session that has found another owner.
-type rivalError struct {
-	framework string
-	holder    holder
+// otherOwnerError is how the owner check reports that the cluster must yield. It wraps scheduler.ErrGate, so that the
+// scheduler client ends instead of retrying, and leadership.runSession then calls yield.
+type otherOwnerError struct {
+	framework string // its ID
+	owner     incumbent
 }
 
-func (e *rivalError) Error() string   { return fmt.Sprintf("%v: %v", ErrOtherOwner, e.holder) }
-func (e *rivalError) Unwrap() []error { return []error{ErrOtherOwner, scheduler.ErrGate} }
+func (e *otherOwnerError) Error() string   { return fmt.Sprintf("%v: %v", ErrOtherOwner, e.owner) }
+func (e *otherOwnerError) Unwrap() []error { return []error{ErrOtherOwner, scheduler.ErrGate} }
 
-func (e *rivalError) advice() string {
+// advice returns the error's text with a pointer to the runbook, for the log and the state.
+func (e *otherOwnerError) advice() string {
 	return e.Error() + `. This cluster leaves it alone; see "Choose between two clusters" in docs/runbooks.md`
 }
 
-// yield makes the cluster stay away from a framework. If the command set cannot store that, only this process does.
-func (l *leadership) yield(ctx context.Context, to *rivalError) {
+// yield makes the cluster stay away from a framework that another cluster owns. It records that in the most durable way
+// that the command set allows.
+func (l *leadership) yield(ctx context.Context, other *otherOwnerError) {
 	cfg := &l.engine.cfg
-	cfg.Logger.Error(to.advice(), "framework", to.framework)
-	switch self := claimantOf(cfg.Log); {
-	case self.remembers():
-		l.insist(ctx, fsm.NumberSetOwner, &fsmpb.SetOwner{
-			AppId: cfg.AppID, FrameworkId: to.framework, Generation: to.holder.generation, YieldTo: to.holder.cluster, Message: to.advice(),
+	cfg.Logger.Error(other.advice(), "framework", other.framework)
+	switch self := contenderOf(cfg.Log); {
+	case self.storesOwnership():
+		// For the dispatcher's framework, this command also retires the cluster.
+		l.writeWithRetry(ctx, fsm.NumberSetOwner, &fsmpb.SetOwner{
+			AppId: cfg.AppID, FrameworkId: other.framework, Generation: other.owner.generation,
+			YieldTo: other.owner.cluster, Message: other.advice(),
 		})
-	case cfg.AppID == "" && self.set >= fsm.NumberSetRetired.Since():
-		reason := &fsm.ClusterEvent{What: fsm.JournalFrameworkYielded, Subject: to.holder.cluster, Message: to.advice()}
-		l.insist(ctx, fsm.NumberRecordEvent, &fsmpb.RecordEvent{Event: reason})
-		l.insist(ctx, fsm.NumberSetRetired, &fsmpb.SetRetired{Retired: true, EvenIfSubscribed: true})
+	case cfg.AppID == "" && self.commandSet >= fsm.NumberSetRetired.Since():
+		// Retiring keeps all nodes away too. The journal keeps the owner's ID for ownerCheck.formerlyYieldedTo.
+		reason := &fsm.ClusterEvent{What: fsm.JournalFrameworkYielded, Subject: other.owner.cluster, Message: other.advice()}
+		l.writeWithRetry(ctx, fsm.NumberRecordEvent, &fsmpb.RecordEvent{Event: reason})
+		l.writeWithRetry(ctx, fsm.NumberSetRetired, &fsmpb.SetRetired{Retired: true, EvenIfSubscribed: true})
 	default:
-		l.engine.rival.Store(to)
+		// Only this process stays away. Another leader has to find the owner by itself.
+		l.engine.yielded.Store(other)
 	}
 }
 
-// insist writes a command until the log has taken it, or the leadership ends.
-func (l *leadership) insist(ctx context.Context, n fsm.Number, command proto.Message) {
+// writeWithRetry writes a command until the log has committed it or ctx is done. A rejection by the state machine is
+// not retried.
+func (l *leadership) writeWithRetry(ctx context.Context, n fsm.Number, command proto.Message) {
 	for {
-		if _, err := l.writer.Write(ctx, n, command); err == nil || !retry.Sleep(ctx, tryAgain) {
+		if _, err := l.writer.Write(ctx, n, command); err == nil || !retry.Sleep(ctx, retryDelay) {
 			return
 		}
 	}
 }
 
-// ready is Config.Ready for a framework that the cluster may have yielded.
-func (l *leadership) ready(ctx context.Context) error {
+// checkReady calls Config.Ready, and then enforces the invariant above: if the cluster has yielded the framework, it
+// returns a *BlockedError, so that no session starts. If that framework has also stopped, checkReady commits its end
+// and returns ErrFrameworkEnded.
+func (l *leadership) checkReady(ctx context.Context) error {
 	e := l.engine
 	if err := e.cfg.Ready(ctx, l.writer); err != nil {
 		return err
 	}
-	why := e.OwnershipErr()
+	yielded := e.OwnershipErr()
 	switch {
-	case why == nil:
+	case yielded == nil:
 		return nil
-	case e.stopped(): // its tasks belong to the other cluster
-		return cmp.Or(l.recordEnd(ctx, fsm.FrameworkTearDown, ""), ErrFrameworkEnded)
+	case e.isStopped(): // send no TEARDOWN, which would kill the owner's tasks
+		return cmp.Or(l.commitEnd(ctx, fsm.FrameworkTearDown, ""), ErrFrameworkEnded)
 	}
-	l.notSubscribed(ctx, why)
-	return &BlockedError{Err: why}
+	l.commitDisconnect(ctx, yielded)
+	return &BlockedError{Err: yielded}
 }
 
-// AwaitOwnerCheck waits while a restored or recovered cluster may turn out to be a copy. It reports whether that has ended in time.
+// AwaitOwnerCheck waits while a restored or recovered cluster may still turn out to be a copy. It reports whether the
+// check has ended, whatever its result, within ownerCheckTimeout and before ctx is done.
 func AwaitOwnerCheck(ctx context.Context, state *fsm.State) bool {
 	for began := time.Now(); state.Framework().Message == frameworkid.OwnerCheckMessage; {
-		if time.Since(began) > settleLimit || !retry.Sleep(ctx, 10*time.Millisecond) {
+		if time.Since(began) > ownerCheckTimeout || !retry.Sleep(ctx, 10*time.Millisecond) {
 			return false
 		}
 	}
 	return true
 }
 
-// LeaderTask is what a leader does during its term.
+// LeaderTask is work that runs while a node leads in term. ctx is canceled when the leadership ends.
 type LeaderTask = func(ctx context.Context, term uint64) error
 
-// UnlessRetired wraps a leader's task, so that it ends when the cluster is retired, and begins again when it is reinstated.
+// UnlessRetired wraps a leader's task so that it runs only while the cluster is not retired. The task's context is
+// canceled when the cluster is retired, and the task is started again when the cluster is reinstated.
 func UnlessRetired(state *fsm.State, task LeaderTask) LeaderTask {
 	return func(ctx context.Context, term uint64) error {
 		for ctx.Err() == nil {
 			retired, changed := state.Retirement()
+			// period lasts until the cluster is next retired or reinstated.
 			period, cancel := context.WithCancel(ctx)
 			go func() {
 				defer cancel()

@@ -45,7 +45,8 @@ func replying(replies ...string) frameworklist.Master {
 }
 
 func connectedAs(cluster string) string {
-	reply, _ := json.Marshal(map[string][]frameworklist.Framework{"frameworks": {{ID: "fw", Connected: true, Labels: labels(cluster, 0)}}})
+	fw := frameworklist.Framework{ID: "fw", Connected: true, Labels: ownerLabels(cluster, 0)}
+	reply, _ := json.Marshal(map[string][]frameworklist.Framework{"frameworks": {fw}})
 	return string(reply)
 }
 
@@ -100,7 +101,7 @@ func TestWhenARestoredApplicationMaySubscribeAtANewMaster(t *testing.T) {
 }
 
 func TestAFrameworkIsNotTornDownWhileAnotherClusterMayOwnIt(t *testing.T) {
-	hook := frameworklist.HookOf(unlessOwnedElsewhere(t.Context(), logOfSelf{}, "fw"))
+	hook := frameworklist.HookOf(withOwnerGuard(t.Context(), logOfSelf{}, "fw"))
 	for reply, allowed := range map[string]bool{"{}": true, connectedAs("self"): true, connectedAs("other"): false, "no answer": false} {
 		if _, err := hook(t.Context(), replying("{}", reply)); (err == nil) != allowed {
 			t.Errorf("the reply %s gives %v", reply, err)
@@ -111,7 +112,7 @@ func TestAFrameworkIsNotTornDownWhileAnotherClusterMayOwnIt(t *testing.T) {
 func TestAProcessStaysAwayOnlyFromTheFrameworkThatItHasYielded(t *testing.T) {
 	for id, want := range map[string]error{"fw": ErrOtherOwner, "later": nil} {
 		e := &Engine{cfg: Config{Record: idleRecord{fw: fsm.Framework{ID: id}}, AppID: "app", Logger: slog.New(slog.DiscardHandler)}}
-		(&leadership{engine: e}).yield(t.Context(), &rivalError{framework: "fw"})
+		(&leadership{engine: e}).yield(t.Context(), &otherOwnerError{framework: "fw"})
 		if err := e.OwnershipErr(); !errors.Is(err, want) {
 			t.Errorf("%s: Yielded = %v, want %v", id, err, want)
 		}

@@ -13,114 +13,146 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
+// This file has the rules by which a cluster that is about to subscribe (the contender) decides whether it may take a
+// framework from the cluster that has subscribed last (the incumbent). See owner.go for an overview.
+//
+// Each subscription labels the framework with the cluster's ID and a generation. The generation orders the clusters
+// that have had the framework, much as a term orders Raft's leaders. The rules keep two invariants:
+//
+//  1. A cluster that takes the framework never lowers the generation, either in the labels or in its own state.
+//  2. The first subscription after a restore, a recovery or a reinstatement goes beyond both. The cluster that it
+//     displaces then finds a later generation than its own, and yields.
+//
+// Below commandset.OwnersSince, the state has no generation, and the decision rests on whether the incumbent is
+// connected.
+
 // The labels of a framework that name its owner. Other releases read them, so they never change.
 const (
 	clusterLabel    = "ha-dispatcher.cluster"
 	generationLabel = "ha-dispatcher.generation"
-	originLabel     = "ha-dispatcher.origin"     // see Config.Origin
-	challengeLabel  = "ha-dispatcher.challenger" // the connection is not the owner's
+	originLabel     = "ha-dispatcher.origin"     // the application's identity; see Config.Origin
+	challengeLabel  = "ha-dispatcher.challenger" // marks a challenge: the connection is not that of the labeled cluster
 )
 
+// clusterID matches a well-formed cluster ID. Labels come from outside, and their text ends up in logs and in the
+// state.
 var clusterID = regexp.MustCompile(`^[\w-]{1,64}$`)
 
-// holder is the cluster that has subscribed as a framework last. It is zero if the labels are missing.
-type holder struct {
+// incumbent is the cluster that has subscribed as a framework last, according to the framework's labels. It is zero
+// if there are no such labels.
+type incumbent struct {
 	cluster    string
 	generation uint64
-	connected  bool
-	host       string
-	grace      time.Duration // how soon it would be back if it is alive
+	connected  bool          // Mesos has a connection from this cluster
+	host       string        // the hostname of its subscription, for messages
+	grace      time.Duration // if it is disconnected but alive, how long it may need to return
 }
 
-func holderOf(f frameworklist.Framework) holder {
+// incumbentOf reads the incumbent from a framework's labels. Malformed labels count as missing.
+func incumbentOf(f frameworklist.Framework) incumbent {
+	// 63 bits, so that raising the generation cannot overflow.
 	generation, err := strconv.ParseUint(f.Label(generationLabel), 10, 63)
 	if err != nil || !clusterID.MatchString(f.Label(clusterLabel)) {
-		return holder{}
+		return incumbent{}
 	}
-	h := holder{cluster: f.Label(clusterLabel), generation: generation, host: fsm.Clip(f.Hostname, 255)}
-	h.connected, h.grace = f.Connected, failoverGrace
+	inc := incumbent{cluster: f.Label(clusterLabel), generation: generation, host: fsm.Clip(f.Hostname, 255)}
+	inc.connected, inc.grace = f.Connected, failoverGrace
+	// The incumbent has lost its connection through no fault of its own, to a new master or to a challenge.
 	if f.Recovered || f.Label(challengeLabel) != "" {
-		h.connected, h.grace = false, reconnectGrace
+		inc.connected, inc.grace = false, reconnectGrace
 	}
-	return h
+	return inc
 }
 
-func (h holder) String() string {
-	text := "cluster " + h.cluster
-	if h.host != "" {
-		text += fmt.Sprintf(" on %q", h.host)
+// String says why a cluster yields to inc.
+func (inc incumbent) String() string {
+	text := "cluster " + inc.cluster
+	if inc.host != "" {
+		text += fmt.Sprintf(" on %q", inc.host)
 	}
-	if h.connected {
+	if inc.connected {
 		return text + " was connected to Mesos as this framework"
 	}
 	return text + " has the better claim after a restore or a recovery"
 }
 
-// claimant is a cluster that is about to subscribe.
-type claimant struct {
-	cluster      string
-	set          uint32   // its command set
-	predecessors []string // the clusters that it was recovered from
-	originals    []string // likewise, but they have kept serving
-	replaces     []string // those that it has taken over from, or was told to
+// contender is this cluster, when it is about to subscribe.
+type contender struct {
+	cluster      string   // its ID; empty if the Log does not know it
+	commandSet   uint32   // the command set in use
+	predecessors []string // the clusters that it was recovered from, and that are believed to be lost
+	originals    []string // the clusters that it was recovered from, but that have kept serving
+	replaces     []string // the clusters that it has taken over from, or that an operator has told it to replace
 }
 
-// remembers reports whether the cluster can store an fsm.Ownership.
-func (c claimant) remembers() bool { return c.set >= commandset.OwnersSince }
+// storesOwnership reports whether the cluster can store an fsm.Ownership.
+func (c contender) storesOwnership() bool { return c.commandSet >= commandset.OwnersSince }
 
-// contests reports whether the cluster would take the framework from one that may still be at work.
-func (c claimant) contests(fw fsm.Framework, h holder) bool {
-	other := h.cluster != "" && h.cluster != c.cluster && !slices.Contains(c.replaces, h.cluster)
-	return other && (raises(fw) || !c.remembers())
+// contests reports whether subscribing would take the framework from another cluster although this one has no reliable
+// generation to compare with. The other cluster may still be at work. So the owner check waits for a disconnected
+// incumbent to return, and challenges a connected one unless mustYield has decided already.
+func (c contender) contests(fw fsm.Framework, inc incumbent) bool {
+	other := inc.cluster != "" && inc.cluster != c.cluster && !slices.Contains(c.replaces, inc.cluster)
+	return other && (raisesGeneration(fw) || !c.storesOwnership())
 }
 
-// mustYield reports whether the cluster has to leave a framework to its holder.
-func (c claimant) mustYield(fw fsm.Framework, h holder) bool {
-	if h.cluster == "" || h.cluster == c.cluster {
+// mustYield reports whether the cluster has to leave a framework to the incumbent.
+func (c contender) mustYield(fw fsm.Framework, inc incumbent) bool {
+	if inc.cluster == "" || inc.cluster == c.cluster {
 		return false
 	}
-	// Mesos takes a cluster whose machines have lost power for connected, until TCP gives up.
-	replaces := slices.Contains(c.replaces, h.cluster) || slices.Contains(c.predecessors, h.cluster)
+	// Mesos shows a cluster whose machines have lost power as connected, until TCP gives up. So the connection of a
+	// cluster that this one replaces proves nothing.
+	replaces := slices.Contains(c.replaces, inc.cluster) || slices.Contains(c.predecessors, inc.cluster)
 	switch {
-	case raises(fw), !c.remembers(), h.generation < fw.Owner.Generation:
-		return (h.connected || slices.Contains(c.originals, h.cluster)) && !replaces
-	case h.generation == fw.Owner.Generation:
-		return h.connected
+	case raisesGeneration(fw), !c.storesOwnership(), inc.generation < fw.Owner.Generation:
+		// The incumbent's generation is earlier, or ours is unknown or about to be raised. Yield only to a live cluster.
+		return (inc.connected || slices.Contains(c.originals, inc.cluster)) && !replaces
+	case inc.generation == fw.Owner.Generation:
+		// Neither has displaced the other, so whoever is connected keeps the framework.
+		return inc.connected
 	}
+	// The incumbent has a later generation, so it has taken over from this cluster. That holds while it is down, too.
 	return true
 }
 
-// raises reports whether the next subscription goes beyond any generation that it finds. An old backup cannot know the
-// latest one. Nor can an application that registers again, because it was not in the backup.
-func raises(fw fsm.Framework) bool { return fw.Owner.Pending || fw.State == fsm.FrameworkNew }
+// raisesGeneration reports whether the next subscription goes beyond the generation of any other cluster that it finds,
+// instead of comparing it with its own. That is so after a restore, a recovery or a reinstatement (Owner.Pending),
+// because an old state cannot know the latest generation. Nor can an application that registers again because it was
+// not in the backup.
+func raisesGeneration(fw fsm.Framework) bool { return fw.Owner.Pending || fw.State == fsm.FrameworkNew }
 
-// ownership returns what the cluster has once it has subscribed in place of the holder.
-func (c claimant) ownership(fw fsm.Framework, h holder) fsm.Ownership {
-	next := fsm.Ownership{Generation: max(fw.Owner.Generation, h.generation), Replaces: fw.Owner.Replaces}
-	takes := raises(fw) && h.cluster != "" && h.cluster != c.cluster
-	if takes {
-		next.Replaces = h.cluster
+// nextOwnership returns the ownership that the cluster has once it has subscribed in place of inc. The caller must have
+// checked mustYield.
+func (c contender) nextOwnership(fw fsm.Framework, inc incumbent) fsm.Ownership {
+	// The labels may be ahead of the state even if they are ours: a leader may have died before it committed a raise.
+	next := fsm.Ownership{Generation: max(fw.Owner.Generation, inc.generation), Replaces: fw.Owner.Replaces}
+	takesOver := raisesGeneration(fw) && inc.cluster != "" && inc.cluster != c.cluster
+	if takesOver {
+		next.Replaces = inc.cluster
 	}
-	if takes || fw.Owner.Pending {
+	if takesOver || fw.Owner.Pending {
 		next.Generation++
 	}
 	return next
 }
 
-func labels(cluster string, generation uint64) []frameworklist.Label {
+// ownerLabels returns the labels that name a cluster as a framework's owner.
+func ownerLabels(cluster string, generation uint64) []frameworklist.Label {
 	return []frameworklist.Label{{Key: clusterLabel, Value: cluster}, {Key: generationLabel, Value: strconv.FormatUint(generation, 10)}}
 }
 
-// statusLog is a Log that knows its cluster. The frameworks of any other have no labels.
+// statusLog is a Log that knows its cluster. With any other Log, the owner check is off and frameworks have no labels.
 type statusLog interface{ Status() raftstore.Status }
 
 var _ statusLog = (*raftstore.Store)(nil)
 
-func claimantOf(log Log) claimant {
-	known, ok := log.(statusLog)
+// contenderOf returns what the log knows about its own cluster. It leaves replaces empty; see ownerCheck.contender.
+func contenderOf(log Log) contender {
+	withStatus, ok := log.(statusLog)
 	if !ok {
-		return claimant{}
+		return contender{}
 	}
-	st := known.Status()
-	return claimant{cluster: st.Cluster, predecessors: st.Predecessors, originals: st.Originals, set: st.MinVersion}
+	st := withStatus.Status()
+	return contender{cluster: st.Cluster, predecessors: st.Predecessors, originals: st.Originals, commandSet: st.MinVersion}
 }

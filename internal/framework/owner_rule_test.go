@@ -10,13 +10,15 @@ import (
 func TestWhoMayTakeAFramework(t *testing.T) {
 	const yields = -1
 	settled, pending := fsm.Ownership{Generation: 2, Replaces: "old"}, fsm.Ownership{Generation: 2, Pending: true}
-	connected := func(cluster string, n uint64) holder { return holder{cluster: cluster, generation: n, connected: true} }
-	gone := func(cluster string, n uint64) holder { return holder{cluster: cluster, generation: n} }
+	connected := func(cluster string, n uint64) incumbent {
+		return incumbent{cluster: cluster, generation: n, connected: true}
+	}
+	gone := func(cluster string, n uint64) incumbent { return incumbent{cluster: cluster, generation: n} }
 	for name, tc := range map[string]struct {
 		own      fsm.Ownership
 		state    fsm.FrameworkState
 		held     bool
-		found    holder
+		found    incumbent
 		want     int // generation
 		replaces string
 	}{
@@ -43,17 +45,17 @@ func TestWhoMayTakeAFramework(t *testing.T) {
 		"held, beside the cluster":               {held: true, found: connected("other", 0), want: yields},
 		"held, and recovered":                    {held: true, found: connected("lost", 0)},
 	} {
-		self := claimant{cluster: "self", predecessors: []string{"lost"}, replaces: []string{tc.own.Replaces}, set: 10}
+		self := contender{cluster: "self", predecessors: []string{"lost"}, replaces: []string{tc.own.Replaces}, commandSet: 10}
 		self.originals = []string{"original"}
 		if tc.held {
-			self.set = 9
+			self.commandSet = 9
 		}
 		fw := fsm.Framework{State: tc.state, Owner: tc.own}
 		if got := self.mustYield(fw, tc.found); got != (tc.want == yields) {
 			t.Errorf("%s: mustYield = %v", name, got)
 		}
 		want := fsm.Ownership{Generation: uint64(tc.want), Replaces: tc.replaces}
-		if got := self.ownership(fw, tc.found); tc.want != yields && got != want {
+		if got := self.nextOwnership(fw, tc.found); tc.want != yields && got != want {
 			t.Errorf("%s: ownership = %+v, want %+v", name, got, want)
 		}
 	}
@@ -63,7 +65,7 @@ func TestMalformedLabelsCountAsMissing(t *testing.T) {
 	for _, labels := range [][2]string{{"A", ""}, {"A", "-1"}, {"A", "18446744073709551615"}, {"", "1"}, {"A\x1b[2J", "1"}} {
 		f := frameworklist.Framework{Connected: true}
 		f.Labels = []frameworklist.Label{{Key: clusterLabel, Value: labels[0]}, {Key: generationLabel, Value: labels[1]}}
-		if got := holderOf(f); got != (holder{}) {
+		if got := incumbentOf(f); got != (incumbent{}) {
 			t.Errorf("the labels %q name %v", labels, got)
 		}
 	}

@@ -16,30 +16,35 @@ import (
 )
 
 var (
-	// errFence ends a session so that a new one starts. Mesos then rejects any delayed calls from the old one.
+	// errFence ends a session after an ACCEPT with an unknown outcome. Once the next session has subscribed, Mesos
+	// rejects any delayed call of the old one.
 	errFence = errors.New("subscribing again as a fence")
 	// ErrResubscribe is returned by a policy to end the session and start a new one, with a new client from
 	// NewMesos.
 	ErrResubscribe = errors.New("subscribing again with other capabilities")
 	// errTornDown ends the session of a framework that has stopped.
 	errTornDown = errors.New("the framework was torn down")
-	// errEnded means that a scheduler client stopped without an error.
-	errEnded = errors.New("the scheduler driver ended")
-	// errSilent explains a missing subscription when no error has been reported.
-	errSilent = errors.New("no answer from Mesos")
+	// errClientStopped means that a scheduler client stopped without an error.
+	errClientStopped = errors.New("the scheduler driver ended")
+	// errNoResponse explains a missing subscription when the scheduler client has reported no error.
+	errNoResponse = errors.New("no answer from Mesos")
 )
 
-// tryAgain is the pause after a temporary failure.
-const tryAgain = 100 * time.Millisecond
+// retryDelay is the pause after a temporary failure, such as a failed write to the log.
+const retryDelay = 100 * time.Millisecond
 
-// leadership holds the state of one call to Run.
+// maxQuickTakeovers is how many times in a row a leader takes its framework back from another scheduler without a pause.
+const maxQuickTakeovers = 3
+
+// leadership holds the state of one call to Run, which outlives the sessions of that term. Sessions run one after the
+// other, and Run waits for each, so the fields need no lock.
 type leadership struct {
-	engine    *Engine
-	writer    *Writer
-	owner     *ownerCheck
-	endTurn   func()    // lets the next engine subscribe; may be called repeatedly
-	takeovers int       // consecutive takeovers by another scheduler
-	stoppedAt time.Time // when this leader noticed that the framework has stopped
+	engine      *Engine
+	writer      *Writer
+	owner       *ownerCheck
+	releaseSlot func()    // returns the slot of Config.SubscribeSlots; may be called repeatedly
+	takeovers   int       // consecutive takeovers by another scheduler; see shouldResubscribe
+	stoppedAt   time.Time // when this leader noticed that the framework has stopped
 }
 
 // Run keeps the framework subscribed until ctx is done or the framework has ended permanently. term is the Raft
@@ -47,18 +52,20 @@ type leadership struct {
 func (e *Engine) Run(ctx context.Context, term uint64) {
 	l := &leadership{engine: e, writer: &Writer{Log: e.cfg.Log, Term: term, Clock: e.cfg.Clock}}
 	l.owner = &ownerCheck{cfg: &e.cfg}
-	if e.cfg.parent().ID != "" { // the dispatcher's framework remembers for the whole cluster, which may have been reinstated
-		e.rival.Store(nil)
+	// If there is a dispatcher's framework, its state tells for the whole cluster whether that has yielded. The cluster
+	// may have been reinstated since this process yielded, so the owner check must decide again.
+	if e.cfg.parent().ID != "" {
+		e.yielded.Store(nil)
 	}
 	e.setStatus(Status{Leading: true})
 	defer e.setStatus(Status{})
 	for ctx.Err() == nil {
 		next := e.cfg.Feed.Next() // before Ready reads the state, so that no change is missed
-		err := l.ready(ctx)
+		err := l.checkReady(ctx)
 		var blocked *BlockedError
 		switch {
 		case err == nil:
-			l.session(ctx)
+			l.runSession(ctx)
 		case errors.Is(err, ErrFrameworkEnded):
 			return
 		case errors.As(err, &blocked):
@@ -68,12 +75,12 @@ func (e *Engine) Run(ctx context.Context, term uint64) {
 			if ctx.Err() == nil {
 				e.cfg.Logger.Warn("the framework is not ready to subscribe; retrying", "error", err)
 			}
-			retry.Sleep(ctx, tryAgain)
+			retry.Sleep(ctx, retryDelay)
 		}
 	}
 }
 
-// awaitChange waits for the change with this number or a later one.
+// awaitChange waits until the feed has the change with this number or a later one, or until ctx is done.
 func (e *Engine) awaitChange(ctx context.Context, number uint64) {
 	changes, lost, wake := e.cfg.Feed.Since(number, 1)
 	if lost || len(changes) > 0 {
@@ -85,15 +92,16 @@ func (e *Engine) awaitChange(ctx context.Context, number uint64) {
 	}
 }
 
-// session runs one session, and then handles the error that ended it.
-func (l *leadership) session(ctx context.Context) {
+// runSession runs one session, and then handles the error that ended it: it commits what the error means for the
+// framework, and pauses if the next session should not start at once.
+func (l *leadership) runSession(ctx context.Context) {
 	e := l.engine
-	if !l.takeTurn(ctx) {
+	if !l.acquireSlot(ctx) {
 		return
 	}
 	began := e.cfg.Clock()
 	err := l.subscribe(ctx)
-	l.endTurn()
+	l.releaseSlot()
 	if ctx.Err() != nil {
 		return
 	}
@@ -103,20 +111,22 @@ func (l *leadership) session(ctx context.Context) {
 		log = log.With("possible_cause", "a delayed older subscription, or Spark's dispatcher was restarted after a migration: "+
 			"if so, stop it and repeat 'ha-dispatcher migrate' to find the submissions that it has accepted")
 	}
-	var rival *rivalError
+	var otherOwner *otherOwnerError
 	switch {
-	case errors.As(err, &rival):
-		l.yield(ctx, rival)
+	// An otherOwnerError and an ErrOtherMesos also match scheduler.ErrGate, so their cases must precede that one.
+	case errors.As(err, &otherOwner):
+		l.yield(ctx, otherOwner)
 	case errors.Is(err, errTornDown):
-		err = l.recordEnd(ctx, fsm.FrameworkTearDown, "")
+		err = l.commitEnd(ctx, fsm.FrameworkTearDown, "")
 	case errors.Is(err, scheduler.ErrFrameworkRemoved):
 		log.Error("mesos has removed the framework and its tasks", "framework", e.cfg.Record.Framework().ID)
-		err = l.recordEnd(ctx, fsm.FrameworkRemove, err.Error())
+		err = l.commitEnd(ctx, fsm.FrameworkRemove, err.Error())
 	case errors.Is(err, ErrOtherMesos):
-		l.notSubscribed(ctx, err)
-		retry.Sleep(ctx, subscribeLimit)
+		l.commitDisconnect(ctx, err)
+		retry.Sleep(ctx, subscribeTimeout)
 		return
 	case errors.Is(err, errFence), errors.Is(err, errChallenged), errors.Is(err, ErrResubscribe), errors.Is(err, scheduler.ErrGate):
+		// The session was ended by this node, not by Mesos, so the next one need not wait for long.
 		retry.Sleep(ctx, 10*time.Millisecond)
 		return
 	case errors.Is(err, scheduler.ErrFailedOver) && l.shouldResubscribe(e.cfg.Clock().Sub(began)) && e.cfg.Log.VerifyLeader(ctx) == nil:
@@ -126,26 +136,27 @@ func (l *leadership) session(ctx context.Context) {
 		log.Warn("resubscribing after a failed write to the log", "error", err)
 	default:
 		log.Error("subscription ended", "error", err, "next_try_in", e.cfg.Resubscribe)
-		l.notSubscribed(ctx, err)
-		if over := l.awaitRetry(ctx, err); !over {
+		l.commitDisconnect(ctx, err)
+		if ended := l.awaitRetry(ctx, err); !ended {
 			return
 		}
-		err = l.recordEnd(ctx, fsm.FrameworkTearDown, "")
+		err = l.commitEnd(ctx, fsm.FrameworkTearDown, "")
 	}
 	if err != nil {
-		retry.Sleep(ctx, tryAgain)
+		retry.Sleep(ctx, retryDelay)
 	}
 }
 
-// awaitRetry waits until a subscription that has ended with err may be tried again. It returns true, without waiting
-// further, if the framework has stopped and has nothing to tear down.
-func (l *leadership) awaitRetry(ctx context.Context, err error) (over bool) {
+// awaitRetry waits for Timing.Resubscribe after a subscription has ended with err. It returns true, without waiting
+// further, as soon as the framework has stopped and has nothing to tear down.
+func (l *leadership) awaitRetry(ctx context.Context, err error) (ended bool) {
 	e := l.engine
 	pause, cancel := context.WithTimeout(ctx, e.cfg.Resubscribe)
 	defer cancel()
 	for pause.Err() == nil {
 		next := e.cfg.Feed.Next()
-		if e.needsNoTeardown() || IsSubscriptionRefused(err) && e.stopped() && e.cfg.NothingRunning != nil && e.cfg.NothingRunning() {
+		// A framework that Mesos refuses cannot send TEARDOWN, so it ends without one if nothing is running.
+		if e.needsNoTeardown() || (IsSubscriptionRefused(err) && e.isStopped() && e.cfg.NothingRunning != nil && e.cfg.NothingRunning()) {
 			return true
 		}
 		e.awaitChange(pause, next)
@@ -158,22 +169,23 @@ func IsSubscriptionRefused(err error) bool {
 	return errors.Is(err, scheduler.ErrRefused) || errors.Is(err, mesosutil.ErrUnauthorized)
 }
 
-// takeTurn waits until this engine may subscribe. It returns false if ctx is done first.
-func (l *leadership) takeTurn(ctx context.Context) bool {
-	turns := l.engine.cfg.SubscribeSlots
-	l.endTurn = func() {}
-	if turns == nil {
+// acquireSlot waits for a slot of Config.SubscribeSlots, and sets releaseSlot. It returns false if ctx is done first.
+func (l *leadership) acquireSlot(ctx context.Context) bool {
+	slots := l.engine.cfg.SubscribeSlots
+	l.releaseSlot = func() {}
+	if slots == nil {
 		return true
 	}
 	select {
-	case turns <- struct{}{}:
-		l.endTurn = sync.OnceFunc(func() { <-turns })
+	case slots <- struct{}{}:
+		l.releaseSlot = sync.OnceFunc(func() { <-slots })
 		return true
 	case <-ctx.Done():
 		return false
 	}
 }
 
+// subscribe creates a scheduler client, runs a session with it, and returns the error that ended the session.
 func (l *leadership) subscribe(ctx context.Context) error {
 	e := l.engine
 	m, err := e.cfg.NewMesos(e.cfg.Record.Framework().ID, e.cfg.Log.VerifyLeader)
@@ -188,19 +200,20 @@ func (l *leadership) subscribe(ctx context.Context) error {
 	return newSession(l, m).run(ctx)
 }
 
-// shouldResubscribe reports whether to resubscribe immediately after a takeover. The cause may be a deposed leader that
-// subscribed late, which its own gate will stop. An unrelated scheduler does not stop, so after a few short
-// sessions shouldResubscribe returns false, and the long pause keeps the two from constantly displacing each other.
+// shouldResubscribe counts a takeover by another scheduler after a session that lasted this long, and reports whether
+// to resubscribe immediately. The cause may be a deposed leader that subscribed late, which its own gate will stop. An
+// unrelated scheduler does not stop, so after a few short sessions shouldResubscribe returns false, and the long pause
+// keeps the two from constantly displacing each other.
 func (l *leadership) shouldResubscribe(lasted time.Duration) bool {
 	if lasted >= l.engine.cfg.Resubscribe {
 		l.takeovers = 0
 	}
 	l.takeovers++
-	return l.takeovers <= 3
+	return l.takeovers <= maxQuickTakeovers
 }
 
-// event commits an event of the framework.
-func (l *leadership) event(ctx context.Context, ev *fsmpb.FrameworkEvent) error {
+// commitEvent commits an event of the framework. It returns an error also if the state machine rejects the event.
+func (l *leadership) commitEvent(ctx context.Context, ev *fsmpb.FrameworkEvent) error {
 	n, body := l.engine.cfg.Record.EventCommand(ev)
 	if err := l.writer.Do(ctx, n, body); err != nil {
 		return fmt.Errorf("commit framework event %q: %w", ev.Event, err)
@@ -208,15 +221,19 @@ func (l *leadership) event(ctx context.Context, ev *fsmpb.FrameworkEvent) error 
 	return nil
 }
 
-// notSubscribed commits a disconnect event if the state still shows a subscription, such as the previous leader's.
-func (l *leadership) notSubscribed(ctx context.Context, why error) {
+// commitDisconnect commits a disconnect event if the state still shows a subscription, such as the previous leader's,
+// or an owner check that is not making progress. A failure is only logged.
+func (l *leadership) commitDisconnect(ctx context.Context, reason error) {
 	fw := l.engine.cfg.Record.Framework()
-	unsettled := fw.Message == frameworkid.OwnerCheckMessage && !l.owner.deciding(why) // submissions must not wait for a Mesos that is down
+	// Submissions wait while the state says that the owner is being checked, and must not wait for a Mesos that is
+	// down.
+	checkAbandoned := fw.Message == frameworkid.OwnerCheckMessage && !l.owner.isInProgress(reason)
 	// In any other state, Apply would refuse the event or only replace its message.
-	if fw.State != fsm.FrameworkSubscribed && !unsettled {
+	if fw.State != fsm.FrameworkSubscribed && !checkAbandoned {
 		return
 	}
-	if err := l.event(ctx, &fsmpb.FrameworkEvent{Event: fsm.FrameworkDisconnect, Message: fmt.Sprint(why)}); err != nil && ctx.Err() == nil {
+	err := l.commitEvent(ctx, &fsmpb.FrameworkEvent{Event: fsm.FrameworkDisconnect, Message: fmt.Sprint(reason)})
+	if err != nil && ctx.Err() == nil {
 		l.engine.cfg.Logger.Warn("the loss of the subscription was not committed", "error", err)
 	}
 }

@@ -15,15 +15,31 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
+// This file has the session's event loop. The loop reads Mesos' events and the feed of committed changes, and then
+// takes a step, which does everything that is due. The leader may die at any point, so the order within a step keeps
+// three invariants:
+//
+//  1. Intent before call. A policy commits the intent to launch a task before it passes the task to Launch, which
+//     sends ACCEPT. So a new leader knows every task that Mesos may be running, and can reconcile it.
+//  2. Commit before acknowledgment. A status update is acknowledged only after it is committed (commitBatch). Mesos
+//     resends an update until then, so no failover loses one.
+//  3. ACCEPT before KILL and RECONCILE. The loop's goroutine sends all three, and waits for each response. If the
+//     outcome of an ACCEPT is unknown, the session ends (errFence), and the next subscription makes Mesos reject
+//     that call. So a task that Mesos has reported as unknown cannot start afterward.
+//
+// What a session has learned is lost with it. The next session, on this node or another, rebuilds its pending calls
+// from the replicated state.
+
 const (
-	// eventsPerStep is how many events are read before the next step.
+	// eventsPerStep is how many waiting events drainEvents reads before the next step.
 	eventsPerStep = 256
-	// subscribeLimit is how long a new leader may take to subscribe before it records that it is disconnected.
-	subscribeLimit = 2 * time.Second
+	// subscribeTimeout is how long a session may be without a subscription before it commits that the framework is
+	// disconnected. The scheduler client keeps trying.
+	subscribeTimeout = 2 * time.Second
 )
 
-// Session spans the lifetime of one scheduler client. A policy must call its exported methods only from the
-// session's goroutine.
+// Session runs the framework for the lifetime of one scheduler client, which may subscribe several times. Only the
+// session's goroutine, which runs loop, uses the fields. A policy must call the exported methods on that goroutine.
 type Session struct {
 	engine *Engine
 	lead   *leadership
@@ -31,73 +47,82 @@ type Session struct {
 	policy Policy
 	log    *slog.Logger
 
-	subscribed bool
-	lateAt     time.Time // when to react to an unresponsive Mesos
-	updates    []update
-	vetting    vetting
-	acks       *acks
-	deferred   *mesos.TaskStatus // set by AcknowledgeLater; recorded must not acknowledge it
-	offers     offers
-	received   int // number of offers received
-	calls      pendingCalls
-	inverse    []mesos.InverseOffer
+	subscribed        bool      // the client is subscribed, and the subscription is committed
+	subscribeDeadline time.Time // when onSubscribeTimeout is next due, unless subscribed
 
-	next     uint64    // next change to read from the feed
-	wakeAt   time.Time // when the next step is due, even without an event
-	tornDown bool      // Mesos has accepted TEARDOWN, so the client is ending
+	updates     []update // ready to be committed, in order
+	checks      statusChecks
+	acks        *ackSender
+	deferredAck *mesos.TaskStatus // set by AcknowledgeLater; onCommitted must not acknowledge it
+
+	offers         offerState
+	offersReceived int
+	calls          pendingCalls
+	inverseOffers  []mesos.InverseOffer // not responded to yet
+
+	nextChange uint64    // number of the next change to read from the feed
+	wakeAt     time.Time // when the next step is due, even without an event; zero if never
+	tornDown   bool      // Mesos has accepted TEARDOWN, so the client is ending
 }
 
+// newSession returns a session for the scheduler client m, with a new policy. It does nothing until run is called.
 func newSession(l *leadership, m Mesos) *Session {
 	e := l.engine
 	s := &Session{
 		engine: e, lead: l, mesos: m, log: e.cfg.Logger,
-		next: e.cfg.Feed.Next(), lateAt: e.cfg.Clock().Add(subscribeLimit),
-		vetting: vetting{waiting: make(map[string][]update), done: make(chan string)},
+		nextChange: e.cfg.Feed.Next(), subscribeDeadline: e.cfg.Clock().Add(subscribeTimeout),
+		checks: statusChecks{waiting: make(map[string][]update), done: make(chan string)},
 	}
 	s.calls = newPendingCalls(s)
 	s.policy = e.cfg.NewPolicy(s)
 	return s
 }
 
-// run returns when ctx is done or Mesos ends the subscription permanently.
+// run runs the scheduler client and the event loop until either ends, and returns the first error, which is never nil.
+// Before it returns, it waits for the acknowledgments and status checks that are in flight, and closes the policy.
 func (s *Session) run(ctx context.Context) error {
 	defer s.policy.Close()
-	defer s.vetting.work.Wait()
+	defer s.checks.running.Wait()
 	g, ctx := errgroup.WithContext(ctx)
-	s.acks = newAcks(ctx, s.mesos, s.log)
+	s.acks = newAckSender(ctx, s.mesos, s.log)
 	defer s.acks.awaitIdle()
 	g.Go(func() error {
 		if err := s.mesos.Run(frameworklist.WithHook(ctx, s.lead.owner.beforeSubscribing)); err != nil {
 			return err
 		}
-		if s.engine.stopped() {
+		if s.engine.isStopped() {
 			return errTornDown
 		}
-		return errEnded
+		return errClientStopped
 	})
 	g.Go(func() error { return s.loop(ctx) })
 	return g.Wait()
 }
 
+// loop is the session's event loop. Each iteration handles the waiting events, reads the feed, takes a step, and sleeps
+// until there is more to do.
 func (s *Session) loop(ctx context.Context) error {
 	feed := s.engine.cfg.Feed
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	events := s.mesos.Events()
+	// newSession has noted the position in the feed before this scan, so no change can fall between the two.
 	s.rescan()
 	for {
 		s.pace(ctx)
-		if err := s.takeWaiting(ctx, events); err != nil {
+		if err := s.drainEvents(ctx, events); err != nil {
 			return err
 		}
-		changes, lost, wake := feed.Since(s.next, 0)
-		if s.next += uint64(len(changes)); lost {
-			s.next = feed.Next()
+		// Read the feed before the step, so that a task that has become TaskKilling gets its KILL in this iteration.
+		changes, lost, wake := feed.Since(s.nextChange, 0)
+		s.nextChange += uint64(len(changes))
+		if lost {
+			s.nextChange = feed.Next()
 			s.rescan()
 		}
 		for i := range changes {
 			if t, ok := s.engine.cfg.Record.TaskOf(&changes[i]); ok {
-				s.calls.follow(t)
+				s.calls.onTaskChange(t)
 			}
 			if err := s.policy.Changed(ctx, &changes[i]); err != nil {
 				return err
@@ -107,7 +132,7 @@ func (s *Session) loop(ctx context.Context) error {
 			return err
 		}
 		wait := s.untilWake()
-		if feed.Next() != s.next {
+		if feed.Next() != s.nextChange { // there are new changes already, such as those that the step has committed
 			wait = 0
 		}
 		timer.Reset(wait)
@@ -117,11 +142,11 @@ func (s *Session) loop(ctx context.Context) error {
 				events = nil
 				continue
 			}
-			if err := s.handle(ctx, ev); err != nil {
+			if err := s.handleEvent(ctx, ev); err != nil {
 				return err
 			}
-		case task := <-s.vetting.done:
-			s.vetted(ctx, task)
+		case task := <-s.checks.done:
+			s.onCheckDone(ctx, task)
 		case <-wake:
 		case <-s.engine.wakeup:
 		case <-timer.C:
@@ -131,30 +156,34 @@ func (s *Session) loop(ctx context.Context) error {
 	}
 }
 
-// Pacer is implemented by the Mesos of a simulation, which decides when each step of a session begins.
+// Pacer is an optional interface of a Mesos. A simulation implements it to decide when each step of a session begins.
 type Pacer interface {
+	// Pace blocks until the session may go on.
 	Pace(ctx context.Context)
 }
 
+// pace begins an iteration of the loop. It waits for the Pacer, if there is one, and then discards a pending
+// Engine.Wake, which the coming step satisfies.
 func (s *Session) pace(ctx context.Context) {
 	if p, ok := s.mesos.(Pacer); ok {
 		p.Pace(ctx)
 	}
 	select {
-	case <-s.engine.wakeup: // this step covers it, whichever case the loop's select has picked
+	case <-s.engine.wakeup:
 	default:
 	}
 }
 
-// takeWaiting handles up to eventsPerStep pending events, so that a burst cannot delay the next step.
-func (s *Session) takeWaiting(ctx context.Context, events <-chan scheduler.Event) error {
+// drainEvents handles the events that are waiting, so that their updates are committed together. It stops after
+// eventsPerStep, so that a burst cannot delay the next step.
+func (s *Session) drainEvents(ctx context.Context, events <-chan scheduler.Event) error {
 	for range eventsPerStep {
 		select {
 		case ev, open := <-events:
 			if !open {
 				return nil
 			}
-			if err := s.handle(ctx, ev); err != nil {
+			if err := s.handleEvent(ctx, ev); err != nil {
 				return err
 			}
 		default:
@@ -170,29 +199,30 @@ func (s *Session) rescan() {
 	s.policy.Rescan()
 }
 
-func (s *Session) handle(ctx context.Context, ev scheduler.Event) error {
+// handleEvent handles one event of the scheduler client. Offers and status updates are only queued for the next step.
+func (s *Session) handleEvent(ctx context.Context, ev scheduler.Event) error {
 	switch e := ev.(type) {
 	case scheduler.EventSubscribed:
 		return s.onSubscribed(ctx, e)
 	case scheduler.EventDisconnected:
 		s.log.Warn("lost the subscription to mesos", "error", e.Err)
-		s.subscribed, s.lateAt = false, s.engine.cfg.Clock().Add(subscribeLimit)
+		s.subscribed, s.subscribeDeadline = false, s.engine.cfg.Clock().Add(subscribeTimeout)
 		// No offer is used without a subscription, and onSubscribed drops them too.
 		s.offers.reset()
 		s.engine.setStatus(Status{Leading: true, Err: e.Err})
-		s.lead.notSubscribed(ctx, e.Err)
+		s.lead.commitDisconnect(ctx, e.Err)
 	case scheduler.EventOffers:
 		s.offers.add(e.Offers, s.engine.cfg.Clock())
-		s.received += len(e.Offers)
+		s.offersReceived += len(e.Offers)
 		s.engine.cfg.Metrics.offers.Add(float64(len(e.Offers)))
 	case scheduler.EventRescind:
 		s.offers.remove(e.OfferID)
 	case scheduler.EventInverseOffers:
-		s.inverse = append(s.inverse, e.Offers...)
+		s.inverseOffers = append(s.inverseOffers, e.Offers...)
 	case scheduler.EventUpdate:
 		if !s.calls.onSentinelStatus(e.Status.TaskID.Value) {
-			withoutTaskInfo(&e.Status)
-			s.receive(ctx, update{&e.Status, StatusOf(&e.Status)})
+			redactTaskInfo(&e.Status)
+			s.enqueueUpdate(ctx, update{&e.Status, StatusOf(&e.Status)})
 		}
 	case scheduler.EventFailure:
 		if e.ExecutorID == "" {
@@ -205,86 +235,92 @@ func (s *Session) handle(ctx context.Context, ev scheduler.Event) error {
 	return nil
 }
 
-// onSubscribed commits the subscription before any of its offers is used.
+// onSubscribed commits a new subscription, and starts to reconcile all tasks. It sets s.subscribed only after the
+// commit, so no offer is used under a subscription that the log does not have.
 func (s *Session) onSubscribed(ctx context.Context, e scheduler.EventSubscribed) error {
 	if err := s.engine.failpoint(ctx, FailSubscribed); err != nil {
 		return err
 	}
-	if err := s.lead.owner.subscribed(ctx, s.lead.writer); err != nil {
+	if err := s.lead.owner.onSubscribed(ctx, s.lead.writer); err != nil {
 		return err
 	}
-	if s.engine.stopped() && s.engine.cfg.Record.Framework().State == fsm.FrameworkTornDown { // its end was forced
+	// If an operator has forced the framework's end, the state accepts no subscription, and only Mesos remains to be
+	// told.
+	if s.engine.isStopped() && s.engine.cfg.Record.Framework().State == fsm.FrameworkTornDown {
 		return cmp.Or(s.mesos.Teardown(ctx), errTornDown)
 	}
-	err := s.lead.event(ctx, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: e.FrameworkID, Master: e.MasterURL})
+	err := s.lead.commitEvent(ctx, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: e.FrameworkID, Master: e.MasterURL})
 	if err != nil {
 		return err
 	}
-	s.lead.endTurn()
+	s.lead.releaseSlot()
 	s.log.Info("subscribed to mesos", "framework", e.FrameworkID, "master", e.MasterURL, "again", e.Resubscribed)
 	s.engine.setStatus(Status{Leading: true, Subscribed: true})
 	s.subscribed = true
 	s.offers.reset()
-	s.calls.begin()
+	s.calls.onSubscribed()
 	return s.policy.Subscribed(ctx)
 }
 
-// step does everything that is currently due.
+// step does everything that is currently due. It clears wakeAt, so whatever still waits for a later time must call
+// WakeIn again in each step.
 func (s *Session) step(ctx context.Context) error {
 	s.wakeAt = time.Time{}
-	if err := s.record(ctx); err != nil {
+	// Updates go first, so that the policy and the pending calls act on a state that includes them.
+	if err := s.commitUpdates(ctx); err != nil {
 		return err
 	}
 	if !s.subscribed {
-		return s.wait(ctx)
+		return s.stepUnsubscribed(ctx)
 	}
-	if err := s.answerInverse(ctx); err != nil {
+	if err := s.respondToInverseOffers(ctx); err != nil {
 		return err
 	}
 	demand, err := s.policy.Place(ctx)
 	if err != nil {
 		return err
 	}
-	s.settle(ctx, demand)
-	// Apart from failpoints, run fails only if ctx is done. The loop checks that too.
-	if err := s.calls.run(ctx); err != nil {
+	s.updateOfferFlow(ctx, demand)
+	// Apart from failpoints, sendDue fails only if ctx is done. The loop checks that too.
+	if err := s.calls.sendDue(ctx); err != nil {
 		return err
 	}
-	s.finish(ctx)
+	s.tearDownIfStopped(ctx)
 	return nil
 }
 
-// wait is the part of a step that runs while there is no subscription.
-func (s *Session) wait(ctx context.Context) error {
+// stepUnsubscribed is the rest of a step while there is no subscription.
+func (s *Session) stepUnsubscribed(ctx context.Context) error {
 	now := s.engine.cfg.Clock()
-	if !now.Before(s.lateAt) {
-		s.lateAt = now.Add(subscribeLimit)
-		s.late(ctx)
+	if !now.Before(s.subscribeDeadline) {
+		s.subscribeDeadline = now.Add(subscribeTimeout)
+		s.onSubscribeTimeout(ctx)
 		if s.engine.needsNoTeardown() {
 			return errTornDown
 		}
 	}
-	s.WakeIn(s.lateAt.Sub(now))
+	s.WakeIn(s.subscribeDeadline.Sub(now))
 	return nil
 }
 
-// late is called when the session has had no subscription for subscribeLimit.
-func (s *Session) late(ctx context.Context) {
-	why := cmp.Or(s.engine.Status().Err, errSilent)
-	s.lead.endTurn() // the other engines may have more luck
-	s.lead.notSubscribed(ctx, why)
+// onSubscribeTimeout is called each time that the session has been without a subscription for another subscribeTimeout.
+func (s *Session) onSubscribeTimeout(ctx context.Context) {
+	reason := cmp.Or(s.engine.Status().Err, errNoResponse)
+	s.lead.releaseSlot() // an engine that cannot subscribe must not hold up the others
+	s.lead.commitDisconnect(ctx, reason)
 	if s.engine.cfg.OnUnreachable != nil {
-		s.engine.cfg.OnUnreachable(ctx, why)
+		s.engine.cfg.OnUnreachable(ctx, reason)
 	}
 }
 
-// WakeIn ensures that the next step runs within d.
+// WakeIn ensures that the next step runs within d. The request ends with that step, even if it runs earlier.
 func (s *Session) WakeIn(d time.Duration) {
 	if at := s.engine.cfg.Clock().Add(max(d, 0)); s.wakeAt.IsZero() || at.Before(s.wakeAt) {
 		s.wakeAt = at
 	}
 }
 
+// untilWake returns how long the loop may sleep. If nothing is due, that is an arbitrary long time.
 func (s *Session) untilWake() time.Duration {
 	if s.wakeAt.IsZero() {
 		return time.Hour
@@ -298,10 +334,10 @@ func (s *Session) Writer() *Writer { return s.lead.writer }
 // KnowsAllTasks reports whether the state contains every running task. That is always so, except in a state restored
 // from a backup, until Mesos has reported its tasks.
 func (s *Session) KnowsAllTasks() bool {
-	return !s.calls.awaitsList()
+	return !s.calls.awaitsTaskList()
 }
 
-// Shutdown stops an executor and all its tasks.
+// Shutdown asks Mesos to stop an executor and all its tasks. Unlike a KILL, the call is not retried.
 func (s *Session) Shutdown(ctx context.Context, executorID, agentID string) error {
 	if err := s.engine.failpoint(ctx, FailKillCommitted); err != nil {
 		return err

@@ -11,21 +11,29 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
-// finish tears down a stopped framework once its tasks have ended or have taken too
-// long.
-func (s *Session) finish(ctx context.Context) {
-	if s.tornDown || !s.engine.stopped() {
+// This file ends frameworks. Once Config.Stopped reports true, the session waits for the framework's tasks, sends
+// TEARDOWN, and ends with errTornDown. The leadership then commits the end (commitEnd). TearDown is for a framework
+// that no engine runs.
+
+// tearDownIfStopped sends TEARDOWN for a stopped framework, once its tasks have ended or Config.StopTimeout has passed.
+// A failed call is retried after a second.
+func (s *Session) tearDownIfStopped(ctx context.Context) {
+	if s.tornDown || !s.engine.isStopped() {
 		return
 	}
 	now := s.engine.cfg.Clock()
-	if s.lead.stoppedAt.IsZero() { // the timestamp in the log may come from another node's clock
+	// The timeout runs on this leader's clock, because the timestamp in the log may come from another node's.
+	if s.lead.stoppedAt.IsZero() {
 		s.lead.stoppedAt = now
 	}
-	left := s.lead.stoppedAt.Add(s.engine.cfg.StopTimeout).Sub(now)
+	remaining := s.lead.stoppedAt.Add(s.engine.cfg.StopTimeout).Sub(now)
 	live := 0
-	s.engine.cfg.Record.VisitLiveTasks(func(Task) bool { live++; return left <= 0 }) // only the warning needs the number
-	if live > 0 && left > 0 {
-		s.WakeIn(left)
+	s.engine.cfg.Record.VisitLiveTasks(func(Task) bool {
+		live++
+		return remaining <= 0 // before the timeout, one live task is enough to know; only the warning needs their number
+	})
+	if live > 0 && remaining > 0 {
+		s.WakeIn(remaining)
 		return
 	}
 	err := s.mesos.Teardown(ctx)
@@ -39,13 +47,14 @@ func (s *Session) finish(ctx context.Context) {
 	}
 }
 
-func (e *Engine) stopped() bool { return e.cfg.Stopped != nil && e.cfg.Stopped() }
+// isStopped reports whether the framework should be torn down; see Config.Stopped.
+func (e *Engine) isStopped() bool { return e.cfg.Stopped != nil && e.cfg.Stopped() }
 
 // needsNoTeardown reports whether the framework was stopped before it could launch anything, or an operator has forced
 // its end. Any other framework needs a TEARDOWN, because a Mesos master that has restarted in the meantime would keep
 // its tasks forever.
 func (e *Engine) needsNoTeardown() bool {
-	if !e.stopped() {
+	if !e.isStopped() {
 		return false
 	}
 	state := e.cfg.Record.Framework().State
@@ -55,37 +64,38 @@ func (e *Engine) needsNoTeardown() bool {
 	return state == fsm.FrameworkTornDown
 }
 
-// recordEnd commits that the framework is gone. If Mesos removed it and nothing has ever run under its ID, recordEnd also
-// resets it, so that it starts again with a new ID.
-func (l *leadership) recordEnd(ctx context.Context, event, message string) error {
-	if gone := l.engine.cfg.OnRemoved; gone != nil {
-		gone()
+// commitEnd commits that the framework is gone. event is fsm.FrameworkTearDown or fsm.FrameworkRemove. If Mesos removed
+// the framework and nothing has ever run under its ID, commitEnd also resets it, so that it starts again with a new ID.
+func (l *leadership) commitEnd(ctx context.Context, event, message string) error {
+	if onRemoved := l.engine.cfg.OnRemoved; onRemoved != nil {
+		onRemoved()
 	}
 	record := l.engine.cfg.Record
 	fw, unused := record.Framework(), record.Unused()
-	// Apply would refuse a second end.
-	if fw.State == fsm.FrameworkTornDown { // its end was forced
+	// An operator has forced the end already, and Apply would refuse a second one.
+	if fw.State == fsm.FrameworkTornDown {
 		return nil
 	}
-	if fw.State == fsm.FrameworkNew { // a new framework must be subscribed before it can leave
-		if err := l.event(ctx, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: fw.ID}); err != nil {
+	// The lifecycle lets only a framework that has subscribed end.
+	if fw.State == fsm.FrameworkNew {
+		if err := l.commitEvent(ctx, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: fw.ID}); err != nil {
 			return err
 		}
 	}
-	err := l.event(ctx, &fsmpb.FrameworkEvent{Event: event, FrameworkId: fw.ID, Message: message})
+	err := l.commitEvent(ctx, &fsmpb.FrameworkEvent{Event: event, FrameworkId: fw.ID, Message: message})
 	if err != nil || !unused || event != fsm.FrameworkRemove {
 		return err
 	}
-	return l.event(ctx, &fsmpb.FrameworkEvent{Event: fsm.FrameworkReset, Message: "nothing ran under the previous id"})
+	return l.commitEvent(ctx, &fsmpb.FrameworkEvent{Event: fsm.FrameworkReset, Message: "nothing ran under the previous id"})
 }
 
-// TearDown subscribes as the framework with this id only to tear it down. It returns nil also if Mesos has removed the
-// framework already, or if another cluster owns it.
+// TearDown subscribes as the framework with this ID only to tear it down, using m, which must not be running yet. It
+// also returns nil if Mesos has removed the framework already, or if another cluster owns it.
 func TearDown(ctx context.Context, log Log, m Mesos, id string) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	ended := make(chan error, 1)
-	go func() { ended <- m.Run(frameworklist.ForTeardown(unlessOwnedElsewhere(ctx, log, id))) }()
+	go func() { ended <- m.Run(frameworklist.ForTeardown(withOwnerGuard(ctx, log, id))) }()
 	for events := m.Events(); ; {
 		select {
 		case event, open := <-events:
@@ -97,7 +107,7 @@ func TearDown(ctx context.Context, log Log, m Mesos, id string) error {
 			if !open {
 				events = nil
 			}
-		case err := <-ended: // a program's own client may never close its channel
+		case err := <-ended: // the end of Run counts, because a program's own client may never close its events
 			if errors.Is(err, scheduler.ErrFrameworkRemoved) || errors.Is(err, ErrOtherOwner) {
 				return nil
 			}
@@ -109,16 +119,17 @@ func TearDown(ctx context.Context, log Log, m Mesos, id string) error {
 	}
 }
 
-// unlessOwnedElsewhere returns the context for a client that subscribes only to tear a framework down. The client then
-// fails if another cluster has subscribed as that framework last.
-func unlessOwnedElsewhere(ctx context.Context, log Log, id string) context.Context {
+// withOwnerGuard returns the context for a client that subscribes only to tear a framework down. With that context, the
+// client fails with ErrOtherOwner if another cluster was the last to subscribe as the framework, whether or not it is
+// still connected.
+func withOwnerGuard(ctx context.Context, log Log, id string) context.Context {
 	return frameworklist.WithHook(ctx, func(ctx context.Context, m frameworklist.Master) ([]frameworklist.Label, error) {
 		found, err := frameworklist.Find(ctx, id, m.FromList, m.FromDetails)
 		if err != nil {
 			return nil, err
 		}
-		if h := holderOf(found); h.cluster != "" && h.cluster != claimantOf(log).cluster {
-			return nil, &rivalError{id, h}
+		if inc := incumbentOf(found); inc.cluster != "" && inc.cluster != contenderOf(log).cluster {
+			return nil, &otherOwnerError{id, inc}
 		}
 		return nil, nil
 	})

@@ -7,7 +7,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
-// An engine releases its turn when it is subscribed, or if Mesos does not respond.
+// An engine releases its slot when it is subscribed, or if Mesos does not respond.
 func TestEnginesSubscribeInTurn(t *testing.T) {
 	run(t, func(r *rig) { r.cfg.SubscribeSlots = make(chan struct{}, 1) }, func(r *rig) {
 		turns := r.cfg.SubscribeSlots

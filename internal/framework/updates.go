@@ -16,72 +16,86 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 )
 
-// update is a status as Mesos sent it, and as it will be committed.
+// This file takes a status update from Mesos to the log:
+//
+//	enqueueUpdate → Config.CheckStatus, if needed → Session.updates → commitBatch → onCommitted → acknowledgment
+//
+// The updates of one task stay in order all the way.
+
+// update is a status update on its way to the log.
 type update struct {
-	received *mesos.TaskStatus
-	stored   *fsm.Status
+	received *mesos.TaskStatus // as Mesos sent it
+	stored   *fsm.Status       // as it will be committed
 }
 
-// vetting runs the checks of Config.Vet in the background.
-type vetting struct {
-	waiting map[string][]update // by task: the status being checked, and those behind it
-	done    chan string         // the task whose check has ended
-	work    sync.WaitGroup
+// statusChecks tracks the checks of Config.CheckStatus, which run in the background. A check may change its update's
+// stored status, so the session must not read that until the check has ended.
+type statusChecks struct {
+	waiting map[string][]update // by task ID: the update being checked, and those that have arrived behind it
+	done    chan string         // receives the ID of the task whose check has ended
+	running sync.WaitGroup
 }
 
-// receive queues a status for the log, after its check if it needs one. The statuses of a task stay in order.
-func (s *Session) receive(ctx context.Context, u update) {
-	if !s.addResult(u) {
+// enqueueUpdate queues an update for the log, after its check if it needs one. While a check of the same task is
+// running, the update waits behind it.
+func (s *Session) enqueueUpdate(ctx context.Context, u update) {
+	if !s.attachResult(u) {
 		return
 	}
-	v, task := &s.vetting, u.stored.TaskId
-	if v.waiting[task] != nil {
-		v.waiting[task] = append(v.waiting[task], u)
+	checks, task := &s.checks, u.stored.TaskId
+	if checks.waiting[task] != nil {
+		checks.waiting[task] = append(checks.waiting[task], u)
 		return
 	}
 	var check func(context.Context)
-	if vet := s.engine.cfg.CheckStatus; vet != nil {
-		check = vet(u.stored)
+	if checkStatus := s.engine.cfg.CheckStatus; checkStatus != nil {
+		check = checkStatus(u.stored)
 	}
 	if check == nil {
 		s.updates = append(s.updates, u)
 		return
 	}
-	v.waiting[task] = []update{u}
-	v.work.Go(func() {
+	checks.waiting[task] = []update{u}
+	checks.running.Go(func() {
 		check(ctx)
 		select {
-		case v.done <- task:
+		case checks.done <- task:
 		case <-ctx.Done():
 		}
 	})
 }
 
-// vetted queues the statuses of a task whose check has ended.
-func (s *Session) vetted(ctx context.Context, task string) {
-	waiting := s.vetting.waiting[task]
-	delete(s.vetting.waiting, task)
+// onCheckDone queues the update whose check has ended, and then those of the same task that have waited behind it. One
+// of them may start another check.
+func (s *Session) onCheckDone(ctx context.Context, task string) {
+	waiting := s.checks.waiting[task]
+	delete(s.checks.waiting, task)
 	s.updates = append(s.updates, waiting[0])
 	for _, u := range waiting[1:] {
-		s.receive(ctx, u)
+		s.enqueueUpdate(ctx, u)
 	}
 }
 
-// addResult implements Config.MaxResultBytes and Config.AwaitFailures. It reports whether the update may be committed: a task
-// must not end in the log while Mesos has yet to send its result, or the reason for its failure.
-func (s *Session) addResult(u update) (commit bool) {
-	limit, st := s.engine.cfg.MaxResultBytes, u.received
-	awaited := limit > 0 || s.engine.cfg.AwaitFailures && st.GetState() == mesos.TASK_FAILED
+// attachResult implements Config.MaxResultBytes and Config.AwaitFailures: it copies the result of a task that has ended
+// into u.stored, and reports whether the update may be committed. A task must not end in the log while Mesos has yet to
+// send its result, or the reason for its failure. Such an update is dropped, and the task is reconciled until a
+// conclusive one arrives.
+func (s *Session) attachResult(u update) (commit bool) {
+	maxBytes, st := s.engine.cfg.MaxResultBytes, u.received
+	awaited := maxBytes > 0 || (s.engine.cfg.AwaitFailures && st.GetState() == mesos.TASK_FAILED)
 	switch {
 	case !awaited || fsm.TaskState(st.GetState()).Alive() || s.engine.cfg.Record.Task(st.TaskID.Value).State == TaskEnded:
+		// There is nothing to wait for, or the update does not end a live task.
 	case !IsConclusive(st.GetState(), st.UUID):
 		s.calls.onStatus(st.TaskID.Value)
 		s.ReconcileUntilConclusive(st.TaskID.Value, u.stored.AgentId)
 		return false
-	case limit == 0:
-	case len(st.Data) > limit:
+	case maxBytes == 0:
+		// Only the reason for the failure was awaited.
+	case len(st.Data) > maxBytes:
 		u.stored.State = int32(mesos.TASK_FAILED)
-		u.stored.Message = fmt.Sprintf("its result has %d bytes, but the limit is %d; store it elsewhere, and return its address", len(st.Data), limit)
+		u.stored.Message = fmt.Sprintf("its result has %d bytes, but the limit is %d; store it elsewhere, and return its address",
+			len(st.Data), maxBytes)
 	default:
 		u.stored.Result = st.Data
 	}
@@ -89,21 +103,23 @@ func (s *Session) addResult(u update) (commit bool) {
 }
 
 const (
+	// updatesPerEntry is the maximum number of updates that one step commits, and so of those in one log entry.
 	updatesPerEntry = 256
-	// messageLimit is the maximum stored length of each string in a status, in bytes.
-	messageLimit = 4 << 10
+	// maxStringBytes is the maximum stored length of each string in a status, in bytes.
+	maxStringBytes = 4 << 10
 )
 
-// record commits up to updatesPerEntry pending status updates, in several entries if they are large. A step reads
-// about as many events, so with fewer, launches would outrun the results.
-func (s *Session) record(ctx context.Context) error {
+// commitUpdates commits up to updatesPerEntry queued updates, in several entries if they are large, and schedules
+// another step for the rest. A step reads about as many events (eventsPerStep). If it committed fewer, launches would
+// outrun the results.
+func (s *Session) commitUpdates(ctx context.Context) error {
 	due := s.updates[:min(len(s.updates), updatesPerEntry)]
 	if s.updates = s.updates[len(due):]; len(s.updates) > 0 {
 		s.WakeIn(0)
 	}
 	for len(due) > 0 {
 		n := BatchLen(due, len(due), func(u update) int { return proto.Size(u.stored) })
-		if err := s.recordBatch(ctx, due[:n]); err != nil {
+		if err := s.commitBatch(ctx, due[:n]); err != nil {
 			return err
 		}
 		due = due[n:]
@@ -111,9 +127,13 @@ func (s *Session) record(ctx context.Context) error {
 	return nil
 }
 
-// recordBatch commits status updates in arrival order, then queues their acknowledgments.
-func (s *Session) recordBatch(ctx context.Context, batch []update) error {
-	s.acks.awaitRoom()
+// commitBatch commits status updates in one log entry, and then queues their acknowledgments.
+//
+// Invariant: an update is acknowledged only after it is committed. Mesos stops resending an acknowledged update, so the
+// opposite order would lose it if the leader died in between. In this order, the next leader at worst commits the
+// update again, which Apply recognizes as a duplicate.
+func (s *Session) commitBatch(ctx context.Context, batch []update) error {
+	s.acks.awaitCapacity()
 	if err := s.engine.failpoint(ctx, FailStatusReceived); err != nil {
 		return err
 	}
@@ -129,38 +149,39 @@ func (s *Session) recordBatch(ctx context.Context, batch []update) error {
 		// The updates stay unacknowledged, so Mesos resends them to the next leader.
 		return fmt.Errorf("commit statuses: %w", err)
 	}
-	if len(r.Statuses) != n {
+	if len(r.Statuses) != n { // such as when Apply has rejected the whole command
 		return errors.Join(fmt.Errorf("commit %d statuses: there are %d results", n, len(r.Statuses)), fsm.ResultError(r))
 	}
-	s.engine.cfg.Metrics.recordSeconds.Observe(time.Since(began).Seconds())
+	s.engine.cfg.Metrics.statusSeconds.Observe(time.Since(began).Seconds())
 	if err := s.engine.failpoint(ctx, FailStatusCommitted); err != nil {
 		return err
 	}
 	for i, u := range batch {
-		s.recorded(u.received, r.Statuses[i])
+		s.onCommitted(u.received, r.Statuses[i])
 	}
 	return nil
 }
 
-// recorded acts on Apply's result for a committed status.
-func (s *Session) recorded(st *mesos.TaskStatus, res *fsmpb.StatusResult) {
+// onCommitted acts on Apply's result for a committed status: it tells the policy, queues the acknowledgment, and
+// updates the task's pending call.
+func (s *Session) onCommitted(st *mesos.TaskStatus, res *fsmpb.StatusResult) {
 	task, agent, code := st.TaskID.Value, st.GetAgentID().GetValue(), fsm.Code(res.Code)
 	s.engine.cfg.Metrics.statuses.WithLabelValues(st.GetState().String(), code.String()).Inc()
 	level := slog.LevelInfo
 	switch {
 	case code == fsm.CodeDuplicate, code == fsm.CodeOK && st.GetReason() == mesos.REASON_RECONCILIATION:
-		level = slog.LevelDebug // arrives for every task in every round
+		level = slog.LevelDebug // routine: each reconciliation brings one for every task
 	case code == fsm.CodeOK && st.Reason == nil:
 		level = s.engine.cfg.TaskLogLevel
 	}
 	s.log.Log(context.Background(), level, "status", "task", task, "state", st.GetState().String(), "reason", reasonText(st),
-		"message", fsm.Clip(st.GetMessage(), messageLimit), "outcome", code.String())
+		"message", fsm.Clip(st.GetMessage(), maxStringBytes), "outcome", code.String())
 	s.policy.StatusCommitted(st, res)
-	if len(st.UUID) > 0 && s.deferred != st {
+	if len(st.UUID) > 0 && s.deferredAck != st { // a status without a UUID needs no acknowledgment
 		s.acks.add(st)
 	}
 	if IsConclusive(st.GetState(), st.UUID) {
-		s.calls.awaited.drop(task)
+		s.calls.awaited.remove(task)
 	}
 	// An unknown task must be killed now, because nothing else would ever stop it.
 	if res.Kill || code == fsm.CodeUnknownTask && fsm.TaskState(st.GetState()).Alive() {
@@ -171,10 +192,11 @@ func (s *Session) recorded(st *mesos.TaskStatus, res *fsmpb.StatusResult) {
 	s.calls.onStatus(task)
 }
 
-// AcknowledgeLater defers the acknowledgment of the status that Recorded has just received until the returned
-// function is called, from any goroutine. Until then Mesos resends the status, even to the next leader.
+// AcknowledgeLater defers the acknowledgment of st until the returned function is called, from any goroutine. Until
+// then Mesos resends the status, even to the next leader. It must be called from Policy.StatusCommitted, with the
+// status that was passed to that.
 func (s *Session) AcknowledgeLater(st *mesos.TaskStatus) (acknowledge func()) {
-	s.deferred = st
+	s.deferredAck = st
 	return func() { s.acks.add(st) }
 }
 
@@ -186,8 +208,9 @@ func reasonText(st *mesos.TaskStatus) string {
 	return st.Reason.String()
 }
 
-// withoutTaskInfo shortens the message of an agent whose ACLs refuse a task. It quotes the whole task, with its secrets.
-func withoutTaskInfo(st *mesos.TaskStatus) {
+// redactTaskInfo shortens the message of an agent whose ACLs refuse a task. That message quotes the whole task,
+// including its secrets, and would otherwise be logged and stored.
+func redactTaskInfo(st *mesos.TaskStatus) {
 	const refused = " is not authorized to launch task"
 	if who, _, found := strings.Cut(st.GetMessage(), refused); found && st.GetState() == mesos.TASK_ERROR {
 		st.Message = new(who + refused + " " + st.TaskID.Value + " on this agent")
@@ -197,7 +220,7 @@ func withoutTaskInfo(st *mesos.TaskStatus) {
 // StatusOf converts a TaskStatus to its stored form. It makes the strings valid UTF-8, which Mesos does not
 // guarantee. Otherwise a status that cannot be encoded would end the session, and Mesos would resend it forever.
 func StatusOf(st *mesos.TaskStatus) *fsm.Status {
-	clip := func(s string) string { return fsm.Clip(s, messageLimit) }
+	clip := func(s string) string { return fsm.Clip(s, maxStringBytes) }
 	out := &fsm.Status{
 		TaskId: clip(st.TaskID.Value), State: int32(st.GetState()), Message: clip(st.GetMessage()),
 		AgentId: clip(st.GetAgentID().GetValue()), ExecutorId: clip(st.GetExecutorID().GetValue()),
@@ -216,11 +239,11 @@ func StatusOf(st *mesos.TaskStatus) *fsm.Status {
 }
 
 // IsConclusive reports whether a status with this state and UUID is the last that is worth waiting for: either the
-// task's final update, or the master's word that it doesn't have the task or cannot reach it.
+// task's final update, or the master's report that it doesn't have the task or cannot reach it.
 //
-// A status without a UUID comes from the master and never has data. The master keeps a task until its final update
-// is acknowledged. So while it answers a reconciliation with a state in which executors end their tasks, the agent
-// is still going to resend that update.
+// A status without a UUID comes from the master and never has data. The master keeps a task until its final update is
+// acknowledged. So as long as the master responds to a reconciliation with a state in which executors end their tasks,
+// the agent is still going to resend that update.
 func IsConclusive(state mesos.TaskState, uuid []byte) bool {
 	if state == mesos.TASK_FINISHED || state == mesos.TASK_FAILED || state == mesos.TASK_KILLED {
 		return len(uuid) > 0

@@ -20,7 +20,7 @@ func withResult(size int) func(*mesos.TaskStatus) {
 	return func(st *mesos.TaskStatus) { st.Data = make([]byte, size) }
 }
 
-// The master's answer has no result, and the agent may die before it resends its own update.
+// The master's response has no result, and the agent may die before it resends its own update.
 func TestATaskStaysLiveAndIsReconciledUntilItsResultArrives(t *testing.T) {
 	for _, end := range []mesos.TaskState{mesos.TASK_FINISHED, mesos.TASK_FAILED, mesos.TASK_KILLED} {
 		run(t, func(r *rig) { r.cfg.MaxResultBytes = 10 }, func(r *rig) {

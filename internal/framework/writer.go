@@ -16,12 +16,16 @@ import (
 // Writer proposes commands during one leadership term. It never forwards them, so a deposed leader's decisions
 // cannot reach its successor.
 type Writer struct {
-	Log   Log
-	Term  uint64 // term in which the node leads
+	Log Log
+	// Term is the Raft term in which the node leads. Write fails in any other term.
+	Term uint64
+	// Clock returns the wall-clock time with which commands are stamped.
 	Clock func() time.Time
 }
 
-// Write proposes a command once, without retrying. The result may be a rejection; see fsm.ResultError.
+// Write proposes a command once, and waits until it is applied. It does not retry, because the caller's decision may be
+// out of date by then. A nil error means that the command was committed; the state machine may still have rejected it,
+// which fsm.ResultError tells.
 func (w *Writer) Write(ctx context.Context, n fsm.Number, body proto.Message) (*fsmpb.Result, error) {
 	if _, term, _ := w.Log.Leader(); term != w.Term {
 		return nil, raftstore.ErrNotLeader
@@ -51,13 +55,16 @@ func isLogError(err error) bool {
 	return errors.Is(err, raftstore.ErrNoLeader) || errors.Is(err, raftstore.ErrNotLeader) || errors.Is(err, raftstore.ErrOutcomeUnknown)
 }
 
-// MaxBatchBytes is the size at which a batch is split. It leaves room for encoding under raftstore's default limit.
+// MaxBatchBytes is the size at which a batch is split. It leaves space for the encoding under raftstore's default limit
+// on a command.
 const MaxBatchBytes = 512 << 10
 
-// BatchLen returns how many of the first items go into one log entry: at least one, and at most limit.
+// BatchLen returns how many items from the front of items go into one log entry: at most limit, and no more than fit in
+// MaxBatchBytes. The first item is always included, even if it is larger. size returns an item's size in bytes.
 func BatchLen[T any](items []T, limit int, size func(T) int) (n int) {
 	for total := 0; n < min(len(items), limit); n++ {
-		if total += size(items[n]); total > MaxBatchBytes && n > 0 {
+		total += size(items[n])
+		if total > MaxBatchBytes && n > 0 {
 			break
 		}
 	}

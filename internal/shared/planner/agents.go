@@ -15,234 +15,259 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
+// This file tracks the free room on the agents. Mesos never reports that directly, so AgentTracker combines three
+// sources: the offers to any of our frameworks, the master's list of agents (master.go), and the launches and ends of
+// our own work in the log.
+//
+// Offers and the log race. Mesos may offer the room of ended work before that end is committed, and the room must then
+// not be added a second time (Agent.earlyGain). An offer just after an end may have only a part of the free room, and
+// must not lower it (Agent.partialUntil).
+
 const (
-	// OfferTTL is how long room counts as free after Mesos has offered it.
+	// OfferTTL is how long room counts as free after Mesos has offered it. If Mesos does not offer it again by then,
+	// another framework may have taken it.
 	OfferTTL = 15 * time.Second
-	// splitFor is how long offers and the log may disagree about the end of our work. An earlier offer may include its
+	// offerRaceWindow is how long offers and the log may disagree about the end of our work. An earlier offer may include its
 	// room already. A later one may lack the rest of the free room, which another framework is just being offered.
-	splitFor = 2 * time.Second
+	offerRaceWindow = 2 * time.Second
 	// maxAgents bounds how many agents are remembered, because each takes about 1 KB.
 	maxAgents = 20_000
 )
 
-// OfferScope is what decides which free room Mesos offers to a framework.
+// OfferScope has the properties of a framework that decide which free room Mesos offers to it.
 type OfferScope struct {
-	Role        string // empty for that of the drivers
+	Role        string // empty for the role of the drivers
 	AcceptsGPUs bool
 }
 
-// Agent is what is known of an agent. It is replaced, never changed.
+// Agent is what is known of an agent. Snapshots share it, so it is replaced and never changed; see AgentTracker.edit.
+// Its times are in log time.
 type Agent struct {
 	ID, Host    string
 	Attributes  []mesos.Attribute
 	Resources   []mesos.Resource      // of its latest offer; nil if it has made none
 	Maintenance *mesos.Unavailability // its imminent or current maintenance; nil if there is none
-	Seen        bool                  // it has made an offer, or the master has listed it
-	SeenAt      time.Time
+	Seen        bool                  // it has made an offer, or the master has listed it; otherwise, it only runs our work
+	SeenAt      time.Time             // when that last happened
 
-	open     share     // what any role can have
-	reserved []share   // what the roles with reservations can have, including the open room
-	ours     room.Size // what our work holds, until the agent is heard of
-	until    time.Time // its free room counts
+	unreserved roleShare   // what any role can have
+	reserved   []roleShare // what each role with a reservation can have, including the unreserved room
+	ours       room.Size   // what our work holds; only kept until the agent is seen, as a lower bound for its capacity
+	freeUntil  time.Time   // until when its free room counts
 
-	quietSince time.Time // its latest offer, or the latest list in which it had nothing to offer
-	unoffered  room.Size // the free room that does not count; see withheld.go
+	unofferedSince time.Time // its latest offer, or the latest list in which it had nothing to offer
+	withheld       room.Size // free room that Mesos does not offer, and that does not count; see withheld.go
 
-	// Offers race with the log; see splitFor.
-	splitUntil, gainedUntil time.Time
-	gain, withheld          room.Size // what offers have shown before the log, and the ends that were taken for that
+	// Offers race with the log; see offerRaceWindow. Until partialUntil, an offer cannot lower the free room. Until
+	// earlyGainUntil, the end of our work is taken to be part of earlyGain, as far as that goes.
+	partialUntil, earlyGainUntil time.Time
+	// earlyGain is free room that offers have shown, and that no end in the log explains yet. skippedEnds is the room
+	// of the ends that were taken to be part of it, and so were not added.
+	earlyGain, skippedEnds room.Size
 
 	hasGPUs      bool
 	offeredToAll bool // Mesos has offered it to a framework that does not accept GPUs
-	inactive     bool
+	inactive     bool // the master does not list it as active
 }
 
-// share is the room of an agent that a role can have.
-type share struct {
-	role       string
-	free, size room.Size // size is the most that is known to be free when the agent is idle
-	// overdrawn is what has been launched beyond the free room. Mesos may offer the room of ended work again before that end is in the log.
-	overdrawn room.Size
+// roleShare is the room of an agent that one role can have.
+type roleShare struct {
+	role           string    // as in OfferScope
+	free, capacity room.Size // capacity is the most that is known to be free when the agent is idle
+	// deficit is what has been launched beyond the free room. That happens if Mesos offers the room of ended work again
+	// before the end is in the log.
+	deficit room.Size
 }
 
-// add changes the free room. The result does not depend on the order of launches and ends.
-func (s *share) add(size room.Size) {
-	balance := s.free.Minus(s.overdrawn).Plus(size)
-	s.free, s.overdrawn = balance.Max(room.Size{}), room.Size{}.Excess(balance)
+// add adds size, which is negative for a launch, to the free room. What would fall below zero is kept as the deficit,
+// so the result does not depend on the order of launches and ends.
+func (s *roleShare) add(size room.Size) {
+	balance := s.free.Minus(s.deficit).Plus(size)
+	s.free, s.deficit = balance.Max(room.Size{}), room.Size{}.Excess(balance)
 }
 
-// covers reports whether a role is the other one, or is nested in it.
-func covers(parent, role string) bool {
-	return role == parent || strings.HasPrefix(role, parent) && role[len(parent)] == '/'
+// roleCovers reports whether role is parent, or is nested in it, as "eng/etl" is in "eng".
+func roleCovers(parent, role string) bool {
+	return role == parent || (strings.HasPrefix(role, parent) && role[len(parent)] == '/')
 }
 
 // onlyForGPUs reports whether Mesos keeps the agent for the frameworks that accept GPUs, as it does by default.
 func (a *Agent) onlyForGPUs() bool { return a.hasGPUs && !a.offeredToAll }
 
-func (a *Agent) shareOf(to OfferScope) (best share) {
-	if a.inactive || a.onlyForGPUs() && !to.AcceptsGPUs {
+// shareOf returns the share that Mesos would offer to a scope: that of the most specific role with a reservation that
+// covers the scope's role, or else the unreserved one. It is zero if Mesos does not offer the agent to that scope.
+func (a *Agent) shareOf(scope OfferScope) (best roleShare) {
+	if a.inactive || (a.onlyForGPUs() && !scope.AcceptsGPUs) {
 		return best
 	}
-	best = a.open
+	best = a.unreserved
 	for _, s := range a.reserved {
-		if covers(s.role, to.Role) && len(s.role) >= len(best.role) {
+		if roleCovers(s.role, scope.Role) && len(s.role) >= len(best.role) {
 			best = s
 		}
 	}
 	return best
 }
 
-// Free returns what Mesos would offer of the agent, as far as is known.
-func (a *Agent) Free(to OfferScope) room.Size { return a.shareOf(to).free }
+// Free returns what Mesos would offer of the agent to a scope, as far as is known and however long ago that was seen.
+func (a *Agent) Free(scope OfferScope) room.Size { return a.shareOf(scope).free }
 
-// Capacity returns what it would offer if the agent were idle.
-func (a *Agent) Capacity(to OfferScope) room.Size { return a.shareOf(to).size }
+// Capacity returns what Mesos would offer to a scope if the agent were idle. Unless the master has listed the agent,
+// that is only a lower bound.
+func (a *Agent) Capacity(scope OfferScope) room.Size { return a.shareOf(scope).capacity }
 
-// reservesFor reports whether a role can have more of the agent than its open room. Any work of that role may then hold the
-// reservation, because the state does not say which does. After a wrong guess, a victim's replacement would take the same
-// reservation, and be preempted in turn.
+// reservesFor reports whether a role can have more of the agent than its unreserved room. Any work of that role must
+// then be assumed to hold the reservation, because the state does not say which does. After a wrong guess, a victim's
+// replacement would take the same reservation, and be preempted in turn.
 func (a *Agent) reservesFor(role string) bool {
-	return len(a.reserved) > 0 && !a.open.size.Contains(a.Capacity(OfferScope{role, true}))
+	return len(a.reserved) > 0 && !a.unreserved.capacity.Contains(a.Capacity(OfferScope{role, true}))
 }
 
-// most returns the most that any audience can have.
-func (a *Agent) most() share {
-	most := a.open
+// maxShare returns the most of each resource that any scope can have.
+func (a *Agent) maxShare() roleShare {
+	share := a.unreserved
 	for _, s := range a.reserved {
-		most.free, most.size = most.free.Max(s.free), most.size.Max(s.size)
+		share.free, share.capacity = share.free.Max(s.free), share.capacity.Max(s.capacity)
 	}
-	return most
+	return share
 }
 
-// free adds to the free room of all roles. The size is negative for a launch.
-func (a *Agent) free(size room.Size) {
-	a.open.add(size)
+// addFree adds to the free room of all roles. size is negative for a launch.
+func (a *Agent) addFree(size room.Size) {
+	a.unreserved.add(size)
 	for i := range a.reserved {
 		a.reserved[i].add(size)
 	}
 	if !a.Seen {
-		a.open.overdrawn = room.Size{} // its free room was unknown
+		a.unreserved.deficit = room.Size{} // its free room was unknown
 		a.ours = a.ours.Excess(size)
-		a.open.size = a.open.size.Max(a.ours)
+		a.unreserved.capacity = a.unreserved.capacity.Max(a.ours)
 	}
 }
 
-// offered takes an offer to a role for the free room. If it is partial, more may be free.
-func (a *Agent) offered(role string, partial bool) {
-	set := func(s *share, free room.Size) {
+// applyOffer sets the free room from a.Resources, which were offered to a role. If the offer is partial, more may be
+// free, so it can only raise the free room.
+func (a *Agent) applyOffer(role string, partial bool) {
+	set := func(s *roleShare, free room.Size) {
 		if partial {
 			free = free.Max(s.free)
 		}
-		s.free, s.size = free, s.size.Max(free.Plus(a.ours))
-		s.overdrawn = room.Size{}
+		s.free, s.capacity = free, s.capacity.Max(free.Plus(a.ours))
+		s.deficit = room.Size{}
 	}
 	all := room.OfResources(a.Resources)
-	open := all.Minus(room.OfReserved(a.Resources))
-	set(&a.open, open)
-	if i := slices.IndexFunc(a.reserved, func(s share) bool { return s.role == role }); i >= 0 {
+	unreserved := all.Minus(room.OfReserved(a.Resources))
+	set(&a.unreserved, unreserved)
+	if i := slices.IndexFunc(a.reserved, func(s roleShare) bool { return s.role == role }); i >= 0 {
 		set(&a.reserved[i], all)
-	} else if all != open {
-		a.reserved = append(a.reserved, share{role: role, free: all, size: a.open.size.Max(all.Plus(a.ours))})
+	} else if all != unreserved {
+		a.reserved = append(a.reserved, roleShare{role: role, free: all, capacity: a.unreserved.capacity.Max(all.Plus(a.ours))})
 	}
 	a.ours = room.Size{}
 }
 
-// gained notes that an offer has shown more free room than was known.
-func (a *Agent) gained(size room.Size, now time.Time) {
-	if !now.Before(a.gainedUntil) {
-		a.gain = room.Size{}
+// recordGain records that an offer has shown more free room than was known, by size. That may be the room of work whose
+// end is not in the log yet.
+func (a *Agent) recordGain(size room.Size, now time.Time) {
+	if !now.Before(a.earlyGainUntil) {
+		a.earlyGain = room.Size{}
 	}
-	size, a.withheld = size.Excess(a.withheld), room.Size{} // the earlier gain was something else
+	// If the room of skipped ends shows up now, the earlier gain was something else, and these ends explain this one.
+	size, a.skippedEnds = size.Excess(a.skippedEnds), room.Size{}
 	if a.Seen && size != (room.Size{}) {
-		a.gain, a.gainedUntil = a.gain.Plus(size), now.Add(splitFor)
+		a.earlyGain, a.earlyGainUntil = a.earlyGain.Plus(size), now.Add(offerRaceWindow)
 	}
 }
 
-// AgentTracker remembers the free room on the agents. It learns it from offers and from the master, and follows the starts
-// and ends of our work in between. It is not safe for concurrent use.
+// AgentTracker remembers the free room on the agents. It learns that from offers and from the master, and follows the
+// launches and ends of our work in between. It is not safe for concurrent use, but the results of Snapshot are.
 type AgentTracker struct {
-	// HeldAgent is the agent of which the dispatcher keeps offers. Other offers show only the rest of its free room.
+	// HeldAgent is the ID of the agent whose offers the dispatcher keeps. Other offers show only the rest of its free room.
 	HeldAgent string
 
-	drivers     OfferScope
-	agents      []*Agent       // by id
-	places      map[string]int // where each was last found in agents
-	now         time.Time
-	listedUntil time.Time // the master's list is better than offers
-	leaving     int       // agents with a window
-	requests
+	driverScope      OfferScope
+	agents           []*Agent       // sorted by ID
+	positions        map[string]int // where each agent was last found in agents; only a hint
+	now              time.Time      // the log time of the latest observation
+	listedUntil      time.Time      // until then, the master's list takes precedence over offers
+	numInMaintenance int            // the agents whose Maintenance is set
+	offerRequests
 
-	// The latest snapshot and its parts; nil if they are out of date.
-	known     *AgentSnapshot
+	// The latest snapshot and its indexes. Each is nil if it is out of date; see put.
+	snapshot  *AgentSnapshot
 	inventory func() *Inventory
-	free      *FreeRoomIndex
+	freeIndex *FreeRoomIndex
 }
 
-// NewAgentTracker returns an Agents that initially knows only the agents that run our work, because a full agent sends
-// no offers to a new leader.
+// NewAgentTracker returns a tracker that initially knows the agents that run our work in v, because a full agent sends
+// no offers to a new leader. drivers is the scope of the dispatcher's framework.
 func NewAgentTracker(v *fsm.View, drivers OfferScope) *AgentTracker {
-	m := &AgentTracker{drivers: drivers}
+	t := &AgentTracker{driverScope: drivers}
 	for h := range holdingsIn(&Snapshot{View: v}) {
-		m.launched(h.agent, h.host, h.Size)
+		t.recordLaunch(h.agent, h.host, h.Size)
 	}
-	return m
+	return t
 }
 
-// position returns where an agent is, or where it belongs. A round of offers looks up every agent, and they rarely move.
-func (m *AgentTracker) position(id string) (int, bool) {
-	if i := m.places[id]; i < len(m.agents) && m.agents[i].ID == id {
+// position returns the index of an agent in t.agents, or the index at which it belongs. It tries the last known index
+// before a binary search, because a round of offers looks up every agent, and they rarely move.
+func (t *AgentTracker) position(id string) (int, bool) {
+	if i := t.positions[id]; i < len(t.agents) && t.agents[i].ID == id {
 		return i, true
 	}
-	i, found := position(m.agents, id)
+	i, found := position(t.agents, id)
 	if found {
-		if m.places == nil {
-			m.places = make(map[string]int)
+		if t.positions == nil {
+			t.positions = make(map[string]int)
 		}
-		m.places[m.agents[i].ID] = i
+		t.positions[t.agents[i].ID] = i
 	}
 	return i, found
 }
 
 // edit returns a copy of an agent's record, or a new one, to be changed and passed to put.
-func (m *AgentTracker) edit(id string) *Agent {
+func (t *AgentTracker) edit(id string) *Agent {
 	a := Agent{ID: id}
-	if i, found := m.position(id); found {
-		a = *m.agents[i]
+	if i, found := t.position(id); found {
+		a = *t.agents[i]
 		a.reserved = slices.Clone(a.reserved)
 	}
 	return &a
 }
 
-// put stores a record, unless there are too many, and discards the indexes that it makes untrue.
-func (m *AgentTracker) put(a *Agent) {
-	i, found := m.position(a.ID)
+// put stores an agent's record, and discards the snapshot and the indexes that the change invalidates. It ignores a new
+// agent if there are maxAgents already.
+func (t *AgentTracker) put(a *Agent) {
+	i, found := t.position(a.ID)
 	switch {
 	case found:
-		old := m.agents[i]
+		old := t.agents[i]
 		if old.Maintenance != nil {
-			m.leaving--
+			t.numInMaintenance--
 		}
 		if !sameInInventory(old, a) {
-			m.inventory, m.free = nil, nil
-		} else if m.free != nil && !sameVacancy(old, a) {
-			m.free = nil
+			t.inventory, t.freeIndex = nil, nil
+		} else if t.freeIndex != nil && !sameFreeRoom(old, a) {
+			t.freeIndex = nil
 		}
-		m.agents[i] = a
-	case len(m.agents) < maxAgents:
-		m.agents = slices.Insert(m.agents, i, a)
-		m.inventory, m.free = nil, nil
+		t.agents[i] = a
+	case len(t.agents) < maxAgents:
+		t.agents = slices.Insert(t.agents, i, a)
+		t.inventory, t.freeIndex = nil, nil
 	default:
 		return
 	}
-	m.known = nil
+	t.snapshot = nil
 	if a.Maintenance != nil {
-		m.leaving++
+		t.numInMaintenance++
 	}
 }
 
+// sameInInventory reports whether two records of an agent agree in everything from which an Inventory is built.
 func sameInInventory(a, b *Agent) bool {
-	same := a.open.size == b.open.size && slices.EqualFunc(a.reserved, b.reserved, func(x, y share) bool { return x.size == y.size }) &&
-		a.Seen == b.Seen && a.onlyForGPUs() == b.onlyForGPUs() && a.inactive == b.inactive && a.unoffered == b.unoffered &&
+	sameCapacity := func(x, y roleShare) bool { return x.capacity == y.capacity }
+	same := sameCapacity(a.unreserved, b.unreserved) && slices.EqualFunc(a.reserved, b.reserved, sameCapacity) &&
+		a.Seen == b.Seen && a.onlyForGPUs() == b.onlyForGPUs() && a.inactive == b.inactive && a.withheld == b.withheld &&
 		(a.Maintenance == nil) == (b.Maintenance == nil) && a.Host == b.Host && len(a.Attributes) == len(b.Attributes)
 	for i := 0; same && i < len(a.Attributes); i++ {
 		same = a.Attributes[i].Equal(&b.Attributes[i])
@@ -250,146 +275,158 @@ func sameInInventory(a, b *Agent) bool {
 	return same
 }
 
-func sameVacancy(a, b *Agent) bool {
-	same := a.open == b.open && slices.Equal(a.reserved, b.reserved) && len(a.Resources) == len(b.Resources)
+// sameFreeRoom reports whether two records of an agent have the same shares and offered resources.
+func sameFreeRoom(a, b *Agent) bool {
+	same := a.unreserved == b.unreserved && slices.Equal(a.reserved, b.reserved) && len(a.Resources) == len(b.Resources)
 	for i := 0; same && i < len(a.Resources); i++ {
 		same = a.Resources[i].Equal(&b.Resources[i])
 	}
 	return same
 }
 
-// ObserveOffers records all offers that a framework holds. now is the log time.
-func (m *AgentTracker) ObserveOffers(to OfferScope, offers []mesos.Offer, now time.Time) {
-	m.now = now
-	for _, o := range merge(offers) {
-		a := m.edit(o.AgentID)
-		listed := a.Seen && !a.inactive && !a.isWithheld() && now.Before(m.listedUntil)
+// ObserveOffers records the offers that a framework with this scope holds. They must include all that it holds of each
+// agent, because their sum is taken to be the agent's free room. now is the log time.
+func (t *AgentTracker) ObserveOffers(scope OfferScope, offers []mesos.Offer, now time.Time) {
+	t.now = now
+	for _, o := range mergeOffers(offers) {
+		a := t.edit(o.AgentID)
+		// While the master's list is current, an offer does not change the free room, unless it proves the list wrong.
+		listed := a.Seen && !a.inactive && !a.isWithheld() && now.Before(t.listedUntil)
 		a.Host, a.Attributes = o.Host, o.attributes
-		a.Resources, a.Maintenance = o.Resources, o.window
+		a.Resources, a.Maintenance = o.Resources, o.maintenance
 		a.hasGPUs = a.hasGPUs || room.OfResources(o.Resources).GPUs > 0
-		a.offeredToAll = a.offeredToAll || !to.AcceptsGPUs
-		if before := a.most().free; !listed {
-			a.offered(to.Role, a.ID == m.HeldAgent || now.Before(a.splitUntil))
-			a.gained(a.most().free.Excess(before), now)
+		a.offeredToAll = a.offeredToAll || !scope.AcceptsGPUs
+		if before := a.maxShare().free; !listed {
+			a.applyOffer(scope.Role, a.ID == t.HeldAgent || now.Before(a.partialUntil))
+			a.recordGain(a.maxShare().free.Excess(before), now)
 		}
 		a.Seen, a.SeenAt = true, now
-		a.inactive, a.until = false, latest(a.until, now.Add(OfferTTL))
-		a.quietSince, a.unoffered = now, room.Size{}
-		m.put(a)
+		a.inactive, a.freeUntil = false, laterOf(a.freeUntil, now.Add(OfferTTL))
+		a.unofferedSince, a.withheld = now, room.Size{}
+		t.put(a)
 	}
 	if len(offers) > 0 {
-		m.noteRequest(offers[0].FrameworkID.Value, to)
+		t.observeRequest(offers[0].FrameworkID.Value, scope)
 	}
 }
 
-func latest(a, b time.Time) time.Time {
+func laterOf(a, b time.Time) time.Time {
 	if a.After(b) {
 		return a
 	}
 	return b
 }
 
-// ObserveLaunch records a launch of this size that Changed does not follow.
-func (m *AgentTracker) ObserveLaunch(id string, size room.Size) {
-	if _, found := m.position(id); found {
-		m.launched(id, "", size)
+// ObserveLaunch records a launch of this size that ObserveChange does not follow, such as that of a driver. It ignores
+// an unknown agent.
+func (t *AgentTracker) ObserveLaunch(id string, size room.Size) {
+	if _, found := t.position(id); found {
+		t.recordLaunch(id, "", size)
 	}
 }
 
-// ObserveRemainder records what remains of the drivers' offers of an agent.
-func (m *AgentTracker) ObserveRemainder(id string, resources []mesos.Resource) {
-	if _, found := m.position(id); found {
-		a := m.edit(id)
+// ObserveRemainder records what remains of the drivers' offers of an agent after launches on them. It is an alternative
+// to ObserveLaunch.
+func (t *AgentTracker) ObserveRemainder(id string, resources []mesos.Resource) {
+	if _, found := t.position(id); found {
+		a := t.edit(id)
 		a.Resources = resources
-		a.offered("", false)
-		m.put(a)
+		a.applyOffer("", false)
+		t.put(a)
 	}
 }
 
-// ObserveChange follows the ends of our work, and the launches of applications. now is the log time, or zero if it is unknown.
-func (m *AgentTracker) ObserveChange(c *fsm.Change, now time.Time) {
-	m.now = latest(m.now, now)
-	m.noteNewJob(c)
+// ObserveChange follows a committed change: the end of any of our work, or the launch of an executor or a task. now is
+// the log time, or zero if it is unknown.
+func (t *AgentTracker) ObserveChange(c *fsm.Change, now time.Time) {
+	t.now = laterOf(t.now, now)
+	t.observeNewJob(c)
 	switch e, d := c.Executor, c.Driver; {
 	case e != nil && c.Event == fsm.EventLaunch:
-		m.launched(e.AgentID, e.Host, SizeOfExecutor(e))
+		t.recordLaunch(e.AgentID, e.Host, SizeOfExecutor(e))
 	case e != nil && e.State.Terminal():
-		m.ended(e.AgentID, SizeOfExecutor(e), now)
+		t.recordEnd(e.AgentID, SizeOfExecutor(e), now)
 	case d != nil && fsm.DriverState(c.From).Active() && !d.State.Active():
-		m.ended(d.Current().AgentID, SizeOfDriver(d), now)
+		t.recordEnd(d.Current().AgentID, SizeOfDriver(d), now)
 	}
 }
 
-func (m *AgentTracker) launched(id, host string, size room.Size) {
-	a := m.edit(id)
+// recordLaunch takes a launch off the free room of an agent. It adds the agent if that is unknown.
+func (t *AgentTracker) recordLaunch(id, host string, size room.Size) {
+	a := t.edit(id)
 	if !a.Seen {
 		a.Host = cmp.Or(host, a.Host)
 	}
-	a.free(size.Times(-1))
-	m.put(a)
+	a.addFree(size.Times(-1))
+	t.put(a)
 }
 
-func (m *AgentTracker) ended(id string, size room.Size, now time.Time) {
-	if _, found := m.position(id); found {
-		a := m.edit(id)
-		if a.Seen && !now.IsZero() && now.Before(a.gainedUntil) { // an offer may have shown this end already
-			a.withheld = a.withheld.Plus(size.Min(a.gain))
-			size, a.gain = size.Excess(a.gain), a.gain.Excess(size)
+// recordEnd adds the room of ended work to the free room of a known agent, which then counts for another OfferTTL.
+func (t *AgentTracker) recordEnd(id string, size room.Size, now time.Time) {
+	if _, found := t.position(id); found {
+		a := t.edit(id)
+		if a.Seen && !now.IsZero() && now.Before(a.earlyGainUntil) { // an offer may have shown this end already
+			a.skippedEnds = a.skippedEnds.Plus(size.Min(a.earlyGain))
+			size, a.earlyGain = size.Excess(a.earlyGain), a.earlyGain.Excess(size)
 		}
-		a.free(size)
-		a.until, a.splitUntil = latest(a.until, m.now.Add(OfferTTL)), now.Add(splitFor)
-		m.put(a)
+		a.addFree(size)
+		a.freeUntil, a.partialUntil = laterOf(a.freeUntil, t.now.Add(OfferTTL)), now.Add(offerRaceWindow)
+		t.put(a)
 	}
 }
 
 // EndMaintenance forgets the maintenance windows that are over. now is the time of day, not the log time.
-func (m *AgentTracker) EndMaintenance(now time.Time) {
-	if m.leaving == 0 {
+func (t *AgentTracker) EndMaintenance(now time.Time) {
+	if t.numInMaintenance == 0 {
 		return
 	}
-	for _, a := range m.agents {
+	for _, a := range t.agents {
 		if a.Maintenance != nil && !mesosutil.InMaintenance(a.Maintenance, now) {
 			back := *a
 			back.Maintenance = nil
-			m.put(&back)
+			t.put(&back)
 		}
 	}
 }
 
 // Forget forgets an agent, and returns its host if that was known.
-func (m *AgentTracker) Forget(id string) (host string) {
-	i, found := m.position(id)
+func (t *AgentTracker) Forget(id string) (host string) {
+	i, found := t.position(id)
 	if !found {
 		return ""
 	}
-	a := m.agents[i]
+	a := t.agents[i]
 	if a.Maintenance != nil {
-		m.leaving--
+		t.numInMaintenance--
 	}
-	m.agents = slices.Delete(m.agents, i, i+1)
-	delete(m.places, id)
-	m.known = nil
-	m.inventory, m.free = nil, nil
+	t.agents = slices.Delete(t.agents, i, i+1)
+	delete(t.positions, id)
+	t.snapshot = nil
+	t.inventory, t.freeIndex = nil, nil
 	return a.Host
 }
 
-// Snapshot returns a snapshot of the agents. It copies a pointer for each agent at most.
-func (m *AgentTracker) Snapshot() *AgentSnapshot {
-	if m.known != nil {
-		return m.known
+// Snapshot returns a snapshot of the agents. It returns the previous one if nothing has changed, and otherwise copies a
+// pointer for each agent.
+func (t *AgentTracker) Snapshot() *AgentSnapshot {
+	if t.snapshot != nil {
+		return t.snapshot
 	}
-	agents, drivers := slices.Clone(m.agents), m.drivers
-	if m.inventory == nil {
-		m.inventory = sync.OnceValue(func() *Inventory { return newInventory(agents, drivers) })
+	agents, drivers := slices.Clone(t.agents), t.driverScope
+	if t.inventory == nil {
+		t.inventory = sync.OnceValue(func() *Inventory { return newInventory(agents, drivers) })
 	}
-	if m.free == nil {
-		of := func(free func(*Agent) room.Size) func() *index.Amounts {
+	if t.freeIndex == nil {
+		indexOf := func(free func(*Agent) room.Size) func() *index.Amounts {
 			return sync.OnceValue(func() *index.Amounts {
 				return index.NewAmounts(len(agents), func(i int) room.Size { return free(agents[i]) })
 			})
 		}
-		m.free = &FreeRoomIndex{of(func(a *Agent) room.Size { return a.Free(drivers) }), of(func(a *Agent) room.Size { return a.most().free })}
+		t.freeIndex = &FreeRoomIndex{
+			ForDrivers:  indexOf(func(a *Agent) room.Size { return a.Free(drivers) }),
+			forAnyScope: indexOf(func(a *Agent) room.Size { return a.maxShare().free }),
+		}
 	}
-	m.known = &AgentSnapshot{agents, drivers, m.inventory, m.free, m.listedUntil}
-	return m.known
+	t.snapshot = &AgentSnapshot{agents, drivers, t.inventory, t.freeIndex, t.listedUntil}
+	return t.snapshot
 }

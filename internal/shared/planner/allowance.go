@@ -12,31 +12,38 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
+// This file tells applications what they may launch. An application has its own framework and offers, and Spark's rules
+// choose among those, so a plan cannot launch for it. Instead, the plan gives it an Allowance: its limits and its
+// offers, less the claims of other jobs.
+
 // Allowance is what a plan lets an application launch. The zero value allows everything.
 type Allowance struct {
-	// Limits are the limits and quotas that apply. Their Used includes what is left to other jobs.
+	// Limits are the limits and Mesos quotas that apply, each as the Wait that exceeding it would cause. Their Used
+	// includes what is left to other jobs.
 	Limits []Wait
 	// Claimed returns how much of an agent's offer is left to other jobs, and one of their claims. It may be nil.
 	Claimed func(agent string, offered room.Size) (room.Size, *Claim)
-	// MaxNonPreemptible returns the most that it may add on an agent to the work that is never preempted: its first executor or,
-	// in fine-grained mode, its Mesos executors. It is nil if there is no such limit.
+	// MaxNonPreemptible returns the most that the application may add on an agent to the work that is never preempted:
+	// its first executor or, in fine-grained mode, its Mesos executors. It is nil if there is no such limit.
 	MaxNonPreemptible func(agent string) room.Size
 	// EqualSizes means that an executor without a fixed size must not be larger than the application's others. It could
 	// otherwise borrow the room of a firm guarantee, and then become the last one.
 	EqualSizes bool
 
-	// borrowable returns how much unreserved room it may take on an agent, and whether there is such a limit. It may be nil.
+	// borrowable returns how much unreserved room the application may take on an agent, and whether there is such a
+	// limit. It may be nil.
 	borrowable func(agent string) (room.Size, bool)
 }
 
-// ExceededLimit returns the first limit that has no room for launches of this size in total, or nil.
+// ExceededLimit returns the first limit that has no room for launches of this size in total, or nil. BlockedBy is set
+// only if there would be room without the claims of others.
 func (a Allowance) ExceededLimit(more fsm.Usage) *Wait {
 	for i := range a.Limits {
 		if a.Limits[i].Used.Exceeds(a.Limits[i].Quota, more) == "" {
 			continue
 		}
 		w := a.Limits[i]
-		if minus(w.Used, w.claimed).Exceeds(w.Quota, more) != "" {
+		if subtractUsage(w.Used, w.claimed).Exceeds(w.Quota, more) != "" {
 			w.BlockedBy = nil
 		}
 		return &w
@@ -47,16 +54,17 @@ func (a Allowance) ExceededLimit(more fsm.Usage) *Wait {
 // Allows reports whether launches of this size in total stay within the limits.
 func (a Allowance) Allows(more fsm.Usage) bool { return a.ExceededLimit(more) == nil }
 
-// AllowsNonPreemptible reports whether it may add this much work that is never preempted.
+// AllowsNonPreemptible reports whether the application may add this much work that is never preempted on an agent.
 func (a Allowance) AllowsNonPreemptible(agent string, more fsm.Usage) bool {
 	return a.MaxNonPreemptible == nil || a.MaxNonPreemptible(agent).Contains(room.OfUsage(more))
 }
 
-// MaxBorrowable returns the most that firm guarantees let it take of an agent's offered resources, in addition to planned.
+// MaxBorrowable returns the most that firm guarantees let the application take of an agent's offered resources, in
+// addition to the launches that it has planned. Reserved resources are always allowed.
 func (a Allowance) MaxBorrowable(agent string, offered []mesos.Resource, planned fsm.Usage) room.Size {
 	if a.borrowable != nil {
-		if most, limited := a.borrowable(agent); limited {
-			return most.Excess(room.OfUsage(planned)).Plus(room.OfReserved(offered))
+		if limit, limited := a.borrowable(agent); limited {
+			return limit.Excess(room.OfUsage(planned)).Plus(room.OfReserved(offered))
 		}
 	}
 	return room.Size{}.AsLimit()
@@ -64,13 +72,14 @@ func (a Allowance) MaxBorrowable(agent string, offered []mesos.Resource, planned
 
 // MaxCores returns how many whole cores the limits allow in addition to planned.
 func (a Allowance) MaxCores(planned fsm.Usage) int64 {
-	most := float64(math.MaxInt32)
+	cores := float64(math.MaxInt32)
 	for _, l := range a.Limits {
 		if limit := l.Quota.GetTotalCores(); limit > 0 {
-			most = min(most, math.Round((limit-l.Used.TotalCores-planned.TotalCores)*1000)/1000)
+			remaining := limit - l.Used.TotalCores - planned.TotalCores
+			cores = min(cores, math.Round(remaining*1000)/1000) // so that a float such as 2.9999999 counts as 3
 		}
 	}
-	return int64(max(most, 0))
+	return int64(max(cores, 0))
 }
 
 // ClaimedByOthers returns how much of an agent's offered resources is left to other jobs, and one of their claims.
@@ -96,80 +105,92 @@ func (a Allowance) Unclaimed(agent string, resources []mesos.Resource) []mesos.R
 	return resources
 }
 
-// claimed lists the claims of a plan by place, each in the order of precedence.
-type claimed struct {
-	agents   map[string][]stake
-	accounts map[fsm.Account][]stake
-	quotas   map[*pool][]stake
-	outside  room.Size // what is left outside the firm guarantees
-	charged  room.Size // see Plan.Charge
+// claimIndex lists the claims of a plan by place, each list in the order of precedence.
+type claimIndex struct {
+	agents      map[string][]roomClaim // by ID
+	accounts    map[fsm.Account][]roomClaim
+	quotas      map[*ledger][]roomClaim
+	outsideFirm room.Size // what is neither used nor claimed outside the firm guarantees
+	charged     room.Size // the grants since the plan was made; see Plan.Charge
 }
 
-// stake is what a job claims in one place.
-type stake struct {
+// roomClaim is what a job claims in one place.
+type roomClaim struct {
 	claim *Claim
 	size  room.Size
 }
 
-func (p *planning) listClaims() *claimed {
-	c := &claimed{agents: make(map[string][]stake), accounts: make(map[fsm.Account][]stake), quotas: make(map[*pool][]stake)}
+// indexClaims builds the claimIndex of a finished plan.
+func (p *planning) indexClaims() *claimIndex {
+	c := &claimIndex{agents: make(map[string][]roomClaim), accounts: make(map[fsm.Account][]roomClaim), quotas: make(map[*ledger][]roomClaim)}
 	for _, j := range p.claimants {
 		for _, l := range j.limits {
-			c.accounts[l.account] = append(c.accounts[l.account], stake{j.Claim, room.OfUsage(j.Usage)})
+			c.accounts[l.account] = append(c.accounts[l.account], roomClaim{j.Claim, room.OfUsage(j.Usage)})
 		}
-		for _, at := range j.spots {
-			for _, in := range at.pools {
+		for _, pl := range j.placements {
+			for _, led := range pl.ledgers {
 				switch {
-				case in.agent == nil:
-					c.quotas[in] = append(c.quotas[in], stake{j.Claim, at.Size})
-				case !at.driver || !j.Launched: // the dispatcher holds the offer for a driver that it launches
-					c.agents[in.agent.ID] = append(c.agents[in.agent.ID], stake{j.Claim, at.Size})
+				case led.agent == nil:
+					c.quotas[led] = append(c.quotas[led], roomClaim{j.Claim, pl.Size})
+				case !pl.driver || !j.Launched: // the dispatcher holds the offer for a driver that it launches
+					c.agents[led.agent.ID] = append(c.agents[led.agent.ID], roomClaim{j.Claim, pl.Size})
 				}
 			}
 		}
-		if w, found := p.View.Driver(j.Driver); found && j.Stage == StageGuaranteed && w.State == fsm.DriverLaunching {
-			id := w.Current().AgentID // the launch may never arrive
-			c.agents[id] = append(c.agents[id], stake{j.Claim, SizeOfDriver(w)})
+		if d, found := p.View.Driver(j.Driver); found && j.Stage == StageGuaranteed && d.State == fsm.DriverLaunching {
+			id := d.Current().AgentID // the launch may never arrive, so a guaranteed driver keeps its room until it runs
+			c.agents[id] = append(c.agents[id], roomClaim{j.Claim, SizeOfDriver(d)})
 		}
 	}
-	if l := p.firm; l != nil {
-		c.outside = totalsOf(l.quota).Excess(room.OfUsage(l.used.Plus(l.claimed)))
+	if l := p.firmLimit; l != nil {
+		c.outsideFirm = totalsOf(l.quota).Excess(room.OfUsage(l.used.Plus(l.claimed)))
 	}
 	return c
 }
 
+// totalsOf returns the limits of a quota on total cores and memory, with room.Unlimited where there is none.
 func totalsOf(q *fsm.Quota) room.Size {
 	return room.Of(q.GetTotalCores(), float64(q.GetTotalMemMib()), 0).AsLimit()
 }
 
-// keptFrom returns how much of the free room in a place a job must leave to others, and one of their claims. own is
-// its claim, or nil, and used means that it has launched something since. That claim comes before later ones where it
-// has room, and elsewhere before those that only hope for room.
-func keptFrom(own *Claim, used bool, free room.Size, stakes []stake) (kept room.Size, by *Claim) {
+// claimedByOthers returns how much of the free room in one place a job must leave to other jobs, and one of their
+// claims. claims are those of that place. own is the job's claim, or nil, and used means that the job has launched
+// something since the plan was made, which uses up its precedence.
+//
+// Claims that precede the job's own are kept in full. Those that follow it get only what is left after the earlier ones
+// and the job's own amount. In a place where the job has no claim, it still goes before later claims that are
+// speculative, for the size of its last room.
+//
+// For example, 6 cores are free, and the claims are A with 2, the job's own with 3, and B with 4. The job leaves 2 to A
+// and min(4, 6-2-3) = 1 to B, and so can take its 3.
+func claimedByOthers(own *Claim, used bool, free room.Size, claims []roomClaim) (kept room.Size, by *Claim) {
 	var mine, later room.Size
-	here := false
+	seenOwn := false
 	if own != nil && !used && len(own.Rooms) > 0 {
 		mine = own.Rooms[len(own.Rooms)-1].Size
 	}
-	for _, s := range stakes {
+	for _, c := range claims {
 		switch {
-		case s.claim == own && !used:
-			if !here {
-				mine, here = room.Size{}, true
+		case c.claim == own && !used:
+			if !seenOwn {
+				mine, seenOwn = room.Size{}, true
 			}
-			mine = mine.Plus(s.size)
-		case s.claim == own:
-		case here, mine != room.Size{} && s.claim.rank > own.rank && s.claim.onlyHopes():
-			later, by = later.Plus(s.size), cmp.Or(by, s.claim)
+			mine = mine.Plus(c.size)
+		case c.claim == own:
+		case seenOwn, mine != room.Size{} && c.claim.rank > own.rank && c.claim.isSpeculative():
+			later, by = later.Plus(c.size), cmp.Or(by, c.claim)
 		default:
-			kept, by = kept.Plus(s.size), cmp.Or(by, s.claim)
+			kept, by = kept.Plus(c.size), cmp.Or(by, c.claim)
 		}
 	}
-	return kept.Plus(later.Min(free.Excess(kept.Plus(mine)))), by
+	leftForLater := free.Excess(kept.Plus(mine))
+	return kept.Plus(later.Min(leftForLater)), by
 }
 
-func (c *Claim) onlyHopes() bool {
-	return c.Stage != StageGuaranteed && !c.Satisfied && c.promise == promise{}
+// isSpeculative reports whether a claim only waits for work to end: its room is not free, and neither a guarantee nor a
+// nomination entitles it to that room.
+func (c *Claim) isSpeculative() bool {
+	return c.Stage != StageGuaranteed && !c.Satisfied && c.nomination == nomination{}
 }
 
 // ClaimOf returns the claim of an application or of its driver, or nil.
@@ -177,45 +198,48 @@ func (p *Plan) ClaimOf(v *fsm.View, a *fsm.App) *Claim {
 	return cmp.Or(p.Jobs[a.ID], p.Jobs[driverOf(v, a)])
 }
 
-// Allowance returns what an application may launch in a state that may be newer than the plan. role is its Audience's,
-// and u is as of that state.
+// Allowance returns what an application may launch in the state v, which may be newer than the plan. role is that of
+// the application's OfferScope, and u must be as of v.
 func (p *Plan) Allowance(v *fsm.View, a *fsm.App, role string, u Uncommitted) (out Allowance) {
-	all, own := p.claimed(), p.ClaimOf(v, a)
-	used := own != nil && own.launches != a.NextNumber
-	limit := func(w Wait, stakes []stake) {
-		kept, by := keptFrom(own, used, totalsOf(w.Quota).Minus(room.OfUsage(w.Used)), stakes)
+	claimed, own := p.claimIndex(), p.ClaimOf(v, a)
+	used := own != nil && own.numLaunched != a.NextNumber
+	addLimit := func(w Wait, claims []roomClaim) {
+		kept, by := claimedByOthers(own, used, totalsOf(w.Quota).Minus(room.OfUsage(w.Used)), claims)
 		w.claimed, w.BlockedBy = kept.Usage(), by
-		if w.Used = w.Used.Plus(w.claimed); by != nil || w.Cause == AccountLimit { // Mesos enforces its quotas
+		w.Used = w.Used.Plus(w.claimed)
+		if by != nil || w.Cause == AccountLimit { // Mesos enforces its own quotas, so those matter only for claims
 			out.Limits = append(out.Limits, w)
 		}
 	}
 	for _, account := range a.Accounts() {
 		if q := v.QuotaOf(account); q.GetTotalCores() > 0 || q.GetTotalMemMib() > 0 {
-			limit(Wait{Cause: AccountLimit, Account: account, Quota: q, Used: v.Usage(account).Plus(u.usage[account])}, all.accounts[account])
+			addLimit(Wait{Cause: AccountLimit, Account: account, Quota: q, Used: v.Usage(account).Plus(u.usage[account])}, claimed.accounts[account])
 		}
 	}
-	for _, in := range p.planning.quotasOf(role) {
-		held := in.quota.others.Plus(in.ours).Plus(in.started).Plus(all.charged)
-		limit(in.quota.wait(held), all.quotas[in])
+	for _, led := range p.planning.quotasOf(role) {
+		held := led.quota.foreign.Plus(led.ours).Plus(led.launching).Plus(claimed.charged)
+		addLimit(led.quota.toWait(held), claimed.quotas[led])
 	}
-	if len(all.agents) > 0 {
+	if len(claimed.agents) > 0 {
 		out.Claimed = func(agent string, offered room.Size) (room.Size, *Claim) {
-			return keptFrom(own, used, offered, all.agents[agent])
+			return claimedByOthers(own, used, offered, claimed.agents[agent])
 		}
 	}
-	if p.planning.firm == nil {
+	if p.planning.firmLimit == nil {
 		return out
 	}
 	var first room.Size
 	if own != nil && !used {
-		first = p.planning.first[own.key()]
+		first = p.planning.firstExecutorMax[own.key()]
 	}
 	queue := fsm.Account{Queue: a.Owner.GetQueue()}
 	g := p.planning.guarantees[queue.Queue]
-	outside := all.outside.Plus(g.kept.Excess(room.OfUsage(v.Usage(queue).Plus(u.usage[queue])))) // of the other queues' guarantees
-	out.MaxNonPreemptible, out.EqualSizes = p.fixedFor(v, a, role, first, outside), !g.firm
-	most := outside.Max(all.outside.Plus(first))
-	out.borrowable = func(agent string) (room.Size, bool) { return most, p.planning.cannotTakeBack(agent, role) }
+	// Outside the other queues' firm guarantees, there is the room outside all of them, and the rest of this queue's own.
+	queueUsed := room.OfUsage(v.Usage(queue).Plus(u.usage[queue]))
+	outside := claimed.outsideFirm.Plus(g.firmSize.Excess(queueUsed))
+	out.MaxNonPreemptible, out.EqualSizes = p.maxNonPreemptibleFor(v, a, role, first, outside), !g.firm
+	maxBorrowable := outside.Max(claimed.outsideFirm.Plus(first))
+	out.borrowable = func(agent string) (room.Size, bool) { return maxBorrowable, p.planning.isUnreclaimable(agent, role) }
 	return out
 }
 

@@ -1,51 +1,63 @@
 package planner
 
 import (
+	"iter"
 	"slices"
 	"sync"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
-// Cache keeps what plans have learned about the drivers, so that the next one only reads those that have
-// changed. It never changes a plan. The zero value is ready for use, and it is safe for concurrent use.
+// This file makes a series of plans cheaper, in two ways. It keeps what plans have derived from the records of drivers,
+// so that only changed records are read again. And it sorts the queued drivers into classes of equal ones, so that a
+// plan searches once for a class, and only counts the rest of a long queue.
+
+// Cache keeps what plans have learned about the drivers. A plan is the same with or without it. The zero value is
+// ready for use, and it is safe for concurrent use.
 //
-// Records of drivers are immutable, so a pointer that is still in the state stands for the same driver.
+// Records of drivers are immutable, so a pointer that is still in the state stands for an unchanged driver.
 type Cache struct {
+	// queueMu guards the next four fields, and the classes and groups. It is held for a whole walk through the queue,
+	// and is taken before activeMu.
 	queueMu sync.Mutex
-	queue   mirror[queued]
-	classes map[classKey]*class
-	groups  map[groupKey]*group
-	walks   int
+	queue   driverList[queuedDriver] // in launch order
+	classes map[classKey]*driverClass
+	groups  map[groupKey]*groupState
+	walks   int // the number of the current walk, which tells what is left over from earlier ones
 
-	activeMu sync.Mutex
-	active   mirror[*launchedDriver]
-	drivers  launchedDrivers
+	activeMu sync.Mutex                  // guards the next two fields
+	active   driverList[*launchedDriver] // by ID
+	drivers  launchedDrivers             // the values of active
 }
 
-// version identifies a state.
-type version struct{ index, nextChange uint64 }
+// stateVersion identifies a state.
+type stateVersion struct{ index, nextChange uint64 }
 
-func versionOf(v *fsm.View) version { return version{v.Index(), v.NextChange()} }
+func versionOf(v *fsm.View) stateVersion { return stateVersion{v.Index(), v.NextChange()} }
 
-// mirror is a sorted list of drivers from the state, each with a value.
-type mirror[T any] struct {
-	at          version
-	rows, spare []row[T]
+// driverList is a copy of a sorted list of drivers in the state, with a value that is derived from each.
+type driverList[T any] struct {
+	version       stateVersion // of the state that rows reflects
+	rows, scratch []row[T]     // scratch is a buffer for update
 }
 
+// row is an element of a driverList.
 type row[T any] struct {
 	driver *fsm.Driver
 	value  T
 }
 
-// update makes the list equal to what scan visits, in the order of less. It only reads the drivers that differ.
-func (m *mirror[T]) update(v *fsm.View, scan func(func(*fsm.Driver) bool), less func(a, b *fsm.Driver) bool, add func(*fsm.Driver) T) (changed bool) {
-	if m.at == versionOf(v) {
+// update makes the list equal to the drivers that scan visits, which must be in the order of less, and reports whether
+// it has changed. It merges the two lists, and calls add only for the drivers that are new or have changed.
+func (m *driverList[T]) update(
+	v *fsm.View, scan iter.Seq[*fsm.Driver], less func(a, b *fsm.Driver) bool, add func(*fsm.Driver) T,
+) (changed bool) {
+	if m.version == versionOf(v) {
 		return false
 	}
-	// Rows are only copied from the first difference on.
-	old, next, same, tail := m.rows, 0, 0, m.spare[:0]
+	// old[:same] is the unchanged prefix, which stays in place. tail collects the rows that follow it.
+	old, tail := m.rows, m.scratch[:0]
+	next, same := 0, 0 // next is the first old row that is not merged yet
 	scan(func(d *fsm.Driver) bool {
 		if next == same && len(tail) == 0 && next < len(old) && old[next].driver == d {
 			next++
@@ -65,37 +77,39 @@ func (m *mirror[T]) update(v *fsm.View, scan func(func(*fsm.Driver) bool), less 
 	})
 	m.rows = slices.Replace(m.rows, same, len(m.rows), tail...)
 	clear(tail)
-	m.at, m.spare = versionOf(v), tail
+	m.version, m.scratch = versionOf(v), tail
 	return same < len(old) || len(tail) > 0
 }
 
-// launchedDriver has what a plan needs to know about a launched driver, which spares it from reading the record.
+// launchedDriver has what a plan needs to know about a launched driver, so that it need not read the record.
 type launchedDriver struct {
 	holding
-	executor *Need // nil unless it gets its executors from the nodes
-	task     string
-	promised string // see fsm.Attempt.ExecutorAgentID
-	seq      uint64
-	killing  bool
+	executor       *Need  // its first executor; nil unless it gets its executors from the nodes
+	task           string // the task ID of its current attempt
+	nominatedAgent string // see fsm.Attempt.ExecutorAgentID
+	seq            uint64
+	killing        bool
 }
 
-// launchedDrivers is shared by plans, and so is never modified.
+// launchedDrivers lists all launched drivers, and those of them that get their executors from the nodes. It is shared
+// by plans, and so is never modified.
 type launchedDrivers struct{ all, withExecutors []*launchedDriver }
 
-func (s *Snapshot) readDriver(w *fsm.Driver) *launchedDriver {
-	a := w.Current()
-	d := &launchedDriver{task: a.TaskID, promised: a.ExecutorAgentID, seq: w.Seq, killing: w.State == fsm.DriverKilling}
-	d.holding = holding{Size: SizeOfDriver(w), owner: ownerOf(w), job: w.ID, agent: a.AgentID, host: a.AgentHost}
-	d.sinceMs = s.logTime(a.LaunchedClockMs, a.LaunchedMs)
+// readDriver derives a launchedDriver from the record of an active driver.
+func (s *Snapshot) readDriver(d *fsm.Driver) *launchedDriver {
+	a := d.Current()
+	ld := &launchedDriver{task: a.TaskID, nominatedAgent: a.ExecutorAgentID, seq: d.Seq, killing: d.State == fsm.DriverKilling}
+	ld.holding = holding{Size: SizeOfDriver(d), owner: ownerOf(d), job: d.ID, agent: a.AgentID, host: a.AgentHost}
+	ld.sinceMs = s.logTime(a.LaunchedClockMs, a.LaunchedMs)
 	if s.Driver != nil {
-		if n, err := s.Driver(w); err == nil {
-			d.GPUs, d.executor = n.Driver.GPUs, n.Executor
+		if n, err := s.Driver(d); err == nil {
+			ld.GPUs, ld.executor = n.Driver.GPUs, n.Executor
 		}
 	}
-	return d
+	return ld
 }
 
-// launchedDrivers returns the launched drivers.
+// launchedDrivers returns the launched drivers of the snapshot, from the cache if it has one.
 func (s *Snapshot) launchedDrivers() launchedDrivers {
 	c := s.Cache
 	if c == nil {
@@ -114,10 +128,10 @@ func (s *Snapshot) launchedDrivers() launchedDrivers {
 	return c.drivers
 }
 
-// queued is what a walk through the queue needs to know about a driver, without reading its record.
-type queued struct {
-	class   *class // nil for a run that is held
-	sinceMs int64  // see fsm.Driver.WaitingSince
+// queuedDriver is what a walk through the queue needs to know about a driver, without reading its record.
+type queuedDriver struct {
+	class   *driverClass // nil for a driver that is held
+	sinceMs int64        // see fsm.Driver.WaitingSince
 }
 
 // groupKey identifies a group of fsm.View.Groups.
@@ -127,107 +141,116 @@ type groupKey struct {
 	memMiB, executorMemMiB int64
 }
 
-// group counts down to when a walk skips the rest of a group, like Cursor.
-type group struct{ walk, tries int }
+// groupState counts down to when a walk skips the rest of a group, like Cursor.Tries. tries is valid only during the
+// walk with the number walk.
+type groupState struct{ walk, tries int }
 
+// classKey identifies a driverClass.
 type classKey struct {
-	group                  *group
-	driver, executor, role string
-	invalid                bool
+	group                  *groupState
+	driver, executor, role string // the EquivalenceKeys of both needs, and the executor's role
+	invalid                bool   // Snapshot.Driver returns an error
 }
 
-// class is the queued drivers of a group that have the same need. They fare alike until something is launched or
-// claimed, unless one has waited longer.
-type class struct {
-	group *group
-	needs *DriverNeeds // nil if it is invalid or has not been read
+// driverClass is an equivalence class: the queued drivers of a group that have the same needs. They have the same
+// outcome until something is launched or claimed, unless one has waited longer and so may claim more.
+type driverClass struct {
+	group *groupState
+	needs *DriverNeeds // nil if they are invalid or have not been read
 
-	// About the driver that was placed last.
-	walk, changes int
-	sinceMs       int64
+	// About the driver of the class that was scheduled last.
+	walk, version int   // Cache.walks and planning.version at that time
+	sinceMs       int64 // since when it has waited
 	outcome       outcome
-	verdict       WalkAction
+	action        WalkAction
 }
 
-func (c *Cache) classify(s *Snapshot, w *fsm.Driver) queued {
-	if w.Held() {
-		return queued{}
+// classify finds or creates the class of a queued driver. It must be called with queueMu held.
+func (c *Cache) classify(s *Snapshot, d *fsm.Driver) queuedDriver {
+	if d.Held() {
+		return queuedDriver{}
 	}
-	g := groupKey{ownerOf(w), w.Cores, w.ExecutorCores, w.MemMiB, w.ExecutorMemMiB}
+	g := groupKey{ownerOf(d), d.Cores, d.ExecutorCores, d.MemMiB, d.ExecutorMemMiB}
 	if c.groups[g] == nil {
-		c.groups[g] = new(group)
+		c.groups[g] = new(groupState)
 	}
 	key := classKey{group: c.groups[g]}
-	needs, err := s.Driver(w)
+	needs, err := s.Driver(d)
 	if key.driver = needs.Driver.EquivalenceKey; needs.Executor != nil {
 		key.executor, key.role = needs.Executor.EquivalenceKey, needs.Executor.Role
 	}
 	if key.invalid = err != nil; c.classes[key] == nil {
-		c.classes[key] = &class{group: key.group}
+		c.classes[key] = &driverClass{group: key.group}
 		if err == nil {
 			c.classes[key].needs = new(needs)
 		}
 	}
-	return queued{c.classes[key], w.WaitingSince()}
+	return queuedDriver{c.classes[key], d.WaitingSince()}
 }
 
-// mostlyPaused reports whether it is cheaper to read the drivers that are not paused than to pass over all.
+// mostlyPaused reports whether at most one in 64 waiting drivers is in a queue that is not paused. It is then cheaper
+// to read those few with Walk than to pass over all with walkClasses.
 func mostlyPaused(v *fsm.View) bool {
-	few := v.Counts().Waiting / 64
+	budget := v.Counts().Waiting / 64
 	v.UnpausedGroups(func(_ *fsm.Driver, size int) bool {
-		few -= size
-		return few >= 0
+		budget -= size
+		return budget >= 0
 	})
-	return few >= 0 && v.HasQuotas()
+	return budget >= 0 && v.HasQuotas()
 }
 
-// walkClasses is like Walk with planning.visit, but only counts the drivers that fare like an earlier one.
+// walkClasses is like Walk with planning.visit, but only counts a driver whose outcome follows from that of an earlier
+// one in its class. It avoids reading the records of such drivers.
 func (p *planning) walkClasses() (skipped int) {
 	c := p.Cache
 	c.queueMu.Lock()
 	defer c.queueMu.Unlock()
 	c.walks++
-	if c.classes == nil || len(c.classes) > 2*len(c.queue.rows)+64 { // most have no drivers left
-		c.queue = mirror[queued]{}
-		c.classes, c.groups = make(map[classKey]*class), make(map[groupKey]*group)
+	if c.classes == nil || len(c.classes) > 2*len(c.queue.rows)+64 { // most classes have no drivers left, so start over
+		c.queue = driverList[queuedDriver]{}
+		c.classes, c.groups = make(map[classKey]*driverClass), make(map[groupKey]*groupState)
 	}
-	c.queue.update(p.View, p.View.Waiting, LaunchesBefore, func(w *fsm.Driver) queued { return c.classify(p.Snapshot, w) })
+	c.queue.update(p.View, p.View.Waiting, LaunchesBefore, func(d *fsm.Driver) queuedDriver { return c.classify(p.Snapshot, d) })
 	limited := p.View.HasQuotas()
-	for _, r := range c.queue.rows {
-		w, k := r.driver, r.value.class
-		if k != nil && k.walk != c.walks {
-			k.walk, k.outcome = c.walks, launched
-			if k.group.walk != c.walks {
-				if *k.group = (group{c.walks, MaxLookAhead}); limited && p.isPaused(ownerOf(w).queue) {
-					k.group.tries = 0
+	for _, entry := range c.queue.rows {
+		d, class := entry.driver, entry.value.class
+		if class != nil && class.walk != c.walks {
+			class.walk, class.outcome = c.walks, outcomeLaunched // an outcome that is never reused
+			if class.group.walk != c.walks {
+				*class.group = groupState{c.walks, MaxLookAhead}
+				if limited && p.isPaused(ownerOf(d).queue) {
+					class.group.tries = 0
 				}
 			}
 		}
-		if len(p.planned) > 0 && p.planned[w.ID] {
+		if len(p.plannedDrivers) > 0 && p.plannedDrivers[d.ID] {
 			continue
 		}
-		if k == nil || k.group.tries == 0 {
+		if class == nil || class.group.tries == 0 {
 			if limited {
 				skipped++
 			}
 			continue
 		}
-		v := k.verdict
-		switch {
-		case p.out.More: // the plan is full, and only the skipped drivers are still counted
+		if p.out.More { // the plan is full, and only the skipped drivers are still counted
 			continue
-		case k.outcome != launched && (k.changes == p.changes || k.outcome == noRoom && !limited) &&
-			k.sinceMs <= r.value.sinceMs && r.value.sinceMs <= p.nowMs && (p.UnreconciledSeq == 0 || w.Seq > p.UnreconciledSeq) &&
-			(len(p.retries) == 0 || !LaunchesBefore(p.retries[0], w)) && !p.isFull():
-			p.count(k.outcome)
-		default:
-			v = p.visit(w, k)
 		}
-		switch v {
+		// Offers only shrink during a plan. So without limits, a driver that fitted none stands for its class for good.
+		current := class.version == p.version || (class.outcome == outcomeNoRoom && !limited)
+		noOlder := class.sinceMs <= entry.value.sinceMs
+		due := entry.value.sinceMs <= p.nowMs && (p.UnreconciledSeq == 0 || d.Seq > p.UnreconciledSeq)
+		retryFirst := len(p.retries) > 0 && LaunchesBefore(p.retries[0], d)
+		action := class.action
+		if class.outcome != outcomeLaunched && current && noOlder && due && !retryFirst && !p.atMaxLaunches() {
+			p.countOutcome(class.outcome)
+		} else {
+			action = p.visit(d, class)
+		}
+		switch action {
 		case WalkSkipGroup:
-			k.group.tries = 0
+			class.group.tries = 0
 		case WalkLookAhead:
-			k.group.tries--
+			class.group.tries--
 		}
 	}
 	return skipped

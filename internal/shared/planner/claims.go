@@ -9,155 +9,175 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 )
 
+// This file builds the claim of a job. Each plan makes all claims anew: beginClaim starts one from what the last plan
+// or the log knows, and addToClaim adds the option that a search has found. From then on, that room is gone for later
+// jobs. A job that lacks room under a limit claims it there instead (tryClaimLimit), and not on any agent.
+
+// A job that leaves its claimed room free for unusedClaimTimeout lacks something that the planner cannot see, and
+// forfeits its claim. It may claim again after claimBackoff or, within a guarantee, where each try could cost others
+// their executors, after preemptionBackoff. All three count from when the room became free.
 const (
-	// A job that leaves its claimed room free for usesWithin lacks something else. It then has no claim until
-	// claimsAgainAfter or, if that could cost others their executors, until preemptsAgainAfter.
-	usesWithin         = time.Minute
-	claimsAgainAfter   = 5 * time.Minute
-	preemptsAgainAfter = time.Hour
+	unusedClaimTimeout = time.Minute
+	claimBackoff       = 5 * time.Minute
+	preemptionBackoff  = time.Hour
 )
 
-// begin starts a job's claim at a stage, and carries over what still applies of its last one, which may be nil.
-func (p *planning) begin(j *job, stage Stage, before *Claim) {
-	*j.Claim = Claim{Driver: j.Driver, App: j.App, Queue: j.Queue, launches: j.launches, promise: j.promise}
-	j.Stage, j.SinceMs = stage, j.beganMs
-	j.previous, j.due = nil, false
-	if before == nil {
+// beginClaim resets a job's claim for a stage. It carries over the agents and the timer of unused room from prev, the
+// job's previous claim, which may be nil.
+func (p *planning) beginClaim(j *job, stage Stage, prev *Claim) {
+	*j.Claim = Claim{Driver: j.Driver, App: j.App, Queue: j.Queue, numLaunched: j.numLaunched, nomination: j.nomination}
+	j.Stage, j.SinceMs = stage, j.waitStartMs
+	j.prevRooms, j.mayPreempt = nil, false
+	if prev == nil {
 		return
 	}
-	j.previous = before.Rooms
-	againAfter := claimsAgainAfter
+	j.prevRooms = prev.Rooms
+	backoff := claimBackoff
 	if stage == StageGuaranteed {
-		againAfter = preemptsAgainAfter
+		backoff = preemptionBackoff
 	}
-	// It may not have had offers before this leader was connected.
-	counts := before.freeMs >= p.ConnectedSince.UnixMilli() || before.problem == unused
-	if counts && j.asks && before.Stage == stage && before.launches == j.launches && p.since(before.freeMs) < againAfter {
-		j.freeMs = before.freeMs
+	// The job may not have had offers before this leader was connected, so an earlier timer counts only if it has expired.
+	timerValid := prev.freeSinceMs >= p.ConnectedSince.UnixMilli() || prev.problem == problemUnused
+	if timerValid && j.requesting && prev.Stage == stage && prev.numLaunched == j.numLaunched && p.since(prev.freeSinceMs) < backoff {
+		j.freeSinceMs = prev.freeSinceMs
 	}
-	if last := p.before(j); last != nil && last.Satisfied && j.queued == nil && (j.freeMs == 0 || p.since(j.freeMs) < OfferTTL) {
-		// Nobody need have asked for offers while its driver started.
-		if in := p.agentByID(last.Rooms[len(last.Rooms)-1].Agent); in != nil {
-			in.fresh = true
+	notLongFree := j.freeSinceMs == 0 || p.since(j.freeSinceMs) < OfferTTL
+	if last := p.previousClaim(j); last != nil && last.Satisfied && j.queued == nil && notLongFree {
+		// Nobody need have asked for offers while the job's driver started. So the room for its executor still counts
+		// as free, although no offer has confirmed that lately.
+		if led := p.ledgerOf(last.Rooms[len(last.Rooms)-1].Agent); led != nil {
+			led.fresh = true
 		}
 	}
 }
 
-// leavesRoomUnused reports whether a job has lost its claim because it does not use it.
-func (p *planning) leavesRoomUnused(j *job) bool {
-	return j.freeMs != 0 && p.since(j.freeMs) >= usesWithin
+// hasForfeitedClaim reports whether a job has lost its claim because it has left the room unused for
+// unusedClaimTimeout.
+func (p *planning) hasForfeitedClaim(j *job) bool {
+	return j.freeSinceMs != 0 && p.since(j.freeSinceMs) >= unusedClaimTimeout
 }
 
-// adopt adds an option to a job's claim.
-func (p *planning) adopt(j *job, o *option) {
+// addToClaim adds an option to a job's claim, on the agents, under the Mesos quotas and under the job's limits. The
+// first option is that of the job's next launch, and decides whether the claim is Satisfied.
+func (p *planning) addToClaim(j *job, o *option) {
 	p.apply(o, 1)
-	if len(j.spots) == 0 {
-		j.Satisfied = len(o.taken) == 0 && (&search{planning: p}).fitsAll(o.spots)
-		j.freeMs = cmp.Or(j.freeMs, p.nowMs)
-		if !j.Satisfied || !j.asks {
-			j.freeMs = 0
+	if len(j.placements) == 0 {
+		j.Satisfied = len(o.reclaimed) == 0 && (&search{planning: p}).fitsAll(o.placements)
+		j.freeSinceMs = cmp.Or(j.freeSinceMs, p.nowMs)
+		if !j.Satisfied || !j.requesting {
+			j.freeSinceMs = 0
 		}
 	}
 	var needs fsm.Usage
-	for i := range o.spots {
-		at := &o.spots[i]
-		if at.elastic && (j.Stage == StageGuaranteed || p.firm != nil) {
-			p.widen(j, at)
+	for i := range o.placements {
+		pl := &o.placements[i]
+		if pl.elastic && (j.Stage == StageGuaranteed || p.firmLimit != nil) {
+			p.growElastic(j, pl)
 		}
-		r := at.room()
-		if j.apart = j.apart || at.apart; p.firm != nil && len(j.spots) == 0 && !r.Driver && !at.apart {
-			p.first[j.key()] = r.Size
+		r := pl.toRoom()
+		j.dedicated = j.dedicated || pl.dedicated
+		if p.firmLimit != nil && len(j.placements) == 0 && !r.Driver && !pl.dedicated {
+			p.firstExecutorMax[j.key()] = r.Size
 		}
-		j.Rooms, needs = append(j.Rooms, r), needs.Plus(usageOf(at.launch))
-		j.use(r)
+		j.Rooms, needs = append(j.Rooms, r), needs.Plus(usageOf(pl.launch))
+		j.recordRoom(r)
 	}
 	p.claimUnder(j, needs, nil)
-	if j.spots == nil {
+	if j.placements == nil {
 		j.option = *o
 	} else {
-		j.spots, j.taken = append(j.spots, o.spots...), append(j.taken, o.taken...)
+		j.placements, j.reclaimed = append(j.placements, o.placements...), append(j.reclaimed, o.reclaimed...)
 	}
 	p.reindexAll(o)
 }
 
-func (s *spot) room() Room {
-	r := Room{Size: s.Size, Role: s.Role, Driver: s.driver}
-	if s.agent != nil {
-		r.Agent = s.agent.agent.ID
+// toRoom returns the placement in the form in which a Claim keeps it.
+func (pl *placement) toRoom() Room {
+	r := Room{Size: pl.Size, Role: pl.Role, Driver: pl.driver}
+	if pl.agent != nil {
+		r.Agent = pl.agent.agent.ID
 	}
 	return r
 }
 
-// use notes that a job has claimed a room.
-func (j *job) use(r Room) {
-	switch i := slices.IndexFunc(j.previous, func(old Room) bool { return old.Agent == r.Agent && old.Driver == r.Driver }); {
+// recordRoom records that a job has claimed r. It removes the matching room from prevRooms, so that the job's next
+// launch tries the next agent of its previous claim. Within a guarantee, it also counts r toward the application's
+// size.
+func (j *job) recordRoom(r Room) {
+	switch i := slices.IndexFunc(j.prevRooms, func(old Room) bool { return old.Agent == r.Agent && old.Driver == r.Driver }); {
 	case i == 0:
-		j.previous = j.previous[1:]
+		j.prevRooms = j.prevRooms[1:]
 	case i > 0:
-		j.previous = slices.Concat(j.previous[:i], j.previous[i+1:])
+		j.prevRooms = slices.Concat(j.prevRooms[:i], j.prevRooms[i+1:])
 	}
 	if j.app != nil && j.Stage == StageGuaranteed {
-		if j.onAgent == nil {
-			j.onAgent = make(map[string]int)
+		if j.numOnAgent == nil {
+			j.numOnAgent = make(map[string]int)
 		}
 		j.size = j.size.Plus(r.Size)
-		j.onAgent[r.Agent]++
+		j.numOnAgent[r.Agent]++
 	}
 }
 
+// reindexAll calls reindex for each agent that an option affects.
 func (p *planning) reindexAll(o *option) {
-	for i := range o.spots {
-		if in := o.spots[i].agent; in != nil {
-			p.reindex(in)
+	for i := range o.placements {
+		if led := o.placements[i].agent; led != nil {
+			p.reindex(led)
 		}
 	}
-	for _, h := range o.taken {
-		for _, in := range h.pools {
-			p.reindex(in)
+	for _, h := range o.reclaimed {
+		for _, led := range h.ledgers {
+			p.reindex(led)
 		}
 	}
 }
 
-// widen gives an executor without a fixed size the cores that it will find on its agent.
-func (p *planning) widen(j *job, at *spot) {
-	core := spot{launch: launch{Need: Need{Size: room.Size{MilliCores: 1000}, OfferScope: at.OfferScope}}, pools: at.pools}
-	s := search{planning: p, reach: leaving}
-	for at.agent != nil {
-		wider := launch{Need: Need{Size: at.Plus(core.Size)}}
-		if p.lacksUnder(j, wider.Usage()) != nil || !j.settings.allows(j.size.Plus(wider.Size)) ||
-			j.Stage == StageGuaranteed && !p.isWithinGuarantee(j, wider.Usage()) {
+// growElastic enlarges the assigned placement of an elastic executor, which will take all free cores of its agent. It
+// adds one core at a time, as long as the agent, the quotas, the limits, the application's settings and the guarantee
+// allow.
+func (p *planning) growElastic(j *job, pl *placement) {
+	core := placement{launch: launch{Need: Need{Size: room.Size{MilliCores: 1000}, OfferScope: pl.OfferScope}}, ledgers: pl.ledgers}
+	s := search{planning: p, level: reclaimTerminating}
+	for pl.agent != nil {
+		wider := launch{Need: Need{Size: pl.Plus(core.Size)}}
+		if p.exceededLimit(j, wider.Usage()) != nil || !j.settings.allows(j.size.Plus(wider.Size)) ||
+			(j.Stage == StageGuaranteed && !p.isWithinGuarantee(j, wider.Usage())) {
 			return
 		}
-		core.reserve(1)
+		core.assign(1)
 		if !s.fits(&core) {
-			core.reserve(-1)
+			core.assign(-1)
 			return
 		}
-		at.Size = wider.Size
+		pl.Size = wider.Size
 	}
 }
 
-// claimLimit lets a job claim the room that it lacks under a limit, if that room can be expected. The job also keeps
-// its room under narrower limits, which would fill up in the meantime.
-func (p *planning) claimLimit(j *job, lacks *limit) bool {
-	j.freeMs = 0
-	if !p.wouldFitUnder(j) {
+// tryClaimLimit lets a job claim the room that it lacks under the limit exceeded, and reports whether it did. The job
+// claims nothing unless it can expect room both under its limits and on the agents. It also keeps its room under
+// narrower limits, which would fill up in the meantime.
+func (p *planning) tryClaimLimit(j *job, exceeded *limit) bool {
+	j.freeSinceMs = 0
+	if !p.wouldFitLimits(j) {
 		return false
 	}
-	// Offers may be old, because a job that a limit holds back gets few.
-	s := search{planning: p, job: j, reach: mayEnd, stale: true}
-	if p.Agents.Inventory().NumUnseen == 0 && p.prospects.looked <= searchBudget && s.best(p.onAgentsFor(j)) == nil {
+	// Offers may be old, because a job that a limit holds back gets few. A search that fails proves nothing if some
+	// agents are unseen, or if its budget is used up.
+	s := search{planning: p, job: j, level: reclaimRecent, ignoreTTL: true}
+	if p.Agents.Inventory().NumUnseen == 0 && p.scan.cost <= searchBudget && s.find(p.launchesToPlace(j)) == nil {
 		return false
 	}
-	j.LimitedBy = lacks.account
-	p.claimUnder(j, usageOf(j.start...), lacks)
+	j.LimitedBy = exceeded.account
+	p.claimUnder(j, usageOf(j.required...), exceeded)
 	return true
 }
 
-// onAgentsFor returns the launches for which a job needs room on the agents in order to start.
-func (p *planning) onAgentsFor(j *job) []launch {
-	if len(j.start) == 2 && p.isOversized(j.start[0].Size, &j.start[1]) {
-		return j.start[:1]
+// launchesToPlace returns the launches for which a job needs room on the agents in order to start. It leaves out an
+// oversized executor, for which no room could ever be found.
+func (p *planning) launchesToPlace(j *job) []launch {
+	if len(j.required) == 2 && p.isOversized(j.required[0].Size, &j.required[1]) {
+		return j.required[:1]
 	}
-	return j.start
+	return j.required
 }

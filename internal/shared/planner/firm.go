@@ -8,72 +8,89 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 )
 
-// readFirmRoom makes a limit of the room outside the firm guarantees. It holds the work that is never preempted.
+// This file keeps firm guarantees. Preemption cannot take room back from drivers, from an application's last executor,
+// or from the Mesos executors of fine-grained tasks. So such non-preemptible work must fit in the room outside the firm
+// guarantees of other queues, which a plan treats as one more limit (planning.firmLimit):
+//
+//	quota = the room that the drivers' role can have - the sum of the firm guarantees
+//	used  = the sum, over all queues, of the non-preemptible work beyond the queue's own firm guarantee
+//
+// For example, with 12 cores of which etl is firmly guaranteed 6, the drivers and first executors of other queues may
+// take 6 cores. Their further executors may borrow the rest, because those can be preempted.
+
+// readFirmRoom sets firmLimit, if any guarantee is firm.
 func (p *planning) readFirmRoom() {
 	var firm room.Size
 	for _, g := range p.guarantees {
-		firm = firm.Plus(g.kept)
+		firm = firm.Plus(g.firmSize)
 	}
 	if firm == (room.Size{}) {
 		return
 	}
 	p.readHoldings()
-	var all, used room.Size
+	var capacity, used room.Size
 	for i, a := range p.Agents.All {
-		in := p.agentAt(i)
-		free := in.known(p.Agents.DriverScope)
-		// Mesos may never offer it, and what is lent by mistake cannot be taken back.
+		led := p.ledgerAt(i)
+		free := led.lastKnownFree(p.Agents.DriverScope)
+		// The agent has not been offered yet. Mesos may never offer it, and what is lent by mistake cannot be taken back.
 		if a.Resources == nil && free != (room.Size{}) {
 			free, p.out.WantsOffers = room.Size{}, true
 		}
-		if a.Maintenance == nil {
-			all = all.Plus(free.Plus(in.ours).Min(a.Capacity(p.Agents.DriverScope)))
+		if a.Maintenance == nil { // what other frameworks hold does not count
+			capacity = capacity.Plus(free.Plus(led.ours).Min(a.Capacity(p.Agents.DriverScope)))
 		}
 	}
-	for _, in := range p.quotasOf("") {
-		all = all.Min(in.quota.limit.Minus(in.quota.others))
+	for _, led := range p.quotasOf("") {
+		capacity = capacity.Min(led.quota.limit.Minus(led.quota.foreign))
 	}
-	for queue, size := range p.fixedByQueue() {
-		used = used.Plus(size.Excess(p.guarantees[queue].kept))
+	for queue, size := range p.nonPreemptibleByQueue() {
+		used = used.Plus(size.Excess(p.guarantees[queue].firmSize))
 	}
-	p.firm = &limit{quota: onlyOf(all.Minus(firm), firm).Quota(), used: used.Usage()}
-	p.first = make(map[string]room.Size)
-	p.out.WantsAgents = true // no offer says that an agent has been drained, and a first executor cannot be taken back
+	p.firmLimit = &limit{quota: restrictTo(capacity.Minus(firm), firm).Quota(), used: used.Usage()}
+	p.firstExecutorMax = make(map[string]room.Size)
+	p.out.WantsAgents = true // only the master's list shows that an agent has been drained
 }
 
-// fixedByQueue returns how much of the drivers' room each queue holds with work that is never preempted.
-func (p *planning) fixedByQueue() map[string]room.Size {
-	fixed, served := make(map[string]room.Size), make(map[string]bool)
-	apart := make(map[[2]string]room.Size) // by agent and role
+// nonPreemptibleByQueue returns how much of the drivers' room each queue holds with work that is never preempted. It
+// includes the first executors that launched drivers have yet to get.
+func (p *planning) nonPreemptibleByQueue() map[string]room.Size {
+	sizes, served := make(map[string]room.Size), make(map[string]bool)
+	onDedicated := make(map[[2]string]room.Size) // how much has been counted so far, by agent and role
 	for _, h := range p.holdings {
-		if !h.fixed && (!h.onReservation || h.role == "") { // see mayTake
+		// Work that may be on its role's reservation is not preempted for other roles either; see search.canReclaim.
+		if !h.nonPreemptible && (!h.onReservation || h.role == "") {
 			continue
 		}
 		size := h.Size
-		if in := p.agentByID(h.agent); in != nil && h.kind != aDriver {
+		if led := p.ledgerOf(h.agent); led != nil && h.kind != kindDriver {
 			key := [2]string{h.agent, h.role}
-			size = size.Excess(in.agent.Capacity(OfferScope{h.role, true}).Excess(in.agent.Capacity(p.Agents.DriverScope)).Excess(apart[key]))
-			apart[key] = apart[key].Plus(h.Size)
+			// The work is taken to fill its role's dedicated room first. Only the rest is the drivers' room.
+			dedicated := led.agent.Capacity(OfferScope{h.role, true}).Excess(led.agent.Capacity(p.Agents.DriverScope))
+			size = size.Excess(dedicated.Excess(onDedicated[key]))
+			onDedicated[key] = onDedicated[key].Plus(h.Size)
 		}
-		fixed[h.queue], served[h.job] = fixed[h.queue].Plus(size), served[h.job] || h.kind != aDriver
+		sizes[h.queue], served[h.job] = sizes[h.queue].Plus(size), served[h.job] || h.kind != kindDriver
 	}
-	apartJobs := make(map[string]bool)
+	dedicatedJobs := make(map[string]bool)
 	for _, c := range p.PreviousJobs {
-		apartJobs[c.Driver] = apartJobs[c.Driver] || c.apart
+		dedicatedJobs[c.Driver] = dedicatedJobs[c.Driver] || c.dedicated
 	}
 	for _, d := range p.launchedDrivers().withExecutors {
-		if !served[d.job] && !apartJobs[d.job] { // it was launched with room for an executor, and may ask for that at any time
-			fixed[d.queue] = fixed[d.queue].Plus(d.executor.Size)
+		// The driver was launched with room for an executor, and may ask for that at any time.
+		if !served[d.job] && !dedicatedJobs[d.job] {
+			sizes[d.queue] = sizes[d.queue].Plus(d.executor.Size)
 		}
 	}
-	p.addTentativeFixed(fixed)
-	return fixed
+	p.addTentativeNonPreemptible(sizes)
+	return sizes
 }
 
-// cannotTakeBack reports whether a role's work on an agent could hold room of a firm guarantee, and yet is never preempted for it.
+// isUnreclaimable reports whether a role's work on an agent could hold room of a firm guarantee, and yet is never
+// preempted for it.
 //
-// Invariant: room is only lent where it can be taken back. So this and search.mayTake both go by Agent.reservesFor.
-func (p *planning) cannotTakeBack(agent, role string) bool {
+// Invariant: room is only lent where it can be taken back. So isUnreclaimable and search.canReclaim both go by
+// Agent.reservesFor.
+func (p *planning) isUnreclaimable(agent, role string) bool {
 	i, found := p.Agents.Position(agent)
 	if !found || role == "" {
 		return false
@@ -82,71 +99,78 @@ func (p *planning) cannotTakeBack(agent, role string) bool {
 	return a.reservesFor(role) && a.Capacity(p.Agents.DriverScope) != room.Size{}
 }
 
-// apart returns the unclaimed room on an agent that an audience can have, and the drivers cannot: a reservation, or an
-// agent with GPUs. Such room is outside every guarantee.
-func (p *planning) apart(in *pool, to OfferScope) room.Size {
-	return in.vacant(to).Excess(in.vacant(p.Agents.DriverScope).Max(room.Size{}))
+// dedicatedRoom returns the unclaimed room on an agent that a scope can have, and the drivers cannot: a reservation, or
+// an agent with GPUs. Such room is outside every guarantee.
+func (p *planning) dedicatedRoom(led *ledger, scope OfferScope) room.Size {
+	return led.available(scope).Excess(led.available(p.Agents.DriverScope).Max(room.Size{}))
 }
 
-// canRunApart reports whether a queued driver's executor has such room.
-func (p *planning) canRunApart(l *launch) bool {
-	if p.firm == nil || l.Role == "" && l.GPUs == 0 {
+// fitsDedicatedRoom reports whether some agent has enough dedicated room for a first executor. That only matters under
+// a firm guarantee, so it is false without one.
+func (p *planning) fitsDedicatedRoom(l *launch) bool {
+	if p.firmLimit == nil || (l.Role == "" && l.GPUs == 0) {
 		return false
 	}
 	for a := range p.Agents.Inventory().FeasibleAgents(&l.Need, p.Agents.Inventory().Schedulable) {
-		if p.apart(p.agentByID(a.ID), l.OfferScope).Contains(l.Size) {
+		if p.dedicatedRoom(p.ledgerOf(a.ID), l.OfferScope).Contains(l.Size) {
 			return true
 		}
 	}
 	return false
 }
 
-// wasApart reports whether the last plan had such room for a job's first executor.
-func (p *planning) wasApart(ids ...string) bool {
-	return slices.ContainsFunc(ids, func(id string) bool { return p.PreviousJobs[id] != nil && p.PreviousJobs[id].apart })
+// hadDedicatedRoom reports whether the last plan had dedicated room for the first executor of the job with any of these
+// IDs.
+func (p *planning) hadDedicatedRoom(ids ...string) bool {
+	return slices.ContainsFunc(ids, func(id string) bool { return p.PreviousJobs[id] != nil && p.PreviousJobs[id].dedicated })
 }
 
-// isCharged reports whether the launch of a running job's driver has counted its first executor as fixed work.
-func (p *planning) isCharged(j *job) bool {
-	return j.queued == nil && j.Driver != "" && p.Driver != nil && !p.wasApart(j.Driver, j.App)
+// isExecutorCounted reports whether nonPreemptibleByQueue has counted the first executor of a running job already,
+// because its driver was launched with room for it.
+func (p *planning) isExecutorCounted(j *job) bool {
+	return j.queued == nil && j.Driver != "" && p.Driver != nil && !p.hadDedicatedRoom(j.Driver, j.App)
 }
 
-// outsideGuarantee returns how much of what a job needs must fit outside the firm guarantees.
+// outsideGuarantee returns how much of what a job needs must fit outside the firm guarantees: the part that is not
+// preemptible, not counted already, and not covered by a firm guarantee of the job's own queue.
 func (p *planning) outsideGuarantee(j *job, needs fsm.Usage) fsm.Usage {
 	size := room.OfUsage(needs)
 	switch {
 	case j.app != nil && j.app.FineGrained && len(j.app.AgentExecutors) > 0: // tasks may borrow, but not their executors
 		size = size.Excess(j.settings.Task)
-	case len(j.start) == 0 || len(j.spots) > 0: // further executors may borrow
+	case len(j.required) == 0 || len(j.placements) > 0: // further executors may borrow
 		return fsm.Usage{}
-	case j.start[len(j.start)-1].apart, p.isCharged(j):
-		size = size.Excess(j.start[len(j.start)-1].Size)
+	case j.required[len(j.required)-1].dedicated, p.isExecutorCounted(j):
+		size = size.Excess(j.required[len(j.required)-1].Size)
 	}
 	if g := p.guarantees[j.queue]; g.firm {
 		queue := p.limitOf(fsm.Account{Queue: j.queue})
-		size = size.Excess(g.kept.Excess(room.OfUsage(queue.used.Plus(queue.claimed))))
+		size = size.Excess(g.firmSize.Excess(room.OfUsage(queue.used.Plus(queue.claimed))))
 	}
 	return size.Usage()
 }
 
-// fixedFor returns Allowance.Fixed. A first executor must be in the plan, or several applications could take the same room.
-func (p *Plan) fixedFor(v *fsm.View, a *fsm.App, role string, first, outside room.Size) func(agent string) room.Size {
-	most := first
+// maxNonPreemptibleFor returns Allowance.MaxNonPreemptible for an application. first is what the plan allows its first
+// executor, and outside is the room outside the other queues' firm guarantees. A first executor must be in the plan, or
+// several applications could take the same room. An agent's dedicated room is allowed in any case.
+func (p *Plan) maxNonPreemptibleFor(v *fsm.View, a *fsm.App, role string, first, outside room.Size) func(agent string) room.Size {
+	limit := first
 	switch {
-	case len(a.AgentExecutors) > 0:
-		most = outside
-	case hasExecutor(v, a):
+	case len(a.AgentExecutors) > 0: // further Mesos executors of fine-grained tasks
+		limit = outside
+	case hasExecutor(v, a): // further coarse-grained executors can be preempted
 		return nil
 	}
 	agents := p.planning.Agents
 	return func(id string) room.Size {
 		if i, found := agents.Position(id); found {
-			return most.Max(agents.All[i].Free(OfferScope{role, true}).Excess(agents.All[i].Free(agents.DriverScope)))
+			return limit.Max(agents.All[i].Free(OfferScope{role, true}).Excess(agents.All[i].Free(agents.DriverScope)))
 		}
-		return most
+		return limit
 	}
 }
 
+// hasExecutor reports whether an application has a live executor that is not being killed.
 func hasExecutor(v *fsm.View, a *fsm.App) (found bool) {
 	v.Live(a.ID, func(e *fsm.Executor) bool {
 		found = e.State != fsm.ExecutorDraining
@@ -155,17 +179,17 @@ func hasExecutor(v *fsm.View, a *fsm.App) (found bool) {
 	return found
 }
 
-// FirmWait returns the wait of an application that firm guarantees hold back, or else zero. left has the agents whose free
-// room it has not been allowed, and enough reports whether a size would be of use to it.
-func (p *Plan) FirmWait(a *fsm.App, allowed Allowance, left []string, enough func(room.Size) bool) Wait {
-	w := Wait{Cause: FirmGuarantee, firm: p.planning.firmQueues()}
+// FirmWait returns the wait of an application that firm guarantees hold back, or else a zero Wait. agents are those
+// whose free room the application has not been allowed, and enough reports whether a size would be of use to it.
+func (p *Plan) FirmWait(a *fsm.App, allowed Allowance, agents []string, enough func(room.Size) bool) Wait {
+	w := Wait{Cause: FirmGuarantee, firmQueues: p.planning.firmQueues()}
 	isOutside := func(agent string) bool {
 		return len(a.AgentExecutors) > 0 && a.OnAgent(agent) == nil && allowed.MaxNonPreemptible != nil
 	}
 	isNotLent := func(agent string) bool { return !enough(allowed.MaxBorrowable(agent, nil, fsm.Usage{})) }
 	switch c := p.Jobs[a.ID]; {
-	case c != nil && c.problem == outside, slices.ContainsFunc(left, isOutside):
-	case slices.ContainsFunc(left, isNotLent):
+	case c != nil && c.problem == problemFirm, slices.ContainsFunc(agents, isOutside):
+	case slices.ContainsFunc(agents, isNotLent):
 		w.notLent = true
 	default:
 		return Wait{}
@@ -173,6 +197,7 @@ func (p *Plan) FirmWait(a *fsm.App, allowed Allowance, left []string, enough fun
 	return w
 }
 
+// firmQueues returns the names of the queues with firm guarantees, for a message.
 func (p *planning) firmQueues() string {
 	var names []string
 	for queue, g := range p.guarantees {

@@ -2,123 +2,140 @@ package planner
 
 import "cmp"
 
-// promise is the room that a launched driver has for its first executor. The zero value is none.
-type promise struct {
+// This file plans StageRunning: the jobs that run, but have no executor yet. A driver is launched only if there is also
+// room for its first executor, or a burst of drivers could take all room and wait for executors forever. The agent with
+// that room is nominated for the executor, and the launch records it in the log, so that the room is kept through a
+// failover.
+
+// nomination names the agent on which a launched driver has room for its first executor. The zero value means none.
+type nomination struct {
 	agent     string
-	missingMs int64 // since when that room has not been seen; 0: it is there
+	missingMs int64 // since when that room has been missing, in log time; 0 if it is there
 }
 
-// planFirstExecutors lets the running jobs that have no executor claim room for one.
+// planFirstExecutors lets the running jobs that have no executor claim room for one. It skips those that a guarantee
+// has served.
 //
-// Invariant: a driver keeps the room with which it was launched, unless a guarantee or another framework takes it. So all promises
-// are renewed before any job searches. The driver that was launched last can then always finish, which rules out deadlocks.
+// Invariant: a driver keeps the room with which it was launched, unless a guarantee or another framework takes it. So
+// all nominations are renewed before any job searches. The driver that was launched last can then always finish, which
+// rules out deadlocks.
 func (p *planning) planFirstExecutors(running []*job) {
-	guaranteed := make(map[*pool]bool)
+	// The only claimants so far are those of guarantees.
+	guaranteed := make(map[*ledger]bool)
 	for _, j := range p.claimants {
-		for i := range j.spots {
-			for _, in := range j.spots[i].pools {
-				guaranteed[in] = true
+		for i := range j.placements {
+			for _, led := range j.placements[i].ledgers {
+				guaranteed[led] = true
 			}
 		}
 	}
 	for _, j := range running {
-		if len(j.start) > 0 && !j.hasClaim && j.promise.agent != "" && !p.LendsToPlainDrivers {
-			p.keepPromise(j, guaranteed)
+		if len(j.required) > 0 && !j.hasClaim && j.nomination.agent != "" && !p.LendsToPlainDrivers {
+			p.renewNomination(j, guaranteed)
 		}
 	}
 	for _, j := range running {
-		if len(j.start) > 0 && !j.hasClaim {
+		if len(j.required) > 0 && !j.hasClaim {
 			p.planRunning(j)
 		}
 	}
 }
 
-// keepPromise renews a launched driver's claim on its agent, unless the room is known to be gone. guaranteed has the pools in which
-// guarantees claim room. Elsewhere, the room must be missing for a while, because the offer that showed it may have been ahead of the
-// log and of the master's list.
-func (p *planning) keepPromise(j *job, guaranteed map[*pool]bool) {
-	p.begin(j, StageRunning, p.before(j))
-	if p.leavesRoomUnused(j) || p.lacksUnder(j, usageOf(j.start...)) != nil {
+// renewNomination renews a launched driver's claim on its nominated agent, unless the room is known to be gone. The job
+// is then left without a claim, and planRunning searches for other room.
+//
+// The room is gone if the job cannot use the agent any more, or if it is missing in one of guaranteedIn, the ledgers in
+// which guarantees claim room. Elsewhere, it must be missing for OfferTTL, because the offer that showed it may have
+// been ahead of the log and of the master's list. A leader that does not know its agents yet never takes the room to be
+// gone.
+func (p *planning) renewNomination(j *job, guaranteedIn map[*ledger]bool) {
+	p.beginClaim(j, StageRunning, p.previousClaim(j))
+	if p.hasForfeitedClaim(j) || p.exceededLimit(j, usageOf(j.required...)) != nil {
 		return
 	}
-	s, at := search{planning: p, job: j}, p.spotOn(j.promise.agent, &j.start[0])
-	_, allowed := s.sizeOn(at.agent, &at.launch)
-	gone := !allowed || at.agent.place < 0 || !at.Constraints.Match(at.agent.agent.Attributes)
-	missing := gone || !at.suits(at.agent)
-	for _, in := range at.pools {
-		if !s.room(in, at.OfferScope).Contains(at.Size) {
-			missing, gone = true, gone || guaranteed[in]
+	s, pl := search{planning: p, job: j}, p.placeOn(j.nomination.agent, &j.required[0])
+	_, allowed := s.sizeOn(pl.agent, &pl.launch)
+	gone := !allowed || pl.agent.pos < 0 || !pl.Constraints.Match(pl.agent.agent.Attributes)
+	missing := gone || !pl.isFeasibleOn(pl.agent)
+	for _, led := range pl.ledgers {
+		if !s.availableIn(led, pl.OfferScope).Contains(pl.Size) {
+			missing, gone = true, gone || guaranteedIn[led]
 		}
 	}
-	j.promise.missingMs = cmp.Or(j.promise.missingMs, p.nowMs)
+	j.nomination.missingMs = cmp.Or(j.nomination.missingMs, p.nowMs)
 	switch {
 	case !missing:
-		j.promise.missingMs = 0
-		p.out.WantsAgents = p.out.WantsAgents || p.Now.Sub(at.agent.agent.SeenAt) >= OfferTTL/3 // no offer says that it has been drained
-	case p.AgentsKnown && (gone || p.since(j.promise.missingMs) >= OfferTTL):
+		j.nomination.missingMs = 0
+		// Only the master's list would show that the agent has been drained since it was last seen.
+		p.out.WantsAgents = p.out.WantsAgents || p.Now.Sub(pl.agent.agent.SeenAt) >= OfferTTL/3
+	case p.AgentsKnown && (gone || p.since(j.nomination.missingMs) >= OfferTTL):
 		return
 	default:
 		p.out.WantsAgents = true
 	}
-	p.adopt(j, &option{spots: []spot{at}})
-	p.unlisted = append(p.unlisted, j)
+	p.addToClaim(j, &option{placements: []placement{pl}})
+	p.newlyPlaced = append(p.newlyPlaced, j)
 }
 
-// planRunning lets a running job claim room for its first executor.
+// planRunning lets a running job claim room for its first executor: free room if there is any, and otherwise that of
+// recent work.
 func (p *planning) planRunning(j *job) {
-	p.begin(j, StageRunning, p.before(j))
+	p.beginClaim(j, StageRunning, p.previousClaim(j))
 	p.out.Jobs[j.key()] = j.Claim
-	j.promise = promise{}
-	lacks := p.lacksUnder(j, usageOf(j.start...))
-	if p.firm != nil && lacks == nil && !j.start[0].apart && (p.isCharged(j) || p.leavesRoomUnused(j)) { // others need a claim first
-		p.first[j.key()] = j.start[0].Size
+	j.nomination = nomination{}
+	exceeded := p.exceededLimit(j, usageOf(j.required...))
+	// Under a firm guarantee, a job normally needs a claim before it may launch its first executor (see addToClaim).
+	// The exceptions are an executor that is counted already, and a job that cannot get a claim for the time being.
+	if p.firmLimit != nil && exceeded == nil && !j.required[0].dedicated && (p.isExecutorCounted(j) || p.hasForfeitedClaim(j)) {
+		p.firstExecutorMax[j.key()] = j.required[0].Size
 	}
-	if lacks != nil && lacks == p.firm {
-		j.problem = outside
+	if exceeded != nil && exceeded == p.firmLimit {
+		j.problem = problemFirm
 	}
 	switch {
-	case p.leavesRoomUnused(j):
-	case lacks != nil:
-		p.claimLimit(j, lacks)
+	case p.hasForfeitedClaim(j):
+	case exceeded != nil:
+		p.tryClaimLimit(j, exceeded)
 		p.lend(j)
 	default:
-		o := (&search{planning: p, job: j}).best(j.start)
+		o := (&search{planning: p, job: j}).find(j.required)
 		if o == nil {
-			o = (&search{planning: p, job: j, reach: mayEnd}).best(j.start)
+			o = (&search{planning: p, job: j, level: reclaimRecent}).find(j.required)
 		}
 		if o == nil {
-			j.freeMs = 0
-			p.out.WantsAgents = p.out.WantsAgents || j.isOwed()
+			j.freeSinceMs = 0
+			p.out.WantsAgents = p.out.WantsAgents || j.awaitsFirstExecutor()
 			return
 		}
-		p.adopt(j, o)
-		if j.Satisfied && j.isOwed() && j.launches == 0 {
-			j.promise.agent = j.Rooms[0].Agent
+		p.addToClaim(j, o)
+		if j.Satisfied && j.awaitsFirstExecutor() && j.numLaunched == 0 {
+			j.nomination.agent = j.Rooms[0].Agent
 		}
-		p.unlisted = append(p.unlisted, j)
+		p.newlyPlaced = append(p.newlyPlaced, j)
 		p.lend(j)
 	}
 }
 
-// lend lets plain drivers take the room for a job's first executor, if the rules say so.
+// lend lets plain drivers take the room that a job has claimed for its first executor, if Rules.LendsToPlainDrivers is
+// set and the job has not yet waited for HoldAfter.
 func (p *planning) lend(j *job) {
-	if !p.LendsToPlainDrivers || j.isPlain() || p.HoldAfter > 0 && p.since(j.SinceMs) >= p.HoldAfter {
+	if !p.LendsToPlainDrivers || j.isPlain() || (p.HoldAfter > 0 && p.since(j.SinceMs) >= p.HoldAfter) {
 		return
 	}
-	executor := j.start[len(j.start)-1]
+	executor := j.required[len(j.required)-1]
 	for _, l := range j.limits {
 		l.lent = l.lent.Plus(executor.Usage())
 	}
-	if len(j.spots) == len(j.start) {
-		for _, in := range j.spots[len(j.spots)-1].pools {
-			in.lent = in.lent.Plus(executor.Size)
+	if len(j.placements) == len(j.required) {
+		for _, led := range j.placements[len(j.placements)-1].ledgers {
+			led.lent = led.lent.Plus(executor.Size)
 		}
 	}
 }
 
 // HasPendingFirstExecutors reports whether a launched driver lacks its first executor.
 func (p *Plan) HasPendingFirstExecutors() bool {
-	for _, j := range p.planning.lacking {
+	for _, j := range p.planning.executorless {
 		if j.Driver != "" {
 			return true
 		}

@@ -9,25 +9,33 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 )
 
-// Grant is what an application has decided to launch. Until the state shows that, plans treat it as if it did.
+// This file makes plans count the launches that are decided, but not in the state yet. A final grant is read as if it
+// were committed: withGrant and visitLive add it to its application, and readGrants takes it off the agents. A
+// tentative grant is treated differently; see chargeTentative.
+
+// Grant is what an application has decided to launch. Until the state shows those launches, plans treat them as if it
+// did.
 //
-// Invariant: a launch is counted exactly once. Apply raises App.NextNumber beyond its number in the same entry that adds it to the
-// state, so the number tells on which side it is.
+// Invariant: a launch is counted exactly once. Apply raises App.NextNumber beyond the launch's number in the same entry
+// that adds the launch to the state. So a launch with a lower number is in the state, and any other is only in the
+// grant.
 type Grant struct {
-	Launches  []*fsmpb.ExecutorLaunch // of executors or fine-grained tasks, by number
+	Launches  []*fsmpb.ExecutorLaunch // of executors or fine-grained tasks, by ascending number
 	Executors []*fsm.AgentExecutor    // the Mesos executors that those tasks start
-	// Tentative means that a fine-grained driver has yet to choose its tasks, and may use none of the room; see tentative.go.
+	// Tentative means that a fine-grained driver has yet to choose its tasks, and may use all of the room or none.
 	Tentative bool
 }
 
-// Uncommitted is what has been decided, and is not in a state yet. It is immutable. The zero value is nothing.
+// Uncommitted is the launches that have been decided, but that one particular state does not show yet. It is immutable.
+// The zero value has none.
 type Uncommitted struct {
 	final, tentative map[string]Grant // by application
-	// By account: what the final grants add to it, and what everything does.
+	// finalUsage is what the final grants add to each account. usage also has the tentative grants and the drivers.
 	finalUsage, usage map[fsm.Account]fsm.Usage
 }
 
-// UncommittedIn returns what a state does not show yet of the grants, which are by application, and of Launches.Unclaimed.
+// UncommittedIn returns the part of grants and drivers that the state v does not show yet. grants is by application,
+// and drivers is DriverDecisions.Unclaimed.
 func UncommittedIn(v *fsm.View, grants map[string]Grant, drivers []*fsm.Driver) Uncommitted {
 	u := Uncommitted{map[string]Grant{}, map[string]Grant{}, map[fsm.Account]fsm.Usage{}, map[fsm.Account]fsm.Usage{}}
 	for id, g := range grants {
@@ -46,13 +54,14 @@ func UncommittedIn(v *fsm.View, grants map[string]Grant, drivers []*fsm.Driver) 
 		}
 	}
 	for _, d := range drivers {
-		if now, found := v.Driver(d.ID); found && now.NextAttempt == d.NextAttempt {
+		if now, found := v.Driver(d.ID); found && now.NextAttempt == d.NextAttempt { // its launch has not been applied
 			addTo(u.usage, d.Accounts(), d.Usage())
 		}
 	}
 	return u
 }
 
+// addTo adds a usage to the sum of each account.
 func addTo(sums map[fsm.Account]fsm.Usage, accounts []fsm.Account, more fsm.Usage) {
 	for _, a := range accounts {
 		sums[a] = sums[a].Plus(more)
@@ -64,6 +73,7 @@ func (g Grant) IsCommitted(a *fsm.App) bool {
 	return len(g.Launches) == 0 || g.Launches[len(g.Launches)-1].Number < a.NextNumber
 }
 
+// size returns the total size of everything in the grant.
 func (g Grant) size() (sum room.Size) {
 	for _, size := range g.rooms {
 		sum = sum.Plus(size)
@@ -85,7 +95,7 @@ func (g Grant) rooms(yield func(string, room.Size) bool) {
 	}
 }
 
-// recordOf returns as much as plans read of the record that a launch will add.
+// recordOf returns the record that a launch will add to the state, with only the fields that plans read.
 func recordOf(l *fsmpb.ExecutorLaunch) *fsm.Executor {
 	return &fsm.Executor{
 		Number: l.Number, State: fsm.ExecutorLaunching, Profile: l.Profile, AgentID: l.AgentId, Host: l.Host,
@@ -93,7 +103,7 @@ func recordOf(l *fsmpb.ExecutorLaunch) *fsm.Executor {
 	}
 }
 
-// withGrant returns an application as it will be once its grant is committed.
+// withGrant returns an application as it will be once its final grant, if any, is committed.
 func (s *Snapshot) withGrant(a *fsm.App) *fsm.App {
 	g, found := s.Uncommitted.final[a.ID]
 	if !found {
@@ -106,8 +116,9 @@ func (s *Snapshot) withGrant(a *fsm.App) *fsm.App {
 	return &next
 }
 
-// live visits the executors or tasks of an application that have not ended, and then those of its grant.
-func (s *Snapshot) live(app string, visit func(*fsm.Executor) bool) {
+// visitLive visits the executors or tasks of an application that have not ended, and then those of its final grant,
+// until visit returns false.
+func (s *Snapshot) visitLive(app string, visit func(*fsm.Executor) bool) {
 	g, found := s.Uncommitted.final[app]
 	if !found {
 		s.View.Live(app, visit)
@@ -125,29 +136,31 @@ func (s *Snapshot) live(app string, visit func(*fsm.Executor) bool) {
 	}
 }
 
-// readGrants takes the grants off the free room of the agents, which only follows the state.
+// readGrants takes the final grants off the free room of the agents, which otherwise only follows the state.
 func (p *planning) readGrants() {
 	for _, g := range p.Uncommitted.final {
 		for agent, size := range g.rooms {
-			if in := p.agentByID(agent); in != nil {
-				in.granted = in.granted.Plus(size)
+			if led := p.ledgerOf(agent); led != nil {
+				led.granted = led.granted.Plus(size)
 			}
 		}
 	}
 }
 
-// Charge deducts a new grant from what the plan allows others under Mesos quotas and outside the firm guarantees. The limits of
-// accounts need no such help, because the state keeps their totals. It must not be called at the same time as Allowance.
+// Charge deducts a new grant from what the plan allows others under Mesos quotas and outside the firm guarantees, so
+// that several grants can share a plan. role is as for Allowance. The limits of accounts need no such help, because
+// Allowance reads their totals from the state and from Uncommitted. Charge must not be called at the same time as
+// Allowance.
 func (p *Plan) Charge(role string, g Grant) {
-	left := p.claimed()
-	left.charged = left.charged.Plus(g.size())
-	left.outside = left.outside.Excess(p.planning.fixedIn(g, role))
+	claimed := p.claimIndex()
+	claimed.charged = claimed.charged.Plus(g.size())
+	claimed.outsideFirm = claimed.outsideFirm.Excess(p.planning.nonPreemptibleIn(g, role))
 }
 
-// fixedIn returns how much of a grant no firm guarantee could take back, apart from a first executor.
-func (p *planning) fixedIn(g Grant, role string) (sum room.Size) {
+// nonPreemptibleIn returns how much of a grant no firm guarantee could take back, apart from a first executor.
+func (p *planning) nonPreemptibleIn(g Grant, role string) (sum room.Size) {
 	for _, l := range g.Launches {
-		if p.cannotTakeBack(l.AgentId, role) {
+		if p.isUnreclaimable(l.AgentId, role) {
 			sum = sum.Plus(SizeOfExecutor(recordOf(l)))
 		}
 	}
@@ -157,12 +170,12 @@ func (p *planning) fixedIn(g Grant, role string) (sum room.Size) {
 	return sum
 }
 
-// A fine-grained session shows its offers to its driver, which may take all of them or none. Meanwhile, it has a tentative grant.
+// chargeTentative takes the tentative grants off the agents, the quotas and the limits if sign is 1, and gives them
+// back if sign is -1. A fine-grained application has such a grant while it shows its offers to its driver.
 //
-// Invariant: no launch counts on that room, but the claims of guarantees and of running jobs ignore the grant. They were made before
-// it, so it leaves their room alone. If they followed it, a session that keeps declining would restart their delays for ever.
-
-// chargeTentative takes the tentative grants off the agents, the quotas and the limits, or gives them back if sign is -1.
+// Invariant: no launch counts on the room of a tentative grant, but the claims of guarantees and of running jobs ignore
+// the grant. They were made before it, so it leaves their room alone. If they moved out of its way, a driver that keeps
+// declining would restart their delays forever.
 func (p *planning) chargeTentative(sign int64) {
 	for id, g := range p.Uncommitted.tentative {
 		a, _ := p.View.App(id)
@@ -170,19 +183,19 @@ func (p *planning) chargeTentative(sign int64) {
 		for agent, size := range g.rooms {
 			byAgent[agent] = byAgent[agent].Plus(size)
 		}
-		if j := p.sessions[id]; j != nil { // its claim is counted already
+		if j := p.tentativeJobs[id]; j != nil { // the part that the job has claimed is counted already
 			for _, r := range j.Rooms {
 				byAgent[r.Agent], sum = byAgent[r.Agent].Excess(r.Size), sum.Excess(r.Size)
 			}
 		}
 		for agent, size := range byAgent {
-			if in := p.agentByID(agent); in != nil {
-				in.granted = in.granted.Plus(size.Times(sign))
+			if led := p.ledgerOf(agent); led != nil {
+				led.granted = led.granted.Plus(size.Times(sign))
 			}
 		}
 		sum = sum.Times(sign)
-		for _, in := range p.quotasOf(p.ofApp(a).role) {
-			in.reserved, in.started = in.reserved.Plus(sum), in.started.Plus(sum)
+		for _, led := range p.quotasOf(p.appHolding(a).role) {
+			led.assigned, led.launching = led.assigned.Plus(sum), led.launching.Plus(sum)
 		}
 		for _, account := range a.Accounts() {
 			if l := p.limitOf(account); l != nil {
@@ -192,19 +205,21 @@ func (p *planning) chargeTentative(sign int64) {
 	}
 }
 
-// besideTentative returns the result of a test that must hold for a launch.
-func (p *planning) besideTentative(test func() bool) bool {
+// withTentative returns the result of test while the tentative grants are charged. It is for decisions to launch in the
+// stages in which they are not.
+func (p *planning) withTentative(test func() bool) bool {
 	p.chargeTentative(1)
 	defer p.chargeTentative(-1)
 	return test()
 }
 
-// addTentativeFixed adds, by queue, what the tentative grants may hold for good. A session's first launch has a claim instead.
-func (p *planning) addTentativeFixed(fixed map[string]room.Size) {
+// addTentativeNonPreemptible adds to each queue the work of tentative grants that could not be preempted. An
+// application's first launch is left out, because it has a claim instead.
+func (p *planning) addTentativeNonPreemptible(byQueue map[string]room.Size) {
 	for id, g := range p.Uncommitted.tentative {
 		if a, _ := p.View.App(id); len(a.AgentExecutors) > 0 {
-			h := p.ofApp(a)
-			fixed[h.queue] = fixed[h.queue].Plus(p.fixedIn(g, h.role))
+			h := p.appHolding(a)
+			byQueue[h.queue] = byQueue[h.queue].Plus(p.nonPreemptibleIn(g, h.role))
 		}
 	}
 }

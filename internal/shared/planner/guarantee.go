@@ -9,31 +9,42 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 )
 
+// This file plans StageGuaranteed. A job whose queue is below its guarantee claims room at once, as far as the
+// guarantee and its limits cover it. For each launch, it looks for the room that costs others the least: free or
+// terminating room, then that of fine-grained tasks, and then that of executors. Once it has waited for
+// Rules.PreemptAfter, those executors are preempted.
+//
+// Unlike other claims, these are committed, together with the preemptions that they cause; see guarantee_commit.go.
+
 const (
-	// reconnectsWithin is how long a new leader waits for applications to say what they want, and for Mesos to report the drivers.
-	reconnectsWithin = 15 * time.Second
-	// blockedPerGroup is how many drivers of one size are tried in vain before the others are passed over.
-	blockedPerGroup = 64
+	// reconnectTimeout is how long a new leader waits for applications to say what they want, and for Mesos to report
+	// the drivers. Until then, their committed claims stay as they are.
+	reconnectTimeout = 15 * time.Second
+	// maxBlockedPerGroup is how many drivers of one group (see fsm.View.Groups) are tried in vain before the rest is
+	// skipped.
+	maxBlockedPerGroup = 64
 )
 
+// guarantee is the guarantee of one queue, during one plan. A resource that is zero in Size is not guaranteed.
 type guarantee struct {
 	room.Size
-	firm    bool
-	kept    room.Size // from other queues, if it is firm: as much of it as the queue's limit lets it use
-	awaited fsm.Usage // by the job whose turn it is
+	firm       bool
+	firmSize   room.Size // if firm, what is kept from other queues: as much of Size as the queue's limit lets it use
+	nextInLine fsm.Usage // kept for a job that waits for room within the guarantee; see queueForGuarantee
 }
 
+// guaranteesIn returns the guarantees of a state, by queue.
 func guaranteesIn(v *fsm.View) map[string]guarantee {
 	all := make(map[string]guarantee)
 	v.Quotas(func(q *fsm.Quota) bool {
 		if size := room.Of(q.GuaranteedCores, float64(q.GuaranteedMemMib), 0); size != (room.Size{}) {
 			g := guarantee{Size: size, firm: q.Firm}
 			if g.firm {
-				g.kept = size.Min(totalsOf(q))
+				g.firmSize = size.Min(totalsOf(q))
 			}
 			all[q.Queue] = g
 		}
-		return q.User == "" // queues come first
+		return q.User == "" // the quotas of queues come before those of users
 	})
 	return all
 }
@@ -41,42 +52,45 @@ func guaranteesIn(v *fsm.View) map[string]guarantee {
 // HasGuarantees reports whether any queue has a guarantee.
 func HasGuarantees(v *fsm.View) bool { return len(guaranteesIn(v)) > 0 }
 
-// enforcement is the part of a plan that concerns guarantees.
+// enforcement is the working state of planGuarantees.
 type enforcement struct {
 	*planning
-	committed map[[2]string]*Claim // by driver and application
-	rank      map[*Claim]int       // of those with room
-	kept      []*fsm.Claim         // committed claims that stay as they are
-	entitled  []*job               // the guarantee covers their next launch
-	stopped   map[string]bool      // queues whose freed room another framework holds
+	committed map[[2]string]*Claim // the claims in the state, by the IDs of their driver and application
+	rank      map[*Claim]int       // the order in the state of the committed claims that have rooms
+	unchanged []*fsm.Claim         // committed claims that stay as they are; see keepsCommitted
+	entitled  []*job               // jobs that the guarantee covers, or that have a problem to report
+	suspended map[string]bool      // queues for which nothing is preempted, because another framework took freed room
 }
 
-// planGuarantees lets the jobs within a guarantee claim room. All get what they need to start before any gets more.
+// planGuarantees lets the jobs within a guarantee claim room, and sets Plan.Enforce. All jobs get their required
+// launches before any gets an extra one.
 func (p *planning) planGuarantees(running []*job) {
-	e := &enforcement{planning: p, committed: make(map[[2]string]*Claim), rank: make(map[*Claim]int), stopped: make(map[string]bool)}
+	e := &enforcement{planning: p, committed: make(map[[2]string]*Claim), rank: make(map[*Claim]int), suspended: make(map[string]bool)}
 	if len(p.guarantees) > 0 {
 		e.readCommitted(running)
-		p.out.WantsAgents = p.out.WantsAgents || e.anyWaits(running)
+		p.out.WantsAgents = p.out.WantsAgents || e.anyJobWaits(running)
 	}
 	if p.AgentsKnown && len(p.guarantees) > 0 {
-		e.planStarts(running)
+		e.planRequired(running)
 		for _, j := range e.entitled {
-			for j.problem == "" && len(j.more) > 0 && e.claim(j, j.more.next()) {
+			// Claim one extra executor after the other, until the guarantee or the room runs out.
+			for j.problem == "" && len(j.extra) > 0 && e.claim(j, j.extra.pop()) {
 			}
 		}
 	}
+	// planQueue skips the queued drivers that have a claim by now, so they are counted here.
 	for _, j := range p.claimants {
 		if j.queued != nil && !j.Launched {
-			p.count(keptOut)
+			p.countOutcome(outcomeBlocked)
 			p.out.MinNeed = p.out.MinNeed.With(j.queued)
-			p.wakeAt(p.nowMs + reviewEvery.Milliseconds())
+			p.replanAt(p.nowMs + claimReviewInterval.Milliseconds())
 		}
 	}
-	e.record()
+	e.buildCommand()
 }
 
-// anyWaits reports whether a job of a guaranteed queue may lack room.
-func (e *enforcement) anyWaits(running []*job) bool {
+// anyJobWaits reports whether a job of a guaranteed queue may lack room. It errs on the side of true.
+func (e *enforcement) anyJobWaits(running []*job) bool {
 	guaranteed := func(queue string) bool { return e.guarantees[queue] != guarantee{} }
 	for first := range e.View.UnpausedGroups {
 		if guaranteed(ownerOf(first).queue) {
@@ -87,18 +101,20 @@ func (e *enforcement) anyWaits(running []*job) bool {
 		slices.ContainsFunc(running, func(j *job) bool { return guaranteed(j.queue) })
 }
 
-// planStarts claims what each job needs to run. Those that have room claimed come first, so they keep it.
-func (e *enforcement) planStarts(running []*job) {
-	var first, rest []*job
+// planRequired claims the required launches of each job in a guaranteed queue. The jobs whose committed claims have
+// rooms come first, in their committed order, so that they keep those rooms. Other running jobs follow, and then other
+// queued drivers.
+func (e *enforcement) planRequired(running []*job) {
+	var withRooms, rest []*job
 	add := func(j *job) {
 		if _, found := e.rank[e.committedTo(j)]; found {
-			first = append(first, j)
+			withRooms = append(withRooms, j)
 		} else {
 			rest = append(rest, j)
 		}
 	}
 	for _, j := range running {
-		if _, guaranteed := e.guarantees[j.queue]; guaranteed && !j.hasClaim && e.runs(j.App) {
+		if _, guaranteed := e.guarantees[j.queue]; guaranteed && !j.hasClaim && e.decidesFor(j.App) {
 			add(j)
 		}
 	}
@@ -109,29 +125,30 @@ func (e *enforcement) planStarts(running []*job) {
 			add(j)
 		}
 	}
-	slices.SortFunc(first, func(a, b *job) int { return e.rank[e.committedTo(a)] - e.rank[e.committedTo(b)] })
-	for _, j := range slices.Concat(first, rest) {
-		e.start(j)
+	slices.SortFunc(withRooms, func(a, b *job) int { return e.rank[e.committedTo(a)] - e.rank[e.committedTo(b)] })
+	for _, j := range slices.Concat(withRooms, rest) {
+		e.claimRequired(j)
 	}
-	for _, j := range first { // it may also start elsewhere, now that the others have their room
+	for _, j := range withRooms { // a driver may also start elsewhere, now that the others have their room
 		if j.queued != nil && j.hasClaim && !j.Launched {
 			e.launchElsewhere(j)
 		}
 	}
-	e.startQueued(claiming)
+	e.planQueued(claiming)
 }
 
-// startQueued goes through the other queued drivers of guaranteed queues, as far as the guarantees cover them.
-func (e *enforcement) startQueued(claiming map[string]bool) {
+// planQueued goes through the queued drivers of guaranteed queues, as far as the guarantees cover them. claiming has
+// the drivers that planRequired has dealt with already.
+func (e *enforcement) planQueued(claiming map[string]bool) {
 	if e.Driver == nil {
 		return
 	}
-	visit := func(w *fsm.Driver) WalkAction {
-		j := e.queuedUnderGuarantee(w.ID, false)
+	visit := func(d *fsm.Driver) WalkAction {
+		j := e.queuedUnderGuarantee(d.ID, false)
 		switch {
-		case j == nil || claiming[w.ID]:
+		case j == nil || claiming[d.ID]:
 			return WalkLookAhead
-		case !e.start(j) && j.problem == "":
+		case !e.claimRequired(j) && j.problem == "": // the guarantee or a limit does not cover it
 			return WalkSkipGroup
 		case !j.hasClaim:
 			return WalkLookAhead
@@ -144,27 +161,28 @@ func (e *enforcement) startQueued(claiming map[string]bool) {
 	var groups CursorHeap
 	for first, size := range e.View.UnpausedGroups {
 		if _, guaranteed := e.guarantees[ownerOf(first).queue]; guaranteed {
-			groups = append(groups, Cursor{first, size, blockedPerGroup + len(claiming)})
+			groups = append(groups, Cursor{first, size, maxBlockedPerGroup + len(claiming)})
 		}
 	}
 	groups.Walk(e.View, visit)
 }
 
-// queuedUnderGuarantee returns the job of a driver that waits for room in a guaranteed queue, or nil. A driver whose
-// launch never arrived is not due for a moment, but keeps a claim that it has.
-func (e *enforcement) queuedUnderGuarantee(id string, claims bool) *job {
-	w, found := e.View.Driver(id)
-	if !found || e.Driver == nil || e.planned[id] || !e.isQueued(w) {
+// queuedUnderGuarantee returns the job of a driver that waits for room in a guaranteed queue, or nil for any other
+// driver. hasClaim means that the driver has a committed claim. A driver whose launch never arrived is not due for a
+// moment, but keeps such a claim.
+func (e *enforcement) queuedUnderGuarantee(id string, hasClaim bool) *job {
+	d, found := e.View.Driver(id)
+	if !found || e.Driver == nil || e.plannedDrivers[id] || !e.isQueued(d) {
 		return nil
 	}
-	if keepsClaim := claims && w.State == fsm.DriverQueued; !keepsClaim && !e.isDue(w) {
+	if keepsClaim := hasClaim && d.State == fsm.DriverQueued; !keepsClaim && !e.isDue(d) {
 		return nil
 	}
-	needs, err := e.Driver(w)
-	if _, guaranteed := e.guarantees[ownerOf(w).queue]; !guaranteed || err != nil {
+	needs, err := e.Driver(d)
+	if _, guaranteed := e.guarantees[ownerOf(d).queue]; !guaranteed || err != nil {
 		return nil
 	}
-	return e.queuedJob(w, &needs)
+	return e.queuedJob(d, &needs)
 }
 
 // committedTo returns the committed claim of a job, or nil. An application inherits that of its driver.
@@ -172,52 +190,56 @@ func (e *enforcement) committedTo(j *job) *Claim {
 	return cmp.Or(e.committed[[2]string{j.Driver, j.App}], e.committed[[2]string{j.Driver, ""}])
 }
 
-// start claims what a job needs to run, and launches its driver if it can. It reports whether the job has that room.
-func (e *enforcement) start(j *job) bool {
-	before := e.committedTo(j)
-	e.begin(j, StageGuaranteed, before)
+// claimRequired claims the required launches of a job, and launches its driver if it can. It reports whether the job
+// has that room, or will get it, and so may go on to claim more.
+func (e *enforcement) claimRequired(j *job) bool {
+	prev := e.committedTo(j)
+	e.beginClaim(j, StageGuaranteed, prev)
 	j.SinceMs, j.firm = e.nowMs, e.guarantees[j.queue].firm
-	if before != nil {
-		j.SinceMs, j.others = cmp.Or(before.SinceMs, e.nowMs), slices.Clone(before.others)
+	if prev != nil {
+		j.SinceMs, j.foreign = cmp.Or(prev.SinceMs, e.nowMs), slices.Clone(prev.foreign)
 	}
-	if before != nil && before.lostMs != 0 {
-		if e.othersGrew(j) {
-			j.lostMs, e.stopped[j.queue] = before.lostMs, true
+	// If another framework took the freed room, preemption stays suspended while it holds that. Afterward, the delay
+	// before preemption starts again.
+	if prev != nil && prev.lostMs != 0 {
+		if e.foreignGrew(j) {
+			j.lostMs, e.suspended[j.queue] = prev.lostMs, true
 		} else {
 			j.SinceMs = e.nowMs
 		}
 	}
-	j.due = j.asks && e.since(j.SinceMs) >= e.PreemptAfter
-	if len(j.start) == 0 {
+	j.mayPreempt = j.requesting && e.since(j.SinceMs) >= e.PreemptAfter
+	if len(j.required) == 0 {
 		e.entitled = append(e.entitled, j)
 		return true
 	}
-	if j.queued != nil && len(j.previous) == 0 && e.isCovered(j, j.start) && e.tryLaunch(j) {
+	if j.queued != nil && len(j.prevRooms) == 0 && e.isCovered(j, j.required) && e.tryLaunch(j) {
 		e.entitled = append(e.entitled, j)
 		return true
 	}
-	started := e.claim(j, j.start)
+	started := e.claim(j, j.required)
 	if started || j.problem != "" {
 		e.entitled = append(e.entitled, j)
 	}
 	if j.queued != nil && j.hasClaim {
-		e.planned[j.Driver] = true
+		e.plannedDrivers[j.Driver] = true
 		e.launchOnClaim(j)
 	}
 	return started
 }
 
-func (e *enforcement) mayLaunch(j *job) bool { return e.launches && j.asks && !e.isFull() }
+// mayLaunch reports whether this plan may launch a job's driver at all.
+func (e *enforcement) mayLaunch(j *job) bool { return e.isRound && j.requesting && !e.atMaxLaunches() }
 
-// tryLaunch launches a driver on any offer with unclaimed room.
+// tryLaunch launches a driver on any offer with unclaimed room, and reports whether it did.
 func (e *enforcement) tryLaunch(j *job) bool {
-	if !e.mayLaunch(j) || !e.besideTentative(func() bool { return e.lacksUnder(j, usageOf(j.start...)) == nil }) {
+	if !e.mayLaunch(j) || !e.withTentative(func() bool { return e.exceededLimit(j, usageOf(j.required...)) == nil }) {
 		return false
 	}
 	o := e.roomOnOffer(j)
 	if o != nil {
 		e.launch(j, o)
-		e.planned[j.Driver] = true
+		e.plannedDrivers[j.Driver] = true
 	}
 	return o != nil
 }
@@ -226,20 +248,21 @@ func (e *enforcement) tryLaunch(j *job) bool {
 func (e *enforcement) roomOnOffer(j *job) *option {
 	e.chargeTentative(1)
 	defer e.chargeTentative(-1)
-	return (&search{planning: e.planning, job: j, launching: true}).best(j.start)
+	return (&search{planning: e.planning, job: j, needsOffer: true}).find(j.required)
 }
 
 // launchOnClaim launches a driver in the room that it has claimed, if that is free and on offer.
 func (e *enforcement) launchOnClaim(j *job) {
-	isFree := func() bool { return j.isWithinLimits() && (&search{planning: e.planning}).fitsAll(j.spots) }
-	if at := &j.spots[0]; j.Satisfied && e.mayLaunch(j) && at.agent.offer.holds(&at.Need) && e.besideTentative(isFree) {
+	isFree := func() bool { return j.isWithinLimits() && (&search{planning: e.planning}).fitsAll(j.placements) }
+	if pl := &j.placements[0]; j.Satisfied && e.mayLaunch(j) && pl.agent.offer.fits(&pl.Need) && e.withTentative(isFree) {
 		e.accept(j)
 	}
 }
 
-// launchElsewhere gives up a driver's claim if it can be launched without it.
+// launchElsewhere gives up a driver's claim, and its victims, if the driver can be launched in other room right away.
+// Otherwise, the claim stays as it was.
 func (e *enforcement) launchElsewhere(j *job) {
-	if !e.mayLaunch(j) || !e.besideTentative(j.isWithinLimits) {
+	if !e.mayLaunch(j) || !e.withTentative(j.isWithinLimits) {
 		return
 	}
 	old := j.option
@@ -254,154 +277,164 @@ func (e *enforcement) launchElsewhere(j *job) {
 	if o != &old {
 		j.option, j.victims = *o, nil
 		j.Rooms, j.problem = j.Rooms[:0], ""
-		for i := range o.spots {
-			j.Rooms = append(j.Rooms, o.spots[i].room())
+		for i := range o.placements {
+			j.Rooms = append(j.Rooms, o.placements[i].toRoom())
 		}
 		e.accept(j)
 	}
 }
 
-// isCovered reports whether the guarantee, the limits of its queue and user and its own settings allow a job these launches.
+// isCovered reports whether the guarantee, the limits of its queue and user, and its own settings allow a job these
+// launches. It ignores the room outside the firm guarantees.
 func (e *enforcement) isCovered(j *job, launches []launch) bool {
 	needs := usageOf(launches...)
-	lacks := e.lacksUnder(j, needs)
-	return (lacks == nil || lacks == e.firm) && e.isWithinGuarantee(j, needs) && j.settings.allows(j.size.Plus(launches[0].Size))
+	exceeded := e.exceededLimit(j, needs)
+	return (exceeded == nil || exceeded == e.firmLimit) && e.isWithinGuarantee(j, needs) && j.settings.allows(j.size.Plus(launches[0].Size))
 }
 
+// isWithinGuarantee reports whether a job's queue stays within its guarantee with this much more. Unless the job still
+// has rooms from its previous claim, it must also leave room for the job that is next in line.
 func (p *planning) isWithinGuarantee(j *job, more fsm.Usage) bool {
 	queue := p.limitOf(fsm.Account{Queue: j.queue})
 	g := p.guarantees[j.queue]
-	if len(j.previous) == 0 {
-		more = more.Plus(g.awaited)
+	if len(j.prevRooms) == 0 {
+		more = more.Plus(g.nextInLine)
 	}
 	return g.AsLimit().Contains(room.OfUsage(queue.used.Plus(queue.claimed).Plus(more)))
 }
 
-// awaitGuarantee gives a job its turn if it only lacks room within the guarantee, and can expect that. Later jobs of its
-// queue would otherwise keep the guarantee in use, and so go first for ever.
-func (e *enforcement) awaitGuarantee(j *job) {
-	g, needs := e.guarantees[j.queue], usageOf(j.start...)
-	waits := j.queued == nil || e.HoldAfter > 0 && e.since(j.beganMs) >= e.HoldAfter
-	if !waits || len(j.start) == 0 || j.hasClaim || g.awaited != (fsm.Usage{}) ||
-		slices.ContainsFunc(j.start, func(l launch) bool { return !e.Agents.Inventory().mayFit(&l.Need) }) {
+// queueForGuarantee makes a job the next in line for its queue's guarantee, if it only lacks room within the guarantee
+// and can expect that room. Smaller jobs of its queue would otherwise keep the guarantee in use, and so go first
+// forever. Each queue has one such job at most.
+func (e *enforcement) queueForGuarantee(j *job) {
+	g, needs := e.guarantees[j.queue], usageOf(j.required...)
+	waits := j.queued == nil || (e.HoldAfter > 0 && e.since(j.waitStartMs) >= e.HoldAfter)
+	if !waits || len(j.required) == 0 || j.hasClaim || g.nextInLine != (fsm.Usage{}) ||
+		slices.ContainsFunc(j.required, func(l launch) bool { return !e.Agents.Inventory().mayFit(&l.Need) }) {
 		return
 	}
-	if user := e.limitOf(fsm.Account{User: j.user}); user != nil && user.isExceededBy(needs) != "" || e.isWithinGuarantee(j, needs) {
-		return // it waits for a limit
+	if user := e.limitOf(fsm.Account{User: j.user}); (user != nil && user.isExceededBy(needs) != "") || e.isWithinGuarantee(j, needs) {
+		return // the job waits for a limit, not for the guarantee
 	}
+	// Which work is recent depends on the job's whole wait, but SinceMs is the start of its delay before preemption.
 	since := j.SinceMs
-	j.SinceMs = j.beganMs
+	j.SinceMs = j.waitStartMs
 	queue := e.limitOf(fsm.Account{Queue: j.queue})
-	if e.wouldFitUnder(j) && e.wouldHold(queue, g.AsLimit().Quota(), j, needs) {
-		g.awaited = needs
+	if e.wouldFitLimits(j) && e.wouldFitLimit(queue, g.AsLimit().Quota(), j, needs) {
+		g.nextInLine = needs
 		e.guarantees[j.queue] = g
 	}
 	j.SinceMs = since
 }
 
-// claim claims room for launches that a job needs together. It reports whether the job may claim more.
+// claim claims room for launches that a job needs together, or sets the job's problem. It reports whether the job may
+// claim more.
 func (e *enforcement) claim(j *job, launches []launch) bool {
 	needs := usageOf(launches...)
 	switch {
-	case j.size == room.Size{} && j.asks && !e.guarantees[j.queue].AsLimit().Contains(room.OfUsage(needs)):
-		j.problem, j.SinceMs = tooLarge, 0
+	case j.size == room.Size{} && j.requesting && !e.guarantees[j.queue].AsLimit().Contains(room.OfUsage(needs)):
+		j.problem, j.SinceMs = problemTooLarge, 0
 	case !e.isCovered(j, launches):
-		e.awaitGuarantee(j)
-	case e.lacksUnder(j, needs) != nil:
-		j.problem = outside
-	case e.leavesRoomUnused(j):
-		j.problem = unused
+		e.queueForGuarantee(j)
+	case e.exceededLimit(j, needs) != nil:
+		j.problem = problemFirm
+	case e.hasForfeitedClaim(j):
+		j.problem = problemUnused
 	default:
 		return e.findRoom(j, launches)
 	}
 	return false
 }
 
-// findRoom claims the room that costs others the least, and preempts for it if that is due.
+// findRoom claims the room that costs others the least, and preempts for it if that is due. Until then, the job claims
+// the room of its future victims, so that nothing new is launched there. If no preemption would help, it claims the
+// room of recent work. findRoom reports whether the job may claim more.
 func (e *enforcement) findRoom(j *job, launches []launch) bool {
 	e.readHoldings()
-	o, by := e.cheapestRoom(j, launches, false)
+	o, level := e.cheapestRoom(j, launches, false)
 	if o == nil && slices.ContainsFunc(launches, func(l launch) bool { return l.Predicate != nil }) {
-		o, by = e.cheapestRoom(j, launches, true) // a victim may hold the port
+		o, level = e.cheapestRoom(j, launches, true) // a victim may hold the port
 	}
-	if o != nil && by == leaving {
-		e.adopt(j, o)
+	if o != nil && level == reclaimTerminating {
+		e.addToClaim(j, o)
 		return true
 	}
-	if len(j.spots) == 0 {
-		j.freeMs = 0
+	if len(j.placements) == 0 {
+		j.freeSinceMs = 0
 	}
-	if j.lostMs == 0 && e.othersGrew(j) {
-		j.lostMs, e.stopped[j.queue] = e.nowMs, true
+	if j.lostMs == 0 && e.foreignGrew(j) {
+		j.lostMs, e.suspended[j.queue] = e.nowMs, true
 	}
 	switch {
-	case e.stopped[j.queue]:
-		j.problem = lost
+	case e.suspended[j.queue]:
+		j.problem = problemLost
 		if e.isWithheld(launches) {
-			j.problem = notOffered
+			j.problem = problemNotOffered
 		}
-		if before := e.committedTo(j); j.lostMs != 0 && e.since(j.lostMs) < e.HoldFor && len(j.spots) == 0 && before != nil {
-			e.keep(j, before.Rooms) // in case the other framework's task is short
+		if prev := e.committedTo(j); j.lostMs != 0 && e.since(j.lostMs) < e.HoldFor && len(j.placements) == 0 && prev != nil {
+			e.claimRooms(j, prev.Rooms) // keep the claim for a while, in case the other framework's task is short
 		}
 		return false
 	case o == nil:
-		j.problem = e.whyBlocked(launches)
-		if o = (&search{planning: e.planning, job: j, reach: mayEnd}).best(launches); o == nil {
+		j.problem = e.blockedReason(launches)
+		if o = (&search{planning: e.planning, job: j, level: reclaimRecent}).find(launches); o == nil {
 			return false
 		}
-	case by.preempts() && j.due && !e.awaitsOffer(j, launches):
+	case level.preempts() && j.mayPreempt && !e.awaitsOffer(j, launches):
 		j.preempt(o)
 	}
-	e.adopt(j, o)
+	e.addToClaim(j, o)
 	return j.problem == ""
 }
 
-// cheapestRoom returns the first way to make room for launches, or nil, and how far it reaches.
-func (e *enforcement) cheapestRoom(j *job, launches []launch, lax bool) (*option, reach) {
-	for _, r := range []reach{leaving, tasks, preemptible, protected} {
-		if r == tasks && (j.due || !e.anyTasks) || r == protected && !j.firm {
+// cheapestRoom searches at one level after the other, from the least harmful, and returns the first option with its
+// level, or nil. A job waits for fine-grained tasks only until it may preempt. relaxed is as in search.
+func (e *enforcement) cheapestRoom(j *job, launches []launch, relaxed bool) (*option, reclaimLevel) {
+	for _, level := range []reclaimLevel{reclaimTerminating, reclaimTasks, reclaimBorrowed, reclaimGuaranteed} {
+		if (level == reclaimTasks && (j.mayPreempt || !e.anyTasks)) || (level == reclaimGuaranteed && !j.firm) {
 			continue
 		}
-		if o := (&search{planning: e.planning, job: j, reach: r, lax: lax}).best(launches); o != nil {
-			return o, r
+		if o := (&search{planning: e.planning, job: j, level: level, relaxed: relaxed}).find(launches); o != nil {
+			return o, level
 		}
 	}
-	return nil, free
+	return nil, reclaimNone
 }
 
 // awaitsOffer reports whether it is too early to give up on withheld room, because another framework may soon return it.
 func (e *enforcement) awaitsOffer(j *job, launches []launch) bool {
-	return e.since(j.SinceMs) < usesWithin && e.isWithheld(launches)
+	return e.since(j.SinceMs) < unusedClaimTimeout && e.isWithheld(launches)
 }
 
 // WithheldOffersAdvice is the advice for a job whose room Mesos does not offer.
 const WithheldOffersAdvice = "check Mesos' whitelist and regions, and whether another framework holds the offers"
 
-// Why nothing is preempted for a job.
+// The values of Claim.problem, which say why nothing is preempted for a job. They are committed, and shown to users.
 const (
-	tooLarge = "it needs more than the whole guarantee"
-	noAgent  = "no agent or Mesos quota is large enough for it and meets its constraints"
-	blocked  = "the room that it needs is held by work that cannot be preempted (drivers, last executors, fine-grained sessions, " +
+	problemTooLarge = "it needs more than the whole guarantee"
+	problemNoAgent  = "no agent or Mesos quota is large enough for it and meets its constraints"
+	problemBlocked  = "the room that it needs is held by work that cannot be preempted (drivers, last executors, fine-grained sessions, " +
 		"other guarantees, other roles or other frameworks)"
-	outside = "it does not fit outside the firm guarantees of other queues"
-	lost    = "room that was freed for its queue went to another framework"
-	unused  = "it has not used the room that was free for it; check its ports and custom resources, " +
+	problemFirm   = "it does not fit outside the firm guarantees of other queues"
+	problemLost   = "room that was freed for its queue went to another framework"
+	problemUnused = "it has not used the room that was free for it; check its ports and custom resources, " +
 		"and whether another framework holds the offers"
-	notOffered = "Mesos does not offer the room that is free for it; " + WithheldOffersAdvice
+	problemNotOffered = "Mesos does not offer the room that is free for it; " + WithheldOffersAdvice
 )
 
-func (e *enforcement) whyBlocked(launches []launch) string {
+// blockedReason returns the problem of a job for whose launches no preemption can make room.
+func (e *enforcement) blockedReason(launches []launch) string {
 	for i := range launches {
 		l := &launches[i]
-		small := func(in *pool) bool { return !in.quota.leftover && !in.quota.limit.Contains(l.Size) }
-		if !e.Agents.Inventory().mayFit(&l.Need) || slices.ContainsFunc(e.quotasOf(l.Role), small) {
-			return noAgent
+		tooSmall := func(led *ledger) bool { return !led.quota.leftover && !led.quota.limit.Contains(l.Size) }
+		if !e.Agents.Inventory().mayFit(&l.Need) || slices.ContainsFunc(e.quotasOf(l.Role), tooSmall) {
+			return problemNoAgent
 		}
 	}
 	if e.isWithheld(launches) {
-		return notOffered
+		return problemNotOffered
 	}
-	return blocked
+	return problemBlocked
 }
 
 // isWithheld reports whether each launch fits the free room of an agent that Mesos does not offer.

@@ -11,30 +11,41 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 )
 
+// This file reads and writes the committed claims of guarantees. readCommitted turns those in the state into the
+// starting point of a plan, and buildCommand turns the plan's claims and victims into the command that replaces them.
+//
+// Invariant: a preemption is in the same log entry as the claim that it serves. So a new leader neither restarts the
+// claim's delay, nor picks other victims for it.
+
 const (
-	// explainedPerQueue bounds the committed claims that only state a problem.
-	explainedPerQueue = 64
-	// entryBytes bounds the committed claims and preemptions to what one log entry takes by default. Beyond roomBytes,
-	// jobs are committed without their rooms, which the next plan finds again.
-	entryBytes = 960 << 10
-	roomBytes  = 256 << 10
+	// maxProblemsPerQueue bounds the committed claims that have no room, and only state a problem.
+	maxProblemsPerQueue = 64
+	// maxEntryBytes bounds the command to what one log entry takes by default. Claims beyond it are not committed.
+	maxEntryBytes = 960 << 10
+	// maxBytesWithRooms is the size of the command from which claims are committed without their rooms. The next plan
+	// finds those again.
+	maxBytesWithRooms = 256 << 10
 )
 
+// sizeOfRoom returns the size of a committed room.
 func sizeOfRoom(r *fsmpb.Room) room.Size { return room.Of(r.Cores, float64(r.MemMib), float64(r.Gpus)) }
 
+// roomToCommit returns a room in the form in which it is committed.
 func roomToCommit(s room.Size, agent, role string) *fsmpb.Room {
 	return &fsmpb.Room{AgentId: agent, Role: role, Cores: s.Cores(), MemMib: s.MemMiB, Gpus: s.GPUs}
 }
 
-// runs reports whether this planner decides for the job with this application, which is empty until it has one.
-func (p *planning) runs(app string) bool {
+// decidesFor reports whether this planner decides for the job with this application ID, which is empty until the job
+// has one. A program may run only drivers, or only applications.
+func (p *planning) decidesFor(app string) bool {
 	if app == "" {
 		return p.Driver != nil
 	}
 	return p.App != nil
 }
 
-// readCommitted reads the committed claims. Those for which the plan cannot decide stay as they are.
+// readCommitted fills e.committed and e.rank from the state. The claims for which this plan cannot decide stay as they
+// are, and get their room before any other job.
 func (e *enforcement) readCommitted(running []*job) {
 	waiting := make(map[string]*job, len(running))
 	for _, j := range running {
@@ -42,80 +53,83 @@ func (e *enforcement) readCommitted(running []*job) {
 	}
 	for i, r := range e.View.Claims() {
 		c := &Claim{
-			Driver: r.DriverId, App: r.AppId, Queue: r.Queue, SinceMs: r.SinceMs, launches: r.Launches,
-			freeMs: r.FreeMs, problem: r.Problem, others: r.Others, lostMs: r.LostMs,
+			Driver: r.DriverId, App: r.AppId, Queue: r.Queue, SinceMs: r.SinceMs, numLaunched: r.Launches,
+			freeSinceMs: r.FreeMs, problem: r.Problem, foreign: r.Others, lostMs: r.LostMs,
 		}
-		for _, at := range r.Rooms {
-			c.Rooms = append(c.Rooms, Room{sizeOfRoom(at), at.AgentId, e.RoleOf(at.Role), at.Driver})
+		for _, stored := range r.Rooms {
+			c.Rooms = append(c.Rooms, Room{sizeOfRoom(stored), stored.AgentId, e.RoleOf(stored.Role), stored.Driver})
 		}
-		e.followDriver(c)
+		e.swapRoomsIfMoved(c)
 		if last := e.PreviousJobs[c.key()]; len(c.Rooms) == 0 && c.problem == "" && last != nil && last.Stage == StageGuaranteed {
 			c.Rooms = last.Rooms // there were too many to commit
 		}
 		if e.committed[[2]string{c.Driver, c.App}] = c; len(c.Rooms) > 0 {
 			e.rank[c] = i
 		}
-		if a, found := e.View.App(c.App); found && !a.FineGrained && e.withGrant(a).NextNumber != c.launches {
+		if a, found := e.View.App(c.App); found && !a.FineGrained && e.withGrant(a).NextNumber != c.numLaunched {
 			c.Rooms = e.unusedRooms(c, a)
 		}
-		if j := waiting[c.key()]; e.stays(c, j) {
-			e.kept = append(e.kept, r)
-			e.keepAsItIs(c, j)
+		if j := waiting[c.key()]; e.keepsCommitted(c, j) {
+			e.unchanged = append(e.unchanged, r)
+			e.restoreClaim(c, j)
 		}
 	}
 }
 
-// followDriver swaps the agents of a claim's two rooms if its driver was launched on that of the executor, and the
+// swapRoomsIfMoved swaps the agents of a claim's two rooms if its driver was launched on that of the executor, and the
 // executor fits in the driver's room. The plan that did so may not have been committed.
-func (e *enforcement) followDriver(c *Claim) {
-	w, found := e.View.Driver(c.Driver)
-	if !found || !w.State.Active() || len(c.Rooms) != 2 || !c.Rooms[0].Driver {
+func (e *enforcement) swapRoomsIfMoved(c *Claim) {
+	d, found := e.View.Driver(c.Driver)
+	if !found || !d.State.Active() || len(c.Rooms) != 2 || !c.Rooms[0].Driver {
 		return
 	}
 	driver, executor := &c.Rooms[0], &c.Rooms[1]
-	if executor.Agent == w.Current().AgentID && driver.Contains(executor.Size) {
+	if executor.Agent == d.Current().AgentID && driver.Contains(executor.Size) {
 		driver.Agent, executor.Agent = executor.Agent, driver.Agent
 	}
 }
 
-// stays reports whether a committed claim is left as it is. j is its job if that runs and is known to lack something.
-func (e *enforcement) stays(c *Claim, j *job) bool {
+// keepsCommitted reports whether a committed claim is left as it is, because the plan knows too little to decide it:
+// the agents are unknown, another planner runs the job, or a new leader has yet to hear from it. j is the claim's job
+// if that runs and is known to lack something, and otherwise nil.
+func (e *enforcement) keepsCommitted(c *Claim, j *job) bool {
 	if _, guaranteed := e.guarantees[c.Queue]; !guaranteed {
 		return false
 	}
-	isNewLeader := e.Now.Sub(e.ConnectedSince) < reconnectsWithin
+	isNewLeader := e.Now.Sub(e.ConnectedSince) < reconnectTimeout
 	if c.App == "" {
-		w, found := e.View.Driver(c.Driver)
-		if !found || w.State.Terminal() {
+		d, found := e.View.Driver(c.Driver)
+		if !found || d.State.Terminal() {
 			return false
 		}
-		if isNewLeader && !w.State.Active() && w.Seq <= e.UnreconciledSeq {
+		if isNewLeader && !d.State.Active() && d.Seq <= e.UnreconciledSeq {
 			return true
 		}
-		return !e.AgentsKnown || !e.runs("") && (j == nil || j.App == "")
+		return !e.AgentsKnown || (!e.decidesFor("") && (j == nil || j.App == ""))
 	}
 	a, found := e.View.App(c.App)
 	if !found || a.Stopped {
 		return false
 	}
-	if !e.AgentsKnown || !e.runs(c.App) {
+	if !e.AgentsKnown || !e.decidesFor(c.App) {
 		return true
 	}
-	return isNewLeader && (e.App(a) == nil || a.FineGrained && j == nil)
+	return isNewLeader && (e.App(a) == nil || (a.FineGrained && j == nil))
 }
 
-// keepAsItIs claims the rooms of a committed claim that its job has not used since. j is as for stays.
-func (e *enforcement) keepAsItIs(c *Claim, j *job) {
+// restoreClaim claims the rooms of a committed claim that its job has not used since, without a search. It launches a
+// queued driver whose rooms are free. j is as for keepsCommitted.
+func (e *enforcement) restoreClaim(c *Claim, j *job) {
 	rooms := c.Rooms
 	a, hasApp := e.View.App(c.App)
-	w, hasDriver := e.View.Driver(c.Driver)
+	d, hasDriver := e.View.Driver(c.Driver)
 	switch {
 	case hasApp:
 		j = cmp.Or(j, &job{Claim: new(*c), owner: owner{a.Owner.GetQueue(), a.Owner.GetUser()}})
-	case hasDriver && w.State.Active():
-		rooms = slices.DeleteFunc(slices.Clone(rooms), func(r Room) bool { return r.Driver && w.Current().StartedMs != 0 })
+	case hasDriver && d.State.Active():
+		rooms = slices.DeleteFunc(slices.Clone(rooms), func(r Room) bool { return r.Driver && d.Current().StartedMs != 0 })
 		if j == nil && e.Driver != nil {
-			return // it has its executor
+			return // the driver has its executor
 		}
 	default:
 		j = e.queuedUnderGuarantee(c.Driver, true)
@@ -124,24 +138,25 @@ func (e *enforcement) keepAsItIs(c *Claim, j *job) {
 		return
 	}
 	if j == nil {
-		j = &job{Claim: new(*c), owner: ownerOf(w)}
+		j = &job{Claim: new(*c), owner: ownerOf(d)}
 	}
-	e.begin(j, StageGuaranteed, nil)
+	e.beginClaim(j, StageGuaranteed, nil)
 	j.SinceMs = c.SinceMs
 	if j.queued != nil {
-		e.planned[j.Driver] = true
+		e.plannedDrivers[j.Driver] = true
 	}
-	e.keep(j, rooms)
-	if j.queued != nil && len(j.spots) == len(j.start) {
+	e.claimRooms(j, rooms)
+	if j.queued != nil && len(j.placements) == len(j.required) {
 		e.launchOnClaim(j)
 	}
 }
 
-// unusedRooms returns the rooms of a claim, less one for each executor that the application has launched since.
+// unusedRooms returns the rooms of a claim, less one for each executor that the application has launched since. That is
+// a room on the executor's agent if there is one, and otherwise the last room.
 func (e *enforcement) unusedRooms(c *Claim, a *fsm.App) []Room {
 	rooms, elsewhere := slices.Clone(c.Rooms), 0
-	e.live(a.ID, func(x *fsm.Executor) bool {
-		if x.Number < c.launches {
+	e.visitLive(a.ID, func(x *fsm.Executor) bool {
+		if x.Number < c.numLaunched {
 			return true
 		}
 		if i := slices.IndexFunc(rooms, func(r Room) bool { return r.Agent == x.AgentID }); i >= 0 {
@@ -154,90 +169,95 @@ func (e *enforcement) unusedRooms(c *Claim, a *fsm.App) []Room {
 	return rooms[:max(len(rooms)-elsewhere, 0)]
 }
 
-// keep claims rooms without a search.
-func (e *enforcement) keep(j *job, rooms []Room) {
+// claimRooms claims exactly these rooms for a job, whether or not they are free.
+func (e *enforcement) claimRooms(j *job, rooms []Room) {
 	o := new(option)
 	for _, r := range rooms {
 		l := &launch{Need: Need{Size: r.Size, OfferScope: OfferScope{r.Role, true}}, driver: r.Driver}
 		if r.Driver && j.queued != nil {
-			l = &j.start[0]
+			l = &j.required[0]
 		}
-		o.spots = append(o.spots, e.spotOn(r.Agent, l))
+		o.placements = append(o.placements, e.placeOn(r.Agent, l))
 	}
 	if len(rooms) > 0 {
-		e.adopt(j, o)
+		e.addToClaim(j, o)
 	}
 }
 
 // Claims don't bind other frameworks, and Mesos may offer freed room to them first. To preempt again would only
 // hand them more. So a claim records what they held at the time, and preemption stops while they hold more.
 
-// preempt makes victims of the holdings of an option.
+// preempt makes victims of the reclaimed holdings of an option, and records what other frameworks hold in the option's
+// ledgers, unless that is recorded already.
 func (j *job) preempt(o *option) {
-	j.victims = append(j.victims, o.taken...)
-	for i := range o.spots {
-		for _, in := range o.spots[i].pools {
-			r := in.othersToCommit()
-			if !slices.ContainsFunc(j.others, func(old *fsmpb.Room) bool { return old.AgentId == r.AgentId && old.Role == r.Role }) {
-				j.others = append(j.others, r)
+	j.victims = append(j.victims, o.reclaimed...)
+	for i := range o.placements {
+		for _, led := range o.placements[i].ledgers {
+			r := led.foreignRecord()
+			if !slices.ContainsFunc(j.foreign, func(old *fsmpb.Room) bool { return old.AgentId == r.AgentId && old.Role == r.Role }) {
+				j.foreign = append(j.foreign, r)
 			}
 		}
 	}
 }
 
-func (in *pool) othersToCommit() *fsmpb.Room {
+// foreignRecord returns what other frameworks hold in a ledger, for Claim.foreign. It names the agent, or else the role
+// of the quota, which is "*" for a leftover quota.
+func (led *ledger) foreignRecord() *fsmpb.Room {
 	switch {
-	case in.agent != nil:
-		return roomToCommit(in.others(), in.agent.ID, "")
-	case in.quota.leftover:
-		return roomToCommit(in.others(), "", "*")
+	case led.agent != nil:
+		return roomToCommit(led.foreign(), led.agent.ID, "")
+	case led.quota.leftover:
+		return roomToCommit(led.foreign(), "", "*")
 	}
-	return roomToCommit(in.others(), "", in.quota.role)
+	return roomToCommit(led.foreign(), "", led.quota.role)
 }
 
-// othersGrew reports whether other frameworks have launched anything where executors were preempted for a job.
-func (e *enforcement) othersGrew(j *job) bool {
+// foreignGrew reports whether other frameworks hold more than they did where executors were preempted for a job.
+func (e *enforcement) foreignGrew(j *job) bool {
 	e.readHoldings()
-	return slices.ContainsFunc(j.others, func(r *fsmpb.Room) bool {
-		grew := func(in *pool) bool {
-			return in != nil && in.othersToCommit().Role == r.Role && !sizeOfRoom(r).Contains(in.others())
+	return slices.ContainsFunc(j.foreign, func(r *fsmpb.Room) bool {
+		grew := func(led *ledger) bool {
+			return led != nil && led.foreignRecord().Role == r.Role && !sizeOfRoom(r).Contains(led.foreign())
 		}
-		return grew(e.agentByID(r.AgentId)) || r.AgentId == "" && slices.ContainsFunc(e.quotas, grew)
+		return grew(e.ledgerOf(r.AgentId)) || (r.AgentId == "" && slices.ContainsFunc(e.quotas, grew))
 	})
 }
 
-// toCommit returns the record of a job's claim.
+// toCommit returns a job's claim in the form in which it is committed.
 func (e *enforcement) toCommit(j *job, withRooms bool) *fsm.Claim {
 	c := &fsm.Claim{
-		Queue: j.queue, DriverId: j.Driver, AppId: j.App, SinceMs: j.SinceMs, Launches: j.launches,
-		FreeMs: j.freeMs, Problem: j.problem, LostMs: j.lostMs,
+		Queue: j.queue, DriverId: j.Driver, AppId: j.App, SinceMs: j.SinceMs, Launches: j.numLaunched,
+		FreeMs: j.freeSinceMs, Problem: j.problem, LostMs: j.lostMs,
 	}
 	agents := make(map[string]bool)
 	for _, r := range j.Rooms {
-		if agents[r.Agent] = true; withRooms {
-			at := roomToCommit(r.Size, r.Agent, cmp.Or(r.Role, e.Role))
-			at.Driver = r.Driver
-			c.Rooms = append(c.Rooms, at)
+		agents[r.Agent] = true
+		if withRooms {
+			stored := roomToCommit(r.Size, r.Agent, cmp.Or(r.Role, e.Role))
+			stored.Driver = r.Driver
+			c.Rooms = append(c.Rooms, stored)
 		}
 	}
-	for _, r := range j.others { // only for the places in which it still claims room
-		if j.lostMs != 0 || agents[r.AgentId] || r.AgentId == "" && len(agents) > 0 {
+	for _, r := range j.foreign { // only for the places in which it still claims room
+		if j.lostMs != 0 || agents[r.AgentId] || (r.AgentId == "" && len(agents) > 0) {
 			c.Others = append(c.Others, r)
 		}
 	}
 	return c
 }
 
-// record sets Plan.Enforce.
-func (e *enforcement) record() {
-	out := &fsmpb.EnforceGuarantees{GraceMs: e.PreemptGrace.Milliseconds(), Claims: e.kept}
-	out.Overdue = e.overdue()
-	explained, bytes := make(map[string]int), proto.Size(out)
+// buildCommand sets Plan.Enforce, if the claims differ from the committed ones, or if any executor is to be preempted
+// or killed.
+func (e *enforcement) buildCommand() {
+	out := &fsmpb.EnforceGuarantees{GraceMs: e.PreemptGrace.Milliseconds(), Claims: e.unchanged}
+	out.Overdue = e.overdueVictims()
+	problems, bytes := make(map[string]int), proto.Size(out)
 	for _, j := range e.entitled {
-		c := e.toCommit(j, bytes < roomBytes)
+		c := e.toCommit(j, bytes < maxBytesWithRooms)
 		if !j.hasClaim && len(c.Others) == 0 && c.FreeMs == 0 {
-			explained[c.Queue]++
-			if c.Problem == "" || explained[c.Queue] > explainedPerQueue {
+			problems[c.Queue]++
+			if c.Problem == "" || problems[c.Queue] > maxProblemsPerQueue {
 				continue
 			}
 		}
@@ -245,8 +265,8 @@ func (e *enforcement) record() {
 		for _, h := range j.victims {
 			preemption.Executors = append(preemption.Executors, refOf(h.executor))
 		}
-		bytes += proto.Size(c) + proto.Size(preemption) + 8
-		if bytes > entryBytes {
+		bytes += proto.Size(c) + proto.Size(preemption) + 8 // 8 for the tags and lengths of the two
+		if bytes > maxEntryBytes {
 			break
 		}
 		if out.Claims = append(out.Claims, c); len(j.victims) > 0 {
@@ -254,12 +274,14 @@ func (e *enforcement) record() {
 		}
 	}
 	e.out.TimeDependent = e.out.TimeDependent || len(out.Claims)+len(e.View.Claims()) > 0
-	if len(out.Overdue)+len(out.Preemptions) > 0 || (e.AgentsKnown || len(e.guarantees) == 0) && !sameClaims(out.Claims, e.View.Claims()) {
+	mayReplaceClaims := e.AgentsKnown || len(e.guarantees) == 0
+	if len(out.Overdue)+len(out.Preemptions) > 0 || (mayReplaceClaims && !sameClaims(out.Claims, e.View.Claims())) {
 		e.out.Enforce = out
 	}
 }
 
-// sameClaims ignores the order, on which two planners in one program need not agree.
+// sameClaims reports whether two lists have the same claims. It ignores their order, on which two planners in one
+// program need not agree.
 func sameClaims(a, b []*fsm.Claim) bool {
 	sorted := func(claims []*fsm.Claim) []*fsm.Claim {
 		return slices.SortedFunc(slices.Values(claims), func(x, y *fsm.Claim) int {
@@ -269,32 +291,36 @@ func sameClaims(a, b []*fsm.Claim) bool {
 	return slices.EqualFunc(sorted(a), sorted(b), func(x, y *fsm.Claim) bool { return proto.Equal(x, y) })
 }
 
+// refOf returns the reference by which a command names an executor.
 func refOf(e *fsm.Executor) *fsmpb.ExecutorRef {
 	return &fsmpb.ExecutorRef{AppId: e.AppID, Number: e.Number}
 }
 
-// overdue returns the preempted executors whose grace period is over. The plan is pending while others still have time.
-func (p *planning) overdue() (due []*fsmpb.ExecutorRef) {
+// overdueVictims returns the preempted executors whose grace period is over, and which must be killed. It makes the
+// plan TimeDependent while any preempted executor is not being killed yet.
+func (p *planning) overdueVictims() (due []*fsmpb.ExecutorRef) {
 	if p.App == nil {
 		return nil
 	}
 	for a := range p.View.Apps {
-		spared := p.spared(a)
+		exempt := p.exemptVictim(a)
 		p.View.Live(a.ID, func(e *fsm.Executor) bool {
 			if e.PreemptedBy != "" && e.State != fsm.ExecutorDraining {
-				if p.out.TimeDependent = true; e.KillClockMs <= p.nowMs && e != spared {
+				p.out.TimeDependent = true
+				if e.KillClockMs <= p.nowMs && e != exempt {
 					due = append(due, refOf(e))
 				}
 			}
-			return !a.FineGrained
+			return !a.FineGrained // fine-grained tasks are never preempted
 		})
 	}
 	return due
 }
 
-// spared returns the preempted executor that outlives its deadline because its application has lost all others,
-// or nil. Its notice stands, because Spark cannot undo a decommissioning.
-func (s *Snapshot) spared(a *fsm.App) (last *fsm.Executor) {
+// exemptVictim returns the preempted executor that outlives its deadline because its application has lost all other
+// executors, or nil. An application's last executor is never killed for a guarantee. Its notice stands, because Spark
+// cannot undo a decommissioning.
+func (s *Snapshot) exemptVictim(a *fsm.App) (last *fsm.Executor) {
 	s.View.Live(a.ID, func(e *fsm.Executor) bool {
 		switch {
 		case e.Preemptible():

@@ -94,7 +94,7 @@ func TestPreemptionStopsWhileAnotherFrameworkHoldsTheFreedRoom(t *testing.T) {
 	w.failOver()
 	w.run(10 * delay)
 	w.wantPreempted("bob/3", "ann/3")
-	w.wantProblem(lost)
+	w.wantProblem(problemLost)
 	clear(w.others)
 	w.run(3 * delay)
 	w.wantLive("job", 1)
@@ -126,7 +126,7 @@ func TestAFineGrainedSessionKeepsItsClaimWhileItReconnects(t *testing.T) {
 	if c := Make(s).Enforce; c != nil {
 		t.Errorf("the new leader decides %v, want no change", c)
 	}
-	s.Now = s.Now.Add(reconnectsWithin)
+	s.Now = s.Now.Add(reconnectTimeout)
 	if c := Make(s).Enforce; c == nil || len(c.Claims) > 0 {
 		t.Errorf("later, it decides %v, want the claim to end", c)
 	}
@@ -241,7 +241,7 @@ func TestANewLeaderKeepsTheClaimOfADriverThatItCannotLaunchYet(t *testing.T) {
 	if p := Make(s); len(p.Claims) != 1 || p.Enforce != nil {
 		t.Errorf("claims = %v, decision = %v, want the claim to stay as it is", p.Claims, p.Enforce)
 	}
-	s.ConnectedSince = s.Now.Add(-reconnectsWithin)
+	s.ConnectedSince = s.Now.Add(-reconnectTimeout)
 	if p := Make(s); len(p.Claims) != 0 {
 		t.Errorf("claims = %v, want none if Mesos takes that long", p.Claims)
 	}

@@ -10,40 +10,44 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 )
 
-// kind says what holds room.
-type kind int
+// This file is the one place that reads who holds what. holdingsIn lists our work from the replicated state and the
+// final grants. readHoldings enters that work in the ledgers of a plan, where a search can reclaim it.
+
+// holdingKind says what kind of work holds room.
+type holdingKind int
 
 const (
-	aDriver       kind = iota
-	anExecutor         // coarse-grained
-	aTask              // fine-grained
-	aTaskExecutor      // the Mesos executor of fine-grained tasks
+	kindDriver       holdingKind = iota
+	kindExecutor                 // a coarse-grained executor
+	kindTask                     // a fine-grained task
+	kindTaskExecutor             // the Mesos executor of fine-grained tasks
 )
 
-// owner is the queue and the user of a job.
+// owner is the queue and the user of a job, which are the accounts that it counts toward.
 type owner struct{ queue, user string }
 
-func ownerOf(w *fsm.Driver) owner { return owner{cmp.Or(w.Queue, "default"), w.User} }
+// ownerOf returns the owner of a driver. A driver that names no queue is in the default one.
+func ownerOf(d *fsm.Driver) owner { return owner{cmp.Or(d.Queue, "default"), d.User} }
 
-// holding is work that holds room, or will once its claim is met.
+// holding is the room that one driver, executor or task occupies, or will occupy once its claim is met.
 type holding struct {
 	room.Size
 	owner
-	kind              kind
-	job               string // the driver or, in client mode, the application
-	agent, host, role string
-	sinceMs           int64 // in log time
-	executor          *fsm.Executor
-	leaving           bool // it has been told to end
-	granted           bool // the state does not show it yet, so it cannot be a victim
+	kind              holdingKind
+	job               string        // the ID of the driver or, in client mode, of the application; see Claim.Name
+	agent, host, role string        // role is as in OfferScope
+	sinceMs           int64         // when it began, in log time
+	executor          *fsm.Executor // nil for a driver, a Mesos executor, or what is only claimed
+	terminating       bool          // it has been told to end, and is expected to
+	granted           bool          // the state does not show it yet, so it cannot be a victim
 
-	// Set by a plan.
-	pools    []*pool
-	borrower *borrower // nil unless it is an executor that could be preempted
-	fixed    bool      // it is never preempted
-	taken    bool      // a claim counts on its end
+	// These are set by a plan.
+	ledgers        []*ledger // the quotas and the agent in which it holds room
+	borrower       *borrower // nil unless it is an executor that could be preempted
+	nonPreemptible bool      // it counts as work that is never preempted; see firm.go
+	reclaimed      bool      // a search or a claim counts on its end
 
-	onReservation bool // it may hold room that is reserved for its role
+	onReservation bool // it may hold room that is reserved for its role; see Agent.reservesFor
 }
 
 // SizeOfDriver returns what the state knows of the size of a driver, which excludes GPUs.
@@ -59,23 +63,26 @@ func SizeOfAgentExecutor(x *fsm.AgentExecutor) room.Size {
 	return room.Of(x.GetCpus(), float64(x.GetMemMib()), 0)
 }
 
-// logTime returns a time from the state in log time. Older records have only the time of day.
+// logTime returns a time from the state in log time. That is clockMs, unless the record has only the time of day, which
+// is then converted by its age.
 func (s *Snapshot) logTime(clockMs, timeOfDayMs int64) int64 {
 	return cmp.Or(clockMs, s.Now.UnixMilli()-max(s.WallTime.UnixMilli()-timeOfDayMs, 0))
 }
 
-// endsWithin is how long work may take to end when it is killed. After that, nobody counts on its room.
-const endsWithin = 2 * time.Minute
+// terminationTimeout is how long work may take to end when it is killed. After that, nobody counts on its room.
+const terminationTimeout = 2 * time.Minute
 
+// isOverdue reports whether work that was killed at this log time should have ended by now.
 func (s *Snapshot) isOverdue(killedMs int64) bool {
-	return s.Now.UnixMilli()-killedMs > endsWithin.Milliseconds()
+	return s.Now.UnixMilli()-killedMs > terminationTimeout.Milliseconds()
 }
 
-// holdingsIn visits who holds what. The holdings of an application follow each other, oldest first.
+// holdingsIn visits the holdings of a snapshot, drivers first. The holdings of an application follow each other, with
+// its executors oldest first. Each holding is new, so the caller may keep and change it.
 func holdingsIn(s *Snapshot) iter.Seq[*holding] {
 	return func(yield func(*holding) bool) {
 		drivers := s.launchedDrivers().all
-		copies := make([]holding, len(drivers))
+		copies := make([]holding, len(drivers)) // the originals are shared with other plans
 		for i, d := range drivers {
 			if copies[i] = d.holding; !yield(&copies[i]) {
 				return
@@ -86,20 +93,20 @@ func holdingsIn(s *Snapshot) iter.Seq[*holding] {
 			if a.Over() {
 				continue
 			}
-			base, spared := s.ofApp(a), s.spared(a)
+			base, exempt := s.appHolding(a), s.exemptVictim(a)
 			for _, x := range s.withGrant(a).AgentExecutors {
 				h := base
-				h.Size, h.kind = SizeOfAgentExecutor(x), aTaskExecutor
+				h.Size, h.kind = SizeOfAgentExecutor(x), kindTaskExecutor
 				h.agent, h.host = x.AgentId, x.Host
 				h.sinceMs = s.logTime(0, x.SinceMs)
 				more = more && yield(&h)
 			}
-			s.live(a.ID, func(e *fsm.Executor) bool {
-				h := s.ofExecutor(base, e)
+			s.visitLive(a.ID, func(e *fsm.Executor) bool {
+				h := s.executorHolding(base, e)
 				h.granted = e.Number >= a.NextNumber
-				h.leaving = base.leaving || e.State == fsm.ExecutorDraining && !a.Stopped
+				h.terminating = base.terminating || (e.State == fsm.ExecutorDraining && !a.Stopped)
 				if e.PreemptedBy != "" {
-					h.leaving = e != spared && !s.isOverdue(e.KillClockMs)
+					h.terminating = e != exempt && !s.isOverdue(e.KillClockMs)
 				}
 				more = more && yield(h)
 				return more
@@ -108,38 +115,39 @@ func holdingsIn(s *Snapshot) iter.Seq[*holding] {
 	}
 }
 
-// ofApp returns what all holdings of an application have in common.
-func (s *Snapshot) ofApp(a *fsm.App) holding {
+// appHolding returns a holding with only the fields that all holdings of an application have in common.
+func (s *Snapshot) appHolding(a *fsm.App) holding {
 	h := holding{owner: owner{a.Owner.GetQueue(), a.Owner.GetUser()}, job: cmp.Or(driverOf(s.View, a), a.ID)}
-	h.leaving = a.Stopped && !s.isOverdue(s.logTime(0, a.StoppedMs))
+	h.terminating = a.Stopped && !s.isOverdue(s.logTime(0, a.StoppedMs))
 	if app := s.describe(a); app != nil {
 		h.role = app.Role
 	}
 	return h
 }
 
-func (s *Snapshot) ofExecutor(h holding, e *fsm.Executor) *holding {
+// executorHolding returns the holding of an executor or a fine-grained task. h is the appHolding of its application.
+func (s *Snapshot) executorHolding(h holding, e *fsm.Executor) *holding {
 	h.Size, h.executor = SizeOfExecutor(e), e
 	h.agent, h.host = e.AgentID, e.Host
-	h.kind, h.sinceMs = anExecutor, s.logTime(e.RunningClockMs, e.LaunchedMs)
-	if e.CPUs > 0 {
-		h.kind = aTask
+	h.kind, h.sinceMs = kindExecutor, s.logTime(e.RunningClockMs, e.LaunchedMs)
+	if e.CPUs > 0 { // coarse-grained executors have Cores instead
+		h.kind = kindTask
 	}
 	return &h
 }
 
-// launchIn returns the holding that a change has launched.
+// launchIn returns the holding that a change has launched, or false if the change is no launch.
 func (s *Snapshot) launchIn(c *fsm.Change) (*holding, bool) {
 	if d := c.Driver; d != nil && d.State.Active() && !fsm.DriverState(c.From).Active() {
 		return &s.readDriver(d).holding, true
 	}
 	if a, found := s.View.App(c.ID); found && c.Executor != nil && c.Event == fsm.EventLaunch {
-		return s.ofExecutor(s.ofApp(a), c.Executor), true
+		return s.executorHolding(s.appHolding(a), c.Executor), true
 	}
 	return nil, false
 }
 
-// heldBy adds up the holdings by a key.
+// heldBy adds up the holdings of a snapshot by a key.
 func heldBy(s *Snapshot, key func(*holding) string) map[string]room.Size {
 	sum := make(map[string]room.Size)
 	for h := range holdingsIn(s) {
@@ -148,101 +156,110 @@ func heldBy(s *Snapshot, key func(*holding) string) map[string]room.Size {
 	return sum
 }
 
-// borrower is an application from which executors may be taken.
+// borrower is an application from which executors may be preempted. held and the counts leave out the executors that
+// are reclaimed or only granted; see tally.
 type borrower struct {
-	seq              int
-	held             room.Size
+	seq              int        // the order in which borrowers were found, to break ties
+	held             room.Size  // by its preemptible executors
 	executors        []*holding // oldest first
-	newest           int64      // when its latest executor was launched
-	running, staying int        // staying leaves out those that have been told of maintenance
+	newestMs         int64      // when its latest executor was launched
+	running, staying int        // numbers of executors; staying leaves out those that have been told of maintenance
 }
 
-// isLast reports whether an executor is its application's last one, or the last one that is staying.
-func (h *holding) isLast() bool {
-	return h.borrower.running <= 1 || h.executor.Staying() && h.borrower.staying <= 1
+// isLastExecutor reports whether an executor is its application's last one, or the last one that is staying. h.borrower
+// must not be nil.
+func (h *holding) isLastExecutor() bool {
+	return h.borrower.running <= 1 || (h.executor.Staying() && h.borrower.staying <= 1)
 }
 
-// readHoldings adds the holdings to the plan when they are first needed, and then those that it has planned since.
+// readHoldings brings the plan's holdings up to date. It must be called before they are used, and is cheap to repeat.
+// The first call reads all running work, which a plan that finds free room for everybody never needs. Each call then
+// adds what the plan has placed for running jobs since, so that later jobs can wait for its end.
 func (p *planning) readHoldings() {
-	if p.byQueue == nil {
-		p.byQueue, p.holdings = make(map[string]room.Size), make([]*holding, 0, p.View.Counts().Active)
+	if p.heldByQueue == nil {
+		p.heldByQueue, p.holdings = make(map[string]room.Size), make([]*holding, 0, p.View.Counts().Active)
 		for h := range holdingsIn(p.Snapshot) {
-			p.hold(h)
+			p.addHolding(h)
 		}
+		// An application's last executor is never preempted. Its smallest one stands for that.
 		for _, b := range p.borrowers {
-			slices.MinFunc(b.executors, func(x, y *holding) int { return x.Compare(y.Size) }).fixed = true
+			slices.MinFunc(b.executors, func(x, y *holding) int { return x.Compare(y.Size) }).nonPreemptible = true
 		}
 	}
-	for _, j := range p.unlisted {
-		for i := range j.spots {
-			s := &j.spots[i]
-			h := &holding{Size: s.Size, owner: j.owner, kind: anExecutor, job: j.Name(), role: s.Role, pools: s.pools, fixed: true}
+	for _, j := range p.newlyPlaced {
+		for i := range j.placements {
+			s := &j.placements[i]
+			h := &holding{Size: s.Size, owner: j.owner, kind: kindExecutor, job: j.Name(), role: s.Role, ledgers: s.ledgers, nonPreemptible: true}
 			if s.driver {
-				h.kind = aDriver
+				h.kind = kindDriver
 			}
 			h.sinceMs = j.SinceMs
 			h.onReservation = s.agent != nil && s.agent.agent.reservesFor(h.role)
-			p.list(h)
+			p.indexHolding(h)
 		}
 	}
-	p.unlisted = nil
+	p.newlyPlaced = nil
 }
 
-func (p *planning) hold(h *holding) {
+// addHolding enters running work in the ledgers of its quotas and its agent. Work that is terminating only counts as
+// releasing. Other work is also indexed, so that a search can reclaim it.
+func (p *planning) addHolding(h *holding) {
 	for _, q := range p.quotas {
-		if q.quota.leftover || covers(q.quota.role, cmp.Or(h.role, p.Role)) {
-			h.pools = append(h.pools, q)
+		if q.quota.leftover || roleCovers(q.quota.role, cmp.Or(h.role, p.Role)) {
+			h.ledgers = append(h.ledgers, q)
 		}
 	}
-	if a := p.agentByID(h.agent); a != nil {
+	if a := p.ledgerOf(h.agent); a != nil {
 		h.onReservation = a.agent.reservesFor(h.role)
-		if h.pools == nil {
-			h.pools = a.alone[:]
+		if h.ledgers == nil {
+			h.ledgers = a.self[:]
 		} else {
-			h.pools = append(h.pools, a)
+			h.ledgers = append(h.ledgers, a)
 		}
 	}
-	for _, in := range h.pools {
-		in.ours = in.ours.Plus(h.Size)
-		if h.leaving {
-			in.gone = in.gone.Plus(h.Size)
-			p.reindex(in)
+	for _, led := range h.ledgers {
+		led.ours = led.ours.Plus(h.Size)
+		if h.terminating {
+			led.releasing = led.releasing.Plus(h.Size)
+			p.reindex(led)
 		}
 	}
-	if h.leaving {
+	if h.terminating {
 		return
 	}
-	p.anyTasks = p.anyTasks || h.kind == aTask
-	h.fixed = h.kind == aDriver || h.kind == aTaskExecutor
-	if h.kind == anExecutor && h.executor.Preemptible() {
+	p.anyTasks = p.anyTasks || h.kind == kindTask
+	h.nonPreemptible = h.kind == kindDriver || h.kind == kindTaskExecutor
+	if h.kind == kindExecutor && h.executor.Preemptible() {
+		// holdingsIn visits one application after the other, so this one's borrower is the last, if it has any.
 		if n := len(p.borrowers); n == 0 || p.borrowers[n-1].executors[0].executor.AppID != h.executor.AppID {
 			p.borrowers = append(p.borrowers, &borrower{seq: n})
 		}
 		h.borrower = p.borrowers[len(p.borrowers)-1]
-		h.borrower.executors, h.borrower.newest = append(h.borrower.executors, h), h.executor.LaunchedMs
+		h.borrower.executors, h.borrower.newestMs = append(h.borrower.executors, h), h.executor.LaunchedMs
 	}
-	p.list(h)
+	p.indexHolding(h)
 	p.tally(h, 1)
 }
 
-// list makes a holding known to the places that it is in.
-func (p *planning) list(h *holding) {
+// indexHolding adds a holding to the lists of the plan and of its ledgers.
+func (p *planning) indexHolding(h *holding) {
 	p.holdings = append(p.holdings, h)
-	for _, in := range h.pools {
-		if in.holdings == nil {
-			in.holdings = in.few[:0]
+	for _, led := range h.ledgers {
+		if led.holdings == nil {
+			led.holdings = led.holdingsBuf[:0]
 		}
-		in.holdings = append(in.holdings, h)
+		led.holdings = append(led.holdings, h)
 	}
 }
 
-// tally adds a holding to what its queue and its application hold, or removes it if sign is -1.
+// tally adds a holding to what its queue and its application hold if sign is 1, and removes it if sign is -1. These
+// totals decide which work is borrowed, and which executor is the last.
 func (p *planning) tally(h *holding, sign int64) {
-	if h.kind != aDriver && h.kind != aTaskExecutor && (h.executor == nil || h.executor.PreemptedBy != "") {
-		return // it is only claimed, or may end at any time
+	if h.kind != kindDriver && h.kind != kindTaskExecutor && (h.executor == nil || h.executor.PreemptedBy != "") {
+		return // the executor is only claimed, or was preempted and may end at any time
 	}
 	if len(p.guarantees) > 0 {
-		p.byQueue[h.queue] = p.byQueue[h.queue].Plus(h.Times(sign))
+		p.heldByQueue[h.queue] = p.heldByQueue[h.queue].Plus(h.Times(sign))
 	}
 	if b := h.borrower; b != nil && !h.granted {
 		b.held = b.held.Plus(h.Times(sign))
@@ -253,16 +270,19 @@ func (p *planning) tally(h *holding, sign int64) {
 	}
 }
 
-// take assumes that holdings end, and giveBack undoes that.
-func (p *planning) take(all ...*holding)     { p.assumeEnd(all, 1) }
-func (p *planning) giveBack(all ...*holding) { p.assumeEnd(all, -1) }
+// reclaim makes the plan count on the end of holdings, which must not be reclaimed yet.
+func (p *planning) reclaim(all ...*holding) { p.setReclaimed(all, 1) }
 
-func (p *planning) assumeEnd(all []*holding, sign int64) {
+// unreclaim undoes reclaim.
+func (p *planning) unreclaim(all ...*holding) { p.setReclaimed(all, -1) }
+
+// setReclaimed is reclaim if sign is 1, and unreclaim if sign is -1.
+func (p *planning) setReclaimed(all []*holding, sign int64) {
 	for _, h := range all {
-		h.taken = sign > 0
+		h.reclaimed = sign > 0
 		p.tally(h, -sign)
-		for _, in := range h.pools {
-			in.gone = in.gone.Plus(h.Times(sign))
+		for _, led := range h.ledgers {
+			led.releasing = led.releasing.Plus(h.Times(sign))
 		}
 	}
 }

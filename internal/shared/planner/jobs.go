@@ -9,53 +9,60 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 )
 
-// asksWithin is how long room is kept for a launched driver that has not asked for an executor.
-const asksWithin = 2 * time.Minute
+// This file derives the jobs of a plan from the state. A job is a queued driver, a launched driver that has not asked
+// for executors yet, or an application that lacks executors or tasks. Each lists the launches that it lacks. Jobs exist
+// only during one plan, and previousClaim connects them with the last one.
 
-// job is a driver or an application that waits for room.
+// firstRequestTimeout is how long room is kept for a launched driver that has not asked for an executor.
+const firstRequestTimeout = 2 * time.Minute
+
+// job is a driver or an application that waits for room, during one plan.
 type job struct {
 	*Claim // as far as it has been made
 	owner
-	queued   *fsm.Driver // nil if it runs
-	priority float64
-	seq      uint64
-	beganMs  int64 // when it began to wait, as far as the state shows
+	queued      *fsm.Driver // its driver if that is not launched yet, and otherwise nil
+	priority    float64
+	seq         uint64 // the order in which it was accepted
+	waitStartMs int64  // when it began to wait, in log time
 
-	start []launch // what it needs all at once in order to run; empty if it runs
-	more  launches // the further executors that it wants
-	asks  bool     // false while a launched driver has not asked for executors
+	// required is what the job needs all at once in order to make progress: a driver, a driver and then its first
+	// executor, or only a first executor or task. It is empty if the job has an executor or a task.
+	required   []launch
+	extra      launchList // the further executors that it wants
+	requesting bool       // it would use room now; false while its driver is not due, or has not asked for executors
 
-	app      *fsm.App // nil until it asks for executors
-	settings *App
-	size     room.Size      // of the application's executors, with those that it claims
-	onAgent  map[string]int // their number
+	app        *fsm.App       // nil until it asks for executors
+	settings   *App           // the description of app
+	size       room.Size      // in a guaranteed queue, the total of the application's executors and claimed rooms
+	numOnAgent map[string]int // their number, by agent
 
-	previous  []Room // those of its last claim that no launch has taken yet
-	option           // all that it has claimed
-	limits    []*limit
-	hasClaim  bool
-	firm, due bool // its guarantee is firm; it has waited long enough to preempt
-	victims   []*holding
+	prevRooms        []Room     // the rooms of its previous claim that no launch of this plan has taken yet
+	option                      // all that it has claimed on the agents
+	limits           []*limit   // those under which it has claimed room
+	hasClaim         bool       // it is in planning.claimants
+	firm, mayPreempt bool       // its guarantee is firm; it has waited long enough to preempt
+	victims          []*holding // the executors that the plan preempts for it
 }
 
 // launch is a driver, an executor or a task that a job lacks.
 type launch struct {
 	Need
-	driver, elastic bool
-	apart           bool // it must not take room that the drivers could use; see planning.apart
-	unseen          bool // the agents that it can use are unknown
+	driver, elastic bool // see App.Executor for elastic
+	dedicated       bool // it must not take room that the drivers could use; see planning.dedicatedRoom
+	agentsUnknown   bool // the agents that it can use are unknown, so it is placed only under quotas and limits
 }
 
-// launches is a list with repetitions.
-type launches []repeated
+// launchList is a run-length encoded list of launches, because an application may want thousands of equal executors.
+type launchList []launchCount
 
-type repeated struct {
+// launchCount stands for n equal launches. n is positive.
+type launchCount struct {
 	launch
 	n int64
 }
 
-// next removes the first launch from the list, and returns it.
-func (l *launches) next() []launch {
+// pop removes one launch from the front of the list, which must not be empty, and returns it as a slice of one.
+func (l *launchList) pop() []launch {
 	first := &(*l)[0]
 	first.n--
 	if first.n == 0 {
@@ -65,56 +72,61 @@ func (l *launches) next() []launch {
 }
 
 // isPlain reports whether the job is a queued driver that gets no executors from the nodes.
-func (j *job) isPlain() bool { return j.queued != nil && len(j.start) == 1 }
+func (j *job) isPlain() bool { return j.queued != nil && len(j.required) == 1 }
 
+// holdsNothing reports whether a job without an executor has no holding at all: no launched driver, and no Mesos
+// executor.
 func (j *job) holdsNothing() bool {
-	return j.queued != nil || j.Driver == "" && len(j.app.AgentExecutors) == 0
+	return j.queued != nil || (j.Driver == "" && len(j.app.AgentExecutors) == 0)
 }
 
 // queuedJob returns the job of a queued driver.
-func (p *planning) queuedJob(w *fsm.Driver, n *DriverNeeds) *job {
-	j := &job{owner: ownerOf(w), queued: w, priority: w.Priority, seq: w.Seq, beganMs: w.WaitingSince(), asks: w.Due() <= p.nowMs}
-	j.Claim = &Claim{Driver: w.ID, Queue: j.queue}
-	j.start = append(make([]launch, 0, 2), launch{Need: n.Driver, driver: true})
-	j.start[0].OfferScope = p.Agents.DriverScope
+func (p *planning) queuedJob(d *fsm.Driver, n *DriverNeeds) *job {
+	j := &job{owner: ownerOf(d), queued: d, priority: d.Priority, seq: d.Seq, waitStartMs: d.WaitingSince(), requesting: d.Due() <= p.nowMs}
+	j.Claim = &Claim{Driver: d.ID, Queue: j.queue}
+	j.required = append(make([]launch, 0, 2), launch{Need: n.Driver, driver: true})
+	j.required[0].OfferScope = p.Agents.DriverScope
 	if n.Executor != nil {
-		j.start = append(j.start, p.firstExecutor(n.Executor))
-		j.start[1].apart = p.canRunApart(&j.start[1])
+		j.required = append(j.required, p.firstExecutor(n.Executor))
+		j.required[1].dedicated = p.fitsDedicatedRoom(&j.required[1])
 	}
 	return j
 }
 
-// firstExecutor returns the launch of an executor whose framework does not exist yet. Without the master's list, only
-// the room that the drivers are offered is known.
+// firstExecutor returns the launch of a driver's first executor, whose framework does not exist yet and so has had no
+// offers. Without the master's list, only the room that the drivers are offered is known. That says nothing about
+// another role if the role may have room of its own, or if a quota cuts down the drivers' offers.
 func (p *planning) firstExecutor(n *Need) launch {
 	l := launch{Need: *n}
 	listed := p.Now.Before(p.Agents.listedUntil)
-	l.AcceptsGPUs = p.Agents.DriverScope.AcceptsGPUs || listed && l.GPUs > 0
-	l.unseen = !listed && l.Role != "" && (p.Master == nil || p.Master.isExclusive(l.Role) || len(p.quotasOf("")) > 0)
-	p.out.WantsAgents = p.out.WantsAgents || l.GPUs > 0 || l.Role != "" && (listed || l.unseen)
+	l.AcceptsGPUs = p.Agents.DriverScope.AcceptsGPUs || (listed && l.GPUs > 0)
+	l.agentsUnknown = !listed && l.Role != "" && (p.Master == nil || p.Master.isExclusive(l.Role) || len(p.quotasOf("")) > 0)
+	p.out.WantsAgents = p.out.WantsAgents || l.GPUs > 0 || (l.Role != "" && (listed || l.agentsUnknown))
 	return l
 }
 
-// isOversized reports whether the first executor of a driver of this size is larger than every agent, or than a
-// Mesos quota.
+// isOversized reports whether the first executor of a driver of this size could never run: it is larger than every
+// known agent, or than a Mesos quota. Under a quota that limits both, they must fit together.
 func (p *planning) isOversized(driver room.Size, executor *launch) bool {
-	if !executor.unseen && !p.Agents.Inventory().mayFit(&executor.Need) {
+	if !executor.agentsUnknown && !p.Agents.Inventory().mayFit(&executor.Need) {
 		return true
 	}
-	return slices.ContainsFunc(p.quotasOf(executor.Role), func(in *pool) bool {
+	return slices.ContainsFunc(p.quotasOf(executor.Role), func(led *ledger) bool {
 		size := executor.Size
-		if slices.Contains(p.quotasOf(""), in) {
+		if slices.Contains(p.quotasOf(""), led) {
 			size = size.Plus(driver)
 		}
-		return !in.quota.leftover && !in.quota.limit.Contains(size)
+		return !led.quota.leftover && !led.quota.limit.Contains(size)
 	})
 }
 
-// runningJobs returns the running jobs that lack their first executor, and those of guaranteed queues that lack any.
-// Those in cluster mode come first, because they were launched with room for it. The rest of the order is by age.
+// runningJobs returns the running jobs that lack their first executor, and those of guaranteed queues that lack any
+// executor. Those in cluster mode come first, because they were launched with room for it. The rest of the order is by
+// age. runningJobs also fills executorless and tentativeJobs, and counts the launched drivers.
 func (p *planning) runningJobs() (jobs []*job) {
-	asked := make(map[string]bool) // by the driver's task
-	waits := make(map[string]*job)
+	// Both are by the task ID of the driver's attempt.
+	asked := make(map[string]bool)   // the driver has asked for executors
+	waiting := make(map[string]*job) // its application lacks its first executor
 	for a := range p.View.Apps {
 		if !a.Hosted() {
 			continue
@@ -125,43 +137,46 @@ func (p *planning) runningJobs() (jobs []*job) {
 			jobs = append(jobs, j)
 		}
 		if p.Uncommitted.tentative[a.ID].Tentative {
-			p.sessions[a.ID] = j
+			p.tentativeJobs[a.ID] = j
 		}
 		if task != "" && (j != nil || served) {
 			asked[task] = true
-			if j != nil && len(j.start) > 0 {
-				waits[task] = j
+			if j != nil && len(j.required) > 0 {
+				waiting[task] = j
 			}
 		}
 	}
 	for _, d := range p.launchedDrivers().withExecutors {
-		if j := p.launchedJob(d, asked[d.task], waits[d.task]); j != nil {
+		if j := p.launchedJob(d, asked[d.task], waiting[d.task]); j != nil {
 			jobs = append(jobs, j)
 		}
 	}
 	for _, j := range jobs {
-		if len(j.start) > 0 {
-			p.lacking[j.Name()] = j
-			j.start[0].apart = p.firm != nil && p.wasApart(j.Driver, j.App) && p.canRunApart(&j.start[0])
+		if len(j.required) > 0 {
+			p.executorless[j.Name()] = j
+			j.required[0].dedicated = p.firmLimit != nil && p.hadDedicatedRoom(j.Driver, j.App) && p.fitsDedicatedRoom(&j.required[0])
 		}
-		if before := p.before(j); before != nil && before.Stage != StageQueued {
-			j.beganMs = min(j.beganMs, before.SinceMs)
-			j.promise = before.promise
+		if prev := p.previousClaim(j); prev != nil && prev.Stage != StageQueued {
+			j.waitStartMs = min(j.waitStartMs, prev.SinceMs)
+			j.nomination = prev.nomination
 		}
 	}
 	slices.SortStableFunc(jobs, func(a, b *job) int {
-		return cmp.Or(min(len(b.Driver), 1)-min(len(a.Driver), 1), cmp.Compare(a.beganMs, b.beganMs), cmp.Compare(a.seq, b.seq))
+		clusterModeFirst := min(len(b.Driver), 1) - min(len(a.Driver), 1) // only cluster mode has a driver ID
+		return cmp.Or(clusterModeFirst, cmp.Compare(a.waitStartMs, b.waitStartMs), cmp.Compare(a.seq, b.seq))
 	})
 	return jobs
 }
 
-// launchedJob counts a launched driver that gets its executors from the nodes. It returns its job if the driver has
-// not asked for any yet. waits is the job of its application, if that lacks its first executor.
-func (p *planning) launchedJob(d *launchedDriver, asked bool, waits *job) *job {
+// launchedJob counts a launched driver that gets its executors from the nodes, unless its executor could never run. It
+// returns a job for the driver's first executor if the driver has not asked for any yet, and otherwise nil. waiting is
+// the job of the driver's application if that lacks its first executor. It then inherits the driver's age and
+// nomination.
+func (p *planning) launchedJob(d *launchedDriver, asked bool, waiting *job) *job {
 	executor := p.firstExecutor(d.executor)
-	starts := !asked && !d.killing && p.since(d.sinceMs) < asksWithin
+	starting := !asked && !d.killing && p.since(d.sinceMs) < firstRequestTimeout
 	if p.isOversized(d.Size, &executor) {
-		p.oversized = p.oversized || starts || waits != nil
+		p.hasOversized = p.hasOversized || starting || waiting != nil
 		return nil
 	}
 	limits := p.limitsOf(d.owner)
@@ -170,38 +185,40 @@ func (p *planning) launchedJob(d *launchedDriver, asked bool, waits *job) *job {
 		return nil
 	}
 	p.countJob(limits)
-	if waits != nil && waits.launches == 0 {
-		waits.beganMs = d.sinceMs
-		if p.since(d.sinceMs) < asksWithin {
-			waits.promise.agent = d.promised
+	if waiting != nil && waiting.numLaunched == 0 {
+		waiting.waitStartMs = d.sinceMs
+		if p.since(d.sinceMs) < firstRequestTimeout {
+			waiting.nomination.agent = d.nominatedAgent
 		}
 	}
-	if !starts {
+	if !starting {
 		return nil
 	}
-	p.wakeAt(d.sinceMs + asksWithin.Milliseconds())
-	claim := &Claim{Driver: d.job, Queue: d.queue, promise: promise{agent: d.promised}}
-	return &job{Claim: claim, owner: d.owner, seq: d.seq, beganMs: d.sinceMs, start: []launch{executor}}
+	p.replanAt(d.sinceMs + firstRequestTimeout.Milliseconds())
+	claim := &Claim{Driver: d.job, Queue: d.queue, nomination: nomination{agent: d.nominatedAgent}}
+	return &job{Claim: claim, owner: d.owner, seq: d.seq, waitStartMs: d.sinceMs, required: []launch{executor}}
 }
 
+// countJob counts a launched driver that gets its executors from the nodes, in the plan and under its limits.
 func (p *planning) countJob(limits []*limit) {
-	p.jobs++
+	p.numJobs++
 	for _, l := range limits {
-		l.jobs++
+		l.numJobs++
 	}
 }
 
-// appJob returns the job of an application, or nil if it needs no plan. served means that it has had what it asked for.
+// appJob returns the job of an application, or nil if it needs no plan: it lacks nothing, or it has an executor and no
+// guarantee. served means that it has had an executor or has stopped, so that no room needs to be kept for its driver.
 func (p *planning) appJob(a *fsm.App) (j *job, served bool) {
 	served = a.Stopped || len(a.AgentExecutors) > 0 || !a.FineGrained && a.NextNumber > 0 && p.hasHadExecutor(a)
-	if a.Stopped || a.Excluded("*", "*", p.nowMs) != nil {
+	if a.Stopped || a.Excluded("*", "*", p.nowMs) != nil { // an exclusion of all agents leaves it nothing to claim
 		return nil, served
 	}
 	_, guaranteed := p.guarantees[a.Owner.GetQueue()]
 	live := make(map[uint32]int64) // by profile
 	var size room.Size
 	var onAgent map[string]int
-	p.live(a.ID, func(e *fsm.Executor) bool {
+	p.visitLive(a.ID, func(e *fsm.Executor) bool {
 		live[e.Profile]++
 		if guaranteed {
 			if onAgent == nil {
@@ -210,32 +227,33 @@ func (p *planning) appJob(a *fsm.App) (j *job, served bool) {
 			size = size.Plus(SizeOfExecutor(e))
 			onAgent[e.AgentID]++
 		}
-		return guaranteed
+		return guaranteed // without a guarantee, one live executor is enough to know
 	})
 	served = served || len(live) > 0
 	if len(live) > 0 && !guaranteed {
 		return nil, served
 	}
 	settings := p.describe(a)
-	more := lacking(a, settings, live)
+	more := missingLaunches(a, settings, live)
 	if len(more) == 0 {
 		return nil, served
 	}
 	j = &job{
-		Claim: &Claim{Driver: driverOf(p.View, a), App: a.ID, Queue: a.Owner.GetQueue(), launches: a.NextNumber},
-		owner: owner{a.Owner.GetQueue(), a.Owner.GetUser()}, seq: a.Seq, beganMs: p.nowMs,
-		more: more, asks: true, app: a, settings: settings, size: size, onAgent: onAgent,
+		Claim: &Claim{Driver: driverOf(p.View, a), App: a.ID, Queue: a.Owner.GetQueue(), numLaunched: a.NextNumber},
+		owner: owner{a.Owner.GetQueue(), a.Owner.GetUser()}, seq: a.Seq, waitStartMs: p.nowMs,
+		extra: more, requesting: true, app: a, settings: settings, size: size, numOnAgent: onAgent,
 	}
 	if !served && !a.FineGrained {
-		j.beganMs = p.logTime(a.TotalsClockMs, max(a.TotalsMs, a.RegisteredMs))
+		j.waitStartMs = p.logTime(a.TotalsClockMs, max(a.TotalsMs, a.RegisteredMs))
 	}
 	if len(live) == 0 {
-		j.start = j.more.next()
+		j.required = j.extra.pop()
 	}
 	return j, served
 }
 
-// hasHadExecutor tells numbers that were used from those that a restore has skipped.
+// hasHadExecutor reports whether the state has a record of any executor of an application. NextNumber does not prove
+// that, because a restore skips numbers.
 func (p *planning) hasHadExecutor(a *fsm.App) (found bool) {
 	p.View.Executors(a.ID, func(*fsm.Executor) bool {
 		found = true
@@ -244,25 +262,26 @@ func (p *planning) hasHadExecutor(a *fsm.App) (found bool) {
 	return found
 }
 
-// lacking returns what an application has asked for and does not have. Only a fine-grained driver knows how many
-// tasks it has, so that is one.
-func lacking(a *fsm.App, settings *App, live map[uint32]int64) (all launches) {
+// missingLaunches returns what an application has asked for and does not have. live counts its executors by profile.
+// Only a fine-grained driver knows how many tasks it has, so the result then has one task at most.
+func missingLaunches(a *fsm.App, settings *App, live map[uint32]int64) (all launchList) {
 	switch {
 	case settings == nil:
 	case a.FineGrained && settings.HasTasks:
 		task, _ := settings.Executor(nil)
+		// The first task brings its Mesos executor. For a later one, that depends on the agent; see search.sizeOn.
 		if len(a.AgentExecutors) > 0 {
 			task = Need{Constraints: task.Constraints}
 		}
 		task.Size, task.OfferScope = task.Plus(settings.Task), settings.OfferScope
-		all = launches{{launch{Need: task}, 1}}
+		all = launchList{{launch{Need: task}, 1}}
 	case !a.FineGrained && !settings.Refused:
 		for _, t := range a.Totals {
 			if n := t.Total - live[t.Profile]; n > 0 {
 				executor, elastic := settings.Executor(t)
 				executor.OfferScope = settings.OfferScope
 				if settings.allows(executor.Size) {
-					all = append(all, repeated{launch{Need: executor, elastic: elastic}, n})
+					all = append(all, launchCount{launch{Need: executor, elastic: elastic}, n})
 				}
 			}
 		}
@@ -270,15 +289,16 @@ func lacking(a *fsm.App, settings *App, live map[uint32]int64) (all launches) {
 	return all
 }
 
-// allows reports whether the application's own settings let its executors be this large in total.
+// allows reports whether the application's own settings let its executors be this large in total. a may be nil.
 func (a *App) allows(size room.Size) bool {
-	return a == nil || (a.MaxCores == 0 || size.Cores() <= float64(a.MaxCores)) && (a.MaxGPUs == 0 || size.GPUs <= a.MaxGPUs)
+	return a == nil || ((a.MaxCores == 0 || size.Cores() <= float64(a.MaxCores)) && (a.MaxGPUs == 0 || size.GPUs <= a.MaxGPUs))
 }
 
-// before returns what the last plan knew about a job's wait, or nil. An application inherits the claim of its driver.
-func (p *planning) before(j *job) *Claim {
+// previousClaim returns what the last plan knew about a job's wait. It returns nil if there was none, or if the
+// application has launched something since, which has ended that wait. An application inherits the claim of its driver.
+func (p *planning) previousClaim(j *job) *Claim {
 	c := cmp.Or(p.PreviousJobs[j.key()], p.PreviousJobs[j.Driver])
-	if c == nil || c.launches != j.launches && c.App != "" {
+	if c == nil || (c.numLaunched != j.numLaunched && c.App != "") {
 		return nil
 	}
 	return c

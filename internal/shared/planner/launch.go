@@ -10,11 +10,18 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 )
 
+// This file plans StageQueued, and launches drivers. planQueue goes through the due drivers in launch order. A driver
+// is launched if it fits an offer, its first executor has room too, and its limits allow both. Otherwise, once it has
+// waited for Rules.HoldAfter, it may claim the room that it lacks, so that smaller drivers cannot starve it.
+//
+// Claims keep room empty, so there are few: at most one queued driver claims room on the agents, and at most one under
+// each limit that it exceeds.
+
 const (
-	// reviewEvery is how often a round is due for a driver that may claim room. Work grows old as time passes, and
-	// offers stop counting.
-	reviewEvery = OfferTTL * 2 / 3
-	// recheckFilesMs is how soon a driver that awaits a file is considered again.
+	// claimReviewInterval is how often a round is due for a driver that may claim room, even if nothing changes. Work
+	// grows too old to wait for as time passes, and offers stop counting after OfferTTL.
+	claimReviewInterval = OfferTTL * 2 / 3
+	// recheckFilesMs is how soon a driver that waits for an uploaded file is considered again.
 	recheckFilesMs = 2000
 )
 
@@ -22,33 +29,36 @@ const (
 type outcome int
 
 const (
-	launched  outcome = iota
-	noRoom            // it fits no offer
-	keptOut           // see Launches.Reserved
-	overLimit         // of its queue or user
+	outcomeLaunched  outcome = iota
+	outcomeNoRoom            // the driver fits no offer
+	outcomeBlocked           // see DriverDecisions.NumBlocked
+	outcomeOverLimit         // the limit of its queue or user holds it back
 )
 
-// planQueue launches the queued drivers that have room, and lets the first of the others claim it.
+// planQueue launches the queued drivers that have room, and lets the first of the others claim it. A plan without a
+// round only renews the existing claims.
 func (p *planning) planQueue() {
-	if !p.launches {
-		p.reviewTurns()
+	if !p.isRound {
+		p.renewQueuedClaims()
 		return
 	}
 	p.retries = p.dueRetries()
-	if !p.cached || mostlyPaused(p.View) {
-		p.out.NumOverLimit += Walk(p.View, func(w *fsm.Driver) WalkAction { return p.visit(w, new(class)) })
+	if !p.hasCache || mostlyPaused(p.View) {
+		p.out.NumOverLimit += Walk(p.View, func(d *fsm.Driver) WalkAction { return p.visit(d, new(driverClass)) })
 	} else {
 		p.out.NumOverLimit += p.walkClasses()
 	}
+	// These retries come after all queued drivers in launch order.
 	for _, r := range p.retries {
-		if p.place(r, new(class)) == WalkStop {
+		if p.schedule(r, new(driverClass)) == WalkStop {
 			break
 		}
 	}
 }
 
-// reviewTurns renews the claims of queued drivers.
-func (p *planning) reviewTurns() {
+// renewQueuedClaims renews the claims of the queued drivers that had one in the last plan or are in NextInLine, without
+// going through the queue.
+func (p *planning) renewQueuedClaims() {
 	ids := slices.Collect(maps.Keys(p.NextInLine))
 	for id, c := range p.PreviousJobs {
 		if _, given := p.NextInLine[id]; c.Stage == StageQueued && !given && p.Driver != nil {
@@ -57,44 +67,46 @@ func (p *planning) reviewTurns() {
 	}
 	var drivers []*fsm.Driver
 	for _, id := range ids {
-		if w, found := p.View.Driver(id); found && p.isDue(w) {
-			drivers = append(drivers, w)
+		if d, found := p.View.Driver(id); found && p.isDue(d) {
+			drivers = append(drivers, d)
 		}
 	}
 	slices.SortFunc(drivers, CompareLaunchOrder)
-	for _, w := range drivers {
+	for _, d := range drivers {
 		if p.Driver != nil {
-			p.place(w, new(class))
+			p.schedule(d, new(driverClass))
 			continue
 		}
-		j := p.queuedJob(w, &DriverNeeds{Driver: Need{Size: room.OfUsage(p.NextInLine[w.ID])}})
-		j.start[0].driver = false // another planner counts the drivers, and finds their agents
-		p.begin(j, StageQueued, nil)
-		if p.wouldFitUnder(j) {
-			p.claimUnder(j, usageOf(j.start...), nil)
+		j := p.queuedJob(d, &DriverNeeds{Driver: Need{Size: room.OfUsage(p.NextInLine[d.ID])}})
+		j.required[0].driver = false // another planner counts the drivers and finds their agents, so claim only the size
+		p.beginClaim(j, StageQueued, nil)
+		if p.wouldFitLimits(j) {
+			p.claimUnder(j, usageOf(j.required...), nil)
 		}
 	}
 }
 
-// isDue reports whether a driver only waits for room.
-func (p *planning) isDue(w *fsm.Driver) bool { return p.isQueued(w) && w.Due() <= p.nowMs }
+// isDue reports whether a driver waits for nothing but room.
+func (p *planning) isDue(d *fsm.Driver) bool { return p.isQueued(d) && d.Due() <= p.nowMs }
 
-func (p *planning) isQueued(w *fsm.Driver) bool {
-	return (w.State == fsm.DriverQueued || w.State == fsm.DriverRetrying) && !w.Held() && w.Seq > p.UnreconciledSeq && !p.awaitsFile(w)
+// isQueued reports whether a driver waits for nothing but room and its earliest launch time.
+func (p *planning) isQueued(d *fsm.Driver) bool {
+	return (d.State == fsm.DriverQueued || d.State == fsm.DriverRetrying) && !d.Held() && d.Seq > p.UnreconciledSeq && !p.awaitsFile(d)
 }
 
 // awaitsFile reports whether a driver needs an uploaded file that no reachable node has.
-func (p *planning) awaitsFile(w *fsm.Driver) bool {
-	return slices.ContainsFunc(w.Files, func(hash string) bool {
-		f, _ := p.View.File(hash, w.User)
+func (p *planning) awaitsFile(d *fsm.Driver) bool {
+	return slices.ContainsFunc(d.Files, func(hash string) bool {
+		f, _ := p.View.File(hash, d.User)
 		return f.Offline
 	})
 }
 
+// dueRetries returns the retrying drivers that are due, in launch order, and asks for a round when the next one is.
 func (p *planning) dueRetries() (due []*fsm.Driver) {
 	for r := range p.View.Retrying {
 		if r.Due() > p.nowMs {
-			p.wakeAt(r.Due())
+			p.replanAt(r.Due())
 			break
 		}
 		if r.Seq > p.UnreconciledSeq && !r.Held() {
@@ -105,205 +117,219 @@ func (p *planning) dueRetries() (due []*fsm.Driver) {
 	return due
 }
 
-// visit places a queued driver, after the retries that precede it.
-func (p *planning) visit(w *fsm.Driver, c *class) WalkAction {
-	for len(p.retries) > 0 && LaunchesBefore(p.retries[0], w) {
-		if p.place(p.retries[0], new(class)) == WalkStop {
+// visit schedules a queued driver if it is due. A retry keeps its original place in the launch order, so the retries
+// that precede the driver are scheduled first.
+func (p *planning) visit(d *fsm.Driver, c *driverClass) WalkAction {
+	for len(p.retries) > 0 && LaunchesBefore(p.retries[0], d) {
+		if p.schedule(p.retries[0], new(driverClass)) == WalkStop {
 			return WalkStop
 		}
 		p.retries = p.retries[1:]
 	}
-	if w.Seq <= p.UnreconciledSeq {
+	if d.Seq <= p.UnreconciledSeq {
 		return WalkContinue
 	}
-	if w.Due() > p.nowMs {
-		p.wakeAt(w.Due())
-		p.out.MinNeed = p.out.MinNeed.With(w)
+	if d.Due() > p.nowMs {
+		p.replanAt(d.Due())
+		p.out.MinNeed = p.out.MinNeed.With(d)
 		return WalkContinue
 	}
-	return p.place(w, c)
+	return p.schedule(d, c)
 }
 
-func (p *planning) isFull() bool { return p.MaxLaunches > 0 && p.launched >= p.MaxLaunches }
+// atMaxLaunches reports whether the plan may launch no more drivers.
+func (p *planning) atMaxLaunches() bool { return p.MaxLaunches > 0 && p.numLaunched >= p.MaxLaunches }
 
-// place launches a driver or counts it as waiting, and notes the outcome in its class.
-func (p *planning) place(w *fsm.Driver, c *class) WalkAction {
+// schedule launches a due driver, rejects it, or counts it as waiting. It records the outcome in c, the driver's class,
+// so that walkClasses can reuse it. A caller without classes passes a new one.
+func (p *planning) schedule(d *fsm.Driver, c *driverClass) WalkAction {
 	switch {
-	case p.isFull():
+	case p.atMaxLaunches():
 		p.out.More, p.out.MinNeed = true, MinNeed{}
 		return WalkStop
-	case p.planned[w.ID]:
+	case p.plannedDrivers[d.ID]:
 		return WalkContinue
-	case p.awaitsFile(w):
-		p.wakeAt(p.nowMs + recheckFilesMs)
+	case p.awaitsFile(d):
+		p.replanAt(p.nowMs + recheckFilesMs)
 		return WalkContinue
 	case c.needs == nil:
-		needs, err := p.Driver(w)
+		needs, err := p.Driver(d)
 		if err != nil {
-			p.out.Rejects = append(p.out.Rejects, Reject{w.ID, err.Error()})
+			p.out.Rejects = append(p.out.Rejects, Reject{d.ID, err.Error()})
 			return WalkContinue
 		}
 		c.needs = &needs
 	}
-	c.changes, c.sinceMs = p.changes, w.WaitingSince()
-	if c.outcome, c.verdict = noRoom, WalkContinue; p.View.HasQuotas() || p.Agents.Inventory().mayMatch(&c.needs.Driver) {
-		c.outcome, c.verdict = p.tryQueued(p.queuedJob(w, c.needs))
+	c.version, c.sinceMs = p.version, d.WaitingSince()
+	c.outcome, c.action = outcomeNoRoom, WalkContinue
+	// If no agent meets the driver's constraints, and no limit could hold it back first, that is the outcome already.
+	if p.View.HasQuotas() || p.Agents.Inventory().mayMatch(&c.needs.Driver) {
+		c.outcome, c.action = p.tryQueued(p.queuedJob(d, c.needs))
 	}
-	if c.outcome == noRoom || c.outcome == keptOut {
-		p.out.MinNeed = p.out.MinNeed.With(w)
+	if c.outcome == outcomeNoRoom || c.outcome == outcomeBlocked {
+		p.out.MinNeed = p.out.MinNeed.With(d)
 	}
-	p.count(c.outcome)
-	return c.verdict
+	p.countOutcome(c.outcome)
+	return c.action
 }
 
-func (p *planning) count(o outcome) {
+// countOutcome adds a driver that is not launched to the counters of the plan.
+func (p *planning) countOutcome(o outcome) {
 	switch o {
-	case noRoom:
+	case outcomeNoRoom:
 		p.out.NumUnplaced++
-	case keptOut:
+	case outcomeBlocked:
 		p.out.NumUnplaced++
 		p.out.NumBlocked++
-	case overLimit:
+	case outcomeOverLimit:
 		p.out.NumOverLimit++
 	}
 }
 
-// tryQueued launches a job if it has room, and otherwise lets it claim that.
+// tryQueued launches a queued job if it has room, and otherwise lets it claim that. It returns the outcome, and how the
+// walk through the queue goes on.
 func (p *planning) tryQueued(j *job) (outcome, WalkAction) {
-	p.begin(j, StageQueued, p.before(j))
-	if l, needs := p.lacksToLaunch(j); l != nil {
+	p.beginClaim(j, StageQueued, p.previousClaim(j))
+	if l, needs := p.exceededLimitForLaunch(j); l != nil {
 		kind := l.isExceededBy(needs)
-		if kind == fsm.LimitPause || kind == fsm.LimitRunning && l == p.limitsOf(j.owner)[0] {
-			return overLimit, WalkSkipGroup // no later driver can overtake it
+		if kind == fsm.LimitPause || (kind == fsm.LimitRunning && l == p.limitsOf(j.owner)[0]) {
+			return outcomeOverLimit, WalkSkipGroup // no later driver can overtake it there, so it needs no claim
 		}
 		p.claimQueued(j, l)
 		switch {
-		case l == p.firm:
-			return keptOut, WalkContinue
-		case l.used.Exceeds(l.quota, usageOf(j.start[0])) != "":
-			return overLimit, WalkSkipGroup
+		case l == p.firmLimit:
+			return outcomeBlocked, WalkContinue
+		case l.used.Exceeds(l.quota, usageOf(j.required[0])) != "": // the driver alone exceeds it, like all of its group
+			return outcomeOverLimit, WalkSkipGroup
 		}
-		return overLimit, WalkLookAhead
+		return outcomeOverLimit, WalkLookAhead
 	}
-	result := noRoom
-	if slices.ContainsFunc(p.quotasOf(""), func(in *pool) bool { return !in.vacant(OfferScope{}).Contains(j.start[0].Size) }) {
-		result = keptOut // the offers are cut down to the quota
+	result := outcomeNoRoom
+	if slices.ContainsFunc(p.quotasOf(""), func(led *ledger) bool { return !led.available(OfferScope{}).Contains(j.required[0].Size) }) {
+		result = outcomeBlocked // the offers are cut down to the quota
 	}
-	if p.isOffered(&j.start[0].Need) {
+	if p.isOffered(&j.required[0].Need) {
 		if o := p.roomToLaunch(j, true); o != nil {
 			p.launch(j, o)
-			return launched, WalkContinue
+			return outcomeLaunched, WalkContinue
 		}
-		result = keptOut
+		result = outcomeBlocked
 	}
 	p.claimQueued(j, nil)
 	return result, WalkContinue
 }
 
-// roomToLaunch returns free room for a driver and its first executor, or nil. If the driver may start without room
-// for the executor, it has only one spot.
+// roomToLaunch returns free room for a driver and its first executor, or nil. With onOffer, the driver must fit an
+// offer. In the two cases in which a driver may start without room for its executor, the option has only one placement:
+// the executor is oversized, or no other job is running or claiming room.
 func (p *planning) roomToLaunch(j *job, onOffer bool) *option {
-	s := search{planning: p, job: j, launching: onOffer}
-	wanted := p.onAgentsFor(j)
-	if len(wanted) < len(j.start) && p.oversized {
+	s := search{planning: p, job: j, needsOffer: onOffer}
+	wanted := p.launchesToPlace(j)
+	if len(wanted) < len(j.required) && p.hasOversized {
 		return nil // other frameworks may hide how large the agents are, but only one driver at a time takes that chance
 	}
-	o := s.best(wanted)
-	if o != nil || len(wanted) == 1 || p.jobs > 0 || slices.ContainsFunc(p.claimants, func(c *job) bool { return len(c.spots) > 0 }) {
+	o := s.find(wanted)
+	if o != nil || len(wanted) == 1 || p.numJobs > 0 || slices.ContainsFunc(p.claimants, func(c *job) bool { return len(c.placements) > 0 }) {
 		return o
 	}
-	// On its own, the driver can't cause a deadlock, unless it takes the place of its own executor.
-	s.avoid = p.Agents.Inventory().agentToSpare(&wanted[0].Need, &wanted[1].Need)
-	return s.best(wanted[:1])
+	// The only job cannot cause a deadlock, unless its driver takes the place of its own executor.
+	s.avoidAgent = p.Agents.Inventory().agentToAvoid(&wanted[0].Need, &wanted[1].Need)
+	return s.find(wanted[:1])
 }
 
-// launch adds a driver to the plan. The job goes on to claim the room for its executor.
+// launch makes the plan launch a job's driver in the room of an option. If the job needs an executor, it goes on to
+// claim the room for that.
 func (p *planning) launch(j *job, o *option) {
-	if len(j.start) == 1 && j.Stage == StageQueued && p.PreviousJobs[j.Driver] == nil { // it needs no claim
+	// A plain driver that had no claim gets none. It is charged to its ledgers and limits directly.
+	if len(j.required) == 1 && j.Stage == StageQueued && p.PreviousJobs[j.Driver] == nil {
 		p.apply(o, 1)
-		for _, in := range o.spots[0].pools {
-			in.started = in.started.Plus(o.spots[0].Size)
+		for _, led := range o.placements[0].ledgers {
+			led.launching = led.launching.Plus(o.placements[0].Size)
 		}
 		for _, l := range slices.Backward(p.limitsOf(j.owner)) {
-			l.used = l.used.Plus(p.under(l, j, usageOf(j.start...)))
+			l.used = l.used.Plus(p.usageUnder(l, j, usageOf(j.required...)))
 		}
 		if len(p.limitsOf(j.owner)) > 0 {
 			p.out.Unclaimed = append(p.out.Unclaimed, j.queued)
 		}
 		j.option = *o
-		p.changes++
+		p.version++
 	} else {
-		if len(o.spots) < len(p.onAgentsFor(j)) {
-			o.spots = append(o.spots, spot{launch: j.start[1]}) // its executor has room at least under the limits
+		if len(o.placements) < len(p.launchesToPlace(j)) {
+			o.placements = append(o.placements, placement{launch: j.required[1]}) // its executor has room at least under the limits
 		}
-		p.adopt(j, o)
+		p.addToClaim(j, o)
 	}
 	p.accept(j)
 }
 
-// accept launches a driver on the offer of the agent where the plan has room for it.
+// accept adds a job's driver to the Accept of the agent on which it is placed, and nominates the agent of its first
+// executor. The job's placements must be assigned already. A job of StageQueued becomes one of StageRunning.
 func (p *planning) accept(j *job) {
-	driver := &j.spots[0]
+	driver := &j.placements[0]
 	offer := driver.agent.offer
 	offer.Drivers = append(offer.Drivers, j.queued)
-	offer.left, offer.ports = offer.left.Minus(driver.Size), append(offer.ports, driver.Ports...)
-	p.offers.left.Put(offer.place, offer.left)
+	offer.remaining, offer.ports = offer.remaining.Minus(driver.Size), append(offer.ports, driver.Ports...)
+	p.offers.remaining.Put(offer.pos, offer.remaining)
 	p.reindex(driver.agent)
-	p.launched++
-	if len(j.spots) == 2 {
+	p.numLaunched++
+	if len(j.placements) == 2 {
 		p.countJob(p.limitsOf(j.owner))
-		j.promise.agent = j.spots[1].room().Agent
+		j.nomination.agent = j.placements[1].toRoom().Agent
 	}
-	offer.ExecutorAgents = append(offer.ExecutorAgents, j.promise.agent)
-	p.oversized = p.oversized || len(j.spots) < len(j.start)
+	offer.ExecutorAgents = append(offer.ExecutorAgents, j.nomination.agent)
+	p.hasOversized = p.hasOversized || len(j.placements) < len(j.required)
 	if j.Stage == StageQueued {
 		j.Stage, j.SinceMs = StageRunning, p.nowMs
-		p.unlisted = append(p.unlisted, j)
-		if len(j.spots) == 2 {
+		p.newlyPlaced = append(p.newlyPlaced, j)
+		if len(j.placements) == 2 {
 			p.lend(j)
 		}
 	}
-	j.Launched, j.freeMs = true, 0
+	j.Launched, j.freeSinceMs = true, 0
 }
 
-// claimQueued lets a queued job claim the room that it lacks, if it is its turn there. lacks is a limit, or nil for
-// the agents.
-func (p *planning) claimQueued(j *job, lacks *limit) {
-	if p.HoldAfter <= 0 || lacks != nil && lacks.inTurn || lacks == nil && p.onAgents != nil || !p.mayRun(j) {
+// claimQueued lets a queued job claim the room that it lacks, if it has waited for HoldAfter and no earlier queued job
+// claims room in the same place. exceeded is the limit under which it lacks room, or nil for the agents.
+func (p *planning) claimQueued(j *job, exceeded *limit) {
+	alreadyClaimed := (exceeded != nil && exceeded.hasQueuedClaim) || (exceeded == nil && p.agentClaimant != nil)
+	if p.HoldAfter <= 0 || alreadyClaimed || !p.mayRun(j) {
 		return
 	}
-	if p.since(j.beganMs) < p.HoldAfter {
-		p.wakeAt(max(j.beganMs+p.HoldAfter.Milliseconds(), p.nowMs+min(p.HoldAfter, reviewEvery).Milliseconds()))
+	if p.since(j.waitStartMs) < p.HoldAfter {
+		p.replanAt(max(j.waitStartMs+p.HoldAfter.Milliseconds(), p.nowMs+min(p.HoldAfter, claimReviewInterval).Milliseconds()))
 		return
 	}
-	p.wakeAt(p.nowMs + reviewEvery.Milliseconds())
-	wanted := p.onAgentsFor(j)
+	p.replanAt(p.nowMs + claimReviewInterval.Milliseconds())
+	wanted := p.launchesToPlace(j)
 	switch {
-	case len(wanted) < len(j.start) && p.oversized: // it waits for another such job to end, not for room
-	case p.leavesRoomUnused(j):
+	case len(wanted) < len(j.required) && p.hasOversized: // the job waits for another oversized one to end, not for room
+	case p.hasForfeitedClaim(j): // only pass on its timer
 		p.out.Jobs[j.key()] = j.Claim
-	case lacks != nil:
-		lacks.inTurn = p.claimLimit(j, lacks)
-	case p.wouldFitUnder(j):
-		o := (&search{planning: p, job: j, reach: mayEnd}).best(wanted)
+	case exceeded != nil:
+		exceeded.hasQueuedClaim = p.tryClaimLimit(j, exceeded)
+	case p.wouldFitLimits(j):
+		o := (&search{planning: p, job: j, level: reclaimRecent}).find(wanted)
 		if o == nil && p.RotateHolds {
-			o = p.holdInTurn(j)
+			o = p.rotateHold(j)
 		}
 		if o != nil {
-			p.adopt(j, o)
-			p.onAgents = j
+			p.addToClaim(j, o)
+			p.agentClaimant = j
 		}
 	}
 }
 
-// mayRun reports whether room would be of any use to a queued job.
+// mayRun reports whether a claim could be of any use to a queued job: some agent may be able to run its driver, and
+// none of its limits is too small for it.
 func (p *planning) mayRun(j *job) bool {
-	// An agent may be larger than all its offers so far, so only the constraints rule it out.
-	agents, driver := p.Agents.Inventory(), &j.start[0].Need
-	if !agents.mayMatch(driver) || p.View.Counts().Active == 0 && len(p.lacking) == 0 && !agents.mayFit(driver) {
+	// While our work runs, an agent may be larger than all its offers so far, so only the constraints rule it out.
+	agents, driver := p.Agents.Inventory(), &j.required[0].Need
+	idle := p.View.Counts().Active == 0 && len(p.executorless) == 0
+	if !agents.mayMatch(driver) || (idle && !agents.mayFit(driver)) {
 		return false
 	}
-	return !slices.ContainsFunc(p.limitsOf(j.owner), func(l *limit) bool { return l.isTooSmall(usageOf(j.start...)) })
+	return !slices.ContainsFunc(p.limitsOf(j.owner), func(l *limit) bool { return l.isTooSmall(usageOf(j.required...)) })
 }
 
 // MinNeed is a lower bound for what any waiting driver needs. With it, a full cluster doesn't have to search its whole
@@ -313,17 +339,18 @@ type MinNeed struct{ size room.Size }
 // noDriver is the bound while no driver is waiting.
 var noDriver = MinNeed{room.Size{MilliCores: room.Unlimited, MemMiB: room.Unlimited}}
 
-// With returns the bound after adding a driver.
-func (l MinNeed) With(d *fsm.Driver) MinNeed { return MinNeed{l.size.Min(SizeOfDriver(d))} }
+// With returns the bound after adding a waiting driver.
+func (m MinNeed) With(d *fsm.Driver) MinNeed { return MinNeed{m.size.Min(SizeOfDriver(d))} }
 
-// FitsNowhere reports whether no agent offers this much.
-func (l MinNeed) FitsNowhere(offers []mesos.Offer) bool {
-	var most room.Size
+// FitsNowhere reports whether the offers are certainly too small for every waiting driver. It compares the bound with
+// the largest amount of each resource that any agent offers.
+func (m MinNeed) FitsNowhere(offers []mesos.Offer) bool {
+	var largest room.Size
 	byAgent := make(map[string]room.Size)
-	for i := 0; i < len(offers) && !most.Contains(l.size); i++ {
+	for i := 0; i < len(offers) && !largest.Contains(m.size); i++ {
 		id := offers[i].AgentID.Value
 		byAgent[id] = byAgent[id].Plus(room.OfResources(offers[i].Resources))
-		most = most.Max(byAgent[id])
+		largest = largest.Max(byAgent[id])
 	}
-	return !most.Contains(l.size)
+	return !largest.Contains(m.size)
 }

@@ -8,98 +8,109 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 )
 
-// pool is the room on an agent or under a Mesos quota, during one plan.
+// ledger accounts for the room on one agent or under one Mesos quota, during one plan. A launch needs room in the
+// ledger of its agent, and in those of all quotas that limit its role.
 //
-// Invariant: the free room and the holdings are as of the same log entry, and both reflect the grants. So nothing is both free and held.
-type pool struct {
+//	lastKnownFree = what was last seen to be free, less the grants
+//	free          = lastKnownFree if that is fresh, and otherwise nothing
+//	available     = free - assigned
+//
+// available is negative where claims count on work that has yet to end. That work is then in releasing.
+//
+// Invariant: the free room and the holdings are as of the same log entry, and both reflect the grants. So nothing is
+// both free and held.
+type ledger struct {
 	agent *Agent // nil for a quota
-	place int    // of the agent in Known.All
-	fresh bool   // its free room still counts
-	offer *offer // nil unless the dispatcher holds one
-	quota *quota
+	pos   int    // of the agent in AgentSnapshot.All; -1 if it is not there
+	fresh bool   // the free room was seen recently enough to count; see OfferTTL
+	offer *offer // nil unless the dispatcher holds offers of the agent
+	quota *quota // nil for an agent
 
-	granted  room.Size // on an agent; see Grant
-	reserved room.Size // by the plan's launches and claims
-	ports    []uint64  // likewise
-	started  room.Size // the part of reserved that drivers take which are launched without a claim
-	lent     room.Size // the part of reserved that plain drivers may take; see Rules.LendsToPlainDrivers
+	granted   room.Size // taken on an agent by grants that are not in the state yet; see Grant
+	assigned  room.Size // given away by the plan's launches and claims
+	ports     []uint64  // given away likewise
+	launching room.Size // the part of assigned that no claim stands for: drivers without one, and tentative grants
+	lent      room.Size // the part of assigned that plain drivers may take; see Rules.LendsToPlainDrivers
 
-	// Only set after readHoldings.
-	ours     room.Size
-	gone     room.Size // the part of ours that is leaving or taken
-	holdings []*holding
+	// These are only set after readHoldings.
+	ours      room.Size  // held by our work, including what is terminating
+	releasing room.Size  // held by work that is terminating or reclaimed
+	holdings  []*holding // our work, except for what is terminating
 
-	// Storage that saves allocations.
-	alone [1]*pool
-	few   [4]*holding
+	// Inline storage that saves allocations.
+	self        [1]*ledger // backs a list that has only this ledger
+	holdingsBuf [4]*holding
 }
 
-// known returns what is free in a pool before the plan, however long ago that was seen.
-func (in *pool) known(to OfferScope) room.Size {
-	if in.agent == nil {
-		return in.quota.limit.Minus(in.quota.others).Minus(in.ours)
+// lastKnownFree returns what is free for a scope before the plan gives anything away, however long ago that was seen.
+func (led *ledger) lastKnownFree(scope OfferScope) room.Size {
+	if led.agent == nil {
+		return led.quota.limit.Minus(led.quota.foreign).Minus(led.ours)
 	}
-	free := in.agent.Free(to).Excess(in.granted)
-	if in.offer != nil && to.Role == "" && (to.AcceptsGPUs || !in.agent.onlyForGPUs()) {
-		free = free.Max(in.offer.size)
+	free := led.agent.Free(scope).Excess(led.granted)
+	// What the dispatcher is being offered is certainly free for the drivers' role.
+	if led.offer != nil && scope.Role == "" && (scope.AcceptsGPUs || !led.agent.onlyForGPUs()) {
+		free = free.Max(led.offer.size)
 	}
 	return free
 }
 
-// free is like known, but counts only what has been seen lately.
-func (in *pool) free(to OfferScope) room.Size {
-	if !in.fresh {
+// free is like lastKnownFree, but returns nothing if that is too old to count.
+func (led *ledger) free(scope OfferScope) room.Size {
+	if !led.fresh {
 		return room.Size{}
 	}
-	return in.known(to)
+	return led.lastKnownFree(scope)
 }
 
-// vacant returns the free room that the plan has not given away.
-func (in *pool) vacant(to OfferScope) room.Size { return in.free(to).Minus(in.reserved) }
+// available returns the free room that the plan has not given away. It may be negative.
+func (led *ledger) available(scope OfferScope) room.Size { return led.free(scope).Minus(led.assigned) }
 
-// others returns what other frameworks hold.
-func (in *pool) others() room.Size {
-	if in.agent == nil {
-		return in.quota.others
+// foreign returns what other frameworks hold. On an agent, that is all room that is neither free nor ours.
+func (led *ledger) foreign() room.Size {
+	if led.agent == nil {
+		return led.quota.foreign
 	}
-	most := in.agent.most()
-	if !in.fresh {
-		most.free = room.Size{}
+	share := led.agent.maxShare()
+	if !led.fresh {
+		share.free = room.Size{}
 	}
-	return most.size.Excess(most.free.Excess(in.granted).Plus(in.ours))
+	return share.capacity.Excess(share.free.Excess(led.granted).Plus(led.ours))
 }
 
-// agentAt returns the pool of the agent at a position.
-func (p *planning) agentAt(place int) *pool {
-	if p.agents[place] == nil {
-		a := p.Agents.All[place]
-		p.agents[place] = &pool{agent: a, place: place, fresh: p.IgnoreOfferTTL || p.Now.Before(a.until)}
-		p.agents[place].alone[0] = p.agents[place]
+// ledgerAt returns the ledger of the agent at a position. Ledgers are created on demand, because many plans look at few
+// agents.
+func (p *planning) ledgerAt(pos int) *ledger {
+	if p.ledgers[pos] == nil {
+		a := p.Agents.All[pos]
+		p.ledgers[pos] = &ledger{agent: a, pos: pos, fresh: p.IgnoreOfferTTL || p.Now.Before(a.freeUntil)}
+		p.ledgers[pos].self[0] = p.ledgers[pos]
 	}
-	return p.agents[place]
+	return p.ledgers[pos]
 }
 
-// agentByID returns the pool of an agent, or nil if it is unknown.
-func (p *planning) agentByID(id string) *pool {
-	if place, found := p.Agents.Inventory().positions[id]; found {
-		return p.agentAt(place)
+// ledgerOf returns the ledger of the agent with this ID, or nil if the agent is unknown.
+func (p *planning) ledgerOf(id string) *ledger {
+	if pos, found := p.Agents.Inventory().positions[id]; found {
+		return p.ledgerAt(pos)
 	}
 	return nil
 }
 
-// quotasOf returns the Mesos quotas that limit the launches of a role. Mesos counts the work of a nested role toward
-// the quota of its parent, but does not limit it by that.
-func (p *planning) quotasOf(role string) (all []*pool) {
-	var leftover *pool
+// quotasOf returns the ledgers of the Mesos quotas that limit the launches of a role: the role's own quota, and the
+// most specific leftover quota that applies to it. Mesos counts the work of a nested role toward the quota of its
+// parent, but does not limit it by that. An empty role is that of the drivers.
+func (p *planning) quotasOf(role string) (all []*ledger) {
+	var leftover *ledger
 	role = cmp.Or(role, p.Role)
-	for _, in := range p.quotas {
-		switch q := in.quota; {
+	for _, led := range p.quotas {
+		switch q := led.quota; {
 		case !q.leftover && q.role == role:
-			all = append(all, in)
+			all = append(all, led)
 		case !q.leftover:
-		case q.role == "" && !slices.ContainsFunc(p.Master.exclusive, func(r string) bool { return covers(r, role) }),
-			q.isLeftTo(role) && (leftover == nil || len(q.role) > len(leftover.quota.role)):
-			leftover = in
+		case q.role == "" && !slices.ContainsFunc(p.Master.exclusiveRoles, func(r string) bool { return roleCovers(r, role) }),
+			q.appliesTo(role) && (leftover == nil || len(q.role) > len(leftover.quota.role)):
+			leftover = led
 		}
 	}
 	if leftover != nil {
@@ -108,34 +119,35 @@ func (p *planning) quotasOf(role string) (all []*pool) {
 	return all
 }
 
-// reindex tells the indexes the most that any search can find on an agent without taking anything. No search may be
-// under way.
-func (p *planning) reindex(in *pool) {
-	if in.agent == nil {
+// reindex updates maxRoom and offerSet.unclaimed after a change to an agent's ledger. A search that calls it for a
+// temporary change must call it again once it has undone that change.
+func (p *planning) reindex(led *ledger) {
+	if led.agent == nil {
 		return
 	}
-	var most room.Size
-	if in.fresh {
-		most = in.agent.most().free
+	var maxFree room.Size
+	if led.fresh {
+		maxFree = led.agent.maxShare().free
 	}
-	if o := in.offer; o != nil {
-		most = most.Max(o.size)
-		p.offers.usable.Put(o.place, o.left.Min(in.vacant(p.Agents.DriverScope)).Max(room.Size{}))
+	if o := led.offer; o != nil {
+		maxFree = maxFree.Max(o.size)
+		p.offers.unclaimed.Put(o.pos, o.remaining.Min(led.available(p.Agents.DriverScope)).Max(room.Size{}))
 	}
-	if most = most.Plus(in.gone).Excess(in.reserved); in.place >= 0 && most != p.roomy().Of(in.place) {
-		p.roomy().Put(in.place, most)
+	if maxFree = maxFree.Plus(led.releasing).Excess(led.assigned); led.pos >= 0 && maxFree != p.maxRoom().Of(led.pos) {
+		p.maxRoom().Put(led.pos, maxFree)
 	}
 }
 
-// roomy returns the index of the room on all agents. It may overstate that.
-func (p *planning) roomy() *index.Amounts {
-	if p.index == nil {
-		p.index = p.Agents.FreeRoom.most().Clone()
+// maxRoom returns the index with which searches skip the agents that are too full. For each agent, it has an upper
+// bound on the room that any scope can find there without reclaiming anything. The agent's ledger has the last word.
+func (p *planning) maxRoom() *index.Amounts {
+	if p.roomIndex == nil {
+		p.roomIndex = p.Agents.FreeRoom.forAnyScope().Clone()
 		for _, o := range p.offers.all {
-			if place := o.pool.place; place >= 0 {
-				p.index.Put(place, p.index.Of(place).Max(o.size))
+			if pos := o.ledger.pos; pos >= 0 {
+				p.roomIndex.Put(pos, p.roomIndex.Of(pos).Max(o.size))
 			}
 		}
 	}
-	return p.index
+	return p.roomIndex
 }

@@ -6,53 +6,59 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
-// limit is the room under the limit of a queue or a user, or outside the firm guarantees, during one plan.
+// This file keeps a plan within the limits of queues and users, and within the room outside the firm guarantees. These
+// count in fsm.Usage, because an account can also limit its drivers. Agents and Mesos quotas have a ledger instead.
+
+// limit accounts for the room under the limit of a queue or a user, or outside the firm guarantees, during one plan.
+// A job has room there if used + claimed + its need does not exceed quota.
 type limit struct {
 	account fsm.Account // zero for the room outside the firm guarantees
 	quota   *fsm.Quota
-	used    fsm.Usage // with the plan's launches
-	claimed fsm.Usage
-	claims  []part
-	lent    fsm.Usage // as in a pool
+	used    fsm.Usage    // by running work, grants, and the drivers that the plan launches without a claim
+	claimed fsm.Usage    // the sum of claims
+	claims  []usageClaim // in the order of precedence
+	lent    fsm.Usage    // the part of claimed that plain drivers may take; see Rules.LendsToPlainDrivers
 
-	jobs   int  // launched drivers that get their executors from the nodes
-	inTurn bool // a queued driver has claimed room here
+	numJobs        int  // launched drivers that get their executors from the nodes
+	hasQueuedClaim bool // a queued driver that exceeds this limit has claimed room here, so no other may
 
 	holdings []*holding // see holdingsUnder
 }
 
-// part is what a job claims in one place.
-type part struct {
+// usageClaim is what a job claims under one limit or quota.
+type usageClaim struct {
 	job   *job
 	usage fsm.Usage
 }
 
-// limitOf returns the limit of an account, or nil.
+// limitOf returns the limit of an account, or nil if it has none. Limits are created on demand.
 func (p *planning) limitOf(a fsm.Account) *limit {
-	l, found := p.accounts[a]
+	l, found := p.accountLimits[a]
 	if !found && a != (fsm.Account{}) {
 		if q := p.View.QuotaOf(a); q != nil {
 			l = &limit{account: a, quota: q, used: p.View.Usage(a).Plus(p.Uncommitted.finalUsage[a])}
 		}
-		p.accounts[a] = l
+		p.accountLimits[a] = l
 	}
 	return l
 }
 
-// limitsOf returns the limits of a job, the narrowest first.
+// limitsOf returns the limits that apply to an owner's jobs, the narrowest first: the user's, the queue's, and the room
+// outside the firm guarantees.
 func (p *planning) limitsOf(o owner) []*limit {
 	if !p.View.HasQuotas() {
 		return nil
 	}
-	all, found := p.owners[o]
+	all, found := p.ownerLimits[o]
 	if !found {
-		all = []*limit{p.limitOf(fsm.Account{User: o.user}), p.limitOf(fsm.Account{Queue: o.queue}), p.firm}
+		all = []*limit{p.limitOf(fsm.Account{User: o.user}), p.limitOf(fsm.Account{Queue: o.queue}), p.firmLimit}
 		all = slices.DeleteFunc(all, func(l *limit) bool { return l == nil })
-		p.owners[o] = all
+		p.ownerLimits[o] = all
 	}
 	return all
 }
 
+// isPaused reports whether an operator has paused a queue.
 func (p *planning) isPaused(queue string) bool {
 	l := p.limitOf(fsm.Account{Queue: queue})
 	return l != nil && l.quota.Paused
@@ -70,49 +76,53 @@ func usageOf(launches ...launch) (sum fsm.Usage) {
 	return sum
 }
 
-func minus(a, b fsm.Usage) fsm.Usage {
+// subtractUsage returns a - b.
+func subtractUsage(a, b fsm.Usage) fsm.Usage {
 	return a.Plus(fsm.Usage{Running: -b.Running, Cores: -b.Cores, TotalCores: -b.TotalCores, TotalMemMiB: -b.TotalMemMiB})
 }
 
-// under returns how much of what a job needs counts toward a limit.
-func (p *planning) under(l *limit, j *job, needs fsm.Usage) fsm.Usage {
-	if l == p.firm {
+// usageUnder returns how much of what a job needs counts toward a limit. For an account, that is all of it.
+func (p *planning) usageUnder(l *limit, j *job, needs fsm.Usage) fsm.Usage {
+	if l == p.firmLimit {
 		return p.outsideGuarantee(j, needs)
 	}
 	return needs
 }
 
+// isExceededBy returns the kind of limit that needs would exceed on top of what is used and claimed, or "" if there is
+// room.
 func (l *limit) isExceededBy(needs fsm.Usage) fsm.Limit {
 	return l.used.Plus(l.claimed).Exceeds(l.quota, needs)
 }
 
-// isTooSmall reports whether waiting for an account is of no use. A pause doesn't count.
+// isTooSmall reports whether needs would exceed an account's limit even if the account held nothing, so that waiting is
+// of no use. A pause doesn't count.
 func (l *limit) isTooSmall(needs fsm.Usage) bool {
 	needs.Running = 0
 	return l.account != fsm.Account{} && fsm.Usage{}.Exceeds(l.quota, needs) != ""
 }
 
-// lacksUnder returns the narrowest limit that has no room for what a job needs, or nil.
-func (p *planning) lacksUnder(j *job, needs fsm.Usage) *limit {
+// exceededLimit returns the narrowest limit that has no room for what a job needs, or nil.
+func (p *planning) exceededLimit(j *job, needs fsm.Usage) *limit {
 	for _, l := range p.limitsOf(j.owner) {
-		if l.isExceededBy(p.under(l, j, needs)) != "" {
+		if l.isExceededBy(p.usageUnder(l, j, needs)) != "" {
 			return l
 		}
 	}
 	return nil
 }
 
-// lacksToLaunch is lacksUnder for a queued driver, and also returns what it needs there. The only job of an account
-// cannot cause a deadlock there, so it needs no room for an executor.
-func (p *planning) lacksToLaunch(j *job) (*limit, fsm.Usage) {
+// exceededLimitForLaunch is exceededLimit for the launch of a queued driver, and also returns what the job needs under
+// that limit. The only job of an account cannot cause a deadlock there, so it needs no room for its executor.
+func (p *planning) exceededLimitForLaunch(j *job) (*limit, fsm.Usage) {
 	for _, l := range p.limitsOf(j.owner) {
-		needs := p.under(l, j, usageOf(j.start...))
-		if l != p.firm && l.jobs == 0 && len(l.claims) == 0 && !l.isTooSmall(needs) {
-			needs = usageOf(j.start[0])
+		needs := p.usageUnder(l, j, usageOf(j.required...))
+		if l != p.firmLimit && l.numJobs == 0 && len(l.claims) == 0 && !l.isTooSmall(needs) {
+			needs = usageOf(j.required[0])
 		}
 		used := l.used.Plus(l.claimed)
 		if j.isPlain() {
-			used = minus(used, l.lent)
+			used = subtractUsage(used, l.lent)
 		}
 		if used.Exceeds(l.quota, needs) != "" {
 			return l, needs
@@ -121,60 +131,67 @@ func (p *planning) lacksToLaunch(j *job) (*limit, fsm.Usage) {
 	return nil, fsm.Usage{}
 }
 
-// wouldFitUnder reports whether all limits of a job have room for it, once the work has ended that it waits for.
-func (p *planning) wouldFitUnder(j *job) bool {
+// wouldFitLimits reports whether all limits of a job would have room for its required launches, once the work has ended
+// that the job expects to end.
+func (p *planning) wouldFitLimits(j *job) bool {
 	return !slices.ContainsFunc(p.limitsOf(j.owner), func(l *limit) bool {
-		return !p.wouldHold(l, l.quota, j, p.under(l, j, usageOf(j.start...)))
+		return !p.wouldFitLimit(l, l.quota, j, p.usageUnder(l, j, usageOf(j.required...)))
 	})
 }
 
-// wouldHold is wouldFitUnder for one limit, with this quota.
-func (p *planning) wouldHold(l *limit, quota *fsm.Quota, j *job, needs fsm.Usage) bool {
-	s, used := search{planning: p, job: j, reach: mayEnd}, l.used.Plus(l.claimed)
+// wouldFitLimit is wouldFitLimits for one limit. It compares with quota instead of l.quota, so that a caller can pass a
+// guarantee.
+func (p *planning) wouldFitLimit(l *limit, quota *fsm.Quota, j *job, needs fsm.Usage) bool {
+	s, used := search{planning: p, job: j, level: reclaimRecent}, l.used.Plus(l.claimed)
 	if used.Exceeds(quota, needs) == "" {
 		return true
 	}
 	for _, h := range p.holdingsUnder(l) {
-		if s.waitsFor(h) {
-			used = minus(used, usageOf(launch{Need: Need{Size: h.Size}, driver: h.kind == aDriver}))
+		if s.expectsEnd(h) {
+			used = subtractUsage(used, usageOf(launch{Need: Need{Size: h.Size}, driver: h.kind == kindDriver}))
 		}
 	}
 	return used.Exceeds(quota, needs) == ""
 }
 
+// holdingsUnder returns the holdings that count toward a limit. It first sorts those that are new since its last call
+// into their limits. Outside the firm guarantees, only the non-preemptible work of other queues counts.
 func (p *planning) holdingsUnder(l *limit) []*holding {
 	p.readHoldings()
-	for _, h := range p.holdings[p.sorted:] {
+	for _, h := range p.holdings[p.numUnderLimits:] {
 		for _, under := range p.limitsOf(h.owner) {
-			if under != p.firm || h.fixed && !p.guarantees[h.queue].firm {
+			if under != p.firmLimit || (h.nonPreemptible && !p.guarantees[h.queue].firm) {
 				under.holdings = append(under.holdings, h)
 			}
 		}
 	}
-	p.sorted = len(p.holdings)
+	p.numUnderLimits = len(p.holdings)
 	return l.holdings
 }
 
-// claimUnder keeps room for a job under its limits, up to the last one, or under all if that is nil.
+// claimUnder claims needs for a job under its limits, from the narrowest up to and including last, or under all if last
+// is nil. Every claim passes through here, which is what makes its job a claimant of the plan.
 func (p *planning) claimUnder(j *job, needs fsm.Usage, last *limit) {
 	limits := p.limitsOf(j.owner)
 	if last != nil {
 		limits = limits[:slices.Index(limits, last)+1]
 	}
-	for _, l := range slices.Backward(limits) { // what counts outside a firm guarantee depends on the queue's claims so far
-		usage := p.under(l, j, needs)
-		l.claimed, l.claims = l.claimed.Plus(usage), append(l.claims, part{j, usage})
+	// Widest first, because what counts outside a firm guarantee depends on the queue's claims before this one.
+	for _, l := range slices.Backward(limits) {
+		usage := p.usageUnder(l, j, needs)
+		l.claimed, l.claims = l.claimed.Plus(usage), append(l.claims, usageClaim{j, usage})
 	}
 	j.Usage, j.limits = j.Usage.Plus(needs), limits
-	p.changes++
+	p.version++
 	if !j.hasClaim {
 		j.hasClaim, p.claimants = true, append(p.claimants, j)
 	}
 }
 
-// isWithinLimits reports whether the accounts of a job still have the room that it has claimed.
+// isWithinLimits reports whether the accounts of a job still have the room that it has claimed. A tentative grant may
+// have taken it.
 func (j *job) isWithinLimits() bool {
 	return !slices.ContainsFunc(j.limits, func(l *limit) bool {
-		return l.account != fsm.Account{} && minus(l.used.Plus(l.claimed), j.Usage).Exceeds(l.quota, j.Usage) != ""
+		return l.account != fsm.Account{} && subtractUsage(l.used.Plus(l.claimed), j.Usage).Exceeds(l.quota, j.Usage) != ""
 	})
 }

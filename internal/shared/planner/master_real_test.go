@@ -91,7 +91,7 @@ func (c *comparison) counted() float64 {
 	p := newPlanning(s)
 	var sum room.Size
 	for i := range s.Agents.Inventory().Schedulable.All() {
-		sum = sum.Plus(p.agentAt(i).free(OfferScope{}))
+		sum = sum.Plus(p.ledgerAt(i).free(OfferScope{}))
 	}
 	for _, in := range p.quotasOf("") {
 		sum = sum.Min(in.free(OfferScope{}))

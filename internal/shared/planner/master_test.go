@@ -24,7 +24,7 @@ func TestAStrandedReservationDoesNotTakeAwayOneThatMesosOffers(t *testing.T) {
 			Roles:  []operator.Role{{Name: "batch", Limit: map[string]float64{"cpus": limit}}},
 			Agents: []operator.Agent{listedWithCores("old", operator.Drained, "batch", 8), listedWithCores("new", operator.Active, "batch", 8)},
 		})
-		if got := m.quotas[0].limit.Minus(m.quotas[0].others).Cores(); got != want {
+		if got := m.quotas[0].limit.Minus(m.quotas[0].foreign).Cores(); got != want {
 			t.Errorf("a limit of %v leaves %v cores, want %v", limit, got, want)
 		}
 	}

@@ -11,40 +11,46 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 )
 
-// Accept is all offers of one agent, which Mesos allows in one ACCEPT, and the drivers to launch on them.
+// This file handles the offers of a round. Mesos lets one ACCEPT use several offers of the same agent, so they are
+// merged into one offer per agent. The plan places drivers on those, and finally declines the rest, except for an offer
+// hold.
+
+// Accept is one ACCEPT call: all offers of one agent, and the drivers to launch on them.
 type Accept struct {
 	AgentID, Host  string
 	OfferIDs       []string
-	Resources      []mesos.Resource
+	Resources      []mesos.Resource // of all those offers
 	Drivers        []*fsm.Driver
 	ExecutorAgents []string // for each driver, the agent with room for its first executor, or ""
 }
 
-// offer is an Accept in the making.
+// offer is the merged offers of one agent during a plan. It becomes an Accept if any driver is launched on it.
 type offer struct {
 	Accept
-	attributes []mesos.Attribute
-	window     *mesos.Unavailability
+	attributes  []mesos.Attribute
+	maintenance *mesos.Unavailability
 
-	place      int // in offers.all
-	pool       *pool
-	size, left room.Size
-	ports      []uint64 // of its drivers
+	pos             int       // in offerSet.all
+	ledger          *ledger   // of its agent
+	size, remaining room.Size // before and after the drivers of the plan
+	ports           []uint64  // taken by those drivers
 }
 
-// holds reports whether a driver can be launched on an offer, beside those of the plan. o may be nil.
-func (o *offer) holds(n *Need) bool {
-	return o != nil && o.left.Contains(n.Size) && !overlap(n.Ports, o.ports) && n.isMet(o.pool.agent, o.Resources)
+// fits reports whether a driver can be launched on the offer, beside those that the plan launches there already. It
+// ignores claims. o may be nil.
+func (o *offer) fits(n *Need) bool {
+	return o != nil && o.remaining.Contains(n.Size) && !portsOverlap(n.Ports, o.ports) && n.isMet(o.ledger.agent, o.Resources)
 }
 
-func overlap(a, b []uint64) bool {
+// portsOverlap reports whether a and b have a port in common.
+func portsOverlap(a, b []uint64) bool {
 	return slices.ContainsFunc(a, func(port uint64) bool { return slices.Contains(b, port) })
 }
 
-// merge combines the offers of each agent, in the order of their first.
-func merge(offers []mesos.Offer) []*offer {
+// mergeOffers combines the offers of each agent, and returns them in the order of each agent's first offer.
+func mergeOffers(offers []mesos.Offer) []*offer {
 	all, byID := make([]*offer, 0, len(offers)), make(map[string]*offer, len(offers))
-	storage, ids := make([]offer, len(offers)), make([]string, len(offers)) // saves two allocations for each
+	storage, ids := make([]offer, len(offers)), make([]string, len(offers)) // saves two allocations for each offer
 	for i := range offers {
 		o := &offers[i]
 		if m := byID[o.AgentID.Value]; m != nil {
@@ -54,51 +60,53 @@ func merge(offers []mesos.Offer) []*offer {
 		ids[i] = o.ID.Value
 		m := &storage[i]
 		m.Accept = Accept{AgentID: o.AgentID.Value, Host: o.Hostname, OfferIDs: ids[i : i+1 : i+1], Resources: slices.Clip(o.Resources)}
-		m.attributes, m.window = o.Attributes, o.Unavailability
-		m.place = len(all)
+		m.attributes, m.maintenance = o.Attributes, o.Unavailability
+		m.pos = len(all)
 		all, byID[m.AgentID] = append(all, m), m
 	}
 	return all
 }
 
-// offers are those that the dispatcher holds.
-type offers struct {
+// offerSet has the offers of a round, with indexes by position in all.
+type offerSet struct {
 	all        []*offer
 	attributes *index.Attributes
-	left       *index.Amounts // what the drivers of the plan leave
-	usable     *index.Amounts // what its claims leave of that
+	remaining  *index.Amounts // what the drivers of the plan leave of each offer
+	unclaimed  *index.Amounts // what its claims leave of that
 }
 
-// readOffers connects the offers with their agents.
+// readOffers merges and indexes the offers of the round, and links each with the ledger of its agent. An offer is proof
+// of free room, so that ledger is fresh.
 func (p *planning) readOffers() {
-	all := merge(p.Offers)
+	all := mergeOffers(p.Offers)
 	for _, o := range all {
 		o.size = room.OfResources(o.Resources)
-		o.left, o.pool = o.size, p.agentByID(o.AgentID)
-		if o.pool == nil { // it has been lost since, or there are too many
-			o.pool = &pool{agent: &Agent{ID: o.AgentID, Host: o.Host}, place: -1}
+		o.remaining, o.ledger = o.size, p.ledgerOf(o.AgentID)
+		if o.ledger == nil { // the agent has been lost since, or is beyond maxAgents
+			o.ledger = &ledger{agent: &Agent{ID: o.AgentID, Host: o.Host}, pos: -1}
 		}
-		o.pool.offer, o.pool.fresh = o, true
+		o.ledger.offer, o.ledger.fresh = o, true
 	}
 	p.offers.all = all
 	p.offers.attributes = index.NewAttributes(len(all), func(i int) []mesos.Attribute { return all[i].attributes })
-	p.offers.left = index.NewAmounts(len(all), func(i int) room.Size { return all[i].size })
-	p.offers.usable = p.offers.left.Clone()
+	p.offers.remaining = index.NewAmounts(len(all), func(i int) room.Size { return all[i].size })
+	p.offers.unclaimed = p.offers.remaining.Clone()
 }
 
-// isOffered reports whether an offer has room for a driver, claimed or not.
+// isOffered reports whether any offer has room for a driver, whether or not that room is claimed.
 func (p *planning) isOffered(n *Need) bool {
 	among := p.offers.attributes.Matching(n.Constraints)
-	for i := p.offers.left.Next(among, 0, n.Size); i >= 0; i = p.offers.left.Next(among, i+1, n.Size) {
-		if n.suits(p.offers.all[i].pool) {
+	for i := p.offers.remaining.Next(among, 0, n.Size); i >= 0; i = p.offers.remaining.Next(among, i+1, n.Size) {
+		if n.isFeasibleOn(p.offers.all[i].ledger) {
 			return true
 		}
 	}
 	return false
 }
 
-// answerOffers sorts the offers into accepts and declines.
-func (p *planning) answerOffers() {
+// decideOffers sorts the offers into accepts and declines. An unused offer is kept if it is held, or if the plan has
+// stopped at MaxLaunches.
+func (p *planning) decideOffers() {
 	held := p.holdOffers()
 	for _, o := range p.offers.all {
 		switch {
@@ -110,63 +118,66 @@ func (p *planning) answerOffers() {
 	}
 }
 
-// Hold is the agent whose offers the dispatcher keeps while a driver's claim there is not met. Other frameworks know
-// nothing of claims, and would otherwise take whatever becomes free. It ends after HoldFor at the latest, and the other
-// frameworks then get the offers for as long.
+// Hold is an offer hold: the dispatcher keeps the offers of one agent while a driver's claim there is not met. Other
+// frameworks know nothing of claims, and would otherwise take whatever becomes free. A hold lasts for Rules.HoldFor at
+// most, and the other frameworks then get the offers for as long before the next one begins.
 type Hold struct {
 	DriverID string
-	AgentID  string
-	Until    time.Time
+	AgentID  string    // empty if no offers are kept at the moment
+	Until    time.Time // in log time
 }
 
-// holdOffers returns the offers that are kept, or nil.
+// holdOffers decides the plan's offer hold, which is for the driver of agentClaimant. It returns the offer to keep, or
+// nil.
 func (p *planning) holdOffers() *offer {
-	j := p.onAgents
-	if j == nil || len(j.spots[0].pools) > 1 { // offers count toward a quota
+	j := p.agentClaimant
+	if j == nil || len(j.placements[0].ledgers) > 1 { // under a Mesos quota, held offers would count toward it
 		return nil
 	}
 	p.out.Hold = p.Hold
-	if !p.Now.Before(p.Hold.Until) && p.Now.Before(p.Hold.Until.Add(p.HoldFor)) {
+	if !p.Now.Before(p.Hold.Until) && p.Now.Before(p.Hold.Until.Add(p.HoldFor)) { // the pause after a hold
 		return nil
 	}
-	in, own := j.spots[0].agent, room.Size{}
-	for i := range j.spots {
-		if j.spots[i].agent == in {
-			own = own.Plus(j.spots[i].Size)
+	led, claimed := j.placements[0].agent, room.Size{}
+	for i := range j.placements {
+		if j.placements[i].agent == led {
+			claimed = claimed.Plus(j.placements[i].Size)
 		}
 	}
-	if in.offer == nil || in.reserved != own || in.offer.size.Contains(j.spots[0].Size) { // an earlier job needs them, or they suffice
+	// Keep no offers that an earlier job needs too, or that are large enough for the driver already.
+	if led.offer == nil || led.assigned != claimed || led.offer.size.Contains(j.placements[0].Size) {
 		p.out.Hold.AgentID = ""
 		return nil
 	}
-	p.out.Hold.DriverID, p.out.Hold.AgentID = j.Driver, in.agent.ID
+	p.out.Hold.DriverID, p.out.Hold.AgentID = j.Driver, led.agent.ID
 	if !p.Now.Before(p.Hold.Until) {
 		p.out.Hold.Until = p.Now.Add(p.HoldFor)
 	}
-	p.wakeAt(p.out.Hold.Until.UnixMilli() + 1)
-	p.out.HeldRoom = in.offer.size
-	return in.offer
+	p.replanAt(p.out.Hold.Until.UnixMilli() + 1)
+	p.out.HeldRoom = led.offer.size
+	return led.offer
 }
 
-// holdInTurn finds an agent to hold for a driver, whatever runs there; see Round.RotateHolds.
-func (p *planning) holdInTurn(j *job) *option {
-	own, lasts := j.Driver == p.Hold.DriverID, p.Now.Before(p.Hold.Until)
-	next := p.Hold.Until.Add(p.HoldFor)
-	if own {
-		p.out.Hold, next = p.Hold, next.Add(p.HoldFor) // other drivers go first
+// rotateHold finds an agent to hold for a driver, whatever runs there, or returns nil; see Round.RotateHolds. A driver
+// keeps its agent while its hold lasts. After the pause that follows, the next hold goes to another agent if possible.
+func (p *planning) rotateHold(j *job) *option {
+	isHolder, holdActive := j.Driver == p.Hold.DriverID, p.Now.Before(p.Hold.Until)
+	nextHoldAt := p.Hold.Until.Add(p.HoldFor)
+	if isHolder {
+		p.out.Hold, nextHoldAt = p.Hold, nextHoldAt.Add(p.HoldFor) // other drivers go first
 	}
-	s := search{planning: p, job: j, reach: everything}
+	s := search{planning: p, job: j, level: reclaimAll}
 	switch {
-	case own && lasts:
-		j.previous = []Room{{Agent: p.Hold.AgentID, Driver: true}}
-	case p.Now.Before(next):
+	case isHolder && holdActive:
+		j.prevRooms = []Room{{Agent: p.Hold.AgentID, Driver: true}}
+	case p.Now.Before(nextHoldAt):
 		return nil
 	default:
-		j.previous, s.avoid = nil, p.Hold.AgentID
-		if o := s.best(j.start[:1]); o != nil {
+		j.prevRooms, s.avoidAgent = nil, p.Hold.AgentID
+		if o := s.find(j.required[:1]); o != nil {
 			return o
 		}
-		s.avoid = ""
+		s.avoidAgent = ""
 	}
-	return s.best(j.start[:1])
+	return s.find(j.required[:1])
 }

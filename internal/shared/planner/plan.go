@@ -12,55 +12,59 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 )
 
-// Stage is the first criterion by which jobs are ordered.
+// Stage is a job's class of precedence. Jobs of an earlier stage get room before all jobs of a later one.
 type Stage int
 
 // The stages, in the order in which they get room.
 const (
-	StageGuaranteed Stage = iota // its queue is below its guarantee
-	StageRunning                 // it runs, but has no executor or task
-	StageQueued                  // its driver has not been launched
+	StageGuaranteed Stage = iota // the job is within its queue's guarantee
+	StageRunning                 // the job runs, but has no executor or task
+	StageQueued                  // the job's driver has not been launched
 )
 
+// String returns the stage's name.
 func (s Stage) String() string { return [...]string{"guaranteed", "running", "queued"}[s] }
 
-// Claim is the room that is kept for a job, and what the next plan needs to know about its wait.
+// Claim is the room that a plan keeps for a waiting job, whether that room is free yet or not. It also carries what
+// the next plan needs to know about the job's wait. A Claim must not be modified once Make has returned.
 type Claim struct {
-	Driver, App string // the first is empty in client mode, and the second until the driver asks for executors
+	Driver, App string // IDs; Driver is empty in client mode, and App until the driver asks for executors
 	Queue       string
 	Stage       Stage
-	Rooms       []Room    // whether they are free yet or not; that of a queued driver comes first
-	Usage       fsm.Usage // under its limits
+	Rooms       []Room    // one for each launch; that of a queued driver comes first
+	Usage       fsm.Usage // what it claims under its limits
 	Satisfied   bool      // the room for its next launch is free
 	Launched    bool      // the plan launches its driver
-	// LimitedBy is the account under whose limit it lacks room, if it does.
+	// LimitedBy is the account under whose limit the job lacks room, or zero.
 	LimitedBy fsm.Account
 
-	rank  int  // in Plan.Claims
-	apart bool // its first executor has room outside every guarantee
+	rank      int  // its index in Plan.Claims
+	dedicated bool // its first executor has dedicated room; see planning.dedicatedRoom
 
-	promise promise
+	nomination nomination
 
-	SinceMs  int64  // when it began to wait
-	freeMs   int64  // since when it has left free room unused; 0: it has not
-	launches uint64 // how many executors it has launched
+	SinceMs     int64  // when the job began to wait, in log time
+	freeSinceMs int64  // since when it has left its free room unused, or 0; see hasForfeitedClaim
+	numLaunched uint64 // the application's NextNumber, which tells whether it has launched anything since
 
-	// Only for guarantees; see fsm.Claim.
-	problem string
-	others  []*fsmpb.Room
-	lostMs  int64
+	// These are committed with the claim of a guarantee; see fsm.Claim.
+	problem string        // why nothing is preempted for the job; one of the problem constants, or empty
+	foreign []*fsmpb.Room // what other frameworks held where executors were preempted for it
+	lostMs  int64         // when another framework took the freed room, or 0
 }
 
-// Room is the room for one launch.
+// Room is the part of a claim that is for one launch.
 type Room struct {
 	room.Size
-	Agent, Role string // the agent is empty if it is unknown
-	Driver      bool
+	Agent, Role string // Agent is empty if it is unknown, and Role for the drivers' role
+	Driver      bool   // the launch is that of the driver
 }
 
-// Name returns the job as users know it.
+// Name returns the ID by which users know the job: that of its driver or, in client mode, of its application.
 func (c *Claim) Name() string { return cmp.Or(c.Driver, c.App) }
 
+// key returns the job's key in Plan.Jobs. A driver may have several applications, so the application's ID takes
+// precedence.
 func (c *Claim) key() string { return cmp.Or(c.App, c.Driver) }
 
 // String names the job, and says why it goes first.
@@ -74,108 +78,116 @@ func (c *Claim) String() string {
 	return c.Name() + ", which has waited longer"
 }
 
-// Plan says who gets room. Its methods are safe for concurrent use.
+// Plan is the result of Make: what to launch, claim and preempt. Its methods are safe for concurrent use, except as
+// stated for Charge.
 type Plan struct {
 	DriverDecisions
 	// Claims are in the order of precedence.
 	Claims []*Claim
-	// Jobs has the claims, and the waiting jobs without any of which the next plan needs to know.
+	// Jobs has the claims by application or, if there is none yet, by driver. It also has the waiting jobs that claim
+	// nothing, but whose timers the next plan needs. Pass it on as Snapshot.PreviousJobs.
 	Jobs map[string]*Claim
-	// Enforce changes the committed claims of guarantees, and preempts executors. It is nil if nothing changes.
+	// Enforce is the command that changes the committed claims of guarantees, and preempts executors. It is nil if
+	// nothing changes.
 	Enforce *fsmpb.EnforceGuarantees
 	// TimeDependent means that the plan goes out of date as time passes.
 	TimeDependent bool
 	// WantsAgents means that the master's list of agents would make the next plan better.
 	WantsAgents bool
-	// WantsOffers means that the dispatcher should take offers even if no driver waits, to see whether Mesos offers an agent at all.
+	// WantsOffers means that the dispatcher should take offers even if no driver waits, to see whether Mesos offers an
+	// agent at all.
 	WantsOffers bool
 
-	mu       sync.Mutex // guards planning, which WaitOf changes for a moment
-	planning *planning
-	claimed  func() *claimed
+	mu         sync.Mutex // guards the claims in planning, which WaitOf takes back for a moment
+	planning   *planning
+	claimIndex func() *claimIndex // built on first use
 }
 
-// DriverDecisions is what the dispatcher should do with its offers, in this order: reject, commit the launches, accept, decline.
+// DriverDecisions is what the dispatcher should do with its offers, in this order: reject, commit the launches, accept,
+// decline. Only a plan with a Round launches drivers.
 type DriverDecisions struct {
 	Accepts  []Accept
-	Declines []string // ids of unused offers
+	Declines []string // IDs of unused offers
 	Rejects  []Reject
 	Hold     Hold      // the offers of its agent are not declined
-	HeldRoom room.Size // of those offers
-	// Unclaimed has the accepted drivers that count toward a limit, and for which no claim stands in until they are in the state.
+	HeldRoom room.Size // the size of those offers
+	// Unclaimed has the accepted drivers that count toward a limit, and for which no claim stands in until they are in
+	// the state. Pass them to UncommittedIn.
 	Unclaimed []*fsm.Driver
 
-	ReplanAt     time.Time // when to plan again; zero: only after a change
-	More         bool      // the plan ended at MaxLaunches
+	ReplanAt     time.Time // when to plan again, in log time; zero if only after a change
+	More         bool      // the plan has stopped at MaxLaunches, so unused offers are kept for the next round
 	NumUnplaced  int       // due drivers that did not fit
 	NumBlocked   int       // those of them that wait for room for executors, for a claim or for a Mesos quota
 	NumOverLimit int       // due drivers that a limit holds back
 	MinNeed      MinNeed
 }
 
-// Reject ends a driver that can never be launched.
+// Reject tells the dispatcher to end a driver that can never be launched.
 type Reject struct {
 	DriverID string
 	Reason   string
 }
 
-// planning is a plan in the making.
+// planning is the working state of one call to Make. The Plan keeps it, in order to compute allowances and waits.
 type planning struct {
 	*Snapshot
 	out      *Plan
-	nowMs    int64
-	cached   bool // the snapshot has a cache
-	launches bool // the snapshot has a round
+	nowMs    int64 // Now in Unix milliseconds
+	hasCache bool  // the caller has passed a Cache; otherwise, Cache is an empty one
+	isRound  bool  // the caller has passed a Round; otherwise, Round is an empty one
 
-	// Where room can be short.
-	agents   []*pool // by position; nil until one is needed
-	index    *index.Amounts
-	offers   offers
-	quotas   []*pool
-	accounts map[fsm.Account]*limit
-	owners   map[owner][]*limit
-	firm     *limit // nil if no guarantee is firm
+	// The places in which room can be short.
+	ledgers       []*ledger      // of the agents, by position; each is nil until ledgerAt creates it
+	roomIndex     *index.Amounts // see maxRoom
+	offers        offerSet
+	quotas        []*ledger              // of the Mesos quotas
+	accountLimits map[fsm.Account]*limit // see limitOf
+	ownerLimits   map[owner][]*limit     // see limitsOf
+	firmLimit     *limit                 // the room outside the firm guarantees; nil if no guarantee is firm
 
-	// Who holds what; see readHoldings.
-	holdings  []*holding
-	borrowers []*borrower
-	byQueue   map[string]room.Size
-	anyTasks  bool   // of fine-grained sessions
-	unlisted  []*job // their spots are not among the holdings yet
-	sorted    int    // how many holdings are listed under their limits
+	// Who holds what. These are empty until readHoldings is called.
+	holdings       []*holding
+	borrowers      []*borrower
+	heldByQueue    map[string]room.Size // see tally
+	anyTasks       bool                 // some holding is a fine-grained task
+	newlyPlaced    []*job               // jobs whose placements readHoldings has yet to add to the holdings
+	numUnderLimits int                  // how many holdings holdingsUnder has sorted into the limits
 
-	// What bounds the searches.
-	prospects prospects
-	tooSmall  map[exhausted]index.Set
+	// What earlier searches have learned, to make later ones cheaper.
+	scan       scanState
+	infeasible map[infeasibleKey]index.Set // the agents that are too small even after reclaiming
 
-	guarantees map[string]guarantee
-	claimants  []*job               // in the order of Plan.Claims
-	lacking    map[string]*job      // running jobs without an executor, by name
-	sessions   map[string]*job      // the jobs that have a tentative grant
-	planned    map[string]bool      // queued drivers that a guarantee has taken care of
-	first      map[string]room.Size // under a firm guarantee, the most that each job's first executor may take
-	onAgents   *job                 // the queued driver whose turn it is there
-	jobs       int                  // launched drivers that get their executors from the nodes
-	oversized  bool                 // one of them waits for an executor that fits no known agent
-	launched   int
-	changes    int // launches and claims
-	wakeMs     int64
-	retries    []*fsm.Driver // due, and not placed yet
+	// The jobs, and what has been decided for them so far.
+	guarantees       map[string]guarantee // by queue
+	claimants        []*job               // in the order of Plan.Claims
+	executorless     map[string]*job      // running jobs without an executor, by Claim.Name
+	tentativeJobs    map[string]*job      // the jobs that have a tentative grant, by application
+	plannedDrivers   map[string]bool      // queued drivers that planGuarantees has dealt with, and planQueue skips
+	firstExecutorMax map[string]room.Size // under a firm guarantee, the most that each job's first executor may take
+	agentClaimant    *job                 // the one job of StageQueued that may claim room on agents
+	numJobs          int                  // launched drivers that get their executors from the nodes
+	hasOversized     bool                 // a launched driver waits for an executor that fits no known agent
+	numLaunched      int                  // drivers that this plan launches
+	version          int                  // grows with each launch and claim; see driverClass
+	replanMs         int64                // the earliest time passed to replanAt, or 0
+	retries          []*fsm.Driver        // retrying drivers that are due and not visited yet, in launch order
 }
 
-// Make plans for all work. docs/sharing.md states the rule.
+// Make plans for all work in one pass over the jobs. docs/sharing.md states the rule.
 //
-// Invariant: what a job launches or claims is gone for all later jobs. So the order of these calls is the order of precedence.
+// Invariant: what a job launches or claims is gone for all later jobs. So the order of the calls below is the order of
+// precedence.
 func Make(s Snapshot) *Plan {
 	p := newPlanning(&s)
 	running := p.runningJobs()
 	p.planGuarantees(running)
-	p.prospects = prospects{}
+	p.scan = scanState{} // each stage has its own searchBudget
 	p.planFirstExecutors(running)
-	p.prospects = prospects{}
-	p.chargeTentative(1)
+	p.scan = scanState{}
+	p.chargeTentative(1) // queued drivers must not count on that room
 	p.planQueue()
-	p.answerOffers()
+	p.decideOffers()
 	out := p.out
 	for i, j := range p.claimants {
 		j.rank = i
@@ -183,50 +195,55 @@ func Make(s Snapshot) *Plan {
 		out.WantsAgents = out.WantsAgents || !j.Satisfied
 	}
 	out.TimeDependent = out.TimeDependent || len(out.Jobs) > 0
-	if p.wakeMs > 0 && (out.NumUnplaced+out.NumOverLimit > 0 || p.View.Counts().Waiting+p.View.Counts().Retrying > p.launched) {
-		out.ReplanAt = time.UnixMilli(p.wakeMs)
+	driversWait := out.NumUnplaced+out.NumOverLimit > 0 || p.View.Counts().Waiting+p.View.Counts().Retrying > p.numLaunched
+	if p.replanMs > 0 && driversWait {
+		out.ReplanAt = time.UnixMilli(p.replanMs)
 	}
-	out.claimed = sync.OnceValue(func() *claimed {
+	out.claimIndex = sync.OnceValue(func() *claimIndex {
 		out.mu.Lock()
 		defer out.mu.Unlock()
-		return p.listClaims()
+		return p.indexClaims()
 	})
 	return out
 }
 
+// newPlanning reads the offers, grants, quotas and firm guarantees of a snapshot. It fills in s.Cache and s.Round if
+// they are nil.
 func newPlanning(s *Snapshot) *planning {
 	p := &planning{
-		Snapshot: s, nowMs: s.Now.UnixMilli(), agents: make([]*pool, len(s.Agents.All)),
-		accounts: make(map[fsm.Account]*limit), owners: make(map[owner][]*limit), tooSmall: make(map[exhausted]index.Set),
-		guarantees: guaranteesIn(s.View), lacking: make(map[string]*job), planned: make(map[string]bool),
-		sessions: make(map[string]*job),
+		Snapshot: s, nowMs: s.Now.UnixMilli(), ledgers: make([]*ledger, len(s.Agents.All)),
+		accountLimits: make(map[fsm.Account]*limit), ownerLimits: make(map[owner][]*limit), infeasible: make(map[infeasibleKey]index.Set),
+		guarantees: guaranteesIn(s.View), executorless: make(map[string]*job), plannedDrivers: make(map[string]bool),
+		tentativeJobs: make(map[string]*job),
 	}
-	if p.cached = s.Cache != nil; !p.cached {
+	if p.hasCache = s.Cache != nil; !p.hasCache {
 		s.Cache = new(Cache)
 	}
 	p.out = &Plan{DriverDecisions: DriverDecisions{MinNeed: noDriver}, Jobs: make(map[string]*Claim), planning: p}
-	if p.launches = s.Round != nil; !p.launches {
+	if p.isRound = s.Round != nil; !p.isRound {
 		s.Round = new(Round)
 	}
 	p.readOffers()
 	p.readGrants()
 	if s.Master.HasQuotas() {
 		for i := range s.Master.quotas {
-			p.quotas = append(p.quotas, &pool{quota: &s.Master.quotas[i], fresh: true})
+			p.quotas = append(p.quotas, &ledger{quota: &s.Master.quotas[i], fresh: true})
 		}
-		p.readHoldings()
+		p.readHoldings() // the free room under a quota is derived from them
 	}
 	p.readFirmRoom()
 	return p
 }
 
-// Index returns the index of the state for which the plan was made.
+// Index returns the log index of the state for which the plan was made.
 func (p *Plan) Index() uint64 { return p.planning.View.Index() }
 
+// since returns how long ago a log time in Unix milliseconds was.
 func (p *planning) since(ms int64) time.Duration { return time.Duration(p.nowMs-ms) * time.Millisecond }
 
-func (p *planning) wakeAt(ms int64) {
-	if p.wakeMs == 0 || ms < p.wakeMs {
-		p.wakeMs = ms
+// replanAt asks for another round no later than at this log time.
+func (p *planning) replanAt(ms int64) {
+	if p.replanMs == 0 || ms < p.replanMs {
+		p.replanMs = ms
 	}
 }

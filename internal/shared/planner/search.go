@@ -11,260 +11,299 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 )
 
-// maxCandidates is how many agents on which room can be made are compared for each launch.
+// This file has the planner's one search, which finds agents for one launch, or for a driver and its first executor
+// together. Callers differ mainly in the reclaimLevel, which says whose room the search may count on.
+//
+// For each launch, bestAgent tries the agents of the job's previous claim, then the first agent with enough available
+// room, and last the agents on which work would have to end. makeRoom (victims.go) chooses that work. The result is an
+// option, which the caller may turn into a claim or a launch.
+//
+// A search tries its choices out on the plan's own ledgers, not on a copy. It relies on two invariants:
+//
+//  1. find leaves the ledgers and the holdings as it found them, whether or not it succeeds. Each assign and reclaim
+//     is undone before it returns. A result takes effect only if the caller passes it to apply.
+//  2. The indexes (maxRoom, infeasible, roomBound) serve only to skip agents. An agent that they let through is
+//     checked against its ledger, so an index that overstates the room costs time, but gives nothing away twice.
+
+// maxCandidates is how many feasible agents are compared for a launch for which work has to end. It bounds the cost of
+// a search on a large cluster.
 const maxCandidates = 64
 
-// reach says which room a search may count on. Each includes the free room.
-type reach int
+// reclaimLevel says which room a search may count on besides the free room. Every level after reclaimTerminating
+// includes that one. search.canReclaim has the exact rules.
+type reclaimLevel int
 
 const (
-	free        reach = iota
-	leaving           // that of work that has been told to end
-	tasks             // and of borrowers' fine-grained tasks, which usually end soon
-	preemptible       // or of borrowed executors
-	protected         // and of executors within a guarantee that is not firm
-	mayEnd            // that of all work that the job waits for; see patience
-	everything
+	reclaimNone        reclaimLevel = iota // only free room
+	reclaimTerminating                     // work that has been told to end
+	reclaimTasks                           // fine-grained tasks on borrowed room, which usually end soon
+	reclaimBorrowed                        // executors on borrowed room, by preemption
+	reclaimGuaranteed                      // those, and executors within a guarantee that is not firm, by preemption
+	reclaimRecent                          // work that is recent enough to be expected to end; see maxRecentAge
+	reclaimAll                             // all our work; see Round.RotateHolds
 )
 
-func (r reach) preempts() bool { return r == preemptible || r == protected }
+// preempts reports whether the holdings that are reclaimed at this level are victims of preemption. At the other
+// levels, the job waits for them to end.
+func (r reclaimLevel) preempts() bool { return r == reclaimBorrowed || r == reclaimGuaranteed }
 
-// patience returns the age up to which a job that has waited this long expects other work to end.
+// maxRecentAge returns the age up to which a job that has waited this long expects other work to end. With a holdFor of
+// 10 minutes, it is 4 minutes after a wait of 4, 10 after a wait of 15, and 30 after a wait of 60.
 //
-// Work that was running when the job began to wait is always older. Later work that never ends becomes older in
-// time, and then stays so. But patience grows without bound, so it outlasts any stream of jobs that do end.
-func patience(waited, holdFor time.Duration) time.Duration {
+// Work that was running when the job began to wait is always older. Later work that never ends becomes older in time,
+// and then stays so. But the result grows without bound, so the job outlasts any stream of jobs that do end.
+func maxRecentAge(waited, holdFor time.Duration) time.Duration {
 	return min(waited, max(holdFor, waited/2))
 }
 
-// search looks for room for a job.
-//
-// Invariant: a search undoes whatever it reserves or takes, so one that fails leaves no trace. Only adopt and launch keep an option.
+// search holds the parameters of a search for room. Its entry point is find.
 type search struct {
 	*planning
-	job   *job
-	reach reach
+	job   *job // may be nil if only fits or fitsAll is called
+	level reclaimLevel
 
-	launching bool   // the driver must fit an offer
-	stale     bool   // free room counts however long ago it was seen
-	lax       bool   // ports and custom resources don't count
-	avoid     string // an agent
+	needsOffer bool   // the driver is to be launched now, so it must fit an offer that the dispatcher holds
+	ignoreTTL  bool   // free room counts however long ago it was seen
+	relaxed    bool   // ports and Need.Predicate don't count
+	avoidAgent string // the ID of an agent that must not be used
 }
 
-// option is a way to make room for some launches.
+// option is the result of a search: where its launches go, and which work must end before they fit.
 type option struct {
-	spots []spot
-	taken []*holding
+	placements []placement // in the order of the launches
+	reclaimed  []*holding
 }
 
-// spot is the place of a launch.
-type spot struct {
+// placement is a launch together with the place in which it has room.
+type placement struct {
 	launch
-	agent *pool   // nil if the launch is unseen
-	pools []*pool // its agent, and then its quotas
+	agent   *ledger   // nil if launch.agentsUnknown, or if the launch has room only under limits
+	ledgers []*ledger // that of its agent, if any, and then those of its quotas
 }
 
-// spotOn places a launch on an agent without a search.
-func (p *planning) spotOn(agent string, l *launch) spot {
-	in := p.agentByID(agent)
-	if in == nil { // it is full of other frameworks' work, or has not been heard of
-		in = &pool{agent: &Agent{ID: agent}, place: -1}
+// placeOn returns the placement of a launch on a given agent. It does not check that there is room.
+func (p *planning) placeOn(agent string, l *launch) placement {
+	led := p.ledgerOf(agent)
+	if led == nil { // the agent is full of other frameworks' work, or has not been seen yet
+		led = &ledger{agent: &Agent{ID: agent}, pos: -1}
 	}
-	at := spot{launch: *l, pools: p.quotasOf(l.Role)}
-	at.addAgent(in)
-	return at
+	pl := placement{launch: *l, ledgers: p.quotasOf(l.Role)}
+	pl.setAgent(led)
+	return pl
 }
 
-// addAgent puts a spot that has only its quotas on an agent.
-func (s *spot) addAgent(in *pool) {
-	if s.agent = in; len(s.pools) == 0 && in.alone[0] != nil {
-		s.pools = in.alone[:]
+// setAgent puts a placement that has only its quotas on an agent.
+func (pl *placement) setAgent(led *ledger) {
+	pl.agent = led
+	if len(pl.ledgers) == 0 && led.self[0] != nil {
+		pl.ledgers = led.self[:]
 	} else {
-		s.pools = slices.Insert(s.pools, 0, in)
+		pl.ledgers = slices.Insert(pl.ledgers, 0, led)
 	}
 }
 
-// reserve gives the room of a spot away, or takes it back if sign is -1.
-func (s *spot) reserve(sign int64) {
-	for _, in := range s.pools {
-		in.reserved = in.reserved.Plus(s.Times(sign))
+// assign gives the room and the ports of a placement away in all its ledgers if sign is 1, and takes them back if sign
+// is -1.
+func (pl *placement) assign(sign int64) {
+	for _, led := range pl.ledgers {
+		led.assigned = led.assigned.Plus(pl.Times(sign))
 	}
-	if in := s.agent; in != nil && sign > 0 {
-		in.ports = append(in.ports, s.Ports...)
-	} else if in != nil {
-		for _, port := range s.Ports {
-			i := slices.Index(in.ports, port)
-			in.ports = slices.Delete(in.ports, i, i+1)
+	if led := pl.agent; led != nil && sign > 0 {
+		led.ports = append(led.ports, pl.Ports...)
+	} else if led != nil {
+		for _, port := range pl.Ports {
+			i := slices.Index(led.ports, port)
+			led.ports = slices.Delete(led.ports, i, i+1)
 		}
 	}
 }
 
-// fits reports whether the search has room for a reserved spot.
-func (s *search) fits(at *spot) bool {
-	return !slices.ContainsFunc(at.pools, func(in *pool) bool { return !s.room(in, at.OfferScope).Plus(at.Size).Contains(at.Size) })
+// fits reports whether all ledgers have room for a placement that is already assigned.
+func (s *search) fits(pl *placement) bool {
+	return !slices.ContainsFunc(pl.ledgers, func(led *ledger) bool {
+		withoutPlacement := s.availableIn(led, pl.OfferScope).Plus(pl.Size)
+		return !withoutPlacement.Contains(pl.Size)
+	})
 }
 
-func (s *search) fitsAll(spots []spot) bool {
-	return !slices.ContainsFunc(spots, func(at spot) bool { return !s.fits(&at) })
+// fitsAll reports whether fits holds for each placement.
+func (s *search) fitsAll(placements []placement) bool {
+	return !slices.ContainsFunc(placements, func(pl placement) bool { return !s.fits(&pl) })
 }
 
-// room returns what the search can have of a pool without taking more.
-func (s *search) room(in *pool, to OfferScope) room.Size {
-	left := in.vacant(to)
-	if s.stale {
-		left = in.known(to).Minus(in.reserved)
+// availableIn returns the room that the search can count on in a ledger without reclaiming anything more.
+func (s *search) availableIn(led *ledger, scope OfferScope) room.Size {
+	size := led.available(scope)
+	if s.ignoreTTL {
+		size = led.lastKnownFree(scope).Minus(led.assigned)
 	}
-	if s.reach > free {
-		left = left.Plus(in.gone)
+	if s.level > reclaimNone {
+		size = size.Plus(led.releasing)
 	} else if s.job != nil && s.job.isPlain() {
-		left = left.Plus(in.lent)
+		size = size.Plus(led.lent)
 	}
-	return left
+	return size
 }
 
-// best returns the best way to make room for one launch, or for a driver and its executor, or nil. It leaves the
-// plan as it was.
-func (s *search) best(launches []launch) *option {
-	if s.reach > free {
+// find returns the best way to make room for one launch, or for a driver and its executor. It returns nil if there is
+// none. It leaves the plan as it was.
+func (s *search) find(launches []launch) *option {
+	if s.level > reclaimNone {
 		s.readHoldings()
 	}
-	best := s.inEitherOrder(launches)
-	if best == nil || len(launches) == 1 || !s.reach.preempts() {
+	best := s.placeInEitherOrder(launches)
+	if best == nil || len(launches) == 1 || !s.level.preempts() {
 		return best
 	}
-	// What was taken for one launch may be enough for both.
-	again := *s
-	again.reach = leaving
-	defer s.reindexAll(&option{taken: slices.Clone(best.taken)})
-	s.take(best.taken...)
+	// The victims were chosen for one launch at a time, but those of one launch may make room for both on other
+	// agents. So reprieve each victim without which a new search still places both.
+	recheck := *s
+	recheck.level = reclaimTerminating
+	defer s.reindexAll(&option{reclaimed: slices.Clone(best.reclaimed)})
+	s.reclaim(best.reclaimed...)
 	s.reindexAll(best)
-	best.taken = s.spare(best.taken, func() bool {
-		o := again.inEitherOrder(launches)
+	best.reclaimed = s.reprieve(best.reclaimed, func() bool {
+		o := recheck.placeInEitherOrder(launches)
 		if o != nil {
-			best.spots = o.spots
+			best.placements = o.placements
 		}
 		return o != nil
 	})
-	s.giveBack(best.taken...)
+	s.unreclaim(best.reclaimed...)
 	return best
 }
 
-func (s *search) inEitherOrder(launches []launch) *option {
-	best := s.inOrder(launches)
-	if len(launches) == 1 || best != nil && (len(best.taken) == 0 || !s.reach.preempts()) {
+// placeInEitherOrder calls placeInOrder. That is greedy, so if it fails for two launches or needs victims, the opposite
+// order is tried too.
+func (s *search) placeInEitherOrder(launches []launch) *option {
+	best := s.placeInOrder(launches)
+	noVictims := best != nil && (len(best.reclaimed) == 0 || !s.level.preempts())
+	if len(launches) == 1 || noVictims {
 		return best
 	}
-	other := s.inOrder([]launch{launches[1], launches[0]}) // the driver may have got the executor's best agent
-	if other != nil && (best == nil || compareLosses(other.taken, best.taken) < 0) {
-		slices.Reverse(other.spots)
+	other := s.placeInOrder([]launch{launches[1], launches[0]}) // the driver may have got the executor's best agent
+	if other != nil && (best == nil || compareVictims(other.reclaimed, best.reclaimed) < 0) {
+		slices.Reverse(other.placements)
 		return other
 	}
 	return best
 }
 
-func (s *search) inOrder(launches []launch) *option {
+// placeInOrder places each launch on its best agent, given the launches before it. It returns nil if one has no room.
+func (s *search) placeInOrder(launches []launch) *option {
 	o := new(option)
 	vacated := new(option)
+	// o is applied piece by piece as it grows. On return, that is undone, and then the indexes are repaired.
 	defer s.reindexAll(vacated)
 	defer s.apply(o, -1)
 	for _, l := range launches {
-		if s.reach.preempts() && len(o.taken) > 0 { // what the victims leave may be enough for this launch too
-			vacated.taken = slices.Clone(o.taken)
+		if s.level.preempts() && len(o.reclaimed) > 0 { // what the victims leave may be enough for this launch too
+			vacated.reclaimed = slices.Clone(o.reclaimed)
 			s.reindexAll(vacated)
 		}
-		at := spot{launch: l, pools: s.quotasOf(l.Role)}
-		if slices.ContainsFunc(at.pools, func(in *pool) bool { return !s.mayHold(in, l.OfferScope, l.Size) }) {
+		pl := placement{launch: l, ledgers: s.quotasOf(l.Role)}
+		// The ledgers are only the quotas so far. If one of them is too small, no agent can help.
+		if slices.ContainsFunc(pl.ledgers, func(led *ledger) bool { return !s.mayFit(led, l.OfferScope, l.Size) }) {
 			return nil
 		}
-		if !l.unseen {
-			if at.agent, at.Size = s.bestAgent(&at.launch, len(o.spots) == 0); at.agent == nil {
+		if !l.agentsUnknown {
+			if pl.agent, pl.Size = s.bestAgent(&pl.launch, len(o.placements) == 0); pl.agent == nil {
 				return nil
 			}
-			at.addAgent(at.agent)
+			pl.setAgent(pl.agent)
 		}
-		for _, in := range at.pools {
-			taken, ok := s.makeRoom(in, l.OfferScope, at.Size)
-			if o.taken = append(o.taken, taken...); !ok {
+		for _, led := range pl.ledgers {
+			reclaimed, ok := s.makeRoom(led, l.OfferScope, pl.Size)
+			o.reclaimed = append(o.reclaimed, reclaimed...)
+			if !ok {
 				return nil
 			}
 		}
-		at.reserve(1)
-		o.spots = append(o.spots, at)
+		pl.assign(1)
+		o.placements = append(o.placements, pl)
 	}
-	o.taken = s.spare(o.taken, func() bool { return s.fitsAll(o.spots) })
+	// Work that was reclaimed for one ledger may have made earlier choices for another unnecessary.
+	o.reclaimed = s.reprieve(o.reclaimed, func() bool { return s.fitsAll(o.placements) })
 	return o
 }
 
-// apply takes the holdings of an option and reserves its spots, or undoes that if sign is -1.
+// apply reclaims the holdings of an option and assigns its placements if sign is 1, and undoes that if sign is -1. It
+// does not update the indexes; see reindexAll.
 func (p *planning) apply(o *option, sign int64) {
-	p.assumeEnd(o.taken, sign)
-	for i := range o.spots {
-		o.spots[i].reserve(sign)
+	p.setReclaimed(o.reclaimed, sign)
+	for i := range o.placements {
+		o.placements[i].assign(sign)
 	}
 }
 
-// candidate is an agent on which a launch could have room.
+// candidate is a feasible agent for a launch, with the cost of using it. The zero value means that there is none.
 type candidate struct {
-	agent *pool
-	size  room.Size // that the launch takes there
-	taken []*holding
+	agent     *ledger
+	size      room.Size  // what the launch takes there; see sizeOn
+	reclaimed []*holding // the work that must end first
 }
 
-// try returns what a launch costs on an agent. The agent is nil if it cannot run there.
-func (s *search) try(in *pool, l *launch, lax bool) candidate {
-	size, allowed := s.sizeOn(in, l)
-	if !allowed || in.agent.ID == s.avoid || !lax && !l.suits(in) {
+// evaluate returns an agent as a candidate for a launch, or a zero candidate if the launch cannot run there. relaxed is
+// as in search.
+func (s *search) evaluate(led *ledger, l *launch, relaxed bool) candidate {
+	size, allowed := s.sizeOn(led, l)
+	if !allowed || led.agent.ID == s.avoidAgent || (!relaxed && !l.isFeasibleOn(led)) {
 		return candidate{}
 	}
-	taken, ok := s.makeRoom(in, l.OfferScope, size)
-	if s.giveBack(taken...); !ok {
+	reclaimed, ok := s.makeRoom(led, l.OfferScope, size)
+	s.unreclaim(reclaimed...)
+	if !ok {
 		return candidate{}
 	}
-	return candidate{in, size, taken}
+	return candidate{led, size, reclaimed}
 }
 
-// bestAgent returns the agent on which a launch costs the least, or nil, and what the launch takes there. first means
-// that the search has reserved nothing yet.
-func (s *search) bestAgent(l *launch, first bool) (*pool, room.Size) {
-	if l.driver && s.launching {
+// bestAgent returns the agent on which a launch costs other work the least, or nil, and what the launch takes there.
+// isFirst means that the search has assigned and reclaimed nothing yet, so that what it learns also holds for later
+// searches.
+func (s *search) bestAgent(l *launch, isFirst bool) (*ledger, room.Size) {
+	if l.driver && s.needsOffer {
 		return s.firstOffer(l), l.Size
 	}
 	best := s.previousAgent(l)
 	// A claim that waits for work to end stays on its agent. If it followed the newest work, it would never see an end.
-	if best.agent != nil && (len(best.taken) == 0 || !s.reach.preempts() || !s.job.due) {
+	// Only when victims are about to be preempted does the search look for a cheaper agent.
+	if best.agent != nil && (len(best.reclaimed) == 0 || !s.level.preempts() || !s.job.mayPreempt) {
 		return best.agent, best.size
 	}
 	among := s.Agents.Inventory().Attributes.Matching(l.Constraints)
-	for i := s.roomy().Next(among, 0, l.Size); i >= 0; i = s.roomy().Next(among, i+1, l.Size) {
-		in := s.agentAt(i)
-		if !in.fresh && s.roomy().Of(i) != in.gone { // spare the next search
-			s.roomy().Put(i, in.gone)
+	for i := s.maxRoom().Next(among, 0, l.Size); i >= 0; i = s.maxRoom().Next(among, i+1, l.Size) {
+		led := s.ledgerAt(i)
+		if !led.fresh && s.maxRoom().Of(i) != led.releasing { // its free room has expired, so let later searches skip it
+			s.maxRoom().Put(i, led.releasing)
 		}
-		if s.room(in, l.OfferScope).Contains(l.Size) {
-			if c := s.try(in, l, s.lax); c.agent != nil && len(c.taken) == 0 {
+		if s.availableIn(led, l.OfferScope).Contains(l.Size) {
+			if c := s.evaluate(led, l, s.relaxed); c.agent != nil && len(c.reclaimed) == 0 {
 				return c.agent, c.size
 			}
 		}
 	}
-	if s.reach > leaving && len(among) > 0 {
-		best = s.cheapest(l, among, best, first)
+	if s.level > reclaimTerminating && len(among) > 0 {
+		best = s.bestCandidate(l, among, best, isFirst)
 	}
 	return best.agent, best.size
 }
 
-// firstOffer returns the first agent whose offers have unclaimed room for a driver, or nil. An agent that has lacked the
-// driver's Unix user comes last.
-func (s *search) firstOffer(l *launch) (lastResort *pool) {
-	among, usable := s.offers.attributes.Matching(l.Constraints), s.offers.usable
+// firstOffer returns the first agent whose offers have unclaimed room for a driver, or nil. An agent that has lacked
+// the driver's Unix user is used only if there is no other.
+func (s *search) firstOffer(l *launch) (lastResort *ledger) {
+	among, sizes := s.offers.attributes.Matching(l.Constraints), s.offers.unclaimed
 	if s.LendsToPlainDrivers && s.job.isPlain() {
-		usable = s.offers.left
+		sizes = s.offers.remaining
 	}
-	for i := usable.Next(among, 0, l.Size); i >= 0; i = usable.Next(among, i+1, l.Size) {
-		if in := s.offers.all[i].pool; in.agent.ID != s.avoid && l.suits(in) && in.offer.holds(&l.Need) && s.room(in, l.OfferScope).Contains(l.Size) {
-			if !lackedUser(s.job.queued, in.agent.ID) {
-				return in
+	for i := sizes.Next(among, 0, l.Size); i >= 0; i = sizes.Next(among, i+1, l.Size) {
+		led := s.offers.all[i].ledger
+		feasible := led.agent.ID != s.avoidAgent && l.isFeasibleOn(led) && led.offer.fits(&l.Need)
+		if feasible && s.availableIn(led, l.OfferScope).Contains(l.Size) {
+			if !lackedUser(s.job.queued, led.agent.ID) {
+				return led
 			}
-			lastResort = in
+			lastResort = led
 		}
 	}
 	return lastResort
@@ -286,12 +325,12 @@ func lackedUser(d *fsm.Driver, agentID string) bool {
 	return false
 }
 
-// previousAgent returns the first agent of the job's last claim that still serves a launch.
+// previousAgent returns the first agent of the job's previous claim that is still a candidate for a launch.
 func (s *search) previousAgent(l *launch) candidate {
-	for _, r := range s.job.previous {
-		if in := s.agentByID(r.Agent); in != nil && r.Driver == l.driver && l.Constraints.Match(in.agent.Attributes) {
+	for _, r := range s.job.prevRooms {
+		if led := s.ledgerOf(r.Agent); led != nil && r.Driver == l.driver && l.Constraints.Match(led.agent.Attributes) {
 			// After a preemption, moving on for lack of a port would cost one victim after another.
-			if c := s.try(in, l, s.lax || len(s.job.others) > 0); c.agent != nil {
+			if c := s.evaluate(led, l, s.relaxed || len(s.job.foreign) > 0); c.agent != nil {
 				return c
 			}
 		}
@@ -299,126 +338,136 @@ func (s *search) previousAgent(l *launch) candidate {
 	return candidate{}
 }
 
-// cheapest compares the agents on which work would have to end. best is the best one so far, if any.
-func (s *search) cheapest(l *launch, among index.Set, best candidate, first bool) candidate {
-	seen := 0
-	for in := range s.occupied(l, among, first, &best) {
-		c := s.try(in, l, s.lax)
+// bestCandidate compares up to maxCandidates agents on which work would have to end, and returns the best. best is the
+// best one so far, if any. With preemption, compareVictims decides. Otherwise, the agent wins that already has the
+// largest part of the launch available.
+func (s *search) bestCandidate(l *launch, among index.Set, best candidate, isFirst bool) candidate {
+	numCompared := 0
+	for led := range s.candidateAgents(l, among, isFirst, &best) {
+		c := s.evaluate(led, l, s.relaxed)
 		switch {
 		case c.agent == nil:
 			continue
 		case best.agent == nil,
-			s.reach.preempts() && compareLosses(c.taken, best.taken) < 0,
-			!s.reach.preempts() && s.room(in, l.OfferScope).Coverage(c.size) > s.room(best.agent, l.OfferScope).Coverage(best.size):
+			s.level.preempts() && compareVictims(c.reclaimed, best.reclaimed) < 0,
+			!s.level.preempts() && s.availableIn(led, l.OfferScope).Coverage(c.size) > s.availableIn(best.agent, l.OfferScope).Coverage(best.size):
 			best = c
 		}
-		seen++
-		if seen == maxCandidates || s.stale {
+		numCompared++
+		if numCompared == maxCandidates || s.ignoreTTL { // with ignoreTTL, the caller only asks whether there is any
 			break
 		}
 	}
 	return best
 }
 
-// exhausted identifies searches for which the same agents are too small.
-type exhausted struct {
+// infeasibleKey identifies the searches for which the same agents are too small.
+type infeasibleKey struct {
 	room.Size
 	OfferScope
-	reach
-	firm bool
+	reclaimLevel
+	firm bool // job.firm
 }
 
-// occupied visits the agents of a set that may have room for a launch once work has ended.
-func (s *search) occupied(l *launch, among index.Set, first bool, best *candidate) iter.Seq[*pool] {
-	if s.reach >= mayEnd {
-		return s.withEndingWork(l, among, first)
+// candidateAgents visits the agents of a set that may have room for a launch once work has ended. best is read while
+// the iteration goes on, so that it can stop as soon as no better agent can follow.
+func (s *search) candidateAgents(l *launch, among index.Set, isFirst bool, best *candidate) iter.Seq[*ledger] {
+	if s.level >= reclaimRecent {
+		return s.agentsWithRecentWork(l, among, isFirst)
 	}
-	key := exhausted{l.Size, l.OfferScope, s.reach, s.job.firm}
-	agents := func(yield func(*pool) bool) {
+	key := infeasibleKey{l.Size, l.OfferScope, s.level, s.job.firm}
+	// Only an agent with holdings has anything to reclaim, and readHoldings has created the ledgers of all those.
+	agents := func(yield func(*ledger) bool) {
 		for i := range among.All() {
-			if s.agents[i] != nil && !yield(s.agents[i]) {
+			if s.ledgers[i] != nil && !yield(s.ledgers[i]) {
 				return
 			}
 		}
 	}
-	if s.reach.preempts() {
-		agents = s.ofRichest(among, best)
+	if s.level.preempts() {
+		agents = s.agentsOfVictims(among, best)
 	}
-	return func(yield func(*pool) bool) {
-		small := s.tooSmall[key]
-		defer func() { s.tooSmall[key] = small }()
-		for in := range agents {
+	return func(yield func(*ledger) bool) {
+		infeasible := s.infeasible[key]
+		defer func() { s.infeasible[key] = infeasible }()
+		for led := range agents {
 			switch {
-			case small.Has(in.place):
-			case !s.mayHold(in, l.OfferScope, l.Size):
-				if first {
-					small.Add(in.place)
+			case infeasible.Has(led.pos):
+			case !s.mayFit(led, l.OfferScope, l.Size):
+				if isFirst {
+					infeasible.Add(led.pos)
 				}
-			case !yield(in):
+			case !yield(led):
 				return
 			}
 		}
 	}
 }
 
-// expected returns the most that the search can have of a pool.
-func (s *search) expected(in *pool, to OfferScope) room.Size {
-	most := s.room(in, to)
-	if s.reach > leaving {
-		for _, h := range in.holdings {
-			if s.mayTake(h, to) {
-				most = most.Plus(h.Size)
+// maxAvailable returns an upper bound on the room that the search can have in a ledger: what is available, plus every
+// holding that it may reclaim. Reclaiming one holding can protect another, so the real amount may be lower.
+func (s *search) maxAvailable(led *ledger, scope OfferScope) room.Size {
+	size := s.availableIn(led, scope)
+	if s.level > reclaimTerminating {
+		for _, h := range led.holdings {
+			if s.canReclaim(h, scope) {
+				size = size.Plus(h.Size)
 			}
 		}
 	}
-	return most
+	return size
 }
 
-// mayHold is a quick test that is false only if makeRoom would fail.
-func (s *search) mayHold(in *pool, to OfferScope, size room.Size) bool {
-	return s.room(in, to).Contains(size) || in.agent == nil && s.reach.preempts() || s.expected(in, to).Contains(size)
+// mayFit is a quick test that is false only if makeRoom would fail. For preemption under a quota, it is always true.
+func (s *search) mayFit(led *ledger, scope OfferScope, size room.Size) bool {
+	return s.availableIn(led, scope).Contains(size) || (led.agent == nil && s.level.preempts()) || s.maxAvailable(led, scope).Contains(size)
 }
 
-// searchBudget limits how many agents and holdings each stage of a plan looks at, to find work that may end.
+// searchBudget limits how many agents and holdings each stage of a plan looks at, to find work that may end. Once it is
+// used up, the remaining jobs of the stage find such work only on the agents of their previous claims.
 const searchBudget = 250_000
 
-// prospects is what the searches for work that may end have learned in one stage of a plan. With it, jobs that can
+// scanState is what the searches for work that may end have learned in one stage of a plan. With it, jobs that can
 // expect no room leave the budget to later ones.
-type prospects struct {
-	looked int // counts toward searchBudget
-	bounds map[viewpoint]*bound
+type scanState struct {
+	cost   int // agents and holdings looked at; counts toward searchBudget
+	bounds map[boundKey]*roomBound
 }
 
-// viewpoint identifies the searches that see the same free room.
-type viewpoint struct {
+// boundKey identifies the searches that see the same free room.
+type boundKey struct {
 	OfferScope
-	stale bool
+	ignoreTTL bool
 }
 
-// bound has what the latest search could expect on each agent. A job that has not waited longer cannot expect more.
-type bound struct {
-	most     *index.Amounts // unlimited for the agents that no search has looked at
+// roomBound has the room that the latest search could expect on each agent. A job that has not waited longer than that
+// search's job cannot expect more, because maxRecentAge never shrinks with the wait, and claims only take room away.
+type roomBound struct {
+	maxRoom  *index.Amounts // unlimited for the agents that no search has looked at
 	sinceMs  []int64        // by agent, since when that search's job has waited
-	latestMs int64          // none of those times is later
+	latestMs int64          // no element of sinceMs is later
 }
 
-func newBound(agents int) *bound {
+// newRoomBound returns a bound for this many agents that rules out none of them.
+func newRoomBound(agents int) *roomBound {
 	unknown := room.Size{MilliCores: room.Unlimited, MemMiB: room.Unlimited, GPUs: room.Unlimited}
-	return &bound{most: index.NewAmounts(agents, func(int) room.Size { return unknown }), sinceMs: make([]int64, agents)}
+	return &roomBound{maxRoom: index.NewAmounts(agents, func(int) room.Size { return unknown }), sinceMs: make([]int64, agents)}
 }
 
-func (b *bound) note(agent int, expected room.Size, sinceMs int64) {
-	b.most.Put(agent, expected)
+// record stores what a job that has waited since sinceMs could expect on the agent at a position.
+func (b *roomBound) record(agent int, expected room.Size, sinceMs int64) {
+	b.maxRoom.Put(agent, expected)
 	b.sinceMs[agent] = sinceMs
 	b.latestMs = max(b.latestMs, sinceMs)
 }
 
-// mayHold returns the agents of a set on which a job that has waited since a time may find a size.
-func (b *bound) mayHold(among index.Set, size room.Size, sinceMs int64) index.Set {
-	agents := b.most.AtLeast(among, size)
+// filter returns the agents of a set on which a job that has waited since sinceMs may find room of this size.
+func (b *roomBound) filter(among index.Set, size room.Size, sinceMs int64) index.Set {
+	agents := b.maxRoom.AtLeast(among, size)
 	if sinceMs >= b.latestMs {
 		return agents
 	}
+	// The bound does not hold where it comes from a job that has waited less long.
 	for i := range among.All() {
 		if sinceMs < b.sinceMs[i] {
 			agents.Add(i)
@@ -427,70 +476,73 @@ func (b *bound) mayHold(among index.Set, size room.Size, sinceMs int64) index.Se
 	return agents
 }
 
-// withEndingWork visits the agents of a set on which the job can expect room for a launch.
-func (s *search) withEndingWork(l *launch, among index.Set, first bool) iter.Seq[*pool] {
-	return func(yield func(*pool) bool) {
-		if s.prospects.looked > searchBudget {
+// agentsWithRecentWork is candidateAgents for the levels at which a job waits for work to end by itself. It visits
+// nothing once searchBudget is used up.
+func (s *search) agentsWithRecentWork(l *launch, among index.Set, isFirst bool) iter.Seq[*ledger] {
+	return func(yield func(*ledger) bool) {
+		if s.scan.cost > searchBudget {
 			return
 		}
 		b := s.boundFor(l.OfferScope)
 		if b != nil {
-			among = b.mayHold(among, l.Size, s.job.SinceMs)
+			among = b.filter(among, l.Size, s.job.SinceMs)
 		}
 		for i := range among.All() {
-			in := s.agentAt(i)
-			expected := s.expected(in, l.OfferScope)
-			s.prospects.looked += 1 + len(in.holdings)
-			if b != nil && first && s.job.holdsNothing() { // or else it expects less than other jobs can
-				b.note(i, expected, s.job.SinceMs)
+			led := s.ledgerAt(i)
+			expected := s.maxAvailable(led, l.OfferScope)
+			s.scan.cost += 1 + len(led.holdings)
+			// A job never counts on the end of its own work. So if it has any, it expects less than other jobs can.
+			if b != nil && isFirst && s.job.holdsNothing() {
+				b.record(i, expected, s.job.SinceMs)
 			}
-			if expected.Contains(l.Size) && !yield(in) {
+			if expected.Contains(l.Size) && !yield(led) {
 				return
 			}
 		}
 	}
 }
 
-// boundFor returns the bound for the search, or nil if it counts on more than the work that ends by itself.
-func (s *search) boundFor(to OfferScope) *bound {
-	if s.reach != mayEnd || s.job.Stage == StageGuaranteed {
+// boundFor returns the bound that applies to the search, or nil if the search counts on more than recent work.
+func (s *search) boundFor(scope OfferScope) *roomBound {
+	if s.level != reclaimRecent || s.job.Stage == StageGuaranteed {
 		return nil
 	}
-	if s.prospects.bounds == nil {
-		s.prospects.bounds = make(map[viewpoint]*bound)
+	if s.scan.bounds == nil {
+		s.scan.bounds = make(map[boundKey]*roomBound)
 	}
-	key := viewpoint{to, s.stale}
-	if s.prospects.bounds[key] == nil {
-		s.prospects.bounds[key] = newBound(len(s.agents))
+	key := boundKey{scope, s.ignoreTTL}
+	if s.scan.bounds[key] == nil {
+		s.scan.bounds[key] = newRoomBound(len(s.ledgers))
 	}
-	return s.prospects.bounds[key]
+	return s.scan.bounds[key]
 }
 
-// suits reports whether an agent meets the requirements of a need besides its size and its constraints.
-func (n *Need) suits(in *pool) bool {
-	resources := in.agent.Resources
-	if in.offer != nil {
-		resources = in.offer.Resources
+// isFeasibleOn reports whether an agent meets the requirements of a need besides its size and its constraints: the plan
+// has not given its ports away, and its Predicate holds.
+func (n *Need) isFeasibleOn(led *ledger) bool {
+	resources := led.agent.Resources
+	if led.offer != nil {
+		resources = led.offer.Resources
 	}
-	return !overlap(n.Ports, in.ports) && n.isMet(in.agent, resources)
+	return !portsOverlap(n.Ports, led.ports) && n.isMet(led.agent, resources)
 }
 
 // sizeOn returns what a launch takes on an agent, or false if the job cannot use that agent.
-func (s *search) sizeOn(in *pool, l *launch) (room.Size, bool) {
-	a, j := in.agent, s.job
+func (s *search) sizeOn(led *ledger, l *launch) (room.Size, bool) {
+	a, j := led.agent, s.job
 	switch {
-	case a.Maintenance != nil, a.inactive, !a.isFor(l.OfferScope), j.app != nil && j.app.Excluded(a.ID, a.Host, s.nowMs) != nil:
+	case a.Maintenance != nil, a.inactive, !a.isOfferedTo(l.OfferScope), j.app != nil && j.app.Excluded(a.ID, a.Host, s.nowMs) != nil:
 		return room.Size{}, false
-	case s.reach > free && a.isWithheld(): // Mesos would not offer what becomes free there either
+	case s.level > reclaimNone && a.isWithheld(): // Mesos would not offer what becomes free there either
 		return room.Size{}, false
-	case l.apart && !s.apart(in, l.OfferScope).Contains(l.Size):
+	case l.dedicated && !s.dedicatedRoom(led, l.OfferScope).Contains(l.Size):
 		return room.Size{}, false
-	case j.app == nil, j.app.OnAgent(a.ID) != nil:
+	case j.app == nil, j.app.OnAgent(a.ID) != nil: // a fine-grained task can use the Mesos executor that is on the agent
 		return l.Size, true
-	case j.app.FineGrained && len(j.app.AgentExecutors) > 0:
+	case j.app.FineGrained && len(j.app.AgentExecutors) > 0: // the task has to bring a new Mesos executor
 		executor, _ := j.settings.Executor(nil)
 		size := l.Plus(executor.Size)
-		return size, s.lacksUnder(j, size.Usage()) == nil
+		return size, s.exceededLimit(j, size.Usage()) == nil
 	}
-	return l.Size, len(l.Ports) == 0 || j.onAgent[a.ID] == 0
+	return l.Size, len(l.Ports) == 0 || j.numOnAgent[a.ID] == 0 // two executors cannot have the same fixed ports
 }

@@ -9,107 +9,121 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 )
 
-// mayTake reports whether a search may count on the end of a holding.
-func (s *search) mayTake(h *holding, to OfferScope) bool {
-	if h.taken || h.job == s.job.Name() {
+// This file chooses the work that must end so that a launch has room. The search reclaims a holding to count on its
+// end: that only changes the plan's ledgers. The holding becomes a victim if the search was at a level that preempts,
+// and enforcement.findRoom then decides that preemption is due.
+//
+// Invariant: a driver or the last executor of an application is never a victim. Nor is an executor without which its
+// queue would fall below its guarantee, unless a firm guarantee takes it from an ordinary one. Each reclaim updates the
+// totals that these rules depend on (tally), so they hold for any set of victims, and not only for each victim alone.
+
+// canReclaim reports whether the search may count on the end of a holding, for a launch in this scope.
+func (s *search) canReclaim(h *holding, scope OfferScope) bool {
+	if h.reclaimed || h.job == s.job.Name() {
 		return false
 	}
-	sameRole := h.role == to.Role
+	sameRole := h.role == scope.Role
 	if !sameRole && h.onReservation {
 		return false // Mesos would not offer its room to this role
 	}
-	if s.reach == everything || s.reach == mayEnd && s.waitsFor(h) {
+	if s.level == reclaimAll || (s.level == reclaimRecent && s.expectsEnd(h)) {
 		return true
 	}
-	if s.job.Stage != StageGuaranteed || !sameRole && !s.job.firm {
+	// The rest is the right of a guarantee. Only a firm one reaches into other roles.
+	if s.job.Stage != StageGuaranteed || (!sameRole && !s.job.firm) {
 		return false
 	}
-	spare := h.borrower != nil && !h.granted && !h.isLast()
-	switch s.reach {
-	case tasks:
-		return h.kind == aTask && s.isBorrowed(h)
-	case preemptible:
-		return spare && s.isBorrowed(h)
-	case protected:
-		return spare && (s.isBorrowed(h) || !s.guarantees[h.queue].firm)
-	case mayEnd:
-		return (spare || h.kind == aTask) && s.isBorrowed(h)
+	preemptible := h.borrower != nil && !h.granted && !h.isLastExecutor()
+	switch s.level {
+	case reclaimTasks:
+		return h.kind == kindTask && s.isBorrowed(h)
+	case reclaimBorrowed:
+		return preemptible && s.isBorrowed(h)
+	case reclaimGuaranteed:
+		return preemptible && (s.isBorrowed(h) || !s.guarantees[h.queue].firm)
+	case reclaimRecent:
+		return (preemptible || h.kind == kindTask) && s.isBorrowed(h)
 	}
 	return false
 }
 
-// waitsFor reports whether the job expects a holding to end by itself. A job cannot end while it lacks room for its
-// first executor.
-func (s *search) waitsFor(h *holding) bool {
-	if j := s.lacking[h.job]; h.job == s.job.Name() || j != nil && len(j.spots) == 0 {
+// expectsEnd reports whether the job expects a holding to end by itself, because the holding is recent. A job that has
+// no room for its first executor cannot end, and a claim on its room would be in that executor's way.
+func (s *search) expectsEnd(h *holding) bool {
+	if j := s.executorless[h.job]; h.job == s.job.Name() || (j != nil && len(j.placements) == 0) {
 		return false
 	}
-	return s.since(h.sinceMs) <= patience(s.since(s.job.SinceMs), s.HoldFor)
+	return s.since(h.sinceMs) <= maxRecentAge(s.since(s.job.SinceMs), s.HoldFor)
 }
 
-// isBorrowed reports whether the queue of a holding keeps its guarantee without it. A queue can claim nothing more
-// once it has either resource in full, so what it leaves of the other protects nothing.
+// isBorrowed reports whether a holding is on borrowed room: its queue has no guarantee, or still has its whole
+// guarantee without the holding. A queue can claim nothing more once it has either cores or memory in full, so what it
+// leaves of the other resource protects nothing.
 func (p *planning) isBorrowed(h *holding) bool {
 	g, found := p.guarantees[h.queue]
-	rest, full := p.byQueue[h.queue].Minus(h.Size), g.AsLimit()
+	rest, full := p.heldByQueue[h.queue].Minus(h.Size), g.AsLimit()
 	return !found || rest.MilliCores >= full.MilliCores || rest.MemMiB >= full.MemMiB
 }
 
-// makeRoom takes holdings until a pool has room. If that is impossible, it takes none.
-func (s *search) makeRoom(in *pool, to OfferScope, size room.Size) (taken []*holding, ok bool) {
-	enough := func() bool { return s.room(in, to).Contains(size) }
-	if ok = enough(); ok || s.reach <= leaving {
+// makeRoom reclaims holdings until a ledger has room of this size, and returns them. They stay reclaimed, so the caller
+// must undo that. If there is no way to make room, makeRoom reclaims nothing and returns false.
+func (s *search) makeRoom(led *ledger, scope OfferScope, size room.Size) (reclaimed []*holding, ok bool) {
+	enough := func() bool { return s.availableIn(led, scope).Contains(size) }
+	if ok = enough(); ok || s.level <= reclaimTerminating {
 		return nil, ok
 	}
-	try := func(holdings iter.Seq[*holding]) bool {
-		taken = nil
+	reclaimFrom := func(holdings iter.Seq[*holding]) bool {
+		reclaimed = nil
 		for h := range holdings {
-			if s.mayTake(h, to) {
-				s.take(h)
-				if taken = append(taken, h); enough() {
+			if s.canReclaim(h, scope) {
+				s.reclaim(h)
+				if reclaimed = append(reclaimed, h); enough() {
 					return true
 				}
 			}
 		}
-		s.giveBack(taken...)
+		s.unreclaim(reclaimed...)
 		return false
 	}
-	if !s.reach.preempts() {
-		ok = try(slices.Values(in.holdings))
-	} else if ok = try(s.victimsIn(in, to)); !ok && len(taken) > 0 {
-		// A small executor may use up all that its application or queue can spare.
-		ok = try(slices.Values(slices.SortedStableFunc(slices.Values(in.holdings), func(a, b *holding) int { return b.Compare(a.Size) })))
+	if !s.level.preempts() {
+		ok = reclaimFrom(slices.Values(led.holdings))
+	} else if ok = reclaimFrom(s.victimsIn(led, scope)); !ok && len(reclaimed) > 0 {
+		// A small executor may have used up all that its application or queue can lose, and so protected a large one.
+		largestFirst := slices.SortedStableFunc(slices.Values(led.holdings), func(a, b *holding) int { return b.Compare(a.Size) })
+		ok = reclaimFrom(slices.Values(largestFirst))
 	}
 	if !ok {
 		return nil, false
 	}
-	return s.spare(taken, enough), true
+	return s.reprieve(reclaimed, enough), true
 }
 
-// spare gives back the holdings without which there is still enough room, last first, and returns the rest.
-func (s *search) spare(taken []*holding, enough func() bool) []*holding {
-	for _, h := range slices.Backward(taken) {
-		if s.giveBack(h); !enough() {
-			s.take(h)
+// reprieve undoes the reclaim of each holding without which enough still holds, and returns the rest. It starts with
+// the last holding, which was the least preferred choice. It modifies the slice.
+func (s *search) reprieve(reclaimed []*holding, enough func() bool) []*holding {
+	for _, h := range slices.Backward(reclaimed) {
+		s.unreclaim(h)
+		if !enough() {
+			s.reclaim(h)
 		}
 	}
-	return slices.DeleteFunc(taken, func(h *holding) bool { return !h.taken })
+	return slices.DeleteFunc(reclaimed, func(h *holding) bool { return !h.reclaimed })
 }
 
-// victimsIn visits the executors in a pool that may be taken. Each is the newest one of the application that holds
-// most, provided that the caller takes them.
-func (s *search) victimsIn(in *pool, to OfferScope) iter.Seq[*holding] {
+// victimsIn visits the executors in a ledger that may be preempted. Each is the newest one of the application that
+// holds most at that point. The caller must reclaim each before it asks for the next, or it gets the same one again.
+func (s *search) victimsIn(led *ledger, scope OfferScope) iter.Seq[*holding] {
 	next := func() (best *holding) {
-		if in.agent == nil { // a quota has too many to compare them all
-			for h := range s.richestFirst() {
-				if slices.Contains(h.pools, in) && s.mayTake(h, to) {
+		if led.agent == nil { // a quota has too many to compare them all
+			for h := range s.victimsInOrder() {
+				if slices.Contains(h.ledgers, led) && s.canReclaim(h, scope) {
 					return h
 				}
 			}
 			return nil
 		}
-		for _, h := range in.holdings {
-			if s.mayTake(h, to) && (best == nil || cmp.Or(best.borrower.held.Compare(h.borrower.held), newestFirst(h, best)) < 0) {
+		for _, h := range led.holdings {
+			if s.canReclaim(h, scope) && (best == nil || cmp.Or(best.borrower.held.Compare(h.borrower.held), newestFirst(h, best)) < 0) {
 				best = h
 			}
 		}
@@ -121,25 +135,27 @@ func (s *search) victimsIn(in *pool, to OfferScope) iter.Seq[*holding] {
 	}
 }
 
+// newestFirst orders the holdings of executors by descending launch time.
 func newestFirst(a, b *holding) int {
 	return cmp.Or(cmp.Compare(b.executor.LaunchedMs, a.executor.LaunchedMs), cmp.Compare(b.executor.Number, a.executor.Number))
 }
 
-// richestFirst visits the executors that are not taken, by what their applications hold, and then newest first.
-func (p *planning) richestFirst() iter.Seq[*holding] {
+// victimsInOrder visits the executors that are not reclaimed, of all applications that have more than one. Applications
+// that hold more come first, and each one's executors come newest first. It sorts p.borrowers.
+func (p *planning) victimsInOrder() iter.Seq[*holding] {
 	slices.SortFunc(p.borrowers, func(a, b *borrower) int {
 		if a.held != b.held {
 			return b.held.Compare(a.held)
 		}
-		if a.newest != b.newest {
-			return cmp.Compare(b.newest, a.newest)
+		if a.newestMs != b.newestMs {
+			return cmp.Compare(b.newestMs, a.newestMs)
 		}
 		return a.seq - b.seq
 	})
 	return func(yield func(*holding) bool) {
 		for _, b := range p.borrowers {
 			for _, h := range slices.Backward(b.executors) {
-				if b.running > 1 && !h.taken && !yield(h) {
+				if b.running > 1 && !h.reclaimed && !yield(h) {
 					return
 				}
 			}
@@ -147,36 +163,40 @@ func (p *planning) richestFirst() iter.Seq[*holding] {
 	}
 }
 
-// ofRichest visits the agents of those executors, for as long as one of them could be better than best.
-func (s *search) ofRichest(among index.Set, best *candidate) iter.Seq[*pool] {
-	return func(yield func(*pool) bool) {
-		for h := range s.richestFirst() {
-			if len(best.taken) > 0 && compareLosses([]*holding{h}, best.taken) >= 0 {
-				if h.executor.LaunchedMs < h.borrower.newest && h.borrower.held == poorest(best.taken) {
+// agentsOfVictims visits the agents in among that run the executors of victimsInOrder, in that order and possibly
+// repeatedly. It stops when even a single victim would be no better than the victims of best.
+func (s *search) agentsOfVictims(among index.Set, best *candidate) iter.Seq[*ledger] {
+	return func(yield func(*ledger) bool) {
+		for h := range s.victimsInOrder() {
+			if len(best.reclaimed) > 0 && compareVictims([]*holding{h}, best.reclaimed) >= 0 {
+				if h.executor.LaunchedMs < h.borrower.newestMs && h.borrower.held == minHeld(best.reclaimed) {
 					continue // an application that holds as much may have a newer one
 				}
 				return
 			}
-			if len(h.pools) == 0 {
+			if len(h.ledgers) == 0 {
 				continue
 			}
-			if in := h.pools[len(h.pools)-1]; in.agent != nil && among.Has(in.place) && !yield(in) {
+			// addHolding puts the agent's ledger last.
+			if led := h.ledgers[len(h.ledgers)-1]; led.agent != nil && among.Has(led.pos) && !yield(led) {
 				return
 			}
 		}
 	}
 }
 
-// poorest returns the least that the application of a victim holds.
-func poorest(victims []*holding) room.Size {
+// minHeld returns the least that the application of any victim holds. victims must not be empty.
+func minHeld(victims []*holding) room.Size {
 	return slices.MinFunc(victims, func(a, b *holding) int { return a.borrower.held.Compare(b.borrower.held) }).borrower.held
 }
 
-// compareLosses prefers to take nothing, then from those who hold most, then fewer executors, and then newer ones.
-func compareLosses(a, b []*holding) int {
+// compareVictims orders two sets of victims, and is negative if a is the better choice. An empty set is best.
+// Otherwise, it prefers the set whose smallest application holds more, then the one with fewer executors, and then the
+// one whose oldest executor is newer.
+func compareVictims(a, b []*holding) int {
 	if len(a) == 0 || len(b) == 0 {
 		return len(a) - len(b)
 	}
 	oldestOfA, oldestOfB := slices.MaxFunc(a, newestFirst), slices.MaxFunc(b, newestFirst)
-	return cmp.Or(poorest(b).Compare(poorest(a)), len(a)-len(b), newestFirst(oldestOfA, oldestOfB))
+	return cmp.Or(minHeld(b).Compare(minHeld(a)), len(a)-len(b), newestFirst(oldestOfA, oldestOfB))
 }

@@ -8,12 +8,15 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 )
 
+// This file explains why a job has no room. A plan records no reasons, because it passes over most of a long queue.
+// Plan.WaitOf finds the reason for one driver on request, with the same tests that decide a launch.
+
 // WaitCause says where a job lacks room.
 type WaitCause int
 
-// The causes.
+// The causes of a wait.
 const (
-	NoWait        WaitCause = iota // it has room, or only lacks it on the agents
+	NoWait        WaitCause = iota // the job has room, or the agents are simply full
 	AccountLimit                   // the limit of its queue or user, or a pause
 	FirmGuarantee                  // outside the firm guarantees of other queues
 	MesosQuota                     // the quota of a role
@@ -22,7 +25,7 @@ const (
 	FirstExecutor                  // the driver has room, but its first executor does not
 )
 
-// Wait says why a job has no room.
+// Wait says why a job has no room. The zero value has the cause NoWait.
 type Wait struct {
 	Cause WaitCause
 	// BlockedBy is the claim without which there would be room, if there is one.
@@ -30,57 +33,59 @@ type Wait struct {
 	// PendingFirstExecutors counts the launched drivers whose first executors take room there.
 	PendingFirstExecutors int
 
-	// The figures of a limit or a quota. Used includes the first executors that are owed.
+	// The figures of the limit or the Mesos quota, if one is the cause. Used includes the pending first executors.
 	Account     fsm.Account
 	Role        string
 	Quota       *fsm.Quota
 	Used, Needs fsm.Usage
 
-	firm    string    // the queues with firm guarantees
-	notLent bool      // see Allowance.Lent
-	claimed fsm.Usage // the part of Used that is left to other jobs, in an Allowance
+	firmQueues string    // the names of the queues with firm guarantees
+	notLent    bool      // Allowance.MaxBorrowable is what holds the job back
+	claimed    fsm.Usage // the part of Used that is left to other jobs, in an Allowance
 }
 
 // String describes a wait without its figures.
 func (w Wait) String() string {
-	var why string
+	var reason string
 	and := ", and "
 	switch w.Cause {
 	case FirmGuarantee:
-		why = "too little room is left for drivers and first executors outside the firm guarantees of " + w.firm
+		reason = "too little room is left for drivers and first executors outside the firm guarantees of " + w.firmQueues
 		if w.notLent {
-			why = "the firm guarantees of " + w.firm + " lend nothing on agents with a reservation for its role"
+			reason = "the firm guarantees of " + w.firmQueues + " lend nothing on agents with a reservation for its role"
 		}
 	case OtherRoles:
-		why = "Mesos keeps free room for the quota guarantees of other roles"
+		reason = "Mesos keeps free room for the quota guarantees of other roles"
 	case MesosQuota:
-		why = fmt.Sprintf("Mesos role '%s' is near its quota", w.Role)
+		reason = fmt.Sprintf("Mesos role '%s' is near its quota", w.Role)
 	case AccountLimit:
-		why = w.Account.String() + " is near its limit"
+		reason = w.Account.String() + " is near its limit"
 	default:
-		why, and = "the free room is claimed", ": "
+		reason, and = "the free room is claimed", ": "
 	}
 	if w.BlockedBy != nil {
-		why += and + "it is the turn of " + w.BlockedBy.String()
+		reason += and + "it is the turn of " + w.BlockedBy.String()
 	}
-	return why
+	return reason
 }
 
-// WaitOf returns why the plan has no room for a driver, which need not be in the queue. A plan passes over most of a
-// long queue, so this repeats the steps that it takes for one driver.
-func (p *Plan) WaitOf(w *fsm.Driver, n *DriverNeeds) Wait {
+// WaitOf returns why the plan has no room for a driver, which need not be in the queue. It repeats the steps that a
+// plan takes for one driver, with only the claims that go before that driver.
+func (p *Plan) WaitOf(d *fsm.Driver, n *DriverNeeds) Wait {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	j := p.planning.queuedJob(w, n)
+	j := p.planning.queuedJob(d, n)
 	defer p.planning.withoutLaterClaims(j)()
 	return p.planning.waitOf(j)
 }
 
-// withoutLaterClaims takes back the claims that don't bind a queued job, until the result is called.
+// withoutLaterClaims takes back the claims that don't bind a queued job: its own, and all that follow in the order of
+// precedence. The caller must call restore, and must hold Plan.mu until then.
 func (p *planning) withoutLaterClaims(j *job) (restore func()) {
 	all := p.claimants
 	first := slices.IndexFunc(all, func(c *job) bool {
-		return c.Driver == j.Driver && j.Driver != "" || c.Stage == StageQueued && !LaunchesBefore(c.queued, j.queued)
+		isOwn := c.Driver == j.Driver && j.Driver != ""
+		return isOwn || (c.Stage == StageQueued && !LaunchesBefore(c.queued, j.queued))
 	})
 	if first < 0 {
 		return func() {}
@@ -95,9 +100,9 @@ func (p *planning) withoutLaterClaims(j *job) (restore func()) {
 		}
 	}
 	for l := range limits {
-		l.claims = slices.DeleteFunc(slices.Clone(l.claims), func(c part) bool {
+		l.claims = slices.DeleteFunc(slices.Clone(l.claims), func(c usageClaim) bool {
 			if later[c.job] {
-				l.claimed = minus(l.claimed, c.usage)
+				l.claimed = subtractUsage(l.claimed, c.usage)
 			}
 			return later[c.job]
 		})
@@ -115,36 +120,40 @@ func (p *planning) withoutLaterClaims(j *job) (restore func()) {
 	}
 }
 
+// waitOf returns the first reason why a queued job cannot be launched. It checks the job's limits, then the Mesos
+// quotas, and then the agents.
 func (p *planning) waitOf(j *job) Wait {
-	if l, needs := p.lacksToLaunch(j); l != nil {
+	if l, needs := p.exceededLimitForLaunch(j); l != nil {
 		w := Wait{Cause: AccountLimit, Account: l.account, Quota: l.quota, Used: l.used, Needs: needs}
-		if l == p.firm {
-			w.Cause, w.firm = FirmGuarantee, p.firmQueues()
+		if l == p.firmLimit {
+			w.Cause, w.firmQueues = FirmGuarantee, p.firmQueues()
 		}
-		w.blame(l.claims)
+		w.findBlocker(l.claims)
 		return w
 	}
 	if p.roomToLaunch(j, false) != nil {
 		return Wait{}
 	}
-	for _, in := range p.quotas {
-		if w := p.waitUnder(in, j); w.Cause != NoWait {
+	for _, led := range p.quotas {
+		if w := p.quotaWait(led, j); w.Cause != NoWait {
 			return w
 		}
 	}
+	// The agents lack room: for the executor if the driver alone would fit, and otherwise for the driver. Look for the
+	// claims on the agents whose free room would do.
 	w := Wait{Cause: FirstExecutor}
-	wanted := &j.start[len(j.start)-1]
-	if (&search{planning: p, job: j}).best(j.start[:1]) == nil {
-		w.Cause, wanted = NoWait, &j.start[0]
+	wanted := &j.required[len(j.required)-1]
+	if (&search{planning: p, job: j}).find(j.required[:1]) == nil {
+		w.Cause, wanted = NoWait, &j.required[0]
 	}
 	for _, c := range p.claimants {
-		if !slices.ContainsFunc(c.spots, func(at spot) bool { return at.agent != nil && wanted.fitsFreeRoom(at.agent) }) {
+		if !slices.ContainsFunc(c.placements, func(pl placement) bool { return pl.agent != nil && wanted.fitsFreeRoom(pl.agent) }) {
 			continue
 		}
 		if w.Cause == NoWait {
 			w.Cause = ClaimedRoom
 		}
-		if c.isOwed() {
+		if c.awaitsFirstExecutor() {
 			w.PendingFirstExecutors++
 		} else {
 			w.BlockedBy = c.Claim
@@ -153,29 +162,31 @@ func (p *planning) waitOf(j *job) Wait {
 	return w
 }
 
-// isOwed reports whether a job is a launched driver that claims its first executor.
-func (j *job) isOwed() bool { return j.Stage == StageRunning && j.Driver != "" }
+// awaitsFirstExecutor reports whether a job is a launched driver that claims its first executor.
+func (j *job) awaitsFirstExecutor() bool { return j.Stage == StageRunning && j.Driver != "" }
 
 // fitsFreeRoom reports whether a need would fit an agent if nothing were claimed there.
-func (n *Need) fitsFreeRoom(in *pool) bool {
-	return in.free(n.OfferScope).Contains(n.Size) && n.Constraints.Match(in.agent.Attributes) && n.isMet(in.agent, in.agent.Resources)
+func (n *Need) fitsFreeRoom(led *ledger) bool {
+	return led.free(n.OfferScope).Contains(n.Size) && n.Constraints.Match(led.agent.Attributes) && n.isMet(led.agent, led.agent.Resources)
 }
 
-// blame finds the claim that leaves no room under a limit.
-func (w *Wait) blame(claims []part) {
+// findBlocker accounts for the claims under the limit or the quota of w. It adds the pending first executors to Used.
+// If the job would fit beside those, the first other claim is what blocks it.
+func (w *Wait) findBlocker(claims []usageClaim) {
 	for _, c := range claims {
-		if c.job.isOwed() {
+		if c.job.awaitsFirstExecutor() {
 			w.Used = w.Used.Plus(c.usage)
 			w.PendingFirstExecutors++
 		}
 	}
-	i := slices.IndexFunc(claims, func(c part) bool { return !c.job.isOwed() })
+	i := slices.IndexFunc(claims, func(c usageClaim) bool { return !c.job.awaitsFirstExecutor() })
 	if i >= 0 && w.Used.Exceeds(w.Quota, w.Needs) == "" {
 		w.BlockedBy = claims[i].job.Claim
 	}
 }
 
-func (q *quota) wait(used room.Size) Wait {
+// toWait returns the Wait of a job that lacks room under the quota, of which this much is used.
+func (q *quota) toWait(used room.Size) Wait {
 	w := Wait{Cause: MesosQuota, Role: q.role, Quota: q.limit.Quota(), Used: used.Usage()}
 	if q.leftover {
 		w.Cause = OtherRoles
@@ -183,27 +194,27 @@ func (q *quota) wait(used room.Size) Wait {
 	return w
 }
 
-// waitUnder returns why a Mesos quota has no room for a job, if it has none.
-func (p *planning) waitUnder(in *pool, j *job) Wait {
+// quotaWait returns why the ledger of a Mesos quota has no room for a job, or a zero Wait if it has room.
+func (p *planning) quotaWait(led *ledger, j *job) Wait {
 	var counted []launch
-	for _, l := range p.onAgentsFor(j) {
-		if slices.Contains(p.quotasOf(l.Role), in) {
+	for _, l := range p.launchesToPlace(j) {
+		if slices.Contains(p.quotasOf(l.Role), led) {
 			counted = append(counted, l)
 		}
 	}
-	w := in.quota.wait(in.quota.others.Plus(in.ours))
+	w := led.quota.toWait(led.quota.foreign.Plus(led.ours))
 	w.Needs = usageOf(counted...)
-	if w.Used.Plus(in.reserved.Usage()).Exceeds(w.Quota, w.Needs) == "" {
+	if w.Used.Plus(led.assigned.Usage()).Exceeds(w.Quota, w.Needs) == "" {
 		return Wait{}
 	}
-	var claims []part
+	var claims []usageClaim
 	for _, c := range p.claimants {
-		for _, at := range c.spots {
-			if slices.Contains(at.pools, in) {
-				claims = append(claims, part{c, at.Usage()})
+		for _, pl := range c.placements {
+			if slices.Contains(pl.ledgers, led) {
+				claims = append(claims, usageClaim{c, pl.Usage()})
 			}
 		}
 	}
-	w.blame(claims)
+	w.findBlocker(claims)
 	return w
 }

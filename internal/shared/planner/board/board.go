@@ -2,7 +2,10 @@
 //
 // A Board remembers the agents and the latest plan, plans again when that is due, and commits the claims and
 // preemptions of guarantees. Applications are its members: it tells them what they may launch, and wakes them
-// when that has grown. Nothing else of it is replicated, so each leadership begins with an empty board.
+// when that has grown. Only the claims of guarantees are replicated, so each leadership begins with an empty board.
+//
+// decide.go follows a round and a grant through the board, and is the place to start reading. plan.go has the
+// background loop, master.go asks the Mesos master, and member.go and wake.go serve the applications.
 package board
 
 import (
@@ -22,25 +25,27 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
 
-// Config configures a board. It may be changed until the node first leads.
+// Config configures a board. It may be changed until the node first leads. Its functions may be called with the
+// board's mutex held, so they must not call the board.
 type Config struct {
 	planner.Rules
 	State          *fsm.State
-	Clock, LogTime func() time.Time
+	Clock, LogTime func() time.Time // the time of day, and the log time
 	Logger         *slog.Logger
 
-	// These are only set if the program runs drivers.
+	// These are only set if the program runs drivers. See planner.Snapshot for the first two.
 	Driver          func(*fsm.Driver) (planner.DriverNeeds, error)
 	UnreconciledSeq func() uint64
-	AcceptsGPUs     bool                    // the dispatcher's framework does
+	AcceptsGPUs     bool                    // the dispatcher's framework accepts GPUs
 	Master          func() *operator.Client // optional
 	// OnClaimsChanged is called when the claims have changed other than by a round. It must not block.
 	OnClaimsChanged func()
 
-	// NextInLine is for a program whose drivers have another board; see planner.Snapshot. Optional.
+	// NextInLine is for a program whose drivers have another board; see planner.Snapshot.NextInLine. Optional.
 	NextInLine func() map[string]fsm.Usage
 
-	// Pace lets a simulation decide when "plans" or "rounds" go on. No mutex is held. Optional.
+	// Pace lets a simulation decide when the background loop (who is "plans") or a round ("rounds") goes on. It is
+	// called with no mutex held. Optional.
 	Pace func(ctx context.Context, who string)
 }
 
@@ -52,92 +57,104 @@ func DefaultRules() planner.Rules {
 	}
 }
 
-// Board is safe for concurrent use.
+// Board is the leader's stateful side of the planner. It is safe for concurrent use.
+//
+// The lock order is leadMu, then stepMu or explainMu, then mu. stepMu and explainMu are never held together.
 type Board struct {
 	Config
-	wake chan struct{}
+	wake chan struct{} // wakes the background loop; see signal
 
-	leadMu  longlock.Mutex  // guards the next four
-	parts   int             // of the program that lead
-	running context.Context // does not change while any part leads
-	stop    context.CancelFunc
-	work    sync.WaitGroup
+	// leadMu makes Lead and endLead sequential, and guards the next four fields. It is held while endLead waits for
+	// the background work to stop.
+	leadMu   longlock.Mutex
+	numParts int             // how many parts of the program lead: the dispatcher, the host of applications, or both
+	runCtx   context.Context // of the background work; does not change while any part leads
+	stop     context.CancelFunc
+	work     sync.WaitGroup // the background loop
 
-	asking sync.WaitGroup // the master
+	masterRequests sync.WaitGroup // the goroutines of fetchMaster
 
-	stepMu           sync.Mutex // held during a step; taken before mu
-	budgetSpentUntil time.Time  // see replanWithinBudget
+	// stepMu is held during a step, and guards budgetZeroAt; see decide.go.
+	stepMu       sync.Mutex
+	budgetZeroAt time.Time // in real time; see replanWithinBudget
 
-	explainMu sync.Mutex
-	explained explained
+	// explainMu guards explanation, and is held while its plan is made, so that concurrent requests share one.
+	explainMu   sync.Mutex
+	explanation explanationCache
 
+	// mu guards leadership, and the mutable fields of all members. It is never held during planner.Make or I/O.
 	mu sync.Mutex
 	leadership
 }
 
-// leadership is what a board knows during one term.
+// leadership is what a board knows during one term. Board.mu guards it. Its times are in log time.
 type leadership struct {
 	writer  *framework.Writer
 	hosting context.Context // of the part that hosts applications; nil if there is none
 
-	agents  *planner.AgentTracker
-	next    uint64 // the first change that they don't reflect yet
-	changes []fsm.Change
-	held    room.Size // the offers that the dispatcher keeps of agents.Held
-	master  master
+	agents     *planner.AgentTracker
+	nextChange uint64       // the first change in the feed that agents does not reflect yet
+	changes    []fsm.Change // a buffer for consumeChanges
+	heldRoom   room.Size    // the size of the offers that the dispatcher keeps on agents.HeldAgent
+	master     masterPoll
 
-	cache     *planner.Cache
-	plan      *planner.Plan
-	stale     bool      // a new plan is due
-	launching time.Time // until then, the launches of a round may not be in the state yet
-	committed uint64    // the state's index after the latest commit
-	connected time.Time // since when some framework has been subscribed; zero if none is
+	cache          *planner.Cache
+	plan           *planner.Plan // the latest one; nil while no part leads
+	stale          bool          // a new plan is due
+	roundDeadline  time.Time     // until then, the launches of a round may not be in the state yet
+	committedIndex uint64        // only a plan as of this index or a later one may be committed; see commit
+	connectedSince time.Time     // since when some framework has been subscribed; zero if none is
 
 	// What has been decided, and may not be in the state yet.
-	grants    map[string]planner.Grant // by application
-	unclaimed []*fsm.Driver            // of the latest round
-	open      *planner.Uncommitted     // those two as of the index openAt; nil after either has changed
-	openAt    uint64
-	rounds    uint64 // how many have begun
+	grants       map[string]planner.Grant // by application
+	unclaimed    []*fsm.Driver            // of the current round; see planner.DriverDecisions.Unclaimed
+	pending      *planner.Uncommitted     // caches both as of the index pendingIndex; nil after either has changed
+	pendingIndex uint64
+	numRounds    uint64 // how many rounds have begun
 
-	members    map[string]*Member
-	waiting    map[fsm.Account]map[*Member]bool // for room under a limit
-	remembered int                              // how many of sharedAgents are in use
+	members          map[string]*Member               // by application
+	waiting          map[fsm.Account]map[*Member]bool // the members that a limit holds back, under each of their accounts
+	sharedAgentsUsed int                              // how many of maxSharedAgents are in use
 }
 
-// New returns a board.
+// New returns a board. It makes no plans until Lead is called.
 func New(cfg Config) *Board {
 	b := &Board{Config: cfg, wake: make(chan struct{}, 1)}
 	b.reset(nil)
 	return b
 }
 
+// pace calls Config.Pace, if that is set.
 func (b *Board) pace(ctx context.Context, who string) {
 	if b.Pace != nil {
 		b.Pace(ctx, who)
 	}
 }
 
-// reset must be called with mu held.
+// reset forgets everything about the previous term, and starts again from the state. It must be called with mu held.
 func (b *Board) reset(w *framework.Writer) {
 	v := b.State.View()
 	b.leadership = leadership{
-		writer: w, agents: planner.NewAgentTracker(v, b.drivers()), next: v.NextChange(), cache: new(planner.Cache),
+		writer: w, agents: planner.NewAgentTracker(v, b.driverScope()), nextChange: v.NextChange(), cache: new(planner.Cache),
 		grants:  make(map[string]planner.Grant),
 		members: make(map[string]*Member), waiting: make(map[fsm.Account]map[*Member]bool),
 	}
 }
 
-func (b *Board) drivers() planner.OfferScope { return planner.OfferScope{AcceptsGPUs: b.AcceptsGPUs} }
+// driverScope returns the offer scope of the dispatcher's framework.
+func (b *Board) driverScope() planner.OfferScope {
+	return planner.OfferScope{AcceptsGPUs: b.AcceptsGPUs}
+}
 
-// Lead tells the board that a part of the program leads, until it calls end. It begins to stop when ctx ends.
-// There is a plan when Begin returns.
+// Lead tells the board that a part of the program leads in the term of w, until that part calls end. The dispatcher and
+// the host of applications each call it. hosts is true for the latter, which begins to stop when ctx ends. The
+// background loop runs while any part leads. There is a plan when Lead returns.
 func (b *Board) Lead(ctx context.Context, w *framework.Writer, hosts bool) (end func()) {
 	b.leadMu.Lock()
 	defer b.leadMu.Unlock()
 	b.step(func() {
 		b.mu.Lock()
-		if b.parts == 0 || w.Term > b.writer.Term { // the other part may still be finishing an earlier term
+		if b.numParts == 0 || w.Term > b.writer.Term { // the other part may still be finishing an earlier term
 			b.reset(w)
 		}
 		if hosts {
@@ -146,55 +163,59 @@ func (b *Board) Lead(ctx context.Context, w *framework.Writer, hosts bool) (end 
 		b.mu.Unlock()
 		b.replan(nil, true)
 	})
-	b.parts++
-	if b.parts == 1 {
-		b.running, b.stop = context.WithCancel(context.Background())
-		b.work.Go(func() { b.run(b.running) })
+	b.numParts++
+	if b.numParts == 1 {
+		b.runCtx, b.stop = context.WithCancel(context.Background())
+		b.work.Go(func() { b.run(b.runCtx) })
 	}
-	return b.end
+	return b.endLead
 }
 
-// hosts reports whether the members are all the applications that there are. They leave one by one when their host stops.
-func (b *Board) hosts() bool { return b.hosting != nil && b.hosting.Err() == nil }
+// isHosting reports whether the members are all the hosted applications that there are. That is not so once their host
+// has begun to stop, because they then leave one by one. It must be called with mu held.
+func (b *Board) isHosting() bool { return b.hosting != nil && b.hosting.Err() == nil }
 
-func (b *Board) end() {
+// endLead undoes one call to Lead. The last part to end stops the background work, and waits for it.
+func (b *Board) endLead() {
 	b.leadMu.Lock()
 	defer b.leadMu.Unlock()
-	b.parts--
-	if b.parts > 0 {
+	b.numParts--
+	if b.numParts > 0 {
 		return
 	}
 	b.stop()
 	b.work.Wait()
-	b.asking.Wait()
+	b.masterRequests.Wait()
 	b.explainMu.Lock()
 	defer b.explainMu.Unlock()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.explained = explained{}
+	b.explanation = explanationCache{}
 	b.cache, b.plan = nil, nil // only a leader needs their memory
 }
 
-// CatchUp reads the latest changes of the state. Call it soon after work has ended.
+// CatchUp applies the latest changes of the state to the agents, and wakes the members for which they make room. Call
+// it soon after work has ended.
 func (b *Board) CatchUp() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.follow(0)
+	b.consumeChanges(0)
 }
 
-// follow reads this many changes, or all if that is 0.
-func (b *Board) follow(limit int) {
+// consumeChanges reads up to limit changes from the feed, or all if limit is 0. It updates the agents' free room, and
+// wakes the members for which the changes make room. It must be called with mu held.
+func (b *Board) consumeChanges(limit int) {
 	feed := b.State.Feed()
-	if feed.Next() == b.next {
+	if feed.Next() == b.nextChange {
 		return
 	}
-	changes, lost, _ := feed.SinceInto(b.changes, b.next, limit)
-	if lost { // offers and the master will correct the free room
-		b.next = feed.Next()
+	changes, lost, _ := feed.SinceInto(b.changes, b.nextChange, limit)
+	if lost { // skip the gap; offers and the master will correct the free room
+		b.nextChange = feed.Next()
 		b.wakeAllWaiting()
 		return
 	}
-	b.changes, b.next = changes, b.next+uint64(len(changes))
+	b.changes, b.nextChange = changes, b.nextChange+uint64(len(changes))
 	now := b.LogTime()
 	for i := range changes {
 		c := &changes[i]
@@ -203,28 +224,29 @@ func (b *Board) follow(limit int) {
 			b.planSoon()
 		}
 		if c.Event == fsm.EventLaunch {
-			b.followLaunch(c, now)
+			b.observeLaunch(c, now)
 		}
 	}
 	b.wakeFor(changes)
 }
 
-// followLaunch takes the launches that Agents.Changed does not follow off the free room.
-func (b *Board) followLaunch(c *fsm.Change, now time.Time) {
+// observeLaunch takes the launches that AgentTracker.ObserveChange does not follow off the free room: those of drivers,
+// and of the Mesos executors of fine-grained tasks. It must be called with mu held.
+func (b *Board) observeLaunch(c *fsm.Change, now time.Time) {
 	if d := c.Driver; d != nil {
 		b.agents.ObserveLaunch(d.Current().AgentID, b.sizeOf(d))
-		if now.Before(b.launching) {
-			b.launching = now.Add(launchesWithin)
+		if now.Before(b.roundDeadline) { // the round is making progress
+			b.roundDeadline = now.Add(roundTimeout)
 		}
 	}
-	if e := c.Executor; e != nil && e.CPUs > 0 && e.First == e.Number { // it starts a Mesos executor
+	if e := c.Executor; e != nil && e.CPUs > 0 && e.First == e.Number { // a fine-grained task that starts a Mesos executor
 		if a, found := b.State.App(e.AppID); found {
 			b.agents.ObserveLaunch(e.AgentID, planner.SizeOfAgentExecutor(a.OnAgent(e.AgentID)))
 		}
 	}
 }
 
-// sizeOf returns the size of a driver. Only its submission has the GPUs.
+// sizeOf returns the size of a driver including its GPUs, which only its submission has.
 func (b *Board) sizeOf(d *fsm.Driver) room.Size {
 	if b.AcceptsGPUs {
 		if n, err := b.Driver(d); err == nil {
@@ -234,23 +256,26 @@ func (b *Board) sizeOf(d *fsm.Driver) room.Size {
 	return planner.SizeOfDriver(d)
 }
 
-// view returns the state, and brings the agents up to the same entry.
-func (b *Board) view() *fsm.View {
+// syncedView returns a view of the state, and brings the agents up to the same log entry, so that a plan never sees
+// room as both free and held. It must be called with mu held.
+func (b *Board) syncedView() *fsm.View {
 	v := b.State.View()
-	if v.NextChange() > b.next {
-		b.follow(int(v.NextChange() - b.next))
+	if v.NextChange() > b.nextChange {
+		b.consumeChanges(int(v.NextChange() - b.nextChange))
 	}
 	return v
 }
 
 // ObserveOffers records the offers that the dispatcher holds.
-func (b *Board) ObserveOffers(offers []mesos.Offer) { b.offered(b.drivers(), offers) }
+func (b *Board) ObserveOffers(offers []mesos.Offer) { b.observeOffers(b.driverScope(), offers) }
 
-func (b *Board) offered(to planner.OfferScope, offers []mesos.Offer) {
+// observeOffers records the offers that a framework holds. It reads the feed first, so that work which has ended before
+// the offers were made does not add its room a second time.
+func (b *Board) observeOffers(scope planner.OfferScope, offers []mesos.Offer) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.follow(0)
-	b.agents.ObserveOffers(to, offers, b.LogTime())
+	b.consumeChanges(0)
+	b.agents.ObserveOffers(scope, offers, b.LogTime())
 }
 
 // ForgetAgent forgets an agent, and returns its host if that was known.
@@ -260,7 +285,7 @@ func (b *Board) ForgetAgent(agent string) (host string) {
 	return b.agents.Forget(agent)
 }
 
-// Agents returns what is known of the agents.
+// Agents returns a snapshot of what is known of the agents.
 func (b *Board) Agents() *planner.AgentSnapshot {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -268,7 +293,7 @@ func (b *Board) Agents() *planner.AgentSnapshot {
 	return b.agents.Snapshot()
 }
 
-// Claims returns those of the latest plan. They must not be modified.
+// Claims returns the claims of the latest plan, in the order of precedence. They must not be modified.
 func (b *Board) Claims() []*planner.Claim {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -278,7 +303,7 @@ func (b *Board) Claims() []*planner.Claim {
 	return b.plan.Claims
 }
 
-// WantsOffers returns that field of the latest plan.
+// WantsOffers reports whether the latest plan wants the dispatcher to take offers even if no driver waits.
 func (b *Board) WantsOffers() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -36,7 +36,7 @@ func TestOnlyChangesThatFreeSomethingConcernWaitingMembers(t *testing.T) {
 		"a request for executors": {fsm.Change{App: app, Event: "totals"}, false},
 		"an executor ends":        {fsm.Change{App: app, Event: fsm.EventExecutorEnded}, true},
 	} {
-		if accounts := b.mayFree(&tc.change); len(accounts) > 0 != tc.frees {
+		if accounts := b.accountsFreedBy(&tc.change); len(accounts) > 0 != tc.frees {
 			t.Errorf("%s: mayFree = %v, want any accounts: %t", name, accounts, tc.frees)
 		}
 	}
@@ -103,7 +103,7 @@ func TestAPlanIsCommittedOnceAfterTermsHaveOverlapped(t *testing.T) {
 		l.mu.Lock()
 		plan.Enforce = &fsmpb.EnforceGuarantees{}
 		l.mu.Unlock()
-		time.Sleep(launchesWithin / 2)
+		time.Sleep(roundTimeout / 2)
 		if got := l.log.Entries() - before; got != 1 {
 			t.Errorf("it was committed %d times, want once", got)
 		}
@@ -113,7 +113,8 @@ func TestAPlanIsCommittedOnceAfterTermsHaveOverlapped(t *testing.T) {
 func TestMembersShareALimitOnTheAgentsThatTheyRemember(t *testing.T) {
 	withLeader(t, func(t *testing.T, l leader) {
 		first, second := l.join("first"), l.join("second")
-		if !first.TryTrackAgents(AgentsPerMember+sharedAgents) || !second.TryTrackAgents(AgentsPerMember) || second.TryTrackAgents(AgentsPerMember+1) {
+		if !first.TryTrackAgents(AgentsPerMember+maxSharedAgents) ||
+			!second.TryTrackAgents(AgentsPerMember) || second.TryTrackAgents(AgentsPerMember+1) {
 			t.Error("at the limit, a member must get its own part and no more")
 		}
 		assert.Equal(t, "the first member may forget its agents", first.TryTrackAgents(0), true)

@@ -103,7 +103,7 @@ func TestAnApplicationLeavesNewlyOfferedRoomToAnEarlierOne(t *testing.T) {
 		second, other := l.host("second")
 		first.SetRequest(wanting(app))
 		second.SetRequest(wanting(other))
-		time.Sleep(planEvery / 2)
+		time.Sleep(planInterval / 2)
 
 		offer := l.offer()[0]
 		second.BeginGrant(other, func(allowed planner.Allowance) planner.Grant {
@@ -193,11 +193,11 @@ func TestAHostThatStopsLeavesTheClaimsToTheNextLeader(t *testing.T) {
 		member, _ := l.host("app")
 		time.Sleep(planner.OfferTTL)
 		l.offer()
-		time.Sleep(2 * planEvery)
+		time.Sleep(2 * planInterval)
 
 		stop()
 		member.Leave()
-		time.Sleep(2 * planEvery)
+		time.Sleep(2 * planInterval)
 		if claims := l.State.View().Claims(); len(claims) != 1 {
 			t.Errorf("the claims are %v, want that of the application", claims)
 		}

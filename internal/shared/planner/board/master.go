@@ -10,136 +10,157 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
 
-// How long an answer of the master is used before it is asked again, while plans are being made.
+// This file polls the Mesos master for what offers don't show: the quotas of roles, and the agents that are full or
+// whose offers a quota cuts down. The roles are read with every request, and the agents only if a quota applies or the
+// latest plan wants them. Requests are made only while plans are, one at a time, on a goroutine of their own. All times
+// are in log time.
+
+// How long a response of the master is used before the next request.
 const (
-	quotasKeptFor = 2 * time.Second
-	agentsKeptFor = 5 * time.Second
-	rolesKeptFor  = 10 * time.Second // if no role has a quota
-	// A large or slow master is asked less often: for each agent, and as a multiple of the time that it took.
-	keptPerAgent = 3 * time.Millisecond
-	keptFactor   = 20
-	mostKeptFor  = 30 * time.Second
+	quotasTTL = 2 * time.Second  // if Mesos limits any role
+	agentsTTL = 5 * time.Second  // otherwise, if the plan wants the agents
+	rolesTTL  = 10 * time.Second // otherwise
 )
 
-// How long decisions wait for the master if it has not been asked lately, and for its first answer. That is worth a longer wait if
-// the leader has inherited claims, because only the master knows the quotas under which they need room.
+// A large or slow master is asked less often. The time between two requests is at least pausePerAgent for each listed
+// agent, and pauseFactor times the duration of the last request, up to maxPause. For example, 2,000 agents make it 6 s,
+// and so does a response that takes 300 ms.
 const (
-	masterWait          = 500 * time.Millisecond
-	firstMasterWait     = 2 * time.Second
+	pausePerAgent = 3 * time.Millisecond
+	pauseFactor   = 20
+	maxPause      = 30 * time.Second
+)
+
+// How long launches wait for a request that is in flight. Normally they don't, and use the previous response.
+const (
+	// masterWait applies if the previous request is more than twice rolesTTL old.
+	masterWait = 500 * time.Millisecond
+	// firstMasterWait applies to the first request of a leadership.
+	firstMasterWait = 2 * time.Second
+	// inheritedMasterWait replaces it if the leader has inherited launched drivers that lack their first executor.
+	// Only the master knows the quotas under which those need room.
 	inheritedMasterWait = planner.OfferTTL
 )
 
-// master is what a leader has asked the Mesos master, for what offers don't show.
-type master struct {
-	latest       *planner.MasterState
-	askedAt      time.Time
-	pause        time.Duration // at least
-	listedAt     time.Time     // when it was asked for the agents that are in use
-	listedUntil  time.Time
-	awaitedUntil time.Time
-	answered     chan struct{} // nil unless a request is in flight
-	failed       bool
-	warned       bool
+// masterPoll is the state of a leader's requests to the Mesos master. Board.mu guards it.
+type masterPoll struct {
+	latest      *planner.MasterState // nil until the first request has ended
+	requestedAt time.Time            // when the latest request was sent
+	minPause    time.Duration        // the minimum time from requestedAt to the next request
+	listedAt    time.Time            // when the request for the latest list of agents was sent
+	listedUntil time.Time            // when that list expires
+	waitUntil   time.Time            // how long launches wait for the request that is in flight
+	inFlight    chan struct{}        // closed when that request has ended; nil if there is none
+	listFailed  bool                 // the plan wanted the agents, and the latest request has brought none
+	warned      bool                 // a failure has been logged in this leadership
 }
 
-// isListed reports whether the agents are as the master has lately listed them. It must be called with mu held.
+// isListed reports whether the master's list of agents is current: it has not expired, and was requested after the
+// leader connected. It must be called with mu held.
 func (b *Board) isListed() bool {
-	return b.LogTime().Before(b.master.listedUntil) && !b.master.listedAt.Before(b.connected)
+	return b.LogTime().Before(b.master.listedUntil) && !b.master.listedAt.Before(b.connectedSince)
 }
 
-// awaitMaster is askMaster, and waits briefly for the answer if the last one is old.
+// awaitMaster starts a request to the master if one is due, and waits for its response until masterPoll.waitUntil.
 func (b *Board) awaitMaster(ctx context.Context) {
-	b.askMaster()
+	b.pollMaster()
 	b.mu.Lock()
-	answered, wait := b.master.answered, b.master.awaitedUntil.Sub(b.LogTime())
+	inFlight, wait := b.master.inFlight, b.master.waitUntil.Sub(b.LogTime())
 	b.mu.Unlock()
-	if answered != nil && wait > 0 {
+	if inFlight != nil && wait > 0 {
 		select {
-		case <-answered:
+		case <-inFlight:
 		case <-ctx.Done():
 		case <-time.After(wait):
 		}
 	}
 }
 
-// LaunchDelay is awaitMaster for an application, whose session must not block. It returns for how long at most the member should
-// put off its launches. The answer wakes it.
+// LaunchDelay is awaitMaster for an application, whose session must not block. It returns for how long at most the
+// member should put off its launches, or 0. The master's response wakes the member earlier.
 func (m *Member) LaunchDelay() time.Duration {
-	if m == nil || !m.board.isDue() {
+	if m == nil || !m.board.isPlanDue() {
 		return 0
 	}
 	b := m.board
-	b.askMaster()
+	b.pollMaster()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	wait := b.master.awaitedUntil.Sub(b.LogTime())
-	m.awaitsMaster = b.master.answered != nil && wait > 0
+	wait := b.master.waitUntil.Sub(b.LogTime())
+	m.awaitsMaster = b.master.inFlight != nil && wait > 0
 	if !m.awaitsMaster {
 		return 0
 	}
 	return wait
 }
 
-// askMaster asks in the background if that is due.
-func (b *Board) askMaster() {
+// pollMaster starts a request to the master in the background, if one is due and none is in flight.
+func (b *Board) pollMaster() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	m, withAgents := &b.master, b.plan != nil && b.plan.WantsAgents
-	keptFor := rolesKeptFor
+	ttl := rolesTTL
 	switch {
-	case withAgents && !b.isListed() && !m.failed:
-		keptFor = 0
+	case withAgents && !b.isListed() && !m.listFailed:
+		ttl = 0
 	case m.latest.HasQuotas():
-		keptFor = quotasKeptFor
+		ttl = quotasTTL
 	case withAgents:
-		keptFor = agentsKeptFor
+		ttl = agentsTTL
 	}
 	now := b.LogTime()
-	age := now.Sub(m.askedAt)
-	if b.Master == nil || b.connected.IsZero() && !isConnected(b.State.View()) || m.answered != nil || age < max(keptFor, m.pause) {
+	age := now.Sub(m.requestedAt)
+	if b.Master == nil || m.inFlight != nil || age < max(ttl, m.minPause) {
+		return
+	}
+	if b.connectedSince.IsZero() && !isConnected(b.State.View()) {
 		return
 	}
 	switch {
 	case m.latest == nil && b.plan != nil && b.plan.HasPendingFirstExecutors():
-		m.awaitedUntil = now.Add(inheritedMasterWait)
+		m.waitUntil = now.Add(inheritedMasterWait)
 	case m.latest == nil:
-		m.awaitedUntil = now.Add(firstMasterWait)
-	case age > 2*rolesKeptFor:
-		m.awaitedUntil = now.Add(masterWait)
+		m.waitUntil = now.Add(firstMasterWait)
+	case age > 2*rolesTTL:
+		m.waitUntil = now.Add(masterWait)
 	}
-	answered, before := make(chan struct{}), b.holdings(b.State.View())
-	m.askedAt, m.answered = now, answered
-	if b.connected.IsZero() {
-		b.connected = now
+	done, before := make(chan struct{}), b.baseSnapshot(b.State.View())
+	m.requestedAt, m.inFlight = now, done
+	// isListed counts only a list that was requested no earlier than connectedSince.
+	if b.connectedSince.IsZero() {
+		b.connectedSince = now
 	}
-	b.asking.Go(func() {
-		defer close(answered)
-		b.hear(b.running, &before, withAgents, answered)
+	b.masterRequests.Go(func() {
+		defer close(done)
+		b.fetchMaster(b.runCtx, &before, withAgents, done)
 	})
 }
 
-// hear asks the master, and records its answer.
-func (b *Board) hear(ctx context.Context, before *planner.Snapshot, withAgents bool, request chan struct{}) {
-	client, a := b.Master(), planner.MasterResponse{Before: before}
-	var err, unlisted error
-	if a.Roles, err = client.Roles(ctx); errors.Is(err, operator.ErrNotFound) {
+// fetchMaster makes one request to the master, and records the response. before is a snapshot from before the request,
+// and request is the value of masterPoll.inFlight that identifies it. It must be called without mu.
+func (b *Board) fetchMaster(ctx context.Context, before *planner.Snapshot, withAgents bool, request chan struct{}) {
+	client, resp := b.Master(), planner.MasterResponse{Before: before}
+	var err, agentsErr error
+	if resp.Roles, err = client.Roles(ctx); errors.Is(err, operator.ErrNotFound) {
 		err = nil
 	}
-	cutsOffers := func(r operator.Role) bool { return r.Name == b.Role && len(r.Limit) > 0 || len(r.Guarantee) > 0 }
-	if withAgents || slices.ContainsFunc(a.Roles, cutsOffers) {
-		a.Agents, unlisted = client.Agents(ctx) // a list without the lost agents is enough
-		a.Partial = unlisted != nil
+	cutsOffers := func(r operator.Role) bool { return (r.Name == b.Role && len(r.Limit) > 0) || len(r.Guarantee) > 0 }
+	if withAgents || slices.ContainsFunc(resp.Roles, cutsOffers) {
+		resp.Agents, agentsErr = client.Agents(ctx) // an error may come with a partial list, which is enough
+		resp.Partial = agentsErr != nil
 	}
+	// The response shows some moment between the two snapshots. Both are needed to tell our work from other
+	// frameworks'.
 	after := *before
 	after.View = b.State.View()
-	a.After = &after
-	a.Between, _, _ = b.State.Feed().Since(before.View.NextChange(), 0)
-	heard := planner.NewMasterState(b.Role, a)
+	resp.After = &after
+	resp.Between, _, _ = b.State.Feed().Since(before.View.NextChange(), 0)
+	state := planner.NewMasterState(b.Role, resp)
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	m, now := &b.master, b.LogTime()
-	if m.answered != request { // another term has begun
+	if m.inFlight != request { // another term has begun
 		return
 	}
 	for _, member := range b.members {
@@ -148,20 +169,22 @@ func (b *Board) hear(ctx context.Context, before *planner.Snapshot, withAgents b
 			member.wake()
 		}
 	}
-	m.answered, m.failed = nil, withAgents && len(a.Agents) == 0
-	m.pause = min(max(keptPerAgent*time.Duration(len(a.Agents)), keptFactor*now.Sub(m.askedAt)), mostKeptFor)
+	m.inFlight, m.listFailed = nil, withAgents && len(resp.Agents) == 0
+	forSize, forLatency := pausePerAgent*time.Duration(len(resp.Agents)), pauseFactor*now.Sub(m.requestedAt)
+	m.minPause = min(max(forSize, forLatency), maxPause)
 	if err == nil || m.latest == nil {
-		m.latest = heard
+		m.latest = state
 	}
-	if len(a.Agents) > 0 {
-		s := b.holdings(b.view())
-		s.App = nil // roles don't matter here
-		m.listedAt, m.listedUntil = m.askedAt, now.Add(3*max(agentsKeptFor, m.pause))
-		b.agents.ObserveMaster(heard, &s, m.listedUntil)
+	if len(resp.Agents) > 0 {
+		s := b.baseSnapshot(b.syncedView())
+		s.App = nil // describe would take mu again, and roles don't matter here
+		// The list counts for three polling intervals, so that it does not expire while the next one is on its way.
+		m.listedAt, m.listedUntil = m.requestedAt, now.Add(3*max(agentsTTL, m.minPause))
+		b.agents.ObserveMaster(state, &s, m.listedUntil)
 		b.stale = b.stale || withAgents
 		b.signal()
 	} else {
-		err = errors.Join(err, unlisted)
+		err = errors.Join(err, agentsErr)
 	}
 	if err != nil && ctx.Err() == nil && !m.warned {
 		m.warned = true
@@ -169,11 +192,11 @@ func (b *Board) hear(ctx context.Context, before *planner.Snapshot, withAgents b
 	}
 }
 
-// FetchIdleCluster asks the master what the cluster would have if all work ended, and reports whether it has listed any agents.
-// It needs Config.Master, and has no effect on plans.
+// FetchIdleCluster asks the master what the cluster would have if all work ended, and reports whether the master has
+// listed any agents. It needs Config.Master, blocks until the master has responded, and has no effect on plans.
 func (b *Board) FetchIdleCluster(ctx context.Context) (idle *planner.IdleCluster, listed bool) {
 	client := b.Master()
-	roles, _ := client.Roles(ctx) // hear warns if they cannot be read
+	roles, _ := client.Roles(ctx) // fetchMaster warns if they cannot be read
 	agents, err := client.Agents(ctx)
 	b.mu.Lock()
 	s := b.snapshot()

@@ -15,42 +15,46 @@ import (
 // ReasonClaimed is why a member declines an offer whose room is claimed, as metrics and the API have it.
 const ReasonClaimed = "left to an application that has nothing running"
 
-// Member is one application on a board. Its methods are safe for concurrent use. A nil Member, which is that
-// of an application that is not hosted, may launch everything.
+// Member is one application on a board. The application tells it what it would launch next (SetRequest), launches
+// through it (BeginGrant), and is woken when room that it was denied may have become available.
+//
+// Its methods are safe for concurrent use. A nil Member, which is that of an application that is not hosted, may
+// launch everything.
 type Member struct {
 	board   *Board
-	id      string
-	wake    func()
-	refused func() bool
+	id      string      // of the application
+	wake    func()      // see Join
+	refused func() bool // see Join
+	app     planner.App // does not change after Join
 
-	// The board's mutex guards the rest.
-	app     planner.App
-	want    Request
-	fit     int  // how many of want.Sizes the limits allowed when the member last asked
-	waiting bool // it is in Board.waiting
-	woken   bool
-	yields  map[string]bool // the agents that it has left to others since it was last woken
-	agents  int             // its part of Board.remembered
+	// Board.mu guards the rest.
+	request      Request
+	numFitting   int             // how many of request.Sizes the limits allowed at the last SetRequest
+	waiting      bool            // the member is in Board.waiting
+	woken        bool            // revive was called since the last SetRequest
+	watched      map[string]bool // the agents that it has left to others since it was last revived; see WatchAgent
+	sharedAgents int             // its part of Board.sharedAgentsUsed
 
-	grantedAt    uint64 // Board.rounds at the time of its grant
-	awaitsMaster bool
+	grantRound   uint64 // Board.numRounds at the time of its grant
+	awaitsMaster bool   // the master's response must wake it; see LaunchDelay
 }
 
 // Request is what an application would launch next. The zero value means nothing.
 type Request struct {
 	App   *fsm.App
-	Sizes []fsm.Usage // the least that each kind of launch takes
-	Idle  bool        // it has no live coarse-grained executor or fine-grained task
+	Sizes []fsm.Usage // the minimum that each kind of launch takes
+	Idle  bool        // the application has no live coarse-grained executor or fine-grained task
 }
 
-// Response tells an application how to go on.
+// Response is the result of SetRequest. It tells an application whether to ask Mesos for offers.
 type Response struct {
-	// Blocked means that offers are of no use until the member is woken.
+	// Blocked means that the limits allow nothing of the request, so offers are of no use until the member is woken.
 	Blocked bool
 	// Revive means that declined offers may be useful now.
 	Revive bool
 }
 
+// boardKey is the context key of NewContext.
 type boardKey struct{}
 
 // NewContext returns a context in which backends lead as members of b.
@@ -58,8 +62,10 @@ func NewContext(ctx context.Context, b *Board) context.Context {
 	return context.WithValue(ctx, boardKey{}, b)
 }
 
-// Join returns a new member of the context's board, or nil if it has none. The role of app is its name in Mesos.
-// refused reports whether Mesos has refused its subscription. Neither function may block.
+// Join returns a new member of the context's board for the application with this ID, or nil if the context has no
+// board. The role of app is its name in Mesos. wake is called when the application should call SetRequest again, and
+// refused reports whether Mesos has refused its subscription. Both are called with the board's mutex held, so they must
+// neither block nor call the board.
 func Join(ctx context.Context, id string, app planner.App, wake func(), refused func() bool) *Member {
 	b, found := ctx.Value(boardKey{}).(*Board)
 	if !found {
@@ -82,12 +88,12 @@ func (m *Member) Leave() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	m.setWaiting(false)
-	if b.members[m.id] == m {
+	if b.members[m.id] == m { // the application may have joined again
 		delete(b.members, m.id)
 	}
 }
 
-// describe returns a member as the planner needs it, or nil.
+// describe implements planner.Snapshot.App. It returns nil if the application is not a member. It takes mu.
 func (b *Board) describe(a *fsm.App) *planner.App {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -97,47 +103,51 @@ func (b *Board) describe(a *fsm.App) *planner.App {
 	}
 	app := m.app
 	app.Refused = m.refused()
-	app.HasTasks = len(m.want.Sizes) > 0
+	app.HasTasks = len(m.request.Sizes) > 0
 	for _, t := range a.Totals {
 		app.AcceptsGPUs = app.AcceptsGPUs || t.Gpus > 0
 	}
 	return &app
 }
 
-// ObserveOffers records the offers that the application holds. acceptsGPUs says how it has subscribed.
+// ObserveOffers records the offers that the application holds. acceptsGPUs says whether it has subscribed with the
+// capability for GPUs.
 func (m *Member) ObserveOffers(offers []mesos.Offer, acceptsGPUs bool) {
 	if m != nil {
-		m.board.offered(planner.OfferScope{Role: m.app.Role, AcceptsGPUs: acceptsGPUs}, offers)
+		m.board.observeOffers(planner.OfferScope{Role: m.app.Role, AcceptsGPUs: acceptsGPUs}, offers)
 	}
 }
 
-// SetRequest replaces what the member wants. It is woken when the limits allow more of that.
-func (m *Member) SetRequest(w Request) Response {
+// SetRequest replaces what the member would launch next. If the limits don't allow all of that, the member is woken
+// when they allow more.
+func (m *Member) SetRequest(req Request) Response {
 	if m == nil {
 		return Response{}
 	}
 	b := m.board
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	// This must precede the change of m.request, under whose accounts the member is listed.
 	m.setWaiting(false)
-	wasShort, before := m.fit < len(m.want.Sizes), m.fit
-	if w.lacksFirst() != m.want.lacksFirst() {
+	wasLimited, fitBefore := m.numFitting < len(m.request.Sizes), m.numFitting
+	if req.lacksFirstExecutor() != m.request.lacksFirstExecutor() { // its claim begins or ends
 		b.planSoon()
 	}
-	m.want = w
-	var out Response
-	if m.fit = 0; len(w.Sizes) > 0 {
-		m.fit = m.fitting(m.allowance(b.view(), w.App)) // read under the mutex, so that no change is missed
+	m.request = req
+	var resp Response
+	if m.numFitting = 0; len(req.Sizes) > 0 {
+		m.numFitting = m.countFitting(m.allowance(b.syncedView(), req.App)) // read under the mutex, so that no change is missed
 	}
-	m.setWaiting(m.fit < len(w.Sizes))
-	out.Blocked = m.waiting && m.fit == 0
-	out.Revive, m.woken = m.woken || wasShort && m.fit > before, false
-	return out
+	m.setWaiting(m.numFitting < len(req.Sizes))
+	resp.Blocked = m.waiting && m.numFitting == 0
+	resp.Revive, m.woken = m.woken || (wasLimited && m.numFitting > fitBefore), false
+	return resp
 }
 
-func (w *Request) lacksFirst() bool { return w.Idle && len(w.Sizes) > 0 }
+// lacksFirstExecutor reports whether the application wants to launch something, and has nothing running.
+func (r *Request) lacksFirstExecutor() bool { return r.Idle && len(r.Sizes) > 0 }
 
-// Allowance returns what the member may launch.
+// Allowance returns what the latest plan lets the member launch. Outside BeginGrant, that is only a hint.
 func (m *Member) Allowance(a *fsm.App) planner.Allowance {
 	if m == nil {
 		return planner.Allowance{}
@@ -147,6 +157,7 @@ func (m *Member) Allowance(a *fsm.App) planner.Allowance {
 	return m.allowance(m.board.State.View(), a)
 }
 
+// allowance is Allowance as of v. It must be called with Board.mu held.
 func (m *Member) allowance(v *fsm.View, a *fsm.App) planner.Allowance {
 	b := m.board
 	if b.plan == nil {
@@ -155,18 +166,19 @@ func (m *Member) allowance(v *fsm.View, a *fsm.App) planner.Allowance {
 	return b.plan.Allowance(v, a, m.app.Role, b.uncommitted(v))
 }
 
-// WatchAgent notes that the member has left room on an agent to others. It is woken when it can have that room.
+// WatchAgent records that the member has left room on an agent to others, so that it is woken when it can have that
+// room. A member watches at most AgentsPerMember agents.
 func (m *Member) WatchAgent(agent string) {
 	if m == nil {
 		return
 	}
 	m.board.mu.Lock()
 	defer m.board.mu.Unlock()
-	if m.yields == nil {
-		m.yields = make(map[string]bool)
+	if m.watched == nil {
+		m.watched = make(map[string]bool)
 	}
-	if len(m.yields) < AgentsPerMember {
-		m.yields[agent] = true
+	if len(m.watched) < AgentsPerMember {
+		m.watched[agent] = true
 	}
 }
 
@@ -183,22 +195,24 @@ func (m *Member) KnowsAgentFor(n planner.Need) bool {
 	return false
 }
 
-// BlockingClaims returns the agents on which the member lacks room only because of a claim.
+// BlockingClaims returns the agents on which the member lacks room only because of another job's claim, each with one
+// such claim.
 func (m *Member) BlockingClaims() map[string]*planner.Claim {
 	if m == nil {
 		return nil
 	}
 	m.board.mu.Lock()
 	defer m.board.mu.Unlock()
-	return m.claimed()
+	return m.blockingClaims()
 }
 
-func (m *Member) claimed() map[string]*planner.Claim {
+// blockingClaims is BlockingClaims with Board.mu held.
+func (m *Member) blockingClaims() map[string]*planner.Claim {
 	b := m.board
-	if b.plan == nil || len(m.want.Sizes) == 0 {
+	if b.plan == nil || len(m.request.Sizes) == 0 {
 		return nil
 	}
-	all, allowed := make(map[string]*planner.Claim), m.allowance(b.view(), m.want.App)
+	all, allowed := make(map[string]*planner.Claim), m.allowance(b.syncedView(), m.request.App)
 	check := func(agent string) {
 		if free, unclaimed, by := m.freeOn(agent, allowed); by != nil && m.wantsAnyOf(free) && !m.wantsAnyOf(unclaimed) {
 			all[agent] = by
@@ -209,13 +223,14 @@ func (m *Member) claimed() map[string]*planner.Claim {
 			check(r.Agent)
 		}
 	}
-	for agent := range m.yields { // a guaranteed driver's own room is also kept while it is launching
+	for agent := range m.watched { // a guaranteed driver's own room is also kept while it is launching
 		check(agent)
 	}
 	return all
 }
 
-// freeOn returns what is free for the member on an agent, and what claims and held offers leave of it.
+// freeOn returns the room that is free for the member on an agent, what claims and the dispatcher's offer hold leave of
+// it, and one of those claims, if any. It must be called with Board.mu held.
 func (m *Member) freeOn(agent string, allowed planner.Allowance) (free, unclaimed room.Size, by *planner.Claim) {
 	agents := m.board.agents.Snapshot()
 	if i, found := agents.Position(agent); found {
@@ -223,27 +238,28 @@ func (m *Member) freeOn(agent string, allowed planner.Allowance) (free, unclaime
 	}
 	offered := free
 	if agent == m.board.agents.HeldAgent {
-		offered = free.Excess(m.board.held)
+		offered = free.Excess(m.board.heldRoom)
 	}
-	var kept room.Size
+	var claimed room.Size
 	if allowed.Claimed != nil {
-		kept, by = allowed.Claimed(agent, offered)
+		claimed, by = allowed.Claimed(agent, offered)
 	}
-	return free, offered.Minus(kept), by
+	return free, offered.Minus(claimed), by
 }
 
-// firmWait returns how firm guarantees hold the member back, or zero.
+// firmWait returns how firm guarantees hold the member back, or a zero Wait. It must be called with Board.mu held.
 func (m *Member) firmWait(a *fsm.App, allowed planner.Allowance) planner.Wait {
-	var left []string // agents on which it could otherwise launch
-	for agent := range m.yields {
+	var usable []string // agents on which it could otherwise launch
+	for agent := range m.watched {
 		if _, unclaimed, _ := m.freeOn(agent, allowed); m.wantsAnyOf(unclaimed) {
-			left = append(left, agent)
+			usable = append(usable, agent)
 		}
 	}
-	return m.board.plan.FirmWait(a, allowed, left, m.wantsAnyOf)
+	return m.board.plan.FirmWait(a, allowed, usable, m.wantsAnyOf)
 }
 
-// IsFull reports whether an agent is known to be too full for all that the member wants, and what is free there.
+// IsFull returns what is free for the member on an agent, and whether that is too little for every launch that it has
+// requested.
 func (m *Member) IsFull(agent string) (free room.Size, full bool) {
 	if m == nil {
 		return free, false
@@ -251,37 +267,40 @@ func (m *Member) IsFull(agent string) (free room.Size, full bool) {
 	m.board.mu.Lock()
 	defer m.board.mu.Unlock()
 	free, _, _ = m.freeOn(agent, planner.Allowance{})
-	return free, len(m.want.Sizes) > 0 && !m.wantsAnyOf(free)
+	return free, len(m.request.Sizes) > 0 && !m.wantsAnyOf(free)
 }
 
+// wantsAnyOf reports whether free is enough for at least one launch of the member's request.
 func (m *Member) wantsAnyOf(free room.Size) bool {
-	return slices.ContainsFunc(m.want.Sizes, func(size fsm.Usage) bool { return free.Contains(room.OfUsage(size)) })
+	return slices.ContainsFunc(m.request.Sizes, func(size fsm.Usage) bool { return free.Contains(room.OfUsage(size)) })
 }
 
-// WaitOf returns why the plan has no room for a launch of an application, if it is not only for lack of free room.
-// size is what the launch adds to the application's accounts, if they have no room for that.
+// WaitOf returns why the plan has no room for a launch of an application. It returns a zero Wait if there is room, or
+// if the agents are simply full. size is what the launch would add to the application's accounts.
 func (b *Board) WaitOf(a *fsm.App, size fsm.Usage) planner.Wait {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	m := b.members[a.ID]
-	if m == nil || b.plan == nil || len(m.want.Sizes) == 0 {
+	if m == nil || b.plan == nil || len(m.request.Sizes) == 0 {
 		return planner.Wait{}
 	}
-	allowed := m.allowance(b.view(), a)
-	if lacks := allowed.ExceededLimit(size); lacks != nil {
-		return *lacks
+	allowed := m.allowance(b.syncedView(), a)
+	if exceeded := allowed.ExceededLimit(size); exceeded != nil {
+		return *exceeded
 	}
 	if w := m.firmWait(a, allowed); w.Cause != planner.NoWait {
 		return w
 	}
-	if claimed := m.claimed(); len(claimed) > 0 {
+	// Name the claim on the agent with the lowest ID, so that the explanation is stable.
+	if claimed := m.blockingClaims(); len(claimed) > 0 {
 		return planner.Wait{Cause: planner.ClaimedRoom, BlockedBy: claimed[slices.Min(slices.Collect(maps.Keys(claimed)))]}
 	}
 	return planner.Wait{}
 }
 
-func (m *Member) fitting(a planner.Allowance) (n int) {
-	for _, size := range m.want.Sizes {
+// countFitting returns how many of the requested sizes the limits of an allowance permit, each on its own.
+func (m *Member) countFitting(a planner.Allowance) (n int) {
+	for _, size := range m.request.Sizes {
 		if a.Allows(size) {
 			n++
 		}
@@ -294,12 +313,12 @@ func (m *Member) fitting(a planner.Allowance) (n int) {
 const (
 	// AgentsPerMember is how many agents every member may remember.
 	AgentsPerMember = 256
-	// sharedAgents bounds what all members together remember beyond that.
-	sharedAgents = 100_000
+	// maxSharedAgents bounds what all members together remember beyond AgentsPerMember each.
+	maxSharedAgents = 100_000
 )
 
-// TryTrackAgents records that the member remembers this many agents, or returns false if that is too many. It can
-// always remember fewer than before.
+// TryTrackAgents records that the member remembers this many agents in total, or returns false if that would exceed
+// maxSharedAgents. It always succeeds for fewer agents than before.
 func (m *Member) TryTrackAgents(agents int) bool {
 	if m == nil {
 		return true
@@ -307,11 +326,11 @@ func (m *Member) TryTrackAgents(agents int) bool {
 	b := m.board
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	more := max(agents-AgentsPerMember, 0) - m.agents
-	if b.remembered+more > sharedAgents {
+	more := max(agents-AgentsPerMember, 0) - m.sharedAgents
+	if b.sharedAgentsUsed+more > maxSharedAgents {
 		return false
 	}
-	b.remembered += more
-	m.agents += more
+	b.sharedAgentsUsed += more
+	m.sharedAgents += more
 	return true
 }

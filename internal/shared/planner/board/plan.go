@@ -9,17 +9,22 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
 )
 
+// This file has the board's background loop, which keeps the plan current between rounds and grants, and commits the
+// claims and preemptions of guarantees. It also builds the snapshot from which every plan is made.
+
 const (
-	// planEvery is how often a plan is made while anybody claims room, or a queue has a guarantee.
-	planEvery = 500 * time.Millisecond
-	// planFactor makes that longer on a large cluster: it is at least this multiple of the time that a plan takes.
-	planFactor = 20
-	// leastPause is the time between two plans that are wanted at once, unless they take longer than that.
-	leastPause = 50 * time.Millisecond
-	// explainedFor is how long a plan for explanations is reused while nothing but the time changes.
-	explainedFor = time.Second
+	// planInterval is how often the background loop checks whether a plan is due, unless plans are slow.
+	planInterval = 500 * time.Millisecond
+	// maxPlanInterval bounds that interval however slow plans are, so that several fit in the time for which an offer counts.
+	maxPlanInterval = planner.OfferTTL / 3
+	// minPlanPause is the minimum time between two iterations of the loop, however often it is woken.
+	minPlanPause = 50 * time.Millisecond
+	// explanationTTL is how long a plan for explanations is reused while nothing but the time changes.
+	explanationTTL = time.Second
 )
 
+// run is the background loop. It makes a plan whenever one is due, and commits what the latest plan enforces, which may
+// also be that of a round or a grant. It returns when ctx is done.
 func (b *Board) run(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -32,27 +37,31 @@ func (b *Board) run(ctx context.Context) {
 		}
 		b.pace(ctx, "plans")
 		select {
-		case <-b.wake: // this plan covers it
+		case <-b.wake: // this iteration covers a pending signal
 		default:
 		}
 		began := time.Now()
-		if b.isDue() {
-			b.askMaster()
+		if b.isPlanDue() {
+			b.pollMaster()
 			b.step(func() { b.replan(nil, true) })
 		}
 		took := time.Since(began)
 		b.commit(ctx)
-		timer.Reset(min(max(planEvery, planFactor*took), planner.OfferTTL/3))
-		retry.Sleep(ctx, max(leastPause, took))
+		// A plan of 10 ms is repeated after 500 ms, one of 100 ms after 2 s, and one of 1 s after 5 s.
+		interval := min(max(planInterval, planCostFactor*took), maxPlanInterval)
+		timer.Reset(interval)
+		// Even if it is woken all the time, the loop leaves at least half of the time to rounds and grants.
+		retry.Sleep(ctx, max(minPlanPause, took))
 	}
 }
 
-// planSoon must be called with mu held.
+// planSoon marks the latest plan as out of date, and wakes the background loop. It must be called with mu held.
 func (b *Board) planSoon() {
 	b.stale = true
 	b.signal()
 }
 
+// signal wakes the background loop. It does not block.
 func (b *Board) signal() {
 	select {
 	case b.wake <- struct{}{}:
@@ -60,9 +69,10 @@ func (b *Board) signal() {
 	}
 }
 
-// snapshot must be called with mu held.
+// snapshot returns the input for a plan, and updates connectedSince. It must be called with mu held, and the result
+// must be used without; see baseSnapshot.
 func (b *Board) snapshot() planner.Snapshot {
-	s := b.holdings(b.view())
+	s := b.baseSnapshot(b.syncedView())
 	b.agents.EndMaintenance(s.WallTime)
 	s.Agents, s.Master = b.agents.Snapshot(), b.master.latest
 	s.Uncommitted = b.uncommitted(s.View)
@@ -71,30 +81,33 @@ func (b *Board) snapshot() planner.Snapshot {
 		s.UnreconciledSeq = b.UnreconciledSeq()
 	}
 	if !isConnected(s.View) {
-		b.connected, s.ConnectedSince = time.Time{}, s.Now
+		b.connectedSince, s.ConnectedSince = time.Time{}, s.Now
 		return s
 	}
-	if b.connected.IsZero() {
-		b.connected = s.Now
+	if b.connectedSince.IsZero() {
+		b.connectedSince = s.Now
 	}
-	s.ConnectedSince = b.connected
-	s.AgentsKnown = b.isListed() || (b.Master == nil || b.master.failed) && s.Now.Sub(b.connected) >= planner.OfferTTL
+	s.ConnectedSince = b.connectedSince
+	// Without the master's list, the agents count as known once their offers have had time to arrive.
+	offersOnly := b.Master == nil || b.master.listFailed
+	s.AgentsKnown = b.isListed() || (offersOnly && s.Now.Sub(b.connectedSince) >= planner.OfferTTL)
 	return s
 }
 
-// holdings returns the part of a snapshot that says who holds and claims what. It must be called with mu held, and the
-// result be used without.
-func (b *Board) holdings(v *fsm.View) planner.Snapshot {
+// baseSnapshot returns the part of a snapshot that says who holds and claims what. It must be called with mu held. The
+// result must be used without mu unless its App is cleared, because that is Board.describe, which takes mu.
+func (b *Board) baseSnapshot(v *fsm.View) planner.Snapshot {
 	s := planner.Snapshot{Rules: b.Rules, View: v, Now: b.LogTime(), WallTime: b.Clock(), Driver: b.Driver}
 	if b.plan != nil {
 		s.PreviousJobs = b.plan.Jobs
 	}
-	if b.hosts() {
+	if b.isHosting() {
 		s.App = b.describe
 	}
 	return s
 }
 
+// isConnected reports whether any of the cluster's frameworks is subscribed to Mesos.
 func isConnected(v *fsm.View) bool {
 	if v.Framework().State == fsm.FrameworkSubscribed {
 		return true
@@ -107,11 +120,15 @@ func isConnected(v *fsm.View) bool {
 	return false
 }
 
-// commit commits what the latest plan enforces, unless that plan has not seen the previous commit.
+// commit commits the claims and preemptions of the latest plan, if it has any to enforce. Only the background loop
+// calls it, outside a step.
+//
+// Invariant: a plan is committed only if its view includes the previous commit. An older plan would not know the
+// victims that were chosen then, and could choose a second set for the same job.
 func (b *Board) commit(ctx context.Context) {
 	b.mu.Lock()
 	plan, w := b.plan, b.writer
-	due := plan != nil && plan.Enforce != nil && plan.Index() >= b.committed
+	due := plan != nil && plan.Enforce != nil && plan.Index() >= b.committedIndex
 	b.mu.Unlock()
 	if !due {
 		return
@@ -121,30 +138,34 @@ func (b *Board) commit(ctx context.Context) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.committed, b.stale = max(b.State.View().Index(), plan.Index()+1), true
+	// Whether or not the write has succeeded, this plan is not tried again. The next one decides anew.
+	b.committedIndex, b.stale = max(b.State.View().Index(), plan.Index()+1), true
 }
 
-// explained is the latest plan for explanations, and what it was made of.
-type explained struct {
-	plan, after *planner.Plan
-	agents      *planner.AgentSnapshot
-	at          time.Time
+// explanationCache is the latest plan for explanations, with the inputs that tell whether it is still current.
+type explanationCache struct {
+	plan, basePlan *planner.Plan // basePlan was the board's latest plan when plan was made
+	agents         *planner.AgentSnapshot
+	madeAt         time.Time // in log time
 }
 
-// PlanForExplanation returns the latest plan as it would be in the current state, and the agents that it is based on.
-// The plan is only made when it is asked for.
+// PlanForExplanation returns the current state, the agents, and a function that returns a plan for both, from which the
+// dispatcher explains why drivers wait. That plan is only made when the function is called, is shared with other
+// callers for up to explanationTTL, and has no effect on launches.
 func (b *Board) PlanForExplanation() (v *fsm.View, agents *planner.AgentSnapshot, plan func() *planner.Plan) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	s, after := b.snapshot(), b.plan
+	s, basePlan := b.snapshot(), b.plan
+	// With AgentsKnown false, the plan leaves the committed claims where they are.
 	s.IgnoreOfferTTL, s.AgentsKnown = true, false
-	s.Uncommitted = planner.Uncommitted{} // users are shown the state
+	s.Uncommitted = planner.Uncommitted{} // users are shown only what is committed
 	return s.View, s.Agents, func() *planner.Plan {
 		b.explainMu.Lock()
 		defer b.explainMu.Unlock()
-		e := &b.explained
-		if e.plan == nil || e.after != after || e.agents != s.Agents || e.plan.Index() != s.View.Index() || s.Now.Sub(e.at) >= explainedFor {
-			*e = explained{planner.Make(s), after, s.Agents, s.Now}
+		e := &b.explanation
+		sameInput := e.plan != nil && e.basePlan == basePlan && e.agents == s.Agents && e.plan.Index() == s.View.Index()
+		if !sameInput || s.Now.Sub(e.madeAt) >= explanationTTL {
+			*e = explanationCache{planner.Make(s), basePlan, s.Agents, s.Now}
 		}
 		return e.plan
 	}

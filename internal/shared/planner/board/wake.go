@@ -8,7 +8,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
-// All functions in this file must be called with the board's mutex held.
+// This file wakes members. An application that is denied room declines its offers, and Mesos does not tell it when a
+// limit or a claim stops being in its way. So the board remembers what each member waits for: room under a limit
+// (Board.waiting), or on an agent (Member.watched). It checks the former when a change frees room in an account, and
+// both after a plan.
+//
+// All functions in this file must be called with Board.mu held.
 
 // wakeFor wakes the members for which these changes have made room under a limit.
 func (b *Board) wakeFor(changes []fsm.Change) {
@@ -17,11 +22,12 @@ func (b *Board) wakeFor(changes []fsm.Change) {
 	}
 	var freed []fsm.Account
 	for i := range changes {
-		if changes[i].Kind == fsm.ChangeQuota { // they rarely change, and that of fsm.AnyUser concerns many accounts
+		// Limits rarely change, and that of fsm.AnyUser concerns many accounts, so check every waiting member.
+		if changes[i].Kind == fsm.ChangeQuota {
 			b.wakeAllWaiting()
 			return
 		}
-		for _, a := range b.mayFree(&changes[i]) {
+		for _, a := range b.accountsFreedBy(&changes[i]) {
 			if b.waiting[a] != nil && !slices.Contains(freed, a) {
 				freed = append(freed, a)
 			}
@@ -30,16 +36,16 @@ func (b *Board) wakeFor(changes []fsm.Change) {
 	b.wakeWaiting(freed)
 }
 
-// mayFree returns the accounts whose usage a change may have lowered. Submissions and requests for executors
-// are frequent, and must not cost a look at every member that waits.
-func (b *Board) mayFree(c *fsm.Change) []fsm.Account {
+// accountsFreedBy returns the accounts whose usage a change may have lowered. Submissions and requests for executors
+// (the event "totals") free nothing. They are frequent, and must not cost a look at every member that waits.
+func (b *Board) accountsFreedBy(change *fsm.Change) []fsm.Account {
 	switch {
-	case c.Driver != nil && fsm.DriverState(c.From).Active() && !c.Driver.State.Active():
-		return c.Driver.Accounts()
-	case c.App != nil && c.Event != "totals":
-		return c.App.Accounts()
-	case c.Executor != nil && c.Executor.State.Terminal():
-		if a, found := b.State.App(c.ID); found {
+	case change.Driver != nil && fsm.DriverState(change.From).Active() && !change.Driver.State.Active():
+		return change.Driver.Accounts()
+	case change.App != nil && change.Event != "totals":
+		return change.App.Accounts()
+	case change.Executor != nil && change.Executor.State.Terminal():
+		if a, found := b.State.App(change.ID); found {
 			return a.Accounts()
 		}
 	}
@@ -56,26 +62,30 @@ func (b *Board) wakeWaiting(accounts []fsm.Account) {
 	}
 }
 
+// wakeAllWaiting is wakeWaiting for all accounts.
 func (b *Board) wakeAllWaiting() { b.wakeWaiting(slices.Collect(maps.Keys(b.waiting))) }
 
+// wakeIfRoom revives a waiting member if the limits allow more of its request than at its last SetRequest.
 func (m *Member) wakeIfRoom(v *fsm.View) {
-	if m.fitting(m.allowance(v, m.want.App)) > m.fit {
+	if m.countFitting(m.allowance(v, m.request.App)) > m.numFitting {
 		m.setWaiting(false)
 		m.revive()
 	}
 }
 
-// wakeMembers wakes the members to which a new plan gives room. changed means that its claims differ from the last one's.
+// wakeMembers wakes the members to which a new plan gives room. changed means that the plan's claims differ from those
+// of the previous one.
 func (b *Board) wakeMembers(changed bool) {
 	v := b.State.View()
 	for _, m := range b.members {
-		if len(m.want.Sizes) == 0 {
+		if len(m.request.Sizes) == 0 {
 			continue
 		}
-		switch own := b.plan.ClaimOf(v, m.want.App); {
-		case own != nil && own.Satisfied: // it keeps asking, in case Mesos prefers others
+		switch own := b.plan.ClaimOf(v, m.request.App); {
+		case own != nil && own.Satisfied:
+			// Its room is free. It asks again after each plan, in case Mesos has offered that room to others.
 			m.revive()
-		case len(m.yields) > 0 && m.mayUseYielded(v):
+		case len(m.watched) > 0 && m.canUseWatchedAgent(v):
 			m.revive()
 		case m.waiting && (changed || b.master.latest.HasQuotas()):
 			m.wakeIfRoom(v)
@@ -83,10 +93,10 @@ func (b *Board) wakeMembers(changed bool) {
 	}
 }
 
-// mayUseYielded reports whether an agent that the member has left to others now has room for it.
-func (m *Member) mayUseYielded(v *fsm.View) bool {
-	allowed := m.allowance(v, m.want.App)
-	for agent := range m.yields {
+// canUseWatchedAgent reports whether an agent that the member has left to others now has room for it.
+func (m *Member) canUseWatchedAgent(v *fsm.View) bool {
+	allowed := m.allowance(v, m.request.App)
+	for agent := range m.watched {
 		_, unclaimed, _ := m.freeOn(agent, allowed)
 		unclaimed = unclaimed.Min(allowed.MaxBorrowable(agent, nil, fsm.Usage{}))
 		if m.wantsAnyOf(unclaimed) && (allowed.MaxNonPreemptible == nil || m.wantsAnyOf(allowed.MaxNonPreemptible(agent))) {
@@ -96,24 +106,30 @@ func (m *Member) mayUseYielded(v *fsm.View) bool {
 	return false
 }
 
+// revive wakes the member, and makes its next SetRequest tell it to revive offers. It ends the watches, which the
+// member renews if it has to decline those agents again.
 func (m *Member) revive() {
-	m.woken, m.yields = true, nil
+	m.woken, m.watched = true, nil
 	m.wake()
 }
 
+// setWaiting adds the member to Board.waiting under each of its accounts, or removes it.
 func (m *Member) setWaiting(waiting bool) {
 	if m.waiting == waiting {
 		return
 	}
 	m.waiting = waiting
 	all := m.board.waiting
-	for _, a := range m.want.App.Accounts() {
+	for _, a := range m.request.App.Accounts() {
 		if waiting {
 			if all[a] == nil {
 				all[a] = make(map[*Member]bool)
 			}
 			all[a][m] = true
-		} else if delete(all[a], m); len(all[a]) == 0 {
+			continue
+		}
+		delete(all[a], m)
+		if len(all[a]) == 0 {
 			delete(all, a)
 		}
 	}

@@ -15,65 +15,69 @@ import (
 )
 
 const (
-	// answersKept limits the cached answers, each of which takes a bit per agent.
-	answersKept = 8192
-	// valueBytes limits the constraints' values that are kept with them.
-	valueBytes = 4 << 20
+	// maxCacheEntries limits the results that an Attributes or a Memo caches. A cached Set takes one bit per agent.
+	maxCacheEntries = 8192
+	// maxValueBytes limits the total size of the constraints' values in the keys of Attributes.cache.
+	maxValueBytes = 4 << 20
 )
 
-// Attributes finds the agents that meet constraints, like mesosutil.Constraints.Match. It is built when the first
-// constraint is looked up, and is safe for concurrent use.
+// Attributes is an inverted index that finds the agents that meet constraints, with the same result as
+// mesosutil.Constraints.Match. It is built when the first constraint is looked up, and is safe for concurrent use.
 type Attributes struct {
-	n   int
-	of  func(int) []mesos.Attribute
-	all Set
+	n            int // the number of agents
+	attributesOf func(int) []mesos.Attribute
+	all          Set
 
-	mu      sync.Mutex
-	columns map[string]*column // by name
-	answers map[[2]string]Set  // by name and values
-	bytes   int                // of those values
+	mu         sync.Mutex         // guards the fields below, and the columns
+	columns    map[string]*column // by attribute name; nil until the index is built
+	cache      map[[2]string]Set  // the agents that meet a constraint, by its attribute name and joined values
+	cacheBytes int                // total size of the joined values in cache
 }
 
-// column has the agents with one attribute.
+// column has the agents that have an attribute of one name. The attribute's type may differ from agent to agent.
 type column struct {
-	cells []cell
+	cells []cell // by position
 
+	// The indexes by type, which buildIndex fills when a constraint first names a value.
 	indexed bool
-	texts   map[string][]int  // by value
-	sets    map[string][]cell // by item
-	scalars []cell            // in ascending order
+	texts   map[string][]int  // the agents by value
+	sets    map[string][]cell // by each item of the set
+	scalars []cell            // in ascending order of value
 	ranges  []span
 }
 
+// cell is one agent's value of an attribute.
 type cell struct {
 	agent     int
-	attribute []mesos.Attribute // just one
+	attribute []mesos.Attribute // a slice of one element, as Constraints.Match takes it
 }
 
+// span is one range of an agent's attribute. It includes both begin and end.
 type span struct {
 	agent      int
 	begin, end uint64
 }
 
-// NewAttributes returns an index of n agents. Their attributes must not change.
+// NewAttributes returns an index of n agents. of returns the attributes at a position, which must not change.
 func NewAttributes(n int, of func(int) []mesos.Attribute) *Attributes {
-	return &Attributes{n: n, of: of, all: FirstN(n)}
+	return &Attributes{n: n, attributesOf: of, all: FirstN(n)}
 }
 
 // Matching returns the agents that meet all constraints. The caller must not change the set.
 func (x *Attributes) Matching(constraints mesosutil.Constraints) Set {
 	out := x.all
 	for i, c := range constraints {
-		if one := x.meeting(c); i == 0 || len(one) == 0 {
-			out = one
+		if matches := x.matchingOne(c); i == 0 || len(matches) == 0 {
+			out = matches
 		} else {
-			out = out.And(one)
+			out = out.And(matches)
 		}
 	}
 	return out
 }
 
-func (x *Attributes) meeting(c mesosutil.Constraint) Set {
+// matchingOne returns the agents that meet one constraint. The caller must not change the set.
+func (x *Attributes) matchingOne(c mesosutil.Constraint) Set {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.columns == nil {
@@ -84,25 +88,27 @@ func (x *Attributes) meeting(c mesosutil.Constraint) Set {
 		return nil
 	}
 	key := [2]string{c.Attribute, strings.Join(c.Values, ",")}
-	out, found := x.answers[key]
+	out, found := x.cache[key]
 	if !found {
-		// Empty answers are not kept, because most of them are as quick to find again.
-		if out = col.meeting(c); len(out) > 0 || len(col.ranges) > BlockSize {
-			if x.bytes += len(key[1]); len(x.answers) == answersKept || x.bytes > valueBytes {
-				clear(x.answers)
-				x.bytes = len(key[1])
+		// An empty result is as quick to compute again, unless that has to scan many ranges.
+		if out = col.matching(c); len(out) > 0 || len(col.ranges) > BlockSize {
+			x.cacheBytes += len(key[1])
+			if len(x.cache) == maxCacheEntries || x.cacheBytes > maxValueBytes {
+				clear(x.cache)
+				x.cacheBytes = len(key[1])
 			}
-			x.answers[key] = out
+			x.cache[key] = out
 		}
 	}
 	return out
 }
 
+// build sorts the attributes of all agents into columns. It must be called with mu held.
 func (x *Attributes) build() {
-	x.columns, x.answers = make(map[string]*column), make(map[[2]string]Set)
+	x.columns, x.cache = make(map[string]*column), make(map[[2]string]Set)
 	for agent := range x.n {
-		attributes := x.of(agent)
-		for i := len(attributes) - 1; i >= 0; i-- { // the last one of a name wins
+		attributes := x.attributesOf(agent)
+		for i := len(attributes) - 1; i >= 0; i-- { // if an agent has a name twice, the last one counts
 			col := x.columns[attributes[i].Name]
 			if col == nil {
 				col = new(column)
@@ -115,7 +121,8 @@ func (x *Attributes) build() {
 	}
 }
 
-func (col *column) index() {
+// buildIndex fills the column's indexes by type.
+func (col *column) buildIndex() {
 	col.indexed, col.texts, col.sets = true, make(map[string][]int), make(map[string][]cell)
 	for _, c := range col.cells {
 		switch a := &c.attribute[0]; {
@@ -136,17 +143,20 @@ func (col *column) index() {
 	slices.SortFunc(col.scalars, func(a, b cell) int { return cmp.Compare(a.attribute[0].Scalar.Value, b.attribute[0].Scalar.Value) })
 }
 
-func (col *column) meeting(c mesosutil.Constraint) (out Set) {
+// matching returns the agents of the column that meet c. A constraint without values only requires the attribute.
+func (col *column) matching(c mesosutil.Constraint) (out Set) {
 	if len(c.Values) == 0 {
-		for _, has := range col.cells {
-			out.Add(has.agent)
+		for _, entry := range col.cells {
+			out.Add(entry.agent)
 		}
 		return out
 	}
 	if !col.indexed {
-		col.index()
+		col.buildIndex()
 	}
-	one := mesosutil.Constraints{c}
+	single := mesosutil.Constraints{c}
+	// A text or a range matches if it has any of the values. A set must have them all, so only the sets with the rarest
+	// value need to be checked.
 	rarest := col.sets[c.Values[0]]
 	for _, v := range c.Values {
 		for _, agent := range col.texts[v] {
@@ -158,17 +168,19 @@ func (col *column) meeting(c mesosutil.Constraint) (out Set) {
 		col.addRangesWith(v, &out)
 	}
 	for _, set := range rarest {
-		if one.Match(set.attribute) {
+		if single.Match(set.attribute) {
 			out.Add(set.agent)
 		}
 	}
-	least := sort.Search(len(col.scalars), func(i int) bool { return one.Match(col.scalars[i].attribute) })
-	for _, scalar := range col.scalars[least:] {
+	// A constraint is a lower bound for a scalar, so the matches are at the end of the sorted list.
+	first := sort.Search(len(col.scalars), func(i int) bool { return single.Match(col.scalars[i].attribute) })
+	for _, scalar := range col.scalars[first:] {
 		out.Add(scalar.agent)
 	}
 	return out
 }
 
+// addRangesWith adds the agents to a set that have a range which includes value, if that is a number.
 func (col *column) addRangesWith(value string, to *Set) {
 	if len(col.ranges) == 0 {
 		return

@@ -81,7 +81,8 @@ func TestAmountsAgreeWithHold(t *testing.T) {
 		n := 1 + r.IntN(200)
 		x := index.NewAmounts(n, func(int) room.Size { return some() })
 		x.Put(r.IntN(n), some())
-		among, wanted, from := index.FirstN(n).Where(func(int) bool { return r.IntN(3) > 0 }), some(), r.IntN(n+1)
+		among := index.FirstN(n).Where(func(int) bool { return r.IntN(3) > 0 })
+		wanted, from := some(), r.IntN(n+1)
 		var want []int
 		next, largest := -1, x.Maximal(among)
 		for i := range among.All() {

@@ -2,28 +2,31 @@ package index
 
 import "sync"
 
-// questionBytes limits the text of the questions in a Memo. An answer may quote its question a few times.
-const questionBytes = 1 << 20
+// maxKeyBytes limits the total size of the keys in a Memo. That also bounds the values, which may quote their keys a
+// few times.
+const maxKeyBytes = 1 << 20
 
-// Memo caches answers about agents. Concurrent callers share one computation. The zero value is ready for use.
+// Memo caches the results of queries about a fixed list of agents. When it reaches maxCacheEntries or maxKeyBytes, it
+// drops all entries. The zero value is ready for use, and it is safe for concurrent use.
 type Memo[K comparable, V any] struct {
-	mu      sync.Mutex
-	answers map[K]V
-	bytes   int // of the questions
+	mu       sync.Mutex // guards the fields below; held during compute, so that concurrent callers share one computation
+	values   map[K]V
+	keyBytes int // total size of the keys in values
 }
 
-// Get returns the answer to a question whose text has this many bytes.
-func (m *Memo[K, V]) Get(key K, bytes int, compute func() V) V {
+// Get returns the cached value for key, and calls compute if there is none. keyBytes is the size of the text in key,
+// which comes from users and may be long. compute must not use m.
+func (m *Memo[K, V]) Get(key K, keyBytes int, compute func() V) V {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	v, found := m.answers[key]
+	v, found := m.values[key]
 	if !found {
-		if m.answers == nil || len(m.answers) == answersKept || m.bytes+bytes > questionBytes {
-			m.answers, m.bytes = make(map[K]V), 0
+		if m.values == nil || len(m.values) == maxCacheEntries || m.keyBytes+keyBytes > maxKeyBytes {
+			m.values, m.keyBytes = make(map[K]V), 0
 		}
-		m.bytes += bytes
+		m.keyBytes += keyBytes
 		v = compute()
-		m.answers[key] = v
+		m.values[key] = v
 	}
 	return v
 }

@@ -292,7 +292,7 @@ func (m *master) makeOffers() {
 			if !size.Contains(m.minimum) {
 				continue
 			}
-			if size.MilliCores < 10 && size.MemMiB < 32 || time.Now().Before(refused.until) && refused.Contains(size) {
+			if (size.MilliCores < 10 && size.MemMiB < 32) || (time.Now().Before(refused.until) && refused.Contains(size)) {
 				continue
 			}
 			made[f] = append(made[f], m.offer(f, a, size))
