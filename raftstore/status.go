@@ -338,7 +338,8 @@ func (rp *reporter) describeUncommitted(index uint64) string {
 	}
 	var entry raft.Log
 	_ = rp.raftLog.GetLog(index, &entry) // on error, only the reported size is wrong
-	return fmt.Sprintf("entry %d (%d KiB) is not stored on %s yet", index, (len(entry.Data)+1023)>>10, strings.Join(lack, ", "))
+	sizeKiB := (len(entry.Data) + 1023) >> 10
+	return fmt.Sprintf("entry %d (%d KiB) is not stored on %s yet", rp.applier.externalIndex(index), sizeKiB, strings.Join(lack, ", "))
 }
 
 // watchApply records a stall when the applier has work, but makes no progress for liveness.SilenceTimeout. If a reader is
@@ -362,7 +363,7 @@ func (rp *reporter) watchApply() {
 		if ticks < maxTicks {
 			continue
 		}
-		current := stall{since, fmt.Sprintf("the entry after log index %d is still being applied", a.applied.get())}
+		current := stall{since, fmt.Sprintf("the entry after log index %d is still being applied", a.externalIndex(a.applied.get()))}
 		if reading {
 			current.reason = "a function that was passed to Read or Wait has not returned; it should only copy what it needs"
 		}

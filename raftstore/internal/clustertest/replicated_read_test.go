@@ -1,7 +1,9 @@
 package clustertest
 
 import (
+	"bytes"
 	"context"
+	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -77,6 +79,24 @@ func TestAHungApplyMakesANodeUnhealthy(t *testing.T) {
 		s := c.Leader().Store()
 		s.Propose(within(t, time.Second), []byte("a"))
 		c.Until("the problem", func() bool { return strings.Contains(s.Status().Members[0].Problem, "still being applied") })
+	})
+}
+
+func TestAHungApplyIsReportedAtTheIndexThatStatusShows(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T) {
+		var archive bytes.Buffer
+		assert.NoError(t, storetest.Replicate(t, AddToSum, OneNode).Leader().Store().SaveSnapshot(t.Context(), &archive))
+		release := make(chan struct{})
+		defer close(release)
+		hang := func(*int, int) (int, error) {
+			<-release
+			return 0, nil
+		}
+		n := storetest.Replicate(t, hang, OneNode).Leader().Inside()
+		assert.NoError(t, n.RestoreSnapshot(t.Context(), &archive)) // of another cluster, so the indexes jump
+		_, _ = n.Do(within(t, 10*time.Second), 1)                   // it hangs
+		st := n.Status()
+		assert.Contains(t, st.Members[0].Problem, fmt.Sprintf("after log index %d is", st.Applied))
 	})
 }
 
