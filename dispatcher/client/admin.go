@@ -1,19 +1,15 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"math"
 	"net/http"
-	"slices"
-	"time"
+	"net/url"
+	"strconv"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/checksummed"
 )
 
 // The operator requests, named by the last segment of their paths.
@@ -25,6 +21,26 @@ const (
 	changeRetire    = "retire"
 	changeReinstate = "reinstate"
 )
+
+// Cluster returns the state of the cluster as seen by the responding node. It prefers a node that
+// knows the leader, and then one that has not lost its data.
+func (c *Client) Cluster(ctx context.Context) (*api.Cluster, error) {
+	var out *api.Cluster
+	for range c.servers {
+		next := new(api.Cluster)
+		if err := c.get(ctx, "/v1/cluster", next); err != nil {
+			return nil, err
+		}
+		if out == nil || next.Leader != "" || out.Problem != "" {
+			out = next
+		}
+		if out.Leader != "" {
+			break
+		}
+		c.preferred.Add(1) // this node may be cut off from the others
+	}
+	return out, nil
+}
 
 // Journal returns the cluster's recent events, latest first. It works without a leader.
 func (c *Client) Journal(ctx context.Context) (*api.Journal, error) {
@@ -95,150 +111,132 @@ func (c *Client) clusterChange(ctx context.Context, what string, change api.Clus
 	return out, a.decode(out)
 }
 
-// snapshotLimit is the time limit for transferring a snapshot.
-const snapshotLimit = time.Hour
-
-// SaveSnapshot writes an archive of the complete state to w. After an error,
-// the written data is incomplete.
-func (c *Client) SaveSnapshot(ctx context.Context, w io.Writer) error {
-	return c.transferSnapshot(ctx, http.MethodGet, "/v1/cluster/snapshot", nil, w)
+// AgentOptions filter agents. Zero values do not filter.
+type AgentOptions struct {
+	States   []string // see api.AgentStates
+	Text     string   // words that are all part of the id, host or attributes (name:value)
+	Excluded bool     // by an application
+	Limit    int      // agents per page, at most 1000; 0: the server's default
+	Cursor   string   // NextCursor of the previous page
 }
 
-// SaveSnapshotWithFiles is like SaveSnapshot, and includes the uploaded files.
-func (c *Client) SaveSnapshotWithFiles(ctx context.Context, w io.Writer) error {
-	return c.transferSnapshot(ctx, http.MethodGet, "/v1/cluster/snapshot?files=true", nil, w)
-}
-
-// RestoreSnapshot replaces the complete state with an archive. Drivers that are
-// not in the archive are forgotten, but their tasks continue in Mesos.
-func (c *Client) RestoreSnapshot(ctx context.Context, r io.Reader) error {
-	return c.transferSnapshot(ctx, http.MethodPost, "/v1/cluster/restore", r, io.Discard)
-}
-
-// transferSnapshot calls the leader, because only it can restore. During an election, it keeps looking for
-// the leader for Config.RetryFor.
-func (c *Client) transferSnapshot(ctx context.Context, method, path string, in io.Reader, out io.Writer) error {
-	body, attempted := in, false
-	if file, ok := in.(io.Closer); ok {
-		body = struct{ io.Reader }{in} // net/http would close it after the first attempt
-		defer func() {
-			if attempted {
-				_ = file.Close() // it was only read
-			}
-		}()
-	}
-	for s := c.search(); ; {
-		cluster, err := c.Cluster(ctx)
-		if err != nil {
-			return err
-		}
-		leader := slices.IndexFunc(cluster.Nodes, func(n api.ClusterNode) bool { return n.ID == cluster.Leader && n.REST != "" })
-		switch {
-		case leader < 0:
-			err = errors.New(cmp.Or(cluster.Problem, "no leader is known"))
-		case c.proxied():
-			c.prefer(ctx, cluster.Leader)
-			return c.transferByProxy(ctx, method, path, in, out)
-		default:
-			attempted = true
-			err = c.transfer(ctx, cluster.Nodes[leader].REST, method, path, body, out)
-			if !retryableTransfer(method, err) || c.misdirected(err) {
-				return err
-			}
-		}
-		if !s.pause(ctx) {
-			return unavailable(ctx, err)
+// Agents returns one page of the Mesos agents, as known to the responding node.
+func (c *Client) Agents(ctx context.Context, o AgentOptions) (*api.AgentList, error) {
+	q := url.Values{"state": o.States}
+	for name, v := range map[string]string{"q": o.Text, "cursor": o.Cursor} {
+		if v != "" {
+			q.Set(name, v)
 		}
 	}
-}
-
-// retryableTransfer reports whether a transfer failed without any effect, and another node might succeed.
-// An archive to restore is then still unread.
-func retryableTransfer(method string, err error) bool {
-	if refused, ok := errors.AsType[*APIError](err); ok {
-		// An older node that is busy may restore an archive and still respond that it has not.
-		return refused.Status == http.StatusServiceUnavailable && method == http.MethodGet
+	if o.Excluded {
+		q.Set("excluded", "true")
 	}
-	return errors.Is(err, ErrUnavailable) && !errors.Is(err, ErrOutcomeUnknown)
-}
-
-// prefer starts the next request at the server that leads to this node, if there is one.
-func (c *Client) prefer(ctx context.Context, node string) {
-	for i, server := range c.servers {
-		if c.attempt(ctx, &request{method: http.MethodGet, path: "/v1/cluster"}, server).node == node {
-			c.preferred.Store(int64(i))
-			return
-		}
+	if o.Limit != 0 {
+		q.Set("limit", strconv.Itoa(o.Limit))
 	}
-}
-
-// transferByProxy repeats a transfer that a follower has refused, because the proxy chooses the node.
-func (c *Client) transferByProxy(ctx context.Context, method, path string, in io.Reader, out io.Writer) error {
-	body, repeatable := replay(in)
-	for s := c.search(); ; {
-		err := c.transfer(ctx, s.server(), method, path, body(), out)
-		var refused *APIError
-		answered := errors.As(err, &refused)
-		switch {
-		case answered && refused.lostByProxy() && in != nil:
-			return withOutcome(err, true)
-		case answered && refused.lostByProxy(), answered && refused.Status == http.StatusServiceUnavailable && refused.Outcome == api.OutcomeNotExecuted:
-		case retryableTransfer(method, err):
-		default:
-			return err
-		}
-		if !repeatable {
-			return fmt.Errorf("%w; only the leader can restore: try again, or use a URL that leads to it", err)
-		}
-		if err := s.next(ctx, err); err != nil {
-			return fmt.Errorf("the proxy must reach the leader: %w", err)
-		}
+	path := "/v1/agents"
+	if len(q.Encode()) > 0 {
+		path += "?" + q.Encode()
 	}
+	out := new(api.AgentList)
+	return out, c.get(ctx, path, out)
 }
 
-// replay returns a function that provides the rest of r, and whether it can be called more than once.
-func replay(r io.Reader) (body func() io.Reader, repeatable bool) {
-	if file, ok := r.(interface {
-		io.ReaderAt
-		io.Seeker
-	}); ok {
-		if at, err := file.Seek(0, io.SeekCurrent); err == nil {
-			return func() io.Reader { return io.NewSectionReader(file, at, math.MaxInt64-at) }, true
-		}
+// Queues returns the queues with the numbers of their drivers.
+func (c *Client) Queues(ctx context.Context) (*api.QueueList, error) {
+	out := new(api.QueueList)
+	return out, c.get(ctx, "/v1/queues", out)
+}
+
+// Quotas returns the quotas of queues and users, and what they hold.
+func (c *Client) Quotas(ctx context.Context) (*api.QuotaList, error) {
+	out := new(api.QuotaList)
+	return out, c.get(ctx, "/v1/quotas", out)
+}
+
+// SetQuota changes a quota and returns all quotas, with a warning if the queue is not declared.
+// It is safe to repeat.
+func (c *Client) SetQuota(ctx context.Context, q api.QuotaChange) (*api.QuotaList, error) {
+	if q.AllowedUsers != nil && *q.AllowedUsers == nil { // null would keep the list
+		q.AllowedUsers = &[]string{}
 	}
-	return func() io.Reader { return r }, r == nil
-}
-
-// transfer sends or receives an archive, in one request to one server.
-func (c *Client) transfer(ctx context.Context, server, method, path string, in io.Reader, out io.Writer) error {
-	ctx, cancel := context.WithTimeout(ctx, snapshotLimit)
-	defer cancel()
-	ctx, progress := watch(ctx)
-	req, err := http.NewRequestWithContext(ctx, method, server+path, in)
+	body, err := json.Marshal(q)
 	if err != nil {
-		return fmt.Errorf("client: %w", err)
+		return nil, fmt.Errorf("client: %w", err)
 	}
-	if c.cfg.Token != "" {
-		req.Header.Set("Authorization", "Bearer "+c.cfg.Token)
-	}
-	req.Header.Set("Content-Type", "application/octet-stream")
-	req.Header.Set("Accept", checksummed.MediaType+", */*")
-	reply, err := c.http.Do(req)
+	a, err := c.do(ctx, &request{method: http.MethodPost, path: "/v1/quotas", body: body, key: NewKey()})
 	if err != nil {
-		return withOutcome(fmt.Errorf("%w: %w", ErrUnavailable, err), progress.sent.Load() && in != nil)
+		return nil, err
 	}
-	defer reply.Body.Close()
-	if reply.StatusCode != http.StatusOK {
-		body, _ := io.ReadAll(io.LimitReader(reply.Body, 64<<10))
-		return apiError(server, reply, body)
-	}
-	if reply.Header.Get("Content-Type") == checksummed.MediaType {
-		err = checksummed.Copy(out, reply.Body)
-	} else {
-		_, err = io.Copy(out, reply.Body)
-	}
+	out := new(api.QuotaList)
+	return out, a.decode(out)
+}
+
+// Tokens returns the tokens of the cluster, without their secrets.
+func (c *Client) Tokens(ctx context.Context) (*api.TokenList, error) {
+	out := new(api.TokenList)
+	return out, c.get(ctx, "/v1/tokens", out)
+}
+
+// CreateToken creates a token and returns its secret, which cannot be read again. After
+// ErrOutcomeUnknown, revoke the token before you create it again.
+func (c *Client) CreateToken(ctx context.Context, t api.NewToken) (secret string, err error) {
+	body, err := json.Marshal(t)
 	if err != nil {
-		return fmt.Errorf("%s: the archive is incomplete: %w", server, err)
+		return "", fmt.Errorf("client: %w", err)
 	}
-	return nil
+	a, err := c.do(ctx, &request{method: http.MethodPost, path: "/v1/tokens", body: body})
+	if err != nil {
+		return "", err
+	}
+	var out api.CreatedToken
+	return out.Secret, a.decode(&out)
+}
+
+// RevokeToken deletes the token with this name.
+func (c *Client) RevokeToken(ctx context.Context, name string) error {
+	_, err := c.do(ctx, &request{method: http.MethodDelete, path: "/v1/tokens/" + url.PathEscape(name), key: NewKey()})
+	return err
+}
+
+// Revoke is like RevokeToken, but also returns the schedules whose owner has no token left.
+func (c *Client) Revoke(ctx context.Context, name string) (*api.Revocation, error) {
+	a, err := c.do(ctx, &request{method: http.MethodDelete, path: "/v1/tokens/" + url.PathEscape(name), key: NewKey()})
+	if err != nil {
+		return nil, err
+	}
+	out := new(api.Revocation)
+	return out, a.decode(out)
+}
+
+// Import takes over drivers of another dispatcher. It is safe to repeat, so it
+// retries after a lost response.
+//
+// Errors: *APIError, with Status 409 if the cluster has another framework; ErrUnavailable. Refused
+// drivers are not an error: check their outcomes.
+func (c *Client) Import(ctx context.Context, r api.ImportRequest) (*api.ImportResponse, error) {
+	body, err := json.Marshal(r)
+	if err != nil {
+		return nil, fmt.Errorf("client: %w", err)
+	}
+	a, err := c.do(ctx, &request{method: http.MethodPost, path: "/v1/admin/import", body: body, key: NewKey()})
+	if err != nil {
+		return nil, err
+	}
+	out := new(api.ImportResponse)
+	return out, a.decode(out)
+}
+
+// ImportRecord returns what the other dispatcher had stored when its drivers were imported. For a node that is too
+// old to know, the record is empty and not Supported.
+func (c *Client) ImportRecord(ctx context.Context) (*api.ImportRecord, error) {
+	out := new(api.ImportRecord)
+	err := c.get(ctx, "/v1/admin/import/record", out)
+	if refused := new(APIError); errors.As(err, &refused) {
+		switch refused.Status {
+		case http.StatusBadRequest, http.StatusNotFound, http.StatusNotImplemented:
+			return out, nil
+		}
+	}
+	return out, err
 }

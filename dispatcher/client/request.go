@@ -3,13 +3,11 @@ package client
 import (
 	"bytes"
 	"context"
-	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
-	"net"
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
@@ -190,13 +188,6 @@ func (c *Client) send(ctx context.Context, r *request, server, lastEvent string)
 		err = outer.Err
 	}
 	return reply, err
-}
-
-// misdirected reports whether the server does not match the client's configuration, which retrying cannot fix.
-func (c *Client) misdirected(err error) bool {
-	var untrusted *tls.CertificateVerificationError
-	var unknown *net.DNSError
-	return errors.As(err, &untrusted) || errors.As(err, &unknown) && unknown.IsNotFound && !c.reached.Load() || errors.Is(err, http.ErrSchemeMismatch)
 }
 
 // get requests path and decodes the response into out.

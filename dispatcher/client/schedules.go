@@ -1,23 +1,17 @@
 package client
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/url"
 	"strconv"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
-
-func schedulePath(name, verb string) string {
-	path := "/v1/schedules/" + url.PathEscape(name)
-	if verb != "" {
-		path += "/" + verb
-	}
-	return path
-}
 
 // Schedules returns the schedules, sorted by name.
 func (c *Client) Schedules(ctx context.Context) (*api.ScheduleList, error) {
@@ -78,6 +72,72 @@ func (c *Client) DeleteSchedule(ctx context.Context, name string) error {
 	return c.changeSchedule(ctx, &request{method: http.MethodDelete, path: schedulePath(name, "")}, nil, new(api.DeletedSchedule))
 }
 
+// ScheduleDefinition returns a schedule in the form that SetSchedule takes. Its secrets are redacted; SetSchedule
+// keeps the stored ones. Errors: ErrNotFound (as *APIError).
+func (c *Client) ScheduleDefinition(ctx context.Context, name string) (*api.NewSchedule, error) {
+	out := new(api.NewSchedule)
+	return out, c.get(ctx, schedulePath(name, "definition"), out)
+}
+
+// DiffSchedule validates a schedule and returns what SetSchedule would change.
+func (c *Client) DiffSchedule(ctx context.Context, name string, s api.NewSchedule) (*api.ScheduleDiff, error) {
+	body, err := scheduleBody(s)
+	if err != nil {
+		return nil, err
+	}
+	out := new(api.ScheduleDiff)
+	return out, c.changeSchedule(ctx, &request{method: http.MethodPost, path: schedulePath(name, "diff")}, body, out)
+}
+
+// UpdateSchedule changes parts of a schedule. Concurrent changes to other parts are kept.
+func (c *Client) UpdateSchedule(ctx context.Context, name string, u api.ScheduleUpdate) (*api.ScheduleChange, error) {
+	out := new(api.ScheduleChange)
+	return out, c.changeSchedule(ctx, &request{method: http.MethodPost, path: schedulePath(name, "update")}, u, out)
+}
+
+// GiveSchedule makes a schedule, and the runs that it starts from now on, belong to a user.
+func (c *Client) GiveSchedule(ctx context.Context, name, user string) (*api.ScheduleChange, error) {
+	out := new(api.ScheduleChange)
+	return out, c.changeSchedule(ctx, &request{method: http.MethodPost, path: schedulePath(name, "give")}, api.ScheduleOwner{User: user}, out)
+}
+
+// Backfill starts a run for each scheduled time in a period, in order.
+func (c *Client) Backfill(ctx context.Context, name string, period api.ScheduleBackfill) (*api.ScheduledRuns, error) {
+	out := new(api.ScheduledRuns)
+	a, err := c.doScheduleChange(ctx, &request{method: http.MethodPost, path: schedulePath(name, "backfill")}, period, out)
+	out.Retried = err == nil && a.maybeExecuted && !period.DryRun
+	return out, err
+}
+
+// RunScheduleNow is RunSchedule for the current time, even if the schedule has uncertain times.
+func (c *Client) RunScheduleNow(ctx context.Context, name string) (*api.ScheduledRuns, error) {
+	out := new(api.ScheduledRuns)
+	return out, c.changeSchedule(ctx, &request{method: http.MethodPost, path: schedulePath(name, "run") + "?now=true"}, nil, out)
+}
+
+// CancelBackfill drops the runs of a schedule's backfill that have not been launched. The others continue.
+func (c *Client) CancelBackfill(ctx context.Context, name string) (*api.ScheduleChange, error) {
+	out := new(api.ScheduleChange)
+	return out, c.changeSchedule(ctx, &request{method: http.MethodPost, path: schedulePath(name, "cancel-backfill")}, nil, out)
+}
+
+// ScheduleOutcomes returns the latest times of a period with their outcomes, up to limit, or 1,000 if that is 0.
+// If from is zero, the period begins with the first recorded time. If to is zero, it has no end.
+func (c *Client) ScheduleOutcomes(ctx context.Context, name string, from, to time.Time, limit int) (*api.ScheduleOutcomes, error) {
+	params := url.Values{}
+	if !from.IsZero() {
+		params.Set("from", from.Format(time.RFC3339Nano))
+	}
+	if !to.IsZero() {
+		params.Set("to", to.Format(time.RFC3339Nano))
+	}
+	if limit != 0 {
+		params.Set("limit", strconv.Itoa(limit))
+	}
+	out := new(api.ScheduleOutcomes)
+	return out, c.get(ctx, schedulePath(name, "outcomes")+"?"+params.Encode(), out)
+}
+
 // changeSchedule sends a request with a key of its own, so that it can be repeated.
 func (c *Client) changeSchedule(ctx context.Context, r *request, body, out any) error {
 	_, err := c.doScheduleChange(ctx, r, body, out)
@@ -96,4 +156,23 @@ func (c *Client) doScheduleChange(ctx context.Context, r *request, body, out any
 		return nil, err
 	}
 	return a, a.decode(out)
+}
+
+// scheduleBody returns the body of a request that sets a schedule.
+func scheduleBody(s api.NewSchedule) (any, error) {
+	submission, err := encodeCreate(s.Submission)
+	// Nodes before 0.4.0 would store a redacted secret as it is. They refuse keepSecrets, which they don't know.
+	return struct {
+		api.ScheduleTimes
+		Submission  json.RawMessage `json:"submission"`
+		KeepSecrets bool            `json:"keepSecrets,omitempty"`
+	}{s.ScheduleTimes, submission, bytes.Contains(submission, []byte("*(redacted)"))}, err
+}
+
+func schedulePath(name, verb string) string {
+	path := "/v1/schedules/" + url.PathEscape(name)
+	if verb != "" {
+		path += "/" + verb
+	}
+	return path
 }

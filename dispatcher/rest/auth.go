@@ -7,14 +7,19 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/tokenfile"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
 // authenticator decides whether a request is allowed, and identifies the user.
@@ -99,6 +104,110 @@ func (a *authenticator) check(x *exchange) *failure {
 	return x.unauthorized()
 }
 
+// identify returns who sent the request. A token takes precedence over a certificate, because sending it is a
+// deliberate choice.
+func (a *authenticator) identify(x *exchange) (caller, *failure) {
+	name, secret, basic := x.r.BasicAuth()
+	if !basic {
+		secret = bearer(x.r)
+	}
+	if secret != "" {
+		if user, ok := a.tokens.Find(secret, name); ok {
+			return caller{user, fsm.RoleOperate, "token " + user}, nil
+		}
+		if c, f := x.callerByToken(name, secret); f != nil || c.role != "" {
+			return c, f
+		}
+		x.badToken = a.required
+	}
+	if x.r.TLS != nil && len(x.r.TLS.VerifiedChains) > 0 {
+		// It may have expired since the connection began.
+		if c := x.r.TLS.VerifiedChains[0][0]; time.Now().Before(c.NotAfter) {
+			return a.cfg.Auth.callerByCertificate(nameOf(c)), nil
+		}
+	}
+	return caller{}, nil
+}
+
+// callerByToken returns the caller whose cluster token has this secret.
+func (x *exchange) callerByToken(name, secret string) (caller, *failure) {
+	tokens, unsupported := x.s.service.tokens.get()
+	if unsupported != nil || !strings.HasPrefix(secret, api.TokenPrefix) {
+		return caller{}, nil
+	}
+	t := tokens.Token(secret)
+	if t == nil { // this node may just be lagging
+		if f := x.admit(); f != nil {
+			return caller{}, f
+		}
+		_, err := x.s.service.View(x.r.Context(), dispatcher.Linearizable)
+		x.releaseSlot()
+		if err != nil {
+			return caller{}, cannotDetermine("whether the token is valid", err)
+		}
+		t = tokens.Token(secret)
+	}
+	if t == nil || name != "" && name != t.Name && name != t.User {
+		return caller{}, nil
+	}
+	return caller{cmp.Or(t.User, t.Name), fsm.Role(t.Role), "token " + t.Name}, nil
+}
+
+// callerByCertificate returns the caller whose certificate has this name.
+func (c AuthConfig) callerByCertificate(name string) caller {
+	role, listed := c.CertificateRoles[name]
+	if !listed {
+		role = c.CertificateRoles["*"]
+	}
+	if len(c.CertificateRoles) == 0 {
+		role = fsm.RoleOperate
+	}
+	if role == "" || name == "" {
+		return caller{}
+	}
+	return caller{name, role, "certificate"}
+}
+
+// nameOf returns the common name of a certificate or, since many have none, its first
+// other name.
+func nameOf(c *x509.Certificate) string {
+	names := slices.Concat([]string{c.Subject.CommonName}, c.DNSNames, c.EmailAddresses)
+	for _, u := range c.URIs {
+		names = append(names, u.String())
+	}
+	return cmp.Or(names...)
+}
+
+// checkHost refuses requests to a host name that is not one of this node's.
+//
+// Anybody can point a DNS name at this node and open a web page under that name.
+// To a browser, page and node then have the same origin, so the page can do
+// whatever the browser's user can (DNS rebinding). Only the Host header gives it
+// away. Such a page has no credentials, so requests with valid ones may use any name.
+func (c AuthConfig) checkHost(r *http.Request) *failure {
+	name := hostName(r.Host)
+	_, err := netip.ParseAddr(name)
+	if name == "" || name == "localhost" || err == nil {
+		return nil
+	}
+	if slices.ContainsFunc(c.HostNames, func(known string) bool { return hostName(known) == name }) {
+		return nil
+	}
+	return &failure{
+		status: http.StatusForbidden, outcome: notExecuted,
+		message: "This node does not accept the host name '" + wording.Truncate(name) + "'. If the name is right, start the node with " +
+			"'--allow-host " + wording.Truncate(name) + "', or use its IP address.",
+	}
+}
+
+// hostName returns the host in a Host header in the form in which names are compared.
+func hostName(host string) string {
+	if name, _, err := net.SplitHostPort(host); err == nil {
+		host = name
+	}
+	return strings.ToLower(strings.TrimSuffix(strings.Trim(host, "[]"), "."))
+}
+
 // trusted reports whether the client may submit and kill drivers because of its network, without credentials.
 func (x *exchange) trusted() bool {
 	return x.r.Header.Get("Authorization") == "" && within(sourceOf(x.r.RemoteAddr), x.s.auth.cfg.Auth.TrustedNetworks)
@@ -147,54 +256,12 @@ func (x *exchange) reauthenticate() *failure {
 	return f
 }
 
-// identify returns who sent the request. A token takes precedence over a certificate, because sending it is a
-// deliberate choice.
-func (a *authenticator) identify(x *exchange) (caller, *failure) {
-	name, secret, basic := x.r.BasicAuth()
-	if !basic {
-		secret = bearer(x.r)
+func bearer(r *http.Request) string {
+	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	if !strings.EqualFold(scheme, "bearer") {
+		return ""
 	}
-	if secret != "" {
-		if user, ok := a.tokens.Find(secret, name); ok {
-			return caller{user, fsm.RoleOperate, "token " + user}, nil
-		}
-		if c, f := x.callerByToken(name, secret); f != nil || c.role != "" {
-			return c, f
-		}
-		x.badToken = a.required
-	}
-	if x.r.TLS != nil && len(x.r.TLS.VerifiedChains) > 0 {
-		// It may have expired since the connection began.
-		if c := x.r.TLS.VerifiedChains[0][0]; time.Now().Before(c.NotAfter) {
-			return a.cfg.Auth.callerByCertificate(nameOf(c)), nil
-		}
-	}
-	return caller{}, nil
-}
-
-// nameOf returns the common name of a certificate or, since many have none, its first
-// other name.
-func nameOf(c *x509.Certificate) string {
-	names := slices.Concat([]string{c.Subject.CommonName}, c.DNSNames, c.EmailAddresses)
-	for _, u := range c.URIs {
-		names = append(names, u.String())
-	}
-	return cmp.Or(names...)
-}
-
-// callerByCertificate returns the caller whose certificate has this name.
-func (c AuthConfig) callerByCertificate(name string) caller {
-	role, listed := c.CertificateRoles[name]
-	if !listed {
-		role = c.CertificateRoles["*"]
-	}
-	if len(c.CertificateRoles) == 0 {
-		role = fsm.RoleOperate
-	}
-	if role == "" || name == "" {
-		return caller{}
-	}
-	return caller{name, role, "certificate"}
+	return strings.TrimSpace(token)
 }
 
 func sourceOf(remote string) netip.Addr {

@@ -7,7 +7,9 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
+	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -328,3 +330,151 @@ func statusOf(s http.Handler, request, body string, header ...string) int {
 	method, path, _ := strings.Cut(request, " ")
 	return do(&struct{ http.Handler }{s}, method, path, body, header...).Code
 }
+
+const hourlySchedule = `{"cron":"@hourly","submission":` + minimal + `}`
+
+// expectation is a request, with the status and a part of the body of its response.
+type expectation struct {
+	method, path, body string
+	status             int
+	text               string
+}
+
+// expect sends the requests in order to a server of d.
+func expect(t *testing.T, d Dispatcher, requests []expectation) {
+	t.Helper()
+	expectWith(t, d, nil, requests)
+}
+
+func expectWith(t *testing.T, d Dispatcher, p Performer, requests []expectation) {
+	t.Helper()
+	cfg := testConfig()
+	cfg.Performer = p
+	s := newServer(t, cfg, d)
+	for _, r := range requests {
+		if w := do(s, r.method, r.path, r.body); w.Code != r.status || !strings.Contains(w.Body.String(), r.text) {
+			t.Errorf("%s %s: got %d %s, want %d with %q", r.method, r.path, w.Code, w.Body, r.status, r.text)
+		}
+	}
+}
+
+func TestADispatcherNeedsNoOptionalInterface(t *testing.T) {
+	n := newNode()
+	id := n.submitNamed("report", "default")
+	expect(t, struct{ Dispatcher }{n}, []expectation{
+		{"GET", "/v1/submissions/status/" + id, "", 200, "QUEUED"},
+		{"POST", "/v1/drivers/dry-run", minimal, 200, ""},
+		{"POST", "/v1/drivers/" + id + "/resubmit?once=true", "", 201, ""},
+		{"GET", "/v1/quotas", "", 200, ""},
+		{"GET", "/v1/schedules", "", 200, ""},
+		{"GET", "/v1/cluster/events", "", 200, ""},
+
+		{"POST", "/v1/cluster/remove", `{"id":"n2"}`, 501, "does not support cluster administration"},
+		{"GET", "/v1/cluster/snapshot", "", 501, "does not support cluster administration"},
+		{"POST", "/v1/cluster/verify", "", 501, "cannot compare states"},
+		{"POST", "/v1/quotas", `{}`, 501, "does not support quotas"},
+		{"GET", "/v1/tokens", "", 501, "does not support cluster tokens"},
+		{"DELETE", "/v1/tokens/ann", "", 501, "does not support cluster tokens"},
+		{"PUT", "/v1/schedules/s", hourlySchedule, 501, "does not support schedules"},
+		{"POST", "/v1/schedules/s/cancel-backfill", "", 501, "does not support schedules"},
+
+		// Only some routes read the body first.
+		{"POST", "/v1/cluster/remove", "{", 400, "Malformed"},
+		{"POST", "/v1/quotas", "{", 400, "Malformed"},
+		{"POST", "/v1/tokens", "{", 501, "does not support cluster tokens"},
+		{"POST", importPath, "{", 501, "does not support imports"},
+	})
+}
+
+func TestSchedulesWorkWithOnlyTheExportedInterface(t *testing.T) {
+	const period = `"from":"2023-01-01T00:00:00Z","to":"2023-01-01T02:00:00Z"`
+	n := newNode()
+	expect(t, struct {
+		Dispatcher
+		Schedules
+	}{n, n}, []expectation{
+		{"PUT", "/v1/schedules/s", hourlySchedule, 200, "@hourly"},
+		{"POST", "/v1/schedules/s/run", "", 201, "driverId"},
+		{"POST", "/v1/schedules/s/backfill", `{` + period + `,"ignorePause":true,"dryRun":true}`, 200, "times"},
+		{"POST", "/v1/schedules/s/backfill", `{` + period + `,"ignorePause":true}`, 501, "cannot ignore a pause"},
+		{"POST", "/v1/schedules/s/cancel-backfill", "", 501, "cannot cancel backfills"},
+		{"POST", "/v1/schedules/s/diff", hourlySchedule, 501, "does not support this request"},
+		{"POST", "/v1/schedules/s/give", `{"user":"ann"}`, 501, "does not support this request"},
+		{"POST", "/v1/schedules/other/give", `{"user":"ann"}`, 404, "No schedule"},
+	})
+}
+
+func TestADispatcherWithoutTokensRejectsClusterTokens(t *testing.T) {
+	cfg := testConfig()
+	cfg.Auth.TokenFile = tokenFile(t, "ann:"+annsToken)
+	s := newServer(t, cfg, struct{ Dispatcher }{newNode()})
+	for token, want := range map[string]int{annsToken: http.StatusOK, api.TokenPrefix + annsToken: http.StatusUnauthorized} {
+		if w := do(s, "POST", "/v1/submissions/create", minimal, "Authorization", "Bearer "+token); w.Code != want {
+			t.Errorf("token %s: got %d %s, want %d", token, w.Code, w.Body, want)
+		}
+	}
+}
+
+// pickyPerformer supports only some fields, and records what it performs.
+type pickyPerformer struct {
+	Dispatcher
+	Schedules
+	Admin
+	known []string
+	got   []dispatcher.Operation
+}
+
+func (p *pickyPerformer) Supports(field string) bool { return slices.Contains(p.known, field) }
+
+func (p *pickyPerformer) Perform(_ context.Context, op dispatcher.Operation, _ dispatcher.Request) (dispatcher.Receipt, error) {
+	p.got = append(p.got, op)
+	return dispatcher.Receipt{DriverID: "performed"}, nil
+}
+
+func TestAPerformerGetsNoOptionThatItDoesNotKnow(t *testing.T) {
+	n := newNode()
+	p := &pickyPerformer{Dispatcher: n, Schedules: n, Admin: silentAdmin{}, known: []string{"Retirement", "Retirement.Undo"}}
+	expectWith(t, p, p, []expectation{
+		{"POST", "/v1/cluster/retire", `{"force":true}`, 501, "cannot retire"},
+		{"POST", "/v1/cluster/retire", "", 200, ""},
+		{"POST", "/v1/cluster/reinstate", "", 200, ""},
+	})
+	want := []dispatcher.Operation{{Retirement: &dispatcher.Retirement{}}, {Retirement: &dispatcher.Retirement{Undo: true}}}
+	if !reflect.DeepEqual(p.got, want) {
+		t.Errorf("performed %v, want a retirement and its reversal", p.got)
+	}
+}
+
+func TestAPeriodIsBackfilledWithOrWithoutAPerformer(t *testing.T) {
+	const period = `{"from":"2023-01-01T00:00:00Z","to":"2023-01-01T02:00:00Z"}`
+	fields := []string{"Backfill", "Backfill.Schedule", "Backfill.Times", "Backfill.Period"}
+	for known, want := range map[int]int{len(fields): 1, len(fields) - 1: 0} {
+		n := newNode()
+		p := &pickyPerformer{Dispatcher: n, Schedules: n, Admin: silentAdmin{}, known: fields[:known]}
+		expectWith(t, p, p, []expectation{
+			{"PUT", "/v1/schedules/s", hourlySchedule, 200, "@hourly"},
+			{"POST", "/v1/schedules/s/backfill", period, 201, "driverId"},
+		})
+		if len(p.got) != want {
+			t.Errorf("a performer that knows %q got %d operations, want %d", p.known, len(p.got), want)
+		}
+	}
+}
+
+// A program for 0.5.0 that embeds dispatcher.Service inherits Perform, and may have overridden RunSchedule.
+func TestAnInheritedPerformIsNotUsed(t *testing.T) {
+	n := newNode()
+	fields := []string{"Backfill", "Backfill.Schedule", "Backfill.Times", "Backfill.Period"}
+	p := &pickyPerformer{Dispatcher: n, Schedules: n, Admin: silentAdmin{}, known: fields}
+	expect(t, p, []expectation{
+		{"PUT", "/v1/schedules/s", hourlySchedule, 200, "@hourly"},
+		{"POST", "/v1/schedules/s/backfill", `{"from":"2023-01-01T00:00:00Z","to":"2023-01-01T02:00:00Z"}`, 201, "driverId"},
+	})
+	if len(p.got) > 0 {
+		t.Errorf("performed %v, want RunSchedule to be called instead", p.got)
+	}
+}
+
+type silentAdmin struct{ Admin }
+
+func (silentAdmin) Record(*fsm.ClusterEvent) {}

@@ -6,50 +6,93 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net/http"
 	"regexp"
-	"slices"
 	"strings"
+	"sync"
+	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/internal/sparkwire"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
-// writes reports whether the request's method is one that changes things.
-func (x *exchange) writes() bool {
-	return x.r.Method != http.MethodGet && x.r.Method != http.MethodHead && x.r.Method != http.MethodOptions
-}
+const keepBuffer = 64 << 10 // larger buffers are not reused
 
-// hasEmptySegment reports whether a write to one of our own paths lacks a segment, probably because of an unset
-// variable. Without that segment, the path might match another route.
-func (x *exchange) hasEmptySegment() bool {
-	if x.route.spark || !x.writes() && !x.changes() || !strings.Contains(x.r.URL.EscapedPath(), "//") {
-		return false
-	}
-	return x.route.name != errorRoute || x.s.pathFailure(x.arg).status == http.StatusNotFound
-}
+var bodies = sync.Pool{New: func() any { b := make([]byte, 0, 4<<10); return &b }}
 
-// checkQuery refuses a malformed query, and a write with a parameter that its route doesn't have: the client
-// may believe that it asked for a dry run. Spark's routes ignore both, as Spark's server does.
-func (x *exchange) checkQuery() *failure {
-	if x.r.URL.RawQuery == "" || x.route.spark || x.route.role == rolePublic {
-		return nil
+// body reads the request body. release frees its memory; the body must not be
+// used afterwards. No slot is held while reading, so a slow client doesn't delay
+// others.
+func (x *exchange) body() (body []byte, release func(), f *failure) {
+	limit := x.s.cfg.Limits.MaxBodyBytes
+	if x.route.large {
+		limit *= 4
 	}
-	parameters, err := query.ParseParameters(x.r.URL.RawQuery)
-	if err != nil {
-		return badRequest("%v", err)
+	if x.r.ContentLength > limit {
+		return nil, nil, tooLarge(limit)
 	}
-	if !x.writes() {
-		return nil
+	if x.r.Header["Expect"] != nil {
+		x.setWriteDeadline() // the first read writes "100 Continue", and the previous response's deadline may have passed
 	}
-	for _, name := range slices.Sorted(maps.Keys(parameters)) {
-		if !slices.Contains(x.route.parameters, name) && name != query.CacheBuster && name != "consistency" { // these two ask nothing of a write
-			return badRequest("unknown parameter '%s'; GET /v1/openapi.json lists the parameters of this request", wording.Truncate(name))
+	p := bodies.Get().(*[]byte)
+	b := (*p)[:0]
+	client, reserved := x.requester(), 0
+	release = func() {
+		if reserved > 0 {
+			x.s.bodies.release(client, reserved)
+		}
+		if cap(b) <= keepBuffer {
+			*p = b[:0]
+			bodies.Put(p)
 		}
 	}
-	_, f := x.consistency()
-	return f
+	for {
+		if len(b) == cap(b) {
+			grown := max(2*cap(b), 4<<10)
+			if more := grown - cap(b); grown > keepBuffer {
+				if !x.s.bodies.tryAcquire(client, more) {
+					release()
+					return nil, nil, tryAgain("too many large requests at once")
+				}
+				reserved += more
+			}
+			b = append(make([]byte, 0, grown), b...)
+		}
+		n, err := x.r.Body.Read(b[len(b):cap(b)])
+		b = b[:len(b)+n]
+		if int64(len(b)) > limit {
+			release()
+			return nil, nil, tooLarge(limit)
+		}
+		if errors.Is(err, io.EOF) {
+			x.bodyRead = true
+			return sparkwire.PlainText(b), release, nil
+		}
+		if err != nil {
+			release()
+			return nil, nil, &failure{
+				status: http.StatusBadRequest, outcome: notExecuted,
+				message: malformedPrefix + "the body is incomplete",
+			}
+		}
+	}
+}
+
+// maxDrainBytes is the maximum number of unread body bytes that drain discards.
+const maxDrainBytes = 64 << 20
+
+// drain sends the response and then discards the rest of the body. Clients such
+// as Spark's write the whole body before they read, and if the connection were
+// closed meanwhile, the reset would lose the response. The server's ReadTimeout
+// limits the time.
+func (x *exchange) drain() {
+	if x.bodyRead || x.r.ProtoMajor != 1 || x.r.ContentLength == 0 || x.r.Header["Expect"] != nil {
+		return
+	}
+	if err := http.NewResponseController(x.w).Flush(); err != nil {
+		return
+	}
+	_, _ = io.CopyN(io.Discard, x.r.Body, maxDrainBytes)
 }
 
 // readInto decodes the body, which must be a single JSON object, into v.
@@ -98,4 +141,21 @@ func decodeStrictly(body []byte, v any) error {
 func firstWord(s string) string {
 	word, _, _ := strings.Cut(s, " ")
 	return word
+}
+
+type streamReader struct {
+	x    *exchange
+	left int64
+}
+
+func (r *streamReader) Read(p []byte) (int, error) {
+	if r.left <= 0 {
+		return 0, errors.New("the archive is too large")
+	}
+	limits := r.x.s.cfg.Limits
+	// This fails if the writer has no connection, and then there is no deadline to set.
+	_ = http.NewResponseController(r.x.w).SetReadDeadline(time.Now().Add(limits.ReadTimeout))
+	n, err := r.x.r.Body.Read(p)
+	r.left -= int64(n)
+	return n, err
 }

@@ -95,36 +95,6 @@ func New(cfg Config, d Dispatcher, log *slog.Logger, reg prometheus.Registerer) 
 	return s, nil
 }
 
-// Port returns a server for another port of this node. It has the limits of this server, and
-// shares the number of connections with it. The caller must close it.
-func (s *Server) Port(h http.Handler) *http.Server {
-	return s.port(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		out := &portWriter{w, s.cfg.Limits.WriteTimeout}
-		h.ServeHTTP(out, r)
-		out.setWriteDeadline() // for what is still buffered
-	}))
-}
-
-// portWriter sets a deadline for each write. A deadline for the whole response would cut off pprof profiles.
-type portWriter struct {
-	http.ResponseWriter
-	limit time.Duration
-}
-
-// http.ResponseController looks for this method.
-var _ interface{ Unwrap() http.ResponseWriter } = (*portWriter)(nil)
-
-func (w *portWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
-
-func (w *portWriter) Write(p []byte) (int, error) {
-	w.setWriteDeadline()
-	return w.ResponseWriter.Write(p)
-}
-
-func (w *portWriter) setWriteDeadline() {
-	_ = http.NewResponseController(w.ResponseWriter).SetWriteDeadline(time.Now().Add(w.limit))
-}
-
 func (s *Server) port(h http.Handler) *http.Server {
 	l := s.cfg.Limits
 	return &http.Server{
@@ -142,11 +112,6 @@ func (s *Server) port(h http.Handler) *http.Server {
 // browser with many open pages.
 const maxStreams = 32
 
-func (s *Server) stopStreams() {
-	s.stopOnce.Do(func() { close(s.stopping) })
-	s.apps.Stop()
-}
-
 // Serve handles requests on ln until Shutdown or Close, and then returns nil. It
 // closes ln. If TLS is configured, it serves HTTPS.
 func (s *Server) Serve(ln net.Listener) error {
@@ -155,6 +120,11 @@ func (s *Server) Serve(ln net.Listener) error {
 	}
 	return served(s.http.Serve(ln))
 }
+
+// ServeSpark handles requests on ln until Shutdown or Close, and then returns nil. It
+// closes ln. It is for spark-submit, which cannot use HTTPS: it serves only Spark's
+// submission routes, over plain HTTP, and only to the trusted networks.
+func (s *Server) ServeSpark(ln net.Listener) error { return served(s.spark.Serve(ln)) }
 
 func served(err error) error {
 	if errors.Is(err, http.ErrServerClosed) {
@@ -181,6 +151,74 @@ func (s *Server) Close() error {
 	defer s.access.close()
 	defer s.apps.Wait()
 	return errors.Join(s.http.Close(), s.spark.Close())
+}
+
+func (s *Server) stopStreams() {
+	s.stopOnce.Do(func() { close(s.stopping) })
+	s.apps.Stop()
+}
+
+// ServeHTTP handles one request. It works with any http.Server, but the
+// connection limits and timeouts only apply with Serve. Close stops everything
+// that it has started.
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	s.serve(&exchange{s: s, w: w, r: r}, s.auth.check)
+}
+
+func (s *Server) serveSpark(w http.ResponseWriter, r *http.Request) {
+	r.Header.Del("Authorization") // it was sent in the clear, so don't trust it
+	s.serve(&exchange{s: s, w: w, r: r}, func(x *exchange) *failure {
+		f := &failure{status: http.StatusForbidden, outcome: notExecuted}
+		switch {
+		case !within(sourceOf(r.RemoteAddr), s.cfg.Auth.TrustedNetworks):
+			f.message = "Requests from this network address are not allowed."
+		case !x.route.spark:
+			f.message = "This port is only for spark-submit."
+		default:
+			return s.auth.check(x)
+		}
+		return f
+	})
+}
+
+// serve handles a request if check allows it.
+func (s *Server) serve(x *exchange, check func(*exchange) *failure) {
+	w, r := x.w, x.r
+	x.route, x.arg, x.executor = s.match(r.URL.EscapedPath())
+	begin := s.metrics.begin()
+	defer func() {
+		if p := recover(); p != nil {
+			x.panicked(p)
+		}
+		x.audit()
+		s.metrics.end(x, begin)
+		x.drain()
+	}()
+	h := w.Header()
+	h["X-Ha-Dispatcher-Node"] = s.node
+	if leader := s.service.Leader(); leader != "" {
+		h["X-Ha-Dispatcher-Leader"] = []string{leader}
+	}
+	f := check(x)
+	x.auditToken(f)
+	if f != nil {
+		x.fail(f)
+		return
+	}
+	// A page in somebody's browser must not be able to submit drivers. Spark's
+	// protocol accepts any content type, so browsers would not stop it.
+	if x.changes() && s.origins.Check(r) != nil {
+		x.fail(&failure{
+			status: http.StatusForbidden, outcome: notExecuted,
+			message: "Requests from web pages of other origins are not allowed.",
+		})
+		return
+	}
+	if x.hasEmptySegment() {
+		x.fail(badRequest("the path has an empty segment; is a name or an id missing?"))
+		return
+	}
+	x.dispatch()
 }
 
 // pagesRoute is the route for everything behind GuardReads.
@@ -249,49 +287,32 @@ func (s *Server) guard(as *route, next func(*exchange) *failure) http.Handler {
 	})
 }
 
-// ServeHTTP handles one request. It works with any http.Server, but the
-// connection limits and timeouts only apply with Serve. Close stops everything
-// that it has started.
-func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	s.serve(&exchange{s: s, w: w, r: r}, s.auth.check)
+// Port returns a server for another port of this node. It has the limits of this server, and
+// shares the number of connections with it. The caller must close it.
+func (s *Server) Port(h http.Handler) *http.Server {
+	return s.port(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		out := &portWriter{w, s.cfg.Limits.WriteTimeout}
+		h.ServeHTTP(out, r)
+		out.setWriteDeadline() // for what is still buffered
+	}))
 }
 
-// serve handles a request if check allows it.
-func (s *Server) serve(x *exchange, check func(*exchange) *failure) {
-	w, r := x.w, x.r
-	x.route, x.arg, x.executor = s.match(r.URL.EscapedPath())
-	begin := s.metrics.begin()
-	defer func() {
-		if p := recover(); p != nil {
-			x.panicked(p)
-		}
-		x.audit()
-		s.metrics.end(x, begin)
-		x.drain()
-	}()
-	h := w.Header()
-	h["X-Ha-Dispatcher-Node"] = s.node
-	if leader := s.service.Leader(); leader != "" {
-		h["X-Ha-Dispatcher-Leader"] = []string{leader}
-	}
-	f := check(x)
-	x.auditToken(f)
-	if f != nil {
-		x.fail(f)
-		return
-	}
-	// A page in somebody's browser must not be able to submit drivers. Spark's
-	// protocol accepts any content type, so browsers would not stop it.
-	if x.changes() && s.origins.Check(r) != nil {
-		x.fail(&failure{
-			status: http.StatusForbidden, outcome: notExecuted,
-			message: "Requests from web pages of other origins are not allowed.",
-		})
-		return
-	}
-	if x.hasEmptySegment() {
-		x.fail(badRequest("the path has an empty segment; is a name or an id missing?"))
-		return
-	}
-	x.dispatch()
+// portWriter sets a deadline for each write. A deadline for the whole response would cut off pprof profiles.
+type portWriter struct {
+	http.ResponseWriter
+	limit time.Duration
+}
+
+// http.ResponseController looks for this method.
+var _ interface{ Unwrap() http.ResponseWriter } = (*portWriter)(nil)
+
+func (w *portWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+func (w *portWriter) Write(p []byte) (int, error) {
+	w.setWriteDeadline()
+	return w.ResponseWriter.Write(p)
+}
+
+func (w *portWriter) setWriteDeadline() {
+	_ = http.NewResponseController(w.ResponseWriter).SetWriteDeadline(time.Now().Add(w.limit))
 }

@@ -43,21 +43,6 @@ const (
 	AppRemoved      = "REMOVED" // Mesos has removed its framework and executors; it has to be stopped
 )
 
-// Over reports whether the application has ended permanently.
-func (s *AppStatus) Over() bool {
-	return s.State == AppStopped || s.State == AppRemoved && s.StoppedAt != nil
-}
-
-// DriverAway is the reason for excluding all hosts ("*") after the driver has closed its
-// event stream. No executors are launched until its next heartbeat.
-const DriverAway = "its driver is away"
-
-// DriverAway reports whether no executors are launched because the driver has
-// disconnected.
-func (s *AppStatus) DriverAway() bool {
-	return slices.ContainsFunc(s.Exclusions, func(x AppExclusion) bool { return x.Host == "*" && x.Reason == DriverAway })
-}
-
 // AppStatus is the current state of an application.
 type AppStatus struct {
 	ID            string `json:"id"`
@@ -128,6 +113,21 @@ func (s *AppStatus) Lacks() bool {
 func (s *AppStatus) MayLack() bool {
 	wanted := slices.ContainsFunc(s.Totals, func(t ProfileTotal) bool { return t.Total > 0 })
 	return s.Lacks() || s.StoppedAt == nil && (s.FineGrained || wanted && len(s.Totals) > 1)
+}
+
+// Over reports whether the application has ended permanently.
+func (s *AppStatus) Over() bool {
+	return s.State == AppStopped || s.State == AppRemoved && s.StoppedAt != nil
+}
+
+// DriverAway is the reason for excluding all hosts ("*") after the driver has closed its
+// event stream. No executors are launched until its next heartbeat.
+const DriverAway = "its driver is away"
+
+// DriverAway reports whether no executors are launched because the driver has
+// disconnected.
+func (s *AppStatus) DriverAway() bool {
+	return slices.ContainsFunc(s.Exclusions, func(x AppExclusion) bool { return x.Host == "*" && x.Reason == DriverAway })
 }
 
 // AppRegistration is the answer to a registration.

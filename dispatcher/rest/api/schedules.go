@@ -158,3 +158,74 @@ type DeletedSchedule struct {
 	Deleted  bool   `json:"deleted"`
 	Repeated bool   `json:"repeated,omitempty"` // see SubmissionResponse
 }
+
+// ScheduleUpdate changes parts of a schedule. Whatever is nil stays as it is.
+type ScheduleUpdate struct {
+	Cron      *string `json:"cron,omitempty"`
+	Timezone  *string `json:"timezone,omitempty"`
+	Overlap   *string `json:"overlap,omitempty"`
+	CatchUpMs *int64  `json:"catchUpMs,omitempty"`
+	JitterMs  *int64  `json:"jitterMs,omitempty"`
+	Keep      *int    `json:"keep,omitempty"`
+
+	AppResource *string   `json:"appResource,omitempty"`
+	MainClass   *string   `json:"mainClass,omitempty"`
+	AppArgs     *[]string `json:"appArgs,omitempty"` // replaces all arguments
+	// In these maps, a nil value removes its key. Keys that are not listed stay as they are.
+	SparkProperties      map[string]*string `json:"sparkProperties,omitempty"`
+	EnvironmentVariables map[string]*string `json:"environmentVariables,omitempty"`
+}
+
+// ScheduleDiff says what setting a schedule would change.
+type ScheduleDiff struct {
+	Name     string        `json:"name"`
+	Revision string        `json:"revision,omitempty"` // the one that was compared; empty if the schedule is new
+	Changes  []FieldChange `json:"changes"`
+	Warnings []string      `json:"warnings,omitempty"`
+}
+
+// FieldChange is the change of one setting. Secrets are redacted, so Old and New are equal if only a secret changes.
+type FieldChange struct {
+	Field string  `json:"field"`         // such as cron or sparkProperties.spark.driver.memory
+	Old   *string `json:"old,omitempty"` // nil if it is added
+	New   *string `json:"new,omitempty"` // nil if it is removed
+}
+
+// ScheduleOwner gives a schedule to a user.
+type ScheduleOwner struct {
+	User string `json:"user"`
+}
+
+// The outcomes of a scheduled time.
+const (
+	TimeWaiting   = "waiting" // it is due or was requested, and no attempt is running
+	TimeRunning   = "running"
+	TimeSucceeded = "succeeded"
+	TimeFailed    = "failed"    // also if its run was lost or reached a time limit
+	TimeKilled    = "killed"    // by a user, or by the overlap rule
+	TimeSkipped   = "skipped"   // usually by the overlap rule
+	TimeMissed    = "missed"    // no node was able to start it
+	TimePaused    = "paused"    // it fell due during a pause
+	TimeUncertain = "uncertain" // it may have run after a restored backup was made
+	TimeUnknown   = "unknown"   // the schedule has no record of it
+)
+
+// TimeOutcome says what has become of a scheduled time.
+type TimeOutcome struct {
+	Time    time.Time `json:"time"`    // in the schedule's zone
+	Outcome string    `json:"outcome"` // TimeWaiting and so on
+	// DriverID is the id of its latest run, for as long as that run is kept.
+	DriverID string `json:"driverId,omitempty"`
+	// ScheduledDate is the date that its runs get, if that is not the date of Time because the schedule's zone has changed.
+	ScheduledDate string `json:"scheduledDate,omitempty"`
+	// Extra means that somebody has started its run by hand, for no scheduled time. It never counts as missing.
+	Extra bool `json:"extra,omitempty"`
+}
+
+// ScheduleOutcomes is the response to GET /v1/schedules/{id}/outcomes.
+type ScheduleOutcomes struct {
+	Timezone string        `json:"timezone"`
+	Times    []TimeOutcome `json:"times"` // oldest first
+	// Earlier is the latest time of the period that the limit has left out, if any. Pass it as "to" to continue.
+	Earlier *time.Time `json:"earlier,omitempty"`
+}

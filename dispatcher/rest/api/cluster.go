@@ -1,0 +1,216 @@
+package api
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+// Cluster is the cluster as seen by the answering node.
+type Cluster struct {
+	// ID is random. It is empty while some node runs a release without cluster ids.
+	ID           string        `json:"id,omitempty"`
+	Leader       string        `json:"leader"` // id, or empty if unknown
+	Term         uint64        `json:"term"`
+	CommitIndex  uint64        `json:"commitIndex"`
+	AppliedIndex uint64        `json:"appliedIndex"`
+	Nodes        []ClusterNode `json:"nodes"`
+	Framework    Framework     `json:"framework"`
+	QueueFull    string        `json:"queueFull,omitempty"` // why no more drivers are accepted at the moment
+	Problem      string        `json:"problem,omitempty"`   // why the answering node is not part of the cluster
+	Certificates []Certificate `json:"certificates,omitempty"`
+	Deadlocks    []Deadlock    `json:"deadlocks,omitempty"`
+	// Backups has an entry for each member that saves automatic backups.
+	Backups []Backup `json:"backups,omitempty"`
+	// ExpiringTokens are in the order in which they expire.
+	ExpiringTokens []ExpiringToken `json:"expiringTokens,omitempty"`
+	// ConfiguredMaster is the answering node's --master, without a password.
+	ConfiguredMaster string `json:"configuredMaster,omitempty"`
+	// ImportSettings is set only while the cluster waits for an import.
+	ImportSettings *ImportSettings `json:"importSettings,omitempty"`
+	// Checked means that the members were asked whether they could lead. Release 0.6.0 does not ask.
+	Checked bool `json:"checked,omitempty"`
+}
+
+// ClusterNode is a member of the cluster.
+type ClusterNode struct {
+	ID      string `json:"id"`
+	Raft    string `json:"raft"`
+	REST    string `json:"rest"`
+	WebUI   string `json:"webui,omitempty"`
+	Version string `json:"version,omitempty"`
+	Voter   bool   `json:"voter"`
+	Healthy bool   `json:"healthy"`
+	// LastContact is when the answering node last heard from this one. It is omitted
+	// if it never has.
+	LastContact time.Time `json:"lastContact,omitzero"`
+	Problem     string    `json:"problem,omitempty"` // what is wrong with the node
+	Warning     string    `json:"warning,omitempty"` // a problem that needs attention although the node is healthy
+	Differs     bool      `json:"differs,omitempty"` // its state was found to differ from that of the others
+	// LacksFiles is how many uploaded files it lacks that another node has.
+	LacksFiles int `json:"lacksFiles,omitempty"`
+	// CannotLead is why it could not take over as the leader now. It does not affect Healthy, which is only about Raft.
+	CannotLead string `json:"cannotLead,omitempty"`
+}
+
+// Framework is the cluster's registration with Mesos.
+type Framework struct {
+	ID     string `json:"id,omitempty"`
+	State  string `json:"state"` // NEW, SUBSCRIBED, DISCONNECTED, TORN_DOWN, REMOVED
+	Master string `json:"master,omitempty"`
+	// RefusesDrivers means that no driver can be submitted: Mesos has never answered or has removed
+	// the framework, or the cluster is retired.
+	RefusesDrivers bool `json:"refusesDrivers,omitempty"`
+	// Problem says why the leader is not subscribed, if the leader responds.
+	Problem string `json:"problem,omitempty"`
+	// Retired means that the cluster leaves its framework to another dispatcher or cluster.
+	Retired bool `json:"retired,omitempty"`
+}
+
+// ImportSettings are the settings of the answering node that must suit the dispatcher that it takes over from.
+type ImportSettings struct {
+	Node string `json:"node"`
+	// The node subscribes to Mesos with these.
+	Principal string `json:"principal,omitempty"`
+	Role      string `json:"role"`
+	User      string `json:"user"`
+	// MaxDrivers limits the queued drivers or, with CountLaunched, the launched ones.
+	MaxDrivers    int64 `json:"maxDrivers"`
+	CountLaunched bool  `json:"countLaunched,omitempty"`
+}
+
+// Deadlock is a group of running drivers that wait for executors, and hold the room for them themselves.
+type Deadlock struct {
+	Drivers      []string `json:"drivers,omitempty"`      // in cluster mode
+	Applications []string `json:"applications,omitempty"` // in client mode
+	// Probable means that some of them have executors, and so may only be slow.
+	Probable bool   `json:"probable,omitempty"`
+	Problem  string `json:"problem"`
+	Remedy   string `json:"remedy"`
+}
+
+// Backup describes a node's latest automatic backup. Failures are reported in ClusterNode.Warning.
+type Backup struct {
+	Node            string    `json:"node"`
+	Latest          time.Time `json:"latest,omitzero"` // zero if it has none
+	File            string    `json:"file,omitempty"`  // on the host of the node
+	IntervalSeconds int64     `json:"intervalSeconds"`
+}
+
+// Certificate is a file with a certificate.
+type Certificate struct {
+	Node    string    `json:"node"`
+	File    string    `json:"file"` // on the host of the node
+	Expires time.Time `json:"expires"`
+	// Warning says how to renew the certificate, if it expires soon or has expired.
+	Warning string `json:"warning,omitempty"`
+}
+
+// ClusterChangeLimit is how long a server works on a ClusterChange. A joining node has to catch up
+// in this time.
+const ClusterChangeLimit = 2 * time.Minute
+
+// ClusterChange is an operator's request. Which fields are used depends on the route.
+type ClusterChange struct {
+	ID       string `json:"id,omitempty"`       // join, remove
+	Raft     string `json:"raft,omitempty"`     // join: the node's host:port for the other nodes
+	NonVoter bool   `json:"nonVoter,omitempty"` // join: the node gets the log but no vote
+	To       string `json:"to,omitempty"`       // transfer; empty: preferably a node that could lead
+	// Force removes a node although it has the only copy of a file, or retires a cluster although it is connected to Mesos.
+	Force bool `json:"force,omitempty"`
+}
+
+// Verification is a comparison of the nodes' states.
+type Verification struct {
+	Index uint64         `json:"index"` // the log index at which the states were compared
+	Nodes []NodeChecksum `json:"nodes"`
+}
+
+// NodeChecksum is one node's part in a Verification.
+type NodeChecksum struct {
+	ID       string `json:"id"`
+	Voter    bool   `json:"voter"`
+	Checksum string `json:"checksum,omitempty"` // the SHA-256 of its state, in hex
+	Skipped  string `json:"skipped,omitempty"`  // why it was not compared
+	// Differs means that a majority has another state, or that there are several states and none has a majority.
+	Differs bool `json:"differs"`
+}
+
+// Journal lists the cluster's recent events, latest first.
+type Journal struct {
+	Events []ClusterEvent `json:"events"`
+}
+
+// ClusterEvent is an entry of the journal. Events of the same kind in quick succession share one
+// entry, except for administrative changes.
+type ClusterEvent struct {
+	At      time.Time  `json:"at"`
+	Event   string     `json:"event"`             // such as "leader elected"
+	Node    string     `json:"node,omitempty"`    // the node concerned
+	Subject string     `json:"subject,omitempty"` // the latest driver, application or token concerned
+	User    string     `json:"user,omitempty"`    // who did it, if known
+	Message string     `json:"message,omitempty"`
+	Count   int        `json:"count"`
+	Since   *time.Time `json:"since,omitempty"`  // the first of several
+	Change  string     `json:"change,omitempty"` // the new values, such as "running 3 (was 2)"
+}
+
+// String returns the event as a human-readable line, without its time and its Change.
+func (e *ClusterEvent) String() string { return e.line("") }
+
+// Detailed is like String, but includes Change.
+func (e *ClusterEvent) Detailed() string { return e.line(e.Change) }
+
+func (e *ClusterEvent) line(change string) string {
+	text := e.Event
+	if e.User != "" {
+		text += " by " + e.User
+	}
+	var about []string
+	for _, s := range []string{e.Node, e.Subject, e.Message, change} {
+		if s != "" {
+			about = append(about, s)
+		}
+	}
+	if len(about) > 0 {
+		text += ": " + strings.Join(about, ", ")
+	}
+	if e.Count > 1 {
+		text += fmt.Sprintf(" (latest of %d", e.Count)
+		if e.Since != nil && e.At.Sub(*e.Since) >= time.Second {
+			text += " within " + e.At.Sub(*e.Since).Round(time.Second).String()
+		}
+		text += ")"
+	}
+	return text
+}
+
+// The event types.
+const (
+	EventDriver    = "driver"
+	EventFramework = "framework"
+	EventPolicy    = "policy"
+	EventNode      = "node"
+	EventApp       = "app"      // an application in client mode
+	EventExecutor  = "executor" // one of its executors
+	EventCluster   = "cluster"  // any other event of the Journal
+	EventSchedule  = "schedule" // a schedule was changed or became due
+	// EventReset means that changes were missed: read the lists again. The stream
+	// continues after the change in this event.
+	EventReset = "reset"
+)
+
+// Event is a change of the replicated state. Numbers are the same on every node.
+type Event struct {
+	Type   string    `json:"type"`
+	Change uint64    `json:"change"`
+	Index  uint64    `json:"index,omitempty"`
+	At     time.Time `json:"at,omitzero"`
+	ID     string    `json:"id,omitempty"` // of the driver, the node or the framework
+	Event  string    `json:"event,omitempty"`
+	From   string    `json:"from,omitempty"`
+	To     string    `json:"to,omitempty"`
+	TaskID string    `json:"taskId,omitempty"`
+	Reason string    `json:"reason,omitempty"`
+	Driver *Summary  `json:"driver,omitempty"` // after the change
+}

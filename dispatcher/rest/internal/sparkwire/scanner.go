@@ -1,0 +1,136 @@
+package sparkwire
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
+
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+// MalformedError is the error for an invalid request. Its text is sent to the
+// client and must not contain values, because they may be secret.
+type MalformedError struct{ text string }
+
+func (e *MalformedError) Error() string { return e.text }
+
+// Malformed returns a *MalformedError with a formatted text.
+func Malformed(format string, args ...any) error {
+	return &MalformedError{fmt.Sprintf(format, args...)}
+}
+
+// scanner reads a JSON text one value at a time: encoding/json can detect neither
+// repeated keys nor a null in place of a string. It replaces invalid UTF-8 with
+// U+FFFD, because the replicated log accepts only valid UTF-8.
+type scanner struct {
+	*jsontext.Decoder
+	text string // a copy of the input, which most of the strings that it returns share
+}
+
+func newScanner(data []byte) scanner {
+	return scanner{jsontext.NewDecoder(bytes.NewBuffer(data), lenient...), string(data)}
+}
+
+var lenient = []jsontext.Options{jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)}
+
+// token reads a token and returns its text.
+func (s scanner) token() (string, error) {
+	from := s.InputOffset()
+	token, err := s.ReadToken()
+	if err != nil {
+		return "", syntax(err)
+	}
+	if token.Kind() == jsontext.KindString {
+		_, text, _ := strings.Cut(s.text[from:s.InputOffset()-1], `"`) // only delimiters precede the quote
+		if !strings.Contains(text, `\`) && utf8.ValidString(text) {
+			return text, nil
+		}
+	}
+	return token.String(), nil
+}
+
+// syntax turns an error of the decoder into a *MalformedError.
+func syntax(err error) error {
+	switch s, syntactic := errors.AsType[*jsontext.SyntacticError](err); {
+	case err == nil:
+		return nil
+	case errors.Is(err, io.ErrUnexpectedEOF):
+		return Malformed("unexpected end of the JSON text")
+	case syntactic:
+		return Malformed("invalid JSON at byte %d: %v", s.ByteOffset, s.Err)
+	}
+	return Malformed("invalid JSON: %v", err)
+}
+
+func (s scanner) skip() error { return syntax(s.SkipValue()) }
+
+// object calls member for each member, with the scanner positioned at its value.
+func (s scanner) object(member func(key string) error) error {
+	return s.array(func() error {
+		key, err := s.token()
+		if err != nil {
+			return err
+		}
+		return member(key)
+	})
+}
+
+// array calls element for each element, with the scanner positioned at it.
+func (s scanner) array(element func() error) error {
+	_, err := s.ReadToken()
+	for err == nil {
+		if k := s.PeekKind(); k == jsontext.KindEndObject || k == jsontext.KindEndArray {
+			_, err = s.ReadToken()
+			return syntax(err)
+		}
+		if err := element(); err != nil {
+			return err
+		}
+	}
+	return syntax(err)
+}
+
+// scalar reads a value as Spark's server does where it expects a string: numbers
+// and booleans are converted to their text. For anything else, wrong says what it
+// is.
+func (s scanner) scalar() (text, wrong string, err error) {
+	switch s.PeekKind() {
+	case jsontext.KindBeginObject:
+		return "", "an object", s.skip()
+	case jsontext.KindBeginArray:
+		return "", "an array", s.skip()
+	case jsontext.KindNull:
+		return "", null, s.skip()
+	}
+	text, err = s.token()
+	return text, "", err
+}
+
+const null = "null"
+
+// PlainText returns the text of a body in UTF-8 without a byte order mark. Editors on
+// Windows save files with one, some of them in UTF-16.
+func PlainText(body []byte) []byte {
+	if text, hasBOM := bytes.CutPrefix(body, []byte("\ufeff")); hasBOM {
+		return text
+	}
+	var order binary.ByteOrder
+	switch {
+	case bytes.HasPrefix(body, []byte{0xff, 0xfe}):
+		order = binary.LittleEndian
+	case bytes.HasPrefix(body, []byte{0xfe, 0xff}):
+		order = binary.BigEndian
+	default:
+		return body
+	}
+	units := make([]uint16, 0, len(body)/2)
+	for rest := body[2:]; len(rest) >= 2; rest = rest[2:] {
+		units = append(units, order.Uint16(rest))
+	}
+	return []byte(string(utf16.Decode(units)))
+}

@@ -1,0 +1,256 @@
+// Package sse sends the changes of the replicated state as server-sent events.
+package sse
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+)
+
+const (
+	// Batch is how many changes are read and written at a time.
+	Batch = 256
+	// catchUp is how long a reader that comes from a node ahead of this one waits
+	// for this node to catch up.
+	catchUp = 10 * time.Second
+	// flushAt is the buffer size at which events are sent, in bytes.
+	flushAt = 64 << 10
+)
+
+// View determines what a kind of stream shows. Its methods run in the stream's
+// goroutine.
+type View interface {
+	// Show appends what the reader should see of a change.
+	Show(st *Stream, c *fsm.Change)
+	// Reset tells the reader that it has missed changes, and sets st.Next.
+	Reset(st *Stream)
+	// Idle is called when the reader has received everything.
+	Idle(st *Stream)
+	// Tick is called once per st.Every.
+	Tick(st *Stream)
+	// Beat appends a heartbeat.
+	Beat(st *Stream)
+}
+
+// Source provides a stream's changes: the whole feed or the relevant part of it.
+// The methods are like the feed's.
+type Source interface {
+	Since(number uint64, limit int) (changes []fsm.Change, lost bool, wake <-chan struct{})
+	Next() uint64
+}
+
+// Response is where a stream is written.
+type Response struct {
+	http.ResponseWriter
+	BeforeWrite func()          // sets the time limit of the next write
+	Allowed     func() bool     // reports whether the reader may go on; asked at each heartbeat
+	Heartbeat   time.Duration   // the interval of heartbeats
+	Stopping    <-chan struct{} // closed when the server stops
+}
+
+// Stream sends changes to one reader.
+type Stream struct {
+	Response
+	Feed  Source
+	View  View
+	Next  uint64        // number of the next change
+	Every time.Duration // 0 disables ticks
+	// Pause returns how long to collect changes after a write that has caught up with the feed. Optional.
+	Pause func() time.Duration
+	Done  bool // set by a view to end the stream after what it has appended
+	buf   []byte
+	err   error // of the connection
+}
+
+// Position returns the number of the change after the last one that the reader has seen, if the request
+// specifies it.
+func Position(r *http.Request) (next uint64, given bool, err error) {
+	text := r.Header.Get("Last-Event-ID")
+	if text == "" {
+		text = r.URL.Query().Get("since")
+	}
+	if text == "" {
+		return 0, false, nil
+	}
+	n, err := strconv.ParseUint(text, 10, 63)
+	if err != nil {
+		return 0, false, errors.New("Last-Event-ID and 'since' must be the numeric id of an event")
+	}
+	return n + 1, true, nil
+}
+
+// Open sends the header of the response.
+func (st *Stream) Open() error {
+	h := st.Header()
+	h.Set("Content-Type", "text/event-stream")
+	h.Set("Cache-Control", "no-store")
+	h.Set("X-Accel-Buffering", "no") // keeps proxies from buffering events
+	// The server's read timeout must not end the stream.
+	_ = http.NewResponseController(st.ResponseWriter).SetReadDeadline(time.Time{})
+	st.buf = append(st.buf, ": changes from "...)
+	st.buf = append(strconv.AppendUint(st.buf, st.Next, 10), "\n\n"...)
+	return st.Flush()
+}
+
+// Run writes until the view ends the stream, the reader goes away or is too slow,
+// or the server stops. It only returns errors of the connection.
+func (st *Stream) Run(ctx context.Context) error {
+	heartbeat := time.NewTicker(st.Heartbeat)
+	defer heartbeat.Stop()
+	var ticks <-chan time.Time
+	if st.Every > 0 {
+		t := time.NewTicker(st.Every)
+		defer t.Stop()
+		ticks = t.C
+	}
+	var behind <-chan time.Time // set while this node is behind the reader
+	for {
+		changes, lost, wake := st.Feed.Since(st.Next, Batch)
+		ahead := lost && st.Next > st.Feed.Next()
+		switch {
+		case ahead && behind == nil:
+			behind = time.After(catchUp)
+		case lost && !ahead:
+			st.View.Reset(st)
+		case !lost:
+			behind = nil
+			st.show(changes)
+			if len(changes) == 0 {
+				st.View.Idle(st)
+			}
+		}
+		busy := len(changes) > 0 || len(st.buf) > 0
+		if st.Flush() != nil || st.Done {
+			return st.err
+		}
+		var rest <-chan time.Time
+		if busy {
+			// There may be more changes even if wake doesn't fire.
+			var pause time.Duration
+			if st.Pause != nil && len(changes) < Batch {
+				pause = st.Pause()
+			}
+			wake, rest = nil, time.After(pause)
+		}
+		select {
+		case <-rest:
+		case <-wake:
+		case <-ticks:
+			st.View.Tick(st)
+		case <-heartbeat.C:
+			if !st.Allowed() {
+				return st.err
+			}
+			st.View.Beat(st)
+		case <-behind:
+			st.View.Reset(st)
+			behind = nil
+		case <-ctx.Done():
+			return st.err
+		case <-st.Stopping:
+			return st.err
+		}
+	}
+}
+
+func (st *Stream) show(changes []fsm.Change) {
+	for i := range changes {
+		if st.Done {
+			return
+		}
+		st.View.Show(st, &changes[i])
+		st.Next = changes[i].Number + 1
+	}
+}
+
+// NoID is for all but the last of several events with the same position: a reader
+// that reconnects continues after the last event that had an id.
+const NoID = ^uint64(0)
+
+// Append adds an event.
+func (st *Stream) Append(id uint64, name string, event any) {
+	st.AppendEncoded(id, Encode(name, event))
+}
+
+// AppendEncoded adds an event that Encode returned.
+func (st *Stream) AppendEncoded(id uint64, event []byte) {
+	st.appendID(id)
+	st.buf = append(st.buf, event...)
+	if len(st.buf) > flushAt {
+		_ = st.Flush() // stored in st.err
+	}
+}
+
+// AppendHeartbeat adds a comment. With an id, it also advances the reader's position.
+func (st *Stream) AppendHeartbeat(id uint64) {
+	st.buf = append(st.buf, ":\n"...)
+	st.appendID(id)
+	st.buf = append(st.buf, '\n')
+}
+
+func (st *Stream) appendID(id uint64) {
+	if id != NoID {
+		st.buf = append(st.buf, "id: "...)
+		st.buf = append(strconv.AppendUint(st.buf, id, 10), '\n')
+	}
+}
+
+// Flush sends what was appended. A reader that doesn't receive it in time is
+// disconnected, and can continue with Last-Event-ID.
+func (st *Stream) Flush() error {
+	if st.err != nil || len(st.buf) == 0 {
+		return st.err
+	}
+	st.BeforeWrite()
+	_, st.err = st.Write(st.buf)
+	st.buf = st.buf[:0]
+	if st.err == nil {
+		st.err = http.NewResponseController(st.ResponseWriter).Flush()
+	}
+	return st.err
+}
+
+// Encode returns an event as it is sent, without its id.
+func Encode(name string, event any) []byte {
+	data, err := json.Marshal(event)
+	if err != nil { // a number that JSON can't represent
+		data = []byte(`{}`)
+	}
+	return slices.Concat([]byte("event: "), []byte(name), []byte("\ndata: "), data, []byte("\n\n"))
+}
+
+// sharedChanges is how many changes a Shared remembers: as many as the feed.
+const sharedChanges = 4096
+
+// Shared remembers what was made of the latest changes, so that each is encoded once for all readers. The zero
+// value is ready for concurrent use.
+type Shared[T any] struct {
+	mu     sync.Mutex
+	latest [sharedChanges]*sharedChange[T] // by number
+}
+
+type sharedChange[T any] struct {
+	change fsm.Change // all of it is compared, because numbers can repeat after a restore
+	once   sync.Once
+	value  T
+}
+
+// Get returns the result of encode for a change. It must not be modified.
+func (s *Shared[T]) Get(c *fsm.Change, encode func(*fsm.Change) T) T {
+	s.mu.Lock()
+	slot := &s.latest[c.Number%sharedChanges]
+	if *slot == nil || (*slot).change != *c {
+		*slot = &sharedChange[T]{change: *c}
+	}
+	known := *slot
+	s.mu.Unlock()
+	known.once.Do(func() { known.value = encode(c) })
+	return known.value
+}

@@ -1,0 +1,315 @@
+package rest
+
+import (
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
+)
+
+// rolePublic marks routes that need no credentials.
+const rolePublic fsm.Role = "public"
+
+// route is one resource. Paths are matched here, because Spark's server has rules
+// that net/http patterns can't express (trailing segments, doubled slashes).
+type route struct {
+	name     string
+	path     string   // "{id}" and "{executor}" match one segment; in Spark's routes, {id} must be the last one
+	role     fsm.Role // the role that a client needs
+	readable bool     // GET and HEAD require only fsm.RoleRead
+	private  bool     // requires credentials even if other reads don't: it may show secrets
+	methods  map[string]func(*exchange)
+	allow    string
+	spark    bool   // part of Spark's protocol: anything may follow the path
+	stream   bool   // the response streams indefinitely
+	large    bool   // the body may have four times the usual size
+	noAudit  bool   // omitted from the audit log
+	download bool   // GET returns an uploaded file, which the audit log records
+	event    string // recorded in the journal on success; empty if the command records its own
+
+	parameters []string // the query parameters that writes accept; they refuse all others
+
+	replay func(*exchange, *fsmpb.Answer) // responds to a repetition; see keepAnswer
+}
+
+const errorRoute = "error"
+
+// table returns all routes. docs/openapi.yaml describes the same ones, and a test
+// compares them.
+func (s *Server) table() []*route {
+	routes := []*route{
+		{name: "create", path: "/v1/submissions/create", role: fsm.RoleSubmit, methods: onPost((*exchange).create), spark: true},
+		{name: "kill", path: "/v1/submissions/kill/{id}", role: fsm.RoleSubmit, methods: onPost((*exchange).kill), spark: true},
+		{name: "status", path: "/v1/submissions/status/{id}", role: fsm.RoleRead, methods: onGet((*exchange).submissionStatus), spark: true},
+		{name: "replace", path: "/v1/replacements", role: fsm.RoleSubmit, methods: onPost((*exchange).replace)},
+		{
+			name: "named-run", path: "/v1/runs", role: fsm.RoleSubmit,
+			methods: onPost((*exchange).submitRun), parameters: []string{"generation", "name", "replace", "supersede"},
+		},
+		{name: "drivers", path: "/v1/drivers", role: fsm.RoleRead, methods: onGet((*exchange).listDrivers)},
+		{name: "dry-run", path: "/v1/drivers/dry-run", role: fsm.RoleSubmit, methods: onPost((*exchange).dryRun), noAudit: true, parameters: []string{"replace"}},
+		{name: "driver", path: "/v1/drivers/{id}", role: fsm.RoleRead, methods: onGet((*exchange).getDriver)},
+		{
+			name: "resubmit", path: "/v1/drivers/{id}/resubmit", role: fsm.RoleSubmit,
+			methods: onPost((*exchange).resubmit), parameters: []string{"once"}, replay: (*exchange).replayResubmission,
+		},
+		{name: "logs", path: "/v1/drivers/{id}/logs", role: fsm.RoleRead, private: true, stream: true, methods: map[string]func(*exchange){http.MethodGet: (*exchange).driverLogs}},
+		{name: "queues", path: "/v1/queues", role: fsm.RoleRead, methods: onGet((*exchange).queues)},
+		{name: "agents", path: "/v1/agents", role: fsm.RoleRead, methods: onGet((*exchange).agents)},
+		{name: "quotas", path: "/v1/quotas", role: fsm.RoleOperate, readable: true, methods: with(onGet((*exchange).listQuotas), http.MethodPost, (*exchange).setQuota)},
+		{name: "events", path: "/v1/events", role: fsm.RoleRead, stream: true, methods: map[string]func(*exchange){http.MethodGet: (*exchange).events}},
+		{name: "cluster", path: "/v1/cluster", role: fsm.RoleRead, methods: onGet((*exchange).cluster)},
+		{name: "journal", path: "/v1/cluster/events", role: fsm.RoleRead, methods: onGet((*exchange).journal)},
+		{name: "join", path: "/v1/cluster/join", role: fsm.RoleOperate, methods: onPost((*exchange).join), event: fsm.JournalNodeAdded},
+		{name: "remove", path: "/v1/cluster/remove", role: fsm.RoleOperate, methods: onPost((*exchange).remove), event: fsm.JournalNodeRemoved},
+		{name: "transfer", path: "/v1/cluster/transfer", role: fsm.RoleOperate, methods: onPost((*exchange).transfer), event: fsm.JournalLeadershipHandedOver},
+		{name: "verify", path: "/v1/cluster/verify", role: fsm.RoleOperate, methods: onPost((*exchange).verify)},
+		{name: "reset-framework", path: "/v1/cluster/reset-framework", role: fsm.RoleOperate, methods: onPost((*exchange).resetFramework), event: fsm.JournalFrameworkReset},
+		{
+			name: "retire", path: "/v1/cluster/retire", role: fsm.RoleOperate,
+			methods: onPost((*exchange).retire), event: fsm.JournalClusterRetired,
+		},
+		{
+			name: "reinstate", path: "/v1/cluster/reinstate", role: fsm.RoleOperate,
+			methods: onPost((*exchange).reinstate), event: fsm.JournalClusterReinstated,
+		},
+		{name: "snapshot", path: "/v1/cluster/snapshot", role: fsm.RoleOperate, methods: map[string]func(*exchange){http.MethodGet: (*exchange).saveSnapshot}, event: fsm.JournalSnapshotSaved},
+		{name: "restore", path: "/v1/cluster/restore", role: fsm.RoleOperate, methods: onPost((*exchange).restoreSnapshot), event: fsm.JournalSnapshotRestored},
+		{name: "import", path: "/v1/admin/import", role: fsm.RoleOperate, methods: onPost((*exchange).importDrivers), event: fsm.JournalDriversImported},
+		{name: "import-record", path: "/v1/admin/import/record", role: fsm.RoleOperate, methods: map[string]func(*exchange){http.MethodGet: (*exchange).importRecord}},
+		{name: "tokens", path: "/v1/tokens", role: fsm.RoleOperate, methods: with(onGet((*exchange).listTokens), http.MethodPost, (*exchange).createToken)},
+		{
+			name: "token", path: "/v1/tokens/{id}", role: fsm.RoleOperate,
+			methods: map[string]func(*exchange){http.MethodDelete: (*exchange).revokeToken},
+		},
+	}
+	routes = append(routes, s.scheduleRoutes()...)
+	routes = append(routes, scheduleChangeRoutes()...)
+	routes = append(routes, uploadRoutes()...)
+	routes = append(routes, s.appRoutes...)
+	routes = append(routes, &route{name: "openapi", path: "/v1/openapi.json", role: rolePublic, methods: onGet((*exchange).openAPI)})
+	routes = append(routes, &route{name: "spark-plugin", path: "/spark/ha-dispatcher-spark.jar", role: rolePublic, methods: onGet((*exchange).sparkPlugin)})
+	routes = append(routes, &route{name: errorRoute, path: "", role: rolePublic}) // matches everything else
+	for _, r := range routes {
+		r.allow = allowed(r.methods)
+	}
+	return routes
+}
+
+func onGet(f func(*exchange)) map[string]func(*exchange) {
+	return map[string]func(*exchange){http.MethodGet: f, http.MethodHead: f}
+}
+
+func onPost(f func(*exchange)) map[string]func(*exchange) {
+	return map[string]func(*exchange){http.MethodPost: f}
+}
+
+func with(methods map[string]func(*exchange), name string, f func(*exchange)) map[string]func(*exchange) {
+	methods[name] = f
+	return methods
+}
+
+// roleFor returns the role that a request with this method requires.
+func (r *route) roleFor(method string) fsm.Role {
+	if r.readable && (method == http.MethodGet || method == http.MethodHead) {
+		return fsm.RoleRead
+	}
+	return r.role
+}
+
+func allowed(methods map[string]func(*exchange)) string {
+	names := []string{http.MethodOptions}
+	for m := range methods {
+		names = append(names, m)
+	}
+	slices.Sort(names)
+	return strings.Join(names, ", ")
+}
+
+// match returns the route for an escaped path, and the values of {id} and {executor}.
+func (s *Server) match(path string) (r *route, id, executor string) {
+	if strings.Contains(path, "/.") {
+		path = withoutDots(path)
+	}
+	for _, r := range s.routes {
+		if r.path == "" {
+			return r, path, ""
+		}
+		if id, executor, ok := r.match(path); ok {
+			return r, id, executor
+		}
+	}
+	return nil, "", "" // unreachable: the last route matches everything
+}
+
+func (r *route) match(path string) (id, executor string, ok bool) {
+	fixed, tail, takesID := strings.Cut(r.path, "/{id}")
+	rest, found := strings.CutPrefix(path, fixed)
+	if !found || rest != "" && rest[0] != '/' {
+		return "", "", false
+	}
+	if !r.spark {
+		return r.matchAPIPath(rest, tail, takesID)
+	}
+	if !takesID || rest == "" {
+		return "", "", true
+	}
+	segment, _, _ := strings.Cut(rest[1:], "/")
+	return unescape(segment), "", true
+}
+
+// matchAPIPath requires an exact match, including what follows the id. One trailing
+// slash is allowed.
+func (r *route) matchAPIPath(rest, tail string, takesID bool) (id, executor string, ok bool) {
+	rest = strings.Trim(rest, "/")
+	if !takesID {
+		return "", "", rest == ""
+	}
+	tail, last, takesExecutor := strings.Cut(tail, "{executor}")
+	if takesExecutor {
+		rest, ok = strings.CutSuffix(rest, last)
+		at := strings.LastIndexByte(rest, '/') + 1
+		if rest, executor = rest[:at], rest[at:]; !ok || executor == "" {
+			return "", "", false
+		}
+	}
+	segment, found := strings.CutSuffix(rest, tail)
+	return unescape(segment), unescape(executor), found && segment != "" && !strings.Contains(segment, "/")
+}
+
+func unescape(segment string) string {
+	if !strings.Contains(segment, "%") {
+		return strings.ToValidUTF8(segment, "\uFFFD")
+	}
+	plain, err := url.PathUnescape(segment)
+	if err != nil {
+		plain = segment
+	}
+	return strings.ToValidUTF8(plain, "\uFFFD")
+}
+
+// withoutDots resolves "." and "..". Unlike path.Clean, it keeps doubled slashes,
+// which mean an empty id.
+func withoutDots(path string) string {
+	var kept []string
+	for _, segment := range strings.Split(path, "/") {
+		switch segment {
+		case ".":
+		case "..":
+			if len(kept) > 1 {
+				kept = kept[:len(kept)-1]
+			}
+		default:
+			kept = append(kept, segment)
+		}
+	}
+	return strings.Join(kept, "/")
+}
+
+// dispatch calls the handler for the request's method.
+func (x *exchange) dispatch() {
+	if x.route.methods == nil {
+		x.fail(x.s.pathFailure(x.arg))
+		return
+	}
+	if h, ok := x.route.methods[x.r.Method]; ok {
+		if f := x.checkQuery(); f != nil {
+			if x.writes() {
+				f.outcome = notExecuted
+			}
+			x.fail(f)
+			return
+		}
+		h(x)
+		return
+	}
+	x.w.Header().Set("Allow", x.route.allow)
+	if x.r.Method == http.MethodOptions {
+		x.reply(http.StatusOK, nil)
+		return
+	}
+	x.fail(&failure{
+		status:  http.StatusMethodNotAllowed,
+		message: "Method " + wording.Truncate(x.r.Method) + " is not allowed here; use " + x.route.allow + ".",
+	})
+}
+
+// collection returns the segments that related paths share: the first one, or the first two below /v1.
+func collection(segments []string) []string {
+	if segments[0] == "v1" && len(segments) > 1 {
+		return segments[:2]
+	}
+	return segments[:1]
+}
+
+// isAPICollection reports whether a path is in the collection of a route that Spark doesn't have.
+func (s *Server) isAPICollection(segments []string) bool {
+	return slices.ContainsFunc(s.routes, func(r *route) bool {
+		return !r.spark && r.path != "" && slices.Equal(collection(strings.Split(r.path[1:], "/")), collection(segments))
+	})
+}
+
+// pathFailure returns the response to an unknown path. Outside our own collections, it is that of Spark's server.
+func (s *Server) pathFailure(path string) *failure {
+	const hint = " Please submit requests through http://[host]:[port]/v1/submissions/..."
+	var parts []string
+	for _, p := range strings.Split(path, "/") {
+		if p != "" {
+			parts = append(parts, unescape(p))
+		}
+	}
+	f := &failure{status: http.StatusBadRequest}
+	switch {
+	case len(parts) == 0:
+		f.message = "Missing protocol version." + hint
+	case parts[0] == "v1" && len(parts) == 1:
+		f.message = "Missing the /submissions prefix." + hint
+	case parts[0] == "v1" && parts[1] == "submissions":
+		f.message = "Missing an action: please specify one of /create, /kill, or /status." + hint
+	case s.isAPICollection(parts):
+		f.status = http.StatusNotFound
+		f.message = "There is nothing at this path. GET /v1/openapi.json lists all paths."
+	default:
+		f.status = statusUnknownProtocol
+		f.highest = "v1"
+		f.message = "Unknown protocol version '" + wording.Truncate(parts[0]) + "'." + hint
+	}
+	return f
+}
+
+// hasEmptySegment reports whether a write to one of our own paths lacks a segment, probably because of an unset
+// variable. Without that segment, the path might match another route.
+func (x *exchange) hasEmptySegment() bool {
+	if x.route.spark || !x.writes() && !x.changes() || !strings.Contains(x.r.URL.EscapedPath(), "//") {
+		return false
+	}
+	return x.route.name != errorRoute || x.s.pathFailure(x.arg).status == http.StatusNotFound
+}
+
+// checkQuery refuses a malformed query, and a write with a parameter that its route doesn't have: the client
+// may believe that it asked for a dry run. Spark's routes ignore both, as Spark's server does.
+func (x *exchange) checkQuery() *failure {
+	if x.r.URL.RawQuery == "" || x.route.spark || x.route.role == rolePublic {
+		return nil
+	}
+	parameters, err := query.ParseParameters(x.r.URL.RawQuery)
+	if err != nil {
+		return badRequest("%v", err)
+	}
+	if !x.writes() {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(parameters)) {
+		if !slices.Contains(x.route.parameters, name) && name != query.CacheBuster && name != "consistency" { // these two ask nothing of a write
+			return badRequest("unknown parameter '%s'; GET /v1/openapi.json lists the parameters of this request", wording.Truncate(name))
+		}
+	}
+	_, f := x.consistency()
+	return f
+}
