@@ -22,120 +22,145 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// application is one application on one node. Coarse and Fine both embed it.
+// This file has the life cycle of an application on one node, and the requests that any node may make for it. A request
+// never reaches Mesos directly: it is committed to the log, and the leader acts on the resulting state (see leader.go).
+// So a request that has returned without an error is carried out whichever node fails afterward.
+
+// application is the part of a backend that both modes share: one application on one node. Coarse and Fine embed it, so
+// its exported methods are theirs.
 type application struct {
-	cfg       Config
-	settings  *Settings
-	m         *framework.Metrics
-	created   time.Time
-	engine    *framework.Engine
-	taskLevel slog.Level                   // see framework.Config
-	maxResult int                          // likewise
-	gone      func()                       // see framework.Config
-	member    atomic.Pointer[board.Member] // nil unless it is hosted and this node leads
-	duty      atomic.Pointer[duty]         // nil before Start, and if the log cannot hand over
+	// These fields are set before Start, and do not change afterward.
+	cfg            Config
+	settings       *Settings
+	metrics        *framework.Metrics
+	created        time.Time
+	engine         *framework.Engine
+	taskLogLevel   slog.Level // see framework.Config.TaskLogLevel
+	maxResultBytes int        // see framework.Config.MaxResultBytes; 0 unless a Program's results go into the log
+	onRemoved      func()     // see framework.Config.OnRemoved; nil in coarse-grained mode
 
-	customMesos bool    // Config.NewMesos is set
-	program     program // zero without Replicate
+	// member is the application's place on the planner's board. It is nil unless the application is hosted and this
+	// node leads. A nil Member may be used, and allows every launch.
+	member atomic.Pointer[board.Member]
+	// duty is nil before Start, and if the log cannot hand leadership over.
+	duty atomic.Pointer[duty]
 
-	// atStart is what Start found once this node had caught up with the log.
+	customMesos bool        // Config.NewMesos is set
+	program     programInfo // zero without Replicate
+
+	// atStart is what Start found once this node had caught up with the log; see isOutdatedRemoval.
 	atStart struct {
-		known       chan struct{} // closed when the rest is set
+		known       chan struct{} // closed once the other fields may be read
 		index       uint64
 		frameworkID string
 	}
 
-	mu       sync.Mutex
-	started  bool
-	stopping bool
-	held     map[Reason]uint64
-	problem  error
-	agents   map[string]seen
-	partial  bool   // some agents were left out of agents
-	leads    uint64 // how often this node has begun to lead
-	gpus     bool   // the latest subscription asked for agents with GPUs
-	client   Mesos  // of the latest subscription
+	// mu guards the fields from here to cancel, and Coarse.registeredCores. It may be held during calls to the board,
+	// so a callback that the board runs must not take it.
+	mu            sync.Mutex
+	started       bool
+	stopping      bool                    // Stop is in progress or has succeeded
+	declineCounts map[Reason]uint64       // see Status.HeldBack
+	problem       error                   // the policy's contribution to Status.Problem
+	agents        map[string]agentSummary // by agent ID; see shortage.go
+	agentsPartial bool                    // some agents did not fit into agents
+	leaderships   uint64                  // number of calls to Lead
+	acceptsGPUs   bool                    // the latest scheduler client asked for agents with GPUs
+	client        Mesos                   // the latest scheduler client; nil before the first
 
-	cancel context.CancelFunc
-	work   sync.WaitGroup
+	cancel context.CancelFunc // ends the goroutines in work; nil before Start
+	work   sync.WaitGroup     // the goroutines that Close waits for
 }
 
-func (c *application) init(cfg Config, settings *Settings, policy func(*framework.Session) framework.Policy) error {
+// init completes an application. cfg must have its defaults. policy creates the mode's policy for each session of the
+// engine.
+func (app *application) init(cfg Config, settings *Settings, policy func(*framework.Session) framework.Policy) error {
 	m, err := framework.NewMetrics(cfg.Registerer, "backend")
 	if err != nil {
 		return err
 	}
-	c.cfg, c.settings, c.m, c.created, c.held = cfg, settings, m, cfg.Clock(), make(map[Reason]uint64)
-	c.engine = c.newEngine(policy)
+	app.cfg = cfg
+	app.settings = settings
+	app.metrics = m
+	app.created = cfg.Clock()
+	app.declineCounts = make(map[Reason]uint64)
+	app.engine = app.newEngine(policy)
 	return nil
 }
 
 // Settings returns the application's settings, which must not be modified.
-func (c *application) Settings() *Settings { return c.settings }
+func (app *application) Settings() *Settings { return app.settings }
 
-func (c *application) start(ctx context.Context, follow func(context.Context), register *fsmpb.RegisterApp) error {
-	if err := c.checkCheckpoint(ctx); err != nil {
+// start implements Start for both modes. It commits the registration, and then waits until the leader, whichever node
+// that is, has subscribed to Mesos. It starts two goroutines that run until Close: one calls follow, and the other
+// calls Lead whenever this node is the leader.
+func (app *application) start(ctx context.Context, follow func(context.Context), register *fsmpb.RegisterApp) error {
+	if err := app.checkCheckpoint(ctx); err != nil {
 		return err
 	}
-	if err := c.checkOptions(ctx); err != nil {
+	if err := app.checkOptions(ctx); err != nil {
 		return err
 	}
-	c.mu.Lock()
-	if c.started {
-		c.mu.Unlock()
+	app.mu.Lock()
+	if app.started {
+		app.mu.Unlock()
 		return errors.New("backend: Start has already been called")
 	}
-	c.started = true
-	run, cancel := context.WithCancel(context.Background())
-	c.cancel = cancel
-	c.mu.Unlock()
+	app.started = true
+	runCtx, cancel := context.WithCancel(context.Background())
+	app.cancel = cancel
+	app.mu.Unlock()
 
-	c.atStart.known = make(chan struct{})
-	c.work.Go(func() { follow(run) })
-	refused := c.register(ctx, register)
-	if refused != nil && !errors.Is(refused, ErrStopped) { // a stopped application may still need a leader to tear it down
-		return refused
+	app.atStart.known = make(chan struct{})
+	app.work.Go(func() { follow(runCtx) })
+	registerErr := app.register(ctx, register)
+	// A stopped application may still need a leader to tear its framework down, so this node goes on to lead despite
+	// ErrStopped.
+	if registerErr != nil && !errors.Is(registerErr, ErrStopped) {
+		return registerErr
 	}
-	resign := c.takeDuty()
-	c.work.Go(func() {
+	resign := app.addDuty()
+	app.work.Go(func() {
 		defer resign()
-		err := c.cfg.Log.RunWhileLeader(run, func(ctx context.Context, term uint64) error {
-			c.cfg.Logger.Info("leading", "term", term)
-			c.Lead(ctx, term)
+		err := app.cfg.Log.RunWhileLeader(runCtx, func(ctx context.Context, term uint64) error {
+			app.cfg.Logger.Info("leading", "term", term)
+			app.Lead(ctx, term)
 			return nil
 		})
 		if err != nil && !errors.Is(err, context.Canceled) {
-			c.cfg.Logger.Error("this node is no longer the leader", "error", err)
+			app.cfg.Logger.Error("this node is no longer the leader", "error", err)
 		}
 	})
-	if refused != nil {
-		return refused
+	if registerErr != nil {
+		return registerErr
 	}
-	return c.await(ctx, registeredWithMesos)
+	return app.await(ctx, registeredWithMesos)
 }
 
-// register commits the application, waits until this node's state is current, and sets atStart.
-func (c *application) register(ctx context.Context, command *fsmpb.RegisterApp) error {
-	defer close(c.atStart.known)
-	if _, err := c.resolve(ctx, fsm.NumberRegisterApp, command); err != nil {
+// register commits the registration, waits until this node's state is current, and sets atStart. It closes
+// atStart.known even if it fails.
+func (app *application) register(ctx context.Context, command *fsmpb.RegisterApp) error {
+	defer close(app.atStart.known)
+	if _, err := app.propose(ctx, fsm.NumberRegisterApp, command); err != nil {
 		return err
 	}
-	if err := c.catchUp(ctx); err != nil {
+	if err := app.catchUp(ctx); err != nil {
 		return err
 	}
-	v := c.cfg.State.View()
-	if a, found := v.App(c.cfg.AppID); found {
-		c.atStart.index, c.atStart.frameworkID = v.Index(), a.Framework.ID
+	v := app.cfg.State.View()
+	if a, found := v.App(app.cfg.AppID); found {
+		app.atStart.index, app.atStart.frameworkID = v.Index(), a.Framework.ID
 	}
 	return nil
 }
 
-// registeredWithMesos is the condition that Start waits for.
+// registeredWithMesos is the condition that Start waits for. It reports whether the framework has subscribed, even if
+// it has been disconnected since, and returns an error if it has been removed or stopped instead.
 func registeredWithMesos(a *fsm.App) (bool, error) {
 	switch {
 	case a.Framework.State == fsm.FrameworkSubscribed, a.Framework.State == fsm.FrameworkDisconnected:
 		return true, nil
-	case removed(a):
+	case isRemoved(a):
 		return false, ErrFrameworkRemoved
 	case a.Stopped:
 		return false, ErrStopped
@@ -151,39 +176,40 @@ func registeredWithMesos(a *fsm.App) (bool, error) {
 // ApplicationID changes.
 //
 // Errors: ErrNotStarted; *InvalidError if the properties prescribe the framework id; those of Start.
-func (c *application) StartAgain(ctx context.Context) error {
-	c.mu.Lock()
-	started := c.started
-	c.mu.Unlock()
+func (app *application) StartAgain(ctx context.Context) error {
+	app.mu.Lock()
+	started := app.started
+	app.mu.Unlock()
 	if !started {
 		return ErrNotStarted
 	}
-	if err := c.catchUp(ctx); err != nil {
+	if err := app.catchUp(ctx); err != nil {
 		return err
 	}
-	a, found := c.app()
+	a, found := app.current()
 	switch {
 	case !found:
 		return ErrNotStarted
 	case a.Stopped:
 		return ErrStopped
-	case !removed(a):
-		return c.await(ctx, registeredWithMesos)
-	case c.settings.Framework.ID != "":
+	case !isRemoved(a):
+		return app.await(ctx, registeredWithMesos)
+	case app.settings.Framework.ID != "":
 		return &InvalidError{
-			Key: sparkconf.FrameworkID.Name, Value: c.settings.Framework.ID,
+			Key: sparkconf.FrameworkID.Name, Value: app.settings.Framework.ID,
 			Reason: "Mesos never accepts the id of a removed framework again; remove the property on all nodes",
 		}
 	}
-	// The event names the removed framework, so the log refuses it if another node was faster.
+	// The event names the removed framework, so the state machine rejects it if another node has replaced that
+	// framework first. That is as good as success, so only other errors are returned.
 	old := a.Framework.ID
-	r, err := c.resolve(ctx, fsm.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{
+	r, err := app.propose(ctx, fsm.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{
 		AppId: a.ID, Event: &fsmpb.FrameworkEvent{Event: fsm.FrameworkReset, FrameworkId: old},
 	})
 	if code := fsm.Code(r.GetCode()); err != nil && code != fsm.CodeIllegal && code != fsm.CodeFrameworkID {
 		return err
 	}
-	return c.await(ctx, func(a *fsm.App) (bool, error) {
+	return app.await(ctx, func(a *fsm.App) (bool, error) {
 		if a.Framework.ID == old {
 			return false, nil
 		}
@@ -195,145 +221,161 @@ func (c *application) StartAgain(ctx context.Context) error {
 // or after spark.mesos.coarse.shutdownTimeout, the current leader tears down the framework. Stop waits
 // for that and then closes the backend. Later calls do nothing, but a call that failed may be
 // repeated.
-func (c *application) Stop(ctx context.Context) error { return c.stop(ctx, "Stop was called") }
+func (app *application) Stop(ctx context.Context) error { return app.stop(ctx, "Stop was called") }
 
-func (c *application) stop(ctx context.Context, reason string) error {
-	c.mu.Lock()
-	again := c.stopping
-	c.stopping = true
-	c.mu.Unlock()
-	if again {
-		c.cfg.Logger.Warn("Stop called multiple times, ignoring")
+// stop implements Stop and StopForLauncher. reason is committed as the application's StopReason.
+func (app *application) stop(ctx context.Context, reason string) error {
+	app.mu.Lock()
+	alreadyStopping := app.stopping
+	app.stopping = true
+	app.mu.Unlock()
+	if alreadyStopping {
+		app.cfg.Logger.Warn("Stop called multiple times, ignoring")
 		return nil
 	}
-	_, err := c.request(ctx, fsm.NumberStopApp, &fsmpb.StopApp{AppId: c.cfg.AppID, Reason: reason})
+	_, err := app.request(ctx, fsm.NumberStopApp, &fsmpb.StopApp{AppId: app.cfg.AppID, Reason: reason})
 	if err == nil {
-		err = c.await(ctx, func(a *fsm.App) (bool, error) { return a.Over(), nil })
+		err = app.await(ctx, func(a *fsm.App) (bool, error) { return a.Over(), nil })
 	}
 	if err != nil {
-		c.mu.Lock()
-		c.stopping = false
-		c.mu.Unlock()
+		app.mu.Lock()
+		app.stopping = false
+		app.mu.Unlock()
 		return err
 	}
-	c.Close()
+	app.Close()
 	return nil
 }
 
 // Close stops the backend on this node only. The executors keep running, and the other nodes or a
 // later Start take over: whenever this node leads, it hands over to one that runs this backend and all
 // of this node's others. Close may be called more than once.
-func (c *application) Close() {
-	c.mu.Lock()
-	cancel := c.cancel
-	c.mu.Unlock()
+func (app *application) Close() {
+	app.mu.Lock()
+	cancel := app.cancel
+	app.mu.Unlock()
 	if cancel != nil {
 		cancel()
 	}
-	c.work.Wait()
+	app.work.Wait()
 }
 
 // ApplicationID returns the framework id. As in Spark, it returns a placeholder and logs a warning if
 // the application is not registered yet.
-func (c *application) ApplicationID() string {
-	if a, found := c.app(); found && a.Framework.ID != "" {
+func (app *application) ApplicationID() string {
+	if a, found := app.current(); found && a.Framework.ID != "" {
 		return a.Framework.ID
 	}
-	c.cfg.Logger.Warn("Application ID is not initialized yet.")
-	return fmt.Sprintf("spark-application-%d", c.created.UnixMilli())
+	app.cfg.Logger.Warn("Application ID is not initialized yet.")
+	return fmt.Sprintf("spark-application-%d", app.created.UnixMilli())
 }
 
-func (c *application) kill(ctx context.Context, ids ...string) error {
-	_, err := c.request(ctx, fsm.NumberKillExecutors, c.killCommand(ids))
+// kill commits the kill of executors or, in fine-grained mode, of tasks. The leader's engine then sends KILL until they
+// have ended.
+func (app *application) kill(ctx context.Context, ids ...string) error {
+	_, err := app.request(ctx, fsm.NumberKillExecutors, app.killCommand(ids))
 	return err
 }
 
-func (c *application) killCommand(ids []string) *fsmpb.KillExecutors {
-	return &fsmpb.KillExecutors{AppId: c.cfg.AppID, TaskIds: ids, Reason: "asked for by the application"}
+// killCommand returns the command that kills executors or tasks at the application's own request.
+func (app *application) killCommand(ids []string) *fsmpb.KillExecutors {
+	return &fsmpb.KillExecutors{AppId: app.cfg.AppID, TaskIds: ids, Reason: "asked for by the application"}
 }
 
-func (c *application) app() (*fsm.App, bool) { return c.cfg.State.App(c.cfg.AppID) }
+// current returns the application as this node's state has it, which may lag behind the log.
+func (app *application) current() (*fsm.App, bool) { return app.cfg.State.App(app.cfg.AppID) }
 
-func (c *application) registered() bool {
-	_, found := c.app()
+// isRegistered reports whether this node has applied the application's registration.
+func (app *application) isRegistered() bool {
+	_, found := app.current()
 	return found
 }
 
-func removed(a *fsm.App) bool {
+// isRemoved reports whether Mesos no longer has the application's framework, whether or not the application asked for
+// that.
+func isRemoved(a *fsm.App) bool {
 	return a.Framework.State == fsm.FrameworkRemoved || a.Framework.State == fsm.FrameworkTornDown
 }
 
-// leading counts how often this node has become the leader.
-func (c *application) leading() uint64 {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.leads
+// leadershipCount returns how often this node has become the application's leader, which identifies the current
+// leadership.
+func (app *application) leadershipCount() uint64 {
+	app.mu.Lock()
+	defer app.mu.Unlock()
+	return app.leaderships
 }
 
-// await waits until this node's record of the application satisfies ok.
-func (c *application) await(ctx context.Context, ok func(*fsm.App) (bool, error)) error {
-	feed := c.cfg.Feed
+// await waits until cond returns true or an error for the application in this node's state. If ctx ends first, the
+// error includes the reason why there is no subscription, if that is known.
+func (app *application) await(ctx context.Context, cond func(*fsm.App) (bool, error)) error {
+	feed := app.cfg.Feed
 	for {
+		// Get the channel before reading the state, so that a change in between is not missed.
 		_, _, wake := feed.Since(feed.Next(), 0)
-		if a, found := c.app(); found {
-			if done, err := ok(a); done || err != nil {
+		if a, found := app.current(); found {
+			if done, err := cond(a); done || err != nil {
 				return err
 			}
 		}
 		select {
 		case <-wake:
 		case <-ctx.Done():
-			return errors.Join(ctx.Err(), c.Status().Err)
+			return errors.Join(ctx.Err(), app.Status().Err)
 		}
 	}
 }
 
-// catchUp waits until this node's state has everything that is committed, if the log can tell.
-func (c *application) catchUp(ctx context.Context) error {
-	log, ok := c.cfg.Log.(linearLog)
+// catchUp waits until this node has applied everything that is committed. It returns at once if the log has no
+// Linearize.
+func (app *application) catchUp(ctx context.Context) error {
+	log, ok := app.cfg.Log.(linearLog)
 	if !ok {
 		return nil
 	}
-	return raftstore.Retry(ctx, c.cfg.Log, func() error {
+	return raftstore.Retry(ctx, app.cfg.Log, func() error {
 		_, err := log.Linearize(ctx)
 		return err
 	})
 }
 
-// needs returns nil if all members of the log know a command set.
-func (c *application) needs(set uint32) error {
-	log, tells := c.cfg.Log.(statusLog)
-	if !tells {
+// requireCommandSet returns an error that wraps ErrOldMember unless all members of the log support a command set. A log
+// without a Status method is assumed to support every set.
+func (app *application) requireCommandSet(set uint32) error {
+	log, ok := app.cfg.Log.(statusLog)
+	if !ok {
 		return nil
 	}
 	st := log.Status()
 	if st.MinVersion >= set {
 		return nil
 	}
-	if obstacle := hold.BlockersOf(set, c.cfg.State, st.Members); obstacle.Held() {
-		return heldError(obstacle.Refusal("for this request"))
+	if blockers := hold.BlockersOf(set, app.cfg.State, st.Members); blockers.Held() {
+		return heldError(blockers.Refusal("for this request"))
 	}
 	return fmt.Errorf("%w: it supports command set %d, but this request needs %d", ErrOldMember, st.MinVersion, set)
 }
 
-// request proposes a command and retries until its outcome is known, for at most Config.RequestWait.
-func (c *application) request(ctx context.Context, n fsm.Number, body proto.Message) (*fsmpb.Result, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.cfg.RequestWait)
+// request is like propose, but gives up after Config.RequestWait.
+func (app *application) request(ctx context.Context, n fsm.Number, body proto.Message) (*fsmpb.Result, error) {
+	ctx, cancel := context.WithTimeout(ctx, app.cfg.RequestWait)
 	defer cancel()
-	return c.resolve(ctx, n, body)
+	return app.propose(ctx, n, body)
 }
 
-func (c *application) resolve(ctx context.Context, n fsm.Number, body proto.Message) (*fsmpb.Result, error) {
-	stamp := fsm.Stamp{RequestID: fsm.RequestID(uuid.New()), TimeMs: c.cfg.Clock().UnixMilli()}
-	r, err := propose.WithRetry(ctx, c.cfg.Log, n, stamp, body)
+// propose commits a command from any node, and retries under the same request ID until the outcome is known or ctx
+// ends. If the state machine rejects the command, propose returns both the result and an error.
+func (app *application) propose(ctx context.Context, n fsm.Number, body proto.Message) (*fsmpb.Result, error) {
+	stamp := fsm.Stamp{RequestID: fsm.RequestID(uuid.New()), TimeMs: app.cfg.Clock().UnixMilli()}
+	r, err := propose.WithRetry(ctx, app.cfg.Log, n, stamp, body)
 	if err != nil {
 		return nil, err
 	}
-	return r, c.refusal(r)
+	return r, app.resultError(r)
 }
 
-// refusal converts a refused result to an error that a caller can act on.
-func (c *application) refusal(r *fsmpb.Result) error {
+// resultError returns nil if the state machine has accepted a command. Otherwise it returns the rejection, wrapped in
+// the error of this package that corresponds to it, if there is one.
+func (app *application) resultError(r *fsmpb.Result) error {
 	err := fsm.ResultError(r)
 	if err == nil {
 		return nil
@@ -341,7 +383,7 @@ func (c *application) refusal(r *fsmpb.Result) error {
 	switch code := fsm.Code(r.Code); {
 	case code == fsm.CodeTerminated:
 		return fmt.Errorf("%w: %w", ErrStopped, err)
-	case code == fsm.CodeNotFound && !c.registered():
+	case code == fsm.CodeNotFound && !app.isRegistered():
 		return fmt.Errorf("%w: %w", ErrNotStarted, err)
 	case code == fsm.CodeNotFound:
 		return fmt.Errorf("%w: %w", ErrUnknownExecutor, err)

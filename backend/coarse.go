@@ -19,7 +19,7 @@ import (
 // to the log, but only the leader's talks to Mesos. All methods are safe for concurrent use.
 type Coarse struct {
 	application
-	registeredCores map[string]int64 // by executor
+	registeredCores map[string]int64 // by executor ID; guarded by application.mu
 }
 
 var _ SchedulerBackend = (*Coarse)(nil)
@@ -49,6 +49,7 @@ func New(cfg Config) (*Coarse, error) {
 // why Mesos is unreachable, if known. ErrOldMember if spark.mesos.executor.checkpoint is set to true,
 // but a member does not support it.
 func (c *Coarse) Start(ctx context.Context) error {
+	// Take the view before the registration is committed, so that follow misses no change.
 	before := c.cfg.State.View()
 	return c.start(ctx, func(ctx context.Context) { c.follow(ctx, before) }, &fsmpb.RegisterApp{
 		AppId: c.cfg.AppID, Name: c.settings.AppName, User: c.settings.User, FrameworkId: c.settings.Framework.ID,
@@ -129,18 +130,20 @@ func (c *Coarse) RequestTotalExecutors(ctx context.Context, want Totals) error {
 		return err
 	}
 	if slices.ContainsFunc(totals, func(t *fsm.ProfileTotal) bool { return t.Resources != "" }) {
-		if err := c.needs(fsm.ProfileResourcesSince); err != nil {
+		if err := c.requireCommandSet(fsm.ProfileResourcesSince); err != nil {
 			return err
 		}
 	}
 	body := &fsmpb.SetTotals{AppId: c.cfg.AppID, Totals: totals}
 	if want.ExcludedHosts != nil {
-		if err := c.needs(fsm.ExcludedHostsSince); err != nil {
+		if err := c.requireCommandSet(fsm.ExcludedHostsSince); err != nil {
 			return err
 		}
 		body.Excluded = &fsmpb.Hosts{Names: want.ExcludedHosts}
 	}
-	if c.needs(fsm.HostTasksSince) != nil {
+	// The numbers of tasks only refine the placement, so with an old member they are dropped instead of failing the
+	// request.
+	if c.requireCommandSet(fsm.HostTasksSince) != nil {
 		WithoutTasks(body)
 	}
 	c.cfg.Logger.Info(fmt.Sprintf("Capping the total amount of executors to %d", want.Executors))
@@ -182,13 +185,15 @@ func (s *Settings) CompleteTotals(totals []*fsm.ProfileTotal) error {
 			return &InvalidError{Key: "Profile.ID", Reason: "0 is the default profile, " +
 				"which takes its resources from the application's properties; use another ID"}
 		case t.Cores > s.MaxCores && t.Total > 0:
-			return &InvalidError{Key: "Profile.Cores", Reason: fmt.Sprintf("an executor of %d cores can never start under spark.cores.max, which allows %d", t.Cores, s.MaxCores)}
+			return &InvalidError{Key: "Profile.Cores", Reason: fmt.Sprintf(
+				"an executor of %d cores can never start under spark.cores.max, which allows %d", t.Cores, s.MaxCores)}
 		case s.MaxGPUs > 0 && t.Gpus > s.MaxGPUs && t.Total > 0:
-			return &InvalidError{Key: "Profile.GPUs", Reason: fmt.Sprintf("an executor with %d GPUs can never start under spark.mesos.gpus.max=%d", t.Gpus, s.MaxGPUs)}
-		case t.MemMib > 0 && t.HeapMib == 0: // only the overhead differs
+			return &InvalidError{Key: "Profile.GPUs", Reason: fmt.Sprintf(
+				"an executor with %d GPUs can never start under spark.mesos.gpus.max=%d", t.Gpus, s.MaxGPUs)}
+		case t.MemMib > 0 && t.HeapMib == 0: // the profile gives only an overhead, which is in MemMib
 			t.HeapMib, t.MemMib = s.HeapMiB, s.HeapMiB+t.MemMib
 		case t.HeapMib > 0 && t.MemMib == 0:
-			t.MemMib = newReader(s.conf).containerMiB(t.HeapMib)
+			t.MemMib = newSettingsReader(s.conf).containerMiB(t.HeapMib)
 		}
 	}
 	return nil
@@ -201,7 +206,7 @@ func (s *Settings) CompleteTotals(totals []*fsm.ProfileTotal) error {
 //
 // Errors: ErrUnknownExecutor, ErrNotStarted, errors from the log.
 func (c *Coarse) KillExecutors(ctx context.Context, ids ...string) error {
-	if !c.registered() {
+	if !c.isRegistered() {
 		c.cfg.Logger.Warn("Asked to kill executors before the Mesos driver was started.")
 		return ErrNotStarted
 	}
@@ -238,8 +243,8 @@ func (c *Coarse) Shortage() *Shortage {
 		return nil
 	}
 	now := c.cfg.LogTime()
-	d := newDecision(Situation{App: a, Settings: c.settings, Live: liveOf(v, a.ID)})
-	wanted := d.lacking()
+	d := newDecision(Situation{App: a, Settings: c.settings, Live: liveExecutors(v, a.ID)})
+	wanted := d.firstShortProfile()
 	if wanted == nil {
 		return nil
 	}
@@ -250,7 +255,7 @@ func (c *Coarse) Shortage() *Shortage {
 		MaxCores: d.cores+max(need.cores, 1) > c.settings.MaxCores,
 		MaxGPUs:  need.gpus > 0 && c.settings.MaxGPUs > 0 && d.gpus+need.gpus > c.settings.MaxGPUs,
 	}
-	if size := c.settings.least(wanted); !c.member.Load().Allowance(a).Allows(size) {
+	if size := c.settings.minExecutorUsage(wanted); !c.member.Load().Allowance(a).Allows(size) {
 		out.OverLimit = size
 	}
 	for _, r := range need.custom {
@@ -261,10 +266,11 @@ func (c *Coarse) Shortage() *Shortage {
 	return out
 }
 
-// follow tells the task scheduler of executors that are over, and of the end of
-// the framework.
-func (c *Coarse) follow(ctx context.Context, from *fsm.View) { c.changes(ctx, from, c.notify) }
+// follow passes each change after the view from to notify, until ctx ends. It runs on every node.
+func (c *Coarse) follow(ctx context.Context, from *fsm.View) { c.followChanges(ctx, from, c.notify) }
 
+// notify tells the task scheduler that an executor has ended, or that Mesos has removed the framework. The executors of
+// a stopped application are not reported.
 func (c *Coarse) notify(ch *fsm.Change) {
 	if ch.ID != c.cfg.AppID {
 		return
@@ -273,7 +279,7 @@ func (c *Coarse) notify(ch *fsm.Change) {
 	case ch.Executor != nil && ch.Executor.State.Terminal():
 		id := ch.Executor.TaskID()
 		c.ExecutorUnregistered(id)
-		if a, found := c.app(); c.cfg.Scheduler != nil && found && !a.Stopped {
+		if a, found := c.current(); c.cfg.Scheduler != nil && found && !a.Stopped {
 			c.cfg.Scheduler.ExecutorLost(id, "Executor finished with state "+string(ch.Executor.State))
 		}
 	default:

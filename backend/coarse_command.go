@@ -21,50 +21,52 @@ type CommandBuilder func(ExecutorSpec) (*mesos.CommandInfo, error)
 
 // Command builds the same executor command as Spark's coarse-grained backend.
 func (s *Settings) Command(e ExecutorSpec) (*mesos.CommandInfo, error) {
-	return s.command(e, s.archive)
+	return s.command(e, s.prepareArchive)
 }
 
-// command is Command with a choice of the commands that run first; see sparkClass.
+// command is like Command, but lets the caller choose the commands that prepare the JVM's start; see sparkClassCommand.
 func (s *Settings) command(e ExecutorSpec, prepare func(home string) string) (*mesos.CommandInfo, error) {
 	variables, err := s.environment(e)
 	if err != nil {
 		return nil, err
 	}
-	value, uris, err := s.sparkClass(prepare, e.Prepare)
+	value, uris, err := s.sparkClassCommand(prepare, e.Prepare)
 	if err != nil {
 		return nil, err
 	}
 	value += s.arguments(e)
 	return &mesos.CommandInfo{
-		Value: &value, URIs: slices.Concat(uris, mesosutil.FetchURIs(sparkconf.URIs.Get(s.conf), s.cache), e.URIs),
-		Environment: &mesos.Environment{Variables: s.localDirs(variables, e.AppID)},
+		Value: &value, URIs: slices.Concat(uris, mesosutil.FetchURIs(sparkconf.URIs.Get(s.conf), s.fetcherCache), e.URIs),
+		Environment: &mesos.Environment{Variables: s.withShuffleLocalDirs(variables, e.AppID)},
 	}, nil
 }
 
-// archive returns the commands that speed up the JVM's start with a class data sharing archive. It returns
+// prepareArchive returns the commands that speed up the JVM's start with a class data sharing archive. It returns
 // none in an image, where the archive would disappear with the container, or if the Java options already
 // configure class data sharing.
-func (s *Settings) archive(home string) string {
+func (s *Settings) prepareArchive(home string) string {
 	if s.container.Image != "" || classdata.IsConfigured(s.javaOptions()) {
 		return ""
 	}
 	return classdata.PrepareExecutor(path.Clean(home))
 }
 
+// arguments returns the arguments of executorClass, with a leading space. Their order and the host name depend on the
+// version of Spark.
 func (s *Settings) arguments(e ExecutorSpec) string {
 	esc := mesosutil.ShellEscape
 	cores := " --cores " + strconv.FormatInt(e.Cores, 10)
-	named := len(s.container.Info().NetworkInfos) > 0
+	namedNetwork := len(s.container.Info().NetworkInfos) > 0
 	line := " --driver-url " + esc(s.DriverURL) + " --executor-id " + esc(e.ExecutorID)
 	if strings.HasPrefix(s.context.SparkVersion, "2.") {
 		host := sparkconf.Host(e.Host)
-		if named { // the container has an address of its own
+		if namedNetwork { // the container has an address of its own
 			host = "0.0.0.0"
 		}
 		return line + " --hostname " + mesosutil.ShellWord(host) + cores + " --app-id " + esc(e.AppID)
 	}
 	line += cores + " --app-id " + esc(e.AppID)
-	if !named { // SPARK-28778
+	if !namedNetwork { // on a named network, the agent's host name is not the container's (SPARK-28778)
 		line += " --hostname " + mesosutil.ShellWord(sparkconf.Host(e.Host))
 	}
 	if e.Profile != 0 {
@@ -73,8 +75,9 @@ func (s *Settings) arguments(e ExecutorSpec) string {
 	return line
 }
 
+// environment returns all environment variables of an executor, including its secrets.
 func (s *Settings) environment(e ExecutorSpec) ([]mesos.Environment_Variable, error) {
-	out, err := s.variables(e)
+	out, err := s.plainVariables(e)
 	if err != nil {
 		return nil, err
 	}
@@ -82,8 +85,9 @@ func (s *Settings) environment(e ExecutorSpec) ([]mesos.Environment_Variable, er
 	return append(append(out, s.secretVariables()...), secrets...), invalid(err, "")
 }
 
-// startupSecrets are only passed through the environment, because any user can read
-// command lines.
+// startupSecrets lists the secrets that an executor needs to connect to its driver. If the property on is true, the
+// value of the property key is passed in the environment variable. Unlike a command line, the environment is not
+// readable by other users.
 var startupSecrets = []struct{ on, key, variable string }{
 	{sparkconf.Authenticate.Name, sparkconf.AuthSecret.Name, "_SPARK_AUTH_SECRET"},
 	{sparkconf.SSL.Name, sparkconf.SSLKeyPassword.Name, "_SPARK_SSL_RPC_KEY_PASSWORD"},
@@ -92,7 +96,7 @@ var startupSecrets = []struct{ on, key, variable string }{
 	{sparkconf.SSL.Name, sparkconf.SSLTrustStorePassword.Name, "_SPARK_SSL_RPC_TRUST_STORE_PASSWORD"},
 }
 
-// secretVariables returns the variables that executors authenticate with.
+// secretVariables returns the variables for the startupSecrets that are enabled and set.
 func (s *Settings) secretVariables() (out []mesos.Environment_Variable) {
 	for _, secret := range startupSecrets {
 		on, _ := s.conf.Bool(secret.on, false)
@@ -103,12 +107,13 @@ func (s *Settings) secretVariables() (out []mesos.Environment_Variable) {
 	return out
 }
 
-// task builds the Mesos task of a launch.
-func (s *Settings) task(l *Launch, on *Accept, fw *fsm.Framework, build CommandBuilder) (mesos.TaskInfo, error) {
+// taskInfo builds the Mesos task that runs an executor. The executor's number is both its task ID and its executor ID
+// in Spark.
+func (s *Settings) taskInfo(l *Launch, accept *Accept, fw *fsm.Framework, build CommandBuilder) (mesos.TaskInfo, error) {
 	id := strconv.FormatUint(l.Number, 10)
 	spec := ExecutorSpec{
-		AppID: fw.ID, ExecutorID: id, Host: on.Host, Cores: l.Cores + s.ExtraCores, HeapMiB: l.HeapMiB, Profile: l.Profile,
-		AgentID: on.AgentID, Logs: s.logLinks(sandbox.File{FrameworkID: fw.ID, AgentID: on.AgentID, TaskID: id}, on.AgentURL),
+		AppID: fw.ID, ExecutorID: id, Host: accept.Host, Cores: l.Cores + s.ExtraCores, HeapMiB: l.HeapMiB, Profile: l.Profile,
+		AgentID: accept.AgentID, Logs: s.logLinks(sandbox.File{FrameworkID: fw.ID, AgentID: accept.AgentID, TaskID: id}, accept.AgentURL),
 	}
 	command, err := build(spec)
 	if err != nil {
@@ -119,7 +124,7 @@ func (s *Settings) task(l *Launch, on *Accept, fw *fsm.Framework, build CommandB
 		return mesos.TaskInfo{}, err
 	}
 	return mesos.TaskInfo{
-		Name: s.AppName + " " + id, TaskID: mesos.TaskID{Value: id}, AgentID: mesos.AgentID{Value: on.AgentID},
+		Name: s.AppName + " " + id, TaskID: mesos.TaskID{Value: id}, AgentID: mesos.AgentID{Value: accept.AgentID},
 		Resources: l.Resources, Command: s.asTaskUser(command), Container: info, Labels: &mesos.Labels{Labels: s.labels},
 		KillPolicy: s.killPolicy(),
 	}, nil

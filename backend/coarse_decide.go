@@ -15,6 +15,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
+// This file decides which executors to launch on which offers. It has no side effects: coarsePolicy collects the inputs
+// in a Situation, and commits and carries out the resulting Plan.
+
 // Situation contains everything that a decision depends on.
 type Situation struct {
 	App      *fsm.App
@@ -27,18 +30,18 @@ type Situation struct {
 	LocalitySince time.Time
 	MaxLaunches   int // per plan; 0: no limit
 
-	allowed planner.Allowance // only hosted applications are restricted
+	allowed planner.Allowance // from the planner; the zero value allows everything
 }
 
 // Launch is one executor to start.
 type Launch struct {
-	Number    uint64
-	Profile   uint32
-	Cores     int64 // without the extra ones
-	MemMiB    int64
-	HeapMiB   int64 // 0: the application's
+	Number    uint64 // the executor's id, and that of its Mesos task
+	Profile   uint32 // 0: the default resource profile
+	Cores     int64  // without Settings.ExtraCores
+	MemMiB    int64  // heap and overhead
+	HeapMiB   int64  // 0: the application's
 	GPUs      int64
-	Resources []mesos.Resource
+	Resources []mesos.Resource // what it takes from the offer
 }
 
 // Decide distributes executors over offers as Spark's coarse-grained backend does: in full rounds over
@@ -61,19 +64,22 @@ func Decide(s Situation) Plan {
 		p.Launching, p.LocalitySince = true, s.Now
 	}
 	d.localitySince = p.LocalitySince
-	slots, matched := make([]slot, len(s.Offers)), make([]*slot, 0, len(s.Offers))
+	// Find the offers that meet the constraints, and take out the room that other jobs have claimed.
+	candidates, matched := make([]candidate, len(s.Offers)), make([]*candidate, 0, len(s.Offers))
 	for i := range s.Offers {
 		o := &s.Offers[i]
 		if !s.Settings.Constraints.Match(o.Attributes) {
 			p.decline(o, ReasonConstraints, &s.Settings.Refuse.UnmetConstraints)
 			continue
 		}
-		m := &slots[i]
-		m.offer, m.left = o, o.Resources
-		m.left = s.allowed.Unclaimed(o.AgentID.Value, m.left)
-		matched = append(matched, m)
+		c := &candidates[i]
+		c.offer, c.left = o, o.Resources
+		c.left = s.allowed.Unclaimed(o.AgentID.Value, c.left)
+		matched = append(matched, c)
 	}
-	for near := d.nearData(matched); d.round(near, true); {
+	// Give the hosts with data their executors first, and then spread the rest over all offers.
+	near := d.nearData(matched)
+	for d.round(near, true) {
 	}
 	for d.round(matched, false) {
 	}
@@ -81,83 +87,94 @@ func Decide(s Situation) Plan {
 	if d.retryMs != 0 {
 		p.Retry = time.UnixMilli(d.retryMs)
 	}
-	for _, m := range matched {
-		m.reason = d.reasonBesideClaims(m)
+	for _, c := range matched {
+		c.reason = d.reasonGivenClaims(c)
 		switch {
-		case len(m.launches) > 0:
-			p.Accepts = append(p.Accepts, Accept{m.offer.ID.Value, m.offer.AgentID.Value, m.offer.Hostname, m.offer.URL, m.launches, m.reason, m.left})
+		case len(c.launches) > 0:
+			p.Accepts = append(p.Accepts, Accept{
+				OfferID: c.offer.ID.Value, AgentID: c.offer.AgentID.Value, Host: c.offer.Hostname, AgentURL: c.offer.URL,
+				Launches: c.launches, reason: c.reason, left: c.left,
+			})
 		case d.cores >= s.Settings.MaxCores:
-			p.decline(m.offer, ReasonMaxCores, &s.Settings.Refuse.ReachedMaxCores)
+			p.decline(c.offer, ReasonMaxCores, &s.Settings.Refuse.ReachedMaxCores)
 		default:
-			p.decline(m.offer, m.reason, nil)
+			p.decline(c.offer, c.reason, nil)
 		}
 	}
 	return p
 }
 
-func (p *Plan) decline(o *mesos.Offer, why Reason, refuse *time.Duration) {
-	p.Declines = append(p.Declines, Decline{o.ID.Value, why, refuse, o})
+// decline adds an offer to the plan's declines. refuse is nil for Mesos' default.
+func (p *Plan) decline(o *mesos.Offer, reason Reason, refuse *time.Duration) {
+	p.Declines = append(p.Declines, Decline{o.ID.Value, reason, refuse, o})
 }
 
-func (p *Plan) declineAll(offers []mesos.Offer, why Reason) {
+func (p *Plan) declineAll(offers []mesos.Offer, reason Reason) {
 	for i := range offers {
-		p.decline(&offers[i], why, nil)
+		p.decline(&offers[i], reason, nil)
 	}
 }
 
-// slot is an offer and its remaining resources.
-type slot struct {
+// candidate is an offer that meets the constraints, with the executors that have been placed on it so far.
+type candidate struct {
 	offer    *mesos.Offer
-	left     []mesos.Resource
+	left     []mesos.Resource // what claims and launches leave of the offer
 	launches []Launch
-	reason   Reason // why the last try on it launched nothing
+	reason   Reason // why the latest round launched nothing on it
 }
 
+// decision is the working state of one call to Decide. Its counts include the live executors and the launches that it
+// has planned so far.
 type decision struct {
 	Situation
-	totals        []*fsm.ProfileTotal
-	live          map[uint32]int64 // by profile
-	slots         map[place]int64  // how many tasks the executors can run at a time
-	cores, gpus   int64            // acquired
-	fewestCores   int64            // of one executor; 0 if there is none
-	next          uint64
-	launched      int
-	planned       fsm.Usage // by these launches
-	localitySince time.Time
-	retryMs       int64
+	totals        []*fsm.ProfileTotal   // App.Totals, in the order in which the profiles are served
+	live          map[uint32]int64      // number of executors, by profile
+	taskSlots     map[profileHost]int64 // how many tasks the executors can run at a time
+	cores, gpus   int64                 // held by all executors together
+	smallestCores int64                 // cores of the smallest executor; 0 if there is none
+	nextNumber    uint64                // for the next launch
+	launched      int                   // number of planned launches
+	planned       fsm.Usage             // what the planned launches add to the application's usage
+	localitySince time.Time             // when the wait for preferred hosts began
+	retryMs       int64                 // Plan.Retry in Unix milliseconds; 0 if there is none
 }
 
+// retryBy ensures that the plan's Retry is no later than ms, in log time.
 func (d *decision) retryBy(ms int64) {
 	if d.retryMs == 0 || ms < d.retryMs {
 		d.retryMs = ms
 	}
 }
 
+// newDecision counts the live executors of a situation. Those that are being replaced early are left out, so that their
+// replacements can start.
 func newDecision(s Situation) *decision {
-	d := &decision{Situation: s, live: make(map[uint32]int64), slots: make(map[place]int64), next: s.App.NextNumber}
+	d := &decision{Situation: s, live: make(map[uint32]int64), taskSlots: make(map[profileHost]int64), nextNumber: s.App.NextNumber}
 	// Profiles that need GPUs go first, because the others could fill the agents that have some.
 	d.totals = slices.Clone(s.App.Totals)
 	slices.SortStableFunc(d.totals, func(a, b *fsm.ProfileTotal) int { return cmp.Compare(min(b.Gpus, 1), min(a.Gpus, 1)) })
 	for _, e := range s.Live {
 		if !s.Settings.replacesEarly(e) {
-			d.count(e.Profile, e.Host, e.Cores, e.GPUs)
+			d.addExecutor(e.Profile, e.Host, e.Cores, e.GPUs)
 		}
 	}
 	return d
 }
 
-func (d *decision) count(profile uint32, host string, cores, gpus int64) {
+// addExecutor adds a live or planned executor to the counts.
+func (d *decision) addExecutor(profile uint32, host string, cores, gpus int64) {
 	d.live[profile]++
-	d.slots[place{profile, host}] += max(int64(float64(cores)/d.Settings.taskCPUs), 1)
-	d.fewestCores = min(cmp.Or(d.fewestCores, cores), cores)
+	d.taskSlots[profileHost{profile, host}] += max(int64(float64(cores)/d.Settings.taskCPUs), 1)
+	d.smallestCores = min(cmp.Or(d.smallestCores, cores), cores)
 	d.cores += cores
 	d.gpus += gpus
 }
 
-func (d *decision) wantsAny() bool { return d.lacking() != nil }
+// wantsAny reports whether some profile has fewer executors than requested.
+func (d *decision) wantsAny() bool { return d.firstShortProfile() != nil }
 
-// lacking returns a profile with fewer executors than wanted, or nil.
-func (d *decision) lacking() *fsm.ProfileTotal {
+// firstShortProfile returns the first profile with fewer executors than requested, or nil.
+func (d *decision) firstShortProfile() *fsm.ProfileTotal {
 	for _, p := range d.App.Totals {
 		if d.live[p.Profile] < p.Total {
 			return p
@@ -166,152 +183,161 @@ func (d *decision) lacking() *fsm.ProfileTotal {
 	return nil
 }
 
-// round makes one pass over the offers and reports whether it launched anything. If it is only for
-// executors near their data, it skips others.
-func (d *decision) round(slots []*slot, near bool) bool {
-	any := false
-	for _, m := range slots {
-		m.reason = ReasonLimit
+// round places at most one executor on each candidate, and reports whether it placed any. With localOnly, it places an
+// executor only on a host that has data for tasks that the executors there cannot serve.
+func (d *decision) round(candidates []*candidate, localOnly bool) bool {
+	launched := false
+	for _, c := range candidates {
+		c.reason = ReasonLimit
 		for _, p := range d.totals {
-			if d.live[p.Profile] >= p.Total || near && d.lacks(p, m.offer.Hostname) <= 0 {
+			if d.live[p.Profile] >= p.Total || (localOnly && d.unservedTasks(p, c.offer.Hostname) <= 0) {
 				continue
 			}
-			if m.reason = d.try(m, p); m.reason == "" {
-				any = true
+			if c.reason = d.tryLaunch(c, p); c.reason == "" {
+				launched = true
 				break
 			}
 		}
 	}
-	return any
+	return launched
 }
 
-// try launches an executor of a profile on an offer, or returns why it cannot.
-func (d *decision) try(m *slot, p *fsm.ProfileTotal) Reason {
-	need, why := d.fit(m, p)
-	if why == "" {
-		d.launch(m, p, &need)
+// tryLaunch plans an executor of a profile on an offer and returns "", or returns why it cannot.
+func (d *decision) tryLaunch(c *candidate, p *fsm.ProfileTotal) Reason {
+	need, reason := d.fit(c, p)
+	if reason == "" {
+		d.launch(c, p, &need)
 	}
-	return why
+	return reason
 }
 
-// fit returns what an executor of a profile would take from an offer, or why it cannot be launched there.
-func (d *decision) fit(m *slot, p *fsm.ProfileTotal) (need, Reason) {
-	set := d.Settings
-	offered := int64(math.Floor(mesosutil.ScalarSum(m.left, "cpus")))
-	need := set.need(p)
-	lent := d.allowed.MaxBorrowable(m.offer.AgentID.Value, m.left, d.planned)
+// fit returns what an executor of a profile would take from an offer. The reason is empty if the executor can be
+// launched there, and otherwise names the first check that fails.
+func (d *decision) fit(c *candidate, p *fsm.ProfileTotal) (need, Reason) {
+	settings := d.Settings
+	offered := int64(math.Floor(mesosutil.ScalarSum(c.left, "cpus")))
+	need := settings.need(p)
+	borrowable := d.allowed.MaxBorrowable(c.offer.AgentID.Value, c.left, d.planned)
+	// An executor without a fixed size takes all offered cores that spark.cores.max and the planner allow.
 	if need.cores == 0 {
-		need.cores = min(offered, set.MaxCores-d.cores, d.allowed.MaxCores(d.planned), lent.MilliCores/1000)
-		if fixed := d.allowed.MaxNonPreemptible; fixed != nil && d.launched == 0 {
-			need.cores = min(need.cores, fixed(m.offer.AgentID.Value).MilliCores/1000)
+		need.cores = min(offered, settings.MaxCores-d.cores, d.allowed.MaxCores(d.planned), borrowable.MilliCores/1000)
+		if maxFirst := d.allowed.MaxNonPreemptible; maxFirst != nil && d.launched == 0 {
+			need.cores = min(need.cores, maxFirst(c.offer.AgentID.Value).MilliCores/1000)
 		}
-		if d.allowed.EqualSizes && d.fewestCores > 0 {
-			need.cores = min(need.cores, max(d.fewestCores, int64(set.least(p).TotalCores)))
+		if d.allowed.EqualSizes && d.smallestCores > 0 {
+			need.cores = min(need.cores, max(d.smallestCores, int64(settings.minExecutorUsage(p).TotalCores)))
 		}
 	}
-	gpus := int64(math.Floor(mesosutil.ScalarSum(m.left, mesosGPU)))
+	// An executor that asks for no particular number of GPUs takes all that are offered, up to spark.mesos.gpus.max.
+	gpus := int64(math.Floor(mesosutil.ScalarSum(c.left, mesosGPU)))
 	switch {
 	case need.gpus > gpus:
 		return need, ReasonGPUs
-	case need.gpus > 0 && set.MaxGPUs > 0 && need.gpus+d.gpus > set.MaxGPUs:
+	case need.gpus > 0 && settings.MaxGPUs > 0 && need.gpus+d.gpus > settings.MaxGPUs:
 		return need, ReasonMaxGPUs
-	case need.gpus == 0 && set.ExecutorGPUs == 0:
-		need.gpus = min(max(0, set.MaxGPUs-d.gpus), gpus)
+	case need.gpus == 0 && settings.ExecutorGPUs == 0:
+		need.gpus = min(max(0, settings.MaxGPUs-d.gpus), gpus)
 	}
-	host, notBefore := m.offer.Hostname, d.App.NotBeforeMs(m.offer.AgentID.Value)
+	// notBefore is the end of the agent's backoff after launches that did not succeed there, or 0.
+	host, notBefore := c.offer.Hostname, d.App.NotBeforeMs(c.offer.AgentID.Value)
 	switch {
 	case d.MaxLaunches > 0 && d.launched >= d.MaxLaunches:
 		return need, ReasonBatch
-	case d.cores >= set.MaxCores || need.cores > 0 && need.cores+d.cores > set.MaxCores:
+	case d.cores >= settings.MaxCores || (need.cores > 0 && need.cores+d.cores > settings.MaxCores):
 		return need, ReasonMaxCores
-	case !d.allowed.Allows(d.planned.Plus(set.least(p))):
-		return need, reasonTotals
-	case d.launched == 0 && !d.allowed.AllowsNonPreemptible(m.offer.AgentID.Value, set.least(p)), !lent.Contains(room.OfUsage(set.least(p))):
+	case !d.allowed.Allows(d.planned.Plus(settings.minExecutorUsage(p))):
+		return need, reasonOverLimit
+	case d.launched == 0 && !d.allowed.AllowsNonPreemptible(c.offer.AgentID.Value, settings.minExecutorUsage(p)),
+		!borrowable.Contains(room.OfUsage(settings.minExecutorUsage(p))):
 		return need, reasonFirm
-	case need.lacks(m.left):
+	case need.lacksCustom(c.left):
 		return need, ReasonResources
 	case need.cores <= 0 || need.cores > offered:
 		return need, ReasonCores
-	case float64(need.mem) > mesosutil.ScalarSum(m.left, "mem"):
+	case float64(need.mem) > mesosutil.ScalarSum(c.left, "mem"):
 		return need, ReasonMemory
-	case exclusionOf(d.App, m.offer.AgentID.Value, host, d.Now.UnixMilli()) != nil:
+	case exclusionOf(d.App, c.offer.AgentID.Value, host, d.Now.UnixMilli()) != nil:
 		return need, ReasonExcluded
-	case m.offer.Unavailability != nil:
+	case c.offer.Unavailability != nil:
 		return need, ReasonMaintenance
 	case notBefore != 0 && notBefore > d.Now.UnixMilli():
 		d.retryBy(notBefore)
 		return need, ReasonDropped
-	case len(set.Ports) > 0 && !mesosutil.CheckPorts(set.Ports, mesosutil.RangeValues(m.left, mesosutil.PortsResource)):
+	case len(settings.Ports) > 0 && !mesosutil.CheckPorts(settings.Ports, mesosutil.RangeValues(c.left, mesosutil.PortsResource)):
 		return need, ReasonPorts
-	case !d.local(p, host):
+	case !d.localityAllows(p, host):
 		return need, ReasonLocality
 	}
 	return need, ""
 }
 
-func (d *decision) launch(m *slot, p *fsm.ProfileTotal, n *need) {
-	l := Launch{Number: d.next, Profile: p.Profile, Cores: n.cores, MemMiB: n.mem, HeapMiB: p.HeapMib, GPUs: n.gpus}
-	l.Resources = m.take(l.Resources, "cpus", n.cores)
-	l.Resources = m.take(l.Resources, "mem", n.mem)
-	if rest, used, err := mesosutil.PartitionPortResources(d.Settings.Ports, m.left); err == nil {
-		m.left, l.Resources = rest, append(l.Resources, used...)
+// launch plans an executor on an offer that fit has accepted, and takes its resources out of the offer.
+func (d *decision) launch(c *candidate, p *fsm.ProfileTotal, n *need) {
+	l := Launch{Number: d.nextNumber, Profile: p.Profile, Cores: n.cores, MemMiB: n.mem, HeapMiB: p.HeapMib, GPUs: n.gpus}
+	l.Resources = c.take(l.Resources, "cpus", n.cores)
+	l.Resources = c.take(l.Resources, "mem", n.mem)
+	if rest, used, err := mesosutil.PartitionPortResources(d.Settings.Ports, c.left); err == nil {
+		c.left, l.Resources = rest, append(l.Resources, used...)
 	}
-	l.Resources = m.take(l.Resources, mesosGPU, n.gpus)
+	l.Resources = c.take(l.Resources, mesosGPU, n.gpus)
 	for _, r := range n.custom {
-		l.Resources = m.take(l.Resources, r.name, r.n)
+		l.Resources = c.take(l.Resources, r.name, r.n)
 	}
-	m.launches = append(m.launches, l)
-	d.next++
+	c.launches = append(c.launches, l)
+	d.nextNumber++
 	d.launched++
 	d.planned = d.planned.Plus(fsm.UsageOf(float64(n.cores), n.mem))
-	d.count(p.Profile, m.offer.Hostname, n.cores, n.gpus)
+	d.addExecutor(p.Profile, c.offer.Hostname, n.cores, n.gpus)
 }
 
-// take moves an amount of a resource out of what is left of the offer.
-func (m *slot) take(to []mesos.Resource, name string, amount int64) []mesos.Resource {
-	rest, used := mesosutil.PartitionResources(m.left, name, float64(amount), mesosutil.ReservedFirst)
-	m.left = rest
+// take removes an amount of a scalar resource from what is left of the offer, reserved resources first, and appends it
+// to to.
+func (c *candidate) take(to []mesos.Resource, name string, amount int64) []mesos.Resource {
+	rest, used := mesosutil.PartitionResources(c.left, name, float64(amount), mesosutil.ReservedFirst)
+	c.left = rest
 	return append(to, used...)
 }
 
-// reasonBesideClaims corrects the reason of an offer that claims have cut down. Either they are to blame, or the offer lacks
-// something even with the claimed room.
-func (d *decision) reasonBesideClaims(m *slot) Reason {
-	why := m.reason
-	if why != ReasonCores && why != ReasonMemory && why != ReasonGPUs {
-		return why
+// reasonGivenClaims returns the reason to report for an offer that lacked room after other jobs' claims were taken out
+// of it. That is reasonClaimed if an executor would have fit without the claims, and otherwise the resource that it
+// would still lack.
+func (d *decision) reasonGivenClaims(c *candidate) Reason {
+	reason := c.reason
+	if reason != ReasonCores && reason != ReasonMemory && reason != ReasonGPUs {
+		return reason
 	}
-	kept, by := d.allowed.ClaimedByOthers(m.offer.AgentID.Value, m.offer.Resources)
-	if by == nil {
-		return why
+	claimed, claim := d.allowed.ClaimedByOthers(c.offer.AgentID.Value, c.offer.Resources)
+	if claim == nil {
+		return reason
 	}
-	free := room.OfResources(m.left).Plus(kept).Min(room.OfResources(m.offer.Resources))
+	free := room.OfResources(c.left).Plus(claimed).Min(room.OfResources(c.offer.Resources))
 	for _, t := range d.totals {
 		switch n, _ := d.Settings.smallestExecutor(t); {
 		case d.live[t.Profile] >= t.Total:
 		case free.Contains(n.Size):
 			return reasonClaimed
 		case free.GPUs < n.GPUs:
-			why = ReasonGPUs
+			reason = ReasonGPUs
 		case free.MilliCores < n.MilliCores:
-			why = ReasonCores
+			reason = ReasonCores
 		default:
-			why = ReasonMemory
+			reason = ReasonMemory
 		}
 	}
-	return why
+	return reason
 }
 
-// want returns the executors that the application lacks and could launch.
-func (d *decision) want() board.Request {
-	w := board.Request{App: d.App, Idle: len(d.Live) == 0}
+// request returns what the application asks of the planner: the minimum size of an executor for each profile that lacks
+// some. It has no sizes if the application could not launch anyway.
+func (d *decision) request() board.Request {
+	req := board.Request{App: d.App, Idle: len(d.Live) == 0}
 	if d.App.Stopped || d.cores >= d.Settings.MaxCores || d.App.Excluded(AnyHost, AnyHost, d.Now.UnixMilli()) != nil {
-		return w
+		return req
 	}
 	for _, p := range d.totals {
 		if d.live[p.Profile] < p.Total {
-			w.Sizes = append(w.Sizes, d.Settings.least(p))
+			req.Sizes = append(req.Sizes, d.Settings.minExecutorUsage(p))
 		}
 	}
-	return w
+	return req
 }

@@ -9,6 +9,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
+// An executor must leave its agent when that is drained or goes down for maintenance, or when the executor is
+// preempted. With Spark's decommissioning, it first moves its data to other executors. That takes a replacement that
+// starts while the old executor still runs, and a grace period that is long enough.
+
 const (
 	// drainGrace is how long an executor on a drained agent has to move its data, unless the operator allows less.
 	drainGrace = 10 * time.Minute
@@ -16,31 +20,32 @@ const (
 	mesosKillGrace = 3 * time.Second
 )
 
-// migrates reports whether decommissioned executors move their data to others. Invalid values are left for
-// Spark to reject.
-func migrates(conf sparkconf.Conf) bool {
+// migratesData reports whether decommissioned executors move their data to others. An invalid value counts as false
+// here, and is left for Spark to reject.
+func migratesData(conf sparkconf.Conf) bool {
 	enabled, _ := sparkconf.Decommission.Get(conf)
 	storage, _ := sparkconf.StorageDecommission.Get(conf)
 	return enabled && storage
 }
 
-// replacesEarly reports whether an executor is replaced while it still runs, so that its data has somewhere to
-// go. It then counts only toward the limits of its queue and user, and not toward the application's own.
-func (s *Settings) replacesEarly(e *fsm.Executor) bool { return s.migrates && e.LeaveReason != "" }
+// replacesEarly reports whether an executor is replaced while it still runs, so that its data has somewhere to go. Such
+// an executor counts toward the limits of its queue and user, but not toward the application's own.
+func (s *Settings) replacesEarly(e *fsm.Executor) bool { return s.migratesData && e.LeaveReason != "" }
 
 // killPolicy returns the kill policy of an executor, or nil for Mesos' default. DRAIN_AGENT sends SIGTERM at
 // once, so a longer grace period only helps executors that take this signal as a request to decommission.
 func (s *Settings) killPolicy() *mesos.KillPolicy {
-	if !s.migrates || sparkconf.DecommissionSignal.Get(s.conf) != "TERM" {
+	if !s.migratesData || sparkconf.DecommissionSignal.Get(s.conf) != "TERM" {
 		return nil
 	}
 	return &mesos.KillPolicy{GracePeriod: &mesos.DurationInfo{Nanoseconds: drainGrace.Nanoseconds()}}
 }
 
-// killGrace returns the grace period for the application's own kills, which must not take as long as a drain.
-func (c *application) killGrace() *time.Duration {
-	if c.cfg.KillGrace == nil && c.settings.killPolicy() != nil {
+// killGrace returns the grace period for the kills that the application requests, or nil for the task's own. If
+// killPolicy has lengthened the task's grace period for drains, these kills keep Mesos' usual one.
+func (app *application) killGrace() *time.Duration {
+	if app.cfg.KillGrace == nil && app.settings.killPolicy() != nil {
 		return new(mesosKillGrace)
 	}
-	return c.cfg.KillGrace
+	return app.cfg.KillGrace
 }

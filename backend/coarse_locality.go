@@ -11,56 +11,63 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
+// With dynamic allocation, Spark tells the backend which hosts have the data of its pending tasks. Executors go to
+// those hosts first. Other hosts are used only once spark.locality.wait has passed.
+
 // localityWaits caps the total wait for preferred hosts, as a multiple of `spark.locality.wait`. A cap is
 // needed because each request for executors restarts the wait.
 const localityWaits = 3
 
-// place identifies the executors of one profile on one host.
-type place struct {
+// profileHost identifies the executors of one profile on one host.
+type profileHost struct {
 	profile uint32
 	host    string
 }
 
-// lacks returns how many tasks with data on a host could use another executor there.
-func (d *decision) lacks(p *fsm.ProfileTotal, host string) int64 {
+// unservedTasks returns how many more of a profile's tasks prefer a host than its executors there can run at a time.
+// The result is negative if the executors have slots to spare.
+func (d *decision) unservedTasks(p *fsm.ProfileTotal, host string) int64 {
+	byHost := func(h *fsm.HostTasks, name string) int { return cmp.Compare(h.Host, name) }
 	tasks := int64(0)
+	// The driver may name the host as Mesos does or as Spark does, which differs for IPv6 addresses.
 	for _, name := range slices.Compact([]string{host, sparkconf.Host(host)}) {
-		if i, found := slices.BinarySearchFunc(p.Hosts, name, func(h *fsm.HostTasks, name string) int { return cmp.Compare(h.Host, name) }); found {
+		if i, found := slices.BinarySearchFunc(p.Hosts, name, byHost); found {
 			tasks += p.Hosts[i].Tasks
 		} else if _, found := slices.BinarySearch(d.App.Hosts, name); found {
-			tasks++
+			tasks++ // an older command set stores only the host's name; see WithoutTasks
 		}
 	}
-	return tasks - d.slots[place{p.Profile, host}]
+	return tasks - d.taskSlots[profileHost{p.Profile, host}]
 }
 
-// nearData returns the offers from hosts with data, starting with the host that most tasks are waiting for.
-func (d *decision) nearData(slots []*slot) []*slot {
+// nearData returns the candidates on hosts that have unserved tasks, starting with the host that has the most.
+func (d *decision) nearData(candidates []*candidate) []*candidate {
 	preferred := func(p *fsm.ProfileTotal) bool { return len(p.Hosts) > 0 }
-	if !d.Settings.DynamicAllocation || len(d.App.Hosts) == 0 && !slices.ContainsFunc(d.App.Totals, preferred) {
+	if !d.Settings.DynamicAllocation || (len(d.App.Hosts) == 0 && !slices.ContainsFunc(d.App.Totals, preferred)) {
 		return nil
 	}
-	most := make(map[*slot]int64)
-	for _, m := range slots {
+	unserved := make(map[*candidate]int64)
+	for _, c := range candidates {
 		for _, p := range d.App.Totals {
-			if n := d.lacks(p, m.offer.Hostname); n > most[m] && d.live[p.Profile] < p.Total {
-				most[m] = n
+			if n := d.unservedTasks(p, c.offer.Hostname); n > unserved[c] && d.live[p.Profile] < p.Total {
+				unserved[c] = n
 			}
 		}
 	}
-	near := slices.DeleteFunc(slices.Clone(slots), func(m *slot) bool { return most[m] == 0 })
-	slices.SortStableFunc(near, func(a, b *slot) int { return cmp.Compare(most[b], most[a]) })
+	near := slices.DeleteFunc(slices.Clone(candidates), func(c *candidate) bool { return unserved[c] == 0 })
+	slices.SortStableFunc(near, func(a, b *candidate) int { return cmp.Compare(unserved[b], unserved[a]) })
 	return near
 }
 
-// local reports whether locality allows an executor on a host: the host has data, no host is preferred, or
-// the locality wait has expired.
-func (d *decision) local(p *fsm.ProfileTotal, host string) bool {
-	if !d.Settings.DynamicAllocation || len(p.Hosts)+len(d.App.Hosts) == 0 || d.lacks(p, host) > 0 {
+// localityAllows reports whether an executor may be placed on a host: the host has unserved tasks, no host is
+// preferred, or the locality wait has expired. Otherwise, it schedules a retry for the end of the wait.
+func (d *decision) localityAllows(p *fsm.ProfileTotal, host string) bool {
+	if !d.Settings.DynamicAllocation || len(p.Hosts)+len(d.App.Hosts) == 0 || d.unservedTasks(p, host) > 0 {
 		return true
 	}
 	end := d.localitySince.Add(d.Settings.LocalityWait)
-	if began := d.App.TotalsClockMs; began != 0 { // even if another node was the leader then
+	// Count from the latest request for executors if the state has its time, so that a new leader continues the wait.
+	if began := d.App.TotalsClockMs; began != 0 {
 		end = time.UnixMilli(began).Add(d.Settings.LocalityWait)
 		if last := d.localitySince.Add(localityWaits * d.Settings.LocalityWait); last.Before(end) {
 			end = last

@@ -19,42 +19,51 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
-// launchesPerStep bounds one log entry.
+// This file keeps an application's executors at the requested totals. In each step of the engine, Place decides on the
+// offers (coarse_decide.go), commits an intent for each executor, and only then sends ACCEPT. What is wanted and what
+// is running are both in the replicated state, so a new leader needs nothing from its predecessor's policy.
+
+// launchesPerStep is the maximum number of executors that one step launches. Their intents are committed as one log
+// entry.
 const launchesPerStep = 256
 
-// waitForGPUs is how long offers with GPUs are waited for. Some masters send them to everyone.
+// waitForGPUs is how long to wait for an offer with GPUs before resubscribing to ask for them. Some masters send such
+// offers to every framework, which makes that unnecessary.
 const waitForGPUs = time.Second
 
-// coarsePolicy gets executors for an application.
+// coarsePolicy is the framework.Policy of coarse-grained mode. It lasts for one session of the engine, and only the
+// session's goroutine uses it, so it has no lock.
 type coarsePolicy struct {
 	app     *application
 	session *framework.Session
 
-	launching     bool // since localitySince
-	localitySince time.Time
-	largest       Room      // the most of each resource that was free on one agent
-	noGPUs        time.Time // since when a resource profile has needed GPUs and none were offered
-	shuffles      *shuffles
+	launching     bool      // see Plan.Launching
+	localitySince time.Time // see Plan.LocalitySince
+	largest       Room      // the maximum of each resource in any one offer so far
+	noGPUsSince   time.Time // when a profile began to wait for an offer with GPUs; zero if none does
+	shuffles      *shuffleRegistrations
 }
 
 func newCoarsePolicy(app *application, s *framework.Session) *coarsePolicy {
-	return &coarsePolicy{app: app, session: s, shuffles: newShuffles(app)}
+	return &coarsePolicy{app: app, session: s, shuffles: newShuffleRegistrations(app)}
 }
 
-// Subscribed has nothing to do: the state says what is wanted.
+// Subscribed does nothing, because Place reads what is wanted from the state.
 func (*coarsePolicy) Subscribed(context.Context) error { return nil }
 
-// StatusCommitted has nothing to do: the changes say what became of an executor.
+// StatusCommitted does nothing, because Changed learns from the state what has become of an executor.
 func (*coarsePolicy) StatusCommitted(*mesos.TaskStatus, *fsmpb.StatusResult) {}
 
-// HandleFailure forgets an agent that is lost. Mesos reports each of its tasks as well.
+// HandleFailure forgets an agent that is lost. Its executors need no handling here, because Mesos also sends a status
+// for each.
 func (p *coarsePolicy) HandleFailure(e scheduler.EventFailure) {
 	if e.ExecutorID == "" {
-		p.app.forget(e.AgentID)
+		p.app.forgetAgent(e.AgentID)
 	}
 }
 
-// Drain tells the driver about the maintenance, so that it can drain its executors.
+// Drain commits the start of maintenance for the agents that have executors. The driver learns of it from the state,
+// and can then decommission them. Drain reports whether the state has all of these times.
 func (p *coarsePolicy) Drain(ctx context.Context, agents map[string]time.Time) (bool, error) {
 	body := &fsmpb.AnnounceMaintenance{AppId: p.app.cfg.AppID}
 	p.app.cfg.State.View().Live(p.app.cfg.AppID, func(e *fsm.Executor) bool {
@@ -63,10 +72,10 @@ func (p *coarsePolicy) Drain(ctx context.Context, agents map[string]time.Time) (
 		}
 		return true
 	})
-	if len(body.Agents) == 0 { // it knows
+	if len(body.Agents) == 0 { // nothing new to announce
 		return true, nil
 	}
-	if err := p.app.needs(fsm.NumberAnnounceMaintenance.Since()); err != nil {
+	if err := p.app.requireCommandSet(fsm.NumberAnnounceMaintenance.Since()); err != nil {
 		p.app.cfg.Logger.Warn("cannot notify the driver of upcoming agent maintenance", "error", err)
 		return false, nil
 	}
@@ -74,40 +83,44 @@ func (p *coarsePolicy) Drain(ctx context.Context, agents map[string]time.Time) (
 	if err != nil {
 		return false, fmt.Errorf("commit the maintenance of agents: %w", err)
 	}
-	return !fsm.Code(r.Code).Refused(), nil // refused: it was stopped meanwhile
+	return !fsm.Code(r.Code).Refused(), nil // rejected if the application has been stopped meanwhile
 }
 
-// Close withdraws the demand, and ends the registrations with shuffle services.
+// Close withdraws the application's request from the planner, and ends the registrations with shuffle services.
 func (p *coarsePolicy) Close() {
-	// This only saves wake-ups: the planner reads the demand for executors from the state, and skips refused applications.
-	p.app.wantNothing()
+	// This only saves wake-ups: the planner reads the demand for executors from the state, and skips applications that
+	// Mesos has refused.
+	p.app.withdrawRequest()
 	p.shuffles.close()
 }
 
-// Rescan registers the application with the shuffle services of its agents: those of
-// executors that have ended keep files that others read.
+// Rescan registers the application with the shuffle services of its agents, and revives offers. It includes the agents
+// whose executors have ended, because other executors still read the files there.
 func (p *coarsePolicy) Rescan() {
-	if a, found := p.app.app(); found {
-		for _, g := range a.Agents {
-			p.shuffles.on(g.Id, g.Host, a.Framework.ID)
+	if a, found := p.app.current(); found {
+		for _, agent := range a.Agents {
+			p.shuffles.register(agent.Id, agent.Host, a.Framework.ID)
 		}
 	}
 	p.app.cfg.State.View().Live(p.app.cfg.AppID, func(e *fsm.Executor) bool {
-		p.noteRunning(e)
+		p.registerIfRunning(e)
 		return true
 	})
 	p.session.Revive()
 }
 
-func (p *coarsePolicy) noteRunning(e *fsm.Executor) {
+// registerIfRunning registers the application with the shuffle service on an executor's agent, if the executor is
+// running.
+func (p *coarsePolicy) registerIfRunning(e *fsm.Executor) {
 	if e.State == fsm.ExecutorRunning {
-		p.shuffles.on(e.AgentID, e.Host, e.FrameworkID)
+		p.shuffles.register(e.AgentID, e.Host, e.FrameworkID)
 	}
 }
 
-// Changed notes what makes offers useful again.
+// Changed revives offers after a change that may call for a launch: new totals, a host that is admitted again, or an
+// executor that needs a replacement.
 func (p *coarsePolicy) Changed(ctx context.Context, c *fsm.Change) error {
-	if !p.app.own(c) {
+	if !p.app.isOwnChange(c) {
 		return nil
 	}
 	if c.Executor != nil {
@@ -124,67 +137,71 @@ func (p *coarsePolicy) Changed(ctx context.Context, c *fsm.Change) error {
 	return nil
 }
 
+// executorChanged handles a change of one of the application's executors.
 func (p *coarsePolicy) executorChanged(e *fsm.Executor) {
-	p.noteRunning(e)
+	p.registerIfRunning(e)
 	if e.State.Terminal() || p.app.settings.replacesEarly(e) {
 		p.session.Revive() // it may have to be replaced
 	}
 	if e.State.Terminal() {
-		a, found := p.app.app()
+		a, found := p.app.current()
 		if found && e.State == fsm.ExecutorFailed && a.Excluded(e.AgentID, "", p.app.cfg.LogTime().UnixMilli()) != nil {
 			p.app.cfg.Logger.Warn("Excluding Mesos agent " + e.AgentID + " due to too many failures; is Spark installed on it?")
 		}
 	}
 }
 
-// Place launches executors on the current offers. Unlike it, Spark revives offers whenever an executor
-// ends, whether it is to be replaced or not, and never when the total is raised.
+// Place launches executors on the current offers, and returns whether the application wants more. Offers are revived
+// only while executors are missing. Spark, by contrast, revives them whenever an executor ends, and never when the
+// total is raised.
 func (p *coarsePolicy) Place(ctx context.Context) (framework.Demand, error) {
 	if err := p.app.commitOptions(ctx, p.session.Writer()); err != nil {
 		return framework.DemandNone, err
 	}
-	a, found := p.app.app()
+	a, found := p.app.current()
 	if !found {
 		return framework.DemandNone, nil
 	}
 	sit := Situation{
 		App: a, Settings: p.app.settings, Offers: p.session.Offers(), Now: p.app.cfg.LogTime(),
 		Launching: p.launching, LocalitySince: p.localitySince, MaxLaunches: launchesPerStep,
-		Live: liveOf(p.app.cfg.State.View(), a.ID),
+		Live: liveExecutors(p.app.cfg.State.View(), a.ID),
 	}
 	d := newDecision(sit)
-	answer := p.app.ask(p.session, d.want())
+	resp := p.app.requestRoom(p.session, d.request())
 	if len(sit.Offers) > 0 {
-		if d.wantsAny() && p.app.awaitsMaster(p.session) {
+		if d.wantsAny() && p.app.mustAwaitMaster(p.session) {
 			return framework.DemandPending, nil
 		}
-		if err := p.use(ctx, sit); err != nil {
+		if err := p.useOffers(ctx, sit); err != nil {
 			return framework.DemandNone, err
 		}
 	}
+	// d was counted before this step's launches. Committing them causes another step, which withdraws the demand if it
+	// is met.
 	if a.Stopped || !d.wantsAny() || d.cores >= p.app.settings.MaxCores {
 		p.app.trimAgents()
 		return framework.DemandNone, nil
 	}
-	if answer.Blocked {
+	if resp.Blocked { // the board wakes the engine when the limits allow more
 		return framework.DemandNone, nil
 	}
-	return framework.DemandNow, p.askForGPUs(d)
+	return framework.DemandNow, p.resubscribeForGPUs(d)
 }
 
-// askForGPUs ends the session if a resource profile needs GPUs and Mesos offers none, because
-// the subscription does not ask for them.
-func (p *coarsePolicy) askForGPUs(d *decision) error {
+// resubscribeForGPUs returns framework.ErrResubscribe if a resource profile has lacked GPUs for waitForGPUs, and the
+// subscription does not ask for them. That ends the session, and the next one subscribes with the capability for GPUs.
+func (p *coarsePolicy) resubscribeForGPUs(d *decision) error {
 	needed := func(t *fsm.ProfileTotal) bool { return t.Gpus > 0 && d.live[t.Profile] < t.Total }
 	if p.largest.GPUs > 0 || p.app.subscribedForGPUs() || !slices.ContainsFunc(d.totals, needed) {
-		p.noGPUs = time.Time{}
+		p.noGPUsSince = time.Time{}
 		return nil
 	}
 	now := p.app.cfg.Clock()
-	if p.noGPUs.IsZero() {
-		p.noGPUs = now
+	if p.noGPUsSince.IsZero() {
+		p.noGPUsSince = now
 	}
-	left := p.noGPUs.Add(waitForGPUs).Sub(now)
+	left := p.noGPUsSince.Add(waitForGPUs).Sub(now)
 	if left <= 0 {
 		return framework.ErrResubscribe
 	}
@@ -192,10 +209,13 @@ func (p *coarsePolicy) askForGPUs(d *decision) error {
 	return nil
 }
 
-func (p *coarsePolicy) use(ctx context.Context, sit Situation) error {
+// useOffers decides on the offers in sit, declines the unused ones, and launches executors on the rest.
+func (p *coarsePolicy) useOffers(ctx context.Context, sit Situation) error {
 	p.app.cfg.Logger.Debug(fmt.Sprintf("Received %d resource offers.", len(sit.Offers)))
-	p.measure(sit.Offers)
+	p.observeOffers(sit.Offers)
 	var plan Plan
+	// Decide inside a grant: from then until EndGrant, the planner counts the launches as if they were committed, so
+	// that no other job is given the same room.
 	member := p.app.member.Load()
 	member.BeginGrant(sit.App, func(allowed planner.Allowance) planner.Grant {
 		sit.allowed = allowed
@@ -204,9 +224,9 @@ func (p *coarsePolicy) use(ctx context.Context, sit Situation) error {
 	})
 	defer member.EndGrant()
 	p.launching, p.localitySince = plan.Launching, plan.LocalitySince
-	p.app.remember(&plan)
-	p.tally(sit.App, sit.Live, plan)
-	p.app.yield(sit.allowed, &plan)
+	p.app.rememberAgents(&plan)
+	p.updateStatus(sit.App, sit.Live, plan)
+	p.app.yieldClaimedAgents(sit.allowed, &plan)
 	p.app.decline(ctx, p.session, plan.Declines)
 	if err := p.launch(ctx, sit.App, plan); err != nil {
 		return err
@@ -214,55 +234,62 @@ func (p *coarsePolicy) use(ctx context.Context, sit Situation) error {
 	if !plan.Retry.IsZero() {
 		p.session.ReviveIn(plan.Retry.Sub(sit.Now)) // the refusal of these offers may last longer
 	}
+	// Offers that were declined only because of launchesPerStep are needed again at once.
 	if slices.ContainsFunc(plan.Declines, func(d Decline) bool { return d.Reason == ReasonBatch }) {
 		p.session.Revive()
 	}
 	return nil
 }
 
-func (p *coarsePolicy) measure(offers []mesos.Offer) {
+// observeOffers updates p.largest.
+func (p *coarsePolicy) observeOffers(offers []mesos.Offer) {
 	for i := range offers {
 		free := roomIn(offers[i].Resources)
 		p.largest = Room{max(p.largest.Cores, free.Cores), max(p.largest.MemMiB, free.MemMiB), max(p.largest.GPUs, free.GPUs)}
 	}
 }
 
-// tally counts what held offers back, and finds out whether an executor is too large for
-// every agent, or executors failed on all that have room.
-func (p *coarsePolicy) tally(a *fsm.App, live []*fsm.Executor, plan Plan) {
-	p.app.holdBack(plan.Declines)
+// updateStatus counts a plan's declined offers. If the plan launches nothing, it also sets the application's problem
+// when all offered agents are excluded, or when an executor is too large for every agent.
+func (p *coarsePolicy) updateStatus(a *fsm.App, live []*fsm.Executor, plan Plan) {
+	p.app.countDeclines(plan.Declines)
 	p.app.setProblem(nil)
 	if len(plan.Accepts) > 0 {
 		return
 	}
-	other := func(d Decline) bool { return d.Reason != ReasonExcluded && d.Reason != ReasonMaintenance }
-	if len(plan.Declines) > 0 && !slices.ContainsFunc(plan.Declines, other) {
+	hasOtherReason := func(d Decline) bool { return d.Reason != ReasonExcluded && d.Reason != ReasonMaintenance }
+	if len(plan.Declines) > 0 && !slices.ContainsFunc(plan.Declines, hasOtherReason) {
 		p.app.setProblem(ErrAllExcluded)
 		return
 	}
-	set := p.app.settings
+	settings := p.app.settings
 	for _, t := range a.Totals {
 		if slices.ContainsFunc(live, func(e *fsm.Executor) bool { return e.Profile == t.Profile }) {
-			continue // it fits, although a new leader may have seen only full agents
+			continue // a live executor proves that the profile fits, even if this leader has seen only full agents
 		}
-		if n, _ := set.smallestExecutor(t); p.app.member.Load().KnowsAgentFor(n) {
+		if n, _ := settings.smallestExecutor(t); p.app.member.Load().KnowsAgentFor(n) {
 			continue
 		}
-		need, most := set.need(t), p.largest
+		need, largest := settings.need(t), p.largest
 		need.cores = max(need.cores, 1)
-		if t.Total > 0 && (float64(need.cores) > most.Cores || float64(need.mem) > most.MemMiB || float64(need.gpus) > most.GPUs) {
-			p.app.setProblem(&OversizedError{t.Profile, need.cores, need.mem, most.Cores, most.MemMiB, need.gpus, most.GPUs})
+		if t.Total > 0 && (float64(need.cores) > largest.Cores || float64(need.mem) > largest.MemMiB || float64(need.gpus) > largest.GPUs) {
+			p.app.setProblem(&OversizedError{
+				Profile: t.Profile, Cores: need.cores, MemMiB: need.mem, GPUs: need.gpus,
+				LargestCores: largest.Cores, LargestMemMiB: largest.MemMiB, LargestGPUs: largest.GPUs,
+			})
 			return
 		}
 	}
 }
 
-// launch commits the intents of a plan and carries them out.
+// launch builds the tasks of a plan, commits their intents, and then sends ACCEPT for those that the state machine has
+// accepted. If the leader dies after the commit, its successor finds the intents and asks Mesos what has become of
+// them.
 func (p *coarsePolicy) launch(ctx context.Context, a *fsm.App, plan Plan) error {
 	if len(plan.Accepts) == 0 {
 		return nil
 	}
-	tasks, err := p.tasks(a, plan)
+	tasks, err := p.buildTasks(a, plan)
 	if err != nil {
 		p.app.cfg.Logger.Error("cannot build the Mesos tasks that launch executors", "error", err)
 		p.app.setProblem(err)
@@ -275,16 +302,19 @@ func (p *coarsePolicy) launch(ctx context.Context, a *fsm.App, plan Plan) error 
 	for _, task := range slices.Concat(tasks...) {
 		uploads[task.TaskID.Value] = slices.ContainsFunc(task.Command.GetURIs(), fetch.IsUpload)
 	}
+	// An offer can be accepted only once. The executors that don't fit into its call are dropped from the plan before
+	// the commit, and wait for the next offer.
 	accepts := make([]framework.Accept, len(plan.Accepts))
 	for i := range plan.Accepts {
-		acc, n := &plan.Accepts[i], fitting(tasks[i], mesossize.MaxBatch)
+		acc, n := &plan.Accepts[i], countFitting(tasks[i], mesossize.MaxBatch)
 		accepts[i] = framework.Accept{
-			OfferIDs: []string{acc.OfferID}, AgentID: acc.AgentID, Host: acc.Host, Tasks: tasks[i][:n], RefuseFor: framework.DefaultRefusal, More: n < len(tasks[i]),
+			OfferIDs: []string{acc.OfferID}, AgentID: acc.AgentID, Host: acc.Host, Tasks: tasks[i][:n],
+			RefuseFor: framework.DefaultRefusal, More: n < len(tasks[i]),
 		}
 		acc.Launches = acc.Launches[:n]
 		slices.Reverse(accepts[i].Tasks) // Spark puts each new task in front
 	}
-	committed, err := p.commit(ctx, a, plan, uploads)
+	committed, err := p.commitIntents(ctx, a, plan, uploads)
 	if err != nil {
 		return err
 	}
@@ -294,15 +324,15 @@ func (p *coarsePolicy) launch(ctx context.Context, a *fsm.App, plan Plan) error 
 	return p.session.Launch(ctx, accepts)
 }
 
-// tasks builds the tasks before their intents are committed, so that none is committed for a task that
-// cannot be built.
-func (p *coarsePolicy) tasks(a *fsm.App, plan Plan) ([][]mesos.TaskInfo, error) {
+// buildTasks returns the Mesos tasks for each of a plan's accepts. It runs before the intents are committed, so that
+// none is committed for a task that cannot be built.
+func (p *coarsePolicy) buildTasks(a *fsm.App, plan Plan) ([][]mesos.TaskInfo, error) {
 	out := make([][]mesos.TaskInfo, len(plan.Accepts))
 	for i, acc := range plan.Accepts {
 		for n := range acc.Launches {
-			t, err := p.app.settings.task(&acc.Launches[n], &acc, &a.Framework, p.app.cfg.Command)
+			t, err := p.app.settings.taskInfo(&acc.Launches[n], &acc, &a.Framework, p.app.cfg.Command)
 			if err == nil {
-				err = startable(&t)
+				err = checkStartable(&t)
 			}
 			if err != nil {
 				return nil, err
@@ -313,7 +343,7 @@ func (p *coarsePolicy) tasks(a *fsm.App, plan Plan) ([][]mesos.TaskInfo, error) 
 	return out, nil
 }
 
-// intents returns the launches of a plan, by number.
+// intents returns the launches of a plan in the form that the log stores, ordered by executor number.
 func (p *Plan) intents() (all []*fsmpb.ExecutorLaunch) {
 	for _, acc := range p.Accepts {
 		for _, l := range acc.Launches {
@@ -326,9 +356,10 @@ func (p *Plan) intents() (all []*fsmpb.ExecutorLaunch) {
 	return all
 }
 
-// commit commits the intents of all accepts as one entry. It returns the ids of the
-// tasks that may be launched.
-func (p *coarsePolicy) commit(ctx context.Context, a *fsm.App, plan Plan, uploads map[string]bool) (map[string]bool, error) {
+// commitIntents commits the intents of a plan as one entry, and returns the IDs of the tasks that may be launched. The
+// state machine checks each intent again, and may reject it, for example if the total or a limit has been lowered since
+// the decision. uploads tells, by task ID, which executors fetch uploaded files.
+func (p *coarsePolicy) commitIntents(ctx context.Context, a *fsm.App, plan Plan, uploads map[string]bool) (map[string]bool, error) {
 	body := &fsmpb.LaunchExecutors{AppId: a.ID, Launches: plan.intents()}
 	for _, l := range body.Launches {
 		l.Uploads = uploads[strconv.FormatUint(l.Number, 10)]
@@ -338,7 +369,7 @@ func (p *coarsePolicy) commit(ctx context.Context, a *fsm.App, plan Plan, upload
 	if err != nil {
 		return nil, fmt.Errorf("commit launch intents: %w", err)
 	}
-	p.app.m.IntentSeconds.Observe(time.Since(began).Seconds())
+	p.app.metrics.IntentSeconds.Observe(time.Since(began).Seconds())
 	committed := make(map[string]bool)
 	for i, l := range r.Launches {
 		if fsm.Code(l.Code).Refused() {
@@ -347,11 +378,12 @@ func (p *coarsePolicy) commit(ctx context.Context, a *fsm.App, plan Plan, upload
 		}
 		committed[strconv.FormatUint(body.Launches[i].Number, 10)] = true
 	}
-	p.app.m.Launches.Add(float64(len(committed)))
+	p.app.metrics.Launches.Add(float64(len(committed)))
 	return committed, nil
 }
 
-func liveOf(v *fsm.View, appID string) (live []*fsm.Executor) {
+// liveExecutors returns the executors of an application that have not ended.
+func liveExecutors(v *fsm.View, appID string) (live []*fsm.Executor) {
 	v.Live(appID, func(e *fsm.Executor) bool {
 		live = append(live, e)
 		return true

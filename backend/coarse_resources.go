@@ -12,32 +12,33 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
-// amount is how much of a scalar resource an executor needs.
+// amount is how much of a custom scalar resource an executor needs.
 type amount struct {
 	name string
 	n    int64
 }
 
-// need is what an executor takes from an offer.
+// need is what one executor takes from an offer.
 type need struct {
-	cores, mem int64 // cores 0: what the offer has
+	cores, mem int64 // mem is in MiB; 0 cores means all that the offer has
 	gpus       int64
-	custom     []amount // other resources
+	custom     []amount // resources other than cores, memory, GPUs and ports
 }
 
-// need of an executor with a resource profile, which inherits no custom resources.
+// need returns what an executor of a resource profile needs. Cores and memory default to the application's. GPUs and
+// custom resources do so only for the default profile.
 func (s *Settings) need(t *fsm.ProfileTotal) need {
 	n := need{cores: cmp.Or(t.Cores, s.ExecutorCores), mem: cmp.Or(t.MemMib, s.MemoryMiB), gpus: t.Gpus}
 	if t.Profile == 0 {
-		n.gpus, n.custom = cmp.Or(t.Gpus, s.ExecutorGPUs), s.custom
+		n.gpus, n.custom = cmp.Or(t.Gpus, s.ExecutorGPUs), s.customResources
 	} else {
 		n.custom, _ = parseAmounts(t.Resources) // CompleteTotals has checked it
 	}
 	return n
 }
 
-// lacks reports whether an offer has too little of a custom resource.
-func (n *need) lacks(resources []mesos.Resource) bool {
+// lacksCustom reports whether resources has too little of one of the custom resources in n.
+func (n *need) lacksCustom(resources []mesos.Resource) bool {
 	for _, r := range n.custom {
 		if mesosutil.ScalarSum(resources, r.name) < float64(r.n) {
 			return true
@@ -46,7 +47,8 @@ func (n *need) lacks(resources []mesos.Resource) bool {
 	return false
 }
 
-// parseAmounts reads resources in Mesos' notation: fpga:1;nic:2.
+// parseAmounts parses custom resources in Mesos' notation, such as fpga:1;nic:2. Each amount must be a positive
+// integer. The error is an *InvalidError.
 func parseAmounts(text string) (out []amount, err error) {
 	if text == "" {
 		return nil, nil
@@ -54,15 +56,19 @@ func parseAmounts(text string) (out []amount, err error) {
 	for item := range strings.SplitSeq(text, ";") {
 		name, value, _ := strings.Cut(item, ":")
 		n, err := strconv.ParseInt(value, 10, 32)
-		if err != nil || n < 1 || !customName(name) {
-			return nil, &InvalidError{Key: "resources", Value: text, Reason: "must have the form name:amount;name:amount, without cpus, mem, gpus and ports"}
+		if err != nil || n < 1 || !isCustomResource(name) {
+			return nil, &InvalidError{
+				Key: "resources", Value: text, Reason: "must have the form name:amount;name:amount, without cpus, mem, gpus and ports",
+			}
 		}
 		out = append(out, amount{name, n})
 	}
 	return out, nil
 }
 
-func customName(name string) bool {
+// isCustomResource reports whether name is valid for a custom resource. Resources that have properties of their own are
+// not custom.
+func isCustomResource(name string) bool {
 	switch name {
 	case "", "cpus", "mem", sparkGPU, mesosGPU, mesosutil.PortsResource:
 		return false
@@ -70,8 +76,9 @@ func customName(name string) bool {
 	return !strings.ContainsAny(name, ";:")
 }
 
-// least returns the size of the smallest executor of a profile that is launched under a limit.
-func (s *Settings) least(t *fsm.ProfileTotal) fsm.Usage {
+// minExecutorUsage returns the minimum that an executor of a profile counts against a limit. One without a fixed number
+// of cores can shrink to those of a single task.
+func (s *Settings) minExecutorUsage(t *fsm.ProfileTotal) fsm.Usage {
 	n := s.need(t)
 	return fsm.UsageOf(cmp.Or(float64(n.cores), math.Ceil(s.taskCPUs), 1), n.mem)
 }

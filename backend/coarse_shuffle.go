@@ -27,49 +27,54 @@ type ShuffleRegistrar interface {
 	Register(ctx context.Context, addr, appID string, timeout, interval time.Duration) error
 }
 
-// shuffles keeps the application registered with the shuffle service of each agent that has an executor.
-// Spark tries once, in the status callback, and counts the agent as registered before it knows the result.
-// Here, registration runs in the background and is retried until it succeeds. A driver with the Spark plug-in
-// also registers, in case no leader can reach the agent; either registration is enough.
-type shuffles struct {
-	c      *application
-	ctx    context.Context
+// shuffleRegistrations keeps the application registered with the shuffle service of each agent that has had an
+// executor. Each registration runs on its own goroutine and is retried until close. Spark, by contrast, tries once, and
+// counts the agent as registered before it knows the result. A driver with the Spark plug-in also registers, in case no
+// leader can reach the agent; either registration is enough.
+//
+// It belongs to a coarsePolicy, so its methods are never called concurrently.
+type shuffleRegistrations struct {
+	app    *application
+	ctx    context.Context // ends with close
 	cancel context.CancelFunc
-	hosts  map[string]bool // by agent id
+	agents map[string]bool // IDs of the agents whose registration has been started
 	work   sync.WaitGroup
 }
 
-func newShuffles(c *application) *shuffles {
-	s := &shuffles{c: c, hosts: make(map[string]bool)}
+func newShuffleRegistrations(app *application) *shuffleRegistrations {
+	s := &shuffleRegistrations{app: app, agents: make(map[string]bool)}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s
 }
 
-// on registers the application on an agent.
-func (s *shuffles) on(agentID, host, frameworkID string) {
-	set := s.c.settings
-	if !set.ShuffleService || s.c.cfg.Shuffle == nil || s.hosts[agentID] {
+// register starts to register the application with the service on an agent, unless that has been started already or the
+// application uses no shuffle service. It does not block.
+func (s *shuffleRegistrations) register(agentID, host, frameworkID string) {
+	settings := s.app.settings
+	if !settings.ShuffleService || s.app.cfg.Shuffle == nil || s.agents[agentID] {
 		return
 	}
-	s.hosts[agentID] = true
-	addr := sparkconf.Host(host) + ":" + strconv.FormatInt(set.ShufflePort, 10)
+	s.agents[agentID] = true
+	addr := sparkconf.Host(host) + ":" + strconv.FormatInt(settings.ShufflePort, 10)
 	s.work.Go(func() {
-		const first = 100 * time.Millisecond
-		longest := min(max(set.ShuffleHeartbeat, 2*first), 30*time.Second) // the service must not miss the application meanwhile
-		backoff := retry.Exponential{Min: first, Max: longest}
+		const minBackoff = 100 * time.Millisecond
+		// Retry about as often as heartbeats are due, so that the service does not give the application up in between.
+		maxBackoff := min(max(settings.ShuffleHeartbeat, 2*minBackoff), 30*time.Second)
+		backoff := retry.Exponential{Min: minBackoff, Max: maxBackoff}
 		for s.ctx.Err() == nil {
 			began := time.Now()
-			err := s.c.cfg.Shuffle.Register(s.ctx, addr, frameworkID, set.ShuffleTimeout, set.ShuffleHeartbeat)
+			err := s.app.cfg.Shuffle.Register(s.ctx, addr, frameworkID, settings.ShuffleTimeout, settings.ShuffleHeartbeat)
 			if time.Since(began) > time.Minute { // the registration had succeeded, so reset the backoff
 				backoff.Reset()
 			}
 			wait := backoff.Next()
 			if s.ctx.Err() == nil {
+				// Warn only about the first of a series of failures.
 				level := slog.LevelDebug
-				if wait == first {
+				if wait == minBackoff {
 					level = slog.LevelWarn
 				}
-				s.c.cfg.Logger.Log(s.ctx, level, "the application is not registered with the shuffle service; "+
+				s.app.cfg.Logger.Log(s.ctx, level, "the application is not registered with the shuffle service; "+
 					"retrying", "address", addr, "error", err)
 			}
 			retry.Sleep(s.ctx, wait)
@@ -77,17 +82,18 @@ func (s *shuffles) on(agentID, host, frameworkID string) {
 	})
 }
 
-func (s *shuffles) close() {
+// close ends all registrations, and waits for their goroutines.
+func (s *shuffleRegistrations) close() {
 	s.cancel()
 	s.work.Wait()
 }
 
-// localDirs replaces an executor's local directories in its environment if the shuffle service
-// serves its files, because they must outlive the sandbox. The executor gets a directory of its
-// own in each configured one, named after the application, so that the service can delete all
-// that a killed executor leaves behind (blocks.RemoveExecutorDir). The name is random, because
-// other users could otherwise create the directory first.
-func (s *Settings) localDirs(env []mesos.Environment_Variable, appID string) []mesos.Environment_Variable {
+// withShuffleLocalDirs sets SPARK_LOCAL_DIRS in an executor's environment if the shuffle service serves its files,
+// because they must outlive the sandbox. The executor gets a subdirectory of its own in each configured directory. Its
+// name includes the application's ID, so that the service can delete what a killed executor leaves behind
+// (blocks.RemoveExecutorDir). The rest of the name is random, because other users could otherwise create the directory
+// first.
+func (s *Settings) withShuffleLocalDirs(env []mesos.Environment_Variable, appID string) []mesos.Environment_Variable {
 	const name = "SPARK_LOCAL_DIRS" // Spark prefers it to spark.local.dir
 	if !s.ShuffleService || s.conf.Text(sparkconf.ExecutorEnv.Name+"SPARK_EXECUTOR_DIRS", "") != "" ||
 		len(appID) > 200 || strings.ContainsAny(appID, "/,\x00") { // no directory can have this name

@@ -153,7 +153,7 @@ func TestAnAgentWithTwoFailuresGetsNoMoreExecutors(t *testing.T) {
 	if len(st.Exclusions) != 1 || st.Exclusions[0].AgentId != "s1" || st.Exclusions[0].Failures != 2 {
 		t.Errorf("exclusions = %v, want only agent s1, with 2 failures", st.Exclusions)
 	}
-	if a, _ := s.app(); a.Excluded("s1", "", now.Add(10*time.Minute).UnixMilli()) != nil {
+	if a, _ := s.current(); a.Excluded("s1", "", now.Add(10*time.Minute).UnixMilli()) != nil {
 		t.Error("it does not expire")
 	}
 	again := offerOf("1", execMem, 4)

@@ -16,6 +16,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
+// This file has the parts of an executor's shell command, environment and container that both modes use;
+// coarse_command.go and fine_command.go assemble them. Mesos gives a running fine-grained executor only tasks that
+// describe it exactly as it was started, so a change here may need the released form in fine_earlier.go.
+
 // JavaModuleOptions are the options that Java 17 needs to run Spark 3.3 and later. A SparkContext
 // prepends them to `spark.executor.extraJavaOptions` automatically; properties from any other source
 // lack them.
@@ -55,46 +59,48 @@ type ExecutorSpec struct {
 	Prepare string
 }
 
-// replaceShell makes the JVM receive SIGTERM, so that it can delete its files, and Mesos
-// receive its exit code.
+// replaceShell precedes the JVM's command, so that the JVM replaces the shell. It then receives SIGTERM itself and can
+// delete its files, and Mesos receives its exit code.
 const replaceShell = "exec "
 
+// executorClass is the main class of Spark's coarse-grained executor.
 const executorClass = "org.apache.spark.executor.CoarseGrainedExecutorBackend"
 
-// A command in an image starts in the image's working directory, not in the sandbox. Executors put the files of
-// their application into their working directory, so they leave it if they may not write there.
-
-// sparkClass returns the command that starts Spark's executor, without its arguments, and the package to
-// fetch. prepare returns extra commands to run first if Spark is already installed on the agent. last
-// always runs, and may change the class path, so no archive would match it.
-func (s *Settings) sparkClass(prepare func(home string) string, last string) (string, []mesos.CommandInfo_URI, error) {
-	line, uris, err := s.packageLine(last, replaceShell, executorClass, s.cache)
+// sparkClassCommand returns the command that starts executorClass, without its arguments, and the Spark package to
+// fetch, if any. preStart has shell commands that run just before the JVM starts. If there are none and Spark is
+// installed on the agent, those from prepare run instead. The two exclude each other because preStart may change the
+// class path, which a class data archive from prepare would then not match.
+func (s *Settings) sparkClassCommand(prepare func(home string) string, preStart string) (string, []mesos.CommandInfo_URI, error) {
+	line, uris, err := s.packageCommand(preStart, replaceShell, executorClass, s.fetcherCache)
 	if line != "" || err != nil {
 		return line, uris, err
 	}
 	home := sparkconf.ExecutorHome.GetOr(s.conf, s.context.SparkHome)
 	if home == "" {
-		return "", nil, &InvalidError{Key: sparkconf.ExecutorHome.Name, Reason: "Executor Spark home `spark.mesos.executor.home` is not set!"}
+		return "", nil, &InvalidError{
+			Key: sparkconf.ExecutorHome.Name, Reason: "Executor Spark home `spark.mesos.executor.home` is not set!",
+		}
 	}
 	script := `"` + strings.TrimSuffix(path.Clean(home), "/") + `/./bin/spark-class"`
 	if mesosutil.ShellEscape(script) != script {
 		return "", nil, &InvalidError{Key: sparkconf.ExecutorHome.Name, Value: home, Reason: "the path must not contain double quotes, " +
 			"backticks or $(...)"}
 	}
-	leave, base := s.leaveReadOnly(home)
-	script = `"` + base + script[1:]
-	if last == "" {
-		last = prepare(home)
+	leave, base := s.leaveReadOnlyDir(home)
+	script = `"` + base + script[1:] // insert base after the opening quote
+	if preStart == "" {
+		preStart = prepare(home)
 	}
-	return s.preparation() + leave + last + s.libraryPath() + " " + replaceShell + script + " " + executorClass, nil, nil
+	return s.preamble() + leave + preStart + s.libraryPath() + " " + replaceShell + script + " " + executorClass, nil, nil
 }
 
-// noArchive is the alternative to Settings.archive.
+// noArchive is the prepare argument of sparkClassCommand that adds no commands; compare Settings.prepareArchive.
 func noArchive(string) string { return "" }
 
-// packageLine returns the command that starts a class from a Spark package, and the package to fetch.
-// Both are empty if no package is configured. last has the commands to run just before the class.
-func (s *Settings) packageLine(last, start, class string, cache bool) (string, []mesos.CommandInfo_URI, error) {
+// packageCommand returns the command that starts class from a Spark package, and the package to fetch. Both are empty
+// if no package is configured. preStart has shell commands that run just before the class, start is replaceShell or
+// empty, and cache lets Mesos cache the package.
+func (s *Settings) packageCommand(preStart, start, class string, cache bool) (string, []mesos.CommandInfo_URI, error) {
 	uri := strings.TrimSpace(sparkconf.ExecutorURI.GetOr(s.conf, s.context.ExecutorURI))
 	if uri == "" {
 		return "", nil, nil
@@ -103,12 +109,12 @@ func (s *Settings) packageLine(last, start, class string, cache bool) (string, [
 		return "", nil, &InvalidError{Key: sparkconf.ExecutorURI.Name, Value: uri, Reason: "cannot derive the Spark directory from the " +
 			"package's file name; use a name such as spark-3.5.1.tgz"}
 	}
-	leave, base := s.leaveReadOnly(".")
+	leave, base := s.leaveReadOnlyDir(".")
 	script := "./bin/spark-class"
 	if base != "" {
 		script = `"` + base + script + `"`
 	}
-	line := s.preparation() + s.enterSandbox() + mesosutil.EnterPackage(uri) + "; " + leave + last +
+	line := s.preamble() + s.enterSandbox() + mesosutil.EnterPackage(uri) + "; " + leave + preStart +
 		s.libraryPath() + " " + start + script + " " + class
 	return line, mesosutil.FetchURIs([]string{uri}, cache), nil
 }
@@ -123,20 +129,22 @@ func (s *Settings) libraryPath() string {
 	return mesosutil.LibraryPathPrefix(paths)
 }
 
-// preparation returns the commands that precede those of any executor.
-func (s *Settings) preparation() string {
-	return container.RequireSecretFiles(s.secrets) + s.findSandbox()
+// preamble returns the commands that an executor runs first: they check that its secret files exist and, in an image,
+// choose where it keeps its data.
+func (s *Settings) preamble() string {
+	return container.RequireSecretFiles(s.secrets) + s.useSandboxForData()
 }
 
-// findSandbox returns the commands that keep the data of an executor in an image in its sandbox.
-func (s *Settings) findSandbox() string {
+// useSandboxForData returns the commands that make an executor in an image keep its data in its sandbox.
+func (s *Settings) useSandboxForData() string {
 	if s.container.Image == "" {
 		return ""
 	}
 	return container.WritableSandbox(s.container.Containerizer) + `export SPARK_LOCAL_DIRS="${SPARK_LOCAL_DIRS:-$MESOS_SANDBOX}"; `
 }
 
-// enterSandbox returns the command that leads to the fetched files.
+// enterSandbox returns the command that changes to the sandbox, which has the fetched files. Only a command in an image
+// needs it, because that starts in the image's working directory.
 func (s *Settings) enterSandbox() string {
 	if s.container.Image == "" {
 		return ""
@@ -144,9 +152,10 @@ func (s *Settings) enterSandbox() string {
 	return `cd "$MESOS_SANDBOX"; `
 }
 
-// leaveReadOnly returns the commands that lead to a working directory in which an executor may write, and
-// what then has to precede Spark's home.
-func (s *Settings) leaveReadOnly(home string) (commands, base string) {
+// leaveReadOnlyDir returns the commands that change to the sandbox if an image's working directory is not writable,
+// because executors put their application's files into the working directory. base must then precede home, Spark's
+// directory, so that a relative path still resolves.
+func (s *Settings) leaveReadOnlyDir(home string) (commands, base string) {
 	const leave = `[ -w . ] || cd "$MESOS_SANDBOX"; `
 	switch {
 	case s.container.Image == "":
@@ -157,8 +166,9 @@ func (s *Settings) leaveReadOnly(home string) (commands, base string) {
 	return `start=$PWD; ` + leave, "$start/"
 }
 
-// variables returns the environment variables that are not secret.
-func (s *Settings) variables(e ExecutorSpec) ([]mesos.Environment_Variable, error) {
+// plainVariables returns an executor's environment variables other than its secrets, in an order that is the same on
+// all nodes.
+func (s *Settings) plainVariables(e ExecutorSpec) ([]mesos.Environment_Variable, error) {
 	var out []mesos.Environment_Variable
 	add := func(name, value string) { out = append(out, mesos.Environment_Variable{Name: name, Value: &value}) }
 	if path, set := s.conf.Lookup(sparkconf.ExecutorClassPath.Name); set {
@@ -207,6 +217,8 @@ func (s *Settings) executorEnv(e ExecutorSpec) map[string]string {
 // logFiles are the files in a sandbox that Mesos writes.
 var logFiles = []string{"stdout", "stderr"}
 
+// javaOptions returns the user's options for an executor's JVM. The default options come first, so that the extra ones
+// override them.
 func (s *Settings) javaOptions() string {
 	return strings.TrimSpace(sparkconf.ExecutorDefaultJavaOptions.Get(s.conf) + " " + sparkconf.ExecutorJavaOptions.Get(s.conf))
 }
@@ -216,11 +228,13 @@ func (s *Settings) javaOptions() string {
 // SparkConf.isExecutorStartupConf, except for ports, which are not needed that early.
 var startupPrefixes = []string{"spark.auth", "spark.rpc", "spark.network", "spark.ssl"}
 
-// startupOptions returns these properties as Java options.
+// startupOptions returns the properties that match startupPrefixes, as sorted Java options. It leaves out secrets,
+// because any user of an agent can read command lines.
 func (s *Settings) startupOptions() (options []string) {
 	for key, value := range s.conf.All() {
 		starts := func(prefix string) bool { return strings.HasPrefix(key, prefix) }
-		if slices.ContainsFunc(startupPrefixes, starts) && !strings.HasPrefix(key, sparkconf.AuthSecret.Name) && !strings.Contains(key, "Password") {
+		isSecret := strings.HasPrefix(key, sparkconf.AuthSecret.Name) || strings.Contains(key, "Password")
+		if slices.ContainsFunc(startupPrefixes, starts) && !isSecret {
 			options = append(options, quoteOption("-D"+key+"="+value))
 		}
 	}
@@ -228,7 +242,7 @@ func (s *Settings) startupOptions() (options []string) {
 	return options
 }
 
-// quoteOption quotes an option for Spark's launcher, which splits them at blanks.
+// quoteOption quotes a Java option for Spark's launcher, which splits the options at white space.
 func quoteOption(option string) string {
 	if !strings.ContainsAny(option, " \t\n\"'\\") {
 		return option
@@ -236,12 +250,12 @@ func quoteOption(option string) string {
 	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(option) + `"`
 }
 
-// asTaskUser returns a command that runs as Context.TaskUser, if that is set.
+// asTaskUser returns a command that runs as Context.TaskUser, if that is set. It does not modify its argument.
 func (s *Settings) asTaskUser(command *mesos.CommandInfo) *mesos.CommandInfo {
 	if s.context.TaskUser == "" || command == nil {
 		return command
 	}
-	out := *command // a program's builder may share it
+	out := *command // a program's builder may return the same command each time
 	out.User = new(s.context.TaskUser)
 	return &out
 }

@@ -81,7 +81,7 @@ func TestTheOptionsOfAProgramWaitForTheLastMember(t *testing.T) {
 		committed    bool
 	}{{8, 2, ErrOldMember, false}, {9, 1, nil, false}, {9, 2, nil, true}} {
 		l.Version.Store(c.set)
-		s.program = program{version: 2, agreed: func() uint32 { return c.release }, reportRunning: true}
+		s.program = programInfo{version: 2, minVersion: func() uint32 { return c.release }, reportRunning: true}
 		err := s.checkOptions(t.Context())
 		s.do(s.commitOptions(t.Context(), &framework.Writer{Log: l, Term: 1, Clock: time.Now}))
 		a, _ := l.State.App(s.cfg.AppID)

@@ -123,7 +123,7 @@ func TestExecutorTaskMatchesSpark(t *testing.T) {
 		{secret + "values=user,key " + secret + "filenames=/fa,/fb", `"container_path":"/fb","source":{"type":"SECRET","secret":{"type":"VALUE","value":{"data":"a2V5"}}}`},
 	} {
 		s := settingsOf(t, nil, pairs(c.conf)...)
-		task, err := s.task(&Launch{Number: 7, Cores: 2}, &Accept{Host: "h"}, &fsm.Framework{ID: "FW"}, s.Command)
+		task, err := s.taskInfo(&Launch{Number: 7, Cores: 2}, &Accept{Host: "h"}, &fsm.Framework{ID: "FW"}, s.Command)
 		if err != nil {
 			t.Fatal(err)
 		}

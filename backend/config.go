@@ -32,7 +32,7 @@ type Log interface {
 	RunWhileLeader(ctx context.Context, lead func(ctx context.Context, term uint64) error) error
 }
 
-// statusLog is a Log that can tell which command set all of its members know.
+// statusLog is a Log that can tell which command set all of its members support.
 type statusLog interface {
 	Log
 	Status() raftstore.Status
@@ -152,15 +152,17 @@ const (
 	FailKillCommitted   = framework.FailKillCommitted
 )
 
+// withDefaults validates c for a mode. It returns a copy with all defaults filled in, and the parsed properties.
 func (c Config) withDefaults(m mode) (Config, *Settings, error) {
-	if c.Context.User = cmp.Or(c.Context.User, os.Getenv("SPARK_USER")); c.Context.User == "" {
-		current, err := user.Current() // Mesos takes no framework without a user
+	c.Context.User = cmp.Or(c.Context.User, os.Getenv("SPARK_USER"))
+	if c.Context.User == "" {
+		current, err := user.Current() // Mesos accepts no framework without a user
 		if err != nil {
 			return c, nil, fmt.Errorf("backend: Config.Context.User is not set, and this process's user is not known: %w", err)
 		}
 		c.Context.User = current.Username
 	}
-	given := c.Context.Conf // parse adds the size of a Worker
+	given := c.Context.Conf // keep the user's properties, because parse adds those for a Worker's size
 	settings, err := c.parse(m)
 	if err != nil {
 		return c, nil, err
@@ -172,7 +174,8 @@ func (c Config) withDefaults(m mode) (Config, *Settings, error) {
 	case c.Master == "" && c.NewMesos == nil:
 		return c, nil, errors.New("backend: Config.Master or Config.NewMesos is required")
 	}
-	if _, registered := c.State.View().App(c.AppID); !registered { // what an earlier release has accepted keeps running
+	// Check only a new application's container, so that one that an earlier release has accepted keeps running.
+	if _, registered := c.State.View().App(c.AppID); !registered {
 		if err := settings.checkContainer(); err != nil {
 			return c, nil, err
 		}
@@ -227,14 +230,15 @@ func (c Config) withDefaults(m mode) (Config, *Settings, error) {
 		if _, err := mesosutil.ParseMaster(c.Master); err != nil {
 			return c, nil, err
 		}
-		c.NewMesos = c.newDriver
+		c.NewMesos = c.newClient
 	}
 	return c, settings, nil
 }
 
-// runsSpark reports whether the executors are Spark's own.
+// runsSpark reports whether the executors are Spark's own. It must be called before Command and Executor get their
+// defaults.
 func (c *Config) runsSpark(m mode) bool {
-	return c.Worker == nil && (m == coarseGrained && c.Command == nil || m == fineGrained && c.Executor == nil)
+	return c.Worker == nil && ((m == coarseGrained && c.Command == nil) || (m == fineGrained && c.Executor == nil))
 }
 
 // parse reads the properties. If there is a Worker, it also sets Command and Executor.
@@ -259,29 +263,33 @@ func (c *Config) parse(m mode) (*Settings, error) {
 	return settings, err
 }
 
-func (c *Config) newDriver(framework scheduler.Framework, gate func(context.Context) error) (Mesos, error) {
-	dc, err := c.driverConfig(framework, gate)
+// newClient is the default of Config.NewMesos.
+func (c *Config) newClient(framework scheduler.Framework, gate func(context.Context) error) (Mesos, error) {
+	clientCfg, err := c.clientConfig(framework, gate)
 	if err != nil {
 		return nil, err
 	}
-	return scheduler.New(dc)
+	return scheduler.New(clientCfg)
 }
 
-func (c *Config) driverConfig(framework scheduler.Framework, gate func(context.Context) error) (scheduler.Config, error) {
+// clientConfig returns the configuration of the default scheduler client. The client subscribes with offers suppressed,
+// so it gets none until the policy has a demand.
+func (c *Config) clientConfig(framework scheduler.Framework, gate func(context.Context) error) (scheduler.Config, error) {
 	info, err := framework.Info()
 	if err != nil {
 		return scheduler.Config{}, err
 	}
-	dc := scheduler.Config{
-		Master: c.Master, Framework: info, Suppressed: true, Credentials: c.Credentials, Gate: gate, Logger: c.Logger, Registerer: c.Registerer,
-		ReadOnlyOffers: true, Dialer: c.Dialer,
+	clientCfg := scheduler.Config{
+		Master: c.Master, Framework: info, Suppressed: true, Credentials: c.Credentials, Gate: gate,
+		Logger: c.Logger, Registerer: c.Registerer, ReadOnlyOffers: true, Dialer: c.Dialer,
 	}
 	if c.TuneMesos != nil {
-		c.TuneMesos(&dc)
+		c.TuneMesos(&clientCfg)
 	}
-	return dc, nil
+	return clientCfg, nil
 }
 
+// failpoint calls Config.Failpoint, if that is set.
 func (c *Config) failpoint(ctx context.Context, name string) error {
 	if c.Failpoint == nil {
 		return nil

@@ -39,11 +39,12 @@ func coarseTask(t *testing.T, pairs ...string) mesos.TaskInfo {
 func firstFineTask(t *testing.T, pairs ...string) mesos.TaskInfo {
 	t.Helper()
 	set := fineSettings(t, Context{SparkHome: "/opt/spark", TaskExecutor: []byte("jar")}, pairs...)
-	p := sortOffers(&fsm.App{}, set, []mesos.Offer{offerOf("1", 2000, 2, portsOf(31000, 31999))}, time.UnixMilli(1), func(string) bool { return false })
+	p := classifyOffers(&fsm.App{}, set, []mesos.Offer{offerOf("1", 2000, 2, portsOf(31000, 31999))}, time.UnixMilli(1),
+		func(string) bool { return false })
 	if refused := p.assign(set, []TaskDescription{{ExecutorID: "s1"}}, 0); len(refused) > 0 {
 		t.Fatalf("the task was refused: %v", refused[0].err)
 	}
-	executor, _, err := set.agentExecutor(set.AgentExecutor, AgentExecutorSpec{AppID: "app", ExecutorID: "s1"}, p.usable[0].started)
+	executor, _, err := set.agentExecutor(set.AgentExecutor, AgentExecutorSpec{AppID: "app", ExecutorID: "s1"}, p.usable[0].newExecutor)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -87,7 +88,7 @@ func TestExecutorsWaitForThePortsThatTheyPublish(t *testing.T) {
 	set := fineSettings(t, Context{SparkHome: "/p"}, append(slices.Clone(published), "spark.blockManager.port", "7000")...)
 	running := &fsm.App{AgentExecutors: []*fsm.AgentExecutor{{AgentId: "s2"}}} // its executor has the port
 	offers := []mesos.Offer{offerOf("1", 2000, 2, portsOf(31006, 31999)), offerOf("2", 2000, 2), offerOf("3", 2000, 2, portsOf(31005, 31005))}
-	p := sortOffers(running, set, offers, time.UnixMilli(1), func(string) bool { return false })
+	p := classifyOffers(running, set, offers, time.UnixMilli(1), func(string) bool { return false })
 	if len(p.declines) != 1 || p.declines[0].OfferID != "o1" || p.declines[0].Reason != ReasonPorts {
 		t.Errorf("declines = %+v, want only o1, for lack of ports", p.declines)
 	}

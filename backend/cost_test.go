@@ -32,8 +32,8 @@ func TestAnUnusedOfferTakesNoAllocation(t *testing.T) {
 	for name, round := range map[string]func() int{
 		"coarse-grained": func() int { return len(Decide(coarse).Declines) },
 		"fine-grained": func() int {
-			p := sortOffers(app, s.settings, large, coarse.Now, func(string) bool { return false })
-			policy.describe(app, &p, new(error))
+			p := classifyOffers(app, s.settings, large, coarse.Now, func(string) bool { return false })
+			policy.describeExecutors(app, &p, new(error))
 			return len(p.usable)
 		},
 	} {
@@ -64,9 +64,9 @@ func TestHostedApplicationsRememberABoundedNumberOfAgents(t *testing.T) {
 	ctx := board.NewContext(t.Context(), board.New(board.Config{State: fsm.New()}))
 	apps, total := make([]application, 50), 0
 	for i := range apps {
-		apps[i].forget("")
+		apps[i].forgetAgent("")
 		apps[i].member.Store(board.Join(ctx, fmt.Sprint(i), planner.App{}, func() {}, func() bool { return false }))
-		apps[i].remember(&plan)
+		apps[i].rememberAgents(&plan)
 		total += len(apps[i].agents)
 	}
 	assert.Equal(t, "agents in total", total, 100_000+len(apps)*maxAgentsWhenIdle)
@@ -83,7 +83,7 @@ func TestHostedApplicationsRememberABoundedNumberOfAgents(t *testing.T) {
 
 	first.trimAgents()
 	last.trimAgents()
-	last.remember(&plan)
+	last.rememberAgents(&plan)
 	knows(last, maxAgents)
 }
 
@@ -91,8 +91,8 @@ func TestAnIdleFineGrainedApplicationForgetsUnusedAgents(t *testing.T) {
 	s := newFineSuite(t, nil)
 	for agents, kept := range map[int]int{maxAgentsWhenIdle: maxAgentsWhenIdle, maxAgentsWhenIdle + 1: 0} {
 		policy := newFinePolicy(s.Fine, nil)
-		p := sortOffers(new(fsm.App), s.settings, manyOffers(agents, execMem, 4), time.UnixMilli(1), func(string) bool { return false })
-		policy.noteChoice(&p, true)
+		p := classifyOffers(new(fsm.App), s.settings, manyOffers(agents, execMem, 4), time.UnixMilli(1), func(string) bool { return false })
+		policy.recordChoice(&p, true)
 		policy.trimAgents()
 		assert.Equal(t, "unused agents", len(policy.unused), kept)
 	}

@@ -53,6 +53,7 @@ type InvalidError struct {
 	Reason string
 }
 
+// Error returns the key, its value if there is one, and the reason.
 func (e *InvalidError) Error() string {
 	if e.Value == "" {
 		return fmt.Sprintf("%s: %s", e.Key, e.Reason)
@@ -60,9 +61,10 @@ func (e *InvalidError) Error() string {
 	return fmt.Sprintf("%s=%s: %s", e.Key, e.Value, e.Reason)
 }
 
-// invalid converts a parser's error to an InvalidError. It returns nil for nil.
+// invalid converts a parser's error to an *InvalidError, which names key unless the error names a property itself. It
+// returns nil for nil.
 func invalid(err error, key string) error {
-	if err == nil { // before the variables below, which are allocated on the heap
+	if err == nil { // return before the variables below are allocated, which errors.As moves to the heap
 		return nil
 	}
 	var value *sparkconf.ValueError
@@ -96,6 +98,7 @@ type OversizedError struct {
 	LargestGPUs float64
 }
 
+// Error says what an executor needs and the agents lack, and which properties to change.
 func (e *OversizedError) Error() string {
 	if float64(e.GPUs) > e.LargestGPUs {
 		return fmt.Sprintf("an executor needs %d GPUs, but no agent has been seen with more than %g free: "+
@@ -106,7 +109,8 @@ func (e *OversizedError) Error() string {
 		"lower spark.executor.cores or spark.executor.memory, or add larger agents", e.Cores, e.MemMiB, e.LargestCores, e.LargestMemMiB)
 }
 
-// heldError is an ErrOldMember that an upgrade would not fix, because a member has a hold.
+// heldError is an ErrOldMember that an upgrade would not fix, because a member holds the cluster at an older command
+// set.
 type heldError string
 
 func (e heldError) Error() string { return string(e) }

@@ -24,29 +24,30 @@ type Exit struct {
 }
 
 var (
-	exitStatus = regexp.MustCompile(`exited with status (\d+)`)
-	exitSignal = regexp.MustCompile(`terminated with signal (\w+)`)
+	// Mesos reports how a process has ended only in the text of a status message.
+	exitStatusPattern = regexp.MustCompile(`exited with status (\d+)`)
+	exitSignalPattern = regexp.MustCompile(`terminated with signal (\w+)`)
 )
 
-// signals maps the first word of a signal's description in Mesos' messages to its number.
-var signals = map[string]int{
+// signalNumbers maps the first word of a signal's description in Mesos' messages to its number.
+var signalNumbers = map[string]int{
 	"Hangup": 1, "Interrupt": 2, "Illegal": 4, "Aborted": 6, "Bus": 7, "Killed": 9, "Segmentation": 11, "Terminated": 15,
 }
 
-// infrastructureExitCodes are those of Spark's ExecutorExitCode that the application does not cause:
-// no local directory, heartbeat failure, and a refused return of the block manager. All
-// others count, as with Spark's standalone master. That includes 0, because an executor only
-// ends if it is told to, and signals, because nobody knows who sent them.
+// infrastructureExitCodes are the values of Spark's ExecutorExitCode that the application does not cause: no local
+// directory (53), heartbeat failure (56), and a block manager that could not register again (58). As with Spark's
+// standalone master, every other code is blamed on the application. That includes 0, because an executor should only
+// end if it is told to, and signals, because their sender is unknown.
 var infrastructureExitCodes = []int{53, 56, 58}
 
-// meanings are those of Spark's ExecutorExitCode, and of the shell that starts an executor.
-var meanings = map[int]string{
+// exitCodeMeanings explains the codes of Spark's ExecutorExitCode, and those of the shell that starts an executor.
+var exitCodeMeanings = map[int]string{
 	50: "uncaught exception", 51: "uncaught exception", 52: "out of memory", 53: "no local directory could be created",
 	56: "it could not reach its driver", 57: "a killed task did not stop", 58: "its driver did not know it any more",
 	127: "command not found", 128 + 9: "often because the host or the container ran out of memory",
 }
 
-// causeOf returns what Mesos has said about the end of an executor or a task.
+// causeOf classifies the latest status that Mesos has sent for an executor or a task.
 func causeOf(e *fsm.Executor) taskfault.Cause { return taskfault.Of(e.Last, e.StartedMs != 0) }
 
 // ExitOf returns how an executor exited. It returns false if the executor has not ended, was killed on
@@ -61,7 +62,8 @@ func ExitOf(e *fsm.Executor) (Exit, bool) {
 	switch e.State {
 	case fsm.ExecutorFailed:
 	case fsm.ExecutorFinished:
-		if e.Reason != e.Last.Message { // that of a kill, which came too late
+		// A different Reason is that of a kill, which was requested before the executor finished.
+		if e.Reason != e.Last.Message {
 			return Exit{}, false
 		}
 	case fsm.ExecutorLost:
@@ -69,19 +71,21 @@ func ExitOf(e *fsm.Executor) (Exit, bool) {
 	default:
 		return Exit{}, false
 	}
-	if m := exitStatus.FindStringSubmatch(e.Last.Message); m != nil {
+	// Find the exit code. As in a shell, death by a signal is reported as 128 plus its number.
+	if m := exitStatusPattern.FindStringSubmatch(e.Last.Message); m != nil {
 		out.Code, _ = strconv.Atoi(m[1])
-	} else if m := exitSignal.FindStringSubmatch(e.Last.Message); m == nil {
+	} else if m := exitSignalPattern.FindStringSubmatch(e.Last.Message); m == nil {
 		return out, true
-	} else if n, known := signals[m[1]]; known {
+	} else if n, known := signalNumbers[m[1]]; known {
 		out.Code = 128 + n
 	}
-	out.Meaning = meanings[out.Code]
-	out.CausedByApp = out.CausedByApp || !slices.Contains(infrastructureExitCodes, out.Code) && !leftAsTold(e, out.Code)
+	out.Meaning = exitCodeMeanings[out.Code]
+	out.CausedByApp = out.CausedByApp || (!slices.Contains(infrastructureExitCodes, out.Code) && !leftOnRequest(e, out.Code))
 	return out, true
 }
 
-// leftAsTold reports whether an executor exited with this code because it had to leave its agent.
-func leftAsTold(e *fsm.Executor, code int) bool {
+// leftOnRequest reports whether an executor that had to leave its agent did so: it exited cleanly, or Mesos killed it
+// to drain the agent. e.Last must not be nil.
+func leftOnRequest(e *fsm.Executor, code int) bool {
 	return e.LeaveReason != "" && (code == 0 || mesos.TaskStatus_Reason(e.Last.Reason) == mesos.REASON_AGENT_DRAINING)
 }

@@ -16,8 +16,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-// messageLimit is the maximum size of external text in the log, in bytes.
-const messageLimit = 4 << 10
+// This file has the API of fine-grained mode. The leader's side starts in fine_policy.go, which follows a task from the
+// offer to its launch. fine_report.go explains how the end of each task is reported exactly once, and fine_loss.go
+// handles executors that end.
+
+// maxMessageBytes is the maximum length of a text from the task scheduler or from Mesos that is stored or logged.
+const maxMessageBytes = 4 << 10
 
 // Fine is the fine-grained backend of one application on one node. It runs one Mesos executor on each
 // agent that it uses, and each of the task scheduler's tasks as a Mesos task on that executor. Cores
@@ -27,11 +31,13 @@ const messageLimit = 4 << 10
 // Mesos. All methods are safe for concurrent use.
 type Fine struct {
 	application
-	scheduler    FineScheduler
-	async        AsyncScheduler // scheduler, if it is one; else nil
-	reporter     *reporter
-	unresponsive unresponsiveAgents
-	asked        atomic.Bool
+	scheduler FineScheduler
+	async     AsyncScheduler // scheduler, if it is an AsyncScheduler; else nil
+	reporter  *reporter      // outlives the sessions of the engine, unlike a finePolicy
+	// ShutDown and ReviveOffers leave their requests in these two fields, for the session's goroutine to pick up in its
+	// next step.
+	unresponsive    unresponsiveAgents
+	reviveRequested atomic.Bool
 
 	customExecutor bool // Config.Executor is set
 }
@@ -43,9 +49,11 @@ var _ SchedulerBackend = (*Fine)(nil)
 // invalid property.
 func NewFine(cfg Config) (*Fine, error) { return newFine(cfg, 0) }
 
-func newFine(cfg Config, maxResult int) (*Fine, error) {
-	ts, fit := cfg.Scheduler.(FineScheduler)
-	if !fit {
+// newFine implements NewFine. If maxResultBytes is not 0, the results of tasks are committed to the log, as a Program
+// needs.
+func newFine(cfg Config, maxResultBytes int) (*Fine, error) {
+	ts, ok := cfg.Scheduler.(FineScheduler)
+	if !ok {
 		return nil, ErrNoFineScheduler
 	}
 	f := &Fine{scheduler: ts, customExecutor: cfg.Executor != nil}
@@ -54,11 +62,11 @@ func newFine(cfg Config, maxResult int) (*Fine, error) {
 	if err != nil {
 		return nil, err
 	}
-	f.maxResult = maxResult
-	f.taskLevel = slog.LevelDebug // there can be hundreds per second
+	f.maxResultBytes = maxResultBytes
+	f.taskLogLevel = slog.LevelDebug // there can be hundreds of tasks per second
 	f.async, _ = ts.(AsyncScheduler)
 	f.reporter = newReporter(&f.application, ts, f.async)
-	f.gone = f.reporter.frameworkGone
+	f.onRemoved = f.reporter.onFrameworkRemoved
 	err = f.init(cfg, settings, func(s *framework.Session) framework.Policy { return newFinePolicy(f, s) })
 	if err != nil {
 		return nil, err
@@ -71,15 +79,17 @@ func newFine(cfg Config, maxResult int) (*Fine, error) {
 //
 // Errors: those of Coarse.Start, and ErrOtherMode.
 func (f *Fine) Start(ctx context.Context) error {
-	if a, found := f.app(); found && len(a.Totals) > 0 {
+	// Only coarse-grained applications have totals. The check is repeated below, because this node's state may not be
+	// current yet.
+	if a, found := f.current(); found && len(a.Totals) > 0 {
 		return ErrOtherMode
 	}
 	before := f.cfg.State.View()
-	err := f.start(ctx, func(ctx context.Context) { f.changes(ctx, before, f.notifyRemoved) }, &fsmpb.RegisterApp{
+	err := f.start(ctx, func(ctx context.Context) { f.followChanges(ctx, before, f.notifyRemoved) }, &fsmpb.RegisterApp{
 		AppId: f.cfg.AppID, Name: f.settings.AppName, User: f.settings.User, FrameworkId: f.settings.Framework.ID,
 		Checkpoint: f.settings.Framework.Checkpoint,
 	})
-	if a, found := f.app(); err == nil && found && len(a.Totals) > 0 {
+	if a, found := f.current(); err == nil && found && len(a.Totals) > 0 {
 		return ErrOtherMode
 	}
 	return err
@@ -90,7 +100,7 @@ func (f *Fine) Start(ctx context.Context) error {
 //
 // Errors: ErrUnknownTask, ErrNotStarted, errors from the log.
 func (f *Fine) KillTask(ctx context.Context, id int64) error {
-	if !f.registered() {
+	if !f.isRegistered() {
 		return ErrNotStarted
 	}
 	if id < 0 {
@@ -136,7 +146,7 @@ func (f *Fine) ShutDown(agentIDs ...string) {
 // ReviveOffers asks Mesos for the resources that it withholds because they were declined. Call it when
 // there are tasks to run. It does not block. On a follower, it does nothing.
 func (f *Fine) ReviveOffers() {
-	f.asked.Store(true)
+	f.reviveRequested.Store(true)
 	f.engine.Wake()
 }
 
@@ -153,8 +163,8 @@ func (*Fine) SufficientResourcesRegistered() bool { return true }
 // Shortage explains why tasks are waiting, or returns nil if none is. Only the leader knows the
 // agents.
 func (f *Fine) Shortage() *Shortage {
-	a, found := f.app()
-	if !found || a.Stopped || f.async != nil && !f.async.HasTasks() {
+	a, found := f.current()
+	if !found || a.Stopped || (f.async != nil && !f.async.HasTasks()) {
 		return nil
 	}
 	now := f.cfg.LogTime()
@@ -162,40 +172,41 @@ func (f *Fine) Shortage() *Shortage {
 		Paused: a.Excluded(AnyHost, AnyHost, now.UnixMilli()), Agents: make(map[Reason]int),
 		Needs: Room{Cores: float64(f.settings.TaskCPUs), MemMiB: float64(f.settings.MemoryMiB)},
 	}
-	fresh, refused := f.agentsWithoutExecutor(a)
-	if fresh {
+	needsExecutor, limited := f.agentsWithoutExecutor(a)
+	if needsExecutor {
 		out.Needs.Cores += f.settings.AgentExecutorCores
 	}
 	f.countAgents(out, a, now)
 	allowed := f.member.Load().Allowance(a)
 	if size := f.settings.taskSize(len(a.AgentExecutors) == 0); !allowed.Allows(size) {
 		out.OverLimit = size
-	} else if size = f.settings.taskSize(true); refused && !allowed.Allows(size) {
+	} else if size = f.settings.taskSize(true); limited && !allowed.Allows(size) {
 		out.OverLimit = size
 	}
 	return out
 }
 
-// agentsWithoutExecutor reports whether a task would need a new executor on some agent, and whether a limit
-// has kept one from starting.
-func (f *Fine) agentsWithoutExecutor(a *fsm.App) (found, refused bool) {
+// agentsWithoutExecutor reports whether an offered agent has no executor yet, and whether a limit of the queue or user
+// has kept one from starting on such an agent.
+func (f *Fine) agentsWithoutExecutor(a *fsm.App) (found, limited bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for id, g := range f.agents {
+	for id, agent := range f.agents {
 		if a.OnAgent(id) == nil {
-			found, refused = true, refused || g.reason == reasonTotals
+			found, limited = true, limited || agent.reason == reasonOverLimit
 		}
 	}
-	return found, refused
+	return found, limited
 }
 
-// refuse reports a task that cannot be launched as described.
-func (f *Fine) refuse(t TaskDescription, err *TaskError) {
+// rejectTask tells the task scheduler that a task cannot be launched as described. Nothing has been committed for such
+// a task, and the reporter sends no update for it.
+func (f *Fine) rejectTask(t TaskDescription, err *TaskError) {
 	f.cfg.Logger.Error("a task cannot be launched", "error", err)
 	f.scheduler.TaskRefused(t, err)
 }
 
-// unknownTask rewords the log's refusals about executors to be about tasks.
+// unknownTask adds ErrUnknownTask to an ErrUnknownExecutor, because the state machine stores tasks as executors.
 func unknownTask(err error) error {
 	if errors.Is(err, ErrUnknownExecutor) {
 		return fmt.Errorf("%w: %w", ErrUnknownTask, err)
@@ -206,24 +217,25 @@ func unknownTask(err error) error {
 // ParseFineSettings is like ParseSettings for an application in fine-grained mode.
 func ParseFineSettings(sc Context) (*Settings, error) { return parseSettings(sc, fineGrained) }
 
-// offerFractions shows the scheduler offers of less than a core, unless its tasks need more than one by default.
-func (s *Settings) offerFractions() {
+// allowFractionalOffers lets the scheduler see offers of less than one core, unless its tasks need more than one by
+// default.
+func (s *Settings) allowFractionalOffers() {
 	if s.TaskCPUs == 1 {
-		s.leastCPUs = minCPUs
+		s.minOfferCPUs = minCPUs
 	}
 }
 
-// fine reads the properties that only fine-grained mode has.
-func (r *reader) fine(s *Settings) {
+// readFine reads the properties that only fine-grained mode has, and overrides the settings that differ in this mode.
+func (r *settingsReader) readFine(s *Settings) {
 	if _, valid := taskCPUs(r.Conf); !valid {
-		r.wrong(sparkconf.TaskCPUs.Name, fmt.Sprintf("must be a number from %g to %d", minCPUs, math.MaxInt32))
+		r.reject(sparkconf.TaskCPUs.Name, fmt.Sprintf("must be a number from %g to %d", minCPUs, math.MaxInt32))
 	}
 	s.TaskCPUs = int64(math.Ceil(s.taskCPUs))
-	s.leastCPUs = float64(s.TaskCPUs)
+	s.minOfferCPUs = float64(s.TaskCPUs)
 	s.DefaultParallelism = r.Int(sparkconf.DefaultParallelism)
 	s.AgentExecutorCores = r.Double(sparkconf.MesosExecutorCores)
 	if s.AgentExecutorCores < 0 || s.AgentExecutorCores > math.MaxInt32 {
-		r.wrong(sparkconf.MesosExecutorCores.Name, fmt.Sprintf("must be a number from 0 to %d", math.MaxInt32))
+		r.reject(sparkconf.MesosExecutorCores.Name, fmt.Sprintf("must be a number from 0 to %d", math.MaxInt32))
 	}
 	s.Ports = container.WithHostPorts(nil, s.container) // as in Spark, the block manager's port need not be offered
 	s.ShutdownTimeout = 0                               // no executor has anything to clean up
@@ -232,6 +244,6 @@ func (r *reader) fine(s *Settings) {
 		conf[sparkconf.AppName.Name] = s.AppName
 	}
 	if len(s.context.TaskExecutor) == 0 {
-		s.fineData = javaPairs(conf)
+		s.executorData = encodeJavaPairs(conf)
 	}
 }

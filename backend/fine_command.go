@@ -14,6 +14,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
+// This file describes the Mesos executor of an agent. Every task carries that description, an ExecutorInfo, and Mesos
+// rejects a task whose description differs from that of the running executor. The description may contain secrets, so
+// the log stores only its fingerprint and its resources. Each leader builds it again from the settings, and compares
+// the fingerprints.
+
 // AgentExecutorSpec identifies the agent that a fine-grained executor runs on.
 type AgentExecutorSpec struct {
 	AppID      string // the framework id, which is Spark's application id
@@ -27,6 +32,7 @@ type AgentExecutorSpec struct {
 // executor.
 type ExecutorBuilder func(AgentExecutorSpec) (*mesos.ExecutorInfo, error)
 
+// fineExecutorClass is the main class of Spark's own executor for fine-grained mode.
 const fineExecutorClass = "org.apache.spark.executor.MesosExecutorBackend"
 
 // TaskExecutorClass is the main class of Context.TaskExecutor.
@@ -35,7 +41,7 @@ const TaskExecutorClass = "io.github.hadispatcher.spark.executor.TaskExecutor"
 // AgentExecutor describes an executor that runs Context.TaskExecutor if that is set, and otherwise the
 // one that Spark's fine-grained backend starts.
 func (s *Settings) AgentExecutor(e AgentExecutorSpec) (*mesos.ExecutorInfo, error) {
-	variables, err := s.variables(ExecutorSpec{AppID: e.AppID, ExecutorID: e.ExecutorID})
+	variables, err := s.plainVariables(ExecutorSpec{AppID: e.AppID, ExecutorID: e.ExecutorID})
 	if err != nil {
 		return nil, err
 	}
@@ -60,16 +66,19 @@ func (s *Settings) AgentExecutor(e AgentExecutorSpec) (*mesos.ExecutorInfo, erro
 			Value: &value, URIs: append(uris, mesosutil.FetchURIs(sparkconf.URIs.Get(s.conf), false)...),
 			Environment: &mesos.Environment{Variables: append(variables, secrets...)},
 		},
-		Data: s.fineData, Container: info,
+		Data: s.executorData, Container: info,
 	}, nil
 }
 
+// fineCommandLine returns the command that starts fineExecutorClass, and the Spark package to fetch, if any.
 func (s *Settings) fineCommandLine() (string, []mesos.CommandInfo_URI, error) {
 	home := sparkconf.ExecutorHome.GetOr(s.conf, s.context.SparkHome)
 	if home == "" { // Spark requires it even when it is not used
-		return "", nil, &InvalidError{Key: sparkconf.ExecutorHome.Name, Reason: "Executor Spark home `spark.mesos.executor.home` is not set!"}
+		return "", nil, &InvalidError{
+			Key: sparkconf.ExecutorHome.Name, Reason: "Executor Spark home `spark.mesos.executor.home` is not set!",
+		}
 	}
-	line, uris, err := s.packageLine("", "", fineExecutorClass, false)
+	line, uris, err := s.packageCommand("", "", fineExecutorClass, false)
 	if line != "" || err != nil {
 		return line, uris, err
 	}
@@ -78,25 +87,28 @@ func (s *Settings) fineCommandLine() (string, []mesos.CommandInfo_URI, error) {
 		return "", nil, &InvalidError{Key: sparkconf.ExecutorHome.Name, Value: home, Reason: "the path is passed to a shell unquoted, " +
 			"so it must not contain spaces or shell metacharacters"}
 	}
-	leave, base := s.leaveReadOnly(home)
-	return s.preparation() + leave + s.libraryPath() + " " + base + script + " " + fineExecutorClass, nil, nil
+	leave, base := s.leaveReadOnlyDir(home)
+	return s.preamble() + leave + s.libraryPath() + " " + base + script + " " + fineExecutorClass, nil, nil
 }
 
-// taskExecutorLine returns a command that writes the jar to the sandbox, or to a temporary directory if the
-// image's user cannot write there, and runs it with spark-class. That script only knows Spark's own
-// executors, but Java runs the first class on its command line, so ours is passed as the last JVM option.
+// taskExecutorLine returns the command that runs Context.TaskExecutor, and the Spark package to fetch, if any. The
+// command writes the jar to the sandbox, or to a temporary directory if the image's user cannot write there, and runs
+// it with spark-class. That script only knows Spark's own executors, but Java runs the first class on its command line,
+// so TaskExecutorClass is passed as the last JVM option.
 func (s *Settings) taskExecutorLine() (string, []mesos.CommandInfo_URI, error) {
 	const jar = `"$dir/ha-dispatcher-executor.jar"`
 	start := `dir=$PWD; [ -w "$dir" ] || dir=$(mktemp -d); ` + mesosutil.WriteFile(s.context.TaskExecutor, jar) + " && " +
 		"export SPARK_EXECUTOR_CLASSPATH=" + jar + `"${SPARK_EXECUTOR_CLASSPATH:+:$SPARK_EXECUTOR_CLASSPATH}" ` +
 		fmt.Sprintf(`SPARK_EXECUTOR_OPTS="$SPARK_EXECUTOR_OPTS -XX:MaxHeapSize=%dm %s" && `, s.HeapMiB, TaskExecutorClass)
-	line, uris, err := s.sparkClass(noArchive, "")
+	line, uris, err := s.sparkClassCommand(noArchive, "")
 	return start + line, uris, err
 }
 
-// agentExecutor returns the ExecutorInfo that each task on an agent carries, and its fingerprint
-// without the resources.
-func (s *Settings) agentExecutor(build ExecutorBuilder, e AgentExecutorSpec, resources []mesos.Resource) (*mesos.ExecutorInfo, uint64, error) {
+// agentExecutor returns the ExecutorInfo that each task on an agent carries, and its fingerprint. The fingerprint
+// leaves out the resources, which depend on the offer that the executor was started on.
+func (s *Settings) agentExecutor(
+	build ExecutorBuilder, e AgentExecutorSpec, resources []mesos.Resource,
+) (*mesos.ExecutorInfo, uint64, error) {
 	info, err := build(e)
 	if err != nil {
 		return nil, 0, err
@@ -120,8 +132,8 @@ func (s *Settings) agentExecutor(build ExecutorBuilder, e AgentExecutorSpec, res
 	return &out, h.Sum64(), nil
 }
 
-// encodeResources and decodeResources convert an executor's resources for the log, so that every leader
-// describes the executor with the resources that it was started with.
+// encodeResources converts an executor's resources to the form that the log stores, so that every leader describes the
+// executor with the resources that it was started with.
 func encodeResources(list []mesos.Resource) ([][]byte, error) {
 	out := make([][]byte, len(list))
 	for i := range list {
@@ -133,6 +145,7 @@ func encodeResources(list []mesos.Resource) ([][]byte, error) {
 	return out, nil
 }
 
+// decodeResources returns the resources that encodeResources has stored for an executor.
 func decodeResources(x *fsm.AgentExecutor) ([]mesos.Resource, error) {
 	out := make([]mesos.Resource, len(x.Resources))
 	for i, data := range x.Resources {
@@ -143,26 +156,29 @@ func decodeResources(x *fsm.AgentExecutor) ([]mesos.Resource, error) {
 	return out, nil
 }
 
-// agentInfo is the executor of an agent as its tasks name it.
-type agentInfo struct {
+// executorDescription is the ExecutorInfo for the tasks on one agent, with its fingerprint.
+type executorDescription struct {
 	info        *mesos.ExecutorInfo
 	fingerprint uint64
 }
 
-// executorKey identifies a running executor. The zero value stands for a new one on any agent.
+// executorKey identifies a running executor by its agent and its first task. The zero value stands for a new executor
+// on any agent.
 type executorKey struct {
 	agent string
 	first uint64
 }
 
-func (g *agentOffers) executorKey() executorKey {
-	if g.executor == nil {
+// executorKey returns the key of the agent's executor in finePolicy.checked.
+func (ao *agentOffers) executorKey() executorKey {
+	if ao.executor == nil {
 		return executorKey{}
 	}
-	return executorKey{g.agentID, g.executor.First}
+	return executorKey{ao.agentID, ao.executor.First}
 }
 
-// followRelease checks all executors again once the members have agreed on a new release of the program.
+// followRelease makes describeExecutors check all executors again once the members have agreed on a new release of the
+// program.
 func (f *finePolicy) followRelease(a *fsm.App) {
 	if release := f.fine.workerRelease(a); release != f.release {
 		f.release = release
@@ -170,53 +186,56 @@ func (f *finePolicy) followRelease(a *fsm.App) {
 	}
 }
 
-// describe takes the agents out of the plan whose executor cannot be described, or was started with other
-// settings. It returns the descriptions that it has made.
+// describeExecutors declines the agents of a plan whose executor cannot be described or was started with other
+// settings, and stores the reason in *problem. An outdated executor is ended once it has no tasks, so that a new one
+// can replace it. describeExecutors returns the descriptions that it has built, by agent.
 //
-// A description may contain a whole jar, and most agents get no task. Spark's executor and a Worker fail on all agents
-// or on none, so with them, an executor is checked only once, and the rest is left to describeChosen.
-func (f *finePolicy) describe(a *fsm.App, p *finePlan, problem *error) map[string]agentInfo {
-	infos := make(map[string]agentInfo)
-	p.usable = slices.DeleteFunc(p.usable, func(g *agentOffers) bool {
-		if f.checked[g.executorKey()] {
+// A description may contain a whole jar, and most agents get no task. Spark's executor and a Worker can be described on
+// all agents or on none. So unless the program has its own Config.Executor, each executor is checked only once, and
+// later descriptions are left to describeChosen.
+func (f *finePolicy) describeExecutors(a *fsm.App, plan *finePlan, problem *error) map[string]executorDescription {
+	infos := make(map[string]executorDescription)
+	plan.usable = slices.DeleteFunc(plan.usable, func(ao *agentOffers) bool {
+		if f.checked[ao.executorKey()] {
 			return false
 		}
-		x, err := f.describeAgent(a, g)
+		desc, err := f.describeAgent(a, ao)
 		if err == nil {
-			err = startable(&mesos.TaskInfo{Executor: x.info})
+			err = checkStartable(&mesos.TaskInfo{Executor: desc.info})
 		}
 		switch {
 		case err != nil:
 			f.fine.cfg.Logger.Error("cannot build a valid ExecutorInfo for this agent; "+
-				"declining its offers", "agent", g.agentID, "error", err)
+				"declining its offers", "agent", ao.agentID, "error", err)
 			*problem = err
-			p.decline(g, ReasonExecutor, &f.fine.settings.Refuse.Offer)
+			plan.decline(ao, ReasonExecutor, &f.fine.settings.Refuse.Offer)
 			return true
-		case g.executor != nil && g.executor.Fingerprint != x.fingerprint:
+		case ao.executor != nil && ao.executor.Fingerprint != desc.fingerprint:
 			*problem = fmt.Errorf("the executor on %s was started with other settings or by an earlier release; "+
-				"it gets no new tasks, and will be replaced once its running tasks have ended", g.agentID)
-			if !f.liveOn(g.agentID, every) {
-				f.lose(g.agentID, "it was started with other settings", 0)
+				"it gets no new tasks, and will be replaced once its running tasks have ended", ao.agentID)
+			if !f.hasLiveTask(ao.agentID, anyTask) {
+				f.markLost(ao.agentID, "it was started with other settings", 0)
 			}
-			p.decline(g, ReasonOther, nil)
+			plan.decline(ao, ReasonOther, nil)
 			return true
 		}
-		if infos[g.agentID] = x; !f.fine.customExecutor {
+		infos[ao.agentID] = desc
+		if !f.fine.customExecutor {
 			if len(f.checked) >= maxAgents {
 				clear(f.checked)
 			}
-			f.checked[g.executorKey()] = true
+			f.checked[ao.executorKey()] = true
 		}
 		return false
 	})
 	return infos
 }
 
-// describeChosen adds the missing descriptions for the agents that get tasks.
-func (f *finePolicy) describeChosen(a *fsm.App, p *finePlan, infos map[string]agentInfo) (err error) {
-	for _, g := range p.usable {
-		if _, found := infos[g.agentID]; len(g.tasks) > 0 && !found {
-			if infos[g.agentID], err = f.describeAgent(a, g); err != nil {
+// describeChosen adds the descriptions that infos lacks for the agents that have been given tasks.
+func (f *finePolicy) describeChosen(a *fsm.App, plan *finePlan, infos map[string]executorDescription) (err error) {
+	for _, ao := range plan.usable {
+		if _, found := infos[ao.agentID]; len(ao.tasks) > 0 && !found {
+			if infos[ao.agentID], err = f.describeAgent(a, ao); err != nil {
 				return err
 			}
 		}
@@ -224,20 +243,23 @@ func (f *finePolicy) describeChosen(a *fsm.App, p *finePlan, infos map[string]ag
 	return nil
 }
 
-func (f *finePolicy) describeAgent(a *fsm.App, g *agentOffers) (x agentInfo, err error) {
+// describeAgent describes the executor on an agent. If one is running and the current settings don't yield its
+// fingerprint, describeAgent tries the descriptions of earlier releases. If none matches either, it returns the current
+// description, and the caller sees that the fingerprints differ.
+func (f *finePolicy) describeAgent(a *fsm.App, ao *agentOffers) (desc executorDescription, err error) {
 	var resources []mesos.Resource
-	if g.executor != nil {
-		if resources, err = decodeResources(g.executor); err != nil {
-			return x, err
+	if ao.executor != nil {
+		if resources, err = decodeResources(ao.executor); err != nil {
+			return desc, err
 		}
 	}
-	spec := AgentExecutorSpec{a.Framework.ID, g.agentID, g.host}
-	x.info, x.fingerprint, err = f.fine.settings.agentExecutor(f.fine.cfg.Executor, spec, resources)
-	x.fingerprint += uint64(f.release)
-	if err == nil && g.executor != nil && g.executor.Fingerprint != x.fingerprint {
-		if info := f.fine.settings.runningExecutor(g.executor.Fingerprint, spec, resources); info != nil {
-			x = agentInfo{info, g.executor.Fingerprint}
+	spec := AgentExecutorSpec{a.Framework.ID, ao.agentID, ao.host}
+	desc.info, desc.fingerprint, err = f.fine.settings.agentExecutor(f.fine.cfg.Executor, spec, resources)
+	desc.fingerprint += uint64(f.release)
+	if err == nil && ao.executor != nil && ao.executor.Fingerprint != desc.fingerprint {
+		if info := f.fine.settings.runningExecutor(ao.executor.Fingerprint, spec, resources); info != nil {
+			desc = executorDescription{info, ao.executor.Fingerprint}
 		}
 	}
-	return x, err
+	return desc, err
 }

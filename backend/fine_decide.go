@@ -14,6 +14,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
+// This file matches offers and tasks in fine-grained mode, without side effects outside the plan. classifyOffers finds
+// the agents that could run a task, workerOffers presents them to the task scheduler, and assign checks the tasks that
+// it returns and takes their resources out of the offers.
+
 // The reasons that apply only to fine-grained mode.
 const (
 	ReasonNoTask   Reason = "no task for it"
@@ -24,52 +28,56 @@ const (
 	ReasonExecutor Reason = "its executor cannot be described"
 )
 
-// agentOffers combines one agent's offers from one batch. Spark expects one offer per agent and
-// forgets all but the last.
+// epsilon absorbs floating-point error in sums of scalar resources, which Mesos counts in thousandths.
+const epsilon = 1e-9
+
+// agentOffers combines the offers that one agent has made, and collects the tasks that are placed on them. The offers
+// must be combined because Spark expects one per agent, and forgets all but the last.
 type agentOffers struct {
 	agentID, host string
 	offers        []*mesos.Offer
-	left          []mesos.Resource
-	executor      *fsm.AgentExecutor // nil: the first task starts one
-	running       bool               // Mesos says that an executor of ours runs there
-	started       []mesos.Resource   // of the executor that is to be started
-	tasks         []fineTask
-	more          bool // the size of the call has limited the tasks
-	most          int  // the cores that the scheduler may be shown; 0: all
+	left          []mesos.Resource   // what the executor and the tasks so far leave of the offers
+	executor      *fsm.AgentExecutor // the agent's executor in the state; nil if the first task must start one
+	running       bool               // the offers say that Mesos runs an executor of this framework on the agent
+	newExecutor   []mesos.Resource   // resources of the executor to start; set with the first task
+	tasks         []fineTask         // in the order of their IDs
+	more          bool               // more tasks would fit on the agent, but not in the call to Mesos
+	maxCores      int                // the cores that the planner lets the scheduler see; 0: all
 
-	gpus  int          // that the next task may have
-	named map[int]bool // the ports that this round's tasks ask for by number
+	gpus       int          // how many GPUs the next task may have
+	namedPorts map[int]bool // the ports that this step's tasks ask for by number
 }
 
-// fineTask is one task to launch.
+// fineTask is a task that has been placed on an agent, with the resources that it takes.
 type fineTask struct {
 	TaskDescription
 	resources []mesos.Resource
 	ports     []uint32 // those in resources, ascending
 }
 
-func (g *agentOffers) ids() []string {
-	out := make([]string, len(g.offers))
-	for i, o := range g.offers {
+func (ao *agentOffers) offerIDs() []string {
+	out := make([]string, len(ao.offers))
+	for i, o := range ao.offers {
 		out[i] = o.ID.Value
 	}
 	return out
 }
 
-// finePlan is the plan for a batch of offers, made before the task scheduler is asked.
+// finePlan is the decision on one batch of offers. It starts with all agents that could run a task as usable, and each
+// later check moves some of them to declines.
 type finePlan struct {
-	usable   []*agentOffers // in the order of the offers
-	declines []Decline
-	accepts  []Accept // without launches: what the tasks leave of each agent
-	retryMs  int64    // then offers are useful that are not now; 0: that depends
-	exhausts bool     // the usable offers leave no room for another executor under the limits
-	noMemory error    // why tasks cannot ask for memory yet
+	usable         []*agentOffers // in the order of the offers
+	declines       []Decline
+	accepts        []Accept // what the tasks leave of each agent, for the Shortage; they have no Launches
+	retryMs        int64    // the log time at which declined offers may become useful; 0 if there is no such time
+	exhaustsLimits bool     // the usable offers leave no room for another executor under the limits
+	memoryErr      error    // why tasks cannot ask for memory: a member's command set is too old
 
-	noDevices error // why they cannot ask for GPUs and ports yet
-	gpusLeft  int   // under spark.mesos.gpus.max
+	devicesErr error // likewise for GPUs and ports
+	gpusLeft   int   // how many more GPUs spark.mesos.gpus.max allows
 }
 
-// mergeOffers puts the offers of each agent together.
+// mergeOffers groups offers by agent, in the order of each agent's first offer. It does not modify the offers.
 func mergeOffers(offers []mesos.Offer) []*agentOffers {
 	all := make([]agentOffers, len(offers))
 	pointers := make([]*mesos.Offer, len(offers))
@@ -77,220 +85,229 @@ func mergeOffers(offers []mesos.Offer) []*agentOffers {
 	byAgent := make(map[string]*agentOffers, len(offers))
 	for i := range offers {
 		o := &offers[i]
-		if g := byAgent[o.AgentID.Value]; g != nil {
-			g.offers, g.left = append(g.offers, o), append(g.left, o.Resources...)
+		if ao := byAgent[o.AgentID.Value]; ao != nil {
+			ao.offers, ao.left = append(ao.offers, o), append(ao.left, o.Resources...)
 			continue
 		}
-		pointers[i] = o // most agents make one offer, which then takes no allocation
+		// Most agents make only one offer, which is stored without an allocation of its own. Both slices are clipped,
+		// so that appending a second offer copies them.
+		pointers[i] = o
 		all[i] = agentOffers{agentID: o.AgentID.Value, host: o.Hostname, offers: pointers[i : i+1 : i+1], left: slices.Clip(o.Resources)}
 		out, byAgent[o.AgentID.Value] = append(out, &all[i]), &all[i]
 	}
 	return out
 }
 
-// sortOffers finds the offers that a task could use. lost reports the agents whose executor is gone,
-// and now is the log time. It is pure.
-func sortOffers(a *fsm.App, set *Settings, offers []mesos.Offer, now time.Time, lost func(agentID string) bool) finePlan {
+// classifyOffers returns a plan in which each agent is either usable for a task or declined. now is the log time, and
+// lost reports whether the loss of an agent's executor is still being handled. It is pure.
+func classifyOffers(a *fsm.App, settings *Settings, offers []mesos.Offer, now time.Time, lost func(agentID string) bool) finePlan {
 	p := finePlan{declines: make([]Decline, 0, len(offers))}
-	for _, g := range mergeOffers(offers) {
-		g.executor = a.OnAgent(g.agentID)
-		g.running = g.names(g.agentID)
-		notBefore := a.NotBeforeMs(g.agentID)
+	for _, ao := range mergeOffers(offers) {
+		ao.executor = a.OnAgent(ao.agentID)
+		ao.running = ao.listsExecutor(ao.agentID)
+		notBefore := a.NotBeforeMs(ao.agentID)
 		switch {
 		case a.Stopped:
-			// Apply would refuse its launches too.
-			p.decline(g, ReasonStopping, nil)
+			// The state machine would reject the launches anyway.
+			p.decline(ao, ReasonStopping, nil)
 		case a.Excluded(AnyHost, AnyHost, now.UnixMilli()) != nil:
-			p.decline(g, ReasonPaused, nil)
-		case exclusionOf(a, g.agentID, g.host, now.UnixMilli()) != nil:
-			p.decline(g, ReasonExcluded, nil)
-		case !set.Constraints.Match(g.offers[0].Attributes):
-			p.decline(g, ReasonConstraints, &set.Refuse.UnmetConstraints)
-		case g.offers[0].Unavailability != nil:
-			p.decline(g, ReasonMaintenance, nil)
-		case lost(g.agentID):
-			p.decline(g, ReasonLost, nil)
+			p.decline(ao, ReasonPaused, nil)
+		case exclusionOf(a, ao.agentID, ao.host, now.UnixMilli()) != nil:
+			p.decline(ao, ReasonExcluded, nil)
+		case !settings.Constraints.Match(ao.offers[0].Attributes):
+			p.decline(ao, ReasonConstraints, &settings.Refuse.UnmetConstraints)
+		case ao.offers[0].Unavailability != nil:
+			p.decline(ao, ReasonMaintenance, nil)
+		case lost(ao.agentID):
+			p.decline(ao, ReasonLost, nil)
 		case notBefore > now.UnixMilli():
 			if p.retryMs == 0 || notBefore < p.retryMs {
 				p.retryMs = notBefore
 			}
-			p.decline(g, ReasonDropped, nil)
-		case g.cpus(set)+1e-9 < set.leastCPUs:
-			p.decline(g, ReasonCores, nil)
-		case g.executor == nil && mesosutil.ScalarSum(g.left, "mem") < float64(set.MemoryMiB):
-			p.decline(g, ReasonMemory, nil)
-		case g.executor == nil && len(set.Ports) > 0 && !mesosutil.CheckPorts(set.Ports, mesosutil.RangeValues(g.left, mesosutil.PortsResource)):
-			p.decline(g, ReasonPorts, nil)
+			p.decline(ao, ReasonDropped, nil)
+		case ao.cpus(settings)+epsilon < settings.minOfferCPUs:
+			p.decline(ao, ReasonCores, nil)
+		case ao.executor == nil && mesosutil.ScalarSum(ao.left, "mem") < float64(settings.MemoryMiB):
+			p.decline(ao, ReasonMemory, nil)
+		case ao.executor == nil && len(settings.Ports) > 0 &&
+			!mesosutil.CheckPorts(settings.Ports, mesosutil.RangeValues(ao.left, mesosutil.PortsResource)):
+			p.decline(ao, ReasonPorts, nil)
 		default:
-			p.usable = append(p.usable, g)
+			p.usable = append(p.usable, ao)
 		}
 	}
 	return p
 }
 
-// names reports whether an offer lists this executor as running on the agent.
-func (g *agentOffers) names(executorID string) bool {
-	return slices.ContainsFunc(g.offers, func(o *mesos.Offer) bool {
+// listsExecutor reports whether an offer lists this executor as running on the agent.
+func (ao *agentOffers) listsExecutor(executorID string) bool {
+	return slices.ContainsFunc(ao.offers, func(o *mesos.Offer) bool {
 		return slices.ContainsFunc(o.ExecutorIDs, func(id mesos.ExecutorID) bool { return id.Value == executorID })
 	})
 }
 
 // cpus returns the CPUs available for tasks: those offered, minus those of an executor that still has
 // to be started.
-func (g *agentOffers) cpus(set *Settings) float64 {
-	cpus := mesosutil.ScalarSum(g.left, "cpus")
-	if g.executor == nil && g.started == nil {
-		cpus -= set.AgentExecutorCores
+func (ao *agentOffers) cpus(settings *Settings) float64 {
+	cpus := mesosutil.ScalarSum(ao.left, "cpus")
+	if ao.executor == nil && ao.newExecutor == nil {
+		cpus -= settings.AgentExecutorCores
 	}
 	return cpus
 }
 
-// shortOfCores returns ReasonCores if a task of the default size does not fit, and otherwise "".
-func (g *agentOffers) shortOfCores(set *Settings) Reason {
-	if g.cpus(set) < float64(set.TaskCPUs) {
+// coreShortage returns ReasonCores if a task of the default size does not fit, and otherwise "".
+func (ao *agentOffers) coreShortage(settings *Settings) Reason {
+	if ao.cpus(settings) < float64(settings.TaskCPUs) {
 		return ReasonCores
 	}
 	return ""
 }
 
 // memory is like cpus for memory, in whole MiB.
-func (g *agentOffers) memory(set *Settings) int64 {
-	mem := int64(mesosutil.ScalarSum(g.left, "mem") + 1e-9)
-	if g.executor == nil && g.started == nil {
-		mem -= set.MemoryMiB
+func (ao *agentOffers) memory(settings *Settings) int64 {
+	mem := int64(mesosutil.ScalarSum(ao.left, "mem") + epsilon)
+	if ao.executor == nil && ao.newExecutor == nil {
+		mem -= settings.MemoryMiB
 	}
 	return max(0, mem)
 }
 
-func (p *finePlan) decline(g *agentOffers, why Reason, refuse *time.Duration) {
-	for _, o := range g.offers {
-		p.declines = append(p.declines, Decline{o.ID.Value, why, refuse, o})
+// decline adds all offers of an agent to the declines. It does not remove the agent from p.usable.
+func (p *finePlan) decline(ao *agentOffers, reason Reason, refuse *time.Duration) {
+	for _, o := range ao.offers {
+		p.declines = append(p.declines, Decline{o.ID.Value, reason, refuse, o})
 	}
 }
 
-// workerOffers is what the task scheduler is shown.
-func (p *finePlan) workerOffers(set *Settings) []WorkerOffer {
+// workerOffers returns what the task scheduler is shown: one offer for each agent in p.usable, in the same order.
+func (p *finePlan) workerOffers(settings *Settings) []WorkerOffer {
 	out := make([]WorkerOffer, len(p.usable))
-	for i, g := range p.usable {
+	for i, ao := range p.usable {
 		out[i] = WorkerOffer{
-			ExecutorID: g.agentID, Host: g.host, Cores: cmp.Or(g.most, int(math.Floor(g.cpus(set)+1e-9))),
-			MemoryMiB: g.memory(set), Attributes: mesosutil.AttributesText(g.offers[0].Attributes),
-			CPUs: cmp.Or(float64(g.most), math.Round(g.cpus(set)/minCPUs)/(1/minCPUs)),
-			GPUs: min(g.gpus, p.gpusLeft), Ports: portsText(g.freePorts(set)),
+			ExecutorID: ao.agentID, Host: ao.host, Cores: cmp.Or(ao.maxCores, int(math.Floor(ao.cpus(settings)+epsilon))),
+			MemoryMiB: ao.memory(settings), Attributes: mesosutil.AttributesText(ao.offers[0].Attributes),
+			CPUs: cmp.Or(float64(ao.maxCores), math.Round(ao.cpus(settings)/minCPUs)/(1/minCPUs)),
+			GPUs: min(ao.gpus, p.gpusLeft), Ports: portsText(ao.freePorts(settings)),
 		}
 	}
 	return out
 }
 
-// refusal is a task that is not launched.
-type refusal struct {
+// rejection is a task that cannot be launched as the scheduler has described it.
+type rejection struct {
 	task TaskDescription
 	err  *TaskError
 }
 
-// assign puts tasks on the agents that they name, in the order of their ids. next is the first unused
-// id. Its only side effect is on the plan.
-func (p *finePlan) assign(set *Settings, tasks []TaskDescription, next uint64) (refused []refusal) {
+// assign places tasks on the agents that they name, and returns those that it cannot place. It goes in the order of the
+// IDs, because the state machine only accepts ascending ones. next is the lowest ID that has not been used.
+func (p *finePlan) assign(settings *Settings, tasks []TaskDescription, next uint64) (rejected []rejection) {
 	if len(tasks) == 0 {
 		return nil
 	}
 	usable := make(map[string]*agentOffers, len(p.usable))
-	for _, g := range p.usable {
-		usable[g.agentID] = g
+	for _, ao := range p.usable {
+		usable[ao.agentID] = ao
 	}
 	tasks = slices.Clone(tasks)
 	slices.SortStableFunc(tasks, func(a, b TaskDescription) int { return cmp.Compare(a.ID, b.ID) })
+	// Reserve the ports that tasks ask for by number first, so that an earlier task that accepts any port does not take
+	// them.
 	for _, t := range tasks {
-		if g := usable[t.ExecutorID]; g != nil && len(t.Ports) > 0 {
-			g.setAside(t.Ports)
+		if ao := usable[t.ExecutorID]; ao != nil && len(t.Ports) > 0 {
+			ao.reservePorts(t.Ports)
 		}
 	}
 	for _, t := range tasks {
 		if t.CPUs == 0 {
-			t.CPUs = set.taskCPUs
+			t.CPUs = settings.taskCPUs
 		}
-		if t.MemoryMiB > 0 && p.noMemory != nil {
-			refused = append(refused, refusal{t, &TaskError{t.ID, "it cannot ask for memory yet: " + p.noMemory.Error()}})
+		if t.MemoryMiB > 0 && p.memoryErr != nil {
+			rejected = append(rejected, rejection{t, &TaskError{t.ID, "it cannot ask for memory yet: " + p.memoryErr.Error()}})
 			continue
 		}
-		why := p.deviceProblem(set, t)
-		if why == "" {
-			why = usable[t.ExecutorID].place(set, t, next)
+		reason := p.deviceProblem(settings, t)
+		if reason == "" {
+			reason = usable[t.ExecutorID].place(settings, t, next)
 		}
-		if why != "" {
-			refused = append(refused, refusal{t, &TaskError{t.ID, why}})
+		if reason != "" {
+			rejected = append(rejected, rejection{t, &TaskError{t.ID, reason}})
 			continue
 		}
 		p.gpusLeft -= t.GPUs
 		next = uint64(t.ID) + 1
 	}
-	return refused
+	return rejected
 }
 
-// place puts a task on its agent, or returns why it cannot. g is nil if that agent is not usable.
-func (g *agentOffers) place(set *Settings, t TaskDescription, next uint64) string {
+// place puts a task on the agent and returns "", or returns why it cannot and changes nothing. ao is nil if the agent
+// that the task names is not usable.
+func (ao *agentOffers) place(settings *Settings, t TaskDescription, next uint64) string {
 	switch {
 	case t.ID < 0 || t.ID > MaxTaskID:
 		return fmt.Sprintf("its id must lie between 0 and %d", int64(MaxTaskID))
 	case uint64(t.ID) < next:
 		return fmt.Sprintf("task ids must increase; use an id of at least %d", next)
-	case len(t.Name) > messageLimit:
-		return fmt.Sprintf("its name is longer than %d bytes", messageLimit)
+	case len(t.Name) > maxMessageBytes:
+		return fmt.Sprintf("its name is longer than %d bytes", maxMessageBytes)
 	case len(t.Data) > MaxTaskData:
 		return fmt.Sprintf("its data is larger than %d bytes; have the task download the data instead", MaxTaskData)
 	case math.IsNaN(t.CPUs) || t.CPUs < minCPUs:
 		return fmt.Sprintf("it needs at least %g cpus", minCPUs)
 	case t.MemoryMiB < 0:
 		return "its memory must not be negative"
-	case g == nil:
-		return fmt.Sprintf("executor %q is not among those offered", fsm.Clip(t.ExecutorID, messageLimit))
-	case t.CPUs > g.cpus(set)+1e-9:
-		return fmt.Sprintf("executor %s has only %g cpus left, and it needs %g", t.ExecutorID, max(0, g.cpus(set)), t.CPUs)
-	case t.MemoryMiB > g.memory(set):
-		return fmt.Sprintf("executor %s has only %d MiB of memory left, and it needs %d", t.ExecutorID, g.memory(set), t.MemoryMiB)
-	case t.GPUs > g.gpus:
+	case ao == nil:
+		return fmt.Sprintf("executor %q is not among those offered", fsm.Clip(t.ExecutorID, maxMessageBytes))
+	case t.CPUs > ao.cpus(settings)+epsilon:
+		return fmt.Sprintf("executor %s has only %g cpus left, and it needs %g", t.ExecutorID, max(0, ao.cpus(settings)), t.CPUs)
+	case t.MemoryMiB > ao.memory(settings):
+		return fmt.Sprintf("executor %s has only %d MiB of memory left, and it needs %d", t.ExecutorID, ao.memory(settings), t.MemoryMiB)
+	case t.GPUs > ao.gpus:
 		return fmt.Sprintf("executor %s has %d GPUs for it, and it needs %d; only one task on an agent can have GPUs",
-			t.ExecutorID, g.gpus, t.GPUs)
+			t.ExecutorID, ao.gpus, t.GPUs)
 	}
 	var ports []uint32
 	if len(t.Ports) > 0 {
-		free := g.freePorts(set)
-		if ports = choosePorts(t.Ports, free, g.named); ports == nil {
+		free := ao.freePorts(settings)
+		if ports = choosePorts(t.Ports, free, ao.namedPorts); ports == nil {
 			return fmt.Sprintf("it needs the ports %v, but executor %s has only %q left; check with WorkerOffer.HasPorts",
 				t.Ports, t.ExecutorID, fsm.Clip(portsText(free), 200))
 		}
 	}
-	if g.executor == nil && g.started == nil {
-		g.started = append(g.take("cpus", set.AgentExecutorCores), g.take("mem", float64(set.MemoryMiB))...)
-		if rest, ports, err := mesosutil.PartitionPortResources(set.Ports, g.left); err == nil { // sortOffers has seen them
-			g.left, g.started = rest, append(g.started, ports...)
+	// The first task on an agent without an executor also pays for the executor.
+	if ao.executor == nil && ao.newExecutor == nil {
+		ao.newExecutor = append(ao.take("cpus", settings.AgentExecutorCores), ao.take("mem", float64(settings.MemoryMiB))...)
+		if rest, ports, err := mesosutil.PartitionPortResources(settings.Ports, ao.left); err == nil { // classifyOffers has checked them
+			ao.left, ao.newExecutor = rest, append(ao.newExecutor, ports...)
 		}
 	}
 	t.Name = strings.ToValidUTF8(t.Name, "")
-	resources := g.take("cpus", t.CPUs)
+	resources := ao.take("cpus", t.CPUs)
 	if t.MemoryMiB > 0 {
-		resources = append(resources, g.take("mem", float64(t.MemoryMiB))...)
+		resources = append(resources, ao.take("mem", float64(t.MemoryMiB))...)
 	}
-	if t.GPUs > 0 {
-		resources, g.gpus = append(resources, g.take(mesosGPU, float64(t.GPUs))...), 0
+	if t.GPUs > 0 { // no further task on the agent gets GPUs; see limitGPUs
+		resources, ao.gpus = append(resources, ao.take(mesosGPU, float64(t.GPUs))...), 0
 	}
-	g.tasks = append(g.tasks, fineTask{t, append(resources, g.takePorts(ports)...), ports})
+	ao.tasks = append(ao.tasks, fineTask{t, append(resources, ao.takePorts(ports)...), ports})
 	return ""
 }
 
-// take moves an amount of a resource out of what is left.
-func (g *agentOffers) take(name string, amount float64) []mesos.Resource {
-	rest, used := mesosutil.PartitionResources(g.left, name, amount, mesosutil.ReservedFirst)
-	g.left = rest
+// take removes an amount of a scalar resource from what is left, reserved resources first, and returns it.
+func (ao *agentOffers) take(name string, amount float64) []mesos.Resource {
+	rest, used := mesosutil.PartitionResources(ao.left, name, amount, mesosutil.ReservedFirst)
+	ao.left = rest
 	return used
 }
 
-// noRoom returns an error if an application has no executor, and all offers of a plan are too small for one.
-func (p *finePlan) noRoom(a *fsm.App, set *Settings) error {
-	other := func(d Decline) bool { return d.Reason != ReasonCores && d.Reason != ReasonMemory }
-	if len(a.AgentExecutors)+len(p.usable) > 0 || slices.ContainsFunc(p.declines, other) {
+// checkRoom returns an error if the application has no executor, and all offers of the plan are too small to start one.
+func (p *finePlan) checkRoom(a *fsm.App, settings *Settings) error {
+	hasOtherReason := func(d Decline) bool { return d.Reason != ReasonCores && d.Reason != ReasonMemory }
+	if len(a.AgentExecutors)+len(p.usable) > 0 || slices.ContainsFunc(p.declines, hasOtherReason) {
 		return nil
 	}
-	return fmt.Errorf("the latest offers are too small: an executor and its first task need %g CPUs and %d MiB; make the executor smaller, or free an agent",
-		fsm.UsageOf(set.AgentExecutorCores+set.leastCPUs, 0).TotalCores, set.MemoryMiB)
+	return fmt.Errorf(
+		"the latest offers are too small: an executor and its first task need %g CPUs and %d MiB; make the executor smaller, or free an agent",
+		fsm.UsageOf(settings.AgentExecutorCores+settings.minOfferCPUs, 0).TotalCores, settings.MemoryMiB)
 }

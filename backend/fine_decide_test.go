@@ -27,7 +27,7 @@ func TestEveryPlanOfTasksUsesOnlyWhatIsOffered(t *testing.T) {
 			o.ID.Value = fmt.Sprint("o", i)
 			offers = append(offers, o)
 		}
-		p := sortOffers(a, set, offers, time.UnixMilli(1e12), func(agent string) bool { return agent == "s3" })
+		p := classifyOffers(a, set, offers, time.UnixMilli(1e12), func(agent string) bool { return agent == "s3" })
 		given := p.workerOffers(set)
 		var tasks []TaskDescription
 		for range rapid.IntRange(0, 12).Draw(t, "tasks") {
@@ -45,7 +45,7 @@ func TestEveryPlanOfTasksUsesOnlyWhatIsOffered(t *testing.T) {
 			for _, o := range g.offers {
 				all = append(all, o.Resources...)
 			}
-			used = append(used, g.started...)
+			used = append(used, g.newExecutor...)
 			for n, task := range g.tasks {
 				placed++
 				if ids[task.ID] {
@@ -69,8 +69,9 @@ func TestEveryPlanOfTasksUsesOnlyWhatIsOffered(t *testing.T) {
 					t.Fatalf("the used and remaining %s of %s: got %g, want the %g that were offered", name, g.agentID, now, was)
 				}
 			}
-			if starts := g.executor == nil && len(g.tasks) > 0; starts != (mesosutil.ScalarSum(g.started, "mem") == float64(set.MemoryMiB)) {
-				t.Fatalf("agent %s starts an executor: %t, with resources %v; want %v MiB if and only if it starts one", g.agentID, starts, g.started, set.MemoryMiB)
+			if starts := g.executor == nil && len(g.tasks) > 0; starts != (mesosutil.ScalarSum(g.newExecutor, "mem") == float64(set.MemoryMiB)) {
+				t.Fatalf("agent %s starts an executor: %t, with resources %v; want %v MiB if and only if it starts one",
+					g.agentID, starts, g.newExecutor, set.MemoryMiB)
 			}
 			if g.agentID == "s3" {
 				t.Fatalf("got the offer %+v, want none of the agent s3", given[i])

@@ -16,11 +16,15 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
-// limitGPUs finds out how many more GPUs the application's tasks may hold, and on which agents.
+// This file hands out GPUs and ports to fine-grained tasks. Unlike cores and memory, they are not interchangeable
+// amounts: only one task on an agent can have GPUs, and a task may ask for particular ports.
+
+// limitGPUs sets how many more GPUs the application's tasks may take, in total and on each usable agent.
 //
-// All tasks on an agent share a container. When one of them ends, Mesos takes any of the container's GPUs back, so only one
-// task at a time can have some. The Docker containerizer cannot add them to a running container at all.
-func (f *finePolicy) limitGPUs(p *finePlan) {
+// All tasks on an agent share a container. When one of them ends, Mesos takes back any of the container's GPUs, not
+// necessarily that task's, so only one task at a time can have some. The Docker containerizer cannot add GPUs to a
+// running container at all.
+func (f *finePolicy) limitGPUs(plan *finePlan) {
 	left := f.fine.settings.MaxGPUs
 	if left <= 0 || f.fine.settings.usesDocker() {
 		return
@@ -32,76 +36,81 @@ func (f *finePolicy) limitGPUs(p *finePlan) {
 		}
 		return true
 	})
-	p.gpusLeft = int(max(left, 0))
-	for _, g := range p.usable {
-		if !busy[g.agentID] {
-			g.gpus = int(mesosutil.ScalarSum(g.left, mesosGPU))
+	plan.gpusLeft = int(max(left, 0))
+	for _, ao := range plan.usable {
+		if !busy[ao.agentID] {
+			ao.gpus = int(mesosutil.ScalarSum(ao.left, mesosGPU))
 		}
 	}
 }
 
+// usesDocker reports whether executors run in the Docker containerizer.
 func (s *Settings) usesDocker() bool {
 	return s.container.Info().GetType() == mesos.ContainerInfo_DOCKER
 }
 
 // deviceProblem returns why a task cannot have its GPUs and ports on any agent, or "".
-func (p *finePlan) deviceProblem(set *Settings, t TaskDescription) string {
+func (p *finePlan) deviceProblem(settings *Settings, t TaskDescription) string {
 	switch {
 	case t.GPUs == 0 && len(t.Ports) == 0:
-	case p.noDevices != nil:
-		return "it cannot ask for GPUs or ports yet: " + p.noDevices.Error()
+	case p.devicesErr != nil:
+		return "it cannot ask for GPUs or ports yet: " + p.devicesErr.Error()
 	case t.GPUs < 0:
 		return "its number of GPUs must not be negative"
-	case t.GPUs > 0 && set.usesDocker():
+	case t.GPUs > 0 && settings.usesDocker():
 		return "the Docker containerizer cannot give GPUs to a task; set " + sparkconf.Containerizer.Name + "=mesos"
 	case t.GPUs > p.gpusLeft:
 		return fmt.Sprintf("it needs %d GPUs, but %s=%d leaves only %d; raise that limit",
-			t.GPUs, sparkconf.MaxGPUs.Name, set.MaxGPUs, p.gpusLeft)
+			t.GPUs, sparkconf.MaxGPUs.Name, settings.MaxGPUs, p.gpusLeft)
 	case len(t.Ports) > commandset.MaxTaskPorts:
 		return fmt.Sprintf("it asks for more than %d ports", commandset.MaxTaskPorts)
 	}
 	return ""
 }
 
-// freePorts returns the ports that are left for tasks, in ascending order.
-func (g *agentOffers) freePorts(set *Settings) []mesos.Value_Range {
-	left := g.left
-	if g.executor == nil && g.started == nil {
-		left, _, _ = mesosutil.PartitionPortResources(set.Ports, left) // sortOffers has seen them
+// freePorts returns the ports that are left for tasks, in ascending order. It leaves out those of an executor that has
+// yet to be started.
+func (ao *agentOffers) freePorts(settings *Settings) []mesos.Value_Range {
+	left := ao.left
+	if ao.executor == nil && ao.newExecutor == nil {
+		left, _, _ = mesosutil.PartitionPortResources(settings.Ports, left) // classifyOffers has checked that they are offered
 	}
 	return slices.SortedFunc(slices.Values(mesosutil.RangeValues(left, mesosutil.PortsResource)), func(a, b mesos.Value_Range) int {
 		return cmp.Compare(a.Begin, b.Begin)
 	})
 }
 
-// setAside keeps the ports that a task names from the tasks that take any.
-func (g *agentOffers) setAside(ports []int) {
-	if g.named == nil {
-		g.named = make(map[int]bool)
+// reservePorts keeps ports that a task asks for by number from being chosen for a task that accepts any port.
+func (ao *agentOffers) reservePorts(ports []int) {
+	if ao.namedPorts == nil {
+		ao.namedPorts = make(map[int]bool)
 	}
 	for _, port := range ports {
-		g.named[port] = true
+		ao.namedPorts[port] = true
 	}
 }
 
-// takePorts moves ports from choosePorts out of what is left.
-func (g *agentOffers) takePorts(ports []uint32) (taken []mesos.Resource) {
+// takePorts removes ports from what is left, and returns them as resources. They must come from choosePorts, which
+// ensures that they are free.
+func (ao *agentOffers) takePorts(ports []uint32) (taken []mesos.Resource) {
 	wanted := make([]uint64, len(ports))
 	for i, port := range ports {
 		wanted[i] = uint64(port)
 	}
-	g.left, taken, _ = mesosutil.PartitionPortResources(wanted, g.left)
+	ao.left, taken, _ = mesosutil.PartitionPortResources(wanted, ao.left)
 	return taken
 }
 
-// choosePorts returns the wanted ports in ascending order, with a free one for each 0 that is not to be avoided. It returns nil
-// unless all are free.
+// choosePorts returns the ports for a task, in ascending order, or nil if it cannot have all that it wants. Each 0 in
+// wanted stands for the lowest free port that is not in avoid. Any other port must be free, and may be wanted only
+// once.
 func choosePorts(wanted []int, free []mesos.Value_Range, avoid map[int]bool) (chosen []uint32) {
 	for _, port := range wanted {
 		if port == 0 {
 			continue
 		}
-		if port < 0 || port > math.MaxUint16 || slices.Contains(chosen, uint32(port)) || !mesosutil.CheckPorts([]uint64{uint64(port)}, free) {
+		inRange := port > 0 && port <= math.MaxUint16
+		if !inRange || slices.Contains(chosen, uint32(port)) || !mesosutil.CheckPorts([]uint64{uint64(port)}, free) {
 			return nil
 		}
 		chosen = append(chosen, uint32(port))
@@ -120,7 +129,7 @@ func choosePorts(wanted []int, free []mesos.Value_Range, avoid map[int]bool) (ch
 	return chosen
 }
 
-// portsText returns the value of WorkerOffer.Ports.
+// portsText formats port ranges for WorkerOffer.Ports, as in 31000-31009,31020-32000.
 func portsText(ranges []mesos.Value_Range) string {
 	var text []byte
 	for i, r := range ranges {
@@ -142,5 +151,5 @@ func (o WorkerOffer) HasPorts(ports ...int) bool {
 			free = append(free, r)
 		}
 	}
-	return len(ports) == 0 || len(ports) <= commandset.MaxTaskPorts && choosePorts(ports, free, nil) != nil
+	return len(ports) == 0 || (len(ports) <= commandset.MaxTaskPorts && choosePorts(ports, free, nil) != nil)
 }

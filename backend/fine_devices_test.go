@@ -19,7 +19,7 @@ func TestTasksOfOneRoundShareAnAgentsPortsButNotItsGPUs(t *testing.T) {
 		t.Fatal(err)
 	}
 	offer := offerOf("1", 4000, 8, portsOf(31000, 31009), mesosutil.NewScalarResource(mesosGPU, 4, "", nil))
-	p := sortOffers(new(fsm.App), set, []mesos.Offer{offer}, time.Unix(1, 0), func(string) bool { return false })
+	p := classifyOffers(new(fsm.App), set, []mesos.Offer{offer}, time.Unix(1, 0), func(string) bool { return false })
 	g := p.usable[0]
 	p.gpusLeft, g.gpus = 4, 4
 	refused := p.assign(set, []TaskDescription{

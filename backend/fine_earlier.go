@@ -28,7 +28,8 @@ var releasedJars = sync.OnceValue(func() (jars [][]byte) {
 	return jars
 })
 
-// earlierExecutors returns the ways in which earlier releases may have described an executor.
+// earlierExecutors returns the ways in which earlier releases may have described an executor: each released form of the
+// command, combined with the current jar and with each released one.
 func (s *Settings) earlierExecutors() []ExecutorBuilder {
 	var out []ExecutorBuilder
 	for _, jar := range append([][]byte{s.context.TaskExecutor}, releasedJars()...) {
@@ -39,7 +40,7 @@ func (s *Settings) earlierExecutors() []ExecutorBuilder {
 	return out
 }
 
-// runningExecutor describes the executor with this fingerprint as an earlier release did, or returns nil.
+// runningExecutor returns the description of an earlier release that has this fingerprint, or nil if there is none.
 func (s *Settings) runningExecutor(fingerprint uint64, e AgentExecutorSpec, resources []mesos.Resource) *mesos.ExecutorInfo {
 	for _, build := range s.earlierExecutors() {
 		if info, got, err := s.agentExecutor(build, e, resources); err == nil && got == fingerprint {

@@ -14,103 +14,123 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
-// spreadAfter is how long room under a limit must stay unused before it goes to a further executor.
-// Executors stay, so they would otherwise take more and more of the limit away from tasks, whenever another
-// agent happens to be offered first.
+// This file applies the planner's limits and claims in fine-grained mode. The task scheduler knows nothing of them, and
+// may fill every offer that it sees. So the offers are cut down before it is asked, until even tasks that use all of
+// them stay within what the application is allowed.
+
+// spreadAfter is how long room under a limit must stay unused before it may go to a further executor. Executors outlive
+// their tasks, so without this delay they would take more and more of the limit away from tasks, whenever an agent
+// without an executor happened to be offered first.
 const spreadAfter = 2 * time.Second
 
-// taskSize returns the least that the scheduler must be offered for a task, with or without a new executor.
-func (s *Settings) taskSize(first bool) fsm.Usage {
-	return s.sizeOf(int(s.TaskCPUs), first)
+// taskSize returns the minimum that the scheduler must be offered for a task, including a new executor if newExecutor
+// is true.
+func (s *Settings) taskSize(newExecutor bool) fsm.Usage {
+	return s.sizeOf(int(s.TaskCPUs), newExecutor)
 }
 
-func (s *Settings) sizeOf(cores int, first bool) fsm.Usage {
+// sizeOf returns what tasks with this many cores count against a limit, including a new executor if newExecutor is
+// true.
+func (s *Settings) sizeOf(cores int, newExecutor bool) fsm.Usage {
 	size := fsm.UsageOf(float64(cores), 0)
-	if first {
+	if newExecutor {
 		size = size.Plus(fsm.UsageOf(s.AgentExecutorCores, s.MemoryMiB))
 	}
 	return size
 }
 
-// want returns what the application needs for its next task.
-func (f *finePolicy) want() board.Request {
-	a, found := f.fine.app()
+// request returns what the application asks of the planner: room for one task with a new executor or, if it has
+// executors, for one task alone.
+func (f *finePolicy) request() board.Request {
+	a, found := f.fine.current()
 	if !found || a.Stopped || f.fine.member.Load() == nil {
 		return board.Request{}
 	}
-	w := board.Request{App: a, Sizes: []fsm.Usage{f.fine.settings.taskSize(true)}, Idle: true}
+	req := board.Request{App: a, Sizes: []fsm.Usage{f.fine.settings.taskSize(true)}, Idle: true}
 	if len(a.AgentExecutors) > 0 {
-		w.Sizes = append(w.Sizes, f.fine.settings.taskSize(false))
+		req.Sizes = append(req.Sizes, f.fine.settings.taskSize(false))
 	}
 	f.fine.cfg.State.View().Live(a.ID, func(*fsm.Executor) bool {
-		w.Idle = false
+		req.Idle = false
 		return false
 	})
-	return w
+	return req
 }
 
-// planLimits is what finePlan.applyLimits depends on.
+// planLimits holds the inputs of finePlan.applyLimits.
 type planLimits struct {
 	allowed planner.Allowance
-	spread  bool              // new executors may be started although the limits don't allow all offers
-	unused  map[string]uint64 // agents for which the scheduler had no task; higher if more recently
+	spread  bool              // new executors may be started even if the limits don't allow all offers
+	unused  map[string]uint64 // see finePolicy.unused
 }
 
-// applyLimits cuts the usable offers down to what the application may launch in total. If the limits don't allow
-// all, agents with an executor come first, unless the scheduler has no use for them. It returns what the
-// remaining offers add up to. Its only side effect is on the plan.
-func (p *finePlan) applyLimits(set *Settings, r planLimits) (sum fsm.Usage) {
-	refuse := fineRefuse
-	var executors fsm.Usage // that would be started
-	p.usable = slices.DeleteFunc(p.usable, func(g *agentOffers) bool {
-		kept, _ := r.allowed.ClaimedByOthers(g.agentID, g.left)
-		g.most = int(math.Floor(g.cpus(set) - kept.Cores() + 1e-9))
-		if mem := float64(kept.MemMiB); g.most < int(set.TaskCPUs) ||
-			mem > 0 && g.executor == nil && mesosutil.ScalarSum(g.left, "mem")-mem < float64(set.MemoryMiB) {
-			p.decline(g, reasonClaimed, &refuse)
+// applyLimits sets maxCores on each usable agent so that the application stays within its allowance, and declines the
+// agents that are left without room for a task. It returns what the remaining offers add up to. Its only side effect is
+// on the plan.
+func (p *finePlan) applyLimits(settings *Settings, limits planLimits) (sum fsm.Usage) {
+	// First, take out of each agent's offers what other jobs have claimed, and what firm guarantees keep from being
+	// borrowed.
+	refuse := fineRefusal
+	var executors fsm.Usage // the executors that would be started
+	p.usable = slices.DeleteFunc(p.usable, func(ao *agentOffers) bool {
+		claimed, _ := limits.allowed.ClaimedByOthers(ao.agentID, ao.left)
+		ao.maxCores = int(math.Floor(ao.cpus(settings) - claimed.Cores() + epsilon))
+		unclaimedMem := mesosutil.ScalarSum(ao.left, "mem") - float64(claimed.MemMiB)
+		lacksMemory := claimed.MemMiB > 0 && ao.executor == nil && unclaimedMem < float64(settings.MemoryMiB)
+		if ao.maxCores < int(settings.TaskCPUs) || lacksMemory {
+			p.decline(ao, reasonClaimed, &refuse)
 			return true
 		}
-		lent := r.allowed.MaxBorrowable(g.agentID, g.left, sum).Excess(room.OfUsage(set.sizeOf(0, g.executor == nil)))
-		g.most = min(g.most, int(lent.Cores()))
-		if g.most < int(set.TaskCPUs) {
-			p.decline(g, reasonFirm, &refuse)
+		borrowable := limits.allowed.MaxBorrowable(ao.agentID, ao.left, sum).Excess(room.OfUsage(settings.sizeOf(0, ao.executor == nil)))
+		ao.maxCores = min(ao.maxCores, int(borrowable.Cores()))
+		if ao.maxCores < int(settings.TaskCPUs) {
+			p.decline(ao, reasonFirm, &refuse)
 			return true
 		}
-		if g.executor == nil {
-			if executors = executors.Plus(set.sizeOf(0, true)); !r.allowed.AllowsNonPreemptible(g.agentID, executors) {
-				p.decline(g, reasonFirm, &refuse)
+		// An executor is never preempted, so a firm guarantee may forbid it even where tasks could borrow the room.
+		if ao.executor == nil {
+			if executors = executors.Plus(settings.sizeOf(0, true)); !limits.allowed.AllowsNonPreemptible(ao.agentID, executors) {
+				p.decline(ao, reasonFirm, &refuse)
 				return true
 			}
 		}
-		sum = sum.Plus(set.sizeOf(g.most, g.executor == nil))
+		sum = sum.Plus(settings.sizeOf(ao.maxCores, ao.executor == nil))
 		return false
 	})
-	if r.allowed.Allows(sum) {
+	if limits.allowed.Allows(sum) {
 		return sum
 	}
+	// The limits don't allow all of that, so share them out. Agents that the scheduler has recently had no task for
+	// come last. Among the others, those with an executor come first, and then the larger ones.
 	sum = fsm.Usage{}
-	executorCost := func(g *agentOffers) int64 { return set.sizeOf(0, g.executor == nil).TotalMemMiB }
-	for _, g := range slices.SortedStableFunc(slices.Values(p.usable), func(a, b *agentOffers) int {
-		return cmp.Or(cmp.Compare(r.unused[a.agentID], r.unused[b.agentID]), cmp.Compare(executorCost(a), executorCost(b)), cmp.Compare(b.most, a.most))
-	}) {
-		first := g.executor == nil
-		if first && !r.spread || !r.allowed.Allows(sum.Plus(set.taskSize(first))) {
-			g.most = 0
-			p.decline(g, reasonTotals, nil)
+	executorCost := func(ao *agentOffers) int64 { return settings.sizeOf(0, ao.executor == nil).TotalMemMiB }
+	byPreference := func(a, b *agentOffers) int {
+		return cmp.Or(
+			cmp.Compare(limits.unused[a.agentID], limits.unused[b.agentID]),
+			cmp.Compare(executorCost(a), executorCost(b)),
+			cmp.Compare(b.maxCores, a.maxCores),
+		)
+	}
+	for _, ao := range slices.SortedStableFunc(slices.Values(p.usable), byPreference) {
+		newExecutor := ao.executor == nil
+		if (newExecutor && !limits.spread) || !limits.allowed.Allows(sum.Plus(settings.taskSize(newExecutor))) {
+			ao.maxCores = 0
+			p.decline(ao, reasonOverLimit, nil)
 			continue
 		}
-		cores := min(int64(g.most), r.allowed.MaxCores(sum.Plus(set.sizeOf(0, first))))
-		tasks := math.Floor(float64(cores)/set.taskCPUs + 1e-9)
-		g.most = int(math.Ceil(tasks*set.taskCPUs - 1e-9)) // what no task can use is left to the next agent
-		sum = sum.Plus(set.sizeOf(g.most, first))
+		cores := min(int64(ao.maxCores), limits.allowed.MaxCores(sum.Plus(settings.sizeOf(0, newExecutor))))
+		tasks := math.Floor(float64(cores)/settings.taskCPUs + epsilon)
+		ao.maxCores = int(math.Ceil(tasks*settings.taskCPUs - epsilon)) // what no task can use is left to the next agent
+		sum = sum.Plus(settings.sizeOf(ao.maxCores, newExecutor))
 	}
-	p.usable = slices.DeleteFunc(p.usable, func(g *agentOffers) bool { return g.most == 0 })
+	p.usable = slices.DeleteFunc(p.usable, func(ao *agentOffers) bool { return ao.maxCores == 0 })
 	return sum
 }
 
-// applyLimits applies the limits and the claims of other applications to a plan.
-func (f *finePolicy) applyLimits(a *fsm.App, p *finePlan, allowed planner.Allowance, now time.Time) {
-	set := f.fine.settings
+// applyLimits applies the limits and the claims of other jobs to a plan, and keeps track of how long there has been
+// spare room for another executor; see spreadAfter.
+func (f *finePolicy) applyLimits(a *fsm.App, plan *finePlan, allowed planner.Allowance, now time.Time) {
+	settings := f.fine.settings
 	if len(allowed.Limits) == 0 && allowed.Claimed == nil && allowed.MaxNonPreemptible == nil {
 		return
 	}
@@ -119,49 +139,54 @@ func (f *finePolicy) applyLimits(a *fsm.App, p *finePlan, allowed planner.Allowa
 	}
 	wait := f.spareSince.Add(spreadAfter).Sub(now)
 	spread := len(a.AgentExecutors) == 0 || wait <= 0
-	switch sum := p.applyLimits(set, planLimits{allowed, spread, f.unused}); {
-	case !allowed.Allows(set.taskSize(true)):
+	switch sum := plan.applyLimits(settings, planLimits{allowed, spread, f.unused}); {
+	case !allowed.Allows(settings.taskSize(true)): // no room for another executor, even without new tasks
 		f.spareSince = time.Time{}
-	case !allowed.Allows(sum.Plus(set.taskSize(true))):
-		p.exhausts = true
-	case !spread && slices.ContainsFunc(p.declines, func(d Decline) bool { return d.Reason == reasonTotals }):
+	case !allowed.Allows(sum.Plus(settings.taskSize(true))): // none if the scheduler uses these offers; see recordChoice
+		plan.exhaustsLimits = true
+	case !spread && slices.ContainsFunc(plan.declines, func(d Decline) bool { return d.Reason == reasonOverLimit }):
+		// There is room, so ask for the declined agents again when executors may spread to them.
 		f.session.ReviveIn(wait)
 	}
 }
 
-// noteChoice remembers what the scheduler did with the offers, so that it is not always shown agents that it
-// doesn't want.
-func (f *finePolicy) noteChoice(p *finePlan, limited bool) {
+// recordChoice records which of the offered agents the scheduler has left without a task, so that a limit does not keep
+// showing it only agents that it doesn't want. limited tells whether any limit applies.
+func (f *finePolicy) recordChoice(plan *finePlan, limited bool) {
 	if !limited || len(f.unused) >= maxAgents {
 		clear(f.unused)
 		return
 	}
 	f.choices++
-	all := true
-	for _, g := range p.usable {
-		if delete(f.unused, g.agentID); len(g.tasks) == 0 {
-			f.unused[g.agentID], all = f.choices, false
+	allUsed := true
+	for _, ao := range plan.usable {
+		delete(f.unused, ao.agentID)
+		if len(ao.tasks) == 0 {
+			f.unused[ao.agentID], allUsed = f.choices, false
 		}
 	}
-	if all && p.exhausts {
+	if allUsed && plan.exhaustsLimits { // the room under the limits was not spare after all
 		f.spareSince = time.Time{}
 	}
 }
 
-// grant returns the most that tasks can take of the usable offers, as one task on each agent.
-func (p *finePlan) grant(a *fsm.App, set *Settings) (out planner.Grant) {
+// grant returns the tentative grant that holds the usable offers while the scheduler chooses. It is the maximum that
+// tasks could take of them, expressed as one task on each agent.
+func (p *finePlan) grant(a *fsm.App, settings *Settings) (out planner.Grant) {
 	out.Tentative = true
-	for _, g := range p.usable {
-		cores := cmp.Or(g.most, int(g.cpus(set)))
-		out.Launches = append(out.Launches, &fsmpb.ExecutorLaunch{Number: a.NextNumber, AgentId: g.agentID, Cpus: float64(cores)})
-		if g.executor == nil {
-			out.Executors = append(out.Executors, &fsm.AgentExecutor{AgentId: g.agentID, Cpus: set.AgentExecutorCores, MemMib: set.MemoryMiB})
+	for _, ao := range p.usable {
+		cores := cmp.Or(ao.maxCores, int(ao.cpus(settings)))
+		out.Launches = append(out.Launches, &fsmpb.ExecutorLaunch{Number: a.NextNumber, AgentId: ao.agentID, Cpus: float64(cores)})
+		if ao.executor == nil {
+			out.Executors = append(out.Executors, &fsm.AgentExecutor{
+				AgentId: ao.agentID, Cpus: settings.AgentExecutorCores, MemMib: settings.MemoryMiB,
+			})
 		}
 	}
 	return out
 }
 
-// trimAgents also forgets for which of these agents the scheduler had no task.
+// trimAgents is like application.trimAgents, and also trims f.unused.
 func (f *finePolicy) trimAgents() {
 	f.fine.trimAgents()
 	if len(f.unused) > maxAgentsWhenIdle {

@@ -16,18 +16,30 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
-// loss is an executor that is gone or must be shut down. Its agent gets no tasks until the loss is
-// committed. That waits for the terminal status of each task, because one that finished earlier has a
-// result to deliver.
-type loss struct {
-	first  uint64 // of the executor meant
+// This file ends the Mesos executor of an agent, because it has died, does not respond, is outdated, or must make way
+// for maintenance. That takes three steps, all on the session's goroutine:
+//
+//  1. markLost records the loss in memory. From then on, the agent gets no tasks.
+//  2. commitLosses commits the executor's end once its tasks have ended or a deadline has passed. The state machine
+//     then ends the tasks that are left.
+//  3. finePolicy.Changed sees that commit and tells the scheduler, and shutDownOrphans asks Mesos to stop the executor
+//     in case it still runs.
+//
+// The scheduler thus hears of a loss only after its commit. If the leader dies between the steps, checkExecutors finds
+// that the state and Mesos disagree when the agent is next offered.
+
+// executorLoss is an executor that is gone or must be shut down, and whose end is not committed yet. The commit waits
+// for the final status of each task, because a task that finished before the loss still has a result to deliver.
+type executorLoss struct {
+	first  uint64 // fsm.AgentExecutor.First, which tells the executor from its successors
 	reason string
-	due    time.Time // then the tasks that are left count as lost, but see awaitTasks
-	// planned means that it stays for LossWait after its last task, so that the driver can fetch the result.
+	due    time.Time // when the remaining tasks count as lost, but see awaitTasks
+	// planned means that the executor still works. It stays for Config.LossWait after its last task, so that the driver
+	// can fetch that task's result.
 	planned bool
 }
 
-// unresponsiveAgents are those whose executor does not respond to the scheduler. Safe for concurrent use.
+// unresponsiveAgents passes the agents from Fine.ShutDown to the session's goroutine. It is safe for concurrent use.
 type unresponsiveAgents struct {
 	mu  sync.Mutex
 	ids []string
@@ -39,6 +51,7 @@ func (s *unresponsiveAgents) add(ids []string) {
 	s.ids = append(s.ids, ids...)
 }
 
+// take returns the agents that have been added since the last call.
 func (s *unresponsiveAgents) take() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -51,16 +64,18 @@ func (s *unresponsiveAgents) take() []string {
 // exit.
 const shutdownWait = 20 * time.Second
 
-// endUnresponsive ends the executors that do not respond to the scheduler.
+// endUnresponsive shuts down the executors that Fine.ShutDown has named. It marks one as lost only if Mesos has
+// received the call. Otherwise, the scheduler must repeat its request.
 func (f *finePolicy) endUnresponsive(ctx context.Context, a *fsm.App) {
 	for _, agent := range f.fine.unresponsive.take() {
 		if a.OnAgent(agent) != nil && f.shutDown(ctx, agent) {
-			f.lose(agent, "it did not respond to the driver", shutdownWait)
+			f.markLost(agent, "it did not respond to the driver", shutdownWait)
 		}
 	}
 }
 
-// shutDown asks Mesos to end the executor on an agent, and reports whether the call has arrived.
+// shutDown asks Mesos to end the executor on an agent, and reports whether Mesos has received the call. The executor's
+// ID is that of its agent.
 func (f *finePolicy) shutDown(ctx context.Context, agentID string) bool {
 	err := f.session.Shutdown(ctx, agentID, agentID)
 	if err != nil {
@@ -69,8 +84,9 @@ func (f *finePolicy) shutDown(ctx context.Context, agentID string) bool {
 	return err == nil
 }
 
-// shutDownOrphans asks Mesos to end the executors whose end is committed, because they may still run. Call it before
-// offers are used, or it could hit their successors. One that outlives this leader is ended at the next offer of its agent.
+// shutDownOrphans asks Mesos to end the executors whose end is committed, because they may still run. It must be called
+// before offers are used: a successor has the same executor ID, and would be shut down instead. An orphan that outlives
+// this leader is ended by checkExecutors at the next offer of its agent.
 func (f *finePolicy) shutDownOrphans(ctx context.Context) {
 	for _, agent := range f.orphans {
 		f.shutDown(ctx, agent)
@@ -78,9 +94,11 @@ func (f *finePolicy) shutDownOrphans(ctx context.Context) {
 	f.orphans = nil
 }
 
-// lose gives up the executor on an agent once its tasks have ended, or after wait.
-func (f *finePolicy) lose(agentID, reason string, wait time.Duration) {
-	a, found := f.fine.app()
+// markLost records that the executor on an agent is to be given up once its tasks have ended, or after wait at the
+// latest. If the loss is already known, markLost can only bring its deadline forward. It does nothing if the agent has
+// no executor.
+func (f *finePolicy) markLost(agentID, reason string, wait time.Duration) {
+	a, found := f.fine.current()
 	if !found {
 		return
 	}
@@ -89,17 +107,18 @@ func (f *finePolicy) lose(agentID, reason string, wait time.Duration) {
 		return
 	}
 	if l := f.losses[agentID]; l == nil {
-		f.losses[agentID] = &loss{first: x.First, reason: reason, due: due}
+		f.losses[agentID] = &executorLoss{first: x.First, reason: reason, due: due}
 	} else if due.Before(l.due) {
 		l.due = due
 	}
 	f.session.WakeIn(wait)
 }
 
-// Drain ends the executors on these agents after their tasks.
+// Drain marks the executors on these agents as lost, so that they get no new tasks, and end once their running tasks
+// have.
 func (f *finePolicy) Drain(_ context.Context, agents map[string]time.Time) (bool, error) {
 	for agent := range agents {
-		f.lose(agent, "its agent goes down for maintenance", mesosutil.MaintenanceNotice)
+		f.markLost(agent, "its agent goes down for maintenance", mesosutil.MaintenanceNotice)
 		if l := f.losses[agent]; l != nil {
 			l.planned = true
 		}
@@ -112,68 +131,75 @@ func (f *finePolicy) HandleFailure(e scheduler.EventFailure) {
 	reason := "agent lost"
 	if e.ExecutorID != "" {
 		if e.ExecutorID != e.AgentID {
-			return // none of ours
+			return // this backend's executors have the ID of their agent
 		}
 		f.fine.cfg.Logger.Info("Mesos executor lost: " + e.ExecutorID)
-		if reason = "executor lost"; e.Status != nil && *e.Status >= 0 {
-			reason = executorEnd(*e.Status)
+		reason = "executor lost"
+		if e.Status != nil && *e.Status >= 0 {
+			reason = describeWaitStatus(*e.Status)
 		}
 	} else {
-		f.fine.forget(e.AgentID)
+		f.fine.forgetAgent(e.AgentID)
 	}
-	f.lose(e.AgentID, reason, f.fine.cfg.LossWait)
+	f.markLost(e.AgentID, reason, f.fine.cfg.LossWait)
 }
 
-// executorEnd describes the status of waitpid(2), which Mesos passes on.
-func executorEnd(status int) string {
+// describeWaitStatus describes the status from waitpid(2) that Mesos passes on. Its low seven bits are the signal that
+// killed the process, if any, and its second byte is the exit code.
+func describeWaitStatus(status int) string {
 	if signal := status & 0x7f; signal != 0 {
 		return fmt.Sprintf("executor terminated with signal %d", signal)
 	}
 	return fmt.Sprintf("executor exited with status %d", status>>8)
 }
 
-// noteLoss records what a task's status implies about its executor. Spark forgets the executor
-// whenever a task fails, even though it is still alive.
-func (f *finePolicy) noteLoss(st *mesos.TaskStatus, code fsm.Code) {
+// observeStatus marks a task's executor as lost if the task's status implies that. code is the result of applying the
+// status. Spark, by contrast, forgets the executor whenever a task fails, even though it is still alive.
+func (f *finePolicy) observeStatus(st *mesos.TaskStatus, code fsm.Code) {
 	if st.Reason == nil || code != fsm.CodeOK {
 		return
 	}
 	reason := st.GetMessage()
 	switch {
 	case *st.Reason == mesos.REASON_AGENT_DRAINING:
-		// The agent only kills tasks. While an executor is left, it drops those of all frameworks, even after it was reactivated.
+		// Draining only kills the tasks. As long as an executor is left, the agent drops new tasks of all frameworks,
+		// even after it has been reactivated, so the executor must go too.
 		reason = "its agent is drained"
 	case *st.Reason == mesos.REASON_TASK_INVALID:
-		// Unless the executor in the log has tasks, it is gone or has been replaced.
-		if f.liveOn(st.GetAgentID().GetValue(), func(e *fsm.Executor) bool { return e.StartedMs != 0 }) {
+		// If a task is running there, the executor is alive and only this task is invalid. Otherwise, the executor in
+		// the state is gone or has been replaced.
+		if f.hasLiveTask(st.GetAgentID().GetValue(), func(e *fsm.Executor) bool { return e.StartedMs != 0 }) {
 			return
 		}
 	case !taskfault.Of(framework.StatusOf(st), true).ExecutorEnded:
 		return
 	}
-	// A late status does not apply to an executor that was started since.
+	// A late status must not end an executor that has been started since.
 	e, found := f.fine.cfg.State.Executor(f.fine.cfg.AppID, st.TaskID.Value)
-	if a, known := f.fine.app(); found && known {
-		// Such a status also has CodeStale, because Apply ends the tasks of an executor together with it.
+	if a, known := f.fine.current(); found && known {
+		// This check is a safeguard: the state machine ends an executor's tasks together with it, so a late status also
+		// has CodeStale.
 		if x := a.OnAgent(e.AgentID); x != nil && x.First == e.First {
-			f.lose(e.AgentID, reason, f.fine.cfg.LossWait)
+			f.markLost(e.AgentID, reason, f.fine.cfg.LossWait)
 		}
 	}
 }
 
-// liveOn reports whether an agent has a live task that counts.
-func (f *finePolicy) liveOn(agentID string, counts func(*fsm.Executor) bool) (some bool) {
+// hasLiveTask reports whether an agent has a live task for which match returns true.
+func (f *finePolicy) hasLiveTask(agentID string, match func(*fsm.Executor) bool) (found bool) {
 	f.fine.cfg.State.View().Live(f.fine.cfg.AppID, func(e *fsm.Executor) bool {
-		some = e.AgentID == agentID && counts(e)
-		return !some
+		found = e.AgentID == agentID && match(e)
+		return !found
 	})
-	return some
+	return found
 }
 
-func every(*fsm.Executor) bool { return true }
+// anyTask is the argument of hasLiveTask that matches every task.
+func anyTask(*fsm.Executor) bool { return true }
 
-// awaitTasks has Mesos end the tasks on an agent. If results go into the log, a task must not be given up there: the agent
-// may hold its result behind an earlier update, which no reconciliation reveals.
+// awaitTasks shuts down the executor on an agent, and reconciles its tasks until Mesos has reported the end of each. It
+// replaces giving the tasks up when results go into the log, where a task's end is final. The agent may be holding a
+// result behind an earlier, unacknowledged update, which no reconciliation reveals.
 func (f *finePolicy) awaitTasks(ctx context.Context, agentID string) {
 	f.shutDown(ctx, agentID)
 	f.fine.cfg.State.View().Live(f.fine.cfg.AppID, func(e *fsm.Executor) bool {
@@ -187,22 +213,25 @@ func (f *finePolicy) awaitTasks(ctx context.Context, agentID string) {
 // commitLosses commits the end of each lost executor once all its tasks have ended, or the wait has
 // expired.
 func (f *finePolicy) commitLosses(ctx context.Context, now time.Time) error {
-	a, found := f.fine.app()
+	a, found := f.fine.current()
 	if !found {
 		return nil
 	}
 	f.endUnresponsive(ctx, a)
 	for agent, l := range f.losses {
-		// Apply also ignores the end of an executor that is gone or has been replaced.
+		// Drop the loss of an executor that has ended or been replaced meanwhile. The state machine would ignore its
+		// end anyway.
 		if x := a.OnAgent(agent); x == nil || x.First != l.first {
 			delete(f.losses, agent)
 			continue
 		}
-		busy := f.liveOn(agent, every)
+		busy := f.hasLiveTask(agent, anyTask)
+		// After its last task, a draining executor stays only for LossWait.
 		if l.planned && !busy {
-			f.lose(agent, l.reason, f.fine.cfg.LossWait)
+			f.markLost(agent, l.reason, f.fine.cfg.LossWait)
 		}
-		if busy && f.fine.maxResult > 0 && !now.Before(l.due) {
+		// A Program's tasks are not given up at the deadline; see awaitTasks.
+		if busy && f.fine.maxResultBytes > 0 && !now.Before(l.due) {
 			f.awaitTasks(ctx, agent)
 			l.due = now.Add(shutdownWait)
 		}
@@ -211,13 +240,14 @@ func (f *finePolicy) commitLosses(ctx context.Context, now time.Time) error {
 			continue
 		}
 		r, err := f.session.Writer().Write(ctx, fsm.NumberEndAgentExecutor, &fsmpb.EndAgentExecutor{
-			AppId: a.ID, AgentId: agent, First: l.first, Reason: fsm.Clip(l.reason, messageLimit),
+			AppId: a.ID, AgentId: agent, First: l.first, Reason: fsm.Clip(l.reason, maxMessageBytes),
 		})
 		if err == nil {
 			err = fsm.ResultError(r)
 		}
 		if err != nil {
-			// The next session does not know of this loss. checkExecutors finds it again when the agent is offered.
+			// The error ends the session, and the next one does not know of this loss. checkExecutors finds it again
+			// when the agent is offered.
 			return fmt.Errorf("commit the end of the executor on %s: %w", agent, err)
 		}
 		delete(f.losses, agent)

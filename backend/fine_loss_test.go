@@ -91,7 +91,7 @@ func TestNoTaskStartsWhereItMayNotRun(t *testing.T) {
 			if exclusion == nil {
 				o.Unavailability = &mesos.Unavailability{Start: mesos.TimeInfo{Nanoseconds: time.Now().UnixNano()}}
 			} else {
-				_, err := s.resolve(s.t.Context(), fsm.NumberExcludeHost, exclusion)
+				_, err := s.propose(s.t.Context(), fsm.NumberExcludeHost, exclusion)
 				s.do(err)
 			}
 			s.give(TaskDescription{ID: 2, ExecutorID: "s2"})

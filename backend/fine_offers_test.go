@@ -115,8 +115,8 @@ func TestATaskThatCannotBeLaunchedIsRefused(t *testing.T) {
 		{"much data", TaskDescription{ID: 6, ExecutorID: "s1", Data: make([]byte, MaxTaskData+1)}, "data is larger"},
 	} {
 		set := s.settings
-		app, _ := s.app()
-		p := sortOffers(app, set, []mesos.Offer{offerOf("1", execMem, 4)}, time.Now(), func(string) bool { return false })
+		app, _ := s.current()
+		p := classifyOffers(app, set, []mesos.Offer{offerOf("1", execMem, 4)}, time.Now(), func(string) bool { return false })
 		refused := p.assign(set, []TaskDescription{c.task}, app.NextNumber)
 		if len(refused) != 1 || !strings.Contains(refused[0].err.Error(), c.why) || refused[0].err.TaskID != c.task.ID {
 			t.Errorf("%s: refused %+v, want only task %d with a reason containing %q", c.name, refused, c.task.ID, c.why)

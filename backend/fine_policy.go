@@ -23,34 +23,47 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
-// finePolicy runs the tasks of a task scheduler.
+// This file launches fine-grained tasks. In each step of the engine, Place narrows the offers down to what the
+// application may use, asks the task scheduler for tasks, commits an intent for each, and only then sends ACCEPT. The
+// intents don't include the tasks' data, so no leader can repeat a launch. A task that does not reach its executor is
+// reported as lost, and the scheduler must launch it again under a new ID.
+//
+// A task that is invalid is rejected before anything is committed (Fine.rejectTask). A task that is to be launched is
+// first opened in the reporter, which then reports its end exactly once; see fine_report.go.
+
+// finePolicy is the framework.Policy of fine-grained mode. It lasts for one session of the engine, and only the
+// session's goroutine uses it, so it has no lock. What must outlast a session is in the replicated state or in
+// Fine.reporter.
 type finePolicy struct {
 	fine    *Fine
 	session *framework.Session
-	losses  map[string]*loss // by agent
-	orphans []string         // agents whose executor has ended in the log, but perhaps not in Mesos
-	adopted bool
-	checked map[executorKey]bool // see describe
-	release uint32               // see application.workerRelease
+	losses  map[string]*executorLoss // executors whose end is not committed yet, by agent
+	orphans []string                 // agents whose executor has ended in the state, but perhaps not in Mesos
+	adopted bool                     // Subscribed has been called, so the scheduler may be sent updates
+	checked map[executorKey]bool     // executors whose description is known to be valid; see describeExecutors
+	release uint32                   // the latest result of application.workerRelease
 
-	batchCores int // the most that the scheduler is shown of an agent; 0: all
+	batchCores int // the maximum that the scheduler is shown of an agent; 0: all. See limitToBatch.
 
-	// These matter under a limit.
-	spareSince time.Time         // since when it has had room for another executor
-	unused     map[string]uint64 // agents for which the scheduler had no task, with the value of choices then
-	choices    uint64
+	// These fields matter only under a limit; see fine_limits.go.
+	spareSince time.Time         // since when the limits have had room for another executor; zero if they have none
+	unused     map[string]uint64 // agents for which the scheduler had no task, with the value of choices at that time
+	choices    uint64            // how often the scheduler has been asked under a limit
 }
 
 func newFinePolicy(f *Fine, s *framework.Session) *finePolicy {
-	return &finePolicy{fine: f, session: s, losses: make(map[string]*loss), unused: make(map[string]uint64), checked: make(map[executorKey]bool)}
+	return &finePolicy{
+		fine: f, session: s,
+		losses: make(map[string]*executorLoss), unused: make(map[string]uint64), checked: make(map[executorKey]bool),
+	}
 }
 
-// Close withdraws the demand.
-func (f *finePolicy) Close() { f.fine.wantNothing() }
+// Close withdraws the application's request from the planner.
+func (f *finePolicy) Close() { f.fine.withdrawRequest() }
 
-// Subscribed lets the task scheduler adopt what there is. By now every intent is in the
-// state whose ACCEPT can have reached Mesos: that of an older leader is refused since
-// this one subscribed, and it came after its intent.
+// Subscribed lets the task scheduler adopt the tasks and executors in the state. At this point, no earlier leader can
+// have launched a task that the log lacks: it sent each ACCEPT only after committing the intents, and Mesos rejects its
+// calls once this leader has subscribed.
 func (f *finePolicy) Subscribed(context.Context) error {
 	f.adopted = true
 	v := f.fine.cfg.State.View()
@@ -61,7 +74,8 @@ func (f *finePolicy) Subscribed(context.Context) error {
 	return nil
 }
 
-// Rescan tells of the ends that were missed.
+// Rescan revives offers, and reports the ends that were among the changes that the session has missed. Before the first
+// subscription, it leaves the latter to Subscribed.
 func (f *finePolicy) Rescan() {
 	f.session.Revive()
 	if f.adopted {
@@ -77,7 +91,8 @@ func (f *finePolicy) catchUp() {
 	f.fine.reporter.checkAll(f.session)
 }
 
-// executorEnded reports the end of the executor on an agent, if it has ended, and frees the agent for another.
+// executorEnded tells the scheduler if the executor that it knows on an agent has ended in the state. It then schedules
+// the executor's shutdown, and revives offers, because the agent may get another executor.
 func (f *finePolicy) executorEnded(agent, reason string) {
 	if f.fine.reporter.reportExecutorLost(agent, reason) {
 		f.orphans = append(f.orphans, agent)
@@ -85,25 +100,27 @@ func (f *finePolicy) executorEnded(agent, reason string) {
 	}
 }
 
-// StatusCommitted handles a status that is committed but not acknowledged yet.
+// StatusCommitted passes a status on to the task scheduler. The status is committed but not acknowledged yet, so if
+// this leader dies first, Mesos resends it to the next one, together with the task's result.
 func (f *finePolicy) StatusCommitted(st *mesos.TaskStatus, res *fsmpb.StatusResult) {
 	id, valid := taskNumber(st.TaskID.Value)
 	code := fsm.Code(res.Code)
 	if !valid || code == fsm.CodeUnknownTask || code.Refused() {
 		f.fine.cfg.Logger.Warn("received a status update for a task that is unknown to this "+
-			"application", "task", fsm.Clip(st.TaskID.Value, messageLimit))
+			"application", "task", fsm.Clip(st.TaskID.Value, maxMessageBytes))
 		return
 	}
-	f.noteLoss(st, code)
+	f.observeStatus(st, code)
 	f.fine.reporter.reportStatus(f.session, id, st)
 	if mesosutil.SparkState(st.GetState()).Finished() {
 		f.session.ResourcesFreed()
 	}
 }
 
-// Changed tells the task scheduler of ends that no status of this session brings.
+// Changed handles the ends of executors and tasks that appear in the state, whether or not a status of this session
+// caused them.
 func (f *finePolicy) Changed(_ context.Context, c *fsm.Change) error {
-	if !f.fine.own(c) {
+	if !f.fine.isOwnChange(c) {
 		return nil
 	}
 	if c.Event == fsm.EventExecutorEnded && c.App != nil {
@@ -111,21 +128,24 @@ func (f *finePolicy) Changed(_ context.Context, c *fsm.Change) error {
 	}
 	if e := c.Executor; e != nil && e.State.Terminal() {
 		f.fine.reporter.check(f.session, int64(e.Number))
-		if (e.Dropped || refused(e)) && e.Number == e.First && !f.liveOn(e.AgentID, every) {
-			f.lose(e.AgentID, "its first task never reached it", 0)
+		// An executor starts with its first task. If that task never arrived and no other is live, the executor exists
+		// only in the state.
+		if (e.Dropped || wasRefused(e)) && e.Number == e.First && !f.hasLiveTask(e.AgentID, anyTask) {
+			f.markLost(e.AgentID, "its first task never reached it", 0)
 		}
 	}
 	return nil
 }
 
 const (
-	// fineRefuse is how long unused resources are declined. It is short, because tasks are.
-	fineRefuse = time.Second
-	// tasksPerEntry bounds one log entry.
+	// fineRefusal is how long Mesos is asked to withhold unused resources. It is short, because tasks are.
+	fineRefusal = time.Second
+	// tasksPerEntry is the maximum number of tasks that one log entry launches or kills.
 	tasksPerEntry = 1000
 )
 
-// Place passes the offers to the task scheduler, and launches the tasks that it chooses.
+// Place finishes the pending work on executors and tasks, passes the offers to the task scheduler, and launches the
+// tasks that it chooses.
 func (f *finePolicy) Place(ctx context.Context) (framework.Demand, error) {
 	now := f.fine.cfg.Clock()
 	if err := f.fine.commitOptions(ctx, f.session.Writer()); err != nil {
@@ -137,132 +157,152 @@ func (f *finePolicy) Place(ctx context.Context) (framework.Demand, error) {
 	for _, id := range f.fine.reporter.openClaimed() {
 		f.fine.reporter.check(f.session, id)
 	}
+	// Orphans must be shut down before their agents' offers are used.
 	f.shutDownOrphans(ctx)
-	if f.fine.asked.Swap(false) {
+	if f.fine.reviveRequested.Swap(false) {
 		f.session.Revive()
 	}
 	if f.fine.async != nil && !f.fine.async.HasTasks() {
-		f.fine.ask(f.session, board.Request{})
+		f.fine.requestRoom(f.session, board.Request{})
 		f.spareSince = time.Time{}
 		f.trimAgents()
 		f.session.Decline(framework.DefaultRefusal, framework.OfferIDs(f.session.Offers())...)
 		return framework.DemandNone, nil
 	}
-	answer := f.fine.ask(f.session, f.want())
+	resp := f.fine.requestRoom(f.session, f.request())
 	if offers := f.session.Offers(); len(offers) > 0 {
-		if f.fine.awaitsMaster(f.session) {
+		if f.fine.mustAwaitMaster(f.session) {
 			return framework.DemandPending, nil
 		}
-		if err := f.use(ctx, offers, now); err != nil {
+		if err := f.useOffers(ctx, offers, now); err != nil {
 			return framework.DemandNone, err
 		}
 	}
-	if answer.Blocked {
+	if resp.Blocked { // the board wakes the engine when the limits allow more
 		return framework.DemandNone, nil
 	}
 	return framework.DemandNow, nil
 }
 
-func (f *finePolicy) use(ctx context.Context, offers []mesos.Offer, now time.Time) error {
-	a, found := f.fine.app()
+// useOffers launches tasks on the offers, or declines them.
+func (f *finePolicy) useOffers(ctx context.Context, offers []mesos.Offer, now time.Time) error {
+	a, found := f.fine.current()
 	if !found {
 		return nil
 	}
 	f.fine.cfg.Logger.Debug(fmt.Sprintf("Received %d resource offers.", len(offers)))
+	// Find the agents on which a task could run.
 	logTime := f.fine.cfg.LogTime()
-	p := sortOffers(a, f.fine.settings, offers, logTime, func(agent string) bool { return f.losses[agent] != nil || f.fine.reporter.lossUnreported(a, agent) })
-	problem := f.fine.needs(fsm.NumberLaunchTasks.Since())
+	isLost := func(agent string) bool { return f.losses[agent] != nil || f.fine.reporter.isLossUnreported(a, agent) }
+	plan := classifyOffers(a, f.fine.settings, offers, logTime, isLost)
+	problem := f.fine.requireCommandSet(fsm.NumberLaunchTasks.Since())
 	if problem != nil {
-		for _, g := range p.usable {
-			p.decline(g, ReasonVersion, nil)
+		for _, ao := range plan.usable {
+			plan.decline(ao, ReasonVersion, nil)
 		}
-		p.usable = nil
+		plan.usable = nil
 	}
-	f.checkExecutors(ctx, &p)
+	f.checkExecutors(ctx, &plan)
 	f.followRelease(a)
-	infos := f.describe(a, &p, &problem)
-	if problem == nil && (f.fine.customExecutor || f.fine.cfg.Worker != nil) { // Spark's users are shown the Shortage
-		problem = p.noRoom(a, f.fine.settings)
+	infos := f.describeExecutors(a, &plan, &problem)
+	if problem == nil && (f.fine.customExecutor || f.fine.cfg.Worker != nil) { // Spark's users get this from the Shortage
+		problem = plan.checkRoom(a, f.fine.settings)
 	}
 	f.fine.setProblem(problem)
+
+	// Cut the offers down to what the planner allows. The grant keeps that room from other jobs until the intents are
+	// committed.
 	var allowed planner.Allowance
 	member := f.fine.member.Load()
 	member.BeginGrant(a, func(given planner.Allowance) planner.Grant {
 		allowed = given
-		f.applyLimits(a, &p, allowed, now)
-		return p.grant(a, f.fine.settings)
+		f.applyLimits(a, &plan, allowed, now)
+		return plan.grant(a, f.fine.settings)
 	})
 	defer member.EndGrant()
-	if p.retryMs != 0 {
-		f.session.ReviveIn(time.UnixMilli(p.retryMs).Sub(logTime))
+	if plan.retryMs != 0 {
+		f.session.ReviveIn(time.UnixMilli(plan.retryMs).Sub(logTime))
 	}
-	if len(p.usable) > 0 {
-		f.limitGPUs(&p)
-		worker := p.workerOffers(f.fine.settings)
-		tasks := f.fine.scheduler.ResourceOffers(ctx, f.limitToBatch(worker))
-		p.noMemory, p.noDevices = f.fine.needs(commandset.TaskMemorySince), f.fine.needs(commandset.TaskDevicesSince)
-		for _, r := range p.assign(f.fine.settings, tasks, a.NextNumber) {
-			f.fine.refuse(r.task, r.err)
+
+	// Ask the scheduler for tasks, and launch them.
+	if len(plan.usable) > 0 {
+		f.limitGPUs(&plan)
+		workerOffers := plan.workerOffers(f.fine.settings)
+		tasks := f.fine.scheduler.ResourceOffers(ctx, f.limitToBatch(workerOffers))
+		plan.memoryErr = f.fine.requireCommandSet(commandset.TaskMemorySince)
+		plan.devicesErr = f.fine.requireCommandSet(commandset.TaskDevicesSince)
+		for _, r := range plan.assign(f.fine.settings, tasks, a.NextNumber) {
+			f.fine.rejectTask(r.task, r.err)
 		}
-		f.noteChoice(&p, len(allowed.Limits) > 0)
-		if err := f.describeChosen(a, &p, infos); err != nil {
+		f.recordChoice(&plan, len(allowed.Limits) > 0)
+		if err := f.describeChosen(a, &plan, infos); err != nil {
 			return err
 		}
-		f.limitAccepts(&p, infos, worker)
-		if err := f.launch(ctx, a, &p, infos, worker); err != nil {
+		f.limitAccepts(&plan, infos, workerOffers)
+		if err := f.launch(ctx, a, &plan, infos, workerOffers); err != nil {
 			return err
 		}
 	}
-	f.fine.holdBack(p.declines)
-	outcome := &Plan{Accepts: p.accepts, Declines: p.declines}
-	f.fine.remember(outcome)
-	f.fine.yield(allowed, outcome)
-	f.fine.decline(ctx, f.session, p.declines)
+
+	// Record why the other offers are unused, and return them.
+	f.fine.countDeclines(plan.declines)
+	outcome := &Plan{Accepts: plan.accepts, Declines: plan.declines}
+	f.fine.rememberAgents(outcome)
+	f.fine.yieldClaimedAgents(allowed, outcome)
+	f.fine.decline(ctx, f.session, plan.declines)
 	return nil
 }
 
-// checkExecutors removes agents from the plan whose offers disagree with the log. Either an unknown
-// executor is left from before the agent was away, or the executor in the log has ended unnoticed.
-func (f *finePolicy) checkExecutors(ctx context.Context, p *finePlan) {
-	p.usable = slices.DeleteFunc(p.usable, func(g *agentOffers) bool {
+// checkExecutors declines the agents whose offers disagree with the state. If Mesos runs an executor that the state
+// lacks, such as one from before the agent was away, checkExecutors shuts it down. If the state has an idle executor
+// that Mesos lacks, it has ended unnoticed, and is marked as lost.
+func (f *finePolicy) checkExecutors(ctx context.Context, plan *finePlan) {
+	plan.usable = slices.DeleteFunc(plan.usable, func(ao *agentOffers) bool {
 		switch {
-		case g.executor == nil && g.running:
-			f.shutDown(ctx, g.agentID)
-			p.decline(g, ReasonUnknown, nil)
+		case ao.executor == nil && ao.running:
+			f.shutDown(ctx, ao.agentID)
+			plan.decline(ao, ReasonUnknown, nil)
 			return true
-		case g.executor != nil && !g.running && !f.liveOn(g.agentID, every):
-			f.lose(g.agentID, "mesos does not know it any more", 0)
-			p.decline(g, ReasonLost, nil)
+		case ao.executor != nil && !ao.running && !f.hasLiveTask(ao.agentID, anyTask):
+			f.markLost(ao.agentID, "mesos does not know it any more", 0)
+			plan.decline(ao, ReasonLost, nil)
 			return true
 		}
 		return false
 	})
 }
 
-// launch commits the intents of the plan and carries them out.
-func (f *finePolicy) launch(ctx context.Context, a *fsm.App, p *finePlan, infos map[string]agentInfo, worker []WorkerOffer) error {
-	committed, err := f.commit(ctx, a, p, infos)
+// launch commits the intents of the plan's tasks, and then sends ACCEPT for those that the state machine has accepted.
+// It declines the agents that have no task. workerOffers corresponds to plan.usable.
+func (f *finePolicy) launch(
+	ctx context.Context, a *fsm.App, plan *finePlan, infos map[string]executorDescription, workerOffers []WorkerOffer,
+) error {
+	committed, err := f.commitIntents(ctx, a, plan, infos)
 	if err != nil {
 		return err
 	}
 	var accepts []framework.Accept
-	for i, g := range p.usable {
-		if len(g.tasks) == 0 {
-			p.decline(g, cmp.Or(g.shortOfCores(f.fine.settings), ReasonNoTask), nil)
+	for i, ao := range plan.usable {
+		if len(ao.tasks) == 0 {
+			plan.decline(ao, cmp.Or(ao.coreShortage(f.fine.settings), ReasonNoTask), nil)
 			continue
 		}
-		tasks := committedTasks(g.infos(infos[g.agentID].info, f.fine.settings.labels), committed)
-		if len(tasks) == 0 && g.tasks[0].Key != "" { // a Program may choose and refuse the same work for ever
-			p.decline(g, ReasonNoTask, new(fineRefuse))
+		tasks := committedTasks(ao.taskInfos(infos[ao.agentID].info, f.fine.settings.labels), committed)
+		// Only a Program's tasks have keys. It might choose the same work and reject its launch again and again, so the
+		// agent is refused for a moment.
+		if len(tasks) == 0 && ao.tasks[0].Key != "" {
+			plan.decline(ao, ReasonNoTask, new(fineRefusal))
 			continue
 		}
-		if committed[strconv.FormatInt(g.tasks[0].ID, 10)] {
-			f.fine.reporter.reportExecutorAdded(g.agentID, g.host, worker[i].Cores)
+		if committed[strconv.FormatInt(ao.tasks[0].ID, 10)] {
+			f.fine.reporter.reportExecutorAdded(ao.agentID, ao.host, workerOffers[i].Cores)
 		}
-		p.accepts = append(p.accepts, Accept{AgentID: g.agentID, Host: g.host, left: g.left, reason: g.shortOfCores(f.fine.settings)})
+		plan.accepts = append(plan.accepts, Accept{
+			AgentID: ao.agentID, Host: ao.host, left: ao.left, reason: ao.coreShortage(f.fine.settings),
+		})
 		accepts = append(accepts, framework.Accept{
-			OfferIDs: g.ids(), AgentID: g.agentID, Host: g.host, Tasks: tasks,
-			RefuseFor: fineRefuse, More: g.more,
+			OfferIDs: ao.offerIDs(), AgentID: ao.agentID, Host: ao.host, Tasks: tasks,
+			RefuseFor: fineRefusal, More: ao.more,
 		})
 	}
 	if len(accepts) == 0 {
@@ -271,50 +311,56 @@ func (f *finePolicy) launch(ctx context.Context, a *fsm.App, p *finePlan, infos 
 	return f.session.Launch(ctx, accepts)
 }
 
-func (g *agentOffers) infos(executor *mesos.ExecutorInfo, labels []mesos.Label) []mesos.TaskInfo {
-	if g.started != nil {
-		executor.Resources = g.started
+// taskInfos builds the Mesos tasks for the agent. If they start a new executor, it sets that executor's resources.
+func (ao *agentOffers) taskInfos(executor *mesos.ExecutorInfo, labels []mesos.Label) []mesos.TaskInfo {
+	if ao.newExecutor != nil {
+		executor.Resources = ao.newExecutor
 	}
-	out := make([]mesos.TaskInfo, len(g.tasks))
-	for i, t := range g.tasks {
+	out := make([]mesos.TaskInfo, len(ao.tasks))
+	for i, t := range ao.tasks {
 		out[i] = mesos.TaskInfo{
-			Name: t.Name, TaskID: mesos.TaskID{Value: strconv.FormatInt(t.ID, 10)}, AgentID: mesos.AgentID{Value: g.agentID},
+			Name: t.Name, TaskID: mesos.TaskID{Value: strconv.FormatInt(t.ID, 10)}, AgentID: mesos.AgentID{Value: ao.agentID},
 			Resources: t.resources, Executor: executor, Data: t.Data, Labels: &mesos.Labels{Labels: labels},
 		}
 	}
 	return out
 }
 
-// commit commits the intents of all tasks of the plan. It returns the task ids
-// that may be launched.
-func (f *finePolicy) commit(ctx context.Context, a *fsm.App, p *finePlan, infos map[string]agentInfo) (map[string]bool, error) {
+// commitIntents commits the intents of all tasks of the plan, in as many entries as they need, and returns the IDs of
+// the tasks that may be launched. A new executor is committed in the same entry as its first task.
+func (f *finePolicy) commitIntents(
+	ctx context.Context, a *fsm.App, plan *finePlan, infos map[string]executorDescription,
+) (map[string]bool, error) {
 	var launches []*fsmpb.ExecutorLaunch
 	executors := make(map[uint64]*fsm.AgentExecutor) // by the task that starts them
-	for _, g := range p.usable {
-		if len(g.tasks) == 0 {
+	for _, ao := range plan.usable {
+		if len(ao.tasks) == 0 {
 			continue
 		}
-		first := uint64(g.tasks[0].ID)
-		if g.executor != nil {
-			first = g.executor.First
+		first := uint64(ao.tasks[0].ID)
+		if ao.executor != nil {
+			first = ao.executor.First
 		} else {
-			resources, err := encodeResources(g.started)
+			resources, err := encodeResources(ao.newExecutor)
 			if err != nil {
 				return nil, err
 			}
 			executors[first] = &fsm.AgentExecutor{
-				AgentId: g.agentID, First: first, Cpus: f.fine.settings.AgentExecutorCores, MemMib: f.fine.settings.MemoryMiB,
-				Resources: resources, Fingerprint: infos[g.agentID].fingerprint,
+				AgentId: ao.agentID, First: first, Cpus: f.fine.settings.AgentExecutorCores, MemMib: f.fine.settings.MemoryMiB,
+				Resources: resources, Fingerprint: infos[ao.agentID].fingerprint,
 			}
 		}
-		for _, t := range g.tasks {
-			f.fine.reporter.launching(t.ID)
+		for _, t := range ao.tasks {
+			// Open the task before the commit. If the session ends without learning the outcome, the next one compares
+			// the open tasks with the state, and reports those that were never launched.
+			f.fine.reporter.openLaunched(t.ID)
 			launches = append(launches, &fsmpb.ExecutorLaunch{
-				Number: uint64(t.ID), AgentId: g.agentID, Host: g.host, Cpus: t.CPUs, MemMib: t.MemoryMiB, Name: t.Name, Executor: first,
+				Number: uint64(t.ID), AgentId: ao.agentID, Host: ao.host, Cpus: t.CPUs, MemMib: t.MemoryMiB, Name: t.Name, Executor: first,
 				Key: fsm.Clip(t.Key, MaxTaskKey), Gpus: int64(t.GPUs), Ports: t.ports,
 			})
 		}
 	}
+	// The state machine accepts only ascending task IDs, across all agents.
 	slices.SortFunc(launches, func(a, b *fsmpb.ExecutorLaunch) int { return int(int64(a.Number) - int64(b.Number)) })
 	f.fine.member.Load().NarrowGrant(planner.Grant{Launches: launches, Executors: slices.Collect(maps.Values(executors))})
 	committed := make(map[string]bool)
@@ -332,43 +378,47 @@ func (f *finePolicy) commit(ctx context.Context, a *fsm.App, p *finePlan, infos 
 			return nil, err
 		}
 	}
-	f.fine.m.Launches.Add(float64(len(committed)))
+	f.fine.metrics.Launches.Add(float64(len(committed)))
 	return committed, nil
 }
 
+// commitChunk commits one entry of intents, and adds the accepted ones to committed. It reports each task that the
+// state machine has rejected as lost.
 func (f *finePolicy) commitChunk(ctx context.Context, body *fsmpb.LaunchTasks, committed map[string]bool) error {
 	began := time.Now()
 	r, err := f.session.Writer().Write(ctx, fsm.NumberLaunchTasks, body)
 	if err != nil {
 		return fmt.Errorf("commit launch intents: %w", err)
 	}
-	f.fine.m.IntentSeconds.Observe(time.Since(began).Seconds())
+	f.fine.metrics.IntentSeconds.Observe(time.Since(began).Seconds())
 	for i, l := range body.Launches {
-		refused := fsm.ResultError(r)
+		// If the whole command was rejected, there are no results for the single launches.
+		launchErr := fsm.ResultError(r)
 		if i < len(r.Launches) {
-			refused = fsm.ResultError(&fsmpb.Result{Code: r.Launches[i].Code, Message: r.Launches[i].Message})
+			launchErr = fsm.ResultError(&fsmpb.Result{Code: r.Launches[i].Code, Message: r.Launches[i].Message})
 		}
-		if refused == nil {
+		if launchErr == nil {
 			committed[strconv.FormatUint(l.Number, 10)] = true
 			continue
 		}
-		f.fine.cfg.Logger.Info("launch was overtaken", "task", l.Number, "outcome", refused)
-		if l.Key != "" { // a Program gets no update
-			f.fine.setProblem(fmt.Errorf("the launch of %.100q was refused; see the log: %w", l.Key, refused))
+		f.fine.cfg.Logger.Info("launch was overtaken", "task", l.Number, "outcome", launchErr)
+		if l.Key != "" { // a Program ignores updates, so show the error in its status
+			f.fine.setProblem(fmt.Errorf("the launch of %.100q was refused; see the log: %w", l.Key, launchErr))
 		}
-		f.fine.reporter.reportEnd(int64(l.Number), TaskUpdate{ExecutorID: l.AgentId, State: mesosutil.TaskLost, Message: refused.Error()})
+		f.fine.reporter.reportEnd(int64(l.Number), TaskUpdate{ExecutorID: l.AgentId, State: mesosutil.TaskLost, Message: launchErr.Error()})
 	}
 	return nil
 }
 
-// The size of tasks is only known once the scheduler has chosen them, and they cannot wait for
-// another offer, because ids must grow. So after large tasks, the scheduler is shown fewer cores,
-// and tasks are only returned to it if their call could not be sent at all.
-
-// maxFineAccept leaves room for JSON, in which data are a third longer.
+// maxFineAccept is the maximum size of the tasks in one ACCEPT, in bytes of protobuf. It leaves room for JSON, in which
+// their data is a third longer.
 const maxFineAccept = mesossize.MaxCall / 2
 
-// limitToBatch returns the offers, limited to the cores that one batch of tasks of the recent size would use.
+// limitToBatch returns a copy of the offers, limited to the cores that one batch of tasks of the recent size would use.
+//
+// The size of tasks is known only once the scheduler has chosen them, and they cannot wait for another offer, because
+// IDs must ascend. So after large tasks, the scheduler is shown fewer cores, and limitAccepts drops tasks only if their
+// call could not be sent at all.
 func (f *finePolicy) limitToBatch(offers []WorkerOffer) []WorkerOffer {
 	out := slices.Clone(offers)
 	for i := range out {
@@ -379,34 +429,40 @@ func (f *finePolicy) limitToBatch(offers []WorkerOffer) []WorkerOffer {
 	return out
 }
 
-// limitAccepts takes the tasks out of the plan that are too much for one ACCEPT, and tells the
-// scheduler that they are lost. offers are those of the plan.
-func (f *finePolicy) limitAccepts(p *finePlan, infos map[string]agentInfo, offers []WorkerOffer) {
+// limitAccepts removes the tasks from the plan that don't fit into their agent's ACCEPT, and reports them as lost. It
+// also sets f.batchCores for the next step. offers corresponds to plan.usable.
+func (f *finePolicy) limitAccepts(plan *finePlan, infos map[string]executorDescription, offers []WorkerOffer) {
 	shown := f.limitToBatch(offers)
 	f.batchCores = 0
-	for i, g := range p.usable {
-		if len(g.tasks) == 0 {
+	for i, ao := range plan.usable {
+		if len(ao.tasks) == 0 {
 			continue
 		}
-		tasks := g.infos(infos[g.agentID].info, f.fine.settings.labels)
-		if cores := batchCores(g.tasks, tasks); f.batchCores == 0 || cores < f.batchCores {
+		tasks := ao.taskInfos(infos[ao.agentID].info, f.fine.settings.labels)
+		if cores := batchCores(ao.tasks, tasks); f.batchCores == 0 || cores < f.batchCores {
 			f.batchCores = cores
 		}
-		n := fitting(tasks, maxFineAccept)
-		for _, t := range g.tasks[n:] {
-			f.fine.reporter.launching(t.ID)
-			f.fine.reporter.reportEnd(t.ID, TaskUpdate{ExecutorID: g.agentID, State: mesosutil.TaskLost, Message: "not launched: the tasks for this agent are too large for one call to Mesos"})
+		n := countFitting(tasks, maxFineAccept)
+		for _, t := range ao.tasks[n:] {
+			f.fine.reporter.openLaunched(t.ID)
+			f.fine.reporter.reportEnd(t.ID, TaskUpdate{
+				ExecutorID: ao.agentID, State: mesosutil.TaskLost,
+				Message: "not launched: the tasks for this agent are too large for one call to Mesos",
+			})
 		}
-		g.more = n < len(tasks) || shown[i].Cores < offers[i].Cores
-		g.tasks = g.tasks[:n]
+		ao.more = n < len(tasks) || shown[i].Cores < offers[i].Cores
+		ao.tasks = ao.tasks[:n]
 	}
 }
 
-// batchCores returns how many cores tasks like these use when they fill one batch.
+// batchCores returns how many cores tasks like these use when they fill a call of mesossize.MaxBatch, but at least
+// enough for the largest of them.
 func batchCores(tasks []fineTask, infos []mesos.TaskInfo) int {
-	var size, cpus, most float64
+	var size, cpus, maxCPUs float64
 	for i, t := range tasks {
-		size, cpus, most = size+float64(mesossize.Task(&infos[i])), cpus+t.CPUs, max(most, t.CPUs)
+		size += float64(mesossize.Task(&infos[i]))
+		cpus += t.CPUs
+		maxCPUs = max(maxCPUs, t.CPUs)
 	}
-	return int(max(math.Ceil(most), cpus*mesossize.MaxBatch/size))
+	return int(max(math.Ceil(maxCPUs), cpus*mesossize.MaxBatch/size))
 }

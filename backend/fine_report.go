@@ -18,7 +18,7 @@ import (
 // sure that it hears of the end of each exactly once.
 //
 // That takes care, because an end can become known in several ways, in any order and repeatedly:
-// from a status update, from the answer to a reconciliation, or from the log. Only the status
+// from a status update, from the response to a reconciliation, or from the log. Only the status
 // update carries the task's result, which is not in the log. Mesos resends that update, to the
 // next leader if necessary, until it is acknowledged. The rules are:
 //
@@ -39,23 +39,24 @@ import (
 //  7. An executor is reported once when its first task is launched, and once when the log has its
 //     end. Until its end has been reported, no other executor is started on its agent.
 //
-// A reporter is not safe for concurrent use, except for claimRunning and the receipts that
-// an AsyncScheduler is given.
+// A reporter belongs to the engine, which uses it on the session's goroutine or between sessions, but
+// never concurrently. Only claimRunning and the receipts that an AsyncScheduler is given may be called
+// from other goroutines.
 type reporter struct {
 	app       *application
 	scheduler FineScheduler
-	async     AsyncScheduler // scheduler, if it is one; else nil
+	async     AsyncScheduler // scheduler, if it is an AsyncScheduler; else nil
 
-	leadership uint64           // the one for which the scheduler has adopted the tasks
-	open       map[int64]string // tasks that the scheduler believes to be running, with the UUID last reported
-	reported   taskSet          // tasks whose end has been reported
+	leadership uint64           // the application.leadershipCount at which the scheduler last adopted the tasks
+	open       map[int64]string // the open tasks (rule 1), each with the UUID of the update last reported
+	reported   taskSet          // the tasks whose end has been reported (rule 2)
 	executors  map[string]bool  // agents on which the scheduler believes an executor to be running
 
-	mu sync.Mutex
-	// unconfirmed has the ends that an AsyncScheduler has not received yet. Each function
-	// acknowledges the status update, if there is one.
+	mu sync.Mutex // guards the fields below
+	// unconfirmed has the ends that an AsyncScheduler has not received yet (rule 3). Each function acknowledges the
+	// task's final update to Mesos, or does nothing if no update is waiting.
 	unconfirmed map[int64]func()
-	claimed     []int64 // from claimRunning; not open yet
+	claimed     []int64 // task IDs from claimRunning, not open yet
 }
 
 func newReporter(app *application, scheduler FineScheduler, async AsyncScheduler) *reporter {
@@ -72,15 +73,16 @@ func (r *reporter) reset() {
 	r.unconfirmed = make(map[int64]func())
 }
 
-// adopt hands the tasks and executors in the log to the scheduler, once per leadership.
+// adopt opens the live tasks in a view, and passes the tasks and executors to the scheduler's Adopt. It does so once
+// per leadership, however often the engine resubscribes.
 func (r *reporter) adopt(v *fsm.View, a *fsm.App) {
-	if r.leadership == r.app.leading() {
+	if r.leadership == r.app.leadershipCount() {
 		return
 	}
 	if r.async != nil {
 		r.reset()
 	}
-	r.leadership = r.app.leading()
+	r.leadership = r.app.leadershipCount()
 	ad := adoptionOf(v, a)
 	for _, t := range ad.Live {
 		r.reopen(t.ID)
@@ -93,8 +95,9 @@ func (r *reporter) adopt(v *fsm.View, a *fsm.App) {
 	r.scheduler.Adopt(ad)
 }
 
-// launching opens a task that the scheduler has chosen to launch.
-func (r *reporter) launching(id int64) { r.open[id] = "" }
+// openLaunched opens a task that the scheduler has chosen to launch. From then on, the scheduler is owed a report of
+// its end.
+func (r *reporter) openLaunched(id int64) { r.open[id] = "" }
 
 // reopen opens a task unless it is open or its end has been reported, and reports whether it did.
 func (r *reporter) reopen(id int64) bool {
@@ -110,7 +113,7 @@ func (r *reporter) isOpen(id int64) bool {
 	return open
 }
 
-// claimRunning notes tasks that the scheduler believes to be running. Any goroutine may call it.
+// claimRunning queues tasks that the scheduler believes to be running, for openClaimed. Any goroutine may call it.
 func (r *reporter) claimRunning(ids []int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -126,29 +129,33 @@ func (r *reporter) openClaimed() []int64 {
 	return slices.DeleteFunc(ids, func(id int64) bool { return !r.reopen(id) })
 }
 
-// reportStatus handles a status that is committed but not acknowledged yet.
+// reportStatus passes on a status that is committed but not acknowledged yet (rule 3). It must be called from
+// finePolicy.StatusCommitted, because it may defer the acknowledgment.
 func (r *reporter) reportStatus(s *framework.Session, id int64, st *mesos.TaskStatus) {
 	up := TaskUpdate{
 		ID: id, ExecutorID: st.GetAgentID().GetValue(), State: mesosutil.SparkState(st.GetState()), Data: st.Data, Message: st.GetMessage(),
 	}
 	switch {
-	case len(st.UUID) == 0: // from the master, such as the answer to a reconciliation
+	case len(st.UUID) == 0: // from the master, such as the response to a reconciliation; it has no result
 		if r.isOpen(id) && framework.IsConclusive(st.GetState(), nil) {
 			r.reportFromLog(id)
 		}
 	case up.State.Finished():
-		// The log decides how a task ended, except that a result is still good after its task was given up.
-		if e, found := r.logged(id); found && (up.State != mesosutil.TaskFinished || e.State == fsm.ExecutorKilled) {
+		// The state decides how a task has ended, except that a result is still good after its task was given up as
+		// lost.
+		if e, found := r.lookup(id); found && (up.State != mesosutil.TaskFinished || e.State == fsm.ExecutorKilled) {
 			up.State = taskState(e.State)
 		}
 		r.reportEnd(id, up)
+		// Until an AsyncScheduler has received the end, Mesos must keep the update, which has the only copy of the
+		// result. That also holds if the update is a repetition, and the end was sent earlier.
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		if r.unconfirmed[id] != nil {
 			r.unconfirmed[id] = s.AcknowledgeLater(st)
 		}
-	case !r.reported.has(id) && r.open[id] != string(st.UUID):
-		if r.reopen(id) { // it had ended in the log before this leadership
+	case !r.reported.has(id) && r.open[id] != string(st.UUID): // an intermediate update that is not a repetition
+		if r.reopen(id) { // the task had ended in the state before this leadership
 			s.ReconcileUntilConclusive(st.TaskID.Value, up.ExecutorID)
 		}
 		r.open[id] = string(st.UUID)
@@ -156,15 +163,18 @@ func (r *reporter) reportStatus(s *framework.Session, id int64, st *mesos.TaskSt
 	}
 }
 
-// check compares a task with the log. If it is open but not live, its end is reported or awaited.
+// check compares an open task with the state (rule 4). If the task is not live there, check reports its end at once if
+// Mesos cannot have the task. Otherwise it reconciles the task, so that either its final update arrives or Mesos says
+// that none will.
 func (r *reporter) check(s *framework.Session, id int64) {
 	if !r.isOpen(id) {
 		return
 	}
-	e, found := r.logged(id)
-	switch a, known := r.app.app(); {
+	e, found := r.lookup(id)
+	switch a, known := r.app.current(); {
+	// Nothing is due while the task is live.
 	case found && !e.State.Terminal():
-	case !known || a.Framework.State == fsm.FrameworkRemoved || uint64(id) >= a.NextNumber: // Mesos cannot have it
+	case !known || a.Framework.State == fsm.FrameworkRemoved || uint64(id) >= a.NextNumber: // Mesos cannot have the task
 		r.reportFromLog(id)
 	case found:
 		s.ReconcileUntilConclusive(e.TaskID(), e.AgentID)
@@ -173,16 +183,19 @@ func (r *reporter) check(s *framework.Session, id int64) {
 	}
 }
 
-// checkAll finds the open tasks that ended without this session, or whose launch was never committed.
+// checkAll checks every open task (rule 5). That finds those that ended before this session, and those whose launch was
+// never committed.
 func (r *reporter) checkAll(s *framework.Session) {
 	for id := range r.open {
 		r.check(s, id)
 	}
 }
 
-// frameworkGone ends all tasks and executors, because Mesos no longer has the framework. A new
-// leader may learn that instead of subscribing, so it may have to adopt them first.
-func (r *reporter) frameworkGone() {
+// onFrameworkRemoved reports the end of all open tasks, because Mesos no longer has the framework, and the loss of all
+// executors unless the application was stopped. The engine calls it after the session has ended, and before it commits
+// the removal. A new leader may learn of the removal instead of subscribing, so the scheduler may have to adopt the
+// tasks first.
+func (r *reporter) onFrameworkRemoved() {
 	v := r.app.cfg.State.View()
 	a, found := v.App(r.app.cfg.AppID)
 	if !found || a.Framework.State == fsm.FrameworkNew {
@@ -192,7 +205,7 @@ func (r *reporter) frameworkGone() {
 	r.openClaimed()
 	reason := "framework " + a.Framework.ID + " was removed from Mesos"
 	for _, id := range slices.Sorted(maps.Keys(r.open)) {
-		switch e, found := r.logged(id); {
+		switch e, found := r.lookup(id); {
 		case !found || e.State.Terminal():
 			r.reportFromLog(id)
 		case e.State == fsm.ExecutorDraining:
@@ -209,11 +222,13 @@ func (r *reporter) frameworkGone() {
 	clear(r.executors)
 }
 
-func (r *reporter) logged(id int64) (*fsm.Executor, bool) {
+// lookup returns a task from this node's state. The state drops the oldest of the tasks that have ended.
+func (r *reporter) lookup(id int64) (*fsm.Executor, bool) {
 	return r.app.cfg.State.Executor(r.app.cfg.AppID, strconv.FormatInt(id, 10))
 }
 
-// reportEnd tells the scheduler that a task has ended, unless it has been told before.
+// reportEnd closes a task, and tells the scheduler of its end unless it has been told before. Every end passes through
+// here, which is what makes the report unique (rule 2).
 func (r *reporter) reportEnd(id int64, up TaskUpdate) {
 	delete(r.open, id)
 	if !r.reported.add(id) {
@@ -230,7 +245,7 @@ func (r *reporter) reportEnd(id int64, up TaskUpdate) {
 // reportFromLog reports the end of a task as the log has it, without a result.
 func (r *reporter) reportFromLog(id int64) {
 	up := TaskUpdate{State: mesosutil.TaskLost, Message: "it was not launched, or nobody knows how it ended"}
-	if e, found := r.logged(id); found {
+	if e, found := r.lookup(id); found {
 		up = TaskUpdate{ExecutorID: e.AgentID, State: taskState(e.State), Message: cmp.Or(e.Reason, e.Last.GetMessage())}
 	}
 	r.reportEnd(id, up)
@@ -245,11 +260,14 @@ func (r *reporter) send(up TaskUpdate, received func()) {
 	r.scheduler.StatusUpdate(up)
 }
 
-// expectReceipt returns the function to call when the scheduler has received the end of a task.
+// expectReceipt records that the end of a task is unconfirmed, and returns the function that the scheduler calls once
+// it has received that end. The function may be called from any goroutine, and releases the acknowledgment that
+// reportStatus has deferred.
 func (r *reporter) expectReceipt(id int64) (received func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	unconfirmed := r.unconfirmed // a late receipt must not count for the next leadership
+	// Capture the map, which reset replaces, so that a late receipt does not count for the next leadership.
+	unconfirmed := r.unconfirmed
 	unconfirmed[id] = func() {}
 	return func() {
 		r.mu.Lock()
@@ -273,7 +291,7 @@ func (r *reporter) reportExecutorAdded(agent, host string, cores int) {
 // reportExecutorLost tells the scheduler if the executor that it knows on an agent has ended, and
 // reports whether it did.
 func (r *reporter) reportExecutorLost(agent, reason string) bool {
-	if a, found := r.app.app(); !found || !r.lossUnreported(a, agent) {
+	if a, found := r.app.current(); !found || !r.isLossUnreported(a, agent) {
 		return false
 	}
 	delete(r.executors, agent)
@@ -281,19 +299,22 @@ func (r *reporter) reportExecutorLost(agent, reason string) bool {
 	return true
 }
 
-// lossUnreported reports whether the executor on an agent has ended without the scheduler knowing.
-func (r *reporter) lossUnreported(a *fsm.App, agent string) bool {
+// isLossUnreported reports whether the executor on an agent has ended in the state, but the scheduler has not been told
+// yet. Until it has, the agent gets no new executor (rule 7).
+func (r *reporter) isLossUnreported(a *fsm.App, agent string) bool {
 	return r.executors[agent] && a.OnAgent(agent) == nil
 }
 
 // agents returns the agents on which the scheduler believes an executor to be running.
 func (r *reporter) agents() []string { return slices.Collect(maps.Keys(r.executors)) }
 
-// taskSet is a set of task ids. Ids are mostly consecutive, so it is a bitmap with 64 ids per word.
+// taskSet is a set of task IDs. They are mostly consecutive, so it is a sparse bitmap: the key is an ID divided by 64,
+// and the value has one bit for each remainder.
 type taskSet map[int64]uint64
 
 func (s taskSet) has(id int64) bool { return s[id>>6]&(1<<(id&63)) != 0 }
 
+// add adds an ID, and reports whether it was new.
 func (s taskSet) add(id int64) bool {
 	if s.has(id) {
 		return false

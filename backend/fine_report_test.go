@@ -17,7 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
-// reconciled makes a status the answer to a reconciliation.
+// reconciled makes a status the response to a reconciliation.
 func reconciled(st *mesos.TaskStatus) { st.UUID, st.Reason = nil, new(mesos.REASON_RECONCILIATION) }
 
 // mesosAnswers makes Mesos answer with this state when it is asked about a task that is not live in the log.
@@ -36,7 +36,7 @@ func (s *fineSuite) mesosAnswers(state mesos.TaskState) {
 // commitStatus commits an update as a leader does that dies before it can report it.
 func (s *fineSuite) commitStatus(id int, state mesos.TaskState) {
 	task := strconv.Itoa(id)
-	_, err := s.resolve(s.t.Context(), fsm.NumberRecordExecutorStatuses, &fsmpb.RecordExecutorStatuses{
+	_, err := s.propose(s.t.Context(), fsm.NumberRecordExecutorStatuses, &fsmpb.RecordExecutorStatuses{
 		AppId: "app", Statuses: []*fsm.Status{{TaskId: task, AgentId: "s1", State: int32(state), Uuid: []byte(task + state.String())}},
 	})
 	s.do(err)
@@ -86,7 +86,7 @@ func TestLateUpdatesReachTheSchedulerOnce(t *testing.T) {
 			s.restarted(func() {
 				for id := 1; id < 2010; id++ {
 					s.commitStatus(id, mesos.TASK_FINISHED)
-					_, err := s.resolve(s.t.Context(), fsm.NumberLaunchTasks, &fsmpb.LaunchTasks{
+					_, err := s.propose(s.t.Context(), fsm.NumberLaunchTasks, &fsmpb.LaunchTasks{
 						AppId: "app", Launches: []*fsmpb.ExecutorLaunch{{Number: uint64(id + 1), AgentId: "s1", Executor: 1}},
 					})
 					s.do(err)

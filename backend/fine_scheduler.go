@@ -145,15 +145,17 @@ type TaskError struct {
 	Reason string
 }
 
+// Error returns the task's ID and the reason.
 func (e *TaskError) Error() string { return fmt.Sprintf("task %d: %s", e.TaskID, e.Reason) }
 
-// taskNumber parses a Mesos task id in the format that this package writes. Spark's backend stops the
-// driver on any other format.
+// taskNumber parses a Mesos task ID in the format that this package writes, a decimal number without a sign or leading
+// zeros. It returns false for any other ID, whereas Spark's backend stops the driver on one that is not a number.
 func taskNumber(id string) (int64, bool) {
 	n, err := strconv.ParseInt(id, 10, 64)
 	return n, err == nil && n >= 0 && strconv.FormatInt(n, 10) == id
 }
 
+// adoptionOf lists the executors and tasks that an application has in a view.
 func adoptionOf(v *fsm.View, a *fsm.App) Adoption {
 	out := Adoption{NextTaskID: int64(a.NextNumber)}
 	for _, x := range a.AgentExecutors {

@@ -383,7 +383,7 @@ func TestAnApplicationCannotStartInTheOtherMode(t *testing.T) {
 	s := newFineSuite(t, nil)
 	ctx := t.Context()
 	n, body := fsm.NumberRegisterApp, &fsmpb.RegisterApp{AppId: "other", Name: "n", Totals: []*fsm.ProfileTotal{{Total: 1}}}
-	_, err := s.resolve(ctx, n, body)
+	_, err := s.propose(ctx, n, body)
 	s.do(err)
 	cfg := s.cfg
 	cfg.AppID, cfg.Scheduler = "other", s.tasks
@@ -414,7 +414,7 @@ func TestStopTearsDownAFineGrainedApplication(t *testing.T) {
 func TestARemovedFrameworkIsReportedToTheScheduler(t *testing.T) {
 	s := newFineSuite(t, nil)
 	s.run(1, "1")
-	_, err := s.resolve(t.Context(), fsm.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{
+	_, err := s.propose(t.Context(), fsm.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{
 		AppId: "app", Event: &fsmpb.FrameworkEvent{Event: fsm.FrameworkRemove, Message: "gone"},
 	})
 	s.do(err)

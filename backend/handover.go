@@ -18,6 +18,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
+// Raft alone would keep a leader that cannot do a backend's work, for example because it cannot reach Mesos or has
+// closed the backend. So Start registers a duty with the log, which tells the log whether this node is eligible to
+// lead, and the leader hands over to an eligible node when it finds itself unable to subscribe. The duty also tells the
+// log if the cluster has yielded its framework to a copy of itself.
+
 // dutyLog is a Log that can move leadership to a node that runs the same backends.
 type dutyLog interface {
 	AddDuty(raftstore.Duty) (resign func())
@@ -32,165 +37,181 @@ var (
 	_ reacher = (*scheduler.Client)(nil)
 )
 
-// duty hands leadership over if this node cannot do the work of a started backend.
+// duty implements the raftstore.Duty of a started backend, and hands leadership over if this node cannot do the work.
+// It is safe for concurrent use.
 type duty struct {
-	app      *application
-	handover framework.Handover
-	fitness  *framework.Eligibility // may be nil
+	app         *application
+	handover    framework.Handover
+	eligibility *framework.Eligibility // may be nil; see newEligibility
 
-	mu         sync.Mutex
-	closedTerm uint64 // the latest term in which this node had to lead with the backend closed
-	closedWhy  error
+	mu         sync.Mutex // guards the fields below
+	closedTerm uint64     // the latest term in which this node had to lead with the backend closed
+	closedErr  error      // why no other node could take over in closedTerm
 }
 
-// takeDuty tells the log that this node runs the application, until resign is called.
-func (c *application) takeDuty() (resign func()) {
-	log, ok := c.cfg.Log.(dutyLog)
+// addDuty tells the log that this node runs the application, until resign is called. It does nothing if the log has no
+// duties.
+func (app *application) addDuty() (resign func()) {
+	log, ok := app.cfg.Log.(dutyLog)
 	if !ok {
 		return func() {}
 	}
-	name := "backend " + c.cfg.AppID
-	d := &duty{app: c, fitness: c.newFitness(name)}
+	name := "backend " + app.cfg.AppID
+	d := &duty{app: app, eligibility: app.newEligibility(name)}
 	declared := raftstore.Duty{
-		Name: name, Able: d.reach, Done: d.done, Stuck: d.stuckClosed, Settings: c.sharedSettings(), Yielded: c.yielded, Reinstate: c.reinstate,
+		Name: name, Able: d.reach, Done: d.isDone, Stuck: d.onStuckClosed,
+		Settings: app.sharedSettings(), Yielded: app.ownershipErr, Reinstate: app.reinstate,
 	}
-	check := d.reach // it has to guess, which must not fail a health check
-	if d.fitness != nil {
-		check = d.fitness.Check
+	// Without an Eligibility, the node can only guess whether it could subscribe. The guess is declared as Able rather
+	// than as Fit, so that it cannot fail a health check.
+	check := d.reach
+	if d.eligibility != nil {
+		check = d.eligibility.Check
 		declared.Able, declared.Fit = nil, check
 	}
 	d.handover = framework.Handover{
-		Check: check, Transfer: log.HandOverDuties, StatusSince: func() time.Time { return c.engine.Status().Since },
-		NoSuccessorMessage: "this node cannot reach mesos, but remains the leader because no other can take over", Logger: c.cfg.Logger,
+		Check: check, Transfer: log.HandOverDuties, StatusSince: func() time.Time { return app.engine.Status().Since },
+		NoSuccessorMessage: "this node cannot reach mesos, but remains the leader because no other can take over", Logger: app.cfg.Logger,
 	}
-	c.duty.Store(d)
+	app.duty.Store(d)
 	release := log.AddDuty(declared)
 	return func() {
 		release()
-		if d.fitness != nil {
-			d.fitness.Withdraw()
+		if d.eligibility != nil {
+			d.eligibility.Withdraw()
 		}
 	}
 }
 
-// unreachable is the engine's Config.Unreachable. A program that calls Lead instead of Start decides itself who leads.
-func (c *application) unreachable(ctx context.Context, why error) {
-	if d := c.duty.Load(); d != nil {
-		c.work.Go(func() { d.handover.Try(ctx, why) })
+// onUnreachable is the engine's Config.OnUnreachable. It attempts a handover on a new goroutine, because the engine
+// must not block. A program that calls Lead instead of Start has no duty, and decides for itself who leads.
+func (app *application) onUnreachable(ctx context.Context, reason error) {
+	if d := app.duty.Load(); d != nil {
+		app.work.Go(func() { d.handover.Try(ctx, reason) })
 	}
 }
 
-func (d *duty) done() bool {
-	a, found := d.app.app()
+// isDone reports whether no node needs to run the application, because it has ended or is not registered.
+func (d *duty) isDone() bool {
+	a, found := d.app.current()
 	return !found || a.Over()
 }
 
-// reach returns nil if Mesos is known to respond to this node. A client knows best how to find the master, but a
-// program's own NewMesos is only called to subscribe.
+// reach returns nil if a Mesos master responds to this node. It prefers to ask a scheduler client, which knows best how
+// to find the master. A program's own Config.NewMesos is only ever called to subscribe, so without an earlier client,
+// reach tries the configured master or that of the latest subscription.
 func (d *duty) reach(ctx context.Context) (err error) {
-	c := d.app
-	a, found := c.app()
+	app := d.app
+	a, found := app.current()
 	if !found {
 		return ErrNotStarted
 	}
-	c.mu.Lock()
-	client := c.client
-	c.mu.Unlock()
-	if client == nil && !c.customMesos {
-		f := c.settings.Framework
+	app.mu.Lock()
+	client := app.client
+	app.mu.Unlock()
+	if client == nil && !app.customMesos {
+		f := app.settings.Framework
 		f.ID = a.Framework.ID
-		if client, err = c.cfg.NewMesos(f, c.cfg.Log.VerifyLeader); err != nil {
+		if client, err = app.cfg.NewMesos(f, app.cfg.Log.VerifyLeader); err != nil {
 			return err
 		}
 	}
 	if r, ok := client.(reacher); ok {
 		return r.Reach(ctx)
 	}
-	master := cmp.Or(c.cfg.Master, a.Framework.Master)
+	master := cmp.Or(app.cfg.Master, a.Framework.Master)
 	if master == "" {
 		return errors.New("cannot check whether Mesos is reachable; set Config.Master")
 	}
-	return scheduler.Reach(ctx, scheduler.Config{Master: master, Dialer: c.cfg.Dialer})
+	return scheduler.Reach(ctx, scheduler.Config{Master: master, Dialer: app.cfg.Dialer})
 }
 
-func (d *duty) stuckClosed(why error) {
+// onStuckClosed records that this node has closed the backend, but remains the leader for lack of a successor. It warns
+// once per term.
+func (d *duty) onStuckClosed(reason error) {
 	_, term, _ := d.app.cfg.Log.Leader()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if term != d.closedTerm {
-		d.app.cfg.Logger.Warn("the backend is closed, but this node remains the leader because no other can take over; requests have to wait", "error", why)
+		d.app.cfg.Logger.Warn("the backend is closed, but this node remains the leader because no other can take over; requests have to wait",
+			"error", reason)
 	}
-	d.closedTerm, d.closedWhy = term, why
+	d.closedTerm, d.closedErr = term, reason
 }
 
 // problem explains why this node leads although it cannot do the work, or returns nil. d may be nil.
 func (d *duty) problem() error {
-	if d == nil || d.done() {
+	if d == nil || d.isDone() {
 		return nil
 	}
-	if why := d.handover.BlockedReason(); why != nil {
+	if reason := d.handover.BlockedReason(); reason != nil {
 		if err := d.app.engine.Status().Err; framework.IsSubscriptionRefused(err) || errors.Is(err, framework.ErrOtherMesos) {
-			return fmt.Errorf("%w; %w", err, why)
+			return fmt.Errorf("%w; %w", err, reason)
 		}
-		return fmt.Errorf("the leader cannot reach Mesos: %w", why)
+		return fmt.Errorf("the leader cannot reach Mesos: %w", reason)
 	}
 	_, term, _ := d.app.cfg.Log.Leader()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.closedWhy != nil && term == d.closedTerm {
-		return fmt.Errorf("the leader's backend is closed: %w", d.closedWhy)
+	if d.closedErr != nil && term == d.closedTerm {
+		return fmt.Errorf("the leader's backend is closed: %w", d.closedErr)
 	}
 	return nil
 }
 
-// newFitness returns nil for a program with its own NewMesos, which alone knows the master and the credentials.
-func (c *application) newFitness(topic string) *framework.Eligibility {
-	peers, ok := c.cfg.Log.(framework.Peers)
-	if !ok || c.customMesos {
+// newEligibility returns the check of whether this node could subscribe, and announces the node's setup to its peers
+// under topic. It returns nil if the log cannot exchange notes, or if the program has its own Config.NewMesos, which
+// alone knows the master and the credentials.
+func (app *application) newEligibility(topic string) *framework.Eligibility {
+	peers, ok := app.cfg.Log.(framework.Peers)
+	if !ok || app.customMesos {
 		return nil
 	}
 	state := func() (fw fsm.Framework) {
-		if a, found := c.app(); found {
+		if a, found := app.current(); found {
 			fw = a.Framework
 		}
 		return fw
 	}
 	f := &framework.Eligibility{
-		Peers: peers, Topic: topic, Master: c.cfg.Master, Framework: state, Status: c.engine.Status,
+		Peers: peers, Topic: topic, Master: app.cfg.Master, Framework: state, Status: app.engine.Status,
 		ClientConfig: sync.OnceValues(func() (scheduler.Config, error) {
-			return c.cfg.driverConfig(c.settings.Framework, c.cfg.Log.VerifyLeader)
+			return app.cfg.clientConfig(app.settings.Framework, app.cfg.Log.VerifyLeader)
 		}),
 	}
 	f.Announce()
 	return f
 }
 
-// gate returns the gate for each of the application's subscriptions.
-func (c *application) gate(next func(context.Context) error) func(context.Context) error {
-	if d := c.duty.Load(); d != nil && d.fitness != nil {
-		return d.fitness.Gate(next)
+// gate returns the function that a scheduler client calls before it subscribes. That function keeps this node from
+// subscribing at another Mesos than the cluster's, and then calls next.
+func (app *application) gate(next func(context.Context) error) func(context.Context) error {
+	if d := app.duty.Load(); d != nil && d.eligibility != nil {
+		return d.eligibility.Gate(next)
 	}
 	return next
 }
 
-func (c *application) watchFitness(ctx context.Context) {
-	if d := c.duty.Load(); d != nil && d.fitness != nil {
-		d.fitness.Watch(ctx, c.unreachable)
+// watchEligibility attempts handovers while Mesos refuses this node or the cluster uses another Mesos. It runs until
+// ctx ends, or returns at once if there is no Eligibility.
+func (app *application) watchEligibility(ctx context.Context) {
+	if d := app.duty.Load(); d != nil && d.eligibility != nil {
+		d.eligibility.Watch(ctx, app.onUnreachable)
 	}
 }
 
-// sharedSettings returns the settings that should be equal on all nodes.
-func (c *application) sharedSettings() map[string]string {
-	all := map[string]string{"Context.User": c.cfg.Context.User}
-	for name, value := range c.cfg.Context.Conf {
-		// These describe the node itself, or have a check of their own.
+// sharedSettings returns the settings that should be equal on all nodes, for the log to compare.
+func (app *application) sharedSettings() map[string]string {
+	all := map[string]string{"Context.User": app.cfg.Context.User}
+	for name, value := range app.cfg.Context.Conf {
+		// Skip the properties that describe the node itself, and those that have a check of their own.
 		own := strings.Contains(name, ".driver.") || name == sparkconf.Master.Name ||
 			name == sparkconf.PrincipalFile.Name || strings.HasPrefix(name, sparkconf.MesosSecret.Name)
 		if !own {
 			all[name] = value
 		}
 	}
-	all[sparkconf.Principal.Name] = c.cfg.Credentials.Principal()
+	all[sparkconf.Principal.Name] = app.cfg.Credentials.Principal()
 	return all
 }
 
@@ -198,19 +219,20 @@ func (c *application) sharedSettings() map[string]string {
 // it. That can happen after a restore or a recovery. raftstore.Store.Reinstate takes the framework back.
 var ErrOtherOwner = framework.ErrOtherOwner
 
-// yielded is a raftstore.Duty's Yielded.
-func (c *application) yielded() error {
-	if a, found := c.app(); found && !a.Stopped {
-		return c.engine.OwnershipErr()
+// ownershipErr implements raftstore.Duty.Yielded. It returns an error while the cluster leaves the framework to a copy
+// of itself, unless the application is stopped.
+func (app *application) ownershipErr() error {
+	if a, found := app.current(); found && !a.Stopped {
+		return app.engine.OwnershipErr()
 	}
 	return nil
 }
 
-// reinstate is a raftstore.Duty's Reinstate.
-func (c *application) reinstate(ctx context.Context) error {
-	if err := c.needs(commandset.OwnersSince); err != nil {
+// reinstate implements raftstore.Duty.Reinstate. It commits that the cluster takes its framework back from a copy.
+func (app *application) reinstate(ctx context.Context) error {
+	if err := app.requireCommandSet(commandset.OwnersSince); err != nil {
 		return fmt.Errorf("%w; until then, stop the other cluster and restart this one", err)
 	}
-	_, err := c.request(ctx, fsm.NumberSetRetired, &fsmpb.SetRetired{})
+	_, err := app.request(ctx, fsm.NumberSetRetired, &fsmpb.SetRetired{})
 	return err
 }

@@ -28,16 +28,17 @@ type Launcher interface {
 	SetState(LauncherState)
 }
 
-// stoppedByLauncher is the reason that tells KILLED from FINISHED, on every node.
+// stoppedByLauncher is the StopReason that StopForLauncher commits. It lets every node tell LauncherKilled from
+// LauncherFinished.
 const stoppedByLauncher = "the launcher asked for it"
 
 // StopForLauncher is like Stop, but the launcher is then notified of LauncherKilled instead of
 // LauncherFinished.
-func (c *application) StopForLauncher(ctx context.Context) error {
-	return c.stop(ctx, stoppedByLauncher)
+func (app *application) StopForLauncher(ctx context.Context) error {
+	return app.stop(ctx, stoppedByLauncher)
 }
 
-// launcherState returns the state to report to a launcher.
+// launcherState returns the state to report to a Launcher. a is nil if the application is not registered.
 func launcherState(a *fsm.App) LauncherState {
 	switch {
 	case a == nil:
@@ -54,22 +55,24 @@ func launcherState(a *fsm.App) LauncherState {
 	return LauncherSubmitted
 }
 
-// handle is what was last reported to a launcher. Only follow uses it.
-type handle struct {
+// launcherReport is what was last reported to the Launcher. Only the goroutine of followChanges uses it.
+type launcherReport struct {
 	state LauncherState
 	id    string
 }
 
-func (c *application) notifyLauncher(h *handle, a *fsm.App) {
-	if c.cfg.Launcher == nil {
+// notifyLauncher tells the Launcher, if there is one, how the application differs from last, and updates last. a may be
+// nil.
+func (app *application) notifyLauncher(last *launcherReport, a *fsm.App) {
+	if app.cfg.Launcher == nil {
 		return
 	}
-	if a != nil && a.Framework.ID != "" && a.Framework.ID != h.id {
-		h.id = a.Framework.ID
-		c.cfg.Launcher.SetAppID(a.Framework.ID)
+	if a != nil && a.Framework.ID != "" && a.Framework.ID != last.id {
+		last.id = a.Framework.ID
+		app.cfg.Launcher.SetAppID(a.Framework.ID)
 	}
-	if s := launcherState(a); s != h.state {
-		h.state = s
-		c.cfg.Launcher.SetState(s)
+	if s := launcherState(a); s != last.state {
+		last.state = s
+		app.cfg.Launcher.SetState(s)
 	}
 }

@@ -17,59 +17,96 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
+// This file connects an application to the engine (package internal/framework), which talks to Mesos while this node
+// leads. The engine reads and writes the state through a record, and leaves the choice of what to launch to a
+// coarsePolicy or a finePolicy. It runs each policy on a single goroutine, called the session's goroutine in this
+// package.
+//
+// The leader may die at any point, so Mesos hears of nothing that the next leader could not find in the log. The
+// framework ID is committed before SUBSCRIBE, an intent before its ACCEPT, and a status update before its
+// acknowledgment.
+
 // Lead manages a registered application until ctx or the application ends. Call it only on the leader,
 // and never concurrently; term is the term in which the node leads. Start calls it automatically, so
 // it is only needed by programs that run many applications on one log.
-func (c *application) Lead(ctx context.Context, term uint64) {
-	c.mu.Lock()
-	c.held, c.agents, c.problem = make(map[Reason]uint64), make(map[string]seen), nil
-	c.leads++
-	c.mu.Unlock()
+func (app *application) Lead(ctx context.Context, term uint64) {
+	app.mu.Lock()
+	// What an earlier leadership has learned from offers is out of date.
+	app.declineCounts = make(map[Reason]uint64)
+	app.agents = make(map[string]agentSummary)
+	app.problem = nil
+	app.leaderships++
+	app.mu.Unlock()
 	ctx, cancel := context.WithCancel(ctx)
 	var work sync.WaitGroup
-	work.Go(func() { c.watchFitness(ctx) })
-	work.Go(func() { c.renewTokens(ctx) })
+	work.Go(func() { app.watchEligibility(ctx) })
+	work.Go(func() { app.renewTokens(ctx) })
+	// The board calls refused with its mutex held, so refused must not take app.mu.
 	refused := func() bool {
-		err := c.engine.Status().Err
+		err := app.engine.Status().Err
 		return framework.IsSubscriptionRefused(err) || errors.Is(err, ErrOtherOwner)
 	}
-	c.member.Store(board.Join(ctx, c.cfg.AppID, c.settings.forPlanner(), c.engine.Wake, refused))
-	c.engine.Run(ctx, term)
-	c.forget("")
-	// This frees memory. The planner also ignores a stopped application, and each term begins with an empty board.
-	c.member.Swap(nil).Leave()
+	app.member.Store(board.Join(ctx, app.cfg.AppID, app.settings.forPlanner(), app.engine.Wake, refused))
+	app.engine.Run(ctx, term)
+	app.forgetAgent("")
+	// Leaving only frees memory: the planner ignores a stopped application anyway, and each term begins with an empty
+	// board.
+	app.member.Swap(nil).Leave()
 	cancel()
 	work.Wait()
 }
 
-func (c *application) newEngine(policy func(*framework.Session) framework.Policy) *framework.Engine {
+// newEngine returns the engine that runs the application's framework. It is idle until Lead runs it.
+func (app *application) newEngine(policy func(*framework.Session) framework.Policy) *framework.Engine {
 	return framework.New(framework.Config{
-		Log: c.cfg.Log, Feed: c.cfg.Feed, Record: record{c.cfg.State, c.cfg.AppID, c.settings.Framework.ID != ""},
-		Ready: c.ready, NewPolicy: policy, Stopped: c.stopped, StopTimeout: c.settings.ShutdownTimeout, TaskLogLevel: c.taskLevel, MaxResultBytes: c.maxResult,
-		OnRemoved: c.gone, NothingRunning: c.vacant, AwaitFailures: true, AppID: c.cfg.AppID, Parent: c.cfg.State.Framework,
-		Origin: c.origin, View: c.cfg.State.View,
-		NewMesos: func(id string, gate func(context.Context) error) (framework.Mesos, error) {
-			f := c.settings.Framework
-			f.ID, f.Checkpoint = id, c.checkpoints()
-			f.GPUs = f.GPUs || c.wantsGPUs()
-			client, err := c.cfg.NewMesos(f, c.gate(gate))
-			if err != nil {
-				return nil, err
-			}
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			c.client, c.gpus = client, f.GPUs
-			return client, nil
-		},
-		OnUnreachable: c.unreachable,
-		Timing:        c.cfg.Timing, SubscribeSlots: c.cfg.Turns, KillGrace: c.killGrace(), Clock: c.cfg.Clock, Logger: c.cfg.Logger, Metrics: c.m, Failpoint: c.cfg.Failpoint,
+		Log:            app.cfg.Log,
+		Feed:           app.cfg.Feed,
+		Record:         record{state: app.cfg.State, appID: app.cfg.AppID, fixedID: app.settings.Framework.ID != ""},
+		AppID:          app.cfg.AppID,
+		Parent:         app.cfg.State.Framework,
+		Origin:         app.origin,
+		View:           app.cfg.State.View,
+		Ready:          app.ensureFrameworkID,
+		NewMesos:       app.newSessionClient,
+		NewPolicy:      policy,
+		MaxResultBytes: app.maxResultBytes,
+		AwaitFailures:  true,
+		Stopped:        app.isStopped,
+		NothingRunning: app.nothingRunning,
+		StopTimeout:    app.settings.ShutdownTimeout,
+		OnRemoved:      app.onRemoved,
+		OnUnreachable:  app.onUnreachable,
+		SubscribeSlots: app.cfg.Turns,
+		Timing:         app.cfg.Timing,
+		KillGrace:      app.killGrace(),
+		Clock:          app.cfg.Clock,
+		Logger:         app.cfg.Logger,
+		TaskLogLevel:   app.taskLogLevel,
+		Metrics:        app.metrics,
+		Failpoint:      app.cfg.Failpoint,
 	})
 }
 
-// ready commits a random framework id before Mesos hears of it, so that any leader can repeat the
-// SUBSCRIBE: Mesos treats the second one as a failover, not as another framework.
-func (c *application) ready(ctx context.Context, w *framework.Writer) error {
-	a, found := c.app()
+// newSessionClient creates the scheduler client for one session of the engine, and keeps it for duty.reach.
+func (app *application) newSessionClient(id string, gate func(context.Context) error) (framework.Mesos, error) {
+	f := app.settings.Framework
+	f.ID, f.Checkpoint = id, app.recordedCheckpoint()
+	f.GPUs = f.GPUs || app.wantsGPUs()
+	client, err := app.cfg.NewMesos(f, app.gate(gate))
+	if err != nil {
+		return nil, err
+	}
+	app.mu.Lock()
+	defer app.mu.Unlock()
+	app.client, app.acceptsGPUs = client, f.GPUs
+	return client, nil
+}
+
+// ensureFrameworkID is the engine's Config.Ready. If the application has no framework ID, it commits a random one
+// before Mesos hears of it. Any leader can therefore repeat the SUBSCRIBE: Mesos treats the second one as a failover,
+// not as another framework.
+func (app *application) ensureFrameworkID(ctx context.Context, w *framework.Writer) error {
+	a, found := app.current()
 	switch {
 	case !found || a.Over():
 		return framework.ErrFrameworkEnded
@@ -78,14 +115,15 @@ func (c *application) ready(ctx context.Context, w *framework.Writer) error {
 	case a.Framework.ID != "":
 		return nil
 	}
-	again := registrationOf(a)
-	again.FrameworkId = uuid.NewString()
-	return w.Do(ctx, fsm.NumberRegisterApp, again)
+	register := registrationOf(a)
+	register.FrameworkId = uuid.NewString()
+	return w.Do(ctx, fsm.NumberRegisterApp, register)
 }
 
-// origin is the engine's Config.Origin. Only a program's own application can start again.
-func (c *application) origin() string {
-	if a, found := c.app(); found && !a.Hosted() {
+// origin is the engine's Config.Origin: a name for the application that stays the same when StartAgain changes its
+// framework ID. It is empty for a hosted application, which cannot start again.
+func (app *application) origin() string {
+	if a, found := app.current(); found && !a.Hosted() {
 		return fmt.Sprintf("%s@%d", a.ID, a.RegisteredMs)
 	}
 	return ""
@@ -98,56 +136,61 @@ func registrationOf(a *fsm.App) *fsmpb.RegisterApp {
 	}
 }
 
-// vacant reports whether Mesos has reported the end of everything that the application has launched.
-func (c *application) vacant() bool {
-	v := c.cfg.State.View()
-	a, found := v.App(c.cfg.AppID)
+// nothingRunning reports whether Mesos has reported the end of everything that the application has ever launched. It
+// returns false if the state cannot prove that, because it has dropped the records of old executors or has been
+// restored from a backup.
+func (app *application) nothingRunning() bool {
+	v := app.cfg.State.View()
+	a, found := v.App(app.cfg.AppID)
 	if !found || len(a.AgentExecutors) > 0 {
 		return false
 	}
-	vacant, forgotten := true, a.NextEnd-1
+	// NextEnd-1 executors have ended. Those that the loop does not find have been dropped from the state.
+	allEnded, forgotten := true, a.NextEnd-1
 	var next uint64
 	v.Executors(a.ID, func(e *fsm.Executor) bool {
-		vacant = e.State.Terminal() && !framework.MayStillRun(e)
+		allEnded = e.State.Terminal() && !framework.MayStillRun(e)
 		forgotten--
 		next = max(next, e.Number+1)
-		return vacant
+		return allEnded
 	})
-	// A restore skips numbers, which executors may have got since the backup.
-	return vacant && forgotten == 0 && next == a.NextNumber
+	// A restore skips executor numbers, because executors may have been launched under them after the backup was made.
+	return allEnded && forgotten == 0 && next == a.NextNumber
 }
 
-// wantsGPUs reports whether a resource profile needs GPUs. Mesos only offers agents that have
-// some to frameworks that ask for them, and leaves them to these.
-func (c *application) wantsGPUs() bool {
-	a, found := c.app()
+// wantsGPUs reports whether a resource profile needs GPUs. Mesos offers agents with GPUs only to frameworks that ask
+// for them, so that other frameworks don't fill those agents.
+func (app *application) wantsGPUs() bool {
+	a, found := app.current()
 	return found && slices.ContainsFunc(a.Totals, func(t *fsm.ProfileTotal) bool { return t.Gpus > 0 })
 }
 
 // subscribedForGPUs reports whether the latest subscription asked for agents with GPUs.
-func (c *application) subscribedForGPUs() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.gpus
+func (app *application) subscribedForGPUs() bool {
+	app.mu.Lock()
+	defer app.mu.Unlock()
+	return app.acceptsGPUs
 }
 
-func (c *application) stopped() bool {
-	a, found := c.app()
+func (app *application) isStopped() bool {
+	a, found := app.current()
 	return found && a.Stopped
 }
 
-// own reports whether a change is about this application.
-func (c *application) own(ch *fsm.Change) bool {
-	return ch.ID == c.cfg.AppID && (ch.App != nil || ch.Executor != nil)
+// isOwnChange reports whether a change concerns this application or one of its executors.
+func (app *application) isOwnChange(ch *fsm.Change) bool {
+	return ch.ID == app.cfg.AppID && (ch.App != nil || ch.Executor != nil)
 }
 
-// record is what the replicated state holds about the framework of an application.
+// record implements framework.Record for an application. The engine's tasks are the application's fsm.Executor records,
+// which stand for executors in coarse-grained mode and for tasks in fine-grained mode.
 type record struct {
 	state   *fsm.State
 	appID   string
-	fixedID bool // the application brings its framework id
+	fixedID bool // the properties prescribe the framework ID
 }
 
+// Framework returns the committed state of the framework, or the zero value if the application is not registered.
 func (r record) Framework() fsm.Framework {
 	if a, found := r.state.App(r.appID); found {
 		return a.Framework
@@ -155,16 +198,21 @@ func (r record) Framework() fsm.Framework {
 	return fsm.Framework{}
 }
 
+// Unused reports whether the framework ID may be replaced: it was chosen at random, and no subscription has been
+// committed for it.
 func (r record) Unused() bool { return !r.fixedID && r.Framework().State == fsm.FrameworkNew }
 
+// EventCommand returns the command that records an event of the application's framework.
 func (r record) EventCommand(e *fsmpb.FrameworkEvent) (fsm.Number, proto.Message) {
 	return fsm.NumberAppFrameworkEvent, &fsmpb.AppFrameworkEvent{AppId: r.appID, Event: e}
 }
 
+// StatusCommand returns the command that records status updates of the application's tasks.
 func (r record) StatusCommand(all []*fsm.Status) (fsm.Number, proto.Message) {
 	return fsm.NumberRecordExecutorStatuses, &fsmpb.RecordExecutorStatuses{AppId: r.appID, Statuses: all}
 }
 
+// Task returns the committed state of a task. An unknown task counts as ended.
 func (r record) Task(id string) framework.Task {
 	if e, found := r.state.Executor(r.appID, id); found {
 		return taskOf(e)
@@ -172,10 +220,12 @@ func (r record) Task(id string) framework.Task {
 	return framework.Task{ID: id}
 }
 
+// VisitLiveTasks visits the tasks that have not ended, until visit returns false.
 func (r record) VisitLiveTasks(visit func(framework.Task) bool) {
 	r.state.View().Live(r.appID, func(e *fsm.Executor) bool { return visit(taskOf(e)) })
 }
 
+// TaskOf returns the task that a change concerns, or false if it concerns none of this application's.
 func (r record) TaskOf(c *fsm.Change) (framework.Task, bool) {
 	if c.Executor == nil || c.ID != r.appID {
 		return framework.Task{}, false
@@ -185,6 +235,7 @@ func (r record) TaskOf(c *fsm.Change) (framework.Task, bool) {
 	return t, true
 }
 
+// taskOf reduces an executor's state to what the engine must do about its Mesos task: keep it, kill it, or nothing.
 func taskOf(e *fsm.Executor) framework.Task {
 	t := framework.Task{ID: e.TaskID(), AgentID: e.AgentID}
 	switch {
@@ -196,8 +247,8 @@ func taskOf(e *fsm.Executor) framework.Task {
 	return t
 }
 
-// taskState converts a task's state to Spark's. A task that is being killed counts as running until it
-// has ended.
+// taskState converts the state of an executor or a task to Spark's task state. One that is being killed counts as
+// running until it has ended.
 func taskState(s fsm.ExecutorState) mesosutil.SparkTaskState {
 	switch s {
 	case fsm.ExecutorLaunching, fsm.ExecutorStarting:

@@ -34,7 +34,7 @@ func withExecutor(t *testing.T, name string, change func(*Config), test func(*su
 // commit writes a command as another node would.
 func (s *suite) commit(n fsm.Number, body proto.Message) {
 	s.t.Helper()
-	_, err := s.resolve(s.t.Context(), n, body)
+	_, err := s.propose(s.t.Context(), n, body)
 	s.do(err)
 }
 
@@ -157,17 +157,17 @@ func TestAnApplicationIsVacantOnlyIfNothingOfItCanRun(t *testing.T) {
 			s.Close()
 			log.Clocked.Store(true)
 			s.commitState("app", 0, fsm.TaskFinished)
-			assert.Equal(s.t, "vacant before", s.vacant(), true)
+			assert.Equal(s.t, "vacant before", s.nothingRunning(), true)
 			change(s)
-			assert.Equal(s.t, "vacant", s.vacant(), false)
+			assert.Equal(s.t, "vacant", s.nothingRunning(), false)
 		})
 	}
 	withTask(t, "idle in fine-grained mode", func(s *fineSuite) {
 		s.commitStatus(1, mesos.TASK_FINISHED)
-		assert.Equal(s.t, "vacant", s.vacant(), false)
+		assert.Equal(s.t, "vacant", s.nothingRunning(), false)
 		s.executorExits()
 		pass(time.Minute)
-		assert.Equal(s.t, "vacant without its executor, although no task had the number 0", s.vacant(), true)
+		assert.Equal(s.t, "vacant without its executor, although no task had the number 0", s.nothingRunning(), true)
 	})
 }
 

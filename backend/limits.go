@@ -13,40 +13,48 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
+// Hosted applications share a cluster with each other and with drivers, under limits and guarantees. The planner's
+// board decides who gets room. This file has an application's side of that: it tells the board what the application
+// wants, and leaves alone the room that others have claimed. An application that is not hosted has a nil board.Member,
+// which allows everything.
+
 // The reasons that apply only to hosted applications.
 const (
-	reasonTotals  Reason = "reached a limit of its queue or user"
-	reasonClaimed Reason = board.ReasonClaimed
-	reasonFirm    Reason = "left to a firm guarantee"
+	reasonOverLimit Reason = "reached a limit of its queue or user"
+	reasonClaimed   Reason = board.ReasonClaimed
+	reasonFirm      Reason = "left to a firm guarantee"
 )
 
-// yieldFor is how long claimed room is refused. Offers must come again before the planner stops counting them.
-var yieldFor = planner.OfferTTL * 4 / 5
+// claimedRefusal is how long Mesos is asked to withhold room that another job has claimed. It is shorter than
+// planner.OfferTTL, so that the room is offered again before the planner stops counting it as free.
+var claimedRefusal = planner.OfferTTL * 4 / 5
 
-// ask tells the other hosted applications what this one wants, and shows them its offers.
-func (c *application) ask(s *framework.Session, w board.Request) board.Response {
-	member := c.member.Load()
+// requestRoom shows the board the offers that the session holds, and tells it what the application would launch next.
+// It revives offers if the board says that declined ones have become useful.
+func (app *application) requestRoom(s *framework.Session, req board.Request) board.Response {
+	member := app.member.Load()
 	if offers := s.Offers(); len(offers) > 0 {
-		member.ObserveOffers(offers, c.subscribedForGPUs())
+		member.ObserveOffers(offers, app.subscribedForGPUs())
 	}
-	answer := member.SetRequest(w)
-	if answer.Revive {
+	resp := member.SetRequest(req)
+	if resp.Revive {
 		s.Revive()
 	}
-	return answer
+	return resp
 }
 
-// awaitsMaster reports whether the application must keep its offers for a moment, until the leader knows what they are needed for.
-func (c *application) awaitsMaster(s *framework.Session) bool {
-	wait := c.member.Load().LaunchDelay()
+// mustAwaitMaster reports whether the application must hold its offers unused for a moment, because the board is
+// waiting for the Mesos master's list of agents. If so, it schedules the session's next step.
+func (app *application) mustAwaitMaster(s *framework.Session) bool {
+	wait := app.member.Load().LaunchDelay()
 	if wait > 0 {
 		s.WakeIn(wait)
 	}
 	return wait > 0
 }
 
-// wantNothing withdraws what the application has asked for.
-func (c *application) wantNothing() { c.member.Load().SetRequest(board.Request{}) }
+// withdrawRequest tells the board that the application wants no room.
+func (app *application) withdrawRequest() { app.member.Load().SetRequest(board.Request{}) }
 
 // forPlanner describes the application.
 func (s *Settings) forPlanner() planner.App {
@@ -56,39 +64,48 @@ func (s *Settings) forPlanner() planner.App {
 	}
 }
 
-// smallestExecutor is planner.App.Executor.
+// smallestExecutor implements planner.App.Executor. It returns what the smallest executor of a profile needs, and
+// whether that executor grows to take all free cores of its agent. t is nil in fine-grained mode, where the need
+// excludes the tasks.
 func (s *Settings) smallestExecutor(t *fsm.ProfileTotal) (out planner.Need, elastic bool) {
 	var n need
 	out = planner.Need{Size: room.Of(s.AgentExecutorCores, float64(s.MemoryMiB), 0), Constraints: s.Constraints, Ports: s.Ports}
 	if t != nil {
 		n = s.need(t)
-		out.Size = room.OfUsage(s.least(t)).Plus(room.Size{GPUs: n.gpus})
+		out.Size = room.OfUsage(s.minExecutorUsage(t)).Plus(room.Size{GPUs: n.gpus})
 	}
 	if len(s.Ports)+len(n.custom) > 0 {
 		out.Predicate = func(_ *planner.Agent, free []mesos.Resource) bool {
-			return free == nil || !n.lacks(free) && mesosutil.CheckPorts(s.Ports, mesosutil.RangeValues(free, mesosutil.PortsResource))
+			// The planner passes nil if the agent's free resources don't count.
+			if free == nil {
+				return true
+			}
+			return !n.lacksCustom(free) && mesosutil.CheckPorts(s.Ports, mesosutil.RangeValues(free, mesosutil.PortsResource))
 		}
 	}
 	return out, t != nil && n.cores == 0
 }
 
-// yield tells the board which agents the application leaves to others, and refuses those for longer. Mesos offers an
-// agent to one framework in each round, so many that ask again soon would keep it from the one that has claimed it.
-func (c *application) yield(allowed planner.Allowance, plan *Plan) {
-	yields := func(why Reason, agent string) bool {
-		_, by := allowed.ClaimedByOthers(agent, nil)
-		if why != reasonFirm && why != reasonClaimed && (by == nil || why != ReasonCores && why != ReasonMemory) {
+// yieldClaimedAgents finds the agents in a plan that the application leaves to other jobs. It asks the board to wake
+// the application when it may use them, and lengthens the refusal of their offers to claimedRefusal. Mesos offers an
+// agent to only one framework in each allocation round, so many applications that asked again soon would keep the agent
+// from the job that has claimed it.
+func (app *application) yieldClaimedAgents(allowed planner.Allowance, plan *Plan) {
+	watchIfYielded := func(reason Reason, agent string) bool {
+		_, claim := allowed.ClaimedByOthers(agent, nil)
+		fullAndClaimed := claim != nil && (reason == ReasonCores || reason == ReasonMemory)
+		if reason != reasonFirm && reason != reasonClaimed && !fullAndClaimed {
 			return false
 		}
-		c.member.Load().WatchAgent(agent)
+		app.member.Load().WatchAgent(agent)
 		return true
 	}
 	for i := range plan.Declines {
-		if d := &plan.Declines[i]; yields(d.Reason, d.offer.AgentID.Value) {
-			d.Refuse = &yieldFor
+		if d := &plan.Declines[i]; watchIfYielded(d.Reason, d.offer.AgentID.Value) {
+			d.Refuse = &claimedRefusal
 		}
 	}
 	for i := range plan.Accepts {
-		yields(plan.Accepts[i].reason, plan.Accepts[i].AgentID)
+		watchIfYielded(plan.Accepts[i].reason, plan.Accepts[i].AgentID)
 	}
 }

@@ -88,7 +88,7 @@ func TestAnExecutorOfUnspecifiedSizeShrinksToItsLimit(t *testing.T) {
 		20:  "o1 cpus:8;mem:1408",
 		4.5: "o1 cpus:3;mem:1408",
 		3:   "o1 cpus:2;mem:1408",
-		2.9: "o1 " + string(reasonTotals),
+		2.9: "o1 " + string(reasonOverLimit),
 	} {
 		s := Situation{Settings: settingsOf(t, nil, "spark.task.cpus", "2"), Offers: free(8), App: &fsm.App{Totals: []*fsm.ProfileTotal{{Total: 1}}}}
 		s.allowed.Limits = []planner.Wait{{Quota: &fsm.Quota{TotalCores: limit}, Used: fsm.UsageOf(1, 0)}}
@@ -108,7 +108,7 @@ func TestTasksAreOfferedTheirLimitsAndNoMore(t *testing.T) {
 			}
 			r.unused[o.AgentID.Value] = rapid.Uint64Range(0, 1).Draw(rt, "unused")
 		}
-		p := sortOffers(a, set, offers, time.UnixMilli(1), func(string) bool { return false })
+		p := classifyOffers(a, set, offers, time.UnixMilli(1), func(string) bool { return false })
 		before := slices.Clone(p.usable)
 		p.applyLimits(set, r)
 		if len(p.usable)+len(p.declines) != len(offers) {

@@ -47,7 +47,7 @@ type ClusterManager interface {
 // Managers is a set of cluster managers. The zero value is empty and ready to use; it is safe for
 // concurrent use.
 type Managers struct {
-	mu   sync.Mutex
+	mu   sync.Mutex // guards list
 	list []ClusterManager
 }
 
@@ -91,8 +91,8 @@ type MesosManager struct {
 	// fine-grained mode.
 	NewTaskScheduler func(sc Context) (TaskScheduler, error)
 
-	mu   sync.Mutex
-	used int // applications with a framework id of their own
+	mu   sync.Mutex // guards used
+	used int        // number of applications so far whose properties set a framework ID
 }
 
 var _ ClusterManager = (*MesosManager)(nil)
@@ -108,6 +108,7 @@ func (m *MesosManager) CreateTaskScheduler(sc Context, _ string) (TaskScheduler,
 	return m.NewTaskScheduler(sc)
 }
 
+// masterInURL extracts the Mesos master from Spark's master URL.
 var masterInURL = regexp.MustCompile(`mesos://(.*)`)
 
 // CreateSchedulerBackend creates a coarse-grained backend, or with spark.mesos.coarse=false a
@@ -129,7 +130,7 @@ func (m *MesosManager) CreateSchedulerBackend(sc Context, masterURL string, ts T
 	if match == nil {
 		return nil, fmt.Errorf("%w: %q", ErrNoMasterInURL, masterURL)
 	}
-	sc.Conf = m.ownFrameworkID(conf).Map()
+	sc.Conf = m.withUniqueFrameworkID(conf).Map()
 	cfg := m.Config
 	cfg.Context, cfg.Master, cfg.Scheduler = sc, match[1], ts
 	if m.NewAppID != nil {
@@ -141,9 +142,9 @@ func (m *MesosManager) CreateSchedulerBackend(sc Context, masterURL string, ts T
 	return New(cfg)
 }
 
-// ownFrameworkID distinguishes applications in one process that were given the same framework id. The
-// first uses it unchanged, and later ones get a number appended.
-func (m *MesosManager) ownFrameworkID(conf sparkconf.Conf) sparkconf.Conf {
+// withUniqueFrameworkID keeps applications in one process from sharing the framework ID that their properties set. The
+// first application uses the ID unchanged. Later ones get a suffix: -0001, -0002 and so on.
+func (m *MesosManager) withUniqueFrameworkID(conf sparkconf.Conf) sparkconf.Conf {
 	id, set := conf.Lookup(mesosutil.FrameworkIDKey)
 	if !set {
 		return conf
@@ -169,6 +170,7 @@ func (*MesosManager) Initialize(ts TaskScheduler, b SchedulerBackend) error {
 	return nil
 }
 
+// noScheduler is the default TaskScheduler, which ignores all calls.
 type noScheduler struct{}
 
 func (noScheduler) Initialize(SchedulerBackend) {}

@@ -18,6 +18,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
+// This file has what both modes do with offers: the outcome of a decision, the reasons for leaving an offer unused, and
+// the checks that precede an ACCEPT.
+
 // Reason says why an offer is not used.
 type Reason string
 
@@ -48,8 +51,10 @@ const AnyHost = "*"
 
 // Plan is the result of Decide.
 type Plan struct {
-	Accepts       []Accept
-	Declines      []Decline
+	Accepts  []Accept
+	Declines []Decline
+	// Launching reports that the application still lacks executors, and LocalitySince is when it began to wait for
+	// preferred hosts. Pass both on in the next Situation.
 	Launching     bool
 	LocalitySince time.Time
 	// Retry is when offers that are of no use now may become useful; zero if there is no such fixed
@@ -63,15 +68,15 @@ type Accept struct {
 	AgentURL               *mesos.URL
 	Launches               []Launch // in the order of their numbers
 
-	reason Reason           // why there are no more
-	left   []mesos.Resource // of the offer
+	reason Reason           // why the offer gets no further launches
+	left   []mesos.Resource // what the launches leave of the offer
 }
 
 // Decline is one offer to decline.
 type Decline struct {
 	OfferID string
 	Reason  Reason
-	Refuse  *time.Duration // nil: Mesos' own default
+	Refuse  *time.Duration // how long Mesos withholds the resources; nil: Mesos' own default
 
 	offer *mesos.Offer
 }
@@ -82,39 +87,44 @@ const (
 	mesosGPU = "gpus"
 )
 
-func (c *application) holdBack(declines []Decline) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+// countDeclines adds declined offers to the counts in Status.HeldBack.
+func (app *application) countDeclines(declines []Decline) {
+	app.mu.Lock()
+	defer app.mu.Unlock()
 	for run := range groupDeclines(declines) {
-		c.held[run[0].Reason] += uint64(len(run))
+		app.declineCounts[run[0].Reason] += uint64(len(run))
 	}
 }
 
-// decline gives offers back, and says why in the log and the metrics.
-func (c *application) decline(ctx context.Context, s *framework.Session, declines []Decline) {
-	debug := c.cfg.Logger.Enabled(ctx, slog.LevelDebug)
+// decline returns offers to Mesos, and records the reasons in the debug log and the metrics. It must be called on the
+// session's goroutine.
+func (app *application) decline(ctx context.Context, s *framework.Session, declines []Decline) {
+	debug := app.cfg.Logger.Enabled(ctx, slog.LevelDebug)
 	ids := make([]string, 0, len(declines))
 	for run := range groupDeclines(declines) {
 		ids = ids[:0]
 		for _, d := range run {
-			if ids = append(ids, d.OfferID); debug {
-				c.cfg.Logger.Debug(mesosutil.DeclineText(d.offer, string(d.Reason), d.Refuse))
+			ids = append(ids, d.OfferID)
+			if debug {
+				app.cfg.Logger.Debug(mesosutil.DeclineText(d.offer, string(d.Reason), d.Refuse))
 			}
 		}
 		refuse := framework.DefaultRefusal
 		if run[0].Refuse != nil {
 			refuse = *run[0].Refuse
 		}
+		// An agent that fails the constraints is of no use however idle it becomes, so it is not worth a REVIVE.
 		if run[0].Reason == ReasonConstraints {
 			s.DeclineUnusable(refuse, ids...)
 		} else {
 			s.Decline(refuse, ids...)
 		}
-		c.m.Declines.WithLabelValues(string(run[0].Reason)).Add(float64(len(run)))
+		app.metrics.Declines.WithLabelValues(string(run[0].Reason)).Add(float64(len(run)))
 	}
 }
 
-// groupDeclines yields the runs of declines with the same reason and refusal. In a large cluster, they are long.
+// groupDeclines yields the runs of consecutive declines that have the same Reason and the same Refuse pointer. In a
+// large cluster these runs are long, so handling them as a whole saves most of the work.
 func groupDeclines(declines []Decline) iter.Seq[[]Decline] {
 	return func(yield func([]Decline) bool) {
 		for rest := declines; len(rest) > 0; {
@@ -140,26 +150,28 @@ func exclusionOf(a *fsm.App, agentID, host string, nowMs int64) *fsm.Exclusion {
 	return x
 }
 
-// startable returns an error if no agent could start the executor of a task.
-func startable(task *mesos.TaskInfo) error {
+// checkStartable returns an error if a task's command or environment is so large that no agent could start its
+// executor.
+func checkStartable(task *mesos.TaskInfo) error {
 	if t := mesossize.LargestExecArg(task); !t.MayFit() {
 		return fmt.Errorf("executors are too large to start: %s. %s", t.Problem(), t.Largest.Remedy())
 	}
 	return nil
 }
 
-// fitting returns how many tasks, from the first on, fit into a call of this size.
-func fitting(tasks []mesos.TaskInfo, limit int) int {
-	room := mesossize.Budget{Limit: limit}
+// countFitting returns how many tasks, from the first on, fit into a call of maxBytes. The first task always fits.
+func countFitting(tasks []mesos.TaskInfo, maxBytes int) int {
+	budget := mesossize.Budget{Limit: maxBytes}
 	for i := range tasks {
-		if !room.Take(mesossize.Task(&tasks[i])) {
+		if !budget.Take(mesossize.Task(&tasks[i])) {
 			return i
 		}
 	}
 	return len(tasks)
 }
 
-// committedTasks returns the tasks whose intents are committed.
+// committedTasks removes the tasks whose intents are not committed, in place. Every task passes through it on its way
+// to an ACCEPT.
 func committedTasks(tasks []mesos.TaskInfo, committed map[string]bool) []mesos.TaskInfo {
 	return slices.DeleteFunc(tasks, func(t mesos.TaskInfo) bool { return !committed[t.TaskID.Value] })
 }

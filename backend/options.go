@@ -14,95 +14,103 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-// program is what a backend knows about the Program that it belongs to.
-type program struct {
-	version       uint32        // this node's raftstore.Config.Version
-	agreed        func() uint32 // the lowest version among the members
-	agreedAtOpen  uint32        // that version when this node was opened; 0 in coarse-grained mode
-	reportRunning bool
+// Some choices in a node's configuration change what the state machine does, such as Worker.MaxBackoff. Every node must
+// apply the log alike, so these options take effect only once they are committed, which needs a command set that has
+// them.
+
+// programInfo is what a backend knows about the Program that it belongs to. A version here is the program's
+// raftstore.Config.Version, not a command set.
+type programInfo struct {
+	version          uint32        // of this node
+	minVersion       func() uint32 // returns the lowest version among the members; nil without a Program
+	minVersionAtOpen uint32        // minVersion when this node was opened; 0 in coarse-grained mode
+	reportRunning    bool          // see Program.ReportRunning
 }
 
-// upgrading reports whether some members still run an earlier release of the program than this node.
-func (p program) upgrading() bool { return p.agreed != nil && p.agreed() < p.version }
+// isUpgrading reports whether some members still run an earlier release of the program than this node.
+func (p programInfo) isUpgrading() bool { return p.minVersion != nil && p.minVersion() < p.version }
 
-// workerRelease returns the mark of the workers that may get tasks: the number of versions since the first in the log.
-// It starts at 0, so that an upgrade of this library alone keeps the workers that have no mark.
-func (c *application) workerRelease(a *fsm.App) uint32 {
+// workerRelease returns the release of the workers that may get tasks, counted in versions since the first one in the
+// log. It is added to each executor's fingerprint, so workers are replaced once all members have a new version. It
+// starts at 0, so that an upgrade of this library alone keeps the workers whose fingerprint includes no release.
+func (app *application) workerRelease(a *fsm.App) uint32 {
 	first := a.Options.GetFirstRelease()
-	if first == 0 || c.program.agreed == nil {
+	if first == 0 || app.program.minVersion == nil {
 		return 0
 	}
-	return max(c.program.agreed(), first) - first
+	return max(app.program.minVersion(), first) - first
 }
 
-// options returns this node's choices that Apply has to know.
-func (c *application) options() (maxBackoffMs int64, reportRunning bool) {
-	if w := c.cfg.Worker; w != nil {
+// options returns this node's choices that the state machine has to know.
+func (app *application) options() (maxBackoffMs int64, reportRunning bool) {
+	if w := app.cfg.Worker; w != nil {
 		maxBackoffMs = w.MaxBackoff.Milliseconds()
 	}
-	return maxBackoffMs, c.program.reportRunning
+	return maxBackoffMs, app.program.reportRunning
 }
 
-// checkOptions returns ErrOldMember if there are options that the log cannot record.
-func (c *application) checkOptions(ctx context.Context) error {
+// checkOptions returns ErrOldMember if this node has options that the log cannot record.
+func (app *application) checkOptions(ctx context.Context) error {
 	never := func() bool { return false }
-	switch backoff, running := c.options(); {
+	switch backoff, running := app.options(); {
 	case backoff > 0:
-		return c.awaitSet(ctx, commandset.AppOptionsSince, "Worker.MaxBackoff", never)
+		return app.awaitCommandSet(ctx, commandset.AppOptionsSince, "Worker.MaxBackoff", never)
 	case running:
-		return c.awaitSet(ctx, commandset.AppOptionsSince, "Program.ReportRunning", never)
+		return app.awaitCommandSet(ctx, commandset.AppOptionsSince, "Program.ReportRunning", never)
 	}
 	return nil
 }
 
-// commitOptions commits the leader's options if the log has others. During an upgrade it waits for the last member,
-// because the earlier release would not expect their effects.
-func (c *application) commitOptions(ctx context.Context, w *framework.Writer) error {
-	a, found := c.app()
-	backoff, running := c.options()
+// commitOptions commits the leader's options if they differ from those in the state. During an upgrade it does nothing
+// until the last member has the new version, because the earlier release would not expect the options' effects.
+func (app *application) commitOptions(ctx context.Context, w *framework.Writer) error {
+	a, found := app.current()
+	backoff, running := app.options()
 	if !found || a.Stopped {
 		return nil
 	}
-	first := cmp.Or(a.Options.GetFirstRelease(), c.program.agreedAtOpen)
+	first := cmp.Or(a.Options.GetFirstRelease(), app.program.minVersionAtOpen)
 	switch have := a.Options; {
 	case backoff == have.GetMaxBackoffMs() && running == have.GetReportRunning() && first == have.GetFirstRelease():
 		return nil
-	case c.program.upgrading() || c.needs(commandset.AppOptionsSince) != nil:
+	case app.program.isUpgrading() || app.requireCommandSet(commandset.AppOptionsSince) != nil:
 		return nil
 	}
-	again := registrationOf(a)
-	again.Options = &fsmpb.AppOptions{MaxBackoffMs: backoff, ReportRunning: running, FirstRelease: first}
-	_, err := w.Write(ctx, fsm.NumberRegisterApp, again) // only refused if the application has just been stopped
+	register := registrationOf(a)
+	register.Options = &fsmpb.AppOptions{MaxBackoffMs: backoff, ReportRunning: running, FirstRelease: first}
+	_, err := w.Write(ctx, fsm.NumberRegisterApp, register) // the state machine rejects it only if the application has just been stopped
 	return err
 }
 
-// awaitSet returns ErrOldMember unless all members know the command set that an option needs, or needless returns true.
-// It first waits for up to RequestWait, because a node that has just joined or been upgraded learns the set a little later.
-func (c *application) awaitSet(ctx context.Context, set uint32, option string, needless func() bool) error {
-	const pause = 20 * time.Millisecond
-	for waited := time.Duration(0); ; waited += pause {
-		old := c.needs(set)
-		if old == nil || needless() {
+// awaitCommandSet returns nil once all members support the command set that an option needs, or exempt returns true. It
+// returns ErrOldMember only after Config.RequestWait, because a node that has just joined or been upgraded learns the
+// cluster's set a little later.
+func (app *application) awaitCommandSet(ctx context.Context, set uint32, option string, exempt func() bool) error {
+	const pollInterval = 20 * time.Millisecond
+	for waited := time.Duration(0); ; waited += pollInterval {
+		tooOld := app.requireCommandSet(set)
+		if tooOld == nil || exempt() {
 			return nil
 		}
-		if err := c.cfg.Log.WaitLeader(ctx); err != nil {
+		if err := app.cfg.Log.WaitLeader(ctx); err != nil {
 			return err
 		}
-		if waited >= c.cfg.RequestWait {
-			return fmt.Errorf("%s: %w", option, old)
+		if waited >= app.cfg.RequestWait {
+			return fmt.Errorf("%s: %w", option, tooOld)
 		}
-		if !retry.Sleep(ctx, pause) {
+		if !retry.Sleep(ctx, pollInterval) {
 			return ctx.Err()
 		}
 	}
 }
 
-// checkpoints returns the choice that was recorded at registration, and warns if the property contradicts it.
-func (c *application) checkpoints() bool {
-	a, found := c.app()
+// recordedCheckpoint returns whether the framework uses checkpointing, as committed at its registration. It warns if
+// this node's property says otherwise.
+func (app *application) recordedCheckpoint() bool {
+	a, found := app.current()
 	recorded := found && a.Checkpoint
-	if recorded != c.settings.Framework.Checkpoint && sparkconf.Checkpoint.IsSet(c.settings.conf) {
-		c.cfg.Logger.Warn(sparkconf.Checkpoint.Name+" cannot change after registration; to change it, register a new application",
+	if recorded != app.settings.Framework.Checkpoint && sparkconf.Checkpoint.IsSet(app.settings.conf) {
+		app.cfg.Logger.Warn(sparkconf.Checkpoint.Name+" cannot change after registration; to change it, register a new application",
 			"checkpoint", recorded)
 	}
 	return recorded
@@ -110,9 +118,9 @@ func (c *application) checkpoints() bool {
 
 // checkCheckpoint returns ErrOldMember if a new application explicitly asks for checkpointing, but the log
 // cannot record that.
-func (c *application) checkCheckpoint(ctx context.Context) error {
-	if !c.settings.Framework.Checkpoint || !sparkconf.Checkpoint.IsSet(c.settings.conf) {
+func (app *application) checkCheckpoint(ctx context.Context) error {
+	if !app.settings.Framework.Checkpoint || !sparkconf.Checkpoint.IsSet(app.settings.conf) {
 		return nil
 	}
-	return c.awaitSet(ctx, commandset.AgentRestartsSince, sparkconf.Checkpoint.Name, c.registered)
+	return app.awaitCommandSet(ctx, commandset.AgentRestartsSince, sparkconf.Checkpoint.Name, app.isRegistered)
 }

@@ -55,7 +55,7 @@ func TestAnOldMemberOnlyRefusesAnExplicitCheckpoint(t *testing.T) {
 	app, err := New(s.config(old, []string{checkpointKey, "true"}))
 	s.do(err)
 	defer app.Close()
-	if err := app.Start(t.Context()); !errors.Is(err, ErrOldMember) || app.registered() {
-		t.Errorf("Start = %v, registered = %t; want ErrOldMember and no registration", err, app.registered())
+	if err := app.Start(t.Context()); !errors.Is(err, ErrOldMember) || app.isRegistered() {
+		t.Errorf("Start = %v, registered = %t; want ErrOldMember and no registration", err, app.isRegistered())
 	}
 }

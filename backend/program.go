@@ -81,6 +81,7 @@ func (p Program[S, C, R]) MachineFor(node raftstore.Config) raftstore.Machine {
 	return raftstore.MachineFor(node, p.Apply)
 }
 
+// check returns an error if a required function is missing.
 func (p Program[S, C, R]) check() error {
 	switch {
 	case p.Apply == nil || p.OnTask == nil:
@@ -100,10 +101,11 @@ type Framework[S, C, R any] struct {
 	Fine   *Fine
 	Coarse *Coarse
 
+	// app is the part that Fine and Coarse share, of whichever is set.
 	app    *application
 	log    embeddedLog
-	cancel context.CancelFunc
-	work   sync.WaitGroup
+	cancel context.CancelFunc // ends the goroutines in work
+	work   sync.WaitGroup     // the goroutines of whileLeader
 }
 
 // Replicate opens a node of a framework, as raftstore.Replicate does. Nothing is sent to Mesos before Start.
@@ -125,22 +127,24 @@ func Replicate[S, C, R any](ctx context.Context, node raftstore.Config, cfg Conf
 	if err != nil {
 		return nil, err
 	}
-	open, cancel := context.WithCancel(context.Background())
+	openCtx, cancel := context.WithCancel(context.Background())
 	f := &Framework[S, C, R]{Replicated: r, log: embeddedLog{r.Store, m.host}, cancel: cancel}
 	cfg.State, cfg.Log, cfg.LogTime = m.state, f.log, r.Now
-	if err := f.newBackend(open, cfg, p, node.Version); err != nil {
+	if err := f.newBackend(openCtx, cfg, p, node.Version); err != nil {
 		cancel()
 		if bad, ok := errors.AsType[*InvalidError](err); ok && bad.Key == sparkconf.ExecutorHome.Name {
-			err = fmt.Errorf("backend: set Config.Worker to the executable that runs on the agents; Spark's executor cannot be used: %w", err)
+			err = fmt.Errorf(
+				"backend: set Config.Worker to the executable that runs on the agents; Spark's executor cannot be used: %w", err)
 		}
 		return nil, errors.Join(err, r.Close(ctx))
 	}
 	if p.Kill != nil {
-		f.whileLeader(open, func(ctx context.Context) { f.killUnwanted(ctx, p.Kill) })
+		f.whileLeader(openCtx, func(ctx context.Context) { f.killUnwanted(ctx, p.Kill) })
 	}
 	return f, nil
 }
 
+// checkShared returns an error if the configurations don't allow the program and the backend to share one log.
 func checkShared(node raftstore.Config, cfg Config) error {
 	switch {
 	case cfg.State != nil || cfg.Log != nil || cfg.Feed != nil || cfg.LogTime != nil:
@@ -153,10 +157,14 @@ func checkShared(node raftstore.Config, cfg Config) error {
 	return nil
 }
 
-func (f *Framework[S, C, R]) newBackend(open context.Context, cfg Config, p Program[S, C, R], version uint32) (err error) {
-	agreed := f.MinVersion()      // before an upgrade that this node completes is committed
-	if f.Status().Cluster == "" { // its disk is empty
-		agreed = version
+// newBackend creates the backend in the mode that the Program calls for. openCtx ends when the framework is closed, and
+// version is this node's raftstore.Config.Version.
+func (f *Framework[S, C, R]) newBackend(openCtx context.Context, cfg Config, p Program[S, C, R], version uint32) (err error) {
+	// Read the members' version first: if this node is the last to be upgraded, the new version is about to be
+	// committed.
+	minVersion := f.MinVersion()
+	if f.Status().Cluster == "" { // the node's disk is empty
+		minVersion = version
 	}
 	if p.Schedule == nil {
 		if f.Coarse, err = New(cfg); err == nil {
@@ -165,7 +173,10 @@ func (f *Framework[S, C, R]) newBackend(open context.Context, cfg Config, p Prog
 		}
 		return err
 	}
-	s := &programScheduler[S]{TaskScheduler: cfg.Scheduler, schedule: p.Schedule, hasTasks: p.HasTasks, wait: f.Wait, open: open, idle: make(chan struct{}, 1)}
+	s := &programScheduler[S]{
+		TaskScheduler: cfg.Scheduler, schedule: p.Schedule, hasTasks: p.HasTasks,
+		wait: f.Wait, openCtx: openCtx, idle: make(chan struct{}, 1),
+	}
 	if s.TaskScheduler == nil {
 		s.TaskScheduler = noScheduler{}
 	}
@@ -173,45 +184,51 @@ func (f *Framework[S, C, R]) newBackend(open context.Context, cfg Config, p Prog
 	if f.Fine, err = newFine(cfg, MaxTaskResult); err == nil {
 		f.app, s.fine = &f.Fine.application, f.Fine
 		f.describeProgram(p, version)
-		f.app.program.agreedAtOpen = max(agreed, 1)
-		f.app.settings.offerFractions()
-		f.whileLeader(open, s.reviveWhenBusy)
-		f.whileLeader(open, f.commitFirstRelease)
+		f.app.program.minVersionAtOpen = max(minVersion, 1)
+		f.app.settings.allowFractionalOffers()
+		f.whileLeader(openCtx, s.reviveWhenBusy)
+		f.whileLeader(openCtx, f.commitFirstRelease)
 	}
 	return err
 }
 
 // describeProgram tells the backend about the program that it belongs to.
 func (f *Framework[S, C, R]) describeProgram(p Program[S, C, R], version uint32) {
-	f.app.program = program{version: version, agreed: f.MinVersion, reportRunning: p.ReportRunning}
+	f.app.program = programInfo{version: version, minVersion: f.MinVersion, reportRunning: p.ReportRunning}
 }
 
-func (f *Framework[S, C, R]) whileLeader(open context.Context, lead func(context.Context)) {
+// whileLeader starts a goroutine that calls lead each time this node becomes the leader, until openCtx ends. The
+// context that lead gets ends with the leadership.
+func (f *Framework[S, C, R]) whileLeader(openCtx context.Context, lead func(context.Context)) {
 	f.work.Go(func() {
-		_ = f.RunWhileLeader(open, func(ctx context.Context, _ uint64) error { lead(ctx); return nil }) // only fails when the node stops
+		_ = f.RunWhileLeader(openCtx, func(ctx context.Context, _ uint64) error { lead(ctx); return nil }) // only fails when the node stops
 	})
 }
 
-// commitFirstRelease commits the options as soon as the members allow it, even without Mesos. After a restart, this node
-// would no longer know which version it was upgraded from.
+// commitFirstRelease commits the options, which include the program's first version, as soon as the members allow it.
+// The policy would only do so once it has subscribed to Mesos. If this node restarted before that, it would no longer
+// know which version it was upgraded from.
 func (f *Framework[S, C, R]) commitFirstRelease(ctx context.Context) {
 	_, term, _ := f.Leader()
 	w := &framework.Writer{Log: f.log, Term: term, Clock: f.app.cfg.Clock}
 	for retry.Sleep(ctx, 100*time.Millisecond) {
-		if a, found := f.app.app(); found && (a.Stopped || a.Options.GetFirstRelease() != 0) {
+		if a, found := f.app.current(); found && (a.Stopped || a.Options.GetFirstRelease() != 0) {
 			return
 		}
-		_ = f.app.commitOptions(ctx, w) // tried again
+		_ = f.app.commitOptions(ctx, w) // the loop retries
 	}
 }
 
-// killUnwanted commits the kills that the program's state asks for.
+// killUnwanted commits a kill for each live task that Program.Kill lists, until ctx ends. It runs on the leader. A task
+// whose kill is committed is no longer framework.TaskLive, so it is not killed twice even if the program keeps listing
+// it.
 func (f *Framework[S, C, R]) killUnwanted(ctx context.Context, unwanted func(*S) []int64) {
 	var live []string
 	anyLive := func(state *S) bool {
 		live = nil
+		tasks := record{state: f.app.cfg.State, appID: f.app.cfg.AppID}
 		for _, id := range unwanted(state) {
-			if t := (record{state: f.app.cfg.State, appID: f.app.cfg.AppID}).Task(strconv.FormatInt(id, 10)); t.State == framework.TaskLive {
+			if t := tasks.Task(strconv.FormatInt(id, 10)); t.State == framework.TaskLive {
 				live = append(live, t.ID)
 			}
 		}
@@ -231,9 +248,11 @@ func (f *Framework[S, C, R]) killUnwanted(ctx context.Context, unwanted func(*S)
 //
 // Errors: those of Fine.Start or Coarse.Start.
 func (f *Framework[S, C, R]) Start(ctx context.Context) error {
+	// Catch up with the log, so that checkName sees a current state.
 	if err := f.Read(ctx, func(*S) {}); err != nil {
 		return err
 	}
+	// The backend has no command set until all members are known to run it.
 	for f.log.host.Version() == 0 {
 		if !retry.Sleep(ctx, 10*time.Millisecond) {
 			return fmt.Errorf("%w: a new framework needs all members to be up, and to use backend.Replicate: %w", ErrOldMember, ctx.Err())
@@ -248,7 +267,7 @@ func (f *Framework[S, C, R]) Start(ctx context.Context) error {
 	return f.Coarse.Start(ctx)
 }
 
-// checkName refuses a second application in the log, because nobody would end the tasks of the first.
+// checkName returns an error if the log has another application that has not ended. Nobody would end that one's tasks.
 func (f *Framework[S, C, R]) checkName() (err error) {
 	f.app.cfg.State.View().Apps(func(a *fsm.App) bool {
 		if a.ID != f.app.cfg.AppID && !a.Over() {
@@ -272,6 +291,7 @@ func (f *Framework[S, C, R]) Crash() {
 	f.closeBackend()
 }
 
+// closeBackend stops the backend and the framework's own goroutines, and waits for them.
 func (f *Framework[S, C, R]) closeBackend() {
 	f.cancel()
 	f.app.Close()

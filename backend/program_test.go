@@ -47,7 +47,7 @@ func TestAProgramForwardsNoDecisionOfADeposedLeader(t *testing.T) {
 		try := func(f idleFramework, want error) {
 			_, err := f.log.ProposeLocal(c.Ctx(), encodeCommand(t, fsm.NumberStopApp, &fsmpb.StopApp{AppId: "app"}))
 			c.Applied()
-			if a, _ := f.app.app(); !errors.Is(err, want) || a.Stopped != (want == nil) {
+			if a, _ := f.app.current(); !errors.Is(err, want) || a.Stopped != (want == nil) {
 				t.Errorf("got %v, want %v; stopped is %t", err, want, a.Stopped)
 			}
 		}
@@ -94,7 +94,7 @@ func TestARecoveredProgramSkipsTheNumbersThatItMayHaveMissed(t *testing.T) {
 		assert.Equal(t, "the recovery", raftstore.RecoverPeers(cfg.DataDir, "", idleProgram.MachineFor(cfg), cfg.Peers[:1]), nil)
 		n.Start()
 		c.Applied()
-		if a, _ := n.Inside().app.app(); a.NextNumber < 5_000_000 {
+		if a, _ := n.Inside().app.current(); a.NextNumber < 5_000_000 {
 			t.Errorf("the next number is %d, want it beyond what a day can use", a.NextNumber)
 		}
 	})

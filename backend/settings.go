@@ -77,22 +77,22 @@ type Settings struct {
 	CoresMax      int64 // `spark.cores.max` as set; 0 if unset
 	MaxCores      int64 // CoresMax as a multiple of MinCores
 	ExecutorCores int64 // 0: all that an offer has
-	MinCores      int64
+	MinCores      int64 // ExecutorCores, but at least 1
 	MaxGPUs       int64 // 0: no limit for executors that ask for a number
 	ExecutorGPUs  int64 // 0: all that an offer has, up to MaxGPUs
-	ExtraCores    int64
+	ExtraCores    int64 // reported to Spark for each executor, but not taken from Mesos
 	HeapMiB       int64
-	MemoryMiB     int64 // heap and overhead
-	Ports         []uint64
+	MemoryMiB     int64    // heap and overhead
+	Ports         []uint64 // that an offer must have
 	Constraints   mesosutil.Constraints
-	Refuse        mesosutil.RefuseDurations
+	Refuse        mesosutil.RefuseDurations // how long Mesos withholds declined offers
 
 	DynamicAllocation  bool
-	InitialTotal       int64
-	LocalityWait       time.Duration
+	InitialTotal       int64         // the number of executors until RequestTotalExecutors is called
+	LocalityWait       time.Duration // how long executors wait for a preferred host
 	MinRegisteredRatio float64
-	ShutdownTimeout    time.Duration
-	ExcludeFor         time.Duration // 0: for good
+	ShutdownTimeout    time.Duration // how long a stopped application waits for its executors to end
+	ExcludeFor         time.Duration // how long an agent is excluded after failures; 0: for good
 
 	ShuffleService   bool
 	ShufflePort      int64
@@ -108,19 +108,19 @@ type Settings struct {
 
 	Framework scheduler.Framework // ID is the one to register with, if set
 
-	taskCPUs  float64 // exact, and in both modes
-	leastCPUs float64 // that an offer must have for a fine-grained scheduler to see it
+	taskCPUs     float64 // spark.task.cpus without rounding; set in both modes
+	minOfferCPUs float64 // the minimum that an offer must have for a fine-grained scheduler to see it
 
-	migrates bool // decommissioned executors move their data to others
+	migratesData bool // decommissioned executors move their data to others
 
-	context   Context
-	conf      sparkconf.Conf
-	labels    []mesos.Label
-	container mesosutil.Container
-	secrets   mesosutil.SecretSettings
-	cache     bool
-	custom    []amount // resources of an executor
-	fineData  []byte
+	context         Context
+	conf            sparkconf.Conf
+	labels          []mesos.Label // of each Mesos task
+	container       mesosutil.Container
+	secrets         mesosutil.SecretSettings
+	fetcherCache    bool     // Mesos may cache the files that it fetches
+	customResources []amount // of an executor of the default profile
+	executorData    []byte   // the properties, encoded for Spark's own fine-grained executor
 }
 
 // mode is an application's scheduling mode.
@@ -144,18 +144,20 @@ func ParseSettings(sc Context) (*Settings, error) {
 	return s, nil
 }
 
+// checkContainer returns an *InvalidError if the container and the secrets could not work together on an agent.
 func (s *Settings) checkContainer() error {
 	return invalid(container.Check(s.container, s.secrets), "")
 }
 
-// parseSettings reads the properties of an application that runs Spark's executors.
+// parseSettings reads the properties of an application that runs Spark's executors, and checks that their command can
+// be built.
 func parseSettings(sc Context, m mode) (*Settings, error) {
 	s, err := readSettings(sc, m)
 	if err != nil {
 		return nil, err
 	}
-	// Detect problems with the command now, rather than at the first offer. The archive's script cannot
-	// cause any, and would take most of the time.
+	// Build a sample command, so that problems show now rather than at the first offer. The script for the class data
+	// archive is left out, because it cannot cause any and would take most of the time.
 	if m == fineGrained {
 		_, err = s.AgentExecutor(AgentExecutorSpec{AppID: "app", ExecutorID: "agent", Host: "host"})
 	} else {
@@ -169,24 +171,26 @@ func parseSettings(sc Context, m mode) (*Settings, error) {
 
 // readSettings reads the properties of an application with any kind of executor.
 func readSettings(sc Context, m mode) (*Settings, error) {
-	r := newReader(sparkconf.New(sc.Conf))
+	r := newSettingsReader(sparkconf.New(sc.Conf))
 	s := &Settings{context: sc, conf: r.Conf, User: sc.User}
 	s.AppName = cmp.Or(sc.AppName, sparkconf.AppName.Get(r.Conf))
 	if s.AppName == "" {
-		r.wrong(sparkconf.AppName.Name, "the application needs a name")
+		r.reject(sparkconf.AppName.Name, "the application needs a name")
 	}
-	r.cores(s)
-	r.memory(s)
-	r.dynamic(s)
-	r.offers(s)
-	r.shuffle(s)
-	r.tokens(s)
-	r.framework(s)
-	s.Framework.Checkpoint = r.checkpoint(m)
-	s.migrates = m == coarseGrained && migrates(r.Conf)
-	r.task(s)
+	// The order matters: readFramework needs the GPUs from readCores, readTask adds to the ports from readOffers, and
+	// readFine builds on the rest.
+	r.readCores(s)
+	r.readMemory(s)
+	r.readScheduling(s)
+	r.readOffers(s)
+	r.readShuffle(s)
+	r.readTokens(s)
+	r.readFramework(s)
+	s.Framework.Checkpoint = r.readCheckpoint(m)
+	s.migratesData = m == coarseGrained && migratesData(r.Conf)
+	r.readTask(s)
 	if m == fineGrained {
-		r.fine(s)
+		r.readFine(s)
 	}
 	if err := r.err(); err != nil {
 		return nil, err
@@ -194,14 +198,16 @@ func readSettings(sc Context, m mode) (*Settings, error) {
 	return s, nil
 }
 
-// reader fills in Settings, and reports invalid properties as *InvalidError.
-type reader struct{ sparkconf.Reader }
+// settingsReader fills in Settings, one group of properties at a time. It collects errors instead of stopping at the
+// first, so that the user learns of all invalid properties at once.
+type settingsReader struct{ sparkconf.Reader }
 
-func newReader(conf sparkconf.Conf) *reader {
-	return &reader{sparkconf.Reader{Conf: conf}}
+func newSettingsReader(conf sparkconf.Conf) *settingsReader {
+	return &settingsReader{sparkconf.Reader{Conf: conf}}
 }
 
-func (r *reader) err() error {
+// err joins an *InvalidError for each invalid property so far, and returns nil if there is none.
+func (r *settingsReader) err() error {
 	errs := make([]error, len(r.Errors))
 	for i, err := range r.Errors {
 		errs[i] = invalid(err, "")
@@ -209,14 +215,16 @@ func (r *reader) err() error {
 	return errors.Join(errs...)
 }
 
-// note records a parser's error. It is attributed to key unless it names its own.
-func (r *reader) note(err error, key string) { r.Note(invalid(err, key)) }
+// record adds a parser's error, unless that is nil. The error is attributed to key unless it names a property itself.
+func (r *settingsReader) record(err error, key string) { r.Note(invalid(err, key)) }
 
-func (r *reader) wrong(key, reason string) {
+// reject adds an error for the value of a property.
+func (r *settingsReader) reject(key, reason string) {
 	r.Note(&InvalidError{Key: key, Value: r.Conf.Text(key, ""), Reason: reason})
 }
 
-func (r *reader) cores(s *Settings) {
+// readCores reads the cores, GPUs and custom resources of an executor, and the application's limits for them.
+func (r *settingsReader) readCores(s *Settings) {
 	s.ExecutorCores = r.Int(sparkconf.ExecutorCores)
 	s.MinCores = max(s.ExecutorCores, 1)
 	s.MaxCores = math.MaxInt32
@@ -226,24 +234,26 @@ func (r *reader) cores(s *Settings) {
 	}
 	s.MaxCores -= s.MaxCores % s.MinCores
 	s.MaxGPUs = r.Int(sparkconf.MaxGPUs)
-	r.resources(s)
+	r.readResources(s)
 	s.ExtraCores = r.Int(sparkconf.ExtraCores)
 }
 
-func (r *reader) memory(s *Settings) {
+// readMemory reads an executor's heap size, and computes the memory of its container.
+func (r *settingsReader) readMemory(s *Settings) {
 	bytes, err := sparkconf.ExecutorMemory.Get(r.Conf)
-	if s.HeapMiB = sparkconf.MiB(bytes); err != nil || s.HeapMiB < 1 || s.HeapMiB > math.MaxInt32 {
-		r.wrong(sparkconf.ExecutorMemory.Name, "must be a memory size of at least 1 MiB, such as 2g")
+	s.HeapMiB = sparkconf.MiB(bytes)
+	if err != nil || s.HeapMiB < 1 || s.HeapMiB > math.MaxInt32 {
+		r.reject(sparkconf.ExecutorMemory.Name, "must be a memory size of at least 1 MiB, such as 2g")
 		return
 	}
 	s.MemoryMiB = r.containerMiB(s.HeapMiB)
 }
 
-// containerMiB adds the overhead to an executor's heap.
-func (r *reader) containerMiB(heap int64) int64 {
+// containerMiB returns the memory of an executor's container: its heap, in MiB, plus the overhead.
+func (r *settingsReader) containerMiB(heap int64) int64 {
 	factor := r.Double(sparkconf.ExecutorOverheadFactor)
 	if factor <= 0 || factor > 1e6 {
-		r.wrong(sparkconf.ExecutorOverheadFactor.Name, "must be a number above 0")
+		r.reject(sparkconf.ExecutorOverheadFactor.Name, "must be a number above 0")
 	}
 	var explicit *int64
 	if sparkconf.MesosExecutorOverhead.IsSet(r.Conf) {
@@ -252,7 +262,9 @@ func (r *reader) containerMiB(heap int64) int64 {
 	return mesosutil.ContainerMemoryMiB(heap, explicit, factor)
 }
 
-func (r *reader) dynamic(s *Settings) {
+// readScheduling reads how many executors the application starts with, and how long it waits for them to be placed, to
+// register and to shut down.
+func (r *settingsReader) readScheduling(s *Settings) {
 	s.DynamicAllocation = r.Bool(sparkconf.DynamicAllocation)
 	switch {
 	case s.DynamicAllocation: // Spark requests the initial executors itself
@@ -266,40 +278,43 @@ func (r *reader) dynamic(s *Settings) {
 	s.MinRegisteredRatio = min(r.Double(sparkconf.MinRegisteredRatio), 1)
 	shutdown := sparkconf.ShutdownTimeout
 	if strings.HasPrefix(strings.TrimSpace(shutdown.Raw(r.Conf)), "-") {
-		r.wrong(shutdown.Name, shutdown.Name+" must be >= 0")
+		r.reject(shutdown.Name, shutdown.Name+" must be >= 0")
 		return
 	}
 	s.ShutdownTimeout = r.Time(shutdown)
 }
 
-func (r *reader) offers(s *Settings) {
+// readOffers reads which offers an executor can use, and for how long the others are refused.
+func (r *settingsReader) readOffers(s *Settings) {
 	var err error
 	s.Constraints, err = mesosutil.ParseConstraints(sparkconf.ExecutorConstraints.Get(r.Conf))
-	r.note(err, sparkconf.ExecutorConstraints.Name)
+	r.record(err, sparkconf.ExecutorConstraints.Name)
 	s.Refuse.Offer = r.Time(sparkconf.RejectOffer)
 	s.Refuse.UnmetConstraints = r.TimeOr(sparkconf.RejectOfferUnmetConstraints, s.Refuse.Offer)
 	s.Refuse.ReachedMaxCores = r.TimeOr(sparkconf.RejectOfferAtMaxCores, s.Refuse.Offer)
 	s.Ports, err = mesosutil.WantedPorts(r.Conf.Lookup, mesosutil.ManagedPortKeys()...)
-	r.note(err, "")
+	r.record(err, "")
 	s.ExcludeFor = r.TimeOr(sparkconf.ExcludeTimeout, r.Time(sparkconf.BlacklistTimeout))
 }
 
-func (r *reader) shuffle(s *Settings) {
+// readShuffle reads how the application registers with external shuffle services.
+func (r *settingsReader) readShuffle(s *Settings) {
 	s.ShuffleService = r.Bool(sparkconf.ShuffleService)
 	s.ShufflePort = r.Int(sparkconf.ShufflePort)
 	s.ShuffleTimeout = r.TimeOr(sparkconf.BlockManagerTimeout, r.Time(sparkconf.NetworkTimeout))
 	s.ShuffleHeartbeat = r.Time(sparkconf.HeartbeatInterval)
 }
 
-func (r *reader) tokens(s *Settings) {
+// readTokens reads when delegation tokens are renewed.
+func (r *settingsReader) readTokens(s *Settings) {
 	if s.TokenRatio = r.Double(sparkconf.TokenRenewalRatio); s.TokenRatio <= 0 || s.TokenRatio > 1 {
-		r.wrong(sparkconf.TokenRenewalRatio.Name, "must be greater than 0 and at most 1")
+		r.reject(sparkconf.TokenRenewalRatio.Name, "must be greater than 0 and at most 1")
 	}
 	s.TokenRetry = r.Time(sparkconf.TokenRetryWait)
 }
 
-// driver sets s.DriverURL, and returns the driver's host.
-func (r *reader) driver(s *Settings) string {
+// readDriver sets s.DriverURL, and returns the driver's host.
+func (r *settingsReader) readDriver(s *Settings) string {
 	host := sparkconf.DriverHost.Get(r.Conf)
 	s.DriverURL = fmt.Sprintf("spark://CoarseGrainedScheduler@%s:%s", sparkconf.Host(host), sparkconf.DriverPort.Get(r.Conf))
 	if s.context.DriverURL == "" {
@@ -307,11 +322,11 @@ func (r *reader) driver(s *Settings) string {
 	}
 	s.DriverURL = s.context.DriverURL
 	named, err := driverHost(s.DriverURL)
-	r.note(err, "DriverURL")
+	r.record(err, "DriverURL")
 	return cmp.Or(host, named)
 }
 
-// driverHost returns the host in a driver's URL, which it parses as Spark's executors do
+// driverHost returns the host in a driver's URL. It accepts the URLs that Spark's executors accept
 // (RpcEndpointAddress).
 func driverHost(text string) (string, error) {
 	const form = "must have the form spark://NAME@HOST:PORT"
@@ -328,12 +343,13 @@ func driverHost(text string) (string, error) {
 	return u.Hostname(), nil
 }
 
-func (r *reader) framework(s *Settings) {
-	host := r.driver(s)
+// readFramework reads the driver's address, and what the application tells Mesos when it subscribes.
+func (r *settingsReader) readFramework(s *Settings) {
+	host := r.readDriver(s)
 	failover, err := sparkconf.DriverFailoverTimeout.GetOr(r.Conf, DefaultFailoverTimeout.Seconds())
 	r.Note(err)
 	if failover < 0 || failover > 1e9 {
-		r.wrong(sparkconf.DriverFailoverTimeout.Name, "must be a number of seconds from 0 to 1000000000")
+		r.reject(sparkconf.DriverFailoverTimeout.Name, "must be a number of seconds from 0 to 1000000000")
 	}
 	s.Framework = scheduler.Framework{
 		User: s.User, Name: s.AppName, Hostname: cmp.Or(s.context.PublicHost, host),
@@ -343,26 +359,27 @@ func (r *reader) framework(s *Settings) {
 	}
 	if role := sparkconf.Role.Raw(r.Conf); role != "" {
 		role, err := mesosutil.ResolveRole(role)
-		r.note(err, sparkconf.Role.Name)
+		r.record(err, sparkconf.Role.Name)
 		s.Framework.Roles = []string{role}
 	}
 }
 
-func (r *reader) task(s *Settings) {
+// readTask reads the labels, the container and the secrets of the application's Mesos tasks.
+func (r *settingsReader) readTask(s *Settings) {
 	var err error
 	s.labels, err = mesosutil.ParseLabels(sparkconf.TaskLabels.Get(r.Conf))
-	r.note(err, sparkconf.TaskLabels.Name)
+	r.record(err, sparkconf.TaskLabels.Name)
 	s.container, err = mesosutil.ParseContainer(r.Conf.Lookup)
-	r.note(err, "")
+	r.record(err, "")
 	s.Ports = container.WithHostPorts(s.Ports, s.container)
 	s.secrets, err = mesosutil.ParseSecrets(r.Conf.Lookup, "executor")
-	r.note(err, "")
-	s.cache = r.Bool(sparkconf.FetcherCache)
+	r.record(err, "")
+	s.fetcherCache = r.Bool(sparkconf.FetcherCache)
 }
 
-// resources reads the amounts in spark.executor.resource.*. Executors find the addresses
-// with Spark's discovery script.
-func (r *reader) resources(s *Settings) {
+// readResources reads the amounts in spark.executor.resource.*. Executors find the addresses of these resources
+// themselves, with Spark's discovery script.
+func (r *settingsReader) readResources(s *Settings) {
 	all := sparkconf.ExecutorResources.Get(r.Conf)
 	for _, suffix := range slices.Sorted(maps.Keys(all)) {
 		name, isAmount := strings.CutSuffix(suffix, ".amount")
@@ -375,26 +392,26 @@ func (r *reader) resources(s *Settings) {
 		case name == sparkGPU:
 			s.ExecutorGPUs = n
 			if s.MaxGPUs > 0 && n > s.MaxGPUs {
-				r.wrong(key, fmt.Sprintf("no executor can ever start under spark.mesos.gpus.max=%d", s.MaxGPUs))
+				r.reject(key, fmt.Sprintf("no executor can ever start under spark.mesos.gpus.max=%d", s.MaxGPUs))
 			}
-		case !customName(name):
-			r.wrong(key, "this is not a valid custom resource; for built-in resources, "+
+		case !isCustomResource(name):
+			r.reject(key, "this is not a valid custom resource; for built-in resources, "+
 				"use spark.executor.cores, spark.executor.memory, "+sparkconf.ExecutorResources.Name+"gpu.amount or a port")
 		default:
-			s.custom = append(s.custom, amount{name, n})
+			s.customResources = append(s.customResources, amount{name, n})
 		}
 	}
 }
 
-// checkpoint reports whether a new application asks Mesos to keep its executors while their agent restarts.
-// Fine-grained ones must opt in, because their own executor has to subscribe to the agent again.
-func (r *reader) checkpoint(m mode) bool {
+// readCheckpoint reports whether a new application asks Mesos to keep its executors while their agent restarts. A
+// fine-grained application must opt in, because its own executor has to subscribe to the agent again.
+func (r *settingsReader) readCheckpoint(m mode) bool {
 	return r.Bool(sparkconf.Checkpoint) && (m == coarseGrained || sparkconf.Checkpoint.IsSet(r.Conf))
 }
 
 const minCPUs = 0.001 // the smallest amount that Mesos counts
 
-// taskCPUs returns the cores of a task, or the default if the property is invalid.
+// taskCPUs returns spark.task.cpus. If the property is invalid, it returns the default and false.
 func taskCPUs(conf sparkconf.Conf) (cpus float64, valid bool) {
 	if cpus, err := sparkconf.TaskCPUs.Get(conf); err == nil && cpus >= minCPUs && cpus <= math.MaxInt32 {
 		return cpus, true

@@ -11,9 +11,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
+// Users ask why an application lacks executors long after the leader has declined the offers. So the leader remembers a
+// summary of each agent's latest offer, and computes a Shortage from these summaries on request. They are not
+// replicated, and each leadership starts without any.
+
 // Room is an amount of resources.
 type Room struct{ Cores, MemMiB, GPUs float64 }
 
+// roomIn sums the cores, memory and GPUs in a list of resources.
 func roomIn(r []mesos.Resource) Room {
 	return Room{mesosutil.ScalarSum(r, "cpus"), mesosutil.ScalarSum(r, "mem"), mesosutil.ScalarSum(r, "gpus")}
 }
@@ -40,111 +45,119 @@ type Shortage struct {
 	Partial bool
 }
 
-// seen is what a leader remembers about an agent's offer, because offers are declined at once and
-// users ask later.
-type seen struct {
+// agentSummary is what the leader remembers about an agent's latest offer.
+type agentSummary struct {
 	host   string
-	reason Reason
-	free   Room
+	reason Reason // why the offer was not used, or not used further
+	free   Room   // what was left of the offer
 }
 
 const (
-	// maxAgents bounds how many agents are remembered for each application. Hosted ones also share a bound.
+	// maxAgents is the maximum number of agents that are remembered for one application. Hosted applications also share
+	// a limit; see board.Member.TryTrackAgents.
 	maxAgents = 5000
-	// maxAgentsWhenIdle is the bound while it needs none, because a leader may host a thousand such applications.
+	// maxAgentsWhenIdle replaces maxAgents while the application needs no offers, because a leader may host a thousand
+	// such applications.
 	maxAgentsWhenIdle = board.AgentsPerMember
 )
 
-// remember notes what a plan leaves of the offers.
-func (c *application) remember(plan *Plan) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+// rememberAgents records what a plan leaves of each offer. Once the limit is reached, it only updates the agents that
+// are already known.
+func (app *application) rememberAgents(plan *Plan) {
+	app.mu.Lock()
+	defer app.mu.Unlock()
 	full := false
-	note := func(id string, a seen) {
-		if _, known := c.agents[id]; !known {
-			if full = full || len(c.agents) >= maxAgents || !c.member.Load().TryTrackAgents(len(c.agents)+1); full {
-				c.partial = true
+	record := func(id string, a agentSummary) {
+		if _, known := app.agents[id]; !known {
+			full = full || len(app.agents) >= maxAgents || !app.member.Load().TryTrackAgents(len(app.agents)+1)
+			if full {
+				app.agentsPartial = true
 				return
 			}
 		}
-		c.agents[id] = a
+		app.agents[id] = a
 	}
 	for i := range plan.Accepts {
-		note(plan.Accepts[i].AgentID, seen{plan.Accepts[i].Host, plan.Accepts[i].reason, roomIn(plan.Accepts[i].left)})
+		record(plan.Accepts[i].AgentID, agentSummary{plan.Accepts[i].Host, plan.Accepts[i].reason, roomIn(plan.Accepts[i].left)})
 	}
 	for _, d := range plan.Declines {
-		note(d.offer.AgentID.Value, seen{d.offer.Hostname, d.Reason, roomIn(d.offer.Resources)})
+		record(d.offer.AgentID.Value, agentSummary{d.offer.Hostname, d.Reason, roomIn(d.offer.Resources)})
 	}
 }
 
-// forget forgets an agent, or all of them.
-func (c *application) forget(id string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if delete(c.agents, id); id == "" {
-		c.agents, c.partial = make(map[string]seen), false
+// forgetAgent forgets the agent with this ID, or all agents if id is empty.
+func (app *application) forgetAgent(id string) {
+	app.mu.Lock()
+	defer app.mu.Unlock()
+	delete(app.agents, id)
+	if id == "" {
+		app.agents, app.agentsPartial = make(map[string]agentSummary), false
 	}
-	c.member.Load().TryTrackAgents(len(c.agents))
+	app.member.Load().TryTrackAgents(len(app.agents)) // a lower count always succeeds
 }
 
-// trimAgents forgets the agents of a large cluster. They are offered again when the application needs more.
-func (c *application) trimAgents() {
-	c.mu.Lock()
-	large := c.partial || len(c.agents) > maxAgentsWhenIdle
-	c.mu.Unlock()
+// trimAgents forgets all agents if there are too many for an application that needs no offers. Mesos offers them again
+// when the application needs more.
+func (app *application) trimAgents() {
+	app.mu.Lock()
+	large := app.agentsPartial || len(app.agents) > maxAgentsWhenIdle
+	app.mu.Unlock()
 	if large {
-		c.forget("")
+		app.forgetAgent("")
 	}
 }
 
-// countAgents fills in why the agents were not used.
-func (c *application) countAgents(out *Shortage, a *fsm.App, now time.Time) {
-	claimed := c.member.Load().BlockingClaims()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	out.Partial = c.partial
-	for id, g := range c.agents {
-		if exclusionOf(a, id, g.host, now.UnixMilli()) != nil { // perhaps since its last offer
+// countAgents fills in out.Agents, out.Largest and out.Partial. out.Needs must be set. An agent's latest offer may be
+// old, so its reason is corrected with what the state and the board know by now.
+func (app *application) countAgents(out *Shortage, a *fsm.App, now time.Time) {
+	claimed := app.member.Load().BlockingClaims()
+	app.mu.Lock()
+	defer app.mu.Unlock()
+	out.Partial = app.agentsPartial
+	for id, agent := range app.agents {
+		if exclusionOf(a, id, agent.host, now.UnixMilli()) != nil { // perhaps since its last offer
 			out.Agents[ReasonExcluded]++
 			continue
 		}
-		switch g.reason {
+		switch agent.reason {
 		case ReasonStopping, ReasonPaused, ReasonLimit, ReasonExcluded, ReasonMaxCores, ReasonMaxGPUs, ReasonBatch, ReasonNoTask,
-			reasonTotals, reasonFirm: // no fault of the agent
-			g = c.sinceOffer(id, g, out.Needs)
+			reasonOverLimit, reasonFirm: // these reasons say nothing about the agent's room
+			agent = app.refreshAgent(id, agent, out.Needs)
 			if claimed[id] != nil {
-				g.reason, g.free = reasonClaimed, Room{}
+				agent.reason, agent.free = reasonClaimed, Room{}
 			}
-			out.Agents[g.reason]++
+			out.Agents[agent.reason]++
 		case reasonClaimed, ReasonCores, ReasonMemory: // a claim may have begun or been met since its last offer
 			if claimed[id] != nil {
-				g.reason, g.free = reasonClaimed, Room{}
-			} else if g.reason == reasonClaimed {
-				g.reason, g.free = ReasonCores, Room{}
+				agent.reason, agent.free = reasonClaimed, Room{}
+			} else if agent.reason == reasonClaimed {
+				agent.reason, agent.free = ReasonCores, Room{}
 			}
-			out.Agents[g.reason]++
+			out.Agents[agent.reason]++
 		default:
-			out.Agents[g.reason]++
+			out.Agents[agent.reason]++
 		}
 		gpus := 0
 		if out.Needs.GPUs > 0 {
-			gpus = cmp.Compare(g.free.GPUs, out.Largest.GPUs)
+			gpus = cmp.Compare(agent.free.GPUs, out.Largest.GPUs)
 		}
-		if cmp.Or(gpus, cmp.Compare(g.free.Cores, out.Largest.Cores), cmp.Compare(g.free.MemMiB, out.Largest.MemMiB)) > 0 {
-			out.Largest = g.free
+		if cmp.Or(gpus, cmp.Compare(agent.free.Cores, out.Largest.Cores), cmp.Compare(agent.free.MemMiB, out.Largest.MemMiB)) > 0 {
+			out.Largest = agent.free
 		}
 	}
 }
 
-// sinceOffer returns what has become of an agent that had room when it was offered. Mesos says nothing once it is full.
-func (c *application) sinceOffer(id string, g seen, needs Room) seen {
-	free, full := c.member.Load().IsFull(id)
+// refreshAgent updates the summary of an agent whose offer was declined for a reason other than its room. The result
+// has no reason if the agent still has room. It asks the board, because Mesos sends no offer to say that an agent has
+// become full.
+func (app *application) refreshAgent(id string, agent agentSummary, needs Room) agentSummary {
+	free, full := app.member.Load().IsFull(id)
 	if !full {
-		return seen{host: g.host, free: g.free}
+		return agentSummary{host: agent.host, free: agent.free}
 	}
-	g.reason, g.free = ReasonMemory, Room{free.Cores(), float64(free.MemMiB), float64(free.GPUs)}
-	if g.free.Cores < max(needs.Cores, 1) {
-		g.reason = ReasonCores
+	agent.reason, agent.free = ReasonMemory, Room{free.Cores(), float64(free.MemMiB), float64(free.GPUs)}
+	if agent.free.Cores < max(needs.Cores, 1) {
+		agent.reason = ReasonCores
 	}
-	return g
+	return agent
 }

@@ -45,25 +45,27 @@ type Status struct {
 }
 
 // Status returns the current status of the application.
-func (c *application) Status() Status { return c.StatusIn(c.cfg.State.View()) }
+func (app *application) Status() Status { return app.StatusIn(app.cfg.State.View()) }
 
 // StatusIn is like Status, but for the given view.
-func (c *application) StatusIn(v *fsm.View) Status {
-	out := StatusOf(v, c.cfg.AppID)
-	stuck := c.duty.Load().problem()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	out.HeldBack, out.Problem = maps.Clone(c.held), c.problem
+func (app *application) StatusIn(v *fsm.View) Status {
+	out := StatusOf(v, app.cfg.AppID)
+	stuck := app.duty.Load().problem()
+	app.mu.Lock()
+	defer app.mu.Unlock()
+	out.HeldBack, out.Problem = maps.Clone(app.declineCounts), app.problem
 	if stuck != nil {
 		out.Problem = stuck
 	}
-	lead := c.engine.Status()
+	lead := app.engine.Status()
 	out.LeaderStatus = LeaderStatus{lead.Leading, lead.Subscribed, lead.Err}
-	if err := cmp.Or(c.lifecycleProblem(v), c.yielded()); err != nil {
+	// An application that cannot run at all takes precedence. Failures of executors matter only while nothing is wrong
+	// with the subscription.
+	if err := cmp.Or(app.lifecycleProblem(v), app.ownershipErr()); err != nil {
 		out.Problem = err
 	} else if lead.Err == nil {
-		out.Problem = c.explain(v, out.Problem)
-	} else if c.cfg.Worker != nil && framework.IsSubscriptionRefused(lead.Err) {
+		out.Problem = app.explainProblem(v, out.Problem)
+	} else if app.cfg.Worker != nil && framework.IsSubscriptionRefused(lead.Err) {
 		out.Problem = lead.Err
 	}
 	return out
@@ -100,32 +102,33 @@ func StatusOf(v *fsm.View, appID string) (out Status) {
 
 // Executors returns the application's live executors and those that ended most recently, ordered by
 // number.
-func (c *application) Executors() []*fsm.Executor {
+func (app *application) Executors() []*fsm.Executor {
 	var out []*fsm.Executor
-	c.cfg.State.View().Executors(c.cfg.AppID, func(e *fsm.Executor) bool {
+	app.cfg.State.View().Executors(app.cfg.AppID, func(e *fsm.Executor) bool {
 		out = append(out, e)
 		return true
 	})
 	return out
 }
 
-func (c *application) setProblem(err error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.problem = err
+// setProblem records why the policy launches nothing, for Status.Problem. A nil error clears it.
+func (app *application) setProblem(err error) {
+	app.mu.Lock()
+	defer app.mu.Unlock()
+	app.problem = err
 }
 
 // setProblemIfNone is like setProblem, but keeps a problem that is already known.
-func (c *application) setProblemIfNone(err error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.problem == nil {
-		c.problem = err
+func (app *application) setProblemIfNone(err error) {
+	app.mu.Lock()
+	defer app.mu.Unlock()
+	if app.problem == nil {
+		app.problem = err
 	}
 }
 
-// startFailureShownFor is how long a refused launch remains a problem after its back-off. So does a failed start, if
-// executors work elsewhere.
+// startFailureShownFor is how long after the end of its backoff a refused launch is still reported as a problem. It
+// also applies to an executor that failed to start, if executors work on other agents.
 const startFailureShownFor = time.Minute
 
 var (
@@ -133,78 +136,85 @@ var (
 	errConstraints = errors.New("no offered agent meets spark.mesos.constraints; compare them with the agents' attributes")
 )
 
-// lifecycleProblem says why an application with a Worker asks Mesos for nothing. The caller holds c.mu.
-func (c *application) lifecycleProblem(v *fsm.View) error {
-	a, found := v.App(c.cfg.AppID)
+// lifecycleProblem returns why an application with a Worker asks Mesos for nothing: it is not started, is stopped, or
+// has lost its framework. It returns nil for an application without a Worker. The caller must hold app.mu.
+func (app *application) lifecycleProblem(v *fsm.View) error {
+	a, found := v.App(app.cfg.AppID)
 	switch {
-	case c.cfg.Worker == nil:
+	case app.cfg.Worker == nil:
 	case !found:
 		return ErrNotStarted
 	case a.Stopped:
 		return ErrStopped
-	case removed(a):
+	case isRemoved(a):
 		return fmt.Errorf("%w; call StartAgain to continue", ErrFrameworkRemoved)
 	}
 	return nil
 }
 
-// noneMeetsConstraints reports whether the constraints have ruled out every offered agent. The caller holds c.mu.
-func (c *application) noneMeetsConstraints() bool {
-	for _, agent := range c.agents {
+// noneMeetsConstraints reports whether agents have been offered, and the constraints have ruled out all of them. The
+// caller must hold app.mu.
+func (app *application) noneMeetsConstraints() bool {
+	for _, agent := range app.agents {
 		if agent.reason != ReasonConstraints {
 			return false
 		}
 	}
-	return len(c.agents) > 0
+	return len(app.agents) > 0
 }
 
-// explain completes the leader's problem, which may be nil, with the failures of executors in the log.
-func (c *application) explain(v *fsm.View, problem error) error {
-	a, found := v.App(c.cfg.AppID)
+// explainProblem returns the most specific reason why no executor starts. problem is what the leader has learned from
+// offers, and may be nil. The failures of executors in the state replace it or add to it. The caller must hold app.mu.
+func (app *application) explainProblem(v *fsm.View, problem error) error {
+	a, found := v.App(app.cfg.AppID)
 	if !found || a.Stopped {
 		return problem
 	}
-	now := c.cfg.LogTime()
+	now := app.cfg.LogTime()
 	if e := latestRefusal(v, a); e != nil && now.Add(-startFailureShownFor).UnixMilli() < a.NotBeforeMs(e.AgentID) {
 		if taskfault.LacksUser(e.Last, e.StartedMs != 0) {
 			return errors.New(taskfault.ExplainUser(e.Last, e.Host))
 		}
-		return fmt.Errorf("mesos refused the launch on %s: %s; check the ACLs of the master and that agent, and the settings that Mesos names",
+		return fmt.Errorf(
+			"mesos refused the launch on %s: %s; check the ACLs of the master and that agent, and the settings that Mesos names",
 			e.Host, strings.TrimSpace(e.Last.Message))
 	}
-	if e := backingOff(v, a, now); e != nil {
+	if e := latestInBackoff(v, a, now); e != nil {
 		wait := time.UnixMilli(a.NotBeforeMs(e.AgentID)).Sub(now).Truncate(time.Second) + time.Second
 		return fmt.Errorf("the next worker on %s starts in %v, because worker %d ended there: %s; read stderr in its sandbox",
 			e.Host, wait, e.Number, strings.TrimSpace(e.Reason))
 	}
 	switch {
-	case problem == nil && c.cfg.Worker != nil && c.noneMeetsConstraints():
+	case problem == nil && app.cfg.Worker != nil && app.noneMeetsConstraints():
 		return errConstraints
 	case a.FineGrained && (problem == nil || errors.Is(problem, errNoneChosen)):
-		if e := failedStart(v, a, now); e != nil {
-			return fmt.Errorf("the executor on %s ended before it started a task: %s", e.Host, c.failureText(e))
+		if e := latestFailedStart(v, a, now); e != nil {
+			return fmt.Errorf("the executor on %s ended before it started a task: %s", e.Host, app.failureText(e))
 		}
-	case c.cfg.Worker != nil && errors.Is(problem, ErrAllExcluded): // other programs may compare it with ==
+	// Wrap the error only for a Worker, because other programs may compare it with ==.
+	case app.cfg.Worker != nil && errors.Is(problem, ErrAllExcluded):
 		if e := latestFailure(v, a); e != nil {
-			return fmt.Errorf("%w; executor %d failed on %s: %s", problem, e.Number, e.Host, c.failureText(e))
+			return fmt.Errorf("%w; executor %d failed on %s: %s", problem, e.Number, e.Host, app.failureText(e))
 		}
 	}
 	return problem
 }
 
 // failureText says why an executor has ended, and what to do about it.
-func (c *application) failureText(e *fsm.Executor) string {
+func (app *application) failureText(e *fsm.Executor) string {
 	program := "its command"
-	if p := c.cfg.Worker; p != nil {
+	if p := app.cfg.Worker; p != nil {
 		program = p.Args[0]
 	}
 	return fmt.Sprintf("%s; check that %s can run on that agent, and read stderr in the executor's sandbox",
 		strings.TrimSpace(cmp.Or(e.Last.GetMessage(), e.Reason, "Mesos gave no reason")), program)
 }
 
+// latestFailure returns the latest executor that has failed after Mesos accepted it, or whose agent is broken. It
+// returns nil if there is none.
 func latestFailure(v *fsm.View, a *fsm.App) (latest *fsm.Executor) {
 	v.Executors(a.ID, func(e *fsm.Executor) bool {
-		if (e.State == fsm.ExecutorFailed && !refused(e)) || taskfault.AgentBroken(e.Last) {
+		if (e.State == fsm.ExecutorFailed && !wasRefused(e)) || taskfault.AgentBroken(e.Last) {
 			latest = e
 		}
 		return true
@@ -212,10 +222,11 @@ func latestFailure(v *fsm.View, a *fsm.App) (latest *fsm.Executor) {
 	return latest
 }
 
-// failedStart returns the latest task whose executor did not start, on an agent where none has started since.
-func failedStart(v *fsm.View, a *fsm.App, now time.Time) (latest *fsm.Executor) {
+// latestFailedStart returns the latest fine-grained task whose executor failed to start, on an agent where no task has
+// started since, or nil. While executors work on other agents, only a recent failure counts.
+func latestFailedStart(v *fsm.View, a *fsm.App, now time.Time) (latest *fsm.Executor) {
 	if !slices.ContainsFunc(a.Exclusions, func(x *fsm.Exclusion) bool { return x.Drops > 0 }) {
-		return nil // the end of an executor counts as a drop
+		return nil // the end of an executor counts as a drop, so there is nothing to find
 	}
 	failed, othersWork := make(map[string]*fsm.Executor), false
 	v.Executors(a.ID, func(e *fsm.Executor) bool {
@@ -223,7 +234,7 @@ func failedStart(v *fsm.View, a *fsm.App, now time.Time) (latest *fsm.Executor) 
 		case e.StartedMs != 0 || e.State == fsm.ExecutorFinished:
 			delete(failed, e.AgentID)
 			x := a.OnAgent(e.AgentID)
-			othersWork = othersWork || x != nil && x.First == e.First
+			othersWork = othersWork || (x != nil && x.First == e.First)
 		case e.Number == e.First && endedWithExecutor(e):
 			failed[e.AgentID] = e
 		}
@@ -244,16 +255,16 @@ func endedWithExecutor(e *fsm.Executor) bool {
 	return cause.ExecutorEnded && (cause.Fault == taskfault.Task || taskfault.AgentBroken(e.Last))
 }
 
-// refused reports whether Mesos has refused to launch an executor or a task.
-func refused(e *fsm.Executor) bool { return causeOf(e).Fault == taskfault.Refusal }
+// wasRefused reports whether Mesos has refused to launch an executor or a task.
+func wasRefused(e *fsm.Executor) bool { return causeOf(e).Fault == taskfault.Refusal }
 
 // latestRefusal returns the latest launch that Mesos has refused, unless a later one has been started.
 func latestRefusal(v *fsm.View, a *fsm.App) (latest *fsm.Executor) {
 	if !slices.ContainsFunc(a.Exclusions, func(x *fsm.Exclusion) bool { return x.Drops > 0 }) {
-		return nil // a refusal counts as a drop
+		return nil // a refusal counts as a drop, so there is nothing to find
 	}
 	v.Executors(a.ID, func(e *fsm.Executor) bool {
-		if refused(e) {
+		if wasRefused(e) {
 			latest = e
 		} else if e.StartedMs != 0 {
 			latest = nil
@@ -263,24 +274,25 @@ func latestRefusal(v *fsm.View, a *fsm.App) (latest *fsm.Executor) {
 	return latest
 }
 
-// backingOff returns the latest executor that has ended by itself on an agent whose delay has not yet passed.
-func backingOff(v *fsm.View, a *fsm.App, now time.Time) (latest *fsm.Executor) {
+// latestInBackoff returns the latest executor that has exited by itself on an agent whose Worker.MaxBackoff delay has
+// not passed yet. It returns nil if there is none, or if the application has all the executors that it wants.
+func latestInBackoff(v *fsm.View, a *fsm.App, now time.Time) (latest *fsm.Executor) {
 	if a.Options.GetMaxBackoffMs() == 0 {
 		return nil
 	}
-	var live int64
+	var surplus int64
 	v.Executors(a.ID, func(e *fsm.Executor) bool {
 		if !e.State.Terminal() {
-			live++
+			surplus++
 		} else if _, exited := ExitOf(e); exited && a.NotBeforeMs(e.AgentID) > now.UnixMilli() {
 			latest = e
 		}
 		return true
 	})
 	for _, t := range a.Totals {
-		live -= t.Total
+		surplus -= t.Total
 	}
-	if live >= 0 { // other agents have taken over
+	if surplus >= 0 { // other agents have taken over
 		return nil
 	}
 	return latest

@@ -24,40 +24,41 @@ type TokenSource interface {
 // TokenSink delivers tokens to the application's driver and executors.
 type TokenSink func(ctx context.Context, data []byte) error
 
-// renewTokens obtains tokens when its node becomes the leader, and new ones when
-// spark.security.credentials.renewalRatio (0.75) of their lifetime has passed, until ctx ends; after a
-// failure it tries again in spark.security.credentials.retryWait (1 h). Tokens are never logged or
-// replicated: a new leader obtains its own.
-func (c *application) renewTokens(ctx context.Context) {
-	if c.cfg.Tokens == nil {
+// renewTokens obtains delegation tokens and keeps renewing them until ctx ends. It runs on its own goroutine while this
+// node leads. Tokens are never logged or replicated: a new leader obtains its own.
+func (app *application) renewTokens(ctx context.Context) {
+	if app.cfg.Tokens == nil {
 		return
 	}
 	for {
-		wait, again := c.obtainTokens(ctx)
+		wait, again := app.obtainTokens(ctx)
 		if !again || !retry.Sleep(ctx, wait) {
 			return
 		}
 	}
 }
 
-func (c *application) obtainTokens(ctx context.Context) (wait time.Duration, again bool) {
-	retry := max(c.settings.TokenRetry, time.Millisecond)
-	tokens, err := c.cfg.Tokens.Obtain(ctx)
-	if err == nil && c.cfg.ShareTokens != nil {
-		err = c.cfg.ShareTokens(ctx, tokens.Data)
+// obtainTokens obtains and shares tokens once, and returns whether and when to do so again. That is when
+// spark.security.credentials.renewalRatio of their lifetime has passed or, after a failure, in
+// spark.security.credentials.retryWait.
+func (app *application) obtainTokens(ctx context.Context) (wait time.Duration, again bool) {
+	retryWait := max(app.settings.TokenRetry, time.Millisecond)
+	tokens, err := app.cfg.Tokens.Obtain(ctx)
+	if err == nil && app.cfg.ShareTokens != nil {
+		err = app.cfg.ShareTokens(ctx, tokens.Data)
 	}
 	switch {
 	case ctx.Err() != nil:
 		return 0, false
 	case err != nil:
-		c.cfg.Logger.Warn("delegation tokens were not renewed", "error", err, "next_try_in", retry)
-		return retry, true
+		app.cfg.Logger.Warn("delegation tokens were not renewed", "error", err, "next_try_in", retryWait)
+		return retryWait, true
 	case tokens.Expires.IsZero():
-		c.cfg.Logger.Info("delegation tokens were obtained; they are not renewed")
+		app.cfg.Logger.Info("delegation tokens were obtained; they are not renewed")
 		return 0, false
 	}
 	life := tokens.Expires.Sub(tokens.Issued)
-	next := tokens.Issued.Add(time.Duration(float64(life) * c.settings.TokenRatio))
-	c.cfg.Logger.Info("delegation tokens were obtained", "expire", tokens.Expires, "renewed_at", next)
-	return max(next.Sub(c.cfg.Clock()), time.Millisecond), true
+	next := tokens.Issued.Add(time.Duration(float64(life) * app.settings.TokenRatio))
+	app.cfg.Logger.Info("delegation tokens were obtained", "expire", tokens.Expires, "renewed_at", next)
+	return max(next.Sub(app.cfg.Clock()), time.Millisecond), true
 }

@@ -47,33 +47,36 @@ const (
 	workerFineCPUs  = 0.1
 )
 
+// check validates a Worker for a mode. It returns an *InvalidError that names the first invalid field.
 func (w *Worker) check(m mode) error {
-	wrong := func(field, reason string) error { return &InvalidError{Key: "Worker." + field, Reason: reason} }
+	invalidField := func(field, reason string) error { return &InvalidError{Key: "Worker." + field, Reason: reason} }
 	switch {
 	case len(w.Args) == 0 || w.Args[0] == "":
-		return wrong("Args", "must start with the program's path on the agents")
+		return invalidField("Args", "must start with the program's path on the agents")
 	case strings.ContainsRune(strings.Join(w.Args, ""), 0):
-		return wrong("Args", "must not contain a NUL byte")
-	case math.IsNaN(w.CPUs) || w.CPUs != 0 && w.CPUs < minCPUs || w.CPUs > math.MaxInt32:
-		return wrong("CPUs", fmt.Sprintf("must be a number from %g to %d", minCPUs, math.MaxInt32))
+		return invalidField("Args", "must not contain a NUL byte")
+	case math.IsNaN(w.CPUs) || (w.CPUs != 0 && w.CPUs < minCPUs) || w.CPUs > math.MaxInt32:
+		return invalidField("CPUs", fmt.Sprintf("must be a number from %g to %d", minCPUs, math.MaxInt32))
 	case m == coarseGrained && w.CPUs != math.Trunc(w.CPUs):
-		return wrong("CPUs", "must be a whole number in coarse-grained mode")
+		return invalidField("CPUs", "must be a whole number in coarse-grained mode")
 	case w.MemoryMiB < 0 || w.MemoryMiB > math.MaxInt32:
-		return wrong("MemoryMiB", fmt.Sprintf("must be a number from 1 to %d", math.MaxInt32))
+		return invalidField("MemoryMiB", fmt.Sprintf("must be a number from 1 to %d", math.MaxInt32))
 	case w.MaxBackoff != 0 && m == fineGrained:
-		return wrong("MaxBackoff", "applies only in coarse-grained mode; to delay a task, set a timer in Apply")
+		return invalidField("MaxBackoff", "applies only in coarse-grained mode; to delay a task, set a timer in Apply")
 	case w.MaxBackoff != 0 && (w.MaxBackoff < time.Second || w.MaxBackoff > 24*time.Hour):
-		return wrong("MaxBackoff", "must be from one second to 24 hours")
+		return invalidField("MaxBackoff", "must be from one second to 24 hours")
 	}
 	for name, value := range w.Env {
 		if name == "" || strings.Contains(name, "=") || strings.ContainsRune(name+value, 0) {
-			return wrong("Env", fmt.Sprintf("the variable %q has an invalid name or contains a NUL byte", name))
+			return invalidField("Env", fmt.Sprintf("the variable %q has an invalid name or contains a NUL byte", name))
 		}
 	}
 	return nil
 }
 
-// properties returns a copy of conf with the program's size.
+// properties returns a copy of conf in which Spark's properties describe the worker's size, so that the rest of the
+// package can treat it like Spark's executor. A field of the Worker overrides its property, and a default applies only
+// if both are unset.
 func (w *Worker) properties(conf map[string]string, m mode) map[string]string {
 	out := make(map[string]string)
 	maps.Copy(out, conf)
@@ -89,15 +92,16 @@ func (w *Worker) properties(conf map[string]string, m mode) map[string]string {
 	}
 	set(cores, w.CPUs != 0, strconv.FormatFloat(cmp.Or(w.CPUs, cpus), 'f', -1, 64))
 	set(sparkconf.ExecutorMemory.Name, w.MemoryMiB != 0, fmt.Sprintf("%dm", cmp.Or(w.MemoryMiB, workerMemoryMiB)))
-	set(sparkconf.MesosExecutorOverhead.Name, w.MemoryMiB != 0, "0") // the default is meant for a JVM
+	set(sparkconf.MesosExecutorOverhead.Name, w.MemoryMiB != 0, "0") // Spark's default overhead is meant for a JVM
 	return out
 }
 
-// files returns the path of the program, and what Mesos must fetch. A download is not executable unless Mesos is told so,
-// whereas a local file keeps its mode.
+// files returns the path with which to start the worker, and the files that Mesos must fetch. If the worker is among
+// the downloads, it is marked as executable, because only a local file keeps its mode when it is fetched.
 func (w *Worker) files(s *Settings) (program string, uris []mesos.CommandInfo_URI) {
-	program, uris = w.Args[0], mesosutil.FetchURIs(sparkconf.URIs.Get(s.conf), s.cache)
-	if path.IsAbs(program) && s.container.Image == "" { // only a container has its sandbox at a known path
+	program, uris = w.Args[0], mesosutil.FetchURIs(sparkconf.URIs.Get(s.conf), s.fetcherCache)
+	// An absolute path can name a fetched file only in an image, where the sandbox is at a known path.
+	if path.IsAbs(program) && s.container.Image == "" {
 		return program, uris
 	}
 	for i, uri := range uris {
@@ -113,7 +117,7 @@ func (w *Worker) files(s *Settings) (program string, uris []mesos.CommandInfo_UR
 	return program, uris
 }
 
-// builders returns the functions that describe the program in each mode.
+// builders returns the functions that describe the worker to Mesos, in coarse-grained and in fine-grained mode.
 func (w *Worker) builders(s *Settings) (CommandBuilder, ExecutorBuilder, error) {
 	secrets, err := container.SecretVariables(s.container, s.secrets)
 	if err != nil {
@@ -147,23 +151,23 @@ func (w *Worker) builders(s *Settings) (CommandBuilder, ExecutorBuilder, error) 
 	return coarse, fine, nil
 }
 
-// remarks explains the properties that are misspelled, or have no effect on an application with this Worker.
+// remarks returns a warning for each property that is misspelled, or has no effect on an application with this Worker.
 func (w *Worker) remarks(conf sparkconf.Conf, m mode) []sparkconf.Remark {
 	remarks := sparkconf.Check(conf, sparkconf.Application).Remarks()
-	for _, wrong := range sparkconf.Misspellings(conf) {
-		remarks = append(remarks, sparkconf.Remark{Key: wrong.Name, Text: "unknown property; did you mean " + wrong.Meant + "?"})
+	for _, typo := range sparkconf.Misspellings(conf) {
+		remarks = append(remarks, sparkconf.Remark{Key: typo.Name, Text: "unknown property; did you mean " + typo.Meant + "?"})
 	}
 	for _, name := range slices.Sorted(conf.Keys()) {
 		explained := slices.ContainsFunc(remarks, func(r sparkconf.Remark) bool { return r.Key == name })
-		if why := w.ignores(name, m); why != "" && !explained {
-			remarks = append(remarks, sparkconf.Remark{Key: name, Text: why})
+		if reason := w.reasonIgnored(name, m); reason != "" && !explained {
+			remarks = append(remarks, sparkconf.Remark{Key: name, Text: reason})
 		}
 	}
 	return remarks
 }
 
-// ignores returns why a property has no effect, or "" if it has one.
-func (w *Worker) ignores(name string, m mode) string {
+// reasonIgnored returns why a property has no effect, or "" if it has one.
+func (w *Worker) reasonIgnored(name string, m mode) string {
 	switch {
 	case w.CPUs != 0 && (name == sparkconf.ExecutorCores.Name || name == sparkconf.MesosExecutorCores.Name):
 		return "this has no effect, because Worker.CPUs is set"

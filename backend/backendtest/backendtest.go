@@ -54,7 +54,9 @@ func Start[B interface {
 		if err != nil {
 			return storetest.Process[B]{}, err
 		}
-		app, err := create(backend.Config{State: state, Log: store, LogTime: clock.Now, Master: master, Dialer: m.Network(), Logger: cfg.Logger})
+		app, err := create(backend.Config{
+			State: state, Log: store, LogTime: clock.Now, Master: master, Dialer: m.Network(), Logger: cfg.Logger,
+		})
 		if err != nil {
 			store.Crash()
 			return storetest.Process[B]{}, err
@@ -69,12 +71,16 @@ func Start[B interface {
 
 // Replicate is like Start for a framework from backend.Replicate, whose state it checks as storetest.Replicate does. It
 // sets cfg.Master and cfg.Dialer. Set the fields of the raftstore.Config in opts.Tune.
-func Replicate[S, C, R any](t storetest.TB, m *mesostest.Mesos, cfg backend.Config, p backend.Program[S, C, R], opts storetest.Options) *storetest.Cluster[*backend.Framework[S, C, R]] {
+func Replicate[S, C, R any](
+	t storetest.TB, m *mesostest.Mesos, cfg backend.Config, p backend.Program[S, C, R], opts storetest.Options,
+) *storetest.Cluster[*backend.Framework[S, C, R]] {
 	t.Helper()
 	if m == nil {
 		t.Fatal("backendtest: Replicate needs a Mesos from mesostest.Start")
 	}
-	return start(t, m, opts, func(ctx context.Context, node raftstore.Config, master string) (out storetest.Process[*backend.Framework[S, C, R]], err error) {
+	return start(t, m, opts, func(
+		ctx context.Context, node raftstore.Config, master string,
+	) (out storetest.Process[*backend.Framework[S, C, R]], err error) {
 		own := cfg
 		own.Master, own.Dialer = master, m.Network()
 		if out.Inside, err = backend.Replicate(ctx, node, own, p); err == nil {
@@ -84,18 +90,21 @@ func Replicate[S, C, R any](t storetest.TB, m *mesostest.Mesos, cfg backend.Conf
 	})
 }
 
-// start starts a cluster, and the backend of each node that it opens.
+// start starts a cluster whose nodes are opened by open, calls Start on each node's backend, and waits until all of
+// those calls have returned. open gets the address at which its node reaches Mesos: a proxy that puts the master on the
+// cluster's network.
 func start[B interface{ Start(context.Context) error }](t storetest.TB, m *mesostest.Mesos, opts storetest.Options,
 	open func(ctx context.Context, cfg raftstore.Config, master string) (storetest.Process[B], error)) *storetest.Cluster[B] {
 	t.Helper()
 	opts.TCP, opts.Loopback = true, m.Network()
 	var started sync.Map // the result of each backend's Start, by node id
-	c := storetest.Start(t, mesosproxy.Opener(m.Addr(), func(ctx context.Context, cfg raftstore.Config, master string) (storetest.Process[B], error) {
+	openAndStart := func(ctx context.Context, cfg raftstore.Config, master string) (storetest.Process[B], error) {
 		p, err := open(ctx, cfg, master)
 		if err != nil {
 			return p, err
 		}
-		// A backend's Start waits for a leader, which may need nodes that start after this one.
+		// A backend's Start waits for a leader, which may need nodes that are opened after this one, so it runs in the
+		// background. Closing or crashing the node cancels it first.
 		starting, cancel := context.WithCancel(context.Background())
 		var work sync.WaitGroup
 		work.Go(func() { started.Store(cfg.NodeID, p.Inside.Start(starting)) })
@@ -104,7 +113,8 @@ func start[B interface{ Start(context.Context) error }](t storetest.TB, m *mesos
 			Close: func(ctx context.Context) error { cancel(); work.Wait(); return p.Close(ctx) },
 			Crash: func() { cancel(); work.Wait(); p.Crash() },
 		}, nil
-	}), opts)
+	}
+	c := storetest.Start(t, mesosproxy.Opener(m.Addr(), openAndStart), opts)
 	for _, n := range c.Nodes {
 		c.Until("the application to register with Mesos", func() bool {
 			err, returned := started.Load(n.ID)

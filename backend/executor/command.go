@@ -19,13 +19,13 @@ import (
 )
 
 const (
-	maxCommand  = 1 << 20 // maximum size of a task's data, in bytes
-	maxArgs     = 10_000  // maximum for both arguments and variables
-	tokenEnv    = "MESOS_EXECUTOR_AUTHENTICATION_TOKEN"
-	maxTimeout  = 365 * 24 * time.Hour
-	shellBinary = "/bin/sh"
+	maxCommandBytes = 1 << 20                               // maximum size of a task's data, in bytes
+	maxArgs         = 10_000                                // maximum number of arguments, and of variables
+	tokenEnv        = "MESOS_EXECUTOR_AUTHENTICATION_TOKEN" // the executor's credential for the agent, which commands don't inherit
+	maxTimeout      = 365 * 24 * time.Hour
+	shellBinary     = "/bin/sh"
 
-	maxPortVariables = 64
+	maxPortVariables = 64 // PORT0 to PORT63
 )
 
 // Command is what a task of Commands runs, as JSON in the task's data.
@@ -41,15 +41,15 @@ type Command struct {
 	// that, it is killed as by KILL, and the task fails. Default: no limit.
 	Timeout string `json:"timeout,omitempty"`
 
-	limit time.Duration
+	timeout time.Duration // Timeout as parsed by check; 0: no limit
 }
 
 // ParseCommand parses the data of a task, at most 1 MiB. Unknown fields are
 // refused. Errors wrap ErrCommand.
 func ParseCommand(data []byte) (Command, error) {
 	var c Command
-	if len(data) > maxCommand {
-		return c, fmt.Errorf("%w: %d bytes, at most %d are allowed", ErrCommand, len(data), maxCommand)
+	if len(data) > maxCommandBytes {
+		return c, fmt.Errorf("%w: %d bytes, at most %d are allowed", ErrCommand, len(data), maxCommandBytes)
 	}
 	decoder := json.NewDecoder(bytes.NewReader(data))
 	decoder.DisallowUnknownFields()
@@ -65,6 +65,7 @@ func ParseCommand(data []byte) (Command, error) {
 	return c, nil
 }
 
+// check validates a command, and parses its Timeout.
 func (c *Command) check() (err error) {
 	switch {
 	case (len(c.Argv) == 0) == (c.Shell == ""):
@@ -84,7 +85,7 @@ func (c *Command) check() (err error) {
 	if c.Timeout == "" {
 		return nil
 	}
-	if c.limit, err = time.ParseDuration(c.Timeout); err != nil || c.limit <= 0 || c.limit > maxTimeout {
+	if c.timeout, err = time.ParseDuration(c.Timeout); err != nil || c.timeout <= 0 || c.timeout > maxTimeout {
 		return fmt.Errorf("timeout %q is not a duration such as 30s, of at most a year", c.Timeout)
 	}
 	return nil
@@ -101,7 +102,8 @@ type Commands struct {
 	MaxOutput int
 }
 
-// Run implements Runner.
+// Run implements Runner. It runs the task's command in a process group of its own, and returns once the command has
+// exited. Any process that is then left in the group is killed.
 func (r Commands) Run(ctx context.Context, t *Task) Result {
 	c, err := ParseCommand(t.Info.Data)
 	if err != nil {
@@ -120,16 +122,17 @@ func (r Commands) Run(ctx context.Context, t *Task) Result {
 		return failed(fmt.Errorf("starting the command: %w", err))
 	}
 	exited := make(chan struct{})
-	guarded := make(chan bool, 1)
-	go func() { guarded <- p.guard(ctx, t, c.limit, exited) }()
+	guardDone := make(chan bool, 1)
+	go func() { guardDone <- p.guard(ctx, t, c.timeout, exited) }()
 	t.Running()
 	awaitExit(p.cmd)
-	// On Linux, the leader has not been reaped yet, so the id of its group
-	// cannot have been reused. This ends whatever the command has left behind.
+	// Kill whatever the command has left behind. On Linux, awaitExit has not reaped the group's leader, so the group's
+	// ID cannot have been reused.
 	_ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL)
 	close(exited)
-	timedOut := <-guarded
-	_ = p.cmd.Wait() // its result is in the state
+	timedOut := <-guardDone
+	// Reap the process only now that guard can send no more signals. Its exit status is in p.cmd.ProcessState.
+	_ = p.cmd.Wait()
 	result := p.result(timedOut, c)
 	if result.Data, err = p.output(int64(r.MaxOutput)); err != nil {
 		return failed(fmt.Errorf("%s, but its output cannot be read: %w", result.Message, err))
@@ -139,11 +142,13 @@ func (r Commands) Run(ctx context.Context, t *Task) Result {
 
 func failed(err error) Result { return Result{State: mesos.TASK_FAILED, Message: err.Error()} }
 
+// process is the operating system's process for one task. It leads a process group, which includes its children.
 type process struct {
 	cmd *exec.Cmd
 }
 
-// prepare creates the task's directory and the command to run in it.
+// prepare creates the task's directory and its output files, and returns the process to start there. The caller must
+// close it.
 func (r Commands) prepare(c Command, id string, ports []int) (*process, error) {
 	if id == "." || id == ".." || strings.ContainsAny(id, "/\x00") || id == "" {
 		return nil, fmt.Errorf("the task's id %q cannot be the name of a directory", id)
@@ -175,6 +180,8 @@ func (r Commands) prepare(c Command, id string, ports []int) (*process, error) {
 	return p, nil
 }
 
+// environment returns the environment of a command: the base environment without the executor's token, then the task's
+// ID, directory and ports, and then the command's own variables. Of variables with the same name, the last one counts.
 func (r Commands) environment(c Command, id, dir string, ports []int) []string {
 	env := r.Env
 	if env == nil {
@@ -197,18 +204,19 @@ func (r Commands) environment(c Command, id, dir string, ports []int) []string {
 }
 
 // output returns up to limit bytes from the end of stdout, even if the command has removed that file.
-func (p *process) output(limit int64) ([]byte, error) {
+func (p *process) output(maxBytes int64) ([]byte, error) {
 	f, ok := p.cmd.Stdout.(*os.File)
-	if !ok || limit <= 0 {
+	if !ok || maxBytes <= 0 {
 		return nil, nil
 	}
 	info, err := f.Stat()
 	if err != nil {
 		return nil, err
 	}
-	return io.ReadAll(io.NewSectionReader(f, max(info.Size()-limit, 0), limit))
+	return io.ReadAll(io.NewSectionReader(f, max(info.Size()-maxBytes, 0), maxBytes))
 }
 
+// close closes the output files.
 func (p *process) close() {
 	for _, w := range []io.Writer{p.cmd.Stdout, p.cmd.Stderr} {
 		if f, ok := w.(*os.File); ok {
@@ -217,34 +225,34 @@ func (p *process) close() {
 	}
 }
 
-// guard ends the process when the task is killed or times out: with SIGTERM,
-// and with SIGKILL after the grace period. It reports whether the task timed
-// out.
-func (p *process) guard(ctx context.Context, t *Task, limit time.Duration, exited <-chan struct{}) (timedOut bool) {
-	var up <-chan time.Time
-	if limit > 0 {
-		timer := time.NewTimer(limit)
+// guard ends the process when the task is killed or times out: first with SIGTERM, and with SIGKILL after the grace
+// period. It runs on its own goroutine until exited is closed, and reports whether the task has timed out.
+func (p *process) guard(ctx context.Context, t *Task, timeout time.Duration, exited <-chan struct{}) (timedOut bool) {
+	var expired <-chan time.Time
+	if timeout > 0 {
+		timer := time.NewTimer(timeout)
 		defer timer.Stop()
-		up = timer.C
+		expired = timer.C
 	}
 	select {
 	case <-exited:
 		return false
 	case <-ctx.Done():
-	case <-up:
+	case <-expired:
 		timedOut = true
 	}
 	p.signal(syscall.SIGTERM)
-	var late <-chan time.Time
+	// A killed task has its grace period in t.Overdue. A timeout is not a kill, so it needs a timer of its own.
+	var graceOver <-chan time.Time
 	if timedOut {
-		timer := time.NewTimer(t.grace(nil))
+		timer := time.NewTimer(t.gracePeriod(nil))
 		defer timer.Stop()
-		late = timer.C
+		graceOver = timer.C
 	}
 	select {
 	case <-exited:
 		return timedOut
-	case <-late:
+	case <-graceOver:
 	case <-t.Overdue():
 	}
 	p.signal(syscall.SIGKILL)
@@ -252,9 +260,12 @@ func (p *process) guard(ctx context.Context, t *Task, limit time.Duration, exite
 	return timedOut
 }
 
-// signal signals the process group. Call it only before the leader is reaped.
+// signal sends a signal to the process group. It must only be called before the group's leader is reaped, because the
+// ID may be reused afterward.
 func (p *process) signal(s syscall.Signal) { _ = syscall.Kill(-p.cmd.Process.Pid, s) }
 
+// result returns the outcome of a process that has been reaped. The message has the wording of Mesos' own command
+// executor.
 func (p *process) result(timedOut bool, c Command) Result {
 	status, _ := p.cmd.ProcessState.Sys().(syscall.WaitStatus)
 	message := fmt.Sprintf("Command exited with status %d", status.ExitStatus())
@@ -264,7 +275,7 @@ func (p *process) result(timedOut bool, c Command) Result {
 	}
 	switch {
 	case timedOut:
-		return Result{State: mesos.TASK_FAILED, Message: fmt.Sprintf("timed out after %v: %s", c.limit, message)}
+		return Result{State: mesos.TASK_FAILED, Message: fmt.Sprintf("timed out after %v: %s", c.timeout, message)}
 	case status.Exited() && status.ExitStatus() == 0:
 		return Result{State: mesos.TASK_FINISHED, Message: message}
 	}

@@ -7,6 +7,7 @@ import (
 	"syscall"
 )
 
+// procAttr puts the command in its own process group. Unlike on Linux, the command is not ended if this process dies.
 func procAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
 
 // awaitExit returns once the command has ended. There is no portable way to do

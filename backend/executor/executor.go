@@ -39,6 +39,7 @@ type Config struct {
 	Logger *slog.Logger
 }
 
+// withDefaults returns a copy of c with all defaults filled in. The error wraps ErrConfig.
 func (c Config) withDefaults() (Config, error) {
 	c.Logger = cmp.Or(c.Logger, slog.Default())
 	c.Mesos.Logger = cmp.Or(c.Mesos.Logger, c.Logger)
@@ -77,21 +78,22 @@ type Result struct {
 	Data    []byte          // for the scheduler
 }
 
-// engine is one call of Run. Only its loop reads the client's events. It never
-// waits for anything else, because acknowledgements also arrive as events.
+// engine is the state of one call to Run. Its loop is the only reader of the client's events, and must never block on a
+// task or an update: an update may be waiting for space that only an acknowledgment frees, and acknowledgments arrive
+// as events too. So each task runs, and sends its updates, on a goroutine of its own.
 type engine struct {
 	cfg    Config
 	runner Runner
 	client *agent.Client
 	log    *slog.Logger
-	work   sync.WaitGroup // tasks
+	work   sync.WaitGroup // the goroutines that run tasks or send updates
 
-	ctx context.Context // for updates: ends with the client
+	ctx context.Context // for updates; ends with the client, not with the context of Run
 
-	mu      sync.Mutex
-	tasks   map[string]*Task
-	closing bool // no new tasks are started
-	killing bool // the framework supports TASK_KILLING
+	mu              sync.Mutex       // guards the fields below; taken before Task.mu
+	tasks           map[string]*Task // by ID, until a task's final update has been passed to the client
+	closing         bool             // no new tasks are started
+	supportsKilling bool             // the framework understands TASK_KILLING
 }
 
 // Run is an executor. It runs the tasks that the agent launches until
@@ -119,6 +121,7 @@ func Run(ctx context.Context, cfg Config, runner Runner) error {
 	go func() { ended <- client.Run(clientCtx) }()
 	done := e.loop(ctx, stopClient)
 	err = <-ended
+	// If the client has ended by itself, for example because the agent is lost, tasks may still be running.
 	e.stopTasks(cfg.KillGrace)
 	e.work.Wait()
 	switch {
@@ -130,16 +133,16 @@ func Run(ctx context.Context, cfg Config, runner Runner) error {
 	return err
 }
 
-// loop handles events until the client has ended. done reports whether all
-// tasks had ended and the agent knew that.
+// loop handles events until the client has ended. SHUTDOWN or the end of ctx starts a shutdown, after which loop stops
+// the client. done reports whether there was such a shutdown, in which case all tasks have ended.
 func (e *engine) loop(ctx context.Context, stopClient func()) (done bool) {
-	idle := make(chan struct{})
+	drained := make(chan struct{})
 	cancelled := ctx.Done()
 	shuttingDown := false
 	shutdown := func() {
 		if !shuttingDown {
 			shuttingDown = true
-			go e.shutdown(idle)
+			go e.shutdown(drained)
 		}
 	}
 	for {
@@ -147,7 +150,7 @@ func (e *engine) loop(ctx context.Context, stopClient func()) (done bool) {
 		case ev, open := <-e.client.Events():
 			if !open {
 				if shuttingDown {
-					<-idle
+					<-drained
 				}
 				return shuttingDown
 			}
@@ -155,9 +158,9 @@ func (e *engine) loop(ctx context.Context, stopClient func()) (done bool) {
 				shutdown()
 			}
 		case <-cancelled:
-			cancelled = nil
+			cancelled = nil // a nil channel is not selected again
 			shutdown()
-		case <-idle:
+		case <-drained:
 			stopClient()
 			for range e.client.Events() { // until it is closed
 			}
@@ -166,13 +169,13 @@ func (e *engine) loop(ctx context.Context, stopClient func()) (done bool) {
 	}
 }
 
-// handle reports whether the executor must shut down.
+// handle handles one event from the agent, and reports whether the executor must shut down.
 func (e *engine) handle(ev agent.Event) (shutdown bool) {
 	switch ev := ev.(type) {
 	case agent.Subscribed:
 		e.mu.Lock()
 		for _, c := range ev.Framework.Capabilities {
-			e.killing = e.killing || c.Type == mesos.FrameworkInfo_Capability_TASK_KILLING_STATE
+			e.supportsKilling = e.supportsKilling || c.Type == mesos.FrameworkInfo_Capability_TASK_KILLING_STATE
 		}
 		e.mu.Unlock()
 	case agent.Launch:
@@ -191,32 +194,35 @@ func (e *engine) handle(ev agent.Event) (shutdown bool) {
 	return false
 }
 
-// shutdown ends all tasks. It closes idle once the agent has all updates, or
-// when the agent's time limit is nearly over.
-func (e *engine) shutdown(idle chan<- struct{}) {
-	defer close(idle)
+// shutdown kills all tasks and waits for them. It then closes drained, once the agent has acknowledged all updates or
+// its grace period is nearly over. The agent destroys the executor after that period, so the tasks get 60% of it, and
+// the updates must be through at 90%.
+func (e *engine) shutdown(drained chan<- struct{}) {
+	defer close(drained)
 	period := e.cfg.Mesos.ShutdownGracePeriod
 	ctx, cancel := context.WithTimeout(e.ctx, period*9/10)
 	defer cancel()
 	e.log.Info("shutting down")
-	e.stopTasks(period * 6 / 10) // the rest is for SIGKILL and the last updates
+	e.stopTasks(period * 6 / 10)
 	e.work.Wait()
 	if err := e.client.Flush(ctx); err != nil && !errors.Is(err, agent.ErrDone) {
 		e.log.Warn("the agent has not acknowledged all updates", "err", err)
 	}
 }
 
-// stopTasks kills all tasks and starts no new ones.
-func (e *engine) stopTasks(most time.Duration) {
+// stopTasks kills all tasks with a grace period of at most maxGrace, and keeps new ones from starting. It does not wait
+// for them.
+func (e *engine) stopTasks(maxGrace time.Duration) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.closing = true
 	for _, t := range e.tasks {
-		t.stop(min(t.grace(nil), most))
+		t.stop(min(t.gracePeriod(nil), maxGrace))
 	}
 }
 
-// launch starts a task.
+// launch starts a task on a new goroutine, which also sends its final update. A task that cannot be accepted gets a
+// final update at once. A repeated launch of a running task is ignored.
 func (e *engine) launch(info mesos.TaskInfo) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -226,20 +232,21 @@ func (e *engine) launch(info mesos.TaskInfo) {
 		return
 	}
 	t := newTask(e, info)
-	var refusal *mesos.TaskStatus
+	var rejection *mesos.TaskStatus
 	switch {
 	case e.closing:
-		refusal = t.status(mesos.TASK_KILLED, "the executor is shutting down", nil)
+		rejection = t.newStatus(mesos.TASK_KILLED, "the executor is shutting down", nil)
 	case len(e.tasks) >= e.cfg.MaxTasks:
-		refusal = t.status(mesos.TASK_FAILED, fmt.Sprintf("the executor has reached its limit of %d tasks: launch it elsewhere or later", e.cfg.MaxTasks), nil)
+		message := fmt.Sprintf("the executor has reached its limit of %d tasks: launch it elsewhere or later", e.cfg.MaxTasks)
+		rejection = t.newStatus(mesos.TASK_FAILED, message, nil)
 	}
-	if refusal != nil {
-		e.work.Go(func() { e.update(refusal) })
+	if rejection != nil {
+		e.work.Go(func() { e.update(rejection) })
 		return
 	}
 	e.tasks[id] = t
 	e.work.Go(func() {
-		defer t.end()
+		defer t.release()
 		t.sendStatus(t.run())
 		e.mu.Lock()
 		defer e.mu.Unlock()
@@ -247,21 +254,23 @@ func (e *engine) launch(info mesos.TaskInfo) {
 	})
 }
 
+// kill stops a task. The first KILL is confirmed with TASK_KILLING, if the framework understands that state.
 func (e *engine) kill(ev agent.Kill) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	t := e.tasks[ev.TaskID]
 	if t == nil {
-		e.log.Info("KILL of a task that does not run here", "task", ev.TaskID) // its last update is already on the way
+		e.log.Info("KILL of a task that does not run here", "task", ev.TaskID) // if it has ended, its final update is on the way
 		return
 	}
-	if first := t.stop(t.grace(ev.Policy)); first && e.killing {
-		e.work.Go(func() { t.sendStatus(t.status(mesos.TASK_KILLING, "", nil)) })
+	if first := t.stop(t.gracePeriod(ev.Policy)); first && e.supportsKilling {
+		e.work.Go(func() { t.sendStatus(t.newStatus(mesos.TASK_KILLING, "", nil)) })
 	}
 }
 
-// update passes a status to the client, which stores it. It blocks while too
-// many are waiting.
+// update passes a status to the client, which keeps it until the agent acknowledges it. It blocks while too many
+// updates are waiting. A status that is too large is sent without its data, so that the task still reaches a final
+// state.
 func (e *engine) update(s *mesos.TaskStatus) {
 	err := e.client.Update(e.ctx, *s)
 	if errors.Is(err, agent.ErrStatusSize) {

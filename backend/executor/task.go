@@ -16,7 +16,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
-const maxMessage = 16 << 10 // maximum for a status, in bytes
+// maxMessageBytes is the length at which the message of a status is truncated.
+const maxMessageBytes = 16 << 10
 
 // Task is a task of this executor. Its methods are safe for concurrent use
 // while its Runner runs it.
@@ -24,23 +25,25 @@ type Task struct {
 	// Info is the scheduler's description. Do not modify it.
 	Info mesos.TaskInfo
 
-	engine *engine
-	ctx    context.Context
-	cancel context.CancelFunc
-	limit  *time.Timer // of max_completion_time
+	engine          *engine
+	ctx             context.Context // passed to the Runner; canceled when the task must end
+	cancel          context.CancelFunc
+	completionTimer *time.Timer // enforces max_completion_time; only run uses it
 
-	sendMu   longlock.Mutex // orders the updates; held while one waits for space
+	// sendMu orders the task's updates, and guards lastSent. It is held while an update waits for space in the client,
+	// so the engine's loop must never take it.
+	sendMu   longlock.Mutex
 	lastSent mesos.TaskState
 
-	mu       sync.Mutex
-	running  bool // TASK_RUNNING was sent
-	ended    bool
-	killed   bool
-	expired  bool
-	deadline time.Time
-	timer    *time.Timer // closes overdue
-	overdue  chan struct{}
-	closed   bool // overdue is
+	mu            sync.Mutex    // guards the fields below; never held while an update is sent
+	running       bool          // Running has been called in time to send TASK_RUNNING
+	ended         bool          // the final state is decided, so a kill changes nothing
+	killed        bool          // stop was called before the task ended
+	expired       bool          // max_completion_time passed before the task ended or was killed
+	deadline      time.Time     // the end of the grace period; zero until the task must end
+	graceTimer    *time.Timer   // closes overdue at deadline
+	overdue       chan struct{} // see Overdue
+	overdueClosed bool
 }
 
 func newTask(e *engine, info mesos.TaskInfo) *Task {
@@ -73,7 +76,7 @@ func (t *Task) Running() {
 	t.running = t.running || first
 	t.mu.Unlock()
 	if first {
-		t.sendStatus(t.status(mesos.TASK_RUNNING, "", nil))
+		t.sendStatus(t.newStatus(mesos.TASK_RUNNING, "", nil))
 	}
 }
 
@@ -82,7 +85,7 @@ func (t *Task) Running() {
 // agent.
 func (t *Task) Report(data []byte) {
 	t.Running()
-	t.sendStatus(t.status(mesos.TASK_RUNNING, "", data))
+	t.sendStatus(t.newStatus(mesos.TASK_RUNNING, "", data))
 }
 
 // Send sends a message to the scheduler once; Mesos may lose it. Only a
@@ -93,8 +96,9 @@ func (t *Task) Send(ctx context.Context, data []byte) error {
 	return t.engine.client.Message(ctx, data)
 }
 
-// sendStatus sends an update, unless the task has already ended: goroutines next to
-// the Runner may be late.
+// sendStatus sends an update, unless it would take the task's state backward. Nothing follows a final state, which
+// makes that state unique, and TASK_RUNNING does not follow TASK_KILLING. Such updates can come from the Runner's own
+// goroutines, or from a KILL that races with the task's end.
 func (t *Task) sendStatus(s *mesos.TaskStatus) {
 	t.sendMu.Lock()
 	defer t.sendMu.Unlock()
@@ -110,35 +114,37 @@ func (t *Task) sendStatus(s *mesos.TaskStatus) {
 	t.engine.update(s)
 }
 
-// run calls the Runner and returns the last status.
+// run sends TASK_STARTING, calls the Runner, and returns the final status for the caller to send. An expiry or a kill
+// overrides the state in the Runner's result.
 func (t *Task) run() *mesos.TaskStatus {
-	t.sendStatus(t.status(mesos.TASK_STARTING, "", nil))
+	t.sendStatus(t.newStatus(mesos.TASK_STARTING, "", nil))
 	if limit := t.Info.GetMaxCompletionTime(); limit != nil {
-		t.limit = time.AfterFunc(max(0, time.Duration(limit.Nanoseconds)), t.expire)
-		defer t.limit.Stop()
+		t.completionTimer = time.AfterFunc(max(0, time.Duration(limit.Nanoseconds)), t.expire)
+		defer t.completionTimer.Stop()
 	}
 	result := Result{State: mesos.TASK_KILLED, Message: "killed before it started"}
 	if t.ctx.Err() == nil {
-		result = t.call()
+		result = t.callRunner()
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.ended = true
 	switch {
 	case t.expired:
-		s := t.status(mesos.TASK_FAILED, "exceeded its max_completion_time: "+result.Message, result.Data)
+		s := t.newStatus(mesos.TASK_FAILED, "exceeded its max_completion_time: "+result.Message, result.Data)
 		s.Reason = mesos.REASON_MAX_COMPLETION_TIME_REACHED.Enum()
 		return s
 	case t.killed:
-		return t.status(mesos.TASK_KILLED, result.Message, result.Data)
+		return t.newStatus(mesos.TASK_KILLED, result.Message, result.Data)
 	case result.State == mesos.TASK_FINISHED:
-		return t.status(mesos.TASK_FINISHED, result.Message, result.Data)
+		return t.newStatus(mesos.TASK_FINISHED, result.Message, result.Data)
 	}
-	return t.status(mesos.TASK_FAILED, result.failure(), result.Data)
+	return t.newStatus(mesos.TASK_FAILED, result.failureMessage(), result.Data)
 }
 
-// failure returns the message of a task that has failed with this result.
-func (r Result) failure() string {
+// failureMessage returns the message for a task that has failed with this result. If the Runner has given neither a
+// message nor a valid state, it says so.
+func (r Result) failureMessage() string {
 	switch {
 	case r.Message != "" || r.State == mesos.TASK_FAILED:
 		return r.Message
@@ -148,7 +154,8 @@ func (r Result) failure() string {
 	return fmt.Sprintf("the runner's Result has the State %s; set it to TASK_FINISHED or TASK_FAILED", r.State)
 }
 
-func (t *Task) call() (result Result) {
+// callRunner runs the task, and turns a panic of the Runner into a failure of this task alone.
+func (t *Task) callRunner() (result Result) {
 	defer func() {
 		if p := recover(); p != nil {
 			t.engine.log.Error("runner panicked", "task", t.ID(), "panic", p, "stack", string(debug.Stack()))
@@ -158,10 +165,11 @@ func (t *Task) call() (result Result) {
 	return t.engine.runner.Run(t.ctx, t)
 }
 
-func (t *Task) status(state mesos.TaskState, message string, data []byte) *mesos.TaskStatus {
+// newStatus returns a status of the task, with the message made valid UTF-8 and truncated to maxMessageBytes.
+func (t *Task) newStatus(state mesos.TaskState, message string, data []byte) *mesos.TaskStatus {
 	s := &mesos.TaskStatus{TaskID: t.Info.TaskID, State: &state, Data: data}
-	if message = strings.ToValidUTF8(message, "?"); len(message) > maxMessage {
-		message = strings.ToValidUTF8(message[:maxMessage], "") + "…"
+	if message = strings.ToValidUTF8(message, "?"); len(message) > maxMessageBytes {
+		message = strings.ToValidUTF8(message[:maxMessageBytes], "") + "…"
 	}
 	if message != "" {
 		s.Message = &message
@@ -169,9 +177,9 @@ func (t *Task) status(state mesos.TaskState, message string, data []byte) *mesos
 	return s
 }
 
-// grace returns the grace period of a killed task: from the KILL, the task or
-// the configuration, in this order.
-func (t *Task) grace(policy *mesos.KillPolicy) time.Duration {
+// gracePeriod returns the grace period of a killed task: from the KILL's policy, which may be nil, from the task, or
+// from the configuration, in this order.
+func (t *Task) gracePeriod(policy *mesos.KillPolicy) time.Duration {
 	for _, p := range []*mesos.KillPolicy{policy, t.Info.KillPolicy} {
 		if p.GetGracePeriod() != nil {
 			return max(0, time.Duration(p.GetGracePeriod().Nanoseconds))
@@ -180,8 +188,8 @@ func (t *Task) grace(policy *mesos.KillPolicy) time.Duration {
 	return t.engine.cfg.KillGrace
 }
 
-// stop kills the task, or shortens its grace period. It reports whether this
-// was the first call.
+// stop kills the task, or shortens its grace period if it has been killed before. It reports whether this was the first
+// kill of a task that had not ended.
 func (t *Task) stop(grace time.Duration) (first bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -190,48 +198,49 @@ func (t *Task) stop(grace time.Duration) (first bool) {
 	}
 	first = !t.killed
 	t.killed = true
-	t.endIn(grace)
+	t.cancelWithGrace(grace)
 	return first
 }
 
+// expire ends a task that has exceeded its max_completion_time, without a grace period.
 func (t *Task) expire() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !t.ended && !t.killed {
 		t.expired = true
-		t.endIn(0)
+		t.cancelWithGrace(0)
 	}
 }
 
-// endIn cancels the task's context now and closes overdue after grace. mu is
-// held.
-func (t *Task) endIn(grace time.Duration) {
+// cancelWithGrace cancels the task's context now, and closes t.overdue after grace, unless an earlier deadline is set
+// already. The caller must hold t.mu.
+func (t *Task) cancelWithGrace(grace time.Duration) {
 	t.cancel()
 	deadline := time.Now().Add(grace)
-	if t.closed || !t.deadline.IsZero() && !deadline.Before(t.deadline) {
+	if t.overdueClosed || (!t.deadline.IsZero() && !deadline.Before(t.deadline)) {
 		return
 	}
 	t.deadline = deadline
-	if t.timer != nil {
-		t.timer.Stop()
+	if t.graceTimer != nil {
+		t.graceTimer.Stop()
 	}
-	t.timer = time.AfterFunc(grace, func() {
+	t.graceTimer = time.AfterFunc(grace, func() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		if !t.closed {
-			t.closed = true
+		if !t.overdueClosed {
+			t.overdueClosed = true
 			close(t.overdue)
 		}
 	})
 }
 
-// end releases the resources of the task.
-func (t *Task) end() {
+// release frees the context and the timer of a task that has ended.
+func (t *Task) release() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.cancel()
 	t.ended = true
-	if t.timer != nil {
-		t.timer.Stop()
+	if t.graceTimer != nil {
+		t.graceTimer.Stop()
 	}
 }

@@ -28,22 +28,22 @@ const (
 	MaxSpecification = 256 << 10
 
 	maxProperties  = 5000
-	maxPropertyKey = 1024
-	maxKills       = 10_000
-	maxExecutorID  = 64
+	maxPropertyKey = 1024   // bytes
+	maxKills       = 10_000 // executors in one request
+	maxExecutorID  = 64     // bytes
 	maxExclusion   = 366 * 24 * time.Hour
 )
 
-// nodeFiles are properties that name files on the driver's host, but would be read from a node's disk
-// here.
+// nodeFiles are the properties that name files on the driver's host. They are rejected, because a backend would read
+// those files from a node's disk instead.
 var nodeFiles = []string{
 	mesosutil.CredentialsPrincipalFileKey, mesosutil.CredentialsSecretFileKey,
 	sparkconf.AuthSecretFile.Name, sparkconf.AuthSecretDriverFile.Name,
 }
 
-// check validates the fields that the node's configuration and the backend's settings do not validate
-// later. Errors: *InvalidError.
-func check(a *api.Application) error {
+// checkApplication validates the fields of a registration that do not depend on the node's configuration.
+// Config.complete and the backend check the rest. The error is an *InvalidError.
+func checkApplication(a *api.Application) error {
 	ms := a.FailoverTimeoutMs
 	switch {
 	case a.ID != "" && !validID(a.ID):
@@ -66,18 +66,19 @@ func check(a *api.Application) error {
 	}
 	for _, f := range []struct {
 		name, value string
-		most        int
+		maxBytes    int
 	}{
 		{"name", a.Name, 1024}, {"sparkVersion", a.SparkVersion, 64}, {"sparkHome", a.SparkHome, 4096},
 		{"user", a.User, 255}, {"webUiUrl", a.WebUIURL, 2048},
 	} {
-		if err := checkText(f.name, f.value, f.most); err != nil {
+		if err := checkText(f.name, f.value, f.maxBytes); err != nil {
 			return err
 		}
 	}
 	return checkProperties(a.Properties)
 }
 
+// validID reports whether id has 1 to 200 letters, digits, '.', '_' or '-', and starts with a letter or a digit.
 func validID(id string) bool {
 	if id == "" || len(id) > 200 || strings.ContainsRune("._-", rune(id[0])) {
 		return false
@@ -85,23 +86,28 @@ func validID(id string) bool {
 	return strings.Trim(id, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-") == ""
 }
 
+// validWebURL reports whether text is an http or https URL with a host and without credentials.
 func validWebURL(text string) bool {
 	u, err := url.Parse(text)
 	return err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Host != "" && u.User == nil
 }
 
-func checkText(field, value string, most int) error {
+// checkText rejects a value that is longer than maxBytes, has control characters, or is not UTF-8. field names it in
+// the error.
+func checkText(field, value string, maxBytes int) error {
 	switch {
-	case len(value) > most:
-		return invalid(field, "'%s' is longer than %d bytes", field, most)
+	case len(value) > maxBytes:
+		return invalid(field, "'%s' is longer than %d bytes", field, maxBytes)
 	case strings.ContainsFunc(value, unicode.IsControl) || !utf8.ValidString(value):
 		return invalid(field, "'%s' contains a control character, or is not UTF-8", field)
 	}
 	return nil
 }
 
+// checkHost rejects a value that cannot be a host name. field names it in the error.
 func checkHost(field, host string) error {
-	if host == "" || len(host) > 255 || strings.ContainsFunc(host, func(r rune) bool { return r <= ' ' || r == 0x7f || r == '/' || r == '\\' }) {
+	forbidden := func(r rune) bool { return r <= ' ' || r == 0x7f || r == '/' || r == '\\' }
+	if host == "" || len(host) > 255 || strings.ContainsFunc(host, forbidden) {
 		return invalid(field, "'%s': %.200q is not a host name (1 to 255 bytes, no blank, no slash)", field, host)
 	}
 	return nil
@@ -114,8 +120,10 @@ func checkProperties(properties map[string]string) error {
 	}
 	for k, v := range properties {
 		switch {
-		case !strings.HasPrefix(k, "spark.") || len(k) > maxPropertyKey || strings.ContainsFunc(k, unicode.IsControl) || !utf8.ValidString(k):
-			return invalid("properties", "'properties' holds the key %.200q: keys begin with spark. and have at most %d bytes", k, maxPropertyKey)
+		case !strings.HasPrefix(k, "spark.") || len(k) > maxPropertyKey ||
+			strings.ContainsFunc(k, unicode.IsControl) || !utf8.ValidString(k):
+			return invalid("properties", "'properties' holds the key %.200q: keys begin with spark. and have at most %d bytes",
+				k, maxPropertyKey)
 		case strings.ContainsRune(v, 0) || !utf8.ValidString(v):
 			return invalid("properties", "'properties': the value of %.200s contains a zero byte, or is not UTF-8", k)
 		}
@@ -123,19 +131,20 @@ func checkProperties(properties map[string]string) error {
 	conf := sparkconf.New(properties)
 	for _, key := range nodeFiles {
 		if _, set := conf.Lookup(key); set {
-			return wrongProperty(key, "names a file that the nodes of the cluster do not have; give the value itself")
+			return invalidProperty(key, "names a file that the nodes of the cluster do not have; give the value itself")
 		}
 	}
 	var errs []error
-	for _, wrong := range sparkconf.Check(conf, sparkconf.Application|sparkconf.Submission).Wrong {
-		errs = append(errs, wrong)
+	for _, err := range sparkconf.Check(conf, sparkconf.Application|sparkconf.Submission).Wrong {
+		errs = append(errs, err)
 	}
 	return invalidFrom(errors.Join(errs...), "properties")
 }
 
-// checkSize refuses an application whose executors an agent may be unable to start. Errors: *InvalidError.
-func checkSize(s *completed, set *backend.Settings) error {
-	task, err := sampleTask(s, set)
+// checkSize rejects an application whose executors an agent may be unable to start, because their command or
+// environment is too large for Linux. The error is an *InvalidError.
+func checkSize(s *completedSpec, settings *backend.Settings) error {
+	task, err := sampleTask(s, settings)
 	if err != nil {
 		return invalidFrom(err, "properties")
 	}
@@ -147,23 +156,24 @@ func checkSize(s *completed, set *backend.Settings) error {
 
 // sampleTask returns a task with an executor's command and container, and generous placeholders for ids, the
 // host name and log links.
-func sampleTask(s *completed, set *backend.Settings) (*mesos.TaskInfo, error) {
+func sampleTask(s *completedSpec, settings *backend.Settings) (*mesos.TaskInfo, error) {
 	container, err := mesosutil.ParseContainer(sparkconf.View(s.backend.Context.Conf).Lookup)
 	if err != nil {
 		return nil, err
 	}
 	id, link := strings.Repeat("x", 100), strings.Repeat("x", 400)
 	if s.fine {
-		executor, err := set.AgentExecutor(backend.AgentExecutorSpec{AppID: id, ExecutorID: id, Host: id})
+		executor, err := settings.AgentExecutor(backend.AgentExecutorSpec{AppID: id, ExecutorID: id, Host: id})
 		return &mesos.TaskInfo{Executor: executor}, err
 	}
-	command, err := set.Command(backend.ExecutorSpec{
+	command, err := settings.Command(backend.ExecutorSpec{
 		AppID: id, ExecutorID: "1000000", Host: id, AgentID: id, Logs: map[string]string{"stdout": link, "stderr": link, "sandbox": link},
 	})
 	return &mesos.TaskInfo{Command: command, Container: container.Info()}, err
 }
 
-func checkTasks(hosts map[string]int) error {
+// checkHostTasks validates a map from preferred hosts to their numbers of tasks.
+func checkHostTasks(hosts map[string]int) error {
 	for host, tasks := range hosts {
 		if err := checkHost("hosts", host); err != nil {
 			return err

@@ -29,7 +29,7 @@ type Log interface {
 	Linearize(ctx context.Context) (uint64, error)
 }
 
-// statusLog is a Log that can tell which command set all of its members know.
+// statusLog is a Log that can tell which command set all of its members support.
 type statusLog interface {
 	Log
 	Status() raftstore.Status
@@ -39,7 +39,9 @@ var _ statusLog = (*raftstore.Store)(nil)
 
 // MesosFactory creates the scheduler client for one subscription of an application. gate must return
 // nil before each subscription.
-type MesosFactory func(framework scheduler.Framework, credentials *mesosutil.Credentials, gate func(context.Context) error) (backend.Mesos, error)
+type MesosFactory func(
+	framework scheduler.Framework, credentials *mesosutil.Credentials, gate func(context.Context) error,
+) (backend.Mesos, error)
 
 // Config configures the host on one node. It must be the same on all nodes. State, Log, User and
 // either Master or NewMesos are required. The other fields have the default given in their comment.
@@ -110,6 +112,7 @@ type Config struct {
 	TaskUser string
 }
 
+// withDefaults validates c, and returns a copy with all defaults filled in.
 func (c Config) withDefaults() (Config, error) {
 	switch {
 	case c.State == nil || c.Log == nil:
@@ -118,8 +121,9 @@ func (c Config) withDefaults() (Config, error) {
 		return c, errors.New("host: Config.User is required")
 	case c.Master == "" && c.NewMesos == nil:
 		return c, errors.New("host: Config.Master or Config.NewMesos is required")
-	case c.FailoverTimeout < 0 || c.FailoverTimeout > MaxFailoverTimeout || c.FailoverTimeout != 0 && c.FailoverTimeout < MinFailoverTimeout:
-		return c, errors.New("host: Config.FailoverTimeout must lie between " + MinFailoverTimeout.String() + " and " + MaxFailoverTimeout.String())
+	case c.FailoverTimeout != 0 && (c.FailoverTimeout < MinFailoverTimeout || c.FailoverTimeout > MaxFailoverTimeout):
+		return c, errors.New("host: Config.FailoverTimeout must lie between " +
+			MinFailoverTimeout.String() + " and " + MaxFailoverTimeout.String())
 	case c.MaxApplications < 0:
 		return c, errors.New("host: Config.MaxApplications is negative")
 	case c.DefaultQueue != "" && query.UndeclaredQueueWarning(c.DefaultQueue, c.Queues) != "":
@@ -142,7 +146,7 @@ func (c Config) withDefaults() (Config, error) {
 		if _, err := mesosutil.ParseMaster(c.Master); err != nil {
 			return c, err
 		}
-		c.NewMesos = c.newDriver
+		c.NewMesos = c.newClient
 	}
 	return c, nil
 }
@@ -151,8 +155,9 @@ func (c Config) withDefaults() (Config, error) {
 // without raftstore.Config.Version.
 const unversionedSet = 6
 
-// commandSetOf returns the command set that all members of the log know. No release with a
-// host knows only set 1, so a member that reports it has just left out its version.
+// commandSetOf returns the command set that all members of the log support. Every release with a host supports more
+// than set 1, so a member that reports that set has only left out its raftstore.Config.Version, and counts as
+// unversionedSet.
 func commandSetOf(log Log) uint32 {
 	store, ok := log.(statusLog)
 	if !ok {
@@ -164,8 +169,9 @@ func commandSetOf(log Log) uint32 {
 	return unversionedSet
 }
 
-// tooOld explains why the cluster lacks a command set; see hold.Obstacle.Refusal.
-func (c *Config) tooOld(set uint32, purpose string) string {
+// tooOldMessage explains which members keep the cluster below a command set. purpose says what the set is needed for,
+// as in "to force a stop".
+func (c *Config) tooOldMessage(set uint32, purpose string) string {
 	var members []raftstore.Member
 	if store, ok := c.Log.(statusLog); ok {
 		members = store.Status().Members
@@ -173,23 +179,29 @@ func (c *Config) tooOld(set uint32, purpose string) string {
 	return hold.BlockersOf(set, c.State, members).Refusal(purpose)
 }
 
-func (c *Config) newDriver(framework scheduler.Framework, credentials *mesosutil.Credentials, gate func(context.Context) error) (backend.Mesos, error) {
+// newClient is the default of Config.NewMesos.
+func (c *Config) newClient(
+	framework scheduler.Framework, credentials *mesosutil.Credentials, gate func(context.Context) error,
+) (backend.Mesos, error) {
 	info, err := framework.Info()
 	if err != nil {
 		return nil, err
 	}
 	return scheduler.New(scheduler.Config{
-		Master: c.Master, Framework: info, Suppressed: true, Credentials: credentials, Gate: gate, Logger: c.Logger, Registerer: c.Registerer,
-		ReadOnlyOffers: true,
+		Master: c.Master, Framework: info, Suppressed: true, Credentials: credentials, Gate: gate,
+		Logger: c.Logger, Registerer: c.Registerer, ReadOnlyOffers: true,
 	})
 }
 
-// newBoard returns the board that the applications share with the drivers, or else one of their own.
+// newBoard returns the planner's board that the applications share with the drivers or, without Config.Claims, one of
+// their own.
 func (c *Config) newBoard() *board.Board {
 	if b := claim.BoardOf(c.Claims); b != nil {
 		return b
 	}
 	rules := board.DefaultRules()
 	rules.Role = cmp.Or(c.Role, rules.Role)
-	return board.New(board.Config{Rules: rules, State: c.State, Clock: c.Clock, LogTime: c.LogTime, Logger: c.Logger, NextInLine: c.DriverTurns})
+	return board.New(board.Config{
+		Rules: rules, State: c.State, Clock: c.Clock, LogTime: c.LogTime, Logger: c.Logger, NextInLine: c.DriverTurns,
+	})
 }

@@ -10,38 +10,48 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/heartbeat"
 )
 
+// This file stops the applications whose drivers are gone: those that have sent no heartbeat for their failover
+// timeout, and those whose driver ran in cluster mode and has ended.
+//
+// The state counts each application's heartbeats, and the leader measures on its own clock how long that count has
+// stood still. The measurement is not replicated, so each new leader gives every driver its full timeout again.
+
 const (
-	// checksPerTimeout is how often drivers are checked within the shortest failover timeout. An
-	// application may be stopped late by that fraction of it.
+	// checksPerTimeout is how often drivers are checked within the shortest failover timeout of any application. An
+	// application may be stopped late by that fraction of the timeout.
 	checksPerTimeout = 8
-	longestCheck     = 30 * time.Second
+	// maxCheckInterval is the longest time between two checks.
+	maxCheckInterval = 30 * time.Second
 )
 
-// silentFor begins the reason for stopping an application whose driver stayed away.
-const silentFor = "its driver was not heard of for "
+// expiredReasonPrefix begins the StopReason of an application whose driver has timed out. api.AppStatus.Expired is
+// derived from it.
+const expiredReasonPrefix = "its driver was not heard of for "
 
 // silence is how long this leader has not heard from a driver.
 type silence struct {
-	heard   uint64 // heartbeats by then
+	heard   uint64 // fsm.App.Heard when the silence began
 	elapsed time.Duration
 }
 
-// watchDrivers stops applications whose drivers stay away.
-func (l *leading) watchDrivers(ctx context.Context) {
+// watchDrivers stops the applications whose drivers have timed out or ended. It runs on its own goroutine until ctx
+// ends.
+func (l *leadership) watchDrivers(ctx context.Context) {
 	silences := make(map[string]silence)
 	last := l.host.cfg.Clock()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	for planned := time.Duration(0); ; {
+	for interval := time.Duration(0); ; {
 		select {
 		case <-timer.C:
-		case <-l.check:
+		case <-l.checkNow:
 		case <-ctx.Done():
 			return
 		}
 		now := l.host.cfg.Clock()
-		// If the leader itself was stalled, that time does not count against the drivers.
-		passed := min(max(now.Sub(last), 0), 2*planned)
+		// Count at most two intervals. If more has passed, the leader itself was stalled, and that must not count
+		// against the drivers.
+		passed := min(max(now.Sub(last), 0), 2*interval)
 		last = now
 		due, shortest := l.checkHeartbeats(silences, passed)
 		for _, a := range due {
@@ -50,41 +60,42 @@ func (l *leading) watchDrivers(ctx context.Context) {
 		for _, a := range l.orphans() {
 			_ = l.host.Stop(ctx, a.ID, "its driver has ended", api.Request{}) // retried with the next check
 		}
-		planned = min(shortest/checksPerTimeout, longestCheck)
-		timer.Reset(planned)
+		interval = min(shortest/checksPerTimeout, maxCheckInterval)
+		timer.Reset(interval)
 	}
 }
 
-// checkDrivers makes watchDrivers check now.
-func (l *leading) checkDrivers() {
+// wakeDriverWatch makes watchDrivers check the drivers now. It does not block.
+func (l *leadership) wakeDriverWatch() {
 	select {
-	case l.check <- struct{}{}:
+	case l.checkNow <- struct{}{}:
 	default:
 	}
 }
 
-// leavesOrphans reports whether the latest attempt of a driver has ended while one of its applications runs.
-// These should not count against a limit for longer than necessary.
-func (l *leading) leavesOrphans(d *fsm.Driver) bool {
+// leavesOrphans reports whether the latest attempt of a driver has ended while one of its applications runs. Such an
+// application should be stopped at once, because it still counts against limits.
+func (l *leadership) leavesOrphans(d *fsm.Driver) bool {
 	if len(d.Attempts) == 0 {
 		return false
 	}
 	last := d.Attempts[len(d.Attempts)-1]
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return last.EndedMs != 0 && l.ofAttempt[last.TaskID] > 0
+	return last.EndedMs != 0 && l.appsByAttempt[last.TaskID] > 0
 }
 
-// checkHeartbeats adds the time that passed to each silence, and returns the applications
-// whose drivers have been silent for too long, and the shortest timeout.
-func (l *leading) checkHeartbeats(silences map[string]silence, passed time.Duration) (due []*fsm.App, shortest time.Duration) {
-	shortest = checksPerTimeout * longestCheck
-	there := make(map[string]bool)
+// checkHeartbeats updates silences, which is keyed by application ID: it restarts the silence of each driver that has
+// been heard, and adds passed to the others. It returns the applications that have timed out, and the shortest failover
+// timeout among all that are not stopped.
+func (l *leadership) checkHeartbeats(silences map[string]silence, passed time.Duration) (due []*fsm.App, shortest time.Duration) {
+	shortest = checksPerTimeout * maxCheckInterval
+	active := make(map[string]bool)
 	l.host.cfg.State.View().Apps(func(a *fsm.App) bool {
 		if !a.Hosted() || a.Stopped {
 			return true
 		}
-		there[a.ID] = true
+		active[a.ID] = true
 		timeout := time.Duration(a.FailoverTimeoutMs) * time.Millisecond
 		shortest = min(shortest, timeout)
 		s, known := silences[a.ID]
@@ -94,22 +105,23 @@ func (l *leading) checkHeartbeats(silences map[string]silence, passed time.Durat
 		}
 		s.elapsed += passed
 		silences[a.ID] = s
+		// A node commits at most one heartbeat per CommitInterval, so the driver may have been heard that much later
+		// than the state shows.
 		if s.elapsed >= timeout+heartbeat.CommitInterval(timeout) {
 			due = append(due, a)
 		}
 		return true
 	})
 	for id := range silences {
-		if !there[id] {
+		if !active[id] {
 			delete(silences, id)
 		}
 	}
 	return due, shortest
 }
 
-// orphans returns the applications whose drivers the cluster has launched, and which
-// have ended.
-func (l *leading) orphans() (orphans []*fsm.App) {
+// orphans returns the applications that are not stopped although their driver, which ran in cluster mode, has ended.
+func (l *leadership) orphans() (orphans []*fsm.App) {
 	v := l.host.cfg.State.View()
 	v.Apps(func(a *fsm.App) bool {
 		if a.Hosted() && !a.Stopped && driverEnded(v, a.Framework.ID) {
@@ -124,28 +136,30 @@ func (l *leading) orphans() (orphans []*fsm.App) {
 // cluster mode that has ended.
 func driverEnded(v *fsm.View, frameworkID string) bool {
 	d, attempt := v.DriverOfFramework(frameworkID)
-	// Apply also sets EndedMs whenever it replaces an attempt.
+	// The second condition is a safeguard: the state machine also sets EndedMs whenever it replaces an attempt.
 	return d != nil && (attempt.EndedMs != 0 || attempt != d.Attempts[len(d.Attempts)-1])
 }
 
-// expire stops an application, unless a heartbeat from its driver is committed first.
-func (l *leading) expire(ctx context.Context, a *fsm.App) {
+// expire stops an application whose driver has timed out. The command carries the number of heartbeats that the leader
+// has seen, so the state machine rejects it if another heartbeat is committed first.
+func (l *leadership) expire(ctx context.Context, a *fsm.App) {
 	timeout := time.Duration(a.FailoverTimeoutMs) * time.Millisecond
-	reason := silentFor + timeout.String()
-	data, err := fsm.Encode(fsm.NumberExpireApp, l.host.stamp("", api.Request{}), &fsmpb.ExpireApp{AppId: a.ID, Heard: a.Heard, Reason: reason})
+	reason := expiredReasonPrefix + timeout.String()
+	body := &fsmpb.ExpireApp{AppId: a.ID, Heard: a.Heard, Reason: reason}
+	data, err := fsm.Encode(fsm.NumberExpireApp, l.host.stamp("", api.Request{}), body)
 	if err != nil {
 		l.host.cfg.Logger.Error("cannot stop an application whose driver has timed out", "app", a.ID, "error", err)
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, l.host.cfg.RequestWait)
 	defer cancel()
-	// Do not forward this: the next leader gives each driver its full timeout again.
+	// Do not forward the command to another leader, which must give each driver its full timeout again.
 	out, err := l.host.cfg.Log.ProposeLocal(ctx, data)
 	if err != nil {
-		return // tried again with the next check
+		return // the next check retries
 	}
 	if r, err := fsm.DecodeResult(out); err == nil && fsm.Code(r.Code) == fsm.CodeOK {
-		l.host.m.expired.Inc()
+		l.host.metrics.expired.Inc()
 		l.host.cfg.Logger.Warn("application ended: "+reason, "app", a.ID)
 	}
 }

@@ -21,26 +21,34 @@ var ErrNotFound error = &fsm.RefusedError{Code: fsm.CodeNotFound, Message: "no s
 // CodeMalformed.
 type InvalidError struct{ Field, Message string }
 
+// Error returns the message.
 func (e *InvalidError) Error() string { return e.Message }
 
+// Unwrap returns a *fsm.RefusedError with CodeMalformed and the same message.
 func (e *InvalidError) Unwrap() error {
 	return &fsm.RefusedError{Code: fsm.CodeMalformed, Message: e.Message}
 }
 
+// invalid returns an *InvalidError for a field of a request.
 func invalid(field, format string, args ...any) error {
 	return &InvalidError{Field: field, Message: fmt.Sprintf(format, args...)}
 }
 
-func wrongProperty(key, reason string) *InvalidError { return &InvalidError{key, key + ": " + reason} }
+// invalidProperty returns an *InvalidError for a Spark property.
+func invalidProperty(key, reason string) *InvalidError {
+	return &InvalidError{key, key + ": " + reason}
+}
 
-// invalidFrom combines a parser's errors into one InvalidError. It returns nil for nil.
+// invalidFrom converts an error from a parser or from the backend, which may join several, into one *InvalidError. The
+// result has all messages, and the field of the first error. An error that names no field is attributed to field.
+// invalidFrom returns nil for nil.
 func invalidFrom(err error, field string) error {
 	if err == nil {
 		return nil
 	}
 	out := &InvalidError{}
 	for _, e := range flatten(err) {
-		one := describe(e, field)
+		one := toInvalidError(e, field)
 		if out.Field == "" {
 			*out = *one
 		} else {
@@ -50,9 +58,10 @@ func invalidFrom(err error, field string) error {
 	return out
 }
 
+// flatten returns the errors that err joins, at any depth, or err itself if it joins none.
 func flatten(err error) (all []error) {
-	joined, is := err.(interface{ Unwrap() []error })
-	if !is {
+	joined, ok := err.(interface{ Unwrap() []error })
+	if !ok {
 		return []error{err}
 	}
 	for _, e := range joined.Unwrap() {
@@ -61,30 +70,31 @@ func flatten(err error) (all []error) {
 	return all
 }
 
-func describe(err error, field string) *InvalidError {
-	var mine *InvalidError
+// toInvalidError converts a single error for invalidFrom. It redacts the value of a secret property.
+func toInvalidError(err error, field string) *InvalidError {
+	var hostErr *InvalidError
 	var property *backend.InvalidError
 	var value *sparkconf.ValueError
 	switch {
-	case errors.As(err, &mine):
-		return mine
+	case errors.As(err, &hostErr):
+		return hostErr
 	case errors.As(err, &value):
-		return wrongProperty(value.Key, strings.TrimPrefix(value.Error(), "property "+value.Key+" "))
+		return invalidProperty(value.Key, strings.TrimPrefix(value.Error(), "property "+value.Key+" "))
 	case errors.As(err, &property):
 		key, reason := cmp.Or(property.Key, field), property.Reason
 		if property.Value != "" {
 			reason = fmt.Sprintf("%q: %s", redact.Value(redact.DefaultPattern, property.Key, property.Value), reason)
 		}
-		if name := fieldOf[key]; name != "" {
+		if name := requestFields[key]; name != "" {
 			return &InvalidError{name, "'" + name + "': " + reason}
 		}
-		return wrongProperty(key, reason)
+		return invalidProperty(key, reason)
 	}
-	return wrongProperty(field, err.Error())
+	return invalidProperty(field, err.Error())
 }
 
-// fieldOf maps the keys in the backend's errors to the request fields that clients set them with.
-var fieldOf = map[string]string{
+// requestFields maps the keys in the backend's errors to the request fields that clients set them with.
+var requestFields = map[string]string{
 	"DriverURL": "driverUrl", sparkconf.AppName.Name: "name", sparkconf.ExecutorHome.Name: "sparkHome",
 	"Profile.ID": "totals.profile", "Profile.Cores": "totals.cores", "Profile.OverheadMiB": "totals.overheadMiB",
 }

@@ -14,7 +14,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
-const claimed = backend.Reason(board.ReasonClaimed)
+// reasonClaimed is the reason under which the backend counts agents whose room another job has claimed.
+const reasonClaimed = backend.Reason(board.ReasonClaimed)
 
 // Explain says why an application gets no more executors; an empty reason means that it wants
 // none. Only the leader knows. Errors: ErrNotFound.
@@ -23,7 +24,7 @@ func (h *Host) Explain(id string) (api.Placement, error) {
 	if !found || !a.Hosted() {
 		return api.Placement{}, ErrNotFound
 	}
-	p, redact := h.placement(a), h.redactor(a) // it quotes the constraints and the role
+	p, redact := h.placement(a), h.redactor(a) // the explanation quotes the constraints and the role
 	p.Reason = redact(p.Reason)
 	for i := range p.HeldBack {
 		p.HeldBack[i].Needs = redact(p.HeldBack[i].Needs)
@@ -31,8 +32,10 @@ func (h *Host) Explain(id string) (api.Placement, error) {
 	return p, nil
 }
 
+// placement implements Explain, without redaction. It puts the backend's Shortage and the planner's reason for the wait
+// into words.
 func (h *Host) placement(a *fsm.App) api.Placement {
-	e := h.known(a)
+	e := h.existingEntry(a)
 	switch {
 	case a.Stopped:
 		return api.Placement{}
@@ -41,7 +44,7 @@ func (h *Host) placement(a *fsm.App) api.Placement {
 	case e.err != nil:
 		return api.Placement{Reason: e.err.Error()}
 	}
-	s, set := e.backend.Shortage(), e.backend.Settings()
+	s, settings := e.backend.Shortage(), e.backend.Settings()
 	if s == nil {
 		return api.Placement{}
 	}
@@ -50,41 +53,45 @@ func (h *Host) placement(a *fsm.App) api.Placement {
 		largest = wording.Room(s.Largest.Cores, s.Largest.MemMiB, s.Largest.GPUs, s.Needs.GPUs > 0)
 	}
 	wait := h.board.WaitOf(a, s.OverLimit)
-	out := wording.Explain(s.Agents[""], heldBack(s, set, wait.BlockedBy), largest)
-	if wait.Cause == planner.FirmGuarantee || wait.Cause == planner.ClaimedRoom && s.Agents[claimed] > 0 {
+	out := wording.Explain(s.Agents[""], heldBack(s, settings, wait.BlockedBy), largest)
+	if wait.Cause == planner.FirmGuarantee || (wait.Cause == planner.ClaimedRoom && s.Agents[reasonClaimed] > 0) {
 		out.Reason = wait.String() + "; " + out.Reason
 	}
 	if out.Agents == 0 {
-		out.Reason = wording.NoOffer(strings.Join(set.Framework.Roles, ", "))
+		out.Reason = wording.NoOffer(strings.Join(settings.Framework.Roles, ", "))
 	}
 	if s.Partial {
 		out.Reason += "; some agents may not be counted"
 	}
-	if s.OverLimit != (fsm.Usage{}) { // it gets no offers, so what is known of the agents may be old
-		out = api.Placement{Reason: overLimit(h.cfg.State.View(), a, s.OverLimit, e.tasks != nil, wait)}
+	// An application at its limit gets no offers, so what is known of the agents may be old, and is left out.
+	if s.OverLimit != (fsm.Usage{}) {
+		out = api.Placement{Reason: explainOverLimit(h.cfg.State.View(), a, s.OverLimit, e.tasks != nil, wait)}
 	}
-	var first []string
+	// Obstacles that concern the whole application come before what the agents lack.
+	var reasons []string
 	if st := e.backend.Status(); !st.Subscribed {
-		first = append(first, wording.NotSubscribed(st.Err))
+		reasons = append(reasons, wording.NotSubscribed(st.Err))
 	}
 	if s.Paused != nil {
-		first = append(first, "no host may be used: "+cmp.Or(s.Paused.Reason, "all are excluded"))
+		reasons = append(reasons, "no host may be used: "+cmp.Or(s.Paused.Reason, "all are excluded"))
 	}
 	if s.MaxCores {
-		first = append(first, fmt.Sprintf("spark.cores.max=%d is reached", set.CoresMax))
+		reasons = append(reasons, fmt.Sprintf("spark.cores.max=%d is reached", settings.CoresMax))
 	}
 	if s.MaxGPUs {
-		first = append(first, fmt.Sprintf("spark.mesos.gpus.max=%d is reached", set.MaxGPUs))
+		reasons = append(reasons, fmt.Sprintf("spark.mesos.gpus.max=%d is reached", settings.MaxGPUs))
 	}
-	if !s.MaxCores || out.Agents > 0 || s.OverLimit != (fsm.Usage{}) { // or it has not asked for offers
-		first = append(first, out.Reason)
+	// An application that has reached spark.cores.max asks for no offers, so their absence explains nothing.
+	if !s.MaxCores || out.Agents > 0 || s.OverLimit != (fsm.Usage{}) {
+		reasons = append(reasons, out.Reason)
 	}
-	out.Reason = strings.Join(first, "; ")
+	out.Reason = strings.Join(reasons, "; ")
 	return out
 }
 
-// overLimit explains which limit has no room for an application's next launch.
-func overLimit(v *fsm.View, a *fsm.App, size fsm.Usage, fine bool, wait planner.Wait) string {
+// explainOverLimit says which limit has no room for an application's next launch, which would add size to its accounts.
+// If no account's limit explains that, it returns the planner's reason, wait.
+func explainOverLimit(v *fsm.View, a *fsm.App, size fsm.Usage, fine bool, wait planner.Wait) string {
 	what := "an executor"
 	switch {
 	case fine && size.TotalMemMiB > 0:
@@ -92,37 +99,38 @@ func overLimit(v *fsm.View, a *fsm.App, size fsm.Usage, fine bool, wait planner.
 	case fine:
 		what = "a task"
 	}
-	if why := query.TooLarge(v, a.Accounts(), size, what); why != "" {
-		return why
+	if reason := query.TooLarge(v, a.Accounts(), size, what); reason != "" {
+		return reason
 	}
 	for _, account := range a.Accounts() {
-		if why := query.OverLimit(account, v.QuotaOf(account), v.Usage(account), size, what); why != "" {
-			return why
+		if reason := query.OverLimit(account, v.QuotaOf(account), v.Usage(account), size, what); reason != "" {
+			return reason
 		}
 	}
 	return wait.String()
 }
 
-// heldBack counts the agents that each rule rejects, in the order in which the rules apply.
-func heldBack(s *backend.Shortage, set *backend.Settings, by *planner.Claim) (out []api.HeldBack) {
+// heldBack counts the agents that each rule rejects, in the order in which the rules apply. claim is the one that
+// blocks the application, or nil.
+func heldBack(s *backend.Shortage, settings *backend.Settings, claim *planner.Claim) (out []api.HeldBack) {
 	claimant := "another job"
-	if by != nil {
-		claimant = by.Name()
+	if claim != nil {
+		claimant = claim.Name()
 	}
 	for _, r := range []struct {
 		reason      backend.Reason
 		rule, needs string
 	}{
 		{backend.ReasonExcluded, wording.RuleExcluded, ""},
-		{backend.ReasonConstraints, "constraint", strings.TrimSuffix(set.Constraints.String(), ":")},
-		{claimed, wording.RuleHold, claimant},
+		{backend.ReasonConstraints, "constraint", strings.TrimSuffix(settings.Constraints.String(), ":")},
+		{reasonClaimed, wording.RuleHold, claimant},
 		{backend.ReasonGPUs, "gpus", wording.Count(s.Needs.GPUs, "gpu") + " free"},
 		{backend.ReasonResources, "resources", s.Resources + " free"},
 		{backend.ReasonCores, "cpus", wording.Count(max(s.Needs.Cores, 1), "cpu") + " free"},
 		{backend.ReasonMemory, "mem", wording.Memory(s.Needs.MemMiB) + " free"},
 		{backend.ReasonMaintenance, wording.RuleMaintenance, wording.NoMaintenance},
 		{backend.ReasonDropped, wording.RuleDropped, ""},
-		{backend.ReasonPorts, "ports", "the ports " + strings.Trim(fmt.Sprint(set.Ports), "[]") + " free"},
+		{backend.ReasonPorts, "ports", "the ports " + strings.Trim(fmt.Sprint(settings.Ports), "[]") + " free"},
 		{backend.ReasonLocality, wording.RuleLocality, ""},
 	} {
 		if n := s.Agents[r.reason]; n > 0 {
@@ -135,7 +143,7 @@ func heldBack(s *backend.Shortage, set *backend.Settings, by *planner.Claim) (ou
 // Shortage returns what an application lacks, and its settings. Both are nil if it lacks nothing, or if this
 // node is not subscribed to Mesos for it.
 func (h *Host) Shortage(a *fsm.App) (*backend.Shortage, *backend.Settings) {
-	e := h.known(a)
+	e := h.existingEntry(a)
 	if e == nil || e.err != nil {
 		return nil, nil
 	}

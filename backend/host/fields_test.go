@@ -20,10 +20,10 @@ func TestEveryFieldOfAnExecutorIsShown(t *testing.T) {
 		e.State, e.Last.State, e.Dropped = fsm.ExecutorFailed, int32(fsm.TaskFailed), false
 		return e
 	}
-	fill.Reads(t, failed, func(e *fsm.Executor) any { return executor(e, query.Redact) },
+	fill.Reads(t, failed, func(e *fsm.Executor) any { return apiExecutor(e, query.Redact) },
 		"AppID FrameworkID StartedMs EndSeq Last.TaskId Last.ExecutorId Last.Uuid Last.Result RunningClockMs KillClockMs Name First Key "+
 			"Ports Uploads")
-	fill.Written(t, new(executor(failed(), query.Redact)), "")
+	fill.Written(t, new(apiExecutor(failed(), query.Redact)), "")
 }
 
 type leaderless struct{ Log }

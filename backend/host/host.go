@@ -18,29 +18,33 @@ import (
 // Host runs the backends of applications on one node. All methods are safe for
 // concurrent use.
 type Host struct {
-	board *board.Board
-	cfg   Config
-	m     *metrics
-	turns chan struct{} // see backend.Config
+	board          *board.Board // decides which application gets room
+	cfg            Config
+	metrics        *metrics
+	subscribeSlots chan struct{} // the backend.Config.Turns that all applications share
 
-	mu      sync.Mutex
-	entries map[string]*entry // by application; those that were asked about
-	swept   int               // entries after the last sweep
+	mu      sync.Mutex        // guards the fields below; taken after leadership.mu
+	entries map[string]*entry // by application ID; created on first use
+	swept   int               // len(entries) after the latest sweep
 }
 
-// entry is an application as this node runs it.
+// entry holds this node's backend for one application. Followers have entries too, because a request is validated
+// against the application's settings, but only the leader runs the backend. An entry does not change once it has been
+// published in Host.entries.
 type entry struct {
-	seq     uint64 // an id may be given again, the place in the order is not
-	feed    *appFeed
-	backend runner
-	tasks   *remoteTasks // in fine-grained mode; else nil
-	err     error        // why there is no backend
+	seq     uint64       // fsm.App.Seq, which tells the application from others that have had its ID
+	feed    *appFeed     // the backend's Config.Feed
+	backend appBackend   // nil if err is set
+	tasks   *remoteTasks // the task scheduler in fine-grained mode; else nil
+	err     error        // why the application cannot run
 
-	newMesos func(scheduler.Framework, func(context.Context) error) (backend.Mesos, error) // connects as the application
+	// newMesos creates a scheduler client with the application's credentials.
+	newMesos func(scheduler.Framework, func(context.Context) error) (backend.Mesos, error)
 }
 
-// runner is a backend of either mode.
-type runner interface {
+// appBackend is the part of *backend.Coarse and *backend.Fine that a host uses. It never calls their Start: it commits
+// the registration itself, and calls Lead while this node is the leader.
+type appBackend interface {
 	Lead(ctx context.Context, term uint64)
 	Settings() *backend.Settings
 	Status() backend.Status
@@ -49,10 +53,11 @@ type runner interface {
 }
 
 const (
-	// turns is how many applications subscribe at the same time.
-	turns = 16
-	// reviveEvery is the minimum time between two REVIVE calls in fine-grained mode. Each returns the
-	// cores of tasks that have ended, so it limits the number of short tasks per second.
+	// maxConcurrentSubscriptions is how many applications subscribe to Mesos at the same time, so that they don't
+	// overload a new leader.
+	maxConcurrentSubscriptions = 16
+	// reviveEvery is the minimum time between two REVIVE calls in fine-grained mode. Each call brings back the cores of
+	// the tasks that have ended, so this limits the number of short tasks per second.
 	reviveEvery = 20 * time.Millisecond
 )
 
@@ -62,8 +67,10 @@ func New(cfg Config) (*Host, error) {
 	if err != nil {
 		return nil, err
 	}
-	h := &Host{cfg: cfg, board: cfg.newBoard(), turns: make(chan struct{}, turns), entries: make(map[string]*entry)}
-	if h.m, err = newMetrics(cfg.Registerer, cfg.State); err != nil {
+	h := &Host{
+		cfg: cfg, board: cfg.newBoard(), subscribeSlots: make(chan struct{}, maxConcurrentSubscriptions), entries: make(map[string]*entry),
+	}
+	if h.metrics, err = newMetrics(cfg.Registerer, cfg.State); err != nil {
 		return nil, err
 	}
 	return h, nil
@@ -75,7 +82,8 @@ func (h *Host) Run(ctx context.Context) error {
 	return h.cfg.Log.RunWhileLeader(ctx, framework.UnlessRetired(h.cfg.State, h.lead))
 }
 
-// entry returns this node's entry for an application.
+// entry returns this node's entry for an application, and creates it if necessary. An entry with an error is created
+// again once the application is stopped, because initEntry then has a fallback.
 func (h *Host) entry(a *fsm.App) *entry {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -84,13 +92,13 @@ func (h *Host) entry(a *fsm.App) *entry {
 	}
 	h.sweep()
 	e := &entry{seq: a.Seq, feed: newAppFeed()}
-	e.err = h.run(a, e)
+	e.err = h.initEntry(a, e)
 	h.entries[a.ID] = e
 	return e
 }
 
-// known returns the entry of an application if one has been created.
-func (h *Host) known(a *fsm.App) *entry {
+// existingEntry returns the entry of an application, or nil if none has been created.
+func (h *Host) existingEntry(a *fsm.App) *entry {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if e := h.entries[a.ID]; e != nil && e.seq == a.Seq {
@@ -99,7 +107,8 @@ func (h *Host) known(a *fsm.App) *entry {
 	return nil
 }
 
-// sweep removes the entries of ended applications whenever the number of entries has doubled.
+// sweep removes the entries of applications that have ended. It only does so when the number of entries has about
+// doubled, which keeps the cost per new entry constant. The caller must hold h.mu.
 func (h *Host) sweep() {
 	if len(h.entries) < 2*h.swept+64 {
 		return
@@ -112,6 +121,7 @@ func (h *Host) sweep() {
 	h.swept = len(h.entries)
 }
 
+// forget removes the entry of an application, unless its ID belongs to a newer application by now.
 func (h *Host) forget(a *fsm.App) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -120,20 +130,21 @@ func (h *Host) forget(a *fsm.App) {
 	}
 }
 
-// run creates the backend of a registered application. An application that can no longer run still
-// gets one once it is stopped, to end its executors.
-func (h *Host) run(a *fsm.App, e *entry) error {
-	spec, err := decode(a)
+// initEntry creates the backend of a registered application in e. If the stored specification is no longer usable, the
+// application still gets a backend once it is stopped, so that its executors can be ended.
+func (h *Host) initEntry(a *fsm.App, e *entry) error {
+	spec, err := decodeSpec(a)
 	if err == nil {
-		err = h.runAs(a, spec, e)
+		err = h.initEntryFrom(a, spec, e)
 	}
 	if err != nil && a.Stopped {
-		err = h.runAs(a, teardownSpec(a, spec), e)
+		err = h.initEntryFrom(a, teardownSpec(a, spec), e)
 	}
 	return err
 }
 
-// teardownSpec returns the minimum that Mesos must know about an application in order to end it.
+// teardownSpec returns a specification with only what it takes to subscribe as an application and end it: its name, its
+// credentials, and placeholders for the required fields. spec is nil if the stored one cannot be decoded.
 func teardownSpec(a *fsm.App, spec *api.Application) *api.Application {
 	out := &api.Application{
 		ID: a.ID, Name: cmp.Or(a.Name, a.ID), DriverURL: "spark://CoarseGrainedScheduler@stopped:1", SparkHome: "/",
@@ -149,34 +160,37 @@ func teardownSpec(a *fsm.App, spec *api.Application) *api.Application {
 	return out
 }
 
-func (h *Host) runAs(a *fsm.App, spec *api.Application, e *entry) error {
+// initEntryFrom creates a backend in e from a specification.
+func (h *Host) initEntryFrom(a *fsm.App, spec *api.Application, e *entry) error {
 	s, err := h.cfg.complete(spec)
 	if err != nil {
 		return err
 	}
 	s.backend.AppID, s.backend.Feed, s.backend.Context.User = a.ID, e.feed, a.User
 	s.backend.Context.TaskUser = h.cfg.taskUser(a.User)
-	e.newMesos = h.connector(s)
-	e.backend, e.tasks, err = h.build(s)
+	e.newMesos = h.mesosFactory(s)
+	e.backend, e.tasks, err = h.newBackend(s)
 	return err
 }
 
-// connector returns the function that creates an application's clients of Mesos.
-func (h *Host) connector(s *completed) func(scheduler.Framework, func(context.Context) error) (backend.Mesos, error) {
+// mesosFactory returns the function that creates an application's scheduler clients.
+func (h *Host) mesosFactory(s *completedSpec) func(scheduler.Framework, func(context.Context) error) (backend.Mesos, error) {
 	return func(f scheduler.Framework, gate func(context.Context) error) (backend.Mesos, error) {
-		// Mesos' failover timeout covers a change of leader, not the absence of the driver.
-		f.FailoverTimeout = max(f.FailoverTimeout, backend.DefaultFailoverTimeout, s.timeout)
+		// Mesos' failover timeout must outlast a change of leader, however short the application's own timeout for its
+		// driver is.
+		f.FailoverTimeout = max(f.FailoverTimeout, backend.DefaultFailoverTimeout, s.failoverTimeout)
 		return h.cfg.NewMesos(f, s.credentials, gate)
 	}
 }
 
-// build creates a backend, which fully validates the properties. tasks is nil in coarse-grained mode.
-func (h *Host) build(s *completed) (b runner, tasks *remoteTasks, err error) {
+// newBackend creates a backend without starting it, which also validates all properties. tasks is nil in coarse-grained
+// mode.
+func (h *Host) newBackend(s *completedSpec) (b appBackend, tasks *remoteTasks, err error) {
 	cfg := s.backend
 	cfg.State, cfg.Log, cfg.RequestWait = h.cfg.State, h.cfg.Log, h.cfg.RequestWait
 	cfg.Clock, cfg.LogTime, cfg.Logger, cfg.Registerer = h.cfg.Clock, h.cfg.LogTime, h.cfg.Logger, h.cfg.Registerer
-	cfg.Turns = h.turns
-	cfg.NewMesos = h.connector(s)
+	cfg.Turns = h.subscribeSlots
+	cfg.NewMesos = h.mesosFactory(s)
 	if h.cfg.Tune != nil {
 		h.cfg.Tune(&cfg)
 	}

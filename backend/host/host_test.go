@@ -504,7 +504,7 @@ func TestHeartbeatTimeoutCountsOnlyTimeThatTheLeaderObserved(t *testing.T) {
 	a.FailoverTimeoutMs = 10_000
 	f.register(a)
 	silences := make(map[string]silence)
-	l := &leading{host: f.Host}
+	l := &leadership{host: f.Host}
 	check := func(passed time.Duration) int {
 		due, shortest := l.checkHeartbeats(silences, passed)
 		if shortest != 10*time.Second {

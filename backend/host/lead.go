@@ -14,21 +14,29 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/board"
 )
 
-// leading is the part of a host that acts while its node leads.
-type leading struct {
-	host  *Host
-	term  uint64
-	work  sync.WaitGroup
-	check chan struct{} // an application has come, or the driver of one has ended
+// This file has what a host does while its node leads. One goroutine reads the changes of the state, starts the backend
+// of each application on a goroutine of its own, and routes the application's changes to it. Two more stop the
+// applications whose drivers are gone (drivers.go), and repeat teardowns (teardown.go). All of them start from the
+// replicated state, so a new leader needs nothing from its predecessor.
 
-	mu        sync.Mutex
-	running   map[string]*entry // with a backend that acts, by application
-	ofAttempt map[string]int    // how many of these each attempt of a driver has, by task id
+// leadership is the state of a host during one term as the leader.
+type leadership struct {
+	host     *Host
+	term     uint64
+	work     sync.WaitGroup // all goroutines of the term
+	checkNow chan struct{}  // wakes watchDrivers; see wakeDriverWatch
+
+	mu            sync.Mutex        // guards the fields below
+	running       map[string]*entry // the applications whose backends are in Lead, by ID
+	appsByAttempt map[string]int    // how many of them belong to each attempt of a driver, by its task ID; "" for no driver
 }
 
-// lead acts for the applications until ctx ends.
+// lead runs the applications until ctx ends, and returns once all of their backends have stopped.
 func (h *Host) lead(ctx context.Context, term uint64) error {
-	l := &leading{host: h, term: term, running: make(map[string]*entry), ofAttempt: make(map[string]int), check: make(chan struct{}, 1)}
+	l := &leadership{
+		host: h, term: term, running: make(map[string]*entry), appsByAttempt: make(map[string]int), checkNow: make(chan struct{}, 1),
+	}
+	// The board starts to plan now, and the function that Lead returns ends that.
 	defer h.board.Lead(ctx, &framework.Writer{Log: h.cfg.Log, Term: term, Clock: h.cfg.Clock}, true)()
 	ctx = board.NewContext(ctx, h.board)
 	h.cfg.Logger.Info("hosting applications", "term", term)
@@ -39,16 +47,19 @@ func (h *Host) lead(ctx context.Context, term uint64) error {
 	return nil
 }
 
-// follow starts the backend of each application, and passes it the changes that concern it.
-func (l *leading) follow(ctx context.Context) {
+// follow reads the state's feed until ctx ends. It starts the backend of each application, and passes it the changes
+// that concern it. If the feed has dropped changes, follow tells all backends so, and looks for new applications in the
+// state.
+func (l *leadership) follow(ctx context.Context) {
 	feed := l.host.cfg.State.Feed()
-	next := feed.Next()
+	next := feed.Next() // before startAll reads the state, so that no registration is missed
 	l.startAll(ctx)
 	var buffer []fsm.Change
 	for {
 		changes, lost, wake := feed.SinceInto(buffer, next, 0)
 		buffer = changes
-		if next += uint64(len(changes)); lost {
+		next += uint64(len(changes))
+		if lost {
 			next = feed.Next()
 			l.invalidateFeeds()
 			l.startAll(ctx)
@@ -68,9 +79,10 @@ func (l *leading) follow(ctx context.Context) {
 	}
 }
 
-func (l *leading) dispatch(ctx context.Context, c *fsm.Change) {
+// dispatch publishes a change in the feed of its application, or starts that application if it is not running yet.
+func (l *leadership) dispatch(ctx context.Context, c *fsm.Change) {
 	if c.Driver != nil && l.leavesOrphans(c.Driver) {
-		l.checkDrivers()
+		l.wakeDriverWatch()
 	}
 	if c.Kind != fsm.ChangeApp && c.Kind != fsm.ChangeExecutor {
 		return
@@ -85,15 +97,18 @@ func (l *leading) dispatch(ctx context.Context, c *fsm.Change) {
 	}
 }
 
-func (l *leading) startAll(ctx context.Context) {
+// startAll starts every application in the state that is not running yet.
+func (l *leadership) startAll(ctx context.Context) {
 	l.host.cfg.State.View().Apps(func(a *fsm.App) bool {
 		l.start(ctx, a)
 		return true
 	})
 }
 
-// start lets the backend of an application act, if it is one that needs it.
-func (l *leading) start(ctx context.Context, a *fsm.App) {
+// start runs the backend of an application on a new goroutine, unless the application is not hosted, has ended, or is
+// running already. l.running ensures that there is only one call to a backend's Lead at a time. A stopped application
+// is started too, because its framework must still be torn down.
+func (l *leadership) start(ctx context.Context, a *fsm.App) {
 	if !a.Hosted() || a.Over() {
 		return
 	}
@@ -107,44 +122,46 @@ func (l *leading) start(ctx context.Context, a *fsm.App) {
 		l.host.cfg.Logger.Error("an application cannot be run", "app", a.ID, "error", e.err)
 		return
 	}
-	if !a.Stopped && !l.host.cfg.allows(a.User) {
+	if !a.Stopped && !l.host.cfg.allowsUser(a.User) {
 		l.work.Go(func() { l.stopDisallowed(ctx, a) })
 	}
 	l.running[a.ID] = e
-	var task string // of its driver
+	var task string // task ID of the attempt of its driver, if that runs in cluster mode
 	if _, attempt := l.host.cfg.State.View().DriverOfFramework(a.Framework.ID); attempt != nil {
 		task = attempt.TaskID
 	}
-	l.ofAttempt[task]++
-	l.checkDrivers()
+	l.appsByAttempt[task]++
+	l.wakeDriverWatch()
 	l.work.Go(func() {
 		if e.tasks != nil {
-			e.tasks.lead(true)
-			defer e.tasks.lead(false)
+			e.tasks.setLeading(true)
+			defer e.tasks.setLeading(false)
 		}
 		e.backend.Lead(ctx, l.term)
 		l.mu.Lock()
 		delete(l.running, a.ID)
-		if l.ofAttempt[task]--; l.ofAttempt[task] == 0 {
-			delete(l.ofAttempt, task)
+		l.appsByAttempt[task]--
+		if l.appsByAttempt[task] == 0 {
+			delete(l.appsByAttempt, task)
 		}
 		l.mu.Unlock()
 		if ctx.Err() == nil {
-			l.host.forget(a) // it is over
+			l.host.forget(a) // Lead has returned because the application has ended
 		}
 	})
 }
 
-// stopDisallowed stops an application whose user was allowed when it was registered, and is
-// no longer.
-func (l *leading) stopDisallowed(ctx context.Context, a *fsm.App) {
+// stopDisallowed stops an application whose user was allowed when it was registered, but is not allowed by this node's
+// configuration.
+func (l *leadership) stopDisallowed(ctx context.Context, a *fsm.App) {
 	reason := "executors may no longer run as " + a.User
 	l.host.cfg.Logger.Warn("stopping an application: "+reason, "app", a.ID)
 	l.write(ctx, fsm.NumberStopApp, &fsmpb.StopApp{AppId: a.ID, Reason: reason})
 }
 
-// write proposes a command as this leader, and retries until the log has accepted it.
-func (l *leading) write(ctx context.Context, n fsm.Number, body proto.Message) {
+// write commits a command in this term, and retries until that succeeds or ctx ends. It ignores whether the state
+// machine accepts the command.
+func (l *leadership) write(ctx context.Context, n fsm.Number, body proto.Message) {
 	w := framework.Writer{Log: l.host.cfg.Log, Term: l.term, Clock: l.host.cfg.Clock}
 	for {
 		if _, err := w.Write(ctx, n, body); err == nil || !retry.Sleep(ctx, 100*time.Millisecond) {
@@ -153,7 +170,8 @@ func (l *leading) write(ctx context.Context, n fsm.Number, body proto.Message) {
 	}
 }
 
-func (l *leading) invalidateFeeds() {
+// invalidateFeeds tells every running backend that it has missed changes, so that it reads the state again.
+func (l *leadership) invalidateFeeds() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, e := range l.running {

@@ -116,13 +116,13 @@ func TestOnlySoManyApplicationsSubscribeAtOnce(t *testing.T) {
 				return fake.NewMesos(fw, gate), nil
 			}
 		})
-		for i := range turns + 1 {
+		for i := range maxConcurrentSubscriptions + 1 {
 			f.register(app(fmt.Sprint("a", i)))
 		}
 		defer f.lead()()
 		synctest.Wait()
-		if n := subscribing.Load(); n != turns {
-			t.Errorf("%d applications subscribe at once, want %d", n, turns)
+		if n := subscribing.Load(); n != maxConcurrentSubscriptions {
+			t.Errorf("%d applications subscribe at once, want %d", n, maxConcurrentSubscriptions)
 		}
 	})
 }

@@ -111,7 +111,7 @@ func executors(n int64) api.AppTotals { return api.AppTotals{Totals: []api.Profi
 // write puts a command into the log that no method of the host writes.
 func (f *fixture) write(n fsm.Number, body proto.Message) {
 	f.t.Helper()
-	r, err := f.resolve(f.t.Context(), n, f.stamp("", api.Request{}), body)
+	r, err := f.propose(f.t.Context(), n, f.stamp("", api.Request{}), body)
 	f.do(cmp.Or(err, fsm.ResultError(r)))
 }
 

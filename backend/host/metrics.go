@@ -9,10 +9,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
-// metrics are the metrics of a host. None has a label per application, because clients control how
-// many there are.
+// metrics holds the metrics that a host updates itself. No metric of a host has a label per application, because
+// clients control how many there are.
 type metrics struct{ expired prometheus.Counter }
 
+// newMetrics creates a host's metrics, and registers them unless reg is nil.
 func newMetrics(reg prometheus.Registerer, state *fsm.State) (*metrics, error) {
 	m := &metrics{expired: prometheus.NewCounter(prometheus.CounterOpts{
 		Namespace: "ha_dispatcher", Subsystem: "host", Name: "applications_expired_total",
@@ -31,17 +32,21 @@ func newMetrics(reg prometheus.Registerer, state *fsm.State) (*metrics, error) {
 	}))
 }
 
-// gauges are computed on each scrape.
+// gauges is a prometheus.Collector that counts the hosted applications and their live executors in the state, on each
+// scrape.
 type gauges struct {
 	state           *fsm.State
 	apps, executors *prometheus.Desc
 }
 
+// Describe implements prometheus.Collector.
 func (g *gauges) Describe(out chan<- *prometheus.Desc) {
 	out <- g.apps
 	out <- g.executors
 }
 
+// Collect implements prometheus.Collector. It reports every state, even with a count of 0, so that no series
+// disappears.
 func (g *gauges) Collect(out chan<- prometheus.Metric) {
 	apps := make(map[string]int)
 	executors := make(map[fsm.ExecutorState]int)

@@ -12,10 +12,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-// queueFor returns the queue to register an application in, given the one that it names. The state ignores it
-// for an application that is already registered, or whose driver runs in cluster mode.
+// An application in client mode runs in the queue that it names, or else in the cluster's default queue. One whose
+// driver runs in cluster mode belongs to that driver's queue.
+
+// queueFor returns the queue to register an application in. named is the one that the application names, or "". The
+// state machine ignores the queue if the application is already registered, or if its driver runs in cluster mode.
 //
-// The default stays out of the specification, so a registration can be repeated on a node with another default.
+// The default queue is not written into the specification, so a registration can be repeated on a node with another
+// default.
 func (c *Config) queueFor(named string) string {
 	if named != "" || c.CommandSet() < commandset.QueueAccessSince {
 		return named
@@ -23,21 +27,22 @@ func (c *Config) queueFor(named string) string {
 	return c.DefaultQueue
 }
 
-// checkQueue checks the queue of a new application in client mode, if it has one.
+// checkQueue rejects the queue of a new application in client mode if it is not declared, or if a member does not
+// support queues for applications. An empty name is valid.
 func (c *Config) checkQueue(name string) error {
 	switch undeclared := query.UndeclaredQueueWarning(name, c.Queues); {
 	case name == "":
 	case undeclared != "":
-		return wrongProperty(sparkconf.AppQueue.Name, undeclared)
+		return invalidProperty(sparkconf.AppQueue.Name, undeclared)
 	case c.CommandSet() < commandset.QueueAccessSince:
-		why := c.tooOld(commandset.QueueAccessSince, "for "+sparkconf.AppQueue.Name)
-		return &fsm.RefusedError{Code: fsm.CodeNotReady, Message: why}
+		reason := c.tooOldMessage(commandset.QueueAccessSince, "for "+sparkconf.AppQueue.Name)
+		return &fsm.RefusedError{Code: fsm.CodeNotReady, Message: reason}
 	}
 	return nil
 }
 
-// registrationError returns the refusal of a registration, or nil. If a user may not use a queue that they have
-// never named, it says where that queue comes from.
+// registrationError returns the state machine's rejection of a registration, or nil. If the user may not use a queue
+// that they have never named, the error says where that queue comes from.
 func registrationError(r *fsmpb.Result, namedQueue string) error {
 	if fsm.Code(r.Code) == fsm.CodeForbidden && namedQueue == "" {
 		advice := ". This is the default queue of applications in client mode; choose another with " + sparkconf.AppQueue.Name
@@ -46,13 +51,14 @@ func registrationError(r *fsmpb.Result, namedQueue string) error {
 	return fsm.ResultError(r)
 }
 
-// queueWarning returns a warning if an application in client mode has asked for a queue as drivers do, and is
-// therefore not in it. Otherwise it returns "".
+// queueWarning returns a warning if an application in client mode names a queue with the property for drivers, and is
+// therefore not in that queue. Otherwise it returns "".
 func queueWarning(a *fsm.App) string {
-	if !bytes.Contains(a.Spec, []byte(`"`+sparkconf.Queue.Name+`"`)) { // most need not be decoded
+	// Most specifications lack the property, and need not be decoded.
+	if !bytes.Contains(a.Spec, []byte(`"`+sparkconf.Queue.Name+`"`)) {
 		return ""
 	}
-	spec, err := decode(a)
+	spec, err := decodeSpec(a)
 	if err != nil {
 		return ""
 	}

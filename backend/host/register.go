@@ -36,6 +36,8 @@ import (
 // `spark.mesos.driver.frameworkId` is in use, CodeForbidden if the user may not use the queue, or CodeNotReady
 // while a node runs a release without applications.
 func (h *Host) Register(ctx context.Context, a api.Application, r api.Request) (out api.AppRegistration, known bool, err error) {
+	// Validate the application before anything is committed. The backend is created only to check the properties, and
+	// is then dropped.
 	s, err := h.cfg.complete(&a)
 	if err != nil {
 		return out, false, err
@@ -43,81 +45,94 @@ func (h *Host) Register(ctx context.Context, a api.Application, r api.Request) (
 	if err := h.cfg.checkUser(&a); err != nil {
 		return out, false, err
 	}
-	spec, err := encode(&a)
+	spec, err := encodeSpec(&a)
 	if err != nil {
 		return out, false, err
 	}
-	s.backend.AppID = "(new)" // which no application can have
-	b, _, err := h.build(s)
+	s.backend.AppID = "(new)" // not a valid ID, so the backend finds no application in the state
+	b, _, err := h.newBackend(s)
 	if err != nil {
 		return out, false, err
 	}
-	if _, stored := h.cfg.State.App(a.ID); !stored { // one that an earlier release has accepted may be running
+	// Apply these checks only to a new application, because one that an earlier release has accepted may be running.
+	if _, stored := h.cfg.State.App(a.ID); !stored {
 		if err := cmp.Or(checkSize(s, b.Settings()), h.cfg.checkCheckpoint(s)); err != nil {
 			return out, false, err
 		}
 	}
-	if set := h.cfg.CommandSet(); set < commandset.HostedAppsSince || s.fine && set < commandset.HostedFineSince {
-		return out, false, &fsm.RefusedError{Code: fsm.CodeNotReady, Message: h.cfg.tooOld(set+1, "to host this application")}
+	if set := h.cfg.CommandSet(); set < commandset.HostedAppsSince || (s.fine && set < commandset.HostedFineSince) {
+		return out, false, &fsm.RefusedError{Code: fsm.CodeNotReady, Message: h.cfg.tooOldMessage(set+1, "to host this application")}
 	}
+
+	// The fingerprint lets the state machine reject an idempotency key that is reused for other content. Its lowest bit
+	// is set, because 0 means that there is none.
 	var fingerprint uint64
 	if r.Key != "" {
 		sum := sha256.Sum256(append([]byte(a.ID+"\x00"), spec...))
 		fingerprint = binary.BigEndian.Uint64(sum[:8]) | 1
 	}
-	set, namedQueue := b.Settings(), sparkconf.AppQueue.Get(sparkconf.New(a.Properties))
+	// The framework ID is committed with the registration, before Mesos hears of it, so that any leader can repeat the
+	// SUBSCRIBE.
+	settings, namedQueue := b.Settings(), sparkconf.AppQueue.Get(sparkconf.New(a.Properties))
 	body := &fsmpb.HostApp{
 		IdPrefix: "app-" + h.cfg.Clock().UTC().Format("20060102150405") + "-",
 		App: &fsmpb.RegisterApp{
-			AppId: a.ID, Name: a.Name, Spec: spec, User: s.user, FrameworkId: cmp.Or(set.Framework.ID, uuid.NewString()),
-			MaxAgentFailures: backend.MaxAgentFailures, ExcludeMs: set.ExcludeFor.Milliseconds(),
-			Totals: []*fsm.ProfileTotal{{Total: set.InitialTotal}}, Checkpoint: set.Framework.Checkpoint,
+			AppId: a.ID, Name: a.Name, Spec: spec, User: s.user, FrameworkId: cmp.Or(settings.Framework.ID, uuid.NewString()),
+			MaxAgentFailures: backend.MaxAgentFailures, ExcludeMs: settings.ExcludeFor.Milliseconds(),
+			Totals: []*fsm.ProfileTotal{{Total: settings.InitialTotal}}, Checkpoint: settings.Framework.Checkpoint,
 		},
-		FailoverTimeoutMs: s.timeout.Milliseconds(), MaxApps: uint32(h.cfg.MaxApplications),
+		FailoverTimeoutMs: s.failoverTimeout.Milliseconds(), MaxApps: uint32(h.cfg.MaxApplications),
 		Queue: h.cfg.queueFor(namedQueue),
 	}
 	if s.fine { // no executors are requested, and Spark itself excludes agents after failures
 		body.FineGrained, body.App.Totals, body.App.MaxAgentFailures = true, nil, 0
 	}
-	key := cmp.Or(r.Key, secret.Random()) // without one, the client cannot ask for the secret again
+	key := cmp.Or(r.Key, secret.Random()) // without a key of its own, the client cannot ask for the secret again
 	h.addSecret(body, key)
 	if h.cfg.CommandSet() >= fsm.RegisteredBySince {
 		body.RegisteredBy = strings.ToValidUTF8(r.User, "\uFFFD")
 	}
-	res, err := h.hostApp(ctx, body, r, fingerprint, set.Framework.ID != "")
+	res, err := h.commitRegistration(ctx, body, r, fingerprint, settings.Framework.ID != "")
 	if err != nil {
 		return out, false, err
 	}
 	if err := registrationError(res, namedQueue); err != nil {
 		return out, false, err
 	}
+
+	// The registration is committed. Read it back, once this node has applied it.
 	known = res.RepeatedRequest || fsm.Code(res.Code) == fsm.CodeUnchanged
 	if err = h.Linearize(ctx); err == nil {
 		out, err = h.registration(res.AppId, key)
 	}
-	if err != nil && known { // the client needs the secret, and may repeat the request
+	if err != nil && known { // the secret comes from the stored salt, so the client must repeat the request
 		return out, true, fmt.Errorf("%w: %w", raftstore.ErrOutcomeUnknown, err)
 	}
-	if err != nil { // it is registered all the same; a later read tells the rest
-		out.AppStatus = api.AppStatus{ID: res.AppId, Name: a.Name, State: api.AppStarting, FailoverTimeoutMs: s.timeout.Milliseconds()}
+	if err != nil { // the application is new, so the command has what the client needs
+		out.AppStatus = api.AppStatus{
+			ID: res.AppId, Name: a.Name, State: api.AppStarting, FailoverTimeoutMs: s.failoverTimeout.Milliseconds(),
+		}
 		out.Secret = secretOf(body.SecretSalt, body.SecretHash, key)
 	}
 	return out, known, nil
 }
 
-// hostApp commits a registration. If the application belongs to a driver in cluster mode, it gets a
-// framework id that no other application of this driver has had, because Mesos would refuse that.
-// fingerprint is that of the client's request; ownID means that the request names a framework id.
-func (h *Host) hostApp(ctx context.Context, c *fsmpb.HostApp, r api.Request, fingerprint uint64, ownID bool) (*fsmpb.Result, error) {
+// commitRegistration commits a registration. fingerprint identifies the content of the client's request, and namesID
+// tells whether that request names a framework ID. If the ID belongs to a driver in cluster mode, the application gets
+// a variant that no other application of that driver has had, because Mesos would refuse a used one.
+func (h *Host) commitRegistration(
+	ctx context.Context, c *fsmpb.HostApp, r api.Request, fingerprint uint64, namesID bool,
+) (*fsmpb.Result, error) {
 	wanted := c.App.FrameworkId
-	for round, kind := 1, "register"; ; round++ {
+	for try, kind := 1, "register"; ; try++ {
 		ofDriver := false
-		if ownID {
+		if namesID {
 			if err := h.Linearize(ctx); err != nil {
 				return nil, err
 			}
 			v := h.cfg.State.View()
-			if err := query.CheckFrameworkConfirmed(v, wanted); err != nil { // it would escape its driver's limits
+			// Until the ID is confirmed to be a driver's, the application would escape that driver's limits.
+			if err := query.CheckFrameworkConfirmed(v, wanted); err != nil {
 				return nil, err
 			}
 			c.App.FrameworkId, ofDriver = unusedFramework(v, wanted)
@@ -129,26 +144,30 @@ func (h *Host) hostApp(ctx context.Context, c *fsmpb.HostApp, r api.Request, fin
 		}
 		stamp := h.stamp(kind, r)
 		stamp.Fingerprint = fingerprint
-		res, err := h.resolve(ctx, fsm.NumberHostApp, stamp, c)
-		if err != nil || !ofDriver || fsm.Code(res.Code) != fsm.CodeFrameworkID || round == maxRounds {
+		res, err := h.propose(ctx, fsm.NumberHostApp, stamp, c)
+		if err != nil || !ofDriver || fsm.Code(res.Code) != fsm.CodeFrameworkID || try == maxRegisterTries {
 			return res, err
 		}
-		// Another process of the driver was faster. The state remembers the refusal under the request's id.
-		kind = "register " + strconv.Itoa(round)
+		// Another process of the driver has taken the ID first. The state remembers the rejection under the request ID,
+		// so the retry needs a new one.
+		kind = "register " + strconv.Itoa(try)
 	}
 }
 
-// maxRounds is how many concurrent registrations of one driver are guaranteed to succeed.
-const maxRounds = 64
+// maxRegisterTries limits how often commitRegistration proposes a command. It only retries if another registration has
+// succeeded, so this many concurrent registrations of one driver are guaranteed to succeed.
+const maxRegisterTries = 64
 
-// unusedFramework returns the wanted framework id or, if it belongs to an attempt of a driver that has
-// used it, the next one of this attempt.
+// unusedFramework returns the framework ID for an application that asks for wanted, and whether that belongs to an
+// attempt of a driver. If so, the result is the attempt's ID with a number that none of its applications has used.
+// Otherwise it is wanted.
 func unusedFramework(v *fsm.View, wanted string) (id string, ofDriver bool) {
 	_, attempt := v.DriverOfFramework(wanted)
 	if attempt == nil {
 		return wanted, false
 	}
-	if attempt.Restored { // nobody knows which numbers it has used since the backup
+	// The numbers that the attempt has used since the backup are unknown, so choose a random one of nine digits.
+	if attempt.Restored {
 		return frameworkid.Numbered(attempt.FrameworkID, 100_000_000+rand.IntN(900_000_000)), true
 	}
 	number, _ := frameworkid.Number(attempt.FrameworkID, wanted)
@@ -159,8 +178,9 @@ func unusedFramework(v *fsm.View, wanted string) (id string, ofDriver bool) {
 	return frameworkid.Numbered(attempt.FrameworkID, number), true
 }
 
-// addSecret gives a new application a secret, once all members know secrets. key is the
-// idempotency key of the registration.
+// addSecret adds the salt and the hash of a new application's secret to its registration, if all members support
+// secrets. The secret itself is never stored. It is derived from the salt and key, the registration's idempotency key,
+// so a client that retries gets the same one.
 func (h *Host) addSecret(c *fsmpb.HostApp, key string) {
 	if h.cfg.CommandSet() < fsm.SecretsSince {
 		return
@@ -169,7 +189,8 @@ func (h *Host) addSecret(c *fsmpb.HostApp, key string) {
 	c.SecretHash = secret.Hash(secret.OfApp(c.SecretSalt, key))
 }
 
-// secretOf returns an application's secret, or "" if it was registered with another key.
+// secretOf derives an application's secret from its salt and an idempotency key. It returns "" if the result does not
+// match hash, which means that the application was registered with another key or has no secret.
 func secretOf(salt, hash []byte, key string) string {
 	if s := secret.OfApp(salt, key); secret.Matches(hash, s) {
 		return s
@@ -177,7 +198,8 @@ func secretOf(salt, hash []byte, key string) string {
 	return ""
 }
 
-// registration returns the answer to a client that has sent key. Errors: ErrNotFound.
+// registration returns the response to a client that has registered an application with key. It returns ErrNotFound if
+// this node's state lacks the application.
 func (h *Host) registration(id, key string) (api.AppRegistration, error) {
 	v := h.cfg.State.View()
 	status, err := h.App(v, id)

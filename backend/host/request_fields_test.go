@@ -50,9 +50,9 @@ func recordingFixture(t *testing.T) (*fixture, *recordingLog) {
 
 func TestEveryFieldOfAnApplicationIsStored(t *testing.T) {
 	fill.RoundTrip(t, func(a *api.Application) *api.Application {
-		spec, err := encode(a)
+		spec, err := encodeSpec(a)
 		if err == nil {
-			a, err = decode(&fsm.App{ID: a.ID, Spec: spec})
+			a, err = decodeSpec(&fsm.App{ID: a.ID, Spec: spec})
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -136,7 +136,7 @@ func TestEveryFieldOfAnEventIsShown(t *testing.T) {
 }
 
 func TestEveryFieldOfATaskIsPassedOn(t *testing.T) {
-	describe := func(task *api.Task) backend.TaskDescription { return descriptions([]api.Task{*task})[0] }
+	describe := func(task *api.Task) backend.TaskDescription { return taskDescriptions([]api.Task{*task})[0] }
 	fill.Reads(t, fill.New[api.Task], describe, "")
 	fill.Written(t, new(describe(fill.New[api.Task]())), "MemoryMiB Key GPUs Ports") // Spark's tasks have none of these
 }

@@ -19,6 +19,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
+// This file has the requests that change a registered application. Any node serves them: it validates the request,
+// commits one command, and returns. It never talks to Mesos. The leader's backend acts on the resulting state, so a
+// request that has succeeded is carried out whichever node fails afterward.
+
 // SetTotals sets the total number of executors, and the hosts that the driver excludes. Once it
 // returns nil, the request takes effect even if a node fails. Executors beyond the total are neither
 // killed nor replaced.
@@ -35,23 +39,27 @@ func (h *Host) SetTotals(ctx context.Context, id string, want api.AppTotals, r a
 	case e.err != nil:
 		return e.err
 	case e.tasks != nil && want.Totals != nil:
-		return invalid("totals", "'totals': this application is in fine-grained mode (spark.mesos.coarse=false), where tasks start executors")
+		return invalid("totals",
+			"'totals': this application is in fine-grained mode (spark.mesos.coarse=false), where tasks start executors")
 	}
 	for _, hosts := range append(slices.Collect(maps.Values(want.ProfileHosts)), want.Hosts) {
-		if err := checkTasks(hosts); err != nil {
+		if err := checkHostTasks(hosts); err != nil {
 			return err
 		}
 	}
 	body := &fsmpb.SetTotals{AppId: id}
 	for _, p := range want.Totals {
-		t := &fsm.ProfileTotal{Profile: p.Profile, Total: p.Total, Cores: p.Cores, HeapMib: p.MemoryMiB, Gpus: p.GPUs, Resources: p.Resources}
+		t := &fsm.ProfileTotal{
+			Profile: p.Profile, Total: p.Total, Cores: p.Cores, HeapMib: p.MemoryMiB, Gpus: p.GPUs, Resources: p.Resources,
+		}
 		if p.OverheadMiB != 0 {
 			t.MemMib = p.MemoryMiB + p.OverheadMiB
 		}
 		if p.Resources != "" && h.cfg.CommandSet() < fsm.ProfileResourcesSince {
-			return &fsm.RefusedError{Code: fsm.CodeNotReady, Message: h.cfg.tooOld(fsm.ProfileResourcesSince, "for 'resources'")}
+			return &fsm.RefusedError{Code: fsm.CodeNotReady, Message: h.cfg.tooOldMessage(fsm.ProfileResourcesSince, "for 'resources'")}
 		}
-		if t.Hosts = backend.PreferredHosts(want.ProfileHosts[p.Profile]); p.Profile == 0 {
+		t.Hosts = backend.PreferredHosts(want.ProfileHosts[p.Profile])
+		if p.Profile == 0 {
 			t.Hosts = backend.PreferredHosts(want.Hosts)
 		}
 		body.Totals = append(body.Totals, t)
@@ -59,12 +67,14 @@ func (h *Host) SetTotals(ctx context.Context, id string, want api.AppTotals, r a
 	if err := e.backend.Settings().CompleteTotals(body.Totals); err != nil {
 		return invalidFrom(err, "totals")
 	}
+	// The numbers of tasks only refine the placement, so with an old member they are dropped instead of failing the
+	// request.
 	if h.cfg.CommandSet() < fsm.HostTasksSince {
 		backend.WithoutTasks(body)
 	}
 	if want.ExcludedHosts != nil {
 		if h.cfg.CommandSet() < fsm.ExcludedHostsSince {
-			return &fsm.RefusedError{Code: fsm.CodeNotReady, Message: h.cfg.tooOld(fsm.ExcludedHostsSince, "for 'excludedHosts'")}
+			return &fsm.RefusedError{Code: fsm.CodeNotReady, Message: h.cfg.tooOldMessage(fsm.ExcludedHostsSince, "for 'excludedHosts'")}
 		}
 		for _, host := range want.ExcludedHosts {
 			if err := checkHost("excludedHosts", host); err != nil {
@@ -73,7 +83,7 @@ func (h *Host) SetTotals(ctx context.Context, id string, want api.AppTotals, r a
 		}
 		body.Excluded, body.KeepTotals = &fsmpb.Hosts{Names: want.ExcludedHosts}, want.Totals == nil
 	}
-	return h.change(ctx, "totals", id, r, fsm.NumberSetTotals, body)
+	return h.proposeChange(ctx, "totals", id, r, fsm.NumberSetTotals, body)
 }
 
 // Kill kills all of these executors, or none if it returns an error. If the application never had one
@@ -95,18 +105,20 @@ func (h *Host) Kill(ctx context.Context, id string, executors []string, r api.Re
 	}
 	reason := r.Requested("asked for by the application")
 	if r.Operator {
-		reason = unlessOwner(a, r).Requested("killed on request")
+		reason = clearOperatorIfOwner(a, r).Requested("killed on request")
 	}
+	// An ID that is not a number is that of an agent.
 	if a.FineGrained && slices.ContainsFunc(executors, func(e string) bool { return strings.Trim(e, "0123456789") != "" }) {
 		if len(executors) > 1 {
 			return invalid("executors", "'executors': in fine-grained mode, name either tasks or one executor")
 		}
 		return h.killOnAgent(ctx, id, executors[0], reason)
 	}
-	return h.change(ctx, "kill", id, r, fsm.NumberKillExecutors, &fsmpb.KillExecutors{AppId: id, TaskIds: executors, Reason: reason})
+	return h.proposeChange(ctx, "kill", id, r, fsm.NumberKillExecutors, &fsmpb.KillExecutors{AppId: id, TaskIds: executors, Reason: reason})
 }
 
-// killOnAgent ends an executor of fine-grained mode. Its tasks are lost.
+// killOnAgent commits the end of the fine-grained executor on an agent, whose tasks are then lost. The leader's backend
+// sees that, tells the driver, and asks Mesos to shut the executor down.
 func (h *Host) killOnAgent(ctx context.Context, id, agent, reason string) error {
 	if err := h.Linearize(ctx); err != nil {
 		return err
@@ -114,17 +126,22 @@ func (h *Host) killOnAgent(ctx context.Context, id, agent, reason string) error 
 	v := h.cfg.State.View()
 	if a, found := v.App(id); found && a.OnAgent(agent) != nil {
 		body := &fsmpb.EndAgentExecutor{AppId: id, AgentId: agent, First: a.OnAgent(agent).First, Reason: reason}
-		return h.change(ctx, "", id, api.Request{}, fsm.NumberEndAgentExecutor, body)
+		return h.proposeChange(ctx, "", id, api.Request{}, fsm.NumberEndAgentExecutor, body)
 	}
-	over := false
+	// The state keeps no record of an executor that has ended. If a task has run on the agent, there was one, and the
+	// kill has nothing left to do.
+	hadTasks := false
 	v.Executors(id, func(task *fsm.Executor) bool {
-		over = task.AgentID == agent
-		return !over
+		hadTasks = task.AgentID == agent
+		return !hadTasks
 	})
-	if over {
+	if hadTasks {
 		return nil
 	}
-	return &fsm.RefusedError{Code: fsm.CodeNotFound, Message: fmt.Sprintf("application %s has no executor %q; list its executors to see their ids", id, agent)}
+	return &fsm.RefusedError{
+		Code:    fsm.CodeNotFound,
+		Message: fmt.Sprintf("application %s has no executor %q; list its executors to see their ids", id, agent),
+	}
 }
 
 // Exclude prevents new executors on a host for the given duration, or indefinitely if that is 0.
@@ -143,7 +160,7 @@ func (h *Host) Exclude(ctx context.Context, id string, e api.AppExclude, r api.R
 	if e.DurationMs > 0 {
 		body.UntilMs = h.cfg.LogTime().UnixMilli() + e.DurationMs
 	}
-	return h.change(ctx, "exclude", id, r, fsm.NumberExcludeHost, body)
+	return h.proposeChange(ctx, "exclude", id, r, fsm.NumberExcludeHost, body)
 }
 
 // Admit undoes Exclude, and lifts the exclusions of the host's agents after failures. It does not affect
@@ -155,7 +172,7 @@ func (h *Host) Admit(ctx context.Context, id, host string, r api.Request) error 
 	if _, err := h.app(ctx, id); err != nil {
 		return err
 	}
-	return h.change(ctx, "admit", id, r, fsm.NumberExcludeHost, &fsmpb.ExcludeHost{AppId: id, Host: host, Lift: true})
+	return h.proposeChange(ctx, "admit", id, r, fsm.NumberExcludeHost, &fsmpb.ExcludeHost{AppId: id, Host: host, Lift: true})
 }
 
 // Stop ends an application permanently: its executors are killed, and its framework is torn down. It
@@ -170,22 +187,23 @@ func (h *Host) Stop(ctx context.Context, id, reason string, r api.Request) error
 	kind, what := "stop", "stopped on request"
 	if r.Force {
 		if h.cfg.CommandSet() < commandset.ForcedStopSince {
-			return &fsm.RefusedError{Code: fsm.CodeConflict, Message: h.cfg.tooOld(commandset.ForcedStopSince, "to force a stop")}
+			return &fsm.RefusedError{Code: fsm.CodeConflict, Message: h.cfg.tooOldMessage(commandset.ForcedStopSince, "to force a stop")}
 		}
 		kind, what = "force", "forced to end on request"
 	}
-	r = unlessOwner(a, r)
+	r = clearOperatorIfOwner(a, r)
 	switch who := r.Requested(what); {
 	case reason == "":
 		reason = who
-	case r.Force || r.Operator && r.User != "":
+	case r.Force || (r.Operator && r.User != ""):
 		reason += "; " + who
 	}
-	return h.change(ctx, kind, id, r, fsm.NumberStopApp, &fsmpb.StopApp{AppId: id, Reason: reason, Force: r.Force})
+	return h.proposeChange(ctx, kind, id, r, fsm.NumberStopApp, &fsmpb.StopApp{AppId: id, Reason: reason, Force: r.Force})
 }
 
-// unlessOwner clears r.Operator if the client is the one that registered the application.
-func unlessOwner(a *fsm.App, r api.Request) api.Request {
+// clearOperatorIfOwner returns r without Operator if the client is the one that registered the application, so that the
+// request is recorded as the application's own.
+func clearOperatorIfOwner(a *fsm.App, r api.Request) api.Request {
 	r.Operator = r.Operator && (r.User == "" || r.User != a.RegisteredBy)
 	return r
 }
@@ -196,13 +214,15 @@ func (h *Host) Heard(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	if err := h.change(ctx, "", id, api.Request{}, fsm.NumberKeepApp, &fsmpb.KeepApp{AppId: id}); err != nil {
+	if err := h.proposeChange(ctx, "", id, api.Request{}, fsm.NumberKeepApp, &fsmpb.KeepApp{AppId: id}); err != nil {
 		return err
 	}
 	for _, x := range a.Exclusions {
-		if x.Reason == api.DriverAway { // an earlier release used the host "*" for it
+		// Find the exclusion from Away by its reason, because an earlier release excludes the host "*" instead of the
+		// agent "*".
+		if x.Reason == api.DriverAway {
 			lift := &fsmpb.ExcludeHost{AppId: id, AgentId: x.AgentId, Host: x.Host, Lift: true}
-			return h.change(ctx, "", id, api.Request{}, fsm.NumberExcludeHost, lift)
+			return h.proposeChange(ctx, "", id, api.Request{}, fsm.NumberExcludeHost, lift)
 		}
 	}
 	return nil
@@ -219,10 +239,11 @@ func (h *Host) Away(ctx context.Context, id string) error {
 	if h.cfg.CommandSet() < fsm.AwaySince {
 		body.AgentId, body.Host = "", backend.AnyHost
 	}
-	return h.change(ctx, "", id, api.Request{}, fsm.NumberExcludeHost, body)
+	return h.proposeChange(ctx, "", id, api.Request{}, fsm.NumberExcludeHost, body)
 }
 
-// app returns a hosted application. If this node does not know it, it first catches up with the log.
+// app returns a hosted application, or ErrNotFound. If this node does not know the application, it first catches up
+// with the log, because another node may have just registered it.
 func (h *Host) app(ctx context.Context, id string) (*fsm.App, error) {
 	if a, found := h.cfg.State.App(id); found && a.Hosted() {
 		return a, nil
@@ -244,15 +265,20 @@ func (h *Host) Linearize(ctx context.Context) error {
 	return raftstore.Retry(ctx, h.cfg.Log, func() error { _, err := h.cfg.Log.Linearize(ctx); return err })
 }
 
-func (h *Host) change(ctx context.Context, kind, id string, r api.Request, n fsm.Number, body proto.Message) error {
-	res, err := h.resolve(ctx, n, h.stamp(kind+" "+id, r), body)
+// proposeChange commits a command for the application id, and returns the state machine's rejection as an error. kind
+// names the operation, so that the same idempotency key yields different request IDs for different operations and
+// applications.
+func (h *Host) proposeChange(ctx context.Context, kind, id string, r api.Request, n fsm.Number, body proto.Message) error {
+	res, err := h.propose(ctx, n, h.stamp(kind+" "+id, r), body)
 	if err != nil {
 		return err
 	}
 	return fsm.ResultError(res)
 }
 
-func (h *Host) resolve(ctx context.Context, n fsm.Number, s fsm.Stamp, body proto.Message) (*fsmpb.Result, error) {
+// propose commits a command, and retries until its outcome is known, for at most Config.RequestWait. The result may be
+// a rejection.
+func (h *Host) propose(ctx context.Context, n fsm.Number, s fsm.Stamp, body proto.Message) (*fsmpb.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, h.cfg.RequestWait)
 	defer cancel()
 	res, err := propose.WithRetry(ctx, h.cfg.Log, n, s, body)
@@ -262,7 +288,8 @@ func (h *Host) resolve(ctx context.Context, n fsm.Number, s fsm.Stamp, body prot
 	return res, nil
 }
 
-// stamp identifies a request by the client's key, or with a new id if there is none.
+// stamp returns the request ID and the time for a command. The ID is derived from kind and the client's idempotency
+// key, or is random if there is no key.
 func (h *Host) stamp(kind string, r api.Request) fsm.Stamp {
 	return propose.Stamp(h.cfg.Clock(), "app "+kind, r.Key)
 }

@@ -17,21 +17,25 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
+// An application's specification is stored in the log as the client has sent it. The cluster's defaults are not part of
+// it: each node fills them in when it creates the backend.
+
 // ImageSparkHome is Spark's directory in the official Spark container images.
 const ImageSparkHome = "/opt/spark"
 
-// completed is an application with the cluster's defaults filled in.
-type completed struct {
-	user        string
-	timeout     time.Duration
-	fine        bool // in fine-grained mode
-	credentials *mesosutil.Credentials
-	backend     backend.Config // without the fields that the node sets
+// completedSpec is an application's specification with the cluster's defaults filled in.
+type completedSpec struct {
+	user            string                 // the OS user to store with the application; see user.go
+	failoverTimeout time.Duration          // how long the driver may be silent
+	fine            bool                   // in fine-grained mode
+	credentials     *mesosutil.Credentials // for Mesos; may be nil
+	backend         backend.Config         // without the fields that Host.newBackend sets
 }
 
-// complete checks an application and fills in defaults. Errors: *InvalidError.
-func (c *Config) complete(a *api.Application) (*completed, error) {
-	if err := check(a); err != nil {
+// complete validates an application and fills in the cluster's defaults, without modifying a. The error is an
+// *InvalidError.
+func (c *Config) complete(a *api.Application) (*completedSpec, error) {
+	if err := checkApplication(a); err != nil {
 		return nil, err
 	}
 	conf := sparkconf.New(a.Properties)
@@ -44,12 +48,12 @@ func (c *Config) complete(a *api.Application) (*completed, error) {
 			return nil, err
 		}
 	}
-	out := &completed{user: cmp.Or(a.User, c.User), fine: !coarse}
-	if out.timeout, err = c.timeout(a, conf); err != nil {
+	out := &completedSpec{user: cmp.Or(a.User, c.User), fine: !coarse}
+	if out.failoverTimeout, err = c.failoverTimeout(a, conf); err != nil {
 		return nil, err
 	}
 	if out.credentials, err = c.credentials(conf); err != nil {
-		return nil, wrongProperty(mesosutil.CredentialsPrincipalKey, err.Error())
+		return nil, invalidProperty(mesosutil.CredentialsPrincipalKey, err.Error())
 	}
 	props := maps.Clone(a.Properties)
 	if !sparkconf.Role.IsSet(conf) && c.Role != "" {
@@ -77,38 +81,40 @@ func (c *Config) complete(a *api.Application) (*completed, error) {
 // checkFine rejects settings that fine-grained mode does not support.
 func (c *Config) checkFine(conf sparkconf.Conf) error {
 	if len(c.TaskExecutor) == 0 {
-		return wrongProperty(sparkconf.Coarse.Name, "must be true: only coarse-grained backends are hosted")
+		return invalidProperty(sparkconf.Coarse.Name, "must be true: only coarse-grained backends are hosted")
 	}
 	const instead = "this is not supported in fine-grained mode; remove it, or set spark.mesos.coarse=true"
 	for _, key := range []*sparkconf.Property[bool]{sparkconf.IOEncryption, sparkconf.ShuffleService} {
 		if on, _ := key.Get(conf); on {
-			return wrongProperty(key.Name, instead)
+			return invalidProperty(key.Name, instead)
 		}
 	}
 	for name := range sparkconf.ExecutorResources.Get(conf) {
 		if strings.HasSuffix(name, ".amount") {
-			return wrongProperty(sparkconf.ExecutorResources.Name+name, instead)
+			return invalidProperty(sparkconf.ExecutorResources.Name+name, instead)
 		}
 	}
 	return nil
 }
 
-// checkCheckpoint refuses a new application that explicitly asks for checkpointing, but cannot have it.
-func (c *Config) checkCheckpoint(s *completed) error {
+// checkCheckpoint rejects a new application that explicitly asks for checkpointing, but cannot have it.
+func (c *Config) checkCheckpoint(s *completedSpec) error {
 	key, conf := sparkconf.Checkpoint, sparkconf.New(s.backend.Context.Conf)
 	switch on, _ := key.Get(conf); {
 	case !on || !key.IsSet(conf):
 	case s.fine:
-		return wrongProperty(key.Name, "Spark's fine-grained executors cannot reconnect to their agent; remove it, or set spark.mesos.coarse=true")
+		return invalidProperty(key.Name,
+			"Spark's fine-grained executors cannot reconnect to their agent; remove it, or set spark.mesos.coarse=true")
 	case c.CommandSet() < commandset.AgentRestartsSince:
-		return &fsm.RefusedError{Code: fsm.CodeNotReady, Message: c.tooOld(commandset.AgentRestartsSince, "for "+key.Name)}
+		return &fsm.RefusedError{Code: fsm.CodeNotReady, Message: c.tooOldMessage(commandset.AgentRestartsSince, "for "+key.Name)}
 	}
 	return nil
 }
 
-// timeout returns how long the driver of an application may be silent.
-func (c *Config) timeout(a *api.Application, conf sparkconf.Conf) (time.Duration, error) {
-	if a.FailoverTimeoutMs != 0 { // already validated by check
+// failoverTimeout returns how long the driver of an application may be silent. The request's field takes precedence
+// over Spark's property, and that over the cluster's default.
+func (c *Config) failoverTimeout(a *api.Application, conf sparkconf.Conf) (time.Duration, error) {
+	if a.FailoverTimeoutMs != 0 { // checkApplication has validated it
 		return time.Duration(a.FailoverTimeoutMs) * time.Millisecond, nil
 	}
 	seconds, err := sparkconf.DriverFailoverTimeout.Get(conf)
@@ -118,13 +124,15 @@ func (c *Config) timeout(a *api.Application, conf sparkconf.Conf) (time.Duration
 	if seconds == 0 { // Spark's default, which would kill the executors immediately
 		return c.FailoverTimeout, nil
 	}
-	if !(seconds >= MinFailoverTimeout.Seconds() && seconds <= MaxFailoverTimeout.Seconds()) {
-		return 0, wrongProperty(sparkconf.DriverFailoverTimeout.Name, fmt.Sprintf("must lie between %v and %v", MinFailoverTimeout, MaxFailoverTimeout))
+	if !(seconds >= MinFailoverTimeout.Seconds() && seconds <= MaxFailoverTimeout.Seconds()) { // negated to reject NaN
+		return 0, invalidProperty(sparkconf.DriverFailoverTimeout.Name,
+			fmt.Sprintf("must lie between %v and %v", MinFailoverTimeout, MaxFailoverTimeout))
 	}
 	return time.Duration(seconds * float64(time.Second)), nil
 }
 
-// credentials returns the application's own credentials, or else the cluster's.
+// credentials returns the Mesos credentials in an application's properties, or else the cluster's. It ignores the
+// environment, which is the node's and not the driver's.
 func (c *Config) credentials(conf sparkconf.Conf) (*mesosutil.Credentials, error) {
 	none := func(string) (string, bool) { return "", false }
 	own, err := mesosutil.CredentialsFrom(conf.Lookup, none)
@@ -134,16 +142,17 @@ func (c *Config) credentials(conf sparkconf.Conf) (*mesosutil.Credentials, error
 	return c.Credentials, nil
 }
 
-// specification is an application as stored in the log: its content, including secrets, without its id. The
-// encoding must never change, because it is compared to detect that a driver is registering the same
-// application again.
+// specification is an application as the log stores it: its content, including secrets, without its ID. The encoding
+// must never change, because the bytes are compared to recognize a driver that registers the same application again.
 type specification struct {
 	api.Application
 	Properties      map[string]string `json:"properties,omitempty"`
 	FailoverTimeout time.Duration     `json:"failoverTimeout,omitempty"`
 }
 
-func encode(a *api.Application) ([]byte, error) {
+// encodeSpec returns the bytes to store for an application. It returns an *InvalidError if they exceed
+// MaxSpecification.
+func encodeSpec(a *api.Application) ([]byte, error) {
 	s := specification{Application: *a, Properties: a.Properties, FailoverTimeout: time.Duration(a.FailoverTimeoutMs) * time.Millisecond}
 	s.ID, s.FailoverTimeoutMs = "", 0
 	spec, err := json.Marshal(s)
@@ -151,13 +160,14 @@ func encode(a *api.Application) ([]byte, error) {
 		return nil, fmt.Errorf("encode the application: %w", err)
 	}
 	if len(spec) > MaxSpecification {
-		return nil, invalid("properties", "'properties' and the rest of the application have %d bytes together; at most %d are allowed", len(spec), MaxSpecification)
+		return nil, invalid("properties", "'properties' and the rest of the application have %d bytes together; at most %d are allowed",
+			len(spec), MaxSpecification)
 	}
 	return spec, nil
 }
 
-// decode returns the specification that is stored with an application.
-func decode(a *fsm.App) (*api.Application, error) {
+// decodeSpec returns the specification that is stored with an application.
+func decodeSpec(a *fsm.App) (*api.Application, error) {
 	var s specification
 	if err := json.Unmarshal(a.Spec, &s); err != nil {
 		return nil, fmt.Errorf("specification of application %s: %w", a.ID, err)

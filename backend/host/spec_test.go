@@ -141,9 +141,9 @@ func TestUnsetApplicationFieldsGetDefaults(t *testing.T) {
 			t.Errorf("%s: applying the defaults: %v", c.name, err)
 			continue
 		}
-		if s.user != c.user || s.timeout != c.timeout || s.backend.Context.SparkHome != c.home {
+		if s.user != c.user || s.failoverTimeout != c.timeout || s.backend.Context.SparkHome != c.home {
 			t.Errorf("%s: user, timeout and Spark home = %q, %v, %q, want %q, %v, %q",
-				c.name, s.user, s.timeout, s.backend.Context.SparkHome, c.user, c.timeout, c.home)
+				c.name, s.user, s.failoverTimeout, s.backend.Context.SparkHome, c.user, c.timeout, c.home)
 		}
 	}
 }
@@ -159,11 +159,11 @@ func TestASpecificationIsTheSameBytesAsInEarlierReleases(t *testing.T) {
 			`"failoverTimeout":60000000000}`: a,
 		`{"name":"n","driverUrl":"d"}`: {ID: "id", Name: "n", DriverURL: "d", Properties: map[string]string{}},
 	} {
-		spec, err := encode(&a)
+		spec, err := encodeSpec(&a)
 		if err != nil || string(spec) != want {
 			t.Errorf("encode = %s, %v, want %s", spec, err, want)
 		}
-		back, err := decode(&fsm.App{ID: "id", Spec: spec})
+		back, err := decodeSpec(&fsm.App{ID: "id", Spec: spec})
 		if err != nil || len(back.Properties) != len(a.Properties) || back.ID != "id" || back.FailoverTimeoutMs != a.FailoverTimeoutMs {
 			t.Errorf(`decode = %+v, %v, want ID "id" with the properties and failover timeout of %+v`, back, err, a)
 		}
@@ -184,16 +184,16 @@ func FuzzSettle(f *testing.F) {
 		if err != nil {
 			return
 		}
-		spec, err := encode(&a)
+		spec, err := encodeSpec(&a)
 		if err != nil {
 			return
 		}
-		back, err := decode(&fsm.App{Spec: spec})
+		back, err := decodeSpec(&fsm.App{Spec: spec})
 		if err != nil || back.Name != a.Name || back.Properties[key] != value {
 			t.Fatalf("decode = %+v, %v, want name %q and property %q=%q", back, err, a.Name, key, value)
 		}
-		if s.timeout < MinFailoverTimeout {
-			t.Fatalf("failover timeout = %v, want at least %v", s.timeout, MinFailoverTimeout)
+		if s.failoverTimeout < MinFailoverTimeout {
+			t.Fatalf("failover timeout = %v, want at least %v", s.failoverTimeout, MinFailoverTimeout)
 		}
 	})
 }

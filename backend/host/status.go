@@ -17,6 +17,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 )
 
+// This file converts the replicated state of applications to the types of the API. Any node can do that. What only the
+// leader knows, such as why offers were declined, is added from this node's backend if it has one. Texts that may quote
+// a secret from the application's properties are redacted.
+
 // stateOf returns the state of an application: one of the api.App… constants.
 func stateOf(a *fsm.App) string {
 	switch {
@@ -81,7 +85,7 @@ func (h *Host) Executors(v *fsm.View, id string) (api.AppExecutors, error) {
 	}
 	redact := h.redactor(a)
 	v.Executors(id, func(e *fsm.Executor) bool {
-		out.Executors = append(out.Executors, executor(e, redact))
+		out.Executors = append(out.Executors, apiExecutor(e, redact))
 		return true
 	})
 	return out, nil
@@ -98,7 +102,7 @@ func (h *Host) Event(c *fsm.Change) (api.AppEvent, bool) {
 	out := api.AppEvent{Change: c.Number, At: query.Time(c.TimeMs), Event: c.Event, From: c.From, To: c.To, Reason: redact(c.Reason)}
 	switch {
 	case c.Executor != nil:
-		e := executor(c.Executor, redact)
+		e := apiExecutor(c.Executor, redact)
 		out.Type, out.Executor = api.EventExecutor, &e
 	case c.App != nil && c.App.Hosted():
 		st := h.status(h.cfg.State.View(), c.App)
@@ -109,34 +113,38 @@ func (h *Host) Event(c *fsm.Change) (api.AppEvent, bool) {
 	return out, true
 }
 
-// status returns the status of an application. Its executors are counted in the view, which may be
-// older or newer than the record.
+// status returns the status of an application. Its executors are counted in v, which may be older or newer than a.
 func (h *Host) status(v *fsm.View, a *fsm.App) api.AppStatus {
-	counts, problem := h.counts(v, a)
+	counts, problem := h.backendStatus(v, a)
 	redact := h.redactor(a)
 	out := api.AppStatus{
 		ID: a.ID, ApplicationID: a.Framework.ID, Name: redact(a.Name), State: stateOf(a), User: h.cfg.runsAs(a.User),
-		RegisteredBy: redact(a.RegisteredBy), Reason: redact(a.StopReason), Expired: strings.HasPrefix(a.StopReason, silentFor),
+		RegisteredBy: redact(a.RegisteredBy), Reason: redact(a.StopReason), Expired: strings.HasPrefix(a.StopReason, expiredReasonPrefix),
 		RegisteredAt: query.Time(a.RegisteredMs), StoppedAt: query.OptionalTime(a.StoppedMs),
 		HeardAt: query.Time(a.HeardMs), FailoverTimeoutMs: a.FailoverTimeoutMs, FineGrained: a.FineGrained, Checkpoint: a.Checkpoint,
 		Totals: make([]api.ProfileTotal, 0, len(a.Totals)), Hosts: a.PreferredHosts(), Exclusions: h.exclusions(a, redact),
-		Live: counts.Live, Running: counts.Running, Draining: counts.Draining, Cores: counts.Cores + wholeCores(counts.CPUs), GPUs: counts.GPUs,
+		Live: counts.Live, Running: counts.Running, Draining: counts.Draining,
+		Cores: counts.Cores + wholeCores(counts.CPUs), GPUs: counts.GPUs,
 		AgentExecutors: len(counts.AgentExecutors), Queue: a.Owner.GetQueue(),
 	}
 	out.WebUIURL, out.HistoryURL = query.AppLinks(a, h.cfg.HistoryServerURL)
+	// A URL with a secret in it would be useless once redacted, so leave it out.
 	if redact(out.WebUIURL) != out.WebUIURL {
 		out.WebUIURL = ""
 	}
 	if d, _ := v.DriverOfFramework(a.Framework.ID); d != nil {
 		out.DriverID = d.ID
 	}
-	if clientMode := out.DriverID == "" && a.Owner.GetTaskId() == ""; clientMode { // the owner outlasts the driver's record
+	// The driver's record may have been dropped from the state, but the application's owner still names its task.
+	if clientMode := out.DriverID == "" && a.Owner.GetTaskId() == ""; clientMode {
 		if warning := queueWarning(a); warning != "" {
 			out.Warnings = []string{redact(warning)}
 		}
 	}
 	for _, t := range a.Totals {
-		total := api.ProfileTotal{Profile: t.Profile, Total: t.Total, Cores: t.Cores, MemoryMiB: t.HeapMib, GPUs: t.Gpus, Resources: t.Resources}
+		total := api.ProfileTotal{
+			Profile: t.Profile, Total: t.Total, Cores: t.Cores, MemoryMiB: t.HeapMib, GPUs: t.Gpus, Resources: t.Resources,
+		}
 		if t.HeapMib > 0 {
 			total.OverheadMiB = t.MemMib - t.HeapMib
 		}
@@ -154,29 +162,30 @@ func (h *Host) status(v *fsm.View, a *fsm.App) api.AppStatus {
 			out.HeldBack[string(reason)] = n
 		}
 	}
-	if problem = cmp.Or(cannotEnd(a, problem), problem); problem != nil {
+	if problem = cmp.Or(cannotEndError(a, problem), problem); problem != nil {
 		out.Problem = redact(problem.Error())
 	}
 	return out
 }
 
-// cannotEnd explains why a stopped application has not ended, if the leader is not subscribed. why may be nil.
-func cannotEnd(a *fsm.App, why error) error {
+// cannotEndError explains why a stopped application has not ended, if the reason is that its framework is disconnected.
+// Otherwise it returns nil. cause is this node's problem with the application, and may be nil.
+func cannotEndError(a *fsm.App, cause error) error {
 	if !a.Stopped || a.Over() || a.Framework.State != fsm.FrameworkDisconnected {
 		return nil
 	}
 	reason := a.Framework.Message
-	if why != nil {
-		reason = why.Error()
+	if cause != nil {
+		reason = cause.Error()
 	}
 	return fmt.Errorf("it cannot end while Mesos may still run its executors, and the leader keeps trying to subscribe: %s. "+
 		"Fix that, or have an operator run 'ha-dispatcher apps stop --force %s'", reason, a.ID)
 }
 
-// counts returns the numbers of executors and, on the leader, of declined offers, as well as why
-// nothing starts, if known.
-func (h *Host) counts(v *fsm.View, a *fsm.App) (backend.Status, error) {
-	e := h.known(a)
+// backendStatus returns the status from this node's backend or, if there is none, from the view alone. The error says
+// why nothing starts, if that is known; the status is valid in either case.
+func (h *Host) backendStatus(v *fsm.View, a *fsm.App) (backend.Status, error) {
+	e := h.existingEntry(a)
 	if e != nil && e.backend != nil {
 		out := e.backend.StatusIn(v)
 		return out, cmp.Or(out.Problem, out.Err)
@@ -188,20 +197,24 @@ func (h *Host) counts(v *fsm.View, a *fsm.App) (backend.Status, error) {
 	return out, nil
 }
 
-// exclusions returns the active exclusions, with their expiry converted to this node's clock.
+// exclusions returns the exclusions that are in force. Their expiry is stored in log time, and is converted to this
+// node's clock.
 func (h *Host) exclusions(a *fsm.App, redact func(string) string) []api.AppExclusion {
 	out := []api.AppExclusion{}
 	now := h.cfg.LogTime()
 	ahead := h.cfg.Clock().Sub(now)
 	for _, x := range a.Exclusions {
-		if !x.Excluded || x.UntilMs != 0 && x.UntilMs <= now.UnixMilli() {
+		expired := x.UntilMs != 0 && x.UntilMs <= now.UnixMilli()
+		if !x.Excluded || expired {
 			continue
 		}
 		until := query.OptionalTime(x.UntilMs)
 		if until != nil {
 			*until = until.Add(ahead).Truncate(time.Millisecond)
 		}
-		shown := api.AppExclusion{Host: x.Host, AgentID: x.AgentId, Until: until, Reason: redact(x.Reason), ByDriver: x.Reason == api.DriverAway}
+		shown := api.AppExclusion{
+			Host: x.Host, AgentID: x.AgentId, Until: until, Reason: redact(x.Reason), ByDriver: x.Reason == api.DriverAway,
+		}
 		if x.AgentId == backend.AnyHost {
 			shown.Host, shown.AgentID = backend.AnyHost, ""
 		}
@@ -217,7 +230,8 @@ func (h *Host) exclusions(a *fsm.App, redact func(string) string) []api.AppExclu
 // is a rounding error.
 func wholeCores(cpus float64) int64 { return int64(math.Ceil(cpus - 1e-6)) }
 
-func executor(e *fsm.Executor, redact func(string) string) api.AppExecutor {
+// apiExecutor converts an executor, or a task in fine-grained mode, to its form in the API.
+func apiExecutor(e *fsm.Executor, redact func(string) string) api.AppExecutor {
 	out := api.AppExecutor{
 		ID: e.TaskID(), State: string(e.State), Profile: e.Profile, AgentID: e.AgentID, Host: e.Host,
 		Cores: e.Cores + wholeCores(e.CPUs), MemMiB: e.MemMiB, GPUs: e.GPUs,
@@ -247,12 +261,12 @@ func (c *Config) secretsIn(properties map[string]string) redact.Redactor {
 	return redact.New(nil, redact.KnownSecrets(secrets))
 }
 
-// redactor returns a function that redacts texts about an application, which may be nil. It decodes the
-// specification only if a text is long enough to repeat a secret.
+// redactor returns a function that redacts texts about an application. a may be nil. The function decodes the
+// specification at most once, and only if a text is long enough to contain a secret.
 func (h *Host) redactor(a *fsm.App) func(string) string {
 	secrets := sync.OnceValue(func() redact.Redactor {
 		var spec api.Application
-		_ = json.Unmarshal(a.Spec, &spec) // a damaged one has no known secrets
+		_ = json.Unmarshal(a.Spec, &spec) // a damaged specification has no known secrets
 		return h.cfg.secretsIn(spec.Properties)
 	})
 	return func(text string) string {

@@ -19,6 +19,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
+// This file connects a fine-grained backend to a driver in another process. Messages flow to the driver on a stream
+// (Host.Tasks), and the driver responds in separate requests (Host.AnswerTasks).
+//
+// Messages are numbered, and kept until the driver confirms them, so a driver that reconnects to the same leader gets
+// them again. They are not replicated. Instead, the final update of a task is committed before the driver hears of it,
+// and is acknowledged to Mesos only after the driver has confirmed it. If the leader dies in between, Mesos resends the
+// update to the next one.
+
 // errAppEnded ends the stream of an application that has ended.
 var errAppEnded = errors.New("the application has ended")
 
@@ -31,15 +39,16 @@ func (h *Host) Tasks(ctx context.Context, id string, c *api.TaskConnection, writ
 	if err != nil {
 		return err
 	}
-	shown := ""
+	lastSent := "" // the application's state and the nodes, as last sent to the driver
 	err = tasks.stream(ctx, c, func(batch ...api.TaskMessage) error {
 		a, found := h.cfg.State.App(id)
 		if !found {
 			return errAppEnded
 		}
-		// Nothing else about the application is of interest to its driver.
-		if now := stateOf(a) + " " + strings.Join(h.nodes(), " "); now != shown {
-			shown = now
+		// Send the application's status only if its state or the nodes have changed. Nothing else in it matters to the
+		// driver.
+		if current := stateOf(a) + " " + strings.Join(h.nodes(), " "); current != lastSent {
+			lastSent = current
 			if st, err := h.App(h.cfg.State.View(), id); err == nil {
 				batch = append(batch, api.TaskMessage{App: &st})
 			}
@@ -49,6 +58,8 @@ func (h *Host) Tasks(ctx context.Context, id string, c *api.TaskConnection, writ
 		}
 		return errAppEnded
 	})
+	// The backend also stops leading when the application ends. Tell the driver so, instead of sending it to look for
+	// another leader.
 	if a, found := h.cfg.State.App(id); errors.Is(err, raftstore.ErrNotLeader) && found && a.Over() {
 		st, err := h.App(h.cfg.State.View(), id)
 		if err != nil {
@@ -62,6 +73,7 @@ func (h *Host) Tasks(ctx context.Context, id string, c *api.TaskConnection, writ
 	return err
 }
 
+// nodes returns the URLs of the cluster's members, or nil if Config.Nodes is not set.
 func (h *Host) nodes() []string {
 	if h.cfg.Nodes == nil {
 		return nil
@@ -76,7 +88,7 @@ func (h *Host) AnswerTasks(ctx context.Context, id string, a *api.TaskAnswer) (a
 	if err != nil {
 		return api.TaskReceipt{}, err
 	}
-	receipt, err := tasks.take(a)
+	receipt, err := tasks.handleAnswer(a)
 	if err != nil {
 		return receipt, err
 	}
@@ -87,7 +99,8 @@ func (h *Host) AnswerTasks(ctx context.Context, id string, a *api.TaskAnswer) (a
 	return receipt, tasks.fine.KillTasks(ctx, a.Kill...)
 }
 
-// tasksOf returns the connection to the driver of an application in fine-grained mode.
+// tasksOf returns the task scheduler of an application. It returns an error unless the application is in fine-grained
+// mode.
 func (h *Host) tasksOf(ctx context.Context, id string) (*remoteTasks, error) {
 	a, err := h.app(ctx, id)
 	if err != nil {
@@ -98,70 +111,86 @@ func (h *Host) tasksOf(ctx context.Context, id string) (*remoteTasks, error) {
 		return nil, e.err
 	}
 	if e.tasks == nil {
-		return nil, &fsm.RefusedError{Code: fsm.CodeMalformed, Message: "this application is not in fine-grained mode (spark.mesos.coarse=false)"}
+		return nil, &fsm.RefusedError{
+			Code: fsm.CodeMalformed, Message: "this application is not in fine-grained mode (spark.mesos.coarse=false)",
+		}
 	}
 	return e.tasks, nil
 }
 
 const (
-	// answerTime is how long offers wait for the driver.
-	answerTime = 5 * time.Second
+	// offerResponseTimeout is how long offers wait for the driver's tasks. The application's engine is blocked
+	// meanwhile.
+	offerResponseTimeout = 5 * time.Second
 	// TaskHeartbeat is the longest time between two messages of a stream of tasks.
 	TaskHeartbeat = 2 * time.Second
 )
 
-// errSession tells a driver to reconnect, because another leader has taken over.
-var errSession error = &fsm.RefusedError{Code: fsm.CodeConflict, Message: "this session has ended; connect again"}
+// errSessionEnded tells a driver to reconnect, because it names a session that this leader does not have.
+var errSessionEnded error = &fsm.RefusedError{Code: fsm.CodeConflict, Message: "this session has ended; connect again"}
 
-// remoteTasks is the task scheduler of an application with a remote driver. While this node is the leader, it
-// holds a session, in which messages for the driver are kept until the driver acknowledges them.
+// remoteTasks is the backend.AsyncScheduler of an application with a remote driver. Each leadership of this node has
+// one session with the driver, which spans any number of streams. The backend calls the scheduler's methods from one
+// goroutine, while stream and handleAnswer run on those of the driver's requests.
 type remoteTasks struct {
 	fine  *backend.Fine
 	state *fsm.State
-	app   string
+	appID string
 
-	mu        sync.Mutex
-	leading   bool
-	session   string // empty until the backend has subscribed
-	executors []string
-	messages  []message // not acknowledged yet
-	last      uint64    // the number of the latest message
-	wake      chan struct{}
-	streams   int  // number of open streams
-	waiting   bool // the driver has tasks to launch
-	offered   uint64
-	answer    chan []backend.TaskDescription // receives the answer to the message numbered offered
-	answered  uint64                         // number of the last offer message whose answer was used
+	mu        sync.Mutex    // guards the fields below; never held during a write to the driver or a received callback
+	leading   bool          // the backend's Lead is running on this node
+	session   string        // a random ID; empty until the backend has called Adopt
+	executors []string      // the agents that had an executor when the session began
+	messages  []message     // not confirmed by the driver yet, by ascending number
+	last      uint64        // the number of the latest message
+	wake      chan struct{} // closed and replaced when the session or the messages change
+	streams   int           // number of open streams
+	waiting   bool          // the driver has tasks to launch
+
+	// pendingOffer is the number of the message whose offers ResourceOffers is waiting on, or 0. Whoever resets it
+	// decides the outcome: handleAnswer by sending the tasks on response, or ResourceOffers by giving up. So tasks are
+	// either passed to the backend once, or reported to the driver as expired.
+	pendingOffer uint64
+	response     chan []backend.TaskDescription // has room for the one response to pendingOffer
+	lastAnswered uint64                         // the latest pendingOffer whose response was used, to recognize a retry
 }
 
-// writer sends messages, or a heartbeat if it is given none.
-type writer func(...api.TaskMessage) error
+// writeFunc sends messages to the driver, or a heartbeat if it is given none.
+type writeFunc func(...api.TaskMessage) error
 
+// message is a message that the driver has not confirmed yet.
 type message struct {
 	api.TaskMessage
-	received func()
+	received func() // called when the driver confirms it; may be nil
 }
 
 var _ backend.AsyncScheduler = (*remoteTasks)(nil)
 
-func newRemoteTasks(state *fsm.State, app string) *remoteTasks {
-	return &remoteTasks{state: state, app: app, wake: make(chan struct{})}
+func newRemoteTasks(state *fsm.State, appID string) *remoteTasks {
+	return &remoteTasks{state: state, appID: appID, wake: make(chan struct{})}
 }
 
-// signal wakes all streams. The caller holds mu.
+// signal wakes all streams. The caller must hold r.mu.
 func (r *remoteTasks) signal() {
 	close(r.wake)
 	r.wake = make(chan struct{})
 }
 
-// lead resets the session when this node gains or loses leadership.
-func (r *remoteTasks) lead(leading bool) {
+// setLeading ends the session when this node gains or loses the leadership. It is called before and after the backend's
+// Lead, so never during ResourceOffers. Unconfirmed messages are dropped without their callbacks, which leaves the
+// final updates unacknowledged for the next leader.
+func (r *remoteTasks) setLeading(leading bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.leading, r.session, r.messages, r.offered, r.waiting = leading, "", nil, 0, false
+	r.leading = leading
+	r.session = ""
+	r.messages = nil
+	r.pendingOffer = 0
+	r.waiting = false
 	r.signal()
 }
 
+// push queues a message for the driver, and returns its number. received may be nil.
 func (r *remoteTasks) push(m api.TaskMessage, received func()) uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -178,6 +207,7 @@ func (*remoteTasks) ExecutorAdded(_, _ string, _ int)    {}
 // Error does nothing: the driver learns of the error from the application's state.
 func (*remoteTasks) Error(string) {}
 
+// Adopt begins a new session, which lets the waiting streams proceed.
 func (r *remoteTasks) Adopt(a backend.Adoption) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -188,24 +218,28 @@ func (r *remoteTasks) Adopt(a backend.Adoption) {
 	r.signal()
 }
 
+// ExecutorLost tells the driver that the executor on an agent has ended.
 func (r *remoteTasks) ExecutorLost(agent, reason string) {
 	r.push(api.TaskMessage{Lost: &api.TaskLoss{Agent: agent, Reason: reason}}, nil)
 }
 
+// StatusUpdate completes the interface. The backend calls StatusUpdateAsync instead.
 func (r *remoteTasks) StatusUpdate(up backend.TaskUpdate) { r.StatusUpdateAsync(up, func() {}) }
 
+// StatusUpdateAsync queues an update for the driver, and calls received once the driver has confirmed it.
 func (r *remoteTasks) StatusUpdateAsync(up backend.TaskUpdate, received func()) {
 	if up.State == mesosutil.TaskLaunching { // the driver already knows
 		received()
 		return
 	}
-	r.push(api.TaskMessage{Update: &api.TaskUpdate{ID: up.ID, State: string(r.sparkState(up)), Data: up.Data, Message: up.Message}}, received)
+	update := &api.TaskUpdate{ID: up.ID, State: string(r.sparkState(up)), Data: up.Data, Message: up.Message}
+	r.push(api.TaskMessage{Update: update}, received)
 }
 
 // sparkState returns the task state to report to the driver, which counts a failed task as a failure but simply
 // retries a lost one. Spark's own mapping has these two cases the other way around.
 func (r *remoteTasks) sparkState(up backend.TaskUpdate) mesosutil.SparkTaskState {
-	e, found := r.state.Executor(r.app, strconv.FormatInt(up.ID, 10))
+	e, found := r.state.Executor(r.appID, strconv.FormatInt(up.ID, 10))
 	if !found || !up.State.Finished() || up.State == mesosutil.TaskKilled {
 		return up.State
 	}
@@ -219,47 +253,52 @@ func (r *remoteTasks) sparkState(up backend.TaskUpdate) mesosutil.SparkTaskState
 	}
 }
 
+// TaskRefused reports a task that cannot be launched to the driver, as failed.
 func (r *remoteTasks) TaskRefused(t backend.TaskDescription, err error) {
 	r.push(api.TaskMessage{Update: &api.TaskUpdate{ID: t.ID, State: string(mesosutil.TaskFailed), Message: err.Error()}}, nil)
 }
 
+// HasTasks reports whether the driver is connected, and has said that tasks are waiting.
 func (r *remoteTasks) HasTasks() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.waiting && r.streams > 0
 }
 
-// ResourceOffers forwards offers to the driver and waits for its tasks. A late answer is rejected.
+// ResourceOffers forwards offers to the driver, and waits up to offerResponseTimeout for its tasks. After that it
+// returns none, and a late response is reported to the driver as expired.
 func (r *remoteTasks) ResourceOffers(ctx context.Context, offers []backend.WorkerOffer) []backend.TaskDescription {
 	m := api.TaskMessage{}
 	for _, o := range offers {
 		m.Offers = append(m.Offers, api.TaskOffer{Agent: o.ExecutorID, Host: sparkconf.Host(o.Host), Cores: o.Cores})
 	}
-	answer := make(chan []backend.TaskDescription, 1)
+	response := make(chan []backend.TaskDescription, 1)
 	r.mu.Lock()
-	r.answer, r.offered = answer, r.last+1
+	// Only this goroutine pushes messages, so the offers get the next number.
+	r.response, r.pendingOffer = response, r.last+1
 	r.mu.Unlock()
 	number := r.push(m, nil)
-	timer := time.NewTimer(answerTime)
+	timer := time.NewTimer(offerResponseTimeout)
 	defer timer.Stop()
 	select {
-	case tasks := <-answer:
+	case tasks := <-response:
 		return tasks
 	case <-ctx.Done():
 	case <-timer.C:
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.offered != number { // answered just now
-		return <-answer
+	if r.pendingOffer != number { // handleAnswer has just sent the response
+		return <-response
 	}
-	r.offered, r.waiting = 0, false // leave offers to others until the driver responds again
+	r.pendingOffer, r.waiting = 0, false // leave offers to others until the driver responds again
 	r.messages = slices.DeleteFunc(r.messages, func(m message) bool { return m.Number == number })
 	return nil
 }
 
-// take processes an answer from the driver.
-func (r *remoteTasks) take(a *api.TaskAnswer) (receipt api.TaskReceipt, err error) {
+// handleAnswer processes a request from the driver: it drops the messages that the driver confirms, and passes the
+// driver's tasks to ResourceOffers. It is idempotent.
+func (r *remoteTasks) handleAnswer(a *api.TaskAnswer) (receipt api.TaskReceipt, err error) {
 	r.mu.Lock()
 	switch {
 	case !r.leading:
@@ -267,7 +306,7 @@ func (r *remoteTasks) take(a *api.TaskAnswer) (receipt api.TaskReceipt, err erro
 		return receipt, raftstore.ErrNotLeader
 	case r.session == "" || a.Session != r.session:
 		r.mu.Unlock()
-		return receipt, errSession
+		return receipt, errSessionEnded
 	}
 	n := 0
 	for n < len(r.messages) && r.messages[n].Number <= a.Received {
@@ -277,14 +316,16 @@ func (r *remoteTasks) take(a *api.TaskAnswer) (receipt api.TaskReceipt, err erro
 	r.messages = r.messages[n:]
 	r.waiting = a.Waiting
 	switch a.Offers {
-	case 0:
-	case r.offered:
-		r.answer <- descriptions(a.Tasks)
-		r.offered, r.answered = 0, a.Offers
-	default:
-		receipt.Expired = a.Offers != r.answered
+	case 0: // the request responds to no offers
+	case r.pendingOffer:
+		r.response <- taskDescriptions(a.Tasks)
+		r.pendingOffer, r.lastAnswered = 0, a.Offers
+	default: // either too late, or a retry of the response that was used
+		receipt.Expired = a.Offers != r.lastAnswered
 	}
 	r.mu.Unlock()
+	// The callbacks release the acknowledgments to Mesos. Each runs once, because its message has been removed under
+	// the lock.
 	for _, m := range confirmed {
 		if m.received != nil {
 			m.received()
@@ -293,7 +334,7 @@ func (r *remoteTasks) take(a *api.TaskAnswer) (receipt api.TaskReceipt, err erro
 	return receipt, nil
 }
 
-func descriptions(tasks []api.Task) []backend.TaskDescription {
+func taskDescriptions(tasks []api.Task) []backend.TaskDescription {
 	out := make([]backend.TaskDescription, len(tasks))
 	for i, t := range tasks {
 		out[i] = backend.TaskDescription{ID: t.ID, Name: t.Name, ExecutorID: t.Agent, CPUs: t.CPUs, Data: t.Data}
@@ -301,13 +342,15 @@ func descriptions(tasks []api.Task) []backend.TaskDescription {
 	return out
 }
 
-// stream sends messages to the driver until ctx ends, write fails or the session ends.
-func (r *remoteTasks) stream(ctx context.Context, c *api.TaskConnection, write writer) error {
+// stream sends the session's messages to the driver, starting with all that it has not confirmed. It returns when ctx
+// ends or write fails, or with raftstore.ErrNotLeader when the session ends.
+func (r *remoteTasks) stream(ctx context.Context, c *api.TaskConnection, write writeFunc) error {
 	r.mu.Lock()
+	// A new leader has no session until it has subscribed to Mesos. Heartbeats keep the driver connected until then.
 	for r.leading && r.session == "" {
 		wake := r.wake
 		r.mu.Unlock()
-		if err := idle(ctx, wake, write); err != nil {
+		if err := awaitMessages(ctx, wake, write); err != nil {
 			return err
 		}
 		r.mu.Lock()
@@ -325,6 +368,8 @@ func (r *remoteTasks) stream(ctx context.Context, c *api.TaskConnection, write w
 		defer r.mu.Unlock()
 		r.streams--
 	}()
+	// The driver comes from another session, and may have missed the end of some tasks. The backend reports those
+	// again.
 	if c.Session != session {
 		r.fine.Running(c.Running)
 	}
@@ -352,14 +397,14 @@ func (r *remoteTasks) stream(ctx context.Context, c *api.TaskConnection, write w
 			}
 			continue
 		}
-		if err := idle(ctx, wake, write); err != nil {
+		if err := awaitMessages(ctx, wake, write); err != nil {
 			return err
 		}
 	}
 }
 
-// idle waits for messages, and sends a heartbeat if there are none for a while.
-func idle(ctx context.Context, wake <-chan struct{}, write writer) error {
+// awaitMessages waits until wake is closed or ctx ends. After TaskHeartbeat, it sends a heartbeat and returns.
+func awaitMessages(ctx context.Context, wake <-chan struct{}, write writeFunc) error {
 	timer := time.NewTimer(TaskHeartbeat)
 	defer timer.Stop()
 	select {

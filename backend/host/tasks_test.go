@@ -212,7 +212,7 @@ func TestADriverThatDoesNotAnswerHoldsNoMoreOffers(t *testing.T) {
 		d := connected(t, 100)
 		d.sync(func() { d.silent = true })
 		d.offer("a", "o1")
-		time.Sleep(answerTime + time.Second)
+		time.Sleep(offerResponseTimeout + time.Second)
 		d.offer("a", "o2")
 		synctest.Wait()
 		if n := len(d.mesos["a"].Calls("DECLINE")); n != 2 {

@@ -12,26 +12,30 @@ import (
 )
 
 const (
-	// teardownCheck is how often the leader looks for a new master. By the first check, a node that is set up for the wrong
-	// Mesos no longer shows a subscription.
-	teardownCheck    = 20 * time.Second
-	maxTeardownPause = time.Hour // between the attempts after failures
-	teardownLimit    = time.Minute
+	// teardownCheckInterval is how often the leader looks for a new subscription of the dispatcher, which may mean a
+	// new master. By the first check, a node that is set up for the wrong Mesos no longer shows a subscription.
+	teardownCheckInterval = 20 * time.Second
+	// maxTeardownPause is the longest pause before failed teardowns are retried.
+	maxTeardownPause = time.Hour
+	// teardownTimeout limits one attempt to tear a framework down.
+	teardownTimeout = time.Minute
 )
 
+// errFrameworkInUse aborts the teardown of a framework whose ID has been registered again.
 var errFrameworkInUse = errors.New("the framework is in use again")
 
-// repeatTeardowns tears the frameworks of ended applications down again after each subscription of the dispatcher, and once
-// in each term. A master remembers a teardown only in memory. So if an agent was cut off then, and returns to the next master,
-// its executors would run on.
-func (l *leading) repeatTeardowns(ctx context.Context) {
+// repeatTeardowns tears the frameworks of ended applications down again: once in each term, and after each new
+// subscription of the dispatcher. A master remembers a teardown only in memory. If an agent was cut off during the
+// teardown and returns to the next master, its executors would otherwise keep running. repeatTeardowns runs on its own
+// goroutine until ctx ends.
+func (l *leadership) repeatTeardowns(ctx context.Context) {
 	var (
 		subscribedMs = int64(-1) // the subscription of the dispatcher for which pending was collected
-		pending      []*fsm.App
-		backoff      = retry.Backoff{Min: teardownCheck, Max: maxTeardownPause}
+		pending      []*fsm.App  // the applications that may still need a teardown
+		backoff      = retry.Backoff{Min: teardownCheckInterval, Max: maxTeardownPause}
 		due          time.Time // of the next attempt; a new subscription does not wait for it
 	)
-	for retry.Sleep(ctx, teardownCheck) {
+	for retry.Sleep(ctx, teardownCheckInterval) {
 		view := l.host.cfg.State.View()
 		dispatcher := view.Framework()
 		if dispatcher.State != fsm.FrameworkSubscribed {
@@ -48,8 +52,8 @@ func (l *leading) repeatTeardowns(ctx context.Context) {
 	}
 }
 
-// repeatTeardown makes one attempt, and reports whether no other is needed.
-func (l *leading) repeatTeardown(ctx context.Context, a *fsm.App) (done bool) {
+// repeatTeardown makes one attempt to tear an application's framework down, and reports whether no retry is needed.
+func (l *leadership) repeatTeardown(ctx context.Context, a *fsm.App) (done bool) {
 	err := l.tearDown(ctx, a)
 	if err == nil || errors.Is(err, errFrameworkInUse) || ctx.Err() != nil {
 		return true
@@ -59,17 +63,21 @@ func (l *leading) repeatTeardown(ctx context.Context, a *fsm.App) (done bool) {
 	return false
 }
 
-func (l *leading) tearDown(ctx context.Context, a *fsm.App) error {
-	ctx, cancel := context.WithTimeout(ctx, teardownLimit)
+// tearDown subscribes as the framework of an ended application, only to send TEARDOWN. It uses a temporary entry for
+// the application's settings and credentials.
+func (l *leadership) tearDown(ctx context.Context, a *fsm.App) error {
+	ctx, cancel := context.WithTimeout(ctx, teardownTimeout)
 	defer cancel()
 	ctx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
 	cfg, e := &l.host.cfg, &entry{feed: newAppFeed()}
-	if err := l.host.run(a, e); err != nil {
+	if err := l.host.initEntry(a, e); err != nil {
 		return err
 	}
 	f := e.backend.Settings().Framework
 	f.ID, f.Checkpoint = a.Framework.ID, a.Checkpoint
+	// The gate runs before each SUBSCRIBE. Subscribing would displace a live framework with the same ID, so it checks
+	// again that there is none.
 	client, err := e.newMesos(f, func(ctx context.Context) error {
 		if err := cfg.Log.VerifyLeader(ctx); err != nil {
 			return err
@@ -86,7 +94,8 @@ func (l *leading) tearDown(ctx context.Context, a *fsm.App) error {
 	return framework.TearDown(ctx, cfg.Log, client, f.ID)
 }
 
-// needsAnotherTeardown reports whether an application was torn down although Mesos had not reported the end of all its executors.
+// needsAnotherTeardown reports whether an application's framework was torn down although Mesos had not reported the end
+// of all its executors. It returns false if the framework is in use again, or has been yielded to another cluster.
 func needsAnotherTeardown(view *fsm.View, a *fsm.App) (needs bool) {
 	if !a.Hosted() || !a.Over() || a.Framework.State != fsm.FrameworkTornDown || a.Framework.Owner.YieldedTo != "" {
 		return false
@@ -99,7 +108,7 @@ func needsAnotherTeardown(view *fsm.View, a *fsm.App) (needs bool) {
 	return needs && !frameworkInUse(view, a.Framework.ID)
 }
 
-// frameworkInUse reports whether the dispatcher, or an application that has not ended, has a framework id.
+// frameworkInUse reports whether id is the framework ID of the dispatcher, or of an application that has not ended.
 func frameworkInUse(view *fsm.View, id string) bool {
 	for a := range view.Apps {
 		if a.Framework.ID == id && !a.Over() {

@@ -11,34 +11,38 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-// An application that names no user is stored with Config.User, even if there is a Config.TaskUser. Otherwise, a leader that does not
-// have that setting yet would stop it.
+// This file decides which OS user an application's executors run as. The stored user is the one that was committed with
+// the application: the user that it names, or else Config.User. Config.TaskUser replaces a stored user who could read
+// the nodes' files, but only when executors are launched. It is not stored in place of Config.User, because a leader
+// that does not have that setting yet would then stop the application.
 
-// taskUser returns the user to set on the executors of an application with this stored user, or "" to leave it to their framework.
+// taskUser returns the user to set on the executors of an application with this stored user. It returns "" if there is
+// no Config.TaskUser, and the executors then run as their framework's user.
 func (c *Config) taskUser(stored string) string {
 	if c.TaskUser == "" || (stored != c.TaskUser && taskuser.Privileged(stored, c.User)) {
 		return c.TaskUser
 	}
-	return stored // the application may have taken over a framework of another user
+	return stored // set it explicitly, because the application may have taken over a framework of another user
 }
 
-// runsAs returns the user of the new executors of an application with this stored user.
+// runsAs returns the user that new executors of an application with this stored user run as.
 func (c *Config) runsAs(stored string) string { return cmp.Or(c.taskUser(stored), stored) }
 
-// allows reports whether an application with this stored user may have executors.
-func (c *Config) allows(stored string) bool {
+// allowsUser reports whether an application with this stored user may have executors.
+func (c *Config) allowsUser(stored string) bool {
 	user := c.runsAs(stored)
 	return user == cmp.Or(c.TaskUser, c.User) || slices.Contains(c.Users, user) || slices.Contains(c.Users, "*")
 }
 
-// checkUser refuses an application whose executors would run as a user that the operator has not chosen.
+// checkUser rejects an application whose executors would run as a user that the operator has not allowed. With
+// Config.TaskUser, that includes a Docker container, for which Mesos ignores the user.
 func (c *Config) checkUser(a *api.Application) error {
 	switch {
 	case a.User == "":
 	case c.runsAs(a.User) != a.User:
 		return invalid("user", "'user': executors may not run as %s, who could read the nodes' files; leave it out to run them as %s",
 			a.User, c.TaskUser)
-	case !c.allows(a.User):
+	case !c.allowsUser(a.User):
 		return invalid("user", "'user': executors run as %s on this cluster; an operator can allow other users with %s",
 			c.runsAs(c.User), sparkconf.AppUsers.Name)
 	}
@@ -50,7 +54,7 @@ func (c *Config) checkUser(a *api.Application) error {
 	}
 	if c.CommandSet() < commandset.TaskUserSince {
 		return &fsm.RefusedError{
-			Code: fsm.CodeNotReady, Message: c.tooOld(commandset.TaskUserSince, "for "+sparkconf.TaskUser.Name),
+			Code: fsm.CodeNotReady, Message: c.tooOldMessage(commandset.TaskUserSince, "for "+sparkconf.TaskUser.Name),
 		}
 	}
 	return nil

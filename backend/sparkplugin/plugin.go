@@ -25,9 +25,9 @@ import (
 var Jar []byte
 
 const (
-	executorClasses  = "io/github/hadispatcher/spark/executor/" // for fine-grained mode
-	bootstrapClasses = "io/github/hadispatcher/spark/bootstrap/"
-	runAndExitClass  = "io/github/hadispatcher/spark/RunAndExit.class" // optional, and a command has little room
+	executorClasses  = "io/github/hadispatcher/spark/executor/"        // the executor of fine-grained mode
+	bootstrapClasses = "io/github/hadispatcher/spark/bootstrap/"       // the program that downloads Jar
+	runAndExitClass  = "io/github/hadispatcher/spark/RunAndExit.class" // optional, so left out of Driver to save space
 )
 
 // Driver returns a gzip-compressed jar with only the classes that a driver needs. Compressing the jar
@@ -37,6 +37,8 @@ func Driver() ([]byte, error) {
 	return bytes.Clone(jar), err
 }
 
+// driver, taskExecutor and bootstrap build their jar on first use. The exported functions return copies, which callers
+// may modify.
 var driver = sync.OnceValues(func() ([]byte, error) {
 	return gzipped(func(class string) bool {
 		return !strings.HasPrefix(class, executorClasses) && !strings.HasPrefix(class, bootstrapClasses) && class != runAndExitClass
@@ -67,6 +69,8 @@ var bootstrap = sync.OnceValues(func() ([]byte, error) {
 	return data.Bytes(), err
 })
 
+// gzipped returns a jar with the files of Jar that keep accepts. The files are stored uncompressed, and the jar is
+// compressed as a whole.
 func gzipped(keep func(name string) bool) ([]byte, error) {
 	var data bytes.Buffer
 	compressed, err := gzip.NewWriterLevel(&data, gzip.BestCompression)
@@ -77,14 +81,15 @@ func gzipped(keep func(name string) bool) ([]byte, error) {
 	return data.Bytes(), err
 }
 
-// repack writes a jar with some of the files in Jar.
+// repack writes a jar with the files of Jar that keep accepts, using the zip compression method. It leaves out
+// directories and the manifest.
 func repack(out io.Writer, method uint16, keep func(name string) bool) error {
 	in, err := zip.NewReader(bytes.NewReader(Jar), int64(len(Jar)))
 	if err != nil {
 		return fmt.Errorf("read the plug-in: %w", err)
 	}
 	jar := zip.NewWriter(out)
-	// Classes of similar size have more in common, and gzip only looks back 32 KiB.
+	// Sort by size: classes of similar size have more in common, and gzip only looks back 32 KiB.
 	slices.SortStableFunc(in.File, func(a, b *zip.File) int { return cmp.Compare(b.UncompressedSize64, a.UncompressedSize64) })
 	for _, f := range in.File {
 		if strings.HasSuffix(f.Name, "/") || f.Name == "META-INF/MANIFEST.MF" || !keep(f.Name) {
