@@ -131,7 +131,8 @@ func (h *Host) commitRegistration(
 				return nil, err
 			}
 			v := h.cfg.State.View()
-			// Until the ID is confirmed to be a driver's, the application would escape that driver's limits.
+			// After a restore, the ID may belong to an attempt that the state has yet to learn of. An application that
+			// was registered before then would escape its driver's limits.
 			if err := query.CheckFrameworkConfirmed(v, wanted); err != nil {
 				return nil, err
 			}
