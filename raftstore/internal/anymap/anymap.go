@@ -1,8 +1,12 @@
-// Package anymap is reflection that treats an ordered.Map like a Go map. Code that walks through a program's types or values
-// calls these functions instead of the methods of package reflect. For all other types, they do the same as those.
+// Package anymap provides reflection that treats an ordered.Map like a Go map. Code that walks through a program's
+// types or values calls these functions instead of the methods of package reflect. For all other types, they do the
+// same as those methods.
 //
-// The two kinds of map behave alike: both are references, and may be nil. They differ in their JSON, which for an ordered map
-// is that of a slice of entries; see JSONType. Also, the keys and values of an ordered map are addressable.
+// The two kinds of map behave alike: both are references, and may be nil. They differ in their JSON, which for an
+// ordered map is that of a slice of entries; see JSONType. Also, the keys and values of an ordered map are addressable.
+//
+// ordered.Map is generic, and its package imports this one. So it is recognized by its name, and is accessed through
+// the positions of its fields.
 package anymap
 
 import (
@@ -17,27 +21,30 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/keytree"
 )
 
-// The fields of ordered.Map.
+// The indexes of the fields of ordered.Map.
 const (
-	typeField = iota // an empty array of slices of entries
-	treeField
+	typeField = iota // a [0][]Entry[K, V], which takes no space, and reveals the type arguments
+	treeField        // a *keytree.Tree
 )
 
-// The fields of ordered.Entry.
+// The indexes of the fields of ordered.Entry.
 const (
 	keyField = iota
 	valueField
 )
 
+// orderedPackage is the import path of package ordered.
 var orderedPackage = strings.TrimSuffix(reflect.TypeFor[keytree.Tree]().PkgPath(), "internal/keytree") + "ordered"
 
-// orderedType has the types within an ordered map.
+// orderedType holds the types within an ordered.Map[K, V]: []Entry[K, V], Entry[K, V], K and V.
 type orderedType struct{ list, entry, key, value reflect.Type }
 
 var orderedTypes sync.Map // reflect.Type → *orderedType
 
-// orderedTypeOf returns nil unless t is an ordered map.
+// orderedTypeOf returns the types within t, or nil unless t is an ordered map.
 func orderedTypeOf(t reflect.Type) *orderedType {
+	// This runs for every value of a walk. An ordered map has the size of a pointer, which rules out most structs
+	// without a lookup.
 	if t.Kind() != reflect.Struct || t.Size() != unsafe.Sizeof(uintptr(0)) {
 		return nil
 	}
@@ -57,7 +64,7 @@ func orderedTypeOf(t reflect.Type) *orderedType {
 // IsOrdered reports whether t is an ordered.Map. A struct that embeds one is not.
 func IsOrdered(t reflect.Type) bool { return orderedTypeOf(t) != nil }
 
-// Kind returns reflect.Map for both kinds of map.
+// Kind is like t.Kind, but returns reflect.Map for both kinds of map.
 func Kind(t reflect.Type) reflect.Kind {
 	if IsOrdered(t) {
 		return reflect.Map
@@ -65,7 +72,7 @@ func Kind(t reflect.Type) reflect.Kind {
 	return t.Kind()
 }
 
-// Key is like t.Key.
+// Key is like t.Key, for both kinds of map.
 func Key(t reflect.Type) reflect.Type {
 	if o := orderedTypeOf(t); o != nil {
 		return o.key
@@ -73,7 +80,7 @@ func Key(t reflect.Type) reflect.Type {
 	return t.Key()
 }
 
-// Elem is like t.Elem.
+// Elem is like t.Elem. For an ordered map, it returns the type of the values.
 func Elem(t reflect.Type) reflect.Type {
 	if o := orderedTypeOf(t); o != nil {
 		return o.value
@@ -81,7 +88,8 @@ func Elem(t reflect.Type) reflect.Type {
 	return t.Elem()
 }
 
-// JSONType returns the slice of entries that has the same JSON as an ordered map. It returns other types as they are.
+// JSONType returns the type of the slice of entries that has the same JSON as the ordered map t. It returns other types
+// as they are.
 func JSONType(t reflect.Type) reflect.Type {
 	if o := orderedTypeOf(t); o != nil {
 		return o.list
@@ -89,7 +97,7 @@ func JSONType(t reflect.Type) reflect.Type {
 	return t
 }
 
-// CheckKey returns an error if t is an ordered map whose keys have no order.
+// CheckKey returns an error if t is an ordered map whose keys cannot be ordered; see keytree.CheckKey.
 func CheckKey(t reflect.Type) error {
 	if o := orderedTypeOf(t); o != nil {
 		return keytree.CheckKey(o.key)
@@ -97,8 +105,8 @@ func CheckKey(t reflect.Type) error {
 	return nil
 }
 
-// CheckType is like CheckKey, but also refuses a struct that embeds an ordered map. With the map's JSON methods, it would lose its
-// other fields, and hide the entries from checksums and conversions.
+// CheckType is like CheckKey, but also rejects a struct that embeds an ordered map. The map's JSON methods would be
+// promoted, so the struct would lose its other fields, and hide the entries from checksums and conversions.
 func CheckType(t reflect.Type) error {
 	if Kind(t) != reflect.Struct {
 		return CheckKey(t)
@@ -115,7 +123,7 @@ func CheckType(t reflect.Type) error {
 	return nil
 }
 
-// KindOf is like Kind, for a value that may be invalid.
+// KindOf is like v.Kind, but returns reflect.Map for both kinds of map. v may be invalid.
 func KindOf(v reflect.Value) reflect.Kind {
 	if v.Kind() == reflect.Struct {
 		return Kind(v.Type())
@@ -123,9 +131,11 @@ func KindOf(v reflect.Value) reflect.Kind {
 	return v.Kind()
 }
 
-// hasTree tells an ordered map from the other values that these functions accept.
+// hasTree reports whether v is an ordered map. The functions below accept no other struct, so the kind is enough to
+// tell.
 func hasTree(v reflect.Value) bool { return v.Kind() == reflect.Struct }
 
+// treeOf returns the tree of an ordered map, which is nil for a zero map.
 func treeOf(m reflect.Value) *keytree.Tree {
 	return (*keytree.Tree)(m.Field(treeField).UnsafePointer())
 }
@@ -138,7 +148,7 @@ func IsNil(v reflect.Value) bool {
 	return v.IsNil()
 }
 
-// Pointer is like v.Pointer.
+// Pointer is like v.Pointer. For an ordered map, it returns the address of the tree, which copies of the map share.
 func Pointer(v reflect.Value) uintptr {
 	if hasTree(v) {
 		v = v.Field(treeField)
@@ -154,7 +164,7 @@ func Len(v reflect.Value) int {
 	return v.Len()
 }
 
-// Make stores a new, empty map in m.
+// Make stores a new, empty map in m, which must be addressable.
 func Make(m reflect.Value) {
 	if hasTree(m) {
 		*(**keytree.Tree)(m.Field(treeField).Addr().UnsafePointer()) = keytree.New(Key(m.Type()))
@@ -163,11 +173,12 @@ func Make(m reflect.Value) {
 	}
 }
 
-// Get is like m.MapIndex.
+// Get is like m.MapIndex. It returns the zero Value if m does not have the key.
 func Get(m, key reflect.Value) reflect.Value {
 	if !hasTree(m) {
 		return m.MapIndex(key)
 	}
+	// The tree needs the key's address, and may change a time in the key to its canonical form.
 	copied := reflect.New(key.Type())
 	copied.Elem().Set(key)
 	entry := treeOf(m).Get(copied.UnsafePointer())
@@ -177,7 +188,7 @@ func Get(m, key reflect.Value) reflect.Value {
 	return reflect.NewAt(orderedTypeOf(m.Type()).entry, entry).Elem().Field(valueField)
 }
 
-// Set is like m.SetMapIndex, but cannot delete.
+// Set is like m.SetMapIndex, but cannot delete an entry. m must not be nil.
 func Set(m, key, value reflect.Value) {
 	if !hasTree(m) {
 		m.SetMapIndex(key, value)
@@ -197,8 +208,8 @@ func All(m reflect.Value) iter.Seq2[reflect.Value, reflect.Value] {
 	return func(yield func(key, value reflect.Value) bool) { Scan(m, yield) }
 }
 
-// Scan is faster than All, because the key and the value are only valid until visit returns. Both are addressable.
-// It reports whether visit has returned true for all entries.
+// Scan calls visit for each entry of m until visit returns false, and reports whether it never did. It is faster than
+// All, because the key and the value are only valid until visit returns. Both are addressable.
 func Scan(m reflect.Value, visit func(key, value reflect.Value) bool) bool {
 	if hasTree(m) {
 		return ScanEntries(m, func(entry reflect.Value) bool { return visit(entry.Field(keyField), entry.Field(valueField)) })

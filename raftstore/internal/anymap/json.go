@@ -9,6 +9,10 @@ import (
 	"sync"
 )
 
+// The JSON of an ordered map is an array of its entries, in the order of their keys. The zero map is null. Marshal and
+// Unmarshal implement the JSON methods of ordered.Map. Encoders and decoders that work one entry at a time use
+// ScanEntries and AddEntry instead.
+
 // ScanEntries is like Scan, but visits each ordered.Entry of an ordered map.
 func ScanEntries(m reflect.Value, visit func(entry reflect.Value) bool) bool {
 	t := orderedTypeOf(m.Type()).entry
@@ -20,7 +24,8 @@ func ScanEntries(m reflect.Value, visit func(entry reflect.Value) bool) bool {
 	return true
 }
 
-// AddEntry hands an addressable ordered.Entry over to an ordered map. It fails if the map already had that key.
+// AddEntry adds an addressable ordered.Entry to the ordered map m, which keeps its address. The caller must not reuse
+// the entry. AddEntry fails if m already had that key, and m must then be discarded.
 func AddEntry(m, entry reflect.Value) error {
 	if treeOf(m).Set(entry.Addr().UnsafePointer()) {
 		return fmt.Errorf("two entries of an ordered.Map have the key %+v", entry.Field(keyField))
@@ -28,7 +33,7 @@ func AddEntry(m, entry reflect.Value) error {
 	return nil
 }
 
-// Marshal returns the JSON of an ordered map.
+// Marshal returns the JSON of the ordered map m.
 func Marshal(m reflect.Value) ([]byte, error) {
 	if IsNil(m) {
 		return []byte("null"), nil
@@ -44,7 +49,7 @@ func Marshal(m reflect.Value) ([]byte, error) {
 	return json.Marshal(entries)
 }
 
-// Unmarshal replaces an ordered map, unless it fails.
+// Unmarshal replaces the ordered map m with the one in data. If it fails, m is unchanged.
 func Unmarshal(data []byte, m reflect.Value) error {
 	if err := CheckKey(m.Type()); err != nil {
 		return err
@@ -52,7 +57,8 @@ func Unmarshal(data []byte, m reflect.Value) error {
 	entryType := orderedTypeOf(m.Type()).entry
 	list := reflect.New(reflect.SliceOf(reflect.PointerTo(entryType))).Elem()
 	if err := json.Unmarshal(data, list.Addr().Interface()); err != nil {
-		// It is not wrapped, because a json.UnmarshalTypeError would suggest that the rest of the document has been decoded.
+		// err is not wrapped, because a json.UnmarshalTypeError would suggest that the rest of the document has been
+		// decoded.
 		return fmt.Errorf("in an ordered.Map: %s", err.Error())
 	}
 	decoded := reflect.New(m.Type()).Elem()
@@ -61,7 +67,7 @@ func Unmarshal(data []byte, m reflect.Value) error {
 	}
 	for i := range list.Len() {
 		entry := list.Index(i)
-		if entry.IsNil() {
+		if entry.IsNil() { // null stands for a zero entry
 			entry = reflect.New(entryType)
 		}
 		if err := AddEntry(decoded, entry.Elem()); err != nil {
@@ -72,21 +78,23 @@ func Unmarshal(data []byte, m reflect.Value) error {
 	return nil
 }
 
-// containsItself reports whether the JSON of an ordered map would never end. encoding/json cannot see a cycle that passes
-// through a MarshalJSON method, and would overflow the stack.
+// containsItself reports whether the ordered map m can be reached from its own values, so that its JSON would never
+// end. encoding/json cannot see a cycle that passes through a MarshalJSON method, and would overflow the stack.
 func containsItself(m reflect.Value) bool {
-	if !routeOf(Elem(m.Type())).open {
+	if !routeOf(Elem(m.Type())).reachesOrdered {
 		return false
 	}
 	s := cycleSearch{target: referenceTo(m), visited: map[reference]bool{}}
 	return s.findsInside(m)
 }
 
+// cycleSearch looks for the ordered map target among the values that encoding/json would visit.
 type cycleSearch struct {
 	target  reference
 	visited map[reference]bool
 }
 
+// reference identifies what a pointer, map or slice refers to.
 type reference struct {
 	typ     reflect.Type
 	address uintptr
@@ -101,8 +109,9 @@ func referenceTo(v reflect.Value) reference {
 	return r
 }
 
+// finds reports whether v is the target, or leads to it.
 func (s cycleSearch) finds(v reflect.Value) bool {
-	if !v.IsValid() || !routeOf(v.Type()).open {
+	if !v.IsValid() || !routeOf(v.Type()).reachesOrdered {
 		return false
 	}
 	if kind := KindOf(v); kind == reflect.Pointer || kind == reflect.Map || kind == reflect.Slice {
@@ -115,6 +124,7 @@ func (s cycleSearch) finds(v reflect.Value) bool {
 	return s.findsInside(v)
 }
 
+// findsInside reports whether a part of v leads to the target.
 func (s cycleSearch) findsInside(v reflect.Value) bool {
 	switch KindOf(v) {
 	case reflect.Pointer, reflect.Interface:
@@ -130,14 +140,15 @@ func (s cycleSearch) findsInside(v reflect.Value) bool {
 	return false
 }
 
-// route says where encoding/json may get from a type to an ordered map.
+// route says whether encoding/json can get from a type to an ordered map. It lets a cycleSearch skip most values.
 type route struct {
-	open   bool
-	fields []int
+	reachesOrdered bool
+	fields         []int // the indexes of a struct's fields that the search follows; see encodedFields
 }
 
 var routes sync.Map // reflect.Type → route
 
+// routeOf returns the cached route for t.
 func routeOf(t reflect.Type) route {
 	if r, ok := routes.Load(t); ok {
 		return r.(route)
@@ -147,6 +158,8 @@ func routeOf(t reflect.Type) route {
 	return r
 }
 
+// leadsToOrdered reports whether encoding/json may meet an ordered map within a value of type t. An interface may hold
+// one.
 func leadsToOrdered(t reflect.Type, seen map[reflect.Type]bool) bool {
 	if IsOrdered(t) || t.Kind() == reflect.Interface {
 		return true
@@ -162,7 +175,8 @@ func leadsToOrdered(t reflect.Type, seen map[reflect.Type]bool) bool {
 	return slices.ContainsFunc(encodedFields(t), func(i int) bool { return leadsToOrdered(t.Field(i).Type, seen) })
 }
 
-// encodedFields returns the fields of a struct that JSON writes. If it has a method, only an embedded ordered map is known to be one.
+// encodedFields returns the indexes of the fields of a struct that JSON writes. If the struct has a marshal method,
+// only an embedded ordered map is known to be written.
 func encodedFields(t reflect.Type) (indexes []int) {
 	if t.Kind() != reflect.Struct {
 		return nil

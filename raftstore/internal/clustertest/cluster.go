@@ -13,7 +13,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
-// Lead hands leadership to a node and waits until all others follow it.
+// This file starts test clusters and waits for them. Prefer InVirtualTime with VirtualCluster, where timeouts take no
+// time and a busy machine causes no election. NewCluster is for tests that need real sockets or real time.
+
+// Lead transfers leadership to n, and waits until all other nodes follow it.
 func Lead(c *Cluster, n *Node) {
 	n.Lead()
 	for _, f := range c.Others(n) {
@@ -21,9 +24,10 @@ func Lead(c *Cluster, n *Node) {
 	}
 }
 
-// proposeWithin repeats a command until it succeeds, and returns the last error if that takes longer than limit.
-func proposeWithin(n *Node, command string, limit time.Duration) error {
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
+// proposeWithin proposes command through n until that succeeds, and returns the last error if it takes longer than
+// timeout. The command may be applied more than once.
+func proposeWithin(n *Node, command string, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	for {
 		_, err := n.Store().Propose(ctx, []byte(command))
@@ -34,29 +38,29 @@ func proposeWithin(n *Node, command string, limit time.Duration) error {
 	}
 }
 
-// WantServed checks that a command through n succeeds within limit.
-func WantServed(t *testing.T, n *Node, command string, limit time.Duration) {
+// WantServed fails the test unless a command that is proposed through n is committed within timeout.
+func WantServed(t *testing.T, n *Node, command string, timeout time.Duration) {
 	t.Helper()
-	if err := proposeWithin(n, command, limit); err != nil {
-		t.Fatalf("%s did not commit %d bytes within %v, with the leader %q: %v", n.ID, len(command), limit, n.Store().LeaderID(), err)
+	if err := proposeWithin(n, command, timeout); err != nil {
+		t.Fatalf("%s did not commit %d bytes within %v, with the leader %q: %v", n.ID, len(command), timeout, n.Store().LeaderID(), err)
 	}
 }
 
-// Cluster is a cluster of lists.
+// Cluster is a cluster whose state machines are Lists.
 type Cluster = storetest.Cluster[*List]
 
 // Node is a node of a Cluster.
 type Node = storetest.Node[*List]
 
-// NewCluster starts nodes with a list each, in parallel with other tests. It is for tests that need real sockets or real time.
+// NewCluster starts a Cluster in real time, with Steady timers. It calls t.Parallel.
 func NewCluster(t *testing.T, opts storetest.Options) *Cluster {
 	t.Helper()
 	t.Parallel()
 	return storetest.New(t, func() *List { return &List{} }, Steady(opts))
 }
 
-// Steady gives a cluster timers that outlast a pause of the test process, so that its leader stays in
-// office unless the test removes it. Tune can still choose other timers.
+// Steady returns opts with timers that outlast a pause of the test process, so that the leader changes only if the test
+// makes it. opts.Tune can still choose other timers.
 func Steady(opts storetest.Options) storetest.Options {
 	const long = 3 * time.Second
 	return withProfile(raftstore.Profile{Name: "steady", Heartbeat: long, Election: long, Lease: long}, opts)
@@ -66,7 +70,7 @@ func withProfile(p raftstore.Profile, opts storetest.Options) storetest.Options 
 	return withDefault(func(cfg *raftstore.Config) { cfg.Profile = p }, opts)
 }
 
-// withDefault calls set before opts.Tune.
+// withDefault returns opts with a Tune that calls set first, so that the original Tune can override it.
 func withDefault(set func(*raftstore.Config), opts storetest.Options) storetest.Options {
 	tune := opts.Tune
 	opts.Tune = func(cfg *raftstore.Config) {
@@ -78,10 +82,10 @@ func withDefault(set func(*raftstore.Config), opts storetest.Options) storetest.
 	return opts
 }
 
-// Meters holds the metrics of each node by its id.
+// Meters holds the metrics registry of each node, by node ID.
 type Meters map[string]*prometheus.Registry
 
-// Attach gives a node a registry, which it keeps through restarts.
+// Attach gives a node a registry, which it keeps across restarts. Call it from storetest.Options.Tune.
 func (m Meters) Attach(cfg *raftstore.Config) {
 	if m[cfg.NodeID] == nil {
 		m[cfg.NodeID] = prometheus.NewRegistry()
@@ -89,7 +93,7 @@ func (m Meters) Attach(cfg *raftstore.Config) {
 	cfg.Registerer = m[cfg.NodeID]
 }
 
-// Sum returns a metric's sum over all nodes.
+// Sum returns the sum of a counter or gauge over all nodes and labels. It fails the test if no node has that metric.
 func (m Meters) Sum(t *testing.T, name string) (sum float64) {
 	t.Helper()
 	found := false
@@ -133,9 +137,9 @@ func Connected(t *testing.T, c *Cluster) {
 	})
 }
 
-// InVirtualTime runs a test with a clock that advances only while all its goroutines wait. Timeouts then take no
-// time, and a busy machine causes no election. The test cannot use TCP. The clock also stands still while a goroutine
-// waits for a mutex, so nothing may sleep while it holds one.
+// InVirtualTime runs test in parallel with others, with a clock that advances only while all its goroutines wait.
+// Timeouts then take no time, and a busy machine causes no election. The test cannot use TCP. The clock also stands
+// still while a goroutine waits for a mutex, so nothing may sleep while it holds one.
 func InVirtualTime(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
 	t.Parallel()
@@ -145,16 +149,16 @@ func InVirtualTime(t *testing.T, test func(t *testing.T)) {
 	})
 }
 
-// VirtualCluster is NewCluster for use within InVirtualTime. Its nodes have the default timers.
+// VirtualCluster is like NewCluster, for use within InVirtualTime. Its nodes have the default timers of raftstore.
 func VirtualCluster(t *testing.T, opts storetest.Options) *Cluster {
 	t.Helper()
 	return storetest.New(t, func() *List { return &List{} }, LAN(opts))
 }
 
-// LAN gives a cluster the default timers of raftstore instead of those of storetest.
+// LAN returns opts with the default timers of raftstore instead of those of storetest.
 func LAN(opts storetest.Options) storetest.Options { return withProfile(raftstore.LAN, opts) }
 
-// InBothFormats is InVirtualTime for each data format. The test must give that format to its clusters.
+// InBothFormats runs test within InVirtualTime once for each data format. The test must configure its clusters with f.
 func InBothFormats(t *testing.T, test func(t *testing.T, f DataFormat)) {
 	t.Helper()
 	t.Parallel()
@@ -168,9 +172,11 @@ func InBothFormats(t *testing.T, test func(t *testing.T, f DataFormat)) {
 // DataFormat is a value for Config.DataFormat.
 type DataFormat uint32
 
-// Set gives a node this format.
+// Set configures a node with this data format.
 func (f DataFormat) Set(cfg *raftstore.Config) { cfg.DataFormat = uint32(f) }
 
+// atVersion2 is like Set, but also sets the Config.Version that timers and idempotency keys need.
 func (f DataFormat) atVersion2(cfg *raftstore.Config) { cfg.Version, cfg.DataFormat = 2, uint32(f) }
 
+// with returns opts with this data format as the default.
 func (f DataFormat) with(opts storetest.Options) storetest.Options { return withDefault(f.Set, opts) }

@@ -1,5 +1,6 @@
-// Package clustertest tests raftstore through its exported API, on clusters within one process. Each test file has one subject.
+// Package clustertest tests raftstore through its exported API, on clusters that run within one process. Each test file
+// has one subject.
 //
-// The other files have the machines and helpers that the tests in raftstore itself use too. A cluster test belongs there only if it
-// needs one of the probes in export_test.go.
+// The non-test files hold state machines and helpers, which the tests in package raftstore use too. A cluster test
+// belongs in that package only if it needs one of the probes in its export_test.go.
 package clustertest

@@ -14,32 +14,34 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
-// Line is a numbered command.
+// This file has small programs for raftstore.Replicate, and helpers for the tests that run them.
+
+// Line is a command with a number and optional text.
 type Line struct {
 	Number int
 	Text   string `json:",omitempty"`
 }
 
-// AddToSum is the smallest program: its state is the sum of its commands.
+// AddToSum is the apply function of the smallest program, whose state is the sum of its commands.
 func AddToSum(sum *int, n int) (int, error) {
 	*sum += n
 	return *sum, nil
 }
 
-// tallies is a program that uses timers, topics and a cache.
+// tallies is the state of a program that counts names. It uses timers, topics and a cache.
 type tallies struct {
 	Counts map[string]int
-	Order  []string
+	Order  []string // the names in the order in which they were counted
 	Timers raftstore.Timers[Bump]
-	Total  *int `json:"-"`
+	Total  *int `json:"-"` // a cache of len(Order), which init rebuilds
 }
 
-// Bump is the command of tallies. It counts a name.
+// Bump is the command of tallies. By default, it counts Name.
 type Bump struct {
 	raftstore.Timed
 	Name   string
-	In     time.Duration // instead, set a timer
-	Cancel bool          // instead, cancel it
+	In     time.Duration // if not zero, set a timer that counts Name after this long
+	Cancel bool          // cancel the timer for Name
 }
 
 // WatchTopics makes each name a topic.
@@ -47,6 +49,7 @@ func (b Bump) WatchTopics() []string { return []string{b.Name} }
 
 var errNoName = errors.New("a name is required")
 
+// init is the program's Config.Setup.
 func (s *tallies) init() {
 	if s.Counts == nil {
 		s.Counts = make(map[string]int)
@@ -54,6 +57,7 @@ func (s *tallies) init() {
 	s.Total = new(len(s.Order))
 }
 
+// apply executes b, and returns how many names have been counted in all.
 func (s *tallies) apply(b Bump) (int, error) {
 	switch {
 	case b.In != 0:
@@ -70,9 +74,10 @@ func (s *tallies) apply(b Bump) (int, error) {
 	return *s.Total, nil
 }
 
+// tallyNode is the Replicated that runs tallies on one node.
 type tallyNode = raftstore.Replicated[tallies, Bump, int]
 
-// TallyCluster starts three nodes that run tallies.
+// TallyCluster starts three nodes that run tallies. The functions in tune adjust each node's configuration.
 func TallyCluster(t *testing.T, tune ...func(*raftstore.Config)) *storetest.Cluster[*tallyNode] {
 	t.Helper()
 	return storetest.Replicate(t, (*tallies).apply, storetest.Options{Tune: func(cfg *raftstore.Config) {
@@ -84,7 +89,7 @@ func TallyCluster(t *testing.T, tune ...func(*raftstore.Config)) *storetest.Clus
 	}})
 }
 
-// WantOrder checks which names a node has counted, and in which order.
+// WantOrder fails the test unless n has counted exactly these names, in this order.
 func WantOrder(t *testing.T, n *tallyNode, want ...string) {
 	t.Helper()
 	var got []string
@@ -93,7 +98,8 @@ func WantOrder(t *testing.T, n *tallyNode, want ...string) {
 	}
 }
 
-// Unchecked starts a cluster that logs to a buffer, without the checks by which storetest fails a faulty program.
+// Unchecked starts a cluster without the checks by which storetest fails a faulty program, so that a test can see how
+// the library itself reacts. All nodes log to the returned buffer.
 func Unchecked[S, C, R any](
 	t *testing.T, apply func(*S, C) (R, error), nodes int, tune func(*raftstore.Config),
 ) (*storetest.Cluster[*raftstore.Replicated[S, C, R]], *logbuffer.Buffer) {
@@ -108,7 +114,7 @@ func Unchecked[S, C, R any](
 	}, storetest.Options{Nodes: nodes, Tune: tune}), log
 }
 
-// The results of several releases of one program.
+// The result types of several releases of one program.
 type (
 	balanceV1 struct{ Balance int64 }
 	balanceV2 struct{ Cents int64 }
@@ -118,12 +124,12 @@ type (
 	}
 )
 
-// AddV1 is the first of these releases.
+// AddV1 is the apply function of the first of these releases.
 //
 //nolint:revive // its callers only pass it on
 func AddV1(sum *int64, n int64) (balanceV1, error) { *sum += n; return balanceV1{*sum}, nil }
 
-// Do executes a command that must succeed.
+// Do executes command through n and returns its result. It fails the test on an error.
 func Do[S, C, R any](t *testing.T, n *raftstore.Replicated[S, C, R], command C) R {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), storetest.Patience)
@@ -135,9 +141,10 @@ func Do[S, C, R any](t *testing.T, n *raftstore.Replicated[S, C, R], command C) 
 	return result
 }
 
-// OneNode is for tests that need no second node.
+// OneNode holds the options for a test that needs no second node.
 var OneNode = storetest.Options{Nodes: 1}
 
+// within returns a context that ends after d, or with the test.
 func within(t *testing.T, d time.Duration) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), d)
@@ -148,10 +155,11 @@ func within(t *testing.T, d time.Duration) context.Context {
 // TallyMember is a node of a TallyCluster.
 type TallyMember = storetest.Node[*tallyNode]
 
-// LANTimers gives a node the default timers.
+// LANTimers configures a node with the default timers of raftstore.
 func LANTimers(cfg *raftstore.Config) { cfg.Profile = raftstore.LAN }
 
-// BumpTimes executes commands, and returns the index from which a watcher would continue after them.
+// BumpTimes executes the given number of commands through n, which may be 0. It then reads, and returns the index from
+// which a watcher would continue.
 func BumpTimes(t *testing.T, n *TallyMember, times int) uint64 {
 	t.Helper()
 	for range times {
@@ -162,7 +170,7 @@ func BumpTimes(t *testing.T, n *TallyMember, times int) uint64 {
 	return index
 }
 
-// RecoverTallies makes stopped nodes the only members of their cluster.
+// RecoverTallies recovers the stopped nodes in survivors as the only members of their cluster.
 func RecoverTallies(t *testing.T, survivors ...*TallyMember) {
 	t.Helper()
 	var peers []raftstore.Peer
@@ -181,6 +189,7 @@ func EachMember(nodes []*TallyMember, f func(*TallyMember)) {
 	}
 }
 
+// firstChange returns the first change or error that a watch on n yields after the index after.
 func firstChange(t *testing.T, n *TallyMember, after uint64) (change raftstore.Change[Bump, int], err error) {
 	t.Helper()
 	for change, err = range n.Inside().Watch(within(t, time.Minute), after) {
@@ -189,7 +198,9 @@ func firstChange(t *testing.T, n *TallyMember, after uint64) (change raftstore.C
 	return change, err
 }
 
-// WantFreshIndexes checks that the nodes refuse some indexes, and agree on their own. It returns the latest of those.
+// WantFreshIndexes checks the external indexes after a restore or a recovery. It executes one command, and checks that
+// all nodes report the same index for it, and refuse to watch from the old indexes in refused. It returns the index of
+// that command.
 func WantFreshIndexes(t *testing.T, nodes []*TallyMember, refused ...uint64) uint64 {
 	t.Helper()
 	for _, n := range nodes {
@@ -198,6 +209,7 @@ func WantFreshIndexes(t *testing.T, nodes []*TallyMember, refused ...uint64) uin
 	from := BumpTimes(t, nodes[0], 0)
 	to := BumpTimes(t, nodes[0], 1)
 	for _, n := range nodes {
+		// Indexes must stay far below 2^53, up to which a float64 holds every integer.
 		if change, err := firstChange(t, n, from); err != nil || change.Index != to || to >= 1<<45 {
 			t.Fatalf("after index %d, %s yields %d, %v; want %d, and far less than 2^53", from, n.ID, change.Index, err, to)
 		}

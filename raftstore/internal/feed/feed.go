@@ -1,5 +1,6 @@
-// Package feed keeps the commands that a node has applied lately, and hands them to watchers. Publishing never waits
-// for a watcher, and wakes only those whose topics it concerns.
+// Package feed keeps the commands that a node has applied recently, and hands them to watchers. Publishing never waits
+// for a watcher, and wakes only those whose topics match. A watcher sees every matching entry once and in order, or
+// else gets ErrTooFarBehind.
 package feed
 
 import (
@@ -12,42 +13,47 @@ import (
 	"time"
 )
 
-// ErrTooFarBehind is raftstore.ErrTooFarBehind.
+// ErrTooFarBehind means that the feed no longer has all commands after a watcher's index. It is exported as
+// raftstore.ErrTooFarBehind.
 var ErrTooFarBehind = errors.New("raftstore: the watcher is too far behind")
 
-// The limits of a feed. It keeps its latest entry even if that exceeds them.
+// The limits of a feed, beyond which it evicts its oldest entries. It keeps its latest entry even if that alone exceeds
+// them.
 const (
 	MaxCommands = 10_000
 	MaxBytes    = 16 << 20
 )
 
-// Entry has the commands of one log entry. Nobody may change it once it is published.
+// Entry holds the commands that one log entry has executed. Watchers share it, so it must not be changed once it is
+// published.
 type Entry struct {
 	Index    uint64
 	Commands []Command
 }
 
-// Command is an executed command. It is encoded, so that each watcher gets a copy that shares nothing with the state.
+// Command is an executed command with its result. Both are kept encoded, so that each watcher decodes a copy that
+// shares nothing with the state.
 type Command struct {
 	*CommandMeta
 	Data, Result []byte
 }
 
-// CommandMeta is what the commands of a batch usually have in common.
+// CommandMeta is the metadata of a Command. The commands of a batch usually have the same, and then share one value.
 type CommandMeta struct {
-	SchemaID, Kind string    // of a command from a batch; without them, Data is a whole entry
-	ResultTypeHash string    // of the result
-	LogTime        time.Time // log time
+	SchemaID, Kind string // set for a command from a batch; otherwise, Data is a whole JSON entry
+	ResultTypeHash string // identifies the type of Result
+	LogTime        time.Time
 	WallTime       time.Time
-	Err            error
-	Topics         []string
+	Err            error    // nil unless the command failed, or its result was lost
+	Topics         []string // those of the command and of its result
 }
 
-// MatchesTopics reports whether the command has one of the topics, or there are none.
+// MatchesTopics reports whether c has one of the topics. Every command matches an empty list.
 func (c Command) MatchesTopics(topics []string) bool {
 	return len(topics) == 0 || slices.ContainsFunc(c.Topics, func(t string) bool { return slices.Contains(topics, t) })
 }
 
+// size returns the number of bytes that e counts toward MaxBytes.
 func (e Entry) size() (n int) {
 	for _, c := range e.Commands {
 		n += len(c.Data) + len(c.Result)
@@ -61,36 +67,43 @@ func (e Entry) size() (n int) {
 	return n
 }
 
-// Feed is safe for concurrent use. The zero value is empty, and starts at the beginning of the log.
+// Feed holds the latest entries, and the watchers that wait for the next. It is safe for concurrent use. The zero value
+// is empty, and starts at the beginning of the log.
+//
+// The methods for the state machine take raft's indexes. All indexes in the fields, and those that watchers see, are
+// external ones, which include the offset. A watcher can continue after any index from floor to head.
 type Feed struct {
-	mu              sync.Mutex
-	offset          uint64 // see Reach
-	head            uint64 // the index of the state
-	passed          uint64 // all commands up to this index have been published
-	floor           uint64 // entries has all commands after this index
-	entries         []Entry
-	commands, bytes int
-	waiting         map[subject]map[*watcher]bool
+	mu              sync.Mutex                    // protects all fields
+	offset          uint64                        // see SetHead
+	head            uint64                        // the index that the state has reached
+	publishedIndex  uint64                        // all commands up to this index have been published
+	floor           uint64                        // entries has all commands after this index
+	entries         []Entry                       // in the order of their indexes
+	commands, bytes int                           // the totals of entries
+	waiting         map[subject]map[*watcher]bool // each watcher is listed under all its subjects
 }
 
-// subject is one topic, or all commands.
+// subject is what a watcher waits for: one topic, or all commands.
 type subject struct {
 	topic string
 	all   bool
 }
 
+// watcher is one call of Next. It is removed from Feed.waiting as soon as it gets an entry, so a send on next never
+// blocks.
 type watcher struct {
 	after    uint64
 	subjects []subject
-	next     chan Entry // closed if the feed has skipped entries
+	next     chan Entry // has a buffer of one; closed if the feed lacks entries that the watcher needs
 }
 
-// Publish appends an entry.
+// Publish appends e, evicts the entries beyond the limits, and hands e to the watchers that wait for it. Entries must
+// be published in the order of the log.
 func (f *Feed) Publish(e Entry) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	e.Index += f.offset
-	f.head, f.passed = e.Index, e.Index
+	f.head, f.publishedIndex = e.Index, e.Index
 	f.entries, f.commands, f.bytes = append(f.entries, e), f.commands+len(e.Commands), f.bytes+e.size()
 	for len(f.entries) > 1 && (f.commands > MaxCommands || f.bytes > MaxBytes) {
 		oldest := f.entries[0]
@@ -98,63 +111,67 @@ func (f *Feed) Publish(e Entry) {
 		f.entries, f.floor = f.entries[1:], oldest.Index
 		f.commands, f.bytes = f.commands-len(oldest.Commands), f.bytes-oldest.size()
 	}
-	f.deliver(subject{all: true}, e)
+	f.deliverLocked(subject{all: true}, e)
 	for _, c := range e.Commands {
 		for _, topic := range c.Topics {
-			f.deliver(subject{topic: topic}, e)
+			f.deliverLocked(subject{topic: topic}, e)
 		}
 	}
 }
 
-func (f *Feed) deliver(s subject, e Entry) {
+// deliverLocked hands e to the watchers of s.
+func (f *Feed) deliverLocked(s subject, e Entry) {
 	for w := range f.waiting[s] {
 		if w.after < e.Index {
 			w.next <- e
-			f.remove(w)
+			f.removeLocked(w)
 		}
 	}
 }
 
-// PublishEmpty records that an entry has no commands.
+// PublishEmpty records that the log entry at index has executed no command.
 func (f *Feed) PublishEmpty(index uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.passed = index + f.offset
+	f.publishedIndex = index + f.offset
 }
 
-// ResetTo records that the state has reached an index by other means than commands.
+// ResetTo records that the state has reached index by other means than commands, as when it is loaded from a snapshot.
+// The feed cannot show what has changed, so all watchers fail.
 func (f *Feed) ResetTo(index uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.skipTo(index + f.offset)
+	f.resetLocked(index + f.offset)
 }
 
-// SetHead announces each entry or snapshot, before Publish or ResetTo. Watchers see all indexes with the offset added.
-// A change of the offset is a skip.
+// SetHead records that the state has reached index. It is called for each entry or snapshot, before Publish,
+// PublishEmpty or ResetTo. offset is what turns raft's indexes into external ones. If it changes, the feed is reset.
 func (f *Feed) SetHead(index, offset uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.head = index + offset; offset != f.offset {
 		f.offset = offset
-		f.skipTo(f.head)
+		f.resetLocked(f.head)
 	}
 }
 
-// skipTo ends all watches. Even one with a later index has seen another state, because a recovered node can go back.
-func (f *Feed) skipTo(index uint64) {
+// resetLocked empties the feed, and ends all watches. That includes watchers with a later index: they have seen another
+// history, because a recovered node can go back.
+func (f *Feed) resetLocked(index uint64) {
 	f.floor, f.head = index, index
-	f.entries, f.passed = nil, index
+	f.entries, f.publishedIndex = nil, index
 	f.commands, f.bytes = 0, 0
 	for _, watchers := range f.waiting {
 		for w := range watchers {
 			close(w.next)
-			f.remove(w)
+			f.removeLocked(w)
 		}
 	}
 }
 
-// Next waits for the first entry after an index with a command that concerns the topics. With an error, the entry
-// has the index up to which there is known to be none.
+// Next waits for the first entry with an index above after that has a command that matches topics. It fails with
+// ErrTooFarBehind if the feed cannot tell which entry that is, or with ctx.Err(). With an error, the Index of the
+// returned entry is the one up to which there is known to be no match, so the caller can continue from there.
 func (f *Feed) Next(ctx context.Context, after uint64, topics []string) (Entry, error) {
 	if err := ctx.Err(); err != nil {
 		return Entry{Index: after}, err
@@ -169,15 +186,16 @@ func (f *Feed) Next(ctx context.Context, after uint64, topics []string) (Entry, 
 	case <-ctx.Done():
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		if len(w.subjects) > 0 && f.waiting[w.subjects[0]][w] { // it has missed nothing
-			after = max(after, f.passed)
+		if len(w.subjects) > 0 && f.waiting[w.subjects[0]][w] { // still registered, so nothing has matched
+			after = max(after, f.publishedIndex)
 		}
-		f.remove(w)
+		f.removeLocked(w)
 		return Entry{Index: after}, ctx.Err()
 	}
 }
 
-// watch returns a watcher that either has its answer already, or is registered for it.
+// watch returns a watcher whose channel either is ready, or will be once a matching entry is published. Searching and
+// registering happen under one lock, so no entry can slip in between.
 func (f *Feed) watch(after uint64, topics []string) *watcher {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -210,7 +228,8 @@ func (f *Feed) watch(after uint64, topics []string) *watcher {
 	return w
 }
 
-func (f *Feed) remove(w *watcher) {
+// removeLocked unregisters w, if it is registered.
+func (f *Feed) removeLocked(w *watcher) {
 	for _, s := range w.subjects {
 		if delete(f.waiting[s], w); len(f.waiting[s]) == 0 {
 			delete(f.waiting, s)

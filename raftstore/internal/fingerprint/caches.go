@@ -14,27 +14,36 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
-// CacheDifference is a difference within a field that is tagged `json:"-"`.
+// A cache is a field that is tagged `json:"-"`. It is not stored, so the program has to rebuild it after a snapshot has
+// been loaded. If it rebuilds something else than it maintains in apply, a restarted node may diverge. This file lets
+// tests find that, by comparing the caches of a live state with those of a reloaded copy. Two correct caches need not
+// be identical, so the comparison is deliberately loose; see cacheOutliner.
+
+// CacheDifference is a difference within a cache.
 type CacheDifference struct {
 	Difference
-	Field string
+	Field string // the name of the cache's field
 }
 
-// DiffCaches takes pointers to a state and to what a restart has made of it. It returns a difference between their caches, or
-// nil. It skips the fields with the ignored names, and those that are empty in live, because apply may have invalidated them.
+// DiffCaches takes pointers to a state and to what a restart has made of it. It returns a difference between their
+// caches, or nil. It skips the fields whose names are in ignored, and those that are empty in live, because apply may
+// have invalidated them.
 func DiffCaches(live, restarted any, ignored []string) *CacheDifference {
-	c := cacheComparison{contents: newContents(reflect.TypeOf(live).Elem(), ignored), visited: map[reference]bool{}}
+	c := cacheComparison{outliner: newCacheOutliner(reflect.TypeOf(live).Elem(), ignored), visited: map[reference]bool{}}
 	return c.values("", reflect.ValueOf(live), reflect.ValueOf(restarted))
 }
 
-// cacheComparison walks through the stored parts of two states.
+// cacheComparison walks through the stored parts of two states, in search of caches. In its methods, a is a part of the
+// live state, and b is its counterpart in the restarted one.
 type cacheComparison struct {
-	contents *contents
-	visited  map[reference]bool
+	outliner *cacheOutliner
+	visited  map[reference]bool // only tracked while inOpaque is set
 	// inOpaque is set within a type with its own methods, which may have cycles and reorder lists.
 	inOpaque bool
 }
 
+// values compares the caches within a and b, which lie at path. It ignores differences between the stored parts
+// themselves.
 func (c cacheComparison) values(path string, a, b reflect.Value) *CacheDifference {
 	if !a.IsValid() || !b.IsValid() || a.Type() != b.Type() || !mayHaveCaches(a.Type()) || isSameObject(a, b) {
 		return nil
@@ -68,26 +77,28 @@ func (c cacheComparison) values(path string, a, b reflect.Value) *CacheDifferenc
 	return nil
 }
 
-// isReordered reports whether two lists have different records at one position.
+// isReordered reports whether a and b, which have the same position in two lists, are different records. Their caches
+// may then differ too.
 func (c cacheComparison) isReordered(a, b reflect.Value) bool {
-	return c.inOpaque && Diff(c.contents.of(a), c.contents.of(b)) != nil
+	return c.inOpaque && Diff(c.outliner.outline(a), c.outliner.outline(b)) != nil
 }
 
+// fields compares the caches that two structs have themselves, and then those within their stored fields.
 func (c cacheComparison) fields(path string, a, b reflect.Value) *CacheDifference {
 	for f := range a.Type().Fields() {
 		x, y := fieldOf(a, f), fieldOf(b, f)
-		if !isCache(f) || slices.Contains(c.contents.ignored, f.Name) || isSameObject(x, y) {
+		if !isCache(f) || slices.Contains(c.outliner.ignored, f.Name) || isSameObject(x, y) {
 			continue
 		}
-		if live := c.contents.of(x); !live.isEmpty() {
-			if d := Diff(live, c.contents.of(y)); d != nil {
+		if live := c.outliner.outline(x); !live.isEmpty() {
+			if d := Diff(live, c.outliner.outline(y)); d != nil {
 				d.Path = path + "." + f.Name + d.Path
 				return &CacheDifference{*d, f.Name}
 			}
 		}
 	}
 	for f := range a.Type().Fields() {
-		if isCache(f) || (c.contents.isPrivate(f) && !isInlined(f)) {
+		if isCache(f) || (c.outliner.isPrivate(f) && !isInlined(f)) {
 			continue
 		}
 		if d := c.values(path+"."+f.Name, fieldOf(a, f), fieldOf(b, f)); d != nil {
@@ -104,7 +115,8 @@ func fieldOf(v reflect.Value, f reflect.StructField) reflect.Value {
 	return reflect.NewAt(f.Type, v.Field(f.Index[0]).Addr().UnsafePointer()).Elem()
 }
 
-// isSameObject reports whether both states refer to something outside them, which other goroutines may be changing.
+// isSameObject reports whether a and b refer to the very same object. It then lies outside both states, and other
+// goroutines may be changing it.
 func isSameObject(a, b reflect.Value) bool {
 	if a.Kind() == reflect.Interface {
 		a, b = a.Elem(), b.Elem()
@@ -113,14 +125,14 @@ func isSameObject(a, b reflect.Value) bool {
 	return kind == anymap.KindOf(b) && (kind == reflect.Pointer || kind == reflect.Map) && anymap.Pointer(a) == anymap.Pointer(b)
 }
 
-// contents outlines what caches hold. It leaves out whatever depends on how a correct cache was built: the order of lists,
-// empty entries, rounding errors, the shape of trees, and the inside of other modules' types.
-type contents struct {
-	home     string                // the package of the state
+// cacheOutliner outlines what caches hold. It leaves out whatever depends on how a correct cache was built: the order
+// of lists, empty entries, rounding errors, the structure of trees, and the inside of other modules' types.
+type cacheOutliner struct {
+	statePkg string                // the import path of the state's package
 	ignored  []string              // names of fields
 	isStored map[reflect.Type]bool // the types that the state has outside its caches
-	known    map[reference]Outline
-	isSealed map[reflect.Type]bool
+	outlines map[reference]Outline // those that are done or in progress
+	isSealed map[reflect.Type]bool // whether a struct is only outlined by its size; see fields
 }
 
 // reference identifies what a pointer, map or slice refers to.
@@ -138,23 +150,25 @@ func referenceTo(v reflect.Value) reference {
 	return r
 }
 
-func newContents(state reflect.Type, ignored []string) *contents {
-	c := &contents{
-		home: state.PkgPath(), ignored: ignored,
-		isStored: map[reflect.Type]bool{}, known: map[reference]Outline{}, isSealed: map[reflect.Type]bool{},
+func newCacheOutliner(state reflect.Type, ignored []string) *cacheOutliner {
+	c := &cacheOutliner{
+		statePkg: state.PkgPath(), ignored: ignored,
+		isStored: map[reflect.Type]bool{}, outlines: map[reference]Outline{}, isSealed: map[reflect.Type]bool{},
 	}
 	addTypesWithin(state, c.isStored, func(_ reflect.Type, f reflect.StructField) bool { return isCache(f) })
 	c.isStored[state] = true
 	return c
 }
 
-func (c *contents) of(v reflect.Value) Outline {
+// outline returns the outline of v. It is empty for a value that holds nothing worth comparing, such as a zero value or
+// a function.
+func (c *cacheOutliner) outline(v reflect.Value) Outline {
 	if !v.IsValid() || v.IsZero() {
 		return Outline{}
 	}
 	switch class, kind := infoOf(v.Type()).class, anymap.KindOf(v); {
 	case kind == reflect.Interface:
-		return c.of(v.Elem())
+		return c.outline(v.Elem())
 	case class == opaque || class == text || isUUID(v.Type()):
 		return marshaledOutline("", v)
 	case class != plain:
@@ -166,7 +180,7 @@ func (c *contents) of(v reflect.Value) Outline {
 	case v.Type() == reflect.TypeFor[sync.Map]():
 		return c.syncMap(addressable(v).Addr().Interface().(*sync.Map))
 	case v.Type().PkgPath() == "sync/atomic":
-		return c.of(addressable(v).Addr().MethodByName("Load").Call(nil)[0])
+		return c.outline(addressable(v).Addr().MethodByName("Load").Call(nil)[0])
 	case kind == reflect.Struct:
 		return c.fields(addressable(v))
 	case v.CanFloat():
@@ -177,52 +191,57 @@ func (c *contents) of(v reflect.Value) Outline {
 	return Outline{}
 }
 
-func (c *contents) referredTo(v reflect.Value) Outline {
+// referredTo outlines what a pointer, map or slice refers to. Each target is outlined only once.
+func (c *cacheOutliner) referredTo(v reflect.Value) Outline {
 	r := referenceTo(v)
-	o, ok := c.known[r]
+	o, ok := c.outlines[r]
 	if ok {
 		return o
 	}
-	c.known[r] = o // ends cycles
+	c.outlines[r] = o // an empty placeholder, which ends cycles
 	switch anymap.KindOf(v) {
 	case reflect.Pointer:
-		o = c.of(v.Elem())
+		o = c.outline(v.Elem())
 	case reflect.Map:
 		o = c.entries(anymap.All(v))
 	default:
 		o = c.elements(v)
 	}
-	c.known[r] = o
+	c.outlines[r] = o
 	return o
 }
 
-func (c *contents) syncMap(m *sync.Map) Outline {
+func (c *cacheOutliner) syncMap(m *sync.Map) Outline {
 	return c.entries(func(yield func(key, value reflect.Value) bool) {
 		m.Range(func(key, value any) bool { return yield(reflect.ValueOf(key), reflect.ValueOf(value)) })
 	})
 }
 
-func (c *contents) entries(all iter.Seq2[reflect.Value, reflect.Value]) (o Outline) {
+// entries outlines the entries of a map, in a canonical order.
+func (c *cacheOutliner) entries(all iter.Seq2[reflect.Value, reflect.Value]) (o Outline) {
 	for key, value := range all {
-		part := c.of(value)
-		if !value.IsValid() || value.Type().Size() == 0 { // a set
+		part := c.outline(value)
+		if !value.IsValid() || value.Type().Size() == 0 { // in a set, the key alone counts
 			part.text = "present"
 		}
-		o.add(stepOf(c.of(key)), part)
+		o.add(stepOf(c.outline(key)), part)
 	}
 	slices.SortFunc(o.parts, compareOutlines)
 	return o
 }
 
-func (c *contents) elements(v reflect.Value) (o Outline) {
+// elements outlines a slice or an array as an unordered collection.
+func (c *cacheOutliner) elements(v reflect.Value) (o Outline) {
 	for i := range v.Len() {
-		o.add("[]", c.of(v.Index(i)))
+		o.add("[]", c.outline(v.Index(i)))
 	}
 	slices.SortFunc(o.parts, compareOutlines)
 	return o
 }
 
-func (c *contents) fields(v reflect.Value) (o Outline) {
+// fields outlines an addressable struct. A struct is sealed, and only outlined by its size, if it is foreign, or if its
+// type is recursive, like the node of a tree whose structure depends on the order of insertions.
+func (c *cacheOutliner) fields(v reflect.Value) (o Outline) {
 	t := v.Type()
 	sealed, ok := c.isSealed[t]
 	if !ok {
@@ -236,14 +255,15 @@ func (c *contents) fields(v reflect.Value) (o Outline) {
 	}
 	for f := range t.Fields() {
 		if !c.skips(t, f) {
-			o.add("."+f.Name, c.of(fieldOf(v, f)))
+			o.add("."+f.Name, c.outline(fieldOf(v, f)))
 		}
 	}
 	return o
 }
 
-// size outlines a struct whose fields cannot be compared.
-func (c *contents) size(v reflect.Value) (o Outline) {
+// size outlines a sealed struct by the result of its Len method, or else only by the fact that it is set. A foreign
+// struct without that method does not count.
+func (c *cacheOutliner) size(v reflect.Value) (o Outline) {
 	switch container, ok := reflect.TypeAssert[interface{ Len() int }](v.Addr()); {
 	case ok && container.Len() > 0:
 		o.text = fmt.Sprint("of length ", container.Len())
@@ -255,7 +275,7 @@ func (c *contents) size(v reflect.Value) (o Outline) {
 
 func (o Outline) isEmpty() bool { return o.text == "" && len(o.parts) == 0 }
 
-// add appends a part, unless that is empty.
+// add appends part to o, unless part is empty.
 func (o *Outline) add(step string, part Outline) {
 	if !part.isEmpty() {
 		part.step = step
@@ -263,6 +283,7 @@ func (o *Outline) add(step string, part Outline) {
 	}
 }
 
+// compareOutlines orders the parts of an unordered collection. Floats that are near each other count as equal.
 func compareOutlines(a, b Outline) int {
 	if a.step == b.step && a.float != nil && b.float != nil {
 		return a.float.compare(b.float)
@@ -273,11 +294,14 @@ func compareOutlines(a, b Outline) int {
 	return slices.CompareFunc(a.parts, b.parts, compareOutlines)
 }
 
-// rounded is a float in a cache. It may be a sum, which depends on the order of its terms.
-type rounded struct{ value, tolerance float64 }
+// approxFloat is a float in a cache. It may be a sum, whose rounding depends on the order of its terms, so it is
+// compared with a tolerance.
+type approxFloat struct{ value, tolerance float64 }
 
+// floatOutline returns the outline of a float, which is empty for a value that is almost zero.
 func floatOutline(v reflect.Value) Outline {
 	// residue is what may be left of a sum after its terms have been subtracted again. No usual amount is close to it.
+	// relative is the tolerance for larger values, as a fraction of the value.
 	residue, relative := 0x1p-20, 1e-11
 	if v.Kind() == reflect.Float32 {
 		residue, relative = 0x1p-10, 1e-4
@@ -286,45 +310,48 @@ func floatOutline(v reflect.Value) Outline {
 	if math.Abs(x) <= residue {
 		return Outline{}
 	}
-	o := Outline{text: fmt.Sprintf("%.13g", x), float: &rounded{value: x}}
+	o := Outline{text: fmt.Sprintf("%.13g", x), float: &approxFloat{value: x}}
 	if !math.IsInf(x, 0) {
 		o.float.tolerance = max(residue, relative*math.Abs(x))
 	}
 	return o
 }
 
-func (a *rounded) compare(b *rounded) int {
+func (a *approxFloat) compare(b *approxFloat) int {
 	if a.isNear(b) {
 		return 0
 	}
 	return cmp.Compare(a.value, b.value)
 }
 
-func (a *rounded) isNear(b *rounded) bool {
+// isNear reports whether a and b are equal within the tolerance. It returns false if either is nil.
+func (a *approxFloat) isNear(b *approxFloat) bool {
 	return a != nil && b != nil && math.Abs(a.value-b.value) <= max(a.tolerance, b.tolerance)
 }
 
-// mayHaveCaches reports whether a stored type is searched for the program's caches.
+// mayHaveCaches reports whether a stored value of type t is searched for the program's caches.
 func mayHaveCaches(t reflect.Type) bool {
 	switch t.Kind() {
 	case reflect.Pointer, reflect.Interface, reflect.Map, reflect.Slice, reflect.Array:
 		return true
 	case reflect.Struct:
 		class := infoOf(t).class
-		isTimers := t.PkgPath() == library+"/internal/typed" // they look after their own caches
+		isTimers := t.PkgPath() == raftstorePkg+"/internal/typed" // the library looks after these caches itself
 		return (class == plain || class == opaque) && !isTimers
 	}
 	return false
 }
 
-// skips reports whether a field of a struct within a cache is left out. A record's own caches are compared where the state has it.
-func (c *contents) skips(t reflect.Type, f reflect.StructField) bool {
+// skips reports whether the field f of the struct t is left out of an outline. The caches of a type that the state also
+// stores are left out, because they are compared where the state has them.
+func (c *cacheOutliner) skips(t reflect.Type, f reflect.StructField) bool {
 	if isCache(f) {
 		return c.isStored[t] || slices.Contains(c.ignored, f.Name)
 	}
 	return f.Name == "sizeCache" && IsProtobuf(t)
 }
 
+// mainModule returns the path of the module that is being run, or "" if that is unknown.
 var mainModule = sync.OnceValue(func() string {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		return info.Main.Path
@@ -332,13 +359,14 @@ var mainModule = sync.OnceValue(func() string {
 	return ""
 })
 
-// isPrivate reports whether a field is private to another module.
-func (c *contents) isPrivate(f reflect.StructField) bool {
-	return !f.IsExported() && f.PkgPath != c.home && !strings.HasPrefix(f.PkgPath+"/", mainModule()+"/")
+// isPrivate reports whether f is unexported, and belongs neither to the state's package nor to the main module.
+func (c *cacheOutliner) isPrivate(f reflect.StructField) bool {
+	return !f.IsExported() && f.PkgPath != c.statePkg && !strings.HasPrefix(f.PkgPath+"/", mainModule()+"/")
 }
 
-// isForeign reports whether a struct has fields that are private to another module.
-func (c *contents) isForeign(t reflect.Type) bool {
+// isForeign reports whether the struct t has private fields other than caches. Protobuf messages don't count as
+// foreign.
+func (c *cacheOutliner) isForeign(t reflect.Type) bool {
 	if IsProtobuf(t) {
 		return false
 	}
@@ -350,7 +378,8 @@ func (c *contents) isForeign(t reflect.Type) bool {
 	return false
 }
 
-// addTypesWithin finds the types of the values that one of type t may have within it.
+// addTypesWithin adds to found the types that a value of type t may have within it. It does not follow the fields for
+// which skips returns true.
 func addTypesWithin(t reflect.Type, found map[reflect.Type]bool, skips func(reflect.Type, reflect.StructField) bool) {
 	add := func(part reflect.Type) {
 		if !found[part] {

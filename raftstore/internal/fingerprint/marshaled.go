@@ -7,20 +7,26 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
-// Scope says how much of a value counts. The zero value is what all releases compare.
+// A type with its own JSON or text methods is opaque: its fields may hold caches or other things that differ between
+// correct nodes, and only its methods know what is stored. By default, such a value does not count at all. This file
+// compares it by its JSON instead.
+
+// Scope says how much of a value counts. The zero Scope is what all releases compare.
 type Scope struct {
-	// Marshaled adds the opaque types, by their JSON. That need not be the same for equal values.
+	// Marshaled includes the opaque types, by their JSON. That is only safe if equal values have equal JSON, which is
+	// not so for a set that is written in the order of a map.
 	Marshaled bool
-	// Flat counts the fields of an embedded struct as those of its parent, as JSON does. So moving them there changes nothing.
+	// Flat counts the fields of an embedded struct as those of its parent, as JSON does. Moving a field into or out of
+	// an embedded struct then leaves the sum unchanged.
 	Flat bool
 }
 
-// IsOpaque reports whether a type holds stored data that only counts with Scope.Marshaled.
+// IsOpaque reports whether t holds stored data that only counts with Scope.Marshaled.
 func IsOpaque(t reflect.Type) bool {
 	return infoOf(t).class == opaque && t.Size() > 0 && t.Kind() != reflect.Interface
 }
 
-// jsonOf returns the JSON of a value, or "" if that is null or the same as for its type's zero value.
+// jsonOf returns the JSON of v, or "" if that is null or the same as for the zero value of v's type.
 func jsonOf(v reflect.Value) string {
 	if v.IsZero() {
 		return ""
@@ -33,7 +39,8 @@ func jsonOf(v reflect.Value) string {
 	}
 }
 
-// marshal returns "" if it fails. A snapshot reports that.
+// marshal returns the JSON of v, with empty collections written like nil ones. If encoding fails, it returns "", and
+// leaves it to a snapshot to report the error.
 func marshal(v reflect.Value) string {
 	defer func() { _ = recover() }() // the method may not expect a zero value
 	data, _ := json.Marshal(addressable(v).Addr().Interface())
@@ -43,8 +50,8 @@ func marshal(v reflect.Value) string {
 	return string(data)
 }
 
-// hasCollections reports whether [] or {} in a type's JSON may come from a slice or map that could as well be nil.
-// In a json.RawMessage, they are data.
+// hasCollections reports whether [] or {} in the JSON of t may come from a slice or map that could as well be nil. In a
+// json.RawMessage, they are data.
 func hasCollections(t reflect.Type) bool {
 	types := map[reflect.Type]bool{t: true}
 	addTypesWithin(t, types, func(reflect.Type, reflect.StructField) bool { return false })
@@ -57,7 +64,7 @@ func hasCollections(t reflect.Type) bool {
 	return false
 }
 
-// emptyAsNull replaces [] and {} in compact JSON.
+// emptyAsNull replaces each [] and {} in compact JSON with null, except within strings.
 func emptyAsNull(data []byte) string {
 	out := make([]byte, 0, len(data))
 	inString := false
@@ -87,12 +94,13 @@ func addressable(v reflect.Value) reflect.Value {
 	return copied
 }
 
-// marshaled is the value of an opaque type in an Outline.
+// marshaled is the value of an opaque type in an Outline. It keeps the whole JSON, for decodeAlike.
 type marshaled struct {
 	typ  reflect.Type
 	json string
 }
 
+// marshaledOutline returns the outline of a value that is compared by its JSON.
 func marshaledOutline(step string, v reflect.Value) Outline {
 	text := jsonOf(v)
 	o := Outline{step: step, text: text, marshaled: &marshaled{v.Type(), text}}
@@ -102,7 +110,8 @@ func marshaledOutline(step string, v reflect.Value) Outline {
 	return o
 }
 
-// decodeAlike reports whether two values differ only in how they were written, like a set in two orders.
+// decodeAlike reports whether two values differ only in how they were written, like a set in two orders. It returns
+// false if either is nil.
 func decodeAlike(a, b *marshaled) bool {
 	if a == nil || b == nil {
 		return false

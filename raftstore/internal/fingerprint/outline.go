@@ -12,24 +12,30 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
-// Outline is a copy of what Sum sees in a value, to tell later where another value differs.
+// A checksum only shows that two values differ. An outline keeps enough of a value to say where, and what the value had
+// there, even after the value itself has changed.
+
+// Outline is a printable copy of what Sum sees in a value. It is a tree that mirrors the value's structure.
 type Outline struct {
 	step      string // the path from its parent, such as .Name or [3]
-	text      string // empty if it has parts
+	text      string // the value of a leaf; empty if it has parts
 	parts     []Outline
-	marshaled *marshaled // nil unless the text is JSON
-	float     *rounded   // nil unless it is a float in a cache
+	marshaled *marshaled   // nil unless text stands for JSON
+	float     *approxFloat // nil unless it is a float in a cache
 }
 
-// maxText is how much of a string an Outline keeps, and about how much of a value a Difference shows.
+// maxText is how many bytes of a string an Outline keeps, and about how many bytes of a value a Difference shows.
 const maxText = 80
 
-// OutlineOf returns the outline of a value, which must have no cycle. SumUpTo gives up on those.
+// OutlineOf returns the outline of v, which must have no cycle. Callers can rule that out with SumUpTo, which gives up
+// on cycles.
 func OutlineOf(v any) Outline { return Scope{}.OutlineOf(v) }
 
-// OutlineOf is like the function of that name, for this scope.
+// OutlineOf is like the function OutlineOf, but covers what s selects.
 func (s Scope) OutlineOf(v any) Outline { return s.outline("", reflect.ValueOf(v)) }
 
+// outline returns the outline of v, which its parent reaches by step. The entries of a map are sorted, so equal values
+// have equal outlines.
 func (s Scope) outline(step string, v reflect.Value) Outline {
 	if !v.IsValid() {
 		return Outline{step: step}
@@ -72,6 +78,7 @@ func (s Scope) outline(step string, v reflect.Value) Outline {
 	return o
 }
 
+// keyStep returns the step to the entry of a map with this key.
 func (s Scope) keyStep(key reflect.Value) string {
 	if isUUID(key.Type()) {
 		return "[" + quote(textOf(key)) + "]"
@@ -79,10 +86,11 @@ func (s Scope) keyStep(key reflect.Value) string {
 	return stepOf(s.outline("", key))
 }
 
-// stepOf returns the step to the entry with a key. It has all parts of the key, because two keys may differ only in the last.
+// stepOf returns the step for the outline of a key. It includes all parts of the key, because two keys may differ only
+// in the last.
 func stepOf(key Outline) string { return "[" + key.format(math.MaxInt) + "]" }
 
-// scalar formats a value without calling its methods.
+// scalar formats a string, boolean or number without calling its methods.
 func scalar(v reflect.Value) string {
 	switch {
 	case v.Kind() == reflect.String:
@@ -99,6 +107,8 @@ func scalar(v reflect.Value) string {
 	return "0"
 }
 
+// quote returns s in quotes. A long string is truncated, and gets a checksum, so that a difference in the rest still
+// shows.
 func quote(s string) string {
 	if len(s) > maxText {
 		return fmt.Sprintf("%q... (%d bytes, checksum %x)", s[:maxText], len(s), Sum(s))
@@ -115,9 +125,10 @@ func (o Outline) Size() int {
 	return size
 }
 
-// String returns the value, or the beginning of a large one.
+// String formats the value, or the beginning of a large one.
 func (o Outline) String() string { return o.format(maxText) }
 
+// format formats the value, and leaves out the remaining parts of a composite once its text exceeds limit bytes.
 func (o Outline) format(limit int) string {
 	if len(o.parts) == 0 {
 		return cmp.Or(o.text, "empty")
@@ -133,7 +144,7 @@ func (o Outline) format(limit int) string {
 	return "{" + b.String()[1:] + "}"
 }
 
-// Difference is a place at which two values differ, and what each has there.
+// Difference is a path at which two values differ, and what each of them has there.
 type Difference struct{ Path, A, B string }
 
 // Diff returns the first difference between two outlines, or nil. Map keys with their own text methods all look alike,
@@ -150,7 +161,7 @@ func Diff(a, b Outline) *Difference {
 		switch {
 		case i < min(len(a.parts), len(b.parts)) && a.parts[i].step == b.parts[i].step:
 			d = Diff(a.parts[i], b.parts[i])
-		case i >= len(b.parts) || i < len(a.parts) && !has(b, a.parts[i].step):
+		case i >= len(b.parts) || (i < len(a.parts) && !has(b, a.parts[i].step)):
 			d = &Difference{a.parts[i].step, a.parts[i].String(), "missing"}
 		default:
 			d = &Difference{b.parts[i].step, "missing", b.parts[i].String()}

@@ -9,9 +9,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
+// Commands wait while a state is being hashed, so the checksum of a large state may take too long. A sample bounds that
+// time. It can miss a difference in a few elements, but is likely to find one that is widespread.
+
 // Sample looks at about limit values of v: all of them if v is small enough, or else the lengths of its large maps and
-// slices and a random part of their elements. It returns a function that reports whether another value of the same
-// type agrees in those. v may change afterward.
+// slices and a random part of their elements. It returns a function that reports whether another value of the same type
+// agrees with v in those. v may change once Sample has returned.
 func Sample(v any, limit int) (agrees func(other any) bool) {
 	sum, whole := SumUpTo(v, limit)
 	p := sumProbe(sum)
@@ -24,24 +27,26 @@ func Sample(v any, limit int) (agrees func(other any) bool) {
 // probe reports whether a value agrees with a sample.
 type probe func(reflect.Value) bool
 
+// sumProbe returns a probe that checks for this checksum.
 func sumProbe(sum uint64) probe {
-	return func(other reflect.Value) bool { return (&walk{left: math.MaxInt}).value(other) == sum }
+	return func(other reflect.Value) bool { return (&hasher{budget: math.MaxInt}).value(other) == sum }
 }
 
 const (
-	// smallPart is the size up to which a field or an element is taken whole.
+	// smallPart is the number of values up to which a field or an element is hashed whole.
 	smallPart = 256
-	// probeCost is how many values take as long as creating a probe.
+	// probeCost is the cost of creating a probe, in values.
 	probeCost = 16
 )
 
-// part is a field or an element, and the way to find it in another value.
+// part is a field, an element or a map value of the sampled value.
 type part struct {
 	value reflect.Value
-	find  func(reflect.Value) reflect.Value
+	find  func(reflect.Value) reflect.Value // returns the same part of another value; the result is invalid if it is missing
 }
 
-// probeOf takes the small parts of v until the limit is used up. The large ones share what is left.
+// probeOf samples about limit values of v, which is too large to hash whole. It hashes the small parts of v until the
+// limit is nearly used up. The large parts that it has met share the rest, and are sampled in turn.
 func probeOf(v reflect.Value, limit int) probe {
 	var probes []probe
 	add := func(find func(reflect.Value) reflect.Value, p probe) {
@@ -54,14 +59,14 @@ func probeOf(v reflect.Value, limit int) probe {
 	}
 	var large []part
 	eachPart(v, func(p part) bool {
-		w := walk{left: smallPart}
-		if sum := w.value(p.value); w.left >= 0 {
+		w := hasher{budget: smallPart}
+		if sum := w.value(p.value); w.budget >= 0 {
 			add(p.find, sumProbe(sum))
 		} else {
 			large = append(large, p)
 		}
-		limit -= smallPart - max(w.left, 0) + probeCost
-		return limit > 8*smallPart*len(large)
+		limit -= smallPart - max(w.budget, 0) + probeCost
+		return limit > 8*smallPart*len(large) // keep some of the limit for each large part
 	})
 	for _, p := range large {
 		if limit > 0 {
@@ -69,11 +74,13 @@ func probeOf(v reflect.Value, limit int) probe {
 		}
 	}
 	return func(other reflect.Value) bool {
+		// The probes run in order, so the length of a slice is checked before any of its elements is indexed.
 		return other.Type() == t && !slices.ContainsFunc(probes, func(p probe) bool { return !p(other) })
 	}
 }
 
-// eachPart visits the parts of v until visit returns false. In a map or a slice, it starts at a random place.
+// eachPart visits the parts of v until visit returns false. In a map or a slice, it starts at a random place, so that
+// repeated samples cover different parts.
 func eachPart(v reflect.Value, visit func(part) bool) {
 	if infoOf(v.Type()).class != plain {
 		return
@@ -94,7 +101,7 @@ func eachPart(v reflect.Value, visit func(part) bool) {
 			}
 		}
 	case reflect.Map:
-		if !anymap.IsOrdered(v.Type()) && infoOf(v.Type().Key()).class != plain { // a restored key need not be identical
+		if !anymap.IsOrdered(v.Type()) && infoOf(v.Type().Key()).class != plain { // a restored key may not be found with ==
 			return
 		}
 		for key, value := range anymap.AllFromRandomStart(v) {

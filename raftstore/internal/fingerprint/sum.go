@@ -1,8 +1,11 @@
-// Package fingerprint tells whether the states or results of a program are the same on several nodes.
+// Package fingerprint tells whether the states or results of a program are the same on several nodes. Sum reduces a
+// value to a checksum, and Sample compares a random part of a large one. Outline and Diff say where two values differ,
+// and DiffCaches checks the fields that are not stored.
 //
 // It ignores what may differ between correct nodes: the order of maps, nil versus empty, time zones, fields tagged
-// `json:"-"`, and the content of types with their own JSON methods (see Scope). Fields that are zero do not count either, so
-// adding one changes nothing. Nodes exchange these sums, so their computation must not change.
+// `json:"-"`, and the content of types with their own JSON methods (see Scope). Fields that are zero do not count
+// either, so adding one changes nothing. Nodes of different releases exchange the sums, so their computation must not
+// change.
 package fingerprint
 
 import (
@@ -22,20 +25,21 @@ func Sum(v any) uint64 {
 	return sum
 }
 
-// SumUpTo is like Sum, but gives up if v consists of more than limit values.
+// SumUpTo is like Sum, but gives up if v consists of more than limit values, or has a cycle. Long texts count as
+// several values.
 func SumUpTo(v any, limit int) (sum uint64, ok bool) { return Scope{}.SumUpTo(v, limit) }
 
-// SumUpTo is like the function of that name, for this scope.
+// SumUpTo is like the function SumUpTo, but covers what s selects.
 func (s Scope) SumUpTo(v any, limit int) (sum uint64, ok bool) {
-	w := walk{scope: s, left: limit}
+	w := hasher{scope: s, budget: limit}
 	sum = w.value(reflect.ValueOf(v))
-	return sum, w.left >= 0
+	return sum, w.budget >= 0
 }
 
 // Combine returns the checksum of an ordered pair.
 func Combine(a, b uint64) uint64 { return mix(mix(a) + b) }
 
-// mix is the SplitMix64 function.
+// mix scrambles the bits of x with the SplitMix64 function. It does not map 0 to 0.
 func mix(x uint64) uint64 {
 	x += 0x9e3779b97f4a7c15
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
@@ -44,24 +48,30 @@ func mix(x uint64) uint64 {
 }
 
 const (
-	// maxDepth is more than JSON can decode, so a value that reaches it has a cycle and cannot be stored.
+	// maxDepth is deeper than JSON can decode, so a value that reaches it cannot be stored, and probably has a cycle.
 	maxDepth = 30_000
-	// bytesPerValue is how much text takes as long to hash as one other value.
+	// bytesPerValue is how many bytes of text take as long to hash as one other value.
 	bytesPerValue = 256
-	// marshalCost is how many values take as long as a call of json.Marshal, and how many bytes it writes in the time of one more.
+	// marshalCost is the cost of a call of json.Marshal, in values. It is also the number of bytes of output that cost
+	// one more.
 	marshalCost = 8
 )
 
-type walk struct {
-	scope       Scope
-	left, depth int
+// hasher computes one checksum. Its methods return 0 for a zero value, and that is left out of the sum of its parent.
+// The parts of a struct or a map are added up, so their order does not matter.
+type hasher struct {
+	scope Scope
+	// budget is how many more values may be visited. Once it is negative, the hasher has given up.
+	budget, depth int
 }
 
-func (w *walk) value(v reflect.Value) (sum uint64) {
-	if w.left--; w.depth > maxDepth {
-		w.left = -1
+// value returns the checksum of v, according to the class of its type.
+func (w *hasher) value(v reflect.Value) (sum uint64) {
+	w.budget--
+	if w.depth > maxDepth {
+		w.budget = -1
 	}
-	if w.left < 0 || !v.IsValid() {
+	if w.budget < 0 || !v.IsValid() {
 		return 0
 	}
 	w.depth++
@@ -85,13 +95,15 @@ func (w *walk) value(v reflect.Value) (sum uint64) {
 			sum = w.marshaled(v)
 		}
 	}
-	if w.depth--; w.left < 0 {
+	w.depth--
+	if w.budget < 0 {
 		return 0
 	}
 	return sum
 }
 
-func (w *walk) plain(v reflect.Value, info *typeInfo) (sum uint64) {
+// plain returns the checksum of a scalar, or combines those of the parts of v.
+func (w *hasher) plain(v reflect.Value, info *typeInfo) (sum uint64) {
 	switch kind := anymap.KindOf(v); {
 	case kind == reflect.String:
 		return w.text(v.String())
@@ -104,7 +116,7 @@ func (w *walk) plain(v reflect.Value, info *typeInfo) (sum uint64) {
 	case kind == reflect.Bool && v.Bool():
 		return 1
 	case (kind == reflect.Pointer || kind == reflect.Interface) && !v.IsNil():
-		return mix(w.value(v.Elem()))
+		return mix(w.value(v.Elem())) // so that a pointer to zero differs from nil
 	case kind == reflect.Map:
 		return w.entries(v)
 	case kind == reflect.Slice || kind == reflect.Array:
@@ -120,47 +132,52 @@ func (w *walk) plain(v reflect.Value, info *typeInfo) (sum uint64) {
 	return sum
 }
 
-func (w *walk) text(s string) uint64 {
-	if w.left -= len(s) / bytesPerValue; s == "" || w.left < 0 {
+func (w *hasher) text(s string) uint64 {
+	w.budget -= len(s) / bytesPerValue
+	if s == "" || w.budget < 0 {
 		return 0
 	}
 	return xxhash.Sum64String(s)
 }
 
-func (w *walk) marshaled(v reflect.Value) uint64 {
+// marshaled returns the checksum of the JSON of v.
+func (w *hasher) marshaled(v reflect.Value) uint64 {
 	text := jsonOf(v)
-	w.left -= marshalCost + len(text)/marshalCost
+	w.budget -= marshalCost + len(text)/marshalCost
 	return w.text(text)
 }
 
-// fits gives up early if n values would exceed the limit.
-func (w *walk) fits(n int) bool {
-	if n > w.left {
-		w.left = -1
+// withinBudget reports whether n more values can be visited. If not, the hasher gives up at once.
+func (w *hasher) withinBudget(n int) bool {
+	if n > w.budget {
+		w.budget = -1
 	}
-	return w.left >= 0
+	return w.budget >= 0
 }
 
-func (w *walk) entries(v reflect.Value) (sum uint64) {
-	if n := anymap.Len(v); n == 0 || !w.fits(2*n) {
+// entries returns the checksum of either kind of map.
+func (w *hasher) entries(v reflect.Value) (sum uint64) {
+	if n := anymap.Len(v); n == 0 || !w.withinBudget(2*n) {
 		return 0
 	}
 	anymap.Scan(v, func(key, value reflect.Value) bool {
 		sum += Combine(w.value(key), w.value(value))
-		return w.left >= 0
+		return w.budget >= 0
 	})
 	return sum
 }
 
-func (w *walk) elements(v reflect.Value) (sum uint64) {
+// elements returns the checksum of a slice or an array. The length of a slice counts too, because zero elements add
+// nothing.
+func (w *hasher) elements(v reflect.Value) (sum uint64) {
 	if v.Kind() == reflect.Slice && v.Len() > 0 {
 		if v.Type().Elem() == reflect.TypeFor[byte]() {
-			w.left -= v.Len() / bytesPerValue
+			w.budget -= v.Len() / bytesPerValue
 			return xxhash.Sum64(v.Bytes())
 		}
 		sum = mix(uint64(v.Len()))
 	}
-	for i := 0; i < v.Len() && w.fits(v.Len()-i); i++ {
+	for i := 0; i < v.Len() && w.withinBudget(v.Len()-i); i++ {
 		if s := w.value(v.Index(i)); s != 0 {
 			sum += Combine(uint64(i), s)
 		}

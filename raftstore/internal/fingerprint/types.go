@@ -18,6 +18,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
+// This file decides by reflection how the values of each type are compared, and which fields of a struct count. It also
+// lets other packages walk through the same stored types.
+
 // class says how the values of a type are compared.
 type class int
 
@@ -30,22 +33,24 @@ const (
 	opaque               // not at all, or by their JSON; see Scope
 )
 
-// library is the import path of raftstore.
-var library = strings.TrimSuffix(reflect.TypeFor[class]().PkgPath(), "/internal/fingerprint")
+// raftstorePkg is the import path of package raftstore.
+var raftstorePkg = strings.TrimSuffix(reflect.TypeFor[class]().PkgPath(), "/internal/fingerprint")
 
-// Encoded is embedded by raftstore.Command, which holds its arguments as JSON. They are compared in their decoded form,
-// because equal arguments may be encoded differently.
+// Encoded is embedded by raftstore.Command, which holds its arguments as JSON. It marks a type whose arguments are
+// compared in their decoded form, because equal arguments may be encoded differently.
 type Encoded struct{}
 
 func (Encoded) encoded() {} //nolint:unused // found by reflection
 
+// command is implemented by raftstore.Command, which this package cannot import.
 type command interface {
 	encoded()
 	Kind() string
 	Args() any
 }
 
-// decoded returns what to compare for a value whose class is encoded.
+// decoded returns what to compare for a value whose class is encoded. The names of the two fields are part of the
+// checksum.
 func decoded(v reflect.Value) reflect.Value {
 	c, _ := reflect.TypeAssert[command](v)
 	return reflect.ValueOf(struct {
@@ -54,22 +59,25 @@ func decoded(v reflect.Value) reflect.Value {
 	}{c.Kind(), c.Args()})
 }
 
+// typeInfo caches what this package needs to know about a type.
 type typeInfo struct {
 	class          class
-	fields         []field // those that JSON stores
-	zeroJSON       func() string
-	hasCollections func() bool
+	fields         []field       // of a struct; only those that JSON stores
+	zeroJSON       func() string // the JSON of the zero value; computed on first use
+	hasCollections func() bool   // see the function of that name; computed on first use
 }
 
+// field is a stored field of a struct.
 type field struct {
 	index    int
-	hash     uint64 // of its name in JSON
+	hash     uint64 // of its name in JSON, so renaming only the Go field changes no sum
 	step     string // see Outline
 	promotes bool   // it is an embedded struct without a name in JSON
 }
 
 var infos sync.Map // reflect.Type → *typeInfo
 
+// infoOf returns the cached information about t. It is safe for concurrent use.
 func infoOf(t reflect.Type) *typeInfo {
 	if info, ok := infos.Load(t); ok {
 		return info.(*typeInfo)
@@ -89,6 +97,7 @@ func infoOf(t reflect.Type) *typeInfo {
 	return info
 }
 
+// isInlined reports whether f is an embedded struct, or a pointer to one, that is compared by its fields.
 func isInlined(f reflect.StructField) bool {
 	t := f.Type
 	if t.Kind() == reflect.Pointer {
@@ -97,6 +106,7 @@ func isInlined(f reflect.StructField) bool {
 	return f.Anonymous && t.Kind() == reflect.Struct && classOf(t) == plain
 }
 
+// classOf returns the class of t. Changing it for a type would change checksums.
 func classOf(t reflect.Type) class {
 	switch {
 	case t == reflect.TypeFor[time.Time]():
@@ -105,15 +115,16 @@ func classOf(t reflect.Type) class {
 		return plain
 	case t.Kind() == reflect.Struct && t.Implements(reflect.TypeFor[command]()):
 		return encoded
-	case t.PkgPath() == library+"/protovalue" && implements[json.Marshaler](t):
+	case t.PkgPath() == raftstorePkg+"/protovalue" && implements[json.Marshaler](t):
 		return message
 	case t == reflect.TypeFor[big.Float](): // its text depends on its precision, which is not stored
 		return opaque
 	case implements[encoding.TextMarshaler](t) && slices.Contains([]string{"math/big", "net", "net/netip"}, t.PkgPath()):
 		return text
-	case t.Kind() == reflect.Array && t.ConvertibleTo(reflect.TypeFor[[16]byte]()): // a UUID, which apply may wrongly generate
+	case t.Kind() == reflect.Array && t.ConvertibleTo(reflect.TypeFor[[16]byte]()):
+		// A UUID counts in spite of its methods, because apply may wrongly generate a random one.
 		return plain
-	case t == reflect.TypeFor[error](), t == reflect.TypeFor[json.Number](), // "" is restored as "0"
+	case t == reflect.TypeFor[error](), t == reflect.TypeFor[json.Number](), // an empty json.Number is restored as "0"
 		implements[json.Marshaler](t), implements[json.Unmarshaler](t),
 		implements[encoding.TextMarshaler](t), implements[encoding.TextUnmarshaler](t):
 		return opaque
@@ -121,40 +132,46 @@ func classOf(t reflect.Type) class {
 	return plain
 }
 
-// isUUID reports whether a type is compared by its bytes, but is better shown as text.
+// isUUID reports whether t is compared by its bytes, but is better shown as text.
 func isUUID(t reflect.Type) bool {
 	return t.Kind() == reflect.Array && infoOf(t).class == plain && implements[encoding.TextMarshaler](t)
 }
 
-// IsProtobuf reports whether t is a generated message. A struct that only embeds one is not.
+// IsProtobuf reports whether t is a generated protobuf message. A struct that only embeds one is not.
 func IsProtobuf(t reflect.Type) bool {
 	return t.Kind() == reflect.Struct && t.NumField() > 0 && t.Field(0).Type.PkgPath() == "google.golang.org/protobuf/internal/impl"
 }
 
+// implements reports whether a pointer to t implements I, which covers the methods with either receiver.
 func implements[I any](t reflect.Type) bool {
 	return reflect.PointerTo(t).Implements(reflect.TypeFor[I]())
 }
 
-// maxVisits is at how many places the fields of one struct are listed. Types that refer to each other have countless paths.
+// maxVisits limits at how many paths the fields of one struct are listed. Types that refer to each other can have
+// countless paths.
 const maxVisits = 64
 
-// WalkTypes yields t and the stored types within it, with paths such as Orders[].Total. It does not look inside types with their own
-// JSON or text methods. kinds has the types of the arguments that an Encoded may hold, by name.
+// WalkTypes yields t and the stored types within it, with paths such as Orders[].Total. It does not look inside types
+// with their own JSON or text methods. kinds has the types of the arguments that an Encoded may hold, by the name of
+// their kind.
 func WalkTypes(t reflect.Type, kinds map[string]reflect.Type) iter.Seq2[string, reflect.Type] {
 	return func(yield func(string, reflect.Type) bool) {
-		w := placeWalk{yield: yield, kinds: kinds, visits: map[reflect.Type]int{}}
+		w := typeWalker{yield: yield, kinds: kinds, visits: map[reflect.Type]int{}}
 		w.visit("", t, nil)
 	}
 }
 
-type placeWalk struct {
+// typeWalker holds the state of one WalkTypes.
+type typeWalker struct {
 	yield   func(string, reflect.Type) bool
 	kinds   map[string]reflect.Type
 	visits  map[reflect.Type]int
-	stopped bool
+	stopped bool // yield has returned false
 }
 
-func (w *placeWalk) visit(path string, t reflect.Type, outer []reflect.Type) {
+// visit yields t and the types within it. outer lists the types that contain t, so that a recursive type is not entered
+// again.
+func (w *typeWalker) visit(path string, t reflect.Type, outer []reflect.Type) {
 	if w.stopped || slices.Contains(outer, t) {
 		return
 	}

@@ -1,4 +1,5 @@
-// Package inside gives the packages outbox and httpapi the few things that the public API of raftstore lacks.
+// Package inside gives the packages outbox and httpapi access to internals of raftstore, without adding to its public
+// API. A public type embeds a Handle, which only the importers of this package can open.
 package inside
 
 import (
@@ -11,37 +12,39 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
-// Handle is embedded in a public type, to which it adds no exported name.
+// Handle holds a pointer to an internal value. A public type embeds it under an unexported alias, and so gains no
+// exported name.
 type Handle[T any] struct{ value *T }
 
-// Wrap returns a handle for a value.
+// Wrap returns a handle for value.
 func Wrap[T any](value *T) Handle[T] { return Handle[T]{value} }
 
 func (h Handle[T]) open() *T { return h.value }
 
-// Unwrap returns the value in the handle that a type embeds.
+// Unwrap returns the value in the handle that holder embeds.
 func Unwrap[T any](holder interface{ open() *T }) *T { return holder.open() }
 
-// Node is the inside of a raftstore.Replicated.
+// Node holds the internals of a raftstore.Replicated.
 type Node struct {
 	Logger       *slog.Logger
 	Registerer   prometheus.Registerer // may be nil
 	ID           string
-	Kinds        []*typed.Kind
-	SupportsKeys bool // its Config.Version allows idempotency keys
-	HasTopics    bool // some commands or results are Watchable
+	Kinds        []*typed.Kind // the program's kinds of command
+	SupportsKeys bool          // its Config.Version allows idempotency keys
+	HasTopics    bool          // some commands or results are Watchable
 
-	// Cluster returns the id of the cluster, or "" if the node has none yet.
+	// Cluster returns the ID of the cluster, or "" if the node has none yet.
 	Cluster func() string
-	// IndexOffset returns the offset of the indexes.
+	// IndexOffset returns the difference between external indexes and raft's own.
 	IndexOffset func() uint64
-	// LatestKeyMark is that of the machine.
+	// LatestKeyMark is typed.Machine.LatestKeyMark.
 	LatestKeyMark func() (typed.KeyMark, bool)
-	// Do is DoWithKey for a raftstore.Command, without a limit on the key. The key may have a mark once LatestKeyMark returns one.
+	// Do is like DoWithKey for a raftstore.Command, but does not limit the key. The key may end in a key mark, provided
+	// that LatestKeyMark has returned one.
 	Do func(ctx context.Context, key string, command any) (result any, err error)
-	// CausesOf returns the texts that errors.Is finds within a *raftstore.CommandError.
+	// CausesOf returns the texts of the errors that a *raftstore.CommandError wraps, by which errors.Is matches them.
 	CausesOf func(commandError any) []string
 
-	// Outboxes has the kinds whose messages the node is delivering.
+	// Outboxes is the set of the kinds whose outboxes this node is delivering.
 	Outboxes sync.Map
 }

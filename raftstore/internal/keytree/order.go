@@ -11,30 +11,36 @@ import (
 	"unsafe"
 )
 
-// Order compares the keys of one type. It uses reflection only once, to find their parts.
+// Keys are ordered lexicographically by their parts, which are the scalars within them in the order of their
+// declaration. The parts are found by reflection once for each type. After that, a comparison only follows offsets.
+
+// Order compares the keys of one type. It is immutable, and shared by all trees with such keys.
 type Order struct {
 	typ    reflect.Type
 	parts  []part
 	times  []uintptr // the offsets of the parts that are times
-	fields []field   // of a struct
-	err    error
+	fields []field   // of a key that is a struct, for Prefix
+	err    error     // why typ cannot be a key, or nil
 }
 
 // part is a string, an integer, a boolean, a time or an array of bytes within a key.
 type part struct {
-	offset  uintptr
+	offset  uintptr // in bytes, from the start of the key
 	compare comparison
 }
 
+// comparison compares the two parts that a and b point to, like cmp.Compare.
 type comparison func(a, b unsafe.Pointer) int
 
+// field is a top-level field of a key.
 type field struct {
 	reflect.StructField
-	parts int // of this field and those before it
+	parts int // the number of parts in this field and those before it
 }
 
 var orders sync.Map // reflect.Type → *Order
 
+// orderOf returns the cached order for a type, which has err set if the type cannot be a key.
 func orderOf(key reflect.Type) *Order {
 	if o, ok := orders.Load(key); ok {
 		return o.(*Order)
@@ -47,10 +53,10 @@ func orderOf(key reflect.Type) *Order {
 	return o
 }
 
-// CheckKey returns an error unless a type can be a key.
+// CheckKey returns an error unless the type key can be the key of a tree.
 func CheckKey(key reflect.Type) error { return orderOf(key).err }
 
-// OrderOf panics unless the type can be a key.
+// OrderOf returns the order for the type key. It panics unless CheckKey accepts that type.
 func OrderOf(key reflect.Type) *Order {
 	o := orderOf(key)
 	if o.err != nil {
@@ -59,6 +65,8 @@ func OrderOf(key reflect.Type) *Order {
 	return o
 }
 
+// scalars holds the comparisons for the kinds that are a single part. A bool is compared as its byte, so false comes
+// first.
 var scalars = map[reflect.Kind]comparison{
 	reflect.String: compareStrings,
 	reflect.Bool:   compareAs[uint8],
@@ -86,6 +94,7 @@ func compareBytes(n int) comparison {
 	}
 }
 
+// add appends the parts of a value of type t that lies at offset within the key.
 func (o *Order) add(t reflect.Type, offset uintptr) error {
 	switch kind := t.Kind(); {
 	case scalars[kind] != nil:
@@ -109,6 +118,8 @@ func (o *Order) add(t reflect.Type, offset uintptr) error {
 	return nil
 }
 
+// addFields is add for a struct. It rejects a field that JSON skips by its tag, because the order would change with a
+// restart.
 func (o *Order) addFields(t reflect.Type, offset uintptr) error {
 	for f := range t.Fields() {
 		if f.Name == "_" {
@@ -127,39 +138,43 @@ func (o *Order) addFields(t reflect.Type, offset uintptr) error {
 	return nil
 }
 
-// position is a key, or the gap on one side of all the keys that start with the same parts.
+// position is a key, or the gap on one side of all the keys that start with the same parts. A position with no parts is
+// the gap before or after all keys.
 type position struct {
 	key   unsafe.Pointer
 	parts int32 // how many of the key's parts count
 	side  Side
 }
 
-// Side is the gap before or after a key.
+// Side selects the gap before or after a key.
 type Side int8
 
-// The sides. Zero is the key itself.
+// The two sides of a key. The zero Side stands for the key itself.
 const (
 	Before Side = -1
 	After  Side = 1
 )
 
-// at returns a position at a key. It makes the key's times canonical, so equal keys are identical, before and after a snapshot.
+// at returns the position of key, or of the gap on one side of it. It makes the times within key canonical, so that
+// equal keys are identical, both before and after a snapshot.
 func (o *Order) at(key unsafe.Pointer, side Side) position {
 	for _, offset := range o.times {
 		t := (*time.Time)(unsafe.Add(key, offset))
-		if c := canonical(*t); *t != c { // a stored key is never written to
+		if c := canonical(*t); *t != c { // a stored key is canonical already, so readers never write to it
 			*t = c
 		}
 	}
 	return position{key, int32(len(o.parts)), side}
 }
 
+// less reports whether a comes before b.
 func (o *Order) less(a, b position) bool {
 	for _, p := range o.parts[:min(a.parts, b.parts)] {
 		if order := p.compare(unsafe.Add(a.key, p.offset), unsafe.Add(b.key, p.offset)); order != 0 {
 			return order < 0
 		}
 	}
+	// The common parts are equal. The position with fewer parts is a gap around the other one.
 	switch {
 	case a.parts < b.parts:
 		return a.side == Before
@@ -169,18 +184,21 @@ func (o *Order) less(a, b position) bool {
 	return a.side < b.side
 }
 
-// JSON can write the years 0 to 9999, in zones that are less than a day from UTC.
-const widestOffset = 24*60*60 - 60
+// maxZoneOffset is the largest offset from UTC that JSON can write, in seconds: one minute less than a day.
+const maxZoneOffset = 24*60*60 - 60
 
+// JSON can only write the years 0 to 9999. The extreme zones bring an instant that is just outside this range in UTC
+// back into it.
 var (
 	firstSecond = time.Date(0, time.January, 1, 0, 0, 0, 0, time.UTC).Unix()
 	lastSecond  = time.Date(9999, time.December, 31, 23, 59, 59, 0, time.UTC).Unix()
-	easternmost = time.FixedZone("", widestOffset)
-	westernmost = time.FixedZone("", -widestOffset)
+	easternmost = time.FixedZone("", maxZoneOffset)
+	westernmost = time.FixedZone("", -maxZoneOffset)
 )
 
-// canonical returns the one form of an instant that a key holds, without a monotonic reading. It is in UTC, unless JSON cannot write
-// that: a client may send 9999-12-31T23:00:00-05:00, which must not make all snapshots fail.
+// canonical returns the one form of the instant t that a key may hold, without a monotonic reading. That form is in
+// UTC, unless JSON cannot write it so: a client may send 9999-12-31T23:00:00-05:00, which must not make all snapshots
+// fail.
 func canonical(t time.Time) time.Time {
 	switch second := t.Unix(); {
 	case second < firstSecond:

@@ -1,5 +1,9 @@
-// Package keytree is the B-tree behind ordered.Map. It holds pointers to entries, which are structs that start with their key.
-// It has no type parameters, so that the tree is compiled only once, and package anymap can use it through reflection.
+// Package keytree is the B-tree behind ordered.Map. It has no type parameters, so that the tree is compiled only once,
+// and so that package anymap can use it through reflection.
+//
+// A tree holds untyped pointers to entries, which are structs that start with their key. So a pointer to an entry is
+// also a pointer to its key. Callers must only pass pointers to keys of the type that the tree was created for. The
+// methods that take a key may rewrite the times within it to their canonical form.
 package keytree
 
 import (
@@ -10,14 +14,15 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// Tree is a set of entries in the order of their keys. Like a Go map, a nil tree is empty, and nothing can be added to it.
+// Tree is a set of entries in the order of their keys. Like a Go map, a nil tree is empty, and nothing can be added to
+// it. A tree may be read concurrently, but not while it is being changed.
 type Tree struct {
 	order   *Order
 	entries *btree.BTreeG[position]
-	changes uint64 // tells an iteration that it must find its place again
+	changes uint64 // counts the calls of Set and Delete, so that an iteration notices them
 }
 
-// New panics unless the type can be a key.
+// New returns an empty tree for keys of the type key. It panics unless CheckKey accepts that type.
 func New(key reflect.Type) *Tree {
 	order := OrderOf(key)
 	return &Tree{order: order, entries: btree.NewBTreeGOptions(order.less, btree.Options{NoLocks: true})}
@@ -31,7 +36,7 @@ func (t *Tree) Len() int {
 	return t.entries.Len()
 }
 
-// Get returns the entry with a key, or nil.
+// Get returns the entry with this key, or nil.
 func (t *Tree) Get(key unsafe.Pointer) unsafe.Pointer {
 	if t == nil {
 		return nil
@@ -40,20 +45,21 @@ func (t *Tree) Get(key unsafe.Pointer) unsafe.Pointer {
 	return found.key
 }
 
-// At returns the entry that has i others before it.
+// At returns the entry at index i in the order of the keys.
 func (t *Tree) At(i int) unsafe.Pointer {
 	found, _ := t.entries.GetAt(i)
 	return found.key
 }
 
-// Set keeps an entry, whose key must not change afterward. It is fastest if the keys ascend.
+// Set adds entry, or replaces the entry that has the same key. The tree keeps the pointer, so the key must not change
+// afterward. Set is fastest if the keys are added in ascending order.
 func (t *Tree) Set(entry unsafe.Pointer) (replaced bool) {
 	t.changes++
 	_, replaced = t.entries.Load(t.order.at(entry, 0))
 	return replaced
 }
 
-// Delete reports whether there was an entry with the key.
+// Delete removes the entry with this key, and reports whether there was one.
 func (t *Tree) Delete(key unsafe.Pointer) bool {
 	if t == nil {
 		return false
@@ -63,14 +69,17 @@ func (t *Tree) Delete(key unsafe.Pointer) bool {
 	return deleted
 }
 
-// Range is the entries between two gaps. The zero value is empty.
+// Range selects the entries of a tree between two bounds. Each bound is a gap between keys, never a key itself, so
+// inclusive and exclusive bounds need no separate handling. The zero value is empty.
 type Range struct {
 	tree      *Tree
 	low, high position
 	backward  bool
 }
 
-// Range returns all entries. An emptied tree behaves like a nil one, which is what a restart makes of an empty cache.
+// Range returns the range of all entries. For a tree without entries, it returns a range that stays empty even if
+// entries are added later. An emptied tree thereby behaves like a nil one, which is what a restart makes of an empty
+// cache.
 func (t *Tree) Range() Range {
 	if t.Len() == 0 {
 		return Range{}
@@ -78,7 +87,7 @@ func (t *Tree) Range() Range {
 	return Range{tree: t, low: position{side: Before}, high: position{side: After}}
 }
 
-// From raises the lower bound to one side of a key.
+// From returns r with its lower bound raised to one side of key. It never widens the range.
 func (r Range) From(side Side, key unsafe.Pointer) Range {
 	if r.tree == nil {
 		return r
@@ -89,7 +98,7 @@ func (r Range) From(side Side, key unsafe.Pointer) Range {
 	return r
 }
 
-// To lowers the upper bound to one side of a key.
+// To returns r with its upper bound lowered to one side of key. It never widens the range.
 func (r Range) To(side Side, key unsafe.Pointer) Range {
 	if r.tree == nil {
 		return r
@@ -106,7 +115,7 @@ func (r Range) Backward() Range {
 	return r
 }
 
-// Past returns what follows a key in the range's direction.
+// Past returns the part of r that follows key in r's direction.
 func (r Range) Past(key unsafe.Pointer) Range {
 	if r.backward {
 		return r.To(Before, key)
@@ -114,14 +123,16 @@ func (r Range) Past(key unsafe.Pointer) Range {
 	return r.From(After, key)
 }
 
-// Entries is an iterator. Each step yields the entry that follows the previous key at that moment.
+// Entries iterates over the range. The loop may change the tree: each step yields the entry that follows the previous
+// key at that moment.
 func (r Range) Entries(yield func(entry unsafe.Pointer) bool) {
 	for r.tree != nil {
 		r = r.untilChange(yield)
 	}
 }
 
-// untilChange yields entries until the tree changes, and returns what is left to do.
+// untilChange yields entries until the tree changes, which invalidates the B-tree's own iteration. It returns the part
+// of r that is left, or the zero Range if the iteration is over.
 func (r Range) untilChange(yield func(entry unsafe.Pointer) bool) (rest Range) {
 	changes := r.tree.changes
 	visit := func(p position) bool {
@@ -142,6 +153,7 @@ func (r Range) untilChange(yield func(entry unsafe.Pointer) bool) (rest Range) {
 	return rest
 }
 
+// endsBefore reports whether p lies beyond the far bound of r, in r's direction.
 func (r Range) endsBefore(p position) bool {
 	if r.backward {
 		return r.tree.order.less(p, r.low)
@@ -149,7 +161,8 @@ func (r Range) endsBefore(p position) bool {
 	return r.tree.order.less(r.high, p)
 }
 
-// Prefix returns the entries of a tree whose keys start with these fields. It panics if their number or a type is wrong.
+// Prefix returns the range of the entries of t whose keys have these values in their first fields. values must not be
+// empty. Prefix panics if there are too many values, or if one has the wrong type, even if t is nil.
 func (o *Order) Prefix(t *Tree, values []any) Range {
 	if len(o.fields) == 0 {
 		panic(fmt.Sprintf("ordered: Prefix needs a key with fields, which %v is not: use AtLeast and Below", o.typ))
@@ -161,40 +174,42 @@ func (o *Order) Prefix(t *Tree, values []any) Range {
 	key := reflect.New(o.typ).UnsafePointer()
 	for i, value := range values {
 		f, given := o.fields[i], reflect.ValueOf(value)
-		place := reflect.NewAt(f.Type, unsafe.Add(key, f.Offset)).Elem()
-		if !accepts(place, given) {
+		target := reflect.NewAt(f.Type, unsafe.Add(key, f.Offset)).Elem()
+		if !accepts(target, given) {
 			panic(fmt.Sprintf("ordered: Prefix got a value of type %T for %v.%s, which has type %v", value, o.typ, f.Name, f.Type))
 		}
-		place.Set(given.Convert(f.Type))
-		if isInteger(place) && !sameInteger(place, given) {
+		target.Set(given.Convert(f.Type))
+		if isInteger(target) && !sameInteger(target, given) {
 			r = Range{} // no key has a number that its field cannot hold
 		}
 	}
+	// Only the parts of the given fields count, so the bounds enclose all keys that start with them.
 	r.low, r.high = o.at(key, Before), o.at(key, After)
 	r.low.parts = int32(o.fields[len(values)-1].parts)
 	r.high.parts = r.low.parts
 	return r
 }
 
-// accepts reports whether a value has the type of a field, or may have been an untyped constant for it.
-func accepts(place, given reflect.Value) bool {
+// accepts reports whether given has the type of the field target, or may have been an untyped constant for it.
+func accepts(target, given reflect.Value) bool {
 	switch {
 	case !given.IsValid():
 		return false
-	case given.Type().AssignableTo(place.Type()):
+	case given.Type().AssignableTo(target.Type()):
 		return true
-	case given.Type().PkgPath() != "":
+	case given.Type().PkgPath() != "": // an untyped constant never becomes a named type of a package
 		return false
 	case isInteger(given):
-		return isInteger(place)
+		return isInteger(target)
 	}
-	return given.Kind() == place.Kind() && given.CanConvert(place.Type())
+	return given.Kind() == target.Kind() && given.CanConvert(target.Type())
 }
 
 func isInteger(v reflect.Value) bool { return v.CanInt() || v.CanUint() }
 
 func isNegative(v reflect.Value) bool { return v.CanInt() && v.Int() < 0 }
 
+// sameInteger reports whether converting given to another integer type has kept its value.
 func sameInteger(converted, given reflect.Value) bool {
 	return isNegative(converted) == isNegative(given) && converted.Convert(given.Type()).Equal(given)
 }

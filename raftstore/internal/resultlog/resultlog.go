@@ -1,5 +1,5 @@
 // Package resultlog keeps checksums of the results of a node's latest log entries, so that they can be compared with
-// those of another node, or of a replay.
+// those of another node, or of a replay. A mismatch shows that apply is not deterministic, and at which entry.
 package resultlog
 
 import (
@@ -9,28 +9,31 @@ import (
 )
 
 const (
-	// retained is how many entries a Log keeps.
-	retained = 1 << 16
-	// recordSize is the size of an encoded record.
+	// maxRecords is how many of the latest entries a Log keeps.
+	maxRecords = 1 << 16
+	// recordSize is the size in bytes of an encoded record: its index and its checksum, both big-endian.
 	recordSize = 16
 )
 
-// Log is safe for concurrent use. The zero value is empty.
+// Log holds the checksums of the latest entries that have executed commands. It is safe for concurrent use. The zero
+// value is empty.
 type Log struct {
 	mu      sync.Mutex
-	records []record // by index
+	records []record // sorted by index; only ever appended to and trimmed at the front
 }
 
+// record is the checksum of all results of the log entry at index.
 type record struct{ index, sum uint64 }
 
-// Add records the checksum of an entry.
+// Add records the checksum of the entry at index, which must be higher than all earlier ones. If the log is full, it
+// drops the oldest record.
 func (l *Log) Add(index, sum uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.records = append(l.records[max(0, len(l.records)-retained+1):], record{index, sum})
+	l.records = append(l.records[max(0, len(l.records)-maxRecords+1):], record{index, sum})
 }
 
-// Last returns the index of the latest entry, or 0.
+// Last returns the index of the latest record, or 0 if there is none.
 func (l *Log) Last() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -40,14 +43,15 @@ func (l *Log) Last() uint64 {
 	return l.records[len(l.records)-1].index
 }
 
-// after returns the records after an index. They never change, so the caller needs no lock.
+// after returns the records with a higher index than the given one. Add never overwrites a record, so the caller can
+// read them without the lock.
 func (l *Log) after(index uint64) []record {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.records[sort.Search(len(l.records), func(i int) bool { return l.records[i].index > index }):]
 }
 
-// Encode returns the checksums after an index, for Compare.
+// Encode returns the records with a higher index than after, in the form that Compare takes.
 func (l *Log) Encode(after uint64) []byte {
 	records := l.after(after)
 	b := make([]byte, 0, recordSize*len(records))
@@ -57,12 +61,14 @@ func (l *Log) Encode(after uint64) []byte {
 	return b
 }
 
-// Compare returns the indexes at which another Log has other checksums. Entries that only one of them has are ignored.
+// Compare takes the result of another Log's Encode, and returns the indexes at which the two logs have different
+// checksums. Entries that only one of them has are ignored.
 func (l *Log) Compare(encoded []byte) (differ []uint64) {
 	if len(encoded) < recordSize {
 		return nil
 	}
 	own := l.after(binary.BigEndian.Uint64(encoded) - 1)
+	// Both lists are sorted, so advance whichever is behind, or both if they are at the same index.
 	for len(own) > 0 && len(encoded) >= recordSize {
 		mine, other := own[0], record{binary.BigEndian.Uint64(encoded), binary.BigEndian.Uint64(encoded[8:])}
 		if mine.index == other.index && mine.sum != other.sum {

@@ -7,7 +7,7 @@ import (
 
 func TestOnlyEntriesThatBothLogsStillHaveAreCompared(t *testing.T) {
 	var long, short Log
-	for i := range uint64(retained + 2) {
+	for i := range uint64(maxRecords + 2) {
 		long.Add(2*i+2, 7)
 	}
 	for _, r := range []record{{4, 0}, {6, 0}, {7, 0}, {8, 7}, {12, 0}, {long.Last() + 2, 0}} {

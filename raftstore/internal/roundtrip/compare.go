@@ -13,26 +13,31 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
-// comparison walks through a value and its decoded copy, and stops at the first difference that
-// matters. It treats nil and empty as equal, and ignores fields tagged `json:"-"`.
+// This file defines when a round trip is exact, by comparing a value with its decoded copy. Throughout, a is a part of
+// the original, and b is its counterpart in the copy. For a state, some differences are not errors, because they can be
+// repaired after decoding. The comparison collects those as links (see Link), and as the names of fields that were
+// empty (see Empty).
+
+// comparison walks through a value and its decoded copy, and stops at the first difference that matters. It treats nil
+// and empty as equal, and ignores fields tagged `json:"-"`. After an error, it cannot be used again.
 type comparison struct {
-	message bool // see EncodeMessage
-	strict  bool // no type is trusted
-	once    bool // no reference is followed twice, at a cost in memory
-	trail
-	byValue   bool // encoding/json cannot take the address of the current value
-	enclosing int  // how many types with JSON methods enclose it
-	visited   map[reference]bool
+	message   bool // apply the weaker standard of EncodeMessage
+	strict    bool // trust no type; see trust.go
+	visitOnce bool // follow no reference twice, at a cost in memory
+	pathStack
+	byValue   bool               // encoding/json cannot take the address of the current value
+	enclosing int                // how many types with JSON methods enclose the current value
+	visited   map[reference]bool // see enter
 
 	warning   error // the first difference within a trusted type
 	tolerated int   // the number of such differences
 
 	// The rest is for states only.
-	spans   []span           // all memory that the state refers to; collected if shared is nil
+	spans   []span           // all memory that the state refers to; only collected while shared is nil
 	shared  map[uintptr]bool // the starts of the spans that overlap
-	regions []region         // the details of these
-	restore []Link           // the links that the copy lacks
-	empty   map[string]Empty // has the names of the fields that were empty and became nil
+	regions []region         // the references that start at those addresses
+	links   []Link           // what the copy needs in order to match the original
+	empty   map[string]Empty // its keys are the names of the fields that were empty and became nil
 }
 
 // reference identifies what a pointer, slice or map refers to.
@@ -43,14 +48,16 @@ type reference struct {
 
 func referenceOf(v reflect.Value) reference { return reference{spanOf(v), infoOf(v.Type())} }
 
-// compareStates takes pointers to two states, and an estimate of the references in each. Keeping the path of
-// every reference would take as much memory as the state, so a second walk finds those of the shared ones.
-// The spans of the result are sorted.
+// compareStates compares two states, given pointers to them and an estimate of the number of references in each. It
+// returns the finished comparison, whose spans are sorted.
+//
+// Keeping the path of every reference would take as much memory as the state itself. So the first walk only collects
+// addresses. If some of them overlap, a second walk finds the paths of those.
 func compareStates(original, decoded reflect.Value, references int) (*comparison, error) {
 	c := &comparison{spans: make([]span, 0, references)}
 	if c.states(original, decoded) != nil {
 		// The difference may be in a later copy of a shared value, which a link replaces.
-		c = &comparison{spans: c.spans[:0], once: true}
+		c = &comparison{spans: c.spans[:0], visitOnce: true}
 		if err := c.states(original, decoded); err != nil {
 			return nil, err
 		}
@@ -63,6 +70,7 @@ func compareStates(original, decoded reflect.Value, references int) (*comparison
 	return c, c.states(original, decoded)
 }
 
+// states makes one walk through two states, and adds the links for the shared regions that it meets.
 func (c *comparison) states(original, decoded reflect.Value) error {
 	c.empty = map[string]Empty{}
 	c.enter(original, decoded)
@@ -70,19 +78,23 @@ func (c *comparison) states(original, decoded reflect.Value) error {
 		return err
 	}
 	links, err := missingLinks(c.regions)
-	c.restore, c.regions, c.visited = append(c.restore, links...), nil, nil
+	c.links = append(c.links, links...)
+	c.regions, c.visited = nil, nil
 	return err
 }
 
-func (c *comparison) differs(format string, args ...any) error {
+// errorf returns a lossError at the current path.
+func (c *comparison) errorf(format string, args ...any) error {
 	return lossAt(c.here().path(), format, args...)
 }
 
-func (c *comparison) changed() error {
-	return c.differs("does not survive JSON: check its tag, the MarshalJSON and UnmarshalJSON methods around it, " +
+// changedError returns the error for a difference that has no more specific explanation.
+func (c *comparison) changedError() error {
+	return c.errorf("does not survive JSON: check its tag, the MarshalJSON and UnmarshalJSON methods around it, " +
 		"and whether its struct gets these by embedding a type such as time.Time. If it is only a cache, tag it `json:\"-\"`")
 }
 
+// values compares two values of the same type.
 func (c *comparison) values(a, b reflect.Value) error {
 	info := infoOf(a.Type())
 	if info.custom() {
@@ -91,8 +103,10 @@ func (c *comparison) values(a, b reflect.Value) error {
 	return c.contents(a, b, info)
 }
 
+// contents is like values, but does not tolerate differences because of this type's own methods.
 func (c *comparison) contents(a, b reflect.Value, info *typeInfo) error {
-	if kind := a.Kind(); refers(a) {
+	// What a pointer or a slice refers to is addressable, but the content of a Go map or an interface is not.
+	if kind := a.Kind(); holdsReference(a) {
 		defer func(before bool) { c.byValue = before }(c.byValue)
 		c.byValue = kind == reflect.Map || kind == reflect.Interface
 	}
@@ -120,33 +134,34 @@ func (c *comparison) contents(a, b reflect.Value, info *typeInfo) error {
 	case reflect.Func, reflect.Chan, reflect.UnsafePointer:
 		return c.expect(a.IsNil() == b.IsNil())
 	case reflect.Float32, reflect.Float64:
-		return c.expect(a.Equal(b) || !a.Equal(a) && !b.Equal(b)) // NaN
+		return c.expect(a.Equal(b) || (!a.Equal(a) && !b.Equal(b))) // or both are NaN
 	case reflect.String:
 		if a.String() != b.String() && !utf8.ValidString(a.String()) {
-			return c.differs("is not valid UTF-8: use []byte, or encode it as hex")
+			return c.errorf("is not valid UTF-8: use []byte, or encode it as hex")
 		}
 	}
 	return c.expect(a.Equal(b))
 }
 
+// expect returns changedError unless same is true.
 func (c *comparison) expect(same bool) error {
 	if !same {
-		return c.changed()
+		return c.changedError()
 	}
 	return nil
 }
 
-// equivalent is for types with their own notion of equality. In a state, their representation may
-// matter too.
+// equivalent finishes the comparison of a type that has its own notion of equality, whose verdict is equal. That
+// suffices for a message. In a state, the program can also observe the representation.
 func (c *comparison) equivalent(a, b reflect.Value, equal bool) error {
 	switch {
 	case !equal || c.message:
 		return c.expect(equal)
 	case isBytes(a.Type()) && !bytes.Equal(a.Bytes(), b.Bytes()): // such as a 4-byte net.IP, which decodes to 16
-		c.restore = append(c.restore, Link{At: c.here().path(), Bytes: append([]byte{}, a.Bytes()...)})
+		c.links = append(c.links, Link{At: c.here().path(), Bytes: append([]byte{}, a.Bytes()...)})
 	case a.Type() == reflect.TypeFor[big.Float]():
 		if x, y := new(a.Interface().(big.Float)), new(b.Interface().(big.Float)); x.Prec() != 0 && x.Prec() != y.Prec() {
-			return c.differs("is a big.Float, whose precision JSON does not keep: use big.Rat")
+			return c.errorf("is a big.Float, whose precision JSON does not keep: use big.Rat")
 		}
 	}
 	return nil
@@ -156,7 +171,9 @@ func isBytes(t reflect.Type) bool {
 	return t.Kind() == reflect.Slice && t.Elem() == reflect.TypeFor[byte]()
 }
 
-// enter records a reference, and reports whether its content has yet to be compared.
+// enter records the reference a, and reports whether what it refers to has yet to be compared. Most references are not
+// remembered in visited, to save memory. Shared ones are, and so are those within types with JSON methods, which may
+// have cycles.
 func (c *comparison) enter(a, b reflect.Value) bool {
 	r := referenceOf(a)
 	if r.start == anymap.Pointer(b) {
@@ -168,7 +185,7 @@ func (c *comparison) enter(a, b reflect.Value) bool {
 	switch {
 	case c.shared[r.start]:
 		c.regions = append(c.regions, newRegion(a, b, c.here()))
-	case c.enclosing == 0 && !c.once: // only an unmarshal method can give the copy a cycle
+	case c.enclosing == 0 && !c.visitOnce: // only an unmarshal method can give the copy a cycle
 		return true
 	}
 	if c.visited == nil {
@@ -179,6 +196,7 @@ func (c *comparison) enter(a, b reflect.Value) bool {
 	return len(c.visited) > before
 }
 
+// structs compares the given fields of two addressable structs.
 func (c *comparison) structs(a, b reflect.Value, fields []field) error {
 	for _, f := range fields {
 		c.push(f.name)
@@ -209,11 +227,12 @@ func (c *comparison) pointers(a, b reflect.Value) error {
 	return c.values(a.Elem(), b.Elem())
 }
 
+// lists compares two slices or arrays.
 func (c *comparison) lists(a, b reflect.Value) error {
 	switch element := a.Type().Elem(); {
 	case a.Len() != b.Len():
-		return c.changed()
-	case a.Len() == 0 || element.Size() == 0 || a.Kind() == reflect.Slice && !c.enter(a, b):
+		return c.changedError()
+	case a.Len() == 0 || element.Size() == 0 || (a.Kind() == reflect.Slice && !c.enter(a, b)):
 		return nil
 	case isBytes(a.Type()):
 		return c.expect(bytes.Equal(a.Bytes(), b.Bytes()))
@@ -224,30 +243,35 @@ func (c *comparison) lists(a, b reflect.Value) error {
 		if err := c.values(a.Index(i), b.Index(i)); err != nil {
 			return err
 		}
-		if c.tolerated > tolerated && len(c.regions)+len(c.restore) > 0 && c.enclosing > 0 && !sameJSON(a.Index(i).Interface(), b.Index(i).Interface()) {
-			return c.changed() // a method may have reordered the list
+		// If the element differs, an enclosing type's method may have reordered the list, so that links would lead to
+		// the wrong elements.
+		mayMislink := c.tolerated > tolerated && len(c.regions)+len(c.links) > 0 && c.enclosing > 0
+		if mayMislink && !sameJSON(a.Index(i).Interface(), b.Index(i).Interface()) {
+			return c.changedError()
 		}
 		c.pop()
 	}
 	return nil
 }
 
+// maps compares two Go maps or ordered maps.
 func (c *comparison) maps(a, b reflect.Value) error {
 	if !anymap.IsNil(a) && !c.enter(a, b) {
 		return nil
 	}
-	if c.trustsKeys(a) && a.Len() != b.Len() && !hasKeys(b, a) { // keys have merged
+	if c.trustsKeys(a) && a.Len() != b.Len() && !hasKeys(b, a) { // the keys' own methods have merged some of them
 		c.tolerate(func() error { return c.entries(a, b) })
 		return nil
 	}
 	return c.entries(a, b)
 }
 
+// trustsKeys reports whether m is a Go map whose keys have a trusted type.
 func (c *comparison) trustsKeys(m reflect.Value) bool {
 	return !c.strict && m.Kind() == reflect.Map && infoOf(m.Type().Key()).trusted
 }
 
-// hasKeys reports whether the map m has all keys of another.
+// hasKeys reports whether the map m has all keys of the map other.
 func hasKeys(m, other reflect.Value) bool {
 	for key := range other.Seq() {
 		if !m.MapIndex(key).IsValid() {
@@ -257,6 +281,7 @@ func hasKeys(m, other reflect.Value) bool {
 	return true
 }
 
+// entries compares the entries of two maps, in the order of their JSON.
 func (c *comparison) entries(a, b reflect.Value) error {
 	var byText map[string]reflect.Value // keys such as times need not be identical in a message
 	if c.message && a.Kind() == reflect.Map && infoOf(a.Type().Key()).encodes {
@@ -273,13 +298,13 @@ func (c *comparison) entries(a, b reflect.Value) error {
 		}
 		switch {
 		case !other.IsValid() && c.trustsKeys(a):
-			c.tolerate(c.changed)
+			c.tolerate(c.changedError)
 			c.pop()
 			continue
 		case !other.IsValid() && (!utf8.ValidString(e.text) || hasInvalidText(e.key)):
-			return c.differs("has a key that is not valid UTF-8: encode it as hex")
+			return c.errorf("has a key that is not valid UTF-8: encode it as hex")
 		case !other.IsValid():
-			return c.changed()
+			return c.changedError()
 		}
 		if err := c.values(e.value, other); err != nil {
 			return err
@@ -289,6 +314,8 @@ func (c *comparison) entries(a, b reflect.Value) error {
 	return c.expect(anymap.Len(a) == anymap.Len(b))
 }
 
+// interfaces compares the contents of two interfaces. encoding/json decodes those into its default types, such as
+// float64 and map[string]any. In a state, any change of type is an error. In a message, only a loss of information is.
 func (c *comparison) interfaces(a, b reflect.Value) error {
 	a, b = a.Elem(), b.Elem()
 	switch {
@@ -301,21 +328,24 @@ func (c *comparison) interfaces(a, b reflect.Value) error {
 	case !b.IsValid() && a.Kind() == reflect.Pointer && c.message:
 		return c.expect(a.IsNil())
 	case !b.IsValid():
-		return c.differs("has a %v in an interface, which JSON reads back as nil: give it a concrete type", a.Type())
+		return c.errorf("has a %v in an interface, which JSON reads back as nil: give it a concrete type", a.Type())
 	case !c.message:
-		return c.differs("has a %v in an interface, which JSON reads back as a %v: give it a concrete type", a.Type(), b.Type())
+		return c.errorf("has a %v in an interface, which JSON reads back as a %v: give it a concrete type", a.Type(), b.Type())
 	}
+	// The type has changed within a message. The content must survive as a message of its own type, and the copy must
+	// have the same JSON.
 	data, err := json.Marshal(a.Interface())
 	if _, err := encodeMessage(addressable(a), data, err, func(w error) { c.warning = cmp.Or(c.warning, w) }); err != nil {
-		inner, _ := errors.AsType[*loss](err)
-		return &loss{append(c.here().path(), inner.at...), inner.why}
+		inner, _ := errors.AsType[*lossError](err)
+		return &lossError{append(c.here().path(), inner.at...), inner.reason}
 	}
 	if !sameJSON(json.RawMessage(data), b.Interface()) || !fitsFloats(parse(data)) {
-		return c.differs("has a number in an interface, which JSON rounds to a float64: give it a concrete type")
+		return c.errorf("has a number in an interface, which JSON rounds to a float64: give it a concrete type")
 	}
 	return nil
 }
 
+// timeOf returns the value of a time.Time, or of a type that is defined from it.
 func timeOf(v reflect.Value) time.Time {
 	if v.Type() != timeType {
 		v = v.Convert(timeType)
@@ -324,8 +354,8 @@ func timeOf(v reflect.Value) time.Time {
 	return t
 }
 
-// times compares instants. In a state, the zone counts too, because it decides what "a day later"
-// means. JSON keeps only its current offset.
+// times compares two instants. In a state, the zone counts too, because it decides what "a day later" means. JSON keeps
+// only the current offset, so a zone with transitions gets a link.
 func (c *comparison) times(a, b time.Time) error {
 	if !a.Equal(b) || c.message {
 		return c.expect(a.Equal(b))
@@ -333,7 +363,7 @@ func (c *comparison) times(a, b time.Time) error {
 	if zone := a.Location(); zone != time.Local {
 		from, to := a.ZoneBounds()
 		if otherFrom, otherTo := b.ZoneBounds(); (!from.IsZero() || !to.IsZero()) && (!from.Equal(otherFrom) || !to.Equal(otherTo)) {
-			c.restore = append(c.restore, Link{At: c.here().path(), Zone: zone.String()})
+			c.links = append(c.links, Link{At: c.here().path(), Zone: zone.String()})
 			return nil
 		}
 	}

@@ -18,13 +18,20 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
-// sameRules are the rules of encoding/json, except that the input is not validated in a pass of its own.
-// Within a document that needs delegated, they turn that off.
-var sameRules = jsonv2.JoinOptions(jsonv1.DefaultOptionsV1(), jsonv1.ReportErrorsWithLegacySemantics(false), jsonv2.WithUnmarshalers(nil))
+// encoding/json defines what a document means. This file decodes with faster means where they are known to produce the
+// identical value, and otherwise falls back to encoding/json. Identical includes the capacity of slices, which apply
+// can observe through append. Nodes may take different paths for the same document, and must not diverge.
 
-// delegated returns rules that are like sameRules, but leave the subtle parts of a value to encoding/json.
-func delegated() jsonv2.Options {
-	return jsonv2.JoinOptions(sameRules, jsonv2.WithUnmarshalers(jsonv2.JoinUnmarshalers(
+// compatibleOptions make go-json-experiment follow the rules of encoding/json, except that the input is not validated
+// in a pass of its own. When they are used within a document that has delegatingOptions, they turn the delegation off.
+var compatibleOptions = jsonv2.JoinOptions(
+	jsonv1.DefaultOptionsV1(), jsonv1.ReportErrorsWithLegacySemantics(false), jsonv2.WithUnmarshalers(nil),
+)
+
+// delegatingOptions returns options that are like compatibleOptions, but hand the types with subtle rules over to
+// encoding/json.
+func delegatingOptions() jsonv2.Options {
+	return jsonv2.JoinOptions(compatibleOptions, jsonv2.WithUnmarshalers(jsonv2.JoinUnmarshalers(
 		jsonv2.UnmarshalFromFunc(decodeBytes),
 		jsonv2.UnmarshalFromFunc(delegate[*any]),
 		jsonv2.UnmarshalFromFunc(delegate[*json.Number]),
@@ -33,9 +40,11 @@ func delegated() jsonv2.Options {
 	)))
 }
 
+// delegate decodes the next value of d with encoding/json. Times and ordered maps have methods too, but are known to be
+// safe, and stay with d.
 func delegate[T any](d *jsontext.Decoder, into T) error {
 	if _, isTime := any(into).(*time.Time); isTime {
-		return errors.ErrUnsupported // which selects the default
+		return errors.ErrUnsupported // makes go-json-experiment use its default
 	}
 	if v := reflect.ValueOf(into).Elem(); anymap.IsOrdered(v.Type()) {
 		return decodeOrdered(d, v)
@@ -47,6 +56,7 @@ func delegate[T any](d *jsontext.Decoder, into T) error {
 	return json.Unmarshal(data, into)
 }
 
+// decodeBytes decodes a []byte as encoding/json does. It handles plain base64 itself, and delegates anything else.
 func decodeBytes(d *jsontext.Decoder, into *[]byte) error {
 	data, err := d.ReadValue()
 	if err != nil {
@@ -59,35 +69,36 @@ func decodeBytes(d *jsontext.Decoder, into *[]byte) error {
 	return err
 }
 
-// fromBase64 gives its result the capacity that encoding/json would.
+// fromBase64 decodes text into a slice with the capacity that encoding/json would give it.
 func fromBase64(text []byte) ([]byte, error) {
 	decoded := make([]byte, base64.StdEncoding.DecodedLen(len(text)))
 	n, err := base64.StdEncoding.Decode(decoded, text)
 	return decoded[:n], err
 }
 
-// DecodeMessage decodes what EncodeMessage of a codec with the same shape has returned. The value is the one that
+// DecodeMessage decodes what EncodeMessage of a codec with the same type hash has returned. The value is the one that
 // encoding/json would return. If ok is false, only Decode can tell whether the document is usable.
 func (c Codec) DecodeMessage(data []byte) (v any, ok bool) {
-	if c.simple != nil {
+	if c.fast != nil {
 		if v = c.New(); c.DecodeSimple(data, v) {
 			return v, true
 		}
 	}
-	if c.rules == nil {
+	if c.options == nil {
 		return c.DecodeMember(data)
 	}
 	v = c.New()
-	return v, jsonv2.Unmarshal(data, v, c.rules) == nil
+	return v, jsonv2.Unmarshal(data, v, c.options) == nil
 }
 
-// DecodeSimple is a shortcut for json.Unmarshal into a zero value. If it returns false, the value is still zero.
+// DecodeSimple is a fast path for json.Unmarshal into a zero value, for simple types. If it returns false, the value is
+// still zero, and the caller must use another decoder.
 func (c Codec) DecodeSimple(data []byte, into any) bool {
-	if c.simple == nil {
+	if c.fast == nil {
 		return false
 	}
 	v := reflect.ValueOf(into).Elem()
-	if rest, ok := c.simple.decode(data, v); ok && len(rest) == 0 {
+	if rest, ok := c.fast.decode(data, v); ok && len(rest) == 0 {
 		return true
 	}
 	v.SetZero()
@@ -97,7 +108,8 @@ func (c Codec) DecodeSimple(data []byte, into any) bool {
 // DecodeMember is like DecodeMessage, but always uses encoding/json. It treats the message as a member of a larger
 // document, as earlier releases do.
 func (c Codec) DecodeMember(data []byte) (v any, ok bool) {
-	if c.typ.Name() == "" && c.typ.Kind() == reflect.Struct { // only on its own would it use the methods that it embeds
+	if c.typ.Name() == "" && c.typ.Kind() == reflect.Struct {
+		// encoding/json calls the methods that an unnamed struct embeds only at the top level, so put it in an array.
 		list := reflect.New(reflect.ArrayOf(1, c.typ))
 		err := json.Unmarshal(slices.Concat([]byte("["), data, []byte("]")), list.Interface())
 		return list.Elem().Index(0).Addr().Interface(), err == nil
@@ -106,9 +118,10 @@ func (c Codec) DecodeMember(data []byte) (v any, ok bool) {
 	return v, json.Unmarshal(data, v) == nil
 }
 
-// unmarshal returns what encoding/json would for a document that was written with this shape.
-func (c Codec) unmarshal(data []byte, shape string) (any, error) {
-	if c.rules != nil && shape == c.shape {
+// unmarshal returns what encoding/json would for a document that was written with this type hash. The faster decoders
+// are only used for the codec's own hash.
+func (c Codec) unmarshal(data []byte, typeHash string) (any, error) {
+	if c.options != nil && typeHash == c.shape {
 		if v, ok := c.DecodeMessage(data); ok {
 			return v, nil
 		}
@@ -117,13 +130,14 @@ func (c Codec) unmarshal(data []byte, shape string) (any, error) {
 	return v, json.Unmarshal(data, v)
 }
 
-// Decode decodes a document. It fails if a value that is not zero would be lost.
+// Decode decodes a document that any type may have written, and applies its notes. It fails if a non-zero value would
+// be lost.
 func (c Codec) Decode(data []byte, notes Notes) (any, error) {
 	v, _, err := c.DecodeExact(data, notes)
 	return v, err
 }
 
-// Restore gives a decoded value what JSON could not express.
+// Restore gives the decoded value that v points to what JSON could not express: its links and its empty collections.
 func (n Notes) Restore(v any) error {
 	if err := relink(reflect.ValueOf(v), n.Links); err != nil {
 		return err
@@ -132,22 +146,23 @@ func (n Notes) Restore(v any) error {
 	return nil
 }
 
-// CanStream reports whether DecodeStream can be used. It cannot for a type whose own methods decode a part of it: they
-// need that part in one piece, and if they fail, a conversion needs the whole document.
-func (c Codec) CanStream() bool { return c.streams }
+// CanStream reports whether DecodeStream can be used. It cannot for a type that is not ordinary, or that is partly
+// decoded by the program's own methods. Those need their part in one piece, and if they fail, a conversion needs the
+// whole document.
+func (c Codec) CanStream() bool { return c.canStream }
 
-// DecodeStream decodes a document of the codec's own shape without holding it in memory. It also returns what follows
-// the document. The value is complete only after Notes.Restore.
+// DecodeStream decodes a document with the codec's own type hash without holding its JSON in memory. It also returns a
+// reader for what follows the document, even after an error. The value is complete only after Notes.Restore.
 func (c Codec) DecodeStream(from io.Reader) (v any, rest io.Reader, err error) {
 	v = c.New()
-	d := jsontext.NewDecoder(from, c.rules)
+	d := jsontext.NewDecoder(from, c.options)
 	err = jsonv2.UnmarshalDecode(d, v)
 	return v, io.MultiReader(bytes.NewReader(d.UnreadBuffer()), from), err
 }
 
-// CutValue splits data after the JSON value that it starts with, and does not copy it.
+// CutValue splits data after the JSON value that it starts with. It validates the value, but does not copy it.
 func CutValue(data []byte) (value, rest []byte, err error) {
-	d := jsontext.NewDecoder(bytes.NewBuffer(data), sameRules)
+	d := jsontext.NewDecoder(bytes.NewBuffer(data), compatibleOptions)
 	_, err = d.ReadValue()
 	return data[:d.InputOffset()], data[d.InputOffset():], err
 }

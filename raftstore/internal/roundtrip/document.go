@@ -8,24 +8,30 @@ import (
 	"slices"
 )
 
-// document is valid JSON without leading space. It is examined in place, because its parsed form
-// takes ten times the memory.
+// This file examines JSON without reference to Go types. Small documents are parsed into a tree of maps and slices.
+// Large ones are read in place, with a cursor.
+
+// document is valid JSON without leading space. It is examined in place, because its parsed form takes ten times the
+// memory. Its methods don't check the syntax, and may panic on invalid input.
 type document []byte
 
-// largeDocument is the size in bytes above which a document is compared part by part.
-const largeDocument = 16 << 10
+// largeDocumentBytes is the size from which a document is compared part by part, instead of being parsed.
+const largeDocumentBytes = 16 << 10
 
+// isComposite reports whether d is an object or an array.
 func (d document) isComposite() bool { return d[0] == '{' || d[0] == '[' }
 
 // parts returns a cursor before the first member of an object, or the first element of an array.
 func (d document) parts() cursor { return cursor{rest: d[1:], object: d[0] == '{'} }
 
+// cursor iterates over the members of an object, or the elements of an array.
 type cursor struct {
-	key, value document // an element has no key
+	key, value document // of the current part; key is quoted, and is nil in an array
 	rest       []byte
 	object     bool
 }
 
+// next advances to the next part, and reports whether there is one.
 func (c *cursor) next() bool {
 	if c.object {
 		c.key = c.take()
@@ -34,7 +40,8 @@ func (c *cursor) next() bool {
 	return len(c.value) > 0
 }
 
-// seek advances to the next part with this key.
+// seek advances to the next part with this key, and reports whether there is one. In an array, a nil key matches the
+// next element.
 func (c *cursor) seek(key document) bool {
 	for c.next() {
 		if bytes.Equal(c.key, key) {
@@ -44,16 +51,18 @@ func (c *cursor) seek(key document) bool {
 	return false
 }
 
+// name returns the unquoted key of the current member.
 func (c *cursor) name() string {
 	if key := bytes.TrimSpace(c.key); bytes.IndexByte(key, '\\') < 0 {
 		return string(key[1 : len(key)-1])
 	}
 	var name string
-	_ = json.Unmarshal(c.key, &name) // it is valid
+	_ = json.Unmarshal(c.key, &name) // can't fail: the document is valid
 	return name
 }
 
-// take consumes a key or a value. It returns nothing at the closing bracket.
+// take consumes a key or a value, up to the delimiter that follows it. At the closing bracket, it returns an empty
+// document.
 func (c *cursor) take() document {
 	d := c.rest
 	for d[0] <= ' ' || d[0] == ',' || d[0] == ':' {
@@ -81,26 +90,27 @@ func (c *cursor) take() document {
 	}
 }
 
-// extends reports whether d is the same as old, except that its objects may have additional members.
+// extends reports whether d is the same as old, except that its objects may have additional members. The members that
+// both have must be in the same order.
 func (d document) extends(old document) bool {
 	if d[0] != old[0] || !d.isComposite() {
 		return bytes.Equal(d, old)
 	}
 	now := d.parts()
 	for before := old.parts(); before.next(); {
-		if !now.seek(before.key) || !bytes.Equal(now.value, before.value) && !now.value.extends(before.value) {
+		if !now.seek(before.key) || (!bytes.Equal(now.value, before.value) && !now.value.extends(before.value)) {
 			return false
 		}
 	}
-	return now.object || !now.next()
+	return now.object || !now.next() // an array must not have additional elements
 }
 
-// equals ignores formatting and the order of members.
+// equals reports whether two documents are equal, apart from formatting and the order of members.
 func (d document) equals(other document) bool {
 	if bytes.Equal(d, other) {
 		return true
 	}
-	if len(d) < largeDocument || d[0] != other[0] || !d.isComposite() {
+	if len(d) < largeDocumentBytes || d[0] != other[0] || !d.isComposite() {
 		return d.isComposite() == other.isComposite() && sameTree(parse(d), parse(other))
 	}
 	a, b := d.parts(), other.parts()
@@ -108,7 +118,7 @@ func (d document) equals(other document) bool {
 		switch {
 		case !b.next():
 			return false
-		case !bytes.Equal(a.key, b.key):
+		case !bytes.Equal(a.key, b.key): // the members may be in another order
 			return maps.EqualFunc(d.members(), other.members(), document.equals)
 		case !a.value.equals(b.value):
 			return false
@@ -117,6 +127,7 @@ func (d document) equals(other document) bool {
 	return !b.next()
 }
 
+// members returns the members of an object by name.
 func (d document) members() map[string]document {
 	all := map[string]document{}
 	for c := d.parts(); c.next(); {
@@ -129,7 +140,7 @@ func (d document) members() map[string]document {
 func parse(data []byte) (tree any) {
 	d := json.NewDecoder(bytes.NewReader(data))
 	d.UseNumber()
-	_ = d.Decode(&tree) // it is valid
+	_ = d.Decode(&tree) // can't fail: the JSON is valid
 	return tree
 }
 
@@ -140,6 +151,7 @@ func sameJSON(a, b any) bool {
 	return errX == nil && errY == nil && (bytes.Equal(x, y) || sameTree(parse(x), parse(y)))
 }
 
+// sameTree reports whether two results of parse are equal. Numbers are compared by value.
 func sameTree(a, b any) bool {
 	switch a := a.(type) {
 	case map[string]any:
@@ -155,6 +167,7 @@ func sameTree(a, b any) bool {
 	return a == b
 }
 
+// sameNumber reports whether two numbers have the same value, such as 100 and 1e2.
 func sameNumber(a, b json.Number) bool {
 	if a == b {
 		return true
@@ -184,11 +197,12 @@ func fitsFloats(tree any) bool {
 // MaxDepth is how deeply objects and arrays may be nested in a document that encoding/json reads.
 const MaxDepth = 10_000
 
-// deepestState leaves room for the snapshot around a state.
-const deepestState = MaxDepth - 1
+// maxStateDepth is the deepest nesting of a state. The snapshot around it adds one level.
+const maxStateDepth = MaxDepth - 1
 
-// ExceedsDepth reports whether a valid document has more than that many levels of objects and arrays.
+// ExceedsDepth reports whether valid JSON has more than the given number of levels of objects and arrays.
 func ExceedsDepth(data []byte, levels int) bool {
+	// Each level takes two brackets, so most documents need not be scanned.
 	if len(data)/2 <= levels || bytes.Count(data, []byte("["))+bytes.Count(data, []byte("{")) <= levels {
 		return false
 	}
@@ -219,15 +233,15 @@ func endOfString(data []byte, start int) int {
 	return i
 }
 
-// tooDeep returns the error for a state that is nested too deeply. It names the outermost parts that lead there.
-func tooDeep(state document) error {
-	const longestPath = 4
+// tooDeepError returns the error for a state that is nested too deeply. It names the outermost parts that lead there.
+func tooDeepError(state document) error {
+	const maxPathLength = 4
 	var at path
-	for c := state.parts(); len(at) < longestPath && c.object && c.next(); {
-		if ExceedsDepth(c.value, deepestState-len(at)-1) {
+	for c := state.parts(); len(at) < maxPathLength && c.object && c.next(); {
+		if ExceedsDepth(c.value, maxStateDepth-len(at)-1) {
 			at = append(at, c.name())
 			c = c.value.parts()
 		}
 	}
-	return lossAt(at, "is nested too deeply: a state may have at most %d levels, so replace or delete that value", deepestState)
+	return lossAt(at, "is nested too deeply: a state may have at most %d levels, so replace or delete that value", maxStateDepth)
 }

@@ -8,22 +8,26 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
-// Empty tells empty maps and slices from nil ones, in the fields of one name. With omitempty, JSON
-// omits both, but a write to a nil map panics.
+// With omitempty, JSON leaves out an empty map or slice just like a nil one, so both come back as nil. A program can
+// tell them apart, for example because a write to a nil map panics. A path for each such field would be large, so the
+// notes of a state only have one bit for each, and rely on the writer and the reader visiting the fields in the same
+// order.
+
+// Empty records which of the maps and slices without elements were nil, in all struct fields of one name.
 type Empty struct {
-	// Count is the number of such fields without elements. If the reader's types lead it to another
-	// number, it cannot tell which were nil, and makes them all empty.
+	// Count is the number of such fields. If a reader with other types arrives at another number, it cannot tell which
+	// were nil, and makes them all empty, which is safe to write to.
 	Count int `json:"count"`
-	// Nil has a bit for each of them, in the order of emptyWalk. Trailing zeros are left out.
+	// Nil has a bit for each such field, in the order of emptyWalk. Trailing zero bytes are left out.
 	Nil []byte `json:"nil,omitempty"`
 }
 
-// IsNil reports whether the field with that number was nil.
+// IsNil reports whether the i-th field was nil.
 func (e Empty) IsNil(i int) bool { return i/8 < len(e.Nil) && e.Nil[i/8]&(1<<(i%8)) != 0 }
 
 func isCollection(t reflect.Type) bool { return t.Kind() == reflect.Map || t.Kind() == reflect.Slice }
 
-// findEmpty describes the fields of a state whose names are keys of names.
+// findEmpty returns the Notes.Empty for a state. It only looks at the fields whose names are keys of names.
 func findEmpty(state reflect.Value, names map[string]Empty) map[string]Empty {
 	found := map[string]Empty{}
 	walkEmpty(state, names, func(name string, v reflect.Value) bool {
@@ -39,6 +43,8 @@ func findEmpty(state reflect.Value, names map[string]Empty) map[string]Empty {
 	return found
 }
 
+// restoreEmpty is the inverse of findEmpty. It makes the nil collections in a decoded state empty, unless they were
+// stored as nil.
 func restoreEmpty(state reflect.Value, stored map[string]Empty) {
 	counts := map[string]int{}
 	walkEmpty(state, stored, func(name string, v reflect.Value) bool {
@@ -52,6 +58,7 @@ func restoreEmpty(state reflect.Value, stored map[string]Empty) {
 	}
 }
 
+// makeEmpty replaces a nil map or slice with an empty one, and reports whether v was nil.
 func makeEmpty(v reflect.Value) (changed bool) {
 	switch {
 	case !v.IsNil():
@@ -64,29 +71,33 @@ func makeEmpty(v reflect.Value) (changed bool) {
 	return true
 }
 
-// emptyWalk visits the fields with certain names that hold a map or slice without elements. It takes
-// fields and keys in alphabetical order, which is the same on every node and in every release.
+// emptyWalk visits the fields with certain names that hold a map or slice without elements. It takes fields in
+// alphabetical order, and map entries in the order of their JSON, which is the same on every node and in every release.
 type emptyWalk struct {
 	cycleGuard
-	names  map[string]Empty
+	names  map[string]Empty // only the keys count
 	visit  func(name string, v reflect.Value) (changed bool)
-	fields map[reflect.Type][]field // those that may lead to such a field
+	fields map[reflect.Type][]field // a cache of each struct's fields that may be or lead to a wanted one
 }
 
+// walkEmpty calls visit for each field that an emptyWalk finds. visit reports whether it has changed the field.
 func walkEmpty(state reflect.Value, names map[string]Empty, visit func(string, reflect.Value) bool) {
 	if len(names) > 0 {
 		(&emptyWalk{names: names, visit: visit, fields: map[reflect.Type][]field{}}).walk(state)
 	}
 }
 
+// wants reports whether f is a map or slice with one of the names.
 func (w *emptyWalk) wants(f field) bool {
 	_, named := w.names[f.name]
 	return named && !f.hidden && isCollection(f.typ)
 }
 
-// walk reports whether it has changed v itself, as opposed to something that v refers to.
+// walk visits the wanted fields within v. It reports whether it has changed v itself, as opposed to something that v
+// refers to. The content of an interface or a map is not addressable, so it is walked in a copy, which must be stored
+// back after such a change.
 func (w *emptyWalk) walk(v reflect.Value) (changed bool) {
-	if !mayHaveFields(v.Type()) || (refers(v) && (anymap.IsNil(v) || !w.firstVisit(v))) {
+	if !mayHaveFields(v.Type()) || (holdsReference(v) && (anymap.IsNil(v) || !w.firstVisit(v))) {
 		return false
 	}
 	if infoOf(v.Type()).custom() {
@@ -136,12 +147,14 @@ func (w *emptyWalk) walkFields(v reflect.Value) (changed bool) {
 	return changed
 }
 
-// cycleGuard keeps a walk through a value from going in circles.
+// cycleGuard keeps a walk through a value from following a cycle forever. encoding/json rejects cycles, so a storable
+// value can only have them within types that encode themselves. Only there are references remembered.
 type cycleGuard struct {
-	visited map[reference]bool // only below types with their own encoding, which may have cycles
-	custom  int                // the number of such types that enclose the current value
+	visited map[reference]bool
+	custom  int // how many types with their own encoding enclose the current value
 }
 
+// firstVisit reports whether the walk should follow the reference v.
 func (g *cycleGuard) firstVisit(v reflect.Value) bool {
 	if g.custom == 0 || v.Kind() == reflect.Interface {
 		return true
@@ -154,7 +167,8 @@ func (g *cycleGuard) firstVisit(v reflect.Value) bool {
 	return len(g.visited) > before
 }
 
-// IsEmpty reports whether v holds no value. It looks inside no collection, because commands may be waiting for the state.
+// IsEmpty reports whether the value that v points to has only zero values and empty collections. It looks inside no
+// collection, so it is quick even for a large state, for which commands may be waiting.
 func (Codec) IsEmpty(v any) bool { return isEmpty(reflect.ValueOf(v).Elem()) }
 
 func isEmpty(v reflect.Value) bool {

@@ -11,20 +11,27 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
+// json.Marshal builds its output in one growing buffer. For a state of hundreds of megabytes, copying that buffer
+// stalls the whole process; see pieceSize. This file produces the same bytes in pieces.
+
 const (
-	largeValue   = 1000 // a value with more parts than this is split
-	deepestSplit = 16   // deeper values are not, so encoding/json gets to report cycles
+	// largeValueParts is the number of fields, elements and entries above which a value is encoded part by part.
+	largeValueParts = 1000
+	// maxSplitDepth is the depth beyond which values are left to encoding/json whatever their size, so that it gets to
+	// report cycles.
+	maxSplitDepth = 16
 )
 
-// encoder writes the same bytes as json.Marshal, but without one large, growing buffer (see pieceSize).
-// It writes the punctuation of large maps, slices and structs, and leaves their parts to encoding/json, unless they are simple.
+// encoder writes the same bytes as json.Marshal. It writes the punctuation of large maps, slices and structs itself,
+// and leaves their small parts to a fastCodec or to encoding/json.
 type encoder struct {
 	to      io.Writer
-	pending bytes.Buffer
-	json    *json.Encoder
-	err     error
+	pending bytes.Buffer  // output that has not been flushed
+	json    *json.Encoder // writes to pending
+	err     error         // the first error, after which nothing more is written
 }
 
+// encode writes the JSON of v.
 func encode(to io.Writer, v reflect.Value) error {
 	e := &encoder{to: to}
 	e.json = json.NewEncoder(&e.pending)
@@ -39,9 +46,10 @@ func (e *encoder) flush() {
 	}
 }
 
+// value writes v, part by part if it is large.
 func (e *encoder) value(v reflect.Value, depth int) {
 	switch {
-	case depth > deepestSplit || !isLarge(v):
+	case depth > maxSplitDepth || !isLarge(v):
 		e.whole(v)
 	case anymap.IsOrdered(v.Type()):
 		e.orderedEntries(v, depth+1)
@@ -51,7 +59,7 @@ func (e *encoder) value(v reflect.Value, depth int) {
 		e.entries(v, depth+1)
 	case v.Kind() == reflect.Slice || v.Kind() == reflect.Array:
 		for i := 0; i < v.Len() && e.err == nil; i++ {
-			e.separate(i, '[')
+			e.writeSeparator(i, '[')
 			e.value(v.Index(i), depth+1)
 		}
 		e.pending.WriteByte(']')
@@ -63,20 +71,21 @@ func (e *encoder) value(v reflect.Value, depth int) {
 	}
 }
 
-// separate writes what precedes part i of an object or array.
-func (e *encoder) separate(i int, opening byte) {
+// writeSeparator writes what precedes part i of an object or array: the opening bracket, or a comma.
+func (e *encoder) writeSeparator(i int, opening byte) {
 	if i > 0 {
 		opening = ','
 	}
 	e.pending.WriteByte(opening)
 }
 
+// whole writes v in one piece.
 func (e *encoder) whole(v reflect.Value) {
 	if e.err != nil {
 		return
 	}
-	if shortcut := infoOf(v.Type()).writer(); shortcut != nil {
-		if data, ok := shortcut.append(e.pending.AvailableBuffer(), v); ok {
+	if fast := infoOf(v.Type()).fastEncoder(); fast != nil {
+		if data, ok := fast.append(e.pending.AvailableBuffer(), v); ok {
 			e.pending.Write(data)
 			return
 		}
@@ -89,8 +98,8 @@ func (e *encoder) whole(v reflect.Value) {
 	}
 }
 
-// inside returns the JSON of a struct or map without its braces.
-func (e *encoder) inside(v reflect.Value) (data []byte) {
+// marshalMembers returns the JSON of a struct or map without its braces.
+func (e *encoder) marshalMembers(v reflect.Value) (data []byte) {
 	if e.err == nil {
 		data, e.err = json.Marshal(v.Interface())
 	}
@@ -100,18 +109,21 @@ func (e *encoder) inside(v reflect.Value) (data []byte) {
 	return data[1 : len(data)-1]
 }
 
+// entries writes a Go map that is not empty.
 func (e *encoder) entries(m reflect.Value, depth int) {
 	t := m.Type().Key()
 	zero := reflect.Zero(t)
-	plain := t.Kind() == reflect.String || (zero.CanInt() || zero.CanUint()) && !infoOf(t).encodes
+	plain := t.Kind() == reflect.String || ((zero.CanInt() || zero.CanUint()) && !infoOf(t).encodes)
 	entries := sortedEntries(m)
 	for i := 0; i < len(entries) && e.err == nil; i++ {
-		if e.separate(i, '{'); plain {
+		e.writeSeparator(i, '{')
+		if plain {
 			e.whole(reflect.ValueOf(&entries[i].text))
 		} else {
+			// Let encoding/json write the key, in a map with only that entry.
 			alone := reflect.MakeMap(reflect.MapOf(t, reflect.TypeFor[int]()))
 			alone.SetMapIndex(entries[i].key, reflect.ValueOf(0))
-			e.pending.Write(bytes.TrimSuffix(e.inside(alone), []byte(":0")))
+			e.pending.Write(bytes.TrimSuffix(e.marshalMembers(alone), []byte(":0")))
 		}
 		e.pending.WriteByte(':')
 		e.value(entries[i].value, depth)
@@ -119,6 +131,7 @@ func (e *encoder) entries(m reflect.Value, depth int) {
 	e.pending.WriteByte('}')
 }
 
+// fields writes a struct.
 func (e *encoder) fields(v reflect.Value, depth int) {
 	written := 0
 	for _, f := range infoOf(v.Type()).layout {
@@ -127,19 +140,19 @@ func (e *encoder) fields(v reflect.Value, depth int) {
 			continue // it is in an embedded pointer that is nil
 		}
 		if f.isSplittable(part) && isLarge(part) {
-			e.separate(written, '{')
+			e.writeSeparator(written, '{')
 			e.pending.WriteString(`"` + f.key + `":`)
 			e.value(part, depth)
 			written++
 			continue
 		}
-		// In a struct of its own, the field keeps the options of its tag.
+		// Let encoding/json write the field, in a struct of its own, so that it applies the options of the tag.
 		alone := reflect.New(reflect.StructOf([]reflect.StructField{{Name: f.Name, Type: f.Type, Tag: f.Tag}})).Elem()
 		if alone.Field(0).Set(part); part.CanAddr() {
 			alone = alone.Addr()
 		}
-		if data := e.inside(alone); len(data) > 0 {
-			e.separate(written, '{')
+		if data := e.marshalMembers(alone); len(data) > 0 {
+			e.writeSeparator(written, '{')
 			e.pending.Write(data)
 			written++
 		}
@@ -150,13 +163,16 @@ func (e *encoder) fields(v reflect.Value, depth int) {
 	e.pending.WriteByte('}')
 }
 
-// isSplittable reports whether the field is certain to be written if its value v is large.
+// isSplittable reports whether the field is certain to be written if its value v is large, which omitzero may prevent.
 func (f *placedField) isSplittable(v reflect.Value) bool {
-	return !f.omitZero || !v.IsZero() && !hasIsZero(f.Type)
+	return !f.omitZero || (!v.IsZero() && !hasIsZero(f.Type))
 }
 
-func isLarge(v reflect.Value) bool { return countDown(v, largeValue) < 0 }
+// isLarge reports whether v can be split into more than largeValueParts parts. It looks at no more than about that
+// many.
+func isLarge(v reflect.Value) bool { return countDown(v, largeValueParts) < 0 }
 
+// countDownEntries is countDown for either kind of map.
 func countDownEntries(m reflect.Value, n int) int {
 	size := anymap.Len(m)
 	n -= size
@@ -169,13 +185,14 @@ func countDownEntries(m reflect.Value, n int) int {
 	return n
 }
 
-// countDown subtracts the number of parts into which v can be split from n. It stops below zero.
+// countDown subtracts from n the number of parts into which v can be split. It stops once the result is negative. A
+// value that encodes itself cannot be split.
 func countDown(v reflect.Value, n int) int {
 	if n < 0 || !v.IsValid() || !mayHaveFields(v.Type()) {
 		return n
 	}
 	info := infoOf(v.Type())
-	if info.encodes || v.Kind() == reflect.Interface && v.NumMethod() > 0 {
+	if info.encodes || (v.Kind() == reflect.Interface && v.NumMethod() > 0) {
 		return n
 	}
 	switch anymap.KindOf(v) {
@@ -196,15 +213,16 @@ func countDown(v reflect.Value, n int) int {
 	return n
 }
 
-// pieceSize is the most that is copied at once. A copy cannot be preempted, so a long one stalls
+// pieceSize is the maximum number of bytes that are copied at once. A copy cannot be preempted, so a long one stalls
 // the garbage collector, and with it every goroutine of the program.
 const pieceSize = 256 << 10
 
-// Buffer collects a large document. Unlike a bytes.Buffer, it does not move its content as it grows.
+// Buffer collects a large document in blocks. Unlike a bytes.Buffer, it does not move its content as it grows. The zero
+// value is empty.
 type Buffer struct {
-	full [][]byte
+	full [][]byte // the blocks before last
 	last []byte
-	size int
+	size int // of the whole content
 }
 
 // Write appends p. It never fails.
@@ -233,11 +251,12 @@ func (b *Buffer) Take() []byte {
 	return all
 }
 
-// encodeAgain encodes a value that was decoded from a document of that size.
+// encodeAgain encodes a value that was decoded from a document of size bytes, so that the two documents can be
+// compared.
 func encodeAgain(v reflect.Value, size int) (document, error) {
 	buffer := Buffer{last: make([]byte, 0, size+size/3)} // with room for new fields
 	if err := encode(&buffer, v); err != nil {
-		return nil, locate(v.Elem(), err)
+		return nil, locateError(v.Elem(), err)
 	}
 	return buffer.Take(), nil
 }

@@ -18,44 +18,49 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
-// simple describes a type that consists of booleans, numbers, strings, bytes and times, in structs and slices or behind
-// pointers. Most commands and results have such a type, and a JSON library spends more time on setting up a small value
-// than on the value itself. So simple_encode.go and simple_decode.go handle their common forms, exactly as
-// encoding/json would. They give up at anything else, and the libraries remain the definition of the format.
-type simple struct {
-	kind   reflect.Kind
-	time   bool
-	bytes  bool
-	text   bool
-	bits   int     // of a number
-	elem   *simple // of a pointer, slice or Go map, or the entry of an ordered map
-	fields []simpleField
+// Most commands and results have a simple type: one that consists of booleans, numbers, strings, bytes and times, in
+// structs and slices or behind pointers. For such small values, a JSON library spends more time on its setup than on
+// the value itself. So this file encodes and decodes their common forms by hand, exactly as encoding/json would. It
+// gives up at anything else, such as white space or members in another order, and the caller then falls back to a
+// library. encoding/json remains the definition of the format.
+
+// fastCodec encodes and decodes one simple type. It is immutable.
+type fastCodec struct {
+	kind    reflect.Kind // reflect.Map for both kinds of map
+	isTime  bool
+	isBytes bool
+	isText  bool       // decoded by its UnmarshalText method
+	bits    int        // of a number; otherwise 0
+	elem    *fastCodec // of a pointer, slice or Go map, or for the entries of an ordered map
+	fields  []fastField
 }
 
-type simpleField struct {
-	*simple
-	key                 string // with quotes and colon
+// fastField is a member of a struct.
+type fastField struct {
+	*fastCodec
+	key                 string // with its quotes and the colon
 	index               []int
 	omitEmpty, omitZero bool
 }
 
-// purpose is what a description is used for. One that only has to work in one direction covers more types.
-type purpose int
+// direction says what a fastCodec is used for. One that only has to work in one direction covers more types.
+type direction int
 
 const (
-	forRoundTrips purpose = iota
-	forWriting            // also ordered maps
-	forReading            // also ordered maps, Go maps with string keys, and types with UnmarshalText, whose values need not survive
+	forRoundTrips direction = iota
+	forEncoding             // also covers ordered maps
+	forDecoding             // also covers ordered maps, Go maps with string keys, and types with UnmarshalText
 )
 
-// simpleOf returns nil unless the type is simple.
-func simpleOf(t reflect.Type) *simple { return simpleFor(forRoundTrips, t) }
+// fastCodecOf returns a codec for both directions, or nil unless t is simple.
+func fastCodecOf(t reflect.Type) *fastCodec { return newFastCodec(forRoundTrips, t) }
 
-// simpleFor is like simpleOf. outer lists the types that contain t.
-func simpleFor(use purpose, t reflect.Type, outer ...reflect.Type) *simple {
-	s := &simple{kind: anymap.Kind(t), time: t == timeType, bytes: isBytes(t)}
-	s.text = use == forReading && readsText(t)
-	if s.time || s.text {
+// newFastCodec returns nil if t is not covered in this direction. outer lists the types that contain t, because
+// recursive types are not covered.
+func newFastCodec(dir direction, t reflect.Type, outer ...reflect.Type) *fastCodec {
+	s := &fastCodec{kind: anymap.Kind(t), isTime: t == timeType, isBytes: isBytes(t)}
+	s.isText = dir == forDecoding && readsText(t)
+	if s.isTime || s.isText {
 		return s
 	}
 	if !infoOf(t).transparent || slices.Contains(outer, t) {
@@ -65,11 +70,11 @@ func simpleFor(use purpose, t reflect.Type, outer ...reflect.Type) *simple {
 	switch {
 	case zero.CanInt() || zero.CanUint() || zero.CanFloat():
 		s.bits = t.Bits()
-	case s.kind == reflect.Bool || s.kind == reflect.String || s.bytes:
+	case s.kind == reflect.Bool || s.kind == reflect.String || s.isBytes:
 	case s.kind == reflect.Struct:
-		return s.withFields(use, infoOf(t).layout, append(outer, t))
-	case use.coversElements(t):
-		s.elem = simpleFor(use, anymap.JSONType(t).Elem(), append(outer, t)...)
+		return s.withFields(dir, infoOf(t).layout, append(outer, t))
+	case dir.coversElements(t):
+		s.elem = newFastCodec(dir, anymap.JSONType(t).Elem(), append(outer, t)...)
 		if s.elem == nil {
 			return nil
 		}
@@ -79,14 +84,15 @@ func simpleFor(use purpose, t reflect.Type, outer ...reflect.Type) *simple {
 	return s
 }
 
-func (p purpose) coversElements(t reflect.Type) bool {
+// coversElements reports whether t is a pointer or a collection that is covered if its elements are.
+func (d direction) coversElements(t reflect.Type) bool {
 	if t.Kind() == reflect.Slice {
 		return t.Elem().Kind() != reflect.Uint8
 	}
 	if t.Kind() == reflect.Map {
-		return p == forReading && t.Key() == reflect.TypeFor[string]()
+		return d == forDecoding && t.Key() == reflect.TypeFor[string]()
 	}
-	return t.Kind() == reflect.Pointer || (p != forRoundTrips && anymap.IsOrdered(t))
+	return t.Kind() == reflect.Pointer || (d != forRoundTrips && anymap.IsOrdered(t))
 }
 
 // readsText reports whether encoding/json hands a string to the type's UnmarshalText.
@@ -95,18 +101,19 @@ func readsText(t reflect.Type) bool {
 	return t.Name() != "" && p.Implements(reflect.TypeFor[encoding.TextUnmarshaler]()) && !implements[json.Unmarshaler](t)
 }
 
-func (s *simple) withFields(use purpose, layout []placedField, outer []reflect.Type) *simple {
+// withFields adds the members of a struct to s. It returns s, or nil if one of them is not covered.
+func (s *fastCodec) withFields(dir direction, layout []placedField, outer []reflect.Type) *fastCodec {
 	for _, f := range layout {
-		part := simpleFor(use, f.Type, outer...)
+		part := newFastCodec(dir, f.Type, outer...)
 		if part == nil {
 			return nil
 		}
-		s.fields = append(s.fields, simpleField{part, `"` + f.key + `":`, f.Index, f.omitEmpty, f.omitZero})
+		s.fields = append(s.fields, fastField{part, `"` + f.key + `":`, f.Index, f.omitEmpty, f.omitZero})
 	}
 	return s
 }
 
-// verbatim has the bytes that stand for themselves in the strings that encoding/json writes.
+// verbatim marks the ASCII bytes that encoding/json writes into a string without escaping them.
 var verbatim = func() (is [256]bool) {
 	for c := ' '; c <= '~'; c++ {
 		is[c] = c != '"' && c != '\\' && c != '<' && c != '>' && c != '&'
@@ -114,7 +121,7 @@ var verbatim = func() (is [256]bool) {
 	return is
 }()
 
-// verbatimPrefix returns the number of such bytes at the start of a text.
+// verbatimPrefix returns the number of verbatim bytes at the start of text.
 func verbatimPrefix[T string | []byte](text T) int {
 	for i := range len(text) {
 		if !verbatim[text[i]] {
@@ -124,23 +131,24 @@ func verbatimPrefix[T string | []byte](text T) int {
 	return len(text)
 }
 
-// scratch has buffers in which values are encoded, so that the result can be allocated with its exact size.
+// scratch pools the buffers in which values are encoded, so that the result can be allocated with its exact size.
 var scratch = sync.Pool{New: func() any { return new([4 << 10]byte) }}
 
-// encode returns the JSON of a value that is sure to survive it. Otherwise, ok is false.
-func (s *simple) encode(v reflect.Value) (data []byte, ok bool) {
+// encode returns the JSON of v. ok is false unless v is certain to survive the round trip.
+func (s *fastCodec) encode(v reflect.Value) (data []byte, ok bool) {
 	buffer := scratch.Get().(*[4 << 10]byte)
 	defer scratch.Put(buffer)
 	data, ok = s.append(buffer[:0], v)
-	if cap(data) > len(buffer) { // it has moved to memory of its own
+	if cap(data) > len(buffer) { // data has outgrown the pooled buffer
 		return data, ok
 	}
 	return bytes.Clone(data), ok
 }
 
-func (s *simple) append(b []byte, v reflect.Value) (_ []byte, ok bool) {
+// append appends the JSON of v to b. If ok is false, the output must be discarded.
+func (s *fastCodec) append(b []byte, v reflect.Value) (_ []byte, ok bool) {
 	switch {
-	case s.time:
+	case s.isTime:
 		return appendTime(b, timeOf(v))
 	case s.kind == reflect.Struct:
 		return s.appendFields(b, v)
@@ -154,10 +162,11 @@ func (s *simple) append(b []byte, v reflect.Value) (_ []byte, ok bool) {
 		return strconv.AppendUint(b, v.Uint(), 10), true
 	case v.CanFloat():
 		size := math.Abs(v.Float())
-		return strconv.AppendFloat(b, v.Float(), 'f', -1, s.bits), size == 0 || 1e-5 < size && size < 1e20 // others may get an exponent
+		// Outside of this range, encoding/json may write an exponent.
+		return strconv.AppendFloat(b, v.Float(), 'f', -1, s.bits), size == 0 || (1e-5 < size && size < 1e20)
 	case anymap.IsNil(v):
 		return append(b, "null"...), true
-	case s.bytes:
+	case s.isBytes:
 		b = base64.StdEncoding.AppendEncode(append(b, '"'), v.Bytes())
 		return append(b, '"'), true
 	case s.kind == reflect.Map:
@@ -171,7 +180,7 @@ func (s *simple) append(b []byte, v reflect.Value) (_ []byte, ok bool) {
 func appendTime(b []byte, t time.Time) ([]byte, bool) {
 	b, err := t.AppendText(append(b, '"'))
 	_, offset := t.Zone()
-	return append(b, '"'), err == nil && offset%60 == 0 // the text has only whole minutes
+	return append(b, '"'), err == nil && offset%60 == 0 // RFC 3339 has only whole minutes in an offset
 }
 
 func appendString(b []byte, text string) ([]byte, bool) {
@@ -183,7 +192,7 @@ func appendString(b []byte, text string) ([]byte, bool) {
 	return append(b, quoted...), utf8.ValidString(text)
 }
 
-func (s *simple) appendFields(b []byte, v reflect.Value) (_ []byte, ok bool) {
+func (s *fastCodec) appendFields(b []byte, v reflect.Value) (_ []byte, ok bool) {
 	b = append(b, '{')
 	start := len(b)
 	for i := range s.fields {
@@ -202,9 +211,10 @@ func (s *simple) appendFields(b []byte, v reflect.Value) (_ []byte, ok bool) {
 	return append(b, '}'), true
 }
 
-func (f *simpleField) omits(v reflect.Value) bool {
+// omits reports whether the field's tag makes encoding/json leave out the value v.
+func (f *fastField) omits(v reflect.Value) bool {
 	switch {
-	case f.omitZero && f.time:
+	case f.omitZero && f.isTime:
 		return timeOf(v).IsZero()
 	case f.omitEmpty && f.kind == reflect.Slice:
 		return v.Len() == 0
@@ -212,7 +222,8 @@ func (f *simpleField) omits(v reflect.Value) bool {
 	return (f.omitZero || (f.omitEmpty && v.Kind() != reflect.Struct)) && v.IsZero()
 }
 
-func (s *simple) appendEntries(b []byte, m reflect.Value) ([]byte, bool) {
+// appendEntries appends an ordered map, as an array of its entries.
+func (s *fastCodec) appendEntries(b []byte, m reflect.Value) ([]byte, bool) {
 	b = append(b, '[')
 	start := len(b)
 	complete := anymap.ScanEntries(m, func(entry reflect.Value) (ok bool) {
@@ -225,7 +236,7 @@ func (s *simple) appendEntries(b []byte, m reflect.Value) ([]byte, bool) {
 	return append(b, ']'), complete
 }
 
-func (s *simple) appendElements(b []byte, v reflect.Value) (_ []byte, ok bool) {
+func (s *fastCodec) appendElements(b []byte, v reflect.Value) (_ []byte, ok bool) {
 	b = append(b, '[')
 	for i := range v.Len() {
 		if i > 0 {
@@ -238,10 +249,11 @@ func (s *simple) appendElements(b []byte, v reflect.Value) (_ []byte, ok bool) {
 	return append(b, ']'), true
 }
 
-// decode reads a value in the form that append writes, and returns what follows it. v must be zero and addressable.
-func (s *simple) decode(data []byte, v reflect.Value) (rest []byte, ok bool) {
+// decode reads a value in the form that append writes, and returns what follows it. v must be zero and addressable. If
+// ok is false, v may be partly filled.
+func (s *fastCodec) decode(data []byte, v reflect.Value) (rest []byte, ok bool) {
 	switch {
-	case s.time || s.text:
+	case s.isTime || s.isText:
 		text, rest, ok := cutVerbatim(data)
 		return rest, ok && v.Addr().Interface().(encoding.TextUnmarshaler).UnmarshalText(text) == nil
 	case s.kind == reflect.Struct:
@@ -255,14 +267,14 @@ func (s *simple) decode(data []byte, v reflect.Value) (rest []byte, ok bool) {
 		return s.decodeNumber(data, v)
 	case hasPrefix(data, "null"):
 		return skip(data, "null")
-	case s.bytes:
+	case s.isBytes:
 		text, rest, ok := cutVerbatim(data)
 		decoded, err := fromBase64(text)
 		v.SetBytes(decoded)
 		return rest, ok && err == nil
-	case v.Kind() == reflect.Map:
+	case v.Kind() == reflect.Map: // a Go map
 		return s.decodeMembers(data, v)
-	case s.kind == reflect.Map:
+	case s.kind == reflect.Map: // an ordered map
 		return s.decodeEntries(data, v)
 	case s.kind == reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
@@ -275,6 +287,7 @@ func hasPrefix(data []byte, prefix string) bool {
 	return len(data) >= len(prefix) && string(data[:len(prefix)]) == prefix
 }
 
+// skip is like bytes.CutPrefix, for a prefix that is a string.
 func skip(data []byte, prefix string) (rest []byte, found bool) {
 	if !hasPrefix(data, prefix) {
 		return data, false
@@ -282,7 +295,7 @@ func skip(data []byte, prefix string) (rest []byte, found bool) {
 	return data[len(prefix):], true
 }
 
-// cutVerbatim reads a string that consists of verbatim bytes.
+// cutVerbatim reads a string that consists only of verbatim bytes, and returns it without its quotes.
 func cutVerbatim(data []byte) (text, rest []byte, ok bool) {
 	data, opened := skip(data, `"`)
 	n := verbatimPrefix(data)
@@ -308,9 +321,10 @@ func decodeString(data []byte, v reflect.Value) ([]byte, bool) {
 	return nil, false
 }
 
-func (s *simple) decodeNumber(data []byte, v reflect.Value) (rest []byte, ok bool) {
+// decodeNumber reads a number that has no exponent.
+func (s *fastCodec) decodeNumber(data []byte, v reflect.Value) (rest []byte, ok bool) {
 	rest, _ = skip(data, "-")
-	if len(rest) > 1 && rest[0] == '0' && isDigit(rest[1]) {
+	if len(rest) > 1 && rest[0] == '0' && isDigit(rest[1]) { // JSON forbids leading zeros, but strconv accepts them
 		return nil, false
 	}
 	rest, ok = skipDigits(rest)
@@ -342,8 +356,8 @@ func skipDigits(data []byte) (rest []byte, found bool) {
 	return rest, len(rest) < len(data)
 }
 
-// decodeFields expects the members in the order of the fields. Any of them may be missing.
-func (s *simple) decodeFields(data []byte, v reflect.Value) ([]byte, bool) {
+// decodeFields reads a struct. It expects the members in the order of the fields, but any of them may be missing.
+func (s *fastCodec) decodeFields(data []byte, v reflect.Value) ([]byte, bool) {
 	data, ok := skip(data, "{")
 	separator := ""
 	for i := 0; ok && i < len(s.fields); i++ {
@@ -358,7 +372,8 @@ func (s *simple) decodeFields(data []byte, v reflect.Value) ([]byte, bool) {
 	return data, ok && closed
 }
 
-func (s *simple) decodeMembers(data []byte, m reflect.Value) ([]byte, bool) {
+// decodeMembers reads a Go map with string keys.
+func (s *fastCodec) decodeMembers(data []byte, m reflect.Value) ([]byte, bool) {
 	anymap.Make(m)
 	if rest, empty := skip(data, "{}"); empty {
 		return rest, true
@@ -380,7 +395,8 @@ func (s *simple) decodeMembers(data []byte, m reflect.Value) ([]byte, bool) {
 	return data, closed && m.Len() > 0
 }
 
-func (s *simple) decodeEntries(data []byte, m reflect.Value) ([]byte, bool) {
+// decodeEntries reads an ordered map.
+func (s *fastCodec) decodeEntries(data []byte, m reflect.Value) ([]byte, bool) {
 	anymap.Make(m)
 	if rest, empty := skip(data, "[]"); empty {
 		return rest, true
@@ -399,8 +415,9 @@ func (s *simple) decodeEntries(data []byte, m reflect.Value) ([]byte, bool) {
 	return data, closed && anymap.Len(m) > 0
 }
 
-// decodeElements grows the slice as encoding/json does, because apply can observe its capacity through append.
-func (s *simple) decodeElements(data []byte, v reflect.Value) ([]byte, bool) {
+// decodeElements reads a slice. It grows the slice as encoding/json does, because apply can observe the capacity
+// through append.
+func (s *fastCodec) decodeElements(data []byte, v reflect.Value) ([]byte, bool) {
 	if rest, empty := skip(data, "[]"); empty {
 		v.Set(reflect.MakeSlice(v.Type(), 0, 0))
 		return rest, true

@@ -77,7 +77,7 @@ func wantAsUnmarshal(t *rapid.T, data []byte) (decoded bool) {
 }
 
 func TestSimpleValuesAreWrittenAndReadAsByEncodingJSON(t *testing.T) {
-	s := simpleOf(reflect.TypeFor[timedSimple]())
+	s := fastCodecOf(reflect.TypeFor[timedSimple]())
 	if s == nil {
 		t.Fatal("the type is not simple")
 	}
@@ -116,12 +116,12 @@ func TestAnAlteredDocumentIsNeverReadDifferently(t *testing.T) {
 
 func TestValuesThatMayNotSurviveAreLeftToTheLibraries(t *testing.T) {
 	for _, v := range []any{"\xff", math.NaN(), 1e21, 1e-7, time.Unix(1, 0).In(time.FixedZone("", 1)), time.Unix(1<<40, 0).UTC()} {
-		if data, ok := simpleOf(reflect.TypeOf(v)).encode(reflect.ValueOf(v)); ok {
+		if data, ok := fastCodecOf(reflect.TypeOf(v)).encode(reflect.ValueOf(v)); ok {
 			t.Errorf("%v is encoded as %s", v, data)
 		}
 	}
 	for _, v := range []any{job{}, map[string]int{}, [2]int{}, with[any]{}, new(*int), new([]int), json.Number(""), forgetful{}, lease{}} {
-		if simpleOf(reflect.TypeOf(v)) != nil {
+		if fastCodecOf(reflect.TypeOf(v)) != nil {
 			t.Errorf("%T is simple", v)
 		}
 	}
@@ -134,7 +134,7 @@ func BenchmarkSimple(b *testing.B) {
 	}
 	withSimple := codecFor[command](1)
 	without := withSimple
-	without.simple = nil
+	without.fast = nil
 	for name, c := range map[string]Codec{"with": withSimple, "without": without} {
 		b.Run(name, func(b *testing.B) {
 			for v := (&command{"name-001", 1}); b.Loop(); {
@@ -153,7 +153,7 @@ func BenchmarkSimple(b *testing.B) {
 
 func TestTheShortcutReadsMapsLikeEncodingJSON(t *testing.T) {
 	type maps = map[string]map[string]struct{ A, B []int }
-	shortcut := simpleFor(forReading, reflect.TypeFor[maps]())
+	shortcut := newFastCodec(forDecoding, reflect.TypeFor[maps]())
 	document := []byte(`{"a":{"x":{"A":[1]},"\u003cé":{"B":[2]}},"b":{},"":null}`)
 	var got, want maps
 	_, ok := shortcut.decode(document, reflect.ValueOf(&got).Elem())

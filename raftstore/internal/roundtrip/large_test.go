@@ -16,7 +16,7 @@ import (
 
 func many[T any](value func(i int) T) map[string]T {
 	m := map[string]T{}
-	for i := range 2 * largeValue {
+	for i := range 2 * largeValueParts {
 		m[`<"},\`+strconv.Itoa(i)] = value(i)
 	}
 	return m
@@ -32,8 +32,8 @@ func TestLargeValuesAreWrittenExactlyAsByMarshal(t *testing.T) {
 		Alone int
 	}
 	type state struct {
-		None map[int]int         `json:",omitempty"`
-		Zero [2 * largeValue]int `json:",omitzero"`
+		None map[int]int              `json:",omitempty"`
+		Zero [2 * largeValueParts]int `json:",omitzero"`
 		inner
 		*job
 		Mutex   sync.Mutex
@@ -41,13 +41,13 @@ func TestLargeValuesAreWrittenExactlyAsByMarshal(t *testing.T) {
 		Skipped int `json:"-"`
 		Any     []any
 	}
-	in := inner{List: make([]byPointer, 50*largeValue)}
+	in := inner{List: make([]byPointer, 50*largeValueParts)}
 	addresses, numbers, floats := map[netip.Addr]int{}, map[int]*job{}, map[float64]int{}
-	for i := range 2 * largeValue {
+	for i := range 2 * largeValueParts {
 		addresses[netip.AddrFrom4([4]byte{byte(i), byte(i >> 8)})], numbers[i-5], floats[float64(i)] = i, nil, i
 	}
 	for i, v := range []any{floats, &state{inner: in, Any: []any{nil, in, &clash{inner: in}, addresses, numbers,
-		make([]byte, 2*pieceSize), many(func(i int) byPointer { return byPointer{i} }), heap{make([]*job, 2*largeValue)}}}} {
+		make([]byte, 2*pieceSize), many(func(i int) byPointer { return byPointer{i} }), heap{make([]*job, 2*largeValueParts)}}}} {
 		var b Buffer
 		err := encode(&b, reflect.ValueOf(v))
 		want, wantErr := json.Marshal(v)

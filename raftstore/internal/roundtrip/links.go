@@ -9,10 +9,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
-// Link records that the pointer, slice or map at one path in a state shares memory with another.
-// JSON writes a shared value once per reference, so without the link, a change made through one
-// reference would no longer be visible through the other. Instead of To, a link may hold a time's
-// named zone, or the exact bytes of a value that JSON normalizes.
+// JSON writes a shared value once for each reference to it, so the decoded copy has separate values. A later write
+// through one reference would then be visible through the others on a node that has kept its state in memory, but not
+// on a node that has loaded a snapshot. This file finds the references in a state whose memory overlaps, and describes
+// the overlaps as links. relink.go applies them.
+
+// Link is a repair to the value at one path in a decoded state. Most links say that the pointer, slice or map at At
+// shares memory with the value at To, which is called its home. Instead of To, a link may have one of Resize, Zone,
+// Bytes, New and Empty.
 type Link struct {
 	At      path `json:"at"`
 	To      path `json:"to,omitempty"`
@@ -20,18 +24,19 @@ type Link struct {
 	Offset  int  `json:"offset,omitempty"`  // the slice At begins at this index of To
 	// Capacity is the capacity of the slice At. It determines when an append reallocates and stops sharing.
 	Capacity int    `json:"capacity,omitempty"`
-	Resize   bool   `json:"resize,omitempty"` // the link only sets the capacity
-	Zone     string `json:"zone,omitempty"`
-	Bytes    []byte `json:"bytes,omitzero"`
-	New      bool   `json:"new,omitempty"` // At points to a zero value, which JSON writes as null
-	Empty    bool   `json:"-"`             // the collection is not nil; a reader makes such links from Notes.Empty
+	Resize   bool   `json:"resize,omitempty"` // only set the capacity of At
+	Zone     string `json:"zone,omitempty"`   // the name of the zone of the time At
+	Bytes    []byte `json:"bytes,omitzero"`   // the exact bytes of a value that JSON normalizes
+	New      bool   `json:"new,omitempty"`    // At points to a zero value, which JSON writes as null
+	Empty    bool   `json:"-"`                // the collection is not nil; a reader makes such links from Notes.Empty
 }
 
-// intricate reports whether a link does more than make two pointers or maps equal. Such links
-// may undo each other, or be inexact.
-func (l Link) intricate() bool { return l.To == nil || l.Address || l.Capacity > 0 }
+// isComplex reports whether l does more than make two pointers or maps equal. Such links may undo each other, or be
+// inexact, so the writer compares the states again after applying them.
+func (l Link) isComplex() bool { return l.To == nil || l.Address || l.Capacity > 0 }
 
-func (l Link) failed() error {
+// restoreError returns the error for a link that cannot be applied.
+func (l Link) restoreError() error {
 	if l.Zone != "" {
 		return lossAt(l.At, "is a time in the zone %q, which cannot be restored: store it in UTC", l.Zone)
 	}
@@ -41,15 +46,16 @@ func (l Link) failed() error {
 	return lossAt(l.At, "shares memory with %v in a way that cannot be restored: store a key or a copy instead", l.To)
 }
 
-// region is the memory that one reference of the original refers to.
+// region is the memory that one reference in the original state refers to.
 type region struct {
 	span
-	decoded  uintptr // where its counterpart starts in the copy
-	capacity int     // of a slice
-	typ      reflect.Type
-	at       *position
+	decoded  uintptr      // the address at which its counterpart in the copy starts
+	capacity int          // of a slice
+	typ      reflect.Type // of the reference
+	at       *position    // the path of the reference; nil for the pointer to the whole state
 }
 
+// newRegion returns the region of the reference a, whose counterpart in the copy is b.
 func newRegion(a, b reflect.Value, at *position) region {
 	r := region{span: spanOf(a), decoded: anymap.Pointer(b), typ: a.Type(), at: at}
 	if a.Kind() == reflect.Slice {
@@ -60,11 +66,12 @@ func newRegion(a, b reflect.Value, at *position) region {
 
 func (r *region) reference() reference { return reference{r.span, infoOf(r.typ)} }
 
-// span is a range of addresses.
+// span is the half-open range of addresses [start, end).
 type span struct{ start, end uintptr }
 
+// spanOf returns the memory that a pointer, slice or map refers to. It excludes the spare capacity of a slice.
 func spanOf(v reflect.Value) span {
-	size := uintptr(1) // a map
+	size := uintptr(1) // a map can only be shared as a whole, so its address is enough
 	switch v.Kind() {
 	case reflect.Pointer:
 		size = v.Type().Elem().Size()
@@ -75,7 +82,7 @@ func spanOf(v reflect.Value) span {
 	return span{start, start + size}
 }
 
-// overlapping returns the start of each span that overlaps another.
+// overlapping sorts spans, and returns the start of each one that overlaps another.
 func overlapping(spans []span) map[uintptr]bool {
 	slices.SortFunc(spans, func(a, b span) int { return cmp.Compare(a.start, b.start) })
 	starts := map[uintptr]bool{}
@@ -90,25 +97,28 @@ func overlapping(spans []span) map[uintptr]bool {
 	return starts
 }
 
-// limit returns the region's end address, including a slice's spare capacity.
-func (r *region) limit() uintptr {
+// capacityEnd returns the region's end address, including a slice's spare capacity.
+func (r *region) capacityEnd() uintptr {
 	if r.capacity == 0 {
 		return r.end
 	}
 	return r.start + uintptr(r.capacity)*r.typ.Elem().Size()
 }
 
-// missingLinks returns links for the regions that overlap in the original, but not in the copy.
+// missingLinks returns links for the regions that overlap in the original, but not in the same way in the copy. In each
+// group of overlapping regions, the outermost one is the home of the others.
 func missingLinks(regions []region) ([]Link, error) {
 	type numbered struct {
 		*region
-		n int // position in the walk; unlike addresses, it is deterministic
+		n int // the position in the walk; unlike addresses, it is the same on every node
 	}
 	sorted := make([]numbered, len(regions))
 	for i := range regions {
 		sorted[i] = numbered{&regions[i], i}
 	}
-	slices.SortFunc(sorted, func(a, b numbered) int { // outer regions first; a slice of one element contains a pointer's target
+	// Outer regions come first. If a slice of one element and a pointer cover the same memory, the slice is the outer
+	// one.
+	slices.SortFunc(sorted, func(a, b numbered) int {
 		return cmp.Or(cmp.Compare(a.start, b.start), cmp.Compare(b.end, a.end), cmp.Compare(b.typ.Kind(), a.typ.Kind()), a.n-b.n)
 	})
 	homes := make([]*region, len(regions))
@@ -117,7 +127,7 @@ func missingLinks(regions []region) ([]Link, error) {
 	for _, r := range sorted {
 		if outer == nil || r.start >= end {
 			outer = r.region
-		} else if r.decoded == 0 || r.decoded-outer.decoded != r.start-outer.start { // an empty map may have become nil
+		} else if r.decoded == 0 || r.decoded-outer.decoded != r.start-outer.start { // 0: an empty map may have become nil
 			homes[r.n] = outer
 		}
 		end = max(end, r.end)
@@ -125,8 +135,9 @@ func missingLinks(regions []region) ([]Link, error) {
 	return linksTo(homes, regions)
 }
 
-// linksTo returns a link for each region that has a home, the region whose memory it shares. The links
-// are ordered so that none moves the home of an earlier one.
+// linksTo returns a link for each region that has a home. homes[i] is that of regions[i], or nil. The links are ordered
+// so that none moves the home of an earlier one: first those that resize a home, then those that equal their home, and
+// then those that lead inside it.
 func linksTo(homes []*region, regions []region) ([]Link, error) {
 	var equal, sized, inside []Link
 	hasSize := map[*region]bool{}
@@ -140,19 +151,20 @@ func linksTo(homes []*region, regions []region) ([]Link, error) {
 		r := &regions[i]
 		link := Link{At: r.at.path(), To: home.at.path(), Capacity: r.capacity}
 		switch {
-		case r.start == home.start && r.end == home.end && r.typ.ConvertibleTo(home.typ) && r.typ.Kind() == home.typ.Kind() && home.at != nil:
+		case r.span == home.span && r.typ.ConvertibleTo(home.typ) && r.typ.Kind() == home.typ.Kind() && home.at != nil:
 			equal = append(equal, link)
-		case r.end <= home.limit() && link.lookInside(home, r):
+		case r.end <= home.capacityEnd() && link.locateWithin(home, r):
 			inside = append(inside, link)
 		default:
-			return nil, Link{At: link.At, To: home.at.path()}.failed()
+			return nil, Link{At: link.At, To: home.at.path()}.restoreError()
 		}
 	}
 	return slices.Concat(sized, equal, inside), nil
 }
 
-// lookInside extends l.To from home to the field or element at which r starts.
-func (l *Link) lookInside(home, r *region) bool {
+// locateWithin extends l.To from home to the field or element at which r starts, and sets l.Address or l.Offset. It
+// returns false if no stored part of home has that address and type.
+func (l *Link) locateWithin(home, r *region) bool {
 	t, offset := home.typ, r.start-home.start
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
@@ -160,6 +172,8 @@ func (l *Link) lookInside(home, r *region) bool {
 			l.To = append(l.To, DerefStep)
 		}
 	}
+	// Descend through the types, with offset relative to the start of t. A pointer has arrived once t is its target at
+	// offset 0. A slice has arrived at the list that it is a part of.
 	for l.Address = r.typ.Kind() == reflect.Pointer; !l.Address || offset > 0 || t != r.typ.Elem(); {
 		switch t.Kind() {
 		case reflect.Slice, reflect.Array:
@@ -172,6 +186,7 @@ func (l *Link) lookInside(home, r *region) bool {
 			l.To = append(l.To, strconv.Itoa(index))
 		case reflect.Struct:
 			fields := infoOf(t).fields
+			// The difference is unsigned, so it wraps around for the fields that start after offset.
 			i := slices.IndexFunc(fields, func(f field) bool { return offset-t.Field(f.index).Offset < f.typ.Size() })
 			if i < 0 {
 				return false

@@ -14,30 +14,37 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
+// encoding/json silently skips whatever does not fit the reader's type. To notice that, the reader encodes the decoded
+// value again, and looks for stored values that are missing from the new document. Throughout, stored is a part of the
+// original JSON, and again is its counterpart in the new JSON.
+//
+// Not every difference is a loss. The reader's type may have additional fields, a missing value may have been zero, and
+// an UnmarshalJSON method may have moved an old member into a new field.
+
 // search looks for a stored value that was lost in decoding.
 type search struct {
-	notes    Notes    // in format 1
-	zeroTest ZeroTest // in format 2
-	at       path
+	notes    Notes    // tell which values were zero, in data format 1
+	zeroTest ZeroTest // tells the same in format 2
+	at       path     // the path of the current value
 	// decoder is the innermost enclosing type that decodes itself, and input is the JSON it was given.
 	decoder   reflect.Type
 	input     any
-	converted map[member]bool
+	converted map[member]bool // the findings of isConverted
 }
 
-// member is a place in the input of a decoder. The name is empty for elements and map values.
+// member identifies a member in the input of a type that decodes itself. name is empty for the values of a map.
 type member struct {
 	decoder reflect.Type
 	name    string
 }
 
-// documents is like compare, but parses large documents one part at a time.
+// documents is like compare, but takes unparsed JSON, and parses large documents only one part at a time.
 func (s *search) documents(t reflect.Type, name string, stored, again document) error {
 	t = anymap.JSONType(indirect(t))
 	switch info := infoOf(t); {
 	case info.dropped || again.extends(stored):
 		return nil
-	case len(stored) < largeDocument || info.custom() || stored[0] != again[0] || !stored.isComposite():
+	case len(stored) < largeDocumentBytes || info.custom() || stored[0] != again[0] || !stored.isComposite():
 	case t.Kind() == reflect.Struct:
 		return s.fields(t, stored, again.members())
 	case isCollection(t) && s.keepsParts(t.Elem(), stored, again):
@@ -46,6 +53,7 @@ func (s *search) documents(t reflect.Type, name string, stored, again document) 
 	return s.compare(t, name, parse(stored), parse(again))
 }
 
+// fields is documents for a struct. It checks each stored member against the members in again.
 func (s *search) fields(t reflect.Type, stored document, again map[string]document) (err error) {
 	for c := stored.parts(); err == nil && c.next(); {
 		key := c.name()
@@ -60,9 +68,10 @@ func (s *search) fields(t reflect.Type, stored document, again map[string]docume
 	return err
 }
 
-// keepsParts reports whether each part of a stored map or slice is still there, in order and without a loss.
+// keepsParts reports whether each part of a stored map or slice is still there, in order and without a loss. If not,
+// the caller parses both documents to make sure, and to find the path.
 func (s *search) keepsParts(element reflect.Type, stored, again document) bool {
-	defer s.enter("0")() // any part
+	defer s.enter("0")() // the step stands for any part, since errors are discarded
 	for before, now := stored.parts(), again.parts(); before.next(); {
 		if !now.seek(before.key) || s.documents(element, "", before.value, now.value) != nil {
 			return false
@@ -71,8 +80,8 @@ func (s *search) keepsParts(element reflect.Type, stored, again document) bool {
 	return true
 }
 
-// compare compares the stored JSON of a value with its new JSON. t is its type, or nil if that is
-// unknown. name is its field name, if it is a struct field.
+// compare compares the parsed JSON that was stored for a value with the value's new JSON. t is the value's type, or nil
+// if that is unknown. name is its field name, if it is a struct field.
 func (s *search) compare(t reflect.Type, name string, stored, again any) error {
 	for t != nil && t.Kind() == reflect.Pointer {
 		t = t.Elem()
@@ -97,12 +106,14 @@ func (s *search) compare(t reflect.Type, name string, stored, again any) error {
 			return s.arrays(t, stored, again)
 		}
 	}
-	if sameTree(stored, again) || s.isZero(name, stored) || t != nil && t == s.decoder && s.decodesToValue() {
+	// A type that decodes itself may write the value in another form, so any non-zero result counts as keeping it.
+	if sameTree(stored, again) || s.isZero(name, stored) || (t != nil && t == s.decoder && s.decodesToValue()) {
 		return nil
 	}
 	return lossAt(s.at, "has a value that does not fit the type %v", cmp.Or(t, s.decoder, reflect.TypeFor[any]()))
 }
 
+// objects compares two objects. It sorts the members, so that every node reports the same loss.
 func (s *search) objects(t reflect.Type, stored, again map[string]any) error {
 	for _, key := range slices.Sorted(maps.Keys(stored)) {
 		if err := s.member(t, key, stored, again); err != nil {
@@ -112,6 +123,7 @@ func (s *search) objects(t reflect.Type, stored, again map[string]any) error {
 	return nil
 }
 
+// member checks that the member key of the stored object has been kept. t is the type of the object, or nil.
 func (s *search) member(t reflect.Type, key string, stored, again map[string]any) (err error) {
 	defer s.enter(key)()
 	name, newKey, isMap := key, key, t != nil && t.Kind() == reflect.Map
@@ -123,31 +135,32 @@ func (s *search) member(t reflect.Type, key string, stored, again map[string]any
 	}
 	value, found := again[newKey]
 	switch {
-	case found || inner != nil && !isMap:
+	case found || (inner != nil && !isMap):
 		err = s.compare(inner, name, stored[key], value)
 	case isMap:
 		err = lossAt(s.at, "has a key that does not fit the type %v", t)
 	case !s.isZero(name, stored[key]):
 		err = lossAt(s.at, "has a value, but the program has no such field")
 	}
-	l, lost := errors.AsType[*loss](err)
+	// The member is not lost after all if the new JSON merely omits it, or if an unmarshal method has used it.
+	l, lost := errors.AsType[*lossError](err)
 	switch {
-	case !lost, !found && inner != nil && !isMap && s.omitted(inner, stored[key]):
+	case !lost, !found && inner != nil && !isMap && s.isOmitted(inner, stored[key]):
 		return nil
-	case len(l.at) == len(s.at) && !rounded(stored[key], value) && s.isConverted(name, stored, key):
+	case len(l.at) == len(s.at) && !isRounded(stored[key], value) && s.isConverted(name, stored, key):
 		return nil
 	}
 	return err
 }
 
-// enter extends the path, and returns the function that undoes this.
+// enter adds a step to the current path, and returns the function that removes it.
 func (s *search) enter(step string) func() {
 	s.at = append(s.at, step)
 	return func() { s.at = s.at[:len(s.at)-1] }
 }
 
-// rounded reports whether two values are numbers that differ only in their precision.
-func rounded(stored, again any) bool {
+// isRounded reports whether two values are numbers that differ only in their precision.
+func isRounded(stored, again any) bool {
 	a, isNumber := stored.(json.Number)
 	b, _ := again.(json.Number)
 	x, _ := a.Float64()
@@ -155,15 +168,17 @@ func rounded(stored, again any) bool {
 	return isNumber && float32(x) == float32(y)
 }
 
+// arrays compares two arrays.
 func (s *search) arrays(t reflect.Type, stored, again []any) error {
 	err := s.elements(t, stored, again)
-	if err != nil && s.decoder != nil && s.elements(t, sorted(stored), sorted(again)) == nil {
+	if err != nil && s.decoder != nil && s.elements(t, sortedByJSON(stored), sortedByJSON(again)) == nil {
 		return nil // a set that encodes itself in any order
 	}
 	return err
 }
 
-func sorted(elements []any) []any {
+// sortedByJSON returns a copy of elements in the order of their JSON.
+func sortedByJSON(elements []any) []any {
 	type keyed struct {
 		text  []byte
 		value any
@@ -181,6 +196,7 @@ func sorted(elements []any) []any {
 	return result
 }
 
+// elements compares two arrays position by position.
 func (s *search) elements(t reflect.Type, stored, again []any) (err error) {
 	var inner reflect.Type
 	if t != nil && (t.Kind() == reflect.Slice || t.Kind() == reflect.Array) {
@@ -199,7 +215,8 @@ func (s *search) elements(t reflect.Type, stored, again []any) (err error) {
 	return err
 }
 
-// lookup finds the field for a member of an object as encoding/json does. t may be any type, or nil.
+// lookup finds the field of t for a member of an object as encoding/json does: by its exact name, or else without
+// regard to case. t may be any type, or nil.
 func lookup(t reflect.Type, key string) (field, bool) {
 	if t == nil {
 		return field{}, false
@@ -215,6 +232,8 @@ func lookup(t reflect.Type, key string) (field, bool) {
 	return all[i], true
 }
 
+// isZero reports whether the parsed JSON stored was written from a zero value, so that dropping it loses nothing. It
+// asks the writer's schema, then the notes for the field name, and otherwise goes by how the JSON looks.
 func (s *search) isZero(name string, stored any) bool {
 	if s.zeroTest != nil {
 		data, _ := json.Marshal(stored) // it was parsed from JSON
@@ -239,8 +258,8 @@ func (s *search) isZero(name string, stored any) bool {
 	return stored == "" || stored == false || stored == "0001-01-01T00:00:00Z"
 }
 
-// omitted reports whether a field is missing from the new JSON only because its tag omits zero.
-func (s *search) omitted(t reflect.Type, stored any) bool {
+// isOmitted reports whether stored is the JSON of t's zero value, which a tag may have left out of the new JSON.
+func (s *search) isOmitted(t reflect.Type, stored any) bool {
 	return sameJSON(reflect.New(t).Interface(), stored)
 }
 
@@ -248,8 +267,9 @@ func (s *search) omitted(t reflect.Type, stored any) bool {
 // no field, the member names are assumed to be data, such as the keys of a former map.
 const maxProbes = 64
 
-// isConverted reports whether an UnmarshalJSON method uses a member that appears to be lost, for example
-// to read an old format. The member counts as used if removing it changes the decoded value.
+// isConverted reports whether an UnmarshalJSON method uses a member that appears to be lost, for example to read an old
+// format. The member counts as used if removing it changes the decoded value. object is a part of s.input, and is
+// changed only temporarily.
 func (s *search) isConverted(name string, object map[string]any, key string) bool {
 	if s.decoder == nil {
 		return false
@@ -267,12 +287,13 @@ func (s *search) isConverted(name string, object map[string]any, key string) boo
 	return used || !probed
 }
 
-// decodesToValue reports whether the decoder produces a nonzero value from its input.
+// decodesToValue reports whether s.decoder produces a non-zero value from s.input.
 func (s *search) decodesToValue() bool {
 	v, ok := s.decode()
 	return ok && !v.IsZero()
 }
 
+// decode decodes s.input into a new value of the type s.decoder.
 func (s *search) decode() (_ reflect.Value, ok bool) {
 	v := reflect.New(s.decoder)
 	data, err := json.Marshal(s.input)

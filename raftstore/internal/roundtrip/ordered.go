@@ -12,13 +12,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
-// Through package anymap, an ordered.Map counts as a map. This file has what follows from its different JSON.
+// Through package anymap, the rest of this package treats an ordered.Map like a Go map. Its JSON is different, though:
+// an array of entries with the members Key and Value. This file has the code that depends on that.
 
 // orderedEntries writes an ordered map that is not empty.
 func (e *encoder) orderedEntries(m reflect.Value, depth int) {
 	written := 0
 	anymap.ScanEntries(m, func(entry reflect.Value) bool {
-		e.separate(written, '[')
+		e.writeSeparator(written, '[')
 		e.value(entry, depth)
 		written++
 		return e.err == nil
@@ -26,11 +27,11 @@ func (e *encoder) orderedEntries(m reflect.Value, depth int) {
 	e.pending.WriteByte(']')
 }
 
-// decodeOrdered decodes an ordered map by the rules of its entries' codec.
+// decodeOrdered decodes the ordered map m, with the fastest decoder that its entries allow.
 func decodeOrdered(d *jsontext.Decoder, m reflect.Value) error {
 	t := anymap.JSONType(m.Type()).Elem()
-	shortcut, rules := infoOf(t).reader(), CodecFor(t).rules
-	return DecodeOrderedMap(d, m, func(entry reflect.Value) error { return decodeEntry(d, entry, shortcut, rules) })
+	fast, options := infoOf(t).fastDecoder(), CodecFor(t).options
+	return DecodeOrderedMap(d, m, func(entry reflect.Value) error { return decodeEntry(d, entry, fast, options) })
 }
 
 // DecodeOrderedMap is like the UnmarshalJSON of the ordered map m, but calls decode to read one entry at a time from d.
@@ -56,22 +57,24 @@ func DecodeOrderedMap(d *jsontext.Decoder, m reflect.Value, decode func(entry re
 	return err
 }
 
-// decodeEntry tries the shortcut only on what the decoder has already buffered, so a large entry is still streamed.
-func decodeEntry(d *jsontext.Decoder, entry reflect.Value, shortcut *simple, rules jsonv2.Options) error {
-	if shortcut != nil {
+// decodeEntry decodes the next entry of an ordered map. It tries fast, which may be nil, only on what d has already
+// buffered, so a large entry is still streamed.
+func decodeEntry(d *jsontext.Decoder, entry reflect.Value, fast *fastCodec, options jsonv2.Options) error {
+	if fast != nil {
 		buffered, _ := skip(d.UnreadBuffer(), ",")
-		if _, ok := shortcut.decode(buffered, entry); ok {
-			_, err := d.ReadValue()
+		if _, ok := fast.decode(buffered, entry); ok {
+			_, err := d.ReadValue() // skip what fast has decoded
 			return err
 		}
 		entry.SetZero()
 	}
-	return jsonv2.UnmarshalDecode(d, entry.Addr().Interface(), rules)
+	return jsonv2.UnmarshalDecode(d, entry.Addr().Interface(), options)
 }
 
-// orderedKey reports whether a key comes back identical. No method is trusted, because any difference may change the order.
-func (s *survey) orderedKey(key reflect.Value, info *typeInfo) bool {
-	if info.simple() != nil {
+// orderedKey reports whether the key of an ordered map comes back identical. No method is trusted here, because any
+// difference may change the order.
+func (s *stateScanner) orderedKey(key reflect.Value, info *typeInfo) bool {
+	if info.fast() != nil {
 		return s.value(key, info, false)
 	}
 	data, err := json.Marshal(key.Addr().Interface())
@@ -79,25 +82,28 @@ func (s *survey) orderedKey(key reflect.Value, info *typeInfo) bool {
 	return err == nil && json.Unmarshal(data, decoded.Interface()) == nil && key.Equal(decoded.Elem())
 }
 
+// pointsToZeroMap reports whether the pointer p refers to a zero ordered map.
 func pointsToZeroMap(p reflect.Value) bool {
 	return !p.IsNil() && anymap.IsOrdered(p.Type().Elem()) && anymap.IsNil(p.Elem())
 }
 
-// lostPointer is for a pointer to a zero ordered map, which comes back as nil. Unlike one to a nil Go map, it is ready to use.
+// lostPointer handles a pointer to a zero ordered map, which JSON writes as null and reads back as a nil pointer. That
+// matters, because unlike a nil Go map, a zero ordered map is ready to use. A state gets a link, and a message is
+// rejected.
 func (c *comparison) lostPointer(a, b reflect.Value) error {
 	if c.message {
-		return c.differs("points to a zero ordered.Map, which JSON reads back as a nil pointer: use the map without a pointer")
+		return c.errorf("points to a zero ordered.Map, which JSON reads back as a nil pointer: use the map without a pointer")
 	}
-	c.restore = append(c.restore, Link{At: c.here().path(), New: true})
+	c.links = append(c.links, Link{At: c.here().path(), New: true})
 	c.enter(a, b)
 	return nil
 }
 
 // Entry is an entry in the JSON of a map.
 type Entry struct {
-	Step  string
-	Key   []byte // only in an ordered map
-	Value []byte
+	Step  string // the step in a path that leads to the entry; see stepTo
+	Key   []byte // JSON; only in an ordered map
+	Value []byte // JSON
 }
 
 // Entries yields the entries in the valid JSON of either kind of map.
@@ -115,6 +121,7 @@ func Entries(data []byte) iter.Seq[Entry] {
 	}
 }
 
+// orderedEntry splits the JSON of an ordered.Entry.
 func orderedEntry(data []byte) (e Entry) {
 	for name, part := range Children(data) {
 		if name == "Key" {

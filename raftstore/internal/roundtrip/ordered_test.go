@@ -83,7 +83,7 @@ func TestShortcutsForEntriesAgreeWithEncodingJSON(t *testing.T) {
 		Any    any
 	}
 	s := &state{Maps: mapWith(1, map[int]int{1: 1}), Any: 1.5}
-	for i := range largeValue {
+	for i := range largeValueParts {
 		n := nested{Emptied: mapWith(1, 1.0), Full: mapWith(1, math.Pow10(i%30))}
 		n.Emptied.Delete(1)
 		n.Full.Set(2, 2)
@@ -122,7 +122,7 @@ func TestOrderedMapsAreStreamed(t *testing.T) {
 	if largest > pieceSize/2 {
 		t.Errorf("the size of the largest write: got %v, want at most %v", largest, pieceSize/2)
 	}
-	_, withoutCopy := surveyState(reflect.ValueOf(s))
+	_, withoutCopy := scanState(reflect.ValueOf(s))
 	assert.Equal(t, "whether the state is checked without a copy", withoutCopy, true)
 	assert.Equal(t, "whether the state is loaded as a stream", codecFor[state](1).CanStream(), true)
 	afterRestarts(t, s, func(s *state) {

@@ -12,17 +12,21 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
-// An ordinary type uses nothing on which encoding/json and go-json-experiment could disagree, except for the parts that
-// delegated hands back to encoding/json. The second library takes half the time, and can decode a stream.
+// go-json-experiment decodes in half the time of encoding/json, and can decode a stream. But even with
+// compatibleOptions, the two libraries disagree in corner cases, and nodes must decode every document alike. A type is
+// ordinary if it uses nothing on which they could disagree, except for the parts that delegatingOptions hands back to
+// encoding/json. Only ordinary types are decoded with go-json-experiment.
 
-// ordinariness is a walk through a type that decides whether it is ordinary. When in doubt, it says no.
-type ordinariness struct {
+// ordinaryChecker walks through a type to decide whether it is ordinary. When in doubt, it says no, which only costs
+// speed.
+type ordinaryChecker struct {
 	seen         map[reflect.Type]bool
-	delegates    bool // some part needs delegated
+	delegates    bool // some part needs delegatingOptions
 	callsProgram bool // some part is decoded by the program's own code
 }
 
-func (o *ordinariness) accepts(t reflect.Type) bool {
+// accepts reports whether t and all types within it are ordinary.
+func (o *ordinaryChecker) accepts(t reflect.Type) bool {
 	if o.seen[t] || t == timeType {
 		return true
 	}
@@ -58,36 +62,40 @@ func (o *ordinariness) accepts(t reflect.Type) bool {
 	return true
 }
 
-func (o *ordinariness) acceptsKey(t reflect.Type) bool {
+// acceptsKey is accepts for the key of a Go map.
+func (o *ordinaryChecker) acceptsKey(t reflect.Type) bool {
 	if hasMethods(t) && (!implements[encoding.TextUnmarshaler](t) || implements[json.Unmarshaler](t)) {
 		return false // for a key, encoding/json chooses among the methods in its own way
 	}
 	return isReadableKey(t) && t != numberType && o.accepts(t)
 }
 
-func (o *ordinariness) acceptsFields(t reflect.Type) bool {
+// acceptsFields is accepts for a struct.
+func (o *ordinaryChecker) acceptsFields(t reflect.Type) bool {
 	if _, ok := layoutOf(t); !ok {
 		return false
 	}
-	if jsonv2.Unmarshal([]byte("{}"), reflect.New(t).Interface(), sameRules) != nil {
-		return false // it rejects some declarations that encoding/json tolerates
+	if jsonv2.Unmarshal([]byte("{}"), reflect.New(t).Interface(), compatibleOptions) != nil {
+		return false // go-json-experiment rejects some declarations that encoding/json tolerates
 	}
 	for f := range t.Fields() {
 		tag := f.Tag.Get("json")
-		if tag == "-" || !f.IsExported() && !f.Anonymous {
+		if tag == "-" || (!f.IsExported() && !f.Anonymous) {
 			continue
 		}
-		if f.Anonymous && !isOrdinaryEmbedding(f) || !hasOrdinaryOptions(tag) || !o.accepts(f.Type) {
+		if (f.Anonymous && !isOrdinaryEmbedding(f)) || !hasOrdinaryOptions(tag) || !o.accepts(f.Type) {
 			return false
 		}
 	}
 	return true
 }
 
+// isOrdinaryEmbedding reports whether an embedded field has no JSON methods, and is either exported or a struct.
 func isOrdinaryEmbedding(f reflect.StructField) bool {
 	return !hasMethods(indirect(f.Type)) && (f.IsExported() || f.Type.Kind() == reflect.Struct)
 }
 
+// hasOrdinaryOptions reports whether a JSON tag has no options other than omitempty and omitzero.
 func hasOrdinaryOptions(tag string) bool {
 	unusual := func(option string) bool { return option != "omitempty" && option != "omitzero" }
 	return !slices.ContainsFunc(strings.Split(tag, ",")[1:], unusual)

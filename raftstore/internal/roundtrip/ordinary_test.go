@@ -52,7 +52,7 @@ func TestDecodeMessageAgreesWithEncodingJSON(t *testing.T) {
 		At  time.Time
 	}
 	c := codecFor[message](1)
-	if c.rules == nil {
+	if c.options == nil {
 		t.Fatal("the type is not ordinary, so this would compare encoding/json with itself")
 	}
 	rapid.Check(t, func(t *rapid.T) {
@@ -95,8 +95,8 @@ type everyDelegate struct {
 
 func TestDelegatedPartsAgreeWithEncodingJSON(t *testing.T) {
 	c := codecFor[everyDelegate](1)
-	if c.rules == nil || c.CanStream() {
-		t.Fatalf("the type has the rules %v and streams: %v; want it ordinary, without streaming", c.rules, c.CanStream())
+	if c.options == nil || c.CanStream() {
+		t.Fatalf("the type has the rules %v and streams: %v; want it ordinary, without streaming", c.options, c.CanStream())
 	}
 	documents := rapid.SampledFrom([]string{"null", "1.5", `"a\u003c"`, `[1,[],{}]`, `{"a":{"b":[null,true]}}`})
 	rapid.Check(t, func(t *rapid.T) {
@@ -201,7 +201,7 @@ func TestTypesWithSubtleRulesAreNotOrdinary(t *testing.T) {
 			Extra string
 		}{},
 	} {
-		if NewCodec(reflect.TypeOf(v), 1).rules != nil {
+		if NewCodec(reflect.TypeOf(v), 1).options != nil {
 			t.Errorf("%T is ordinary", v)
 		}
 	}

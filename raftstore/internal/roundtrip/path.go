@@ -16,8 +16,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
-// A path leads to a part of a value. Its steps are the names of fields, the keys of maps and the
-// indexes of slices. Pointers and interfaces take no step, except for Dereference.
+// Paths name the parts of a value, both in error messages and in the links of a snapshot. Links are stored, so the way
+// in which a step is spelled cannot change.
+
+// path leads to a part of a value. Its steps are the names of fields, the keys of maps and the indexes of slices.
+// Pointers and interfaces take no step, except for DerefStep.
 type path []string
 
 // DerefStep is the step through a pointer to another reference. Without it, both would have the same path.
@@ -43,19 +46,20 @@ func (p path) String() string {
 	return cmp.Or(strings.TrimPrefix(b.String(), "."), "the value")
 }
 
-// loss says which part of a value JSON loses or changes.
-type loss struct {
-	at  path
-	why string
+// lossError says which part of a value JSON loses or changes.
+type lossError struct {
+	at     path
+	reason string // continues a sentence that starts with the path
 }
 
-func (l *loss) Error() string { return l.at.String() + " " + l.why }
+func (l *lossError) Error() string { return l.at.String() + " " + l.reason }
 
+// lossAt returns a lossError for a copy of the path at.
 func lossAt(at path, format string, args ...any) error {
-	return &loss{slices.Clone(at), fmt.Sprintf(format, args...)}
+	return &lossError{slices.Clone(at), fmt.Sprintf(format, args...)}
 }
 
-// keyText returns a map key as it appears in JSON.
+// keyText returns the key of a Go map as it appears in JSON, without quotes.
 func keyText(key reflect.Value) string {
 	if key.Kind() == reflect.String {
 		return key.String()
@@ -93,8 +97,9 @@ func addressable(v reflect.Value) reflect.Value {
 	return c
 }
 
+// mapEntry is an entry of either kind of map.
 type mapEntry struct {
-	text       string
+	text       string // the step to it; see stepTo
 	key, value reflect.Value
 }
 
@@ -110,19 +115,19 @@ func sortedEntries(m reflect.Value) []mapEntry {
 	return entries
 }
 
-// locate annotates an encoding/json error with the path of the innermost part of v that cannot
+// locateError turns an error of encoding/json into a lossError. Its path leads to the innermost part of v that cannot
 // be encoded and decoded on its own.
-func locate(v reflect.Value, err error) error {
-	const deepest = 32
+func locateError(v reflect.Value, err error) error {
+	const maxPathLength = 32 // v may have a cycle
 	var at path
 	visited := map[uintptr]bool{}
-	for found := true; found && len(at) < deepest; {
+	for found := true; found && len(at) < maxPathLength; {
 		for v.Kind() == reflect.Pointer && !v.IsNil() && !visited[v.Pointer()] {
 			visited[v.Pointer()], v = true, v.Elem()
 		}
 		found = false
 		for step, part := range parts(addressable(v)) {
-			if failed := tryAlone(part); failed != nil {
+			if failed := roundTripAlone(part); failed != nil {
 				at, v, err, found = append(at, step), part, failed, true
 				break
 			}
@@ -134,7 +139,8 @@ func locate(v reflect.Value, err error) error {
 	return lossAt(at, "cannot be stored as JSON: %v", err)
 }
 
-func tryAlone(v reflect.Value) error {
+// roundTripAlone returns the error from encoding v as a document of its own, or from decoding that.
+func roundTripAlone(v reflect.Value) error {
 	data, err := json.Marshal(addressable(v).Addr().Interface())
 	if err != nil {
 		return err
@@ -142,7 +148,8 @@ func tryAlone(v reflect.Value) error {
 	return json.Unmarshal(data, reflect.New(v.Type()).Interface())
 }
 
-// parts returns the fields, elements or values that encoding/json visits in v.
+// parts yields the fields, elements or map values that encoding/json visits in v, with their steps. A struct must be
+// addressable.
 func parts(v reflect.Value) iter.Seq2[string, reflect.Value] {
 	return func(yield func(string, reflect.Value) bool) {
 		switch anymap.KindOf(v) {
@@ -168,27 +175,30 @@ func parts(v reflect.Value) iter.Seq2[string, reflect.Value] {
 	}
 }
 
-// trail is the current path of a walk through a value. Positions on it are cheap to keep, because
-// they share common prefixes.
-type trail struct{ steps []step }
+// pathStack is the current path of a walk through a value. Pushing a step allocates nothing lasting. The positions that
+// here returns are cheap to keep, because they share their common prefixes.
+type pathStack struct{ steps []step }
 
+// step is an element of a pathStack.
 type step struct {
 	name  string
-	index int       // if not negative, the step is this number
-	kept  *position // allocated on first use
+	index int       // if not negative, the step is this index instead of name
+	kept  *position // the position of this step; allocated on first use
 }
 
+// position is an immutable path, as a linked list from its last step to its first. nil is the empty path.
 type position struct {
 	parent *position
 	step   string
 }
 
-func (t *trail) push(name string) { t.steps = append(t.steps, step{name: name, index: -1}) }
-func (t *trail) pushIndex(i int)  { t.steps = append(t.steps, step{index: i}) }
-func (t *trail) pop()             { t.steps = t.steps[:len(t.steps)-1] }
-func (t *trail) here() *position  { return t.keep(len(t.steps) - 1) }
+func (t *pathStack) push(name string) { t.steps = append(t.steps, step{name: name, index: -1}) }
+func (t *pathStack) pushIndex(i int)  { t.steps = append(t.steps, step{index: i}) }
+func (t *pathStack) pop()             { t.steps = t.steps[:len(t.steps)-1] }
+func (t *pathStack) here() *position  { return t.keep(len(t.steps) - 1) }
 
-func (t *trail) keep(i int) *position {
+// keep returns the position for the steps up to and including step i.
+func (t *pathStack) keep(i int) *position {
 	if i < 0 {
 		return nil
 	}
@@ -210,8 +220,8 @@ func (p *position) path() (steps path) {
 	return steps
 }
 
-// In a path, the step to an entry of either kind of map is the JSON of its key, without the quotes of a string.
-
+// stepTo returns the step to the entry with this key in m. For either kind of map, that is the JSON of the key, without
+// the quotes of a string.
 func stepTo(m, key reflect.Value) string {
 	if m.Kind() == reflect.Map || hasPlainText(key.Type()) {
 		return keyText(key)
@@ -220,8 +230,10 @@ func stepTo(m, key reflect.Value) string {
 	return stepOf(data)
 }
 
+// hasPlainText reports whether the step for a key of this type is its keyText even in an ordered map.
 func hasPlainText(key reflect.Type) bool { return !infoOf(key).custom() && isReadableKey(key) }
 
+// stepOf returns the step for the JSON of a key.
 func stepOf(key []byte) string {
 	if hasPrefix(key, `"`) {
 		return (&cursor{key: key}).name()
@@ -236,6 +248,7 @@ func keyAt(m reflect.Value, step string) (reflect.Value, bool) {
 		return parseKey(t, step)
 	}
 	quoted, _ := json.Marshal(step) // can't fail: a string
+	// The step does not show whether the key's JSON was a string, so try both.
 	for _, data := range [][]byte{quoted, []byte(step)} {
 		if key := reflect.New(t); json.Unmarshal(data, key.Interface()) == nil {
 			return key.Elem(), true
@@ -265,6 +278,7 @@ func parseKey(t reflect.Type, text string) (reflect.Value, bool) {
 	return unmarshalKey(t, text)
 }
 
+// unmarshalKey lets encoding/json decode text as the key of a Go map with keys of type t.
 func unmarshalKey(t reflect.Type, text string) (reflect.Value, bool) {
 	m := reflect.New(reflect.MapOf(t, reflect.TypeFor[bool]()))
 	data, err := json.Marshal(map[string]bool{text: true})

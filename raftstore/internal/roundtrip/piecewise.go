@@ -12,9 +12,11 @@ import (
 	jsonv2 "github.com/go-json-experiment/json"
 )
 
-// This file is for a reader that knows the writer's types, and decodes a document one part at a time.
+// This file has the building blocks for package schema, which knows the writer's types, and decodes a document one part
+// at a time.
 
-// Children yields the members of a valid JSON object, or the elements of an array with their indexes.
+// Children yields the members of a valid JSON object with their names, or the elements of an array with their indexes.
+// It yields nothing for other values, or if data is empty.
 func Children(data []byte) iter.Seq2[string, []byte] {
 	return func(yield func(string, []byte) bool) {
 		if len(data) == 0 || !document(data).isComposite() {
@@ -34,25 +36,28 @@ func Children(data []byte) iter.Seq2[string, []byte] {
 	}
 }
 
-// LossErrorf returns an error about a value, which Within can locate. The text continues a sentence that starts with its path.
+// LossErrorf returns an error about a value that would be lost. The text continues a sentence that starts with the
+// value's path, which the callers build with PrependPath as the error is returned to them.
 func LossErrorf(format string, args ...any) error { return lossAt(nil, format, args...) }
 
-// PrependPath adds a step to the start of a loss's path. It returns other errors as they are.
+// PrependPath adds a step to the start of the path in an error from LossErrorf, and returns err. It leaves other errors
+// unchanged.
 func PrependPath(step string, err error) error {
-	if l, ok := errors.AsType[*loss](err); ok {
+	if l, ok := errors.AsType[*lossError](err); ok {
 		l.at = slices.Insert(l.at, 0, step)
 	}
 	return err
 }
 
-// ZeroTest says whether the JSON at a path was written from a zero value, if that is known.
+// ZeroTest reports whether data, the JSON at a path, was written from a zero value. known is false if it cannot tell.
 type ZeroTest func(at []string, data []byte) (zero, known bool)
 
-// DecodeChecked decodes a document into the zero value that a pointer refers to. It encodes that again, and fails if a value
-// has gone missing.
+// DecodeChecked decodes data into the zero value that into points to. It then encodes that value again, and fails if a
+// stored value that was not zero has gone missing. isZero may be nil.
 func DecodeChecked(data []byte, into reflect.Value, isZero ZeroTest) error {
 	err := json.Unmarshal(data, into.Interface())
-	if err != nil && !errors.As(err, new(*json.UnmarshalTypeError)) { // such a value is skipped, and may have been zero
+	// encoding/json skips a value of the wrong type and goes on. The search below decides whether that value mattered.
+	if err != nil && !errors.As(err, new(*json.UnmarshalTypeError)) {
 		return LossErrorf("has a value that does not fit the type %v: %v", into.Type().Elem(), err)
 	}
 	again, err := encodeAgain(into, len(data))
@@ -63,17 +68,17 @@ func DecodeChecked(data []byte, into reflect.Value, isZero ZeroTest) error {
 	return s.documents(into.Type(), "", data, again)
 }
 
-// DecodeInto is json.Unmarshal for an addressable zero value, but takes the codec's shortcuts.
+// DecodeInto is like json.Unmarshal for an addressable zero value, but tries the codec's faster decoders first.
 func (c Codec) DecodeInto(data []byte, into reflect.Value) error {
 	pointer := into.Addr().Interface()
-	if c.DecodeSimple(data, pointer) || (c.rules != nil && jsonv2.Unmarshal(data, pointer, c.rules) == nil) {
+	if c.DecodeSimple(data, pointer) || (c.options != nil && jsonv2.Unmarshal(data, pointer, c.options) == nil) {
 		return nil
 	}
 	into.SetZero()
 	return json.Unmarshal(data, pointer)
 }
 
-// DecodeKey decodes the key of a map as encoding/json does.
+// DecodeKey decodes the key of a Go map as encoding/json does. ok is false if text does not fit the type t.
 func DecodeKey(t reflect.Type, text string) (key reflect.Value, ok bool) {
 	if infoOf(t).custom() {
 		return unmarshalKey(t, text)
@@ -82,7 +87,8 @@ func DecodeKey(t reflect.Type, text string) (key reflect.Value, ok bool) {
 	return key, ok && keyText(key) == text
 }
 
-// FieldByIndexAlloc returns a field of an addressable struct, and creates the embedded structs on the way to it.
+// FieldByIndexAlloc is like v.FieldByIndex for an addressable struct, but allocates the embedded structs that are nil
+// pointers on the way. The result can be set even if one of them is unexported.
 func FieldByIndexAlloc(v reflect.Value, index []int) reflect.Value {
 	for _, i := range index {
 		if v.Kind() == reflect.Pointer && v.IsNil() {
@@ -102,5 +108,6 @@ func CustomMarshalers(t reflect.Type) (encodes, decodes, dropped bool) {
 	return info.encodes, info.decodes, info.dropped
 }
 
-// SameDocument reports whether two documents are equal, apart from formatting and the order of members. nil equals none.
+// SameDocument reports whether two valid documents are equal, apart from formatting and the order of members. A nil
+// document equals no other, not even nil.
 func SameDocument(a, b []byte) bool { return a != nil && b != nil && document(a).equals(b) }

@@ -11,119 +11,132 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
+// This file applies links (see links.go) to a decoded state. The reader's types may differ from the writer's, so a path
+// may lead into a field that has been declared as Dropped, or that has moved into or out of an embedded struct.
+
 var (
-	errNoSuchPlace = errors.New("no such place")
-	errDropped     = errors.New("dropped")
+	errNoSuchPath = errors.New("no such place") // the path leads to no value that fits the link
+	errDropped    = errors.New("dropped")       // the path leads into a Dropped field, so the link is not needed
 )
 
-// relink applies the links to the state that root points to.
+// relink applies links, in order, to the state that root points to.
 func relink(root reflect.Value, links []Link) error {
-	zones, moved := map[string]*time.Location{}, newHomes(root.Elem(), links)
+	zones, moved := map[string]*time.Location{}, newRelocations(root.Elem(), links)
 	for _, l := range links {
-		err := visit(root.Elem(), moved.rewrite(l.At), func(place reflect.Value) error {
+		err := visit(root.Elem(), moved.rewrite(l.At), func(target reflect.Value) error {
 			switch {
-			case l.Empty && isCollection(place.Type()):
-				makeEmpty(place)
-			case l.New && place.Kind() == reflect.Pointer:
-				place.Set(reflect.New(place.Type().Elem()))
+			case l.Empty && isCollection(target.Type()):
+				makeEmpty(target)
+			case l.New && target.Kind() == reflect.Pointer:
+				target.Set(reflect.New(target.Type().Elem()))
 			case l.Zone != "":
-				return setZone(place, l.Zone, zones)
-			case l.Bytes != nil && isBytes(place.Type()):
-				place.SetBytes(append([]byte(nil), l.Bytes...))
+				return setZone(target, l.Zone, zones)
+			case l.Bytes != nil && isBytes(target.Type()):
+				target.SetBytes(append([]byte(nil), l.Bytes...))
 			case l.Bytes != nil, l.Empty, l.New: // the field has another type now
 			case l.Resize:
-				return setCapacity(place, l.Capacity)
-			case visit(root.Elem(), moved.rewrite(l.To), func(home reflect.Value) error { return l.share(place, home) }) != nil:
-				return errNoSuchPlace
+				return setCapacity(target, l.Capacity)
+			case visit(root.Elem(), moved.rewrite(l.To), func(home reflect.Value) error { return l.share(target, home) }) != nil:
+				return errNoSuchPath
 			}
 			return nil
 		})
 		if err != nil && !errors.Is(err, errDropped) {
-			return l.failed()
+			return l.restoreError()
 		}
 	}
 	return nil
 }
 
-// homes maps the path of a shared value in a dropped field to another path that still refers to the value.
-// Its keys are NUL-joined paths.
-type homes map[string]path
+// relocations maps the path of a shared value in a dropped field to another path that still refers to the value. The
+// other references to that value must go on sharing it. The keys are paths whose steps are joined with NUL.
+type relocations map[string]path
 
-func newHomes(state reflect.Value, links []Link) homes {
+// newRelocations finds a new home for each link whose To has been dropped, but whose At has not.
+func newRelocations(state reflect.Value, links []Link) relocations {
 	dropped := func(p path) bool {
 		return errors.Is(visit(state, p, func(reflect.Value) error { return nil }), errDropped)
 	}
-	h := homes{}
+	r := relocations{}
 	for _, l := range links {
 		if l.To != nil && !l.Address && l.Offset == 0 && dropped(l.To) && !dropped(l.At) {
-			h[strings.Join(l.To, "\x00")] = l.At
+			r[strings.Join(l.To, "\x00")] = l.At
 		}
 	}
-	return h
+	return r
 }
 
-func (h homes) rewrite(p path) path {
-	for n := 1; n <= len(p) && len(h) > 0; n++ {
-		if home, ok := h[strings.Join(p[:n], "\x00")]; ok {
+// rewrite returns p, with a relocated prefix replaced by its new path.
+func (r relocations) rewrite(p path) path {
+	for n := 1; n <= len(p) && len(r) > 0; n++ {
+		if home, ok := r[strings.Join(p[:n], "\x00")]; ok {
 			return slices.Concat(home, p[n:])
 		}
 	}
 	return p
 }
 
-func setZone(place reflect.Value, name string, zones map[string]*time.Location) (err error) {
+// setZone moves the time in target to the named zone. zones caches the zones that have been loaded.
+func setZone(target reflect.Value, name string, zones map[string]*time.Location) (err error) {
 	if zones[name] == nil {
 		if zones[name], err = time.LoadLocation(name); err != nil {
 			return err
 		}
 	}
-	if place = reflect.Indirect(place); !place.IsValid() || !infoOf(place.Type()).time {
-		return errNoSuchPlace
+	if target = reflect.Indirect(target); !target.IsValid() || !infoOf(target.Type()).time {
+		return errNoSuchPath
 	}
-	t := place.Convert(timeType).Interface().(time.Time)
-	place.Set(reflect.ValueOf(t.In(zones[name])).Convert(place.Type()))
+	t := target.Convert(timeType).Interface().(time.Time)
+	target.Set(reflect.ValueOf(t.In(zones[name])).Convert(target.Type()))
 	return nil
 }
 
-func setCapacity(place reflect.Value, capacity int) error {
-	old := concrete(place)
+// setCapacity replaces the slice in target with a copy that has this capacity.
+func setCapacity(target reflect.Value, capacity int) error {
+	old := concrete(target)
 	if old.Kind() != reflect.Slice || capacity < old.Len() {
-		return errNoSuchPlace
+		return errNoSuchPath
 	}
 	resized := reflect.MakeSlice(old.Type(), old.Len(), capacity)
 	reflect.Copy(resized, old)
-	place.Set(resized)
+	target.Set(resized)
 	return nil
 }
 
-func (l Link) share(place, home reflect.Value) error {
-	old := concrete(place)
+// share makes target, the reference at l.At, share the memory of home, the value at l.To. It checks all types and
+// bounds, because they may have changed since the link was written.
+func (l Link) share(target, home reflect.Value) error {
+	old := concrete(target)
 	switch {
 	case !old.IsValid():
-		return errNoSuchPlace
+		return errNoSuchPath
 	case l.Address:
 		home = home.Addr()
 	case old.Kind() == reflect.Slice:
 		home = reflect.Indirect(concrete(home))
 		end := l.Offset + old.Len()
-		if home.Kind() != reflect.Slice && home.Kind() != reflect.Array || home.Type().Elem() != old.Type().Elem() || l.Offset < 0 || end > home.Cap() {
-			return errNoSuchPlace
+		isList := home.Kind() == reflect.Slice || home.Kind() == reflect.Array
+		if !isList || home.Type().Elem() != old.Type().Elem() || l.Offset < 0 || end > home.Cap() {
+			return errNoSuchPath
 		}
-		beyond := min(max(home.Len()-l.Offset, 0), old.Len()) // these elements are in the home's spare capacity
+		// From this index on, the elements of old lie in the spare capacity of home. They were not stored as part of
+		// home, so they must be copied there.
+		beyond := min(max(home.Len()-l.Offset, 0), old.Len())
 		home = addressable(home).Slice3(l.Offset, end, max(end, min(l.Offset+l.Capacity, home.Cap())))
 		reflect.Copy(home.Slice(beyond, home.Len()), old.Slice(beyond, old.Len()))
-	case home.Kind() == reflect.Map && home.IsNil():
+	case home.Kind() == reflect.Map && home.IsNil(): // omitempty has left out an empty map
 		home.Set(reflect.MakeMap(home.Type()))
 	default:
 		home = concrete(home)
 	}
-	if home.Kind() != old.Kind() || !refers(home) || !home.CanConvert(old.Type()) {
-		return errNoSuchPlace
+	if home.Kind() != old.Kind() || !holdsReference(home) || !home.CanConvert(old.Type()) {
+		return errNoSuchPath
 	}
-	place.Set(home.Convert(old.Type()))
+	target.Set(home.Convert(old.Type()))
 	return nil
 }
 
+// concrete returns the content of an interface, and any other value as it is.
 func concrete(v reflect.Value) reflect.Value {
 	if v.Kind() == reflect.Interface {
 		return v.Elem()
@@ -131,20 +144,21 @@ func concrete(v reflect.Value) reflect.Value {
 	return v
 }
 
-// visit calls change with the part of v that the path leads to. v must be addressable.
+// visit calls change with the part of v that the path to leads to. v must be addressable. The content of an interface
+// or a map is not, so it is visited in a copy, which is then stored back.
 func visit(v reflect.Value, to path, change func(reflect.Value) error) error {
 	switch {
 	case infoOf(v.Type()).dropped:
 		return errDropped
 	case len(to) == 0:
 		return change(v)
-	case refers(v) && anymap.IsNil(v):
-		return errNoSuchPlace
+	case holdsReference(v) && anymap.IsNil(v):
+		return errNoSuchPath
 	}
 	switch anymap.KindOf(v) {
 	case reflect.Pointer:
 		if isReference(v.Type().Elem()) {
-			to = to[1:]
+			to = to[1:] // DerefStep
 		}
 		return visit(v.Elem(), to, change)
 	case reflect.Interface:
@@ -164,10 +178,10 @@ func visit(v reflect.Value, to path, change func(reflect.Value) error) error {
 	case reflect.Struct:
 		return visitField(v, to, change)
 	}
-	return errNoSuchPlace
+	return errNoSuchPath
 }
 
-// visitField also finds fields that have moved into or out of an embedded struct, as JSON does.
+// visitField is visit for a struct. Like JSON, it also finds fields that have moved into or out of an embedded struct.
 func visitField(v reflect.Value, to path, change func(reflect.Value) error) error {
 	fields := infoOf(v.Type()).fields
 	if i := slices.IndexFunc(fields, func(f field) bool { return f.name == to[0] }); i >= 0 {
@@ -178,8 +192,8 @@ func visitField(v reflect.Value, to path, change func(reflect.Value) error) erro
 			return visit(fieldOf(v, f), to, change)
 		}
 	}
-	if len(to) > 1 {
+	if len(to) > 1 { // the first step may be an embedded struct that the reader's type does not have
 		return visitField(v, to[1:], change)
 	}
-	return errNoSuchPlace
+	return errNoSuchPath
 }

@@ -8,35 +8,44 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
-// Relinker restores the notes of a state while parts of it are converted to other types.
+// The paths of links refer to the writer's types, but a conversion replaces a part of the state with a value of another
+// type. So while package schema decodes a state, it tracks its position with a Location, and lets the Relinker make
+// each conversion. Links that lie within the converted part are applied before the conversion. A link with only one end
+// in that part has this end translated to its place in the new value, and is applied by Finish, with all remaining
+// links.
+
+// Relinker restores the notes of a state while parts of that state are converted to other types. It is used for one
+// document only.
 type Relinker struct {
-	// Root is the place of the whole state.
+	// Root is the location of the whole state.
 	Root *Location
 
 	links []*pendingLink
-	empty emptyWalk // makes all noted collections empty
+	empty emptyWalk // makes all nil collections with a noted name empty
 }
 
+// pendingLink is a link whose paths follow the conversions until it is applied.
 type pendingLink struct {
 	Link
-	done      bool
-	converted bool // one of its ends was, as a whole
+	done      bool // it has been applied or dropped
+	converted bool // the value at one of its ends was converted as a whole
 }
 
-// Location is a part of a state to which links lead. nil stands for any other.
+// Location is a node in the tree of the paths of all links. A nil Location stands for a part of the state that no link
+// leads into, and all its methods can be called.
 type Location struct {
-	depth    int
+	depth    int // the length of its path
 	children map[string]*Location
-	ends     []linkEnd // here or further inside
+	ends     []linkEnd // those that lie here or further inside, in the order of the links
 }
 
-// linkEnd is the At or the To of a link.
+// linkEnd is one end of a link. path points to the link's At or To.
 type linkEnd struct {
 	link *pendingLink
 	path *path
 }
 
-// NewRelinker does not change the notes.
+// NewRelinker returns a Relinker for the notes of one state. It does not change n.
 func NewRelinker(n Notes) *Relinker {
 	r := &Relinker{Root: new(Location), empty: emptyWalk{names: n.Empty, fields: map[reflect.Type][]field{}}}
 	r.empty.visit = func(_ string, v reflect.Value) bool { return makeEmpty(v) }
@@ -49,6 +58,7 @@ func NewRelinker(n Notes) *Relinker {
 	return r
 }
 
+// add adds end to each location on its path, starting below the root p.
 func (p *Location) add(end linkEnd) {
 	for _, step := range *end.path {
 		if p.children == nil {
@@ -62,7 +72,7 @@ func (p *Location) add(end linkEnd) {
 	}
 }
 
-// Descend returns the place that these fields, keys or indexes lead to. Embedded structs count as fields.
+// Descend returns the location that these fields, keys or indexes lead to. Embedded structs count as fields.
 func (p *Location) Descend(steps ...string) *Location {
 	for _, step := range steps {
 		if p != nil {
@@ -72,6 +82,7 @@ func (p *Location) Descend(steps ...string) *Location {
 	return p
 }
 
+// pendingEnds returns the ends at or within p whose links are not done.
 func (p *Location) pendingEnds() []linkEnd {
 	if p == nil {
 		return nil
@@ -79,14 +90,15 @@ func (p *Location) pendingEnds() []linkEnd {
 	return slices.DeleteFunc(slices.Clone(p.ends), func(e linkEnd) bool { return e.link.done })
 }
 
-// DropLinks drops the links of a zero value that the reader has no place for.
+// DropLinks drops the links that would repair something at or within p. It is for a zero value that the reader has no
+// field for.
 func (p *Location) DropLinks() {
 	for _, e := range p.pendingEnds() {
 		e.link.done = e.link.done || e.path == &e.link.At
 	}
 }
 
-// MoveTo is for the entry of a map whose key has been converted.
+// MoveTo updates the paths through p, which is an entry of the map m, after the entry's key has been converted to key.
 func (p *Location) MoveTo(m, key reflect.Value) {
 	for _, e := range p.pendingEnds() {
 		*e.path = slices.Clone(*e.path)
@@ -94,15 +106,17 @@ func (p *Location) MoveTo(m, key reflect.Value) {
 	}
 }
 
+// completesValue reports whether l restores a property of one value, as opposed to sharing memory.
 func (l Link) completesValue() bool { return l.Zone != "" || l.Bytes != nil || l.Empty || l.New }
 
-// split returns the links within a place, with paths that start there, and the ends of those that cross its border.
-// Sharing the value as a whole is neither.
+// split sorts the pending links at p for a conversion. It returns those that lie wholly within p, with paths that start
+// at p, and marks them as done. It also returns the inner ends of the links that cross the border of p. A link that
+// shares the value at p as a whole is neither, and is marked as converted.
 func (p *Location) split() (within []Link, crossing []linkEnd) {
 	if p == nil {
 		return nil, nil
 	}
-	inner := map[*pendingLink]int{}
+	inner := map[*pendingLink]int{} // how many of its ends lie within p
 	ends := p.pendingEnds()
 	for _, e := range ends {
 		if len(*e.path) > p.depth || e.link.completesValue() {
@@ -111,7 +125,7 @@ func (p *Location) split() (within []Link, crossing []linkEnd) {
 			e.link.converted = true
 		}
 	}
-	for _, e := range ends { // they are in the order of the links
+	for _, e := range ends { // in the order of the links, which relink relies on
 		l := e.link
 		switch {
 		case l.done, inner[l] == 0:
@@ -128,7 +142,8 @@ func (p *Location) split() (within []Link, crossing []linkEnd) {
 	return within, crossing
 }
 
-// Convert completes the part of the state at a place, and converts it. It takes and returns pointers.
+// Convert restores the notes within the part of the state at p, and then converts that part. old and the result are
+// pointers. It fails if the conversion does not keep memory that the part shares with the rest of the state.
 func (r *Relinker) Convert(p *Location, old reflect.Value, convert func(any) any) (reflect.Value, error) {
 	within, crossing := p.split()
 	if err := relink(old, withoutLostZeros(old, within)); err != nil {
@@ -155,9 +170,9 @@ func (r *Relinker) Convert(p *Location, old reflect.Value, convert func(any) any
 	return converted, nil
 }
 
-// findReferences notes the first path to each pointer, map and slice in a value.
+// findReferences records in places the first path to each pointer, map and slice within v. at is the path of v.
 func findReferences(v reflect.Value, at path, places map[reference]path) {
-	if v = concrete(v); refers(v) {
+	if v = concrete(v); holdsReference(v) {
 		if _, seen := places[referenceOf(v)]; seen || anymap.IsNil(v) {
 			return
 		}
@@ -174,11 +189,12 @@ func findReferences(v reflect.Value, at path, places map[reference]path) {
 	}
 }
 
-// follow translates a path in an old value, by the last reference on it that the conversion has kept.
+// follow translates a path within old to one within the converted value, whose references are in places. It goes by the
+// last reference on the path that the conversion has kept.
 func follow(old reflect.Value, to path, places map[reference]path) (moved path, ok bool) {
 	for n := len(to); n >= 0 && !ok; n-- {
-		_ = visit(old, to[:n], func(v reflect.Value) error { // a place that is gone is not kept either
-			if v = concrete(v); refers(v) {
+		_ = visit(old, to[:n], func(v reflect.Value) error { // a path that leads nowhere is not kept either
+			if v = concrete(v); holdsReference(v) {
 				moved, ok = places[referenceOf(v)]
 				moved = slices.Concat(moved, to[n:])
 			}
@@ -188,7 +204,7 @@ func follow(old reflect.Value, to path, places map[reference]path) (moved path, 
 	return moved, ok
 }
 
-// Finish restores the rest, in the state that a pointer refers to.
+// Finish restores the rest of the notes, once the whole state has been decoded. state is a pointer.
 func (r *Relinker) Finish(state any) error {
 	rest := Notes{Empty: r.empty.names}
 	for _, l := range r.links {
@@ -207,7 +223,8 @@ func (r *Relinker) Finish(state any) error {
 	return err
 }
 
-// fits reports whether the ends of a link still have the same type of reference. Restore reports ends that are gone.
+// fits reports whether both ends of l still have the same type of reference. It ignores ends that are gone, which
+// Notes.Restore reports.
 func (l Link) fits(state reflect.Value) bool {
 	var types []reflect.Type
 	for _, end := range []path{l.At, l.To} {
@@ -219,7 +236,8 @@ func (l Link) fits(state reflect.Value) bool {
 	return l.Resize || len(types) < 2 || (isReference(types[0]) && indirect(types[0]) == indirect(types[1]))
 }
 
-// withoutLostZeros drops the links that only empty a field which the reader lacks. Forget cannot reach inside a type's own methods.
+// withoutLostZeros drops the links that would only make a field empty that the reader lacks. DropLinks does that too,
+// but is not called for the parts that a type's own methods decode.
 func withoutLostZeros(root reflect.Value, links []Link) []Link {
 	return slices.DeleteFunc(links, func(l Link) bool {
 		empties := l.Empty || (l.Bytes != nil && len(l.Bytes) == 0)

@@ -12,21 +12,27 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
-// Hints say what a document cannot show about the type that it was written from. Each is a mark, the name of a field's
-// parent field, a dot, and the field's own name. nil means that the type is unknown.
+// A result from another release may lose a value, because no replicated state depends on it. But if a field has been
+// renamed, the caller would silently get zero instead of the value. This file detects that case where no schema tells
+// which fields the writer had: in data format 1, and within types that have their own JSON methods.
+
+// Hints say what a document cannot show about the type that it was written from. Each hint consists of a prefix, the
+// name of a field's parent field, a dot, and the field's own name, as in "?Order.Note". nil means that the writer's
+// type is unknown.
 type Hints []string
 
-// The marks.
+// The prefixes of hints.
 const (
-	mayBeAbsent = "?" // JSON leaves the field out if it is empty
-	mayLookZero = "*" // it is a pointer or an interface, so that 0 or "" is a value
+	hintMayBeAbsent = "?" // JSON leaves the field out if it is empty
+	hintMayLookZero = "*" // the field is a pointer or an interface, so 0 or "" is a value
 )
 
-func (h Hints) has(mark, parent, name string) bool {
-	return slices.ContainsFunc(h, func(hint string) bool { return strings.EqualFold(hint, mark+parent+"."+name) })
+// has reports whether there is a hint with this prefix for a field. Like encoding/json, it ignores case.
+func (h Hints) has(prefix, parent, name string) bool {
+	return slices.ContainsFunc(h, func(hint string) bool { return strings.EqualFold(hint, prefix+parent+"."+name) })
 }
 
-// Hints returns those of the codec's type, sorted. They are not nil.
+// Hints returns the sorted hints for the codec's type. The result is never nil.
 func (c Codec) Hints() Hints {
 	hints := Hints{}
 	hints.collect(nesting{"", c.typ}, map[nesting]bool{})
@@ -34,12 +40,13 @@ func (c Codec) Hints() Hints {
 	return slices.Compact(hints)
 }
 
-// nesting is a type within a field.
+// nesting is a type together with the name of the innermost field that contains it, which is "" at the top.
 type nesting struct {
 	field string
 	typ   reflect.Type
 }
 
+// collect appends the hints for all fields within n.typ.
 func (h *Hints) collect(n nesting, seen map[nesting]bool) {
 	n.typ = anymap.JSONType(n.typ)
 	if seen[n] || !mayHaveFields(n.typ) || n.typ.Kind() == reflect.Interface {
@@ -52,10 +59,10 @@ func (h *Hints) collect(n nesting, seen map[nesting]bool) {
 	}
 	for _, f := range members(n.typ) {
 		if mayBeLeftOut(n.typ, f) {
-			*h = append(*h, mayBeAbsent+n.field+"."+f.name)
+			*h = append(*h, hintMayBeAbsent+n.field+"."+f.name)
 		}
 		if f.mayLookZero() {
-			*h = append(*h, mayLookZero+n.field+"."+f.name)
+			*h = append(*h, hintMayLookZero+n.field+"."+f.name)
 		}
 		h.collect(nesting{f.name, f.typ}, seen)
 	}
@@ -67,8 +74,9 @@ func mayBeLeftOut(t reflect.Type, f field) bool {
 	return f.omitEmpty || f.omitZero || slices.ContainsFunc(infoOf(t).layout, inEmbeddedPointer)
 }
 
-// CheckRenamed returns an error if a document has a value that the codec's type has no field for, and also lacks
-// one of its fields. The value may then belong in that field. Either alone only shows that a field was added or removed.
+// CheckRenamed returns an error if data has a value that the codec's type has no field for, and also lacks one of that
+// type's fields. The value may then belong in that field. Either alone only shows that a field was removed or added.
+// writer has the hints of the type that wrote data.
 func (c Codec) CheckRenamed(data []byte, writer Hints) error {
 	s := renameSearch{writer: writer}
 	s.value(nesting{"", c.typ}, parse(data))
@@ -78,11 +86,15 @@ func (c Codec) CheckRenamed(data []byte, writer Hints) error {
 	return fmt.Errorf("it has a value for %v, which %v lacks, and none for %v", s.unknown, c.typ, s.missing)
 }
 
+// renameSearch walks through a parsed document together with the reader's type.
 type renameSearch struct {
-	writer               Hints
+	writer Hints
+	// at is the current path. unknown is that of a stored value without a field, and missing is that of a field without
+	// a stored value. The last two are nil until one is found.
 	at, unknown, missing path
 }
 
+// value searches the parsed JSON stored, which is read as n.typ.
 func (s *renameSearch) value(n nesting, stored any) {
 	for n.typ.Kind() == reflect.Pointer {
 		n.typ = n.typ.Elem()
@@ -105,12 +117,14 @@ func (s *renameSearch) value(n nesting, stored any) {
 	}
 }
 
+// part calls value for a part of the current value.
 func (s *renameSearch) part(step string, n nesting, stored any) {
 	s.at = append(s.at, step)
 	s.value(n, stored)
 	s.at = s.at[:len(s.at)-1]
 }
 
+// fields matches the members of a stored object with the fields of the struct n.typ.
 func (s *renameSearch) fields(n nesting, stored map[string]any) {
 	own := ownMethodsOf(n.typ, stored)
 	present := map[string]bool{}
@@ -119,13 +133,13 @@ func (s *renameSearch) fields(n nesting, stored map[string]any) {
 		if f, ok := lookup(n.typ, key); ok {
 			present[f.name] = true
 			s.part(key, nesting{f.name, f.typ}, stored[key])
-		} else if s.holdsValue(n.field, key, stored[key]) && !own.know(key) {
+		} else if s.holdsValue(n.field, key, stored[key]) && !own.usesMember(key) {
 			hasUnknown = true
 			s.unknown = slices.Concat(s.at, path{key})
 		}
 	}
 	for _, f := range members(n.typ) {
-		if !present[f.name] && !infoOf(f.typ).dropped && !s.wasLeftOut(n, f, hasUnknown) && !own.provide(n.typ, f) {
+		if !present[f.name] && !infoOf(f.typ).dropped && !s.wasLeftOut(n, f, hasUnknown) && !own.providesField(n.typ, f) {
 			s.missing = slices.Concat(s.at, path{f.name})
 		}
 	}
@@ -139,26 +153,27 @@ func (s *renameSearch) fields(n nesting, stored map[string]any) {
 
 // holdsValue reports whether a member may have been written from a field that was not zero.
 func (s *renameSearch) holdsValue(parent, name string, stored any) bool {
-	return !looksZero(stored) || stored != nil && s.writer.has(mayLookZero, parent, name)
+	return !looksZero(stored) || (stored != nil && s.writer.has(hintMayLookZero, parent, name))
 }
 
-// looksZero is false for an object with members, because that may be a map.
+// looksZero reports whether parsed JSON looks like a zero value. An object with members never does, because it may be a
+// map.
 func looksZero(stored any) bool { return new(search).isZero("", stored) }
 
-// wasLeftOut reports whether the writer had an absent field, and omitted it because it was empty. If the writer
-// is unknown, that is assumed of an optional field, unless an unknown value stands beside it.
+// wasLeftOut reports whether the writer had the absent field f, and omitted it because it was empty. If the writer's
+// type is unknown, that is assumed of an optional field, unless the same object also has an unknown value.
 func (s *renameSearch) wasLeftOut(n nesting, f field, besideUnknown bool) bool {
 	if s.writer == nil {
 		return mayBeLeftOut(n.typ, f) && !besideUnknown
 	}
-	return s.writer.has(mayBeAbsent, n.field, f.name)
+	return s.writer.has(hintMayBeAbsent, n.field, f.name)
 }
 
-// ownMethods show what the JSON methods of a struct make of a stored object. They may compute members, read those
-// of an earlier release, and leave fields out. The zero value is for a struct without such methods.
+// ownMethods shows what the JSON methods of a struct make of a stored object. They may compute members, read those of
+// an earlier release, and leave fields out. The zero value is for a struct without such methods.
 type ownMethods struct {
 	typ             reflect.Type
-	stored, written map[string]any
+	stored, written map[string]any // the object, and what writeAgain makes of it
 }
 
 func ownMethodsOf(t reflect.Type, stored map[string]any) ownMethods {
@@ -168,17 +183,19 @@ func ownMethodsOf(t reflect.Type, stored map[string]any) ownMethods {
 	return ownMethods{t, stored, writeAgain(t, stored)}
 }
 
+// writeAgain decodes stored as the type t, encodes the result, and returns that as a parsed object.
 func writeAgain(t reflect.Type, stored map[string]any) map[string]any {
 	v := reflect.New(t).Interface()
 	data, _ := json.Marshal(stored) // it was parsed from JSON
-	_ = json.Unmarshal(data, v)     // the caller's own attempt reports the error
+	_ = json.Unmarshal(data, v)     // the caller reports the error when it decodes the result
 	data, _ = json.Marshal(v)
 	written, _ := parse(data).(map[string]any)
 	return written
 }
 
-// know reports whether the methods write a member, or read it.
-func (m ownMethods) know(name string) bool {
+// usesMember reports whether the methods write the member name, or read it. They read it if removing it changes what
+// they write.
+func (m ownMethods) usesMember(name string) bool {
 	if _, written := m.written[name]; written || m.typ == nil {
 		return written
 	}
@@ -187,8 +204,8 @@ func (m ownMethods) know(name string) bool {
 	return !sameTree(m.written, writeAgain(m.typ, without))
 }
 
-// provide reports whether the methods fill a field that is not stored, or never store it.
-func (m ownMethods) provide(t reflect.Type, f field) bool {
+// providesField reports whether the methods fill in the field f of t, which is not stored, or never store it.
+func (m ownMethods) providesField(t reflect.Type, f field) bool {
 	if m.typ == nil {
 		return false
 	}
@@ -198,6 +215,7 @@ func (m ownMethods) provide(t reflect.Type, f field) bool {
 	return !mayBeLeftOut(t, f)
 }
 
+// zeroOf returns the parsed JSON of the zero value of t.
 func zeroOf(t reflect.Type) any {
 	data, _ := json.Marshal(reflect.New(t).Interface()) // a failure matches no value
 	return parse(data)

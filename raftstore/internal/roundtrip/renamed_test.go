@@ -47,7 +47,7 @@ func TestCheckRenamed(t *testing.T) {
 
 func TestAStateThatIsNestedTooDeeplyIsRefusedByName(t *testing.T) {
 	type state struct{ Docs map[string]json.RawMessage }
-	for levels, want := range map[int]string{deepestState - 2: "", deepestState - 1: "Docs.deep is nested too deeply"} {
+	for levels, want := range map[int]string{maxStateDepth - 2: "", maxStateDepth - 1: "Docs.deep is nested too deeply"} {
 		doc := strings.Repeat("[", levels) + `"[{\"["` + strings.Repeat("]", levels)
 		_, _, err := NewCodec(reflect.TypeFor[state](), 0).EncodeState(&state{map[string]json.RawMessage{"a": []byte("1"), "deep": []byte(doc)}})
 		if (err == nil) != (want == "") || err != nil && !strings.HasPrefix(err.Error(), want) {

@@ -1,17 +1,25 @@
 // Package roundtrip stores Go values with encoding/json, and detects what JSON would lose.
 //
-// Where a value might not survive, a writer decodes what it has encoded and compares the two. A reader whose types
-// are those of another release goes by their description; see package schema. Where that cannot tell, it encodes what it has decoded
-// and compares the two documents. The files format1*.go are for data without a description, and are frozen.
-// What a document alone cannot tell the reader is in its Notes. The document itself is exactly what
-// encoding/json writes, so a reader that ignores the notes can still use it.
+// The stored document is exactly what encoding/json writes. Whatever a document alone cannot tell a reader is in its
+// Notes, and a reader that ignores the notes can still use the document. There are two standards for a round trip:
 //
-// Types fall into overlapping classes, each of which allows a shortcut:
+//   - A message, such as a command or a result, is only ever used in its decoded form, so all nodes see the same value.
+//     It is enough that no information is lost; see Codec.EncodeMessage.
+//   - A state lives on in its original form on one node, while another node loads it from a snapshot. The copy must
+//     behave exactly like the original, or the nodes would diverge. So the types within interfaces, time zones, the
+//     difference between nil and empty, and shared memory count too; see Codec.WriteState.
+//
+// Where a value might not survive, the writer decodes what it has encoded and compares the two values (compare.go). A
+// reader with the types of another release goes by the writer's schema; see package schema. Where the schema cannot
+// tell, the reader encodes what it has decoded and compares the two documents (lost_values.go). The files format1*.go
+// are for data without a schema. They are frozen, and use the older term "shape" for a type hash.
+//
+// Types fall into overlapping classes, each of which saves some of this work:
 //
 //	plain        a message needs no check, except for invalid UTF-8 (isPlain)
-//	transparent  a state is checked by walking through it, without a copy (survey.go)
+//	transparent  a state is checked by walking through it, without a copy (state_scan.go)
 //	ordinary     go-json-experiment decodes it as encoding/json would (ordinary.go)
-//	simple       a message is encoded and decoded without either library (simple.go)
+//	simple       a message is encoded and decoded without either library (fastpath.go)
 package roundtrip
 
 import (
@@ -24,10 +32,10 @@ import (
 	jsonv2 "github.com/go-json-experiment/json"
 )
 
-// Notes accompany a document.
+// Notes accompany a document, and say what its JSON cannot. They are stored, so their keys cannot change.
 type Notes struct {
-	// TypeHash is a hash of the writer's type and version. A reader with the same shape can skip
-	// the check for lost data.
+	// TypeHash is a hash of the writer's type and version, or in data format 2 the ID of its schema. A reader with the
+	// same hash can skip the check for lost data. "shape" is an older term for it.
 	TypeHash string `json:"shape,omitempty"`
 	// Zero and Set name the fields whose JSON does not show whether they hold a value: a zero
 	// struct has members, and a pointer to false looks like false.
@@ -35,65 +43,67 @@ type Notes struct {
 	Set  []string `json:"set,omitempty"`
 	// Binary names the fields that hold bytes, whose base64 looks like any other string.
 	Binary []string `json:"binary,omitempty"`
-	// Links restore what JSON cannot express.
+	// Links restore shared memory, time zones and exact bytes in a state.
 	Links []Link `json:"links,omitempty"`
 	// Empty restores the empty maps and slices that omitempty leaves out. Its keys are field names.
 	Empty map[string]Empty `json:"empty,omitempty"`
 }
 
-// Codec encodes and decodes values of one type. Its methods take and return pointers to them.
+// Codec encodes and decodes values of one type. Its methods take and return pointers to such values. It is safe for
+// concurrent use.
 type Codec struct {
-	typ     reflect.Type
-	shape   string
-	version uint32
-	plain   bool           // see isPlain
-	rules   jsonv2.Options // nil unless the type is ordinary
-	streams bool
-	simple  *simple // nil unless the type is
-	noNotes bool    // no value has any, apart from the shape
-	warn    func(difference error)
+	typ       reflect.Type
+	shape     string         // the type hash; see Notes.TypeHash
+	version   uint32         // of the program
+	plain     bool           // see isPlain
+	options   jsonv2.Options // for go-json-experiment; nil unless the type is ordinary
+	canStream bool
+	fast      *fastCodec             // nil unless the type is simple
+	noNotes   bool                   // no value needs notes other than the type hash
+	warn      func(difference error) // see WithWarning; the argument may be nil
 }
 
 // NewCodec returns the codec for a type in one version of a program.
 func NewCodec(t reflect.Type, version uint32) Codec {
 	c := Codec{typ: t, shape: shapeOf(t, version), version: version, warn: func(error) {}}
 	c.plain = isPlain(t, map[reflect.Type]bool{})
-	c.simple = simpleOf(t)
+	c.fast = fastCodecOf(t)
 	c.noNotes = !mayHaveNotes(t, map[reflect.Type]bool{})
-	if o := (ordinariness{seen: map[reflect.Type]bool{}}); !infoOf(t).decodes && o.accepts(t) {
-		c.rules, c.streams = sameRules, !o.callsProgram
+	if o := (ordinaryChecker{seen: map[reflect.Type]bool{}}); !infoOf(t).decodes && o.accepts(t) {
+		c.options, c.canStream = compatibleOptions, !o.callsProgram
 		if o.delegates {
-			c.rules = delegated()
+			c.options = delegatingOptions()
 		}
 	}
 	return c
 }
 
-// New returns a pointer to a zero value.
+// New returns a pointer to a zero value of the codec's type.
 func (c Codec) New() any { return reflect.New(c.typ).Interface() }
 
-// WithWarning returns a codec that calls warn for the first value that a type's own JSON or text
-// methods bring back different. Such a value is not an error.
+// WithWarning returns a codec that calls warn with the path of the first value that a type's own JSON or text methods
+// bring back changed. Such a change is not an error; see trust.go.
 func (c Codec) WithWarning(warn func(field string)) Codec {
 	var once sync.Once
 	c.warn = func(difference error) {
-		if l, ok := errors.AsType[*loss](difference); ok {
+		if l, ok := errors.AsType[*lossError](difference); ok {
 			once.Do(func() { warn(l.at.String()) })
 		}
 	}
 	return c
 }
 
-// TypeHash returns what the codec writes to Notes.Shape.
+// TypeHash returns what the codec writes to Notes.TypeHash.
 func (c Codec) TypeHash() string { return c.shape }
 
-// WithSchemaID returns a codec whose shape is the id of a description. Its notes leave out what that tells the reader.
+// WithSchemaID returns a codec for data format 2, whose type hash is the ID of a schema. It writes no Notes.Zero,
+// Notes.Set or Notes.Binary, because the schema tells the reader as much.
 func (c Codec) WithSchemaID(id string) Codec {
 	c.shape, c.noNotes = id, true
 	return c
 }
 
-// Notes returns the notes for a message.
+// Notes returns the notes for the message that v points to.
 func (c Codec) Notes(v any) Notes {
 	if c.noNotes {
 		return Notes{TypeHash: c.shape}
@@ -103,22 +113,22 @@ func (c Codec) Notes(v any) Notes {
 	return notes
 }
 
-// EncodeMessage encodes a value that is only ever used in its decoded form, so it is enough that
-// no information is lost: an int in an any may become a float64 of the same value, and shared
-// pointers may become copies. If information is lost, it returns an error, and also the document
-// if there is one.
+// EncodeMessage encodes a value that is only ever used in its decoded form, so it is enough that no information is
+// lost: an int in an any may become a float64 of the same value, and shared pointers may become copies. If information
+// would be lost, it returns an error, together with the document if encoding/json has produced one.
 func (c Codec) EncodeMessage(v any) ([]byte, error) {
 	value := reflect.ValueOf(v).Elem()
-	if c.simple != nil {
-		if data, ok := c.simple.encode(value); ok {
+	if c.fast != nil {
+		if data, ok := c.fast.encode(value); ok {
 			return data, nil
 		}
 	}
-	if !c.plain { // a pointer would make encoding/json call other methods
+	if !c.plain { // through a pointer, encoding/json would also call methods with pointer receivers
 		v = value.Interface()
 	}
 	data, err := json.Marshal(v)
-	if err == nil && c.plain && !bytes.Contains(data, []byte(`\ufffd`)) && !bytes.Contains(data, []byte("\ufffd")) { // U+FFFD may stand for invalid UTF-8
+	// A plain type can only lose invalid UTF-8, which encoding/json replaces with U+FFFD.
+	if err == nil && c.plain && !bytes.Contains(data, []byte(`\ufffd`)) && !bytes.Contains(data, []byte("\ufffd")) {
 		return data, nil
 	}
 	own := reflect.New(c.typ).Elem() // the checks call methods, which may change their receiver
@@ -126,15 +136,18 @@ func (c Codec) EncodeMessage(v any) ([]byte, error) {
 	return encodeMessage(own, data, err, c.warn)
 }
 
+// encodeMessage is the slow path of EncodeMessage. data and err are what json.Marshal has returned for v, which must be
+// addressable.
 func encodeMessage(v reflect.Value, data []byte, err error, warn func(error)) ([]byte, error) {
 	if err != nil {
-		return nil, locate(v, err)
+		return nil, locateError(v, err)
 	}
 	c := &comparison{message: true, byValue: true}
 	if err = c.check(v, data); err == nil && c.warning == nil {
 		return data, nil
 	}
-	// Methods such as MarshalJSON of big.Int are only called through a pointer.
+	// Some methods, such as MarshalJSON of big.Int, are only called through a pointer. So try again with one, and take
+	// that document if it does better.
 	if other, failed := json.Marshal(v.Addr().Interface()); failed == nil {
 		if second := (&comparison{message: true}); second.check(v, other) == nil && (err != nil || second.warning == nil) {
 			c, data, err = second, other, nil
@@ -146,18 +159,18 @@ func encodeMessage(v reflect.Value, data []byte, err error, warn func(error)) ([
 	return data, err
 }
 
-// check compares a message with what its JSON decodes to.
+// check decodes data, and compares the result with the message v that it was encoded from.
 func (c *comparison) check(v reflect.Value, data []byte) error {
 	decoded := reflect.New(v.Type())
 	if err := json.Unmarshal(data, decoded.Interface()); err != nil {
-		return locate(v, err)
+		return locateError(v, err)
 	}
 	return c.values(v, decoded.Elem())
 }
 
-var sharedCodecs sync.Map // by type
+var sharedCodecs sync.Map // reflect.Type → *Codec
 
-// CodecFor returns a codec for messages that are not stored, and so need no version.
+// CodecFor returns a cached codec for messages that are not stored, and so need no version.
 func CodecFor(t reflect.Type) *Codec {
 	c, ok := sharedCodecs.Load(t)
 	if !ok {
@@ -166,7 +179,7 @@ func CodecFor(t reflect.Type) *Codec {
 	return c.(*Codec)
 }
 
-// Copy returns what a message would be after it was sent.
+// Copy returns a pointer to the value that a receiver would decode from the message that v points to.
 func (c Codec) Copy(v any) (any, error) {
 	data, err := c.EncodeMessage(v)
 	if err != nil {

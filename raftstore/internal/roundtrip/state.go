@@ -8,6 +8,10 @@ import (
 	"slices"
 )
 
+// This file writes a state together with the notes that make its round trip exact. A snapshot replaces the log that led
+// to it, so whatever it loses is lost for good. WriteState therefore checks each state that it writes. Most pass a
+// cheap scan (state_scan.go), and the others are decoded again and compared with the original (compare.go).
+
 // EncodeState is like WriteState, but returns the document.
 func (c Codec) EncodeState(v any) ([]byte, Notes, error) {
 	var b Buffer
@@ -15,14 +19,16 @@ func (c Codec) EncodeState(v any) ([]byte, Notes, error) {
 	return b.Take(), notes, err
 }
 
-// IsLoss reports whether an error is about a value, as opposed to the writer that it was sent to.
-func IsLoss(err error) bool { return errors.As(err, new(*loss)) }
+// IsLoss reports whether an error of WriteState is about a value that JSON would lose, as opposed to an error of the
+// io.Writer.
+func IsLoss(err error) bool { return errors.As(err, new(*lossError)) }
 
-// stateWriter remembers the error of its writer, and may keep a copy of what it writes.
+// stateWriter remembers the error of its writer, so that it can be told from an error of the encoder. It may also keep
+// a copy of what it writes.
 type stateWriter struct {
 	to         io.Writer
-	kept       *Buffer
-	references int // an estimate
+	kept       *Buffer // nil unless a copy is needed
+	references int     // an estimate of how many the state has, for compareStates
 	err        error
 }
 
@@ -37,19 +43,23 @@ func (w *stateWriter) Write(p []byte) (int, error) {
 	return w.kept.Write(p)
 }
 
+// encode writes the state that the pointer state refers to.
 func (w *stateWriter) encode(state reflect.Value) error {
 	if err := encode(w, state); err != nil && w.err == nil {
-		return locate(state.Elem(), err)
+		return locateError(state.Elem(), err)
 	}
 	return w.err
 }
 
-// WriteState writes a value whose decoded form must behave exactly like the original. If it fails,
-// the caller must discard the output. Between the steps of the check, an empty write gives the writer
-// a chance to stop it.
+// WriteState writes the value that v points to, whose decoded form must behave exactly like the original. It returns
+// the notes that a reader needs for that, or an error if no notes would do. If it fails, the caller must discard the
+// output.
+//
+// The checks of a large state take a while. Between them, WriteState makes an empty write, so that the writer can stop
+// it by returning an error.
 func (c Codec) WriteState(to io.Writer, v any) (Notes, error) {
 	state := reflect.ValueOf(v)
-	empty, survives := surveyState(state)
+	empty, survives := scanState(state)
 	if !survives {
 		return c.writeAndCompare(to, state)
 	}
@@ -64,62 +74,64 @@ func (c Codec) WriteState(to io.Writer, v any) (Notes, error) {
 	return notes, nil
 }
 
-// writeAndCompare is like WriteState, but decodes a copy of the whole state to find out what JSON loses.
+// writeAndCompare is the slow path of WriteState. It decodes a copy of the whole state to find out what JSON loses.
 func (c Codec) writeAndCompare(to io.Writer, original reflect.Value) (Notes, error) {
 	w := &stateWriter{to: to, kept: new(Buffer)}
 	if err := w.encode(original); err != nil {
 		return Notes{}, err
 	}
 	data := w.kept.Take()
-	if ExceedsDepth(data, deepestState) {
-		return Notes{}, tooDeep(data)
+	if ExceedsDepth(data, maxStateDepth) {
+		return Notes{}, tooDeepError(data)
 	}
 	copied, err := c.unmarshal(data, c.shape)
 	if err != nil {
-		return Notes{}, locate(original.Elem(), err)
+		return Notes{}, locateError(original.Elem(), err)
 	}
 	if _, err := to.Write(nil); err != nil {
 		return Notes{}, err
 	}
 	decoded := reflect.ValueOf(copied)
-	found, err := compareStates(original, decoded, w.references)
+	compared, err := compareStates(original, decoded, w.references)
 	if err == nil {
 		_, err = to.Write(nil)
 	}
 	if err == nil {
-		err = tryLinks(original, decoded, found)
+		err = verifyLinks(original, decoded, compared)
 	}
 	if err != nil {
 		return Notes{}, err
 	}
-	c.warn(found.warning)
+	c.warn(compared.warning)
 	notes := c.Notes(original.Interface())
-	notes.Links, notes.Empty = found.restore, findEmpty(original, found.empty)
-	if found.warning != nil && len(notes.Empty) > 0 {
-		tryEmpty(original, decoded, found, notes.Empty)
+	notes.Links, notes.Empty = compared.links, findEmpty(original, compared.empty)
+	if compared.warning != nil && len(notes.Empty) > 0 {
+		verifyEmpty(original, decoded, compared, notes.Empty)
 	}
 	return notes, nil
 }
 
-// tryLinks checks that the links that a comparison has found make the copy complete.
-func tryLinks(original, decoded reflect.Value, found *comparison) error {
-	if err := relink(decoded, found.restore); err != nil || !slices.ContainsFunc(found.restore, Link.intricate) {
+// verifyLinks applies the links that a comparison has found to the decoded copy, as a reader would. It fails unless
+// they make the copy complete.
+func verifyLinks(original, decoded reflect.Value, compared *comparison) error {
+	if err := relink(decoded, compared.links); err != nil || !slices.ContainsFunc(compared.links, Link.isComplex) {
 		return err
 	}
-	again := &comparison{shared: found.shared}
+	again := &comparison{shared: compared.shared}
 	err := again.states(original, decoded)
-	if err == nil && len(again.restore) > 0 {
-		return again.restore[0].failed()
+	if err == nil && len(again.links) > 0 {
+		return again.links[0].restoreError()
 	}
 	return err
 }
 
-// tryEmpty is for a copy that differs from the original, so that a walk may meet its fields in another order.
-// If that leaves an empty field nil, all fields of that name are restored as empty, which is safe to write to.
-func tryEmpty(original, decoded reflect.Value, found *comparison, empty map[string]Empty) {
+// verifyEmpty checks the bits in empty against a copy that differs from the original within a trusted type. A walk may
+// meet the fields of such a copy in another order. If that leaves an empty field nil, verifyEmpty clears the bits for
+// its name, so that all fields of that name are restored as empty, which is safe to write to.
+func verifyEmpty(original, decoded reflect.Value, compared *comparison, empty map[string]Empty) {
 	restoreEmpty(decoded, empty)
-	again := &comparison{shared: found.shared}
-	_ = again.states(original, decoded) // losses have been ruled out
+	again := &comparison{shared: compared.shared}
+	_ = again.states(original, decoded) // the first comparison has ruled out errors
 	for name := range again.empty {
 		empty[name] = Empty{Count: empty[name].Count}
 	}

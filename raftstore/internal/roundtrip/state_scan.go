@@ -12,42 +12,53 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
+// Decoding a copy of a large state in order to compare it takes a lot of time and memory. For most states, that can be
+// avoided, because their types are transparent (see isTransparent). JSON can then only lose a few things, which a walk
+// through the original finds: invalid UTF-8, time zones, shared memory, and the difference between nil and empty.
+
 const (
-	deepestSurvey = 500     // a deeper state may have a cycle
-	largestPart   = 1 << 20 // in bytes; comparing a larger part alone saves little, and may have to be repeated
+	// maxScanDepth is the depth at which a scan gives up, because the state may have a cycle.
+	maxScanDepth = 500
+	// maxPartBytes limits the JSON of a part that is compared on its own. Comparing a larger one saves little, and may
+	// have to be repeated with the whole state.
+	maxPartBytes = 1 << 20
 )
 
-// survey proves that a state survives JSON, without the time and memory that a decoded copy takes. In transparent
-// types, it looks for the few things that JSON can lose. Small parts of other types are encoded and compared one by one.
-// It gives up at large ones, and at anything that needs a link, a warning or an error. Those are left to writeAndCompare.
-type survey struct {
-	spans []span
-	empty map[string]Empty // see comparison
+// stateScanner proves that a state survives JSON, without a decoded copy of the whole state. Small parts whose types
+// are not transparent are encoded and compared one by one.
+//
+// Its methods return true only if the value is certain to survive. They give up at large parts, and at anything that
+// needs a link, a warning or an error. That does not reject the state, but leaves it to writeAndCompare.
+type stateScanner struct {
+	spans []span           // all memory that the state refers to
+	empty map[string]Empty // see comparison.empty
 	depth int
 }
 
-func newSurvey() *survey { return &survey{empty: map[string]Empty{}} }
+func newStateScanner() *stateScanner { return &stateScanner{empty: map[string]Empty{}} }
 
-// surveyState takes a pointer to a state. If ok, it returns the names for findEmpty.
-func surveyState(state reflect.Value) (empty map[string]Empty, ok bool) {
-	s := newSurvey()
-	s.refer(state)
+// scanState reports whether the state that the pointer state refers to survives JSON without links. If so, it also
+// returns the names for findEmpty.
+func scanState(state reflect.Value) (empty map[string]Empty, ok bool) {
+	s := newStateScanner()
+	s.recordSpan(state)
 	if !s.value(state.Elem(), infoOf(state.Type().Elem()), false) {
 		return nil, false
 	}
 	return s.empty, len(overlapping(s.spans)) == 0
 }
 
-func (s *survey) refer(v reflect.Value) {
+// recordSpan records the memory that the pointer, slice or map v refers to.
+func (s *stateScanner) recordSpan(v reflect.Value) {
 	if found := spanOf(v); found.end > found.start {
 		s.grow(1)
 		s.spans = append(s.spans, found)
 	}
 }
 
-// grow makes room for n more spans. Unlike append, it copies many in pieces; see pieceSize.
-func (s *survey) grow(n int) {
-	const perPiece = pieceSize / 16
+// grow makes space for n more spans, if there are many already. Unlike append, it copies them in pieces; see pieceSize.
+func (s *stateScanner) grow(n int) {
+	const perPiece = pieceSize / 16 // a span has 16 bytes
 	if len(s.spans) < perPiece || len(s.spans)+n <= cap(s.spans) {
 		return
 	}
@@ -59,22 +70,23 @@ func (s *survey) grow(n int) {
 	s.spans = grown
 }
 
-// value takes an addressable value. byValue means that encoding/json cannot take its address.
-func (s *survey) value(v reflect.Value, info *typeInfo, byValue bool) (ok bool) {
+// value reports whether v survives. v must be addressable, but byValue says that encoding/json cannot take its address
+// where it really is, as in a Go map.
+func (s *stateScanner) value(v reflect.Value, info *typeInfo, byValue bool) (ok bool) {
 	kind := anymap.KindOf(v)
 	switch {
 	case v.Type() == timeType:
 		t := timeOf(v)
-		return t.Location() == time.UTC || !t.IsZero() && s.part(v, byValue) // omitzero would lose the zone
+		return t.Location() == time.UTC || (!t.IsZero() && s.roundTripPart(v, byValue)) // omitzero would lose a zero time's zone
 	case (kind == reflect.Pointer || kind == reflect.Interface) && v.IsNil():
 		return true
 	case !info.transparent:
-		return s.part(v, byValue)
+		return s.roundTripPart(v, byValue)
 	case kind == reflect.String:
 		return utf8.ValidString(v.String())
 	case !mayHaveFields(v.Type()):
 		return true
-	case s.depth >= deepestSurvey:
+	case s.depth >= maxScanDepth:
 		return false
 	}
 	s.depth++
@@ -82,12 +94,12 @@ func (s *survey) value(v reflect.Value, info *typeInfo, byValue bool) (ok bool) 
 	case reflect.Struct:
 		ok = s.fields(v, info.fields, byValue)
 	case reflect.Pointer:
-		s.refer(v)
+		s.recordSpan(v)
 		ok = s.value(v.Elem(), infoOf(v.Type().Elem()), false)
 	case reflect.Map:
 		ok = anymap.IsNil(v) || s.entries(v)
 	case reflect.Slice:
-		s.refer(v)
+		s.recordSpan(v)
 		ok = s.elements(v, false)
 	default:
 		ok = s.elements(v, byValue)
@@ -96,7 +108,8 @@ func (s *survey) value(v reflect.Value, info *typeInfo, byValue bool) (ok bool) 
 	return ok
 }
 
-func (s *survey) fields(v reflect.Value, fields []field, byValue bool) bool {
+// fields is value for a struct. It also records the fields that are empty, but would come back as nil.
+func (s *stateScanner) fields(v reflect.Value, fields []field, byValue bool) bool {
 	for _, f := range fields {
 		part := fieldOf(v, f)
 		if !s.value(part, infoOf(f.typ), byValue) {
@@ -109,7 +122,8 @@ func (s *survey) fields(v reflect.Value, fields []field, byValue bool) bool {
 	return true
 }
 
-func (s *survey) elements(list reflect.Value, byValue bool) bool {
+// elements is value for a slice or an array.
+func (s *stateScanner) elements(list reflect.Value, byValue bool) bool {
 	t := list.Type().Elem()
 	info := infoOf(t)
 	if info.transparent && t.Kind() != reflect.String && !mayHaveFields(t) {
@@ -123,8 +137,9 @@ func (s *survey) elements(list reflect.Value, byValue bool) bool {
 	return true
 }
 
-func (s *survey) entries(m reflect.Value) bool {
-	s.refer(m)
+// entries is value for either kind of map.
+func (s *stateScanner) entries(m reflect.Value) bool {
+	s.recordSpan(m)
 	keys, values := infoOf(anymap.Key(m.Type())), infoOf(anymap.Elem(m.Type()))
 	if m.Kind() == reflect.Map {
 		return anymap.Scan(m, func(key, value reflect.Value) bool { return keySurvives(key, keys) && s.value(value, values, true) })
@@ -134,20 +149,23 @@ func (s *survey) entries(m reflect.Value) bool {
 	return anymap.Scan(m, func(key, value reflect.Value) bool { return s.orderedKey(key, keys) && s.value(value, values, false) })
 }
 
+// keySurvives reports whether the key of a Go map survives.
 func keySurvives(key reflect.Value, info *typeInfo) bool {
 	if !info.custom() {
 		return key.Kind() != reflect.String || utf8.ValidString(key.String())
 	}
+	// encoding/json has its own rules for the methods of keys, so test the key within a map.
 	alone := reflect.New(reflect.MapOf(key.Type(), reflect.TypeFor[bool]())).Elem()
 	alone.Set(reflect.MakeMap(alone.Type()))
 	alone.SetMapIndex(key, reflect.ValueOf(true))
-	return newSurvey().part(alone, false) // its spans must not count
+	return newStateScanner().roundTripPart(alone, false) // the spans of the temporary map must not count
 }
 
-// part compares an addressable value with its own decoded copy.
-func (s *survey) part(v reflect.Value, byValue bool) bool {
+// roundTripPart encodes and decodes the addressable value v on its own, and reports whether the copy is exact without
+// any link.
+func (s *stateScanner) roundTripPart(v reflect.Value, byValue bool) bool {
 	if v.Type().Name() == "" && infoOf(v.Type()).custom() {
-		return false // only on its own would it use the methods that it embeds
+		return false // encoding/json calls the methods that an unnamed struct embeds only at the top level
 	}
 	if isLarge(v) {
 		return false
@@ -158,27 +176,29 @@ func (s *survey) part(v reflect.Value, byValue bool) bool {
 	}
 	data, err := json.Marshal(encoded.Interface())
 	decoded := reflect.New(v.Type())
-	if err != nil || len(data) > largestPart || ExceedsDepth(data, deepestState-s.depth) || json.Unmarshal(data, decoded.Interface()) != nil {
+	if err != nil || len(data) > maxPartBytes || ExceedsDepth(data, maxStateDepth-s.depth) ||
+		json.Unmarshal(data, decoded.Interface()) != nil {
 		return false
 	}
 	if isFlat(v.Type()) && v.Equal(decoded.Elem()) {
 		return true
 	}
 	found, err := compareStates(v.Addr(), decoded, 0)
-	if err != nil || found.warning != nil || len(found.restore) > 0 {
+	if err != nil || found.warning != nil || len(found.links) > 0 {
 		return false
 	}
 	own := spanOf(v.Addr())
-	if i := slices.Index(found.spans, own); i >= 0 { // it lies within the span of its parent
+	if i := slices.Index(found.spans, own); i >= 0 { // v itself lies within the span of its parent, which is no sharing
 		found.spans = slices.Delete(found.spans, i, i+1)
 	}
 	s.grow(len(found.spans))
-	s.spans = appendMerged(s.spans, found.spans) // the copy has the same overlaps among them
+	s.spans = appendMerged(s.spans, found.spans) // overlaps within the part are harmless, because the copy has them too
 	maps.Copy(s.empty, found.empty)
 	return true
 }
 
-// isFlat reports whether a type is a number, a string or an array of those, as most ids are. An equal copy of it has lost nothing.
+// isFlat reports whether t is a number, a string or an array of those, as most IDs are. An equal copy of such a value
+// has lost nothing.
 func isFlat(t reflect.Type) bool {
 	if t.Kind() == reflect.Array {
 		return isFlat(t.Elem())
@@ -186,7 +206,7 @@ func isFlat(t reflect.Type) bool {
 	return !mayHaveFields(t) && t.Comparable()
 }
 
-// appendMerged appends sorted spans, and joins those that overlap.
+// appendMerged appends sorted to the list to, and joins the spans in sorted that overlap each other.
 func appendMerged(to, sorted []span) []span {
 	for i, s := range sorted {
 		if i > 0 && s.start < to[len(to)-1].end {
@@ -199,8 +219,8 @@ func appendMerged(to, sorted []span) []span {
 	return to
 }
 
-// isTransparent reports whether JSON keeps a value of this type if it keeps each of its elements, or their keys and
-// values, or its fields. For a string, that requires valid UTF-8. When in doubt, it returns false.
+// isTransparent reports whether JSON keeps a value of type t provided that it keeps each of the value's elements,
+// entries or fields. For a string, that requires valid UTF-8. When in doubt, it returns false.
 func isTransparent(t reflect.Type) bool {
 	if hasMethods(t) || t == numberType {
 		return false
@@ -219,6 +239,7 @@ func isTransparent(t reflect.Type) bool {
 	return true // encoding/json rejects the kinds that it cannot store
 }
 
+// isTransparent reports whether JSON stores the field, and omits it only in the ways that the scan knows of.
 func (f field) isTransparent(declared reflect.StructField) bool {
 	if f.hidden || !hasOrdinaryOptions(declared.Tag.Get("json")) {
 		return false
@@ -226,5 +247,5 @@ func (f field) isTransparent(declared reflect.StructField) bool {
 	if f.omitZero && f.typ != timeType && hasIsZero(f.typ) {
 		return false
 	}
-	return !f.inline || f.typ.Kind() == reflect.Struct && isTransparent(f.typ)
+	return !f.inline || (f.typ.Kind() == reflect.Struct && isTransparent(f.typ))
 }

@@ -15,32 +15,37 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/anymap"
 )
 
+// This file works out by reflection how encoding/json treats a type. A struct has two views here. Its fields (see
+// field) are those that it declares, including the unexported ones. Its layout (see placedField) lists the members of
+// its JSON object, with those of embedded structs promoted.
+
 var (
 	timeType   = reflect.TypeFor[time.Time]()
 	numberType = reflect.TypeFor[json.Number]()
 	rawType    = reflect.TypeFor[json.RawMessage]()
 )
 
-// typeInfo is what this package needs to know about a type.
+// typeInfo caches what this package needs to know about a type. It is immutable.
 type typeInfo struct {
-	encodes, decodes bool          // the type has its own marshal or unmarshal methods
-	trusted          bool          // differences within it are only warnings; see declaresMethods
-	needsAddress     bool          // it has unexported fields, and a marshal method that is only called through a pointer
-	layout           []placedField // see layoutOf
-	dropped          bool
-	transparent      bool    // see isTransparent
-	time             bool    // time.Time, or a type defined from it
-	fields           []field // a struct's fields, except those that hold no data
-	equal            func(a, b reflect.Value) bool
-	simple           func() *simple // see simpleOf
-	writer, reader   func() *simple // see purpose
+	encodes, decodes         bool                          // the type has its own marshal or unmarshal methods
+	trusted                  bool                          // differences within it are only warnings; see declaresMethods
+	needsAddress             bool                          // it has unexported fields, and a marshal method that is only called through a pointer
+	layout                   []placedField                 // see layoutOf
+	dropped                  bool                          // it is Dropped, or embeds that and has no data
+	transparent              bool                          // see isTransparent
+	time                     bool                          // time.Time, or a type defined from it
+	fields                   []field                       // see fieldsOf
+	equal                    func(a, b reflect.Value) bool // see equalMethod
+	fast                     func() *fastCodec             // see fastCodecOf
+	fastEncoder, fastDecoder func() *fastCodec             // see direction
 }
 
+// field is a field that a struct declares.
 type field struct {
-	index     int
+	index     int    // for reflect.Type.Field
 	name      string // the name in the JSON tag, or else the Go name
 	typ       reflect.Type
-	hidden    bool // unexported
+	hidden    bool // unexported, and not an embedded struct
 	inline    bool // an embedded struct, whose fields JSON promotes to the parent
 	binary    bool // JSON writes it, or its elements, as base64
 	omitZero  bool
@@ -50,14 +55,15 @@ type field struct {
 
 var infos sync.Map // reflect.Type → *typeInfo
 
+// infoOf returns the cached information about t. It is safe for concurrent use.
 func infoOf(t reflect.Type) *typeInfo {
 	if info, ok := infos.Load(t); ok {
 		return info.(*typeInfo)
 	}
 	info := newInfo(t)
-	info.simple = sync.OnceValue(func() *simple { return simpleOf(t) })
-	info.writer = sync.OnceValue(func() *simple { return simpleFor(forWriting, t) })
-	info.reader = sync.OnceValue(func() *simple { return simpleFor(forReading, t) })
+	info.fast = sync.OnceValue(func() *fastCodec { return fastCodecOf(t) })
+	info.fastEncoder = sync.OnceValue(func() *fastCodec { return newFastCodec(forEncoding, t) })
+	info.fastDecoder = sync.OnceValue(func() *fastCodec { return newFastCodec(forDecoding, t) })
 	infos.Store(t, info)
 	return info
 }
@@ -76,13 +82,15 @@ func newInfo(t reflect.Type) *typeInfo {
 	}
 	if info.custom() {
 		info.equal = equalMethod(t)
-		info.trusted = t != timeType && t != rawType && t.PkgPath() != "math/big" && declaresMethods(t) // what these lose is known to matter
+		// These types of the standard library are never trusted, because what they lose is known to matter.
+		info.trusted = t != timeType && t != rawType && t.PkgPath() != "math/big" && declaresMethods(t)
 		info.needsAddress = info.encodes && slices.ContainsFunc(info.fields, func(f field) bool { return f.hidden }) &&
 			!t.Implements(reflect.TypeFor[json.Marshaler]()) && !t.Implements(reflect.TypeFor[encoding.TextMarshaler]())
 	}
 	return info
 }
 
+// custom reports whether the type has any JSON or text method.
 func (i *typeInfo) custom() bool { return i.encodes || i.decodes }
 
 func hasMethods(t reflect.Type) bool { return encodesItself(t) || decodesItself(t) }
@@ -95,23 +103,27 @@ func decodesItself(t reflect.Type) bool {
 	return implements[json.Unmarshaler](t) || implements[encoding.TextUnmarshaler](t)
 }
 
-// isReadableKey reports whether encoding/json can read a map with such keys. It writes some others, such as pointers.
+// isReadableKey reports whether encoding/json can read a map with keys of type t. It writes some others too, such as
+// pointers.
 func isReadableKey(t reflect.Type) bool {
 	zero := reflect.Zero(t)
 	return t.Kind() == reflect.String || zero.CanInt() || zero.CanUint() || implements[encoding.TextUnmarshaler](t)
 }
 
-// hasIsZero reports whether omitzero asks a method of the type.
+// hasIsZero reports whether t has an IsZero method, which encoding/json calls for omitzero.
 func hasIsZero(t reflect.Type) bool {
 	type zeroer interface{ IsZero() bool }
 	return implements[zeroer](t) || t.Implements(reflect.TypeFor[zeroer]())
 }
 
-// implements asks about a pointer to t, so it is false for pointers and interfaces themselves.
+// implements reports whether a pointer to t implements I, which covers the methods with either receiver. It is
+// therefore false if t itself is a pointer or an interface.
 func implements[I any](t reflect.Type) bool {
 	return reflect.PointerTo(t).Implements(reflect.TypeFor[I]())
 }
 
+// fieldsOf returns the fields of a struct, except for those that hold no data: blank fields, mutexes, and fields tagged
+// `json:"-"`.
 func fieldsOf(t reflect.Type) (fields []field) {
 	for i := range t.NumField() {
 		f := t.Field(i)
@@ -121,7 +133,10 @@ func fieldsOf(t reflect.Type) (fields []field) {
 		}
 		name, options, _ := strings.Cut(tag, ",")
 		embedsStruct := f.Anonymous && indirect(f.Type).Kind() == reflect.Struct
-		next := field{index: i, name: name, typ: f.Type, binary: isBinary(f.Type), hidden: !f.IsExported() && !embedsStruct, omitZero: strings.Contains(options, "omitzero"), quoted: strings.Contains(options, "string")}
+		next := field{
+			index: i, name: name, typ: f.Type, binary: isBinary(f.Type), hidden: !f.IsExported() && !embedsStruct,
+			omitZero: strings.Contains(options, "omitzero"), quoted: strings.Contains(options, "string"),
+		}
 		next.omitEmpty = strings.Contains(options, "omitempty")
 		if name == "" {
 			next.name, next.inline = f.Name, embedsStruct
@@ -131,13 +146,14 @@ func fieldsOf(t reflect.Type) (fields []field) {
 	return fields
 }
 
+// isBinary reports whether JSON writes t as base64, or the innermost elements of t.
 func isBinary(t reflect.Type) bool {
 	for range 8 { // bounded, because a type can be its own element type
 		if anymap.IsOrdered(t) {
 			t = anymap.Elem(t)
 			continue
 		}
-		if k := t.Kind(); k != reflect.Pointer && k != reflect.Slice && k != reflect.Map || implements[json.Marshaler](t) || implements[encoding.TextMarshaler](t) {
+		if k := t.Kind(); (k != reflect.Pointer && k != reflect.Slice && k != reflect.Map) || encodesItself(t) {
 			return false
 		}
 		if isBytes(t) {
@@ -155,7 +171,8 @@ func indirect(t reflect.Type) reflect.Type {
 	return t
 }
 
-// equalMethod returns the type's own notion of equality, or nil. Its arguments must be addressable.
+// equalMethod returns a function that compares two addressable values by the type's own Equal method, or by Cmp for
+// package math/big. It returns nil if t has no such method.
 func equalMethod(t reflect.Type) func(a, b reflect.Value) bool {
 	p := reflect.PointerTo(t)
 	m, ok := p.MethodByName("Equal")
@@ -175,7 +192,8 @@ func equalMethod(t reflect.Type) func(a, b reflect.Value) bool {
 	}
 }
 
-// members returns the fields that appear in the JSON object of a struct, outer ones first.
+// members returns the fields that appear in the JSON object of a struct, including promoted ones, outer ones first.
+// Unlike layoutOf, it never gives up, but may include fields that others shadow.
 func members(t reflect.Type) (all []field) {
 	seen := map[reflect.Type]bool{t: true}
 	for queue := []reflect.Type{t}; len(queue) > 0; queue = queue[1:] {
@@ -192,8 +210,8 @@ func members(t reflect.Type) (all []field) {
 	return all
 }
 
-// mayContain reports whether a value of type t may have a matching field within it. An interface may
-// hold anything, but counts only if it is reached through exported fields.
+// mayContain reports whether a value of type t may have a matching field within it. An interface may hold anything, but
+// counts only if it is reached through exported fields, as the parameter exported says of t.
 func mayContain(t reflect.Type, matches func(field) bool, exported bool, seen map[reflect.Type]bool) bool {
 	if t.Kind() == reflect.Interface {
 		return exported
@@ -210,24 +228,26 @@ func mayContain(t reflect.Type, matches func(field) bool, exported bool, seen ma
 	})
 }
 
-// FindUnexportedField returns a field within t that JSON would omit without an error, or "".
-func FindUnexportedField(t reflect.Type) string { return unexported(t, map[reflect.Type]bool{}) }
+// FindUnexportedField returns the name of an unexported field within t, which JSON would omit without an error, or ""
+// if there is none. It does not look inside types that encode themselves.
+func FindUnexportedField(t reflect.Type) string { return findUnexported(t, map[reflect.Type]bool{}) }
 
-func unexported(t reflect.Type, seen map[reflect.Type]bool) string {
+func findUnexported(t reflect.Type, seen map[reflect.Type]bool) string {
 	t = anymap.JSONType(t)
-	if seen[t] || infoOf(t).encodes || t == reflect.TypeFor[*url.Userinfo]() { // nil in most URLs; others are caught by their value
+	// The Userinfo of most URLs is nil. Any other is caught when its value is encoded.
+	if seen[t] || infoOf(t).encodes || t == reflect.TypeFor[*url.Userinfo]() {
 		return ""
 	}
 	seen[t] = true
 	switch t.Kind() {
 	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
-		return unexported(t.Elem(), seen)
+		return findUnexported(t.Elem(), seen)
 	}
 	for _, f := range infoOf(t).fields {
 		if declared := t.Field(f.index); f.hidden && !declared.Anonymous {
 			return t.String() + "." + declared.Name
 		}
-		if name := unexported(f.typ, seen); name != "" {
+		if name := findUnexported(f.typ, seen); name != "" {
 			return name
 		}
 	}
@@ -249,7 +269,7 @@ func isPlain(t reflect.Type, seen map[reflect.Type]bool) bool {
 	case reflect.Interface:
 		return false
 	case reflect.Pointer:
-		return !isReference(t.Elem()) && isPlain(t.Elem(), seen) // null could mean either
+		return !isReference(t.Elem()) && isPlain(t.Elem(), seen) // null could mean a nil pointer, or a pointer to nil
 	case reflect.Map:
 		return isPlain(t.Key(), seen) && isPlain(t.Elem(), seen)
 	case reflect.Slice, reflect.Array:
@@ -267,14 +287,16 @@ func isPlain(t reflect.Type, seen map[reflect.Type]bool) bool {
 	return true
 }
 
-// refers reports whether v is a reference. It may be invalid.
-func refers(v reflect.Value) bool { return v.IsValid() && isReference(v.Type()) }
+// holdsReference reports whether v is valid and has a reference type.
+func holdsReference(v reflect.Value) bool { return v.IsValid() && isReference(v.Type()) }
 
+// isReference reports whether t is a pointer, a slice, an interface or either kind of map.
 func isReference(t reflect.Type) bool {
 	k := anymap.Kind(t)
 	return k == reflect.Pointer || k == reflect.Map || k == reflect.Slice || k == reflect.Interface
 }
 
+// mayHaveFields reports whether t is a composite type, as opposed to a scalar.
 func mayHaveFields(t reflect.Type) bool {
 	switch t.Kind() {
 	case reflect.Struct, reflect.Array, reflect.Pointer, reflect.Map, reflect.Slice, reflect.Interface:
@@ -286,15 +308,16 @@ func mayHaveFields(t reflect.Type) bool {
 // placedField is a field as it appears in the JSON object of a struct. Its Index leads through embedded structs.
 type placedField struct {
 	reflect.StructField
-	key                 string
-	optional            bool
+	key                 string // the name of the member
+	optional            bool   // it may be absent, because of its tag or an embedded pointer
 	omitEmpty, omitZero bool
 }
 
+// ordinaryKey matches the names of members that need no escaping, and that encoding/json takes from a tag as they are.
 var ordinaryKey = regexp.MustCompile(`^[\pL\w.-]+$`)
 
-// layoutOf returns the members that encoding/json writes for a struct, in order. It gives up where
-// subtle rules apply, such as for two fields with one name. outer lists the structs that embed t.
+// layoutOf returns the members that encoding/json writes for a struct, in order. ok is false where subtle rules apply,
+// such as for two fields with one name. outer lists the structs that embed t.
 func layoutOf(t reflect.Type, outer ...reflect.Type) (all []placedField, ok bool) {
 	if slices.Contains(outer, t) {
 		return nil, false
@@ -302,7 +325,7 @@ func layoutOf(t reflect.Type, outer ...reflect.Type) (all []placedField, ok bool
 	for f := range t.Fields() {
 		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
 		switch embeds := f.Anonymous && indirect(f.Type).Kind() == reflect.Struct; {
-		case f.Tag.Get("json") == "-" || !f.IsExported() && !embeds:
+		case f.Tag.Get("json") == "-" || (!f.IsExported() && !embeds):
 		case embeds && name == "":
 			promoted, ok := layoutOf(indirect(f.Type), append(outer, t)...)
 			if !ok {

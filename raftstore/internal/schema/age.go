@@ -5,28 +5,34 @@ import (
 	"strings"
 )
 
-// A description has the old types of its release's conversions. They show on which side of each conversion another type
-// stands, even if all three types have changed in other ways since.
+// A schema does not say which of two releases is the later one, but it includes the old types of its release's
+// conversions. Each conversion marks a change between its old side and its later side. This file works out on which
+// side of that change a third type stands, even if all three types have changed in other ways since. That keeps data
+// from being converted twice, and shows when a rolled-back release would misread converted data.
 
-// evidence counts the differences between the two sides of a conversion, and those in which a third type follows each side.
+// evidence counts the differences between the two sides of a conversion, and in how many of them a third type matches
+// each side.
 type evidence struct {
-	gone, old   int // what only the old side has, and how much of that the type has
-	came, later int // likewise for the later side
-	discarded   int // how much of the latter the type declares as dropped
-	seen        map[[3]*Type]bool
+	oldOnly, oldMatched     int               // what only the old side has, and how much of that the type has too
+	laterOnly, laterMatched int               // likewise for the later side
+	laterDropped            int               // how much of laterOnly the type declares as dropped
+	seen                    map[[3]*Type]bool // ends the recursion for recursive types
 }
 
-func weigh(t, old, later *Type) *evidence {
+// weighEvidence compares t with the two sides of a conversion from old to later.
+func weighEvidence(t, old, later *Type) *evidence {
 	e := &evidence{seen: map[[3]*Type]bool{}}
 	e.types(t, old, later)
 	return e
 }
 
+// isOld reports whether the type stands on the old side. It does if it matches that side more often, or if the
+// conversion has only added things, of which the type shows no trace.
 func (e *evidence) isOld() bool {
-	return e.old > e.later || (e.gone == 0 && e.came > 0 && e.later+e.discarded == 0)
+	return e.oldMatched > e.laterMatched || (e.oldOnly == 0 && e.laterOnly > 0 && e.laterMatched+e.laterDropped == 0)
 }
 
-// tally counts one difference.
+// tally counts one difference in all, and also in shared if the type has it.
 func tally(all, shared *int, has bool) {
 	*all++
 	if has {
@@ -34,6 +40,7 @@ func tally(all, shared *int, has bool) {
 	}
 }
 
+// types counts the differences within three types that stand at the same place. Pointers are ignored.
 func (e *evidence) types(t, old, later *Type) {
 	t = t.target()
 	old, later = old.target(), later.target()
@@ -42,17 +49,18 @@ func (e *evidence) types(t, old, later *Type) {
 	}
 	e.seen[[3]*Type{t, old, later}] = true
 	switch {
-	case old.Kind == kindDropped, later.Kind == kindDropped, t.Kind == kindDropped: // that may have happened at any time
+	case old.Kind == kindDropped, later.Kind == kindDropped, t.Kind == kindDropped: // a field may have been dropped at any time
 	case differ(old, later):
-		tally(&e.gone, &e.old, !differ(t, old))
-		tally(&e.came, &e.later, !differ(t, later))
-	case old.isScalar() && old.Name != later.Name && old.isNamedAfter(later): // before its copy was renamed, it had the later name
+		tally(&e.oldOnly, &e.oldMatched, !differ(t, old))
+		tally(&e.laterOnly, &e.laterMatched, !differ(t, later))
+	case old.isScalar() && old.Name != later.Name && old.isNamedAfter(later):
+		// The old type is a renamed copy, such as statusV1. It had the later name too, so that name proves nothing.
 		if t.Name == old.Name {
-			tally(&e.gone, &e.old, true)
+			tally(&e.oldOnly, &e.oldMatched, true)
 		}
 	case old.isScalar() && old.Name != later.Name:
-		tally(&e.gone, &e.old, t.Name == old.Name)
-		tally(&e.came, &e.later, t.Name == later.Name)
+		tally(&e.oldOnly, &e.oldMatched, t.Name == old.Name)
+		tally(&e.laterOnly, &e.laterMatched, t.Name == later.Name)
 	case t.Kind == later.Kind && t.Elem != nil:
 		e.types(t.Elem.Type, old.Elem.Type, later.Elem.Type)
 		if t.Key != nil {
@@ -64,56 +72,62 @@ func (e *evidence) types(t, old, later *Type) {
 	}
 }
 
+// members counts the members that only one side has, and descends into those that all three have. own holds the members
+// of the third type.
 func (e *evidence) members(own, old, later []*Member) {
 	for _, before := range old {
-		switch m, after := named(own, before.Name), named(later, before.Name); {
+		switch m, after := findMember(own, before.Name), findMember(later, before.Name); {
 		case before.Type.Kind == kindDropped:
 		case after == nil:
-			tally(&e.gone, &e.old, m != nil && m.Type.Kind != kindDropped)
+			tally(&e.oldOnly, &e.oldMatched, m != nil && m.Type.Kind != kindDropped)
 		case m != nil:
 			e.types(m.Type.Type, before.Type.Type, after.Type.Type)
 		}
 	}
 	for _, after := range later {
-		switch m := named(own, after.Name); {
-		case named(old, after.Name) != nil:
+		switch m := findMember(own, after.Name); {
+		case findMember(old, after.Name) != nil:
 		case m != nil && m.Type.Kind == kindDropped:
-			tally(&e.came, &e.discarded, true)
+			tally(&e.laterOnly, &e.laterDropped, true)
 		default:
-			tally(&e.came, &e.later, m != nil)
+			tally(&e.laterOnly, &e.laterMatched, m != nil)
 		}
 	}
 }
 
-// compareAge orders two old types of conversions to own, the older one first. The other is then on the way from it to own.
+// compareAge orders a and b, the old types of two conversions to own, with the older one first. The newer one has made
+// more of the changes that lead from the older one to own.
 func compareAge(a, b, own *Type) int {
 	progress := func(t, from *Type) int {
-		e := weigh(t, from, own)
-		return e.later + e.discarded
+		e := weighEvidence(t, from, own)
+		return e.laterMatched + e.laterDropped
 	}
 	return progress(a, b) - progress(b, a)
 }
 
-// isNamedAfter is true for names such as statusV1 and Status.
+// isNamedAfter reports whether the name of t contains that of other, as statusV1 contains Status.
 func (t *Type) isNamedAfter(other *Type) bool {
 	return strings.Contains(strings.ToLower(t.Name), strings.ToLower(other.Name))
 }
 
-// hadConverted reports whether the writer of a stored type had this conversion, or one from a later type.
+// hadConverted reports whether the writer of stored already had the conversion c, or one from a type that is later than
+// c's old type. The data is then too new for c.
 func (p *planner) hadConverted(stored *Type, c *conversion) bool {
 	return slices.ContainsFunc(p.conversionsTo(stored, stored.target()), func(had *conversion) bool {
-		e := weigh(c.From.Type, had.From.Type, stored)
-		return e.isOld() || (c.From.label == had.From.label && e.later == 0 && (e.came > 0 || e.gone == 0))
+		e := weighEvidence(c.From.Type, had.From.Type, stored)
+		return e.isOld() || (c.From.label == had.From.label && e.laterMatched == 0 && (e.laterOnly > 0 || e.oldOnly == 0))
 	})
 }
 
-// outdatedBy returns the writer's conversion that has left one of the reader's types behind, or nil.
+// outdatedBy returns a conversion that the writer had, and on whose old side the reader's type own stands, or nil. If
+// there is one, the data is newer than the reader, as after a rollback.
 func (p *planner) outdatedBy(stored, own *Type) *conversion {
 	for _, had := range p.conversionsTo(stored, stored.target()) {
-		e := weigh(own, had.From.Type, stored)
-		// A reader with the same conversion is later than it, whatever has changed since. But a name may have been used again.
+		e := weighEvidence(own, had.From.Type, stored)
+		// A reader that has the same conversion stands on its later side, whatever has changed since. But the name of
+		// an old type may have been used again for another, so the label alone does not always prove that.
 		hasIt := func(c *conversion) bool {
-			return c.From.label == had.From.label && (e.old == 0 || c.From.layout() == had.From.layout())
+			return c.From.label == had.From.label && (e.oldMatched == 0 || c.From.layout() == had.From.layout())
 		}
 		if e.isOld() && !slices.ContainsFunc(p.conversionsTo(own, own.target()), hasIt) {
 			return had
@@ -122,6 +136,7 @@ func (p *planner) outdatedBy(stored, own *Type) *conversion {
 	return nil
 }
 
+// conversionsTo returns the conversions to any of the types that apply to the planner's kind of command.
 func (p *planner) conversionsTo(types ...*Type) (all []*conversion) {
 	for _, t := range slices.Compact(types) {
 		for _, c := range t.Converts {

@@ -7,31 +7,37 @@ import (
 	"slices"
 )
 
-// Finding is a place where a reader would refuse or misread some values.
+// This file finds out from plans alone, without any data, what a reader would reject or misread. storetest.CheckTypes
+// uses it to check a release before it is deployed. CheckIntermediate and CheckRollback each compare two plans.
+
+// Finding is a place where a reader would reject or misread some values.
 type Finding struct {
 	Path    string // from the root, as in .Orders[*].Total
 	Problem string // continues a sentence that starts with the path
-	Remedy  string // for a later release; empty if the problem includes it
+	Remedy  string // advice for a later release; empty if Problem includes it
 	Always  bool   // even a zero value is affected
 
 	lost      bool // the reader has no such field
-	onlyWarns bool
+	onlyWarns bool // the data is read nevertheless; see ambiguity.rejects
 }
 
-// Check returns what would keep a reader from reading a stored type. result selects the rules of ReadResult.
+// Check returns what would keep the type reader from reading the type stored. kind is the kind of command that the data
+// belongs to, or "". If result is set, the more lenient rules of Reader.ReadResult apply.
 func Check(stored, reader *Type, kind string, result bool) []Finding {
 	k := check(newPlan(stored, reader, kind))
 	return slices.DeleteFunc(k.findings, func(f Finding) bool { return result && f.lost && len(k.unset) == 0 })
 }
 
+// checker walks through a plan as a decoder would through a document, and collects the findings.
 type checker struct {
 	treatment
 	seen     map[*choice]bool
-	suspects map[*Member]string
+	suspects map[*Member]string // those of all candidates that it has entered
 	findings []Finding
 	unset    []string // the paths of the fields that were not stored
 }
 
+// check returns the finished checker for a plan.
 func check(plan *choice) *checker {
 	k := &checker{
 		treatment: treatment{map[*Type][]*choice{}, map[*choice]string{}, map[*Member]string{}, map[*Member]bool{}},
@@ -43,11 +49,13 @@ func check(plan *choice) *checker {
 
 func (k *checker) add(f Finding) { k.findings = append(k.findings, f) }
 
+// choice checks the best candidate of c, which may be nil. A choice that occurs at several paths is only checked at the
+// first, unless it is for a scalar.
 func (k *checker) choice(c *choice, path string) {
 	if c == nil || k.seen[c] {
 		return
 	}
-	k.seen[c] = !c.stored.isScalar() // each field of such a type needs its own remedy
+	k.seen[c] = !c.stored.isScalar() // each field of a scalar type needs its own remedy
 	n := c.best()
 	k.readings[c.stored] = append(k.readings[c.stored], c)
 	maps.Copy(k.suspects, n.suspects)
@@ -55,8 +63,8 @@ func (k *checker) choice(c *choice, path string) {
 		k.converted[c] = path
 	}
 	switch {
-	case c.doubt != nil:
-		k.add(Finding{Path: path, Problem: c.doubt.why, Always: true, onlyWarns: !c.doubt.refuses})
+	case c.ambiguity != nil:
+		k.add(Finding{Path: path, Problem: c.ambiguity.reason, Always: true, onlyWarns: !c.ambiguity.rejects})
 	case n.suspects[nil] != "":
 		k.add(Finding{Path: path, Problem: n.suspects[nil], Always: true})
 	case n.mayNotFit():
@@ -69,13 +77,14 @@ func (k *checker) choice(c *choice, path string) {
 	}
 }
 
-// onlyRemoves reports whether the reader's type has nothing that the stored one lacks.
+// onlyRemoves reports whether the reader's type differs from the stored one only in lacking members.
 func (c *choice) onlyRemoves() bool {
 	only := c.all[0].conversions == 0
-	c.all[0].walk(c, func(_ *choice, p *pair) { only = only && len(p.missing) == 0 && !p.isRetyped() })
+	c.all[0].walk(c, func(_ *choice, p *pair) { only = only && len(p.ownOnly) == 0 && !p.isRetyped() })
 	return only
 }
 
+// withKind returns the label of t for a message, with its kind unless the label shows that.
 func (t *Type) withKind() string {
 	switch {
 	case t.isBuiltIn():
@@ -86,18 +95,20 @@ func (t *Type) withKind() string {
 	return fmt.Sprintf("%s (%s)", t.label, t.Kind)
 }
 
+// mayNotFit reports whether some value of the stored type cannot be read as p.own.
 func (p *pair) mayNotFit() bool {
-	shortens := p.how == asList && p.own.Kind == kindArray && (p.stored.Kind == kindSlice || p.stored.Length > p.own.Length)
+	shortens := p.method == asList && p.own.Kind == kindArray && (p.stored.Kind == kindSlice || p.stored.Length > p.own.Length)
 	holdsAll := p.own.label == "json.RawMessage" ||
 		(p.own.Kind == kindAny && !p.stored.Encodes && slices.Contains([]kind{"string", "bool", "float64"}, p.stored.Kind))
-	return shortens || p.how == asUnrelated || (p.how == asChecked && p.changed && !holdsAll)
+	return shortens || p.method == asUnrelated || (p.method == asChecked && p.changed && !holdsAll)
 }
 
+// pair checks the parts of p. inOld reports whether p lies within the old type of a conversion.
 func (k *checker) pair(p *pair, path string, inOld bool) {
-	for _, m := range p.missing {
+	for _, m := range p.ownOnly {
 		k.unset = append(k.unset, path+"."+m.Name)
 	}
-	if p.how == asPointer {
+	if p.method == asPointer {
 		k.choice(p.elem, path)
 		return
 	}
@@ -109,8 +120,8 @@ func (k *checker) pair(p *pair, path string, inOld bool) {
 	if inOld {
 		remedy = "add a raftstore.Convert from the struct exactly as that release had it"
 	}
-	for _, m := range p.lost {
-		if !k.isSuspect(p, m, path) {
+	for _, m := range p.storedOnly {
+		if !k.reportSuspect(p, m, path) {
 			k.add(Finding{Path: path + "." + m.Name, Problem: fmt.Sprintf("has no field in %v", p.own), Remedy: remedy, lost: true})
 		}
 	}
@@ -118,20 +129,21 @@ func (k *checker) pair(p *pair, path string, inOld bool) {
 		k.choice(m.choice, path)
 	}
 	for _, m := range slices.Concat(p.members, p.hidden) {
-		if m.best().how == asDropped {
+		if m.best().method == asDropped {
 			k.dropped[m.stored] = path + "." + m.stored.Name
 		} else if !inOld {
 			k.kept[m.stored] = true
 		}
-		if keepsText := m.isRequoted() && m.own.Type.Kind == "string"; !keepsText && !k.isSuspect(p, m.stored, path) {
+		if keepsText := m.isRequoted() && m.own.Type.Kind == "string"; !keepsText && !k.reportSuspect(p, m.stored, path) {
 			k.choice(m.choice, path+"."+m.stored.Name)
 		}
 	}
 }
 
+// key checks the keys of a map. For an ordered map, the order of a key's fields matters too.
 func (k *checker) key(p *pair, path string) {
 	ordered := p.own.Kind == kindOrdered
-	if ordered || p.key.best().own.label != "string" || p.key.best().conversion != nil { // any key of a Go map is text
+	if ordered || p.key.best().own.label != "string" || p.key.best().conversion != nil { // a string can hold any key of a Go map
 		k.choice(p.key, path)
 	}
 	if ordered && p.key.best().reordersFields() {
@@ -142,7 +154,7 @@ func (k *checker) key(p *pair, path string) {
 	}
 }
 
-// reordersFields reports whether any two fields within a type have changed places.
+// reordersFields reports whether any two fields of a struct within p have changed places.
 func (p *pair) reordersFields() (reorders bool) {
 	p.walk(nil, func(_ *choice, inner *pair) {
 		for _, a := range inner.members {
@@ -155,8 +167,8 @@ func (p *pair) reordersFields() (reorders bool) {
 	return reorders
 }
 
-// isSuspect adds the finding for a member that is.
-func (k *checker) isSuspect(p *pair, m *Member, path string) bool {
+// reportSuspect adds a finding if p alters the stored member m although that is suspect, and reports whether it did.
+func (k *checker) reportSuspect(p *pair, m *Member, path string) bool {
 	suspect := k.suspects[m] != "" && p.alters(m)
 	if suspect {
 		k.add(Finding{Path: path + "." + m.Name, Problem: k.suspects[m], Always: true})
@@ -164,18 +176,16 @@ func (k *checker) isSuspect(p *pair, m *Member, path string) bool {
 	return suspect
 }
 
-// These checks compare how two releases read the same data.
-
-// treatment is what a plan does to the stored types, beyond reading them.
+// treatment records what a plan does to the stored types, so that it can be compared with the plan of another release.
 type treatment struct {
-	readings  map[*Type][]*choice
-	converted map[*choice]string // with a path to each
-	dropped   map[*Member]string // likewise
-	kept      map[*Member]bool   // read, and not by a conversion
+	readings  map[*Type][]*choice // the choices that read each stored type
+	converted map[*choice]string  // the choices that apply a conversion, with a path to each
+	dropped   map[*Member]string  // the stored members that are read as Dropped, with a path to each
+	kept      map[*Member]bool    // the stored members that are read, and not by a conversion
 }
 
-// CheckIntermediate returns the places where an intermediate release converts or drops stored data, but the reader takes it as it is.
-// A node's state would then depend on the release that wrote its snapshot.
+// CheckIntermediate returns the places where the release intermediate converts or drops stored data, but reader takes
+// that data as it is. A node's state would then depend on whether it has skipped the intermediate release.
 func CheckIntermediate(stored, intermediate, reader *Type, kind string) (findings []Finding) {
 	before, now := check(newPlan(stored, intermediate, kind)), check(newPlan(stored, reader, kind))
 	for c, path := range before.converted {
@@ -196,36 +206,39 @@ func CheckIntermediate(stored, intermediate, reader *Type, kind string) (finding
 	return sortedByPath(findings)
 }
 
-// isRepeatedBy reports whether another release still takes the stored type for one from before the conversion that c chooses.
+// isRepeatedBy reports whether the conversion that c applies in an intermediate release still takes effect in now, a
+// later release's choice for the same stored type. It does if now drops the value, or still treats the stored type as
+// one from before that conversion.
 func (c *choice) isRepeatedBy(now *choice) bool {
 	n := now.best()
-	if n.how == asDropped || (n.conversion != nil && n.misplaced+n.retyped+n.absent+n.foreign == 0) {
+	if n.method == asDropped || (n.conversion != nil && n.misplaced+n.retyped+n.absent+n.foreign == 0) {
 		return true
 	}
 	if was := c.best(); n.conversion != nil && (n.own.Name == "" || n.own.Name != was.own.Name) {
-		if !n.isLike(was) || weigh(n.own, was.own, n.own).came > 0 { // another conversion has taken its place
+		if !n.isLike(was) || weighEvidence(n.own, was.own, n.own).laterOnly > 0 { // another conversion has taken its place
 			return false
 		}
 	}
 	for _, m := range n.members {
-		if _, wasRead := c.best().keeps[m.stored]; wasRead && m.best().how == asDropped && n.conversion == nil {
+		if _, wasRead := c.best().keeps[m.stored]; wasRead && m.best().method == asDropped && n.conversion == nil {
 			return false
 		}
 	}
 	seen := map[*pair]*Ref{}
-	e := weigh(n.readAs(seen).Type, c.best().readAs(seen).Type, c.all[0].own)
-	return e.old == e.gone && e.later == 0
+	e := weighEvidence(n.readAs(seen).Type, c.best().readAs(seen).Type, c.all[0].own)
+	return e.oldMatched == e.oldOnly && e.laterMatched == 0
 }
 
-// readAs returns a pair's own type, with old types wherever a conversion applies within it.
+// readAs returns the type that p decodes into before any conversion runs: p.own, with the old type in every place where
+// a conversion applies. seen ends the recursion for recursive types.
 func (p *pair) readAs(seen map[*pair]*Ref) *Ref {
 	if !p.converts || seen[p] != nil {
 		return cmp.Or(seen[p], &Ref{p.own})
 	}
-	if p.how == asPointer {
+	if p.method == asPointer {
 		return p.elem.best().readAs(seen)
 	}
-	t := &Type{Name: p.own.Name, Kind: p.own.Kind, Length: p.own.Length, Members: slices.Clone(p.missing)}
+	t := &Type{Name: p.own.Name, Kind: p.own.Kind, Length: p.own.Length, Members: slices.Clone(p.ownOnly)}
 	seen[p] = &Ref{t}
 	if p.elem != nil {
 		t.Elem = p.elem.best().readAs(seen)
@@ -242,20 +255,21 @@ func (p *pair) readAs(seen map[*pair]*Ref) *Ref {
 	return seen[p]
 }
 
-// CheckRollback returns the limits within which an earlier type can read a later one.
+// CheckRollback returns the limits within which the type earlier can read the type later. A finding with Always set
+// means that there is no safe rollback.
 func CheckRollback(later, earlier *Type, kind string) []Finding {
-	back := check(newPlan(later, earlier, kind))
-	findings := back.findings
+	rollback := check(newPlan(later, earlier, kind))
+	findings := rollback.findings
 	for i, f := range findings {
 		if !f.Always {
 			findings[i].Problem = "must stay unused, because in the previous release it " + f.Problem
 		}
 	}
-	for _, path := range back.unset {
+	for _, path := range rollback.unset {
 		findings = append(findings, Finding{Path: path, Problem: "is no longer stored, so the previous release must work with zero there"})
 	}
-	forth := check(newPlan(earlier, later, kind))
-	for c, path := range forth.converted {
+	upgrade := check(newPlan(earlier, later, kind))
+	for c, path := range upgrade.converted {
 		if c.onlyRemoves() {
 			findings = append(findings, Finding{Path: path, Problem: "is converted again by the next upgrade, which must not change it"})
 		} else {

@@ -5,26 +5,33 @@ import (
 	"slices"
 )
 
-// fit counts the differences between a stored type and a candidate, with all their parts.
+// This file decides which candidate of a choice reads the data. It goes by types alone: each candidate is measured
+// against the stored type, and the closest one wins. "Choosing a conversion" in DESIGN.md lists the criteria in order.
+// Every node must convert the same data in the same way, so the outcome must be deterministic.
+
+// fit counts the differences between a stored type and a candidate, including all their parts. Lower counts are better.
 type fit struct {
 	misplaced   int  // stored members without a field, or with one of an unrelated type
-	outdated    int  // parts from before a conversion that the writer had
-	retyped     int  // related types that differ
+	outdated    int  // parts that are from before a conversion that the writer had
+	retyped     int  // related types that differ, such as int32 and int64
 	absent      int  // fields that were not stored
 	renamed     int  // scalars with another name, and pointers that were added or removed
-	dropped     int  // fields that it declares as dropped
-	conversions int  // that it needs inside
-	foreign     int  // those whose name is not even derived from the stored one, as statusV1 is from Status
+	dropped     int  // fields that the candidate declares as dropped
+	conversions int  // further conversions that the candidate needs inside
+	foreign     int  // renamed scalars whose name does not contain the stored one; see isNamedAfter
 	mixed       bool // a struct has both a member without a field and a field without a member
-	// keeps has the stored members that it has a field for, and whether that has the same type.
+	// keeps holds the stored members that the candidate has a field for. The value says whether that field has the same
+	// type.
 	keeps map[*Member]bool
 }
 
-// rounds lets the choices of recursive types settle, which depend on each other.
-const rounds = 3
+// choiceRounds is how often all choices are made. The choices within recursive types depend on each other, and need
+// more than one round to settle.
+const choiceRounds = 3
 
+// chooseAll ranks the candidates of every choice, and then marks the places where the winners would misread data.
 func (p *planner) chooseAll() {
-	for range rounds {
+	for range choiceRounds {
 		for _, c := range p.order {
 			if len(c.all) > 1 {
 				p.choose(c)
@@ -35,10 +42,12 @@ func (p *planner) chooseAll() {
 		c.suspectSkippedConversions()
 		c.suspectLaterRelease()
 		p.suspectNewlyEmbedded(c)
-		c.doubtOpaque()
+		c.checkOpaque()
 	}
 }
 
+// choose sets c.candidates: first the usable conversions that beat the reader's own type, then that type, and then the
+// other usable conversions.
 func (p *planner) choose(c *choice) {
 	for _, n := range c.all {
 		n.measure(c)
@@ -51,9 +60,9 @@ func (p *planner) choose(c *choice) {
 		ahead++
 	}
 	c.candidates = slices.Insert(others, ahead, own)
-	c.doubtAlike()
-	c.doubtOtherUnit()
-	p.doubtScalar(c)
+	c.checkIndistinguishable()
+	c.checkOtherUnit()
+	p.checkUnknownScalar(c)
 }
 
 // compare orders two conversions, the better one first.
@@ -61,7 +70,7 @@ func (c *choice) compare(a, b *candidate) int {
 	return cmp.Or(c.compareFit(a, b), a.absent-b.absent, a.conversions-b.conversions, a.renamed-b.renamed, a.dropped-b.dropped)
 }
 
-// compareFit is the part of compare that is more than a preference.
+// compareFit is the part of compare that is based on evidence. The remaining criteria are only preferences.
 func (c *choice) compareFit(a, b *candidate) int {
 	age := 0
 	if a.absent > 0 && b.absent > 0 { // the data is older than both, so it needs the earlier conversion
@@ -70,6 +79,8 @@ func (c *choice) compareFit(a, b *candidate) int {
 	return cmp.Or(a.misplaced-b.misplaced, a.outdated-b.outdated, a.retyped-b.retyped, a.foreign-b.foreign, age)
 }
 
+// measure computes n.fit, from the candidates that are currently the best ones within n. c is the choice that n belongs
+// to.
 func (n *candidate) measure(c *choice) {
 	n.fit = fit{keeps: map[*Member]bool{}}
 	counted := map[[2]*Type]bool{}
@@ -84,14 +95,15 @@ func (n *candidate) measure(c *choice) {
 	})
 }
 
+// add counts the differences in p itself, but not those in its parts.
 func (f *fit) add(p *pair) {
-	f.misplaced += len(p.lost)
-	f.absent += len(p.missing)
-	f.mixed = f.mixed || (len(p.lost) > 0 && len(p.missing) > 0)
+	f.misplaced += len(p.storedOnly)
+	f.absent += len(p.ownOnly)
+	f.mixed = f.mixed || (len(p.storedOnly) > 0 && len(p.ownOnly) > 0)
 	switch {
-	case p.how == asUnrelated:
+	case p.method == asUnrelated:
 		f.misplaced++
-	case p.changed && p.how != asPointer:
+	case p.changed && p.method != asPointer:
 		f.retyped++
 	case p.changed:
 		f.renamed++
@@ -110,21 +122,21 @@ func (f *fit) add(p *pair) {
 		}
 	}
 	for _, m := range p.members {
-		if m.best().how != asDropped {
+		if m.best().method != asDropped {
 			f.keeps[m.stored] = f.keeps[m.stored] || !m.best().innermost().isRetyped()
 		}
 	}
 }
 
-// behindPointer returns the pair for what a pointer refers to, or else p.
+// behindPointer returns the pair for what a pointer refers to, or p itself if neither side is a pointer.
 func (p *pair) behindPointer() *pair {
-	if p.how == asPointer {
+	if p.method == asPointer {
 		return p.elem.best().pair
 	}
 	return p
 }
 
-// innermost returns the pair for what is left without pointers and collections.
+// innermost returns the pair for the type that is left after following all pointers and collections.
 func (p *pair) innermost() *pair {
 	for seen := map[*pair]bool{}; p.elem != nil && !seen[p]; p = p.elem.best().pair {
 		seen[p] = true
@@ -132,24 +144,30 @@ func (p *pair) innermost() *pair {
 	return p
 }
 
-func (p *pair) isRetyped() bool { return p.how != asDropped && (p.changed || p.isRenamed()) }
+// isRetyped reports whether p reads a value as another type, or as a scalar with another name.
+func (p *pair) isRetyped() bool { return p.method != asDropped && (p.changed || p.isRenamed()) }
 
-// mayUse reports whether the conversion of n can be meant for the stored type.
+// mayUse reports whether the conversion of n can be meant for the stored type of c. It cannot if its old type is
+// unrelated to the stored one, or if the data has already been through it. Below the root, the two types must not
+// differ in themselves either; see differ.
 func (p *planner) mayUse(c *choice, n *candidate) bool {
 	top, own := n.behindPointer(), c.all[0]
 	switch {
-	case top.how == asUnrelated, top.changed && !c.root:
+	case top.method == asUnrelated, top.changed && !c.root:
 		return false
 	case c.inOld && !n.conversion.Nested && own.misplaced+own.retyped == 0 && own.foreign <= n.foreign:
-		return false // in a program for 0.6.0, the outer one does its work
+		// Release 0.6.0 did not apply conversions inside the old type of another. In a program that was written for it,
+		// the outer conversion may already do this one's work.
+		return false
 	}
 	return !p.hadConverted(c.stored, n.conversion)
 }
 
-// beats reports whether a conversion comes before the reader's own type.
+// beats reports whether the conversion n ranks above own, the reader's own type. The cases follow the numbered criteria
+// in DESIGN.md.
 func (n *candidate) beats(own *candidate) bool {
 	switch order := cmp.Or(n.misplaced-own.misplaced, n.outdated-own.outdated); {
-	case own.behindPointer().changed && !n.behindPointer().changed, own.behindPointer().how == asUnrelated:
+	case own.behindPointer().changed && !n.behindPointer().changed, own.behindPointer().method == asUnrelated:
 		return true
 	case order != 0:
 		return order < 0
@@ -164,12 +182,16 @@ func (n *candidate) beats(own *candidate) bool {
 	case n.conversions < own.conversions:
 		return true
 	}
-	differs := !n.isLike(own) || (n.renamed == own.renamed && weigh(own.own, n.own, own.own).came > 0)
+	// So far it is a tie. The conversion wins only if its old type can be told from the reader's, and either the data
+	// is older than both, or the conversion keeps a member that would otherwise be lost.
+	differs := !n.isLike(own) || (n.renamed == own.renamed && weighEvidence(own.own, n.own, own.own).laterOnly > 0)
 	return differs && (own.absent > 0 || n.keepsMoreThan(own))
 }
 
+// isLike reports whether two candidates have the same layout.
 func (n *candidate) isLike(other *candidate) bool { return n.own.layout() == other.own.layout() }
 
+// keepsMoreThan reports whether n has a field for a stored member that other has none for.
 func (n *candidate) keepsMoreThan(other *candidate) bool {
 	for m := range n.keeps {
 		if _, kept := other.keeps[m]; !kept {

@@ -16,7 +16,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
-// Describe returns the description of some of a release's types, by the names of their roots.
+// This file builds a Schema from Go types by reflection. The result must be deterministic, because nodes of the same
+// release recognize each other's data by the ID of the schema.
+
+// Describe returns the schema of roots, which are some of a release's types by name. It includes the old types of the
+// conversions to any type within them.
 func Describe(version uint32, roots map[string]reflect.Type, conversions []Conversion) *Schema {
 	d := newDescriber(conversions)
 	s := &Schema{Version: version, Roots: map[string]*Ref{}, Types: d.byLabel}
@@ -28,7 +32,7 @@ func Describe(version uint32, roots map[string]reflect.Type, conversions []Conve
 	return s
 }
 
-// TypesWithin returns the types that are stored as parts of these.
+// TypesWithin returns the types that are stored as parts of the outer ones, at any depth.
 func TypesWithin(outer ...reflect.Type) map[reflect.Type]bool {
 	d, within := newDescriber(nil), map[reflect.Type]bool{}
 	for _, t := range outer {
@@ -42,6 +46,7 @@ func TypesWithin(outer ...reflect.Type) map[reflect.Type]bool {
 	return within
 }
 
+// describer builds the types of one schema. It describes each Go type once.
 type describer struct {
 	byType      map[reflect.Type]*Type
 	byLabel     map[string]*Type
@@ -52,12 +57,14 @@ func newDescriber(conversions []Conversion) describer {
 	return describer{map[reflect.Type]*Type{}, map[string]*Type{}, conversions}
 }
 
+// describe returns the description of goType, and adds the types within it to d.
 func (d describer) describe(goType reflect.Type) *Ref {
 	if t := d.byType[goType]; t != nil {
 		return &Ref{t}
 	}
 	t := &Type{Kind: kind(goType.Kind().String()), goType: goType, label: d.labelFor(goType)}
 	t.Name, _, _ = strings.Cut(goType.Name(), "[")
+	// Register t before its parts, which may refer to it.
 	d.byType[goType], d.byLabel[t.label] = t, t
 	encodes, decodes, dropped := roundtrip.CustomMarshalers(goType)
 	if dropped {
@@ -80,6 +87,7 @@ func (d describer) describe(goType reflect.Type) *Ref {
 // importPath matches the directories in the type arguments of a name.
 var importPath = regexp.MustCompile(`[\w.~-]+/`)
 
+// labelFor returns a readable label for t that no other type in the schema has.
 func (d describer) labelFor(t reflect.Type) string {
 	name := importPath.ReplaceAllString(t.String(), "")
 	if before, _, unnamed := strings.Cut(name, "struct { "); unnamed {
@@ -92,6 +100,7 @@ func (d describer) labelFor(t reflect.Type) string {
 	return label
 }
 
+// describeParts describes the keys, elements or fields of t, and refines its Kind.
 func (d describer) describeParts(t *Type) {
 	switch goType := t.goType; {
 	case goType == reflect.TypeFor[json.Number]():
@@ -107,7 +116,7 @@ func (d describer) describeParts(t *Type) {
 		t.Length, t.Elem = goType.Len(), d.describe(goType.Elem())
 	case t.Kind == kindPointer, t.Kind == kindSlice:
 		t.Elem = d.describe(goType.Elem())
-	case t.Kind == kindStruct && !fingerprint.IsProtobuf(goType): // a message has its own rules for changes
+	case t.Kind == kindStruct && !fingerprint.IsProtobuf(goType): // protobuf has its own rules for changes
 		d.describeFields(t, goType, Member{}, nil)
 		all := slices.Clone(t.Members)
 		t.Members = slices.DeleteFunc(t.Members, func(m *Member) bool { return slices.ContainsFunc(all, m.isShadowedBy) })
@@ -115,6 +124,7 @@ func (d describer) describeParts(t *Type) {
 	}
 }
 
+// isBytes reports whether encoding/json writes t as base64, unless t has a method of its own.
 func isBytes(t reflect.Type) bool {
 	if t.Kind() != reflect.Slice || t.Elem().Kind() != reflect.Uint8 {
 		return false
@@ -123,7 +133,7 @@ func isBytes(t reflect.Type) bool {
 	return !encodes
 }
 
-// messageIn returns the name of the generated message that a protovalue.Message holds, or "".
+// messageIn returns the name of the generated message that a protovalue.Message holds, or "" if t is another type.
 func messageIn(t reflect.Type) string {
 	decode, ok := t.MethodByName("Decode")
 	if !ok || decode.Type.NumOut() != 1 {
@@ -136,7 +146,7 @@ func messageIn(t reflect.Type) string {
 	return ""
 }
 
-// zeroOf returns nil if the type's method cannot encode the zero value.
+// zeroOf returns the JSON that the marshal method of t writes for the zero value, or nil if the method fails or panics.
 func zeroOf(t reflect.Type) (data json.RawMessage) {
 	defer func() { _ = recover() }() // the program may never store that value
 	data, _ = json.Marshal(reflect.New(t).Interface())
@@ -146,8 +156,8 @@ func zeroOf(t reflect.Type) (data json.RawMessage) {
 // validName matches the names that encoding/json accepts in a tag.
 var validName = regexp.MustCompile(`^[\pL\p{Nd}!#$%&()*+\-./:;<=>?@\[\]^_{|}~ ]+$`)
 
-// describeFields adds the fields of a struct, which is t itself, or is embedded in it through the outer ones.
-// Its members start as copies of base.
+// describeFields adds the fields of the struct from to t. from is either t's own Go type, or is embedded in it through
+// the structs in outer. Each member starts as a copy of base, which says how from is reached.
 func (d describer) describeFields(t *Type, from reflect.Type, base Member, outer []reflect.Type) {
 	outer = append(outer, from)
 	for f := range from.Fields() {
@@ -174,6 +184,7 @@ func (d describer) describeFields(t *Type, from reflect.Type, base Member, outer
 	}
 }
 
+// indirect returns what an unnamed pointer type points to, and any other type as it is.
 func indirect(t reflect.Type) reflect.Type {
 	if t.Kind() == reflect.Pointer && t.Name() == "" {
 		return t.Elem()
@@ -181,12 +192,13 @@ func indirect(t reflect.Type) reflect.Type {
 	return t
 }
 
+// canBeQuoted reports whether the tag option "string" has an effect on a field of type t.
 func canBeQuoted(t reflect.Type) bool {
 	encodes, _, _ := roundtrip.CustomMarshalers(t)
-	return !encodes && (t.Kind() <= reflect.Float64 || t.Kind() == reflect.String)
+	return !encodes && (t.Kind() <= reflect.Float64 || t.Kind() == reflect.String) // booleans, integers, floats and strings
 }
 
-// leadsToMembers reports whether there is a struct with exported fields within a type.
+// leadsToMembers reports whether there is a struct with exported fields within t.
 func leadsToMembers(t reflect.Type, seen map[reflect.Type]bool) bool {
 	if seen[t] || fingerprint.IsProtobuf(t) {
 		return false
@@ -207,7 +219,8 @@ func leadsToMembers(t reflect.Type, seen map[reflect.Type]bool) bool {
 	return false
 }
 
-// holdsArgumentOf reports whether t is made of a type argument of a generic struct. Reflection only has those in its name.
+// holdsArgumentOf reports whether t is made of a type argument of the struct generic. Reflection only shows type
+// arguments as part of a name, so it compares names.
 func holdsArgumentOf(t, generic reflect.Type) bool {
 	_, arguments, _ := strings.Cut(generic.Name(), "[")
 	inArguments := func(name string) bool { return slices.Contains(typeName.FindAllString(arguments, -1), name) }
@@ -217,7 +230,8 @@ func holdsArgumentOf(t, generic reflect.Type) bool {
 // typeName matches names such as int and shop.Cents.
 var typeName = regexp.MustCompile(`[\pL\w.]+`)
 
-// isShadowedBy has the rule of encoding/json: the outermost field wins, then one with a tag, and otherwise none.
+// isShadowedBy reports whether other keeps m out of the JSON. Among fields with one name, encoding/json takes the
+// outermost, then the one with a tag, and otherwise none.
 func (m *Member) isShadowedBy(other *Member) bool {
 	if other == m || other.Name != m.Name {
 		return false
@@ -225,9 +239,10 @@ func (m *Member) isShadowedBy(other *Member) bool {
 	return len(other.Via) < len(m.Via) || (len(other.Via) == len(m.Via) && (other.tagged || !m.tagged))
 }
 
+// path returns the names of the embedded structs that lead to m, followed by its own.
 func (m *Member) path() []string { return slices.Concat(m.Via, []string{m.Name}) }
 
-// isIn reports whether a member is promoted from the embedded struct with that path.
+// isIn reports whether m is promoted from the embedded struct with this path.
 func (m *Member) isIn(path []string) bool {
 	return len(m.Via) >= len(path) && slices.Equal(m.Via[:len(path)], path)
 }

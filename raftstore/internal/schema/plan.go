@@ -11,97 +11,112 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
-// A plan is a graph of choices and pairs. It depends only on types, so every node makes the same one.
+// A plan says how to read a stored type as one of the reader's. It is a graph in which choices and pairs alternate. A
+// choice is a place where a conversion could apply, and has one candidate for the reader's type and one for the old
+// type of each conversion to it. Each candidate has a pair, which matches the stored type with that type, and has
+// further choices for their keys, elements and members. Recursive types make the graph cyclic.
+//
+// A plan depends only on types, never on data or on the order of a map, so every node makes the same one. It does not
+// change once newPlan has returned.
 
-// choice has the ways to read a stored type as one of the reader's.
+// choice holds the ways to read a stored type as one of the reader's.
 type choice struct {
 	stored     *Type
-	all        []*candidate // the reader's type, and then its conversions
-	candidates []*candidate // those that may be used, best first
-	root       bool
-	inOld      bool // it is within the old type of a conversion
-	doubt      *doubt
+	all        []*candidate // the reader's type first, and then its conversions
+	candidates []*candidate // those that may be used, best first; never empty
+	root       bool         // it is for a whole document
+	inOld      bool         // it lies within the old type of a conversion
+	ambiguity  *ambiguity   // nil if there is none
 }
 
 func (c *choice) best() *candidate { return c.candidates[0] }
 
-// candidate is the reader's type itself, or the old type of a conversion to it.
+// candidate is one way to read a stored value: directly as the reader's type, or as the old type of a conversion, which
+// is then applied.
 type candidate struct {
 	*pair
-	conversion *conversion // nil for the former
+	conversion *conversion // nil for the reader's type itself
 	fit
-	// suspects has the members that it must not read, with the reason. The key nil stands for the whole value.
+	// suspects holds the stored members that the candidate would misread, each with the reason; see suspect.go. The key
+	// nil stands for the whole value.
 	suspects map[*Member]string
 }
 
-// doubt is a conversion that may be meant for a place, but cannot be applied there.
-type doubt struct {
-	why     string
-	refuses bool // see Conversion.Nested
+// ambiguity records that a conversion may be meant for a choice, but cannot be applied there; see suspect.go.
+type ambiguity struct {
+	reason  string // continues a sentence that starts with a path
+	rejects bool   // data is rejected, not just warned about; see Conversion.Nested
 }
 
-// pair reads a stored type as another, without a conversion at the top.
+// pair reads a stored type as the type own, without a conversion at the top.
 type pair struct {
 	stored, own *Type
-	how         method
-	changed     bool        // the types themselves differ, whatever their parts do
-	outdatedBy  *conversion // the writer's, if own is from before it
-	codec       func() roundtrip.Codec
-	key, elem   *choice
+	method      method
+	changed     bool                   // the types themselves differ, whatever their parts do; see differ
+	outdatedBy  *conversion            // the writer's conversion whose old type own resembles, or nil
+	codec       func() roundtrip.Codec // for own; created on first use
+	key, elem   *choice                // nil unless the types have such parts
 	members     []memberPair
 	embedded    []memberPair // only the structs that are converted; their members are not in members
-	hidden      []memberPair
-	lost        []*Member // stored, but without a field
-	missing     []*Member // fields that were not stored
+	hidden      []memberPair // from Type.Hidden; never decoded, but searched for conversions
+	storedOnly  []*Member    // stored members without a field
+	ownOnly     []*Member    // fields without a stored member
 
 	direct   bool // encoding/json can read all of it, and cannot lose anything
-	converts bool // there is a conversion or a doubt within it
+	converts bool // there is a conversion or an ambiguity within it
 }
 
+// memberPair matches a stored member with one of the reader's fields.
 type memberPair struct {
 	stored, own *Member
 	*choice
 }
 
-// method is how a pair decodes. Those after asChecked follow the plan into the parts.
+// method says how a pair decodes a value. The order matters: the methods after asChecked follow the plan into the
+// value's parts.
 type method int
 
 const (
-	asUnrelated method = iota // only zero can be read
-	asDropped
-	asIs
-	asChecked // see roundtrip.DecodeChecked
-	asPointer
+	asUnrelated method = iota // the types have nothing in common, so only zero can be read
+	asDropped                 // one side is roundtrip.Dropped, so the value is ignored
+	asIs                      // encoding/json reads every value without a loss
+	asChecked                 // some values may not fit; see roundtrip.DecodeChecked
+	asPointer                 // at least one side is a pointer
 	asStruct
 	asList
 	asMap
 )
 
+// planner builds one plan.
 type planner struct {
-	kind    string // of command, or ""
-	choices map[place]*choice
-	pairs   map[place]*pair
-	order   []*choice // inner ones first
+	kind    string // the kind of command that the data belongs to, or ""
+	choices map[planKey]*choice
+	pairs   map[planKey]*pair
+	order   []*choice // all choices, inner ones first
 }
 
-// place is what a choice or a pair depends on.
-type place struct {
+// planKey holds everything that a choice or a pair depends on. Places with equal keys share one, which also ends the
+// recursion for recursive types.
+type planKey struct {
 	stored, own *Type
-	inOld       bool
+	inOld       bool // see choice.inOld
 	chosen      bool // a choice for this very value has been made, so no other conversion applies to it
-	root        bool
+	root        bool // see choice.root
 }
 
+// newPlan returns the root of the plan for reading stored as own. kind selects the conversions that apply.
 func newPlan(stored, own *Type, kind string) *choice {
-	p := &planner{kind: kind, choices: map[place]*choice{}, pairs: map[place]*pair{}}
-	root := p.choice(place{stored: stored, own: own, root: true})
+	p := &planner{kind: kind, choices: map[planKey]*choice{}, pairs: map[planKey]*pair{}}
+	root := p.choice(planKey{stored: stored, own: own, root: true})
 	p.chooseAll()
-	p.findShortcuts()
+	p.propagateFlags()
 	return root
 }
 
-// findShortcuts sets direct and converts. They spread outward until nothing changes, because types may be recursive.
-func (p *planner) findShortcuts() {
+// propagateFlags sets direct and converts in all pairs. Types may be recursive, so the flags spread outward until
+// nothing changes. direct only ever turns false and converts only true, so the order of the pairs does not affect the
+// result.
+func (p *planner) propagateFlags() {
 	for _, n := range p.pairs {
 		n.direct = n.isPlain()
 	}
@@ -111,7 +126,7 @@ func (p *planner) findShortcuts() {
 			direct, converts := n.direct, n.converts
 			for _, c := range n.parts() {
 				if c != nil {
-					converts = converts || c.best().converts || c.best().conversion != nil || c.doubt != nil
+					converts = converts || c.best().converts || c.best().conversion != nil || c.ambiguity != nil
 					direct = direct && !converts && c.best().direct
 				}
 			}
@@ -121,14 +136,17 @@ func (p *planner) findShortcuts() {
 	}
 }
 
+// isPlain reports whether encoding/json can read p without a loss, provided that it can read the parts of p.
 func (p *pair) isPlain() bool {
-	return !p.changed && !p.isRenamed() && len(p.lost)+len(p.embedded) == 0 && p.how != asChecked &&
+	return !p.changed && !p.isRenamed() && len(p.storedOnly)+len(p.embedded) == 0 && p.method != asChecked &&
 		!slices.ContainsFunc(p.members, func(m memberPair) bool { return m.stored.Quoted != m.own.Quoted })
 }
 
+// isRenamed reports whether a stored scalar is read as a type with another name, such as Dollars as Cents.
 func (p *pair) isRenamed() bool { return p.stored.isScalar() && p.stored.Name != p.own.Name }
 
-// walk visits a pair, with a nil choice, and then each choice within it, with its best pair. It does not enter except.
+// walk calls visit for p, with a nil choice, and then once for each choice within p, with that choice's best pair. It
+// does not enter the choice except, which may be nil.
 func (p *pair) walk(except *choice, visit func(*choice, *pair)) {
 	seen := map[*choice]bool{nil: true}
 	seen[except] = true
@@ -142,7 +160,7 @@ func (p *pair) walk(except *choice, visit func(*choice, *pair)) {
 	}
 }
 
-// parts may include nil.
+// parts returns the choices directly within p. Some of them may be nil.
 func (p *pair) parts() []*choice {
 	all := []*choice{p.key, p.elem}
 	for _, m := range slices.Concat(p.members, p.embedded, p.hidden) {
@@ -151,17 +169,19 @@ func (p *pair) parts() []*choice {
 	return all
 }
 
-func (p *planner) choice(at place) *choice {
-	if c := p.choices[at]; c != nil {
+// choice returns the choice for key, which it creates with all its candidates if necessary. Until chooseAll has run,
+// the reader's own type is the best candidate.
+func (p *planner) choice(key planKey) *choice {
+	if c := p.choices[key]; c != nil {
 		return c
 	}
-	c := &choice{stored: at.stored, root: at.root, inOld: at.inOld}
-	p.choices[at] = c
-	at.root = false
-	c.all = []*candidate{{pair: p.pair(at)}}
-	for _, conversion := range p.conversionsTo(at.own) {
-		if !at.chosen {
-			old := p.pair(place{stored: at.stored, own: conversion.From.Type, inOld: true, chosen: true})
+	c := &choice{stored: key.stored, root: key.root, inOld: key.inOld}
+	p.choices[key] = c
+	key.root = false
+	c.all = []*candidate{{pair: p.pair(key)}}
+	for _, conversion := range p.conversionsTo(key.own) {
+		if !key.chosen {
+			old := p.pair(planKey{stored: key.stored, own: conversion.From.Type, inOld: true, chosen: true})
 			c.all = append(c.all, &candidate{pair: old, conversion: conversion})
 		}
 	}
@@ -169,21 +189,22 @@ func (p *planner) choice(at place) *choice {
 	return c
 }
 
-func (p *planner) pair(at place) *pair {
-	if known := p.pairs[at]; known != nil {
+// pair returns the pair for key, which it creates with the choices for its parts if necessary.
+func (p *planner) pair(key planKey) *pair {
+	if known := p.pairs[key]; known != nil {
 		return known
 	}
-	stored, own := at.stored, at.own
-	n := &pair{stored: stored, own: own, how: methodFor(stored, own), changed: differ(stored, own)}
+	stored, own := key.stored, key.own
+	n := &pair{stored: stored, own: own, method: methodFor(stored, own), changed: differ(stored, own)}
 	n.outdatedBy = p.outdatedBy(stored, own)
 	n.codec = sync.OnceValue(func() roundtrip.Codec { return roundtrip.NewCodec(own.goType, 0) })
-	p.pairs[at] = n
+	p.pairs[key] = n
 	inside := func(stored, own *Ref) *choice {
-		return p.choice(place{stored: stored.Type, own: own.Type, inOld: at.inOld})
+		return p.choice(planKey{stored: stored.Type, own: own.Type, inOld: key.inOld})
 	}
 	switch {
-	case n.how == asPointer:
-		n.elem = p.choice(place{stored: stored.target(), own: own.target(), inOld: at.inOld, chosen: at.chosen || own.Kind != kindPointer})
+	case n.method == asPointer:
+		n.elem = p.choice(planKey{stored: stored.target(), own: own.target(), inOld: key.inOld, chosen: key.chosen || own.Kind != kindPointer})
 	case stored.Key != nil && stored.Kind == own.Kind:
 		n.key, n.elem = inside(stored.Key, own.Key), inside(stored.Elem, own.Elem)
 	case stored.isList() && own.isList():
@@ -194,6 +215,7 @@ func (p *planner) pair(at place) *pair {
 	return n
 }
 
+// methodFor returns the method for reading stored as own.
 func methodFor(stored, own *Type) method {
 	isObject := func(t *Type) bool { return t.Kind == kindStruct || t.Kind == kindMap }
 	switch {
@@ -217,14 +239,18 @@ func methodFor(stored, own *Type) method {
 	return methodForNumbers(stored.Kind, own.Kind)
 }
 
-// precision has the bits in which each kind of number is exact, without the sign.
+// precision holds the number of bits in which each kind of number is exact, without the sign.
 var precision = map[kind]int{
 	"int8": 7, "int16": 15, "int32": 31, "int64": 63, "int": 63, "float32": 24, "float64": 53, kindNumber: math.MaxInt,
 	"uint8": 8, "uint16": 16, "uint32": 32, "uint64": 64, "uint": 64, "uintptr": 64,
 }
 
+// methodForNumbers returns asIs if own can hold every number of the kind stored, asChecked if it can hold only some,
+// and asUnrelated unless both are numbers.
 func methodForNumbers(stored, own kind) method {
-	reach := func(k kind) int { return strings.IndexByte("uifn", k[0]) } // unsigned, signed, fractions, any
+	// reach ranks a kind by its first letter: uint, int, float, and json.Number. Apart from precision, each can hold
+	// the values of those before it.
+	reach := func(k kind) int { return strings.IndexByte("uifn", k[0]) }
 	switch {
 	case precision[stored] == 0 || precision[own] == 0:
 		return asUnrelated
@@ -234,6 +260,8 @@ func methodForNumbers(stored, own kind) method {
 	return asChecked
 }
 
+// differ reports whether two types differ in themselves, regardless of their names and their parts. Two structs whose
+// JSON shows their members never do, because they are compared member by member.
 func differ(stored, own *Type) bool {
 	showsMembers := func(t *Type) bool { return len(t.Members) > 0 && (!t.Encodes || bytes.HasPrefix(t.Zero, []byte("{"))) }
 	if showsMembers(stored) && showsMembers(own) {
@@ -243,59 +271,63 @@ func differ(stored, own *Type) bool {
 		stored.Message != own.Message || !bytes.Equal(stored.Zero, own.Zero)
 }
 
-// pairFields pairs the fields of two structs. inside returns the choice for a field.
+// pairFields matches the members of two structs, and leaves the unmatched ones in n.storedOnly and n.ownOnly. inside
+// returns the choice for a field.
 func (p *planner) pairFields(n *pair, inside func(stored, own *Ref) *choice) {
 	isDropped := func(m *Member) bool { return m.Type.Kind == kindDropped }
-	n.lost, n.missing = slices.DeleteFunc(slices.Clone(n.stored.Members), isDropped), slices.Clone(n.own.Members)
+	n.storedOnly, n.ownOnly = slices.DeleteFunc(slices.Clone(n.stored.Members), isDropped), slices.Clone(n.own.Members)
+	// An embedded struct that has a conversion is read as a whole, and takes its members with it.
 	for _, own := range n.own.Embedded {
 		if stored := p.convertedFrom(own, n); stored != nil {
 			n.embedded = append(n.embedded, memberPair{stored, own, inside(stored.Type, own.Type)})
-			n.lost = slices.DeleteFunc(n.lost, func(m *Member) bool { return m.isIn(stored.path()) })
-			n.missing = slices.DeleteFunc(n.missing, func(m *Member) bool { return m.isIn(own.path()) && named(n.lost, m.Name) == nil })
+			n.storedOnly = slices.DeleteFunc(n.storedOnly, func(m *Member) bool { return m.isIn(stored.path()) })
+			n.ownOnly = slices.DeleteFunc(n.ownOnly, func(m *Member) bool { return m.isIn(own.path()) && findMember(n.storedOnly, m.Name) == nil })
 		}
 	}
+	// Like encoding/json, match exact names first, and then names that differ only in case.
 	for _, same := range []func(a, b string) bool{func(a, b string) bool { return a == b }, strings.EqualFold} {
 		var rest []*Member
-		for _, stored := range n.lost {
-			i := slices.IndexFunc(n.missing, func(own *Member) bool { return same(own.Name, stored.Name) })
+		for _, stored := range n.storedOnly {
+			i := slices.IndexFunc(n.ownOnly, func(own *Member) bool { return same(own.Name, stored.Name) })
 			if i < 0 {
 				rest = append(rest, stored)
 				continue
 			}
-			n.members = append(n.members, memberPair{stored, n.missing[i], inside(stored.Type, n.missing[i].Type)})
-			n.missing = slices.Delete(n.missing, i, i+1)
+			n.members = append(n.members, memberPair{stored, n.ownOnly[i], inside(stored.Type, n.ownOnly[i].Type)})
+			n.ownOnly = slices.Delete(n.ownOnly, i, i+1)
 		}
-		n.lost = rest
+		n.storedOnly = rest
 	}
-	n.missing = slices.DeleteFunc(n.missing, isDropped)
+	n.ownOnly = slices.DeleteFunc(n.ownOnly, isDropped)
 	for _, stored := range n.stored.Hidden {
-		if own := named(n.own.Hidden, stored.Name); own != nil {
+		if own := findMember(n.own.Hidden, stored.Name); own != nil {
 			n.hidden = append(n.hidden, memberPair{stored, own, inside(stored.Type, own.Type)})
 		}
 	}
 }
 
-// convertedFrom returns the stored counterpart of an embedded struct, if a conversion lies between them. It is the one with
-// the same name, or else the one that has the most members of the older type.
+// convertedFrom returns the stored counterpart of the embedded struct own if a conversion lies between the two, and
+// otherwise nil. The counterpart is the stored embedded struct with the same name, or else the one that has the most
+// members of the older type.
 func (p *planner) convertedFrom(own *Member, n *pair) (best *Member) {
 	if slices.ContainsFunc(n.embedded, func(outer memberPair) bool { return own.isIn(outer.own.path()) }) {
 		return nil
 	}
-	most := 0
+	maxShared := 0
 	for _, stored := range n.stored.Embedded {
 		for _, like := range p.typesLike(stored.Type.Type, own.Type.Type) {
 			if stored.Name == own.Name {
 				return stored
 			}
-			if shared := countMembers(like.target(), stored, n.lost); shared > most && named(n.own.Embedded, stored.Name) == nil {
-				best, most = stored, shared
+			if shared := countMembers(like.target(), stored, n.storedOnly); shared > maxShared && findMember(n.own.Embedded, stored.Name) == nil {
+				best, maxShared = stored, shared
 			}
 		}
 	}
 	return best
 }
 
-// typesLike returns the types that a stored one would resemble if a conversion led from it to own, or from own to it.
+// typesLike returns the types that stored would resemble if a conversion led from it to own, or from own to it.
 func (p *planner) typesLike(stored, own *Type) (types []*Type) {
 	for _, c := range p.conversionsTo(own, own.target()) {
 		if !p.hadConverted(stored, c) {
@@ -308,9 +340,9 @@ func (p *planner) typesLike(stored, own *Type) (types []*Type) {
 	return types
 }
 
-func (t *Type) hasMember(m *Member) bool { return named(t.Members, m.Name) != nil }
+func (t *Type) hasMember(m *Member) bool { return findMember(t.Members, m.Name) != nil }
 
-// countMembers returns how many members of t are among those that an embedded struct has promoted.
+// countMembers returns how many of the members in among are promoted from embedded, and also occur in t.
 func countMembers(t *Type, embedded *Member, among []*Member) (n int) {
 	for _, m := range among {
 		if m.isIn(embedded.path()) && t.hasMember(m) {

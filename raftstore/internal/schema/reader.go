@@ -15,19 +15,23 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
-// Reader reads the data of other releases as one of the program's types. It is safe for concurrent use.
+// Reader reads the data of other releases as one of the program's types. It makes a plan for each stored type on first
+// use. It is safe for concurrent use.
 type Reader struct {
 	own   *Type
-	kind  string
+	kind  string // the kind of command that own belongs to, or ""
 	warn  func(Finding)
-	plans sync.Map // *Type → *choice
+	plans sync.Map // stored *Type → *choice
 }
 
-// NewReader returns the reader for a type, which may belong to a kind of command. warn gets the conversions that it skips.
+// NewReader returns the reader for t. kind is the kind of command that t belongs to, or "". warn is called once for
+// each place in a plan where a conversion is skipped without rejecting the data.
 func NewReader(t reflect.Type, kind string, conversions []Conversion, warn func(Finding)) *Reader {
 	return &Reader{own: newDescriber(conversions).describe(t).Type, kind: kind, warn: warn}
 }
 
+// planFor returns the plan for a stored type. If several goroutines make it at once, only the one whose plan is kept
+// reports the warnings.
 func (r *Reader) planFor(stored *Type) *choice {
 	plan, known := r.plans.Load(stored)
 	if !known {
@@ -43,8 +47,10 @@ func (r *Reader) planFor(stored *Type) *choice {
 	return plan.(*choice)
 }
 
-// Read returns a pointer to the value that valid JSON of the stored type stands for. It fails if a value would be lost.
-func (r *Reader) Read(stored *Type, data []byte, notes roundtrip.Notes) (value any, first error) {
+// Read decodes data, which must be valid JSON of the type stored, and returns a pointer to a value of the reader's
+// type. It fails if a value would be lost or misread. For the whole document, unlike for its parts, it tries each
+// candidate in turn, and returns the error of the best one if all fail.
+func (r *Reader) Read(stored *Type, data []byte, notes roundtrip.Notes) (value any, firstErr error) {
 	plan := r.planFor(stored)
 	if len(notes.Empty) > 0 && plan.best().mayReorder() {
 		notes = locateEmpty(stored, bytes.TrimSpace(data), notes)
@@ -54,21 +60,22 @@ func (r *Reader) Read(stored *Type, data []byte, notes roundtrip.Notes) (value a
 		if err == nil {
 			return value, nil
 		}
-		first = cmp.Or(first, err)
+		firstErr = cmp.Or(firstErr, err)
 	}
-	return nil, first
+	return nil, firstErr
 }
 
-// ReadResult is like Read, but lets a value go unless a field is also left unset. The value may then belong in that field.
+// ReadResult is like Read, but tolerates a lost value, because no state depends on a result. It still fails if a field
+// is left unset as well, since the value may then belong in that field.
 func (r *Reader) ReadResult(stored *Type, data []byte) (any, error) {
-	value, loss := r.Read(stored, data, roundtrip.Notes{})
-	if loss == nil {
+	value, strictErr := r.Read(stored, data, roundtrip.Notes{})
+	if strictErr == nil {
 		return value, nil
 	}
 	plan, d := r.planFor(stored), decoder{lenient: true}
 	value, err := d.root(plan, plan.best(), data, roundtrip.Notes{})
 	if err == nil && d.unset != nil {
-		err = fmt.Errorf("%w, and it has none for %s", loss, d.unset.Name)
+		err = fmt.Errorf("%w, and it has none for %s", strictErr, d.unset.Name)
 	}
 	return value, err
 }
@@ -76,27 +83,29 @@ func (r *Reader) ReadResult(stored *Type, data []byte) (any, error) {
 // HasSameLayout reports whether a stored type has the structure of the reader's.
 func (r *Reader) HasSameLayout(stored *Type) bool { return stored.layout() == r.own.layout() }
 
-// decoder follows a plan through one document. Its methods decode into zero values.
+// decoder follows a plan through one document. Its methods decode into addressable zero values.
 type decoder struct {
 	links    *roundtrip.Relinker
 	suspects []map[*Member]string // of the candidates around the current value
-	lenient  bool                 // see ReadResult
-	unset    *Member              // a field that was not stored; only noted if lenient
+	lenient  bool                 // tolerate lost values; see ReadResult
+	unset    *Member              // a field that was not stored; only recorded if lenient
 }
 
 // value is a part of a document.
 type value struct {
-	data  []byte // nil if the writer has omitted it, because it was zero
-	place *roundtrip.Location
-	isSet bool // it is behind a pointer, so even zero is a value
+	data     []byte // nil if the writer omitted it because it was zero
+	location *roundtrip.Location
+	isSet    bool // it is behind a pointer or is a key, so even zero is a value
 }
 
+// isZero reports whether v, of the stored type t, can be dropped without losing anything.
 func (v value) isZero(t *Type) bool { return !v.isSet && t.isZero(v.data) }
 
+// root decodes a whole document with the candidate n of c, restores its notes, and then applies n's conversion, if any.
 func (d *decoder) root(c *choice, n *candidate, data []byte, notes roundtrip.Notes) (any, error) {
 	d.links = roundtrip.NewRelinker(notes)
 	into := reflect.New(n.own.goType)
-	err := d.candidate(c, n, value{data: bytes.TrimSpace(data), place: d.links.Root}, into.Elem())
+	err := d.candidate(c, n, value{data: bytes.TrimSpace(data), location: d.links.Root}, into.Elem())
 	if err == nil {
 		err = d.links.Finish(into.Interface())
 	}
@@ -106,11 +115,13 @@ func (d *decoder) root(c *choice, n *candidate, data []byte, notes roundtrip.Not
 	return n.conversion.convert(into.Interface()), nil
 }
 
+// choice decodes v with the best candidate of c, and applies that candidate's conversion, if any.
 func (d *decoder) choice(c *choice, v value, into reflect.Value) error {
 	n := c.best()
 	if n.conversion == nil {
 		return d.candidate(c, n, v, into)
 	}
+	// A stored nil pointer has nothing to convert, unless the conversion is one from a pointer to a value.
 	wantsNil := n.own.Kind == kindPointer && into.Kind() != reflect.Pointer
 	if c.stored.Kind == kindPointer && isNull(v.data) && !wantsNil {
 		return nil
@@ -119,18 +130,19 @@ func (d *decoder) choice(c *choice, v value, into reflect.Value) error {
 	if err := d.candidate(c, n, v, old.Elem()); err != nil {
 		return err
 	}
-	if n.own.Kind == kindPointer && c.stored.Kind != kindPointer && old.Elem().IsNil() { // it was omitted
+	if n.own.Kind == kindPointer && c.stored.Kind != kindPointer && old.Elem().IsNil() { // the writer omitted a zero value, not a nil pointer
 		old.Elem().Set(reflect.New(n.own.goType.Elem()))
 	}
-	converted, err := d.links.Convert(v.place, old, n.conversion.convert)
+	converted, err := d.links.Convert(v.location, old, n.conversion.convert)
 	if err == nil {
 		into.Set(converted.Elem())
 	}
 	return err
 }
 
+// candidate decodes v as the type of n, without applying n's conversion.
 func (d *decoder) candidate(c *choice, n *candidate, v value, into reflect.Value) error {
-	if err := c.objection(n, v); err != nil {
+	if err := c.checkAllowed(n, v); err != nil {
 		return err
 	}
 	if len(n.suspects) > 0 {
@@ -140,42 +152,47 @@ func (d *decoder) candidate(c *choice, n *candidate, v value, into reflect.Value
 	return d.pair(n.pair, v, into)
 }
 
-func (c *choice) objection(n *candidate, v value) error {
+// checkAllowed returns an error if an ambiguity of c, or a suspicion of n, forbids reading v as a whole.
+func (c *choice) checkAllowed(n *candidate, v value) error {
 	switch {
-	case c.doubt != nil && c.doubt.refuses && !c.stored.isNothing(v.data):
-		return roundtrip.LossErrorf("%s", c.doubt.why)
-	case n.suspects[nil] != "" && !c.stored.isNothing(v.data):
+	case c.ambiguity != nil && c.ambiguity.rejects && !c.stored.isNilOrEmpty(v.data):
+		return roundtrip.LossErrorf("%s", c.ambiguity.reason)
+	case n.suspects[nil] != "" && !c.stored.isNilOrEmpty(v.data):
 		return roundtrip.LossErrorf("%s", n.suspects[nil])
 	}
 	return nil
 }
 
-// isNothing reports whether a value is nil or empty. Other zero values have a meaning, which a conversion may change.
-func (t *Type) isNothing(data []byte) bool {
+// isNilOrEmpty reports whether data is a nil reference or an empty collection. Other zero values have a meaning, which
+// a conversion may change.
+func (t *Type) isNilOrEmpty(data []byte) bool {
 	return string(data) == "null" || (t.isReference() && t.isZero(data))
 }
 
+// pair decodes v by the method of p. An omitted struct or array may still have to be entered, because conversions also
+// apply to the zero values within it.
 func (d *decoder) pair(p *pair, v value, into reflect.Value) error {
 	if v.data == nil && p.changed && p.stored.Kind != kindStruct {
 		v.data = p.stored.Zero // such as the name of an enum's first value
 	}
 	switch {
-	case p.how == asDropped, v.data == nil && (p.direct || p.stored.isReference() || p.how <= asChecked):
+	case p.method == asDropped, v.data == nil && (p.direct || p.stored.isReference() || p.method <= asChecked):
 		return nil
-	case p.how == asIs, p.direct && !d.lenient:
+	case p.method == asIs, p.direct && !d.lenient:
 		return p.unmarshal(v.data, into)
-	case p.how == asPointer:
+	case p.method == asPointer:
 		return d.pointer(p, v, into)
-	case p.how == asStruct:
+	case p.method == asStruct:
 		return d.object(p, v, into)
-	case p.how == asList:
+	case p.method == asList:
 		return d.list(p, v, into)
-	case p.how == asMap:
+	case p.method == asMap:
 		return d.entries(p, v, into)
 	}
 	return d.whole(p, v, into)
 }
 
+// unmarshal leaves the whole of data to the codec of p.own.
 func (p *pair) unmarshal(data []byte, into reflect.Value) error {
 	if err := p.codec().DecodeInto(data, into); err != nil {
 		return roundtrip.LossErrorf("cannot be decoded: %v", err)
@@ -183,24 +200,25 @@ func (p *pair) unmarshal(data []byte, into reflect.Value) error {
 	return nil
 }
 
-// whole decodes a value whose parts the plan cannot follow.
+// whole decodes a value whose parts the plan cannot follow, and checks that nothing is lost. A zero value whose type
+// has changed is accepted even if it does not fit.
 func (d *decoder) whole(p *pair, v value, into reflect.Value) (err error) {
 	if err := d.checkSuspects(p, v); err != nil {
 		return err
 	}
-	if p.how == asUnrelated {
+	if p.method == asUnrelated {
 		err = roundtrip.LossErrorf("has a value of the type %v, which does not fit the type %v", p.stored, p.own)
 	} else {
 		err = roundtrip.DecodeChecked(v.data, into.Addr(), p.stored.isZeroAt)
 	}
 	switch {
 	case p.changed && v.isZero(p.stored):
-		v.place.DropLinks()
+		v.location.DropLinks()
 		if err != nil {
 			into.SetZero()
 		}
 		return nil
-	case d.lenient && p.how == asChecked && err != nil:
+	case d.lenient && p.method == asChecked && err != nil:
 		into.SetZero()
 		if !p.mayLeaveUnset() || p.codec().CheckRenamed(v.data, nil) == nil {
 			return p.unmarshal(v.data, into)
@@ -209,24 +227,28 @@ func (d *decoder) whole(p *pair, v value, into reflect.Value) (err error) {
 	return err
 }
 
-// mayLeaveUnset is false if the types show that the writer had all fields.
+// mayLeaveUnset reports whether decoding may leave a field unset. It returns false only if the types show that the
+// writer had all fields.
 func (p *pair) mayLeaveUnset() bool {
 	may := len(p.stored.Members) == 0
-	p.walk(nil, func(_ *choice, inner *pair) { may = may || len(inner.missing) > 0 })
+	p.walk(nil, func(_ *choice, inner *pair) { may = may || len(inner.ownOnly) > 0 })
 	return may
 }
-func (d *decoder) noteUnset(p *pair) {
-	if d.lenient && len(p.missing) > 0 {
-		d.unset = p.missing[0]
+
+// recordUnset remembers a field of p that was not stored, for ReadResult.
+func (d *decoder) recordUnset(p *pair) {
+	if d.lenient && len(p.ownOnly) > 0 {
+		d.unset = p.ownOnly[0]
 	}
 }
 
+// pointer decodes a value that is behind a pointer in the stored type, in the reader's type, or in both.
 func (d *decoder) pointer(p *pair, v value, into reflect.Value) error {
 	if isNull(v.data) && (v.data != nil || !p.converts) {
 		if p.stored.Kind != p.own.Kind { // otherwise, a link may restore the pointer
-			v.place.DropLinks()
+			v.location.DropLinks()
 		}
-		if v.data != nil && p.own.Decodes && p.unmarshal(v.data, into) != nil { // its method may give null a meaning
+		if v.data != nil && p.own.Decodes && p.unmarshal(v.data, into) != nil { // an unmarshal method may give null a meaning
 			into.SetZero()
 		}
 		return nil
@@ -234,7 +256,7 @@ func (d *decoder) pointer(p *pair, v value, into reflect.Value) error {
 	if p.stored.Kind == kindPointer {
 		v.isSet = true
 		if p.stored.Elem.isReference() {
-			v.place = v.place.Descend(roundtrip.DerefStep)
+			v.location = v.location.Descend(roundtrip.DerefStep)
 		}
 	}
 	if p.own.Kind == kindPointer {
@@ -244,6 +266,7 @@ func (d *decoder) pointer(p *pair, v value, into reflect.Value) error {
 	return d.choice(p.elem, v, into)
 }
 
+// list decodes a slice or an array. Elements beyond the end of an array must be zero.
 func (d *decoder) list(p *pair, v value, into reflect.Value) error {
 	if string(v.data) == "null" {
 		return nil
@@ -258,7 +281,7 @@ func (d *decoder) list(p *pair, v value, into reflect.Value) error {
 			into.SetLen(i + 1)
 		}
 		var err error
-		if part := (value{data: data, place: v.place.Descend(step)}); i < into.Len() {
+		if part := (value{data: data, location: v.location.Descend(step)}); i < into.Len() {
 			err = d.choice(p.elem, part, into.Index(i))
 		} else if !part.isZero(p.stored.Elem.Type) {
 			err = roundtrip.LossErrorf("is beyond the end of the type %v", p.own)
@@ -271,7 +294,8 @@ func (d *decoder) list(p *pair, v value, into reflect.Value) error {
 	return nil
 }
 
-// elements also yields those of an array that was omitted.
+// elements yields the elements of a stored list of type t, with their indexes. For an array that was omitted, it yields
+// nil for each element.
 func elements(t *Type, data []byte) iter.Seq2[string, []byte] {
 	if data != nil {
 		return roundtrip.Children(data)
@@ -285,18 +309,19 @@ func elements(t *Type, data []byte) iter.Seq2[string, []byte] {
 	}
 }
 
+// entries decodes either kind of map. It fails if two stored keys become the same key.
 func (d *decoder) entries(p *pair, v value, into reflect.Value) error {
 	if isNull(v.data) {
 		return nil
 	}
-	if err := anymap.CheckKey(into.Type()); err != nil { // the old type of a conversion may have any
+	if err := anymap.CheckKey(into.Type()); err != nil { // the old type of a conversion has not been checked for this
 		return roundtrip.LossErrorf("cannot be decoded: %v", err)
 	}
 	anymap.Make(into)
 	elem := reflect.New(anymap.Elem(into.Type())).Elem()
 	for e := range roundtrip.Entries(v.data) {
 		elem.SetZero()
-		part := value{data: e.Value, place: v.place.Descend(e.Step)}
+		part := value{data: e.Value, location: v.location.Descend(e.Step)}
 		key, err := d.key(p, e)
 		if err == nil {
 			err = d.choice(p.elem, part, elem)
@@ -308,11 +333,12 @@ func (d *decoder) entries(p *pair, v value, into reflect.Value) error {
 			return roundtrip.PrependPath(e.Step, err)
 		}
 		anymap.Set(into, key, elem)
-		part.place.MoveTo(into, key)
+		part.location.MoveTo(into, key)
 	}
 	return nil
 }
 
+// key decodes and converts the key of an entry.
 func (d *decoder) key(p *pair, e roundtrip.Entry) (reflect.Value, error) {
 	if p.own.Kind == kindMap {
 		return p.key.decodeKey(e.Step)
@@ -321,13 +347,14 @@ func (d *decoder) key(p *pair, e roundtrip.Entry) (reflect.Value, error) {
 	return key, d.choice(p.key, value{data: e.Key, isSet: true}, key)
 }
 
+// decodeKey decodes and converts the key of a Go map, which JSON stores as text.
 func (c *choice) decodeKey(text string) (reflect.Value, error) {
 	n := c.best()
 	key, ok := roundtrip.DecodeKey(n.own.goType, text)
 	if !ok {
 		return key, roundtrip.LossErrorf("has a key that does not fit the type %v", n.own)
 	}
-	if err := c.objection(n, value{}); err != nil || n.conversion == nil {
+	if err := c.checkAllowed(n, value{}); err != nil || n.conversion == nil {
 		return key, err
 	}
 	old := reflect.New(key.Type())
@@ -335,28 +362,30 @@ func (c *choice) decodeKey(text string) (reflect.Value, error) {
 	return reflect.ValueOf(n.conversion.convert(old.Interface())).Elem(), nil
 }
 
-// object is the JSON of a struct, by the position of each member in its stored type.
+// object is the JSON of a struct, split into its members.
 type object struct {
-	stored *Type
-	parts  [][]byte
-	place  *roundtrip.Location
+	stored   *Type
+	parts    [][]byte // by Member.position in stored; nil for an absent member
+	location *roundtrip.Location
 }
 
 func objectOf(stored *Type, v value) object {
-	o := object{stored: stored, parts: make([][]byte, len(stored.Members)), place: v.place}
+	o := object{stored: stored, parts: make([][]byte, len(stored.Members)), location: v.location}
 	for name, data := range roundtrip.Children(v.data) {
-		if m := named(stored.Members, name); m != nil {
+		if m := findMember(stored.Members, name); m != nil {
 			o.parts[m.position] = data
 		}
 	}
 	return o
 }
 
+// member returns the value of the stored member m.
 func (o object) member(m *Member) value {
-	return value{data: m.unquote(o.parts[m.position]), place: o.place.Descend(m.Via...).Descend(m.Name)}
+	return value{data: m.unquote(o.parts[m.position]), location: o.location.Descend(m.Via...).Descend(m.Name)}
 }
 
-// embedded returns the JSON that the embedded struct with that path would have on its own, or nil if it has no members.
+// embedded returns the JSON that the embedded struct with this path would have on its own, or nil if none of its
+// members is present.
 func (o object) embedded(path []string) []byte {
 	var members [][]byte
 	for i, m := range o.stored.Members {
@@ -371,18 +400,19 @@ func (o object) embedded(path []string) []byte {
 	return slices.Concat([]byte("{"), bytes.Join(members, []byte(",")), []byte("}"))
 }
 
-// lacks reports whether a member is absent because an embedded pointer was nil.
+// lacks reports whether m is absent because an embedded pointer was nil.
 func (o object) lacks(m *Member) bool { return m.Optional && o.embedded(m.Via) == nil }
 
+// object decodes a struct. Unless d is lenient, a stored member without a field must be zero.
 func (d *decoder) object(p *pair, v value, into reflect.Value) error {
 	o := objectOf(p.stored, v)
-	d.noteUnset(p)
-	for _, m := range p.lost {
+	d.recordUnset(p)
+	for _, m := range p.storedOnly {
 		part := o.member(m)
 		if !d.lenient && !part.isZero(m.Type.Type) {
 			return roundtrip.PrependPath(m.Name, roundtrip.LossErrorf("has a value, but the program has no such field"))
 		}
-		part.place.DropLinks()
+		part.location.DropLinks()
 	}
 	if err := d.checkSuspects(p, v); err != nil {
 		return err
@@ -391,7 +421,7 @@ func (d *decoder) object(p *pair, v value, into reflect.Value) error {
 		if o.lacks(m.stored) {
 			continue
 		}
-		part := value{data: o.embedded(m.stored.path()), place: v.place.Descend(m.stored.path()...)}
+		part := value{data: o.embedded(m.stored.path()), location: v.location.Descend(m.stored.path()...)}
 		if err := d.choice(m.choice, part, roundtrip.FieldByIndexAlloc(into, m.own.index)); err != nil {
 			return err
 		}
@@ -404,12 +434,13 @@ func (d *decoder) object(p *pair, v value, into reflect.Value) error {
 	return nil
 }
 
+// member decodes one member of o into its field of parent.
 func (d *decoder) member(m memberPair, o object, parent reflect.Value) error {
 	v, raw := o.member(m.stored), o.parts[m.stored.position]
 	if raw == nil && o.lacks(m.stored) {
 		return nil
 	}
-	if raw == nil && m.own.Optional { // it must not create the embedded struct for nothing
+	if raw == nil && m.own.Optional { // don't allocate an embedded struct just for a zero field
 		into := reflect.New(m.own.Type.goType).Elem()
 		err := d.choice(m.choice, v, into)
 		if !into.IsZero() {
@@ -426,23 +457,25 @@ func (d *decoder) member(m memberPair, o object, parent reflect.Value) error {
 
 // isRequoted reports whether a string has become a number with the tag option "string", or the other way around.
 func (m memberPair) isRequoted() bool {
-	return m.stored.Quoted != m.own.Quoted && m.best().conversion == nil && m.best().behindPointer().how == asUnrelated
+	return m.stored.Quoted != m.own.Quoted && m.best().conversion == nil && m.best().behindPointer().method == asUnrelated
 }
 
+// checkSuspects returns an error if p would alter a member of v that an enclosing candidate suspects, unless that
+// member is nil or empty.
 func (d *decoder) checkSuspects(p *pair, v value) error {
 	for _, suspects := range d.suspects {
 		for _, m := range p.stored.Members {
-			if why := suspects[m]; why != "" && p.alters(m) && !m.Type.isNothing(objectOf(p.stored, v).member(m).data) {
-				return roundtrip.PrependPath(m.Name, roundtrip.LossErrorf("%s", why))
+			if reason := suspects[m]; reason != "" && p.alters(m) && !m.Type.isNilOrEmpty(objectOf(p.stored, v).member(m).data) {
+				return roundtrip.PrependPath(m.Name, roundtrip.LossErrorf("%s", reason))
 			}
 		}
 	}
 	return nil
 }
 
-// alters reports whether a pair drops a stored member, or reads it as another type.
+// alters reports whether p drops the member stored, or reads it as another type.
 func (p *pair) alters(stored *Member) bool {
-	return slices.Contains(p.lost, stored) || slices.ContainsFunc(p.members, func(m memberPair) bool {
-		return m.stored == stored && (m.best().how == asDropped || m.best().innermost().isRetyped())
+	return slices.Contains(p.storedOnly, stored) || slices.ContainsFunc(p.members, func(m memberPair) bool {
+		return m.stored == stored && (m.best().method == asDropped || m.best().innermost().isRetyped())
 	})
 }

@@ -1,5 +1,12 @@
-// Package schema describes the types that a program stores, and reads what another release has written by its description.
-// DESIGN.md has the rules.
+// Package schema describes the types that a program stores, and uses such a description to read what another release of
+// the program has written.
+//
+// A writer stores a Schema with its data (describe.go). A reader with other types pairs the stored types with its own,
+// which yields a plan (plan.go). Where the program has conversions, the plan chooses among them (choose.go, age.go),
+// and marks the places where data would change its meaning (suspect.go). A Reader follows the plan through a document
+// (reader.go), and Check inspects it without any data (check.go).
+//
+// Throughout, "stored" refers to the writer's types, and "own" to the reader's. DESIGN.md has the rules.
 package schema
 
 import (
@@ -17,48 +24,51 @@ import (
 	"sync"
 )
 
-// Schema is a description. Its JSON is stored, so no field may change its meaning.
+// Schema describes some of the types of one release. Its JSON is stored, and its ID is a hash of that JSON, so no field
+// may change its key or its meaning.
 type Schema struct {
-	Version uint32           `json:"version"` // of the program
-	Roots   map[string]*Ref  `json:"roots"`
-	Types   map[string]*Type `json:"types"`
+	Version uint32           `json:"version"` // the program's Config.Version, which stands in for the code of methods
+	Roots   map[string]*Ref  `json:"roots"`   // the types of whole documents, such as the state, by name
+	Types   map[string]*Type `json:"types"`   // all types, by label
 
 	ID   string          `json:"-"`
 	JSON json.RawMessage `json:"-"`
 }
 
-// Type is a Go type as JSON sees it.
+// Type describes a Go type as encoding/json sees it.
 type Type struct {
 	Name     string    `json:"name,omitempty"` // without its package and its type arguments
 	Kind     kind      `json:"kind"`
 	Length   int       `json:"length,omitempty"` // of an array
 	Key      *Ref      `json:"key,omitempty"`
 	Elem     *Ref      `json:"elem,omitempty"`
-	Members  []*Member `json:"members,omitempty"`
+	Members  []*Member `json:"members,omitempty"`  // of a struct, including promoted ones
 	Embedded []*Member `json:"embedded,omitempty"` // the structs whose members are promoted, outer ones first
-	// Hidden has the unexported fields that lead to structs with members, or to type arguments. A type's own methods may store those.
+	// Hidden holds the unexported fields that lead to structs with members, or to type arguments. A type's own methods
+	// may store those.
 	Hidden []*Member `json:"hidden,omitempty"`
 
-	Encodes  bool            `json:"encodes,omitempty"` // with its own method
-	Decodes  bool            `json:"decodes,omitempty"`
-	Zero     json.RawMessage `json:"zero,omitempty"`    // what that method writes for the zero value, unless it fails
-	Message  string          `json:"message,omitempty"` // the full name of the protobuf message that it wraps
-	Converts []*conversion   `json:"converts,omitempty"`
+	Encodes  bool            `json:"encodes,omitempty"`  // it has its own marshal method
+	Decodes  bool            `json:"decodes,omitempty"`  // it has its own unmarshal method
+	Zero     json.RawMessage `json:"zero,omitempty"`     // what the marshal method writes for the zero value, unless it fails
+	Message  string          `json:"message,omitempty"`  // the full name of the protobuf message that it wraps
+	Converts []*conversion   `json:"converts,omitempty"` // the release's conversions to this type
 
 	label   string       // its key in Schema.Types
-	goType  reflect.Type // nil if it was parsed
-	hash    string       // see layout
+	goType  reflect.Type // nil in a schema that was parsed
+	hash    string       // caches the result of layout
 	hashing sync.Once
 }
 
-// kind is one of these, or the name of Go's kind, such as int32.
+// kind is the kind of a Type: one of the constants below, or the name of a scalar reflect.Kind, such as "int32". It is
+// unrelated to the kinds of commands.
 type kind string
 
 const (
 	kindAny     kind = "interface"
 	kindArray   kind = "array"
-	kindBytes   kind = "bytes"
-	kindDropped kind = "dropped"
+	kindBytes   kind = "bytes"   // a byte slice, which JSON writes as base64
+	kindDropped kind = "dropped" // roundtrip.Dropped
 	kindMap     kind = "map"
 	kindNumber  kind = "number"  // json.Number
 	kindOrdered kind = "ordered" // ordered.Map
@@ -69,42 +79,44 @@ const (
 
 // Member is a field of a struct.
 type Member struct {
-	Name     string   `json:"name"`
+	Name     string   `json:"name"` // in JSON
 	Type     *Ref     `json:"type"`
-	Via      []string `json:"via,omitempty"`      // the embedded structs that lead to it
-	Optional bool     `json:"optional,omitempty"` // one of those is a pointer
+	Via      []string `json:"via,omitempty"`      // the names of the embedded structs that lead to it
+	Optional bool     `json:"optional,omitempty"` // one of those structs is embedded as a pointer
 	Quoted   bool     `json:"quoted,omitempty"`   // it has the tag option "string"
 
-	position int // in Type.Members
-	index    []int
-	tagged   bool
+	position int   // in Type.Members
+	index    []int // for reflect.Value.FieldByIndex; nil in a schema that was parsed
+	tagged   bool  // Name comes from a tag
 }
 
-// Ref is a type, which JSON has by its label.
+// Ref refers to a Type. In JSON, it is the type's label, so that types can be shared and recursive.
 type Ref struct{ *Type }
 
 // MarshalText implements encoding.TextMarshaler.
 func (r *Ref) MarshalText() ([]byte, error) { return []byte(r.label), nil }
 
-// UnmarshalText leaves it to Parse to find the type.
+// UnmarshalText stores a placeholder with the label, which Parse replaces with the real type.
 func (r *Ref) UnmarshalText(label []byte) error {
 	r.Type = &Type{label: string(label)}
 	return nil
 }
 
+// String returns the type's label, such as "shop.Order".
 func (t *Type) String() string { return t.label }
 
+// idBytes is how many bytes of a SHA-256 hash make up the ID of a schema.
 const idBytes = 12
 
-// IsID tells the id of a description from a shape of data format 1, which is shorter.
-func IsID(shape string) bool { return len(shape) == 2*idBytes }
+// IsID reports whether typeHash is the ID of a schema, as opposed to a type hash of data format 1, which is shorter.
+func IsID(typeHash string) bool { return len(typeHash) == 2*idBytes }
 
 func hashOf(data []byte) string {
 	sum := sha256.Sum256(data)
 	return hex.EncodeToString(sum[:idBytes])
 }
 
-// Parse reads the JSON of a description.
+// Parse reads the JSON of a schema. It fails if a type that the schema refers to is missing.
 func Parse(data []byte) (*Schema, error) {
 	var compact bytes.Buffer
 	s := new(Schema)
@@ -134,6 +146,7 @@ func Parse(data []byte) (*Schema, error) {
 
 var errIncomplete = errors.New("a description of types is incomplete")
 
+// numberMembers sets the position of each member.
 func (t *Type) numberMembers() {
 	for i, m := range t.Members {
 		m.position = i
@@ -156,23 +169,26 @@ func (t *Type) parts() (all []*Ref) {
 	return all
 }
 
-// isOpaque reports whether the description cannot tell what JSON the type writes or accepts.
+// isOpaque reports whether the schema cannot tell what JSON t writes or accepts.
 func (t *Type) isOpaque() bool { return t.Encodes || t.Decodes || t.Kind == kindAny }
 
-// isScalar includes the opaque types that show no parts, such as time.Time.
+// isScalar reports whether t has no parts that a plan could follow. That includes the opaque types without members,
+// such as time.Time.
 func (t *Type) isScalar() bool {
 	return t.Elem == nil && (t.Kind != kindStruct || (t.isOpaque() && len(t.Members) == 0))
 }
 
+// isBuiltIn reports whether t has no name of its own, like int or []string.
 func (t *Type) isBuiltIn() bool { return t.Name == "" || t.Name == string(t.Kind) }
 
 func (t *Type) isList() bool { return t.Kind == kindSlice || t.Kind == kindArray }
 
+// isReference reports whether a value of type t can be nil.
 func (t *Type) isReference() bool {
 	return slices.Contains([]kind{kindPointer, kindMap, kindOrdered, kindSlice, kindBytes, kindAny}, t.Kind)
 }
 
-// target returns what a pointer refers to, or else t.
+// target returns the type that t points to, or t itself if it is not a pointer.
 func (t *Type) target() *Type {
 	if t.Kind == kindPointer {
 		return t.Elem.Type
@@ -180,44 +196,51 @@ func (t *Type) target() *Type {
 	return t
 }
 
-func named(members []*Member, name string) *Member {
+// findMember returns the member with exactly this name, or nil.
+func findMember(members []*Member, name string) *Member {
 	if i := slices.IndexFunc(members, func(m *Member) bool { return m.Name == name }); i >= 0 {
 		return members[i]
 	}
 	return nil
 }
 
-// Conversion turns a type of an earlier release into one of this release.
+// Conversion turns a value of an earlier release's type into one of this release's. From is referred to as its old
+// type.
 type Conversion struct {
 	From, To reflect.Type
 	Convert  func(old any) any // takes and returns a pointer
-	Kinds    []string          // it is only for these kinds of command, unless that is nil
-	// Nested means that release 0.6.0 would have refused it. So no program relies on its being skipped.
+	Kinds    []string          // if not nil, it only applies to these kinds of command
+	// Nested marks a conversion that release 0.6.0 would not have accepted, because that release only converted whole
+	// documents. No program can rely on a nested conversion being skipped, so data is rejected where one cannot be
+	// applied. For the others, that is only a warning.
 	Nested bool
 }
 
-// AppliesTo reports whether the conversion applies to a kind of command, or with "", to other data.
+// AppliesTo reports whether c applies to the data of a kind of command. kind is "" for all other data.
 func (c Conversion) AppliesTo(kind string) bool {
 	return c.Kinds == nil || slices.Contains(c.Kinds, kind)
 }
 
-// conversion is a Conversion in the description of the type that it returns.
+// conversion is a Conversion as a schema stores it, in the Converts of the type that it returns.
 type conversion struct {
 	From   *Ref     `json:"from"`
 	Kinds  []string `json:"kinds,omitempty"`
 	Nested bool     `json:"nested,omitempty"`
 
-	convert func(old any) any // nil if it was parsed
+	convert func(old any) any // nil in a schema that was parsed
 }
 
-// layout returns a hash of a type's whole structure, without the names of types.
+// layout returns a hash of the whole structure of t, which ignores the names of types and the order of members. Two
+// types with the same layout cannot be told apart by their data.
 func (t *Type) layout() string {
 	t.hashing.Do(func() { t.hash = t.hashLayout() })
 	return t.hash
 }
 
+// hashLayout computes the result of layout.
 func (t *Type) hashLayout() string {
-	// Each round looks one level deeper. So recursion ends, and it doesn't matter which parts are the same Go type.
+	// The type is unfolded into a tree of limited depth. So the hash of a recursive type is finite, and it does not
+	// matter which parts are the same Go type.
 	const levels = 24
 	type key struct {
 		*Type

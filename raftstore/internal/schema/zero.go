@@ -9,9 +9,15 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
+// This file interprets the zero values in stored JSON with the help of the writer's types. A zero value may be dropped
+// where a real one may not, and the JSON alone does not show which is which: "0" may be an unset decimal, and false
+// behind a pointer is a value. The second half of the file finds the collections that were empty rather than nil.
+
+// isNull reports whether data is null, or was omitted.
 func isNull(data []byte) bool { return len(data) == 0 || string(data) == "null" }
 
-// isZero reports whether JSON was written from a zero value of the type, or from an empty collection. An omitted value is nil.
+// isZero reports whether data was written from the zero value of t, or from an empty collection. data is nil if the
+// value was omitted.
 func (t *Type) isZero(data []byte) bool {
 	switch text := string(data); {
 	case isNull(data), t.Encodes && roundtrip.SameDocument(data, t.Zero):
@@ -31,12 +37,12 @@ func (t *Type) isZero(data []byte) bool {
 	return true
 }
 
-// isZeroAt is a roundtrip.ZeroTest.
+// isZeroAt is isZero for the part of t that path leads to. It implements roundtrip.ZeroTest.
 func (t *Type) isZeroAt(path []string, data []byte) (zero, known bool) {
 	if len(path) == 0 {
 		return t.isZero(data), true
 	}
-	if m := named(t.Members, path[0]); m != nil {
+	if m := findMember(t.Members, path[0]); m != nil {
 		if t.Encodes && len(path) == 1 && isPartOf(t.Zero, m.Name, data) { // the method may write the member in another way
 			return true, true
 		}
@@ -54,10 +60,13 @@ func (t *Type) isZeroAt(path []string, data []byte) (zero, known bool) {
 	case t.Elem != nil:
 		return t.Elem.isZeroAt(path[1:], data)
 	}
+	// The schema has no such member, so a marshal method has written it. It is only known to be zero if the method
+	// writes the same for the zero value.
 	zero = len(path) == 1 && isPartOf(t.Zero, path[0], data)
 	return zero, zero
 }
 
+// isPartOf reports whether the JSON object has the member name, with a value that equals data.
 func isPartOf(object []byte, name string, data []byte) bool {
 	for step, part := range roundtrip.Children(object) {
 		if step == name {
@@ -67,7 +76,7 @@ func isPartOf(object []byte, name string, data []byte) bool {
 	return false
 }
 
-// unquote returns the JSON that the member would have without the tag option "string".
+// unquote returns the JSON that m would have without the tag option "string".
 func (m *Member) unquote(data []byte) []byte {
 	if !m.Quoted {
 		return data
@@ -75,7 +84,7 @@ func (m *Member) unquote(data []byte) []byte {
 	return unquoted(data)
 }
 
-// unquoted returns the JSON within a string, or else data.
+// unquoted returns the content of data if that is a string with valid JSON in it, and otherwise data.
 func unquoted(data []byte) []byte {
 	var text string
 	if json.Unmarshal(data, &text) != nil || !json.Valid([]byte(text)) {
@@ -84,11 +93,12 @@ func unquoted(data []byte) []byte {
 	return bytes.TrimSpace([]byte(text))
 }
 
-// locateEmpty returns notes that have a link for each empty collection that omitempty has left out. Their bits go by the
-// order of the writer's fields, which conversions change. It returns the notes as they are if it cannot follow that order.
+// locateEmpty replaces notes.Empty with a link for each empty collection that omitempty has left out. The bits in
+// notes.Empty go by the order of the writer's fields, which conversions may change, whereas links have paths. If it
+// cannot reproduce the writer's counts, it returns notes unchanged.
 func locateEmpty(stored *Type, data []byte, notes roundtrip.Notes) roundtrip.Notes {
 	hasNil := func(e roundtrip.Empty) bool { return len(e.Nil) > 0 }
-	if !slices.ContainsFunc(slices.Collect(maps.Values(notes.Empty)), hasNil) { // then the order doesn't matter
+	if !slices.ContainsFunc(slices.Collect(maps.Values(notes.Empty)), hasNil) { // all are empty, so the order doesn't matter
 		return notes
 	}
 	s := emptySearch{bits: notes.Empty, counts: map[string]int{}, sorted: map[*Type][]*Member{}}
@@ -102,20 +112,24 @@ func locateEmpty(stored *Type, data []byte, notes roundtrip.Notes) roundtrip.Not
 	return notes
 }
 
-// mayReorder reports whether the reader may meet values in another order than the writer. An ordered map sorts by today's key.
+// mayReorder reports whether the reader may meet values in another order than the writer did. That can happen after a
+// conversion, and in an ordered map, which sorts by the reader's key type.
 func (p *pair) mayReorder() bool {
 	may := p.converts
 	p.walk(nil, func(_ *choice, inner *pair) { may = may || inner.own.Kind == kindOrdered })
 	return may
 }
 
+// emptySearch walks through a stored document in the order in which the writer walked through its state to set the bits
+// of roundtrip.Empty.
 type emptySearch struct {
-	bits   map[string]roundtrip.Empty
-	counts map[string]int
-	sorted map[*Type][]*Member
+	bits   map[string]roundtrip.Empty // by field name
+	counts map[string]int             // how many collections without elements it has met, by field name
+	sorted map[*Type][]*Member        // a cache of each struct's members in alphabetical order
 	links  []roundtrip.Link
 }
 
+// value searches data, which is the JSON of a value of type t at path.
 func (s *emptySearch) value(t *Type, data []byte, path []string) {
 	switch {
 	case t.isReference() && isNull(data), t.isScalar():
@@ -136,6 +150,7 @@ func (s *emptySearch) value(t *Type, data []byte, path []string) {
 	}
 }
 
+// members searches a struct, and adds a link for each of its collections that was empty, but would be decoded as nil.
 func (s *emptySearch) members(o object, path []string) {
 	if s.sorted[o.stored] == nil {
 		s.sorted[o.stored] = slices.SortedFunc(slices.Values(o.stored.Members), func(a, b *Member) int {

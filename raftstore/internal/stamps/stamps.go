@@ -1,14 +1,15 @@
-// Package stamps has twins of raftstore.Timed and raftstore.Dated, for types that a client must be able to import without Raft.
+// Package stamps has counterparts of raftstore.Timed and raftstore.Dated. Package remote exports them, so that a client
+// can import a service's argument types without linking Raft.
 package stamps
 
 import "time"
 
-// Timed is stored exactly like raftstore.Timed.
+// Timed gives a command that embeds it the log time. It has the same JSON as raftstore.Timed.
 type Timed struct {
 	Now time.Time `json:"logTime,omitzero"`
 }
 
-// Dated is stored exactly like raftstore.Dated.
+// Dated gives a command that embeds it the leader's wall-clock time. It has the same JSON as raftstore.Dated.
 type Dated struct {
 	WallTime time.Time `json:"leaderWallTime,omitzero"`
 }
@@ -16,10 +17,10 @@ type Dated struct {
 func (t *Timed) setLogTime(now time.Time)  { t.Now = now }
 func (d *Dated) setWallTime(now time.Time) { d.WallTime = now }
 
-// HasTimed is implemented by the types that embed Timed.
+// HasTimed is implemented by pointers to the types that embed Timed.
 type HasTimed interface{ setLogTime(time.Time) }
 
-// HasDated is implemented by the types that embed Dated.
+// HasDated is implemented by pointers to the types that embed Dated.
 type HasDated interface{ setWallTime(time.Time) }
 
 var (
@@ -27,7 +28,8 @@ var (
 	_ HasDated = (*Dated)(nil)
 )
 
-// Set sets the times that a command embeds.
+// Set stores the log time and the wall-clock time in the Timed and the Dated that command embeds, if any. command must
+// be a pointer.
 func Set(command any, log, wall time.Time) {
 	if t, ok := command.(HasTimed); ok {
 		t.setLogTime(log)

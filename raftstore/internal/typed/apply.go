@@ -10,7 +10,16 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
-// Apply applies a log entry and returns its encoded answer. If it fails, this node cannot read the command and must stop.
+// This file is the path of a committed entry through the machine. An entry is either a batch (data format 2) or a JSON
+// object. The latter is a command in format 1, or in both formats an envelope that fires timers, records kinds, or is
+// for the embedded machine.
+//
+// Entries are decoded before the state is locked, and are then applied in steps. A step is one exclusive hold of
+// Machine.mu, which starts with beginStep and ends with endStep. A JSON entry takes one step, and a batch one or more.
+
+// Apply applies the committed entry at index, and returns its encoded response. A command that the program rejects is
+// reported in that response. An error means that this node cannot read an entry that others may have applied, so the
+// node must stop rather than diverge.
 func (m *Machine) Apply(index uint64, data []byte) ([]byte, error) {
 	if b := &m.batch; IsBatch(data) {
 		defer b.reset()
@@ -22,145 +31,164 @@ func (m *Machine) Apply(index uint64, data []byte) ([]byte, error) {
 		m.switchFormat()
 		return nil, nil
 	}
-	m.BeforeApply.call(source{entry: data})
+	m.BeforeApply.call(commandSource{entry: data})
 	out, isCommand, err := m.applyJSON(index, data)
 	if isCommand {
-		m.AfterApply.call(source{entry: data})
+		m.AfterApply.call(commandSource{entry: data})
 	}
 	return out, err
 }
 
-// applyJSON is Apply for an entry that is not a batch.
+// applyJSON is Apply for an entry that is not a batch. isCommand reports whether the AfterApply hook is due.
 func (m *Machine) applyJSON(index uint64, data []byte) (out []byte, isCommand bool, err error) {
-	var answer Response
+	var resp Response
+	// A command in format 1 that is committed after the switch is not executed, because its types would have to be
+	// guessed. The response makes its sender repeat it in a batch.
 	if m.described.Load() && isFormat1Command(data) {
-		answer = undescribed
-		answer.Index = index
-		return answer.encode(), false, nil
+		resp = schemaRequired
+		resp.Index = index
+		return resp.encode(), false, nil
 	}
 	switch c, err := m.decode(data); {
 	case errors.Is(err, errs.ErrDataLoss):
 		return nil, false, fmt.Errorf("log entry %d: %w", index, err)
 	case err != nil:
-		answer = refusal(err)
+		// The entry is malformed, which every node finds alike, so it is safe to skip.
+		resp = errorResponse(err)
 	case m.checkInit(index, c.stamp) != nil:
 		return nil, false, m.checkInit(index, c.stamp)
 	case c.embedded != nil:
 		return m.applyEmbedded(index, c)
 	default:
-		answer, isCommand = m.applyEntry(index, data, c), true
-		answer.Index = index
+		resp, isCommand = m.applyEntry(index, data, c), true
+		resp.Index = index
 	}
-	return answer.encode(), isCommand, nil
+	return resp.encode(), isCommand, nil
 }
 
+// applyEntry applies a decoded JSON entry in one step. data is its encoded form.
 func (m *Machine) applyEntry(index uint64, data []byte, c logEntry) Response {
 	m.mu.Lock()
-	defer m.endTurn()
-	now := m.begin(index, &c)
+	defer m.endStep()
+	now := m.beginStep(index, &c)
 	switch {
-	case c.fire:
+	case c.fire: // beginStep has fired the timers
 		return Response{}
 	case c.kinds != nil:
 		for _, name := range c.kinds {
-			m.use(FeatureOfKind(name))
+			m.markInUse(FeatureOfKind(name))
 		}
 		return Response{}
 	}
-	e := execution{index: index, now: now, from: source{entry: data}}
-	m.applyCommand(m.writerAt(c.SessionID, index), &c, &e)
-	return e.answer
+	e := execution{index: index, now: now, from: commandSource{entry: data}}
+	m.applyCommand(m.touchSession(c.SessionID, index), &c, &e)
+	return e.response
 }
 
-// FormatSwitchEntry is what a machine applies for the metadata of a cluster in format 2. It is not in the log.
+// FormatSwitchEntry tells a machine that the cluster uses data format 2. It is not stored in the log. The applier
+// passes it to Apply for each metadata entry of such a cluster, so every replay switches at the same index.
 const FormatSwitchEntry = envelopePrefix + `"format":2}`
 
 const (
-	// maxAnnounced is how many descriptions of commands stay announced. Changing it would change how stored entries replay.
+	// maxAnnounced is how many schemas of commands stay announced. Changing it would change how stored entries replay.
 	maxAnnounced = 16
-	// longestTurn is how long the commands of a batch keep readers out. It has no effect on the state.
-	longestTurn = time.Millisecond
+	// maxStepDuration is how long a batch may hold the state's lock before it lets readers in. It has no effect on the
+	// state.
+	maxStepDuration = time.Millisecond
 )
 
-// batchRun is a batch that is being applied.
+// batchRun tracks the progress of a batch that is being applied.
 type batchRun struct {
 	*batch
-	index   uint64
-	next    int // the first command without an answer
-	answers *answerWriter
+	index     uint64          // of the log entry
+	next      int             // the position of the first command that has not been applied
+	responses *responseWriter // nil if nobody waits for them
 }
 
-// applyBatch is Apply for a batch. Only this goroutine changes the bookkeeping, so it reads that without the lock.
+// applyBatch is Apply for a batch. data is the encoded form of b. All commands are decoded before any is executed, so a
+// node that cannot read one of them stops with its state unchanged.
 func (m *Machine) applyBatch(index uint64, data []byte, b *batch) ([]byte, error) {
-	// After a recovery, the writer may know of a switch that the new leader has yet to repeat.
-	if !m.described.Load() || (len(b.description) == 0 && !slices.Contains(m.AnnouncedSchemas, b.TypeHash)) {
+	// Whether a batch is executed must be decided by replicated state. So a schema that is not announced counts as
+	// missing, even if this process happens to have it in its catalog. The cluster may also be in format 1 still: after
+	// a recovery, the sender may know of a switch that the new leader has yet to repeat.
+	if !m.described.Load() || (len(b.schemaJSON) == 0 && !slices.Contains(m.AnnouncedSchemas, b.TypeHash)) {
 		return NeedsSchemaResponse(index, data), nil
 	}
-	m.BeforeApply.call(source{batch: b})
+	m.BeforeApply.call(commandSource{batch: b})
 	if err := m.decodeBatch(b); err != nil {
 		return nil, fmt.Errorf("log entry %d: %w", index, err)
 	}
 	if err := m.checkInit(index, b.stamp); err != nil {
 		return nil, err
 	}
-	if len(b.description) > 0 {
-		m.announce(b.TypeHash)
+	if len(b.schemaJSON) > 0 {
+		m.announceSchema(b.TypeHash)
 	}
 	run := batchRun{batch: b, index: index}
 	if m.cfg.DiscardsResponses == nil || !m.cfg.DiscardsResponses() {
-		run.answers = newAnswerWriter(index, len(b.commands))
+		run.responses = newResponseWriter(index, len(b.commands))
 	}
 	for {
-		m.takeTurn(&run)
-		m.AfterApply.call(source{batch: b, position: run.next - 1})
+		m.applyStep(&run)
+		m.AfterApply.call(commandSource{batch: b, position: run.next - 1})
 		if run.next == len(b.commands) {
-			return run.answers.finish(), nil
+			return run.responses.finish(), nil
 		}
-		m.BeforeApply.call(source{batch: b, position: run.next})
+		m.BeforeApply.call(commandSource{batch: b, position: run.next})
 	}
 }
 
-// takeTurn locks the state, and applies the rest of a batch. It stops early to let readers or hooks see the state.
-func (m *Machine) takeTurn(run *batchRun) {
+// applyStep locks the state, and applies at least one of the remaining commands of a batch. It stops early after
+// maxStepDuration, to let readers in, or after each command if a hook needs to see the state.
+//
+// Where a step ends differs between nodes, so it must not affect the state. In particular, due timers fire exactly once
+// before each command: in beginStep for the first command of a step, and in the loop for the others.
+func (m *Machine) applyStep(run *batchRun) {
 	m.mu.Lock()
-	defer m.endTurn()
+	defer m.endStep()
 	began := time.Now()
 	c := logEntry{EntryHead: run.EntryHead}
-	e := execution{index: run.index, now: m.begin(run.index, &c), from: source{batch: run.batch}}
-	w := m.writerAt(run.SessionID, run.index)
+	e := execution{index: run.index, now: m.beginStep(run.index, &c), from: commandSource{batch: run.batch}}
+	session := m.touchSession(run.SessionID, run.index)
 	for {
-		m.applyNext(run, w, &c, &e)
-		if run.next == len(run.commands) || m.BeforeApply != nil || m.AfterApply != nil || time.Since(began) >= longestTurn {
+		m.applyNext(run, session, &c, &e)
+		if run.next == len(run.commands) || m.BeforeApply != nil || m.AfterApply != nil || time.Since(began) >= maxStepDuration {
 			return
 		}
-		if run.Timers { // the command may have set one that is already due
-			m.fire(run.index, e.now)
+		if run.Timers { // the command may have set a timer that is already due
+			m.fireTimers(run.index, e.now)
 		}
 	}
 }
 
-// applyNext uses c and e for the next command.
-func (m *Machine) applyNext(run *batchRun, w *writer, c *logEntry, e *execution) {
+// applyNext applies the next command of a batch, and adds its response to run. c and e are reused for all commands of a
+// step.
+func (m *Machine) applyNext(run *batchRun, session *clientSession, c *logEntry, e *execution) {
 	i := run.next
 	run.next++
 	c.Command, c.Sequence = run.decoded[i], run.Sequence+uint64(i)
 	c.key, c.body = run.keyOf(i)
 	if c.key != nil {
-		c.key.Text, c.mark = cutMark(c.key.Text)
+		c.key.Text, c.keyMark = cutKeyMark(c.key.Text)
 	}
 	e.from.position = i
-	m.applyCommand(w, c, e)
-	own := run.TypeHash == m.types.commands.ID && e.answer.TypeHash == m.Commands.resultsOf(c.Command).types.ID
-	run.answers.add(&e.answer, own)
+	m.applyCommand(session, c, e)
+	// The sender has this release's types if its schema is ours. Even so, a cached result may be from another release.
+	own := run.TypeHash == m.types.commands.ID && e.response.TypeHash == m.Commands.resultsOf(c.Command).types.ID
+	run.responses.add(&e.response, own)
 }
 
-func (m *Machine) announce(id string) {
+// announceSchema records that later batches may leave out the schema with this ID. The least recently announced schemas
+// beyond maxAnnounced are forgotten.
+func (m *Machine) announceSchema(id string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.AnnouncedSchemas = append(slices.DeleteFunc(m.AnnouncedSchemas, func(other string) bool { return other == id }), id)
 	m.AnnouncedSchemas = m.AnnouncedSchemas[max(len(m.AnnouncedSchemas)-maxAnnounced, 0):]
 }
 
+// checkInit returns an error if an offline tool replays an entry without the Init function that the cluster's program
+// has. The tool could otherwise compute a different state.
 func (m *Machine) checkInit(index uint64, s stamp) error {
 	if s.Init && m.cfg.Offline && m.program.Init == nil {
 		return fmt.Errorf("log entry %d is from a program with Config.Setup or Config.Init; pass its Config to MachineFor", index)
@@ -168,20 +196,22 @@ func (m *Machine) checkInit(index uint64, s stamp) error {
 	return nil
 }
 
-// begin fires the timers that are due before an entry, and returns the times for its commands.
-func (m *Machine) begin(index uint64, c *logEntry) Times {
+// beginStep advances the log time to the stamp of c, fires the timers that are then due, and returns the times for the
+// entry's commands. The caller has locked mu, and must call endStep.
+func (m *Machine) beginStep(index uint64, c *logEntry) Times {
 	m.origin = Origin{SessionID: cmp.Or(c.SessionID, c.nonce), Sequence: c.Sequence, Index: index}
 	s := c.stamp
-	now := Times{Log: m.advance(s.TimeMs), Wall: timeOfStamp(s.WallMs)}
+	now := Times{Log: m.advanceLogTime(s.TimeMs), Wall: timeOfStamp(s.WallMs)}
 	if s.Timers {
-		m.use(FeatureTimers)
-		m.fire(index, now)
+		m.markInUse(FeatureTimers)
+		m.fireTimers(index, now)
 	}
 	return now
 }
 
-// advance moves the log time forward to an entry's timestamp, and returns the time for its command.
-func (m *Machine) advance(stampMs int64) time.Time {
+// advanceLogTime moves the log time forward to stampMs, and returns the new log time. The log time never goes back,
+// even if a stamp does. For an entry without a time, it returns the zero time.
+func (m *Machine) advanceLogTime(stampMs int64) time.Time {
 	if stampMs == 0 {
 		return time.Time{}
 	}
@@ -191,49 +221,49 @@ func (m *Machine) advance(stampMs int64) time.Time {
 	return now
 }
 
-// endTurn unlocks the state after commands, and tells those who wait for a change.
-func (m *Machine) endTurn() {
+// endStep publishes the effects of a step to other goroutines, and unlocks mu.
+func (m *Machine) endStep() {
 	defer m.mu.Unlock()
 	m.setAlarm()
-	m.countKeys()
+	m.publishKeyStats()
 	m.Stats.ApplySteps.Add(1)
 	if m.current.executed {
 		m.readers.wake()
 	}
 }
 
-// source is the encoded form of a command: a position in a batch, or else a JSON entry.
-type source struct {
+// commandSource locates the encoded form of a command: a position in a batch or, if batch is nil, a JSON entry.
+type commandSource struct {
 	batch    *batch
 	position int
 	entry    []byte
 }
 
-// asEntry returns an entry that this machine can decode.
-func (s source) asEntry() []byte {
+// asEntry returns the command as a JSON entry that this machine can decode.
+func (s commandSource) asEntry() []byte {
 	if s.batch == nil {
 		return s.entry
 	}
-	return s.batch.alone(s.position, s.batch.TypeHash)
+	return s.batch.asJSONEntry(s.position, s.batch.TypeHash)
 }
 
-// following returns how many commands come after it in its batch.
-func (s source) following() int {
+// remaining returns how many commands follow this one in its batch.
+func (s commandSource) remaining() int {
 	if s.batch == nil {
 		return 0
 	}
 	return len(s.batch.commands) - s.position - 1
 }
 
-// Hook gets a command as a JSON entry, while the state is not locked. It may be nil.
+// Hook is called with a command as a JSON entry, while the state is not locked. A nil Hook does nothing.
 type Hook func(entry []byte)
 
-func (h Hook) call(s source) {
+func (h Hook) call(s commandSource) {
 	switch {
 	case h == nil:
 	case s.batch == nil:
 		h(s.entry)
 	default:
-		h(s.batch.alone(s.position, unknownShape))
+		h(s.batch.asJSONEntry(s.position, unknownTypeHash))
 	}
 }

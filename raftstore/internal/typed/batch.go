@@ -9,66 +9,71 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
-// This file encodes batches. FORMAT.md has the layout.
+// This file encodes and decodes batches, which carry the commands in data format 2. A batch consists of a stamp, a
+// head, a table with one row for each command, and the commands as one JSON array. The stamp has a fixed size, so that
+// the leader can fill it in without encoding the batch again. FORMAT.md has the layout.
 
 const (
-	batchMark = 2
-	// stampEnd follows the mark, the flags and two times.
+	// batchMagic is the first byte of a batch, and of the response to one. No JSON starts with it.
+	batchMagic = 2
+	// stampEnd is the offset of the head, which follows the magic byte, the flags, the log time and the wall time.
 	stampEnd = 1 + 1 + 8 + 8
 )
 
-// The flags of a batch.
+// The flags in the second byte of a batch.
 const (
-	flagKeys = 1 << iota // set by the writer
-	flagTimers
-	flagInit
+	flagKeys   = 1 << iota // a command has an idempotency key; set by the sender
+	flagTimers             // stamp.Timers
+	flagInit               // stamp.Init
 )
 
-// batchHead is the envelope of a batch. Its Shape is the id of the commands' description, and its Number is that of the first.
+// batchHead is what the commands of a batch have in common. Its TypeHash is the ID of their schema, and its Sequence is
+// that of the first command.
 type batchHead struct {
 	EntryHead
 	KeyLimits
-	description []byte
+	schemaJSON []byte // empty unless the batch announces its schema
 }
 
-// batch is consecutive commands of one writer.
+// batch is a list of commands of one client session, with consecutive sequence numbers.
 type batch struct {
 	batchHead
 	commands []batched
-	decoded  []any // see decodeBatch
+	decoded  []any // the values of commands; set by decodeBatch
 }
 
-// reset empties a batch, but keeps its lists for the next.
+// reset empties b, but keeps the capacity of its slices for the next batch.
 func (b *batch) reset() {
 	clear(b.commands)
 	clear(b.decoded)
 	*b = batch{commands: b.commands[:0], decoded: b.decoded[:0]}
 }
 
-// batched is a command in a batch.
+// batched is an encoded command in a batch. Its kind and its idempotency key may be empty.
 type batched struct {
 	kind, key string
-	data      []byte // with a kind, only the arguments
+	data      []byte // JSON; with a kind, only the arguments
 }
 
 func (c *batched) size() int { return len(c.kind) + len(c.key) + len(c.data) }
 
-// IsBatch reports whether a command for the machine is a batch.
-func IsBatch(data []byte) bool { return len(data) > stampEnd && data[0] == batchMark }
+// IsBatch reports whether an entry for the machine is a batch, as opposed to JSON.
+func IsBatch(data []byte) bool { return len(data) > stampEnd && data[0] == batchMagic }
 
+// appendText appends text, preceded by its length as a uvarint.
 func appendText[T string | ~[]byte](b []byte, text T) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(text))), text...)
 }
 
-// encode leaves the stamp empty.
+// encode returns a batch with this head and count commands. It leaves the stamp for the leader to fill in.
 func (b *batchHead) encode(count int, command func(i int) *batched) []byte {
-	size := entryOverhead + len(b.description)
+	size := entryOverhead + len(b.schemaJSON)
 	for i := range count {
-		size += command(i).size() + 6
+		size += command(i).size() + 6 // an estimate for three lengths and a comma
 	}
 	out := make([]byte, stampEnd, size)
-	out[0] = batchMark
-	out = appendText(appendText(appendText(out, b.TypeHash), b.description), b.SessionID)
+	out[0] = batchMagic
+	out = appendText(appendText(appendText(out, b.TypeHash), b.schemaJSON), b.SessionID)
 	for _, n := range []uint64{b.Sequence, b.AckedBelow, b.SinceIndex, uint64(b.RetentionMs), uint64(b.MaxKeys), uint64(count)} {
 		out = binary.AppendUvarint(out, n)
 	}
@@ -86,7 +91,7 @@ func (b *batchHead) encode(count int, command func(i int) *batched) []byte {
 	return append(out, ']')
 }
 
-// put fills in the stamp of an encoded batch.
+// put writes s into the encoded batch in data.
 func (s stamp) put(data []byte) {
 	if s.Timers {
 		data[1] |= flagTimers
@@ -98,14 +103,15 @@ func (s stamp) put(data []byte) {
 	binary.BigEndian.PutUint64(data[10:], uint64(s.WallMs))
 }
 
-// fields reads the parts of a batch or an answer.
-type fields struct {
+// fieldReader consumes the uvarints and length-prefixed texts of a batch or its response. Malformed input sets failed,
+// which stays set, so a caller only needs to check it once at the end.
+type fieldReader struct {
 	rest   []byte
 	failed bool
 }
 
-func (f *fields) number() uint64 {
-	if len(f.rest) > 0 && f.rest[0] < 0x80 { // as most in the table are
+func (f *fieldReader) uvarint() uint64 {
+	if len(f.rest) > 0 && f.rest[0] < 0x80 { // fast path: most lengths in the table fit in one byte
 		n := f.rest[0]
 		f.rest = f.rest[1:]
 		return uint64(n)
@@ -115,7 +121,8 @@ func (f *fields) number() uint64 {
 	return n
 }
 
-func (f *fields) take(n uint64) (part []byte) {
+// take consumes n bytes. The result shares the memory of the input.
+func (f *fieldReader) take(n uint64) (part []byte) {
 	if n > uint64(len(f.rest)) {
 		f.failed = true
 		return nil
@@ -124,49 +131,54 @@ func (f *fields) take(n uint64) (part []byte) {
 	return part
 }
 
-func (f *fields) text() []byte { return f.take(f.number()) }
+// text consumes what appendText has written.
+func (f *fieldReader) text() []byte { return f.take(f.uvarint()) }
 
-// SchemaOf returns the id in a batch, and the description if it has one. For other entries, both are nil.
-func SchemaOf(data []byte) (id, description []byte) {
+// SchemaOf returns the ID of a batch's schema, and the schema itself if the batch includes it. For other entries, both
+// are nil.
+func SchemaOf(data []byte) (id, schemaJSON []byte) {
 	if !IsBatch(data) {
 		return nil, nil
 	}
-	f := fields{rest: data[stampEnd:]}
+	f := fieldReader{rest: data[stampEnd:]}
 	return f.text(), f.text()
 }
 
-// head reads a batch up to its table, and returns the number of its commands.
-func (f *fields) head(b *batchHead) (count int) {
-	b.TypeHash, b.description = string(f.text()), f.text()
-	b.SessionID, b.Sequence = string(f.text()), f.number()
-	b.AckedBelow, b.SinceIndex = f.number(), f.number()
-	b.RetentionMs, b.MaxKeys = int64(f.number()), int(f.number())
-	return int(min(f.number(), uint64(len(f.rest))))
+// head reads the head of a batch into b, and returns the number of commands. That number is capped by the length of the
+// input, so that a malformed batch cannot cause a huge allocation.
+func (f *fieldReader) head(b *batchHead) (count int) {
+	b.TypeHash, b.schemaJSON = string(f.text()), f.text()
+	b.SessionID, b.Sequence = string(f.text()), f.uvarint()
+	b.AckedBelow, b.SinceIndex = f.uvarint(), f.uvarint()
+	b.RetentionMs, b.MaxKeys = int64(f.uvarint()), int(f.uvarint())
+	return int(min(f.uvarint(), uint64(len(f.rest))))
 }
 
-// row reads the next row of the table.
-func (f *fields) row() (kind, key []byte, size uint64) { return f.text(), f.text(), f.number() }
+// row reads the next row of the table. size is the length of the command's JSON.
+func (f *fieldReader) row() (kind, key []byte, size uint64) { return f.text(), f.text(), f.uvarint() }
 
-// parseBatch returns a batch whose JSON shares the memory of data.
+// parseBatch splits data into its commands, which share the memory of data. ok is false unless data is a well-formed
+// batch.
 func parseBatch(data []byte) (b batch, ok bool) {
 	ok = IsBatch(data) && b.parse(data)
 	return b, ok
 }
 
-// parse fills an empty batch.
+// parse is parseBatch for an empty batch whose slices can be reused. IsBatch(data) must be true.
 func (b *batch) parse(data []byte) bool {
 	b.stamp = stamp{
 		Timers: data[1]&flagTimers != 0, Init: data[1]&flagInit != 0,
 		TimeMs: int64(binary.BigEndian.Uint64(data[2:])), WallMs: int64(binary.BigEndian.Uint64(data[10:])),
 	}
-	f := fields{rest: data[stampEnd:]}
+	f := fieldReader{rest: data[stampEnd:]}
 	count := f.head(&b.batchHead)
 	b.commands = slices.Grow(b.commands, count)[:count]
+	// Move f past the table, so that the rows and the commands can be read side by side.
 	table := f
 	for range b.commands {
 		f.row()
 	}
-	name := "" // neighbors of the same kind share it
+	name := "" // consecutive commands of one kind share this string
 	for i := range b.commands {
 		kind, key, size := table.row()
 		if string(kind) != name {
@@ -183,11 +195,11 @@ func CountCommands(data []byte) int {
 	if !IsBatch(data) {
 		return 1
 	}
-	f := fields{rest: data[stampEnd:]}
+	f := fieldReader{rest: data[stampEnd:]}
 	return max(1, f.head(new(batchHead)))
 }
 
-// MaxCommandSize returns the size of the largest command in a batch, and the length of any other entry.
+// MaxCommandSize returns the size in bytes of the largest command in a batch, and the length of any other entry.
 func MaxCommandSize(data []byte) (size int) {
 	b, ok := parseBatch(data)
 	if !ok {
@@ -199,7 +211,8 @@ func MaxCommandSize(data []byte) (size int) {
 	return size
 }
 
-// keyOf returns the key of command i and the body that is kept with it, or nils.
+// keyOf returns the idempotency key of command i, and the body to keep with it (see usedKey.Body). Both are nil if the
+// command has no key. key.Text may still end in a key mark.
 func (b *batch) keyOf(i int) (key *Key, body []byte) {
 	c := &b.commands[i]
 	if c.key == "" {
@@ -210,21 +223,23 @@ func (b *batch) keyOf(i int) (key *Key, body []byte) {
 	return &Key{Text: c.key, CommandChecksum: xxhash.Sum64(body[len(commandMember):]), TypeHash: b.TypeHash, KeyLimits: b.KeyLimits}, body
 }
 
-// unknownShape is for entries that leave the machine. Another machine that is given one lacks the description.
-const unknownShape = "unknown"
+// unknownTypeHash replaces the schema ID in entries that are handed to hooks and tools. Another machine that is given
+// such an entry lacks the schema.
+const unknownTypeHash = "unknown"
 
-// alone returns command i in the JSON envelope of format 1, with that shape.
-func (b *batch) alone(i int, shape string) []byte {
+// asJSONEntry returns command i as a stamped JSON entry of data format 1, with the given type hash.
+func (b *batch) asJSONEntry(i int, typeHash string) []byte {
 	head := b.EntryHead
 	head.Sequence += uint64(i)
 	c := b.commands[i]
-	c.key, _ = cutMark(c.key)
-	return b.appendTo(encodeAlone(head, c, b.KeyLimits, roundtrip.Notes{TypeHash: shape}))
+	c.key, _ = cutKeyMark(c.key)
+	return b.appendTo(encodeAlone(head, c, b.KeyLimits, roundtrip.Notes{TypeHash: typeHash}))
 }
 
-// decodeBatch sets b.decoded. It fails with errs.ErrDataLoss if this release cannot read one of the commands.
+// decodeBatch learns the schema that b includes, if any, and sets b.decoded. It fails with errs.ErrDataLoss if this
+// release cannot read one of the commands.
 func (m *Machine) decodeBatch(b *batch) error {
-	if err := m.types.learn(b.TypeHash, b.description); err != nil {
+	if err := m.types.learn(b.TypeHash, b.schemaJSON); err != nil {
 		return err
 	}
 	for _, c := range b.commands {
@@ -237,12 +252,12 @@ func (m *Machine) decodeBatch(b *batch) error {
 	return nil
 }
 
-// decodeBatched decodes one command of a batch whose description has that id.
-func (m *Machine) decodeBatched(types, kind string, data []byte) (any, error) {
-	if types == m.types.commands.ID {
+// decodeBatched decodes one command of a batch, converting it if schemaID is that of another release.
+func (m *Machine) decodeBatched(schemaID, kind string, data []byte) (any, error) {
+	if schemaID == m.types.commands.ID {
 		if command, ok := m.Commands.decodeOwnBatched(kind, data); ok {
 			return command, nil
 		}
 	}
-	return m.Commands.read(joinKind(kind, data), roundtrip.Notes{TypeHash: types})
+	return m.Commands.read(joinKind(kind, data), roundtrip.Notes{TypeHash: schemaID})
 }

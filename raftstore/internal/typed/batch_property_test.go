@@ -103,11 +103,11 @@ func TestResultsOfOtherTypesAreDescribedOncePerBatch(t *testing.T) {
 	assert.ErrorIs(t, "decoding the last result", err, nil)
 	assert.Equal(t, "the last result", last, 6)
 	_, _, err = writer.AppendResponses(nil, out[:len(out)-1], 3)
-	assert.ErrorIs(t, "an answer that is cut off", err, errIncompleteAnswer)
+	assert.ErrorIs(t, "an answer that is cut off", err, errIncompleteResponse)
 }
 
 func TestLargeResultsAreCopiedOnceAndOnlyIfSomebodyWaits(t *testing.T) {
-	result := func(n int) string { return strings.Repeat("x", n%2*largeResult+n) }
+	result := func(n int) string { return strings.Repeat("x", n%2*largeResultBytes+n) }
 	nobodyWaits := true
 	cfg := Config{DiscardsResponses: func() bool { return nobodyWaits }}
 	s := &summing{t: t, Machine: newMachine(cfg, func(_ *int, n int) (string, error) { return result(n), nil })}
@@ -118,9 +118,9 @@ func TestLargeResultsAreCopiedOnceAndOnlyIfSomebodyWaits(t *testing.T) {
 	nobodyWaits = false
 	s.want(s.batchOf(1, 4), fmt.Sprintf("%q %q %q %q", result(1), result(2), result(3), result(4)))
 
-	w := newAnswerWriter(1, 1)
-	w.add(&Response{Result: make([]byte, largeResult)}, true)
-	if cap(w.out) >= largeResult {
+	w := newResponseWriter(1, 1)
+	w.add(&Response{Result: make([]byte, largeResultBytes)}, true)
+	if cap(w.out) >= largeResultBytes {
 		t.Error("the buffer has grown for a large result")
 	}
 }

@@ -49,10 +49,10 @@ func (s *summing) inFormat1(writer string, number uint64, key string, command an
 	return draft.EncodeFormat1(EntryHead{SessionID: writer, Sequence: number}, oneKey)
 }
 
-// announcing adds the description to a batch.
+// announcing adds the schema to a batch.
 func (s *summing) announcing(data []byte) []byte {
 	b, _ := parseBatch(data)
-	b.description = s.types.commands.JSON
+	b.schemaJSON = s.types.commands.JSON
 	return encodeWhole(b)
 }
 
@@ -139,8 +139,8 @@ func TestTheLayoutOfABatch(t *testing.T) {
 		"\x03\x02\x04\x05\x06" + "\x02" + "\x03add\x01k\x01" + "\x00\x00\x02" + "[1,{}]"
 	want := batch{commands: []batched{{"add", "k", []byte("1")}, {data: []byte("{}")}}}
 	want.batchHead = batchHead{
-		EntryHead:   EntryHead{"w", 3, 2, 4, "id", stamp{TimeMs: 8, WallMs: 9, Timers: true, Init: true}},
-		description: []byte("{}"), KeyLimits: KeyLimits{5, 6},
+		EntryHead:  EntryHead{"w", 3, 2, 4, "id", stamp{TimeMs: 8, WallMs: 9, Timers: true, Init: true}},
+		schemaJSON: []byte("{}"), KeyLimits: KeyLimits{5, 6},
 	}
 	data := encodeWhole(want)
 	want.put(data)

@@ -14,19 +14,27 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/schema"
 )
 
-// The names of the roots in a description. With kinds, the last two are followed by a space and the kind's name.
+// In data format 2, stored data names the schema of the types that wrote it. This file keeps track of those schemas,
+// and compares the schemas of several releases for storetest.CheckTypes.
+
+// The names of the roots in a schema. In a program with kinds, rootCommand and rootResult are followed by a space and
+// the name of a kind.
 const (
 	rootState   = "state"
 	rootCommand = "command"
 	rootResult  = "result"
 )
 
-// catalog has the descriptions of this release, and those of others that this process has seen.
+// catalog holds the schemas of this release, and those of other releases that this process has seen. It is safe for
+// concurrent use. It is not replicated state: nodes may know different schemas, and only bookkeeping.AnnouncedSchemas
+// decides whether a batch is executed.
 type catalog struct {
+	// state describes the state, and the arguments of all kinds if the state has timers, which may hold them.
 	state *schema.Schema
-	// commands covers the results too. So a node with the writer's id need not describe its answers.
+	// commands describes the commands and also their results. So if a batch has this schema's ID, its sender can read
+	// this node's results without a schema.
 	commands *schema.Schema
-	byID     sync.Map
+	byID     sync.Map // string → *schema.Schema; never shrinks
 }
 
 func newCatalog(p Program, cfg Config) *catalog {
@@ -41,6 +49,7 @@ func newCatalog(p Program, cfg Config) *catalog {
 	return c
 }
 
+// roots returns the types that the program stores, by their names in a schema.
 func (p Program) roots() map[string]reflect.Type {
 	roots := map[string]reflect.Type{rootState: p.State}
 	if len(p.Kinds) == 0 {
@@ -52,25 +61,27 @@ func (p Program) roots() map[string]reflect.Type {
 	return roots
 }
 
+// describe returns the schema of roots, with the program's version and conversions.
 func (cfg Config) describe(roots map[string]reflect.Type) *schema.Schema {
 	return schema.Describe(cfg.Version, roots, cfg.Conversions)
 }
 
+// isOwn reports whether id identifies one of this release's schemas.
 func (c *catalog) isOwn(id string) bool { return id == c.state.ID || id == c.commands.ID }
 
-// find returns nil for an unknown id.
+// find returns the schema with this ID, or nil.
 func (c *catalog) find(id string) *schema.Schema {
 	found, _ := c.byID.Load(id)
 	s, _ := found.(*schema.Schema)
 	return s
 }
 
-// learn adds a description, unless it is empty or known.
-func (c *catalog) learn(id string, description []byte) error {
-	if len(description) == 0 || c.find(id) != nil {
+// learn parses a schema and adds it under id, unless it is empty or already known.
+func (c *catalog) learn(id string, schemaJSON []byte) error {
+	if len(schemaJSON) == 0 || c.find(id) != nil {
 		return nil
 	}
-	s, err := schema.Parse(description)
+	s, err := schema.Parse(schemaJSON)
 	if err != nil {
 		return fmt.Errorf("%w: %w", errs.ErrDataLoss, err)
 	}
@@ -78,7 +89,7 @@ func (c *catalog) learn(id string, description []byte) error {
 	return nil
 }
 
-// root returns a type in the description with that id.
+// root returns the type of the named root in the schema with this ID.
 func (c *catalog) root(id, name string) (*schema.Type, error) {
 	s := c.find(id)
 	if s == nil || s.Roots[name] == nil {
@@ -87,8 +98,9 @@ func (c *catalog) root(id, name string) (*schema.Type, error) {
 	return s.Roots[name].Type, nil
 }
 
-// describe adds the descriptions that a snapshot in format 2 refers to. Those of results are among its hints.
-func (c *catalog) describe(s *snapshot) {
+// addSchemas turns s into a snapshot of data format 2, by adding the schemas of its state, of the announced commands,
+// and of the commands of its keys. The schemas of cached results are already among its hints.
+func (c *catalog) addSchemas(s *snapshot) {
 	s.Types, s.Fence2 = map[string]json.RawMessage{c.state.ID: c.state.JSON}, "needs raftstore 0.7.0"
 	add := func(id string) {
 		if s.Types[id] == nil && schema.IsID(id) {
@@ -103,10 +115,11 @@ func (c *catalog) describe(s *snapshot) {
 	}
 }
 
-// learnFrom is the inverse of describe.
+// learnFrom learns the schemas in a snapshot. It fails if one that addSchemas must have added is missing, so every ID
+// in the bookkeeping can be found afterward.
 func (c *catalog) learnFrom(s snapshot) error {
-	for id, description := range s.Types {
-		if err := c.learn(id, description); err != nil {
+	for id, schemaJSON := range s.Types {
+		if err := c.learn(id, schemaJSON); err != nil {
 			return err
 		}
 	}
@@ -119,21 +132,24 @@ func (c *catalog) learnFrom(s snapshot) error {
 
 // CheckableProgram is what storetest.CheckTypes needs from the result of raftstore.MachineFor.
 type CheckableProgram interface {
-	// ProgramError returns why raftstore.Replicate would refuse the program, or nil.
+	// ProgramError returns the reason why raftstore.Replicate would reject the program, or nil.
 	ProgramError() error
+	// DescribeAll is Machine.DescribeAll.
 	DescribeAll(version uint32) *schema.Schema
 }
 
-// DescribeAll returns the description of all that the program stores.
+// DescribeAll returns one schema for everything that the program stores.
 func (m *Machine) DescribeAll(version uint32) *schema.Schema {
 	roots := m.program.roots()
-	if slices.ContainsFunc(m.cfg.Conversions, func(c Conversion) bool { return c.To == m.program.Command }) { // it may lead to kinds
+	// In a program with kinds, a conversion to the command type reads the commands from before it had kinds.
+	if slices.ContainsFunc(m.cfg.Conversions, func(c Conversion) bool { return c.To == m.program.Command }) {
 		roots[rootCommand] = m.program.Command
 	}
 	return schema.Describe(version, roots, m.cfg.Conversions)
 }
 
-// CheckUpgrade returns what would keep a release from reading the data of an earlier one as its predecessor does.
+// CheckUpgrade returns the findings that would keep the release reader from reading the data of the release earlier.
+// predecessor is the release just before reader, and reader must also convert or drop whatever predecessor does.
 func CheckUpgrade(earlier, predecessor, reader *schema.Schema) []schema.Finding {
 	unknown := schema.Finding{Problem: "is not registered", Remedy: "keep registering or converting it, because the log may hold it"}
 	return checkRoots(earlier, reader, unknown, func(root, kind string, stored, own *schema.Type) []schema.Finding {
@@ -145,28 +161,33 @@ func CheckUpgrade(earlier, predecessor, reader *schema.Schema) []schema.Finding 
 	})
 }
 
-// CheckRollback returns the limits within which an earlier release can read the states and commands of a later one.
+// CheckRollback returns the limits within which the release earlier can read the states and commands of the release
+// later.
 func CheckRollback(later, earlier *schema.Schema) []schema.Finding {
 	unknown := schema.Finding{Problem: "must stay unused, because the previous release does not know it"}
 	return checkRoots(later, earlier, unknown, func(root, kind string, stored, own *schema.Type) []schema.Finding {
-		if strings.HasPrefix(root, rootResult) { // a result stops no node
+		if strings.HasPrefix(root, rootResult) { // an unreadable result stops no node
 			return nil
 		}
 		return schema.CheckRollback(stored, own, kind)
 	})
 }
 
+// rootCheck compares the writer's type for a root (stored) with the reader's (own). kind is "" unless the root belongs
+// to one.
 type rootCheck func(root, kind string, stored, own *schema.Type) []schema.Finding
 
-// checkRoots calls check for each root of the writer, the state first, and completes the paths.
-// unknown is the finding for a command that the reader lacks.
+// checkRoots calls check for each root that writer and reader share, and prefixes the paths of the findings with the
+// root's name. The roots are taken in reverse alphabetical order, which puts the state first. unknown is the finding
+// for a command that reader lacks.
 func checkRoots(writer, reader *schema.Schema, unknown schema.Finding, check rootCheck) (all []schema.Finding) {
 	for _, root := range slices.Backward(slices.Sorted(maps.Keys(writer.Roots))) {
 		var found []schema.Finding
 		what, kind, _ := strings.Cut(root, " ")
 		if stored := writer.Roots[root].Type; reader.Roots[root] != nil {
 			found = check(root, kind, stored, reader.Roots[root].Type)
-		} else if what == rootCommand && stored.String() != "raftstore.Command" { // that one is only there for its conversions
+		} else if what == rootCommand && stored.String() != "raftstore.Command" {
+			// A root of that type holds no data of its own; DescribeAll only adds it for its conversions.
 			found = []schema.Finding{unknown}
 		}
 		for _, f := range found {

@@ -12,51 +12,60 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
-// Commands reads and writes the commands of a program and their results. Both are passed as pointers.
+// Commands encodes and decodes the commands of a program and their results, both of which are passed as pointers. It
+// hides the difference between a program with one command type (uniformCommands) and one with kinds (byKind).
 type Commands interface {
-	// TypeHash identifies the types of this release in format 1; see roundtrip.Notes.
+	// TypeHash identifies this release's command types in data format 1; see roundtrip.Notes.
 	TypeHash() string
-	// Encode fails if the command would lose something. With a kind, data has only the arguments.
+	// Encode returns the JSON of a command, and fails if the command would not survive it. If kind is not empty, data
+	// has only the arguments.
 	Encode(command any) (kind string, data []byte, err error)
 
-	// notes returns what format 1 stores with a command.
+	// notes returns what data format 1 stores with a command.
 	notes(command any) roundtrip.Notes
-	// decodeOwn decodes a command of this release's shape quickly. If it fails, read decides.
+	// decodeOwn is the fast path for a command that was written with this release's types. If it fails, the caller
+	// falls back to read.
 	decodeOwn(data []byte) (command any, ok bool)
 	// decodeOwnBatched is decodeOwn for the parts that Encode returns.
 	decodeOwnBatched(kind string, data []byte) (command any, ok bool)
-	// read decodes a command of any release. It fails with errs.ErrDataLoss if this one cannot hold it.
+	// read decodes a command of any release. It fails with errs.ErrDataLoss if this release's types cannot hold the
+	// command.
 	read(data []byte, notes roundtrip.Notes) (any, error)
-	// canonical encodes a decoded command, so that it can be compared with another.
+	// canonical encodes a decoded command in this release's types, so that it can be compared with another.
 	canonical(command any) ([]byte, error)
-	// hadShape reports whether the same types had that shape in an earlier Config.Version.
-	hadShape(shape string) bool
-	// argument returns the value within a command that gets the time, and that has topics.
+	// hadTypeHash reports whether typeHash stands for this release's command types, possibly at another Config.Version.
+	// When in doubt, it returns false.
+	hadTypeHash(typeHash string) bool
+	// argument returns the value that may have topics: the arguments with kinds, and otherwise the command itself.
 	argument(command any) any
 	// resultsOf returns the format of a command's result.
 	resultsOf(command any) *resultFormat
-	// result returns the value within what apply has returned that has this format.
+	// result converts what Program.apply has returned into a pointer to the command's result type. ok is false if it
+	// has another type.
 	result(command, returned any) (value any, ok bool)
 }
 
-// uniform is the Commands of a program with one type for all its commands, and one for all results.
-type uniform struct {
+// uniformCommands implements Commands for a program with one type for all commands, and one for all results.
+type uniformCommands struct {
 	*format
 	results *resultFormat
 }
 
-func (u uniform) Encode(command any) (kind string, data []byte, err error) {
+// Encode implements Commands. kind is always empty.
+func (u uniformCommands) Encode(command any) (kind string, data []byte, err error) {
 	data, err = u.EncodeMessage(command)
 	return "", data, err
 }
 
-func (u uniform) notes(command any) roundtrip.Notes { return u.Notes(command) }
+func (u uniformCommands) notes(command any) roundtrip.Notes { return u.Notes(command) }
 
-func (u uniform) decodeOwn(data []byte) (any, bool) { return u.DecodeMessage(data) }
+func (u uniformCommands) decodeOwn(data []byte) (any, bool) { return u.DecodeMessage(data) }
 
-func (u uniform) decodeOwnBatched(_ string, data []byte) (any, bool) { return u.DecodeMessage(data) }
+func (u uniformCommands) decodeOwnBatched(_ string, data []byte) (any, bool) {
+	return u.DecodeMessage(data)
+}
 
-func (u uniform) read(data []byte, notes roundtrip.Notes) (any, error) {
+func (u uniformCommands) read(data []byte, notes roundtrip.Notes) (any, error) {
 	if notes.TypeHash == u.TypeHash() || u.catalog.isOwn(notes.TypeHash) {
 		if command, ok := u.DecodeMember(data); ok || data == nil {
 			return command, nil
@@ -65,19 +74,21 @@ func (u uniform) read(data []byte, notes roundtrip.Notes) (any, error) {
 	return u.format.read(data, notes)
 }
 
-func (u uniform) canonical(command any) ([]byte, error) { return u.EncodeMessage(command) }
+func (u uniformCommands) canonical(command any) ([]byte, error) { return u.EncodeMessage(command) }
 
-func (uniform) argument(command any) any { return command }
+func (uniformCommands) argument(command any) any { return command }
 
-func (u uniform) resultsOf(any) *resultFormat { return u.results }
+func (u uniformCommands) resultsOf(any) *resultFormat { return u.results }
 
-func (uniform) result(_, returned any) (any, bool) { return returned, true }
+func (uniformCommands) result(_, returned any) (any, bool) { return returned, true }
 
-// byKind is the Commands of a program with kinds. The notes of an entry are those of its arguments.
+// byKind implements Commands for a program with kinds. Arguments of another release are converted as they are read, so
+// every command in memory has this release's types. The notes of an entry are those of its arguments.
 type byKind struct {
-	// whole has the program's command type, and the conversions from the time before it had kinds.
+	// whole is the format of the program's command type. It has the conversions for commands from before the program
+	// had kinds.
 	whole *format
-	kinds map[string]*kindFormat
+	kinds map[string]*kindFormat // by name
 }
 
 // kindFormat reads and writes the arguments and results of one kind.
@@ -87,6 +98,7 @@ type kindFormat struct {
 	results *resultFormat
 }
 
+// The JSON of a whole command consists of these members. They match the tags of Command.
 const (
 	kindMember = `{"commandKind":`
 	argsMember = `,"args":`
@@ -94,24 +106,27 @@ const (
 
 func newByKind(program Program, cfg Config, types *catalog) *byKind {
 	b := &byKind{whole: newFormat(program.Command, rootCommand, "", cfg, types), kinds: map[string]*kindFormat{}}
-	var shapes []string
+	var typeHashes []string
 	for _, k := range program.Kinds {
 		f := &kindFormat{
 			Kind: k, args: newFormat(k.Args, rootCommand+" "+k.Name, k.Name, cfg, types), results: newResultFormat(k.Result, k.Name, cfg, types),
 		}
 		b.kinds[k.Name] = f
-		shapes = append(shapes, k.Name+":"+f.args.TypeHash())
+		typeHashes = append(typeHashes, k.Name+":"+f.args.TypeHash())
 	}
-	slices.Sort(shapes)
-	b.whole.Codec = b.whole.WithNestedTypes(strings.Join(shapes, " "))
+	// The type hash of the commands covers the arguments of all kinds, whatever the order of their registration.
+	slices.Sort(typeHashes)
+	b.whole.Codec = b.whole.WithNestedTypes(strings.Join(typeHashes, " "))
 	return b
 }
 
+// TypeHash implements Commands. The hash covers the names and the argument types of all kinds.
 func (b *byKind) TypeHash() string { return b.whole.TypeHash() }
 
-func (*byKind) hadShape(string) bool { return false }
+func (*byKind) hadTypeHash(string) bool { return false }
 
-// formatOf returns the format for a command that this program has created.
+// formatOf returns the format for a command that this process has created. It fails if the command's kind is not one of
+// the program's, or if its arguments could not be encoded.
 func (b *byKind) formatOf(c *Command) (*kindFormat, error) {
 	f := b.kinds[c.StoredKind]
 	switch {
@@ -120,9 +135,10 @@ func (b *byKind) formatOf(c *Command) (*kindFormat, error) {
 	case f == nil || f.Args != c.kind.Args || f.Result != c.kind.Result:
 		return nil, fmt.Errorf("the kind %q was not registered with this node's Kinds before it started", c.StoredKind)
 	}
-	return f, c.loss
+	return f, c.encodeErr
 }
 
+// Encode implements Commands. The arguments were already encoded by Kind.NewCommand.
 func (b *byKind) Encode(command any) (kind string, data []byte, err error) {
 	c := contentOf(command)
 	if _, err := b.formatOf(c); err != nil {
@@ -143,7 +159,8 @@ func (b *byKind) canonical(command any) ([]byte, error) {
 	return joinKind(kind, data), err
 }
 
-// joinKind returns the JSON of a whole command. Without a kind, that is args.
+// joinKind returns the JSON of a whole command, given the name of its kind and its arguments. If name is empty, args is
+// already the whole command.
 func joinKind(name string, args []byte) []byte {
 	if name == "" {
 		return args
@@ -151,11 +168,12 @@ func joinKind(name string, args []byte) []byte {
 	return appendKind(make([]byte, 0, joinedSize(name, args)), name, args)
 }
 
-// joinedSize returns the most that appendKind adds.
+// joinedSize returns an upper bound on the number of bytes that appendKind appends.
 func joinedSize(name string, args []byte) int {
 	return len(kindMember+`""`+argsMember+"}") + len(name) + len(args)
 }
 
+// appendKind appends what joinKind returns to data.
 func appendKind(data []byte, name string, args []byte) []byte {
 	if name == "" {
 		return append(data, args...)
@@ -165,7 +183,7 @@ func appendKind(data []byte, name string, args []byte) []byte {
 	return append(data, '}')
 }
 
-// cutKind splits what joinKind has written.
+// cutKind is the inverse of joinKind. ok is false if data is not a command with a kind.
 func cutKind(data []byte) (name string, args []byte, ok bool) {
 	s := scanner{rest: data}
 	name = s.text(kindMember)
@@ -173,6 +191,7 @@ func cutKind(data []byte) (name string, args []byte, ok bool) {
 	return name, bytes.TrimSuffix(s.rest, []byte("}")), !s.failed
 }
 
+// wrap returns a pointer to a value of the program's command type that holds c.
 func (b *byKind) wrap(c Command) any {
 	command := b.whole.New()
 	*contentOf(command) = c
@@ -196,7 +215,7 @@ func (b *byKind) decodeOwnBatched(name string, encoded []byte) (any, bool) {
 	if !ok {
 		return nil, false
 	}
-	encoded = bytes.Clone(encoded) // apply may put it into a timer
+	encoded = bytes.Clone(encoded) // apply may keep the command in a timer
 	return b.wrap(Command{StoredKind: f.Name, StoredArgs: encoded, kind: f.Kind, args: args, lacksNotes: true}), true
 }
 
@@ -214,11 +233,11 @@ func (b *byKind) read(data []byte, notes roundtrip.Notes) (any, error) {
 	return b.wrap(c), err
 }
 
-// readArgs returns the command in this release's types.
+// readArgs decodes arguments of any release, and returns a command that holds them in this release's types.
 func (b *byKind) readArgs(name string, encoded json.RawMessage, notes roundtrip.Notes) (Command, error) {
 	f := b.kinds[name]
 	if f == nil {
-		return Command{}, unknownKind(name)
+		return Command{}, unknownKindError(name)
 	}
 	args, err := f.args.readWhole(encoded, notes)
 	if err != nil {
@@ -227,7 +246,7 @@ func (b *byKind) readArgs(name string, encoded json.RawMessage, notes roundtrip.
 	return f.NewCommand(args), nil
 }
 
-// readWithoutKind converts a command from the time before the program had kinds.
+// readWithoutKind reads a command from before the program had kinds, which a conversion must turn into one with a kind.
 func (b *byKind) readWithoutKind(data []byte, notes roundtrip.Notes) (any, error) {
 	command, err := b.whole.readWhole(data, notes)
 	if err == nil && contentOf(command).kind == nil {
@@ -236,16 +255,19 @@ func (b *byKind) readWithoutKind(data []byte, notes roundtrip.Notes) (any, error
 	return command, err
 }
 
-// adopt prepares the command of a timer that was loaded from a snapshot with that shape.
-func (b *byKind) adopt(command any, shape string, own bool) (err error) {
+// bindTimerCommand connects the command of a timer from a snapshot to its kind, and converts its arguments if
+// necessary. typeHash is that of the snapshot's state, and own reports whether it is this release's.
+func (b *byKind) bindTimerCommand(command any, typeHash string, own bool) (err error) {
 	c := contentOf(command)
-	if f := b.kinds[c.StoredKind]; f != nil && (own || c.kind != nil) { // a conversion of the state may have created it
-		if _, ok := f.args.DecodeMessage(c.StoredArgs); ok || c.kind != nil { // the methods of a type may have changed
+	// A command that has a kind already was created by a conversion of the state, and so has this release's types. Any
+	// other is decoded as a test, because the methods of a type may change while its hash stays the same.
+	if f := b.kinds[c.StoredKind]; f != nil && (own || c.kind != nil) {
+		if _, ok := f.args.DecodeMessage(c.StoredArgs); ok || c.kind != nil {
 			c.kind = f.Kind
 			return nil
 		}
 	}
-	*c, err = b.readArgs(c.StoredKind, c.StoredArgs, c.notes(shape))
+	*c, err = b.readArgs(c.StoredKind, c.StoredArgs, c.notes(typeHash))
 	return err
 }
 
@@ -258,7 +280,7 @@ func (b *byKind) resultsOf(command any) *resultFormat {
 func (b *byKind) result(command, returned any) (any, bool) {
 	f := b.kinds[contentOf(command).StoredKind]
 	value := reflect.ValueOf(*returned.(*any))
-	if f == nil || value.IsValid() && !value.Type().AssignableTo(f.Result) {
+	if f == nil || (value.IsValid() && !value.Type().AssignableTo(f.Result)) {
 		return nil, false
 	}
 	typed := reflect.New(f.Result)
@@ -268,21 +290,23 @@ func (b *byKind) result(command, returned any) (any, bool) {
 	return typed.Interface(), true
 }
 
-// adoptTimers converts the commands of the timers in a state that was loaded from a snapshot with that shape.
-func (m *Machine) adoptTimers(state any, shape string) error {
+// bindTimers calls bindTimerCommand for each timer in a state that was loaded from a snapshot with this type hash. It
+// does nothing unless the program has both kinds and timers.
+func (m *Machine) bindTimers(state any, typeHash string) error {
 	b, ok := m.Commands.(*byKind)
 	if !ok || m.program.Timers == nil {
 		return nil
 	}
 	return m.program.Timers(state).update(func(name string, command any) error {
-		if err := b.adopt(command, shape, m.isOwnState(shape)); err != nil {
+		if err := b.bindTimerCommand(command, typeHash, m.isOwnState(typeHash)); err != nil {
 			return fmt.Errorf("the timer %q: %w", name, err)
 		}
 		return nil
 	})
 }
 
-// checkTimers returns an error if a snapshot would lose a part of a timer's command.
+// checkTimers returns an error if a snapshot could not store the command of a timer. The codec of the state cannot
+// tell, because it only sees the encoded arguments.
 func (m *Machine) checkTimers() error {
 	b, ok := m.Commands.(*byKind)
 	if !ok || m.program.Timers == nil {

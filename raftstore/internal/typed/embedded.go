@@ -10,6 +10,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
+// A program can embed a second state machine, that of a backend (see package embedded), which shares the program's log
+// and snapshots. The commands of the embedded machine are opaque bytes here. They bypass client sessions, and may cause
+// commands of the program to be executed.
+
+// embeddedPrefix starts the entries that WrapEmbedded returns.
 const embeddedPrefix = envelopePrefix + `"embedded":"`
 
 // WrapEmbedded returns the log entry for a command of the embedded machine.
@@ -17,8 +22,8 @@ func WrapEmbedded(command []byte) []byte {
 	return append(base64.StdEncoding.AppendEncode([]byte(embeddedPrefix), command), `"}`...)
 }
 
-// EmbeddedVersions returns the command set that this node's embedded machine knows, and the highest one in the log.
-// Both are 0 without such a machine. It never waits for the state.
+// EmbeddedVersions returns the command set that this node's embedded machine knows, and the highest one that an applied
+// entry has used. Both are 0 if the program has no embedded machine. It never waits for the state.
 func (m *Machine) EmbeddedVersions() (known, used uint32) {
 	if m.program.Embedded == nil {
 		return 0, 0
@@ -26,7 +31,8 @@ func (m *Machine) EmbeddedVersions() (known, used uint32) {
 	return m.program.Embedded.Version(), m.embeddedInUse.Load()
 }
 
-// checkEmbedded returns an error unless this node can read what an embedded machine with that command set has written.
+// checkEmbedded returns an error that wraps errs.ErrDataLoss unless this node can read what an embedded machine has
+// written with the command set version.
 func (m *Machine) checkEmbedded(version uint32) error {
 	switch known, _ := m.EmbeddedVersions(); {
 	case known == 0:
@@ -38,12 +44,14 @@ func (m *Machine) checkEmbedded(version uint32) error {
 	return nil
 }
 
-// applyEmbedded applies an entry of the embedded machine, and reports whether that has executed a command of the program.
+// applyEmbedded applies an entry for the embedded machine in one step, and returns that machine's response. executed
+// reports whether it has executed a command of the program.
 func (m *Machine) applyEmbedded(index uint64, c logEntry) (out []byte, executed bool, err error) {
 	m.mu.Lock()
-	defer m.endTurn()
-	now := m.begin(index, &c)
-	m.use(featureEmbedded)
+	defer m.endStep()
+	now := m.beginStep(index, &c)
+	m.markInUse(featureEmbedded)
+	// The command set never decreases, even if an entry has a lower stamp than an earlier one.
 	m.EmbeddedVersion = max(m.EmbeddedVersion, c.EmbeddedVersion)
 	m.embeddedInUse.Store(m.EmbeddedVersion)
 	e := embedded.Entry{Index: index, TimeMs: m.TimeMs, Version: m.EmbeddedVersion, Command: c.embedded}
@@ -57,22 +65,25 @@ func (m *Machine) applyEmbedded(index uint64, c logEntry) (out []byte, executed 
 	return out, executed, nil
 }
 
-// executeEmbedded returns the error of the program's apply function. A result that cannot be encoded is none.
+// executeEmbedded executes a command of the program on behalf of the embedded machine, and returns the error of apply.
+// The result is not used, so a failure to encode it is not an error.
 func (m *Machine) executeEmbedded(index uint64, command any, now Times) error {
-	e := execution{index: index, now: now, from: source{entry: m.entryOf(command)}, command: command}
+	e := execution{index: index, now: now, from: commandSource{entry: m.entryOf(command)}, command: command}
 	m.execute(&e)
-	if e.answer.refused {
-		return errors.New(*e.answer.Error)
+	if e.response.fromError {
+		return errors.New(*e.response.Error)
 	}
 	return nil
 }
 
-// entryOf encodes a command that has no log entry of its own, for watchers and tests.
+// entryOf returns a JSON entry for a command that has no log entry of its own, because it comes from a timer or the
+// embedded machine. Watchers and hooks expect every command to have one.
 func (m *Machine) entryOf(command any) []byte {
-	kind, data, _ := m.Commands.Encode(command) // snapshots and watchers report a loss
+	kind, data, _ := m.Commands.Encode(command) // snapshots and watchers report a command that cannot be encoded
 	return EncodeEntry(EntryHead{SessionID: "-"}, roundtrip.Notes{TypeHash: m.Commands.TypeHash()}, joinKind(kind, data))
 }
 
+// embeddedSnapshot returns the state of the embedded machine, or nil if no entry has used that machine yet.
 func (m *Machine) embeddedSnapshot() []byte {
 	if !m.InUse(featureEmbedded) {
 		return nil

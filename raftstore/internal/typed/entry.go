@@ -10,71 +10,80 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
-// This file defines the JSON that the nodes of a Replicated store and exchange. Fields may be added, but none
-// may change its meaning. FORMAT.md describes the two data formats.
+// This file defines the JSON entries that the nodes of a Replicated store and exchange. Logs outlive releases, so
+// fields may be added, but no field may change its key or its meaning. FORMAT.md describes the two data formats.
 
-// EntryHead is an entry without its command. It is the same for all attempts at a command, except for the
-// time.
+// EntryHead identifies a command, so that the machine can recognize a retry; see session.go. All attempts at a command
+// have the same SessionID, Sequence and SinceIndex. The JSON keys are older terms for the fields.
 type EntryHead struct {
-	SessionID  string `json:"writer"`
-	Sequence   uint64 `json:"number"`   // unique for the writer
-	AckedBelow uint64 `json:"answered"` // the writer no longer needs results for lower numbers
-	SinceIndex uint64 `json:"since"`    // every attempt has a higher index than this
-	TypeHash   string `json:"shape"`    // see roundtrip.Notes
+	// SessionID identifies the client session, which is one start of the proposing node.
+	SessionID string `json:"writer"`
+	// Sequence is the command's sequence number, which is unique within its session.
+	Sequence uint64 `json:"number"`
+	// AckedBelow says that the session no longer waits for any command with a lower sequence number.
+	AckedBelow uint64 `json:"answered"`
+	// SinceIndex is a log index that is lower than that of every attempt at the command.
+	SinceIndex uint64 `json:"since"`
+	// TypeHash identifies the types that encoded the command; see roundtrip.Notes.
+	TypeHash string `json:"shape"`
 	stamp
 }
 
-// stamp is what the leader adds to an entry.
+// stamp is what the leader adds to an entry. It puts the facts that only the leader knows into the log, so that all
+// nodes apply the entry alike.
 type stamp struct {
-	TimeMs int64 `json:"time"`             // the log time
-	WallMs int64 `json:"wall,omitempty"`   // the leader's clock
-	Timers bool  `json:"timers,omitempty"` // all members have FeatureTimers
-	Init   bool  `json:"init,omitempty"`   // the program has an init function
-	// EmbeddedVersion is the command set of the embedded machine that all members know. Only its entries have it.
+	TimeMs int64 `json:"time"`             // the log time, or 0
+	WallMs int64 `json:"wall,omitempty"`   // the leader's wall clock, or 0
+	Timers bool  `json:"timers,omitempty"` // all members support FeatureTimers
+	Init   bool  `json:"init,omitempty"`   // the program has an Init function
+	// EmbeddedVersion is the command set of the embedded machine that all members know. Only entries for that machine
+	// have it.
 	EmbeddedVersion uint32 `json:"commandSet,omitempty"`
 }
 
-// logEntry is a decoded entry.
+// logEntry is a decoded JSON entry, or one decoded command of a batch.
 type logEntry struct {
 	EntryHead
 	Command any `json:"command"`
 
-	// These are from its envelope.
+	// These come from the fields of the same names in the envelope, if there is one.
 	key      *Key
 	fire     bool
 	embedded []byte
 	kinds    []string
 	nonce    string
-	mark     *KeyMark // of the key; only in a batch
+	keyMark  *KeyMark // sent with key; only in a batch
 
-	// body has the entry's last members, the notes and the command, as appendBody writes them. It is only set with a key.
+	// body is the encoded command with its notes, as appendBody writes them. It is only set if key is, and becomes
+	// usedKey.Body.
 	body []byte
 }
 
-// entryOverhead is the usual size of an entry without its command.
+// entryOverhead is the usual size in bytes of an entry without its command. It is only used to size buffers.
 const entryOverhead = 144
 
-// envelopePrefix starts the entries that need a feature. To raftstore 0.4.0, it is a command that no type can hold,
-// so such a node stops instead of diverging.
+// envelopePrefix starts the JSON entries that need a Feature. raftstore 0.4.0 reads it as a command with a number that
+// no type can hold, so a node of that release stops instead of diverging.
 const envelopePrefix = `{"shape":"-","writer":"-","command":{"needs raftstore 0.5.0":1e999},`
 
-// envelope is the rest of such an entry. It fires timers, records kinds, has a command with a key, or has one for
-// the embedded machine.
+// envelope is what follows envelopePrefix. It has one of four purposes, as its fields say.
 type envelope struct {
 	stamp
-	Fire     bool            `json:"fire"`
-	Key      *Key            `json:"key"`
+	Fire     bool            `json:"fire"` // only fire the timers that are due
+	Key      *Key            `json:"key"`  // execute Entry with this idempotency key
 	Entry    json.RawMessage `json:"entry"`
-	Embedded []byte          `json:"embedded"`
-	Kinds    []string        `json:"kinds"`
-	Nonce    string          `json:"nonce"` // only if the program has an outbox
+	Embedded []byte          `json:"embedded"` // apply this command to the embedded machine
+	Kinds    []string        `json:"kinds"`    // record that all members know these kinds
+	Nonce    string          `json:"nonce"`    // see withNonce
 }
 
 func isEnvelope(data []byte) bool { return bytes.HasPrefix(data, []byte(envelopePrefix)) }
 
+// errNotACommand is the error for a malformed entry. Unlike errs.ErrDataLoss, it does not stop the node.
 var errNotACommand = errors.New("this is not a command of the program, or one that JSON cannot represent")
 
-// decode returns the command in a JSON entry, errs.ErrDataLoss or errNotACommand.
+// decode decodes a JSON entry. It tries the hand-written scanner first, and falls back to parse. An error either wraps
+// errs.ErrDataLoss or is errNotACommand.
 func (m *Machine) decode(data []byte) (logEntry, error) {
 	if c, ok := m.scanEntry(data); ok {
 		return c, nil
@@ -82,7 +91,8 @@ func (m *Machine) decode(data []byte) (logEntry, error) {
 	return m.parse(data)
 }
 
-// parse is like decode, but slower. It reads every JSON entry that any release has written.
+// parse is the slow path of decode, which uses encoding/json. It reads every JSON entry that any release has written,
+// and defines what an entry means.
 func (m *Machine) parse(data []byte) (c logEntry, err error) {
 	if isEnvelope(data) {
 		var e envelope
@@ -106,7 +116,7 @@ func (m *Machine) parse(data []byte) (c logEntry, err error) {
 	return m.parseCommand(data, false)
 }
 
-// timeOfStamp returns the zero time for 0.
+// timeOfStamp converts Unix milliseconds to a time in UTC. 0 means that there is no time, and becomes the zero time.
 func timeOfStamp(ms int64) time.Time {
 	if ms == 0 {
 		return time.Time{}

@@ -12,39 +12,47 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/resultlog"
 )
 
-// current collects what happens in the log entry that is being applied.
-type current struct {
-	executed bool
-	sum      uint64 // of the results
-	commands []feed.Command
-	replaced bool // the state was restored
+// This file calls the program's apply function for a command that is known to be new, whether it comes from a client
+// session, a timer or the embedded machine. It also passes the outcome on to the result log, by which nodes detect that
+// they have diverged, and to the feed for watchers.
+
+// entryEffects collects what the current log entry has done, until FinishIndex publishes it. One entry can hold several
+// batches.
+type entryEffects struct {
+	executed bool           // at least one command was executed
+	sum      uint64         // the checksum of the results, in order
+	commands []feed.Command // for Config.Feed
+	replaced bool           // the state was replaced by Restore
 }
 
-// execution is one command on its way through the machine.
+// execution holds the inputs and the response of one command.
 type execution struct {
-	index   uint64
-	now     Times
-	from    source
-	command any
-	timer   *dueTimer // the one that the command is from, if any
-	answer  Response
+	index    uint64 // of the log entry
+	now      Times
+	from     commandSource
+	command  any
+	timer    *dueTimer // the timer that the command comes from, or nil
+	response Response
 }
 
-// execute calls the program's apply function, and sets e.answer.
+// execute executes e.command, through Config.Inspect if that is set, and sets e.response. The caller holds mu.
 func (m *Machine) execute(e *execution) {
 	if m.cfg.Inspect != nil {
-		e.answer = m.inspect(*e)
+		e.response = m.inspect(*e)
 	} else {
-		_, _ = m.run(e) // the answer has both
+		_, _ = m.run(e) // e.response has the result and the error
 	}
 }
 
-// run executes a command, and also returns what apply has returned.
+// run executes e.command, sets e.response, and records the outcome in m.current. It also returns what apply has
+// returned.
 func (m *Machine) run(e *execution) (result any, err error) {
+	// The timer is removed first, so that its command can set it again.
 	if e.timer != nil {
 		m.program.Timers(m.value).remove(e.timer.name)
 	}
 	m.program.setTime(e.command, e.now)
+	// apply may change the command, so its topics are copied beforehand.
 	topics := TopicsOf(m.Commands.argument(e.command))
 	dropped := false
 	if apply := func() { result, err = m.callApply(e) }; m.program.Timers == nil || m.InUse(FeatureTimers) {
@@ -52,11 +60,12 @@ func (m *Machine) run(e *execution) (result any, err error) {
 	} else {
 		dropped = m.withoutTimers(apply)
 	}
-	value := m.answer(e, result, err)
+	value := m.setResponse(e, result, err)
+	// The checksum is computed from the value, because equal results may have different JSON.
 	sum, _ := fingerprint.Scope{Flat: m.described.Load()}.SumUpTo(value, math.MaxInt)
 	if dropped {
 		m.cfg.Logger.Error("raftstore: a command was executed, but "+timersTooEarly, "index", e.index)
-		e.answer.LostReason = timersTooEarly
+		e.response.LostReason = timersTooEarly
 	}
 	m.current.executed, m.current.sum = true, fingerprint.Combine(m.current.sum, sum)
 	if m.cfg.Feed != nil {
@@ -65,30 +74,36 @@ func (m *Machine) run(e *execution) (result any, err error) {
 	return result, err
 }
 
-// publish collects a command for the feed.
+// publish adds an executed command to those that FinishIndex passes to the feed. To save memory, it shares the metadata
+// of the previous command if nothing in it differs.
 func (m *Machine) publish(e *execution, topics []string) {
-	c := feed.Command{Data: e.from.entry, Result: e.answer.Result}
-	var types, kind string
+	c := feed.Command{Data: e.from.entry, Result: e.response.Result}
+	var schemaID, kind string
 	if b := e.from.batch; b != nil {
-		types, kind = b.TypeHash, b.commands[e.from.position].kind
+		schemaID, kind = b.TypeHash, b.commands[e.from.position].kind
 		c.Data = b.commands[e.from.position].data
 	}
-	if n := len(m.current.commands); n > 0 && e.answer.isResult() {
+	if n := len(m.current.commands); n > 0 && e.response.isResult() {
 		last := m.current.commands[n-1].CommandMeta
-		sameTypes := last.SchemaID == types && last.Kind == kind && last.ResultTypeHash == e.answer.TypeHash
+		sameTypes := last.SchemaID == schemaID && last.Kind == kind && last.ResultTypeHash == e.response.TypeHash
 		if sameTypes && last.Err == nil && (Times{last.LogTime, last.WallTime}) == e.now && slices.Equal(last.Topics, topics) {
 			c.CommandMeta = last
 		}
 	}
 	if c.CommandMeta == nil {
-		c.CommandMeta = &feed.CommandMeta{SchemaID: types, Kind: kind, ResultTypeHash: e.answer.TypeHash, LogTime: e.now.Log, WallTime: e.now.Wall, Topics: topics}
-		if !e.answer.isResult() {
-			c.Err = m.cfg.ErrorOf(new(e.answer))
+		c.CommandMeta = &feed.CommandMeta{
+			SchemaID: schemaID, Kind: kind, ResultTypeHash: e.response.TypeHash,
+			LogTime: e.now.Log, WallTime: e.now.Wall, Topics: topics,
+		}
+		if !e.response.isResult() {
+			c.Err = m.cfg.ErrorOf(new(e.response))
 		}
 	}
-	m.current.commands = append(slices.Grow(m.current.commands, 1+e.from.following()), c)
+	m.current.commands = append(slices.Grow(m.current.commands, 1+e.from.remaining()), c)
 }
 
+// callApply calls the program's apply function. If that panics, callApply logs advice but does not recover, because the
+// state may be half changed.
 func (m *Machine) callApply(e *execution) (any, error) {
 	returned := false
 	defer func() {
@@ -96,11 +111,13 @@ func (m *Machine) callApply(e *execution) (any, error) {
 			m.explainPanic(e.index, e.timer)
 		}
 	}()
-	result, err := m.applyAndSeal(m.value, e.command, e.now)
+	result, err := m.applyAndAssignIDs(m.value, e.command, e.now)
 	returned = true
 	return result, err
 }
 
+// explainPanic tells the operator how to find the command that has made apply panic. timer is nil unless the command
+// came from one.
 func (m *Machine) explainPanic(index uint64, timer *dueTimer) {
 	log := m.cfg.Logger.With("index", index)
 	see := fmt.Sprintf("log -data-dir %s -index %d", cmp.Or(m.cfg.DataDir, "DIR"), index)
@@ -113,27 +130,29 @@ func (m *Machine) explainPanic(index uint64, timer *dueTimer) {
 		"To see the command, run this with the program's command line from package raftstore/operator: " + see)
 }
 
-// answer encodes what apply has returned, and returns the value to compare between nodes. That is nil for all errors,
-// because their texts may differ.
-func (m *Machine) answer(e *execution, result any, err error) (value any) {
+// setResponse sets e.response from what apply has returned, and returns the value that nodes compare. That value is nil
+// for every error, because error texts may differ between nodes.
+func (m *Machine) setResponse(e *execution, result any, err error) (value any) {
 	if err != nil {
-		e.answer = refusal(err)
+		e.response = errorResponse(err)
 		return nil
 	}
 	value, ok := m.Commands.result(e.command, result)
 	if !ok {
 		lost := "apply has returned a result of another type than that of the command's kind"
-		e.answer = Response{LostReason: lost, Error: &lost}
+		e.response = Response{LostReason: lost, Error: &lost}
 		return result
 	}
-	m.Commands.resultsOf(e.command).encode(&e.answer, value, m.described.Load())
+	m.Commands.resultsOf(e.command).encode(&e.response, value, m.described.Load())
 	return value
 }
 
-// FinishIndex is called when the state has reached a log index, through all commands of that entry or through Restore.
+// FinishIndex is called when the state has reached a log index, either through all commands of that entry or through
+// Restore. It publishes the entry's effects to the result log and the feed. It must also be called for entries that are
+// not for the machine, so that watchers can advance past them.
 func (m *Machine) FinishIndex(index uint64) {
 	done := m.current
-	m.current = current{}
+	m.current = entryEffects{}
 	if done.executed {
 		m.resultLog.Add(index, done.sum)
 	}
@@ -148,10 +167,10 @@ func (m *Machine) FinishIndex(index uint64) {
 	}
 }
 
-// ResultLog returns the checksums of the latest results.
+// ResultLog returns the checksums of the results of the latest entries.
 func (m *Machine) ResultLog() *resultlog.Log { return &m.resultLog }
 
-// CommandOf decodes a command of the feed.
+// CommandOf decodes a command from the feed, and gives it the times that it was executed with.
 func (m *Machine) CommandOf(c feed.Command) (command any, err error) {
 	var entry logEntry
 	if c.SchemaID == "" {
@@ -165,10 +184,11 @@ func (m *Machine) CommandOf(c feed.Command) (command any, err error) {
 	return entry.Command, err
 }
 
-// Watchable is raftstore.Watchable.
+// Watchable is implemented by the commands and results that have topics. It mirrors raftstore.Watchable.
 type Watchable interface{ WatchTopics() []string }
 
-// TopicsOf returns a copy of the topics of a command or result, which may itself be a pointer.
+// TopicsOf returns a copy of the topics of the command or result that v points to, or nil if it is not Watchable. The
+// command or result may itself be a pointer.
 func TopicsOf(v any) []string {
 	if v == nil {
 		return nil

@@ -13,7 +13,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/schema"
 )
 
-// Conversion reads a type of an earlier release; see raftstore.Convert.
+// A format reads and writes the values of one of the program's types: its state, its commands, or the arguments or
+// results of one kind. Values are always written in this release's types, but may have to be read from those of any
+// other. In data format 2, package schema converts them. In format 1, the writer's type has to be guessed; see
+// format1_read.go.
+
+// Conversion turns a value of an earlier release's type into one of this release's; see raftstore.Convert.
 type Conversion = schema.Conversion
 
 // Convert implements raftstore.Convert.
@@ -24,28 +29,29 @@ func Convert[Old, New any](convert func(Old) New) Conversion {
 	}
 }
 
-// format reads and writes the values of one type, and converts those of other releases.
+// format reads and writes the values of one type, and converts those that other releases have written.
 type format struct {
 	roundtrip.Codec
-	what    string // the name of its root in a description
+	what    string // the name of the type's root in a schema, which messages use too
 	catalog *catalog
-	reader  func() *schema.Reader
-	guesser guesser
+	reader  func() *schema.Reader // for other releases' data in format 2; created on first use
+	guesser guesser               // for data in format 1
 }
 
-// newFormat takes the kind of command that the type belongs to, or "".
+// newFormat returns the format for t. kind is the kind of command that t belongs to, or "".
 func newFormat(t reflect.Type, what, kind string, cfg Config, types *catalog) *format {
 	warn := func(f schema.Finding) {
 		cfg.Logger.Warn("raftstore: a conversion is skipped: the " + what + f.Path + " " + f.Problem)
 	}
 	return &format{
-		Codec: roundtrip.NewCodec(t, cfg.Version).WithWarning(func(field string) { warnOfDifference(cfg.Logger, what, field) }),
+		Codec: roundtrip.NewCodec(t, cfg.Version).WithWarning(func(field string) { warnAboutDifference(cfg.Logger, what, field) }),
 		what:  what, catalog: types, guesser: newGuesser(t, kind, cfg),
 		reader: sync.OnceValue(func() *schema.Reader { return schema.NewReader(t, kind, cfg.Conversions, warn) }),
 	}
 }
 
-// readWhole decodes what any release of the program has stored, or fails with errs.ErrDataLoss.
+// readWhole decodes what any release of the program has stored, and returns a pointer to it. It fails with
+// errs.ErrDataLoss if a value would be lost.
 func (f *format) readWhole(data []byte, notes roundtrip.Notes) (v any, err error) {
 	if !schema.IsID(notes.TypeHash) {
 		return f.guess(data, notes)
@@ -65,31 +71,34 @@ func (f *format) readWhole(data []byte, notes roundtrip.Notes) (v any, err error
 	return v, nil
 }
 
+// storedType returns the type that wrote data, according to the schema with this ID. It also checks that data is valid
+// JSON, which schema.Reader requires.
 func (f *format) storedType(id string, data []byte) (*schema.Type, error) {
-	if f.what != rootState && !json.Valid(data) { // a snapshot has been checked
+	if f.what != rootState && !json.Valid(data) { // a state was validated when its snapshot was read
 		return nil, errors.New("the JSON is invalid")
 	}
 	return f.catalog.root(id, f.what)
 }
 
-func (f *format) lossError(why error) error {
+// lossError wraps reason in errs.ErrDataLoss, and adds advice for the operator.
+func (f *format) lossError(reason error) error {
 	return fmt.Errorf("%w: in the %s, %w. If a later release of the program wrote this, upgrade this node. If an earlier one did, "+
-		"add a raftstore.Convert to Config.Conversions, or declare the field as raftstore.Dropped", errs.ErrDataLoss, f.what, why)
+		"add a raftstore.Convert to Config.Conversions, or declare the field as raftstore.Dropped", errs.ErrDataLoss, f.what, reason)
 }
 
-// hadShape reports whether data of that shape has this very type, whatever its Config.Version was.
-func (f *format) hadShape(shape string) bool {
-	if stored, err := f.catalog.root(shape, f.what); err == nil {
+// hadTypeHash reports whether typeHash stands for the format's own type, possibly at another Config.Version.
+func (f *format) hadTypeHash(typeHash string) bool {
+	if stored, err := f.catalog.root(typeHash, f.what); err == nil {
 		return f.reader().HasSameLayout(stored)
 	}
-	return f.HadTypeHash(shape)
+	return f.HadTypeHash(typeHash)
 }
 
 // resultFormat reads and writes the results of a program, or of one kind of its commands.
 type resultFormat struct {
 	*format
-	types *schema.Schema
-	hints json.RawMessage // for Answer.Hints in format 1
+	types *schema.Schema  // the schema of the result type alone, for responses in format 2
+	hints json.RawMessage // for Response.Hints in format 1
 }
 
 func newResultFormat(t reflect.Type, kind string, cfg Config, types *catalog) *resultFormat {
@@ -100,33 +109,35 @@ func newResultFormat(t reflect.Type, kind string, cfg Config, types *catalog) *r
 	return f
 }
 
-// encode makes an answer of the result that a pointer refers to. described selects format 2.
-func (f *resultFormat) encode(a *Response, result any, described bool) {
+// encode sets resp to the response for the value that result points to. A result that does not survive JSON is no
+// reason to stop, because the command has been executed. The response reports it in LostReason.
+func (f *resultFormat) encode(resp *Response, result any, format2 bool) {
 	data, err := f.EncodeMessage(result)
-	*a = Response{Result: data}
-	if described {
-		a.TypeHash, a.Hints = f.types.ID, f.types.JSON
+	*resp = Response{Result: data}
+	if format2 {
+		resp.TypeHash, resp.Hints = f.types.ID, f.types.JSON
 	} else {
-		a.TypeHash, a.Hints = f.TypeHash(), f.hints
+		resp.TypeHash, resp.Hints = f.TypeHash(), f.hints
 	}
 	if err != nil {
-		a.LostReason = ToValidUTF8(err.Error())
+		resp.LostReason = ToValidUTF8(err.Error())
 	}
 	if data == nil {
-		a.Error = new(a.LostReason) // for nodes that don't know Lost
+		resp.Error = new(resp.LostReason) // for releases that don't know LostReason
 	}
 }
 
-// decode decodes a result of any release into a zero value. Unlike a command or a state, a result may lose a value,
-// because no node builds on it. But it must not arrive as zero in a field that had a value under another name.
-func (f *resultFormat) decode(a *Response, into any) error {
-	if a.own || a.TypeHash == f.types.ID || a.TypeHash == f.TypeHash() {
-		if f.DecodeSimple(a.Result, into) {
+// decode decodes the result in resp, which any release may have written, into the zero value that into points to.
+// Unlike a command or a state, a result may lose a value, because no replicated state depends on it. But a field must
+// not silently arrive as zero if the writer had its value under another name.
+func (f *resultFormat) decode(resp *Response, into any) error {
+	if resp.hasCallerType || resp.TypeHash == f.types.ID || resp.TypeHash == f.TypeHash() {
+		if f.DecodeSimple(resp.Result, into) {
 			return nil
 		}
-		return json.Unmarshal(a.Result, into)
+		return json.Unmarshal(resp.Result, into)
 	}
-	result, err := f.readOther(a)
+	result, err := f.readOther(resp)
 	if err != nil {
 		return fmt.Errorf("it is from another release of the program, and %w. "+
 			"If that release is earlier, add a raftstore.Convert for the result to Config.Conversions", err)
@@ -135,35 +146,38 @@ func (f *resultFormat) decode(a *Response, into any) error {
 	return nil
 }
 
-func (f *resultFormat) readOther(a *Response) (any, error) {
-	if !schema.IsID(a.TypeHash) {
-		return f.guessResult(*a)
+// readOther decodes a result that was written with other types than this release's, and returns a pointer to it.
+func (f *resultFormat) readOther(resp *Response) (any, error) {
+	if !schema.IsID(resp.TypeHash) {
+		return f.guessResult(*resp)
 	}
-	if err := f.catalog.learn(a.TypeHash, a.Hints); err != nil {
+	if err := f.catalog.learn(resp.TypeHash, resp.Hints); err != nil {
 		return nil, err
 	}
-	stored, err := f.storedType(a.TypeHash, a.Result)
+	stored, err := f.storedType(resp.TypeHash, resp.Result)
 	if err != nil {
 		return nil, err
 	}
-	return f.reader().ReadResult(stored, a.Result)
+	return f.reader().ReadResult(stored, resp.Result)
 }
 
-// DecodeResult decodes the result of a command into a zero value of the program's result type.
-func (m *Machine) DecodeResult(command any, a *Response, into any) error {
+// DecodeResult decodes the result in resp, which is the response to command. into points to a zero value of the
+// program's result type, which for a program with kinds is any.
+func (m *Machine) DecodeResult(command any, resp *Response, into any) error {
 	f := m.Commands.resultsOf(command)
 	if len(m.program.Kinds) == 0 {
-		return f.decode(a, into)
+		return f.decode(resp, into)
 	}
 	result := f.New()
-	err := f.decode(a, result)
+	err := f.decode(resp, result)
 	if err == nil {
 		*into.(*any) = reflect.ValueOf(result).Elem().Interface()
 	}
 	return err
 }
 
-func warnOfDifference(log *slog.Logger, what, field string) {
+// warnAboutDifference logs that a field does not survive its type's own JSON methods; see roundtrip.Codec.WithWarning.
+func warnAboutDifference(log *slog.Logger, what, field string) {
 	log.Warn("raftstore: a value changes when it is encoded and decoded by its type's own JSON or text methods; "+
 		"check that this is intended, for example for a default value or a cache", "in", what, "field", field)
 }

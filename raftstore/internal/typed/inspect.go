@@ -9,46 +9,53 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
-// ApplyCall is a call of the program's apply function that is about to happen. The state is locked.
+// This file implements raftstore.Hooks.Inspect, through which package storetest checks a program while it runs, for
+// example that apply is deterministic, and that the state survives a restart.
+
+// ApplyCall is a call of the program's apply function that is about to happen. It is only valid while Config.Inspect
+// runs, during which the state is locked.
 type ApplyCall struct {
 	Release Release
-	Index   uint64
-	Entry   []byte    // the encoded command
+	Index   uint64    // of the log entry
+	Entry   []byte    // the command as a JSON entry
 	Now     time.Time // its log time, if it has one
-	State   any       // a pointer
-	// RemoveTimer removes the timer that has fired, if any, so that Apply changes only what the program does. It is optional.
+	State   any       // points to the program's state
+	// RemoveTimer removes the timer that has fired, if any, so that Apply then changes only what the program changes.
+	// Calling it is optional.
 	RemoveTimer func()
-	// Apply makes the call. If it panics, and that is recovered, the command fails.
+	// Apply makes the call. If it panics, and the inspector recovers, the command fails.
 	Apply func() (result any, err error)
-	// Reload replaces the state with what a restart from a snapshot would make of it, and returns that.
+	// Reload replaces the state with what a restart from a snapshot would make of it, and returns the new state.
 	Reload func() (state any, err error)
-	// DryRun applies the command to a reloaded copy of the state, which stays as it is. It returns that copy and what another
-	// restart makes of it, or nils if the state or the command could not be copied. Call it before RemoveTimer and Apply.
+	// DryRun applies the command to a reloaded copy of the state, and leaves the real state alone. It returns that
+	// copy, and what another restart makes of it. Both are nil if the state or the command could not be copied. Call it
+	// before RemoveTimer and Apply.
 	DryRun func() (applied, restarted any, err error)
 }
 
-// Release identifies a release of a program.
+// Release identifies a release of a program. It is comparable, so that an inspector can tell which nodes run the same
+// code.
 type Release struct {
 	version     uint32
-	types       [3]reflect.Type
-	commands    string // their shape, which covers all kinds
-	apply       uintptr
-	conversions int
-	marshaled   bool
+	types       [3]reflect.Type // of the state, the commands and the results
+	commands    string          // their type hash, which covers all kinds
+	apply       uintptr         // Program.applyID
+	conversions int             // how many there are
+	marshaled   bool            // Config.VerifyMarshaled
 }
 
-// Scope returns what the release wants to have compared between nodes.
+// Scope returns how much of a state the release compares between nodes.
 func (r Release) Scope() fingerprint.Scope { return fingerprint.Scope{Marshaled: r.marshaled} }
 
-// inspect leaves the execution of a command to Config.Inspect.
+// inspect hands the execution of a command to Config.Inspect, and returns the response.
 func (m *Machine) inspect(e execution) Response {
 	entry, timer := e.from.asEntry(), e.timer
-	e.answer = refusal(errors.New("apply panicked"))
+	e.response = errorResponse(errors.New("apply panicked")) // run replaces it if apply returns
 	types := [3]reflect.Type{m.program.State, m.program.Command, m.program.Result}
 	m.cfg.Inspect(ApplyCall{
 		Release: Release{m.cfg.Version, types, m.Commands.TypeHash(), m.program.applyID, len(m.cfg.Conversions), m.cfg.VerifyMarshaled},
 		Index:   e.index, Entry: entry, Now: e.now.Log, State: m.value, Reload: m.reload,
-		DryRun: func() (any, any, error) { return m.rehearse(entry, e.now, timer) },
+		DryRun: func() (any, any, error) { return m.dryRun(entry, e.now, timer) },
 		RemoveTimer: func() {
 			if timer != nil {
 				m.program.Timers(m.value).remove(timer.name)
@@ -59,25 +66,27 @@ func (m *Machine) inspect(e execution) Response {
 			return reflect.ValueOf(result).Elem().Interface(), err
 		},
 	})
-	return e.answer
+	return e.response
 }
 
-func (m *Machine) rehearse(entry []byte, now Times, timer *dueTimer) (applied, restarted any, err error) {
-	defer func(serving any) { m.value = serving }(m.value)
-	copied, decodeErr := m.decode(entry) // apply may change its command
+// dryRun implements ApplyCall.DryRun.
+func (m *Machine) dryRun(entry []byte, now Times, timer *dueTimer) (applied, restarted any, err error) {
+	defer func(serving any) { m.value = serving }(m.value) // reload replaces m.value
+	copied, decodeErr := m.decode(entry)                   // apply may change its command, so it gets a copy
 	applied, reloadErr := m.reload()
 	if decodeErr == nil && reloadErr == nil { // otherwise, this call of apply is not to blame
 		if timer != nil {
 			m.program.Timers(applied).remove(timer.name)
 		}
 		m.program.setTime(copied.Command, now)
-		_, _ = m.applyAndSeal(applied, copied.Command, now) // caches must also be right after an error
+		_, _ = m.applyAndAssignIDs(applied, copied.Command, now) // caches must also be right after an error
 		restarted, err = m.reload()
 		return applied, restarted, err
 	}
 	return nil, nil, nil
 }
 
+// reload implements ApplyCall.Reload. It encodes and decodes the program's state, but not the bookkeeping.
 func (m *Machine) reload() (any, error) {
 	if err := m.checkTimers(); err != nil {
 		return nil, err

@@ -12,50 +12,65 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/schema"
 )
 
-// Key is a caller's idempotency key. The limits travel with it, so that all nodes apply the same ones.
+// This file implements idempotency keys. A client session only recognizes the retries of one call on one node. A key
+// also recognizes a command that its caller sends again later, or through another node.
+//
+// Whether a keyed command is executed depends only on whether its key is in the table, and on its KeyMark. So all nodes
+// must evict keys at the same entry, which is why the limits travel in the log, and why retention is measured in log
+// time. Keys are always evicted oldest first; hasKeysSince relies on that. The response and the command that are kept
+// with a key never decide whether anything is executed, so nodes and releases may differ in those.
+
+// Key is a caller's idempotency key, as an entry carries it. It includes the proposing node's limits, so that all nodes
+// apply the same ones.
 type Key struct {
 	Text            string `json:"text"`
-	CommandChecksum uint64 `json:"command"` // its checksum
-	TypeHash        string `json:"shape"`   // of the command
+	CommandChecksum uint64 `json:"command"` // of the command's JSON
+	TypeHash        string `json:"shape"`   // of the command; "shape" is an older term
 	KeyLimits
 }
 
-// KeyLimits say when keys are forgotten.
+// KeyLimits say when idempotency keys are evicted.
 type KeyLimits struct {
-	RetentionMs int64 `json:"retention"`
-	MaxKeys     int   `json:"max"`
+	RetentionMs int64 `json:"retention"` // in log time, from the key's first use
+	MaxKeys     int   `json:"max"`       // beyond this number, the oldest keys are evicted early
 }
 
-// withKey returns the answer for an entry with a key, and calls execute if the key is new.
+// withKey returns the response to a command that has an idempotency key. It calls execute only if the key is new, and
+// then records the key with the response. The caller holds mu.
 func (m *Machine) withKey(c *logEntry, execute func() Response) Response {
 	m.expireKeys(m.TimeMs - c.key.RetentionMs)
 	if used := m.findKey(c.key.Text); used != nil {
-		return m.repeat(used, c)
+		return m.respondToUsedKey(used, c)
 	}
-	if c.mark != nil && !m.hasKeysSince(*c.mark) {
+	// The key is not in the table, but an earlier attempt may have added it before an eviction or a restore. This must
+	// be checked here, because an attempt can be delayed for any time after a check by the sender.
+	if c.keyMark != nil && !m.hasKeysSince(*c.keyMark) {
 		return Response{KeyForgotten: true}
 	}
 	if m.described.Load() {
 		m.KeyMark.KeyCount++
 	}
-	answer := execute()
+	resp := execute()
 	m.addKey(&usedKey{
 		Text: c.key.Text, CommandChecksum: c.key.CommandChecksum, TypeHash: c.key.TypeHash, TimeMs: m.TimeMs,
-		CachedResponse: new(m.store(answer)), Body: c.body,
+		CachedResponse: new(m.store(resp)), Body: c.body,
 	})
 	for len(m.Keys) > c.key.MaxKeys {
-		m.noteDroppedKey(c.key, m.TimeMs-m.Keys[0].TimeMs)
-		m.forgetOldestKey()
+		m.recordDroppedKey(c.key, m.TimeMs-m.Keys[0].TimeMs)
+		m.evictOldestKey()
 	}
-	m.displace()
-	return answer
+	m.evictOverBudget()
+	return resp
 }
 
-// repeat answers a command whose key has been used. It executes nothing, so releases need not agree on the answer.
-func (m *Machine) repeat(used *usedKey, c *logEntry) Response {
+// respondToUsedKey returns the response to a command whose key is in the table: the cached response if c repeats the
+// key's command, and otherwise the reason why there is none. It executes nothing, so releases need not agree on the
+// response.
+func (m *Machine) respondToUsedKey(used *usedKey, c *logEntry) Response {
 	switch same, known := m.isSameCommand(used, c); {
 	case !known:
-		return Response{KeyUnverified: true, LostReason: "the key was used before an upgrade, for a command that can no longer be compared with this one"}
+		const reason = "the key was used before an upgrade, for a command that can no longer be compared with this one"
+		return Response{KeyUnverified: true, LostReason: reason}
 	case !same && used.TypeHash != c.key.TypeHash:
 		return Response{KeyReused: true, LostReason: "before an upgrade of the program"}
 	case !same:
@@ -66,10 +81,13 @@ func (m *Machine) repeat(used *usedKey, c *logEntry) Response {
 	return m.recall(*used.CachedResponse)
 }
 
-// isSameCommand reports whether an entry repeats the command that a key was used for, and whether that can be told.
+// isSameCommand reports whether c repeats the command that a key was first used for. If that cannot be determined,
+// known is false. Checksums suffice while both commands have the same types. After an upgrade, the same command may
+// have different JSON, so the stored one is converted and then compared.
 func (m *Machine) isSameCommand(used *usedKey, c *logEntry) (same, known bool) {
 	switch {
-	case used.TypeHash != c.key.TypeHash && used.Body != nil && schema.IsID(used.TypeHash): // equal JSON may have had another meaning
+	case used.TypeHash != c.key.TypeHash && used.Body != nil && schema.IsID(used.TypeHash):
+		// A conversion may give equal JSON another meaning, so the checksums only count if the stored command is unreadable.
 		if same, known = m.equalsStored(used, c.Command); known {
 			return same, true
 		}
@@ -80,16 +98,18 @@ func (m *Machine) isSameCommand(used *usedKey, c *logEntry) (same, known bool) {
 		return false, true
 	case used.Body != nil:
 		return m.equalsStored(used, c.Command)
-	case m.Commands.hadShape(used.TypeHash) && m.Commands.hadShape(c.key.TypeHash):
+	case m.Commands.hadTypeHash(used.TypeHash) && m.Commands.hadTypeHash(c.key.TypeHash): // only the version has changed, not the types
 		return false, true
 	}
-	// Releases up to 0.5.0 kept no commands, and promised to take this for a repetition.
+	// There is no command to compare with. Unless it was evicted, the key is from a release up to 0.5.0, which kept no
+	// commands and promised to treat this case as a repetition.
 	return true, !used.BodyEvicted
 }
 
-// commandOfKey returns the command that a key was used for, in this release's types.
+// commandOfKey decodes the command that a key was first used for, and converts it to this release's types.
 func (m *Machine) commandOfKey(used *usedKey) (any, error) {
 	raw := rawEntry{EntryHead: EntryHead{TypeHash: used.TypeHash}}
+	// The body is a list of members that starts with a comma, so it needs a first member and braces to be an object.
 	if used.Body == nil || json.Unmarshal(slices.Concat([]byte(`{"writer":""`), used.Body, []byte("}")), &raw) != nil {
 		return nil, errNotACommand
 	}
@@ -100,7 +120,8 @@ func (m *Machine) commandOfKey(used *usedKey) (any, error) {
 	return command, nil
 }
 
-// equalsStored compares a command with that of a key, in this release's types.
+// equalsStored compares command with the one that a key was first used for, by encoding both in this release's types.
+// known is false if either cannot be encoded, or the stored one cannot be read.
 func (m *Machine) equalsStored(used *usedKey, command any) (same, known bool) {
 	first, err := m.commandOfKey(used)
 	if err != nil {
@@ -111,87 +132,101 @@ func (m *Machine) equalsStored(used *usedKey, command any) (same, known bool) {
 	return bytes.Equal(a, b), errA == nil && errB == nil
 }
 
-// KeyMark is a point in the history of a cluster's keys. A client takes one before it first sends a key, and sends it with
-// every attempt. The machine can then tell a new key from one that it may have forgotten. Only data format 2 has marks.
+// KeyMark is a point in the history of a cluster's idempotency keys. An evicted key looks just like a new one. So a
+// client takes a mark before it first sends a key, and sends it with every attempt. If the machine still has all keys
+// that were added since the mark, an unknown key must be new. Only data format 2 has key marks.
 type KeyMark struct {
-	Generation uint64 `json:"era"`   // changes with each restore or recovery, because those lose keys
-	KeyCount   uint64 `json:"added"` // how many keys have been used
+	// Generation changes with each restore or recovery, because those can lose the newest keys.
+	Generation uint64 `json:"era"`
+	// KeyCount is the number of keys that have been added in data format 2, including evicted ones.
+	KeyCount uint64 `json:"added"`
 }
 
-// OtherClusterKeyMark stands for a mark of another cluster, after which any key may have been forgotten.
+// OtherClusterKeyMark stands for a mark that another cluster has issued. No cluster reaches its KeyCount, so a key with
+// this mark is never taken for a new one.
 var OtherClusterKeyMark = KeyMark{KeyCount: math.MaxUint64}
 
-// markSeparator is not valid UTF-8, so no key contains it.
-const markSeparator = "\xff"
+// keyMarkSeparator precedes the mark in the key of a batch. It is not valid UTF-8, so no key contains it.
+const keyMarkSeparator = "\xff"
 
-// AppendTo returns a key with this mark, as a batch stores it.
+// AppendTo returns key with the mark appended, which is the form that a batch stores.
 func (k KeyMark) AppendTo(key string) string {
-	return string(binary.AppendUvarint(binary.AppendUvarint([]byte(key+markSeparator), k.Generation), k.KeyCount))
+	return string(binary.AppendUvarint(binary.AppendUvarint([]byte(key+keyMarkSeparator), k.Generation), k.KeyCount))
 }
 
-// cutMark is the inverse of AppendTo. The mark is nil if there is none.
-func cutMark(stored string) (key string, mark *KeyMark) {
-	key, rest, marked := strings.Cut(stored, markSeparator)
+// cutKeyMark is the inverse of KeyMark.AppendTo. mark is nil if the key has none.
+func cutKeyMark(stored string) (key string, mark *KeyMark) {
+	key, rest, marked := strings.Cut(stored, keyMarkSeparator)
 	if !marked {
 		return key, nil
 	}
-	f := fields{rest: []byte(rest)}
-	return key, &KeyMark{Generation: f.number(), KeyCount: f.number()}
+	f := fieldReader{rest: []byte(rest)}
+	return key, &KeyMark{Generation: f.uvarint(), KeyCount: f.uvarint()}
 }
 
-// hasKeysSince reports whether all keys that were used after a mark are still known. The oldest are forgotten first.
+// hasKeysSince reports whether the table still has every key that was added after mark. Keys are evicted oldest first,
+// so the table always holds the latest len(b.Keys) of them.
 func (b *bookkeeping) hasKeysSince(mark KeyMark) bool {
-	return mark.Generation == b.KeyMark.Generation && mark.KeyCount <= b.KeyMark.KeyCount && b.KeyMark.KeyCount-mark.KeyCount <= uint64(len(b.Keys))
+	sameHistory := mark.Generation == b.KeyMark.Generation && mark.KeyCount <= b.KeyMark.KeyCount
+	return sameHistory && b.KeyMark.KeyCount-mark.KeyCount <= uint64(len(b.Keys))
 }
 
-// LatestKeyMark returns false in data format 1. It never waits for the state.
-func (m *Machine) LatestKeyMark() (KeyMark, bool) { return *m.latestMark.Load(), m.described.Load() }
+// LatestKeyMark returns the mark of the state that this node has applied, and false in data format 1. It never waits
+// for the state.
+func (m *Machine) LatestKeyMark() (KeyMark, bool) { return *m.latestKeyMark.Load(), m.described.Load() }
 
-func (m *Machine) publishMark() {
-	if last := m.latestMark.Load(); last == nil || *last != m.KeyMark {
-		m.latestMark.Store(new(m.KeyMark))
+// publishKeyMark updates what LatestKeyMark returns. The caller holds mu.
+func (m *Machine) publishKeyMark() {
+	if last := m.latestKeyMark.Load(); last == nil || *last != m.KeyMark {
+		m.latestKeyMark.Store(new(m.KeyMark))
 	}
 }
 
-// These limit the answers and the commands that are kept for keys. Beyond them, the oldest are dropped, but not their
-// keys: error texts may differ between nodes, so their size must not decide what is executed.
+// These limit the total size of the responses and of the commands that are kept with keys. Beyond a limit, the oldest
+// responses or commands are evicted, but their keys stay. Error texts may differ between nodes, so their size must not
+// decide what is executed.
 const (
-	maxAnswerBytes = 64 << 20
-	maxBodyBytes   = 32 << 20
+	maxResponseBytes = 64 << 20
+	maxBodyBytes     = 32 << 20
 )
 
-// usedKey is a key whose command was executed.
+// usedKey is an idempotency key whose command has been executed. The JSON keys "shape", "answer" and "displaced" are
+// older terms for the fields.
 type usedKey struct {
 	Text            string    `json:"text"`
 	CommandChecksum uint64    `json:"command"`
 	TypeHash        string    `json:"shape"`
-	TimeMs          int64     `json:"time"`
-	CachedResponse  *Response `json:"answer"` // nil once it is dropped
-	// Body is logEntry.body, with which a release that has other types can compare a command. It is nil if it
-	// was Displaced, or if a release up to 0.5.0 has recorded the key.
+	TimeMs          int64     `json:"time"`   // the log time of the first use
+	CachedResponse  *Response `json:"answer"` // nil once it has been evicted
+	// Body is the encoded command (see logEntry.body), which a release with other types needs in order to compare a
+	// repetition with it. It is nil if BodyEvicted is set, or if a release up to 0.5.0 recorded the key.
 	Body        []byte `json:"body,omitempty"`
 	BodyEvicted bool   `json:"displaced,omitempty"`
 }
 
-// keyTable remembers the keys.
+// keyTable holds the idempotency keys that have been used and not yet evicted.
 type keyTable struct {
-	Keys []*usedKey `json:"keys,omitempty"` // oldest first
+	Keys []*usedKey `json:"keys,omitempty"` // oldest first, and therefore sorted by TimeMs
 
-	byText          map[string]*usedKey // nil until it is needed
-	answers, bodies keyBudget
+	// These are derived from Keys, and are not stored. They are valid only once indexKeys has made byText non-nil.
+	byText            map[string]*usedKey
+	responses, bodies keyBudget
 }
 
-// keyBudget accounts for one part of all keys.
+// keyBudget tracks the total size of either the responses or the bodies in a keyTable.
 type keyBudget struct {
 	bytes   int
-	dropped int // this many of the oldest keys are known to lack the part
+	evicted int // this many of the oldest keys are known to have lost theirs
 }
 
+// findKey returns the key with this text, or nil.
 func (t *keyTable) findKey(text string) *usedKey {
 	t.indexKeys()
 	return t.byText[text]
 }
 
+// indexKeys builds the fields that are derived from Keys, unless they exist. They are missing after a snapshot has been
+// loaded.
 func (t *keyTable) indexKeys() {
 	if t.byText != nil {
 		return
@@ -204,63 +239,67 @@ func (t *keyTable) indexKeys() {
 
 func (t *keyTable) indexKey(used *usedKey) {
 	t.byText[used.Text] = used
-	t.answers.bytes += used.CachedResponse.size()
+	t.responses.bytes += used.CachedResponse.size()
 	t.bodies.bytes += len(used.Body)
 }
 
+// addKey appends a key that is not in the table.
 func (t *keyTable) addKey(used *usedKey) {
 	t.indexKeys()
 	t.Keys = append(t.Keys, used)
 	t.indexKey(used)
 }
 
-// expireKeys forgets the keys that were used before a log time.
+// expireKeys evicts the keys that were first used before the log time beforeMs.
 func (t *keyTable) expireKeys(beforeMs int64) {
 	t.indexKeys()
 	for len(t.Keys) > 0 && t.Keys[0].TimeMs < beforeMs {
-		t.forgetOldestKey()
+		t.evictOldestKey()
 	}
 }
 
-func (t *keyTable) forgetOldestKey() {
+// evictOldestKey removes the first key. The table must be indexed, and not empty.
+func (t *keyTable) evictOldestKey() {
 	oldest := t.Keys[0]
 	delete(t.byText, oldest.Text)
-	t.answers.forget(oldest.CachedResponse.size())
-	t.bodies.forget(len(oldest.Body))
+	t.responses.removeOldest(oldest.CachedResponse.size())
+	t.bodies.removeOldest(len(oldest.Body))
 	t.Keys[0] = nil
 	t.Keys = t.Keys[1:]
 }
 
-func (b *keyBudget) forget(bytes int) {
+// removeOldest accounts for the eviction of the oldest key, whose response or body had this size.
+func (b *keyBudget) removeOldest(bytes int) {
 	b.bytes -= bytes
-	b.dropped = max(0, b.dropped-1)
+	b.evicted = max(0, b.evicted-1)
 }
 
-// displace drops the oldest answers and bodies until the others fit.
-func (t *keyTable) displace() {
-	for ; t.answers.bytes > maxAnswerBytes; t.answers.dropped++ {
-		used := t.Keys[t.answers.dropped]
-		t.answers.bytes -= used.CachedResponse.size()
+// evictOverBudget evicts the oldest responses and bodies until the others fit their limits. It never evicts a key.
+func (t *keyTable) evictOverBudget() {
+	for ; t.responses.bytes > maxResponseBytes; t.responses.evicted++ {
+		used := t.Keys[t.responses.evicted]
+		t.responses.bytes -= used.CachedResponse.size()
 		used.CachedResponse = nil
 	}
-	for ; t.bodies.bytes > maxBodyBytes; t.bodies.dropped++ {
-		if used := t.Keys[t.bodies.dropped]; used.Body != nil {
+	for ; t.bodies.bytes > maxBodyBytes; t.bodies.evicted++ {
+		if used := t.Keys[t.bodies.evicted]; used.Body != nil {
 			t.bodies.bytes -= len(used.Body)
 			used.Body, used.BodyEvicted = nil, true
 		}
 	}
 }
 
-// warnEvery is how often a machine warns of dropped keys.
-const warnEvery = time.Minute
+// warnInterval is the minimum time between two warnings about dropped keys.
+const warnInterval = time.Minute
 
-// noteDroppedKey reports that the limits in k make the machine forget a key of that age.
-func (m *Machine) noteDroppedKey(k *Key, ageMs int64) {
+// recordDroppedKey counts a key that is evicted at the age ageMs, before its retention has ended, and logs a
+// rate-limited warning. k has the limits that caused the eviction.
+func (m *Machine) recordDroppedKey(k *Key, ageMs int64) {
 	m.Stats.DroppedKeys.Add(1)
-	if time.Since(m.Stats.warned) < warnEvery {
+	if time.Since(m.Stats.lastWarning) < warnInterval {
 		return
 	}
-	m.Stats.warned = time.Now()
+	m.Stats.lastWarning = time.Now()
 	m.cfg.Logger.Warn("raftstore: idempotency keys are being dropped before their retention ends, so a late retry is executed again; "+
 		"raise Config.MaxKeys, or lower Config.KeyRetention to what your clients need",
 		"age", time.Duration(ageMs)*time.Millisecond, "key_retention", time.Duration(k.RetentionMs)*time.Millisecond, "max_keys", k.MaxKeys)

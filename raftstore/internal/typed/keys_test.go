@@ -11,7 +11,7 @@ import (
 
 func TestAKeyOutlivesItsDisplacedResult(t *testing.T) {
 	m := newMachine(Config{Logger: slog.New(slog.DiscardHandler)}, func(*int, int) (int, error) { return 0, nil })
-	large, executed := make([]byte, maxAnswerBytes/2), 0
+	large, executed := make([]byte, maxResponseBytes/2), 0
 	use := func(key string) Response {
 		entry := &logEntry{key: &Key{Text: key, KeyLimits: KeyLimits{MaxKeys: 3}}}
 		return m.withKey(entry, func() Response { executed++; return Response{Result: large} })
@@ -50,7 +50,7 @@ func TestTheOldestCommandsOfKeysAreDisplaced(t *testing.T) {
 	body := make([]byte, maxBodyBytes/2)
 	for _, key := range []string{"a", "b", "c"} {
 		table.addKey(&usedKey{Text: key, Body: body})
-		table.displace()
+		table.evictOverBudget()
 	}
 	if a, b := table.findKey("a"), table.findKey("b"); !a.BodyEvicted || a.Body != nil || b.BodyEvicted {
 		t.Errorf("a is displaced: %v, b: %v; want only a", a.BodyEvicted, b.BodyEvicted)
@@ -77,7 +77,7 @@ func TestASnapshotWithKeysIsUnreadableForAReleaseThatWouldDropThem(t *testing.T)
 func TestAKeyWhoseCommandWasDisplacedStillTellsCommandsApart(t *testing.T) {
 	m := withKinds[struct{}](intKind("a"))
 	used := &usedKey{CommandChecksum: 1, TypeHash: m.Commands.TypeHash(), BodyEvicted: true, CachedResponse: &Response{}}
-	if a := m.repeat(used, &logEntry{key: &Key{CommandChecksum: 2, TypeHash: used.TypeHash}}); !a.KeyReused {
+	if a := m.respondToUsedKey(used, &logEntry{key: &Key{CommandChecksum: 2, TypeHash: used.TypeHash}}); !a.KeyReused {
 		t.Errorf("got %+v, want the answer that the key belongs to another command", a)
 	}
 }

@@ -12,99 +12,119 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/resultlog"
 )
 
-// Machine holds the state of a raftstore.Replicated. It has no type parameters, because each instantiation would take
-// seconds to compile. Instead, states, commands and results are pointers to values of the Program's types.
+// Machine is the state machine of a raftstore.Replicated. It has no type parameters, because each instantiation would
+// take seconds to compile. Instead, states, commands and results are passed as pointers to values of the Program's
+// types.
+//
+// Apply, FinishIndex, Restore and Recover must not be called concurrently. Their caller is referred to as the apply
+// goroutine. Other goroutines may read the state at any time, through methods such as View, Wait and WriteSnapshot.
+//
+// The program's state must be a function of the log alone, and so must everything in the bookkeeping that decides
+// whether a command is executed. Neither may depend on this node's clock or configuration, on the order of a map, or on
+// whether the node has loaded a snapshot along the way.
 type Machine struct {
-	program  Program
-	types    *catalog
-	states   *format
-	Commands Commands
-	cfg      Config
-	Stats    Stats
-	// BeforeApply and AfterApply stand for those of raftstore.Hooks.
+	program     Program
+	types       *catalog // the schemas that this process knows
+	stateFormat *format
+	Commands    Commands
+	cfg         Config
+	Stats       Stats
+	// BeforeApply and AfterApply implement the raftstore.Hooks of the same names. Either may be nil.
 	BeforeApply, AfterApply Hook
-	mu                      stateLock
-	value                   any
+
+	// mu protects value and bookkeeping. Only the apply goroutine changes them, so it may read them without the lock.
+	mu    stateLock
+	value any // points to the program's state
 	bookkeeping
 
-	current   current // only used by the goroutine that applies the log
-	batch     batch   // likewise; its memory is used again
-	origin    Origin  // likewise
+	// These belong to the apply goroutine.
+	current entryEffects
+	batch   batch  // the batch that is being applied; its slices are reused
+	origin  Origin // of the entry that is being applied
+
 	readers   readers
 	resultLog resultlog.Log
 	alarm     alarm
-	inUse     atomic.Pointer[[]Feature] // bookkeeping.Used
 
-	described     atomic.Bool             // the cluster has format 2
-	embeddedInUse atomic.Uint32           // bookkeeping.EmbeddedVersion
-	latestMark    atomic.Pointer[KeyMark] // bookkeeping.Mark
+	// These can be read without waiting for mu.
+	inUse         atomic.Pointer[[]Feature] // bookkeeping.UsedFeatures
+	described     atomic.Bool               // the cluster has switched to data format 2
+	embeddedInUse atomic.Uint32             // bookkeeping.EmbeddedVersion
+	latestKeyMark atomic.Pointer[KeyMark]   // bookkeeping.KeyMark
 }
 
-// Config has the settings of a machine.
+// Config holds the settings of a Machine.
 type Config struct {
-	Version     uint32
+	Version     uint32 // the program's raftstore.Config.Version
 	Conversions []Conversion
 	Logger      *slog.Logger
-	Clock       Clock
+	Clock       Clock // tells the log time
 	WallClock   func() time.Time
-	// DataDir is for the advice after a panic.
+	// DataDir is only used in the advice that is logged when apply panics.
 	DataDir string
-	// Feed gets the executed commands, unless it is nil, with the errors that ErrorOf makes of their answers.
+	// Feed receives the executed commands, unless it is nil. ErrorOf converts the response of a failed command to the
+	// error that watchers see.
 	Feed    *feed.Feed
 	ErrorOf func(*Response) error
-	// Inspect is raftstore.Hooks.Inspect. It gets a Call, and must make it.
+	// Inspect is raftstore.Hooks.Inspect. If set, it is called with an ApplyCall for each command, and must call its
+	// Apply.
 	Inspect func(call any)
-	// VerifyMarshaled is passed on to Inspect.
+	// VerifyMarshaled is passed on to Inspect as part of the Release.
 	VerifyMarshaled bool
-	// TimerFailed gets the errors that apply returns for timers, unless it is nil.
+	// TimerFailed is called when apply returns an error for the command of a timer. It may be nil.
 	TimerFailed func(name, err string)
-	// DiscardsResponses reports whether the answer to a batch would be discarded, as it is on a follower. It may be nil.
+	// DiscardsResponses reports whether nobody waits for the response to the current batch, as on a follower. The
+	// machine then does not assemble that response. It may be nil.
 	DiscardsResponses func() bool
 	// Offline means that the machine comes from raftstore.MachineFor.
 	Offline bool
 }
 
-// Clock is a raftstore.LogClock.
+// Clock keeps track of the log time. It is implemented by raftstore.LogClock.
 type Clock interface {
 	Now() time.Time
+	// Observe is called with the log time of each stamped entry that is applied.
 	Observe(stamp time.Time)
+	// Reset is called with the log time of a state that replaces the current one.
 	Reset(stamp time.Time)
 }
 
-// NewMachine returns an empty machine.
+// NewMachine returns a machine with the program's initial state.
 func NewMachine(cfg Config, program Program) *Machine {
 	types := newCatalog(program, cfg)
 	m := &Machine{
-		program: program, cfg: cfg, types: types, states: newFormat(program.State, rootState, "", cfg, types),
-		mu: newStateLock(), readers: readers{turn: semaphore.NewWeighted(1)}, alarm: alarm{changed: make(chan struct{}, 1)},
+		program: program, cfg: cfg, types: types, stateFormat: newFormat(program.State, rootState, "", cfg, types),
+		mu: newStateLock(), readers: readers{checkSlot: semaphore.NewWeighted(1)}, alarm: alarm{changed: make(chan struct{}, 1)},
 	}
 	if len(program.Kinds) == 0 {
-		m.Commands = uniform{newFormat(program.Command, rootCommand, "", cfg, types), newResultFormat(program.Result, "", cfg, types)}
+		m.Commands = uniformCommands{newFormat(program.Command, rootCommand, "", cfg, types), newResultFormat(program.Result, "", cfg, types)}
 	} else {
 		m.Commands = newByKind(program, cfg, types)
 	}
 	if len(program.Kinds) > 0 && program.Timers != nil {
-		m.states.Codec = m.states.WithNestedTypes(m.Commands.TypeHash())
+		// Timers hold encoded arguments, so the state's type hash must also change with the types of the kinds.
+		m.stateFormat.Codec = m.stateFormat.WithNestedTypes(m.Commands.TypeHash())
 	}
-	m.install(m.initialized(m.states.New()), bookkeeping{})
-	m.current = current{}
+	m.install(m.initialized(m.stateFormat.New()), bookkeeping{})
+	m.current = entryEffects{} // the initial state does not count as a restore
 	return m
 }
 
-// CloneEmpty returns another machine for the same program, to replay the log in. It doesn't repeat what this one has logged.
+// CloneEmpty returns a new machine for the same program, in which the log can be replayed. The clone shares this
+// machine's codecs and schemas, and does not repeat what this machine has logged.
 func (m *Machine) CloneEmpty(clock Clock) *Machine {
 	program := m.program
 	if program.Embedded != nil {
 		program.Embedded = program.Embedded.Empty()
 	}
-	second := NewMachine(Config{Logger: slog.New(slog.DiscardHandler), Clock: clock, DiscardsResponses: func() bool { return true }}, program)
-	second.types = m.types
-	second.states = m.states
-	second.Commands = m.Commands
-	return second
+	clone := NewMachine(Config{Logger: slog.New(slog.DiscardHandler), Clock: clock, DiscardsResponses: func() bool { return true }}, program)
+	clone.types = m.types
+	clone.stateFormat = m.stateFormat
+	clone.Commands = m.Commands
+	return clone
 }
 
-// initialized calls the program's init function.
+// initialized calls the program's Init function, if any, on value, and returns value.
 func (m *Machine) initialized(value any) any {
 	if m.program.Init != nil {
 		m.program.Init(value)
@@ -112,50 +132,58 @@ func (m *Machine) initialized(value any) any {
 	return value
 }
 
-// install replaces the state, which the caller has locked.
+// install replaces the state and the bookkeeping, and updates everything that is derived from them. The caller holds
+// mu, unless the machine is not shared yet.
 func (m *Machine) install(value any, b bookkeeping) {
 	if b.Sessions == nil {
-		b.Sessions = make(map[string]*writer)
+		b.Sessions = make(map[string]*clientSession)
 	}
 	m.value, m.bookkeeping, m.current.replaced = value, b, true
 	m.inUse.Store(new(b.UsedFeatures))
 	m.embeddedInUse.Store(b.EmbeddedVersion)
 	m.cfg.Clock.Reset(timeOfStamp(m.TimeMs))
 	m.setAlarm()
-	m.countKeys()
+	m.publishKeyStats()
 	m.readers.wake()
 }
 
-// bookkeeping is the part of the state that is not the program's.
+// bookkeeping is the replicated state that belongs to the machine rather than to the program. It is stored in
+// snapshots, so its JSON keys cannot change. Some are older terms: "writers" for client sessions, and "lost" for the
+// eviction watermark.
 type bookkeeping struct {
-	Sessions          map[string]*writer `json:"writers"`
-	EvictionWatermark uint64             `json:"lost"`           // up to this index, results of forgotten writers may be missing
-	TimeMs            int64              `json:"time,omitempty"` // the latest log time
-	UsedFeatures      []Feature          `json:"features,omitempty"`
-	// Fence is set once a feature is used. raftstore 0.4.0 takes it for Lost, and so fails instead of ignoring them.
+	Sessions map[string]*clientSession `json:"writers"` // by EntryHead.SessionID
+	// EvictionWatermark is the highest LastIndex of any evicted session. A command that was executed at or below this
+	// index may have left no trace in Sessions.
+	EvictionWatermark uint64    `json:"lost"`
+	TimeMs            int64     `json:"time,omitempty"` // the latest log time
+	UsedFeatures      []Feature `json:"features,omitempty"`
+	// Fence is set once a feature is in use. JSON keys are matched without regard to case, so raftstore 0.4.0 tries to
+	// decode this string as the number "lost", and fails instead of ignoring the features.
 	Fence string `json:"LOST,omitempty"`
 	keyTable
-	KeyMark         KeyMark                    `json:"keyMark,omitzero"`
-	HintsByTypeHash map[string]json.RawMessage `json:"hints,omitempty"` // of the answers in Writers and Keys
-	// EmbeddedVersion is the highest one of any entry.
+	KeyMark KeyMark `json:"keyMark,omitzero"`
+	// HintsByTypeHash holds the Response.Hints of the cached responses in Sessions and Keys, once for each type.
+	HintsByTypeHash map[string]json.RawMessage `json:"hints,omitempty"`
+	// EmbeddedVersion is the highest command set of any entry for the embedded machine.
 	EmbeddedVersion uint32 `json:"commandSet,omitempty"`
-	// AnnouncedSchemas has the ids of the descriptions that batches may leave out, oldest first.
+	// AnnouncedSchemas lists the IDs of the schemas that a batch need not include, oldest first.
 	AnnouncedSchemas []string `json:"announced,omitempty"`
 }
 
-// Stats are the figures behind a machine's metrics. Reading them never waits for the state.
+// Stats holds the values behind a machine's metrics. Reading them never waits for the state.
 type Stats struct {
-	Keys        atomic.Int64
-	OldestKeyMs atomic.Int64 // the log time of its first use; 0 without keys
-	DroppedKeys atomic.Int64 // before their retention had ended
-	Timers      atomic.Int64
+	Keys        atomic.Int64 // idempotency keys that are remembered
+	OldestKeyMs atomic.Int64 // the log time at which the oldest key was first used; 0 without keys
+	DroppedKeys atomic.Int64 // keys that were evicted before their retention had ended
+	Timers      atomic.Int64 // pending timers
 	FiredTimers atomic.Int64
-	ApplySteps  atomic.Uint64 // how often commands have had the state; it grows while a slow batch makes progress
-	warned      time.Time     // of dropped keys; only used by the goroutine that applies the log
+	ApplySteps  atomic.Uint64 // see applyStep; it grows while a slow batch makes progress
+	lastWarning time.Time     // about dropped keys; only used by the apply goroutine
 }
 
-func (m *Machine) countKeys() {
-	m.publishMark()
+// publishKeyStats makes the key mark and the statistics of the keys visible to other goroutines. The caller holds mu.
+func (m *Machine) publishKeyStats() {
+	m.publishKeyMark()
 	oldest := int64(0)
 	if len(m.Keys) > 0 {
 		oldest = m.Keys[0].TimeMs

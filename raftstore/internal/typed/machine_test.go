@@ -87,10 +87,10 @@ func TestARepeatedCommandOfAReplicatedIsNotExecutedAgain(t *testing.T) {
 	want("again, although nobody waits", apply(first), forgotten)
 	last := entry("w", 4, 4, index, 1)
 	want("the last one", apply(last), `{"result":8}`)
-	for i := range maxWriters {
+	for i := range maxSessions {
 		apply(entry(fmt.Sprint(i), 1, 1, index, 0))
 	}
-	assert.Equal(t, "the number of writers", len(m.Sessions), maxWriters)
+	assert.Equal(t, "the number of writers", len(m.Sessions), maxSessions)
 	if m.Sessions["w"] != nil {
 		t.Fatalf("the oldest writer: got %v, want it forgotten", m.Sessions["w"])
 	}

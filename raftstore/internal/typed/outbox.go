@@ -10,23 +10,29 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 )
 
+// An outbox (see package outbox) is plain data in the program's state. The machine only supplies the IDs of its
+// messages, which must be the same on all nodes, and must not repeat after a restore or in a copy of the cluster.
+// Counters and log indexes do repeat there, so an ID is derived from the Origin of the entry that adds the message.
+
 // Origin identifies a log entry among those of all clusters, including the copies of a cluster.
 type Origin struct {
-	SessionID       string // random for each start of a node, or for each entry that has no writer
+	SessionID       string // random for each start of a node, or for each entry that has no client session
 	Sequence, Index uint64
 }
 
-// Outbox is an outbox in the program's state. It belongs to the kind that removes its messages.
+// Outbox gives the machine access to an outbox in the program's state. It belongs to the kind that removes the outbox's
+// messages.
 type Outbox struct {
-	// Locate returns a pointer to the outbox.
+	// Locate returns a pointer to the outbox within state.
 	Locate func(state any) any
-	// AssignIDs runs after each command, and gives the new messages their ids.
+	// AssignIDs gives the new messages their IDs. It is called after each command.
 	AssignIDs func(state any, origin Origin, now time.Time)
-	// DropNew removes the messages that have no ids, and reports whether there were any.
+	// DropNew removes the messages that have no IDs yet, and reports whether there were any.
 	DropNew func(state any) bool
 }
 
-// CheckNoNewMessages takes a state between commands. Nodes would disagree on the ids of its new messages, so it drops them.
+// CheckNoNewMessages returns an error if a state between two commands has messages without IDs, and drops those
+// messages. They were not added by apply, so nodes would disagree on their IDs.
 func (p *Program) CheckNoNewMessages(state any) (err error) {
 	for _, o := range p.Outboxes {
 		if o.DropNew(state) {
@@ -37,8 +43,9 @@ func (p *Program) CheckNoNewMessages(state any) (err error) {
 	return err
 }
 
-// applyAndSeal calls the program's apply function.
-func (m *Machine) applyAndSeal(state, command any, now Times) (any, error) {
+// applyAndAssignIDs calls the program's apply function, and gives IDs to the messages that it has added to outboxes,
+// even if it returns an error.
+func (m *Machine) applyAndAssignIDs(state, command any, now Times) (any, error) {
 	if err := m.program.CheckNoNewMessages(state); err != nil {
 		m.cfg.Logger.Error("raftstore: dropped messages that were never replicated", "error", err)
 	}
@@ -49,7 +56,7 @@ func (m *Machine) applyAndSeal(state, command any, now Times) (any, error) {
 	return result, err
 }
 
-// OutboxTag is the type of the first field of an outbox.
+// OutboxTag is the type of the first field of an outbox, by which IsOutbox recognizes one.
 type OutboxTag struct{}
 
 // IsOutbox reports whether t is the type of an outbox.
@@ -57,7 +64,8 @@ func IsOutbox(t reflect.Type) bool {
 	return t.Kind() == reflect.Struct && t.NumField() > 0 && t.Field(0).Type == reflect.TypeFor[OutboxTag]()
 }
 
-// withNonce gives an entry that has no writer a random text for its Origin.
+// withNonce adds a random nonce to an entry that has no client session, to serve as the SessionID of its Origin. It
+// returns other entries unchanged.
 func withNonce(data []byte) []byte {
 	if string(data) != FireTimersEntry && !IsKindsEntry(data) && !bytes.HasPrefix(data, []byte(embeddedPrefix)) {
 		return data

@@ -7,21 +7,24 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/embedded"
 )
 
-// Program is what a machine runs. ProgramOf sets its required parts.
+// Program describes what a Machine runs: the user's types and functions, with their type parameters erased. States,
+// commands and results are passed as pointers. ProgramOf sets the required fields, and package raftstore adds the
+// optional ones.
 type Program struct {
 	State, Command, Result reflect.Type
 
-	Init     func(state any)             // prepares an empty or restored state
+	// These are optional.
+	Init     func(state any)
 	SetTime  func(command any, at Times) // passes the times to a command; each of the Kinds has its own instead
 	Timers   func(state any) AnyTimers   // finds the timers in a state
-	Embedded embedded.Machine
-	Kinds    []*Kind   // empty unless commands embed a Command
-	Outboxes []*Outbox // those of the Kinds
+	Embedded embedded.Machine            // the state machine of a backend; see embedded.go
+	Kinds    []*Kind                     // empty unless commands embed a Command
+	Outboxes []*Outbox                   // those of the Kinds
 
 	LogTime, WallTime bool // which times the leader adds to entries
 
 	apply   func(state, command any) (result any, err error)
-	applyID uintptr // the address of the program's own function
+	applyID uintptr // the address of the user's apply function, which tells releases apart; see Release
 }
 
 // Types returns the types of the state, and of all commands and results.
@@ -33,10 +36,10 @@ func (p Program) Types() []reflect.Type {
 	return types
 }
 
-// Times are the times of a log entry. Each is zero if the leader has not added it.
+// Times holds the log time and the leader's wall-clock time of an entry. Each is zero if the leader has not added it.
 type Times struct{ Log, Wall time.Time }
 
-// setTime passes the times to a command.
+// setTime passes the times to a command, or with kinds to its arguments, if their type takes any.
 func (p *Program) setTime(command any, at Times) {
 	if len(p.Kinds) == 0 {
 		if p.SetTime != nil {
@@ -49,7 +52,7 @@ func (p *Program) setTime(command any, at Times) {
 	}
 }
 
-// ProgramOf returns the program with this apply function.
+// ProgramOf returns the program that executes its commands with apply.
 func ProgramOf[S, C, R any](apply func(*S, C) (R, error)) Program {
 	return Program{
 		State: reflect.TypeFor[S](), Command: reflect.TypeFor[C](), Result: reflect.TypeFor[R](),

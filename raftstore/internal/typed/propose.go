@@ -9,18 +9,24 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
-// Draft is an encoded command that has no envelope yet.
+// This file covers a command's way into the log. The proposing node encodes it as a Draft, which package sender later
+// wraps in an envelope for the cluster's data format. The leader validates the entry with LacksSchema and Accept, and
+// completes it with Stamp. None of these methods waits for the state.
+
+// Draft is an encoded command that has no envelope yet. The envelope is added for each attempt, because the data format
+// and the grouping of commands may change between attempts.
 type Draft struct {
 	batched
-	format1 *format1Draft
+	format1 *format1Draft // nil unless PrepareFormat1 was called
 }
 
+// format1Draft holds what a Draft needs in addition for data format 1.
 type format1Draft struct {
 	notes roundtrip.Notes
-	size  int // of the whole entry, if its numbers are short
+	size  int // of the whole entry, if each number in its EntryHead has one digit
 }
 
-// Size returns the bytes that count towards raftstore.Config.MaxCommandBytes.
+// Size returns the number of bytes that count toward raftstore.Config.MaxCommandBytes.
 func (d *Draft) Size() int {
 	if d.format1 != nil {
 		return d.format1.size
@@ -28,7 +34,8 @@ func (d *Draft) Size() int {
 	return d.size()
 }
 
-// Encode fills a draft with a command, and fails if that would lose something. The key may be empty.
+// Encode fills d with a command and its idempotency key, which may be empty. It fails if the command would not survive
+// being encoded and decoded.
 func (m *Machine) Encode(d *Draft, command any, key string) (err error) {
 	d.key = key
 	if d.kind, d.data, err = m.Commands.Encode(command); err != nil {
@@ -40,7 +47,8 @@ func (m *Machine) Encode(d *Draft, command any, key string) (err error) {
 	return nil
 }
 
-// isTooDeep reports whether a command is nested too deeply to be read inside its JSON envelope.
+// isTooDeep reports whether a command is nested too deeply for encoding/json to read it inside a JSON entry. The entry
+// adds one level, and the envelope for a key adds another.
 func isTooDeep(command []byte, hasKey bool) bool {
 	if hasKey {
 		return roundtrip.ExceedsDepth(command, roundtrip.MaxDepth-2)
@@ -48,35 +56,39 @@ func isTooDeep(command []byte, hasKey bool) bool {
 	return roundtrip.ExceedsDepth(command, roundtrip.MaxDepth-1)
 }
 
-// PrepareFormat1 adds what EncodeFormat1 needs to the draft of a command.
-func (m *Machine) PrepareFormat1(d *Draft, command any, writer string, limits KeyLimits) {
+// PrepareFormat1 adds what EncodeFormat1 needs to d, which Encode has filled with the same command.
+func (m *Machine) PrepareFormat1(d *Draft, command any, sessionID string, limits KeyLimits) {
 	notes := m.Commands.notes(command)
-	envelope := encodeAlone(EntryHead{SessionID: writer}, batched{kind: d.kind, key: d.key}, limits, notes)
+	envelope := encodeAlone(EntryHead{SessionID: sessionID}, batched{kind: d.kind, key: d.key}, limits, notes)
 	d.format1 = &format1Draft{notes: notes, size: len(envelope) + len(d.data)}
 }
 
-// EncodeFormat1 returns the entry for one command.
+// EncodeFormat1 returns the JSON entry for the command. PrepareFormat1 must have been called.
 func (d *Draft) EncodeFormat1(h EntryHead, limits KeyLimits) []byte {
 	return encodeAlone(h, d.batched, limits, d.format1.notes)
 }
 
-// EncodeBatch returns a batch of count commands with consecutive numbers. describe adds the description of their types.
-func (m *Machine) EncodeBatch(h EntryHead, limits KeyLimits, describe bool, count int, draft func(i int) *Draft) []byte {
+// EncodeBatch returns a batch of count commands, whose sequence numbers start at h.Sequence. draft returns the command
+// at each position. If withSchema is set, the batch includes the schema of this release's commands, and so announces
+// it.
+func (m *Machine) EncodeBatch(h EntryHead, limits KeyLimits, withSchema bool, count int, draft func(i int) *Draft) []byte {
 	head := batchHead{EntryHead: h, KeyLimits: limits}
 	head.TypeHash = m.types.commands.ID
-	if describe {
-		head.description = m.types.commands.JSON
+	if withSchema {
+		head.schemaJSON = m.types.commands.JSON
 	}
 	return head.encode(count, func(i int) *batched { return &draft(i).batched })
 }
 
-// Accept returns an error for a command that Apply would fail to read.
+// Accept is called by the leader before it appends a forwarded entry. It returns an error if this release cannot read
+// the entry's commands, because Apply would then stop the node. An entry that is merely malformed is accepted, since
+// Apply skips it. Entries in this release's own types are not decoded.
 func (m *Machine) Accept(data []byte) error {
 	if IsBatch(data) {
 		if id, _ := SchemaOf(data); string(id) == m.types.commands.ID {
 			return nil
 		}
-	} else if m.described.Load() && isFormat1Command(data) { // Apply asks for a batch
+	} else if m.described.Load() && isFormat1Command(data) { // Apply will not execute it
 		return nil
 	}
 	if rest, ok := bytes.CutPrefix(data, []byte(`{"shape":"`)); ok && bytes.HasPrefix(rest, []byte(m.Commands.TypeHash())) {
@@ -94,18 +106,21 @@ func (m *Machine) Accept(data []byte) error {
 	return nil
 }
 
-// LacksSchema reports whether Accept cannot judge an entry, because this node has not seen its description.
+// LacksSchema reports whether data is a batch whose schema is neither included nor known to this node. Accept cannot
+// validate such a batch.
 func (m *Machine) LacksSchema(data []byte) bool {
-	id, description := SchemaOf(data)
-	return id != nil && len(description) == 0 && string(id) != m.types.commands.ID && m.types.find(string(id)) == nil
+	id, schemaJSON := SchemaOf(data)
+	return id != nil && len(schemaJSON) == 0 && string(id) != m.types.commands.ID && m.types.find(string(id)) == nil
 }
 
-// NeedsTime reports whether the leader adds the log time to an entry.
+// NeedsTime reports whether the leader must add the log time to an entry. Apart from programs that use the time
+// themselves, timers need it to fire, and idempotency keys to expire.
 func (m *Machine) NeedsTime(data []byte) bool {
 	return m.program.LogTime || isEnvelope(data) || (IsBatch(data) && data[1]&flagKeys != 0)
 }
 
-// Stamp adds a stamp to an entry. timers says whether all members have them.
+// Stamp adds the leader's stamp to an entry, and returns the result. It may overwrite data. timers reports whether all
+// members support timers, and embeddedVersion is the command set of the embedded machine that all members know.
 func (m *Machine) Stamp(data []byte, timers bool, embeddedVersion uint32) []byte {
 	s := stamp{Timers: timers, Init: m.program.Init != nil, EmbeddedVersion: embeddedVersion}
 	if m.program.WallTime {
@@ -117,7 +132,7 @@ func (m *Machine) Stamp(data []byte, timers bool, embeddedVersion uint32) []byte
 	switch {
 	case IsBatch(data):
 		s.put(data)
-	case len(data) >= len(`{"":0}`) && data[len(data)-1] == '}':
+	case len(data) >= len(`{"":0}`) && data[len(data)-1] == '}': // it can be a JSON object with a member
 		if len(m.program.Outboxes) > 0 {
 			data = withNonce(data)
 		}

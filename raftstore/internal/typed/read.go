@@ -13,28 +13,34 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
 )
 
+// This file gives other goroutines access to the state. Readers share Machine.mu with the apply goroutine, so a
+// function that looks at the state holds up commands for as long as it runs.
+
 const (
-	// Every change may fulfill any condition. So that many waiters don't slow commands down, they are woken at most
-	// once per restPerWaiter times their number, unless there are no more than fewWaiters.
-	restPerWaiter = 25 * time.Microsecond
-	fewWaiters    = 8
-	// firstCheckGrace is how long a Wait whose context has ended still tries to check its condition once.
+	// Any change may fulfill any condition, so every change makes all callers of Wait check theirs. To keep many
+	// waiters from slowing commands down, two wake-ups are at least wakeDelayPerWaiter apart for each waiter beyond the
+	// first undelayedWaiters.
+	wakeDelayPerWaiter = 25 * time.Microsecond
+	undelayedWaiters   = 8
+	// firstCheckGrace is how long a Wait whose context has already ended still tries to check its condition once.
 	firstCheckGrace = 100 * time.Millisecond
 )
 
-// readers tracks the program's functions that look at the state.
+// readers tracks the program's functions that look at the state, and wakes those that wait for a change.
 type readers struct {
-	running atomic.Int32
-	waiters atomic.Int32 // calls of Wait
-	// turn lets one condition at a time queue for the state, so that a command never queues behind all of them.
-	turn *semaphore.Weighted
+	running atomic.Int32 // functions that have the state at the moment
+	waiters atomic.Int32 // calls of Wait in progress
+	// checkSlot lets one condition at a time queue for the state, so that a command never queues behind all of them.
+	checkSlot *semaphore.Weighted
 
-	mu      sync.Mutex
-	changed chan struct{} // closed after the next change; nil if nobody waits
-	woken   time.Time     // when waiters were last woken
-	delayed bool          // a timer will call wake
+	// mu protects the fields below. It may be acquired while Machine.mu is held.
+	mu       sync.Mutex
+	changed  chan struct{} // closed after the next change; nil if nobody waits
+	lastWake time.Time     // when waiters were last woken
+	delayed  bool          // a timer is about to call wakeLocked
 }
 
+// subscribe returns a channel that is closed after the next change of the state.
 func (r *readers) subscribe() <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -44,47 +50,51 @@ func (r *readers) subscribe() <-chan struct{} {
 	return r.changed
 }
 
-// wake tells the waiters of a change.
+// wake tells the waiters that the state has changed, after a delay if there are many of them.
 func (r *readers) wake() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.changed == nil || r.delayed {
 		return
 	}
-	rest := time.Duration(max(0, r.waiters.Load()-fewWaiters))*restPerWaiter - time.Since(r.woken)
-	if r.delayed = rest > 0; !r.delayed {
-		r.wakeNow()
+	delay := time.Duration(max(0, r.waiters.Load()-undelayedWaiters))*wakeDelayPerWaiter - time.Since(r.lastWake)
+	if r.delayed = delay > 0; !r.delayed {
+		r.wakeLocked()
 		return
 	}
-	time.AfterFunc(rest, func() {
+	time.AfterFunc(delay, func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		r.wakeNow()
+		r.wakeLocked()
 	})
 }
 
-func (r *readers) wakeNow() {
+// wakeLocked wakes the waiters at once. The caller holds r.mu, and r.changed is not nil.
+func (r *readers) wakeLocked() {
 	close(r.changed)
-	r.changed, r.woken, r.delayed = nil, time.Now(), false
+	r.changed, r.delayed = nil, false
+	r.lastWake = time.Now()
 }
 
 // HasReaders reports whether one of the program's functions is looking at the state, which holds up commands.
 func (m *Machine) HasReaders() bool { return m.readers.running.Load() > 0 }
 
-// View calls read with the state, unless ctx ends first.
+// View calls read with a pointer to the state, under a shared lock. It returns an error if ctx ends before it gets the
+// lock.
 func (m *Machine) View(ctx context.Context, read func(state any)) error {
-	return m.lend(ctx, shared, read)
+	return m.withState(ctx, shared, read)
 }
 
-// Wait returns when the state fulfills a condition, or ctx ends.
+// Wait returns nil once fulfilled returns true for the state, or ctx.Err() if ctx ends first. It may skip intermediate
+// states.
 func (m *Machine) Wait(ctx context.Context, fulfilled func(state any) bool) error {
 	m.readers.waiters.Add(1)
 	defer m.readers.waiters.Add(-1)
-	changed, err := m.check(ctx, fulfilled)
+	changed, err := m.checkCondition(ctx, fulfilled)
 	if err != nil {
 		grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), firstCheckGrace)
 		defer cancel()
-		changed, err = m.check(grace, fulfilled)
+		changed, err = m.checkCondition(grace, fulfilled)
 	}
 	for err == nil {
 		if changed == nil {
@@ -94,20 +104,21 @@ func (m *Machine) Wait(ctx context.Context, fulfilled func(state any) bool) erro
 		case <-changed:
 		case <-ctx.Done():
 		}
-		changed, err = m.check(ctx, fulfilled)
+		changed, err = m.checkCondition(ctx, fulfilled)
 	}
 	return ctx.Err()
 }
 
-// check returns nil if the state fulfills a condition, or else a channel that is closed after the next change.
-// Conditions never run concurrently.
-func (m *Machine) check(ctx context.Context, fulfilled func(state any) bool) (changed <-chan struct{}, err error) {
+// checkCondition returns a nil channel if the state fulfills the condition, or else a channel that is closed after the
+// next change. It subscribes while it still holds the state's lock, so no change is missed. Conditions never run
+// concurrently.
+func (m *Machine) checkCondition(ctx context.Context, fulfilled func(state any) bool) (changed <-chan struct{}, err error) {
 	r := &m.readers
-	if err := r.turn.Acquire(ctx, 1); err != nil {
+	if err := r.checkSlot.Acquire(ctx, 1); err != nil {
 		return nil, err
 	}
-	defer r.turn.Release(1)
-	err = m.lend(ctx, exclusive, func(state any) {
+	defer r.checkSlot.Release(1)
+	err = m.withState(ctx, exclusive, func(state any) {
 		if !fulfilled(state) {
 			changed = r.subscribe()
 		}
@@ -115,7 +126,8 @@ func (m *Machine) check(ctx context.Context, fulfilled func(state any) bool) (ch
 	return changed, err
 }
 
-func (m *Machine) lend(ctx context.Context, weight int64, use func(state any)) error {
+// withState calls use while it holds mu with the given weight, which is shared or exclusive.
+func (m *Machine) withState(ctx context.Context, weight int64, use func(state any)) error {
 	if err := m.mu.Acquire(ctx, weight); err != nil {
 		return err
 	}
@@ -126,7 +138,8 @@ func (m *Machine) lend(ctx context.Context, weight int64, use func(state any)) e
 	return nil
 }
 
-// Checksum returns a checksum of the program's state, unless that consists of more than limit values.
+// Checksum returns a checksum of the program's state and that of the embedded machine. ok is false if the program's
+// state consists of more than limit values.
 func (m *Machine) Checksum(scope fingerprint.Scope, limit int) (sum uint64, ok bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -137,20 +150,21 @@ func (m *Machine) Checksum(scope fingerprint.Scope, limit int) (sum uint64, ok b
 	return sum, ok
 }
 
-// Sample returns a function that compares another machine's State with about limit values of this one's.
+// Sample records about limit values of the state. It returns a function that reports whether the State of another
+// machine agrees with them.
 func (m *Machine) Sample(limit int) (agrees func(state any) bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return fingerprint.Sample(m.value, limit)
 }
 
-// State returns a pointer to the program's state. The caller must be the machine's only user.
+// State returns a pointer to the program's state without locking it. The caller must be the machine's only user.
 func (m *Machine) State() any { return m.value }
 
-// stateLock is like a sync.RWMutex, but callers of Acquire can give up.
+// stateLock is like a sync.RWMutex, but callers of Acquire can give up when their context ends.
 type stateLock struct{ *semaphore.Weighted }
 
-// The weights for Acquire.
+// The weights for stateLock.Acquire. exclusive is the whole capacity of the semaphore.
 const (
 	shared    = 1
 	exclusive = math.MaxInt32
@@ -158,7 +172,7 @@ const (
 
 func newStateLock() stateLock { return stateLock{semaphore.NewWeighted(exclusive)} }
 
-// Acquire cannot fail with a context that never ends.
+// These methods ignore the error of Acquire, which cannot fail with a context that never ends.
 
 func (l stateLock) Lock()    { _ = l.Acquire(context.Background(), exclusive) }
 func (l stateLock) Unlock()  { l.Release(exclusive) }

@@ -12,69 +12,78 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/schema"
 )
 
-// Response is the outcome of a command.
+// This file defines the response to a command, and its forms other than plain JSON: the one in which the bookkeeping
+// caches it, and the binary response to a whole batch. FORMAT.md has the layout of the latter.
+
+// Response is the outcome of a command. It is sent to the proposing node, which may run another release, and is cached
+// in snapshots. So its JSON keys cannot change, although several of them are older terms for the fields.
 type Response struct {
-	// TypeHash and Hints describe the type of Result; in format 2, they are the id and the JSON of a description.
-	// For format 1, see roundtrip.Hints. Releases up to 0.5.0 set neither.
+	// TypeHash and Hints describe the type of Result. In data format 2, they are the ID and the JSON of a schema. For
+	// format 1, see roundtrip.Hints. Releases up to 0.5.0 set neither.
 	TypeHash string          `json:"shape,omitempty"`
 	Hints    json.RawMessage `json:"hints,omitempty"`
 	Result   json.RawMessage `json:"result,omitempty"`
 
-	Error         *string  `json:"error,omitempty"`
+	Error         *string  `json:"error,omitempty"`      // the text of the error, if the command has failed
 	Causes        []string `json:"causes,omitempty"`     // the texts of the errors that Error wraps
 	LostReason    string   `json:"lost,omitempty"`       // why the result of an executed command is missing or wrong
-	Expired       bool     `json:"forgotten,omitempty"`  // the outcome of an earlier attempt is no longer known
-	KeyReused     bool     `json:"reused,omitempty"`     // the key belongs to another command; Lost may say when
-	KeyUnverified bool     `json:"uncompared,omitempty"` // the key may belong to another command; Lost says why
-	DeepResult    []byte   `json:"deep,omitempty"`       // see bookkeeping.store
-	Index         uint64   `json:"index,omitempty"`      // log index of the entry; not stored
-	// KeyForgotten means that nothing was executed, because the key may have been used and forgotten since its KeyMark.
+	Expired       bool     `json:"forgotten,omitempty"`  // not executed now, but an earlier attempt may have been
+	KeyReused     bool     `json:"reused,omitempty"`     // the key belongs to another command; LostReason may say when
+	KeyUnverified bool     `json:"uncompared,omitempty"` // the key may belong to another command; see LostReason
+	DeepResult    []byte   `json:"deep,omitempty"`       // replaces Result in the cache; see bookkeeping.store
+	Index         uint64   `json:"index,omitempty"`      // the log index of the entry; not cached
+	// KeyForgotten means that nothing was executed, because the key may have been used and evicted since its KeyMark.
 	KeyForgotten bool `json:"keyForgotten,omitempty"`
-	// NeedsSchema means that the command must be sent again, in a batch with its description. It is not stored.
+	// NeedsSchema means that nothing was executed, and that the command must be sent again in a batch that includes its
+	// schema. Such a response is not cached.
 	NeedsSchema bool `json:"undescribed,omitempty"`
 
-	own     bool // Result has the caller's type, so there is no Shape
-	refused bool // apply has returned the Error
+	hasCallerType bool // Result is in the proposing node's own types, so there is no TypeHash
+	fromError     bool // made by errorResponse, rather than for a result that could not be encoded
 }
 
-// isResult reports whether the answer is nothing but a result and its type.
-func (a *Response) isResult() bool { return len(a.Result) > 0 && a.LostReason == "" && a.Error == nil }
+// isResult reports whether r holds an intact result and no error.
+func (r *Response) isResult() bool { return len(r.Result) > 0 && r.LostReason == "" && r.Error == nil }
 
-// Decode decodes the answer for one command into a zero value. The result may share the memory of data.
-func (a *Response) Decode(data []byte) error {
-	if a.decodeResult(data) {
+// Decode decodes the response to one command into r, which must be zero. r may then share the memory of data.
+func (r *Response) Decode(data []byte) error {
+	if r.decodeResult(data) {
 		return nil
 	}
-	return a.decodeJSON(data)
+	return r.decodeJSON(data)
 }
 
-func (a *Response) decodeJSON(data []byte) error {
+// decodeJSON decodes a response that is a JSON object.
+func (r *Response) decodeJSON(data []byte) error {
 	if scanned, ok := scanAnswer(data); ok {
-		*a = scanned
+		*r = scanned
 		return nil
 	}
-	var parsed Response // so that a stays on its caller's stack
+	var parsed Response // passing r to json.Unmarshal would move it to the heap
 	err := json.Unmarshal(data, &parsed)
-	*a = parsed
+	*r = parsed
 	return err
 }
 
-// DecodeResponse is Decode for a new value.
-func DecodeResponse(data []byte) (a Response, err error) {
-	err = a.Decode(data)
-	return a, err
+// DecodeResponse is like Response.Decode, but returns a new Response.
+func DecodeResponse(data []byte) (resp Response, err error) {
+	err = resp.Decode(data)
+	return resp, err
 }
 
-func refusal(err error) Response {
-	return Response{Error: new(ToValidUTF8(err.Error())), Causes: causesOf(err, nil), refused: true}
+// errorResponse returns the response for a command that has failed with err. Only texts can be replicated, so it also
+// records those of the wrapped errors, by which errors.Is matches them on the proposing node.
+func errorResponse(err error) Response {
+	return Response{Error: new(ToValidUTF8(err.Error())), Causes: causesOf(err, nil), fromError: true}
 }
 
-// CausesOf returns the texts of the errors that err wraps.
+// CausesOf returns the texts of the errors that err wraps, directly or indirectly, up to maxCauses of them.
 func CausesOf(err error) []string { return causesOf(err, nil) }
 
-// maxCauses is how many wrapped errors errors.Is can find.
+// maxCauses limits how many wrapped errors a Response records, and so how many errors.Is can find.
 const maxCauses = 32
 
+// causesOf appends the texts of the errors that err wraps to texts, depth first.
 func causesOf(err error, texts []string) []string {
 	causes := []error{errors.Unwrap(err)}
 	if several, ok := err.(interface{ Unwrap() []error }); ok {
@@ -82,7 +91,7 @@ func causesOf(err error, texts []string) []string {
 	}
 	for _, cause := range causes {
 		v := reflect.ValueOf(cause)
-		isNil := cause == nil || v.Kind() == reflect.Pointer && v.IsNil() // whose methods may panic
+		isNil := cause == nil || (v.Kind() == reflect.Pointer && v.IsNil()) // the methods of a nil pointer may panic
 		if !isNil && len(texts) < maxCauses {
 			texts = causesOf(cause, append(texts, ToValidUTF8(cause.Error())))
 		}
@@ -90,180 +99,189 @@ func causesOf(err error, texts []string) []string {
 	return texts
 }
 
-// ToValidUTF8 replaces invalid UTF-8 as JSON does.
+// ToValidUTF8 replaces each invalid byte of s with U+FFFD, as encoding/json does. A text is then the same before and
+// after a snapshot.
 func ToValidUTF8(s string) string { return string([]rune(s)) }
 
-func (a *Response) size() int {
-	if a == nil {
+// size returns the number of bytes that r counts toward maxResponseBytes. r may be nil.
+func (r *Response) size() int {
+	if r == nil {
 		return 0
 	}
-	n := len(a.Result) + len(a.DeepResult) + len(a.LostReason)
-	if a.Error != nil {
-		n += len(*a.Error)
+	n := len(r.Result) + len(r.DeepResult) + len(r.LostReason)
+	if r.Error != nil {
+		n += len(*r.Error)
 	}
-	for _, cause := range a.Causes {
+	for _, cause := range r.Causes {
 		n += len(cause)
 	}
 	return n
 }
 
 const (
-	// deepestResult leaves room for the bookkeeping around a result in a snapshot.
-	deepestResult = roundtrip.MaxDepth - 5
+	// maxResultDepth is the deepest nesting of a result that a snapshot can hold as JSON. The bookkeeping adds five
+	// levels around a cached result.
+	maxResultDepth = roundtrip.MaxDepth - 5
+	// resultTooDeep is the LostReason of a cached response whose result exceeds maxResultDepth.
 	resultTooDeep = "it is nested too deeply for this node's release to keep it"
 )
 
-// store returns an answer in the form in which the bookkeeping keeps it. Its hints are kept once for its shape. A result
-// that is nested too deeply for a snapshot is kept as base64, and releases up to 0.5.0 report it as lost.
-func (b *bookkeeping) store(a Response) Response {
-	if a.Hints != nil && b.HintsByTypeHash[a.TypeHash] == nil {
+// store returns resp in the form in which it is cached. Its hints move to HintsByTypeHash, where they are kept once for
+// each type. A result that is nested too deeply for a snapshot moves to DeepResult, which JSON writes as base64.
+// Releases up to 0.5.0 don't know that field, and report the result as lost.
+func (b *bookkeeping) store(resp Response) Response {
+	if resp.Hints != nil && b.HintsByTypeHash[resp.TypeHash] == nil {
 		if b.HintsByTypeHash == nil {
 			b.HintsByTypeHash = map[string]json.RawMessage{}
 		}
-		b.HintsByTypeHash[a.TypeHash] = a.Hints
+		b.HintsByTypeHash[resp.TypeHash] = resp.Hints
 	}
-	a.Hints = nil
-	if !roundtrip.ExceedsDepth(a.Result, deepestResult) {
-		return a
+	resp.Hints = nil
+	if !roundtrip.ExceedsDepth(resp.Result, maxResultDepth) {
+		return resp
 	}
-	if a.LostReason == "" {
-		a.DeepResult, a.LostReason = a.Result, resultTooDeep
+	if resp.LostReason == "" {
+		resp.DeepResult, resp.LostReason = resp.Result, resultTooDeep
 	}
-	a.Result = nil
-	return a
+	resp.Result = nil
+	return resp
 }
 
 // recall is the inverse of store.
-func (b *bookkeeping) recall(a Response) Response {
-	a.Hints = b.HintsByTypeHash[a.TypeHash]
-	if a.DeepResult != nil {
-		a.Result = a.DeepResult
-		a.DeepResult, a.LostReason = nil, ""
+func (b *bookkeeping) recall(resp Response) Response {
+	resp.Hints = b.HintsByTypeHash[resp.TypeHash]
+	if resp.DeepResult != nil {
+		resp.Result = resp.DeepResult
+		resp.DeepResult, resp.LostReason = nil, ""
 	}
-	return a
+	return resp
 }
 
-// withoutUnusedHints returns the bookkeeping for a snapshot, so that the hints of earlier releases don't pile up.
+// withoutUnusedHints returns a copy of b that has only the hints that a cached response refers to. Snapshots store this
+// copy, so that the hints of earlier releases don't pile up.
 func (b bookkeeping) withoutUnusedHints() bookkeeping {
 	if len(b.HintsByTypeHash) == 0 {
 		return b
 	}
 	used := map[string]json.RawMessage{}
-	keep := func(a *Response) {
-		if a != nil && b.HintsByTypeHash[a.TypeHash] != nil {
-			used[a.TypeHash] = b.HintsByTypeHash[a.TypeHash]
+	keep := func(resp *Response) {
+		if resp != nil && b.HintsByTypeHash[resp.TypeHash] != nil {
+			used[resp.TypeHash] = b.HintsByTypeHash[resp.TypeHash]
 		}
 	}
 	for _, k := range b.Keys {
 		keep(k.CachedResponse)
 	}
-	for _, w := range b.Sessions {
-		for _, a := range w.CachedResponses.all {
-			keep(&a)
+	for _, session := range b.Sessions {
+		for _, resp := range session.CachedResponses.all {
+			keep(&resp)
 		}
 	}
 	b.HintsByTypeHash = used
 	return b
 }
 
-// This file encodes the answer to a batch. FORMAT.md has the layout.
-
-// A command's answer starts with one of these, or else is an Answer as JSON.
+// In the response to a batch, the part for each command starts with one of these tags, or else is a Response as JSON.
 const (
-	ownResult     = 0
-	foreignResult = 1
+	tagOwnResult     = 0 // followed by a result in the sender's own types
+	tagForeignResult = 1 // followed by the ID of a schema, and a result in its types
 )
 
-// undescribed is the answer for a command whose description is not announced.
-var undescribed = Response{NeedsSchema: true, Error: new("not executed, because the cluster has switched to data format 2")}
+// schemaRequired is the response to a command that arrives without an announced schema.
+var schemaRequired = Response{NeedsSchema: true, Error: new("not executed, because the cluster has switched to data format 2")}
 
-// answerWriter builds the answer to a batch. One that is nil discards it.
-type answerWriter struct {
-	parts        [][]byte // those before out
-	out          []byte
-	described    []string // ids
-	descriptions []byte
+// responseWriter builds the response to a batch. A nil responseWriter discards what is added to it.
+type responseWriter struct {
+	parts     [][]byte // the output that precedes out; see writeText
+	out       []byte
+	schemaIDs []string // of the schemas in schemas
+	schemas   []byte   // those that foreign results refer to; they end the response
 }
 
-// largeResult is the size from which a result is copied only once, at the end.
-const largeResult = 256
+// largeResultBytes is the size from which a result is not appended to the growing buffer, but copied only once, by
+// finish.
+const largeResultBytes = 256
 
-func newAnswerWriter(index uint64, count int) *answerWriter {
-	return &answerWriter{out: binary.AppendUvarint(append(make([]byte, 0, 16+12*count), batchMark), index)}
+// newResponseWriter starts the response to a batch of count commands at a log index.
+func newResponseWriter(index uint64, count int) *responseWriter {
+	return &responseWriter{out: binary.AppendUvarint(append(make([]byte, 0, 16+12*count), batchMagic), index)}
 }
 
-// add takes whether the result is in the writer's own types.
-func (w *answerWriter) add(a *Response, own bool) {
+// add appends the response to the next command. own reports whether its result is in the sender's own types.
+func (w *responseWriter) add(resp *Response, own bool) {
 	switch {
 	case w == nil:
-	case a.isResult() && own:
-		w.text([]byte{ownResult}, a.Result)
-	case a.isResult() && schema.IsID(a.TypeHash):
-		w.text(appendText([]byte{foreignResult}, a.TypeHash), a.Result)
-		if !slices.Contains(w.described, a.TypeHash) {
-			w.described = append(w.described, a.TypeHash)
-			w.descriptions = appendText(appendText(w.descriptions, a.TypeHash), a.Hints)
+	case resp.isResult() && own:
+		w.writeText([]byte{tagOwnResult}, resp.Result)
+	case resp.isResult() && schema.IsID(resp.TypeHash):
+		w.writeText(appendText([]byte{tagForeignResult}, resp.TypeHash), resp.Result)
+		if !slices.Contains(w.schemaIDs, resp.TypeHash) {
+			w.schemaIDs = append(w.schemaIDs, resp.TypeHash)
+			w.schemas = appendText(appendText(w.schemas, resp.TypeHash), resp.Hints)
 		}
 	default:
-		data, _ := json.Marshal(*a) // can't fail: its parts are valid
-		w.text(nil, data)
+		data, _ := json.Marshal(*resp) // can't fail: its parts are valid
+		w.writeText(nil, data)
 	}
 }
 
-// text adds a text that consists of both.
-func (w *answerWriter) text(head, body []byte) {
+// writeText appends head and body as one length-prefixed text. A large body is not copied yet, so it must not change
+// before finish is called.
+func (w *responseWriter) writeText(head, body []byte) {
 	w.out = append(binary.AppendUvarint(w.out, uint64(len(head)+len(body))), head...)
-	if len(body) < largeResult {
+	if len(body) < largeResultBytes {
 		w.out = append(w.out, body...)
 	} else {
 		w.parts, w.out = append(w.parts, w.out, body), w.out[len(w.out):]
 	}
 }
 
-func (w *answerWriter) finish() []byte {
+// finish returns the complete response.
+func (w *responseWriter) finish() []byte {
 	if w == nil {
 		return nil
 	}
-	return bytes.Join(append(w.parts, w.out, w.descriptions), nil)
+	return bytes.Join(append(w.parts, w.out, w.schemas), nil)
 }
 
-// NeedsSchemaResponse returns the answer that makes a writer send a batch again, with its description.
+// NeedsSchemaResponse returns the response that makes the sender of the batch in data send it again, with its schema.
 func NeedsSchemaResponse(index uint64, data []byte) []byte {
 	count := CountCommands(data)
-	w := newAnswerWriter(index, count)
+	w := newResponseWriter(index, count)
 	for range count {
-		w.add(&undescribed, false)
+		w.add(&schemaRequired, false)
 	}
 	return w.finish()
 }
 
-var errIncompleteAnswer = errors.New("the answer to a batch is incomplete")
+var errIncompleteResponse = errors.New("the answer to a batch is incomplete")
 
-// AppendResponses appends the answer for each command of a batch to a list, and learns the descriptions that these refer to.
-func (m *Machine) AppendResponses(answers [][]byte, data []byte, count int) (_ [][]byte, index uint64, err error) {
-	f := fields{rest: data}
-	mark, index := f.number(), f.number()
+// AppendResponses splits the response to a batch of count commands, and appends the encoded response for each command
+// to responses. It also returns the batch's log index, and learns the schemas that the results refer to.
+func (m *Machine) AppendResponses(responses [][]byte, data []byte, count int) (_ [][]byte, index uint64, err error) {
+	f := fieldReader{rest: data}
+	magic, index := f.uvarint(), f.uvarint()
 	for range count {
-		answers = append(answers, f.text())
+		responses = append(responses, f.text())
 	}
 	for len(f.rest) > 0 && !f.failed {
-		_ = m.types.learn(string(f.text()), f.text()) // only the results of that type are lost then
+		_ = m.types.learn(string(f.text()), f.text()) // a damaged schema only fails the results of that type
 	}
-	if mark != batchMark || f.failed {
-		return nil, 0, errIncompleteAnswer
+	if magic != batchMagic || f.failed {
+		return nil, 0, errIncompleteResponse
 	}
-	return answers, index, nil
+	return responses, index, nil
 }
 
-// decodeResult decodes a command's answer, unless that is JSON.
-func (a *Response) decodeResult(data []byte) bool {
-	if len(data) == 0 || data[0] > foreignResult {
+// decodeResult decodes a response that starts with a tag. It returns false for any other, which should be JSON.
+func (r *Response) decodeResult(data []byte) bool {
+	if len(data) == 0 || data[0] > tagForeignResult {
 		return false
 	}
-	f := fields{rest: data[1:]}
-	if a.own = data[0] == ownResult; !a.own {
-		a.TypeHash = string(f.text())
+	f := fieldReader{rest: data[1:]}
+	if r.hasCallerType = data[0] == tagOwnResult; !r.hasCallerType {
+		r.TypeHash = string(f.text())
 	}
-	a.Result = f.rest
+	r.Result = f.rest
 	return !f.failed
 }

@@ -10,11 +10,13 @@ import (
 
 func TestALateCopyOfACommandIsNotExecutedAfterAnOvertakenOne(t *testing.T) {
 	m := newTally(nil)
-	for i, head := range []EntryHead{{Sequence: 1, AckedBelow: 1}, {Sequence: 3, AckedBelow: 2}, {Sequence: 2, AckedBelow: 1}, {Sequence: 1, AckedBelow: 1}} {
+	for i, head := range []EntryHead{
+		{Sequence: 1, AckedBelow: 1}, {Sequence: 3, AckedBelow: 2}, {Sequence: 2, AckedBelow: 1}, {Sequence: 1, AckedBelow: 1},
+	} {
 		head.SessionID = "w"
 		send(t, m, uint64(i+1), head, 1)
 	}
-	send(t, m, 5, EntryHead{}, 1) // not a command without a writer
+	send(t, m, 5, EntryHead{}, 1) // not a command without a client session
 	if sum, results := m.value.(*tally).Sum, m.Sessions["w"].CachedResponses; sum != 3 || len(results) != 2 {
 		t.Errorf("%d commands were executed and %d results are kept, want 3 and 2", sum, len(results))
 	}
@@ -23,7 +25,7 @@ func TestALateCopyOfACommandIsNotExecutedAfterAnOvertakenOne(t *testing.T) {
 func TestAllNodesForgetTheSameWritersOfASharedEntry(t *testing.T) {
 	apply := func() []byte {
 		m := newTally(nil)
-		for i := range maxWriters + 5 {
+		for i := range maxSessions + 5 {
 			send(t, m, 1, EntryHead{SessionID: strconv.Itoa(i)}, 1)
 		}
 		return assert.Must(m.Snapshot())
@@ -39,10 +41,10 @@ func TestACommandIsForgottenExactlyIfItMayHaveBeenExecuted(t *testing.T) {
 		forgotten     bool
 	}{{5, 3, false}, {4, 3, true}, {5, 2, true}} {
 		m := newTally(nil)
-		w := &writer{EvictionWatermark: 5, AckedBelow: 3}
+		w := &clientSession{EvictionWatermark: 5, AckedBelow: 3}
 		var e execution
 		m.applyCommand(w, &logEntry{EntryHead: EntryHead{SinceIndex: c.since, Sequence: c.number}, Command: new(1)}, &e)
-		if got := e.answer; got.Expired != c.forgotten {
+		if got := e.response; got.Expired != c.forgotten {
 			t.Errorf("%+v: got %+v", c, got)
 		}
 	}

@@ -18,19 +18,26 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/schema"
 )
 
-// snapshot is what a snapshot contains.
-type snapshot struct {
-	Value json.RawMessage `json:"value"`
-	bookkeeping
-	Embedded []byte          `json:"embedded,omitempty"`
-	Notes    roundtrip.Notes `json:"notes,omitzero"`
+// A snapshot is a JSON object with the program's state and the machine's bookkeeping. The state comes first, and is
+// written and read on its own, because encoding/json would copy it and parse it again. Only the state's type hash may
+// precede it, under the key "shape". A reader then knows in time whether the state has its own types, and can be
+// decoded as a stream. That member repeats what the notes say, and releases up to 0.5.0 ignore it.
 
-	// These are set in format 2. Release 0.6.0 takes Fence2 for TimeMs, and so fails.
-	Types  map[string]json.RawMessage `json:"types,omitempty"` // descriptions, by id
+// snapshot is the JSON form of a snapshot.
+type snapshot struct {
+	Value json.RawMessage `json:"value"` // the program's state
+	bookkeeping
+	Embedded []byte          `json:"embedded,omitempty"` // the state of the embedded machine
+	Notes    roundtrip.Notes `json:"notes,omitzero"`     // of Value
+
+	// These are set in data format 2 only. Release 0.6.0 tries to decode the string Fence2 as the number "time", and so
+	// fails instead of misreading the snapshot.
+	Types  map[string]json.RawMessage `json:"types,omitempty"`
 	Fence2 string                     `json:"TIME,omitempty"`
 }
 
-// Snapshot encodes the state. It fails unless Restore would bring back an equivalent state.
+// Snapshot encodes the state and the bookkeeping. It fails with errs.ErrDataLoss unless Restore would bring back a
+// state that behaves exactly like the current one.
 func (m *Machine) Snapshot() ([]byte, error) {
 	var b roundtrip.Buffer
 	if _, err := m.WriteSnapshot(&b); err != nil {
@@ -39,7 +46,8 @@ func (m *Machine) Snapshot() ([]byte, error) {
 	return b.Take(), nil
 }
 
-// WriteSnapshot writes what Snapshot returns. If it fails, the caller must discard the output.
+// WriteSnapshot writes what Snapshot returns, and returns the number of bytes written. Commands wait until it is done.
+// If it fails, the caller must discard the output.
 func (m *Machine) WriteSnapshot(to io.Writer) (int64, error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -48,32 +56,34 @@ func (m *Machine) WriteSnapshot(to io.Writer) (int64, error) {
 	}
 	w := &countingWriter{to: to}
 	s := snapshot{bookkeeping: m.withoutUnusedHints(), Embedded: m.embeddedSnapshot()}
-	err := m.write(w, s, m.value)
+	err := m.encodeSnapshot(w, s, m.value)
 	if roundtrip.IsLoss(err) {
 		err = fmt.Errorf("%w: in the state, %w", errs.ErrDataLoss, err)
 	}
 	return w.n, err
 }
 
-// Restore replaces the state with a snapshot.
+// Restore replaces the state and the bookkeeping with those of a snapshot, which any release may have written. It
+// decodes and converts the snapshot before it locks the state, so readers are not held up, and a snapshot that cannot
+// be read changes nothing.
 func (m *Machine) Restore(from io.Reader) error {
-	stored, value, err := m.load(from)
+	stored, value, err := m.loadSnapshot(from)
 	if err == nil {
 		err = m.types.learnFrom(stored)
 	}
 	if err == nil && stored.Embedded != nil {
 		err = m.checkEmbedded(stored.EmbeddedVersion)
 	}
-	if err == nil && value == nil {
-		value, err = m.states.read(stored.Value, stored.Notes)
+	if err == nil && value == nil { // the state could not be streamed
+		value, err = m.stateFormat.read(stored.Value, stored.Notes)
 	}
 	if err == nil {
-		err = m.adoptTimers(value, stored.Notes.TypeHash)
+		err = m.bindTimers(value, stored.Notes.TypeHash)
 	}
 	if err != nil {
 		return err
 	}
-	m.warnOfLostTimers(stored.Value, value)
+	m.warnAboutLostTimers(stored.Value, value)
 	if err := m.program.CheckNoNewMessages(m.initialized(value)); err != nil {
 		return err
 	}
@@ -89,24 +99,29 @@ func (m *Machine) Restore(from io.Reader) error {
 	return nil
 }
 
-// IsEmpty reports whether the state has only zero values and empty collections. An embedded machine counts as data.
+// IsEmpty reports whether the state has only zero values and empty collections. A program with an embedded machine is
+// never empty.
 func (m *Machine) IsEmpty() bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.program.Embedded == nil && m.states.IsEmpty(m.value)
+	return m.program.Embedded == nil && m.stateFormat.IsEmpty(m.value)
 }
 
-// readState decodes the state in a snapshot of any release.
+// readState decodes the state from a snapshot of any release, and converts the commands of its timers.
 func (m *Machine) readState(data []byte, notes roundtrip.Notes) (any, error) {
-	value, err := m.states.read(data, notes)
+	value, err := m.stateFormat.read(data, notes)
 	if err != nil {
 		return nil, err
 	}
-	return value, errors.Join(m.adoptTimers(value, notes.TypeHash), m.program.CheckNoNewMessages(value))
+	return value, errors.Join(m.bindTimers(value, notes.TypeHash), m.program.CheckNoNewMessages(value))
 }
 
-// PrepareRestore turns an archive's state into a snapshot. It refuses the archives of other programs.
-// An archive of the same cluster continues at the log time nowMs, and any other at its own.
+// PrepareRestore turns the state in an archive into the snapshot that all nodes will restore. It runs on one node,
+// before anything is replicated, so it may use clocks and random numbers. It rejects archives that this program cannot
+// read.
+//
+// An archive of the same cluster continues at the log time nowMs, unless its own is later. An archive of another
+// cluster keeps its log time, but loses its client sessions.
 func (m *Machine) PrepareRestore(sameCluster bool, nowMs int64, state io.Reader) ([]byte, error) {
 	stored, err := readSnapshot(state)
 	if err != nil || stored.Value == nil || stored.Sessions == nil {
@@ -125,6 +140,7 @@ func (m *Machine) PrepareRestore(sameCluster bool, nowMs int64, state io.Reader)
 		return nil, err
 	}
 	if m.described.Load() {
+		// The archive lacks the keys that were used after it was made, so no existing key mark may remain valid.
 		stored.KeyMark.Generation = rand.Uint64()
 	}
 	if sameCluster {
@@ -133,11 +149,12 @@ func (m *Machine) PrepareRestore(sameCluster bool, nowMs int64, state io.Reader)
 			return nil, err
 		}
 		stored.TimeMs = max(stored.TimeMs, nowMs)
-		return m.encode(stored, value)
+		return m.reencodeSnapshot(stored, value)
 	}
-	value, err := m.states.readWhole(stored.Value, stored.Notes)
+	// The archive may be from another program, so unlike readState, tolerate no lost value.
+	value, err := m.stateFormat.readWhole(stored.Value, stored.Notes)
 	if err == nil {
-		err = m.adoptTimers(value, stored.Notes.TypeHash)
+		err = m.bindTimers(value, stored.Notes.TypeHash)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("it may be from another program: %w", err)
@@ -147,19 +164,21 @@ func (m *Machine) PrepareRestore(sameCluster bool, nowMs int64, state io.Reader)
 	}
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if !m.isOwnState(stored.Notes.TypeHash) && m.states.IsEmpty(value) && !m.states.IsEmpty(m.value) {
+	if !m.isOwnState(stored.Notes.TypeHash) && m.stateFormat.IsEmpty(value) && !m.stateFormat.IsEmpty(m.value) {
 		return nil, errors.New("it is from another program or release, and would only empty the state")
 	}
-	// These hold indexes of another log.
-	stored.Sessions, stored.EvictionWatermark = make(map[string]*writer), 0
-	return m.encode(stored, value)
+	// These hold indexes of the other cluster's log, which mean nothing in this one.
+	stored.Sessions, stored.EvictionWatermark = make(map[string]*clientSession), 0
+	return m.reencodeSnapshot(stored, value)
 }
 
-func (m *Machine) isOwnState(shape string) bool {
-	return shape == m.states.TypeHash() || shape == m.types.state.ID
+// isOwnState reports whether typeHash identifies this release's state type, in either data format.
+func (m *Machine) isOwnState(typeHash string) bool {
+	return typeHash == m.stateFormat.TypeHash() || typeHash == m.types.state.ID
 }
 
-// Recover implements raftstore.Recoverer.
+// Recover implements raftstore.Recoverer. The recovered log may lack the newest idempotency keys, so it invalidates the
+// existing key marks.
 func (m *Machine) Recover(now time.Time) error {
 	if m.described.Load() {
 		m.KeyMark.Generation++
@@ -170,36 +189,33 @@ func (m *Machine) Recover(now time.Time) error {
 	return nil
 }
 
-// A snapshot is a JSON object. The state comes first and is handled on its own, because encoding/json would copy it
-// and parse it again. Only its shape may precede it, so that a reader knows in time whether it can decode the state as
-// a stream. That member repeats what the notes say, and releases up to 0.5.0 ignore it.
-
-// plainOpening precedes the state in a snapshot that doesn't announce its shape.
+// plainOpening precedes the state in a snapshot that does not start with a type hash.
 const plainOpening = `{"value":`
 
-var anyOpening = regexp.MustCompile(`^\{("shape":"[0-9a-f]+",)?"value":`)
+// openingPattern matches both plainOpening and what openingFor returns.
+var openingPattern = regexp.MustCompile(`^\{("shape":"[0-9a-f]+",)?"value":`)
 
-// openingFor returns what precedes a state of that shape.
-func openingFor(shape string) string { return `{"shape":"` + shape + `","value":` }
+// openingFor returns what precedes a state with this type hash.
+func openingFor(typeHash string) string { return `{"shape":"` + typeHash + `","value":` }
 
-// stateCodec returns the codec that writes the state in the cluster's format.
+// stateCodec returns the codec that writes the state in the cluster's data format.
 func (m *Machine) stateCodec() roundtrip.Codec {
 	if m.described.Load() {
-		return m.states.WithSchemaID(m.types.state.ID)
+		return m.stateFormat.WithSchemaID(m.types.state.ID)
 	}
-	return m.states.Codec
+	return m.stateFormat.Codec
 }
 
-// write writes a snapshot with a state of this release's type.
-func (m *Machine) write(w io.Writer, s snapshot, state any) error {
+// encodeSnapshot writes s in the cluster's data format, with state in place of s.Value. state has this release's type.
+func (m *Machine) encodeSnapshot(w io.Writer, s snapshot, state any) error {
 	codec := m.stateCodec()
 	if schema.IsID(codec.TypeHash()) {
-		m.types.describe(&s)
+		m.types.addSchemas(&s)
 	}
 	return s.write(w, openingFor(codec.TypeHash()), func() (roundtrip.Notes, error) { return codec.WriteState(w, state) })
 }
 
-// write calls writeValue for the state.
+// write writes opening, calls writeValue to write the state, and then writes the other members of s.
 func (s snapshot) write(w io.Writer, opening string, writeValue func() (roundtrip.Notes, error)) (err error) {
 	if _, err := io.WriteString(w, opening); err != nil {
 		return err
@@ -207,6 +223,7 @@ func (s snapshot) write(w io.Writer, opening string, writeValue func() (roundtri
 	if s.Notes, err = writeValue(); err != nil {
 		return err
 	}
+	// Value is the first field, so the JSON of s starts with `{"value":null`, and the rest of it completes the output.
 	s.Value = nil
 	rest, err := json.Marshal(s)
 	if err == nil {
@@ -215,12 +232,13 @@ func (s snapshot) write(w io.Writer, opening string, writeValue func() (roundtri
 	return err
 }
 
-// encode is the inverse of readSnapshot, except that it uses the cluster's format. state is the decoded s.Value.
-func (m *Machine) encode(s snapshot, state any) ([]byte, error) {
+// reencodeSnapshot is the inverse of readSnapshot, except that it converts a snapshot in data format 1 if the cluster
+// uses format 2. state is the decoded form of s.Value.
+func (m *Machine) reencodeSnapshot(s snapshot, state any) ([]byte, error) {
 	var b roundtrip.Buffer
 	if s.Types == nil && m.described.Load() {
 		m.describeKeys(&s.bookkeeping)
-		err := m.write(&b, s, state)
+		err := m.encodeSnapshot(&b, s, state)
 		return b.Take(), err
 	}
 	opening := plainOpening
@@ -234,8 +252,9 @@ func (m *Machine) encode(s snapshot, state any) ([]byte, error) {
 	return b.Take(), err
 }
 
-// load reads a snapshot. It returns the decoded state if it could read that as a stream, and otherwise sets s.Value.
-func (m *Machine) load(from io.Reader) (s snapshot, state any, err error) {
+// loadSnapshot reads a snapshot. If the state has this release's type and can be streamed, it is returned decoded,
+// without its JSON ever being in memory as a whole. Otherwise, state is nil, and s.Value holds the JSON.
+func (m *Machine) loadSnapshot(from io.Reader) (s snapshot, state any, err error) {
 	in := bufio.NewReaderSize(from, 64<<10)
 	opening := openingFor(m.types.state.ID)
 	start, err := in.Peek(len(opening))
@@ -243,17 +262,18 @@ func (m *Machine) load(from io.Reader) (s snapshot, state any, err error) {
 		return s, nil, err
 	}
 	if string(start) != opening {
-		opening = openingFor(m.states.TypeHash()) // which is shorter
+		opening = openingFor(m.stateFormat.TypeHash()) // a type hash is shorter than a schema ID, so start covers it
 	}
-	if !bytes.HasPrefix(start, []byte(opening)) || !m.states.CanStream() {
+	if !bytes.HasPrefix(start, []byte(opening)) || !m.stateFormat.CanStream() {
 		s, err = readSnapshot(in)
 		return s, nil, err
 	}
 	_, _ = in.Discard(len(opening)) // it is in the buffer
-	state, after, err := m.states.DecodeStream(in)
+	state, after, err := m.stateFormat.DecodeStream(in)
 	if err != nil {
-		_, damage := io.Copy(io.Discard, after) // the checksum comes last, and may explain the error
-		return s, nil, cmp.Or(damage, err)
+		// The reader verifies its checksum at the end, and a mismatch would explain err.
+		_, readErr := io.Copy(io.Discard, after)
+		return s, nil, cmp.Or(readErr, err)
 	}
 	rest, err := readAll(after)
 	if err == nil {
@@ -268,13 +288,13 @@ func (m *Machine) load(from io.Reader) (s snapshot, state any, err error) {
 	return s, state, nil
 }
 
-// readSnapshot reads a whole snapshot into memory, and leaves the state encoded.
+// readSnapshot reads a whole snapshot into memory, and leaves the state encoded in s.Value.
 func readSnapshot(from io.Reader) (s snapshot, err error) {
 	data, err := readAll(from)
 	if err != nil {
 		return s, err
 	}
-	opening := anyOpening.Find(data)
+	opening := openingPattern.Find(data)
 	if opening == nil {
 		err = json.Unmarshal(data, &s)
 		return s, err
@@ -287,18 +307,20 @@ func readSnapshot(from io.Reader) (s snapshot, err error) {
 	return s, err
 }
 
-// decodeRest decodes what follows the state.
+// decodeRest decodes the members of a snapshot that follow the state.
 func decodeRest(rest []byte) (s snapshot, err error) {
 	err = json.Unmarshal(slices.Concat([]byte(plainOpening+"null"), rest), &s)
 	return s, err
 }
 
+// readAll is like io.ReadAll, but avoids the long copies of a growing buffer; see roundtrip.Buffer.
 func readAll(from io.Reader) ([]byte, error) {
 	var b roundtrip.Buffer
 	_, err := io.Copy(&b, from)
 	return b.Take(), err
 }
 
+// countingWriter counts the bytes that are written through it.
 type countingWriter struct {
 	to io.Writer
 	n  int64

@@ -48,7 +48,7 @@ func snapshotOfShelf(t *testing.T) (*shelf, []byte) {
 
 func TestASnapshotIsRestoredWithOrWithoutItsLeadingShape(t *testing.T) {
 	want, data := snapshotOfShelf(t)
-	opening := []byte(openingFor(newShelves().states.TypeHash()))
+	opening := []byte(openingFor(newShelves().stateFormat.TypeHash()))
 	for name, snapshot := range map[string][]byte{
 		"as written":      data,
 		"as by 0.5.0":     bytes.Replace(data, opening, []byte(plainOpening), 1),
@@ -66,7 +66,7 @@ func TestASnapshotIsRestoredWithOrWithoutItsLeadingShape(t *testing.T) {
 
 func TestASnapshotIsLoadedAsAStream(t *testing.T) {
 	_, data := snapshotOfShelf(t)
-	stored, state, err := newShelves().load(bytes.NewReader(data))
+	stored, state, err := newShelves().loadSnapshot(bytes.NewReader(data))
 	if err != nil || state == nil || len(stored.Value) > len("null") {
 		t.Errorf("load returns the state %v and keeps %s (%v), want only the state", state, stored.Value, err)
 	}

@@ -8,12 +8,16 @@ import (
 	"time"
 )
 
-// CommandSummary is what an entry says, as far as that can be told without the program's types.
+// This file looks into entries and snapshots without the program's types, for offline tools and the messages of tests.
+
+// CommandSummary describes a command in the log, as far as that is possible without the program's types.
 type CommandSummary struct {
-	// Type is "command", "timers" (it only fires those that are due), "kinds" or "backend".
-	Type     string          `json:"type"`
-	Request  string          `json:"request,omitempty"` // the same in all attempts at a command, of which one is executed
-	Key      string          `json:"key,omitempty"`
+	// Type is "command", "timers" (the entry only fires those that are due), "kinds" or "backend".
+	Type string `json:"type"`
+	// Request is the client session and the sequence number. It is the same in all attempts at a command, of which at
+	// most one is executed.
+	Request  string          `json:"request,omitempty"`
+	Key      string          `json:"key,omitempty"` // the idempotency key
 	LogTime  time.Time       `json:"logTime,omitzero"`
 	WallTime time.Time       `json:"wallTime,omitzero"`
 	Command  json.RawMessage `json:"command,omitempty"`
@@ -21,19 +25,21 @@ type CommandSummary struct {
 	Data     []byte          `json:"data,omitempty"` // a command that is not the program's JSON
 }
 
-// Summarize describes the commands in an entry, which may also be one of another kind of machine.
+// Summarize returns a summary of each command in an entry. The entry may also be for another sort of state machine, in
+// which case the summary only has its raw Data.
 func Summarize(data []byte) (all []CommandSummary) {
 	b, ok := parseBatch(data)
 	if !ok {
-		return []CommandSummary{describeOne(data)}
+		return []CommandSummary{summarizeEntry(data)}
 	}
 	for i := range b.commands {
-		all = append(all, describeOne(b.alone(i, unknownShape)))
+		all = append(all, summarizeEntry(b.asJSONEntry(i, unknownTypeHash)))
 	}
 	return all
 }
 
-func describeOne(data []byte) CommandSummary {
+// summarizeEntry summarizes an entry that is not a batch.
+func summarizeEntry(data []byte) CommandSummary {
 	var e envelope
 	var raw rawEntry
 	entry := data
@@ -56,6 +62,7 @@ func describeOne(data []byte) CommandSummary {
 	if e.Key != nil {
 		d.Key = e.Key.Text
 	}
+	// The stamp is on the envelope if there is one, and otherwise on the entry itself. The other has zeros.
 	d.LogTime = timeOfStamp(max(e.TimeMs, raw.TimeMs))
 	d.WallTime = timeOfStamp(max(e.WallMs, raw.WallMs))
 	return d
@@ -70,7 +77,8 @@ func ExtractState(snapshot []byte) (json.RawMessage, error) {
 	return stored.Value, nil
 }
 
-// ExtractCommand returns the JSON of the command in an entry that has been applied.
+// ExtractCommand returns the JSON of the command in an entry that has been applied. For an entry without a command of
+// the program, it returns a few words that continue the phrase "the command".
 func ExtractCommand(entry []byte) []byte {
 	var e struct{ Command, Entry json.RawMessage }
 	_ = json.Unmarshal(entry, &e) // the machine has already parsed it

@@ -10,41 +10,52 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// Timers is the content of a raftstore.Timers. It is plain data inside the program's state, so it is stored, checked
-// and compared like the rest. It has no exported methods, because raftstore.Timers would inherit them.
+// Timers let a program schedule a command for a later log time. They are a field of the program's state. A timer never
+// fires because a local clock says so, but only while an entry is applied whose log time has reached it, so it fires at
+// the same point on every node. If no other entry comes along, the leader appends a FireTimersEntry.
+
+// Timers is the content of a raftstore.Timers. It is plain data inside the program's state, so it is stored, converted
+// and compared like the rest of the state. It has no exported methods, because raftstore.Timers would inherit them.
 type Timers[C any] struct {
-	// Pending is exported only for encoding/json.
+	// Pending holds the timers by name. It is exported only for encoding/json.
 	Pending map[string]struct {
 		AtMs    int64 `json:"at"`
 		Command C     `json:"command"`
 	} `json:"timers,omitempty"`
-	queue timerQueue `json:"-"` // nil until it is needed
+	// queue is an index of Pending by due time. It is nil until ordered builds it, as after a snapshot has been loaded.
+	queue timerQueue `json:"-"`
 }
 
-// timer is an element of Pending.
+// timer is an element of Pending. AtMs is the log time at which it is due, in Unix milliseconds.
 type timer[C any] = struct {
 	AtMs    int64 `json:"at"`
 	Command C     `json:"command"`
 }
 
-// timerQueue is a btree.BTreeG, which every importer would compile again if it were named here.
+// timerQueue is a set of timers in the order in which they fire. It is implemented by a btree.BTreeG, which every
+// importer would compile again if Timers named that type.
 type timerQueue interface {
 	Set(dueTimer) (dueTimer, bool)
 	Delete(dueTimer) (dueTimer, bool)
 	Min() (dueTimer, bool)
 }
 
+// dueTimer identifies a timer in a timerQueue.
 type dueTimer struct {
 	atMs int64
 	name string
 }
 
+// newTimerQueue returns an empty queue. Timers with the same time are ordered by name, so that they fire in the same
+// order on all nodes.
+//
 //go:noinline
 func newTimerQueue() timerQueue {
 	before := func(a, b dueTimer) bool { return cmp.Or(cmp.Compare(a.atMs, b.atMs), cmp.Compare(a.name, b.name)) < 0 }
 	return btree.NewBTreeGOptions(before, btree.Options{NoLocks: true})
 }
 
+// ordered returns the queue, which it builds if necessary.
 func (t *Timers[C]) ordered() timerQueue {
 	if t.queue == nil {
 		t.queue = newTimerQueue()
@@ -55,15 +66,21 @@ func (t *Timers[C]) ordered() timerQueue {
 	return t.queue
 }
 
-// AnyTimers is implemented by the Timers of every command type, and by the types that embed them.
+// AnyTimers gives the machine access to a Timers without knowing its command type. The types that embed a Timers
+// implement it too.
 type AnyTimers interface {
+	// earliest returns the timer that fires next, if there is one.
 	earliest() (dueTimer, bool)
-	command(name string) any // a pointer to a copy
+	// command returns a pointer to a copy of a timer's command.
+	command(name string) any
+	// remove cancels a timer, and reports whether it existed.
 	remove(name string) bool
 	names() map[string]bool
 	count() int
-	all(yield func(name string, command any) bool)            // yields pointers to copies
-	update(change func(name string, command any) error) error // stores what change has made of each command
+	// all yields a pointer to a copy of each timer's command, in no particular order.
+	all(yield func(name string, command any) bool)
+	// update is like all, but stores each command as change has left it. It stops at the first error.
+	update(change func(name string, command any) error) error
 }
 
 func (t *Timers[C]) earliest() (dueTimer, bool) { return t.ordered().Min() }
@@ -98,16 +115,17 @@ func (t *Timers[C]) names() map[string]bool {
 	return names
 }
 
-// SetTimer adds or replaces a timer.
+// SetTimer adds a timer, or replaces the one with the same name. It implements raftstore.Timers.Set.
 func SetTimer[C any](t *Timers[C], name string, at time.Time, command C) {
 	if c, ok := any(&command).(anyCommand); ok {
 		c.content().detach()
 	}
 	CancelTimer(t, name)
-	if len(t.Pending) == 0 { // replace both, so that a copy of t never shares just one
+	if len(t.Pending) == 0 {
+		// Replace the map and the queue together, so that a copy of t never shares only one of them.
 		*t = Timers[C]{Pending: make(map[string]timer[C])}
 	}
-	atMs := at.Add(time.Millisecond - 1).UnixMilli() // never early
+	atMs := at.Add(time.Millisecond - 1).UnixMilli() // round up, so that the timer never fires early
 	t.ordered().Set(dueTimer{atMs, name})
 	t.Pending[name] = timer[C]{atMs, command}
 }
@@ -125,29 +143,31 @@ func CancelTimer[C any](t *Timers[C], name string) bool {
 	return ok
 }
 
-// FireTimersEntry is a log entry without a command. Like any other, it fires the timers that are due at its log time.
+// FireTimersEntry is a log entry without a command. Like any other entry, it fires the timers that are due at its log
+// time.
 const FireTimersEntry = envelopePrefix + `"fire":true}`
 
-// maxFired is how many timers fire ahead of one command, so that timers that keep setting themselves cannot
-// stop a node. Changing it would change how stored entries replay.
-const maxFired = 4096
+// maxFiredTimers is how many timers fire ahead of one command, so that timers that keep setting themselves cannot block
+// a node. The others stay due. Changing the limit would change how stored entries replay.
+const maxFiredTimers = 4096
 
-// alarm tells the leader when to append a FireTimersEntry.
+// alarm tells the leader when to append a FireTimersEntry. It can be read without locking the state.
 type alarm struct {
-	atMs    atomic.Int64 // noTimer if there is none
-	changed chan struct{}
+	atMs    atomic.Int64  // the log time of the earliest timer, or noTimer
+	changed chan struct{} // has a buffer of one; see setAlarm
 }
 
+// noTimer is the due time that stands for no timer at all. It is later than any log time.
 const noTimer = math.MaxInt64
 
-// NextTimer returns the time of the earliest timer, if there is one, and a channel that receives a value when it is
-// worth asking again. It never waits for the state.
+// NextTimer returns the time of the earliest timer, if there is one, and a channel that receives a value when the
+// caller should call NextTimer again. It never waits for the state.
 func (m *Machine) NextTimer() (at time.Time, ok bool, changed <-chan struct{}) {
 	atMs := m.alarm.atMs.Load()
 	return time.UnixMilli(atMs), atMs != noTimer, m.alarm.changed
 }
 
-// earliestTimer returns a timer at noTimer if there is none.
+// earliestTimer returns the timer that fires next. If there is none, its time is noTimer.
 func (m *Machine) earliestTimer() dueTimer {
 	if m.program.Timers != nil {
 		if first, ok := m.program.Timers(m.value).earliest(); ok {
@@ -157,6 +177,8 @@ func (m *Machine) earliestTimer() dueTimer {
 	return dueTimer{atMs: noTimer}
 }
 
+// setAlarm updates what NextTimer returns. It signals the leader if the time has changed, or if a timer is still due,
+// as it is after maxFiredTimers. The caller holds mu.
 func (m *Machine) setAlarm() {
 	if m.program.Timers != nil {
 		m.Stats.Timers.Store(int64(m.program.Timers(m.value).count()))
@@ -170,9 +192,9 @@ func (m *Machine) setAlarm() {
 	}
 }
 
-// fire executes the timers that are due.
-func (m *Machine) fire(index uint64, now Times) {
-	for range maxFired {
+// fireTimers executes the commands of the timers that are due at the log time, earliest first. The caller holds mu.
+func (m *Machine) fireTimers(index uint64, now Times) {
+	for range maxFiredTimers {
 		due := m.earliestTimer()
 		if due.atMs > m.TimeMs {
 			break
@@ -180,25 +202,28 @@ func (m *Machine) fire(index uint64, now Times) {
 		m.Stats.FiredTimers.Add(1)
 		command := m.program.Timers(m.value).command(due.name)
 		entry := m.entryOf(command)
-		if stored, err := m.decode(entry); err == nil { // as it would be after a restart
+		// Execute a decoded copy, so that the command is the same as on a node that has loaded the timer from a
+		// snapshot.
+		if stored, err := m.decode(entry); err == nil {
 			command = stored.Command
 		}
-		e := execution{index: index, now: now, from: source{entry: entry}, command: command, timer: new(due)}
+		e := execution{index: index, now: now, from: commandSource{entry: entry}, command: command, timer: new(due)}
 		m.execute(&e)
-		if e.answer.Error != nil && m.cfg.TimerFailed != nil {
-			m.cfg.TimerFailed(due.name, *e.answer.Error)
+		if e.response.Error != nil && m.cfg.TimerFailed != nil {
+			m.cfg.TimerFailed(due.name, *e.response.Error)
 		}
 	}
 }
 
-// timersTooEarly is the reason for dropping a timer.
+// timersTooEarly explains why withoutTimers has dropped a timer.
 const timersTooEarly = "it set a timer before all members supported timers, so the timer was dropped; " +
 	"raise Config.Version in the release that adds Timers, and send such commands only once MinVersion has reached it"
 
-// withoutTimers calls apply, and drops the timers that it sets, because some members would not have them.
+// withoutTimers calls apply, then removes the timers that it has added, and reports whether there were any. It is used
+// until FeatureTimers is in use, because members without timers would not have them, and the states would diverge.
 func (m *Machine) withoutTimers(apply func()) (dropped bool) {
 	timers := m.program.Timers(m.value)
-	before := timers.names() // from Init or a conversion
+	before := timers.names() // Init or a conversion may have set some
 	apply()
 	for name := range timers.names() {
 		if !before[name] {
@@ -208,11 +233,12 @@ func (m *Machine) withoutTimers(apply func()) (dropped bool) {
 	return dropped
 }
 
-// storedTimer matches the first timer in the JSON of a state.
+// storedTimer matches the start of a non-empty Timers in the JSON of a state.
 var storedTimer = regexp.MustCompile(`"timers":\{"(?:[^"\\]|\\.)*":\{"at":`)
 
-// warnOfLostTimers takes a state that may have been converted, and its stored JSON.
-func (m *Machine) warnOfLostTimers(stored []byte, state any) {
+// warnAboutLostTimers logs an error if the JSON in stored has timers, but the state that was decoded from it has none.
+// A conversion has then probably forgotten to copy them.
+func (m *Machine) warnAboutLostTimers(stored []byte, state any) {
 	if m.program.Timers != nil && m.program.Timers(state).count() == 0 && storedTimer.Match(stored) {
 		m.cfg.Logger.Error("raftstore: the stored state has timers, but the converted one has none; " +
 			"unless that is intended, stop this node before its next snapshot, and make the conversion copy them")

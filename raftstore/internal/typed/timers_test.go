@@ -42,7 +42,8 @@ func commit(m *Machine, index uint64, entry []byte) error {
 
 func send(t *testing.T, m *Machine, index uint64, head EntryHead, n int) {
 	t.Helper()
-	assert.ErrorIs(t, "apply", commit(m, index, EncodeEntry(head, roundtrip.Notes{TypeHash: m.Commands.TypeHash()}, []byte(strconv.Itoa(n)))), nil)
+	entry := EncodeEntry(head, roundtrip.Notes{TypeHash: m.Commands.TypeHash()}, []byte(strconv.Itoa(n)))
+	assert.ErrorIs(t, "apply", commit(m, index, entry), nil)
 }
 
 func wantAlarm(t *testing.T, m *Machine, ms int64) {
@@ -65,7 +66,7 @@ func TestAPostponedTimerIsDueAtItsNewTimeAlsoAfterARestore(t *testing.T) {
 
 func TestTimersBeyondTheLimitOfAnEntryAreLeftForTheNext(t *testing.T) {
 	m := newTally(nil)
-	for i := range maxFired + 1 {
+	for i := range maxFiredTimers + 1 {
 		SetTimer(&m.value.(*tally).Timers, strconv.Itoa(i), time.UnixMilli(1), 1)
 	}
 	m.setAlarm()
