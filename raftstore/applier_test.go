@@ -145,13 +145,13 @@ func (*setTape) CommandSetOf(command []byte) uint32 { return uint32(command[0]) 
 
 // The storage raises its format by this, so that no earlier release opens a log with such an entry.
 func TestEachKindOfEntryWithDataTellsItsCommandSet(t *testing.T) {
-	s := Store{applier: newApplier(new(setTape), Hooks{}, nil)}
+	v := versions{&Store{applier: newApplier(new(setTape), Hooks{}, nil)}}
 	for kind, data := range map[byte][]byte{
 		format.EntryCommand:       {9},
 		format.EntryProposalBatch: proposal.EncodeList([][]byte{{9}, {9}}),
 		format.EntryRestore:       {9},
 	} {
-		if set := s.versions.commandSetOf(new(entryOfKind(kind, data))); set != 9 {
+		if set := v.commandSetOf(new(entryOfKind(kind, data))); set != 9 {
 			t.Errorf("an entry of kind %d has the set %d, want 9", kind, set)
 		}
 	}

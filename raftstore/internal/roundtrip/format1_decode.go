@@ -35,7 +35,7 @@ func (c Codec) DecodeExact(data []byte, notes Notes) (v any, exact bool, err err
 // MayBeExact is a quick test that returns false only if DecodeExact would. data must be valid JSON, or empty.
 func (c Codec) MayBeExact(data []byte, notes Notes) bool {
 	data = bytes.TrimSpace(data)
-	return notes.TypeHash == c.shape || len(data) > 0 && mayWrite(c.typ, data)
+	return notes.TypeHash == c.shape || (len(data) > 0 && mayWrite(c.typ, data))
 }
 
 // findLoss re-encodes the value that v points to, and compares the result with the stored document
