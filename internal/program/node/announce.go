@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -31,7 +33,7 @@ func (n *Node) describe() *fsm.Node {
 	}
 	set := n.commandSet()
 	if set >= commandset.CertificatesSince {
-		self.Certificates = n.certificates()
+		self.Certificates = n.tlsFiles.Certificates()
 	}
 	// Apply also drops the following fields. Leaving them out here makes the node announce them after the upgrade.
 	if set >= commandset.UnusableFilesSince {
@@ -45,6 +47,22 @@ func (n *Node) describe() *fsm.Node {
 		self.Storage = n.storageOf(n.cfg.ID)
 	}
 	return self
+}
+
+// unusableFiles describes the files that this node has failed to reload.
+func (n *Node) unusableFiles() (all []string) {
+	seen := map[string]bool{}
+	add := func(file, kept string, err error) {
+		if err != nil && !seen[file] {
+			seen[file] = true
+			all = append(all, strings.ToValidUTF8(fmt.Sprintf("it cannot reload %s, and keeps %s: %v", file, kept, err), "?"))
+		}
+	}
+	for file, err := range n.tlsFiles.ReloadErrors {
+		add(file, "the old certificate", err)
+	}
+	add(n.cfg.REST.Auth.TokenFile, "accepting the old tokens", n.rest.TokenFileError())
+	return all
 }
 
 // announce publishes this node's description to the cluster. It does so again whenever the description changes,

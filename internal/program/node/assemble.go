@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -13,6 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node/tlsfiles"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/upload"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
@@ -89,7 +91,7 @@ func (c *Config) newDriver(dc scheduler.Config) (*scheduler.Client, error) {
 func (c *Config) driverConfig(dc scheduler.Config) (_ scheduler.Config, err error) {
 	dc.Logger, dc.Registerer = c.Logger, c.Registry
 	dc.Dialer = c.Network
-	if dc.TLS, err = c.MesosTLS(); err != nil {
+	if dc.TLS, err = c.mesosTLS(); err != nil {
 		return dc, err
 	}
 	if dc.Master, dc.Detector, err = c.masters(); err != nil {
@@ -100,6 +102,9 @@ func (c *Config) driverConfig(dc scheduler.Config) (_ scheduler.Config, err erro
 	}
 	return dc, nil
 }
+
+// mesosTLS returns the TLS configuration for connections to Mesos, or nil if they use plain HTTP.
+func (c *Config) mesosTLS() (*tls.Config, error) { return tlsfiles.ForMesos(c.env, c.Logger) }
 
 // masters returns how to find the leading Mesos master: a list of masters, or
 // their election in ZooKeeper, which all clients of the node follow together.

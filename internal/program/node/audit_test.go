@@ -11,7 +11,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/uploadref"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node/logging"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/logbuffer"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 )
@@ -19,7 +19,7 @@ import (
 func TestDownloadsOfUploadedFilesAreInTheAuditLog(t *testing.T) {
 	var log logbuffer.Buffer
 	cfg := single(t)
-	cfg.Logger = slog.New(node.NewLogHandler(&log, slog.LevelInfo, false))
+	cfg.Logger = slog.New(logging.NewHandler(&log, slog.LevelInfo, false))
 	localmesos.ForTest(t, localmesos.Options{Addr: cfg.Master})
 	n := start(t, cfg)
 	wait.Until(t, "the node to be ready", func() bool {

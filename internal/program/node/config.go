@@ -16,12 +16,12 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend/host"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/backup"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node/metrics"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/zookeeper/zkmaster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -99,7 +99,7 @@ type Config struct {
 	Registry   *prometheus.Registry
 	raft       raftstore.Config // the argument of WithRaft, for settings that have no field here
 	raftLogger *slog.Logger
-	metrics    *registry // wraps Registry
+	metrics    *metrics.Registry // wraps Registry
 	// election follows the election of the Mesos masters in ZooKeeper. The
 	// whole node shares one, because ZooKeeper accepts only 60 sessions per
 	// host.
@@ -129,12 +129,8 @@ func (c *Config) complete() error {
 	c.Logger = cmp.Or(c.Logger, slog.Default())
 	c.raftLogger = c.Logger // raftstore adds the node's ID itself
 	c.Logger = c.Logger.With("node", c.ID)
-	private := c.Registry == nil
-	if private {
-		c.Registry = prometheus.NewRegistry()
-		c.Registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	}
-	c.metrics = &registry{Registry: c.Registry, private: private}
+	c.metrics = metrics.NewRegistry(c.Registry)
+	c.Registry = c.metrics.Registry
 	if c.PublicHost == "" {
 		host, _, err := net.SplitHostPort(c.RESTAddr)
 		if err != nil {
@@ -147,7 +143,7 @@ func (c *Config) complete() error {
 		if err != nil {
 			return nil, err
 		}
-		secure, err := c.MesosTLS()
+		secure, err := c.mesosTLS()
 		if err != nil {
 			return nil, err
 		}

@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node/logging"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
@@ -24,7 +24,7 @@ import (
 func submitter(t *testing.T, name, driverMaster string) func() {
 	cfg := single(t)
 	cfg.Backends = true
-	cfg.Logger = slog.New(node.NewLogHandler(io.Discard, slog.LevelInfo, false))
+	cfg.Logger = slog.New(logging.NewHandler(io.Discard, slog.LevelInfo, false))
 	cfg.Spark = sparkconf.New(map[string]string{"spark.mesos.maxDrivers": "1000000", "spark.mesos.dispatcher.driverMaster": driverMaster})
 	localmesos.ForTest(t, localmesos.Options{Addr: cfg.Master})
 	n := start(t, cfg)

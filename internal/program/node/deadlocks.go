@@ -8,8 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
@@ -47,22 +45,6 @@ func (d *deadlocks) all() []api.Deadlock {
 }
 
 func (d *deadlocks) answer() ([]byte, error) { return json.Marshal(deadlockReport{d.all()}) }
-
-var deadlockedDrivers = prometheus.NewDesc("ha_dispatcher_deadlocked_drivers",
-	"Deadlocked drivers and client-mode applications. The certainty is either certain or probable.", []string{"certainty"}, nil)
-
-// Describe sends the description of the metric.
-func (*deadlocks) Describe(out chan<- *prometheus.Desc) { out <- deadlockedDrivers }
-
-// Collect sends the metric.
-func (d *deadlocks) Collect(out chan<- prometheus.Metric) {
-	count := make(map[bool]float64) // by whether it is only probable
-	for _, one := range d.all() {
-		count[one.Probable] += float64(len(one.Drivers) + len(one.Applications))
-	}
-	out <- prometheus.MustNewConstMetric(deadlockedDrivers, prometheus.GaugeValue, count[false], "certain")
-	out <- prometheus.MustNewConstMetric(deadlockedDrivers, prometheus.GaugeValue, count[true], "probable")
-}
 
 // watchDeadlocks keeps n.deadlocks up to date until ctx ends. The leader looks for them, and the others ask it.
 func (n *Node) watchDeadlocks(ctx context.Context) {

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node/metrics"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -29,7 +30,7 @@ func TestOnlyANodeWithALeaderExportsTheHealthOfOthers(t *testing.T) {
 		},
 	} {
 		reg := prometheus.NewPedanticRegistry()
-		reg.MustRegister(healthMetrics{func(context.Context) (api.Cluster, error) { return c, nil }, "n1"})
+		reg.MustRegister(metrics.Health{Self: "n1", Cluster: func(context.Context) (api.Cluster, error) { return c, nil }, ViewOf: ViewOf})
 		families, err := reg.Gather()
 		var words []string
 		for _, f := range families {

@@ -17,7 +17,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/dev/localmesos"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node/logging"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/fixture"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
@@ -49,8 +49,8 @@ func TestLogLinesAreThoseOfSlog(t *testing.T) {
 	}
 	for i := range 4000 {
 		var got, want bytes.Buffer
-		opts := &slog.HandlerOptions{ReplaceAttr: node.WithoutSecrets}
-		ours, theirs := node.NewLogHandler(&got, slog.LevelInfo, i%2 == 0), slog.Handler(slog.NewTextHandler(&want, opts))
+		opts := &slog.HandlerOptions{ReplaceAttr: logging.WithoutSecrets}
+		ours, theirs := logging.NewHandler(&got, slog.LevelInfo, i%2 == 0), slog.Handler(slog.NewTextHandler(&want, opts))
 		if i%2 == 0 {
 			theirs = slog.NewJSONHandler(&want, opts)
 		}
@@ -83,7 +83,7 @@ func (w gatedWriter) Write(p []byte) (int, error) {
 func TestConcurrentLogLinesShareAWriteAndWaitForIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := gatedWriter{make(chan string), make(chan error)}
-		h, returned := node.NewLogHandler(w, slog.LevelInfo, false), make(chan error, 11)
+		h, returned := logging.NewHandler(w, slog.LevelInfo, false), make(chan error, 11)
 		log := func() { returned <- h.Handle(t.Context(), slog.NewRecord(time.Now(), slog.LevelInfo, "line", 0)) }
 		go log()
 		<-w.writes
@@ -114,7 +114,7 @@ func TestAuditLinesSurviveAKill(t *testing.T) {
 	if args := strings.Split(os.Getenv(variable), "\n"); len(args) == 3 {
 		cfg := single(t)
 		cfg.RESTAddr, cfg.Master, cfg.DataDir = args[0], args[1], args[2]
-		cfg.Logger = slog.New(node.NewLogHandler(os.Stderr, slog.LevelInfo, false))
+		cfg.Logger = slog.New(logging.NewHandler(os.Stderr, slog.LevelInfo, false))
 		<-start(t, cfg).Done()
 		return
 	}

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend/host"
@@ -19,10 +20,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/replica"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/filewatch"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/backup"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node/agents"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node/metrics"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node/tlsfiles"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/upload"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
@@ -50,8 +52,8 @@ type Node struct {
 	// assembled is closed once service, leader and host are set. The node may win an election before then.
 	assembled chan struct{}
 	// preemptions counts while this node leads.
-	preemptions *preemptionCounter
-	costs       *costMetrics
+	preemptions *metrics.Preemptions
+	costs       *metrics.Costs
 	// frameworkUser is the latest result of watchFrameworkUser, or nil.
 	frameworkUser atomic.Pointer[string]
 
@@ -62,9 +64,7 @@ type Node struct {
 	webLn    net.Listener
 	pprof    *http.Server
 	pprofLn  net.Listener // nil without Config.PprofAddr
-	certs    []certificateSource
-	restPair *filewatch.KeyPair // nil without TLS
-	webPair  *filewatch.KeyPair // nil without TLS
+	tlsFiles *tlsfiles.Set
 	tokenUse *tokenUse
 	cancel   context.CancelFunc
 	workers  *errgroup.Group
@@ -144,14 +144,17 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	dc.NewMesos = func(id string, gate func(context.Context) error) (dispatcher.Mesos, error) {
 		return connect(id, n.gate(gate))
 	}
-	if err := n.loadKeyPairs(); err != nil {
+	n.tlsFiles, err = tlsfiles.Load(tlsfiles.Config{
+		REST: cfg.REST.TLS, Web: cfg.WebTLS, Raft: cfg.RaftTLS, Store: n.store, PublicHost: cfg.PublicHost, Logger: cfg.Logger,
+	})
+	if err != nil {
 		return nil, err
 	}
-	if n.restPair != nil && cfg.REST.GetCertificate == nil {
-		cfg.REST.GetCertificate = n.restPair.GetCertificate
+	if n.tlsFiles.REST != nil && cfg.REST.GetCertificate == nil {
+		cfg.REST.GetCertificate = n.tlsFiles.REST.GetCertificate
 	}
-	if n.webPair != nil {
-		webTLS.GetCertificate = n.webPair.GetCertificate
+	if n.tlsFiles.Web != nil {
+		webTLS.GetCertificate = n.tlsFiles.Web.GetCertificate
 	}
 	if err := n.openUploads(rc.DataDir, dc.Clock); err != nil {
 		return nil, err
@@ -209,24 +212,31 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	n.web.TLSConfig = webTLS
 	n.web.RegisterOnShutdown(pages.Stop)
 	n.pprof = n.rest.Port(n.pprofHandler())
-	if err := cfg.Registry.Register(healthMetrics{n.reporting().Cluster, cfg.ID}); err != nil {
-		return nil, err
-	}
-	if err := cfg.Registry.Register(tokenMetrics{n}); err != nil {
-		return nil, err
-	}
-	if err := cfg.Registry.Register(certificateMetrics{n}); err != nil {
-		return nil, err
-	}
-	n.costs = &costMetrics{state: n.state, sums: make(map[fsm.Account]spent)}
-	if err := errors.Join(cfg.Registry.Register(&n.deadlocks), cfg.Registry.Register(n.costs)); err != nil {
-		return nil, err
-	}
-	if err := n.registerGuaranteeMetrics(dc.Launch.Queues); err != nil {
+	if err := n.registerMetrics(dc.Launch.Queues); err != nil {
 		return nil, err
 	}
 	n.run()
 	return n, nil
+}
+
+// registerMetrics registers the collectors of package metrics. queues has the priorities of the declared queues.
+func (n *Node) registerMetrics(queues map[string]float64) error {
+	reg, b := n.cfg.Registry, n.board()
+	for _, c := range []prometheus.Collector{
+		metrics.Health{Self: n.cfg.ID, Cluster: n.reporting().Cluster, ViewOf: ViewOf},
+		metrics.ExpiringTokens(n.expiringTokens),
+		metrics.Certificates(n.tlsFiles.Certificates),
+	} {
+		if err := reg.Register(c); err != nil {
+			return err
+		}
+	}
+	n.costs, n.preemptions = metrics.NewCosts(n.state), metrics.NewPreemptions(n.state, queues)
+	if err := errors.Join(reg.Register(metrics.Deadlocks(n.deadlocks.all)), reg.Register(n.costs)); err != nil {
+		return err
+	}
+	guarantees := metrics.Guarantees{State: n.state, LogTime: n.logTime, Delay: b.PreemptAfter + b.PreemptGrace}
+	return errors.Join(reg.Register(guarantees), reg.Register(metrics.Claims{Board: b}), reg.Register(n.preemptions))
 }
 
 // transferLeadership transfers leadership to a node that can use Mesos if this one cannot.
@@ -266,7 +276,7 @@ func (n *Node) run() {
 	n.cancel = cancel
 	n.workers = new(errgroup.Group)
 	n.workers.Go(func() error {
-		_ = n.store.RunWhileLeader(ctx, n.costs.lead) // it ends only when the node stops
+		_ = n.store.RunWhileLeader(ctx, n.costs.Lead) // it ends only when the node stops
 		return nil
 	})
 	n.workers.Go(func() error {
@@ -292,7 +302,7 @@ func (n *Node) run() {
 			return nil
 		})
 		n.workers.Go(func() error {
-			_ = n.store.RunWhileLeader(ctx, n.preemptions.lead) // it ends only when the node stops
+			_ = n.store.RunWhileLeader(ctx, n.preemptions.Lead) // it ends only when the node stops
 			return nil
 		})
 	}

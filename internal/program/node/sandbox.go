@@ -14,7 +14,7 @@ import (
 
 // sandboxes returns a reader for task files that uses this node's own Mesos credentials.
 func (n *Node) sandboxes() (*sandbox.Reader, error) {
-	secure, err := n.cfg.MesosTLS()
+	secure, err := n.cfg.mesosTLS()
 	if err != nil {
 		return nil, err
 	}

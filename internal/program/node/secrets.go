@@ -2,24 +2,9 @@ package node
 
 import (
 	"fmt"
-	"log/slog"
 	"os"
 	"slices"
-
-	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
 )
-
-// WithoutSecrets redacts what a node logs. It is a slog.HandlerOptions.ReplaceAttr.
-func WithoutSecrets(_ []string, a slog.Attr) slog.Attr {
-	if kind := a.Value.Kind(); kind != slog.KindString && kind != slog.KindAny {
-		return a
-	}
-	text := a.Value.String()
-	if shown := redact.Text(redact.DefaultPattern, text); shown != text {
-		a.Value = slog.StringValue(shown)
-	}
-	return a
-}
 
 // Exposed warns of secrets that every user of this host can read.
 func (c Config) Exposed() (warnings []string) {

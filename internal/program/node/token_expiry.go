@@ -6,8 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
@@ -117,15 +115,4 @@ func (n *Node) expiringTokens() (all []api.ExpiringToken) {
 	})
 	slices.SortStableFunc(all, func(a, b api.ExpiringToken) int { return a.Expires.Compare(b.Expires) })
 	return all
-}
-
-// tokenMetrics exports the number of expiring tokens. It omits their names, which only operators may see.
-type tokenMetrics struct{ n *Node }
-
-var tokensExpiring = prometheus.NewDesc("ha_dispatcher_tokens_expiring", "Tokens that are in use, and expire soon or have just expired.", nil, nil)
-
-func (tokenMetrics) Describe(ch chan<- *prometheus.Desc) { ch <- tokensExpiring }
-
-func (m tokenMetrics) Collect(ch chan<- prometheus.Metric) {
-	ch <- prometheus.MustNewConstMetric(tokensExpiring, prometheus.GaugeValue, float64(len(m.n.expiringTokens())))
 }

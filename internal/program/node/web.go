@@ -107,7 +107,7 @@ func (n *Node) webHandler(pages http.Handler) http.Handler {
 	})
 	mux.HandleFunc("GET /readyz", n.serveReady)
 	guarded := func(pattern string, h http.Handler) { mux.Handle(pattern, n.rest.GuardReads(h)) }
-	guarded("GET /metrics", n.cfg.metrics.handler())
+	guarded("GET /metrics", n.cfg.metrics.Handler())
 	mux.Handle("GET /v1/drivers/{id}/logs", n.rest) // the UI shows logs, and browsers need the same origin
 	mux.Handle("GET /v1/apps/{id}/executors/{executor}/logs", n.rest)
 	mux.Handle("GET /login", n.rest.Login())

@@ -17,7 +17,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/mesostls"
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node/tlsfiles"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/zookeeper/zkmaster"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/zookeeper/zkmigrate"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
@@ -147,7 +147,7 @@ func askMesos(ctx context.Context, m mesosutil.Master, credentials *mesosutil.Cr
 // mesosHTTP returns a client for Mesos, and the default scheme of masters. Like
 // the nodes, it uses libprocess' variables for TLS.
 func mesosHTTP() (c *http.Client, scheme string, err error) {
-	secure, err := (&node.Config{Logger: slog.Default()}).MesosTLS()
+	secure, err := tlsfiles.ForMesos(os.LookupEnv, slog.Default())
 	if secure != nil {
 		scheme = "https"
 	} else {

@@ -16,6 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli/configfile"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node/logging"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
@@ -98,7 +99,7 @@ func (f *serveFlags) logger() *slog.Logger {
 	if f.verbose {
 		level = slog.LevelDebug
 	}
-	return slog.New(node.NewLogHandler(os.Stderr, level, f.logFormat == "json"))
+	return slog.New(logging.NewHandler(os.Stderr, level, f.logFormat == "json"))
 }
 
 func (f *serveFlags) print(conf sparkconf.Conf, properties string) {

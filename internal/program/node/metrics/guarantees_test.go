@@ -1,4 +1,4 @@
-package node
+package metrics
 
 import (
 	"fmt"
@@ -54,7 +54,7 @@ func scrapedGuarantees(t *testing.T, quotas []*fsm.Quota, claims []*fsm.Claim) m
 		write(fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: q})
 	}
 	write(fsm.NumberEnforceGuarantees, &fsmpb.EnforceGuarantees{Claims: claims})
-	return scraped(t, guaranteeMetrics{state, func() time.Time { return time.Unix(100, 0) }, time.Minute})
+	return scraped(t, Guarantees{state, func() time.Time { return time.Unix(100, 0) }, time.Minute})
 }
 
 func TestGuaranteeMetricsDescribeTheWaitingJobs(t *testing.T) {
@@ -91,7 +91,7 @@ func TestGuaranteeMetricsAreBounded(t *testing.T) {
 }
 
 func TestOnlyTheNoticeOfAPreemptionIsCounted(t *testing.T) {
-	p := newPreemptionCounter(fsm.New(), map[string]float64{"etl": 1})
+	p := NewPreemptions(fsm.New(), map[string]float64{"etl": 1})
 	for _, c := range []fsm.Change{
 		{Event: fsm.EventLeave, Executor: &fsm.Executor{PreemptedBy: "etl", LeaveByMs: 1}},
 		{Event: fsm.EventLeave, Executor: &fsm.Executor{PreemptedBy: "undeclared", LeaveByMs: 1}},
@@ -106,7 +106,7 @@ func TestOnlyTheNoticeOfAPreemptionIsCounted(t *testing.T) {
 		"executors_taken_total etl": 1, "executors_taken_total default": 0, "executors_taken_total ": 1,
 		"executors_lost_total etl": 0, "executors_lost_total default": 0, "executors_lost_total ": 2,
 	}
-	if got := scraped(t, p.taken, p.lost); !maps.Equal(got, want) {
+	if got := scraped(t, p); !maps.Equal(got, want) {
 		t.Errorf("metrics = %v, want %v", got, want)
 	}
 }

@@ -1,9 +1,10 @@
-package node
+package tlsfiles
 
 import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+	"log/slog"
 	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
@@ -19,25 +20,25 @@ const (
 	envSSLVerify2 = "LIBPROCESS_SSL_VERIFY_SERVER_CERT" // its name since Mesos 1.10
 )
 
-// MesosTLS builds a TLS configuration from libmesos' environment variables. It returns nil if TLS is off. Unlike
+// ForMesos builds a TLS configuration from libmesos' environment variables. It returns nil if TLS is off. Unlike
 // libmesos, it verifies the master's certificate by default.
-func (c *Config) MesosTLS() (*tls.Config, error) {
-	if on, err := c.flag(envSSLEnabled, false); err != nil || !on {
+func ForMesos(env func(string) (string, bool), logger *slog.Logger) (*tls.Config, error) {
+	if on, err := boolVar(env, envSSLEnabled, false); err != nil || !on {
 		return nil, err
 	}
-	verify, err := c.flag(envSSLVerify, true)
+	verify, err := boolVar(env, envSSLVerify, true)
 	if err != nil {
 		return nil, err
 	}
-	verify2, err := c.flag(envSSLVerify2, true)
+	verify2, err := boolVar(env, envSSLVerify2, true)
 	if err != nil {
 		return nil, err
 	}
 	conf := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: !verify || !verify2} // only if the operator disables verification
 	if !verify || !verify2 {
-		c.Logger.Warn("the certificate of the Mesos master is not verified", "variable", envSSLVerify)
+		logger.Warn("the certificate of the Mesos master is not verified", "variable", envSSLVerify)
 	}
-	if file, _ := c.env(envSSLCA); file != "" {
+	if file, _ := env(envSSLCA); file != "" {
 		pem, err := textfile.Read(file)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", envSSLCA, err)
@@ -47,8 +48,8 @@ func (c *Config) MesosTLS() (*tls.Config, error) {
 			return nil, fmt.Errorf("%s: no certificate in %s", envSSLCA, file)
 		}
 	}
-	cert, _ := c.env(envSSLCert)
-	key, _ := c.env(envSSLKey)
+	cert, _ := env(envSSLCert)
+	key, _ := env(envSSLKey)
 	if cert == "" && key == "" {
 		return conf, nil
 	}
@@ -60,9 +61,9 @@ func (c *Config) MesosTLS() (*tls.Config, error) {
 	return conf, nil
 }
 
-// flag parses a boolean environment variable the way libprocess does.
-func (c *Config) flag(name string, def bool) (bool, error) {
-	text, _ := c.env(name)
+// boolVar parses a boolean environment variable the way libprocess does.
+func boolVar(env func(string) (string, bool), name string, def bool) (bool, error) {
+	text, _ := env(name)
 	switch strings.ToLower(text) {
 	case "":
 		return def, nil

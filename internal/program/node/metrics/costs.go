@@ -1,4 +1,4 @@
-package node
+package metrics
 
 import (
 	"context"
@@ -25,8 +25,8 @@ var (
 		"Byte-seconds of memory held by a user's drivers and executors while this node was the leader.", []string{"user"}, nil)
 )
 
-// costMetrics adds up what each queue and user holds over time.
-type costMetrics struct {
+// Costs adds up what each queue and user holds over time.
+type Costs struct {
 	state *fsm.State
 
 	mu    sync.Mutex
@@ -37,8 +37,13 @@ type costMetrics struct {
 
 type spent struct{ coreSeconds, byteSeconds float64 }
 
-// lead counts until ctx ends.
-func (m *costMetrics) lead(ctx context.Context, _ uint64) error {
+// NewCosts returns counters that start at zero.
+func NewCosts(state *fsm.State) *Costs {
+	return &Costs{state: state, sums: make(map[fsm.Account]spent)}
+}
+
+// Lead counts until ctx ends.
+func (m *Costs) Lead(ctx context.Context, _ uint64) error {
 	defer m.follow(nil)
 	feed := m.state.Feed()
 	for {
@@ -56,14 +61,14 @@ func (m *costMetrics) lead(ctx context.Context, _ uint64) error {
 }
 
 // follow counts the time up to now, and continues with what is held in v.
-func (m *costMetrics) follow(v *fsm.View) {
+func (m *Costs) follow(v *fsm.View) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.count()
 	m.held = v
 }
 
-func (m *costMetrics) count() {
+func (m *Costs) count() {
 	now := time.Now()
 	seconds := now.Sub(m.since).Seconds()
 	m.since = now
@@ -77,13 +82,13 @@ func (m *costMetrics) count() {
 	})
 }
 
-func (*costMetrics) Describe(out chan<- *prometheus.Desc) {
+func (*Costs) Describe(out chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{queueCoreSeconds, queueByteSeconds, userCoreSeconds, userByteSeconds} {
 		out <- d
 	}
 }
 
-func (m *costMetrics) Collect(out chan<- prometheus.Metric) {
+func (m *Costs) Collect(out chan<- prometheus.Metric) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.count()

@@ -1,8 +1,7 @@
-package node
+package metrics
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 	"time"
 
@@ -29,21 +28,12 @@ var (
 	preemptionDelay  = guaranteeDesc("delay_seconds", "How long it takes to free room by preemption: preemptAfter plus preemptGrace.")
 )
 
-// guaranteeMetrics reports how well the guarantees of queues are kept. It reads the replicated state, so all nodes
+// Guarantees reports how well the guarantees of queues are kept. It reads the replicated state, so all nodes
 // report the same values, and a failover does not reset them.
-type guaranteeMetrics struct {
-	state   *fsm.State
-	logTime func() time.Time
-	delay   time.Duration
-}
-
-// registerGuaranteeMetrics registers the metrics of guarantees and preemptions.
-func (n *Node) registerGuaranteeMetrics(declared map[string]float64) error {
-	b := n.board()
-	n.preemptions = newPreemptionCounter(n.state, declared)
-	reg, gauges := n.cfg.Registry, guaranteeMetrics{n.state, n.logTime, b.PreemptAfter + b.PreemptGrace}
-	return errors.Join(reg.Register(gauges), reg.Register(claimMetrics{b}),
-		reg.Register(n.preemptions.taken), reg.Register(n.preemptions.lost))
+type Guarantees struct {
+	State   *fsm.State
+	LogTime func() time.Time
+	Delay   time.Duration
 }
 
 var claims = prometheus.NewDesc("ha_dispatcher_claims",
@@ -51,16 +41,16 @@ var claims = prometheus.NewDesc("ha_dispatcher_claims",
 		"Only the leader has any.",
 	[]string{"stage"}, nil)
 
-// claimMetrics counts the claims of the latest plan.
-type claimMetrics struct{ board *board.Board }
+// Claims counts the claims of the latest plan.
+type Claims struct{ Board *board.Board }
 
 // Describe sends the description of the metric.
-func (claimMetrics) Describe(out chan<- *prometheus.Desc) { out <- claims }
+func (Claims) Describe(out chan<- *prometheus.Desc) { out <- claims }
 
 // Collect sends the metric.
-func (m claimMetrics) Collect(out chan<- prometheus.Metric) {
+func (m Claims) Collect(out chan<- prometheus.Metric) {
 	var count [planner.StageQueued + 1]float64
-	for _, c := range m.board.Claims() {
+	for _, c := range m.Board.Claims() {
 		count[c.Stage]++
 	}
 	for stage, n := range count {
@@ -69,19 +59,19 @@ func (m claimMetrics) Collect(out chan<- prometheus.Metric) {
 }
 
 // Describe sends the descriptions of the metrics.
-func (guaranteeMetrics) Describe(out chan<- *prometheus.Desc) {
+func (Guarantees) Describe(out chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{guaranteedCores, guaranteedMemory, claimingJobs, blockedJobs, longestWait, preemptionDelay} {
 		out <- d
 	}
 }
 
 // Collect sends the metrics.
-func (m guaranteeMetrics) Collect(out chan<- prometheus.Metric) {
+func (m Guarantees) Collect(out chan<- prometheus.Metric) {
 	gauge := func(d *prometheus.Desc, value float64, labels ...string) {
 		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, labels...)
 	}
-	gauge(preemptionDelay, m.delay.Seconds())
-	for _, q := range longestWaitsAndRest(guaranteedQueues(m.state.View(), m.logTime())) {
+	gauge(preemptionDelay, m.Delay.Seconds())
+	for _, q := range longestWaitsAndRest(guaranteedQueues(m.State.View(), m.LogTime())) {
 		gauge(guaranteedCores, q.cores, q.name)
 		gauge(guaranteedMemory, float64(q.memMiB)*(1<<20), q.name)
 		gauge(claimingJobs, float64(q.claiming), q.name)

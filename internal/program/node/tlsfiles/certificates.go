@@ -1,4 +1,4 @@
-package node
+package tlsfiles
 
 import (
 	"cmp"
@@ -9,8 +9,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
@@ -31,19 +29,19 @@ type certificateSource struct {
 }
 
 // certificateSources returns the node's files.
-func (n *Node) certificateSources() (all []certificateSource) {
-	if files := n.cfg.RaftTLS; files != nil {
-		all = append(all, certificateSource{file: files.CertFile, failed: func() error { return n.store.CertificatesError() }, current: func() *x509.Certificate {
-			return nodeadmin.FirstToExpire(n.store.Sidecar().Certificate())
+func (s *Set) certificateSources() (all []certificateSource) {
+	if files := s.cfg.Raft; files != nil {
+		all = append(all, certificateSource{file: files.CertFile, failed: func() error { return s.cfg.Store.CertificatesError() }, current: func() *x509.Certificate {
+			return nodeadmin.FirstToExpire(s.cfg.Store.Sidecar().Certificate())
 		}}, certificateSource{file: files.CAFile, current: func() *x509.Certificate {
-			_, ca := n.store.Certificates()
+			_, ca := s.cfg.Store.Certificates()
 			return ca
 		}})
 	}
 	for _, port := range []struct {
 		rest.TLSConfig
 		pair *filewatch.KeyPair
-	}{{n.cfg.REST.TLS, n.restPair}, {n.cfg.WebTLS, n.webPair}} {
+	}{{s.cfg.REST, s.REST}, {s.cfg.Web, s.Web}} {
 		if port.pair != nil {
 			all = append(all, certificateSource{file: port.CertFile, failed: port.pair.Err, current: func() *x509.Certificate {
 				return nodeadmin.FirstToExpire(port.pair.Current())
@@ -75,10 +73,10 @@ func clientCA(file []byte, now time.Time) *x509.Certificate {
 	return nil
 }
 
-// certificates describes the certificates that this node currently uses, one per file.
-func (n *Node) certificates() (all []*fsm.Certificate) {
+// Certificates describes the certificates that this node currently uses, one per file.
+func (s *Set) Certificates() (all []*fsm.Certificate) {
 	seen := map[string]bool{}
-	for _, source := range n.certs {
+	for _, source := range s.sources {
 		c, file := source.current(), source.file
 		if path, err := filepath.Abs(file); err == nil {
 			file = path
@@ -96,22 +94,17 @@ func (n *Node) certificates() (all []*fsm.Certificate) {
 	return all
 }
 
-// unusableFiles describes the files that this node has failed to reload.
-func (n *Node) unusableFiles() (all []string) {
-	seen := map[string]bool{}
-	add := func(file, kept string, err error) {
-		if err != nil && !seen[file] {
-			seen[file] = true
-			all = append(all, strings.ToValidUTF8(fmt.Sprintf("it cannot reload %s, and keeps %s: %v", file, kept, err), "?"))
+// ReloadErrors yields each certificate file that has changed but cannot be used, with the reason. The node keeps using
+// the previous certificate. A file that serves several ports may be yielded more than once.
+func (s *Set) ReloadErrors(yield func(file string, err error) bool) {
+	for _, source := range s.sources {
+		if source.failed == nil {
+			continue
+		}
+		if err := source.failed(); err != nil && !yield(source.file, err) {
+			return
 		}
 	}
-	for _, source := range n.certs {
-		if source.failed != nil {
-			add(source.file, "the old certificate", source.failed())
-		}
-	}
-	add(n.cfg.REST.Auth.TokenFile, "accepting the old tokens", n.rest.TokenFileError())
-	return all
 }
 
 // remedy says how to renew a certificate.
@@ -125,26 +118,4 @@ func remedy(c *x509.Certificate) string {
 		return "create a new CA with 'ha-dispatcher tls create --dir NEW-DIRECTORY NODE=HOST…', and follow 'Change the CA' in docs/runbooks.md"
 	}
 	return "get a new one from its issuer, " + cmp.Or(c.Issuer.CommonName, c.Issuer.String())
-}
-
-// certificateMetrics exports the expiry and renewal times of a node's certificates.
-type certificateMetrics struct{ n *Node }
-
-var (
-	certificateExpiration = prometheus.NewDesc("ha_dispatcher_certificate_expiration_timestamp_seconds",
-		"When each of this node's certificates expires.", []string{"file"}, nil)
-	certificateRenewal = prometheus.NewDesc("ha_dispatcher_certificate_renewal_timestamp_seconds",
-		"When each of this node's certificates is due for renewal.", []string{"file"}, nil)
-)
-
-func (certificateMetrics) Describe(ch chan<- *prometheus.Desc) {
-	ch <- certificateExpiration
-	ch <- certificateRenewal
-}
-
-func (m certificateMetrics) Collect(ch chan<- prometheus.Metric) {
-	for _, c := range m.n.certificates() {
-		ch <- prometheus.MustNewConstMetric(certificateExpiration, prometheus.GaugeValue, float64(c.ExpiresMs)/1000, c.File)
-		ch <- prometheus.MustNewConstMetric(certificateRenewal, prometheus.GaugeValue, float64(c.RenewMs)/1000, c.File)
-	}
 }

@@ -1,4 +1,4 @@
-package node
+package metrics
 
 import (
 	"context"
@@ -9,20 +9,20 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 )
 
-// preemptionCounter counts preempted executors. A node counts only while it leads, so the counters of all nodes
+// Preemptions counts preempted executors. A node counts only while it leads, so the counters of all nodes
 // can be added up, and replaying the log after a restart adds nothing.
-type preemptionCounter struct {
+type Preemptions struct {
 	state       *fsm.State
 	queues      map[string]bool // those with series of their own; the configuration bounds their number
 	taken, lost *prometheus.CounterVec
 }
 
-func newPreemptionCounter(state *fsm.State, declared map[string]float64) *preemptionCounter {
+func NewPreemptions(state *fsm.State, declared map[string]float64) *Preemptions {
 	counter := func(name, help string) *prometheus.CounterVec {
 		opts := prometheus.CounterOpts{Namespace: "ha_dispatcher", Subsystem: "preemption", Name: name, Help: help}
 		return prometheus.NewCounterVec(opts, []string{"queue"})
 	}
-	p := &preemptionCounter{
+	p := &Preemptions{
 		state: state, queues: map[string]bool{"": true, query.Queue(new(fsm.Driver)): true},
 		taken: counter("executors_taken_total", "Executors preempted for the queue's guarantee while this node was the leader."),
 		lost:  counter("executors_lost_total", "Executors that the queue lost to a guarantee while this node was the leader."),
@@ -37,8 +37,8 @@ func newPreemptionCounter(state *fsm.State, declared map[string]float64) *preemp
 	return p
 }
 
-// lead counts the preemptions that are committed until ctx ends.
-func (p *preemptionCounter) lead(ctx context.Context, _ uint64) error {
+// Lead counts the preemptions that are committed until ctx ends.
+func (p *Preemptions) Lead(ctx context.Context, _ uint64) error {
 	feed := p.state.Feed()
 	var buffer []fsm.Change
 	for next := feed.Next(); ctx.Err() == nil; {
@@ -59,7 +59,7 @@ func (p *preemptionCounter) lead(ctx context.Context, _ uint64) error {
 	return nil
 }
 
-func (p *preemptionCounter) count(c *fsm.Change) {
+func (p *Preemptions) count(c *fsm.Change) {
 	e := c.Executor
 	// A preempted executor gets a second notice, without a deadline, if its agent is drained.
 	if e == nil || c.Event != fsm.EventLeave || e.PreemptedBy == "" || e.LeaveByMs == 0 {
@@ -74,9 +74,21 @@ func (p *preemptionCounter) count(c *fsm.Change) {
 }
 
 // label returns the name of a declared queue, or else "".
-func (p *preemptionCounter) label(queue string) string {
+func (p *Preemptions) label(queue string) string {
 	if p.queues[queue] {
 		return queue
 	}
 	return ""
+}
+
+// Describe implements prometheus.Collector.
+func (p *Preemptions) Describe(out chan<- *prometheus.Desc) {
+	p.taken.Describe(out)
+	p.lost.Describe(out)
+}
+
+// Collect implements prometheus.Collector.
+func (p *Preemptions) Collect(out chan<- prometheus.Metric) {
+	p.taken.Collect(out)
+	p.lost.Collect(out)
 }

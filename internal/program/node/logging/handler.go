@@ -1,4 +1,7 @@
-package node
+// Package logging provides the slog.Handler of a dispatcher node. The handler redacts secrets, and is built for the
+// audit log, which gets one line for every request that changes the state: it formats the common records itself, and
+// combines concurrent lines into one write. It never buffers a line beyond the call that logs it.
+package logging
 
 import (
 	"context"
@@ -11,28 +14,40 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
 )
 
-// NewLogHandler returns the handler for a node's log. Its output is that of slog's text or JSON handler with
+// NewHandler returns the handler for a node's log. Its output is that of slog's text or JSON handler with
 // WithoutSecrets. A line has been written to w when the call that logs it returns.
-func NewLogHandler(w io.Writer, level slog.Level, json bool) slog.Handler {
+func NewHandler(w io.Writer, level slog.Level, json bool) slog.Handler {
 	out := newGroupWriter(w)
 	opts := &slog.HandlerOptions{Level: level, ReplaceAttr: WithoutSecrets}
 	if json {
-		return &logHandler{Handler: slog.NewJSONHandler(out, opts), out: out, json: true}
+		return &handler{Handler: slog.NewJSONHandler(out, opts), out: out, json: true}
 	}
-	return &logHandler{Handler: slog.NewTextHandler(out, opts), out: out}
+	return &handler{Handler: slog.NewTextHandler(out, opts), out: out}
 }
 
-// logHandler formats simple records itself, because every change request logs one. A record is simple if it has
+// WithoutSecrets redacts what a node logs. It is a slog.HandlerOptions.ReplaceAttr.
+func WithoutSecrets(_ []string, a slog.Attr) slog.Attr {
+	if kind := a.Value.Kind(); kind != slog.KindString && kind != slog.KindAny {
+		return a
+	}
+	text := a.Value.String()
+	if shown := redact.Text(redact.DefaultPattern, text); shown != text {
+		a.Value = slog.StringValue(shown)
+	}
+	return a
+}
+
+// handler formats simple records itself, because every change request logs one. A record is simple if it has
 // only integers and texts that need no escaping. All others go to slog's handler.
-type logHandler struct {
+type handler struct {
 	slog.Handler
 	out   *groupWriter
 	json  bool
 	attrs []byte // from WithAttrs, formatted
 }
 
-func (h *logHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	next := &logHandler{h.Handler.WithAttrs(attrs), h.out, h.json, slices.Clone(h.attrs)}
+func (h *handler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	next := &handler{h.Handler.WithAttrs(attrs), h.out, h.json, slices.Clone(h.attrs)}
 	for _, a := range attrs {
 		if next.attrs = h.appendAttr(next.attrs, a); next.attrs == nil {
 			return next.Handler
@@ -41,7 +56,7 @@ func (h *logHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
 	return next
 }
 
-func (h *logHandler) Handle(ctx context.Context, r slog.Record) error {
+func (h *handler) Handle(ctx context.Context, r slog.Record) error {
 	if line := h.appendRecord(make([]byte, 0, 512), &r); line != nil {
 		_, err := h.out.Write(line)
 		return err
@@ -50,7 +65,7 @@ func (h *logHandler) Handle(ctx context.Context, r slog.Record) error {
 }
 
 // appendRecord returns nil unless the record is simple.
-func (h *logHandler) appendRecord(b []byte, r *slog.Record) []byte {
+func (h *handler) appendRecord(b []byte, r *slog.Record) []byte {
 	if r.Time.IsZero() {
 		return nil
 	}
@@ -82,7 +97,7 @@ func appendMilliseconds(b []byte, t time.Time) []byte {
 }
 
 // appendAttr returns nil unless the attribute is simple.
-func (h *logHandler) appendAttr(b []byte, a slog.Attr) []byte {
+func (h *handler) appendAttr(b []byte, a slog.Attr) []byte {
 	if a.Key == "" || classOf(a.Key) != bare {
 		return nil
 	}
@@ -96,7 +111,7 @@ func (h *logHandler) appendAttr(b []byte, a slog.Attr) []byte {
 	}
 }
 
-func (h *logHandler) appendKey(b []byte, key string) []byte {
+func (h *handler) appendKey(b []byte, key string) []byte {
 	if h.json {
 		return append(append(append(b, `,"`...), key...), `":`...)
 	}
@@ -104,7 +119,7 @@ func (h *logHandler) appendKey(b []byte, key string) []byte {
 }
 
 // appendText returns nil if the text may need escaping.
-func (h *logHandler) appendText(b []byte, text string) []byte {
+func (h *handler) appendText(b []byte, text string) []byte {
 	switch class := classOf(text); {
 	case class&escaped != 0:
 		return nil

@@ -1,4 +1,4 @@
-package node
+package tlsfiles
 
 import (
 	"crypto/tls"
@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/certs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 )
@@ -80,26 +80,16 @@ func TestCAsOfChainsAndClientsAreWatched(t *testing.T) {
 		t.Errorf("the chain expires at %v", c.NotAfter)
 	}
 	for want, content := range map[*certs.Authority][]byte{old: old.PEM(), soon: slices.Concat(late.PEM(), old.PEM(), soon.PEM())} {
-		n := &Node{}
-		n.cfg.REST.TLS.ClientCAFile = filepath.Join(t.TempDir(), "clients.pem")
-		if err := os.WriteFile(n.cfg.REST.TLS.ClientCAFile, content, 0o600); err != nil {
+		file := filepath.Join(t.TempDir(), "clients.pem")
+		if err := os.WriteFile(file, content, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		n.certs = n.certificateSources()
-		if all := n.certificates(); len(all) != 1 || all[0].ExpiresMs != want.Certificate().NotAfter.UnixMilli() {
-			t.Errorf("got %v, want the end at %v", all, want.Certificate().NotAfter)
+		set, err := Load(Config{REST: rest.TLSConfig{ClientCAFile: file}})
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-}
-
-func TestTokensGetTheSameNoticeAsCertificates(t *testing.T) {
-	const day = 24 * time.Hour
-	end := time.Now()
-	k := &fsm.Token{CreatedMs: end.Add(-90 * day).UnixMilli(), ExpiresMs: end.UnixMilli()}
-	for left, want := range map[time.Duration][2]bool{50 * day: {}, 8 * day: {true, false}, 7 * day: {true, true}, -time.Hour: {true, true}, -2 * day: {true, false}} {
-		e := expiryOf(k, end.Add(-left), end.Add(-left))
-		if got := [2]bool{e.countsUse(), e.warns()}; got != want {
-			t.Errorf("%v left: counts use, warns = %v, want %v", left, got, want)
+		if all := set.Certificates(); len(all) != 1 || all[0].ExpiresMs != want.Certificate().NotAfter.UnixMilli() {
+			t.Errorf("got %v, want the end at %v", all, want.Certificate().NotAfter)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package node
+package metrics
 
 import (
 	"compress/gzip"
@@ -14,13 +14,13 @@ import (
 )
 
 func TestTheShortcutForMetricsServesTheSameText(t *testing.T) {
-	scrape := func(r *registry, encoding string) *httptest.ResponseRecorder {
+	scrape := func(r *Registry, encoding string) *httptest.ResponseRecorder {
 		w, req := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/metrics", nil)
 		req.Header.Set("Accept-Encoding", encoding)
-		r.handler().ServeHTTP(w, req)
+		r.Handler().ServeHTTP(w, req)
 		return w
 	}
-	shared, private := &registry{Registry: prometheus.NewRegistry()}, &registry{Registry: prometheus.NewRegistry(), private: true}
+	shared, private := &Registry{Registry: prometheus.NewRegistry()}, &Registry{Registry: prometheus.NewRegistry(), private: true}
 	gatherer := prometheus.NewRegistry()
 	gatherer.MustRegister(prometheus.NewGauge(prometheus.GaugeOpts{Name: "many", Help: "Many."}))
 	if err := errors.Join(shared.Register(gatherer), private.Register(gatherer)); err != nil {

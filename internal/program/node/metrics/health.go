@@ -1,0 +1,125 @@
+package metrics
+
+import (
+	"context"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
+)
+
+// Health exports what this node would tell 'cluster health'.
+type Health struct {
+	Self    string
+	Cluster func(context.Context) (api.Cluster, error)
+	ViewOf  func(*api.Cluster) nodeadmin.View
+}
+
+var (
+	clusterHasLeader = prometheus.NewDesc("ha_dispatcher_cluster_has_leader", "1 while this node leads or follows a leader.", nil, nil)
+	clusterVoters    = prometheus.NewDesc("ha_dispatcher_cluster_voters", "Members that have a vote.", nil, nil)
+	clusterCanLose   = prometheus.NewDesc("ha_dispatcher_cluster_can_lose_nodes",
+		"How many more voters can fail before the cluster loses its majority, as this node sees it.", nil, nil)
+	memberHealthy = prometheus.NewDesc("ha_dispatcher_cluster_member_healthy",
+		"1 if this node finds the member healthy. A node without a leader reports only on itself.", []string{"member"}, nil)
+	memberCannotLead = prometheus.NewDesc("ha_dispatcher_cluster_member_cannot_lead",
+		"1 if the member is healthy, but could not take over. A node without a leader reports only on itself.", []string{"member"}, nil)
+	memberWarning = prometheus.NewDesc("ha_dispatcher_cluster_member_warning",
+		"1 if this node has a warning about the member. A node without a leader reports only on itself.", []string{"member"}, nil)
+)
+
+// Describe sends the descriptions of the metrics.
+func (Health) Describe(out chan<- *prometheus.Desc) {
+	for _, d := range []*prometheus.Desc{clusterHasLeader, clusterVoters, clusterCanLose, memberHealthy, memberCannotLead, memberWarning} {
+		out <- d
+	}
+}
+
+// Collect sends the metrics.
+func (h Health) Collect(out chan<- prometheus.Metric) {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel() // a scrape must not wait for a leader
+	c, err := h.Cluster(ctx)
+	if err != nil {
+		out <- prometheus.NewInvalidMetric(clusterHasLeader, err)
+		return
+	}
+	if c.Problem != "" { // it is not part of the cluster, so what it knows about the others is outdated
+		c.Leader, c.Nodes = "", []api.ClusterNode{{ID: h.Self}}
+	}
+	gauge := func(d *prometheus.Desc, value int, labels ...string) {
+		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(value), labels...)
+	}
+	health := h.ViewOf(&c).Health()
+	gauge(clusterHasLeader, oneIf(c.Leader != ""))
+	gauge(clusterVoters, health.Voters)
+	gauge(clusterCanLose, health.CanLose)
+	for _, m := range c.Nodes {
+		if c.Leader != "" || m.ID == h.Self { // a node that is cut off would blame all the others
+			gauge(memberHealthy, oneIf(m.Healthy), m.ID)
+			gauge(memberCannotLead, oneIf(m.CannotLead != ""), m.ID)
+			gauge(memberWarning, oneIf(nodeadmin.WarnsOfMember(m.Warning) || (m.Healthy && m.Problem != "" && !m.Differs)), m.ID)
+		}
+	}
+}
+
+func oneIf(condition bool) int {
+	if condition {
+		return 1
+	}
+	return 0
+}
+
+// Certificates exports the expiry and renewal times of a node's certificates.
+type Certificates func() []*fsm.Certificate
+
+var (
+	certificateExpiration = prometheus.NewDesc("ha_dispatcher_certificate_expiration_timestamp_seconds",
+		"When each of this node's certificates expires.", []string{"file"}, nil)
+	certificateRenewal = prometheus.NewDesc("ha_dispatcher_certificate_renewal_timestamp_seconds",
+		"When each of this node's certificates is due for renewal.", []string{"file"}, nil)
+)
+
+func (Certificates) Describe(ch chan<- *prometheus.Desc) {
+	ch <- certificateExpiration
+	ch <- certificateRenewal
+}
+
+func (m Certificates) Collect(ch chan<- prometheus.Metric) {
+	for _, c := range m() {
+		ch <- prometheus.MustNewConstMetric(certificateExpiration, prometheus.GaugeValue, float64(c.ExpiresMs)/1000, c.File)
+		ch <- prometheus.MustNewConstMetric(certificateRenewal, prometheus.GaugeValue, float64(c.RenewMs)/1000, c.File)
+	}
+}
+
+// ExpiringTokens exports the number of expiring tokens. It omits their names, which only operators may see.
+type ExpiringTokens func() []api.ExpiringToken
+
+var tokensExpiring = prometheus.NewDesc("ha_dispatcher_tokens_expiring", "Tokens that are in use, and expire soon or have just expired.", nil, nil)
+
+func (ExpiringTokens) Describe(ch chan<- *prometheus.Desc) { ch <- tokensExpiring }
+
+func (m ExpiringTokens) Collect(ch chan<- prometheus.Metric) {
+	ch <- prometheus.MustNewConstMetric(tokensExpiring, prometheus.GaugeValue, float64(len(m())))
+}
+
+// Deadlocks counts the drivers and applications that are deadlocked.
+type Deadlocks func() []api.Deadlock
+
+var deadlockedDrivers = prometheus.NewDesc("ha_dispatcher_deadlocked_drivers",
+	"Deadlocked drivers and client-mode applications. The certainty is either certain or probable.", []string{"certainty"}, nil)
+
+// Describe sends the description of the metric.
+func (Deadlocks) Describe(out chan<- *prometheus.Desc) { out <- deadlockedDrivers }
+
+// Collect sends the metric.
+func (d Deadlocks) Collect(out chan<- prometheus.Metric) {
+	count := make(map[bool]float64) // by whether it is only probable
+	for _, one := range d() {
+		count[one.Probable] += float64(len(one.Drivers) + len(one.Applications))
+	}
+	out <- prometheus.MustNewConstMetric(deadlockedDrivers, prometheus.GaugeValue, count[false], "certain")
+	out <- prometheus.MustNewConstMetric(deadlockedDrivers, prometheus.GaugeValue, count[true], "probable")
+}
