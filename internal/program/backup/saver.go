@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 )
@@ -237,4 +239,25 @@ func (s *Saver) setProblem(problem string) {
 	if problem != "" && problem != before {
 		s.cfg.Logger.Warn("this node has a problem with automatic backups, and will try again", "problem", problem)
 	}
+}
+
+// Register exports the metrics of the backups.
+func (s *Saver) Register(r prometheus.Registerer) error {
+	return errors.Join(
+		r.Register(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "ha_dispatcher_backup_last_success_timestamp_seconds",
+			Help: "When this node's latest automatic backup was taken; 0 if it has none.",
+		}, func() float64 { return float64(max(0, s.Status().Latest.Unix())) })),
+		r.Register(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "ha_dispatcher_backup_interval_seconds",
+			Help: "How often this node saves a backup; 0 without --backup-dir, and while an empty cluster may be waiting for a restore.",
+		}, s.intervalSeconds)),
+	)
+}
+
+func (s *Saver) intervalSeconds() float64 {
+	if s.awaitsRestore.Load() {
+		return 0
+	}
+	return s.cfg.Interval.Seconds()
 }

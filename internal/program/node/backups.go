@@ -9,6 +9,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/backup"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/upload"
@@ -98,4 +99,16 @@ func (n *Node) reportStorage(c *api.Cluster) {
 			c.Backups = append(c.Backups, b)
 		}
 	}
+}
+
+// WriteBackup writes a backup of the cluster, with or without the uploaded files. It works on any node.
+func (n *Node) WriteBackup(ctx context.Context, w io.Writer, withFiles bool) error {
+	// The state learns the command set from entries, and an idle cluster has had none since its upgrade or restore.
+	const portable = commandset.PortableArchivesSince
+	if n.commandSet() >= portable && n.state.CommandSet() < portable {
+		if err := n.service.Announce(ctx, n.describe()); err != nil {
+			return err
+		}
+	}
+	return n.store.Sidecar().SaveDescribed(ctx, w, n.uploads.BackupDescriber(ctx, withFiles, hasWork))
 }

@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"os"
 	"os/user"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -18,11 +19,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ha-dispatcher/ha-dispatcher/backend/host"
+	"github.com/ha-dispatcher/ha-dispatcher/backend/sparkplugin"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/backup"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node/metrics"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/zookeeper/zkmaster"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/upload"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
@@ -214,4 +218,91 @@ func (c *Config) raftConfig() raftstore.Config {
 		rc.Peers[0].Addr = "" // raftstore fills in the port that it gets
 	}
 	return rc
+}
+
+// dispatcherConfig derives the dispatcher's settings from the properties. The
+// error contains all invalid values, not only the first.
+func (c *Config) dispatcherConfig() (dispatcher.Config, error) {
+	if sparkconf.AuthSecret.IsSet(c.Spark) {
+		return dispatcher.Config{}, errSecretSet
+	}
+	wrong := append([]error{c.checkHold(), c.checkTaskUser()}, c.checkProperties()...)
+	dc, err := dispatcher.ConfigOf(c.Spark)
+	wrong = append(wrong, err, c.uiConfig().Validate())
+	_, err = upload.LimitsOf(c.Spark)
+	wrong = append(wrong, err)
+	master := c.Spark.With(map[string]string{sparkconf.Master.Name: c.Master})
+	home, _ := c.env("SPARK_HOME")
+	dc.Launch, err = launch.ParseDispatcherConf(master, home)
+	wrong = append(wrong, err)
+	if err == nil {
+		c.warnOfAppQueue(dc.Launch.Queues)
+	}
+	dc.Launch.KeepAgentSettings = true
+	dc.Launch.Plugin, err = sparkplugin.Driver()
+	wrong = append(wrong, err)
+	dc.Launch.Bootstrap, err = sparkplugin.Bootstrap()
+	dc.Role = sparkconf.Role.Raw(c.Spark)
+	dc.Logger, dc.Registerer, dc.Failpoint, dc.NewMesos = c.Logger, c.metrics, c.Failpoint, c.NewMesos
+	return dc, onePerKey(append(wrong, err))
+}
+
+func (c *Config) env(name string) (string, bool) {
+	if c.Env != nil {
+		return c.Env(name)
+	}
+	return os.LookupEnv(name)
+}
+
+const maxPreemptGrace = 30 * time.Second
+
+// preemptionDelays returns how long a job waits before executors are preempted for it, and how long those have then.
+func (c *Config) preemptionDelays() (after, grace time.Duration, err error) {
+	after, err = sparkconf.PreemptAfter.Get(c.Spark)
+	grace, wrong := sparkconf.PreemptGrace.Get(c.Spark)
+	switch err = errors.Join(err, wrong); {
+	case err != nil:
+	case after < 0:
+		err = fmt.Errorf("%s must not be negative", sparkconf.PreemptAfter.Name)
+	case grace < 0 || grace > maxPreemptGrace:
+		err = fmt.Errorf("%s must be between 0s and %v", sparkconf.PreemptGrace.Name, maxPreemptGrace)
+	}
+	return after, grace, err
+}
+
+// ownProperties may differ between nodes, or have a check of their own.
+var ownProperties = []string{
+	sparkconf.DispatcherWebUIURL.Name, sparkconf.ProxyBaseURL.Name, sparkconf.UploadMinFreeDisk.Name, sparkconf.HoldCommandSet.Name,
+	sparkconf.PrincipalFile.Name, sparkconf.MesosSecret.Name, sparkconf.MesosSecretFile.Name,
+}
+
+// sharedSettings returns the settings that should be equal on all nodes.
+func (c *Config) sharedSettings() map[string]string {
+	auth := c.REST.Auth
+	all := map[string]string{
+		"--name": c.Name, "the Unix user": c.User, "--backends": fmt.Sprint(c.Backends),
+		"--auth-tokens": fmt.Sprint(auth.TokenFile != ""), "--auth-reads": fmt.Sprint(auth.Reads),
+		"--allow-from": sortedText(auth.AllowedNetworks), "--trust-from": sortedText(auth.TrustedNetworks),
+		"the roles of client certificates": fmt.Sprint(auth.CertificateRoles),
+	}
+	for name, value := range c.Spark.All() {
+		key, _ := sparkconf.FindKey(name)
+		matters := strings.HasPrefix(name, sparkconf.MesosPrefix) || strings.Contains(name, ".redaction.") || name == sparkconf.ExecutorURI.Name
+		if matters && value != key.Default && !slices.Contains(ownProperties, name) {
+			all[name] = value
+		}
+	}
+	if credentials, err := mesosutil.CredentialsFrom(c.Spark.Lookup, c.env); err == nil {
+		all[sparkconf.Principal.Name] = credentials.Principal()
+	}
+	return all
+}
+
+func sortedText[T fmt.Stringer](items []T) string {
+	var texts []string
+	for _, item := range items {
+		texts = append(texts, item.String())
+	}
+	slices.Sort(texts)
+	return strings.Join(texts, ",")
 }

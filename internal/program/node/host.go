@@ -9,6 +9,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/backend"
 	"github.com/ha-dispatcher/ha-dispatcher/backend/host"
 	"github.com/ha-dispatcher/ha-dispatcher/backend/sparkplugin"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
@@ -61,25 +63,44 @@ func (n *Node) newHost(clock func() time.Time, queues map[string]float64) (*host
 	return host.New(hc)
 }
 
-// appMesos creates the scheduler client of an application. Without its own
-// credentials, the application uses the cluster's.
-func (c *Config) appMesos(f scheduler.Framework, credentials *mesosutil.Credentials, gate func(context.Context) error) (backend.Mesos, error) {
-	if credentials == nil {
-		var err error
-		if credentials, err = mesosutil.CredentialsFrom(c.Spark.Lookup, c.env); err != nil {
-			return nil, err
-		}
+// appQueue returns the default queue of applications in client mode, or "" if it is not set or not declared.
+func (c *Config) appQueue(declared map[string]float64) string {
+	name := sparkconf.AppQueue.Get(c.Spark)
+	if query.UndeclaredQueueWarning(name, declared) != "" {
+		return ""
 	}
-	info, err := f.Info()
-	if err != nil {
-		return nil, err
-	}
-	d, err := c.newDriver(scheduler.Config{Framework: info, Credentials: credentials, Gate: gate, Secondary: true})
-	if err != nil {
-		return nil, err
-	}
-	return d, nil
+	return name
 }
 
-// commandSet returns the latest command set that all members know.
-func (n *Node) commandSet() uint32 { return n.store.MinVersion() }
+// warnOfAppQueue logs a default queue that is not declared. Earlier releases accepted any, so it doesn't keep a
+// node from starting.
+func (c *Config) warnOfAppQueue(declared map[string]float64) {
+	if name := sparkconf.AppQueue.Get(c.Spark); name != c.appQueue(declared) {
+		c.Logger.Warn("the default queue for applications is not declared, so applications that specify no queue run outside all queues",
+			"key", sparkconf.AppQueue.Name, "queue", name,
+			"advice", "correct the name, or declare the queue with "+sparkconf.QueuePriorities.Name+name+"=PRIORITY")
+	}
+}
+
+// smallestExecutor returns the least that an application needs on one agent to run a task. It reads the
+// properties as the application's backend will. If they are invalid, the application will be refused.
+func smallestExecutor(properties map[string]string) (launch.Requirements, bool) {
+	coarse, err := sparkconf.Coarse.Get(sparkconf.View(properties))
+	if err != nil {
+		return launch.Requirements{}, false
+	}
+	parse := backend.ParseSettings
+	if !coarse {
+		parse = backend.ParseFineSettings
+	}
+	// The driver supplies the rest of the context later, and it has no bearing on sizes.
+	s, err := parse(backend.Context{AppName: "-", User: "-", SparkHome: "/", DriverURL: "spark://CoarseGrainedScheduler@driver:1", Conf: properties})
+	if err != nil {
+		return launch.Requirements{}, false
+	}
+	r := launch.Requirements{CPUs: float64(s.MinCores), MemMiB: float64(s.MemoryMiB), GPUs: float64(s.ExecutorGPUs), Ports: s.Ports, Constraints: s.Constraints}
+	if !coarse {
+		r.CPUs = s.AgentExecutorCores + float64(s.TaskCPUs)
+	}
+	return r, true
+}

@@ -25,8 +25,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node/agents"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node/metrics"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node/tlsfiles"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/board"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/upload"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/state/claim"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -239,23 +241,6 @@ func (n *Node) registerMetrics(queues map[string]float64) error {
 	return errors.Join(reg.Register(guarantees), reg.Register(metrics.Claims{Board: b}), reg.Register(n.preemptions))
 }
 
-// transferLeadership transfers leadership to a node that can use Mesos if this one cannot.
-func (n *Node) transferLeadership(ctx context.Context, why error) {
-	cause := " cannot reach Mesos"
-	switch {
-	case errors.Is(why, framework.ErrOtherMesos):
-		cause = " has another Mesos master than the cluster"
-	case framework.IsSubscriptionRefused(why):
-		cause = " is refused by Mesos"
-	}
-	n.workers.Go(func() error {
-		if n.handover.Try(ctx, why) {
-			n.service.Record(&fsm.ClusterEvent{What: fsm.JournalLeadershipHandedOver, Message: n.cfg.ID + cause})
-		}
-		return nil
-	})
-}
-
 func (c *Config) listen(addr, flag string) (ln net.Listener, err error) {
 	if c.Network != nil {
 		ln, err = c.Network.Listen(addr)
@@ -343,6 +328,79 @@ func ignoreClosed(err error) error {
 	return err
 }
 
+// Done returns a channel that is closed when the node has stopped for any
+// reason; see Err.
+func (n *Node) Done() <-chan struct{} { return n.closed }
+
+// Err returns the error that caused the node to stop on its own, or nil.
+func (n *Node) Err() error { return n.cfg.explainLateHold(n.store.Err()) }
+
+// stopOnce calls stop, or waits for an earlier call. Waiting in a sync.Once would stop the clock of a test in virtual time.
+func (n *Node) stopOnce(stop func()) {
+	if n.closing.Swap(true) {
+		<-n.closed
+		return
+	}
+	defer close(n.closed)
+	stop()
+}
+
+// stopWait is the longest that Close waits for clients.
+const stopWait = 10 * time.Second
+
+// Close stops the node gracefully. ctx limits the wait for clients.
+func (n *Node) Close(ctx context.Context) error {
+	var errs []error
+	n.stopOnce(func() {
+		ctx, cancel := context.WithTimeout(ctx, stopWait)
+		defer cancel()
+		// Store.Close hands over too, but only after the wait for clients.
+		if n.store.IsLeader() {
+			if err := n.store.Transfer(ctx, ""); err != nil {
+				n.cfg.Logger.Info("leadership was not handed over", "error", err)
+			}
+		}
+		errs = append(errs, n.rest.Shutdown(ctx), n.web.Shutdown(ctx))
+		n.rest.Close() // abort requests that did not finish in time
+		n.web.Close()
+		n.pprof.Close()
+		n.cancel()
+		errs = append(errs, n.store.Close(ctx))
+		errs = append(errs, n.workers.Wait())
+		n.agents.Stop()
+		n.files.Client.CloseIdleConnections()
+	})
+	return errors.Join(errs...)
+}
+
+// Crash stops the node like SIGKILL: nothing is handed over, finished or
+// flushed. For tests.
+func (n *Node) Crash() {
+	n.stopOnce(func() {
+		n.store.Crash()
+		n.rest.Close()
+		n.web.Close()
+		n.pprof.Close()
+		n.cancel()
+		_ = n.workers.Wait() // errors are expected in a crash
+		n.agents.Stop()
+		n.files.Client.CloseIdleConnections()
+	})
+}
+
+// answer passes another node's question to this node's dispatcher.Leader, waiting for it to be created first.
+func (n *Node) answer(ctx context.Context, question []byte) ([]byte, error) {
+	select {
+	case <-n.assembled:
+		if string(question) == deadlocksQuery {
+			return n.deadlocks.answer()
+		}
+		return n.leader.Answer(ctx, question)
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
 // RESTURL returns the URL for clients.
 func (n *Node) RESTURL() string { return n.publicURL(n.cfg.REST.TLS, n.restLn) }
 
@@ -356,6 +414,14 @@ func (n *Node) SparkURL() string {
 
 // WebURL returns the URL of the web UI.
 func (n *Node) WebURL() string { return n.publicURL(n.cfg.WebTLS, n.webLn) }
+
+// PprofURL returns the URL of Go's profiles, or "" without Config.PprofAddr.
+func (n *Node) PprofURL() string {
+	if n.pprofLn == nil {
+		return ""
+	}
+	return "http://" + n.pprofLn.Addr().String() + "/debug/pprof"
+}
 
 func (n *Node) publicURL(secure rest.TLSConfig, ln net.Listener) string {
 	scheme := "http"
@@ -383,3 +449,9 @@ func (n *Node) Service() *dispatcher.Service { return n.service }
 
 // LeaderStatus returns the state of the connection to Mesos while this node is the leader.
 func (n *Node) LeaderStatus() dispatcher.LeaderStatus { return n.leader.Status() }
+
+// board returns the board on which the node plans while it leads.
+func (n *Node) board() *board.Board { return claim.BoardOf(n.leader.Claims()) }
+
+// commandSet returns the latest command set that all members know.
+func (n *Node) commandSet() uint32 { return n.store.MinVersion() }

@@ -1,14 +1,22 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/placement"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node/agents"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
 // reportingService adds what only the node knows to the service's answers.
@@ -70,4 +78,110 @@ func (s reportingService) withDeadlock(p *api.Placement, matches func(api.Deadlo
 	}
 	p.Reason = wording.Deadlock(all[i]) + "; " + p.Reason
 	return p
+}
+
+// withGuarantees adds to p, which may be nil, what guarantees do for a job and have done to its applications.
+func withGuarantees(v *fsm.View, p *api.Placement, job string, apps ...string) *api.Placement {
+	reasons := []string{query.Guarantee(v, job)}
+	for _, id := range apps {
+		reasons = append(reasons, query.Preempted(v, id))
+	}
+	if reasons = slices.DeleteFunc(reasons, func(r string) bool { return r == "" }); len(reasons) == 0 {
+		return p
+	}
+	if p == nil {
+		return &api.Placement{Reason: strings.Join(reasons, "; ")}
+	}
+	p.Reason = strings.Join(append(reasons, p.Reason), "; ")
+	return p
+}
+
+// appsOf returns the ids of a running driver's applications that have not stopped.
+func appsOf(v *fsm.View, d *fsm.Driver) (ids []string) {
+	if d.State == fsm.DriverRunning {
+		for _, a := range query.Applications(v, d.Current()) {
+			if !a.Stopped {
+				ids = append(ids, a.ID)
+			}
+		}
+	}
+	return ids
+}
+
+// ownerWarning says if a copy of the cluster could not be recognized, or has the frameworks of applications.
+func (n *Node) ownerWarning() (warning string) {
+	if n.frameworkHidden.Load() && n.state.Framework().State == fsm.FrameworkSubscribed {
+		warning = "Mesos does not show the nodes their own framework, so a restored copy of the cluster would take it over; " +
+			"allow their principal to view it"
+	}
+	var yielded []string
+	for a := range n.state.View().Apps {
+		if a.Framework.Owner.YieldedTo != "" && !a.Stopped {
+			yielded = append(yielded, a.ID)
+		}
+	}
+	if len(yielded) == 0 {
+		return warning
+	}
+	return nodeadmin.JoinWarnings(warning, "another cluster owns the frameworks of these applications: "+
+		fsm.Clip(strings.Join(yielded, ", "), 200)+`; see "Choose between two clusters" in docs/runbooks.md`)
+}
+
+// importSettings returns what 'migrate' compares with the old dispatcher, or nil if it cannot be read.
+func (c *Config) importSettings() *api.ImportSettings {
+	credentials, err := mesosutil.CredentialsFrom(c.Spark.Lookup, c.env)
+	if err != nil {
+		return nil
+	}
+	policy, err := dispatcher.PolicyOf(c.Spark)
+	if err != nil {
+		return nil
+	}
+	return &api.ImportSettings{
+		Node: c.ID, Principal: credentials.Principal(), Role: cmp.Or(sparkconf.Role.Raw(c.Spark), "*"), User: c.User,
+		MaxDrivers: int64(policy.MaxDrivers), CountLaunched: policy.MaxDriversCountsLaunched,
+	}
+}
+
+// newAgents creates the agent list.
+func (n *Node) newAgents(role string, clock func() time.Time) *agents.List {
+	if clock == nil {
+		clock = time.Now
+	}
+	cfg := agents.Config{Ask: n.master().Agents, View: n.state.View, Role: role, Clock: clock, GPUs: n.driverGPUs}
+	if n.host != nil {
+		cfg.Apps = n.excludingApps
+	}
+	return agents.New(cfg)
+}
+
+// excludingApps returns the hosted applications that have exclusions, in the order of their registration.
+func (n *Node) excludingApps(v *fsm.View) (list api.AppList) {
+	var apps []*fsm.App
+	v.Apps(func(a *fsm.App) bool {
+		if len(a.Exclusions) > 0 && !a.Over() {
+			apps = append(apps, a)
+		}
+		return true
+	})
+	slices.SortFunc(apps, func(a, b *fsm.App) int { return cmp.Compare(a.Seq, b.Seq) })
+	for _, a := range apps {
+		if status, err := n.host.App(v, a.ID); err == nil { // otherwise it is not hosted
+			list.Applications = append(list.Applications, status)
+		}
+	}
+	return list
+}
+
+// driverGPUs returns how many GPUs a driver has.
+func (n *Node) driverGPUs(d *fsm.Driver) float64 {
+	desc, err := n.service.Description(d)
+	if err != nil {
+		return 0
+	}
+	need, err := placement.NeedOf(desc)
+	if err != nil {
+		return 0
+	}
+	return need.GPUs
 }

@@ -65,15 +65,6 @@ func (u *tokenUse) take() (hashes [][]byte) {
 	return hashes
 }
 
-// Token returns the valid token with this secret or nil, and notes its use.
-func (r restDispatcher) Token(secret string) *fsm.Token {
-	k := r.Service.Token(secret)
-	if k != nil && k.ExpiresMs != 0 && !k.InUse && expiryOf(k, r.node.logTime(), time.Now()).countsUse() {
-		r.node.tokenUse.add(k.Hash)
-	}
-	return k
-}
-
 // recordTokenUse replicates the noted uses until ctx ends, with at most one entry per second.
 func (n *Node) recordTokenUse(ctx context.Context) {
 	for {

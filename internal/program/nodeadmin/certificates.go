@@ -1,6 +1,7 @@
 package nodeadmin
 
 import (
+	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
@@ -176,3 +177,26 @@ func newCA(out io.Writer, dir, file string) (*certs.Authority, error) {
 func writePair(file string, p certs.Pair, mode os.FileMode) error {
 	return errors.Join(durable.WriteFile(file+".key", p.Key, mode), durable.WriteFile(file+".pem", p.Certificate, 0o644))
 }
+
+// renewBefore is how long before its expiry a certificate should be renewed. A certificate that is valid for less
+// than a year gets a twelfth of its lifetime instead, because automatic renewal happens earlier than that.
+const renewBefore = 30 * 24 * time.Hour
+
+// FirstToExpire returns the certificate of a chain that expires first, which may be an intermediate CA.
+func FirstToExpire(pair *tls.Certificate) *x509.Certificate {
+	first := pair.Leaf
+	for _, der := range pair.Certificate[1:] {
+		if c, err := x509.ParseCertificate(der); err == nil && c.NotAfter.Before(first.NotAfter) {
+			first = c
+		}
+	}
+	return first
+}
+
+// Renewal returns the time at which a certificate is due for renewal.
+func Renewal(c *x509.Certificate) time.Time {
+	return c.NotAfter.Add(-Notice(c.NotAfter.Sub(c.NotBefore)))
+}
+
+// Notice returns how long before the end of its lifetime a certificate or a token gets a warning.
+func Notice(lifetime time.Duration) time.Duration { return min(renewBefore, lifetime/12) }

@@ -275,3 +275,14 @@ func ProtobufBytes(v Value, class string) ([]byte, error) {
 	}
 	return a.Bytes, nil
 }
+
+// TypeError means that a value has an unexpected class.
+type TypeError struct {
+	Want, Got string
+}
+
+func (e *TypeError) Error() string {
+	return fmt.Sprintf("javaser: expected %s, found %s", e.Want, e.Got)
+}
+
+func mismatch(want string, v Value) error { return &TypeError{Want: want, Got: ClassName(v)} }

@@ -3,6 +3,8 @@ package zkmigrate
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"maps"
@@ -258,4 +260,20 @@ func (c *comparison) check(r *Report) error {
 	return fmt.Errorf("%w (%s): the old dispatcher may have been restarted. Stop it for good. The cluster does not run added drivers: "+
 		"submit them again and delete their entries. Check the others with 'ha-dispatcher status'. If you have rolled back, start over instead: %s",
 		ErrDiverged, what, startOver)
+}
+
+// maxID is the length of the longest id that a cluster imports or records.
+const maxID = 200
+
+// digest identifies what is stored for a driver: d, or data if that cannot be decoded. Clusters keep digests, so the
+// result must be the same in every release.
+func digest(d *api.ImportDriver, data []byte) string {
+	if d != nil {
+		s := &d.Submission
+		data = fmt.Appendf(nil, "%+q %+q %+q %+q %v", []string{d.ID, d.State, d.TaskID, d.AgentID, s.AppResource, s.MainClass},
+			s.AppArgs, s.SparkProperties, s.EnvironmentVariables,
+			[]any{d.SubmittedMs, d.LaunchedMs, d.NotBeforeMs, d.Retries, d.Cores, d.MemoryMiB, d.Supervise})
+	}
+	sum := sha256.Sum256(data)
+	return hex.EncodeToString(sum[:8])
 }

@@ -3,8 +3,8 @@ package zkmigrate
 import (
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
-	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
@@ -263,5 +263,19 @@ func named(n Node, d api.ImportDriver, err error) error {
 	return err
 }
 
-// instant formats Unix milliseconds.
-func instant(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339) }
+// attemptOf returns the number of the attempt in a driver's task id. Before
+// Spark 2.3, the id of every attempt was the driver's id.
+func attemptOf(driver, task string, err error) (uint32, error) {
+	if err != nil {
+		return 0, err
+	}
+	if task == driver {
+		return 0, nil
+	}
+	suffix, ofDriver := strings.CutPrefix(task, driver+"-retry-")
+	n, parseErr := strconv.ParseUint(suffix, 10, 20)
+	if !ofDriver || parseErr != nil || n == 0 {
+		return 0, fmt.Errorf("task id %q does not belong to an attempt of driver %s", task, driver)
+	}
+	return uint32(n), nil
+}

@@ -81,3 +81,18 @@ func MakePlan(t *Tree) (*Plan, error) {
 	})
 	return p, nil
 }
+
+// without returns the plan without the quarantined drivers.
+func (p *Plan) without(q []Quarantined) *Plan {
+	left := make(map[string]bool, len(q))
+	for _, d := range q {
+		left[d.ID] = true
+	}
+	out := &Plan{FrameworkID: p.FrameworkID}
+	for _, d := range p.Drivers {
+		if !left[d.ID] {
+			out.Drivers = append(out.Drivers, d)
+		}
+	}
+	return out
+}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strconv"
 	"strings"
 	"unicode"
 
@@ -126,12 +125,4 @@ func linesOf(drivers []Line) (lines []string) {
 		lines = append(lines, line)
 	}
 	return lines
-}
-
-// printable keeps a user's text on one line.
-func printable(s string) string {
-	if strings.ContainsFunc(s, unicode.IsControl) {
-		return strconv.Quote(s)
-	}
-	return s
 }

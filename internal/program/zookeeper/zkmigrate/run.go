@@ -246,6 +246,25 @@ func send(ctx context.Context, target Target, p *Plan, dryRun bool, r *Report, p
 	return nil
 }
 
+// recordLeftOut completes the cluster's record with the drivers that are not imported.
+func recordLeftOut(ctx context.Context, target Target, frameworkID string, all []Quarantined) error {
+	for last := false; !last; {
+		batch := all[:min(len(all), batchDrivers)]
+		all = all[len(batch):]
+		last = len(all) == 0
+		left := &api.ImportLeftOut{Digests: make(map[string]string), Last: last}
+		for _, q := range batch {
+			if len(q.ID) <= maxID {
+				left.Digests[q.ID] = digest(q.Driver, q.Data)
+			}
+		}
+		if _, err := target.Import(ctx, api.ImportRequest{FrameworkID: frameworkID, LeftOut: left}); err != nil {
+			return fmt.Errorf("all drivers have arrived, but the import is not complete; run it again: %w", err)
+		}
+	}
+	return nil
+}
+
 func complete(ctx context.Context, target Target, frameworkID string, r *Report) error {
 	reply, err := target.Import(ctx, api.ImportRequest{FrameworkID: frameworkID, Complete: true})
 	if err != nil {
@@ -253,19 +272,4 @@ func complete(ctx context.Context, target Target, frameworkID string, r *Report)
 	}
 	r.Complete = reply.Complete
 	return nil
-}
-
-// without returns the plan without the quarantined drivers.
-func (p *Plan) without(q []Quarantined) *Plan {
-	left := make(map[string]bool, len(q))
-	for _, d := range q {
-		left[d.ID] = true
-	}
-	out := &Plan{FrameworkID: p.FrameworkID}
-	for _, d := range p.Drivers {
-		if !left[d.ID] {
-			out.Drivers = append(out.Drivers, d)
-		}
-	}
-	return out
 }

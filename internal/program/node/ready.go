@@ -1,0 +1,106 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+)
+
+// Check is the result of one readiness check.
+type Check struct {
+	Name    string `json:"name"`
+	OK      bool   `json:"ok"`
+	Message string `json:"message,omitempty"`
+}
+
+// readLimit is how long a node may take to catch up with everything that was
+// acknowledged.
+const readLimit = 2 * time.Second
+
+// Ready reports whether this node can accept submissions and has caught up with every acknowledged write. The
+// checks say what is wrong if it is not ready.
+func (n *Node) Ready(ctx context.Context) (bool, []Check) {
+	checks := []Check{n.checkLeader()}
+	if checks[0].OK { // only a leader subscribes to Mesos
+		checks = append(checks, n.checkMesos(), n.checkState(ctx))
+	}
+	ready := true
+	for _, c := range checks {
+		ready = ready && c.OK
+	}
+	return ready, checks
+}
+
+func (n *Node) checkLeader() Check {
+	if why := n.store.Status().Waiting; why != "" {
+		return Check{"leader", false, why}
+	}
+	m, term, known := n.store.Leader()
+	if !known {
+		why := "no leader is known; a majority of the nodes must be up and reach each other"
+		for _, m := range n.store.Status().Members {
+			if !m.Healthy {
+				why += fmt.Sprintf("; %s: %s", m.ID, cmp.Or(m.Problem, "no response"))
+			}
+		}
+		return Check{"leader", false, why}
+	}
+	return Check{"leader", true, fmt.Sprintf("%s in term %d", m.ID, term)}
+}
+
+func (n *Node) checkState(ctx context.Context) Check {
+	ctx, cancel := context.WithTimeout(ctx, readLimit)
+	defer cancel()
+	if _, err := n.store.Linearize(ctx); err != nil {
+		return Check{"state", false, "this node has not caught up with the others yet: " + err.Error()}
+	}
+	return Check{"state", true, "up to date"}
+}
+
+func (n *Node) checkMesos() Check {
+	fw := n.state.Framework()
+	c := Check{Name: "mesos", OK: fw.State == fsm.FrameworkSubscribed}
+	if fw.Retired {
+		c.Message = n.state.View().WhyRetired()
+		return c
+	}
+	switch fw.State {
+	case fsm.FrameworkSubscribed:
+		c.Message = fmt.Sprintf("framework %s subscribed at %s", fw.ID, fw.Master)
+	case fsm.FrameworkNew:
+		c.Message = fmt.Sprintf("no leader has subscribed to mesos at %s yet", n.cfg.masterText())
+		if err := n.service.AwaitsImport(); err != nil {
+			c.Message = err.Error()
+		}
+	case fsm.FrameworkRemoved, fsm.FrameworkTornDown:
+		c.Message = fmt.Sprintf("framework %s is %s: run 'ha-dispatcher cluster reset-framework' to continue", fw.ID, fw.State)
+		return c
+	default:
+		c.Message = fmt.Sprintf("framework is %s", fw.State)
+		if fw.Message != "" {
+			c.Message += ": " + fw.Message
+		}
+	}
+	if st := n.leader.Status(); st.Leading && !st.Subscribed {
+		c.OK = false
+		c.Message = fmt.Sprintf("the leader is not subscribed to mesos at %s", n.cfg.masterText())
+		if st.Err != nil {
+			c.Message += ": " + st.Err.Error()
+		}
+	}
+	return c
+}
+
+func (n *Node) serveReady(w http.ResponseWriter, r *http.Request) {
+	ready, checks := n.Ready(r.Context())
+	w.Header().Set("Content-Type", "application/json")
+	if !ready {
+		w.WriteHeader(http.StatusServiceUnavailable)
+	}
+	_ = json.NewEncoder(w).Encode(map[string]any{"ready": ready, "node": n.cfg.ID, "checks": checks})
+}
