@@ -141,3 +141,32 @@ func readAnswer(resp *http.Response) Response {
 	}
 	return a
 }
+
+// Submit submits a driver to n, with an idempotency key, and returns its id. It waits while the node refuses.
+func (c *Cluster) Submit(n *Node, s Submission) string {
+	c.t.Helper()
+	if s.Command == "" {
+		s.Command = c.Journal.RunUntilEnd(s.Key)
+	}
+	s.IdempotencyKey = s.Key
+	var a Response
+	c.Try("an acknowledgement of "+s.Key, func(ctx context.Context) error {
+		a = n.Submit(ctx, s)
+		if a.Outcome == Unknown && c.Mesos != nil { // in virtual time
+			c.t.Fatal(fmt.Sprintf("the outcome of %s on %s is unknown: %+v", s.Key, n.ID, a))
+		}
+		if a.Outcome != Acked {
+			return fmt.Errorf("%s: %+v", n.ID, a)
+		}
+		return nil
+	})
+	return a.SubmissionID
+}
+
+// Kill kills a driver through n, which must accept the request.
+func (c *Cluster) Kill(n *Node, id string) {
+	c.t.Helper()
+	if a := n.Kill(c.Ctx(), id); a.Outcome != Acked {
+		c.t.Fatal(fmt.Sprintf("kill %s by %s: %+v", id, n.ID, a))
+	}
+}

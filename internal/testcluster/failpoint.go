@@ -43,13 +43,6 @@ func (t *Failpoint) triggered() bool {
 // Release releases a held node.
 func (t *Failpoint) Release() { t.once.Do(func() { close(t.release) }) }
 
-// traps are the armed failpoints of a cluster.
-type traps struct {
-	mu    sync.Mutex
-	armed []*Failpoint
-	all   []*Failpoint
-}
-
 // Arm arms a failpoint of package dispatcher for the first node that reaches
 // it.
 func (c *Cluster) Arm(name string, a Action) *Failpoint {
@@ -61,6 +54,48 @@ func (c *Cluster) Arm(name string, a Action) *Failpoint {
 	defer c.traps.mu.Unlock()
 	c.traps.armed, c.traps.all = append(c.traps.armed, t), append(c.traps.all, t)
 	return t
+}
+
+// WaitTriggered waits until a trap has caught a node, and returns it. With ActionCrash, the node is down by then.
+func (c *Cluster) WaitTriggered(trap *Failpoint) *Node {
+	c.t.Helper()
+	c.Until("a node to reach "+trap.name, trap.triggered)
+	return trap.node
+}
+
+// DisarmAll disarms all traps that have not triggered, releases held nodes, and
+// waits for crashes to complete.
+func (c *Cluster) DisarmAll() { c.traps.releaseAll() }
+
+// traps are the armed failpoints of a cluster.
+type traps struct {
+	mu    sync.Mutex
+	armed []*Failpoint
+	all   []*Failpoint
+}
+
+// pass is called by nodes at each failpoint.
+func (ts *traps) pass(ctx context.Context, n *Node, name string) error {
+	t := ts.take(n, name)
+	if t == nil {
+		return nil
+	}
+	n.c.Logger().Info("test: caught at a failpoint", "node", n.ID, "failpoint", name)
+	close(t.caught)
+	if t.action == ActionCrash {
+		go func() {
+			n.Crash()
+			close(t.done)
+		}()
+		<-ctx.Done() // a dead process does not continue
+		return ctx.Err()
+	}
+	select {
+	case <-t.release:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // take returns and disarms the trap for n at name, or returns nil.
@@ -94,31 +129,3 @@ func (ts *traps) releaseAll() {
 		<-t.done
 	}
 }
-
-// pass is called by nodes at each failpoint.
-func (ts *traps) pass(ctx context.Context, n *Node, name string) error {
-	t := ts.take(n, name)
-	if t == nil {
-		return nil
-	}
-	n.c.Logger().Info("test: caught at a failpoint", "node", n.ID, "failpoint", name)
-	close(t.caught)
-	if t.action == ActionCrash {
-		go func() {
-			n.Crash()
-			close(t.done)
-		}()
-		<-ctx.Done() // a dead process does not continue
-		return ctx.Err()
-	}
-	select {
-	case <-t.release:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-// DisarmAll disarms all traps that have not triggered, releases held nodes, and
-// waits for crashes to complete.
-func (c *Cluster) DisarmAll() { c.traps.releaseAll() }

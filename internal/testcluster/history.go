@@ -1,11 +1,14 @@
 package testcluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 // Record is one submission from its client's point of view.
@@ -60,6 +63,20 @@ func (h *History) byKey() map[string]*byKey {
 		}
 	}
 	return out
+}
+
+// CheckConsistent checks that all running nodes have byte-identical state, and that clients, state and journal agree.
+func (c *Cluster) CheckConsistent() {
+	c.t.Helper()
+	c.Same()
+	c.Try("the nodes to compare their states", func(ctx context.Context) error {
+		v, err := c.Running()[0].Store().Verify(ctx)
+		if slices.ContainsFunc(v.Members, func(m raftstore.MemberChecksum) bool { return m.Differs }) {
+			c.t.Fatal("the nodes found a difference between equal states: ", v)
+		}
+		return err
+	})
+	c.Must(c.Check(c.Running()[0], false))
 }
 
 // Check compares what clients were told, n's replicated state and what really ran. Call it when no requests are in

@@ -161,3 +161,8 @@ func (j *Journal) Runs() (runs []Run) {
 func (j *Journal) RunsOf(key string) []Run {
 	return slices.DeleteFunc(j.Runs(), func(r Run) bool { return r.Key != key })
 }
+
+// End makes a driver exit with code.
+func (c *Cluster) End(keyOrTask string, code int) {
+	c.Journal.End(keyOrTask, code)
+}

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/httpwire"
@@ -97,11 +96,6 @@ func (x *exchange) storedKey(ctx context.Context) (string, error) {
 
 // scopePrefix starts the keys of callers with a name. No header can contain it, so an anonymous caller cannot reach them.
 const scopePrefix = "\n"
-
-// lineage stands for the cluster in a mark. Two recoveries from the same copies have the same id, but different offsets.
-func (h *handler) lineage() string {
-	return h.node.Cluster() + "-" + strconv.FormatUint(h.node.IndexOffset(), 36)
-}
 
 // awaitMarks brings the node up to date, and returns an error if it has no marks even then.
 func (h *handler) awaitMarks(ctx context.Context) error {

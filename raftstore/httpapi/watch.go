@@ -1,10 +1,16 @@
 package httpapi
 
 import (
+	"cmp"
+	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"reflect"
 	"slices"
+	"sync"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/httpwire"
@@ -80,4 +86,184 @@ func (h *handler) validateResults(t reflect.Type, needsTopics bool) error {
 		return fmt.Errorf("%v needs a method WatchTopics() []string, which says who may see it", t)
 	}
 	return nil
+}
+
+const (
+	recheckEvery = 30 * time.Second
+	// firstHeartbeat leaves time to refuse a cursor with a status.
+	firstHeartbeat = 20 * time.Millisecond
+)
+
+// stream is the response to a watch.
+type stream struct {
+	*exchange
+	topics       []string
+	appendEvents func([]any, Executed) []any
+	at           cursor
+}
+
+func (s *stream) run() error {
+	if !canFlush(s.w) {
+		return httpwire.Unsupported.Errorf("the service's middleware cannot stream; give its ResponseWriter a Flush method")
+	}
+	if err := s.findStart(); err != nil {
+		return err
+	}
+	ctx, cancel := s.untilShutdown(s.r.Context())
+	defer cancel()
+	checked := time.Now()
+	for period := firstHeartbeat; ; period = httpwire.WatchHeartbeatInterval {
+		if err := s.follow(ctx, period); err != nil {
+			return err
+		}
+		if time.Since(checked) >= recheckEvery {
+			if err := s.recheck(); err != nil {
+				return err
+			}
+			checked = time.Now()
+		}
+	}
+}
+
+func (s *stream) findStart() (err error) {
+	parameters := s.r.URL.Query()
+	given, ok := parsePosition(parameters.Get(httpwire.AfterParameter))
+	if !ok && parameters.Has(httpwire.AfterParameter) {
+		return httpwire.InvalidRequest.Errorf("the cursor is not valid; use one from a watch, or a query's header %s", httpwire.CursorHeader)
+	}
+	ctx, cancel := s.limited()
+	defer cancel()
+	if s.at.after, err = s.read(ctx, func(any) {}); err != nil || !ok {
+		return err
+	}
+	if given.cluster != s.node.Cluster() {
+		return httpwire.TooFarBehind.Errorf("the cursor is from cluster %.64q, but this is %q; %s", given.cluster, s.node.Cluster(), readAgain)
+	}
+	s.at = cursor{given.major, given.minor}
+	return nil
+}
+
+const readAgain = "read the state again, and watch from the cursor that comes with it"
+
+// follow sends the events of one period, and then a heartbeat. Without its cursor, a watcher of a quiet topic would fall behind.
+func (s *stream) follow(ctx context.Context, period time.Duration) error {
+	limited, cancel := context.WithTimeout(ctx, period)
+	defer cancel()
+	for c, err := range s.watch(limited, s.at.after, s.topics...) {
+		switch {
+		case err == nil:
+			err = s.send(c)
+		case errors.Is(err, raftstore.ErrTooFarBehind):
+			err = httpwire.TooFarBehind.Errorf("the node no longer has the events after the cursor; %s", readAgain)
+		case ctx.Err() != nil:
+			err = cmp.Or(s.heartbeat(c.Index), context.Cause(ctx))
+		case errors.Is(err, context.DeadlineExceeded):
+			err = s.heartbeat(c.Index)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *stream) heartbeat(index uint64) error {
+	if index > s.at.after {
+		s.at = cursor{after: index}
+	}
+	if err := s.writeLine(httpwire.Line{Cursor: s.formatCursor(s.at)}); err != nil {
+		return err
+	}
+	return http.NewResponseController(s.w).Flush()
+}
+
+func (s *stream) send(c change) error {
+	var events []any
+	for _, e := range c.Commands {
+		if e.Err == nil {
+			events = s.appendEvents(events, e)
+		} else if errors.Is(e.Err, raftstore.ErrResultLost) && !errors.As(e.Err, new(*raftstore.CommandError)) {
+			return httpwire.TooFarBehind.Errorf("the result of a command after the cursor is lost; %s", readAgain)
+		}
+	}
+	var seen uint64
+	if c.Index == s.at.after+1 {
+		seen = s.at.events
+	}
+	s.at = cursor{after: c.Index}
+	count := uint64(len(events))
+	if seen >= count {
+		return nil
+	}
+	for i := seen; i < count; i++ {
+		data, err := json.Marshal(events[i])
+		if err != nil {
+			return httpwire.Internal.Errorf("an event cannot be written as JSON: %v", err)
+		}
+		next := s.at
+		if i+1 < count {
+			next = cursor{after: c.Index - 1, events: i + 1}
+		}
+		if err := s.writeLine(httpwire.Line{Cursor: s.formatCursor(next), Event: data}); err != nil {
+			return err
+		}
+	}
+	return http.NewResponseController(s.w).Flush()
+}
+
+// recheck keeps a stream from outliving its caller's rights.
+func (s *stream) recheck() error {
+	caller, err := s.identify()
+	if err != nil {
+		return err
+	}
+	args, err := s.checkedArgs()
+	if err == nil && (caller != s.caller || !reflect.DeepEqual(args, s.args)) {
+		return httpwire.Unavailable.Errorf("the caller's rights have changed; continue from the cursor")
+	}
+	return err
+}
+
+// untilShutdown returns a context that also ends when the request's server shuts down, which would otherwise wait for the stream.
+func (h *handler) untilShutdown(ctx context.Context) (context.Context, func()) {
+	server := serverOf(ctx)
+	if server == nil {
+		return ctx, func() {}
+	}
+	running, _ := h.shutdowns.LoadOrStore(server, sync.OnceValue(func() context.Context {
+		running, stop := context.WithCancel(context.Background())
+		server.RegisterOnShutdown(stop)
+		return running
+	}))
+	ctx, cancel := context.WithCancelCause(ctx)
+	forget := context.AfterFunc(running.(func() context.Context)(), func() {
+		cancel(httpwire.Unavailable.Errorf("the node is shutting down; continue from the cursor on another"))
+	})
+	return ctx, func() {
+		forget()
+		cancel(nil)
+	}
+}
+
+// writeLine writes a line of a watch, but doesn't flush it.
+func (x *exchange) writeLine(line httpwire.Line) error {
+	// This replaces the server's WriteTimeout. A ResponseWriter of middleware may have no deadlines.
+	_ = http.NewResponseController(x.w).SetWriteDeadline(time.Now().Add(transferLimit))
+	if x.cursor == "" {
+		x.w.Header().Set("X-Accel-Buffering", "no") // for proxies
+		x.writeHeader(http.StatusOK, httpwire.Executed, "application/x-ndjson")
+	}
+	x.cursor = line.Cursor
+	return json.NewEncoder(x.w).Encode(line)
+}
+
+// canFlush reports whether http.ResponseController could, without sending the status.
+func canFlush(w http.ResponseWriter) bool {
+	switch w := w.(type) {
+	case http.Flusher, interface{ FlushError() error }:
+		return true
+	case interface{ Unwrap() http.ResponseWriter }:
+		return canFlush(w.Unwrap())
+	}
+	return false
 }

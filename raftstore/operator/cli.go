@@ -8,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"slices"
 	"strings"
@@ -84,6 +85,27 @@ type verb struct {
 	// define defines its flags, and returns the function that runs it.
 	define func(s *session, set *flag.FlagSet) func(ctx context.Context, args []string) error
 }
+
+var verbs = []verb{
+	{"status", "", "Show the members and their problems", 0, 0, (*session).status},
+	{"join", "ID HOST:PORT", "Add a running node, or change a member's address", 2, 2, (*session).join},
+	{"remove", "ID", "Remove a member, dead or alive", 1, 1, (*session).remove},
+	{"transfer", "[ID]", "Hand leadership to another node", 0, 1, (*session).transfer},
+	{"verify", "", "Check that all members have the same state", 0, 0, (*session).verify},
+	{"data-format", "", "Check that all members have switched to data format 2", 0, 0, (*session).dataFormat},
+	{"backup", "FILE", "Save the state of the cluster, or of a stopped node", 1, 1, (*session).backup},
+	{"restore", "FILE", "Replace the state of the cluster with a backup", 1, 1, (*session).restore},
+	{"reinstate", "", "Take back the Mesos frameworks that the cluster has left to a copy of itself", 0, 0, (*session).reinstate},
+	{"log", "", "Print the commands of a stopped node as JSON, one per line", 0, 0, (*session).log},
+	{"state", "", "Print the state of a stopped node as JSON", 0, 0, (*session).state},
+	{"repair", "ID", "Set the damaged data of a stopped node aside, so that it copies that of the others", 1, 1, (*session).repair},
+	{"recover", "", "Turn a stopped node into a new cluster after the majority is lost", 0, 0, (*session).recover},
+	{"revive", "", "Let a node start again after a mistaken recovery has replaced its cluster", 0, 0, (*session).revive},
+	{"certs", "ID=HOST[,HOST...]...", "Create a CA, and a key and a certificate for each node", 1, math.MaxInt, (*session).certs},
+}
+
+// action runs a verb with its arguments.
+type action = func(ctx context.Context, args []string) error
 
 // session is one run of a CLI.
 type session struct {

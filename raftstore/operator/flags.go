@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -17,6 +18,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/backup"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
 // Flags are the command-line flags of a node.
@@ -203,4 +205,44 @@ func (f *Flags) checkExposure(cfg raftstore.Config) error {
 		}
 	}
 	return nil
+}
+
+// WithBackups also defines -backup-dir, -backup-interval and -backup-keep, with which Serve saves backups. It returns f.
+// NewFlags leaves them out, because a program may have its own flags with these names.
+func (f *Flags) WithBackups() *Flags {
+	f.add(func(set *flag.FlagSet) { f.backupFlags.Define(set) })
+	return f
+}
+
+func (f *Flags) setBackups(cfg raftstore.Config) (err error) {
+	f.backups, err = f.backupFlags.Resolve(cfg.DataDir, func(name string) bool { return f.isOwn(name) && isSet(f.set, name) })
+	return errors.Join(err, f.backups.CheckLocal())
+}
+
+// WithDataFormat also defines -data-format, which overrides Config.DataFormat. It returns f.
+// NewFlags leaves it out, because a program may have its own flag with this name.
+func (f *Flags) WithDataFormat() *Flags {
+	f.add(func(set *flag.FlagSet) {
+		set.Var((*formatFlag)(&f.dataFormat), "data-format",
+			"`number` for Config.DataFormat; once all nodes run with 2, the cluster switches to that format for good")
+	})
+	return f
+}
+
+type formatFlag uint32
+
+func (f *formatFlag) String() string { return fmt.Sprint(uint32(*f)) }
+
+func (f *formatFlag) Set(text string) error {
+	n, err := strconv.ParseUint(text, 10, 32)
+	if err != nil || n == 0 || uint32(n) > format.DataFormat2 {
+		return errors.New("must be 1 or 2")
+	}
+	*f = formatFlag(n)
+	return nil
+}
+
+func isSet(set *flag.FlagSet, name string) (found bool) {
+	set.Visit(func(f *flag.Flag) { found = found || f.Name == name })
+	return found
 }

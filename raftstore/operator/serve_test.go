@@ -1,14 +1,26 @@
 package operator_test
 
 import (
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/certs"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/port"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/wait"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/operator"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
 func TestANodeJoinsOverTLSWithItsToken(t *testing.T) {
@@ -46,5 +58,103 @@ func TestANodeJoinsOverTLSWithItsToken(t *testing.T) {
 	wait.Until(t, "the join", func() bool { return len(served) > 0 || len(joiner.Status().Members) == 2 })
 	if len(served) > 0 {
 		t.Errorf("a node has stopped with %v", <-served)
+	}
+}
+
+func filesIn(dir, pattern string) []string {
+	paths, _ := filepath.Glob(filepath.Join(dir, pattern))
+	return paths
+}
+
+func TestAProgramKeepsItsOwnBackupFlags(t *testing.T) {
+	set := flag.NewFlagSet("", flag.ContinueOnError)
+	flags := operator.NewFlags(set)
+	set.Int("backup-keep", 0, "")
+	parseErr := set.Parse(strings.Fields("-node-id n1 -data-dir d -peers n1=127.0.0.1:1 -backup-keep 3"))
+	_, err := flags.Config(raftstore.Config{})
+	assert.ErrorIs(t, "the configuration from the flags", err, nil)
+	assert.ErrorIs(t, "parsing the flags", parseErr, nil)
+}
+
+func TestServeSavesBackups(t *testing.T) {
+	s, dir := newService(t, storetest.Options{Nodes: 1}), t.TempDir()
+	flags, cfg, err := parse(t, "-node-id n1 -peers n1=127.0.0.1:1 -http-addr 127.0.0.1:0 -backup-dir "+dir+" -data-dir "+s.Nodes[0].Dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	served := make(chan error)
+	go func() { served <- flags.Serve(t.Context(), s.Nodes[0].Store(), nil) }()
+	t.Cleanup(func() { <-served })
+	wait.Until(t, "a backup", func() bool { return len(filesIn(dir, "backup-*")) > 0 })
+	s.online(0, "restored", "restore", "-yes", filesIn(dir, "backup-*")[0])
+	if metrics, err := cfg.Registerer.(prometheus.Gatherer).Gather(); !strings.Contains(fmt.Sprint(metrics), "backup_last_success") {
+		t.Errorf("got the metrics %v, %v; want those of backups", metrics, err)
+	}
+}
+
+func TestAServiceSavesNeitherAnEmptyNorAPlainBackupByMistake(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir, keys := t.TempDir(), map[string]string{"n1": writeFile(t, strings.Repeat("A", 43)+"=")}
+		if err := os.WriteFile(filepath.Join(dir, "backup-19990101T000000Z-another-n9-000001-00000000.snap"), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		c := storetest.Replicate(t, add, storetest.Options{Nodes: 2, Loopback: simnet.Loopback(t), Tune: func(cfg *raftstore.Config) {
+			cfg.EncryptionKeyFile = keys[cfg.NodeID]
+		}})
+		for _, n := range c.Nodes {
+			flags, _, err := parse(t, "-raft-addr 127.0.0.1:1 -node-id "+n.ID+" -backup-dir "+dir+" -data-dir "+n.Dir)
+			if err != nil {
+				t.Fatal(err)
+			}
+			go flags.SaveBackups(t.Context(), n.Store())
+		}
+		time.Sleep(10 * time.Second)
+		h := loggingHandler(t, c.Nodes[1].Store(), writeFile(t, "ann:"+token), io.Discard)
+		status := serve(h, "GET /cluster/status", "Bearer "+token, "").Body.String()
+		for _, want := range []string{"this cluster is empty", "although n1 encrypts", "it has no encryption key"} {
+			if !strings.Contains(status, want) || strings.Contains(status, `"problem"`) {
+				t.Errorf("got %s, want only a warning with %q", status, want)
+			}
+		}
+		_, err := c.Leader().Inside().Do(c.Ctx(), 1)
+		time.Sleep(5 * time.Second)
+		if got := filesIn(dir, "backup-*-n[12]-*"); len(got) != 1 || !strings.Contains(got[0], "-n1-") {
+			t.Errorf("got %q, %v; want one backup, of n1", got, err)
+		}
+	})
+}
+
+// The command line has no key while the cluster runs.
+func TestEncryptedBackupsAreSetAsideOnlyIfTheyMayBeTheLastCopy(t *testing.T) {
+	keys := writeFile(t, strings.Repeat("A", 43)+"=")
+	s := newService(t, storetest.Options{Tune: func(cfg *raftstore.Config) { cfg.EncryptionKeyFile, cfg.Version = keys, 2 }})
+	dir := t.TempDir()
+	first, nightly := filepath.Join(dir, "first"), filepath.Join(dir, "nightly")
+	s.online(0, "", "status", "-wait", "1m")
+	s.online(0, "", "backup", first)
+	s.Nodes[2].Stop()
+	for range 3 {
+		s.add(1)
+		s.online(0, "", "backup", nightly)
+	}
+	longAgo := time.Unix(1e8, 0)
+	if err := os.Chtimes(first, longAgo, longAgo); err != nil {
+		t.Fatal(err)
+	}
+	s.online(0, "before-restore.kept-", "restore", "-yes", first)
+	st, err := os.Stat(filesIn(dir, ".before-restore*")[0])
+	assert.ErrorIs(t, "looking at the copy", err, nil)
+	if !st.ModTime().After(longAgo) {
+		t.Errorf("the modification time of the copy: got %v, want one after %v, or a cleanup by age would delete it at once", st.ModTime(),
+			longAgo)
+	}
+	s.online(0, "has restored a backup since", "backup", nightly)
+	s.online(0, "", "backup", nightly)
+	offline := []string{"backup", nightly, "-data-dir", s.Nodes[2].Dir, "-encryption-key-file", keys}
+	run(t, operator.NewCLI("", raftstore.Config{Version: 1}, add), 1, "use the release that the node runs", offline...)
+	run(t, operator.NewCLI("", raftstore.Config{Version: 2}, add), 0, "it reaches log entry", offline...)
+	s.online(0, "restored", "restore", "-yes", "-discard-state", filesIn(dir, ".before-restore*")[0])
+	if sum, kept := s.add(0), filesIn(dir, "*.kept-*"); sum != 4 || len(kept) != 3 {
+		t.Errorf("got the sum %d and the copies %q, want 4 and three", sum, kept)
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
 // status is one node's view of the cluster, as GET /cluster/status returns it.
@@ -169,4 +170,19 @@ func (s *status) print(w io.Writer) {
 		role := v.Role(v.Members[i])
 		fmt.Fprintf(w, "%s\t%s\t%t\t%s\t%d\t%s\n", m.ID, role, m.Healthy, m.Address, m.Version, printable(m.Problem))
 	}
+}
+
+// checkDataFormat returns nil if no member depends on data in format 1.
+func (s *status) checkDataFormat() error {
+	switch {
+	case s.NotReady != "":
+		return s.check()
+	case s.DataFormat == 0:
+		return fmt.Errorf("%s does not know data format 2, so upgrade it", printable(s.Node))
+	case s.DataFormatWaiting != "":
+		return fmt.Errorf("the switch is not complete: %s", printable(s.DataFormatWaiting))
+	case s.DataFormat == format.DataFormat1:
+		return errors.New("no member asks for data format 2; if the program uses raftstore.Replicate, restart each with Config.DataFormat 2")
+	}
+	return nil
 }

@@ -2,6 +2,7 @@ package remote
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -84,4 +85,8 @@ func errorOf(f *httpwire.Failure, ended error) *Error {
 		e.wrapped = append(e.wrapped, ended)
 	}
 	return e
+}
+
+func misfit(name string, err error) error {
+	return &Error{Text: fmt.Sprintf("remote: the response to %q doesn't fit the client's type: %v", name, err)}
 }

@@ -3,7 +3,6 @@ package remote
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"net/http"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/httpwire"
@@ -48,8 +47,4 @@ func (c *Client) read(ctx context.Context, name string, args, result any) (Curso
 		return "", misfit(name, err)
 	}
 	return query.readCursor, nil
-}
-
-func misfit(name string, err error) error {
-	return &Error{Text: fmt.Sprintf("remote: the response to %q doesn't fit the client's type: %v", name, err)}
 }

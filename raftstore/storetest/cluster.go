@@ -76,6 +76,18 @@ type Cluster[T any] struct {
 	history history
 }
 
+// Replicate starts a cluster whose nodes run raftstore.Replicate. Node.Inside has Do, Read and Wait.
+// Replicate doesn't wait for a leader; Do does.
+func Replicate[S, C, R any](t TB, apply func(*S, C) (R, error), opts Options) *Cluster[*raftstore.Replicated[S, C, R]] {
+	t.Helper()
+	return Start(t, func(ctx context.Context, cfg raftstore.Config) (p Process[*raftstore.Replicated[S, C, R]], err error) {
+		if p.Inside, err = raftstore.Replicate(ctx, cfg, apply); err == nil {
+			p.Store = p.Inside.Store
+		}
+		return p, err
+	}, opts)
+}
+
 // New starts a cluster of state machines. machine returns an empty one and is
 // called at every start of a node. New doesn't wait for a leader.
 func New[M raftstore.Machine](t TB, machine func() M, opts Options) *Cluster[M] {
@@ -117,6 +129,16 @@ func (c *Cluster[T]) Add() *Node[T] {
 	n := c.plan()
 	n.Start()
 	return n
+}
+
+// Running returns the nodes that are up.
+func (c *Cluster[T]) Running() []*Node[T] {
+	return slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Node[T]) bool { return !n.Up() })
+}
+
+// Others returns the nodes that are up, except one.
+func (c *Cluster[T]) Others(one *Node[T]) []*Node[T] {
+	return slices.DeleteFunc(c.Running(), func(n *Node[T]) bool { return n == one })
 }
 
 func (c *Cluster[T]) plan() *Node[T] {
@@ -169,14 +191,4 @@ func (c *Cluster[T]) end() {
 		n.inspector.end()
 	}
 	c.check.report(c.t)
-}
-
-// Running returns the nodes that are up.
-func (c *Cluster[T]) Running() []*Node[T] {
-	return slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Node[T]) bool { return !n.Up() })
-}
-
-// Others returns the nodes that are up, except one.
-func (c *Cluster[T]) Others(one *Node[T]) []*Node[T] {
-	return slices.DeleteFunc(c.Running(), func(n *Node[T]) bool { return n == one })
 }

@@ -7,6 +7,7 @@ import (
 	"runtime/debug"
 	"sync"
 
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
@@ -164,4 +165,97 @@ func (in *inspector) report(e execution, problem, advice string) {
 // blame fails the test because of a command.
 func (in *inspector) blame(e execution, problem, advice string) {
 	in.fail(fmt.Sprintf("after the command %.200s at log index %d, %s; %s", typed.ExtractCommand(e.data), e.index, problem, advice))
+}
+
+// applyAndCheckError makes a call, and implements Options.CheckErrors.
+func (in *inspector) applyAndCheckError(e execution, call typed.ApplyCall) (any, error) {
+	call.RemoveTimer()
+	scope := fingerprint.Scope{Marshaled: true}
+	sum, ok := scope.SumUpTo(e.state, math.MaxInt)
+	if !ok { // it has a cycle, which stateCheck reports
+		return call.Apply()
+	}
+	before := scope.OutlineOf(e.state)
+	result, err := call.Apply()
+	if err == nil {
+		return result, nil
+	}
+	if after, ok := scope.SumUpTo(e.state, math.MaxInt); ok && after != sum {
+		if d := fingerprint.Diff(before, scope.OutlineOf(e.state)); d != nil {
+			problem := fmt.Sprintf("apply returned the error %.200q, but changed state%s from %s to %s", err, d.Path, d.A, d.B)
+			in.blame(e, problem, "an error undoes nothing, so check first, and then change the state")
+		}
+	}
+	return result, err
+}
+
+// checkCaches implements Options.CheckCaches. It works on a copy of the state, whose caches have nothing from queries.
+func (in *inspector) checkCaches(e execution, call typed.ApplyCall) {
+	defer in.reportPanic(e)
+	applied, restarted, err := call.DryRun()
+	if err != nil {
+		in.blame(e, "a snapshot would be refused", err.Error())
+	}
+	if restarted == nil {
+		return
+	}
+	if d := fingerprint.DiffCaches(applied, restarted, in.opts.IgnoreCaches); d != nil {
+		in.blame(e, fmt.Sprintf("the cache state%s is %s, but %s after a restart", d.Path, d.A, d.B),
+			fmt.Sprintf("Config.Setup must rebuild it, and apply must keep it up to date. "+
+				"If it may differ, for example because every use builds it on demand, add %q to Options.IgnoreCaches", d.Field))
+	}
+}
+
+// stateCheck checks the state of a Replicated after each command, on the node that gets there first.
+type stateCheck struct {
+	mu         sync.Mutex
+	index      uint64 // the highest index that any node has reached
+	node       string // the node that reached it first, and checks all commands in that entry
+	failed     bool
+	unreported string
+}
+
+func (s *stateCheck) hook(t TB, node string) func(raftstore.Entry, func() error) {
+	return func(e raftstore.Entry, check func() error) {
+		if !s.claim(node, e.Index) {
+			return
+		}
+		if err := check(); err != nil {
+			s.fail(t, fmt.Sprintf("after the command %.200s, a snapshot would be refused: %v", typed.ExtractCommand(e.Data), err))
+		}
+	}
+}
+
+func (s *stateCheck) claim(node string, index uint64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if index > s.index {
+		s.index, s.node = index, node
+	}
+	return index == s.index && node == s.node && !s.failed
+}
+
+// fail runs on a node's goroutine, where Fatal is not allowed.
+func (s *stateCheck) fail(t TB, message string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.failed {
+		return
+	}
+	s.failed = true
+	if t, ok := t.(interface{ Error(...any) }); ok {
+		t.Error(message)
+	} else {
+		s.unreported = message
+	}
+}
+
+// report fails the test with the failure that was saved because its TB has no Error method. It runs
+// after the nodes have stopped.
+func (s *stateCheck) report(t TB) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.unreported != "" {
+		t.Fatal(s.unreported)
+	}
 }

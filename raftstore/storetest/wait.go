@@ -3,12 +3,14 @@ package storetest
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"sync"
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/fingerprint"
 )
 
 const (
@@ -136,4 +138,60 @@ func (n *Node[T]) snapshot(ctx context.Context, keyFile string, state *bytes.Buf
 		return raftstore.ArchiveMeta{}, err
 	}
 	return raftstore.ReadArchive(&archive, state, "", keyFile)
+}
+
+// compareSnapshots reports whether two snapshots have the same state. For a Replicated, only the program's value
+// and its backend count, since the rest has error texts and notes on the node's release, and detail names the field if it can.
+func compareSnapshots(a, b []byte) (same bool, detail string) {
+	a, backendA := valueIn(a)
+	b, backendB := valueIn(b)
+	if bytes.Equal(a, b) {
+		return backendA == backendB, ": in the backend's state"
+	}
+	var x, y any
+	if json.Unmarshal(a, &x) == nil && json.Unmarshal(b, &y) == nil {
+		if d := fingerprint.Diff(fingerprint.OutlineOf(x), fingerprint.OutlineOf(y)); d != nil {
+			detail = fmt.Sprintf(": state%s is %s on the first, but %s on the second", d.Path, d.A, d.B)
+		}
+	}
+	return false, detail
+}
+
+// valueIn returns the program's value and its backend's state if a snapshot is that of a Replicated, or else all of it.
+func valueIn(snapshot []byte) (value []byte, backend string) {
+	if !bytes.HasPrefix(snapshot, []byte(`{"shape":`)) || !bytes.Contains(snapshot, []byte(`,"notes":{"shape":`)) {
+		return snapshot, ""
+	}
+	var stored struct {
+		Value    any
+		Embedded string
+	}
+	decoder := json.NewDecoder(bytes.NewReader(snapshot))
+	decoder.UseNumber()
+	if decoder.Decode(&stored) != nil {
+		return snapshot, ""
+	}
+	value, _ = json.Marshal(emptyAsNil(stored.Value)) // can't fail: it came from JSON
+	return value, stored.Embedded
+}
+
+// emptyAsNil hides what Config.Setup may do on only some nodes: create maps and slices that were nil.
+func emptyAsNil(v any) any {
+	switch v := v.(type) {
+	case map[string]any:
+		if len(v) == 0 {
+			return nil
+		}
+		for key := range v {
+			v[key] = emptyAsNil(v[key])
+		}
+	case []any:
+		if len(v) == 0 {
+			return nil
+		}
+		for i := range v {
+			v[i] = emptyAsNil(v[i])
+		}
+	}
+	return v
 }

@@ -274,3 +274,18 @@ func (h *Host) agreesWith(leader raftstore.Status) error {
 	}
 	return nil
 }
+
+// haveMajorityWithout reports whether most of the voters are not among these hosts.
+func (m members) haveMajorityWithout(hosts []*Host) bool {
+	lead := 0
+	for id, voter := range m {
+		switch {
+		case !voter:
+		case slices.ContainsFunc(hosts, func(h *Host) bool { return h.ID == id }):
+			lead--
+		default:
+			lead++
+		}
+	}
+	return lead > 0
+}

@@ -4,7 +4,9 @@
 package sim
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -230,3 +232,55 @@ func (w *World) LeadingHost() *Host {
 
 // Follower returns a host that does not lead.
 func (w *World) Follower() *Host { return w.Others(w.LeadingHost())[0] }
+
+// ErrDown is the error of a call to a host whose node is not running.
+var ErrDown = errors.New("the node is down")
+
+// Call makes a call to a host's node. It checks that the call ends with its context, and that its error is about that node.
+func (w *World) Call(h *Host, what string, limit time.Duration, call func(context.Context, *Process) error) error {
+	p := h.Process()
+	if p == nil {
+		return ErrDown
+	}
+	intact := h.Intact()
+	ctx, cancel := w.WithTimeout(limit)
+	defer cancel()
+	overdue := time.AfterFunc(limit+time.Millisecond, func() {
+		if !p.dead.Load() {
+			w.Failf("%s on %s has outlasted its context of %v", what, h, limit)
+		}
+	})
+	err := call(ctx, p)
+	overdue.Stop()
+	switch {
+	case p.Stopping():
+	case errors.Is(err, raftstore.ErrClosed),
+		errors.Is(err, raftstore.ErrRemoved) && !h.Leaving(),
+		errors.Is(err, raftstore.ErrNotAdmitted) && intact:
+		w.Failf("%s on %s returned an error that is not true of that node: %v", what, h, err)
+	}
+	return err
+}
+
+// OperatorCall is Call for an operator's action, which appears in the trace.
+func (w *World) OperatorCall(h *Host, what string, limit time.Duration, call func(context.Context, *Process) error) error {
+	err := w.Call(h, what, limit, call)
+	w.Logf("%s on %s: %v", what, h, cmp.Or[any](err, "done"))
+	return err
+}
+
+// CheckServing fails the simulation unless each host serves a write and a read within the limit.
+func (w *World) CheckServing(limit time.Duration, hosts ...*Host) {
+	w.checkEach(limit, "to serve", hosts, w.program.Probe)
+}
+
+func (w *World) checkEach(limit time.Duration, what string, hosts []*Host, serve func(context.Context, *Process) error) {
+	deadline := time.Now().Add(limit)
+	var calls sync.WaitGroup
+	for _, h := range hosts {
+		calls.Go(func() {
+			w.WaitFor(limit, h.ID+" "+what, func() error { return w.Call(h, "a request", time.Until(deadline), serve) })
+		})
+	}
+	calls.Wait()
+}

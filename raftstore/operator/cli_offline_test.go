@@ -2,12 +2,39 @@ package operator_test
 
 import (
 	"errors"
+	"os/exec"
+	"path/filepath"
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/operator"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
+
+func TestASurvivorThatWasRepairedByMistakeIsRecovered(t *testing.T) {
+	s := newService(t, storetest.Options{TCP: true})
+	want := s.add(4)
+	s.Applied()
+	for _, n := range s.Nodes {
+		n.Crash()
+	}
+	n, cli := s.Nodes[1], operator.NewCLI("sum cluster", raftstore.Config{}, add)
+	kept := filepath.Join(n.Dir, "set-aside-1")
+	recovery := []string{"recover", "-data-dir", n.Dir, "-peers", n.ID + "=" + n.Addr, "-yes"}
+	run(t, cli, 2, "data-dir", "repair", n.ID)
+	run(t, cli, 0, "is now in "+kept, "repair", n.ID, "-data-dir", n.Dir)
+	run(t, cli, 1, kept, recovery...)
+
+	run(t, cli, 0, "is still in "+kept, "repair", n.ID, "-data-dir", n.Dir)
+	if out, err := exec.Command("cp", "-a", kept+"/.", n.Dir).CombinedOutput(); err != nil {
+		t.Fatalf("cp: %v: %s", err, out)
+	}
+	run(t, cli, 0, "the members are now", recovery...)
+	n.Start()
+	if got := s.add(0); got != want {
+		t.Errorf("the sum is %d, want %d", got, want)
+	}
+}
 
 func TestReviveLetsAReplacedNodeStart(t *testing.T) {
 	t.Parallel()

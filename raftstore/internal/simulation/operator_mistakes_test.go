@@ -52,3 +52,12 @@ func TestOneClusterRemainsAfterASlip(t *testing.T) {
 		})
 	}
 }
+
+func TestARepairThatIsUndoneLosesNothing(t *testing.T) {
+	scenario(t, "undone-repair", func(w *sim.World) {
+		for _, h := range w.Hosts() {
+			w.Inject("undone-repair", h, time.Second)
+			w.AwaitHealthy()
+		}
+	})
+}

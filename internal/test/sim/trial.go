@@ -2,14 +2,18 @@ package sim
 
 import (
 	"context"
+	"encoding/base64"
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 const (
@@ -224,18 +228,28 @@ func (w *World) loseMinority(d RNG) {
 	w.CheckServing(time.Duration(len(victims))*ServeTimeout, w.Others(victims...)...)
 }
 
-// CheckServing fails the simulation unless each host serves a write and a read within the limit.
-func (w *World) CheckServing(limit time.Duration, hosts ...*Host) {
-	w.checkEach(limit, "to serve", hosts, w.program.Probe)
-}
-
-func (w *World) checkEach(limit time.Duration, what string, hosts []*Host, serve func(context.Context, *Process) error) {
-	deadline := time.Now().Add(limit)
-	var calls sync.WaitGroup
-	for _, h := range hosts {
-		calls.Go(func() {
-			w.WaitFor(limit, h.ID+" "+what, func() error { return w.Call(h, "a request", time.Until(deadline), serve) })
-		})
+// RandomSettings lets the seed choose the nodes' clocks, log stores, snapshots and encryption. tune applies those to a Config
+// that has its NodeID. keyFile is empty if nothing is encrypted.
+func (w *World) RandomSettings() (tune func(*raftstore.Config), keyFile string) {
+	d := w.NewRNG("settings")
+	if d.OneIn(4) {
+		return func(*raftstore.Config) {}, ""
 	}
-	calls.Wait()
+	if d.OneIn(4) {
+		keyFile = filepath.Join(w.T.TempDir(), "keys")
+		w.must(os.WriteFile(keyFile, base64.StdEncoding.AppendEncode(nil, make([]byte, 32)), 0o600))
+	}
+	trailing := Pick[uint64](d, 1, 10, 100)
+	interval := Pick(d, 0, 2*time.Second)
+	background := d.OneIn(3)
+	w.Logf("trailing entries: %d, snapshot interval: %v, in the background: %v, keys: %v", trailing, interval, background, keyFile != "")
+	return func(cfg *raftstore.Config) {
+		own := w.NewRNG("settings of " + cfg.NodeID)
+		ahead := time.Duration(own.IntN(7200)-3600) * time.Second
+		cfg.Clock = func() time.Time { return time.Now().Add(ahead) }
+		cfg.LogStore = Pick(own, raftstore.WAL, raftstore.WAL, raftstore.WAL, raftstore.Bolt)
+		cfg.TrailingLogs, cfg.EncryptionKeyFile = trailing, keyFile
+		cfg.SnapshotInterval, cfg.SnapshotThreshold = interval, 50
+		cfg.BackgroundSnapshots = background
+	}, keyFile
 }

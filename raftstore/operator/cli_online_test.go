@@ -1,15 +1,37 @@
 package operator_test
 
 import (
+	"context"
+	"errors"
 	"flag"
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"path/filepath"
+	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/operator"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
+
+func TestVerifyNamesTheSkippedFieldsBesideItsTable(t *testing.T) {
+	s := newService(t, storetest.Options{Nodes: 1})
+	routes := http.NewServeMux()
+	routes.Handle("/", s.handler(s.Nodes[0]))
+	routes.HandleFunc("/cluster/verify", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = io.WriteString(w, `{"SkippedFields":["Total","Orders[].Price"]}`)
+	})
+	server := httptest.NewServer(routes)
+	defer server.Close()
+	s.urls["n1"] = server.URL
+	if table := s.online(0, "VerifyMarshaled: Total, Orders[].Price", "verify"); strings.Contains(table, "Total") {
+		t.Errorf("the table has changed:\n%s", table)
+	}
+}
 
 func TestAnOperatorFollowsASwitchOfDataFormats(t *testing.T) {
 	wanted := uint32(1)
@@ -47,4 +69,26 @@ func TestAFlagOverridesTheDataFormat(t *testing.T) {
 			t.Errorf("%s: got format %d and the error %v, want %d", arg, cfg.DataFormat, err, want)
 		}
 	}
+}
+
+func TestStatusFailsUntilAYieldedDutyIsReinstated(t *testing.T) {
+	s := newService(t, storetest.Options{Nodes: 1})
+	var reinstated atomic.Bool
+	s.Leader().Store().AddDuty(raftstore.Duty{
+		Name: "work",
+		Yielded: func() error {
+			if reinstated.Load() {
+				return nil
+			}
+			return errors.New("a copy does it")
+		},
+		Reinstate: func(context.Context) error {
+			reinstated.Store(true)
+			return nil
+		},
+	})
+	s.online(2, "add -yes", "reinstate")
+	s.online(1, "a copy does it", "status")
+	s.online(0, "", "reinstate", "-yes")
+	s.online(0, "", "status", "-wait", "1m")
 }

@@ -6,7 +6,6 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"math"
 	"net/http"
 	"net/url"
 	"os"
@@ -17,28 +16,8 @@ import (
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
-
-var verbs = []verb{
-	{"status", "", "Show the members and their problems", 0, 0, (*session).status},
-	{"join", "ID HOST:PORT", "Add a running node, or change a member's address", 2, 2, (*session).join},
-	{"remove", "ID", "Remove a member, dead or alive", 1, 1, (*session).remove},
-	{"transfer", "[ID]", "Hand leadership to another node", 0, 1, (*session).transfer},
-	{"verify", "", "Check that all members have the same state", 0, 0, (*session).verify},
-	{"data-format", "", "Check that all members have switched to data format 2", 0, 0, (*session).dataFormat},
-	{"backup", "FILE", "Save the state of the cluster, or of a stopped node", 1, 1, (*session).backup},
-	{"restore", "FILE", "Replace the state of the cluster with a backup", 1, 1, (*session).restore},
-	{"reinstate", "", "Take back the Mesos frameworks that the cluster has left to a copy of itself", 0, 0, (*session).reinstate},
-	{"log", "", "Print the commands of a stopped node as JSON, one per line", 0, 0, (*session).log},
-	{"state", "", "Print the state of a stopped node as JSON", 0, 0, (*session).state},
-	{"repair", "ID", "Set the damaged data of a stopped node aside, so that it copies that of the others", 1, 1, (*session).repair},
-	{"recover", "", "Turn a stopped node into a new cluster after the majority is lost", 0, 0, (*session).recover},
-	{"revive", "", "Let a node start again after a mistaken recovery has replaced its cluster", 0, 0, (*session).revive},
-	{"certs", "ID=HOST[,HOST...]...", "Create a CA, and a key and a certificate for each node", 1, math.MaxInt, (*session).certs},
-}
-
-// action runs a verb with its arguments.
-type action = func(ctx context.Context, args []string) error
 
 // online defines the flags for reaching the cluster. wait is the default of -wait.
 func online(set *flag.FlagSet, wait time.Duration, run func(ctx context.Context, c *client, args []string) error) action {
@@ -70,11 +49,6 @@ func online(set *flag.FlagSet, wait time.Duration, run func(ctx context.Context,
 		defer cancel()
 		return unlessStuck(ctx, func() error { return run(ctx, c, args) })
 	}
-}
-
-func isSet(set *flag.FlagSet, name string) (found bool) {
-	set.Visit(func(f *flag.Flag) { found = found || f.Name == name })
-	return found
 }
 
 // unlessStuck returns the result of run. It gives up soon after ctx ends, because a pipe can block run for ever.
@@ -243,18 +217,34 @@ func (s *session) restore(set *flag.FlagSet) action {
 	})
 }
 
-func (s *session) certs(set *flag.FlagSet) action {
-	dir := set.String("dir", "certs", "`directory` for the files; keep its ca.key secret, and do not copy it to the nodes")
-	days := set.Int("days", 365, "`number` of days until the nodes' certificates expire")
-	return func(_ context.Context, args []string) error {
-		valid, err := nodeadmin.Validity(*days)
-		if err = cmp.Or(required("dir", *dir), err); err != nil {
-			return err
+func (s *session) dataFormat(set *flag.FlagSet) action {
+	return online(set, 0, func(ctx context.Context, c *client, _ []string) error {
+		var st *status
+		mayPass := func(err error) bool { return st != nil || exitCode(err) == exitUnavailable }
+		problem := c.patiently(ctx, mayPass, func() error {
+			best, err := c.choose(ctx)
+			if ctx.Err() == nil || st == nil { // after the timeout, the previous answer says more
+				st = best.Reply
+			}
+			if st == nil {
+				return err
+			}
+			return st.checkDataFormat()
+		})
+		if st != nil && st.NotReady == "" {
+			fmt.Fprintln(s.out, "data format", max(st.DataFormat, format.DataFormat1))
 		}
-		if err := nodeadmin.CreateCertificates(s.out, *dir, args, valid); err != nil {
-			return err
+		return problem
+	})
+}
+
+func (s *session) reinstate(set *flag.FlagSet) action {
+	yes := set.Bool("yes", false, "confirm that this cluster is to replace the other one")
+	send := s.change(set, func([]string) request { return request{method: http.MethodPost, path: "/cluster/reinstate"} })
+	return func(ctx context.Context, args []string) error {
+		if !*yes {
+			return nodeadmin.Usagef("this kills the tasks that only the other cluster knows; stop that cluster, and add -yes")
 		}
-		fmt.Fprintln(s.out, "\nCopy the files of each node to its host, for -tls-key node.key -tls-cert node.pem -tls-ca ca.pem.")
-		return nil
+		return send(ctx, args)
 	}
 }

@@ -4,45 +4,24 @@ import (
 	"bufio"
 	"bytes"
 	"cmp"
-	"context"
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
+	"log/slog"
 	"math"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/errs"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/proposal"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/storage"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
-
-// files returns the core of the verbs that work on backups.
-func (s *session) files() nodeadmin.Files {
-	return nodeadmin.Files{Program: nodeadmin.Program{MachineName: s.MachineName, Machine: s.Machine, Version: s.Version}, Notes: s.messages}
-}
-
-// stoppedFlags defines the flags that name a stopped node.
-func (s *session) stoppedFlags(set *flag.FlagSet) *nodeadmin.Stopped {
-	node := &nodeadmin.Stopped{Files: s.files()}
-	set.StringVar(&node.DataDir, "data-dir", "", "data `directory` of a stopped node")
-	set.StringVar(&node.KeyFile, nodeadmin.KeyFileFlag, "", "`file` with that node's keys, if its data is encrypted")
-	return node
-}
-
-// offline defines a verb that needs a stopped node.
-func (s *session) offline(set *flag.FlagSet, run func(*nodeadmin.Stopped) error) action {
-	node := s.stoppedFlags(set)
-	return func(context.Context, []string) error {
-		if err := required("data-dir", node.DataDir); err != nil {
-			return err
-		}
-		return run(node)
-	}
-}
 
 func (s *session) log(set *flag.FlagSet) action {
 	only := set.Uint64("index", 0, "print only the commands in the log entry with this `index`")
@@ -192,30 +171,43 @@ func (r *replay) Snapshot() (raftstore.Snapshot, error) {
 type noSnapshot struct{}
 
 func (noSnapshot) WriteTo(io.Writer) (int64, error) { return 0, nil }
-func (noSnapshot) Release()                         {}
 
-func (s *session) recover(set *flag.FlagSet) action {
-	list := set.String("peers", "", "the new members, usually only this node: `id=host:port,...`")
-	yes := set.Bool("yes", false, "confirm that the other nodes are lost for good, or stopped")
-	return s.offline(set, func(node *nodeadmin.Stopped) error {
-		if err := required("peers", *list); err != nil {
-			return err
+func (noSnapshot) Release() {}
+
+// stoppedLog is the log of a stopped node.
+type stoppedLog struct {
+	*storage.OfflineStorage
+	first, last uint64              // raft's indexes; 0 if it is empty
+	shown       func(uint64) uint64 // turns one of those into the index that users see
+}
+
+func openLog(node *nodeadmin.Stopped) (*stoppedLog, error) {
+	files, err := storage.OpenOffline(node.DataDir, node.KeyFile, slog.New(slog.DiscardHandler))
+	if missing, ok := errors.AsType[*errs.KeyError](err); ok {
+		return nil, (*raftstore.KeyError)(missing)
+	}
+	if err != nil {
+		return nil, err
+	}
+	first, firstErr := files.Files.Log.FirstIndex()
+	last, lastErr := files.Files.Log.LastIndex()
+	if err := cmp.Or(firstErr, lastErr); err != nil {
+		files.Close()
+		return nil, err
+	}
+	if files.LogIsSuperseded() {
+		first, last = 0, 0
+	}
+	return &stoppedLog{files, first, last, files.Offsets().ExternalIndex}, nil
+}
+
+// find returns raft's index of an entry. It also accepts that index itself, because some messages name it. An offset is
+// larger than any log, so the two cannot be confused.
+func (l *stoppedLog) find(wanted uint64) (index uint64, ok bool) {
+	for i := max(l.first, 1); i <= l.last; i++ {
+		if i == wanted || l.shown(i) == wanted {
+			return i, true
 		}
-		peers, err := parsePeers(*list)
-		if err != nil {
-			return err
-		}
-		if !*yes {
-			return node.Inspect(func(info raftstore.Info) error {
-				return nodeadmin.Usagef("the log of %s ends at entry %d of term %d, and whatever only other nodes have will be lost; "+
-					"use the survivor with the highest term and entry, and add -yes",
-					info.NodeID, max(info.LastIndex, info.SnapshotIndex), info.LastTerm)
-			})
-		}
-		if err := node.Recover(peers); err != nil {
-			return err
-		}
-		fmt.Fprintf(s.out, "%s: the members are now %s\n", node.DataDir, *list)
-		return nil
-	})
+	}
+	return 0, false
 }
