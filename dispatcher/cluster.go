@@ -17,8 +17,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// Cluster returns the members as this node sees them, combined with what each has announced about
-// itself through the log.
+// This file has the requests that concern the cluster as a whole rather than a driver: its members and their health,
+// and the operator's actions on its framework.
+
+// Cluster returns the members as this node sees them, combined with what each has announced about itself through the
+// log, and the state of the framework. It needs no leader, so it also describes a cluster that has lost its majority.
 func (s *Service) Cluster(ctx context.Context) (api.Cluster, error) {
 	s.catchUp(ctx)
 	st := s.log.Status()
@@ -26,7 +29,7 @@ func (s *Service) Cluster(ctx context.Context) (api.Cluster, error) {
 		ID: st.Cluster, Leader: st.LeaderID, Term: st.Term, CommitIndex: st.Commit, AppliedIndex: st.Applied, Problem: st.Waiting,
 		Nodes: make([]api.ClusterNode, 0, len(st.Members)),
 	}
-	if st.Waiting != "" { // so that clients ask another node
+	if st.Waiting != "" { // this node cannot serve; without a leader, clients ask another one
 		out.Leader = ""
 	}
 	out.QueueFull = query.QueueFull(s.state.View())
@@ -46,13 +49,16 @@ func (s *Service) Cluster(ctx context.Context) (api.Cluster, error) {
 		out.Framework.State = string(fsm.FrameworkDisconnected)
 	}
 	for _, m := range st.Members {
-		n := api.ClusterNode{ID: m.ID, Raft: m.Addr, Voter: m.Voter, Healthy: m.Healthy, LastContact: m.LastContact.UTC(), Problem: m.Problem, Warning: wrongClock(m.ClockAhead, st.NodeID)}
-		if m.Differs {
+		n := api.ClusterNode{
+			ID: m.ID, Raft: m.Addr, Voter: m.Voter, Healthy: m.Healthy, LastContact: m.LastContact.UTC(),
+			Problem: m.Problem, Warning: clockSkewWarning(m.ClockAhead, st.NodeID),
+		}
+		if m.Differs { // the member's state differs from that of the others
 			n.Differs, n.Problem = true, m.Problem+"; "+wording.StateDiffersAdvice
 		}
 		n.CannotLead = m.CannotLead
 		warnings := []string{n.Warning, m.Warning}
-		if m.ID == st.LeaderID { // its settings apply to launches
+		if m.ID == st.LeaderID { // only the leader's settings apply to launches
 			warnings = append(warnings, query.MissingUser(s.state.View(), s.cfg.Clock()))
 		}
 		n.Warning = strings.Join(slices.DeleteFunc(warnings, func(w string) bool { return w == "" }), "; also, ")
@@ -66,15 +72,15 @@ func (s *Service) Cluster(ctx context.Context) (api.Cluster, error) {
 	return out, nil
 }
 
-// catchUp gives a newly started node up to SubmitWait to catch up with the log. Until then, its state may
-// wrongly suggest that the cluster refuses submissions.
+// catchUp waits for a newly started node to catch up with the log, but no longer than until Config.SubmitWait after its
+// start. Before it has caught up, its state may wrongly suggest that the cluster refuses submissions.
 func (s *Service) catchUp(ctx context.Context) {
 	if s.caughtUp.Load() {
 		return
 	}
 	ctx, cancel := context.WithDeadline(ctx, s.started.Add(s.cfg.SubmitWait))
 	defer cancel()
-	if s.fresh(ctx, Linearizable) == nil {
+	if s.ensureConsistency(ctx, Linearizable) == nil {
 		s.caughtUp.Store(true)
 	}
 }
@@ -100,7 +106,7 @@ func (s *Service) NodeURLs() (urls []string) {
 // Announce publishes this node's addresses to the cluster. It returns once they are committed, or with
 // ctx.Err().
 func (s *Service) Announce(ctx context.Context, n *fsm.Node) error {
-	return s.do(ctx, fsm.NumberUpsertNode, &fsmpb.UpsertNode{Node: n})
+	return s.writeUnkeyed(ctx, fsm.NumberUpsertNode, &fsmpb.UpsertNode{Node: n})
 }
 
 // ResetFramework allows a new framework id after Mesos has removed the old one.
@@ -117,20 +123,21 @@ func (s *Service) ResetFramework(ctx context.Context) error {
 	return fsm.ResultError(r)
 }
 
+// retire performs a Retirement.
 func (s *Service) retire(ctx context.Context, r Retirement) error {
 	err := s.requireCommandSet(ctx, fsm.NumberSetRetired.Since(), "a retirement")
 	if refused, ok := errors.AsType[*fsm.RefusedError](err); ok {
-		refused.Code = fsm.CodeConflict // so that clients don't wait
+		refused.Code = fsm.CodeConflict // with CodeNotReady, clients would keep waiting
 	}
 	if err != nil {
 		return err
 	}
-	return s.do(ctx, fsm.NumberSetRetired, &fsmpb.SetRetired{Retired: !r.Undo, EvenIfSubscribed: r.Force})
+	return s.writeUnkeyed(ctx, fsm.NumberSetRetired, &fsmpb.SetRetired{Retired: !r.Undo, EvenIfSubscribed: r.Force})
 }
 
 // Leader returns the id of the leader as far as this node knows, or "".
 func (s *Service) Leader() string {
-	if store, ok := s.log.(*raftstore.Store); ok {
+	if store, ok := s.log.(*raftstore.Store); ok { // the same leader as in Store.Status, which Cluster reports
 		return store.LeaderID()
 	}
 	m, _, known := s.log.Leader()
@@ -140,17 +147,19 @@ func (s *Service) Leader() string {
 	return m.ID
 }
 
-// clockTolerance is how far a node's clock may differ from another one without a warning.
-const clockTolerance = 10 * time.Second
+// maxClockSkew is how far a node's clock may differ from another node's without a warning.
+const maxClockSkew = 10 * time.Second
 
-// wrongClock returns a warning if a node's clock is too far from the other node's, or "".
-func wrongClock(ahead time.Duration, other string) string {
-	if ahead.Abs() <= clockTolerance {
+// clockSkewWarning returns a warning about a member whose clock is ahead of that of the node other by more than
+// maxClockSkew, or behind it by as much. Otherwise it returns "".
+func clockSkewWarning(ahead time.Duration, other string) string {
+	if ahead.Abs() <= maxClockSkew {
 		return ""
 	}
-	way := "ahead of"
+	direction := "ahead of"
 	if ahead < 0 {
-		way = "behind"
+		direction = "behind"
 	}
-	return fmt.Sprintf("its clock is %s %s that of %s; check NTP on both, or schedules may be late", ahead.Abs().Round(time.Second), way, other)
+	skew := ahead.Abs().Round(time.Second)
+	return fmt.Sprintf("its clock is %s %s that of %s; check NTP on both, or schedules may be late", skew, direction, other)
 }

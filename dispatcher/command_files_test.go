@@ -21,7 +21,7 @@ func TestOnlyANewCommandFetchesItsFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	earlier := &fsmpb.SubmitDriver{Spec: bytes.TrimSuffix(current.Spec, fetchMark)}
+	earlier := &fsmpb.SubmitDriver{Spec: bytes.TrimSuffix(current.Spec, fetchFilesSuffix)}
 	if got, want := fingerprint("key", current), fingerprint("key", earlier); got != want {
 		t.Errorf("fingerprint %x, want %x", got, want)
 	}

@@ -32,9 +32,9 @@ type Config struct {
 	// Launch determines how submissions become tasks. It is required on every node,
 	// because each one checks the submissions that it accepts.
 	Launch launch.DispatcherConf
-	// Policy is the part of the configuration that Apply needs. A new leader commits its own if it
-	// differs. Default: Spark's, fsm.DefaultPolicy. A policy without DedupWindow is incomplete, and
-	// takes its other missing limits from that default, too.
+	// Policy is the part of the configuration that the state machine needs, and is therefore replicated. A new leader
+	// commits its own if it differs. Default: Spark's, fsm.DefaultPolicy. A policy without DedupWindow is incomplete,
+	// and takes its other missing limits from that default, too.
 	Policy *fsm.Policy
 	// NewMesos creates the scheduler client for one leadership. Required to lead.
 	NewMesos MesosFactory
@@ -44,7 +44,8 @@ type Config struct {
 
 	// Role is the role that the framework subscribes with. Default "*".
 	Role string
-	// Master is asked for Mesos' roles, so that drivers leave room for executors under their quotas. Optional.
+	// Master returns a client for the Mesos master. The leader asks it for Mesos' roles, so that drivers leave room for
+	// executors under their quotas. Optional.
 	Master func() *operator.Client
 	// ReadFile reads the files of tasks, like sandbox.Reader.Read. It is called concurrently.
 	// Optional: without it, drivers have no logs, and only the status says why one failed.
@@ -57,15 +58,15 @@ type Config struct {
 	// called on the leader. Optional.
 	ExplainApp func(id string) (api.Placement, error)
 
-	// SmallestExecutor returns what the smallest executor of an application with these properties needs, or
-	// false if it can't have any. If it is set, a driver that gets its executors from the nodes is launched
-	// only when there is room for that as well. It is called concurrently.
+	// SmallestExecutor returns the requirements of the smallest executor of an application with these properties, or
+	// false if the application can't have executors. If it is set, a driver that gets its executors from the nodes is
+	// launched only when there is room for that executor as well. It is called concurrently.
 	SmallestExecutor func(properties map[string]string) (launch.Requirements, bool)
 
 	// RejectOffer is how long Mesos withholds an unused offer's resources. Default 120 s, like Spark's
 	// spark.mesos.rejectOfferDuration.
 	RejectOffer time.Duration
-	// HoldAfter is how long a driver must have waited before it claims room, and HoldFor is the least time for which
+	// HoldAfter is how long a driver must have waited before it claims room, and HoldFor is the minimum time for which
 	// it then waits for a later task to end. Default 30 s and 60 s. A negative HoldAfter disables such claims.
 	HoldAfter, HoldFor time.Duration
 	// SubmitWait is how long a request waits for a leader. Default 10 s.
@@ -78,11 +79,12 @@ type Config struct {
 
 	// Location is the time zone for submission ids. Default local.
 	Location *time.Location
-	Clock    func() time.Time // default time.Now
+	// Clock is the wall clock, for timestamps and schedules. Default time.Now.
+	Clock func() time.Time
 	// LogTime is the clock for all waits: pass Now of the machine's replica.Clock. Default Clock.
 	LogTime    func() time.Time
-	Logger     *slog.Logger // default slog.Default()
-	Registerer prometheus.Registerer
+	Logger     *slog.Logger          // default slog.Default()
+	Registerer prometheus.Registerer // gets the metrics; optional
 
 	// Failpoint is for tests. It is called at the points where a crash matters; if
 	// it returns an error, the current operation stops.
@@ -104,6 +106,7 @@ const (
 	FailLaunchesRead    = "launches-read" // Mesos has listed the tasks after a restore, but nothing is committed
 )
 
+// withDefaults returns c with its unset optional fields filled in. It does not modify the caller's Policy.
 func (c Config) withDefaults() Config {
 	c.RejectOffer = cmp.Or(c.RejectOffer, sparkconf.RejectOffer.DefaultValue())
 	c.HoldAfter = cmp.Or(c.HoldAfter, sparkconf.HoldAfter.DefaultValue())
@@ -127,6 +130,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
+// failpoint calls c.Failpoint, if there is one.
 func (c *Config) failpoint(ctx context.Context, name string) error {
 	if c.Failpoint == nil {
 		return nil
@@ -134,8 +138,8 @@ func (c *Config) failpoint(ctx context.Context, name string) error {
 	return c.Failpoint(ctx, name)
 }
 
-// PolicyOf reads the replicated part of the configuration. The error joins one
-// error for each invalid value, which names its key.
+// PolicyOf reads the replicated part of the configuration. The error joins one error for each invalid value, and each
+// names its key.
 func PolicyOf(conf launch.Conf) (*fsm.Policy, error) {
 	r := &sparkconf.Reader{Conf: conf}
 	p := fsm.DefaultPolicy()
@@ -146,7 +150,7 @@ func PolicyOf(conf launch.Conf) (*fsm.Policy, error) {
 	p.DedupWindow = int32(r.Int(sparkconf.RequestsKept))
 	p.MaxDriversCountsLaunched = r.Bool(sparkconf.CountLaunched)
 	p.BackoffResetMs = r.Time(sparkconf.ResetRetriesAfter).Milliseconds()
-	p.RetryOn = readStates(r, sparkconf.RetryOn)
+	p.RetryOn = readFailureStates(r, sparkconf.RetryOn)
 	p.WaitForUnreachable = r.Choice(sparkconf.Unreachable) == "wait"
 	return p, errors.Join(r.Errors...)
 }
@@ -165,15 +169,16 @@ func ConfigOf(conf launch.Conf) (Config, error) {
 		AwaitImport: r.Bool(sparkconf.AwaitMigration),
 	}
 	if c.HoldAfter == 0 {
-		c.HoldAfter = -1 // never
+		// The property disables claims with 0, but in a Config, 0 selects the default.
+		c.HoldAfter = -1
 	}
 	r.Note(err)
 	return c, errors.Join(r.Errors...)
 }
 
-// readStates parses a list of task states, with or without the prefix TASK_, into a
-// bit set.
-func readStates(r *sparkconf.Reader, key *sparkconf.List) uint32 {
+// readFailureStates parses a list of task states, with or without the prefix TASK_, into a bit set that is indexed by
+// mesos.TaskState. If an entry is not a failure state, it records an error in r and returns 0.
+func readFailureStates(r *sparkconf.Reader, key *sparkconf.List) uint32 {
 	var bits uint32
 	for _, name := range key.Get(r.Conf) {
 		full := strings.ToUpper(name)
@@ -181,9 +186,9 @@ func readStates(r *sparkconf.Reader, key *sparkconf.List) uint32 {
 			full = "TASK_" + full
 		}
 		n, known := mesos.TaskState_value[full]
-		if !known || !failure(mesos.TaskState(n)) {
+		if !known || !isFailureState(mesos.TaskState(n)) {
 			r.Note(&sparkconf.ValueError{Key: key.Name, Value: key.Raw(r.Conf),
-				Allowed: "a list of task states that are failures: " + strings.Join(taskStates(), ", ")})
+				Allowed: "a list of task states that are failures: " + strings.Join(failureStateNames(), ", ")})
 			return 0
 		}
 		bits |= 1 << uint(n)
@@ -191,10 +196,11 @@ func readStates(r *sparkconf.Reader, key *sparkconf.List) uint32 {
 	return bits
 }
 
-func taskStates() []string {
+// failureStateNames returns the sorted names that readFailureStates accepts, without the prefix TASK_.
+func failureStateNames() []string {
 	var names []string
 	for name, n := range mesos.TaskState_value {
-		if failure(mesos.TaskState(n)) {
+		if isFailureState(mesos.TaskState(n)) {
 			names = append(names, strings.TrimPrefix(name, "TASK_"))
 		}
 	}
@@ -202,9 +208,10 @@ func taskStates() []string {
 	return names
 }
 
-// failure reports whether a task state ends a task without success. Apply refuses
-// a policy with any other state, and then no node could lead.
-func failure(s mesos.TaskState) bool {
+// isFailureState reports whether a task state ends a task without success. The state machine refuses a policy that
+// retries on any other state. Every leader starts by committing its policy, so no node with such a configuration could
+// lead.
+func isFailureState(s mesos.TaskState) bool {
 	switch s {
 	case mesos.TASK_STAGING, mesos.TASK_STARTING, mesos.TASK_RUNNING, mesos.TASK_KILLING, mesos.TASK_FINISHED:
 		return false

@@ -10,10 +10,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 )
 
-// expireAtOnce limits the drivers in one log entry.
-const expireAtOnce = 1000
+// A driver's time limits give it a deadline in log time (fsm.Driver.Deadline). The state machine has no timers, so the
+// leader watches the deadlines and proposes an ExpireDrivers command when some have passed.
 
-// expireDrivers stops drivers that have reached a time limit, and deletes those whose retention has expired.
+// maxExpiriesPerEntry limits the drivers in one ExpireDrivers command.
+const maxExpiriesPerEntry = 1000
+
+// expireDrivers runs until ctx is done. It stops drivers that have reached a time limit, and deletes those whose
+// retention has expired. In between, it sleeps until the next deadline, or until a driver with a deadline changes.
 func (l *Leader) expireDrivers(ctx context.Context, w *framework.Writer) {
 	feed := l.svc.state.Feed()
 	for ctx.Err() == nil {
@@ -26,11 +30,15 @@ func (l *Leader) expireDrivers(ctx context.Context, w *framework.Writer) {
 	}
 }
 
-// expireDue expires the drivers whose deadline has passed, and returns the time until the next deadline. It leaves
-// out those from a backup until Mesos has reported its tasks, because they may have started in time.
+// expireDue expires the drivers whose deadline has passed, and returns the time until the next deadline, or an hour if
+// there is none.
+//
+// It skips the drivers from a restored backup until Mesos has reported its tasks, because they may have started in time
+// after the backup was made. driverPolicy.Place calls expireDue again at that point.
 func (l *Leader) expireDue(ctx context.Context, w *framework.Writer) (time.Duration, error) {
 	for {
-		now, unreconciled, wait := l.svc.cfg.LogTime().UnixMilli(), l.unreconciled.Load(), time.Hour
+		now, unreconciled := l.svc.cfg.LogTime().UnixMilli(), l.unreconciledSeq.Load()
+		wait := time.Hour
 		due := &fsmpb.ExpireDrivers{}
 		l.svc.state.View().Expiring(func(d *fsm.Driver) bool {
 			if d.Deadline() > now {
@@ -40,7 +48,7 @@ func (l *Leader) expireDue(ctx context.Context, w *framework.Writer) (time.Durat
 			if d.Seq > unreconciled || !unchangedSinceRestore(d) {
 				due.DriverIds = append(due.DriverIds, d.ID)
 			}
-			return len(due.DriverIds) < expireAtOnce
+			return len(due.DriverIds) < maxExpiriesPerEntry
 		})
 		if len(due.DriverIds) == 0 {
 			return wait, nil

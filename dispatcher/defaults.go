@@ -12,26 +12,30 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-// This file reads the properties that become fields of a driver's record and can have a driver default.
-// Defaults stay out of the driver's specification, so a repeated request has the same fingerprint on nodes
-// with different defaults.
+// This file reads the properties that become fields of a driver's record and can have a driver default: the time
+// limits, the number of retries, and the queue. The defaults are not written into the driver's specification, so a
+// repeated request has the same fingerprint on nodes with different defaults.
 
-// longestLimit bounds each time limit.
-const longestLimit = 365 * 24 * time.Hour
+// maxTimeLimit is the largest value of each time limit.
+const maxTimeLimit = 365 * 24 * time.Hour
 
+// defaultLimitsIgnored is the warning for a driver that was accepted without the default time limits; see
+// Service.submit.
 var defaultLimitsIgnored = launch.Warning{
-	Key: sparkconf.DriverDefaults.Name + "*", Text: "the default time limits don't apply to this driver, because a node of the cluster is too old for them",
+	Key:  sparkconf.DriverDefaults.Name + "*",
+	Text: "the default time limits don't apply to this driver, because a node of the cluster is too old for them",
 }
 
 // driverLimits are the limits of one driver.
 type driverLimits struct {
 	times   *fsm.TimeLimits // nil: none
-	retries int32           // 0: the policy's
+	retries int32           // 0: the limit of the policy applies
 }
 
-// limitsOf returns a driver's own limits or else the defaults. It leaves out the invalid ones, and returns
-// an error for each.
-func limitsOf(d *launch.Description, defaults map[string]string) (limits driverLimits, wrong []*launch.InvalidError) {
+// limitsOf returns a driver's limits. Each comes from the driver's own property or, if that is empty, from defaults. An
+// invalid value is left out of limits, and yields an error that names the property or the default that it came from.
+func limitsOf(d *launch.Description, defaults map[string]string) (limits driverLimits, invalid []*launch.InvalidError) {
+	// read returns the value of one limit, or 0 if it is unset or invalid. expected describes the valid values.
 	read := func(key, expected string, parse func(text string) (int64, bool)) int64 {
 		text := d.Property(key)
 		if text == "" {
@@ -42,7 +46,7 @@ func limitsOf(d *launch.Description, defaults map[string]string) (limits driverL
 		}
 		n, valid := parse(text)
 		if !valid {
-			wrong = append(wrong, &launch.InvalidError{Key: key, Value: text, Reason: "must be " + expected})
+			invalid = append(invalid, &launch.InvalidError{Key: key, Value: text, Reason: "must be " + expected})
 			return 0
 		}
 		return n
@@ -50,29 +54,34 @@ func limitsOf(d *launch.Description, defaults map[string]string) (limits driverL
 	milliseconds := func(key *sparkconf.Property[time.Duration]) int64 {
 		return read(key.Name, "a time of up to a year, such as 90m or 7d", func(text string) (int64, bool) {
 			t, ok := key.Parse(text)
-			return t.Milliseconds(), ok && t >= 0 && t <= longestLimit
+			return t.Milliseconds(), ok && t >= 0 && t <= maxTimeLimit
 		})
 	}
 	limits.retries = int32(read(sparkconf.DriverMaxRetries.Name, retriesExpected, parseRetries))
-	run, queue, keep := milliseconds(sparkconf.MaxRunTime), milliseconds(sparkconf.MaxQueueTime), milliseconds(sparkconf.KeepFor)
+	run := milliseconds(sparkconf.MaxRunTime)
+	queue := milliseconds(sparkconf.MaxQueueTime)
+	keep := milliseconds(sparkconf.KeepFor)
 	if run+queue+keep > 0 {
 		limits.times = &fsm.TimeLimits{RunMs: run, QueueMs: queue, KeepMs: keep}
 	}
-	return limits, wrong
+	return limits, invalid
 }
 
+// retriesExpected describes the values that parseRetries accepts, for an error message.
 var retriesExpected = func() string {
-	least, most := sparkconf.DriverMaxRetries.Range()
-	return fmt.Sprintf("a whole number from %d to %d", least, most)
+	lo, hi := sparkconf.DriverMaxRetries.Range()
+	return fmt.Sprintf("a whole number from %d to %d", lo, hi)
 }()
 
+// parseRetries parses a driver's limit on retries, and reports whether it is within the property's range.
 func parseRetries(text string) (int64, bool) {
 	n, ok := sparkconf.DriverMaxRetries.Parse(text)
-	least, most := sparkconf.DriverMaxRetries.Range()
-	return n, ok && n >= least && n <= most
+	lo, hi := sparkconf.DriverMaxRetries.Range()
+	return n, ok && n >= lo && n <= hi
 }
 
-// queueOf returns the queue that a driver names or else the default one, and its priority.
+// queueOf returns a driver's queue and that queue's priority. If the driver names no queue, the driver defaults may
+// name one.
 func (s *Service) queueOf(d *launch.Description) (queue string, priority float64) {
 	queue = d.Queue
 	if d.Property(launch.KeyQueue) == "" {
@@ -82,18 +91,18 @@ func (s *Service) queueOf(d *launch.Description) (queue string, priority float64
 	return queue, priority
 }
 
-// validDefaults returns the driver defaults without the invalid ones of these properties, which it logs.
-// Earlier releases ignored them, so they don't keep a node from starting.
+// validDefaults returns a copy of the driver defaults without invalid limits and without an undeclared queue, and logs
+// a warning for each. Earlier releases ignored these defaults, so an invalid one must not keep a node from starting.
 func validDefaults(c *Config) map[string]string {
 	defaults := maps.Clone(c.Launch.DriverDefaults)
-	_, wrong := limitsOf(&launch.Description{}, defaults)
+	_, invalid := limitsOf(&launch.Description{}, defaults)
 	if queue := cmp.Or(defaults[launch.KeyQueue], launch.DefaultQueue); queue != launch.DefaultQueue {
 		if _, declared := c.Launch.Queues[queue]; !declared {
-			wrong = append(wrong, &launch.InvalidError{Key: sparkconf.DriverDefaults.Name + launch.KeyQueue, Value: queue,
+			invalid = append(invalid, &launch.InvalidError{Key: sparkconf.DriverDefaults.Name + launch.KeyQueue, Value: queue,
 				Reason: "this queue is not declared; set its priority with " + sparkconf.QueuePriorities.Name + queue})
 		}
 	}
-	for _, err := range wrong {
+	for _, err := range invalid {
 		c.Logger.Warn("an invalid driver default is ignored", "error", err)
 		delete(defaults, strings.TrimPrefix(err.Key, sparkconf.DriverDefaults.Name))
 	}

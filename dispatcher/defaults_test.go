@@ -28,7 +28,8 @@ func serviceWithDefaults(t *testing.T) (*Service, *fake.Log) {
 		maxRunTime: "1h", "spark.mesos.dispatcher.driver.maxQueueTime": "2h", keepFor: "3h",
 	}
 	log.Answer = func(context.Context, []byte) ([]byte, error) { return []byte("{}"), nil }
-	if err := s.do(t.Context(), fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw", Master: "m"}); err != nil {
+	subscribe := &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw", Master: "m"}
+	if err := s.writeUnkeyed(t.Context(), fsm.NumberFrameworkEvent, subscribe); err != nil {
 		t.Fatal(err)
 	}
 	return s, log

@@ -14,7 +14,10 @@
 // framework id, which closes the subscription of the previous leader, and asks Mesos about
 // every attempt.
 //
-// The subpackage placement offers the planner to other programs, launch turns a submission into a Mesos
-// task, rest serves Spark's protocol, and ui serves web pages. The engine in
-// internal/framework talks to Mesos; driver_policy.go tells it what to launch.
+// The engine in internal/framework makes the calls to Mesos. It reads the drivers' tasks through
+// record.go, and asks driver_policy.go what to launch. A submission starts in driver_submit.go, a
+// kill in service.go, and the runs of schedules in schedule_runs.go.
+//
+// Among the subpackages, launch turns a submission into a Mesos task, placement offers the planner
+// to other programs, rest serves Spark's protocol, and ui serves web pages.
 package dispatcher

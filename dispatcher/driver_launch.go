@@ -22,40 +22,48 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
+// This file carries out the accepts of a plan. The order matters: the leader builds the tasks, commits an intent for
+// each, and only then sends ACCEPT. So Mesos never runs a task that the next leader does not find in the log.
+
 const (
-	// launchesPerEntry limits the launches in one log entry, and specBytesPerEntry the size of their submissions,
+	// maxLaunchesPerEntry limits the launches in one log entry, and maxSpecBytesPerEntry the size of their submissions,
 	// because statuses and kills wait while their tasks are built. One agent's launches are never split, so they may
 	// exceed both.
-	launchesPerEntry  = 256
-	specBytesPerEntry = 128 << 10
-	// acceptFilter is how long Mesos withholds the resources that an ACCEPT left unused. This is Mesos' default.
+	maxLaunchesPerEntry  = 256
+	maxSpecBytesPerEntry = 128 << 10
+	// acceptRefusal is how long Mesos withholds the resources that an ACCEPT left unused. This is Mesos' default.
 	// A new submission revives offers anyway.
-	acceptFilter = 5 * time.Second
-	hostLimit    = 1 << 10 // bytes
+	acceptRefusal = 5 * time.Second
+	// maxHostBytes limits the host name of an agent in a log entry.
+	maxHostBytes = 1 << 10
 )
 
+// errNotOffered means that a driver does not fit what is left of its agent's offers. Unlike other errors of buildTask,
+// it is not the driver's fault, and the driver stays in the queue.
 var errNotOffered = errors.New("the offers lack what the driver needs")
 
-// launchPart commits the next intents of the plan as one log entry, and launches them.
-func (p *driverPolicy) launchPart(ctx context.Context) error {
-	n := oneEntry(p.last.Accepts)
-	part := p.stillOffered(p.last.Accepts[:n])
+// launchBatch takes the next accepts from the latest plan, commits their intents as one log entry, and launches those
+// that the state machine has allowed. A driver whose task cannot be built is rejected. An error ends the session, and
+// the next session reconciles any intents that were committed.
+func (p *driverPolicy) launchBatch(ctx context.Context) error {
+	n := batchLen(p.last.Accepts)
+	batch := p.dropRescinded(p.last.Accepts[:n])
 	p.last.Accepts = p.last.Accepts[n:]
-	frameworkID, filter := p.leader.svc.state.Framework().ID, acceptFilter
+	frameworkID, refuseFor := p.leader.svc.state.Framework().ID, acceptRefusal
 	nodes := p.leader.svc.NodeURLs()
 	if p.last.More { // ask for the unused resources again right away
-		filter = 0
+		refuseFor = 0
 		p.session.Revive()
 	}
-	recordsRoom := len(part) > 0 && p.leader.svc.log.Status().MinVersion >= commandset.ExecutorAgentSince
+	recordsExecutorAgent := len(batch) > 0 && p.leader.svc.log.Status().MinVersion >= commandset.ExecutorAgentSince
 	body := &fsmpb.LaunchDrivers{}
-	accepts := make([]framework.Accept, len(part))
-	for i, a := range part {
-		accepts[i] = framework.Accept{OfferIDs: a.OfferIDs, AgentID: a.AgentID, Host: a.Host, RefuseFor: filter}
-		room := mesossize.Budget{Limit: mesossize.MaxBatch}
+	accepts := make([]framework.Accept, len(batch))
+	for i, a := range batch {
+		accepts[i] = framework.Accept{OfferIDs: a.OfferIDs, AgentID: a.AgentID, Host: a.Host, RefuseFor: refuseFor}
+		budget := mesossize.Budget{Limit: mesossize.MaxBatch}
 		for k, d := range a.Drivers {
-			task, intent, err := p.task(&a, d, frameworkID, nodes)
-			if errors.Is(err, errNotOffered) { // it stays in the queue
+			task, intent, err := p.buildTask(&a, d, frameworkID, nodes)
+			if errors.Is(err, errNotOffered) {
 				continue
 			}
 			if err != nil {
@@ -64,17 +72,19 @@ func (p *driverPolicy) launchPart(ctx context.Context) error {
 				}
 				continue
 			}
-			if !room.Take(mesossize.Task(&task)) { // this driver and those behind it stay in the queue
+			// An ACCEPT is limited in size. This driver and those behind it wait for the agent's next offer.
+			if !budget.Take(mesossize.Task(&task)) {
 				accepts[i].More, p.last.stale = true, true
 				break
 			}
-			if recordsRoom {
+			if recordsExecutorAgent {
 				intent.ExecutorAgentId = a.ExecutorAgents[k]
 			}
 			accepts[i].Tasks = append(accepts[i].Tasks, task)
 			body.Launches = append(body.Launches, intent)
 		}
 	}
+	// With nothing to launch, return the offers without a filter, so that they come back for the next plan.
 	if len(body.Launches) == 0 {
 		for _, a := range accepts {
 			p.session.Decline(0, a.OfferIDs...)
@@ -87,10 +97,13 @@ func (p *driverPolicy) launchPart(ctx context.Context) error {
 		return fmt.Errorf("commit launch intents: %w", err)
 	}
 	if len(res.Launches) != len(body.Launches) {
-		return errors.Join(fmt.Errorf("commit %d launch intents: there are %d results", len(body.Launches), len(res.Launches)), fsm.ResultError(res))
+		mismatch := fmt.Errorf("commit %d launch intents: there are %d results", len(body.Launches), len(res.Launches))
+		return errors.Join(mismatch, fsm.ResultError(res))
 	}
-	p.leader.m.Launches.Add(float64(len(body.Launches)))
-	p.leader.m.IntentSeconds.Observe(time.Since(began).Seconds())
+	p.leader.metrics.Launches.Add(float64(len(body.Launches)))
+	p.leader.metrics.IntentSeconds.Observe(time.Since(began).Seconds())
+	// The state may have changed since the plan was made, so the state machine checks each launch again. A task whose
+	// intent it has refused must not reach Mesos.
 	refused := make(map[string]bool)
 	for i, l := range res.Launches {
 		if fsm.Code(l.Code).Refused() {
@@ -106,27 +119,28 @@ func (p *driverPolicy) launchPart(ctx context.Context) error {
 	return p.session.Launch(ctx, accepts)
 }
 
-// oneEntry returns how many of the leading accepts fit in one log entry.
-func oneEntry(accepts []planner.Accept) int {
+// batchLen returns how many of the leading accepts go into one log entry. The first always does.
+func batchLen(accepts []planner.Accept) int {
 	launches, size := 0, 0
 	for i, a := range accepts {
 		for _, d := range a.Drivers {
 			size += len(d.Spec)
 		}
 		launches += len(a.Drivers)
-		if i > 0 && (launches > launchesPerEntry || size > specBytesPerEntry) {
+		if i > 0 && (launches > maxLaunchesPerEntry || size > maxSpecBytesPerEntry) {
 			return i
 		}
 	}
 	return len(accepts)
 }
 
-// stillOffered drops the accepts that use an offer rescinded since the plan was made. Their drivers are placed
-// again.
-func (p *driverPolicy) stillOffered(accepts []planner.Accept) []planner.Accept {
+// dropRescinded returns the accepts whose offers the session still has. The drivers of the others stay in the queue,
+// and are placed by the next plan.
+func (p *driverPolicy) dropRescinded(accepts []planner.Accept) []planner.Accept {
 	if len(accepts) == 0 {
 		return nil
 	}
+	// held has a key for each offer that the accepts use, and is true if the session still has that offer.
 	held := make(map[string]bool, len(accepts))
 	for _, a := range accepts {
 		for _, id := range a.OfferIDs {
@@ -149,14 +163,19 @@ func (p *driverPolicy) stillOffered(accepts []planner.Accept) []planner.Accept {
 	})
 }
 
-// task builds the task and the launch intent for a driver's next attempt, and takes its resources from a.
-// A driver that may get executors from the nodes, which includes any shell command, is given a secret.
-// The log stores only its hash.
-func (p *driverPolicy) task(a *planner.Accept, d *fsm.Driver, frameworkID string, nodes []string) (mesos.TaskInfo, *fsmpb.Launch, error) {
+// buildTask returns the task and the launch intent for a driver's next attempt, and removes the task's resources from
+// a.Resources. frameworkID is that of the dispatcher, and nodes are the members' REST URLs. Any error other than
+// errNotOffered means that the driver can never be launched.
+//
+// A driver that may get executors from the nodes, which includes any shell command, is given a secret, and one with
+// uploaded files a token to fetch them. The task carries these credentials, and the intent only their hashes.
+func (p *driverPolicy) buildTask(
+	a *planner.Accept, d *fsm.Driver, frameworkID string, nodes []string,
+) (mesos.TaskInfo, *fsmpb.Launch, error) {
 	svc := p.leader.svc
 	if len(d.Files) > 0 {
-		if why := query.LostFile(svc.state.View(), d.User, d.Spec, d.Files); why != "" {
-			return mesos.TaskInfo{}, nil, errors.New(why)
+		if reason := query.LostFile(svc.state.View(), d.User, d.Spec, d.Files); reason != "" {
+			return mesos.TaskInfo{}, nil, errors.New(reason)
 		}
 	}
 	desc, err := svc.Description(d)
@@ -166,7 +185,7 @@ func (p *driverPolicy) task(a *planner.Accept, d *fsm.Driver, frameworkID string
 	if run := d.Run; run.Schedule != "" {
 		desc.Environment = svc.variablesOf(run).addedTo(desc.Environment)
 	}
-	need, err := p.leader.needs.of(d)
+	need, err := p.leader.needs.get(d)
 	if err != nil {
 		return mesos.TaskInfo{}, nil, err
 	}
@@ -175,32 +194,33 @@ func (p *driverPolicy) task(a *planner.Accept, d *fsm.Driver, frameworkID string
 		return mesos.TaskInfo{}, nil, errNotOffered
 	}
 	a.Resources = rest
-	id := fsm.TaskID(d.ID, d.NextAttempt)
-	app := frameworkID + "-" + id
+	taskID := fsm.TaskID(d.ID, d.NextAttempt)
+	appID := frameworkID + "-" + taskID // the framework id with which the driver itself registers
 	if svc.state.Framework().Restored {
-		// The attempt may have run after the backup, and Mesos refuses a framework that it has removed.
-		app += "-" + rand.Text()[:8]
+		// An attempt with this number may have run after the backup was made. Mesos refuses the id of a framework that
+		// it has removed, so make the id unique.
+		appID += "-" + rand.Text()[:8]
 	}
 	intent := &fsmpb.Launch{
-		DriverId: d.ID, Attempt: d.NextAttempt, TaskId: id,
-		AgentId: a.AgentID, AgentHost: fsm.Clip(a.Host, hostLimit), FrameworkId: app,
+		DriverId: d.ID, Attempt: d.NextAttempt, TaskId: taskID,
+		AgentId: a.AgentID, AgentHost: fsm.Clip(a.Host, maxHostBytes), FrameworkId: appID,
 	}
 	place := launch.Placement{
-		TaskID: id, AgentID: a.AgentID, Hostname: a.Host, FrameworkID: intent.FrameworkId,
+		TaskID: taskID, AgentID: a.AgentID, Hostname: a.Host, FrameworkID: intent.FrameworkId,
 		Attempt: int(intent.Attempt), Resources: resources, Nodes: nodes,
 	}
 	if svc.cfg.Launch.UsesPlugin(desc) && mayBootstrap(d) {
 		place.PluginHashes = svc.pluginHashes()
 	}
 	if desc.Command != "" || svc.cfg.Launch.UsesPlugin(desc) {
-		p.secrets = p.secrets || svc.log.Status().MinVersion >= fsm.SecretsSince
-		if p.secrets {
-			place.Secret = secret.OfDriver(id)
+		p.secretsSupported = p.secretsSupported || svc.log.Status().MinVersion >= fsm.SecretsSince
+		if p.secretsSupported {
+			place.Secret = secret.OfDriver(taskID)
 			intent.SecretHash = secret.Hash(place.Secret)
 		}
 	}
 	if len(d.Files) > 0 {
-		place.FileServer, place.FileToken = svc.fileServer(d), secret.OfFetcher(id)
+		place.FileServer, place.FileToken = svc.fileServer(d), secret.OfFetcher(taskID)
 		place.FileBundles = svc.log.Status().MinVersion >= commandset.BundlesSince
 		intent.FetchHash = secret.Hash(place.FileToken)
 	}

@@ -14,15 +14,20 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 )
 
+// A driver that gets its executors from the nodes needs the Spark plug-in. Its task usually starts with a bootstrap, a
+// small program that downloads the plug-in from any node (see dispatcher/internal/bootstrap). A failed download is not
+// the driver's fault, so the code in this file recognizes it, and turns the task's failure into a dropped launch, which
+// returns the driver to the queue.
+
 const (
-	// confirmLimit is how long a status waits for its agent to confirm a failed bootstrap. confirmsAtOnce
-	// limits the concurrent requests.
-	confirmLimit   = 2 * time.Second
-	confirmsAtOnce = 16
+	// bootstrapCheckTimeout is how long a status waits for its agent to confirm a failed bootstrap.
+	bootstrapCheckTimeout = 2 * time.Second
+	// maxBootstrapChecks limits how many such checks run at once.
+	maxBootstrapChecks = 16
 )
 
-// pluginHashes returns the hashes of the plug-ins that the members serve, or nil unless all of
-// them have announced theirs.
+// pluginHashes returns the distinct SHA-256 hashes, in hex, of the plug-ins that the members serve. It returns nil
+// unless every member has announced its hash, because the bootstrap accepts only a jar with one of these hashes.
 func (s *Service) pluginHashes() (hashes []string) {
 	for _, m := range s.log.Status().Members {
 		n, _ := s.state.Node(m.ID)
@@ -39,6 +44,8 @@ func (s *Service) pluginHashes() (hashes []string) {
 // failed downloads, the plug-in is embedded in the task, so that any further failure is the driver's own.
 func mayBootstrap(d *fsm.Driver) bool {
 	failed := 0
+	// Count the drops since the last attempt that really ran. A dropped attempt that had started was running the
+	// bootstrap.
 	for _, a := range slices.Backward(d.Attempts) {
 		if a.EndedMs != 0 && !a.Dropped {
 			break
@@ -50,23 +57,26 @@ func mayBootstrap(d *fsm.Driver) bool {
 	return failed < maxFailedStarts
 }
 
-// vetBootstrap returns the check that turns the failure of a task into a dropped launch if the task could not
-// download the plug-in, or nil if that cannot be the cause.
-func (l *Leader) vetBootstrap(st *fsm.Status) func(context.Context) {
+// checkBootstrap implements framework.Config.CheckStatus. If st may be the failure of a bootstrap, it returns a check
+// that the engine runs before committing st, and otherwise nil. A driver could exit with the same status as the
+// bootstrap, so the check reads the task's stderr, and rewrites st to TASK_DROPPED unless stderr shows that the
+// bootstrap did not fail.
+func (l *Leader) checkBootstrap(st *fsm.Status) func(context.Context) {
 	if st.State != int32(fsm.TaskFailed) || hasReason(st, mesos.REASON_RECONCILIATION) || !bootstrap.MayHaveFailed(st.Message) {
 		return nil
 	}
-	a := l.svc.stillBootstrapping(st.TaskId)
+	a := l.svc.bootstrappingAttempt(st.TaskId)
 	if a == nil {
 		return nil
 	}
 	return func(ctx context.Context) {
-		ctx, cancel := context.WithTimeout(ctx, confirmLimit)
+		ctx, cancel := context.WithTimeout(ctx, bootstrapCheckTimeout)
 		defer cancel()
 		select {
-		case l.confirming <- struct{}{}:
-			defer func() { <-l.confirming }()
-			if stderr, err := l.svc.endOf(ctx, FileOf(a, l.svc.state.Framework().ID, "stderr")); err == nil && !bootstrap.Failed(stderr) {
+		case l.bootstrapChecks <- struct{}{}:
+			defer func() { <-l.bootstrapChecks }()
+			stderr, err := l.svc.readTail(ctx, FileOf(a, l.svc.state.Framework().ID, "stderr"))
+			if err == nil && !bootstrap.Failed(stderr) {
 				return
 			}
 		case <-ctx.Done():
@@ -76,25 +86,29 @@ func (l *Leader) vetBootstrap(st *fsm.Status) func(context.Context) {
 	}
 }
 
-// awaitExitStatuses replaces each reconciled failure of a task that may not have downloaded the plug-in or its
-// uploaded files with the task's last status. A reconciliation status does not say why a task failed. The master
-// remembers a finished task only until the agent's own update is acknowledged, so that update is still to come.
-func (s *Service) awaitExitStatuses(all []*fsm.Status) {
+// deferReconciledFailures keeps a TASK_FAILED from reconciliation out of the log if the task may have failed to
+// download the plug-in or its uploaded files. It replaces that element of all with a status that does not end the
+// attempt.
+//
+// A status from reconciliation does not say why the task failed, so committing it would blame the driver. It is safe to
+// wait: the master remembers a finished task only until the agent's own update is acknowledged, so that update, with
+// the reason, is still to come.
+func (s *Service) deferReconciledFailures(all []*fsm.Status) {
 	for i, st := range all {
 		if st.State == int32(fsm.TaskFailed) && hasReason(st, mesos.REASON_RECONCILIATION) {
-			if s.stillFetching(st.TaskId) {
+			if s.isFetchingUploads(st.TaskId) {
 				all[i] = proto.CloneOf(st)
 				all[i].State = int32(fsm.TaskStaging)
-			} else if a := s.stillBootstrapping(st.TaskId); a != nil {
+			} else if a := s.bootstrappingAttempt(st.TaskId); a != nil {
 				all[i] = proto.CloneOf(a.Last)
 			}
 		}
 	}
 }
 
-// stillBootstrapping returns the task's attempt if, as far as the state shows, it is still running the bootstrap
-// and Spark has not started.
-func (s *Service) stillBootstrapping(task string) *fsm.Attempt {
+// bootstrappingAttempt returns the task's attempt if, as far as the state shows, the task is still running the
+// bootstrap and Spark has not started. Otherwise it returns nil.
+func (s *Service) bootstrappingAttempt(task string) *fsm.Attempt {
 	d, found := s.state.Driver(fsm.DriverOfTask(task))
 	if !found || !d.State.Active() || !mayBootstrap(d) || s.log.Status().MinVersion < fsm.BootstrapSince {
 		return nil
@@ -107,6 +121,7 @@ func (s *Service) stillBootstrapping(task string) *fsm.Attempt {
 	if desc, err := s.Description(d); err != nil || len(conf.Bootstrap) == 0 || conf.PluginURI != "" || !conf.UsesPlugin(desc) {
 		return nil
 	}
+	// A driver that has registered an application has the plug-in.
 	if len(query.Applications(s.state.View(), a)) > 0 {
 		return nil
 	}

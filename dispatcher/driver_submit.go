@@ -20,6 +20,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
+// This file has the ways of submitting a driver: Submit, Replace, Resubmit and named runs. All of them end in
+// Service.submit, which proposes one SubmitDriver command. The receiving node validates the submission, but whatever
+// depends on other drivers, such as a full queue or an earlier run of the same name, is decided by the state machine
+// when it applies the command.
+
 // Receipt acknowledges a submission: a majority has it in its log.
 type Receipt struct {
 	DriverID string
@@ -40,6 +45,7 @@ func (s *Service) Submit(ctx context.Context, sub launch.Submission, req Request
 	return s.describeAndSubmit(ctx, sub, submitOptions{}, req)
 }
 
+// describeAndSubmit validates a submission as the client sent it, and submits the resulting description.
 func (s *Service) describeAndSubmit(ctx context.Context, sub launch.Submission, opts submitOptions, req Request) (Receipt, error) {
 	d, warnings, err := launch.Describe(s.cfg.Launch, sub)
 	if err == nil && opts.replace {
@@ -53,32 +59,39 @@ func (s *Service) describeAndSubmit(ctx context.Context, sub launch.Submission, 
 
 // submitOptions relate a submission to earlier drivers.
 type submitOptions struct {
-	repeats   string // the id of the driver that is submitted again
-	once      bool   // unless that has been resubmitted already
-	replace   bool   // see Service.Replace
-	run       *fsmpb.NamedRun
-	supersede bool // see api.NamedRun
+	resubmitOf string          // the id of the driver that is submitted again, or ""
+	once       bool            // skip the submission if resubmitOf has been resubmitted already
+	replace    bool            // see Service.Replace
+	run        *fsmpb.NamedRun // nil unless the submission is a NamedRun
+	supersede  bool            // see api.NamedRun
 }
 
-// submit proposes a driver.
-func (s *Service) submit(ctx context.Context, d *launch.Description, warnings []launch.Warning, opts submitOptions, req Request) (Receipt, error) {
+// submit proposes the driver that d describes, and waits until the command is applied. If a new driver results, the
+// receipt has the given warnings, followed by any about its chances of being launched.
+func (s *Service) submit(
+	ctx context.Context, d *launch.Description, warnings []launch.Warning, opts submitOptions, req Request,
+) (Receipt, error) {
 	cmd, err := s.submission(d)
 	if err != nil {
 		return Receipt{}, err
 	}
-	cmd.User, cmd.Repeats, cmd.Once, cmd.Replace = req.User, opts.repeats, opts.once, opts.replace
+	cmd.User, cmd.Replace = req.User, opts.replace
+	cmd.Repeats, cmd.Once = opts.resubmitOf, opts.once
 	cmd.NamedRun, cmd.Supersede = opts.run, opts.supersede
-	if !framework.AwaitOwnerCheck(ctx, s.state) { // a copy would never run the driver
+	// A restored or recovered cluster may turn out to be a copy, which would accept the driver but never run it.
+	if !framework.AwaitOwnerCheck(ctx, s.state) {
 		return Receipt{}, &fsm.RefusedError{Code: fsm.CodeNotReady, Message: frameworkid.OwnerCheckMessage}
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.SubmitWait)
 	defer cancel()
-	if err := s.registered(ctx); err != nil {
+	if err := s.requireRegistered(ctx); err != nil {
 		return Receipt{}, err
 	}
 	if cmd.TimeLimits != nil {
-		if own, _ := limitsOf(d, nil); own.times == nil && errors.As(s.requireCommandSet(ctx, fsm.TimeLimitsSince, "time limits"), new(*fsm.RefusedError)) {
-			// A default must not stop all submissions during an upgrade.
+		// If the time limits come only from the driver defaults and some member is too old for them, drop them.
+		// Otherwise, one default would stop all submissions during an upgrade.
+		own, _ := limitsOf(d, nil)
+		if own.times == nil && errors.As(s.requireCommandSet(ctx, fsm.TimeLimitsSince, "time limits"), new(*fsm.RefusedError)) {
 			cmd.TimeLimits, warnings = nil, append(warnings, defaultLimitsIgnored)
 		}
 	}
@@ -116,11 +129,12 @@ func (s *Service) submit(ctx context.Context, d *launch.Description, warnings []
 	return out, nil
 }
 
-// submission returns the command that submits a driver.
+// submission returns the SubmitDriver command for d, with the driver defaults applied. It returns an
+// *launch.InvalidError if a limit is invalid, or if the cluster cannot deliver the driver's uploaded files yet.
 func (s *Service) submission(d *launch.Description) (*fsmpb.SubmitDriver, error) {
-	limits, wrong := limitsOf(d, s.defaults)
-	if len(wrong) > 0 {
-		return nil, wrong[0]
+	limits, invalid := limitsOf(d, s.defaults)
+	if len(invalid) > 0 {
+		return nil, invalid[0]
 	}
 	if err := s.checkWithoutBundles(d); err != nil {
 		return nil, err
@@ -128,6 +142,9 @@ func (s *Service) submission(d *launch.Description) (*fsmpb.SubmitDriver, error)
 	return s.submissionWith(d, limits)
 }
 
+// submissionWith returns the SubmitDriver command for d with the given limits. The state machine treats Spec as opaque,
+// so whatever it needs for queuing, limits and lists is copied into fields of the command. Submissions, schedules,
+// imports and dry runs all build their command here.
 func (s *Service) submissionWith(d *launch.Description, limits driverLimits) (*fsmpb.SubmitDriver, error) {
 	spec, err := EncodeSpec(d)
 	if err != nil {
@@ -157,18 +174,22 @@ func (s *Service) submissionWith(d *launch.Description, limits driverLimits) (*f
 	}, nil
 }
 
-// storedName returns a driver's name as the state has it, because lists show it for every driver.
+// storedName returns a driver's name as the state stores it. The name is redacted and truncated once, at submission,
+// because lists show it for every driver.
 func (s *Service) storedName(d *launch.Description) string {
 	return wording.Truncate(query.Redact(d.DisplayName(s.Redaction())))
 }
 
-// fingerprint hashes a submission, so that its key cannot be used for a different one. It omits the id
-// prefix, which contains the time.
+// fingerprint hashes a submission, so that the state machine can refuse a different submission with the same
+// idempotency key. It returns 0 if there is no key, and never otherwise.
+//
+// A retry may reach another node, or a node of another release, and must get the same fingerprint there. So the hash
+// leaves out the id prefix, which contains the time, and fetchFilesSuffix, which earlier releases did not write.
 func fingerprint(key string, c *fsmpb.SubmitDriver) uint64 {
 	if key == "" {
 		return 0
 	}
-	sum := sha256.Sum256(bytes.TrimSuffix(c.Spec, fetchMark))
+	sum := sha256.Sum256(bytes.TrimSuffix(c.Spec, fetchFilesSuffix))
 	if c.Replace {
 		sum = sha256.Sum256(sum[:])
 	}
@@ -176,44 +197,6 @@ func fingerprint(key string, c *fsmpb.SubmitDriver) uint64 {
 		sum = sha256.Sum256(binary.BigEndian.AppendUint64(append(sum[:], run.Key...), run.Generations[0]))
 	}
 	return binary.BigEndian.Uint64(sum[:8]) | 1
-}
-
-// gatedField is a field of a submission that is set, and that earlier command sets don't have.
-type gatedField struct {
-	what            string
-	since, imported uint32 // the command sets since which submissions and imports have it
-	clear           func()
-}
-
-func gatedFields(c *fsmpb.SubmitDriver) (set []gatedField) {
-	if len(c.Files) > 0 {
-		set = append(set, gatedField{"uploaded files", commandset.UploadsSince, commandset.UploadsSince, func() { c.Files = nil }})
-	}
-	if c.Replace {
-		set = append(set, gatedField{"replacing drivers", commandset.ReplaceSince, commandset.ReplaceSince, func() { c.Replace = false }})
-	}
-	if c.NamedRun != nil {
-		set = append(set, gatedField{"run names", commandset.NamedRunsSince, commandset.NamedRunsSince, func() { c.NamedRun = nil }})
-	}
-	if c.TimeLimits != nil {
-		set = append(set, gatedField{"time limits", commandset.TimeLimitsSince, commandset.ImportedLimitsSince, func() { c.TimeLimits = nil }})
-	}
-	return set
-}
-
-// requireGatedFields refuses a submission with a field that some member would drop, or that some member would run as the wrong user.
-func (s *Service) requireGatedFields(ctx context.Context, c *fsmpb.SubmitDriver) error {
-	if s.cfg.Launch.TaskUser != "" {
-		if err := s.requireCommandSet(ctx, commandset.TaskUserSince, sparkconf.TaskUser.Name); err != nil {
-			return err
-		}
-	}
-	for _, f := range gatedFields(c) {
-		if err := s.requireCommandSet(ctx, f.since, f.what); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // Replace is like Submit, but the same log entry also kills the drivers of req.User that have the same name, other
@@ -225,8 +208,10 @@ func (s *Service) Replace(ctx context.Context, sub launch.Submission, req Reques
 	return s.describeAndSubmit(ctx, sub, submitOptions{replace: true}, req)
 }
 
+// checkReplacement returns an error unless the driver's name is stored unchanged. Drivers to replace are found by their
+// stored name, and redaction or truncation could map different names to the same one.
 func (s *Service) checkReplacement(d *launch.Description) error {
-	if d.Name == "" || s.storedName(d) != d.Name { // different names could be stored as the same one
+	if d.Name == "" || s.storedName(d) != d.Name {
 		return &launch.InvalidError{
 			Key: launch.KeyAppName, Reason: "to replace other drivers, " +
 				"a driver needs a name of at most 200 bytes that contains nothing that looks like a secret",
@@ -235,23 +220,25 @@ func (s *Service) checkReplacement(d *launch.Description) error {
 	return nil
 }
 
+// notRemembered is the warning of ResubmitOnce in a cluster that cannot record resubmissions yet.
 const notRemembered = "the cluster does not remember resubmissions until all nodes are upgraded, so selecting this driver again would run its job again"
 
 // Resubmit submits a driver again with its original submission. If it is a run of a schedule, the new driver
 // is a run for the same time, and waits for its turn under the overlap rule. Errors: ErrNotFound, and those
 // of Submit.
 func (s *Service) Resubmit(ctx context.Context, id string, req Request) (Receipt, error) {
-	return s.resubmit(ctx, submitOptions{repeats: id}, req)
+	return s.resubmit(ctx, submitOptions{resubmitOf: id}, req)
 }
 
 // ResubmitOnce is like Resubmit, but skips a driver that has been resubmitted already, even by a concurrent
 // request. Until all members support command set 7, it skips nothing, and warns about that.
 func (s *Service) ResubmitOnce(ctx context.Context, id string, req Request) (Receipt, error) {
-	return s.resubmit(ctx, submitOptions{repeats: id, once: true}, req)
+	return s.resubmit(ctx, submitOptions{resubmitOf: id, once: true}, req)
 }
 
+// resubmit submits the stored description of the driver opts.resubmitOf again.
 func (s *Service) resubmit(ctx context.Context, opts submitOptions, req Request) (Receipt, error) {
-	d, err := s.Driver(ctx, opts.repeats, Linearizable)
+	d, err := s.Driver(ctx, opts.resubmitOf, Linearizable)
 	if err != nil {
 		return Receipt{}, err
 	}
@@ -259,11 +246,14 @@ func (s *Service) resubmit(ctx context.Context, opts submitOptions, req Request)
 	if err != nil {
 		return Receipt{}, err
 	}
+	// The configuration may have changed since the driver was accepted, so check that its task can still be built.
 	if _, err := launch.Task(s.cfg.Launch, desc, launch.Placement{}); err != nil {
 		return Receipt{}, err
 	}
 	switch err := s.requireCommandSet(ctx, commandset.ResubmissionsSince, "resubmitting a scheduled run that uses placeholders"); {
 	case errors.As(err, new(*fsm.RefusedError)) && (d.Run.Schedule == "" || !hasRunPlaceholders(d.Spec)):
+		// Some member cannot link the new driver to the old one. Without placeholders, an ordinary submission runs the
+		// same job.
 		out, err := s.submit(ctx, desc, nil, submitOptions{}, req)
 		if err == nil && opts.once {
 			out.Warnings = append(out.Warnings, notRemembered)
@@ -272,33 +262,84 @@ func (s *Service) resubmit(ctx context.Context, opts submitOptions, req Request)
 	case err != nil:
 		return Receipt{}, err
 	}
-	if desc, err = DecodeSpec(d.Spec); err != nil { // with its placeholders, so that runs share it
+	// Description has expanded the placeholders. Submit the original instead, which the runs of a schedule share.
+	if desc, err = DecodeSpec(d.Spec); err != nil {
 		return Receipt{}, err
 	}
 	return s.submit(ctx, desc, nil, opts, req)
 }
 
-// NamedRun submits a driver, unless the user's run of this name has a live one, or has succeeded in this generation.
-// Receipt.Run says which it was. The errors are those of Service.Submit and Service.Replace.
+// NamedRun is the Operation that submits a driver, unless the user's run of this name has a live driver, or has
+// succeeded in this generation. Receipt.Run says which was the case. The errors are those of Service.Submit and
+// Service.Replace.
 type NamedRun struct {
 	Run        api.NamedRun
 	Submission launch.Submission
 }
 
+// submitRun performs a NamedRun.
 func (s *Service) submitRun(ctx context.Context, r NamedRun, req Request) (Receipt, error) {
 	if err := r.Run.Validate(); err != nil {
 		return Receipt{}, &launch.InvalidError{Key: "run", Reason: err.Error()}
 	}
-	// Only hashes are stored, so a name takes little room and reveals nothing.
+	// Only hashes are stored, so a name takes little space and reveals nothing. The length prefix keeps the boundary
+	// between the user and the name unambiguous.
 	key := sha256.Sum256(fmt.Appendf(nil, "%d:%s%s", len(req.User), req.User, r.Run.Name))
 	generation := sha256.Sum256([]byte(r.Run.Generation))
 	run := &fsmpb.NamedRun{Key: key[:16], Generations: []uint64{binary.BigEndian.Uint64(generation[:])}}
 	return s.describeAndSubmit(ctx, r.Submission, submitOptions{run: run, supersede: r.Run.Supersede, replace: r.Run.Replace}, req)
 }
 
+// runDecisions translates the state machine's result for a named run into the API's terms.
 var runDecisions = map[fsm.Code]api.RunDecision{
 	fsm.CodeOK:             api.RunStarted,
 	fsm.CodeAttached:       api.RunAttached,
 	fsm.CodeSucceeded:      api.RunSucceeded,
 	fsm.CodeKillingRunning: api.RunStopping,
+}
+
+// gatedField is a field of a SubmitDriver command that earlier command sets don't have. An older member would drop the
+// field, and its state would then differ from that of the others.
+type gatedField struct {
+	feature            string // the name in messages
+	since, importSince uint32 // the first command sets in which submissions and imports have the field
+	clear              func() // removes the field from the command
+}
+
+// gatedFields returns the gated fields that are set in c. While the cluster lacks a field's command set, a submission
+// with the field is refused, and an import drops the field.
+func gatedFields(c *fsmpb.SubmitDriver) (fields []gatedField) {
+	if len(c.Files) > 0 {
+		fields = append(fields, gatedField{"uploaded files", commandset.UploadsSince, commandset.UploadsSince, func() { c.Files = nil }})
+	}
+	if c.Replace {
+		fields = append(fields, gatedField{
+			"replacing drivers", commandset.ReplaceSince, commandset.ReplaceSince, func() { c.Replace = false },
+		})
+	}
+	if c.NamedRun != nil {
+		fields = append(fields, gatedField{"run names", commandset.NamedRunsSince, commandset.NamedRunsSince, func() { c.NamedRun = nil }})
+	}
+	if c.TimeLimits != nil {
+		fields = append(fields, gatedField{
+			"time limits", commandset.TimeLimitsSince, commandset.ImportedLimitsSince, func() { c.TimeLimits = nil },
+		})
+	}
+	return fields
+}
+
+// requireGatedFields refuses a submission with a field that some member would drop. If a task user is configured, it
+// also refuses every submission while some member, as the leader, would run the driver as the wrong user.
+func (s *Service) requireGatedFields(ctx context.Context, c *fsmpb.SubmitDriver) error {
+	if s.cfg.Launch.TaskUser != "" {
+		if err := s.requireCommandSet(ctx, commandset.TaskUserSince, sparkconf.TaskUser.Name); err != nil {
+			return err
+		}
+	}
+	for _, f := range gatedFields(c) {
+		if err := s.requireCommandSet(ctx, f.since, f.feature); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -35,7 +35,8 @@ func TestAWrongReplacementIsRefusedAndKillsNothing(t *testing.T) {
 		s.log = loneLog{log}
 		log.Clocked.Store(true)
 		log.Version.Store(c.set)
-		if err := s.do(t.Context(), fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw", Master: "m"}); err != nil {
+		subscribe := &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw", Master: "m"}
+		if err := s.writeUnkeyed(t.Context(), fsm.NumberFrameworkEvent, subscribe); err != nil {
 			t.Fatal(err)
 		}
 		sub := launch.Submission{Properties: map[string]string{launch.KeyAppName: c.name, sparkconf.DriverCommand.Name: "true"}}

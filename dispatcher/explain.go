@@ -22,33 +22,42 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
+// This file has the leader's side of the question why a driver waits. Only the leader sees offers and makes plans, so
+// the other nodes send it an explainRequest (see explain_service.go), and Leader.Answer responds. The methods run on
+// the goroutines of such requests, beside the engine's session, and work on snapshots of the state and the agents.
+
 const (
-	// askLimit is the timeout for a question to the leader.
-	askLimit = time.Second
-	// offeredWithin is how long Mesos usually takes to offer free room.
-	offeredWithin = 2 * time.Second
+	// askTimeout is the timeout for a question to the leader.
+	askTimeout = time.Second
+	// usualOfferDelay is how long Mesos usually takes to offer free room.
+	usualOfferDelay = 2 * time.Second
 )
 
-// explainRequest is what a node asks the leader: why a driver or an application waits, or what would
-// become of a submission.
+// explainRequest is what a node asks the leader: why a driver or an application waits, or what would become of a
+// submission. Its fields select the kind of question, and thereby the type of the response. It travels as JSON between
+// nodes that may run different releases, so its keys must not change.
 type explainRequest struct {
-	// Mesos asks why the leader is not subscribed.
-	Mesos  bool   `json:"mesos,omitempty"`
+	// Mesos asks why the leader is not subscribed. The response is a string.
+	Mesos bool `json:"mesos,omitempty"`
+	// Driver asks why the driver with this id waits. The response is an api.Placement.
 	Driver string `json:"driver,omitempty"`
-	// Drivers asks why each of several drivers is waiting. The answer maps ids to reasons.
+	// Drivers asks why each of several drivers waits. The response maps ids to reasons.
 	Drivers []string `json:"drivers,omitempty"`
-	// Impossible asks for the drivers that no known agent could ever run. The answer is the same kind of map.
-	Impossible bool   `json:"impossible,omitempty"`
-	App        string `json:"app,omitempty"`
-	Spec       []byte `json:"spec,omitempty"`
-	User       string `json:"user,omitempty"` // who would submit Spec
-	// Fresh asks for an answer that is based on new offers.
+	// Impossible asks for the drivers that no known agent could ever run. The response is the same kind of map.
+	Impossible bool `json:"impossible,omitempty"`
+	// App asks why the application with this id gets no more executors. The response is an api.Placement.
+	App string `json:"app,omitempty"`
+	// Spec is an encoded submission, which is explained as if User had just submitted it.
+	Spec []byte `json:"spec,omitempty"`
+	User string `json:"user,omitempty"`
+	// Fresh asks for a response that is based on new offers.
 	Fresh bool `json:"fresh,omitempty"`
 	// Times asks for the times of a schedule.
 	Times *timesRequest `json:"times,omitempty"`
 }
 
-// Answer answers other nodes' questions about what only the leader knows; see raftstore.Config.Answer.
+// Answer responds to the nodes' questions about what only the leader knows. Pass it to raftstore.Config.Answer. It is
+// safe for concurrent use.
 func (l *Leader) Answer(ctx context.Context, data []byte) ([]byte, error) {
 	var q explainRequest
 	if err := json.Unmarshal(data, &q); err != nil {
@@ -61,7 +70,7 @@ func (l *Leader) Answer(ctx context.Context, data []byte) ([]byte, error) {
 		return json.Marshal("")
 	}
 	if q.Times != nil {
-		times, err := l.times(q.Times)
+		times, err := l.scheduleTimes(q.Times)
 		if err != nil {
 			return nil, err
 		}
@@ -78,7 +87,7 @@ func (l *Leader) Answer(ctx context.Context, data []byte) ([]byte, error) {
 		return json.Marshal(p)
 	}
 	if q.Impossible {
-		return json.Marshal(l.impossible(ctx))
+		return json.Marshal(l.impossibleDrivers(ctx))
 	}
 	if len(q.Drivers) > 0 {
 		return json.Marshal(l.reasons(ctx, q.Drivers))
@@ -86,6 +95,7 @@ func (l *Leader) Answer(ctx context.Context, data []byte) ([]byte, error) {
 	if q.Fresh {
 		l.refreshOffers(ctx)
 	}
+	// A submission is represented by a driver without an id, at the end of the queue.
 	d := &fsm.Driver{Seq: math.MaxUint64, Spec: q.Spec, User: q.User}
 	if q.Driver != "" {
 		var found bool
@@ -100,15 +110,16 @@ func (l *Leader) Answer(ctx context.Context, data []byte) ([]byte, error) {
 	return json.Marshal(l.svc.redactPlacement(d, p))
 }
 
-// reasons returns what blocks each driver's launch, ignoring the drivers ahead of it.
+// reasons returns what blocks each driver's launch, by id, ignoring the drivers ahead of it. It leaves out the drivers
+// that are unknown or cannot be explained, and those that it has not reached when ctx is done.
 func (l *Leader) reasons(ctx context.Context, ids []string) map[string]string {
-	out, sharing := make(map[string]string, len(ids)), l.explainer()
+	out, e := make(map[string]string, len(ids)), l.newExplainer()
 	for _, id := range ids {
 		if ctx.Err() != nil {
 			break
 		}
 		if d, found := l.svc.state.Driver(id); found {
-			if p, err := l.holdsBack(d, sharing); err == nil {
+			if p, err := l.explainWait(d, e); err == nil {
 				out[id] = l.svc.redact(d.Spec, p.Reason)
 			}
 		}
@@ -116,8 +127,8 @@ func (l *Leader) reasons(ctx context.Context, ids []string) map[string]string {
 	return out
 }
 
-// explain returns what blocks a driver's launch, and how many drivers are ahead of it. It stops
-// between its steps once the caller has gone.
+// explain returns what blocks a driver's launch, and how many drivers are ahead of it. A driver without an id stands
+// for a submission. The steps can be slow on a long queue, so explain checks ctx between them.
 func (l *Leader) explain(ctx context.Context, d *fsm.Driver) (api.Placement, error) {
 	if err := ctx.Err(); err != nil {
 		return api.Placement{}, err
@@ -128,13 +139,16 @@ func (l *Leader) explain(ctx context.Context, d *fsm.Driver) (api.Placement, err
 			return api.Placement{}, err
 		}
 		queue, priority := l.svc.queueOf(desc)
-		d = &fsm.Driver{Seq: d.Seq, Spec: d.Spec, User: d.User, Queue: queue, Priority: priority, Cores: desc.Cores, MemMiB: desc.MemoryMiB + desc.OverheadMiB}
+		d = &fsm.Driver{
+			Seq: d.Seq, Spec: d.Spec, User: d.User, Queue: queue, Priority: priority,
+			Cores: desc.Cores, MemMiB: desc.MemoryMiB + desc.OverheadMiB,
+		}
 	}
-	sharing := l.explainer() // may wait for other requests
+	e := l.newExplainer() // may wait for other requests
 	if err := ctx.Err(); err != nil {
 		return api.Placement{}, err
 	}
-	p, err := l.holdsBack(d, sharing)
+	p, err := l.explainWait(d, e)
 	if err != nil || p.Never || d.Held() || !l.engine.Status().Subscribed {
 		return p, err // its position in the queue is irrelevant
 	}
@@ -142,105 +156,113 @@ func (l *Leader) explain(ctx context.Context, d *fsm.Driver) (api.Placement, err
 		return api.Placement{}, err
 	}
 	var ahead string
-	if p.Ahead, ahead = l.queue.Ahead(sharing.view, d, sharing.now); ahead != "" {
+	if p.Ahead, ahead = l.queue.Ahead(e.view, d, e.now); ahead != "" {
 		p.Reason += "; " + ahead
 	}
 	return p, nil
 }
 
-// explainer explains any number of drivers from one view of the state and of the agents.
+// explainer is the snapshot of the state and the agents from which one request explains any number of drivers.
 type explainer struct {
 	view   *fsm.View
-	now    time.Time
+	now    time.Time // log time
 	agents *driverplan.Agents
-	hold   planner.Hold
-	plan   func() *planner.Plan
+	hold   planner.Hold         // the current offer hold, or zero
+	plan   func() *planner.Plan // makes the plan on first use
 }
 
-func (l *Leader) explainer() *explainer {
+// newExplainer takes a snapshot of the state, the agents and the offer hold.
+func (l *Leader) newExplainer() *explainer {
 	v, agents, plan := l.board.PlanForExplanation()
-	e := &explainer{view: v, now: l.svc.cfg.LogTime(), agents: l.answers.About(agents), plan: sync.OnceValue(plan)}
+	e := &explainer{view: v, now: l.svc.cfg.LogTime(), agents: l.agentCache.About(agents), plan: sync.OnceValue(plan)}
 	if hold := l.hold.Load(); hold != nil && hold.Until.After(e.now) {
 		e.hold = *hold
 	}
 	return e
 }
 
-func (l *Leader) holdsBack(d *fsm.Driver, sharing *explainer) (api.Placement, error) {
+// explainWait returns what keeps a driver from being launched, apart from its position in the queue. Where there are
+// several obstacles, the more fundamental one is reported: first those of the driver itself, then the leader's
+// connection to Mesos, then limits and quotas, and last the room on the agents.
+func (l *Leader) explainWait(d *fsm.Driver, e *explainer) (api.Placement, error) {
 	if d.Replacing {
-		return api.Placement{Reason: whyReplacing(sharing.view, d)}, nil
+		return api.Placement{Reason: explainReplacing(e.view, d)}, nil
 	}
 	if d.Run.Held || d.Run.Uncertain {
-		return api.Placement{Reason: whyHeld(sharing.view, d)}, nil
+		return api.Placement{Reason: explainHeldRun(e.view, d)}, nil
 	}
-	if why := query.OfflineFile(sharing.view, d.User, d.Spec, d.Files); why != "" {
-		return api.Placement{Reason: why}, nil
+	if reason := query.OfflineFile(e.view, d.User, d.Spec, d.Files); reason != "" {
+		return api.Placement{Reason: reason}, nil
 	}
-	need, err := l.needs.of(d)
+	need, err := l.needs.get(d)
 	if err != nil {
 		return api.Placement{}, err
 	}
-	hold := sharing.hold
-	if hold.DriverID == d.ID {
+	hold := e.hold
+	if hold.DriverID == d.ID { // an agent that is held for this driver is no obstacle to it
 		hold = planner.Hold{}
 	}
-	needs := forPlanner(need)
-	wait := sharing.plan().WaitOf(d, &needs)
-	p, overQuota := sharing.agents.Explain(onAgent(need), hold, sharing.now), driverplan.UnderLimit(sharing.view, d, &needs, wait)
+	needs := plannerNeeds(need)
+	wait := e.plan().WaitOf(d, &needs)
+	p := e.agents.Explain(agentNeed(need), hold, e.now)
+	overQuota := driverplan.UnderLimit(e.view, d, &needs, wait)
 	switch st := l.engine.Status(); {
 	case !st.Subscribed:
 		p.Reason = wording.NotSubscribed(st.Err)
-	case d.Seq <= l.unreconciled.Load() && !unchangedSinceRestore(d):
+	case d.Seq <= l.unreconciledSeq.Load() && !unchangedSinceRestore(d):
 		p.Reason = "the new leader is waiting for Mesos to report which tasks are running"
-	case d.Seq <= l.unreconciled.Load():
+	case d.Seq <= l.unreconciledSeq.Load():
 		p.Reason = "after the restore of a backup, the driver may still run: some agents have not registered with the new Mesos master yet"
 	case overQuota != "" && p.Never:
 		p.Reason += "; " + overQuota
 	case overQuota != "":
 		p = api.Placement{Reason: overQuota}
 	case p.Fits > 0:
-		p.Reason = cmp.Or(driverplan.OnAgents(&needs, wait), sharing.notOffered(d, onAgent(need), p), p.Reason)
+		p.Reason = cmp.Or(driverplan.OnAgents(&needs, wait), e.explainMissingOffer(d, agentNeed(need), p), p.Reason)
 	case p.Reason == "":
 		p.Reason = wording.NoOffer(l.svc.cfg.Role)
 	}
-	if d.Due() > sharing.now.UnixMilli() {
+	if d.Due() > e.now.UnixMilli() {
 		p.Reason = "not due before " + time.UnixMilli(d.NotBeforeMs).UTC().Format("15:04:05 UTC") + "; " + p.Reason
 	}
 	return p, nil
 }
 
-// notOffered says that Mesos does not offer the room that agents seem to have for a driver. It returns "" if the driver
-// has hardly waited, or if a dry run has just seen that room.
-func (e *explainer) notOffered(d *fsm.Driver, n driverplan.Need, p api.Placement) string {
-	lately := e.now.Add(-offeredWithin)
-	if d.ID == "" && e.agents.SawRoomSince(n, e.hold, lately) {
+// explainMissingOffer returns the reason for a driver that seems to fit some agents and still waits: Mesos does not
+// offer their room. It returns "" if the driver has waited less than usualOfferDelay, or if it is a submission and that
+// room has been seen within that time.
+func (e *explainer) explainMissingOffer(d *fsm.Driver, n driverplan.Need, p api.Placement) string {
+	cutoff := e.now.Add(-usualOfferDelay)
+	if d.ID == "" && e.agents.SawRoomSince(n, e.hold, cutoff) {
 		return ""
 	}
-	if d.ID != "" && time.UnixMilli(max(d.WaitingSince(), d.Due())).After(lately) {
+	if d.ID != "" && time.UnixMilli(max(d.WaitingSince(), d.Due())).After(cutoff) {
 		return ""
 	}
 	return fmt.Sprintf("waiting for Mesos to offer the room that was last seen on %d of %d agents; another framework may have taken it",
 		p.Fits, p.Agents)
 }
 
-// whyReplacing says what a driver that is fsm.Driver.Replacing waits for.
-func whyReplacing(v *fsm.View, d *fsm.Driver) string {
+// explainReplacing returns the reason for a driver that waits for the drivers that it replaces; see
+// fsm.Driver.Replacing.
+func explainReplacing(v *fsm.View, d *fsm.Driver) string {
 	old := v.Predecessors(d)
 	if len(old) == 0 { // the view is newer than d
 		return "the drivers that it replaces have just ended"
 	}
-	why := fmt.Sprintf("it replaces %s, which has not ended yet", old[0].ID)
+	reason := fmt.Sprintf("it replaces %s, which has not ended yet", old[0].ID)
 	if st := old[0].LastStatus(); st != nil && fsm.TaskState(st.State) == fsm.TaskUnreachable {
-		why += " and whose agent is unreachable"
+		reason += " and whose agent is unreachable"
 	}
 	if len(old) > 1 {
-		why += ", and " + wording.Count(float64(len(old)-1), "other driver")
+		reason += ", and " + wording.Count(float64(len(old)-1), "other driver")
 	}
-	return why
+	return reason
 }
 
-// whyHeld says what a run that is fsm.Run.Held waits for.
-func whyHeld(v *fsm.View, d *fsm.Driver) string {
+// explainHeldRun returns the reason for a run that its schedule holds back, or that is uncertain after a restore; see
+// fsm.Run.
+func explainHeldRun(v *fsm.View, d *fsm.Driver) string {
 	if d.Run.Uncertain {
 		return "it may have run after the restored backup was made, so it continues only if Mesos still has it"
 	}
@@ -266,30 +288,30 @@ func (s *Service) redactPlacement(d *fsm.Driver, p api.Placement) api.Placement 
 	return p
 }
 
-// queueScanLimit is how much of the queue is searched for drivers that could never be launched.
-const queueScanLimit = 2000
+// maxQueueSample is how many queued drivers are examined in the search for drivers that could never be launched.
+const maxQueueSample = 2000
 
-// impossible returns the drivers in the queue that no known agent could ever run or that are larger than
-// a limit, and why. Only a subscribed leader knows any.
-func (l *Leader) impossible(ctx context.Context) map[string]string {
+// impossibleDrivers returns the queued drivers that no known agent could ever run or that are larger than a limit, as a
+// map from id to reason. It returns nil unless the leader is subscribed.
+func (l *Leader) impossibleDrivers(ctx context.Context) map[string]string {
 	if !l.engine.Status().Subscribed {
 		return nil
 	}
 	found := make(map[string]string)
-	known, now := l.answers.About(l.board.Agents()), l.svc.cfg.LogTime()
-	l.findImpossible(known, func(d *fsm.Driver, need *placement.Need, tooLarge string) bool {
+	agents, now := l.agentCache.About(l.board.Agents()), l.svc.cfg.LogTime()
+	l.findImpossible(agents, func(d *fsm.Driver, need *placement.Need, tooLarge string) bool {
 		if found[d.ID] = tooLarge; tooLarge == "" {
-			found[d.ID] = l.svc.redact(d.Spec, known.Explain(onAgent(need), planner.Hold{}, now).Reason)
+			found[d.ID] = l.svc.redact(d.Spec, agents.Explain(agentNeed(need), planner.Hold{}, now).Reason)
 		}
 		return ctx.Err() == nil
 	})
 	return found
 }
 
-// countImpossible counts the same drivers, which is much cheaper than explaining them.
+// countImpossible returns the number of impossibleDrivers, for a metric. Counting is much cheaper than explaining.
 func (l *Leader) countImpossible() (n int) {
 	if l.engine.Status().Subscribed {
-		l.findImpossible(l.answers.About(l.board.Agents()), func(*fsm.Driver, *placement.Need, string) bool {
+		l.findImpossible(l.agentCache.About(l.board.Agents()), func(*fsm.Driver, *placement.Need, string) bool {
 			n++
 			return true
 		})
@@ -297,15 +319,16 @@ func (l *Leader) countImpossible() (n int) {
 	return n
 }
 
-// findImpossible visits those drivers until visit returns false. tooLarge is "" if no agent could run the driver.
-func (l *Leader) findImpossible(known *driverplan.Agents, visit func(d *fsm.Driver, need *placement.Need, tooLarge string) bool) {
+// findImpossible visits the impossible drivers in a sample of the queue until visit returns false. tooLarge describes
+// the limit that the driver exceeds, and is "" if the problem is that no agent could run the driver.
+func (l *Leader) findImpossible(agents *driverplan.Agents, visit func(d *fsm.Driver, need *placement.Need, tooLarge string) bool) {
 	v := l.svc.state.View()
 	for _, d := range sampleOfQueue(v) {
-		need, err := l.needs.of(d)
+		need, err := l.needs.get(d)
 		if err != nil {
 			continue // it will be rejected
 		}
-		never, tooLarge := known.Never(onAgent(need)), ""
+		never, tooLarge := agents.Never(agentNeed(need)), ""
 		if !never && v.HasQuotas() {
 			tooLarge = need.TooLarge(v, d)
 		}
@@ -315,38 +338,40 @@ func (l *Leader) findImpossible(known *driverplan.Agents, visit func(d *fsm.Driv
 	}
 }
 
-// sampleOfQueue returns the first queued drivers of each group in turns, so that a long paused queue doesn't
-// hide the others.
+// sampleOfQueue returns up to maxQueueSample queued drivers. It takes them from the queue's groups (see
+// fsm.View.Groups) round-robin, so that a long paused queue doesn't hide the others.
 func sampleOfQueue(v *fsm.View) (sample []*fsm.Driver) {
 	var next []*fsm.Driver
 	v.Groups(func(first *fsm.Driver, _ int) bool {
 		next = append(next, first)
-		return len(next) < queueScanLimit
+		return len(next) < maxQueueSample
 	})
-	for len(next) > 0 && len(sample) < queueScanLimit {
+	for len(next) > 0 && len(sample) < maxQueueSample {
 		sample = append(sample, next...)
 		for i, d := range next {
 			next[i] = v.NextInGroup(d)
 		}
 		next = slices.DeleteFunc(next, func(d *fsm.Driver) bool { return d == nil })
 	}
-	return sample[:min(len(sample), queueScanLimit)]
+	return sample[:min(len(sample), maxQueueSample)]
 }
 
 const (
-	// refreshEvery is the minimum time between two requests for offers on behalf of dry runs.
-	refreshEvery = time.Second
-	// refreshLimit is how long a dry run waits for those offers. A full cluster sends none.
-	refreshLimit = askLimit / 2
+	// minRefreshInterval is the minimum time between two requests for offers on behalf of dry runs.
+	minRefreshInterval = time.Second
+	// refreshTimeout is how long a dry run waits for those offers. A full cluster sends none.
+	refreshTimeout = askTimeout / 2
 )
 
-// freshOffers lets dry runs wait for new offers. It is safe for concurrent use.
-type freshOffers struct {
-	wanted atomic.Bool
+// offerRefresher lets dry runs wait for new offers. A dry run sets requested and wakes the engine.
+// driverPolicy.planIfNeeded then revives offers, and calls notifyOffers when some arrive. It is safe for concurrent
+// use.
+type offerRefresher struct {
+	requested atomic.Bool // cleared by driverPolicy.planIfNeeded
 
-	mu      sync.Mutex
-	askedAt time.Time     // when they were last wanted
-	arrived chan struct{} // closed by the next offers; nil unless they were asked for
+	mu          sync.Mutex    // protects the fields below
+	requestedAt time.Time     // when requested was last set
+	arrived     chan struct{} // closed by the next offers; nil unless a request is waiting for them
 }
 
 // refreshOffers asks Mesos for new offers and waits briefly for them, because an idle leader gets none.
@@ -354,7 +379,7 @@ func (l *Leader) refreshOffers(ctx context.Context) {
 	if !l.engine.Status().Subscribed {
 		return
 	}
-	arrived := l.fresh.ask(l.svc.cfg.Clock())
+	arrived := l.refresher.request(l.svc.cfg.Clock())
 	if arrived == nil {
 		return
 	}
@@ -362,30 +387,31 @@ func (l *Leader) refreshOffers(ctx context.Context) {
 	select {
 	case <-arrived:
 	case <-ctx.Done():
-	case <-time.After(refreshLimit):
+	case <-time.After(refreshTimeout):
 	}
 }
 
-// ask returns a channel that the next offers close, or nil if offers have been asked for and received
-// just now.
-func (a *freshOffers) ask(now time.Time) <-chan struct{} {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if now.Sub(a.askedAt).Abs() >= refreshEvery {
-		a.askedAt = now
-		a.wanted.Store(true)
-		if a.arrived == nil {
-			a.arrived = make(chan struct{})
+// request asks for new offers, at most once per minRefreshInterval, and returns a channel that is closed when they
+// arrive. It returns nil if the offers for the latest request are still that recent.
+func (r *offerRefresher) request(now time.Time) <-chan struct{} {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if now.Sub(r.requestedAt).Abs() >= minRefreshInterval {
+		r.requestedAt = now
+		r.requested.Store(true)
+		if r.arrived == nil {
+			r.arrived = make(chan struct{})
 		}
 	}
-	return a.arrived
+	return r.arrived
 }
 
-func (a *freshOffers) received() {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.arrived != nil {
-		close(a.arrived)
-		a.arrived = nil
+// notifyOffers releases the dry runs that wait for offers.
+func (r *offerRefresher) notifyOffers() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.arrived != nil {
+		close(r.arrived)
+		r.arrived = nil
 	}
 }

@@ -16,15 +16,19 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
+// This file has the requests with which any node finds out why a driver waits, or would wait. They ask the leader (see
+// explain.go), with a short timeout. The responses are only advice, so a leader that does not respond makes none of
+// these requests fail.
+
 // Waiting explains what a driver waits for, or returns nil if it is not waiting. A running driver may
 // wait for its first executor from the nodes. It asks the leader and takes a second at most.
 func (s *Service) Waiting(ctx context.Context, d *fsm.Driver) *api.Placement {
 	switch d.State {
 	case fsm.DriverQueued, fsm.DriverRetrying:
-		p := s.placement(ctx, explainRequest{Driver: d.ID})
+		p := s.askPlacement(ctx, explainRequest{Driver: d.ID})
 		return &p
 	case fsm.DriverRunning:
-		app := withoutExecutor(s.state.View(), d.Current())
+		app := appWithoutExecutor(s.state.View(), d.Current())
 		if app == "" {
 			return nil
 		}
@@ -37,8 +41,8 @@ func (s *Service) Waiting(ctx context.Context, d *fsm.Driver) *api.Placement {
 	return nil
 }
 
-// withoutExecutor returns the id of an attempt's latest application if it has no executor, or "".
-func withoutExecutor(v *fsm.View, attempt *fsm.Attempt) (id string) {
+// appWithoutExecutor returns the id of the attempt's latest application that is running without an executor, or "".
+func appWithoutExecutor(v *fsm.View, attempt *fsm.Attempt) (id string) {
 	for _, a := range query.Applications(v, attempt) {
 		if !a.Stopped && len(a.AgentExecutors) == 0 {
 			id = a.ID
@@ -54,7 +58,7 @@ func withoutExecutor(v *fsm.View, attempt *fsm.Attempt) (id string) {
 // Reasons returns what each of these drivers is waiting for, if the leader responds within a second.
 // Without ids, it covers the queued drivers that no known agent could ever run.
 func (s *Service) Reasons(ctx context.Context, ids []string) (reasons map[string]string) {
-	if s.ask(ctx, explainRequest{Drivers: ids, Impossible: len(ids) == 0}, &reasons) != nil { // an older leader cannot answer
+	if s.ask(ctx, explainRequest{Drivers: ids, Impossible: len(ids) == 0}, &reasons) != nil { // an older leader doesn't know the question
 		return nil
 	}
 	return reasons
@@ -63,7 +67,7 @@ func (s *Service) Reasons(ctx context.Context, ids []string) (reasons map[string
 // WaitingApp explains why an application gets no more executors, or returns nil if it wants none.
 // It asks the leader and takes a second at most.
 func (s *Service) WaitingApp(ctx context.Context, id string) *api.Placement {
-	p := s.placement(ctx, explainRequest{App: id})
+	p := s.askPlacement(ctx, explainRequest{App: id})
 	if p.Reason == "" {
 		return nil
 	}
@@ -72,28 +76,31 @@ func (s *Service) WaitingApp(ctx context.Context, id string) *api.Placement {
 
 // MesosProblem asks the leader why it is not subscribed to Mesos, which takes a second at most. It
 // returns "" if that is unknown.
-func (s *Service) MesosProblem(ctx context.Context) (why string) {
-	_ = s.ask(ctx, explainRequest{Mesos: true}, &why) // an older leader cannot answer
-	return why
+func (s *Service) MesosProblem(ctx context.Context) (reason string) {
+	_ = s.ask(ctx, explainRequest{Mesos: true}, &reason) // an older leader doesn't know the question
+	return reason
 }
 
-// placement asks the leader for a placement. If that fails, the error becomes the reason.
-func (s *Service) placement(ctx context.Context, q explainRequest) api.Placement {
+// askPlacement asks the leader a question whose response is an api.Placement. If that fails, the placement's reason
+// says why.
+func (s *Service) askPlacement(ctx context.Context, q explainRequest) api.Placement {
 	var p api.Placement
 	if err := s.ask(ctx, q, &p); err != nil {
 		p.Reason = "unknown, because the leader does not answer: " + err.Error()
 		if errors.Is(err, raftstore.ErrNoLeader) {
 			p.Reason = "no leader is known, and only a leader launches drivers"
-			if why := s.log.Status().Waiting; why != "" {
-				p.Reason += ": " + why
+			if reason := s.log.Status().Waiting; reason != "" {
+				p.Reason += ": " + reason
 			}
 		}
 	}
 	return p
 }
 
-func (s *Service) ask(ctx context.Context, q explainRequest, answer any) error {
-	ctx, cancel := context.WithTimeout(ctx, askLimit)
+// ask sends q to the leader, which may be this node, and decodes the result of Leader.Answer into response. It takes at
+// most askTimeout.
+func (s *Service) ask(ctx context.Context, q explainRequest, response any) error {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	data, err := json.Marshal(q)
 	if err != nil {
@@ -102,7 +109,7 @@ func (s *Service) ask(ctx context.Context, q explainRequest, answer any) error {
 	if data, err = s.log.Ask(ctx, data); err != nil {
 		return err
 	}
-	return json.Unmarshal(data, answer)
+	return json.Unmarshal(data, response)
 }
 
 // DryRun checks a submission and returns what would happen to it. It returns the same errors as
@@ -125,7 +132,10 @@ func (s *Service) DryRunAs(ctx context.Context, sub launch.Submission, user stri
 	if err := s.checkAccess(ctx, cmd); err != nil {
 		return api.DryRun{}, err
 	}
-	out := api.DryRun{Warnings: make([]string, 0, len(warnings)), Placement: s.placement(ctx, explainRequest{Spec: cmd.Spec, User: user, Fresh: true})}
+	out := api.DryRun{
+		Warnings:  make([]string, 0, len(warnings)),
+		Placement: s.askPlacement(ctx, explainRequest{Spec: cmd.Spec, User: user, Fresh: true}),
+	}
 	for _, w := range warnings {
 		out.Warnings = append(out.Warnings, w.String())
 	}
@@ -136,35 +146,41 @@ func (s *Service) DryRunAs(ctx context.Context, sub launch.Submission, user stri
 }
 
 const (
-	// adviceFor is how long the warning for a shape of submission is cached.
-	adviceFor = 10 * time.Second
-	// adviceKept limits the number of cached shapes.
-	adviceKept = 1000
-	// adviceBytes limits the text of those shapes and their warnings.
-	adviceBytes = 4 << 20
+	// adviceTTL is how long the warning for a shape of submission is cached.
+	adviceTTL = 10 * time.Second
+	// maxAdviceEntries limits the number of cached shapes.
+	maxAdviceEntries = 1000
+	// maxAdviceBytes limits the total size of the cached shapes and warnings. At either limit, the cache is emptied.
+	maxAdviceBytes = 4 << 20
 )
 
-// advice caches whether any agent could run each shape of driver, so that thousands of similar submissions cause
-// only one question to the leader.
-type advice struct {
-	mu     sync.Mutex
-	known  map[adviceKey]warning
-	bytes  int
-	asking bool // one submission at a time waits for the leader
+// adviceCache remembers whether any agent could run each shape of driver (see placement.Need.Shape), so that thousands
+// of similar submissions cause only one question to the leader.
+type adviceCache struct {
+	mu      sync.Mutex // protects the fields below; not held while the leader is asked
+	entries map[adviceKey]cachedWarning
+	bytes   int  // the approximate size of the texts in entries
+	asking  bool // a submission is waiting for the leader
 }
 
-// adviceKey identifies a shape of driver. Most need nothing but amounts, which are cheaper to compare.
+// adviceKey identifies a shape of driver. Most drivers need nothing but amounts, which are cheaper to compare, so shape
+// is set only for those with ports or constraints.
 type adviceKey struct {
 	amounts launch.Amounts
 	shape   string
 }
 
-type warning struct {
+// cachedWarning is the result of advise, which may be "", and the time when it was computed.
+type cachedWarning struct {
 	text string
 	at   time.Time
 }
 
-// advise returns a warning if no known agent could ever run a driver that was just submitted.
+// advise returns a warning if no known agent could ever run a driver that was just submitted, and otherwise "". spec is
+// the encoding of d.
+//
+// The warning is best effort. Only one submission at a time waits for the leader, and the others meanwhile make do with
+// an expired entry or none.
 func (s *Service) advise(ctx context.Context, d *launch.Description, spec []byte) string {
 	r, err := d.Requirements()
 	if err != nil {
@@ -177,14 +193,14 @@ func (s *Service) advise(ctx context.Context, d *launch.Description, spec []byte
 	now := s.cfg.Clock()
 	a := &s.advice
 	a.mu.Lock()
-	w, found := a.known[key]
-	if a.asking || found && now.Sub(w.at) < adviceFor {
+	w, found := a.entries[key]
+	if a.asking || (found && now.Sub(w.at) < adviceTTL) {
 		a.mu.Unlock()
 		return w.text
 	}
 	a.asking = true
 	a.mu.Unlock()
-	w = warning{at: now}
+	w = cachedWarning{at: now}
 	var p api.Placement
 	if s.ask(ctx, explainRequest{Spec: spec}, &p) == nil && p.Never {
 		w.text = "no known agent could ever run this driver: " + p.Reason
@@ -192,10 +208,11 @@ func (s *Service) advise(ctx context.Context, d *launch.Description, spec []byte
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	size := len(key.shape) + len(w.text)
-	if a.bytes += size; a.known == nil || len(a.known) >= adviceKept || a.bytes > adviceBytes {
-		a.known, a.bytes = make(map[adviceKey]warning), size
+	a.bytes += size
+	if a.entries == nil || len(a.entries) >= maxAdviceEntries || a.bytes > maxAdviceBytes {
+		a.entries, a.bytes = make(map[adviceKey]cachedWarning), size
 	}
-	a.known[key], a.asking = w, false
+	a.entries[key], a.asking = w, false
 	return w.text
 }
 
@@ -205,17 +222,17 @@ func (s *Service) adviseOnLimits(d *launch.Description, cmd *fsmpb.SubmitDriver)
 	if !s.state.HasQuotas() {
 		return ""
 	}
-	v, w := s.state.View(), &fsm.Driver{Queue: cmd.Queue, User: cmd.User, Cores: cmd.Cores, MemMiB: cmd.MemMib}
+	v, driver := s.state.View(), &fsm.Driver{Queue: cmd.Queue, User: cmd.User, Cores: cmd.Cores, MemMiB: cmd.MemMib}
 	if need, err := s.submittedNeed(d, cmd); err == nil {
-		if why := need.TooLarge(v, w); why != "" {
-			return "this driver cannot be launched: " + why
+		if reason := need.TooLarge(v, driver); reason != "" {
+			return "this driver cannot be launched: " + reason
 		}
 	}
 	return ""
 }
 
-// submittedNeed is needOf for comparisons with limits. If the command has the size of the executor, it doesn't
-// parse the executor's settings again.
+// submittedNeed is like needOf, but good only for comparisons with limits. If cmd has the size of the first executor,
+// it uses that instead of parsing the executor's settings again.
 func (s *Service) submittedNeed(d *launch.Description, cmd *fsmpb.SubmitDriver) (*placement.Need, error) {
 	if cmd.ExecutorMemMib == 0 {
 		return s.needOf(d)

@@ -19,42 +19,47 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
 )
 
-// After an attempt's failure is committed, its cause is read from the sandbox. Separate goroutines do this,
-// so an unresponsive agent delays nothing else.
+// This file reads the output of drivers from their sandboxes, for clients and in order to diagnose failures.
+//
+// After an attempt's failure is committed, the leader reads the end of its output, and commits the cause as a separate
+// command. Separate goroutines do this, so an unresponsive agent delays nothing else. The queue of failures is not
+// replicated, so a new leader searches the state for recent failures that have no cause yet.
+
 const (
-	maxQueuedFailures = 1024
-	failuresAtOnce    = 4
-	failureLimit      = 10 * time.Second // timeout for explaining one failure
-	failureRetryDelay = 500 * time.Millisecond
-	failureAge        = time.Hour // how far back a leader looks for failures that were missed
+	maxQueuedFailures   = 1024                   // the capacity of Leader.failedTasks
+	numDiagnosisWorkers = 4                      // goroutines that run diagnoseFailures
+	diagnosisTimeout    = 10 * time.Second       // for one failure, including the commit
+	readRetryDelay      = 500 * time.Millisecond // between attempts to read from an agent
+	maxFailureAge       = time.Hour              // how far back a leader looks for failures that were missed
 )
 
-// noteFailure queues a failure to be explained. It never blocks.
-func (l *Leader) noteFailure(task string) {
+// queueFailure queues a failed task for diagnosis. It never blocks: if the queue is full, it leaves the task to a
+// search.
+func (l *Leader) queueFailure(task string) {
 	select {
-	case l.failed <- task:
+	case l.failedTasks <- task:
 	default:
-		l.findFailures()
+		l.requestFailureSearch()
 	}
 }
 
-// findFailures starts a search for failures that the previous leader left unexplained, or that did not fit in the queue.
-// It never blocks.
-func (l *Leader) findFailures() {
+// requestFailureSearch asks for a search for failures that the previous leader left undiagnosed, or that did not fit in
+// the queue. It never blocks, and requests that arrive before the search begins are merged.
+func (l *Leader) requestFailureSearch() {
 	select {
-	case l.missed <- struct{}{}:
+	case l.searchFailures <- struct{}{}:
 	default:
 	}
 }
 
-// explainMissedFailures carries out those searches until ctx is done. It bypasses the queue, so that old failures on
+// diagnoseMissedFailures serves requestFailureSearch until ctx is done. It bypasses the queue, so that old failures on
 // agents that are gone do not delay new ones.
-func (l *Leader) explainMissedFailures(ctx context.Context, w *framework.Writer) {
+func (l *Leader) diagnoseMissedFailures(ctx context.Context, w *framework.Writer) {
 	for {
 		select {
-		case <-l.missed:
+		case <-l.searchFailures:
 			for _, task := range missedFailures(l.svc.state.View(), l.svc.commandSet()) {
-				l.tryToExplain(ctx, w, task)
+				l.tryDiagnose(ctx, w, task)
 			}
 		case <-ctx.Done():
 			return
@@ -62,16 +67,17 @@ func (l *Leader) explainMissedFailures(ctx context.Context, w *framework.Writer)
 	}
 }
 
-// missedFailures returns the tasks of recent failures that have no reason. Their drivers may be running again.
+// missedFailures returns the tasks that failed within maxFailureAge and have no cause on record. Their drivers may be
+// in any state, since a supervised driver is launched again. set is the command set in use.
 func missedFailures(v *fsm.View, set uint32) (tasks []string) {
-	since := v.TimeMs() - failureAge.Milliseconds()
-	forgets := set < commandset.FailureReasonsSince
+	since := v.TimeMs() - maxFailureAge.Milliseconds()
+	dropsOldReasons := set < commandset.FailureReasonsSince
 	collect := func(d *fsm.Driver) bool {
 		for _, a := range slices.Backward(d.Attempts) {
-			if forgets && a.Failure != nil {
-				break // earlier reasons may have been dropped on purpose
+			if dropsOldReasons && a.Failure != nil {
+				break // under this command set, only the latest attempts keep their causes
 			}
-			if a.EndedMs >= since && unexplained(a) {
+			if a.EndedMs >= since && isUndiagnosed(a) {
 				tasks = append(tasks, a.TaskID)
 			}
 		}
@@ -84,32 +90,37 @@ func missedFailures(v *fsm.View, set uint32) (tasks []string) {
 	return tasks
 }
 
-func unexplained(a *fsm.Attempt) bool {
+// isUndiagnosed reports whether an attempt has ended with TASK_FAILED and has no cause on record.
+func isUndiagnosed(a *fsm.Attempt) bool {
 	return a.EndedMs != 0 && a.Last != nil && fsm.TaskState(a.Last.State) == fsm.TaskFailed && a.Failure == nil
 }
 
-// explainFailures processes queued failures until ctx is done.
-func (l *Leader) explainFailures(ctx context.Context, w *framework.Writer) {
+// diagnoseFailures is a worker that diagnoses queued failures until ctx is done.
+func (l *Leader) diagnoseFailures(ctx context.Context, w *framework.Writer) {
 	for {
 		select {
-		case task := <-l.failed:
-			l.tryToExplain(ctx, w, task)
+		case task := <-l.failedTasks:
+			l.tryDiagnose(ctx, w, task)
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-func (l *Leader) tryToExplain(ctx context.Context, w *framework.Writer, task string) {
+// tryDiagnose is diagnoseFailure, but only logs an error. The failure then keeps the message of its status.
+func (l *Leader) tryDiagnose(ctx context.Context, w *framework.Writer, task string) {
 	if ctx.Err() != nil {
 		return
 	}
-	if err := l.explainFailure(ctx, w, task); err != nil && ctx.Err() == nil {
+	if err := l.diagnoseFailure(ctx, w, task); err != nil && ctx.Err() == nil {
 		l.logger.Info("the reason of a failure was not found", "task", task, "error", err)
 	}
 }
 
-func (l *Leader) explainFailure(ctx context.Context, w *framework.Writer, task string) error {
+// diagnoseFailure reads the end of a failed task's output, and commits the cause that package diagnose finds there. The
+// output is redacted first, because the cause is stored in the log. It does nothing if the task needs no diagnosis, so
+// a task may be passed more than once.
+func (l *Leader) diagnoseFailure(ctx context.Context, w *framework.Writer, task string) error {
 	if l.svc.cfg.ReadFile == nil || l.svc.log.Status().MinVersion < fsm.NumberRecordFailure.Since() {
 		return nil
 	}
@@ -118,48 +129,50 @@ func (l *Leader) explainFailure(ctx context.Context, w *framework.Writer, task s
 		return nil
 	}
 	_, a := d.Attempt(task)
-	if a == nil || !unexplained(a) {
+	if a == nil || !isUndiagnosed(a) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, failureLimit)
+	ctx, cancel := context.WithTimeout(ctx, diagnosisTimeout)
 	defer cancel()
 	desc, err := l.svc.Description(d)
 	if err != nil {
 		return err
 	}
-	secret := l.svc.Redaction()
-	end := func(name string) (string, error) {
-		text, err := l.svc.endOf(ctx, FileOf(a, l.svc.state.Framework().ID, name))
-		return redact.Text(secret, text, desc.Secrets(secret)...), err
+	pattern := l.svc.Redaction()
+	redactedTail := func(name string) (string, error) {
+		text, err := l.svc.readTail(ctx, FileOf(a, l.svc.state.Framework().ID, name))
+		return redact.Text(pattern, text, desc.Secrets(pattern)...), err
 	}
-	stderr, err := end("stderr")
+	stderr, err := redactedTail("stderr")
 	if err != nil {
 		return err
 	}
-	why := diagnose.Stderr(stderr)
-	if why.Reason == "" || strings.HasSuffix(desc.AppResource, ".py") {
-		stdout, err := end("stdout")
+	failure := diagnose.Stderr(stderr)
+	// A PySpark driver's traceback is in stdout.
+	if failure.Reason == "" || strings.HasSuffix(desc.AppResource, ".py") {
+		stdout, err := redactedTail("stdout")
 		if err != nil {
 			return err
 		}
-		why = diagnose.Both(stderr, stdout)
+		failure = diagnose.Both(stderr, stdout)
 	}
 	if err := l.svc.cfg.failpoint(ctx, FailFailureRead); err != nil {
 		return err
 	}
-	return w.Do(ctx, fsm.NumberRecordFailure, &fsmpb.RecordFailure{TaskId: task, Failure: why})
+	return w.Do(ctx, fsm.NumberRecordFailure, &fsmpb.RecordFailure{TaskId: task, Failure: failure})
 }
 
-// endOf returns the end of a file, retrying until the agent responds.
-func (s *Service) endOf(ctx context.Context, file sandbox.File) (string, error) {
+// readTail returns the last sandbox.PageSize bytes of a file. It retries until the agent responds or ctx is done, but
+// not if the file does not exist.
+func (s *Service) readTail(ctx context.Context, file sandbox.File) (string, error) {
 	for {
-		_, size, err := s.Output(ctx, file, math.MaxInt64)
-		var end []byte
+		_, size, err := s.Output(ctx, file, math.MaxInt64) // only to learn the size
+		var tail []byte
 		if err == nil {
-			end, _, err = s.Output(ctx, file, max(0, size-sandbox.PageSize))
+			tail, _, err = s.Output(ctx, file, max(0, size-sandbox.PageSize))
 		}
-		if err == nil || errors.Is(err, sandbox.ErrNotFound) || !retry.Sleep(ctx, failureRetryDelay) {
-			return string(end), err
+		if err == nil || errors.Is(err, sandbox.ErrNotFound) || !retry.Sleep(ctx, readRetryDelay) {
+			return string(tail), err
 		}
 	}
 }
@@ -174,13 +187,15 @@ func FileOf(a *fsm.Attempt, framework, name string) sandbox.File {
 	return sandbox.File{FrameworkID: query.LaunchedBy(a, framework), AgentID: a.AgentID, TaskID: a.TaskID, Name: name}
 }
 
-// Output returns what a file of a task contains from offset on, at most 64 KiB, and the size of the
-// file. Errors: ErrNoOutput, or why the agent did not respond in time.
+// Output returns the contents of a task's file from offset on, at most 64 KiB, and the size of the file. Errors:
+// ErrNoOutput, or the reason why the agent did not respond in time.
 func (s *Service) Output(ctx context.Context, f sandbox.File, offset int64) (data []byte, size int64, err error) {
 	if s.cfg.ReadFile == nil {
 		return nil, 0, errors.New("this node is not configured to read the output of tasks")
 	}
-	if s.stillFetching(f.TaskID) { // the fetcher logs its token, which is still valid
+	// Mesos' fetcher logs the URLs of uploaded files. Their token is valid until the task starts, so hide the output
+	// until then.
+	if s.isFetchingUploads(f.TaskID) {
 		return nil, 0, ErrNoOutput
 	}
 	return s.cfg.ReadFile(ctx, f, offset)

@@ -131,10 +131,10 @@ func TestAnImportWarnsIfItLosesTimeLimits(t *testing.T) {
 func TestALateImportIsRefusedInTheWordsThatMigrateExpects(t *testing.T) {
 	s, _ := serviceWithQueue()
 	subscribe := &fsmpb.FrameworkEvent{Event: fsm.FrameworkSubscribe, FrameworkId: "fw"}
-	if err := s.do(t.Context(), fsm.NumberFrameworkEvent, subscribe); err != nil {
+	if err := s.writeUnkeyed(t.Context(), fsm.NumberFrameworkEvent, subscribe); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.tryImport("fw", "late"); err == nil || !strings.HasSuffix(err.Error(), "the import is over") {
+	if _, err := s.predictImport("fw", "late"); err == nil || !strings.HasSuffix(err.Error(), "the import is over") {
 		t.Errorf("got %v, want a refusal that ends with \"the import is over\"", err)
 	}
 }
@@ -142,7 +142,8 @@ func TestALateImportIsRefusedInTheWordsThatMigrateExpects(t *testing.T) {
 func TestEveryFieldOfAScheduleIsPassedOn(t *testing.T) {
 	s, log := serviceWithQueue()
 	log.Clocked.Store(true)
-	if err := s.do(t.Context(), fsm.NumberAddFile, &fsmpb.AddFile{File: &fsmpb.File{Sha256: strings.Repeat("a", 64), User: "ann"}}); err != nil {
+	add := &fsmpb.AddFile{File: &fsmpb.File{Sha256: strings.Repeat("a", 64), User: "ann"}}
+	if err := s.writeUnkeyed(t.Context(), fsm.NumberAddFile, add); err != nil {
 		t.Fatal(err)
 	}
 	when := fill.New[ScheduleTimes]()

@@ -17,6 +17,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
+// An import takes over the framework and the drivers of another dispatcher, usually Spark's own; 'ha-dispatcher
+// migrate' drives it. The client calls Import with the drivers, RecordLeftOut with those that stay behind, and then
+// CompleteImport. Each step may be repeated. The leader does not subscribe before the last one (see AwaitsImport).
+
 // ErrImportOpen means that a new cluster is waiting for an import to complete.
 var ErrImportOpen = errors.New("waiting for 'ha-dispatcher migrate' to take over the drivers of another dispatcher")
 
@@ -50,7 +54,7 @@ type ImportedDriver struct {
 // ImportOutcome is the result for one imported driver.
 type ImportOutcome struct {
 	DriverID string
-	// Known means that the driver already existed: an import may be repeated.
+	// Known means that the driver already existed, which happens when an import is repeated.
 	Known bool
 	// Err is the reason for a refusal: *launch.InvalidError if the driver could
 	// never be launched here, or *fsm.RefusedError if the state doesn't allow the
@@ -62,8 +66,8 @@ type ImportOutcome struct {
 // These limit the size of an import's log entries, so that applying one doesn't block a
 // member for long, and a lagging follower receives it in one piece.
 const (
-	importBatch      = 500
-	importBatchBytes = 1 << 20
+	maxImportBatch      = 500
+	maxImportBatchBytes = 1 << 20
 )
 
 // Import imports drivers, in the given order, from the dispatcher whose framework id is
@@ -78,20 +82,20 @@ const (
 // until CompleteImport.
 func (s *Service) Import(ctx context.Context, frameworkID string, in []ImportedDriver, dryRun bool) ([]ImportOutcome, error) {
 	out := make([]ImportOutcome, len(in))
-	batch := importing{s: s}
+	batch := importBatcher{s: s}
 	for i := range in {
 		out[i].DriverID = in[i].ID
 		cmd, warnings, err := s.importCommand(frameworkID, in[i])
 		if err != nil {
 			// A driver that has been imported will run, even if the configuration has changed since.
-			if out[i].Known, _ = s.tryImport(frameworkID, in[i].ID); !out[i].Known {
+			if out[i].Known, _ = s.predictImport(frameworkID, in[i].ID); !out[i].Known {
 				out[i].Err = err
 			}
 			continue
 		}
 		out[i].Warnings = warnings
 		if dryRun {
-			out[i].Known, out[i].Err = s.tryImport(frameworkID, in[i].ID)
+			out[i].Known, out[i].Err = s.predictImport(frameworkID, in[i].ID)
 			continue
 		}
 		if err := batch.add(ctx, cmd, &out[i]); err != nil {
@@ -101,30 +105,33 @@ func (s *Service) Import(ctx context.Context, frameworkID string, in []ImportedD
 	return out, batch.flush(ctx)
 }
 
-// importing collects drivers for one log entry.
-type importing struct {
-	s     *Service
-	cmd   fsmpb.ImportDrivers
-	bytes int
-	out   []*ImportOutcome // for the drivers in cmd
-	begun bool             // an entry has been committed
+// importBatcher collects imported drivers, and writes them in log entries of limited size. It has at most one entry in
+// flight, which keeps the drivers in order.
+type importBatcher struct {
+	s          *Service
+	cmd        fsmpb.ImportDrivers
+	bytes      int              // the encoded size of cmd.Drivers
+	out        []*ImportOutcome // where flush stores the result for each of cmd.Drivers
+	wroteEntry bool             // an entry has been committed, so an error leaves a partial import
 }
 
-// add adds a driver to the batch. If the batch is full, it flushes it first.
-func (b *importing) add(ctx context.Context, d *fsmpb.ImportDriver, out *ImportOutcome) error {
+// add appends a driver to the batch, after flushing the batch if it is full. The driver's result is stored in out by a
+// later flush.
+func (b *importBatcher) add(ctx context.Context, d *fsmpb.ImportDriver, out *ImportOutcome) error {
 	size := proto.Size(d)
-	if len(b.out) == importBatch || len(b.out) > 0 && b.bytes+size > importBatchBytes {
+	if len(b.out) == maxImportBatch || (len(b.out) > 0 && b.bytes+size > maxImportBatchBytes) {
 		if err := b.flush(ctx); err != nil {
 			return err
 		}
 	}
-	b.cmd.Drivers, b.out, b.bytes = append(b.cmd.Drivers, d), append(b.out, out), b.bytes+size
+	b.cmd.Drivers, b.out = append(b.cmd.Drivers, d), append(b.out, out)
+	b.bytes += size
 	return nil
 }
 
-// flush writes one log entry and waits for its outcome, so that the next entry
-// can't overtake it.
-func (b *importing) flush(ctx context.Context) error {
+// flush writes the batch and stores each driver's outcome. It waits for the result, so that the next batch can't
+// overtake this one.
+func (b *importBatcher) flush(ctx context.Context) error {
 	if len(b.out) == 0 {
 		return nil
 	}
@@ -143,15 +150,16 @@ func (b *importing) flush(ctx context.Context) error {
 			o.Err = &fsm.RefusedError{Code: code, Message: results[i].Message}
 		}
 	}
-	b.cmd.Drivers, b.out, b.bytes = nil, nil, 0
+	b.cmd.Drivers, b.out = nil, nil
+	b.bytes = 0
 	return nil
 }
 
-// propose writes the batch. It falls back to one entry per driver if a member doesn't
-// support the batch command.
-func (b *importing) propose(ctx context.Context) ([]*fsmpb.ImportResult, error) {
+// propose writes the batch, and returns a result for each driver. It falls back to one entry per driver if a member
+// doesn't support the batch command.
+func (b *importBatcher) propose(ctx context.Context) ([]*fsmpb.ImportResult, error) {
 	if b.s.log.Status().MinVersion >= fsm.NumberImportDrivers.Since() {
-		r, err := b.resolve(ctx, fsm.NumberImportDrivers, &b.cmd)
+		r, err := b.write(ctx, fsm.NumberImportDrivers, &b.cmd)
 		if err == nil {
 			err = fsm.ResultError(r)
 		}
@@ -159,7 +167,7 @@ func (b *importing) propose(ctx context.Context) ([]*fsmpb.ImportResult, error) 
 	}
 	var all []*fsmpb.ImportResult
 	for _, d := range b.cmd.Drivers {
-		r, err := b.resolve(ctx, fsm.NumberImportDriver, d)
+		r, err := b.write(ctx, fsm.NumberImportDriver, d)
 		if err != nil {
 			return nil, err
 		}
@@ -168,19 +176,22 @@ func (b *importing) propose(ctx context.Context) ([]*fsmpb.ImportResult, error) 
 	return all, nil
 }
 
-func (b *importing) resolve(ctx context.Context, n fsm.Number, body proto.Message) (*fsmpb.Result, error) {
+// write commits one entry. Once an earlier entry has been committed, every error becomes raftstore.ErrOutcomeUnknown,
+// because the caller must not conclude that nothing was imported.
+func (b *importBatcher) write(ctx context.Context, n fsm.Number, body proto.Message) (*fsmpb.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, b.s.cfg.SubmitWait)
 	defer cancel()
 	r, err := b.s.write(ctx, n, b.s.stamp("", ""), body)
-	if err != nil && b.begun {
+	if err != nil && b.wroteEntry {
 		return nil, fmt.Errorf("%w: only some drivers were imported: %w", raftstore.ErrOutcomeUnknown, err)
 	}
-	b.begun = true
+	b.wroteEntry = true
 	return r, err
 }
 
-// tryImport returns the expected result of Apply, based on this node's state.
-func (s *Service) tryImport(frameworkID, id string) (known bool, err error) {
+// predictImport returns what the state machine would say to the import of a driver, based on this node's state: whether
+// the driver is already known, or the refusal.
+func (s *Service) predictImport(frameworkID, id string) (known bool, err error) {
 	fw := s.state.Framework()
 	_, known = s.state.Driver(id)
 	switch {
@@ -195,6 +206,9 @@ func (s *Service) tryImport(frameworkID, id string) (known bool, err error) {
 	return known, nil
 }
 
+// importCommand returns the command that imports a driver, with warnings. An invalid submission is an error, except for
+// a running driver: its task exists whether or not this cluster would have accepted it, so it is adopted with a
+// warning.
 func (s *Service) importCommand(frameworkID string, in ImportedDriver) (*fsmpb.ImportDriver, []string, error) {
 	d, warned, err := launch.Describe(s.cfg.Launch, in.Submission)
 	var warnings []string
@@ -205,12 +219,12 @@ func (s *Service) importCommand(frameworkID string, in ImportedDriver) (*fsmpb.I
 		if in.State != fsm.DriverRunning {
 			return nil, nil, err
 		}
-		// Its task is running and so must be tracked, even if it can't be launched again.
+		// Its task must be tracked, even if it can't be launched again.
 		d = describeUnchecked(in)
 		warnings = append(warnings, "it is adopted but cannot be launched again: "+err.Error())
 	}
-	limits, wrong := limitsOf(d, s.defaults)
-	for _, err := range wrong {
+	limits, invalid := limitsOf(d, s.defaults)
+	for _, err := range invalid {
 		if in.State != fsm.DriverRunning {
 			return nil, nil, err
 		}
@@ -221,13 +235,14 @@ func (s *Service) importCommand(frameworkID string, in ImportedDriver) (*fsmpb.I
 		return nil, nil, err
 	}
 	for _, f := range gatedFields(submission) {
-		if s.log.Status().MinVersion < f.imported {
+		if s.log.Status().MinVersion < f.importSince {
 			f.clear()
-			warnings = append(warnings, "its "+f.what+" are ignored, because a node of the cluster is too old to import them")
+			warnings = append(warnings, "its "+f.feature+" are ignored, because a node of the cluster is too old to import them")
 		}
 	}
-	submission.IdPrefix, submission.DriverId, submission.SubmittedMs = "", in.ID, in.SubmittedMs
-	submission.Supervise = in.Supervise
+	// The driver keeps the id, the time of submission and the supervision that it had.
+	submission.IdPrefix, submission.DriverId = "", in.ID
+	submission.SubmittedMs, submission.Supervise = in.SubmittedMs, in.Supervise
 	return &fsmpb.ImportDriver{
 		FrameworkId: frameworkID, Driver: submission, State: string(in.State),
 		Attempt: in.Attempt, TaskId: in.TaskID, AgentId: in.AgentID, AppId: in.FrameworkID, LaunchedMs: in.LaunchedMs,
@@ -235,7 +250,8 @@ func (s *Service) importCommand(frameworkID string, in ImportedDriver) (*fsmpb.I
 	}, warnings, nil
 }
 
-// describeUnchecked describes a submission without validating it.
+// describeUnchecked describes a submission without validating it. The cores and the memory are those that the other
+// dispatcher reported, unless they make no sense.
 func describeUnchecked(in ImportedDriver) *launch.Description {
 	s := in.Submission
 	d := &launch.Description{
@@ -244,13 +260,14 @@ func describeUnchecked(in ImportedDriver) *launch.Description {
 		ClientSparkVersion: s.ClientSparkVersion, Cores: in.Cores, MemoryMiB: in.MemoryMiB,
 		Supervise: in.Supervise, Queue: launch.DefaultQueue,
 	}
-	if !(d.Cores >= 0) || math.IsInf(d.Cores, 0) {
+	if !(d.Cores >= 0) || math.IsInf(d.Cores, 0) { // the negation also catches NaN
 		d.Cores = 1
 	}
 	d.MemoryMiB = max(d.MemoryMiB, 0)
 	return d
 }
 
+// sortedPairs returns the entries of m, sorted by key.
 func sortedPairs(m map[string]string) []launch.KV {
 	out := make([]launch.KV, 0, len(m))
 	for k, v := range m {
@@ -267,14 +284,14 @@ func sortedPairs(m map[string]string) []launch.KV {
 func (s *Service) CompleteImport(ctx context.Context, frameworkID string) error {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.SubmitWait)
 	defer cancel()
-	if err := s.fresh(ctx, Linearizable); err != nil {
+	if err := s.ensureConsistency(ctx, Linearizable); err != nil {
 		return err
 	}
 	if fw := s.state.Framework(); fw.ID == frameworkID && fw.State != fsm.FrameworkNew {
 		return nil
 	}
 	// As after a crash, nobody holds this subscription until the leader subscribes.
-	return s.do(ctx, fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{
+	return s.writeUnkeyed(ctx, fsm.NumberFrameworkEvent, &fsmpb.FrameworkEvent{
 		Event: fsm.FrameworkSubscribe, FrameworkId: frameworkID, Message: "taken over from another dispatcher",
 	})
 }
@@ -290,7 +307,7 @@ func (s *Service) AwaitsImport() error {
 	return ErrImportOpen
 }
 
-// ImportRecord returns what the other dispatcher had stored when its drivers were imported.
+// ImportRecord returns what the other dispatcher had stored when its drivers were imported. The read is Linearizable.
 func (s *Service) ImportRecord(ctx context.Context) (*api.ImportRecord, error) {
 	v, err := s.View(ctx, Linearizable)
 	if err != nil {
@@ -319,5 +336,5 @@ func (s *Service) RecordLeftOut(ctx context.Context, frameworkID string, in api.
 	for id, digest := range in.Digests {
 		c.Entries = append(c.Entries, &fsmpb.ImportEntry{Id: id, Digest: digest})
 	}
-	return s.do(ctx, fsm.NumberImportDrivers, &fsmpb.ImportDrivers{LeftOut: c})
+	return s.writeUnkeyed(ctx, fsm.NumberImportDrivers, &fsmpb.ImportDrivers{LeftOut: c})
 }

@@ -16,20 +16,25 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
+// The journal is the cluster's replicated history of notable events, such as elections, unhealthy nodes and lost
+// agents. Any node can add an event with Service.Record. In addition, the leader periodically compares what it sees
+// with the journal, and records the differences. Both are best effort: nothing waits for the journal.
+
 const (
-	// maxQueuedEvents limits the events that wait for a leader.
+	// maxQueuedEvents limits the events from Record that wait to be written.
 	maxQueuedEvents = 64
-	// journalCheckInterval is how often the leader compares the nodes' health with the journal. A difference is recorded
-	// only after steadyChecks consecutive checks, so that a node that flaps or starts a little late does not
-	// flood the journal.
+	// journalCheckInterval is how often the leader compares the nodes' health and the queue with the journal.
 	journalCheckInterval = time.Second
-	steadyChecks         = 3
+	// steadyChecks is how many consecutive checks must find a difference before it is recorded, so that a node that
+	// flaps or starts a little late does not flood the journal.
+	steadyChecks = 3
 	// fullQueueChecks is the number of checks between repeated reports of a full queue.
 	fullQueueChecks = 60
 )
 
-// event is an event for the journal, and when it happened.
-type event struct {
+// journalEvent is an event that waits to be written. Its stamp is taken when it is queued, so the journal shows when it
+// happened.
+type journalEvent struct {
 	*fsm.ClusterEvent
 	stamp fsm.Stamp
 }
@@ -38,13 +43,13 @@ type event struct {
 // leader for Config.SubmitWait, or if too many events wait, the event is only logged on this node.
 func (s *Service) Record(e *fsm.ClusterEvent) {
 	select {
-	case s.events <- event{e, s.stamp("", "")}:
+	case s.events <- journalEvent{e, s.stamp("", "")}:
 	default:
-		s.missing(e, fmt.Errorf("%d others are waiting", maxQueuedEvents))
+		s.logUnrecorded(e, fmt.Errorf("%d others are waiting", maxQueuedEvents))
 	}
 }
 
-// WriteEvents writes the events given to Record until ctx ends.
+// WriteEvents writes the events given to Record, one at a time, until ctx ends. Run it in a goroutine on every node.
 func (s *Service) WriteEvents(ctx context.Context) {
 	for {
 		select {
@@ -56,21 +61,24 @@ func (s *Service) WriteEvents(ctx context.Context) {
 	}
 }
 
-func (s *Service) writeEvent(ctx context.Context, e event) {
+// writeEvent commits one event, and logs it if that fails. It drops the event if the cluster has no journal yet.
+func (s *Service) writeEvent(ctx context.Context, e journalEvent) {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.SubmitWait)
 	defer cancel()
-	err := s.fresh(ctx, Linearizable) // a node that has just started may not know yet what all members support
+	// Catch up first, because a node that has just started may not know yet what all members support.
+	err := s.ensureConsistency(ctx, Linearizable)
 	if err == nil && s.hasJournal() {
 		_, err = s.write(ctx, fsm.NumberRecordEvent, e.stamp, &fsmpb.RecordEvent{Event: e.ClusterEvent})
 	}
 	if err != nil {
-		s.missing(e.ClusterEvent, err)
+		s.logUnrecorded(e.ClusterEvent, err)
 	}
 }
 
-func (s *Service) missing(e *fsm.ClusterEvent, why error) {
+// logUnrecorded logs an event that will be missing from the journal.
+func (s *Service) logUnrecorded(e *fsm.ClusterEvent, err error) {
 	s.cfg.Logger.Warn("cannot record an event in the cluster's event "+
-		"history", "event", e.What, "node", e.Node, "subject", e.Subject, "user", e.User, "error", why)
+		"history", "event", e.What, "node", e.Node, "subject", e.Subject, "user", e.User, "error", err)
 }
 
 // hasJournal reports whether all members support the RecordEvent command.
@@ -78,15 +86,17 @@ func (s *Service) hasJournal() bool {
 	return s.log.Status().MinVersion >= fsm.NumberRecordEvent.Since()
 }
 
-// keepJournal records leader elections, changes in node health, and a full queue in the journal.
-func (l *Leader) keepJournal(ctx context.Context, w *framework.Writer) {
-	differ, full := make(map[string]int), 0
+// maintainJournal records this leader's election, changes in the nodes' health, and a full queue in the journal. It
+// checks every journalCheckInterval until ctx is done.
+func (l *Leader) maintainJournal(ctx context.Context, w *framework.Writer) {
+	mismatches, full := make(map[string]int), 0
 	for more := true; more; more = retry.Sleep(ctx, journalCheckInterval) {
 		if !l.svc.hasJournal() {
 			continue
 		}
 		v, st := l.svc.state.View(), l.svc.log.Status()
-		for _, e := range slices.Concat(election(v, st.NodeID, w.Term), nodeEvents(v, st.Members, differ), queueEvents(v, &full)) {
+		events := slices.Concat(electionEvents(v, st.NodeID, w.Term), nodeEvents(v, st.Members, mismatches), queueEvents(v, &full))
+		for _, e := range events {
 			if w.Do(ctx, fsm.NumberRecordEvent, &fsmpb.RecordEvent{Event: e}) != nil {
 				break // the next check tries again
 			}
@@ -94,9 +104,9 @@ func (l *Leader) keepJournal(ctx context.Context, w *framework.Writer) {
 	}
 }
 
-// election returns the event for this term's election, unless the journal already has it. After a restore from
-// an archive, a node can become the leader again in the same term.
-func election(v *fsm.View, leader string, term uint64) []*fsm.ClusterEvent {
+// electionEvents returns the event for this term's election, or nil if the journal already has it. That can be so even
+// at the start of a leadership: after a restore, a node can become the leader again in the same term.
+func electionEvents(v *fsm.View, leader string, term uint64) []*fsm.ClusterEvent {
 	var last *fsm.ClusterEvent
 	v.Journal(func(e *fsm.ClusterEvent) bool {
 		if e.What == fsm.JournalLeaderElected {
@@ -115,16 +125,17 @@ func election(v *fsm.View, leader string, term uint64) []*fsm.ClusterEvent {
 	return []*fsm.ClusterEvent{{What: fsm.JournalLeaderElected, Node: leader, Message: message}}
 }
 
-// nodeEvents returns an event for each node whose health differs from the journal's record. Comparing with the
-// journal lets a new leader continue where the last one stopped. differ counts, per node, the consecutive checks
-// that found a difference.
-func nodeEvents(v *fsm.View, members []raftstore.Member, differ map[string]int) (events []*fsm.ClusterEvent) {
+// nodeEvents returns an event for each node whose health has differed from the journal's record for steadyChecks
+// checks. Comparing with the journal lets a new leader continue where the last one stopped. mismatches counts, by node
+// id, the consecutive checks that found a difference, and is updated.
+func nodeEvents(v *fsm.View, members []raftstore.Member, mismatches map[string]int) (events []*fsm.ClusterEvent) {
 	for _, m := range members {
-		if m.Healthy != recordedAsDown(v, m.ID) {
-			differ[m.ID] = 0
+		if m.Healthy != recordedAsDown(v, m.ID) { // the journal agrees
+			mismatches[m.ID] = 0
 			continue
 		}
-		if differ[m.ID]++; differ[m.ID] < steadyChecks {
+		mismatches[m.ID]++
+		if mismatches[m.ID] < steadyChecks {
 			continue
 		}
 		e := &fsm.ClusterEvent{What: fsm.JournalNodeHealthy, Node: m.ID}
@@ -136,21 +147,23 @@ func nodeEvents(v *fsm.View, members []raftstore.Member, differ map[string]int) 
 	return events
 }
 
-// queueEvents reports a full queue periodically, so that the journal entry shows how long it stayed full. checks
-// counts the consecutive checks that found it full.
+// queueEvents returns an event once the queue has been full for steadyChecks checks, and again every fullQueueChecks
+// checks, so that the journal shows how long it stayed full. checks counts the consecutive checks that found it full,
+// and is updated.
 func queueEvents(v *fsm.View, checks *int) []*fsm.ClusterEvent {
-	why := query.QueueFull(v)
-	if why == "" {
+	message := query.QueueFull(v)
+	if message == "" {
 		*checks = 0
 		return nil
 	}
-	if *checks++; *checks%fullQueueChecks != steadyChecks {
+	*checks++
+	if *checks%fullQueueChecks != steadyChecks {
 		return nil
 	}
-	return []*fsm.ClusterEvent{{What: fsm.JournalQueueFull, Message: why}}
+	return []*fsm.ClusterEvent{{What: fsm.JournalQueueFull, Message: message}}
 }
 
-// recordedAsDown reports whether a node is down according to the journal.
+// recordedAsDown reports whether the journal's latest event about a node's health or start says that it is unhealthy.
 func recordedAsDown(v *fsm.View, id string) (down bool) {
 	v.Journal(func(e *fsm.ClusterEvent) bool {
 		if e.Node != id {
@@ -162,13 +175,15 @@ func recordedAsDown(v *fsm.View, id string) (down bool) {
 	return down
 }
 
-// lostAgents collects the agents lost in one step, so that one pass over the active drivers serves them all.
+// lostAgents collects the agents that Mesos reports as lost in one step of the engine's session, so that one pass over
+// the active drivers serves them all. The zero value is empty.
 type lostAgents struct {
-	view  *fsm.View // from before the statuses of that step
-	ids   []string
-	names map[string]string // by id
+	view  *fsm.View         // from before that step's statuses, which end the agents' drivers; nil if empty
+	ids   []string          // in the order of the reports
+	names map[string]string // by id: the host, or the id if the host is unknown
 }
 
+// add records the loss of an agent. host may be empty.
 func (l *lostAgents) add(s *Service, id, host string) {
 	if l.view == nil {
 		l.view, l.names = s.state.View(), make(map[string]string)
@@ -178,8 +193,9 @@ func (l *lostAgents) add(s *Service, id, host string) {
 	}
 }
 
-// record writes the agents that ran drivers to the journal. In some clouds, the others come and go all day.
-func (l *lostAgents) record(s *Service) {
+// flush writes the lost agents that ran drivers to the journal, and empties l. It leaves out the other agents, because
+// in some clouds they come and go all day.
+func (l *lostAgents) flush(s *Service) {
 	if l.view == nil {
 		return
 	}

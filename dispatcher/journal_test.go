@@ -39,7 +39,7 @@ func TestLeadersRecordOnlyEventsThatTheJournalLacks(t *testing.T) {
 				members = append(members, raftstore.Member{ID: id, Healthy: strings.Contains(c.healthy, id)})
 			}
 			v := s.View()
-			for _, e := range append(election(v, c.leader, c.term), nodeEvents(v, members, differ)...) {
+			for _, e := range append(electionEvents(v, c.leader, c.term), nodeEvents(v, members, differ)...) {
 				told = append(told, strings.TrimSpace(e.What+" "+e.Node+" "+e.Message))
 				index++
 				stamp := fsm.Stamp{TimeMs: 1}

@@ -37,45 +37,56 @@ type MesosFactory func(frameworkID string, gate func(context.Context) error) (Me
 // LeaderStatus is the state of this node's connection to Mesos while it leads.
 type LeaderStatus = framework.Status
 
-// Leader is the part of a node that is active while the node leads. It subscribes
-// to Mesos, places drivers, records their statuses and kills them.
+// Leader is the part of a node that is active while the node leads. It subscribes to Mesos, places drivers, records
+// their statuses and kills them.
+//
+// A node has one Leader, and calls Lead once for each leadership. Lead runs the engine, which makes all scheduler calls
+// to Mesos, and beside it the background work that only a leader does: starting the runs of schedules, enforcing time
+// limits, diagnosing failures, keeping the journal, and catching up after a restore.
 type Leader struct {
-	svc              *Service
-	logger           *slog.Logger
-	m                *metrics
-	engine           *framework.Engine
-	board            *board.Board
-	fresh            *freshOffers
-	needs            *needs
-	answers          *driverplan.Answers
-	queue            *driverplan.Queue
-	hold             atomic.Pointer[planner.Hold] // of the latest round
-	claimsChanged    atomic.Bool                  // by anything but a round
+	svc     *Service
+	logger  *slog.Logger
+	metrics *metrics
+	engine  *framework.Engine
+	board   *board.Board // runs the planner; shared with hosted applications through Claims
+
+	// The engine's session, the background work and the callers of Answer share the fields below, so each of them is
+	// safe for concurrent use.
+
+	refresher        *offerRefresher // gets new offers for dry runs
+	needs            *needCache
+	agentCache       *driverplan.Answers          // which agents could run which drivers, for explanations
+	queue            *driverplan.Queue            // counts the drivers ahead of another, for explanations
+	hold             atomic.Pointer[planner.Hold] // the offer hold of the latest round
+	claimsChanged    atomic.Bool                  // the board has changed the claims outside a round; see planIfNeeded
 	unreconciledRuns *unreconciledRuns
-	// unreconciled is the Seq of the latest driver that may be running although a restored state shows it as
-	// waiting. Neither it nor earlier drivers are launched until Mesos has reported its tasks.
-	unreconciled atomic.Uint64
-	failed       chan string   // task ids; see explainFailures
-	missed       chan struct{} // see findFailures
-	confirming   chan struct{} // a semaphore; see vetBootstrap
+	// unreconciledSeq is the Seq of the latest driver that may be running although a restored state shows it as
+	// waiting. Neither it nor earlier drivers are launched until Mesos has reported its tasks. Every leadership starts
+	// with the latest driver's Seq, and driverPolicy.Place resets it to 0 as soon as the session knows all tasks.
+	unreconciledSeq atomic.Uint64
+	failedTasks     chan string   // ids of tasks to diagnose; see diagnoseFailures
+	searchFailures  chan struct{} // holds at most one request; see requestFailureSearch
+	bootstrapChecks chan struct{} // a semaphore; see checkBootstrap
 }
 
-// NewLeader returns the leader part of a node's service.
+// NewLeader returns the leader part of a node's service, and registers its metrics with Config.Registerer. Nothing runs
+// until Lead is called.
 func NewLeader(s *Service) (*Leader, error) {
 	l := &Leader{
-		svc: s, logger: s.cfg.Logger.With("part", "leader"), failed: make(chan string, maxQueuedFailures),
-		needs: newNeeds(s), unreconciledRuns: new(unreconciledRuns), missed: make(chan struct{}, 1),
-		fresh: new(freshOffers), answers: new(driverplan.Answers), queue: new(driverplan.Queue),
+		svc: s, logger: s.cfg.Logger.With("part", "leader"), failedTasks: make(chan string, maxQueuedFailures),
+		needs: newNeedCache(s), unreconciledRuns: new(unreconciledRuns), searchFailures: make(chan struct{}, 1),
+		refresher: new(offerRefresher), agentCache: new(driverplan.Answers), queue: new(driverplan.Queue),
 	}
 	l.board = l.newBoard()
 	m, err := newMetrics(s.cfg.Registerer, s.state, l.countImpossible)
 	if err != nil {
 		return nil, err
 	}
-	l.m, l.confirming = m, make(chan struct{}, confirmsAtOnce)
+	l.metrics, l.bootstrapChecks = m, make(chan struct{}, maxBootstrapChecks)
 	l.engine = framework.New(framework.Config{
-		Log: s.log, Feed: s.state.Feed(), Record: record{s}, Ready: l.ready, NewMesos: s.cfg.NewMesos, CheckStatus: l.vetBootstrap,
-		Timing: s.cfg.Timing, OnUnreachable: s.cfg.Unreachable, Clock: s.cfg.Clock, Logger: l.logger, Metrics: m.Metrics, Failpoint: s.cfg.Failpoint,
+		Log: s.log, Feed: s.state.Feed(), Record: record{s}, Ready: l.prepareFramework, NewMesos: s.cfg.NewMesos,
+		CheckStatus: l.checkBootstrap, Timing: s.cfg.Timing, OnUnreachable: s.cfg.Unreachable,
+		Clock: s.cfg.Clock, Logger: l.logger, Metrics: m.Metrics, Failpoint: s.cfg.Failpoint,
 		View:      s.state.View,
 		NewPolicy: func(session *framework.Session) framework.Policy { return newDriverPolicy(l, session) },
 	})
@@ -85,15 +96,17 @@ func NewLeader(s *Service) (*Leader, error) {
 // Status returns the status of the subscription. It is safe for concurrent use.
 func (l *Leader) Status() LeaderStatus { return l.engine.Status() }
 
-// Lead commits the policy and leads until ctx ends. Pass it to raftstore.Store.RunWhileLeader. It rests
-// while the cluster is retired.
+// Lead commits the policy and leads until ctx ends. Pass it to raftstore.Store.RunWhileLeader. While the cluster is
+// retired, it does nothing and waits for the cluster to be reinstated.
 func (l *Leader) Lead(ctx context.Context, term uint64) error {
 	return framework.UnlessRetired(l.svc.state, l.lead)(ctx, term)
 }
 
+// lead runs one leadership in term. It returns when ctx is done and all of its goroutines have ended.
 func (l *Leader) lead(ctx context.Context, term uint64) error {
+	// Hold back all drivers that exist so far. Before visits the latest one first.
 	l.svc.state.View().Before(math.MaxUint64, func(d *fsm.Driver) bool {
-		l.unreconciled.Store(d.Seq)
+		l.unreconciledSeq.Store(d.Seq)
 		return false
 	})
 	w := &framework.Writer{Log: l.svc.log, Term: term, Clock: l.svc.cfg.Clock}
@@ -101,45 +114,49 @@ func (l *Leader) lead(ctx context.Context, term uint64) error {
 		return fmt.Errorf("commit the policy: %w", err)
 	}
 	l.hold.Store(nil)
-	end := l.board.Lead(ctx, w, false)
-	// This covers the moment between the engine reporting a subscription and driverPolicy.Subscribed doing the same.
+	endBoard := l.board.Lead(ctx, w, false)
+	// Treat all runs as unreconciled from the start. The engine reports a subscription a moment before
+	// driverPolicy.Subscribed resets them, and runSchedules must not trust their states in between.
 	l.unreconciledRuns.reset(l.svc.state.View(), time.Time{})
 	l.logger.Info("leading", "term", term)
 	var work sync.WaitGroup
-	work.Go(func() { l.keepJournal(ctx, w) })
-	work.Go(func() { l.forgetExcess(ctx, w) })
+	work.Go(func() { l.maintainJournal(ctx, w) })
+	work.Go(func() { l.trimFinishedDrivers(ctx, w) })
 	work.Go(func() { l.runSchedules(ctx, w) })
-	work.Go(func() { l.settleRestore(ctx, w) })
+	work.Go(func() { l.settleRestoredRuns(ctx, w) })
 	work.Go(func() { l.expireDrivers(ctx, w) })
 	if l.svc.cfg.LiveTasks != nil {
 		work.Go(func() { l.confirmLaunches(ctx, w) })
 	}
-	work.Go(func() { l.explainMissedFailures(ctx, w) })
-	for range failuresAtOnce {
-		work.Go(func() { l.explainFailures(ctx, w) })
+	work.Go(func() { l.diagnoseMissedFailures(ctx, w) })
+	for range numDiagnosisWorkers {
+		work.Go(func() { l.diagnoseFailures(ctx, w) })
 	}
 	l.engine.Run(ctx, term)
-	// Work that outlasted this could not write, because ctx is done and w checks its term.
+	// The wait is for tidiness, not safety: work that outlasted the leadership could not write, because ctx is done and
+	// w checks its term.
 	work.Wait()
-	end()
+	endBoard()
 	l.needs.reset()
 	l.logger.Info("no longer leading")
 	return nil
 }
 
-// forgetExcess enforces a lowered limit on finished drivers in an idle cluster. Every log entry deletes some of
-// the excess, so it writes entries until none is left.
-func (l *Leader) forgetExcess(ctx context.Context, w *framework.Writer) {
-	most := max(int(l.svc.cfg.Policy.RetainedDrivers), 1)
-	for ctx.Err() == nil && l.svc.state.View().Retained() > most {
+// trimFinishedDrivers enforces a lowered limit on finished drivers in an idle cluster. Every log entry deletes some of
+// the excess, so it commits the same policy again and again until no excess is left.
+func (l *Leader) trimFinishedDrivers(ctx context.Context, w *framework.Writer) {
+	limit := max(int(l.svc.cfg.Policy.RetainedDrivers), 1)
+	for ctx.Err() == nil && l.svc.state.View().Retained() > limit {
 		if _, err := w.Write(ctx, fsm.NumberSetPolicy, l.policy()); err != nil {
 			retry.Sleep(ctx, 100*time.Millisecond)
 		}
 	}
 }
 
-// ready makes sure that there is a framework to subscribe as.
-func (l *Leader) ready(ctx context.Context, w *framework.Writer) error {
+// prepareFramework implements framework.Config.Ready. The engine calls it before each session. It returns a
+// *framework.BlockedError while the cluster must not subscribe, and otherwise makes sure that a framework id is
+// committed.
+func (l *Leader) prepareFramework(ctx context.Context, w *framework.Writer) error {
 	fw := l.svc.state.Framework()
 	if fw.State == fsm.FrameworkRemoved || fw.State == fsm.FrameworkTornDown {
 		return &framework.BlockedError{Err: fmt.Errorf("framework %s is %s: "+
@@ -153,14 +170,14 @@ func (l *Leader) ready(ctx context.Context, w *framework.Writer) error {
 		return &framework.BlockedError{Err: err}
 	}
 	if fw.Former != "" {
-		l.endFramework(ctx, w, fw.Former)
+		l.tearDownFormerFramework(ctx, w, fw.Former)
 	}
 	if fw.ID != "" {
 		return nil
 	}
-	// Because a random id is committed before Mesos is told, any leader can repeat
-	// the SUBSCRIBE: Mesos treats the second one as a failover and not as a new
-	// framework. As after a crash, nobody holds the subscription until one succeeds.
+	// A random id is committed before Mesos sees it, so any leader can repeat the SUBSCRIBE: Mesos treats the second
+	// one as a failover and not as a new framework. The framework is then recorded as disconnected, as after a crash,
+	// until a subscription succeeds.
 	id := uuid.NewString()
 	for _, e := range []*fsmpb.FrameworkEvent{
 		{Event: fsm.FrameworkSubscribe, FrameworkId: id},
@@ -173,7 +190,8 @@ func (l *Leader) ready(ctx context.Context, w *framework.Writer) error {
 	return nil
 }
 
-// policy returns the policy to commit.
+// policy returns the policy to commit: Config.Policy and, once all members can store them, the priorities of the
+// queues. Those are sorted, so that the same configuration always yields the same policy.
 func (l *Leader) policy() *fsm.Policy {
 	p := proto.CloneOf(l.svc.cfg.Policy)
 	if l.svc.log.Status().MinVersion >= commandset.ScheduleRunsSince {
@@ -185,7 +203,8 @@ func (l *Leader) policy() *fsm.Policy {
 	return p
 }
 
-// commitPriorities adds the priorities of queues to the policy if the last member was upgraded during this term.
+// commitPriorities commits the policy again if it lacks the priorities of queues. That happens when the last older
+// member is upgraded during this leadership.
 func (l *Leader) commitPriorities(ctx context.Context, w *framework.Writer) {
 	if len(l.svc.cfg.Launch.Queues) > 0 && l.svc.state.Policy().QueuePriorities == nil {
 		if p := l.policy(); p.QueuePriorities != nil {
@@ -194,14 +213,15 @@ func (l *Leader) commitPriorities(ctx context.Context, w *framework.Writer) {
 	}
 }
 
-// newBoard returns the board on which the leader plans.
+// newBoard returns the board on which the leader plans. When the board changes the claims by itself, it wakes the
+// engine, so that driverPolicy makes a new plan.
 func (l *Leader) newBoard() *board.Board {
 	cfg, rules := &l.svc.cfg, board.DefaultRules()
 	rules.Role = cmp.Or(cfg.Role, rules.Role)
 	rules.HoldAfter, rules.HoldFor = cfg.HoldAfter, cfg.HoldFor
 	return board.New(board.Config{
 		Rules: rules, State: l.svc.state, Clock: cfg.Clock, LogTime: cfg.LogTime, Logger: l.logger,
-		Driver: l.needs.forPlanner, UnreconciledSeq: l.unreconciled.Load, Master: cfg.Master,
+		Driver: l.needs.forPlanner, UnreconciledSeq: l.unreconciledSeq.Load, Master: cfg.Master,
 		OnClaimsChanged: func() {
 			l.claimsChanged.Store(true)
 			l.engine.Wake()
@@ -209,8 +229,8 @@ func (l *Leader) newBoard() *board.Board {
 	})
 }
 
-// Turns returns the queued drivers whose turn it is under a limit, by id, with the room that each needs there.
-// It is safe for concurrent use.
+// Turns returns the queued drivers that are next in line under a limit, by id, with the room that each needs under that
+// limit. It is safe for concurrent use.
 func (l *Leader) Turns() map[string]fsm.Usage {
 	sizes := make(map[string]fsm.Usage)
 	v := l.svc.state.View()
@@ -229,8 +249,10 @@ func (l *Leader) Claims() SharedClaims { return claim.HandleOf(l.board) }
 // SharedClaims is an opaque reference to a leader's claims.
 type SharedClaims = claim.Handle
 
-// awaitChange waits for a change after seen that matches concerns, or until wait has elapsed.
-func awaitChange(ctx context.Context, feed *fsm.Feed, seen uint64, wait time.Duration, concerns func(*fsm.Change) bool) {
+// awaitChange blocks until the feed has a change with the number seen or a later one for which matches returns true. It
+// also returns when wait has elapsed, when ctx is done, or when the feed has dropped changes, so the caller must check
+// the state again in any case. To miss nothing, the caller takes seen from Feed.Next before it reads the state.
+func awaitChange(ctx context.Context, feed *fsm.Feed, seen uint64, wait time.Duration, matches func(*fsm.Change) bool) {
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
 	var buffer []fsm.Change
@@ -241,7 +263,7 @@ func awaitChange(ctx context.Context, feed *fsm.Feed, seen uint64, wait time.Dur
 			return
 		}
 		for i := range changes {
-			if concerns(&changes[i]) {
+			if matches(&changes[i]) {
 				return
 			}
 		}

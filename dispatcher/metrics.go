@@ -9,13 +9,16 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 )
 
-// metrics combines the framework's metrics with the number of drivers by state.
+// metrics are the metrics that the leader updates itself: those of the engine, and the number of unplaced drivers. All
+// others are computed from the state when they are scraped.
 type metrics struct {
 	*framework.Metrics
 	unplaced prometheus.Gauge
 }
 
-func newMetrics(reg prometheus.Registerer, state *fsm.State, impossible func() int) (*metrics, error) {
+// newMetrics creates the dispatcher's metrics, including those of schedules and quotas, and registers them with reg
+// unless that is nil. A metric that is already registered is not an error. countImpossible is called for every scrape.
+func newMetrics(reg prometheus.Registerer, state *fsm.State, countImpossible func() int) (*metrics, error) {
 	common, err := framework.NewMetrics(reg, "")
 	if err != nil {
 		return nil, err
@@ -38,13 +41,13 @@ func newMetrics(reg prometheus.Registerer, state *fsm.State, impossible func() i
 		{"retry_drivers", "Supervised drivers waiting for their next attempt.", func(v *fsm.View) int { return v.Counts().Retrying }},
 		{"finished_drivers", "Drivers that have ended and are still retained.", func(v *fsm.View) int { return v.Counts().Finished }},
 		{"impossible_drivers", "Queued drivers that no known agent could ever run, or that are larger than a limit. " +
-			"Of a very long queue, only a sample is checked. Followers report 0.", func(*fsm.View) int { return impossible() }},
+			"Of a very long queue, only a sample is checked. Followers report 0.", func(*fsm.View) int { return countImpossible() }},
 	} {
 		all = append(all, prometheus.NewGaugeFunc(opts(g.name, g.help), func() float64 { return float64(g.value(state.View())) }))
 	}
 	for _, c := range all {
-		var twice prometheus.AlreadyRegisteredError
-		if err := reg.Register(c); err != nil && !errors.As(err, &twice) {
+		var duplicate prometheus.AlreadyRegisteredError
+		if err := reg.Register(c); err != nil && !errors.As(err, &duplicate) {
 			return nil, err
 		}
 	}

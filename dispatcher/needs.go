@@ -15,126 +15,142 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-// sharedBytes limits the keys by which needs are shared.
-const sharedBytes = 16 << 20
+// maxInternedBytes is the size at which needCache.bySpec and needCache.byShape are emptied.
+const maxInternedBytes = 16 << 20
 
-// needs caches what drivers need, because decoding a submission for each decision
-// would cost more than the decision itself. It is safe for concurrent use.
-type needs struct {
+// needCache caches what drivers need from the agents, because decoding a submission for each plan would cost more than
+// the plan itself. It is safe for concurrent use.
+//
+// It has two levels. byID serves a driver that has been seen before. bySpec and byShape let a new driver share the Need
+// of an earlier one with the same settings, which saves both decoding and memory. Needs are therefore immutable.
+type needCache struct {
 	svc  *Service
-	mu   sync.Mutex
-	byID map[string]*placement.Need
+	mu   sync.Mutex                 // protects the fields below; not held while a submission is decoded
+	byID map[string]*placement.Need // only drivers that have not ended
 
-	bySpec  map[string]*placement.Need    // see appendNeedKey
-	byShape map[[2]string]*placement.Need // of driver and executor
-	bytes   int                           // in the keys of both
+	bySpec  map[string]*placement.Need    // by the key from appendNeedKey
+	byShape map[[2]string]*placement.Need // by the shapes of the driver and its executor
+	bytes   int                           // the approximate size of bySpec and byShape
 }
 
-func newNeeds(s *Service) *needs { return &needs{svc: s, byID: make(map[string]*placement.Need)} }
+func newNeedCache(s *Service) *needCache {
+	return &needCache{svc: s, byID: make(map[string]*placement.Need)}
+}
 
 // Need returns what a driver needs from the agents. The result must not be modified.
-func (l *Leader) Need(d *fsm.Driver) (*placement.Need, error) { return l.needs.of(d) }
+func (l *Leader) Need(d *fsm.Driver) (*placement.Need, error) { return l.needs.get(d) }
 
-// forPlanner is like of, in the planner's terms.
-func (n *needs) forPlanner(d *fsm.Driver) (planner.DriverNeeds, error) {
-	need, err := n.of(d)
-	if err != nil {
-		return planner.DriverNeeds{}, err
-	}
-	return forPlanner(need), nil
-}
-
-func forPlanner(n *placement.Need) planner.DriverNeeds {
-	out := planner.DriverNeeds{Driver: onAgent(n).In("")}
-	if e := n.Executor; e != nil {
-		out.Executor = new(onAgent(e).In(e.Role))
-	}
-	return out
-}
-
-func onAgent(n *placement.Need) driverplan.Need {
-	return driverplan.Need{Requirements: &n.Requirements, Shape: n.Shape}
-}
-
-// of returns what a driver needs, and remembers it until forget or reset.
-func (n *needs) of(d *fsm.Driver) (*placement.Need, error) {
-	n.mu.Lock()
-	need, known := n.byID[d.ID]
-	n.mu.Unlock()
+// get returns what a driver needs, and caches it until forget or reset. An error means that the driver can never be
+// launched.
+func (c *needCache) get(d *fsm.Driver) (*placement.Need, error) {
+	c.mu.Lock()
+	need, known := c.byID[d.ID]
+	c.mu.Unlock()
 	if known {
 		return need, nil
 	}
-	need, err := n.shared(d)
+	need, err := c.intern(d)
 	if err != nil {
 		return nil, err
 	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if now, found := n.svc.state.Driver(d.ID); found && !now.State.Terminal() { // or forget may have been called already
-		n.byID[d.ID] = need
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	// If the driver has ended or is unknown, forget may have been called already, and the entry would never be removed.
+	if current, found := c.svc.state.Driver(d.ID); found && !current.State.Terminal() {
+		c.byID[d.ID] = need
 	}
 	return need, nil
 }
 
-// shared returns the same Need for all drivers of a shape, and decodes only one of those that were submitted with
-// the same settings.
-func (n *needs) shared(d *fsm.Driver) (*placement.Need, error) {
+// intern returns the Need that all drivers of d's shape share. It decodes the submission only if no driver with the
+// same settings has been seen.
+func (c *needCache) intern(d *fsm.Driver) (*placement.Need, error) {
 	var key []byte
+	// With placeholders, the settings differ between runs although the spec is the same. Such a driver gets no key.
 	if d.Run.Schedule == "" || !hasRunPlaceholders(d.Spec) {
 		key = appendNeedKey(make([]byte, 0, 2048), d.Spec)
 	}
-	n.mu.Lock()
-	need := n.bySpec[string(key)]
-	n.mu.Unlock()
+	c.mu.Lock()
+	need := c.bySpec[string(key)]
+	c.mu.Unlock()
 	if need != nil {
 		return need, nil
 	}
-	desc, err := n.svc.Description(d)
+	desc, err := c.svc.Description(d)
 	if err != nil {
 		return nil, err
 	}
-	if need, err = n.svc.needOf(desc); err != nil {
+	if need, err = c.svc.needOf(desc); err != nil {
 		return nil, err
 	}
 	shape := [2]string{need.Shape}
 	if need.Executor != nil {
 		shape[1] = need.Executor.Shape + "\x00" + need.Executor.Role
 	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.bySpec == nil || n.bytes > sharedBytes {
-		n.bySpec, n.byShape, n.bytes = make(map[string]*placement.Need), make(map[[2]string]*placement.Need), 0
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.bySpec == nil || c.bytes > maxInternedBytes {
+		c.bySpec, c.byShape = make(map[string]*placement.Need), make(map[[2]string]*placement.Need)
+		c.bytes = 0
 	}
-	if n.byShape[shape] == nil {
-		n.byShape[shape] = need
+	if c.byShape[shape] == nil {
+		c.byShape[shape] = need
 	}
-	const overhead = 256 // of an entry
-	n.bytes += len(key) + len(shape[0]) + len(shape[1]) + overhead
+	const overhead = 256 // estimated bytes per entry, besides its keys
+	c.bytes += len(key) + len(shape[0]) + len(shape[1]) + overhead
 	if len(key) > 0 {
-		n.bySpec[string(key)] = n.byShape[shape]
+		c.bySpec[string(key)] = c.byShape[shape]
 	}
-	return n.byShape[shape], nil
+	return c.byShape[shape], nil
 }
 
-// appendNeedKey appends an encoded specpb.Spec without what differs between runs of a job and has no bearing on
-// its need: the name, program, arguments and environment. It returns nil if the spec is malformed.
+// appendNeedKey appends to key the parts of an encoded specpb.Spec that can affect its need. It leaves out the name,
+// program, arguments and environment, which often differ between runs of a job. It returns nil if the spec is
+// malformed.
 func appendNeedKey(key, spec []byte) []byte {
 	return specwire.AppendSettings(key, spec, sparkconf.AppName.Name)
 }
 
-func (n *needs) forget(id string) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	delete(n.byID, id)
+// forget drops the entry of a driver that has ended.
+func (c *needCache) forget(id string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.byID, id)
 }
 
-func (n *needs) reset() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.byID, n.bySpec, n.byShape = make(map[string]*placement.Need), nil, nil
+// reset empties the cache.
+func (c *needCache) reset() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.byID = make(map[string]*placement.Need)
+	c.bySpec, c.byShape = nil, nil
 }
 
-// needOf returns the need of a submission, with that of its first executor if room is left for it.
+// forPlanner is like get, but returns the planner's type. It implements board.Config.Driver.
+func (c *needCache) forPlanner(d *fsm.Driver) (planner.DriverNeeds, error) {
+	need, err := c.get(d)
+	if err != nil {
+		return planner.DriverNeeds{}, err
+	}
+	return plannerNeeds(need), nil
+}
+
+// plannerNeeds converts the need of a driver, and that of its first executor if it has one, to the planner's type.
+func plannerNeeds(n *placement.Need) planner.DriverNeeds {
+	out := planner.DriverNeeds{Driver: agentNeed(n).In("")}
+	if e := n.Executor; e != nil {
+		out.Executor = new(agentNeed(e).In(e.Role))
+	}
+	return out
+}
+
+// agentNeed converts n, without its executor, to the type from which package driverplan explains a wait.
+func agentNeed(n *placement.Need) driverplan.Need {
+	return driverplan.Need{Requirements: &n.Requirements, Shape: n.Shape}
+}
+
+// needOf computes the need of a submission. If the driver gets its executors from the nodes, the need includes its
+// smallest executor, because drivers that filled the cluster would wait for executors forever.
 func (s *Service) needOf(d *launch.Description) (*placement.Need, error) {
 	need, err := placement.NeedOf(d)
 	if err == nil && s.cfg.SmallestExecutor != nil && s.cfg.Launch.UsesPlugin(d) {
@@ -153,7 +169,8 @@ func (s *Service) needOf(d *launch.Description) (*placement.Need, error) {
 	return need, err
 }
 
-// executorToStore returns the size of the executor for which room is left, once all members can store it.
+// executorToStore returns the size of the driver's first executor, for the SubmitDriver command. It is zero if no room
+// is left for an executor, or if some member cannot store the size yet.
 func (s *Service) executorToStore(d *launch.Description) launch.Amounts {
 	if s.cfg.SmallestExecutor != nil && s.cfg.Launch.UsesPlugin(d) && s.commandSet() >= commandset.SharingSince {
 		if need, err := s.needOf(d); err == nil && need.Executor != nil {

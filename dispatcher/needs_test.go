@@ -11,7 +11,7 @@ import (
 )
 
 func TestEqualDriversShareANeed(t *testing.T) {
-	n := newNeeds(&Service{state: fsm.New()})
+	n := newNeedCache(&Service{state: fsm.New()})
 	driver := func(name string, change func(*launch.Description)) *fsm.Driver {
 		desc := &launch.Description{
 			Name: name, Args: []string{name}, Cores: 1, MemoryMiB: 1024, Constraints: "rack:a",
@@ -25,7 +25,7 @@ func TestEqualDriversShareANeed(t *testing.T) {
 		return &fsm.Driver{ID: name, Spec: spec}
 	}
 	of := func(d *fsm.Driver) *placement.Need {
-		need, err := n.of(d)
+		need, err := n.get(d)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -11,7 +11,8 @@ import (
 
 // Operation is a change for Service.Perform. Exactly one of its fields is set.
 //
-// Later releases add fields, to it and to the structs in it. The zero value of a new field keeps the earlier behaviour.
+// Later releases add fields, to Operation and to the structs in it, instead of adding methods to Service. The zero
+// value of a new field keeps the earlier behaviour, and Service.Supports tells whether a field is known.
 type Operation struct {
 	Backfill   *Backfill
 	Retirement *Retirement
@@ -19,15 +20,16 @@ type Operation struct {
 }
 
 // Backfill requests a run of a schedule for each of the times, in order and as the overlap rule allows. The receipt has
-// the first driver's ID, or "" if that has to wait.
+// the ID of the first run's driver, or "" if that run has to wait.
 type Backfill struct {
-	Schedule string
+	Schedule string // its name
 	Times    []time.Time
-	// IgnorePause keeps a pause from holding the backfill, including the times that it has already.
+	// IgnorePause keeps a pause of the schedule from holding the backfill. If a backfill is already in progress, this
+	// applies to its remaining times as well.
 	IgnorePause bool
-	// Period means that Times are all that the current expression has in a period. Their runs get the variables of that
-	// expression and zone, even if they ran before, so that they cover the period without a gap. Until every member has
-	// command set 9, such times keep their variables instead.
+	// Period means that Times are all the times that the schedule's current expression has in some period. Their runs
+	// get the variables of that expression and time zone, even if they ran before with another, so that they cover the
+	// period without a gap. Until every member has command set 9, times that ran before keep their variables instead.
 	Period bool
 }
 
@@ -35,11 +37,12 @@ type Backfill struct {
 type Retirement struct {
 	// Undo reinstates the cluster instead.
 	Undo bool
-	// Force retires it even if it is connected to Mesos.
+	// Force retires the cluster even if it is connected to Mesos.
 	Force bool
 }
 
-// Perform carries out an operation.
+// Perform carries out an operation. The operation's type says what the receipt contains. Unless exactly one field of op
+// is set, the error is a *fsm.RefusedError with CodeMalformed.
 func (s *Service) Perform(ctx context.Context, op Operation, req Request) (Receipt, error) {
 	switch {
 	case op.fieldsSet() != 1:
@@ -73,6 +76,8 @@ func (s *Service) Supports(field string) bool {
 	return true
 }
 
+// fieldsSet returns the number of op's fields that are set. It uses reflection, so that a new field cannot be
+// overlooked.
 func (op Operation) fieldsSet() (n int) {
 	for _, value := range reflect.ValueOf(op).Fields() {
 		if !value.IsZero() {

@@ -11,20 +11,22 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 )
 
-// namesInMetrics is how many queues, and how many users, have series of their own.
-const namesInMetrics = 100
+// maxAccountsInMetrics is how many queues, and how many users, have series of their own; see busiestAndRest.
+const maxAccountsInMetrics = 100
 
-// quotaMetrics collects the usage and the limits of queues and users, and the room in the queue, which depends
-// on them. All nodes report the same values.
+// quotaMetrics is the prometheus.Collector for the usage and the limits of queues and users, and for the number of
+// drivers that the queue can still take, which depends on those limits. The values are read from the replicated state
+// at each scrape, so all nodes report the same.
 type quotaMetrics struct {
 	state  *fsm.State
 	room   *prometheus.Desc
 	gauges []quotaGauge
 }
 
+// quotaGauge is one metric, with a series for each queue and user.
 type quotaGauge struct {
 	desc  *prometheus.Desc
-	value func(*api.Usage) float64 // the usage has a Quota
+	value func(*api.Usage) float64 // the argument's Quota is never nil
 }
 
 func newQuotaMetrics(state *fsm.State) *quotaMetrics {
@@ -33,16 +35,23 @@ func newQuotaMetrics(state *fsm.State) *quotaMetrics {
 		"How many more drivers the cluster accepts before it reaches spark.mesos.maxDrivers. "+
 			"Drivers that are held back by a limit or a pause do not use up this room.", nil, nil)}
 	add := func(name, help string, value func(*api.Usage) float64) {
-		m.gauges = append(m.gauges, quotaGauge{prometheus.NewDesc("ha_dispatcher_quota_"+name, help, []string{"kind", "name"}, nil), value})
+		desc := prometheus.NewDesc("ha_dispatcher_quota_"+name, help, []string{"kind", "name"}, nil)
+		m.gauges = append(m.gauges, quotaGauge{desc, value})
 	}
 	add("used_drivers", "Launched drivers of the queue or user.", func(u *api.Usage) float64 { return float64(u.Running) })
 	add("used_driver_cores", "Cores of the launched drivers of the queue or user.", func(u *api.Usage) float64 { return u.Cores })
-	add("used_cores", "Cores of the drivers, executors and tasks of the queue or user.", func(u *api.Usage) float64 { return u.TotalCores })
-	add("used_memory_bytes", "Memory of the drivers, executors and tasks of the queue or user.", func(u *api.Usage) float64 { return float64(u.TotalMemoryMiB) * mib })
-	add("limit_drivers", "The --running limit of the queue or user; 0 if there is none.", func(u *api.Usage) float64 { return float64(u.Quota.Running) })
-	add("limit_driver_cores", "The --cores limit of the queue or user; 0 if there is none.", func(u *api.Usage) float64 { return u.Quota.Cores })
-	add("limit_cores", "The --total-cores limit of the queue or user; 0 if there is none.", func(u *api.Usage) float64 { return u.Quota.TotalCores })
-	add("limit_memory_bytes", "The --total-memory limit of the queue or user; 0 if there is none.", func(u *api.Usage) float64 { return float64(u.Quota.TotalMemoryMiB) * mib })
+	add("used_cores", "Cores of the drivers, executors and tasks of the queue or user.",
+		func(u *api.Usage) float64 { return u.TotalCores })
+	add("used_memory_bytes", "Memory of the drivers, executors and tasks of the queue or user.",
+		func(u *api.Usage) float64 { return float64(u.TotalMemoryMiB) * mib })
+	add("limit_drivers", "The --running limit of the queue or user; 0 if there is none.",
+		func(u *api.Usage) float64 { return float64(u.Quota.Running) })
+	add("limit_driver_cores", "The --cores limit of the queue or user; 0 if there is none.",
+		func(u *api.Usage) float64 { return u.Quota.Cores })
+	add("limit_cores", "The --total-cores limit of the queue or user; 0 if there is none.",
+		func(u *api.Usage) float64 { return u.Quota.TotalCores })
+	add("limit_memory_bytes", "The --total-memory limit of the queue or user; 0 if there is none.",
+		func(u *api.Usage) float64 { return float64(u.Quota.TotalMemoryMiB) * mib })
 	add("waiting_drivers", "Queued drivers of the queue or user.", func(u *api.Usage) float64 { return float64(u.Waiting) })
 	add("held_drivers", "Queued drivers that are held back because the queue or user is at a limit or is paused.",
 		func(u *api.Usage) float64 { return float64(u.Held) })
@@ -55,7 +64,7 @@ func newQuotaMetrics(state *fsm.State) *quotaMetrics {
 	return m
 }
 
-// Describe sends the descriptions of the metrics.
+// Describe implements prometheus.Collector.
 func (m *quotaMetrics) Describe(out chan<- *prometheus.Desc) {
 	out <- m.room
 	for _, g := range m.gauges {
@@ -63,11 +72,13 @@ func (m *quotaMetrics) Describe(out chan<- *prometheus.Desc) {
 	}
 }
 
-// Collect sends the metrics.
+// Collect implements prometheus.Collector. All series of a scrape come from one view of the state.
 func (m *quotaMetrics) Collect(out chan<- prometheus.Metric) {
 	v := m.state.View()
-	out <- prometheus.MustNewConstMetric(m.room, prometheus.GaugeValue, float64(max(int(v.Policy().MaxDrivers)-query.CountTowardMaxDrivers(v), 0)))
+	room := max(int(v.Policy().MaxDrivers)-query.CountTowardMaxDrivers(v), 0)
+	out <- prometheus.MustNewConstMetric(m.room, prometheus.GaugeValue, float64(room))
 	usage := query.Usage(v)
+	// Usage lists the queues before the users, and each entry has either a Queue or a User.
 	queues := sort.Search(len(usage), func(i int) bool { return usage[i].User != "" })
 	for kind, all := range map[string][]api.Usage{"queue": usage[:queues], "user": usage[queues:]} {
 		for _, u := range busiestAndRest(all) {
@@ -81,16 +92,16 @@ func (m *quotaMetrics) Collect(out chan<- prometheus.Metric) {
 	}
 }
 
-// busiestAndRest bounds the number of series. It keeps the busiest queues or users and the default limit, and
-// adds up the others under the empty name, so that sums stay correct.
+// busiestAndRest bounds the number of series. It keeps the maxAccountsInMetrics busiest queues or users, and the
+// default limit for users. It adds up the others under the empty name, so that sums stay correct. It may reorder all.
 func busiestAndRest(all []api.Usage) []api.Usage {
-	if len(all) <= namesInMetrics {
+	if len(all) <= maxAccountsInMetrics {
 		return all
 	}
 	slices.SortFunc(all, query.CompareBusiest)
-	kept := slices.Clip(all[:namesInMetrics])
+	kept := slices.Clip(all[:maxAccountsInMetrics])
 	var rest api.Usage
-	for _, u := range all[namesInMetrics:] {
+	for _, u := range all[maxAccountsInMetrics:] {
 		if u.User == fsm.AnyUser {
 			kept = append(kept, u)
 			continue

@@ -17,7 +17,7 @@ func TestQuotaMetricsAreBounded(t *testing.T) {
 		{Queue: "urgent", Paused: new(true), Running: new(uint32(3)), Cores: new(4.0)},
 		{User: "*", TotalCores: new(8.0), TotalMemoryMiB: new(int64(2))},
 	}
-	for i := range 2 * namesInMetrics { // paused users rank above the default
+	for i := range 2 * maxAccountsInMetrics { // paused users rank above the default
 		changes = append(changes, api.QuotaChange{User: fmt.Sprint("user", i), Paused: new(true)})
 	}
 	for _, c := range changes {
@@ -36,7 +36,7 @@ func TestQuotaMetricsAreBounded(t *testing.T) {
 		if f.GetName() == "ha_dispatcher_queue_room" {
 			continue
 		}
-		if want := namesInMetrics + 4; len(f.Metric) != want { // two queues, the default and the other users
+		if want := maxAccountsInMetrics + 4; len(f.Metric) != want { // two queues, the default and the other users
 			t.Errorf("%s has %d series, want %d", f.GetName(), len(f.Metric), want)
 		}
 		for _, m := range f.Metric {
@@ -55,11 +55,11 @@ func TestQuotaMetricsAreBounded(t *testing.T) {
 
 func TestMetricsAddUpTheLeastBusyUsers(t *testing.T) {
 	var all []api.Usage
-	for i := range namesInMetrics + 2 {
+	for i := range maxAccountsInMetrics + 2 {
 		all = append(all, api.Usage{User: fmt.Sprint(i), Running: 1, Cores: 2, TotalCores: 3, TotalMemoryMiB: 4, Waiting: 500, Held: i})
 	}
 	got := busiestAndRest(all)
-	if want := (api.Usage{Running: 2, Cores: 4, TotalCores: 6, TotalMemoryMiB: 8, Waiting: 1000, Held: 1}); got[namesInMetrics] != want {
-		t.Errorf("usage of the remaining users = %+v, want %+v", got[namesInMetrics:], want)
+	if want := (api.Usage{Running: 2, Cores: 4, TotalCores: 6, TotalMemoryMiB: 8, Waiting: 1000, Held: 1}); got[maxAccountsInMetrics] != want {
+		t.Errorf("usage of the remaining users = %+v, want %+v", got[maxAccountsInMetrics:], want)
 	}
 }

@@ -13,30 +13,42 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
 )
 
-// maxQuotaTexts is a little less than the log accepts, because release 0.3.0 cannot restore the longest quotas.
-const maxQuotaTexts = 4000
+// maxQuotaTextBytes limits the total length of a quota's name, note and author. It is a little less than the state
+// machine accepts, because release 0.3.0 cannot restore the longest quotas.
+const maxQuotaTextBytes = 4000
 
 // SetQuota changes the quota of a queue or a user. Fields that the change omits keep their values.
 // Errors: *fsm.RefusedError, and errors from the log.
 func (s *Service) SetQuota(ctx context.Context, c api.QuotaChange, req Request) error {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.SubmitWait)
 	defer cancel()
-	room := maxQuotaTexts - len(c.Queue) - len(c.User) - len(req.User)
-	if len(c.Note) > room {
-		return &fsm.RefusedError{Code: fsm.CodeMalformed, Message: fmt.Sprintf("the name and the note can have %d bytes together; shorten the note", maxQuotaTexts)}
+	maxNoteBytes := maxQuotaTextBytes - len(c.Queue) - len(c.User) - len(req.User)
+	if len(c.Note) > maxNoteBytes {
+		return &fsm.RefusedError{Code: fsm.CodeMalformed,
+			Message: fmt.Sprintf("the name and the note can have %d bytes together; shorten the note", maxQuotaTextBytes)}
 	}
-	note := redact.Text(s.Redaction(), c.Note) // its readers know only the default pattern
-	if len(note) > room {                      // a mark can be longer than the secret
-		note = strings.ToValidUTF8(note[:room], "")
+	// Redact the note before it is stored, because those who display it know only the default pattern.
+	note := redact.Text(s.Redaction(), c.Note)
+	if len(note) > maxNoteBytes { // the mask can be longer than the secret that it replaces
+		note = strings.ToValidUTF8(note[:maxNoteBytes], "")
 	}
+	// The state machine merges the change into the current quota, so concurrent changes of different fields don't undo
+	// each other. The command marks omitted fields in two ways. A field that QuotaFields lists keeps its value if its
+	// flag in Keep is set. Any other field keeps its value if it is zero in the command and its Clear flag is not set.
 	next := &fsm.Quota{Queue: c.Queue, User: c.User, Note: note, ChangedBy: req.User}
 	keep := &fsmpb.QuotaFields{
-		Running: !take(&next.Running, c.Running), Cores: !take(&next.Cores, c.Cores), Paused: !take(&next.Paused, c.Paused),
-		TotalCores: !take(&next.TotalCores, c.TotalCores), TotalMemMib: !take(&next.TotalMemMib, c.TotalMemoryMiB),
+		Running:     !copyIfSet(&next.Running, c.Running),
+		Cores:       !copyIfSet(&next.Cores, c.Cores),
+		Paused:      !copyIfSet(&next.Paused, c.Paused),
+		TotalCores:  !copyIfSet(&next.TotalCores, c.TotalCores),
+		TotalMemMib: !copyIfSet(&next.TotalMemMib, c.TotalMemoryMiB),
 	}
 	cmd := &fsmpb.SetQuota{
-		Quota: next, Keep: keep, ClearAllowedUsers: take(&next.AllowedUsers, c.AllowedUsers), ClearFirm: take(&next.Firm, c.Firm),
-		ClearGuaranteedCores: take(&next.GuaranteedCores, c.GuaranteedCores), ClearGuaranteedMemMib: take(&next.GuaranteedMemMib, c.GuaranteedMemoryMiB),
+		Quota: next, Keep: keep,
+		ClearAllowedUsers:     copyIfSet(&next.AllowedUsers, c.AllowedUsers),
+		ClearFirm:             copyIfSet(&next.Firm, c.Firm),
+		ClearGuaranteedCores:  copyIfSet(&next.GuaranteedCores, c.GuaranteedCores),
+		ClearGuaranteedMemMib: copyIfSet(&next.GuaranteedMemMib, c.GuaranteedMemoryMiB),
 	}
 	if err := s.requireQuotaFields(ctx, next); err != nil {
 		return err
@@ -46,10 +58,11 @@ func (s *Service) SetQuota(ctx context.Context, c api.QuotaChange, req Request) 
 		return err
 	}
 	if s.log.Status().MinVersion >= commandset.SharingSince {
-		what, _ := json.Marshal(c) // another change with the same key is another request
-		return s.change(ctx, fsm.NumberSetQuota, "set quota "+string(what), req, cmd)
+		// The change is part of the request ID, so a different change with the same key is a different request.
+		encoded, _ := json.Marshal(c)
+		return s.writeKeyed(ctx, fsm.NumberSetQuota, "set quota "+string(encoded), req, cmd)
 	}
-	// Older members can only replace the whole quota.
+	// Older members can only replace the whole quota, so merge the omitted fields here.
 	old := v.Quota(c.Queue, c.User)
 	if keep.Running {
 		next.Running = old.GetRunning()
@@ -60,10 +73,11 @@ func (s *Service) SetQuota(ctx context.Context, c api.QuotaChange, req Request) 
 	if keep.Paused {
 		next.Paused, next.Note = old.GetPaused(), old.GetNote()
 	}
-	return s.do(ctx, fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: next})
+	return s.writeUnkeyed(ctx, fsm.NumberSetQuota, &fsmpb.SetQuota{Quota: next})
 }
 
-// requireQuotaFields refuses a quota with a field that some member would drop.
+// requireQuotaFields refuses a quota with a field that some member would drop. The cases go from the latest command set
+// to the earliest, so the first match covers all others.
 func (s *Service) requireQuotaFields(ctx context.Context, q *fsm.Quota) error {
 	switch {
 	case q.Firm:
@@ -72,14 +86,15 @@ func (s *Service) requireQuotaFields(ctx context.Context, q *fsm.Quota) error {
 		return s.requireCommandSet(ctx, commandset.GuaranteesSince, "guarantees")
 	case len(q.AllowedUsers) > 0:
 		return s.requireCommandSet(ctx, commandset.QueueAccessSince, "restricted queues")
-	case q.TotalCores != 0 || q.TotalMemMib != 0 || q.User == fsm.AnyUser && (q.Running != 0 || q.Cores != 0 || q.Paused):
+	case q.TotalCores != 0 || q.TotalMemMib != 0 || (q.User == fsm.AnyUser && (q.Running != 0 || q.Cores != 0 || q.Paused)):
 		return s.requireCommandSet(ctx, commandset.SharingSince, "total and default limits")
 	}
 	return nil
 }
 
-// checkAccess returns the refusal of a submission whose user may not use its queue. Without a leader, it goes by
-// what this node knows.
+// checkAccess returns the refusal of a submission whose user may not use its queue, or nil. It is for dry runs; a real
+// submission is checked by the state machine. Before refusing, it catches up with the leader, and if there is none, it
+// goes by what this node knows.
 func (s *Service) checkAccess(ctx context.Context, c *fsmpb.SubmitDriver) error {
 	refusal := s.state.View().CheckAccess(c.Queue, c.User)
 	if refusal != nil { // the user may just have been allowed
@@ -90,8 +105,8 @@ func (s *Service) checkAccess(ctx context.Context, c *fsmpb.SubmitDriver) error 
 	return refusal
 }
 
-// take copies an optional value, and reports whether there is one.
-func take[T any](to, from *T) bool {
+// copyIfSet copies *from to *to unless from is nil, and reports whether it did.
+func copyIfSet[T any](to, from *T) bool {
 	if from != nil {
 		*to = *from
 	}

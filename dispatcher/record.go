@@ -9,12 +9,18 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 )
 
-// record gives the engine access to the replicated state of the dispatcher's framework.
+// record implements framework.Record for the dispatcher's framework. It translates in both directions: from drivers to
+// the tasks that the engine watches and kills, and from the engine's events and statuses to commands. It has no state
+// of its own, and is safe for concurrent use.
 type record struct{ svc *Service }
 
+// Framework returns the committed state of the dispatcher's framework.
 func (r record) Framework() fsm.Framework { return r.svc.state.Framework() }
-func (r record) Unused() bool             { return r.svc.unregistered() }
 
+// Unused reports whether nothing has ever run under the framework's id.
+func (r record) Unused() bool { return r.svc.unregistered() }
+
+// EventCommand returns the command that records an event of the framework.
 func (record) EventCommand(e *fsmpb.FrameworkEvent) (fsm.Number, proto.Message) {
 	return fsm.NumberFrameworkEvent, e
 }
@@ -24,12 +30,14 @@ func (record) EventCommand(e *fsmpb.FrameworkEvent) (fsm.Number, proto.Message) 
 // that breaks Mesos' executor.
 const maxFailedStarts = 5
 
-// StatusCommand builds the command that records statuses. It first rewrites those that would blame a driver for the
-// loss of its agent or of the nodes.
+// StatusCommand returns the command that records statuses. It first rewrites, in place, the statuses that would blame a
+// driver for the loss of its agent or of the nodes, and redacts their messages. The leader does this rather than the
+// state machine, because it takes the driver's description and this node's configuration.
 func (r record) StatusCommand(all []*fsm.Status) (fsm.Number, proto.Message) {
-	r.svc.awaitExitStatuses(all)
+	r.svc.deferReconciledFailures(all)
 	for _, st := range all {
-		drained := hasReason(st, mesos.REASON_AGENT_DRAINING) && (st.State == int32(fsm.TaskKilled) || st.State == int32(fsm.TaskGoneByOperator))
+		killedOrGone := st.State == int32(fsm.TaskKilled) || st.State == int32(fsm.TaskGoneByOperator)
+		drained := hasReason(st, mesos.REASON_AGENT_DRAINING) && killedOrGone
 		if drained { // nobody has killed the driver: it is lost with the agent
 			st.State = int32(fsm.TaskGoneByOperator)
 		}
@@ -42,11 +50,13 @@ func (r record) StatusCommand(all []*fsm.Status) (fsm.Number, proto.Message) {
 		case a.EndedMs != 0 && a.Last.GetMessage() != "":
 			// The agent was lost and is back. Keep the original reason: this status only adds how the task
 			// ended.
-			st.Message, st.HasReason, st.Reason = a.Last.Message, a.Last.HasReason, a.Last.Reason
-		case a.StartedMs == 0 && (drained || d.Drops < maxFailedStarts && r.interrupted(d, st)):
+			st.Message = a.Last.Message
+			st.HasReason, st.Reason = a.Last.HasReason, a.Last.Reason
+		case a.StartedMs == 0 && (drained || (d.Drops < maxFailedStarts && r.interrupted(d, st))):
+			// The driver has not started. A dropped launch returns to the queue without counting as a failure.
 			st.State = int32(fsm.TaskDropped)
 		}
-		if st.State != int32(fsm.TaskFinished) { // Mesos may quote a URI, an image or a volume
+		if st.State != int32(fsm.TaskFinished) { // Mesos may quote a URI, an image or a volume that contains a secret
 			st.Message = r.svc.redact(d.Spec, st.Message)
 		}
 	}
@@ -61,9 +71,9 @@ func (r record) interrupted(d *fsm.Driver, st *fsm.Status) bool {
 		return false
 	case hasReason(st, mesos.REASON_EXECUTOR_TERMINATED):
 		return true // its agent restarted while it was fetching files or preparing the container
-	case r.svc.stillFetching(st.TaskId): // the node may have died, or stalled until the agent gave up
+	case r.svc.isFetchingUploads(st.TaskId): // the serving node may have died, or stalled until the agent gave up
 		return hasReason(st, mesos.REASON_CONTAINER_LAUNCH_FAILED) || hasReason(st, mesos.REASON_EXECUTOR_REGISTRATION_TIMEOUT)
-	case hasReason(st, mesos.REASON_CONTAINER_LAUNCH_FAILED): // as for any file that cannot be fetched
+	case hasReason(st, mesos.REASON_CONTAINER_LAUNCH_FAILED): // perhaps the plug-in could not be fetched from a node
 		desc, err := r.svc.Description(d)
 		return err == nil && r.svc.cfg.Launch.FetchesPlugin(desc)
 	}
@@ -74,6 +84,8 @@ func hasReason(st *fsm.Status, reason mesos.TaskStatus_Reason) bool {
 	return st.HasReason && st.Reason == int32(reason)
 }
 
+// Task returns the task with this id. Unless it is the current attempt of an active driver, its state is the zero
+// value, framework.TaskEnded.
 func (r record) Task(id string) framework.Task {
 	if d, found := r.svc.state.Driver(fsm.DriverOfTask(id)); found {
 		// When an attempt ends, the engine also drops its pending calls, because TaskOf reports that change.
@@ -84,6 +96,8 @@ func (r record) Task(id string) framework.Task {
 	return framework.Task{ID: id}
 }
 
+// VisitLiveTasks visits the current task of every active driver until visit returns false. This is how a new leader
+// learns of the kills that were committed before its term.
 func (r record) VisitLiveTasks(visit func(framework.Task) bool) {
 	r.svc.state.View().Active(func(d *fsm.Driver) bool {
 		t, ok := taskOf(d)
@@ -91,19 +105,25 @@ func (r record) VisitLiveTasks(visit func(framework.Task) bool) {
 	})
 }
 
+// TaskOf returns the task that a change of a driver concerns, as of that change. The engine starts to send KILL when
+// the task is framework.TaskKilling (see taskOf), and drops its pending calls when the task is framework.TaskEnded.
 func (r record) TaskOf(c *fsm.Change) (framework.Task, bool) {
 	if c.Driver == nil {
 		return framework.Task{}, false
 	}
 	t, ok := taskOf(c.Driver)
-	if !ok && c.TaskID != "" { // the attempt that changed has ended
+	if !ok && c.TaskID != "" { // the attempt that changed has ended; the zero State is framework.TaskEnded
 		return framework.Task{ID: c.TaskID}, true
 	}
 	t.JustLaunched = c.Event == fsm.EventLaunch
 	return t, ok
 }
 
-// taskOf returns the task of an active driver's current attempt.
+// taskOf returns the task of a driver's current attempt, or false if the driver is not active.
+//
+// This is where the driver state KILLING becomes framework.TaskKilling, the engine's word for a task that it must send
+// KILL for. It is unrelated to fsm.TaskKilling, which is Mesos' TASK_KILLING. The whole trail of a kill, from
+// Service.Kill to the final status, is described beside the table driverLifecycle in fsm/driver_lifecycle.go.
 func taskOf(d *fsm.Driver) (framework.Task, bool) {
 	a := d.Current()
 	if !d.State.Active() || a == nil {

@@ -112,7 +112,7 @@ func (h *history) pass() {
 	for range 1 + h.IntN(6) {
 		if s := h.schedule(); s.Paused {
 			h.now = h.now.Add(time.Duration(h.Int64N(int64(time.Hour))))
-		} else if at := time.UnixMilli(pick(h, s.NextMs, checkAt(s))).Add(h.skew()); at.After(h.now) {
+		} else if at := time.UnixMilli(pick(h, s.NextMs, nextCheckMs(s))).Add(h.skew()); at.After(h.now) {
 			h.now = at
 		}
 		h.now = h.now.Add(time.Second)

@@ -18,14 +18,21 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/framework"
 )
 
+// This file is the leader's loop that starts the runs of schedules. The state machine cannot evaluate cron expressions,
+// because nodes may have different time zone data. So the leader computes what is due (see nextStep), and proposes an
+// AdvanceSchedule command. The command names the revision and the due time that it is based on, and is refused if
+// either has changed, so no time runs twice, even across a failover.
+
 const (
-	// scheduleCheck is the longest that the leader sleeps between checks, because clocks can be adjusted.
-	scheduleCheck = time.Minute
+	// scheduleCheckInterval is the longest that the leader sleeps between checks, because the wall clock can be
+	// adjusted meanwhile.
+	scheduleCheckInterval = time.Minute
 	// runRetryDelay is how soon a due run is looked at again if it could not be started.
 	runRetryDelay = 100 * time.Millisecond
 )
 
-// runSchedules starts runs when their time comes. It only looks at schedules that are due or have changed.
+// runSchedules starts runs when their time comes, until ctx is done. It keeps the schedules in a queue by the time of
+// their next step, and follows the feed, so it only looks at schedules that are due or have changed.
 func (l *Leader) runSchedules(ctx context.Context, w *framework.Writer) {
 	feed, due := l.svc.state.Feed(), newScheduleQueue()
 	timer := time.NewTimer(0)
@@ -37,19 +44,22 @@ func (l *Leader) runSchedules(ctx context.Context, w *framework.Writer) {
 	follow := func() (changed bool, wake <-chan struct{}) {
 		changes, lost, wake := feed.SinceInto(buffer, seen, 0)
 		buffer = changes
-		if seen += uint64(len(changes)); lost {
+		seen += uint64(len(changes))
+		if lost {
 			seen = feed.Next()
 			due.putAll(l.svc.state.View())
 		}
 		for i := range changes {
 			if c := &changes[i]; c.Kind == fsm.ChangeSchedule {
-				due.put(c.ID, 0)
+				due.put(c.ID, 0) // look at it at once
 				changed = true
 			}
 		}
 		return changed || lost, wake
 	}
 	due.putAll(l.svc.state.View())
+	// check is false after a wake-up by the feed, which is mostly about drivers. Unless a schedule has changed, the
+	// timer is then still right.
 	for check := true; ctx.Err() == nil; {
 		changed, wake := follow()
 		if check || changed {
@@ -68,31 +78,72 @@ func (l *Leader) runSchedules(ctx context.Context, w *framework.Writer) {
 	}
 }
 
-// advanceFirst advances the first schedule in the queue if it is due, or else returns how long to wait.
+// advanceFirst advances the first schedule in the queue if it is due, and returns 0. Otherwise it returns how long to
+// wait.
 func (l *Leader) advanceFirst(ctx context.Context, w *framework.Writer, due *scheduleQueue) time.Duration {
 	l.commitPriorities(ctx, w)
-	name, atMs, some := due.first()
-	if !some {
-		return scheduleCheck
+	name, atMs, ok := due.first()
+	if !ok {
+		return scheduleCheckInterval
 	}
 	if waitMs := atMs - l.svc.scheduleTime().UnixMilli(); waitMs > 0 {
-		return time.Duration(min(waitMs, scheduleCheck.Milliseconds())) * time.Millisecond
+		return time.Duration(min(waitMs, scheduleCheckInterval.Milliseconds())) * time.Millisecond
 	}
-	// Apply refuses to advance a paused schedule too.
+	// A paused schedule leaves the queue until it changes again. The state machine would refuse to advance it anyway.
 	if s, found := l.svc.state.View().Schedule(name); found && !s.Paused {
 		due.put(name, l.advance(ctx, w, s))
 	} else {
-		due.drop(name)
+		due.remove(name)
 	}
 	return 0
 }
 
-func allSchedules(v *fsm.View) (out []*fsm.Schedule) {
-	v.Schedules(func(s *fsm.Schedule) bool {
-		out = append(out, s)
-		return true
+// advance commits a schedule's next step, which starts a run if one is due. It returns when to look at the schedule
+// again, in Unix milliseconds. A successful step changes the schedule, which brings it to the front of the queue before
+// that time.
+func (l *Leader) advance(ctx context.Context, w *framework.Writer, s *fsm.Schedule) int64 {
+	now, v := l.svc.scheduleTime(), l.svc.state.View()
+	after := func(d time.Duration) int64 { return now.Add(d).UnixMilli() }
+	step, err := nextStep(v, s, now, l.svc.log.Status().MinVersion)
+	switch {
+	case err != nil: // another release has accepted an expression that this one cannot parse
+		l.logger.Error("cannot parse schedule", "schedule", s.Name, "error", err)
+		return after(scheduleCheckInterval)
+	case step == nil:
+		return max(nextCheckMs(s), after(time.Millisecond))
+	case step.RunMs != 0 && l.mayHaveEnded(v, s):
+		return after(runRetryDelay)
+	case step.RunMs != 0 && l.svc.cfg.failpoint(ctx, FailRunDue) != nil:
+		return after(scheduleCheckInterval)
+	}
+	r, err := w.Write(ctx, fsm.NumberAdvanceSchedule, step)
+	switch {
+	case err != nil:
+		l.logger.Warn("cannot advance schedule; retrying", "schedule", s.Name, "error", err)
+		return after(runRetryDelay)
+	case fsm.Code(r.Code).Refused(): // the schedule has changed meanwhile, which queues it again
+		l.logger.Debug("schedule was not advanced", "schedule", s.Name, "reason", r.Message)
+	case step.RunMs != 0 && l.svc.cfg.failpoint(ctx, FailRunCommitted) != nil:
+	case r.DriverId != "":
+		l.logger.Info("started a run", "schedule", s.Name, "driver", r.DriverId, "missed", step.Missed)
+	}
+	return after(scheduleCheckInterval)
+}
+
+// mayHaveEnded reports whether the overlap rule would act on a run whose state may be out of date: an active regular
+// run on which Mesos has not reported to this leader yet, or a restored run that awaits adoption. Such a run may have
+// ended during an outage, so advance postpones the next run rather than apply the rule by mistake.
+func (l *Leader) mayHaveEnded(v *fsm.View, s *fsm.Schedule) bool {
+	if s.Overlap == fsm.OverlapAllow {
+		return false
+	}
+	return slices.ContainsFunc(schedulequery.Runs(v, s), func(d *fsm.Driver) bool {
+		if awaitsAdoption(d) {
+			return true
+		}
+		return d.Run.Kind == fsm.RunRegular && d.State.Active() &&
+			(!l.engine.Status().Subscribed || l.unreconciledRuns.has(d.Current().TaskID, l.svc.cfg.Clock()))
 	})
-	return out
 }
 
 // scheduleTime returns the time that schedules use: the median of the members' clocks, so it does not depend on
@@ -110,60 +161,28 @@ func (s *Service) scheduleTime() time.Time {
 	return s.cfg.Clock().Add(ahead[(len(ahead)-1)/2])
 }
 
-// advance starts a schedule's run if one is due. It returns when to look at the schedule again, in Unix milliseconds.
-func (l *Leader) advance(ctx context.Context, w *framework.Writer, s *fsm.Schedule) int64 {
-	now, v := l.svc.scheduleTime(), l.svc.state.View()
-	in := func(d time.Duration) int64 { return now.Add(d).UnixMilli() }
-	step, err := nextStep(v, s, now, l.svc.log.Status().MinVersion)
-	switch {
-	case err != nil: // another release accepted it
-		l.logger.Error("cannot parse schedule", "schedule", s.Name, "error", err)
-		return in(scheduleCheck)
-	case step == nil:
-		return max(checkAt(s), in(time.Millisecond))
-	case step.RunMs != 0 && l.mayHaveEnded(v, s):
-		return in(runRetryDelay)
-	case step.RunMs != 0 && l.svc.cfg.failpoint(ctx, FailRunDue) != nil:
-		return in(scheduleCheck)
-	}
-	r, err := w.Write(ctx, fsm.NumberAdvanceSchedule, step)
-	switch {
-	case err != nil:
-		l.logger.Warn("cannot advance schedule; retrying", "schedule", s.Name, "error", err)
-		return in(runRetryDelay)
-	case fsm.Code(r.Code).Refused(): // changed concurrently, which makes it due again
-		l.logger.Debug("schedule was not advanced", "schedule", s.Name, "reason", r.Message)
-	case step.RunMs != 0 && l.svc.cfg.failpoint(ctx, FailRunCommitted) != nil:
-	case r.DriverId != "":
-		l.logger.Info("started a run", "schedule", s.Name, "driver", r.DriverId, "missed", step.Missed)
-	}
-	return in(scheduleCheck) // the change arrives before that
-}
-
-// mayHaveEnded reports whether the overlap rule would act on a regular run of which this leader has not heard from Mesos
-// yet. It may have ended during an outage.
-func (l *Leader) mayHaveEnded(v *fsm.View, s *fsm.Schedule) bool {
-	if s.Overlap == fsm.OverlapAllow {
-		return false
-	}
-	return slices.ContainsFunc(schedulequery.Runs(v, s), func(d *fsm.Driver) bool {
-		return awaitsAdoption(d) || d.Run.Kind == fsm.RunRegular && d.State.Active() &&
-			(!l.engine.Status().Subscribed || l.unreconciledRuns.has(d.Current().TaskID, l.svc.cfg.Clock()))
+// allSchedules returns the schedules of a view, sorted by name.
+func allSchedules(v *fsm.View) (out []*fsm.Schedule) {
+	v.Schedules(func(s *fsm.Schedule) bool {
+		out = append(out, s)
+		return true
 	})
+	return out
 }
 
-// unreconciledRuns has the tasks of runs that have had no status since the latest subscription. It is safe for
-// concurrent use.
+// runStatusTimeout is how long after a subscription the leader waits for the status of a run. The wait needs a limit,
+// because Mesos says nothing about tasks on agents that it has not heard from.
+const runStatusTimeout = 30 * time.Second
+
+// unreconciledRuns is the set of scheduled runs' tasks that have had no status since the latest subscription. The
+// engine's session updates it, and runSchedules reads it. It is safe for concurrent use.
 type unreconciledRuns struct {
-	mu    sync.Mutex
+	mu    sync.Mutex // protects the fields below
 	tasks map[string]bool
-	until time.Time // zero before the first subscription of a term
+	until time.Time // when the wait ends; zero before the first subscription of a term
 }
 
-// awaitStatusFor is how long a status is waited for. Mesos is silent about agents that it has not heard from.
-const awaitStatusFor = 30 * time.Second
-
-// reset starts waiting for the statuses of all runs, until a deadline unless that is zero.
+// reset starts waiting for the statuses of all active runs in v. The wait ends at until, or never if that is zero.
 func (u *unreconciledRuns) reset(v *fsm.View, until time.Time) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -182,29 +201,22 @@ func (u *unreconciledRuns) markReconciled(task string) {
 	delete(u.tasks, task)
 }
 
+// has reports whether the leader is still waiting for the status of a task.
 func (u *unreconciledRuns) has(task string, now time.Time) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.tasks[task] && (u.until.IsZero() || now.Before(u.until))
 }
 
-// awaitsAdoption reports whether d is a restored run that is held until Mesos says whether it has a task.
-func awaitsAdoption(d *fsm.Driver) bool { return d != nil && d.Run.Uncertain && d.Held() }
-
-// unsettled reports whether a restored schedule is waiting for settleRestore.
-func unsettled(v *fsm.View, s *fsm.Schedule) bool {
-	return s.Restored && s.Paused && scheduleoutcome.Decode(s.Outcomes).Pause.Outcome == scheduleoutcome.Uncertain ||
-		slices.ContainsFunc(schedulequery.Runs(v, s), awaitsAdoption)
-}
-
-// settleRestore ends the runs from a backup that Mesos does not have.
-// It returns once they are settled, because the next restore begins a new leadership.
-func (l *Leader) settleRestore(ctx context.Context, w *framework.Writer) {
+// settleRestoredRuns ends the runs from a restored backup that Mesos turns out not to have. It waits until Mesos has
+// reported all tasks, so that the runs that are still there have been adopted. If the state is not from a backup and
+// nothing is unsettled, it returns, because a restore begins a new leadership.
+func (l *Leader) settleRestoredRuns(ctx context.Context, w *framework.Writer) {
 	feed, backoff := l.svc.state.Feed(), retry.Backoff{Min: runRetryDelay, Max: time.Second}
 	for ctx.Err() == nil {
 		seen, v := feed.Next(), l.svc.state.View()
-		open := slices.DeleteFunc(allSchedules(v), func(s *fsm.Schedule) bool { return !unsettled(v, s) })
-		if len(open) == 0 {
+		unsettled := slices.DeleteFunc(allSchedules(v), func(s *fsm.Schedule) bool { return !isUnsettled(v, s) })
+		if len(unsettled) == 0 {
 			if !v.Framework().Restored {
 				return
 			}
@@ -212,21 +224,23 @@ func (l *Leader) settleRestore(ctx context.Context, w *framework.Writer) {
 			awaitChange(ctx, feed, seen, time.Hour, func(c *fsm.Change) bool { return awaitsAdoption(c.Driver) })
 			continue
 		}
-		if !backoff.Wait(ctx) || l.unreconciled.Load() != 0 {
+		if !backoff.Wait(ctx) || l.unreconciledSeq.Load() != 0 {
 			continue
 		}
-		for _, s := range open {
-			if err := l.settle(ctx, w, s); err != nil {
+		for _, s := range unsettled {
+			if err := l.settleSchedule(ctx, w, s); err != nil {
 				break // the next round tries again
 			}
 		}
 	}
 }
 
-// settle ends the runs of a schedule that await adoption. If a member is too old to do that in one entry, it kills each of them.
-func (l *Leader) settle(ctx context.Context, w *framework.Writer, s *fsm.Schedule) error {
+// settleSchedule ends the runs of a schedule that still await adoption. If some member is too old to do that in one
+// entry, it kills each of them instead.
+func (l *Leader) settleSchedule(ctx context.Context, w *framework.Writer, s *fsm.Schedule) error {
 	if l.svc.commandSet() >= commandset.OutcomesSince {
-		_, err := w.Write(ctx, fsm.NumberAdvanceSchedule, &fsmpb.AdvanceSchedule{Name: s.Name, ReconciledMs: l.svc.scheduleTime().UnixMilli()})
+		step := &fsmpb.AdvanceSchedule{Name: s.Name, ReconciledMs: l.svc.scheduleTime().UnixMilli()}
+		_, err := w.Write(ctx, fsm.NumberAdvanceSchedule, step)
 		return err
 	}
 	for _, id := range s.Runs {
@@ -240,18 +254,31 @@ func (l *Leader) settle(ctx context.Context, w *framework.Writer, s *fsm.Schedul
 	return nil
 }
 
-// scheduleQueue orders schedules by the time at which the leader must look at them next.
+// isUnsettled reports whether a schedule still needs settleSchedule after a restore: it was paused in the backup and
+// the times since then are still uncertain, or one of its runs awaits adoption.
+func isUnsettled(v *fsm.View, s *fsm.Schedule) bool {
+	uncertainPause := s.Restored && s.Paused && scheduleoutcome.Decode(s.Outcomes).Pause.Outcome == scheduleoutcome.Uncertain
+	return uncertainPause || slices.ContainsFunc(schedulequery.Runs(v, s), awaitsAdoption)
+}
+
+// awaitsAdoption reports whether d is a restored run that is held until Mesos says whether it has a task.
+func awaitsAdoption(d *fsm.Driver) bool { return d != nil && d.Run.Uncertain && d.Held() }
+
+// scheduleQueue is a priority queue of schedules, ordered by the time at which the leader must look at them next. It
+// has each schedule at most once. Only the goroutine of runSchedules uses it.
 type scheduleQueue struct {
-	byTime interface { // a btree.BTreeG, which every importer would compile again if it were named here
+	// byTime is a btree.BTreeG. If that generic type were named here, every importer would compile it again.
+	byTime interface {
 		Set(queuedSchedule) (queuedSchedule, bool)
 		Delete(queuedSchedule) (queuedSchedule, bool)
 		Min() (queuedSchedule, bool)
 	}
-	byName map[string]int64
+	byName map[string]int64 // the atMs of each schedule in byTime
 }
 
+// queuedSchedule is an entry of a scheduleQueue.
 type queuedSchedule struct {
-	atMs int64
+	atMs int64 // Unix milliseconds; 0: at once
 	name string
 }
 
@@ -262,24 +289,27 @@ func newScheduleQueue() *scheduleQueue {
 	return &scheduleQueue{btree.NewBTreeGOptions(before, btree.Options{NoLocks: true}), make(map[string]int64)}
 }
 
+// put adds a schedule, or moves it to another time.
 func (q *scheduleQueue) put(name string, atMs int64) {
-	q.drop(name)
+	q.remove(name)
 	q.byName[name] = atMs
 	q.byTime.Set(queuedSchedule{atMs, name})
 }
 
+// putAll puts every schedule of v at the time of its next step.
 func (q *scheduleQueue) putAll(v *fsm.View) {
 	v.Schedules(func(s *fsm.Schedule) bool {
-		q.put(s.Name, checkAt(s))
+		q.put(s.Name, nextCheckMs(s))
 		return true
 	})
 }
 
-func (q *scheduleQueue) drop(name string) {
+func (q *scheduleQueue) remove(name string) {
 	q.byTime.Delete(queuedSchedule{q.byName[name], name})
 	delete(q.byName, name)
 }
 
+// first returns the schedule with the earliest time, without removing it.
 func (q *scheduleQueue) first() (name string, atMs int64, found bool) {
 	first, found := q.byTime.Min()
 	return first.name, first.atMs, found

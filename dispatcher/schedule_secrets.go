@@ -15,8 +15,16 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-// redactionMark matches redact.Mark, even after a shell or a URL encoder has escaped it.
-var redactionMark = regexp.MustCompile(`(?i)(?:\*|%2A)\\?(?:\(|%28)redacted\\?(?:\)|%29)`)
+// The API shows a schedule with its secrets replaced by a mask. A user who exports a schedule, edits it and sets it
+// again therefore sends masks back. This file puts the stored secrets in their place, and refuses the change wherever
+// that would be a guess, so that a mask is never stored as a value and a secret never moves to where it can be read.
+//
+// The functions compare three versions of a submission: given is what the client has sent, stored is the current one
+// with its secrets, and shown is stored as the API shows it. A field is named as in the API, such as "appArgs[0]" or
+// "sparkProperties.KEY".
+
+// maskPattern matches redact.Mask, even after a shell or a URL encoder has escaped it.
+var maskPattern = regexp.MustCompile(`(?i)(?:\*|%2A)\\?(?:\(|%28)redacted\\?(?:\)|%29)`)
 
 // submissionOf returns the submission that a description was made from.
 func submissionOf(d *launch.Description) launch.Submission {
@@ -26,7 +34,8 @@ func submissionOf(d *launch.Description) launch.Submission {
 	}
 }
 
-// textsOf returns a description with only the texts of a submission, which need not be valid.
+// textsOf returns a description with only the texts of a submission, which is enough to find and redact its secrets.
+// The submission need not be valid.
 func textsOf(sub launch.Submission) *launch.Description {
 	return &launch.Description{
 		AppResource: sub.AppResource, Args: sub.Args, Properties: sortedPairs(sub.Properties), Environment: sortedPairs(sub.Environment),
@@ -34,7 +43,7 @@ func textsOf(sub launch.Submission) *launch.Description {
 	}
 }
 
-// redacted returns a submission as the API shows it, but with its real keys.
+// redacted returns a submission as the API shows it, except that the keys of properties and variables are not redacted.
 func redacted(pattern *regexp.Regexp, sub launch.Submission) launch.Submission {
 	d := textsOf(sub)
 	shown := d.Display(pattern)
@@ -45,7 +54,8 @@ func redacted(pattern *regexp.Regexp, sub launch.Submission) launch.Submission {
 		shown.Environment[i].Key = p.Key
 	}
 	sub.ClientSparkVersion = d.WithoutSecrets(pattern, sub.ClientSparkVersion)
-	sub.AppResource, sub.MainClass, sub.Args = shown.AppResource, query.Redact(d.WithoutSecrets(pattern, sub.MainClass)), shown.Args
+	sub.MainClass = query.Redact(d.WithoutSecrets(pattern, sub.MainClass))
+	sub.AppResource, sub.Args = shown.AppResource, shown.Args
 	sub.Properties, sub.Environment = launch.AsMap(shown.Properties), launch.AsMap(shown.Environment)
 	return sub
 }
@@ -66,15 +76,17 @@ func eachText(sub launch.Submission, visit func(field, text string)) {
 	}
 }
 
+// textsByField returns the texts of a submission by the names of their fields.
 func textsByField(sub launch.Submission) map[string]string {
 	texts := map[string]string{}
 	eachText(sub, func(field, text string) { texts[field] = text })
 	return texts
 }
 
-// withStoredSecrets replaces each redacted text of a submission with the stored text that it stands for. That is
-// certain only if the text is exactly as the API shows it, so anything else is an *launch.InvalidError: a password
-// must not follow an edited URL to another host. So is a secret that would no longer be redacted in its new place.
+// withStoredSecrets returns given with each redacted key and value replaced by the stored text that it stands for. That
+// is certain only if the text is exactly as the API shows it, so any other text with a mask is an *launch.InvalidError:
+// a password must not follow an edited URL to another host. It is also an error if a secret would no longer be redacted
+// in its new place.
 func withStoredSecrets(pattern *regexp.Regexp, given, stored launch.Submission) (launch.Submission, error) {
 	shown, named := shownFields(pattern, stored), given
 	named.Properties = withStoredKeys("sparkProperties.", given.Properties, shown)
@@ -82,18 +94,21 @@ func withStoredSecrets(pattern *regexp.Regexp, given, stored launch.Submission) 
 	out, err := withStoredValues(pattern, named, stored)
 	if err != nil {
 		if invalid, ok := errors.AsType[*launch.InvalidError](err); ok {
+			// The error must name the field as the client knows it, because the real key contains a secret.
 			invalid.Key = cmp.Or(shown[invalid.Key], invalid.Key)
 		}
 		return given, err
 	}
+	// Every key with a mask must have been restored, and must still be shown with the same mask.
 	restored := map[string]bool{}
-	for field, now := range shownFields(pattern, out) {
-		restored[now] = restored[now] || shown[field] == now
+	for field, shownName := range shownFields(pattern, out) {
+		restored[shownName] = restored[shownName] || shown[field] == shownName
 	}
 	after := textsByField(out)
 	for _, field := range slices.Sorted(maps.Keys(textsByField(given))) {
-		if _, left := after[field]; redactionMark.MatchString(field) && (left || !restored[field]) {
-			return given, &launch.InvalidError{Key: field, Reason: "this name has a redacted part; write the real name, or use 'ha-dispatcher schedule update'"}
+		if _, unresolved := after[field]; maskPattern.MatchString(field) && (unresolved || !restored[field]) {
+			return given, &launch.InvalidError{Key: field,
+				Reason: "this name has a redacted part; write the real name, or use 'ha-dispatcher schedule update'"}
 		}
 	}
 	return out, nil
@@ -116,7 +131,8 @@ func shownFields(pattern *regexp.Regexp, sub launch.Submission) map[string]strin
 	return fields
 }
 
-// withStoredKeys restores each redacted key that stands for exactly one stored key. shown is from shownFields.
+// withStoredKeys returns a copy of given in which each redacted key is replaced by the stored key, if it stands for
+// exactly one. prefix turns a key into the name of its field, and shown is the result of shownFields.
 func withStoredKeys(prefix string, given, shown map[string]string) map[string]string {
 	candidates := map[string][]string{}
 	for field, name := range shown {
@@ -134,20 +150,20 @@ func withStoredKeys(prefix string, given, shown map[string]string) map[string]st
 	return out
 }
 
-// withStoredValues is withStoredSecrets for a submission that has its real keys.
+// withStoredValues does the work of withStoredSecrets for the values, once given has its real keys.
 func withStoredValues(pattern *regexp.Regexp, given, stored launch.Submission) (launch.Submission, error) {
-	var marked []string
+	var masked []string
 	eachText(given, func(field, text string) {
-		if redactionMark.MatchString(text) {
-			marked = append(marked, field)
+		if maskPattern.MatchString(text) {
+			masked = append(masked, field)
 		}
 	})
-	if len(marked) == 0 {
+	if len(masked) == 0 {
 		return given, nil
 	}
 	shown := redacted(pattern, stored)
 	restore := func(text, shown, stored string) string {
-		if text == shown && redactionMark.MatchString(text) {
+		if text == shown && maskPattern.MatchString(text) {
 			return stored
 		}
 		return text
@@ -167,15 +183,19 @@ func withStoredValues(pattern *regexp.Regexp, given, stored launch.Submission) (
 	out.Properties = restoreAll(given.Properties, shown.Properties, stored.Properties)
 	out.Environment = restoreAll(given.Environment, shown.Environment, stored.Environment)
 
-	before, after, shownAfter, was := textsByField(given), textsByField(out), textsByField(redacted(pattern, out)), textsByField(stored)
-	for _, field := range marked {
+	// Check the result: redacting a restored value must yield the text that the client has sent. A value that was not
+	// restored is valid only if it is the stored one.
+	before, after := textsByField(given), textsByField(out)
+	shownAfter, was := textsByField(redacted(pattern, out)), textsByField(stored)
+	for _, field := range masked {
 		unknown := shownAfter[field] != before[field]
 		if after[field] == before[field] {
-			unknown = before[field] != was[field] // earlier releases stored the mark itself
+			unknown = before[field] != was[field] // earlier releases stored the mask itself
 		}
 		if unknown {
-			return given, &launch.InvalidError{Key: field, Reason: "this has a redacted part, and it is not clear which stored value that stands for; " +
-				"write the real value, or leave the text exactly as 'ha-dispatcher schedule export' shows it"}
+			return given, &launch.InvalidError{Key: field,
+				Reason: "this has a redacted part, and it is not clear which stored value that stands for; " +
+					"write the real value, or leave the text exactly as 'ha-dispatcher schedule export' shows it"}
 		}
 	}
 	return out, nil
@@ -198,17 +218,19 @@ func withStoredArgs(given, shown, stored []string) []string {
 		id := identity(shown, i)
 		candidates[id] = append(candidates[id], stored[i])
 	}
+	// Arguments that look the same but stand for different values cannot be told apart.
 	maps.DeleteFunc(candidates, func(_ string, values []string) bool { return slices.Min(values) != slices.Max(values) })
 	out := slices.Clone(given)
 	for i, arg := range given {
-		if id := identity(given, i); redactionMark.MatchString(arg) && len(candidates[id]) > 0 {
+		if id := identity(given, i); maskPattern.MatchString(arg) && len(candidates[id]) > 0 {
 			out[i], candidates[id] = candidates[id][0], candidates[id][1:]
 		}
 	}
 	return out
 }
 
-// secretsOf returns the secrets of submissions that are too long to be ordinary words, the longest first.
+// secretsOf returns those secrets of the submissions that are too long to be ordinary words, the longest first. They
+// are redacted wherever they appear.
 func secretsOf(pattern *regexp.Regexp, subs ...launch.Submission) (secrets []string) {
 	for _, sub := range subs {
 		secrets = append(secrets, textsOf(sub).Secrets(pattern)...)

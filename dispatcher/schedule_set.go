@@ -24,21 +24,29 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
+// This file creates and changes schedules. SetSchedule and DiffSchedule share one validation, draftSchedule, so that a
+// diff accepts and refuses what the real change would. Whatever they return or write to the journal is redacted,
+// because it may quote stored secrets that the client has never seen.
+
 // SetSchedule creates a schedule, or changes the one with this revision. This never starts a run.
 // A text with a redacted secret stands for the stored one, and is invalid if that is ambiguous.
 //
 // Errors: *launch.InvalidError; *fsm.RefusedError with CodeConflict if the revision is not the
 // current one; those of the log.
-func (s *Service) SetSchedule(ctx context.Context, name string, when ScheduleTimes, sub launch.Submission, revision uint64, req Request) (warnings []launch.Warning, err error) {
+func (s *Service) SetSchedule(
+	ctx context.Context, name string, when ScheduleTimes, sub launch.Submission, revision uint64, req Request,
+) (warnings []launch.Warning, err error) {
 	d, err := s.draftSchedule(ctx, name, when, sub, req.User)
 	if err != nil {
 		return nil, err
 	}
-	cmd := &fsmpb.SetSchedule{Revision: revision, AtMs: s.scheduleTime().UnixMilli(), Schedule: d.schedule, SubmissionChange: d.submissionChange(s.Redaction())}
-	return d.warnings, s.change(ctx, fsm.NumberSetSchedule, "set schedule "+name, req, cmd)
+	cmd := &fsmpb.SetSchedule{
+		Revision: revision, AtMs: s.scheduleTime().UnixMilli(), Schedule: d.schedule, SubmissionChange: d.submissionChange(s.Redaction()),
+	}
+	return d.warnings, s.writeKeyed(ctx, fsm.NumberSetSchedule, "set schedule "+name, req, cmd)
 }
 
-// DiffSchedule validates a schedule like SetSchedule, and returns what that would change. It changes nothing.
+// DiffSchedule validates a schedule like SetSchedule, and returns what SetSchedule would change. It changes nothing.
 func (s *Service) DiffSchedule(ctx context.Context, name string, when ScheduleTimes, sub launch.Submission) (*api.ScheduleDiff, error) {
 	d, err := s.draftSchedule(ctx, name, when, sub, "")
 	if err != nil {
@@ -57,20 +65,23 @@ func (s *Service) DiffSchedule(ctx context.Context, name string, when ScheduleTi
 	return out, nil
 }
 
-// scheduleDraft is a schedule that is about to be set.
+// scheduleDraft is a validated schedule that is about to be set, together with the version that it would replace.
 type scheduleDraft struct {
 	schedule    *fsmpb.Schedule
-	old         *fsm.Schedule // nil if the schedule is new
-	sub, oldSub launch.Submission
-	warnings    []launch.Warning
+	old         *fsm.Schedule     // nil if the schedule is new
+	sub, oldSub launch.Submission // with their real secrets; oldSub is zero if the schedule is new
+	warnings    []launch.Warning  // already redacted
 }
 
-// draftSchedule validates a schedule, and fills in the stored secrets for those that are redacted.
-func (s *Service) draftSchedule(ctx context.Context, name string, when ScheduleTimes, sub launch.Submission, user string) (*scheduleDraft, error) {
-	when = when.withDefaults()
-	times, err := schedule.Parse(when.Cron, when.Timezone)
+// draftSchedule validates a schedule, and fills in the stored secrets for those that sub has in redacted form. user is
+// who makes the change. It also refuses features that some member does not support yet.
+func (s *Service) draftSchedule(
+	ctx context.Context, name string, timing ScheduleTimes, sub launch.Submission, user string,
+) (*scheduleDraft, error) {
+	timing = timing.withDefaults()
+	times, err := schedule.Parse(timing.Cron, timing.Timezone)
 	if err != nil {
-		return nil, &launch.InvalidError{Key: "cron", Value: when.Cron, Reason: err.Error()}
+		return nil, &launch.InvalidError{Key: "cron", Value: timing.Cron, Reason: err.Error()}
 	}
 	v, err := s.View(ctx, Linearizable)
 	if err != nil {
@@ -91,6 +102,7 @@ func (s *Service) draftSchedule(ctx context.Context, name string, when ScheduleT
 	if err != nil {
 		return nil, withoutSecrets(pattern, err, sub)
 	}
+	// A command whose files an earlier release ignored keeps ignoring them, until its lists of files are edited.
 	d.IgnoreFiles = stored.IgnoreFiles && commandFilesOf(d) == commandFilesOf(stored)
 	cmd, err := s.submission(d)
 	if err != nil {
@@ -101,21 +113,22 @@ func (s *Service) draftSchedule(ctx context.Context, name string, when ScheduleT
 		draft.warnings = append(draft.warnings, launch.Warning{Key: w.Key, Text: redactor.Text(w.Text)})
 	}
 	cmd.IdPrefix, cmd.User = "", user
+	// Runs are submitted as the schedule's owner, who stays the same when somebody else changes the schedule.
 	owned := proto.CloneOf(cmd)
 	if draft.old != nil {
 		owned.User = draft.old.Driver.User
 	}
-	if err := v.CheckAccess(owned.Queue, owned.User); err != nil { // Apply decides, but a diff must tell too
+	if err := v.CheckAccess(owned.Queue, owned.User); err != nil { // the state machine decides, but a diff must fail too
 		return nil, err
 	}
 	if w := s.adviseOnLimits(d, owned); w != "" {
 		draft.warnings = append(draft.warnings, launch.Warning{Key: "submission", Text: w})
 	}
 	draft.sub, draft.schedule = submissionOf(d), &fsmpb.Schedule{
-		Name: name, Cron: when.Cron, Timezone: when.Timezone, Overlap: when.Overlap, Keep: uint32(when.Keep), Driver: cmd, User: user,
-		CatchUpMs: max(when.CatchUp, 0).Milliseconds(), JitterMs: when.Jitter.Milliseconds(),
+		Name: name, Cron: timing.Cron, Timezone: timing.Timezone, Overlap: timing.Overlap, Keep: uint32(timing.Keep), Driver: cmd, User: user,
+		CatchUpMs: max(timing.CatchUp, 0).Milliseconds(), JitterMs: timing.Jitter.Milliseconds(),
 	}
-	for _, w := range schedule.Warnings(when.Cron) {
+	for _, w := range schedule.Warnings(timing.Cron) {
 		draft.warnings = append(draft.warnings, launch.Warning{Key: "cron", Text: w})
 	}
 	if first, last := daysWithoutRun(draft.old, times, s.scheduleTime()); first != "" {
@@ -124,13 +137,14 @@ func (s *Service) draftSchedule(ctx context.Context, name string, when ScheduleT
 			strings.Join(slices.Compact([]string{first, last}), " and "), name, first, last)
 		draft.warnings = append(draft.warnings, launch.Warning{Key: "cron", Text: text})
 	}
-	if schedule.Lenient(when.Cron) {
-		if err := s.requireCommandSet(ctx, commandset.LenientCronSince, "large steps, 5L and intervals in days in a cron expression"); err != nil {
+	if schedule.Lenient(timing.Cron) {
+		err := s.requireCommandSet(ctx, commandset.LenientCronSince, "large steps, 5L and intervals in days in a cron expression")
+		if err != nil {
 			return nil, err
 		}
 	}
-	if what := draft.newFeature(); what != "" {
-		if err := s.requireCommandSet(ctx, commandset.ScheduleRunsSince, what); err != nil {
+	if feature := draft.newFeature(); feature != "" {
+		if err := s.requireCommandSet(ctx, commandset.ScheduleRunsSince, feature); err != nil {
 			return nil, err
 		}
 	}
@@ -161,7 +175,8 @@ func hasInnerPlaceholder(sub launch.Submission) bool {
 	})
 }
 
-// trySchedule applies a schedule to an empty state, so that the state machine's rules need no copy here.
+// trySchedule applies a schedule to an empty, throwaway state, and returns the refusal, if any. This checks the state
+// machine's rules for schedules without a copy of them here.
 func (s *Service) trySchedule(c *fsmpb.Schedule) error {
 	c = proto.CloneOf(c)
 	c.Driver.Files = nil // the empty state has none
@@ -176,7 +191,8 @@ func (s *Service) trySchedule(c *fsmpb.Schedule) error {
 	return fsm.ResultError(r)
 }
 
-// changes compares the real values, and returns the redacted ones.
+// changes returns the fields in which the draft differs from the stored schedule, sorted by name. It compares the real
+// values, so a changed secret is listed, but it returns only redacted names and values.
 func (d *scheduleDraft) changes(pattern *regexp.Regexp) []api.FieldChange {
 	secrets := secretsOf(pattern, d.sub, d.oldSub) // what is secret on one side is hidden on both
 	read := func(c *fsmpb.Schedule, sub launch.Submission) (values, shown map[string]string) {
@@ -184,7 +200,9 @@ func (d *scheduleDraft) changes(pattern *regexp.Regexp) []api.FieldChange {
 	}
 	var before, shownBefore map[string]string
 	if o := d.old; o != nil {
-		before, shownBefore = read(&fsmpb.Schedule{Cron: o.Cron, Timezone: o.Timezone, Overlap: o.Overlap, CatchUpMs: o.CatchUpMs, JitterMs: o.JitterMs, Keep: o.Keep}, d.oldSub)
+		before, shownBefore = read(&fsmpb.Schedule{
+			Cron: o.Cron, Timezone: o.Timezone, Overlap: o.Overlap, CatchUpMs: o.CatchUpMs, JitterMs: o.JitterMs, Keep: o.Keep,
+		}, d.oldSub)
 	}
 	after, shownAfter := read(d.schedule, d.sub)
 	fields := slices.AppendSeq(slices.Collect(maps.Keys(before)), maps.Keys(after))
@@ -193,8 +211,8 @@ func (d *scheduleDraft) changes(pattern *regexp.Regexp) []api.FieldChange {
 	changes := []api.FieldChange{}
 	for _, field := range slices.Compact(fields) {
 		old, had := before[field]
-		now, has := after[field]
-		if had == has && old == now {
+		value, has := after[field]
+		if had == has && old == value {
 			continue
 		}
 		c := api.FieldChange{Field: cmp.Or(oldNames[field], newNames[field], field)}
@@ -209,13 +227,14 @@ func (d *scheduleDraft) changes(pattern *regexp.Regexp) []api.FieldChange {
 	return changes
 }
 
-// submissionChange describes the changes to the submission for the journal, without secrets.
+// submissionChange describes the changes to the submission for the journal, without secrets. It returns "" for a new
+// schedule.
 func (d *scheduleDraft) submissionChange(pattern *regexp.Regexp) string {
 	if d.old == nil {
 		return ""
 	}
 	var texts []string
-	timing := settingsOf(d.schedule, launch.Submission{}, nil) // the state machine describes these
+	timing := settingsOf(d.schedule, launch.Submission{}, nil) // the state machine describes changes of these fields itself
 	for _, c := range d.changes(pattern) {
 		switch field := strings.TrimPrefix(c.Field, "sparkProperties."); {
 		case timing[c.Field] != "":
@@ -229,7 +248,8 @@ func (d *scheduleDraft) submissionChange(pattern *regexp.Regexp) string {
 	return fsm.Clip(keys.TextIfKnown(strings.Join(texts, ", ")), 2000) // the journal keeps no more
 }
 
-// settingsOf returns the settings of a schedule by name, with the given secrets redacted.
+// settingsOf flattens a schedule's timing and submission into a map from field name to value, with the given secrets
+// redacted.
 func settingsOf(c *fsmpb.Schedule, sub launch.Submission, secrets []string) map[string]string {
 	redactor := redact.New(nil, secrets)
 	hide := func(text string) string {
@@ -240,8 +260,9 @@ func settingsOf(c *fsmpb.Schedule, sub launch.Submission, secrets []string) map[
 	}
 	duration := func(ms int64) string { return (time.Duration(ms) * time.Millisecond).String() }
 	out := map[string]string{
-		"cron": c.Cron, "timezone": c.Timezone, "overlap": c.Overlap, "catchUp": duration(c.CatchUpMs), "jitter": duration(c.JitterMs),
-		"keep": strconv.Itoa(int(c.Keep)), "appResource": hide(sub.AppResource), "mainClass": hide(sub.MainClass), "clientSparkVersion": sub.ClientSparkVersion,
+		"cron": c.Cron, "timezone": c.Timezone, "overlap": c.Overlap,
+		"catchUp": duration(c.CatchUpMs), "jitter": duration(c.JitterMs), "keep": strconv.Itoa(int(c.Keep)),
+		"appResource": hide(sub.AppResource), "mainClass": hide(sub.MainClass), "clientSparkVersion": sub.ClientSparkVersion,
 	}
 	var args []string
 	for _, arg := range sub.Args {
@@ -258,9 +279,12 @@ func settingsOf(c *fsmpb.Schedule, sub launch.Submission, secrets []string) map[
 	return out
 }
 
-// daysWithoutRun returns the first and the last date that are passed over if a schedule changes to other times now, or ""
-// if none is. A day is passed over if both expressions have a time on it, but the old one's is still to come, and the new
-// one's is over. Weekly and monthly schedules are compared by week and by month. Each time counts in its own zone.
+// daysWithoutRun returns the first and the last date that get no run if the schedule old changes to the times next at
+// now, or "" if there is no such date. For example, moving a daily run from 22:00 to 06:00 at noon leaves that day
+// without a run.
+//
+// A day is passed over if both expressions have a time on it, but the old one's is still to come, and the new one's is
+// over. Weekly and monthly schedules are compared by week and by month. Each time counts in its own zone.
 func daysWithoutRun(old *fsm.Schedule, next *schedule.Times, now time.Time) (first, last string) {
 	if old == nil {
 		return "", ""
@@ -269,6 +293,8 @@ func daysWithoutRun(old *fsm.Schedule, next *schedule.Times, now time.Time) (fir
 	if err != nil {
 		return "", ""
 	}
+	// dropped is the old expression's next time, which will not run. passed and coming are the new expression's times
+	// on either side of now.
 	dropped := before.After(now)
 	passed, coming := next.Before(now.Add(time.Millisecond)), next.After(now)
 	if dropped.IsZero() || passed.IsZero() {
@@ -277,7 +303,7 @@ func daysWithoutRun(old *fsm.Schedule, next *schedule.Times, now time.Time) (fir
 	periodOf := periodsOf(before.After(dropped).Sub(dropped), coming.Sub(passed))
 	period := periodOf(dropped)
 	inPeriod := func(ms int64) bool { return periodOf(time.UnixMilli(ms).In(before.Zone())) == period }
-	hasRun := inPeriod(old.HandledMs) || old.NextMs <= now.UnixMilli() && inPeriod(old.NextMs) ||
+	hasRun := inPeriod(old.HandledMs) || (old.NextMs <= now.UnixMilli() && inPeriod(old.NextMs)) ||
 		slices.ContainsFunc(scheduleoutcome.Decode(old.Outcomes).Times, func(t scheduleoutcome.Time) bool {
 			return !scheduleoutcome.IsExtraRun(t.Ms) && inPeriod(t.Ms)
 		})
@@ -288,11 +314,11 @@ func daysWithoutRun(old *fsm.Schedule, next *schedule.Times, now time.Time) (fir
 	return min(dropped.Format(time.DateOnly), last), last
 }
 
-// periodsOf returns a function that names the day, the week or the month of a time, whichever suits two expressions with
-// these distances between their times.
+// periodsOf returns a function that names the day, the week or the month of a time, whichever suits two expressions
+// whose times are a and b apart. The names sort chronologically.
 func periodsOf(a, b time.Duration) func(time.Time) string {
 	const day = 24 * time.Hour
-	between := func(least, most time.Duration) bool { return min(a, b) > least && max(a, b) < most }
+	between := func(lo, hi time.Duration) bool { return min(a, b) > lo && max(a, b) < hi }
 	switch {
 	case between(6*day, 8*day):
 		return func(t time.Time) string { return t.AddDate(0, 0, -(int(t.Weekday())+6)%7).Format(time.DateOnly) } // its Monday

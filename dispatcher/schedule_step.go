@@ -13,25 +13,34 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 )
 
+// This file computes a schedule's next step: which run starts, which times were missed, and when the next run is due.
+// The functions are pure, so the result depends only on the state and the time that they are given. Leader.advance
+// commits it.
+
 const (
-	// onTime is how late a run may start even with catch-up disabled, because a failover takes a moment.
-	onTime = time.Minute
-	// farAhead is how far in the future a handled time must be to have been handled by wrong clocks.
-	farAhead = 5 * time.Minute
+	// minCatchUp is how late a run may start even with catch-up disabled, because a failover takes a moment.
+	minCatchUp = time.Minute
+	// maxHandledAhead is how far in the future a schedule's last handled time may lie and still count. A later one must
+	// have come from wrong clocks, and continuing after it would stall the schedule.
+	maxHandledAhead = 5 * time.Minute
 )
 
-// checkAt returns when a schedule needs its next step, in Unix milliseconds.
-func checkAt(s *fsm.Schedule) int64 {
+// nextCheckMs returns when a schedule needs its next step, in Unix milliseconds. It returns 0, for at once, if the
+// schedule's next time has not been computed yet, or if it has just been restored.
+func nextCheckMs(s *fsm.Schedule) int64 {
 	if s.NextMs == 0 || s.Restored {
 		return 0
 	}
 	return s.NextMs + jitterOf(s).Milliseconds()
 }
 
-// nextStep returns the command that advances a schedule to now, or nil if nothing is due. set is the command
-// set in use. It is pure.
+// nextStep returns the command that advances a schedule to now, or nil if nothing is due. set is the command set in
+// use. An error means that the schedule's expression cannot be parsed.
+//
+// Of several due times, only the latest gets a run, and the others count as missed. After a restore, the due times may
+// already have run, so they are recorded as uncertain instead.
 func nextStep(v *fsm.View, s *fsm.Schedule, now time.Time, set uint32) (*fsmpb.AdvanceSchedule, error) {
-	if now.UnixMilli() < checkAt(s) {
+	if now.UnixMilli() < nextCheckMs(s) {
 		return nil, nil
 	}
 	times, err := timesOf(s)
@@ -40,10 +49,13 @@ func nextStep(v *fsm.View, s *fsm.Schedule, now time.Time, set uint32) (*fsmpb.A
 	}
 	step := &fsmpb.AdvanceSchedule{Name: s.Name, Revision: s.Revision, DueMs: s.NextMs, NextMs: s.NextMs}
 	uncertain := s.Restored && set >= commandset.ScheduleRunsSince
-	// handle covers the times from firstMs up to until, and returns the next one.
+	// handle records in step what becomes of the times from firstMs up to until, and returns the first time after
+	// until.
 	handle := func(times *schedule.Times, firstMs int64, until time.Time) time.Time {
+		// DueAt measures lateness from until, so deduct from the catch-up how much more than the jitter has passed
+		// since.
 		late := max(now.Sub(until)-jitterOf(s), 0)
-		due := times.DueAt(time.UnixMilli(firstMs), until, max(time.Duration(s.CatchUpMs)*time.Millisecond, onTime)-late)
+		due := times.DueAt(time.UnixMilli(firstMs), until, max(time.Duration(s.CatchUpMs)*time.Millisecond, minCatchUp)-late)
 		if uncertain {
 			step.UncertainMs = append(step.UncertainMs, latestTimes(times, firstMs, due.Next)...)
 		} else {
@@ -51,25 +63,29 @@ func nextStep(v *fsm.View, s *fsm.Schedule, now time.Time, set uint32) (*fsmpb.A
 		}
 		return due.Next
 	}
+	// The schedule has been created, changed or resumed, and has no next time yet.
 	if s.NextMs == 0 {
 		from := startOf(s, now)
-		if f := s.Former; f != nil {
+		if f := s.Former; f != nil { // the previous expression may have had due times before the change
 			if former, err := schedule.Parse(f.Cron, f.Timezone); err == nil {
 				handle(former.Through(time.UnixMilli(f.NextMs)), f.NextMs, from)
 			}
 		}
-		if handled := time.UnixMilli(handledMs(v, s)); handled.After(from) && handled.Sub(now) < farAhead {
+		// Never go back before a time that has been handled, or it would run again.
+		if handled := time.UnixMilli(handledMs(v, s)); handled.After(from) && handled.Sub(now) < maxHandledAhead {
 			from = handled
 		}
 		if step.NextMs = unixMs(times.After(from)); !uncertain {
 			return step, nil
 		}
 	}
+	// A time is due only once its jitter has passed too.
 	step.NextMs = unixMs(handle(times, step.NextMs, now.Add(-jitterOf(s))))
 	return step, nil
 }
 
-// timesOf returns a schedule's times. An interval keeps its phase.
+// timesOf parses a schedule's expression. An interval (@every) keeps its phase, so that its times don't shift with each
+// step.
 func timesOf(s *fsm.Schedule) (*schedule.Times, error) {
 	times, err := schedule.Parse(s.Cron, s.Timezone)
 	if phase := cmp.Or(s.NextMs, s.PhaseMs); err == nil && phase != 0 {
@@ -78,17 +94,19 @@ func timesOf(s *fsm.Schedule) (*schedule.Times, error) {
 	return times, err
 }
 
-// startOf returns when a schedule was created, changed or resumed.
+// startOf returns when a schedule was created, changed or resumed, which is where its times begin. It returns now if
+// that time is in the future, or cannot be trusted.
 func startOf(s *fsm.Schedule, now time.Time) time.Time {
 	from := time.UnixMilli(cmp.Or(s.SinceMs, s.ChangedMs))
-	// Before command set 7, there is only the clock of one node, which may be wrong.
-	if from.After(now) || s.SinceMs == 0 && now.Sub(from) > onTime {
+	// Before command set 7, there is only ChangedMs, which comes from the clock of one node and may be wrong.
+	if from.After(now) || (s.SinceMs == 0 && now.Sub(from) > minCatchUp) {
 		return now
 	}
 	return from
 }
 
-// handledMs returns the time after which a schedule continues. Before command set 7, only its runs show that.
+// handledMs returns the latest scheduled time that has been handled, after which a schedule continues. Before command
+// set 7, there is no Schedule.HandledMs, and the time is derived from the schedule's runs.
 func handledMs(v *fsm.View, s *fsm.Schedule) int64 {
 	latest := s.HandledMs
 	if latest == 0 {
@@ -113,6 +131,7 @@ func latestTimes(times *schedule.Times, firstMs int64, next time.Time) (all []in
 // unixMs converts t to Unix milliseconds. The zero time means never, and becomes fsm.MaxTimeMs.
 func unixMs(t time.Time) int64 { return cmp.Or(optionalMs(t), fsm.MaxTimeMs) }
 
+// optionalMs converts t to Unix milliseconds. The zero time means none, and becomes 0.
 func optionalMs(t time.Time) int64 {
 	if t.IsZero() {
 		return 0
@@ -120,7 +139,8 @@ func optionalMs(t time.Time) int64 {
 	return t.UnixMilli()
 }
 
-// jitterOf returns the fixed delay of a schedule's runs. Every leader computes the same value.
+// jitterOf returns the fixed delay of a schedule's runs, which is less than its JitterMs. It is a hash of the
+// schedule's name, so every leader computes the same value.
 func jitterOf(s *fsm.Schedule) time.Duration {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(s.Name))

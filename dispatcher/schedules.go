@@ -10,7 +10,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/scheduleoutcome"
 )
 
-// ScheduleTimes is when a schedule runs. Zero values mean the defaults.
+// This file has the requests that control an existing schedule: pausing, deleting, and starting runs by hand.
+// schedule_set.go creates and changes schedules, and schedule_runs.go starts their regular runs on the leader.
+
+// ScheduleTimes determines when a schedule runs. Zero values mean the defaults.
 type ScheduleTimes struct {
 	Cron     string // five fields, or @daily, @every 10m and the like
 	Timezone string // such as Europe/Berlin; default UTC
@@ -21,7 +24,7 @@ type ScheduleTimes struct {
 	// Default 24 h. If it is negative, runs that are more than a minute late are skipped.
 	CatchUp time.Duration
 	Jitter  time.Duration // runs start after a fixed delay of up to this much
-	Keep    int           // finished runs; default 10
+	Keep    int           // how many finished runs are kept; default 10
 }
 
 func (c ScheduleTimes) withDefaults() ScheduleTimes {
@@ -43,7 +46,9 @@ func (c ScheduleTimes) withDefaults() ScheduleTimes {
 // PauseSchedule stops a schedule from starting runs until it is resumed. Runs that fall due in the
 // meantime are skipped.
 func (s *Service) PauseSchedule(ctx context.Context, name, note string, req Request) error {
-	if note != "" { // the journal keeps it even after the schedule and its secrets are gone
+	// Redact the note now. The journal keeps it even after the schedule, and with it the knowledge of its secrets, is
+	// gone.
+	if note != "" {
 		v, err := s.View(ctx, Linearizable)
 		if err != nil {
 			return err
@@ -52,32 +57,37 @@ func (s *Service) PauseSchedule(ctx context.Context, name, note string, req Requ
 			note = s.redact(paused.Driver.Spec, note)
 		}
 	}
-	if s.log.Status().MinVersion < commandset.ScheduleRunsSince { // release 0.3.0 cannot restore a schedule with the longest notes
+	// Release 0.3.0 cannot restore a schedule with the longest notes.
+	if s.log.Status().MinVersion < commandset.ScheduleRunsSince {
 		note = fsm.Clip(note, 2500)
 	}
-	return s.change(ctx, fsm.NumberPauseSchedule, "pause schedule "+name, req, &fsmpb.PauseSchedule{Name: name, Paused: true, Note: note, User: req.User, AtMs: s.scheduleTime().UnixMilli()})
+	cmd := &fsmpb.PauseSchedule{Name: name, Paused: true, Note: note, User: req.User, AtMs: s.scheduleTime().UnixMilli()}
+	return s.writeKeyed(ctx, fsm.NumberPauseSchedule, "pause schedule "+name, req, cmd)
 }
 
 // ResumeSchedule undoes PauseSchedule, and forgets runs that may have happened before a restore.
 func (s *Service) ResumeSchedule(ctx context.Context, name string, req Request) error {
-	return s.change(ctx, fsm.NumberPauseSchedule, "resume schedule "+name, req, &fsmpb.PauseSchedule{Name: name, User: req.User, AtMs: s.scheduleTime().UnixMilli()})
+	cmd := &fsmpb.PauseSchedule{Name: name, User: req.User, AtMs: s.scheduleTime().UnixMilli()}
+	return s.writeKeyed(ctx, fsm.NumberPauseSchedule, "resume schedule "+name, req, cmd)
 }
 
-// DeleteSchedule deletes a schedule with this revision, or with any if it is 0. Its runs are kept.
+// DeleteSchedule deletes a schedule if it has this revision, or in any case if revision is 0. Its runs are kept.
 func (s *Service) DeleteSchedule(ctx context.Context, name string, revision uint64, req Request) error {
-	return s.change(ctx, fsm.NumberDeleteSchedule, "delete schedule "+name, req, &fsmpb.DeleteSchedule{Name: name, Revision: revision, User: req.User})
+	cmd := &fsmpb.DeleteSchedule{Name: name, Revision: revision, User: req.User}
+	return s.writeKeyed(ctx, fsm.NumberDeleteSchedule, "delete schedule "+name, req, cmd)
 }
 
 // GiveSchedule makes a schedule, and the runs that it starts from now on, belong to another user.
 func (s *Service) GiveSchedule(ctx context.Context, name, owner string, req Request) error {
-	return s.change(ctx, fsm.NumberGiveSchedule, "give schedule "+name, req, &fsmpb.GiveSchedule{Name: name, Owner: owner, User: req.User})
+	return s.writeKeyed(ctx, fsm.NumberGiveSchedule, "give schedule "+name, req, &fsmpb.GiveSchedule{Name: name, Owner: owner, User: req.User})
 }
 
-// RunSchedule starts a run now, or a backfill with a run for each given time, in order and as the overlap rule
-// allows. It returns the first driver's id, or "" if that has to wait.
+// RunSchedule starts an extra run now or, if times are given, a backfill with a run for each, in order and as the
+// overlap rule allows. It returns the id of the first run's driver, or "" if that run has to wait.
 func (s *Service) RunSchedule(ctx context.Context, name string, times []time.Time, req Request) (id string, err error) {
 	if len(times) == 0 {
 		now := s.scheduleTime()
+		// An extra run is told from a scheduled one by a time that is not a whole second.
 		if !scheduleoutcome.IsExtraRun(now.UnixMilli()) {
 			now = now.Add(time.Millisecond)
 		}
@@ -86,12 +96,13 @@ func (s *Service) RunSchedule(ctx context.Context, name string, times []time.Tim
 	return s.requestRuns(ctx, &fsmpb.RunSchedule{Name: name, Kind: string(fsm.RunBackfill)}, req, times...)
 }
 
-// BackfillIgnoringPause is RunSchedule for a backfill that no pause holds. If one is in progress, that also applies
-// to the times that it has already.
+// BackfillIgnoringPause is like RunSchedule for a backfill, but a pause of the schedule does not hold it. If a backfill
+// is already in progress, this applies to its remaining times as well.
 func (s *Service) BackfillIgnoringPause(ctx context.Context, name string, times []time.Time, req Request) (id string, err error) {
 	return s.backfill(ctx, Backfill{Schedule: name, Times: times, IgnorePause: true}, req)
 }
 
+// backfill performs a Backfill.
 func (s *Service) backfill(ctx context.Context, b Backfill, req Request) (id string, err error) {
 	if b.IgnorePause {
 		if err := s.requireCommandSet(ctx, commandset.IgnorePauseSince, "a backfill that ignores a pause"); err != nil {
@@ -102,12 +113,16 @@ func (s *Service) backfill(ctx context.Context, b Backfill, req Request) (id str
 	return s.requestRuns(ctx, body, req, b.Times...)
 }
 
-// BackfillMissing is RunSchedule for those of the times that are still failed, killed, skipped, missed or paused.
-func (s *Service) BackfillMissing(ctx context.Context, name string, times []time.Time, ignorePause bool, req Request) (id string, err error) {
+// BackfillMissing is like RunSchedule for a backfill, but runs only those of the times that are still failed, killed,
+// skipped, missed or paused when the command is applied.
+func (s *Service) BackfillMissing(
+	ctx context.Context, name string, times []time.Time, ignorePause bool, req Request,
+) (id string, err error) {
 	if err := s.requireCommandSet(ctx, commandset.OutcomesSince, "a backfill of missing times"); err != nil {
 		return "", err
 	}
-	return s.requestRuns(ctx, &fsmpb.RunSchedule{Name: name, Kind: string(fsm.RunBackfill), Missing: true, IgnorePause: ignorePause}, req, times...)
+	body := &fsmpb.RunSchedule{Name: name, Kind: string(fsm.RunBackfill), Missing: true, IgnorePause: ignorePause}
+	return s.requestRuns(ctx, body, req, times...)
 }
 
 // RunUncertain is RunSchedule for one of the times that may have run before a backup was restored.
@@ -115,7 +130,8 @@ func (s *Service) RunUncertain(ctx context.Context, name string, at time.Time, r
 	return s.requestRuns(ctx, &fsmpb.RunSchedule{Name: name, Kind: string(fsm.RunAgain)}, req, at)
 }
 
-// requestRuns proposes runs. Before command set 7, every member ignores their kind.
+// requestRuns completes body with the user and the times, and commits it. It returns the id of the first run's driver,
+// or "" if that run has to wait. Before command set 7, every member ignores body.Kind.
 func (s *Service) requestRuns(ctx context.Context, body *fsmpb.RunSchedule, req Request, times ...time.Time) (id string, err error) {
 	body.User = req.User
 	for _, t := range times {
@@ -130,9 +146,10 @@ func (s *Service) requestRuns(ctx context.Context, body *fsmpb.RunSchedule, req 
 	return r.GetDriverId(), err
 }
 
-// CancelBackfill drops the runs of a schedule's backfill that have not been launched. The others continue.
+// CancelBackfill drops the runs of a schedule's backfill that have not been launched. Those that have been launched
+// continue.
 func (s *Service) CancelBackfill(ctx context.Context, name string, req Request) error {
-	return s.change(ctx, fsm.NumberCancelBackfill, "cancel backfill "+name, req, &fsmpb.CancelBackfill{Name: name, User: req.User})
+	return s.writeKeyed(ctx, fsm.NumberCancelBackfill, "cancel backfill "+name, req, &fsmpb.CancelBackfill{Name: name, User: req.User})
 }
 
 // timesRequest asks the leader for a schedule's run times, because nodes may have different time zone data.
@@ -143,14 +160,15 @@ type timesRequest struct {
 	Limit    int       `json:"limit"`
 }
 
-// ScheduleTimes returns up to limit run times of a schedule that are later than after and, unless
-// until is zero, no later than until.
+// ScheduleTimes returns up to limit run times of a schedule that are later than after and, unless until is zero, no
+// later than until. It asks the leader, whose time zone data determines the runs, and takes a second at most.
 func (s *Service) ScheduleTimes(ctx context.Context, name string, after, until time.Time, limit int) (times []time.Time, err error) {
 	err = s.ask(ctx, explainRequest{Times: &timesRequest{name, after, until, limit}}, &times)
 	return times, err
 }
 
-func (l *Leader) times(q *timesRequest) ([]time.Time, error) {
+// scheduleTimes serves a timesRequest. It returns at most one time more than the fsm.MaxRuns that a backfill may have.
+func (l *Leader) scheduleTimes(q *timesRequest) ([]time.Time, error) {
 	s, found := l.svc.state.View().Schedule(q.Schedule)
 	if !found {
 		return nil, ErrNotFound
@@ -160,7 +178,8 @@ func (l *Leader) times(q *timesRequest) ([]time.Time, error) {
 		return nil, err
 	}
 	out := []time.Time{}
-	for at := times.After(q.After); len(out) < min(q.Limit, fsm.MaxRuns+1) && !at.IsZero() && (q.Until.IsZero() || !at.After(q.Until)); at = times.After(at) {
+	limit := min(q.Limit, fsm.MaxRuns+1)
+	for at := times.After(q.After); len(out) < limit && !at.IsZero() && (q.Until.IsZero() || !at.After(q.Until)); at = times.After(at) {
 		out = append(out, at)
 	}
 	return out, nil

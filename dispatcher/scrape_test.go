@@ -63,11 +63,11 @@ func scrapeAllocations(t *testing.T, drivers, schedules int) float64 {
 
 func TestAScrapeAllocatesLittleMoreInALargeCluster(t *testing.T) {
 	const more = 1000
-	base := scrapeAllocations(t, 100, zerosUpTo+1)
-	if n := (scrapeAllocations(t, 100+more, zerosUpTo+1) - base) / (more / 2); n > 3 {
+	base := scrapeAllocations(t, 100, maxSchedulesWithZeros+1)
+	if n := (scrapeAllocations(t, 100+more, maxSchedulesWithZeros+1) - base) / (more / 2); n > 3 {
 		t.Errorf("%.1f allocations for each group of queued drivers", n)
 	}
-	if n := (scrapeAllocations(t, 100, zerosUpTo+1+more) - base) / (2 * more); n > 5 {
+	if n := (scrapeAllocations(t, 100, maxSchedulesWithZeros+1+more) - base) / (2 * more); n > 5 {
 		t.Errorf("%.1f allocations for each series of a schedule", n)
 	}
 }
@@ -93,7 +93,7 @@ func TestReusedSeriesOfSchedulesAreCurrent(t *testing.T) {
 }
 
 func TestSchedulesGatherTheSameSeriesWithoutAllocatingForEach(t *testing.T) {
-	for _, schedules := range []int{0, 3, zerosUpTo + 1} {
+	for _, schedules := range []int{0, 3, maxSchedulesWithZeros + 1} {
 		m, reg := newScheduleMetrics(stateToScrape(t, 0, schedules)), prometheus.NewPedanticRegistry()
 		reg.MustRegister(m)
 		want, err := reg.Gather()

@@ -20,59 +20,77 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// Service is what every node offers to clients, whether or not it is the leader. Writes are forwarded
-// to the leader; reads are answered locally. It is safe for concurrent use.
+// Service is what every node offers to clients, whether or not it is the leader. Writes are forwarded to the leader,
+// and reads are served from this node's copy of the state. It is safe for concurrent use.
 type Service struct {
 	cfg    Config
 	log    Log
 	state  *fsm.State
-	advice advice
-	events chan event // see Record
-	// defaults are the driver defaults that are valid.
+	advice adviceCache       // recent warnings about drivers that no agent could run
+	events chan journalEvent // from Record to WriteEvents
+	// defaults are the driver defaults of cfg.Launch, without the invalid ones. They are never modified.
 	defaults map[string]string
 
-	started  time.Time
+	started  time.Time   // when NewService was called; see catchUp
 	caughtUp atomic.Bool // this node has caught up with the log since it started
 }
 
 // NewService creates the service of one node from its log and its state.
 func NewService(cfg Config, log Log, state *fsm.State) *Service {
 	cfg = cfg.withDefaults()
-	return &Service{cfg: cfg, defaults: validDefaults(&cfg), log: log, state: state, events: make(chan event, maxQueuedEvents), started: time.Now()}
+	return &Service{
+		cfg: cfg, defaults: validDefaults(&cfg), log: log, state: state,
+		events: make(chan journalEvent, maxQueuedEvents), started: time.Now(),
+	}
 }
 
-// Kill kills a driver in any state. It returns as soon as the kill is committed; the driver's state
-// shows when its task has ended.
-func (s *Service) Kill(ctx context.Context, id string, req Request) (KillReceipt, error) {
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.SubmitWait)
-	defer cancel()
-	if err := s.registered(ctx); err != nil {
-		return KillReceipt{}, err
-	}
-	req.Operator = req.Operator && !s.submittedBy(ctx, id, req.User)
-	stamp := s.stamp("kill "+id, req.Key)
-	r, err := s.write(ctx, fsm.NumberKillDriver, stamp, &fsmpb.KillDriver{DriverId: id, Reason: req.Requested("killed on request"), User: req.User})
-	if err != nil {
-		return KillReceipt{}, err
-	}
-	code := fsm.Code(r.Code)
-	return KillReceipt{Code: code, Success: !code.Refused(), Message: r.Message}, nil
+// Log is the part of the replicated log that the dispatcher needs. *raftstore.Store implements it, and documents the
+// methods.
+type Log interface {
+	Propose(ctx context.Context, data []byte) ([]byte, error)
+	ProposeLocal(ctx context.Context, data []byte) ([]byte, error)
+	Linearize(ctx context.Context) (uint64, error)
+	VerifyLeader(ctx context.Context) error
+	WaitLeader(ctx context.Context) error
+	Ask(ctx context.Context, question []byte) ([]byte, error)
+	Leader() (m raftstore.Member, term uint64, known bool)
+	Status() raftstore.Status
 }
 
-// submittedBy reports whether a driver is known to belong to a user.
-func (s *Service) submittedBy(ctx context.Context, id, user string) bool {
-	d, found := s.state.Driver(id)
-	if !found && s.fresh(ctx, Linearizable) == nil { // this node may just be lagging
-		d, found = s.state.Driver(id)
+// Request identifies a client's request.
+type Request = api.Request
+
+// Errors that callers can act on. Errors from raftstore (no leader, outcome
+// unknown), *launch.InvalidError and *fsm.RefusedError are returned unchanged.
+var (
+	// ErrNotFound means that no driver has the given id.
+	ErrNotFound = errors.New("no such driver")
+)
+
+// Consistency is how fresh a read must be.
+type Consistency int
+
+const (
+	// Linearizable reads see everything that any node acknowledged before the read
+	// began. They need a leader.
+	Linearizable Consistency = iota
+	// Stale reads return what this node has applied, without asking other nodes.
+	Stale
+)
+
+// View returns an immutable view of the current state. A Linearizable read waits up to Config.SubmitWait for a leader.
+func (s *Service) View(ctx context.Context, c Consistency) (*fsm.View, error) {
+	if err := s.ensureConsistency(ctx, c); err != nil {
+		return nil, err
 	}
-	return found && d.User == user
+	return s.state.View(), nil
 }
 
 // Driver returns the current record of a driver. Errors: ErrNotFound; *fsm.RefusedError with
 // CodeNotReady before the first subscription to Mesos; errors from raftstore for a Linearizable read
 // without a leader.
 func (s *Service) Driver(ctx context.Context, id string, c Consistency) (*fsm.Driver, error) {
-	if err := s.fresh(ctx, c); err != nil {
+	if err := s.ensureConsistency(ctx, c); err != nil {
 		return nil, err
 	}
 	d, found := s.state.Driver(id)
@@ -85,41 +103,9 @@ func (s *Service) Driver(ctx context.Context, id string, c Consistency) (*fsm.Dr
 	return nil, ErrNotFound
 }
 
-// unregistered reports whether Mesos has never answered this cluster. A cluster that has drivers does
-// not count: it has imported them, or is continuing after a reset.
-func (s *Service) unregistered() bool {
-	fw := s.state.Framework()
-	return fw.State == fsm.FrameworkNew || fw.Master == "" && s.state.View().Len() == 0
-}
-
-// registered returns once Mesos is known to have answered, or an error.
-func (s *Service) registered(ctx context.Context) error {
-	if !s.unregistered() {
-		return nil
-	}
-	// This node may just be lagging.
-	if err := s.fresh(ctx, Linearizable); err != nil {
-		return err
-	}
-	if s.unregistered() {
-		return errNotReady()
-	}
-	return nil
-}
-
-func errNotReady() error {
-	return &fsm.RefusedError{Code: fsm.CodeNotReady, Message: "Scheduler is not ready to take requests"}
-}
-
-// View returns the current state.
-func (s *Service) View(ctx context.Context, c Consistency) (*fsm.View, error) {
-	if err := s.fresh(ctx, c); err != nil {
-		return nil, err
-	}
-	return s.state.View(), nil
-}
-
-func (s *Service) fresh(ctx context.Context, c Consistency) error {
+// ensureConsistency waits until this node's state is recent enough for a read with consistency c. For a Linearizable
+// read, it retries across elections for up to Config.SubmitWait.
+func (s *Service) ensureConsistency(ctx context.Context, c Consistency) error {
 	if c == Stale {
 		return nil
 	}
@@ -149,6 +135,7 @@ func (s *Service) Description(d *fsm.Driver) (*launch.Description, error) {
 
 // Property returns one property of a driver's Description, or "". It is much cheaper than Description.
 func (s *Service) Property(d *fsm.Driver, key string) (string, error) {
+	// Read the value straight from the encoded submission, unless it has placeholders that Description must expand.
 	if value, ok := specwire.Property(d.Spec, key); ok && !hasRunPlaceholders(value) {
 		return string(value), nil
 	}
@@ -162,20 +149,6 @@ func (s *Service) Property(d *fsm.Driver, key string) (string, error) {
 // Redaction returns the pattern that matches secret properties.
 func (s *Service) Redaction() *regexp.Regexp { return s.cfg.Launch.Redaction }
 
-// Consistency is how fresh a read must be.
-type Consistency int
-
-const (
-	// Linearizable reads see everything that any node acknowledged before the read
-	// began. They need a leader.
-	Linearizable Consistency = iota
-	// Stale reads return what this node has applied, without asking other nodes.
-	Stale
-)
-
-// Request identifies a client's request.
-type Request = api.Request
-
 // KillReceipt is the result of a kill request.
 type KillReceipt struct {
 	Code    fsm.Code
@@ -183,28 +156,70 @@ type KillReceipt struct {
 	Message string // as worded by Spark
 }
 
-// Errors that callers can act on. Errors from raftstore (no leader, outcome
-// unknown), *launch.InvalidError and *fsm.RefusedError are returned unchanged.
-var (
-	// ErrNotFound: no driver has this id.
-	ErrNotFound = errors.New("no such driver")
-)
-
-// Log is the part of the replicated log that the dispatcher needs.
-// *raftstore.Store implements it.
-type Log interface {
-	Propose(ctx context.Context, data []byte) ([]byte, error)
-	ProposeLocal(ctx context.Context, data []byte) ([]byte, error)
-	Linearize(ctx context.Context) (uint64, error)
-	VerifyLeader(ctx context.Context) error
-	WaitLeader(ctx context.Context) error
-	Ask(ctx context.Context, question []byte) ([]byte, error)
-	Leader() (m raftstore.Member, term uint64, known bool)
-	Status() raftstore.Status
+// Kill kills a driver in any state. It returns as soon as the kill is committed; the driver's state shows when its task
+// has ended. A refusal by the state machine is reported in the receipt, not as an error.
+//
+// Kill does not call Mesos. A launched driver becomes KILLING, and whichever node leads then sends KILL until the task
+// has ended. The steps are listed beside the driver's state table in fsm/driver_lifecycle.go.
+func (s *Service) Kill(ctx context.Context, id string, req Request) (KillReceipt, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.SubmitWait)
+	defer cancel()
+	if err := s.requireRegistered(ctx); err != nil {
+		return KillReceipt{}, err
+	}
+	// The recorded reason mentions an operator only if the driver belongs to somebody else.
+	req.Operator = req.Operator && !s.submittedBy(ctx, id, req.User)
+	stamp := s.stamp("kill "+id, req.Key)
+	cmd := &fsmpb.KillDriver{DriverId: id, Reason: req.Requested("killed on request"), User: req.User}
+	r, err := s.write(ctx, fsm.NumberKillDriver, stamp, cmd)
+	if err != nil {
+		return KillReceipt{}, err
+	}
+	code := fsm.Code(r.Code)
+	return KillReceipt{Code: code, Success: !code.Refused(), Message: r.Message}, nil
 }
 
-// write proposes a client's command until its outcome is known. The result may be a refusal. Commands that some
-// member does not support yet are refused.
+// submittedBy reports whether a driver is known to belong to a user.
+func (s *Service) submittedBy(ctx context.Context, id, user string) bool {
+	d, found := s.state.Driver(id)
+	if !found && s.ensureConsistency(ctx, Linearizable) == nil { // this node may just be lagging
+		d, found = s.state.Driver(id)
+	}
+	return found && d.User == user
+}
+
+// unregistered reports whether this cluster has yet to subscribe to Mesos for the first time. Once its framework has
+// left the state FrameworkNew, a cluster with drivers counts as registered even if it has no master on record: it has
+// imported the drivers, or is continuing after a reset.
+func (s *Service) unregistered() bool {
+	fw := s.state.Framework()
+	return fw.State == fsm.FrameworkNew || (fw.Master == "" && s.state.View().Len() == 0)
+}
+
+// requireRegistered returns an error if the cluster is unregistered. It does not wait for a subscription.
+func (s *Service) requireRegistered(ctx context.Context) error {
+	if !s.unregistered() {
+		return nil
+	}
+	// This node may just be lagging, so catch up before refusing.
+	if err := s.ensureConsistency(ctx, Linearizable); err != nil {
+		return err
+	}
+	if s.unregistered() {
+		return errNotReady()
+	}
+	return nil
+}
+
+// errNotReady returns the refusal of a request that arrives before the first subscription to Mesos.
+func errNotReady() error {
+	return &fsm.RefusedError{Code: fsm.CodeNotReady, Message: "Scheduler is not ready to take requests"}
+}
+
+// write proposes a client's command, and retries until its outcome is known or ctx is done. Every retry carries the
+// same stamp, so the command takes effect at most once. A nil error means that the command was applied; the state
+// machine may still have refused it, which fsm.ResultError tells. A command that some member does not support yet is
+// refused without being proposed.
 func (s *Service) write(ctx context.Context, n fsm.Number, stamp fsm.Stamp, body proto.Message) (*fsmpb.Result, error) {
 	if n.Since() > 1 {
 		if err := s.requireCommandSet(ctx, n.Since(), "'"+n.Name()+"'"); err != nil {
@@ -218,8 +233,10 @@ func (s *Service) write(ctx context.Context, n fsm.Number, stamp fsm.Stamp, body
 	return r, err
 }
 
-// change writes a command that clients may retry with the same request key.
-func (s *Service) change(ctx context.Context, n fsm.Number, kind string, req Request, body proto.Message) error {
+// writeKeyed is write for a request that clients may retry with the same Request.Key. kind names the operation and its
+// target, and is part of the request ID, so one key can serve different operations. It waits up to Config.SubmitWait,
+// and returns a refusal as an error.
+func (s *Service) writeKeyed(ctx context.Context, n fsm.Number, kind string, req Request, body proto.Message) error {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.SubmitWait)
 	defer cancel()
 	r, err := s.write(ctx, n, s.stamp(kind, req.Key), body)
@@ -229,8 +246,9 @@ func (s *Service) change(ctx context.Context, n fsm.Number, kind string, req Req
 	return fsm.ResultError(r)
 }
 
-// do is write for requests that clients don't repeat. It returns refusals as errors.
-func (s *Service) do(ctx context.Context, n fsm.Number, body proto.Message) error {
+// writeUnkeyed is write with a random request ID, for requests without an idempotency key. It returns a refusal as an
+// error, and has no timeout of its own.
+func (s *Service) writeUnkeyed(ctx context.Context, n fsm.Number, body proto.Message) error {
 	r, err := s.write(ctx, n, s.stamp("", ""), body)
 	if err != nil {
 		return err
@@ -238,34 +256,38 @@ func (s *Service) do(ctx context.Context, n fsm.Number, body proto.Message) erro
 	return fsm.ResultError(r)
 }
 
-// stamp returns the stamp that identifies a client's request. key may be empty.
+// stamp returns the stamp of a client's request: the current time, and a request ID that is derived from kind and the
+// idempotency key. If key is empty, the ID is random.
 func (s *Service) stamp(kind, key string) fsm.Stamp {
 	return propose.Stamp(s.cfg.Clock(), kind, key)
 }
 
-// commandSet returns the latest command set that all members support.
+// commandSet returns the latest command set that all members support, as far as this node knows.
 func (s *Service) commandSet() uint32 {
-	if store, ok := s.log.(*raftstore.Store); ok {
+	if store, ok := s.log.(*raftstore.Store); ok { // avoid building a whole Status
 		return store.MinVersion()
 	}
 	return s.log.Status().MinVersion
 }
 
-// requireCommandSet returns an error unless all members support the command set.
-func (s *Service) requireCommandSet(ctx context.Context, set uint32, what string) error {
-	known := func() bool { return set <= 1 || set <= s.commandSet() }
-	if !known() {
-		if err := s.fresh(ctx, Linearizable); err != nil { // this node may just be lagging
+// requireCommandSet returns a *fsm.RefusedError with CodeNotReady unless all members support the command set. feature
+// names what needs the set, for the message. Any other error means that this node could not catch up in order to find
+// out.
+func (s *Service) requireCommandSet(ctx context.Context, set uint32, feature string) error {
+	supported := func() bool { return set <= 1 || set <= s.commandSet() }
+	if !supported() {
+		if err := s.ensureConsistency(ctx, Linearizable); err != nil { // this node may just be lagging
 			return err
 		}
 	}
-	if !known() {
-		return &fsm.RefusedError{Code: fsm.CodeNotReady, Message: s.tooOld(set, "for "+what)}
+	if !supported() {
+		return &fsm.RefusedError{Code: fsm.CodeNotReady, Message: s.explainMissingCommandSet(set, "for "+feature)}
 	}
 	return nil
 }
 
-// tooOld explains why the cluster lacks a command set; see hold.Obstacle.Refusal.
-func (s *Service) tooOld(set uint32, purpose string) string {
+// explainMissingCommandSet returns a message that says which older members or holds keep the cluster below a command
+// set; see hold.Blockers.Refusal.
+func (s *Service) explainMissingCommandSet(set uint32, purpose string) string {
 	return hold.BlockersOf(set, s.state, s.log.Status().Members).Refusal(purpose)
 }

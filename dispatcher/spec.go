@@ -18,12 +18,16 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-// EncodeSpec encodes a description for the log as a specpb.Spec. If a string is not valid UTF-8,
-// the error names it.
+// A spec is a launch.Description in the form in which the log stores it, an encoded specpb.Spec. To the state machine
+// it is opaque bytes. This file encodes and decodes specs, and redacts a spec's secrets in other texts.
+
+// EncodeSpec encodes a description for the log as a specpb.Spec. If a string is not valid UTF-8, the error quotes its
+// beginning.
 //
-// It writes the bytes that protobuf would, without building the message. They must not vary between releases, because the
-// fingerprint of a submission is their hash. The one exception is fetchMark.
+// It writes the bytes that protobuf would, without building the message. The bytes must not vary between releases,
+// because the fingerprint of a submission is their hash. The one exception is the last field, which fingerprints omit.
 func EncodeSpec(d *launch.Description) ([]byte, error) {
+	// The field numbers are those of specpb/spec.proto.
 	e := specEncoder{b: make([]byte, 0, specSize(d))}
 	e.text(1, d.Name)
 	e.text(2, d.AppResource)
@@ -58,7 +62,8 @@ func EncodeSpec(d *launch.Description) ([]byte, error) {
 	return e.b, nil
 }
 
-// specSize estimates the size of an encoded description.
+// specSize estimates the size of an encoded description, as the capacity of its buffer. It allows 3 bytes for the tag
+// and the length of each repeated element, and 64 for all other framing and numbers.
 func specSize(d *launch.Description) int {
 	size := 64 + len(d.Name) + len(d.AppResource) + len(d.MainClass) + len(d.Command) + len(d.Queue) + len(d.Constraints)
 	for _, arg := range d.Args {
@@ -82,25 +87,28 @@ func pairSize(p launch.KV) (size int) {
 	return size
 }
 
-// specEncoder appends the fields of a specpb.Spec.
+// specEncoder appends the fields of a specpb.Spec to b. Like protobuf, it omits singular fields that have their zero
+// value.
 type specEncoder struct {
 	b   []byte
 	err error // for the first invalid string
 }
 
+// number appends a varint field, unless n is 0.
 func (e *specEncoder) number(field protowire.Number, n uint64) {
 	if n != 0 {
 		e.b = protowire.AppendVarint(protowire.AppendTag(e.b, field, protowire.VarintType), n)
 	}
 }
 
+// text appends a singular string field, unless it is empty.
 func (e *specEncoder) text(field protowire.Number, text string) {
 	if text != "" {
 		e.element(field, text)
 	}
 }
 
-// element appends a string even if it is empty.
+// element appends a string even if it is empty, as an element of a repeated field requires.
 func (e *specEncoder) element(field protowire.Number, text string) {
 	if e.err == nil && !utf8.ValidString(text) {
 		e.err = fmt.Errorf("the submission contains a string that is not valid UTF-8: %q", text[:min(len(text), 40)])
@@ -108,6 +116,7 @@ func (e *specEncoder) element(field protowire.Number, text string) {
 	e.b = protowire.AppendString(protowire.AppendTag(e.b, field, protowire.BytesType), text)
 }
 
+// pairs appends a repeated field of specpb.KeyValue messages.
 func (e *specEncoder) pairs(field protowire.Number, pairs []launch.KV) {
 	for _, p := range pairs {
 		e.b = protowire.AppendVarint(protowire.AppendTag(e.b, field, protowire.BytesType), uint64(pairSize(p)))
@@ -116,7 +125,7 @@ func (e *specEncoder) pairs(field protowire.Number, pairs []launch.KV) {
 	}
 }
 
-// DecodeSpec decodes what EncodeSpec wrote.
+// DecodeSpec decodes a description that EncodeSpec, of this or an earlier release, has written.
 func DecodeSpec(data []byte) (*launch.Description, error) {
 	var s specpb.Spec
 	if err := proto.Unmarshal(data, &s); err != nil {
@@ -129,21 +138,9 @@ func DecodeSpec(data []byte) (*launch.Description, error) {
 		Cores: s.Cores, MemoryMiB: s.MemoryMib, OverheadMiB: s.OverheadMib, GPUs: s.Gpus, Ports: s.Ports,
 		Supervise: s.Supervise, Queue: s.Queue, Constraints: s.Constraints,
 	}
+	// A command that lists files without FetchCommandFiles was stored by a release that ignored them.
 	d.IgnoreFiles = !s.FetchCommandFiles && commandFilesOf(d) != commandFiles{}
 	return d, nil
-}
-
-// fetchMark is the encoding of FetchCommandFiles, the last field of a specification. Fingerprints omit it.
-var fetchMark = []byte{0x88, 0x01, 0x01}
-
-// commandFiles are the lists of files of a shell command.
-type commandFiles struct{ files, archives string }
-
-func commandFilesOf(d *launch.Description) commandFiles {
-	if d.Command == "" {
-		return commandFiles{}
-	}
-	return commandFiles{d.Property(sparkconf.Files.Name), d.Property(sparkconf.Archives.Name)}
 }
 
 func pairsFromPB(pairs []*specpb.KeyValue) []launch.KV {
@@ -154,12 +151,28 @@ func pairsFromPB(pairs []*specpb.KeyValue) []launch.KV {
 	return out
 }
 
+// fetchFilesSuffix is the encoding of FetchCommandFiles = true (field 17, as a varint), which is the last field of a
+// spec. Fingerprints omit it, because earlier releases encode the same submission without it.
+var fetchFilesSuffix = []byte{0x88, 0x01, 0x01}
+
+// commandFiles are the values of spark.files and spark.archives of a driver that is a shell command.
+type commandFiles struct{ files, archives string }
+
+// commandFilesOf returns the lists of files of a shell command, or the zero value for a Spark application.
+func commandFilesOf(d *launch.Description) commandFiles {
+	if d.Command == "" {
+		return commandFiles{}
+	}
+	return commandFiles{d.Property(sparkconf.Files.Name), d.Property(sparkconf.Archives.Name)}
+}
+
 // SpecRedactor returns a function that redacts the secrets of an encoded submission wherever a text repeats them.
-// pattern matches their names.
+// pattern matches the names of secret properties. If the spec cannot be decoded, the text is returned unchanged.
 func SpecRedactor(pattern *regexp.Regexp) func(spec []byte, text string) string {
 	return func(spec []byte, text string) string {
-		if !strings.Contains(text, `\`) { // which may escape a part of a secret
-			spec = repeatedIn(spec, text)
+		// A backslash may escape a part of a secret, which the filter would then miss.
+		if !strings.Contains(text, `\`) {
+			spec = partsRepeatedIn(spec, text)
 		}
 		if len(spec) == 0 {
 			return text
@@ -172,20 +185,22 @@ func SpecRedactor(pattern *regexp.Regexp) func(spec []byte, text string) string 
 	}
 }
 
-// repeatedIn returns at least those parts of an encoded submission that WithoutSecrets examines for a text. Lists redact
-// texts for every driver, and would otherwise spend most of their time on decoding.
-func repeatedIn(spec []byte, text string) []byte {
+// partsRepeatedIn returns a smaller spec that has at least those parts of spec from which text may repeat a secret.
+// Lists redact texts for every driver, and would otherwise spend most of their time on decoding.
+func partsRepeatedIn(spec []byte, text string) []byte {
 	if len(text) < redact.MinKnownSecretLen {
 		return nil
 	}
-	pieces := redact.NewNGramFilter(text)
-	defer pieces.Release(text)
+	ngrams := redact.NewNGramFilter(text)
+	defer ngrams.Release(text)
 	return specwire.Filter(spec, func(part []byte) bool {
-		quoted := bytes.IndexByte(part, '"') >= 0 || bytes.IndexByte(part, '\'') >= 0 // Java options are also unquoted
-		return quoted || redact.MayContainSecret(pieces, part)
+		// Keep every part with quotes: Java options are unquoted before their secrets are extracted.
+		quoted := bytes.IndexByte(part, '"') >= 0 || bytes.IndexByte(part, '\'') >= 0
+		return quoted || redact.MayContainSecret(ngrams, part)
 	})
 }
 
+// redact returns text without the secrets of the encoded submission spec.
 func (s *Service) redact(spec []byte, text string) string {
 	return SpecRedactor(s.Redaction())(spec, text)
 }

@@ -12,8 +12,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 )
 
-// Token returns the token with this secret, or nil if this node knows none or it has
-// expired.
+// Tokens authenticate the users of the API. The replicated state holds only the SHA-256 of each token's secret, so
+// every node can check a token, and neither the log nor a backup reveals one.
+
+// Token returns the token with this secret, or nil if there is none or it has expired. It reads this node's state
+// without asking the leader, so a follower may learn of a new or revoked token a moment late. Expiry goes by the log
+// time.
 func (s *Service) Token(secret string) *fsm.Token {
 	hash := sha256.Sum256([]byte(secret))
 	k, found := s.state.Token(hash[:])
@@ -23,7 +27,7 @@ func (s *Service) Token(secret string) *fsm.Token {
 	return k
 }
 
-// Tokens returns all tokens, sorted by name.
+// Tokens returns all tokens, sorted by name. The read is Linearizable.
 func (s *Service) Tokens(ctx context.Context) ([]*fsm.Token, error) {
 	v, err := s.View(ctx, Linearizable)
 	if err != nil {
@@ -35,18 +39,18 @@ func (s *Service) Tokens(ctx context.Context) ([]*fsm.Token, error) {
 	return all, nil
 }
 
-// CreateToken creates a token and returns its secret, which the cluster doesn't keep. validMs is how
-// long it is valid; 0 means that it never expires. Errors: *fsm.RefusedError, and those of the log.
+// CreateToken creates the token k, and returns its secret, which the cluster doesn't keep. It sets k.Hash. validMs is
+// how long the token is valid; 0 means that it never expires. Errors: *fsm.RefusedError, and those of the log.
 func (s *Service) CreateToken(ctx context.Context, k *fsm.Token, validMs int64) (secret string, err error) {
 	secret = api.TokenPrefix + rand.Text()
 	hash := sha256.Sum256([]byte(secret))
 	k.Hash = hash[:]
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.SubmitWait)
 	defer cancel()
-	return secret, s.do(ctx, fsm.NumberCreateToken, &fsmpb.CreateToken{Token: k, ValidMs: validMs})
+	return secret, s.writeUnkeyed(ctx, fsm.NumberCreateToken, &fsmpb.CreateToken{Token: k, ValidMs: validMs})
 }
 
-// RevokeToken deletes the token with this name.
+// RevokeToken deletes the token with this name. Errors: *fsm.RefusedError, and those of the log.
 func (s *Service) RevokeToken(ctx context.Context, name string, req Request) error {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.SubmitWait)
 	defer cancel()

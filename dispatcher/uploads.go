@@ -14,7 +14,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/upload/fetch"
 )
 
-// uploadedFiles returns the sorted hashes of the uploaded files that a driver refers to.
+// A submission can refer to files that were uploaded to the nodes. At submission, the driver's record gets the hashes
+// of those files. At each launch, the leader chooses the node from which the agent fetches them. The files themselves
+// are stored and served by internal/shared/upload.
+
+// uploadedFiles returns the distinct SHA-256 hashes, sorted, of the uploaded files that a driver refers to. A malformed
+// reference is an *launch.InvalidError.
 func uploadedFiles(d *launch.Description) (hashes []string, _ error) {
 	for key, list := range fetch.Lists(d.AppResource, d.Property) {
 		refs, err := uploadref.In(list)
@@ -29,7 +34,8 @@ func uploadedFiles(d *launch.Description) (hashes []string, _ error) {
 	return slices.Compact(hashes), nil
 }
 
-// checkWithoutBundles refuses a driver whose uploaded files only fit in its task as a bundle, while some member cannot serve one.
+// checkWithoutBundles refuses a driver with so many uploaded files that its task is small enough only if they come as
+// one bundle, while some member is too old to serve bundles. launch.Describe has assumed that bundles are available.
 func (s *Service) checkWithoutBundles(d *launch.Description) error {
 	uploads := func(p launch.KV) bool { return strings.Contains(p.Value, uploadref.Prefix) }
 	if !slices.ContainsFunc(d.Properties, uploads) || s.commandSet() >= commandset.BundlesSince {
@@ -38,17 +44,18 @@ func (s *Service) checkWithoutBundles(d *launch.Description) error {
 	if bundled, _ := fetch.FromConf(d.Conf()).Split(); len(bundled) == 0 {
 		return nil
 	}
+	// Build the task with a URL for each file, and with a server and a token of generous lengths.
 	_, err := launch.Task(s.cfg.Launch, d, launch.Placement{FileServer: strings.Repeat("x", 72), FileToken: strings.Repeat("x", 128)})
 	if err != nil {
-		why := s.tooOld(commandset.BundlesSince, "for this many uploaded files")
-		return &launch.InvalidError{Key: "submission", Reason: why + ", or pack the files into an archive"}
+		reason := s.explainMissingCommandSet(commandset.BundlesSince, "for this many uploaded files")
+		return &launch.InvalidError{Key: "submission", Reason: reason + ", or pack the files into an archive"}
 	}
 	return nil
 }
 
-// fileServer returns the URL of the node from which the agent of a driver's next attempt fetches its uploaded
-// files. Mesos takes only one URL for each, so successive attempts take turns among the healthy nodes. A node
-// that lacks a file reads it from another.
+// fileServer returns the URL of the node from which the agent of a driver's next attempt fetches its uploaded files.
+// Mesos takes only one URL for each file, so successive attempts rotate among the healthy nodes, and a hash of the
+// driver's id spreads the first attempts. A node that lacks a file reads it from another.
 func (s *Service) fileServer(d *fsm.Driver) string {
 	urls, unhealthy := upload.Servers(s.log.Status().Members, s.state)
 	if len(urls) == 0 {
@@ -61,8 +68,8 @@ func (s *Service) fileServer(d *fsm.Driver) string {
 	return urls[(crc32.ChecksumIEEE([]byte(d.ID))+d.NextAttempt)%uint32(len(urls))]
 }
 
-// stillFetching reports whether, as far as the state shows, a task's agent is still fetching uploaded files.
-func (s *Service) stillFetching(task string) bool {
+// isFetchingUploads reports whether, as far as the state shows, a task's agent is still fetching uploaded files.
+func (s *Service) isFetchingUploads(task string) bool {
 	d, found := s.state.Driver(fsm.DriverOfTask(task))
 	return found && query.MayFetchFiles(d, task)
 }

@@ -21,7 +21,8 @@ func TestAFailedFetchIsRepeatedFiveTimesWithOtherNodes(t *testing.T) {
 		s.announce("n1", "A")
 		s.announce("n2", "A")
 		sum := strings.Repeat("a", 64)
-		_, err := propose.WithRetry(t.Context(), s.log, fsm.NumberAddFile, propose.Stamp(time.Now(), "", ""), &fsmpb.AddFile{File: &fsmpb.File{Sha256: sum}})
+		add := &fsmpb.AddFile{File: &fsmpb.File{Sha256: sum}}
+		_, err := propose.WithRetry(t.Context(), s.log, fsm.NumberAddFile, propose.Stamp(time.Now(), "", ""), add)
 		assert.NoError(t, err)
 		id, previous := s.submit(props{"spark.files": "upload://" + sum + "/run"}), ""
 		reasons := []mesos.TaskStatus_Reason{mesos.REASON_CONTAINER_LAUNCH_FAILED, mesos.REASON_EXECUTOR_REGISTRATION_TIMEOUT}

@@ -1,4 +1,8 @@
 // Package diagnose finds the reason for a failure in the driver's output. It is pure.
+//
+// It first drops the noise: Mesos' own messages, and log entries below the error level. In what is left, it looks for
+// the last uncaught Java exception or Python traceback, then for an exception that was logged, and finally for a line
+// that reports an error.
 package diagnose
 
 import (
@@ -11,38 +15,44 @@ import (
 )
 
 const (
-	reasonLimit  = 500     // bytes
-	excerptLimit = 2 << 10 // bytes
-	tailLines    = 10
-	// framesShown is how many frames of each stack are kept, and messageLines how many lines of
+	maxReasonBytes  = 500     // limits Failure.Reason
+	maxExcerptBytes = 2 << 10 // limits Failure.Stderr
+	tailLines       = 10      // shown if there is no exception
+	// maxFrames is how many frames of each stack are kept, and maxMessageLines how many lines of
 	// each message.
-	framesShown  = 3
-	messageLines = 6
+	maxFrames       = 3
+	maxMessageLines = 6
 )
 
 var (
-	// color matches terminal color codes.
-	color = regexp.MustCompile(`\x1b\[[\d;]*m`)
-	// mesosLog matches the prefix of the lines that Mesos' fetcher and executor write to the same file.
+	// colorCode matches terminal color codes.
+	colorCode = regexp.MustCompile(`\x1b\[[\d;]*m`)
+	// mesosLog matches the prefix of the lines that Mesos' fetcher and executor write to the same file. Its group is
+	// the severity.
 	mesosLog = regexp.MustCompile(`^([IWEF])\d{4} \d\d:\d\d:\d\d\.\d+ +\d+ \S+\.[ch]pp:\d+\] (?:EXIT with status \d+: )?`)
-	// nonErrorLog matches a log line below the error level, and continued matches its continuation lines.
+	// nonErrorLog matches a log line below the error level.
 	nonErrorLog = regexp.MustCompile(`^(?:\S+ ){0,4}(?:TRACE|DEBUG|INFO|WARN)\b`)
-	continued   = regexp.MustCompile(`^(?:\s|Caused by: |Driver stacktrace:$|\w+(?:Error|Exception)\b)`)
-	frame       = regexp.MustCompile(`^\s+at \S.*\(.*\)`)
-	className   = regexp.MustCompile(`^(?:[\w$]+\.)+[\w$]+(?::|$)`)
-	errorLine   = regexp.MustCompile(`\b(?:ERROR|FATAL)\b|^Error: `)
-	inThread    = regexp.MustCompile(`^Exception in thread "[^"]*" `)
+	// continuationLine matches a line that continues a log entry, such as a part of its stack trace.
+	continuationLine = regexp.MustCompile(`^(?:\s|Caused by: |Driver stacktrace:$|\w+(?:Error|Exception)\b)`)
+	// stackFrame matches a frame of a Java stack trace.
+	stackFrame = regexp.MustCompile(`^\s+at \S.*\(.*\)`)
+	// className matches a line that starts with a qualified class name, as the first line of a Java exception does.
+	className = regexp.MustCompile(`^(?:[\w$]+\.)+[\w$]+(?::|$)`)
+	// errorLine matches a line that reports an error.
+	errorLine = regexp.MustCompile(`\b(?:ERROR|FATAL)\b|^Error: `)
+	// uncaughtPrefix matches what the JVM prints before an uncaught exception.
+	uncaughtPrefix = regexp.MustCompile(`^Exception in thread "[^"]*" `)
 	// stageFailure matches the prefix that Spark adds to the reason for a task failure.
 	stageFailure = regexp.MustCompile(`^\S+: Job aborted due to stage failure: .* most recent failure: Lost task .*? \(TID \d+\) \([^)]*\): `)
 )
 
 const (
-	causedBy  = "Caused by: "
-	ofDriver  = "Driver stacktrace:" // follows the task's stack trace
-	traceback = "Traceback (most recent call last):"
-	fromJava  = "py4j.protocol.Py4JJavaError: "
-	// unlaunched is what Mesos' launcher prints if the agent has abandoned the container.
-	unlaunched = "Failed to synchronize with agent (it's probably exited)"
+	causedBy           = "Caused by: "
+	driverStackHeading = "Driver stacktrace:" // follows the task's stack trace
+	traceback          = "Traceback (most recent call last):"
+	py4jErrorPrefix    = "py4j.protocol.Py4JJavaError: " // a Java exception that has reached Python
+	// abandonedContainerLine is what Mesos' launcher prints if the agent has abandoned the container.
+	abandonedContainerLine = "Failed to synchronize with agent (it's probably exited)"
 )
 
 // Stderr returns the reason in one line, and the lines that explain it: the exception that ended
@@ -52,44 +62,47 @@ func Stderr(stderr string) *fsm.Failure {
 	lines := linesOf(stderr)
 	kept := withoutNonErrorLogs(lines)
 	if len(kept) == 0 {
-		return failure("", lastLines(lines))
+		return newFailure("", lastLines(lines))
 	}
-	return explain(kept)
+	return diagnoseLines(kept)
 }
 
 // Both is like Stderr for a driver that may also print its errors to stdout. A PySpark driver's stdout
 // contains what Python writes to stderr.
 func Both(stderr, stdout string) *fsm.Failure {
 	printed := linesOf(stdout)
-	if exception(printed) >= 0 {
-		return explain(printed)
+	if findException(printed) >= 0 {
+		return diagnoseLines(printed)
 	}
 	f := Stderr(stderr)
 	if f.Reason == "" && len(printed) > 0 { // perhaps sys.exit("no rows")
-		return failure(`the output ends with "`+fsm.Clip(printed[len(printed)-1], reasonLimit/2)+`"`, lastLines(printed))
+		return newFailure(`the output ends with "`+fsm.Clip(printed[len(printed)-1], maxReasonBytes/2)+`"`, lastLines(printed))
 	}
 	return f
 }
 
-func explain(lines []string) *fsm.Failure {
-	switch at := exception(lines); {
+// diagnoseLines returns the failure that lines describe. There must be at least one line.
+func diagnoseLines(lines []string) *fsm.Failure {
+	switch at := findException(lines); {
 	case at < 0:
 		shown := lastLines(lines)
-		return failure(lastError(shown), shown)
+		return newFailure(lastError(shown), shown)
 	case lines[at] == traceback:
-		return failure(python(lines[at:]))
+		return newFailure(parsePythonTraceback(lines[at:]))
 	default:
-		return failure(java(lines[at:]))
+		return newFailure(parseJavaTrace(lines[at:]))
 	}
 }
 
-func failure(reason string, shown []string) *fsm.Failure {
-	return &fsm.Failure{Reason: fsm.Clip(reason, reasonLimit), Stderr: fsm.Clip(strings.Join(shown, "\n"), excerptLimit)}
+// newFailure returns a failure with the lines in shown as its excerpt, both cut to their limits.
+func newFailure(reason string, shown []string) *fsm.Failure {
+	return &fsm.Failure{Reason: fsm.Clip(reason, maxReasonBytes), Stderr: fsm.Clip(strings.Join(shown, "\n"), maxExcerptBytes)}
 }
 
-// linesOf returns the non-empty lines, without Mesos' info and warning messages.
+// linesOf splits output into lines, without colors, without Mesos' info and warning messages, and without the prefix of
+// its other messages. No line of the result is empty, which the parsers rely on.
 func linesOf(output string) (lines []string) {
-	for line := range strings.Lines(color.ReplaceAllString(text(output), "")) {
+	for line := range strings.Lines(colorCode.ReplaceAllString(toValidUTF8(output), "")) {
 		line = strings.TrimRight(line, "\r\n\t ")
 		if m := mesosLog.FindStringSubmatch(line); m != nil {
 			if m[1] == "I" || m[1] == "W" {
@@ -97,26 +110,27 @@ func linesOf(output string) (lines []string) {
 			}
 			line = line[len(m[0]):]
 		}
-		if line != "" && line != unlaunched {
+		if line != "" && line != abandonedContainerLine {
 			lines = append(lines, line)
 		}
 	}
 	return lines
 }
 
-// withoutNonErrorLogs drops the log entries below the error level.
+// withoutNonErrorLogs drops the log entries below the error level, including their stack traces.
 func withoutNonErrorLogs(lines []string) (kept []string) {
 	inNonError := false
 	for _, line := range lines {
-		if inNonError = nonErrorLog.MatchString(line) || inNonError && continued.MatchString(line); !inNonError {
+		inNonError = nonErrorLog.MatchString(line) || (inNonError && continuationLine.MatchString(line))
+		if !inNonError {
 			kept = append(kept, line)
 		}
 	}
 	return kept
 }
 
-// text decodes invalid UTF-8 bytes as Latin-1.
-func text(s string) string {
+// toValidUTF8 returns s with each byte that is not valid UTF-8 decoded as Latin-1.
+func toValidUTF8(s string) string {
 	if utf8.ValidString(s) {
 		return s
 	}
@@ -132,43 +146,49 @@ func text(s string) string {
 	return out.String()
 }
 
-// exception returns the first line of the exception that ended the driver, or -1. Other exceptions may have been
-// logged before it, and shutdown messages may follow it.
-func exception(lines []string) int {
+// findException returns the index of the first line of the exception that ended the driver, or -1. Other exceptions may
+// have been logged before it, and shutdown messages may follow it. So it prefers the last uncaught exception or
+// traceback, and otherwise takes the last class name that is followed by a stack frame.
+func findException(lines []string) int {
 	logged := -1
 	for i, line := range slices.Backward(lines) {
 		switch {
-		case line == traceback, inThread.MatchString(line):
+		case line == traceback, uncaughtPrefix.MatchString(line):
 			return i
-		case logged < 0 && className.MatchString(line) && slices.ContainsFunc(lines[i+1:min(i+messageLines, len(lines))], frame.MatchString):
+		case logged < 0 && className.MatchString(line) &&
+			slices.ContainsFunc(lines[i+1:min(i+maxMessageLines, len(lines))], stackFrame.MatchString):
 			logged = i
 		}
 	}
 	return logged
 }
 
-// java shortens a stack trace, and names the root cause first.
-func java(lines []string) (reason string, shown []string) {
-	reason = exceptionAt(lines, inThread.ReplaceAllString(lines[0], ""))
+// parseJavaTrace parses the Java stack trace that starts at lines[0]. It returns a reason that names the root cause
+// first, and the trace with each stack and message shortened.
+func parseJavaTrace(lines []string) (reason string, shown []string) {
+	reason = exceptionAt(lines, uncaughtPrefix.ReplaceAllString(lines[0], ""))
 	root := ""
-	frames, message := 0, 0
+	frames, message := 0, 0 // the lines seen so far of the current exception's stack and message
 	for i, line := range lines {
 		text := strings.TrimSpace(line)
 		switch {
 		case strings.HasPrefix(text, causedBy):
-			root, frames, message = exceptionAt(lines[i:], strings.TrimPrefix(text, causedBy)), 0, 0
-		case text == ofDriver:
+			root = exceptionAt(lines[i:], strings.TrimPrefix(text, causedBy))
 			frames, message = 0, 0
-		case frame.MatchString(line):
-			if frames++; frames > framesShown {
+		case text == driverStackHeading:
+			frames, message = 0, 0
+		case stackFrame.MatchString(line):
+			frames++
+			if frames > maxFrames {
 				continue
 			}
-		case strings.HasPrefix(text, "... "):
+		case strings.HasPrefix(text, "... "): // as in "... 12 more"
 			continue
 		case frames > 0: // the trace has ended
 			return withCause(reason, root), shown
 		default:
-			if message++; message > messageLines && line != reason && line != root {
+			message++
+			if message > maxMessageLines && line != reason && line != root {
 				continue
 			}
 		}
@@ -177,8 +197,9 @@ func java(lines []string) (reason string, shown []string) {
 	return withCause(reason, root), shown
 }
 
-// exceptionAt returns text, the exception in the first line. If text introduces a Python traceback, it returns
-// the exception at the end of that traceback instead.
+// exceptionAt returns the one-line description of the exception that starts at lines[0]. text is that line without its
+// prefix. If it introduces a Python traceback, the description is the exception at the end of the traceback. Otherwise
+// it is text, without what Spark adds to the reason for a task failure.
 func exceptionAt(lines []string, text string) string {
 	if strings.HasSuffix(text, traceback) {
 		for _, line := range lines[1:] {
@@ -190,6 +211,8 @@ func exceptionAt(lines []string, text string) string {
 	return stageFailure.ReplaceAllString(text, "")
 }
 
+// withCause combines the descriptions of an exception and of its root cause, which may be "". If the exception only
+// repeats its cause, the cause alone is returned.
 func withCause(reason, root string) string {
 	_, message, _ := strings.Cut(root, ": ")
 	switch {
@@ -198,33 +221,37 @@ func withCause(reason, root string) string {
 	case strings.Contains(reason, root), message != "" && strings.HasSuffix(reason, message):
 		return root
 	}
-	return fsm.Clip(root, reasonLimit/2) + ", which caused " + reason
+	return fsm.Clip(root, maxReasonBytes/2) + ", which caused " + reason
 }
 
-// python shortens a traceback, which ends at the first unindented line: the exception.
-func python(lines []string) (reason string, shown []string) {
+// parsePythonTraceback parses the traceback that starts at lines[0]. It ends at the first unindented line, the
+// exception, which is returned as the reason together with the innermost frames. For a Java exception that Py4J has
+// passed on, the reason comes from the Java stack trace that follows.
+func parsePythonTraceback(lines []string) (reason string, shown []string) {
 	end := 1 + slices.IndexFunc(lines[1:], func(line string) bool { return line[0] != ' ' })
-	if end == 0 { // cut off
+	if end == 0 { // the traceback is cut off
 		end = len(lines) - 1
 	}
-	begin := max(1, end-2*framesShown)
-	if strings.HasPrefix(lines[end], fromJava) && end+1 < len(lines) {
-		reason, trace := java(append([]string{strings.TrimPrefix(lines[end+1], ": ")}, lines[end+2:]...))
+	begin := max(1, end-2*maxFrames) // a frame takes two lines
+	if strings.HasPrefix(lines[end], py4jErrorPrefix) && end+1 < len(lines) {
+		reason, trace := parseJavaTrace(append([]string{strings.TrimPrefix(lines[end+1], ": ")}, lines[end+2:]...))
 		return reason, slices.Concat([]string{traceback}, lines[begin:end+1], trace)
 	}
-	shown = append([]string{traceback}, lines[begin:min(end+messageLines, len(lines))]...)
+	shown = append([]string{traceback}, lines[begin:min(end+maxMessageLines, len(lines))]...)
 	return lines[end], shown
 }
 
+// lastLines returns up to tailLines of the last lines. It drops more from the front to stay within maxExcerptBytes, but
+// keeps the last line in any case.
 func lastLines(lines []string) []string {
 	shown := lines[max(0, len(lines)-tailLines):]
-	for size := len(strings.Join(shown, "\n")); size > excerptLimit && len(shown) > 1; shown = shown[1:] {
+	for size := len(strings.Join(shown, "\n")); size > maxExcerptBytes && len(shown) > 1; shown = shown[1:] {
 		size -= len(shown[0]) + 1
 	}
 	return shown
 }
 
-// lastError returns the last line that reports an error, or else the last one.
+// lastError returns the last line that reports an error, or else the last line. There must be at least one.
 func lastError(lines []string) string {
 	for _, line := range slices.Backward(lines) {
 		if errorLine.MatchString(line) {

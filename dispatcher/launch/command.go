@@ -14,17 +14,24 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
-// sparkForm describes how to call spark-submit on the agent.
+// This file assembles the shell command line that starts a driver; the package comment shows its shape. The parts come
+// from files.go, properties.go and plugin.go.
+//
+// The helpers return shell text, and follow two conventions. A "word" is already quoted for the shell. A command that
+// runs before spark-submit is either empty or ends with its separator ("; " or " && "), so they can be concatenated.
+
+// sparkForm describes how to call spark-submit on the agent, which depends on where Spark is: in an image, in a fetched
+// package, or installed on the agent. The command line is setup + prefix + executable, followed by the options.
 type sparkForm struct {
-	enter      string // command that changes to Spark's directory, or ""
+	setup      string // the commands that run first, such as a change to Spark's directory, or ""
 	prefix     string // assignments before the executable, followed by a space, or ""
-	executable string
+	executable string // spark-submit, as a shell word
 	home       string // Spark's directory as a shell word, relative to where the command runs
 	sandbox    string // directory of the fetched files, as shell text that may contain a variable
 }
 
-// form selects the first that applies: Docker image, executor URI, home.
-// Otherwise, it uses the spark-submit on the agent's PATH.
+// form returns the form for the first source of Spark that the driver has: a Docker image, an executor URI, or a Spark
+// home. Without any, it uses the spark-submit on the agent's PATH.
 func (b *builder) form() (sparkForm, error) {
 	if sparkconf.DockerImage.Get(b.submitted) != "" {
 		return b.imageForm(), nil
@@ -32,10 +39,11 @@ func (b *builder) form() (sparkForm, error) {
 	if uri := b.executorURI(); uri != "" {
 		base := mesosutil.PackageBaseName(uri)
 		if base == "" || base[0] == '-' {
-			return sparkForm{}, &InvalidError{Key: sparkconf.ExecutorURI.Name, Value: uri, Reason: "the directory cannot be derived from the file name of the Spark package"}
+			return sparkForm{}, &InvalidError{Key: sparkconf.ExecutorURI.Name, Value: uri,
+				Reason: "the directory cannot be derived from the file name of the Spark package"}
 		}
 		return sparkForm{
-			enter:      mesosutil.EnterPackage(uri) + "; ",
+			setup:      mesosutil.EnterPackage(uri) + "; ",
 			prefix:     mesosutil.LibraryPathPrefix(b.libraryPath()) + " ",
 			executable: "bin/spark-submit",
 			home:       ".",
@@ -56,16 +64,18 @@ func (b *builder) form() (sparkForm, error) {
 	}, nil
 }
 
-// agentsOwnSpark reports whether the driver relies on the agent's PATH, because nothing says where Spark is.
-func (b *builder) agentsOwnSpark() bool {
-	return b.d.Command == "" && sparkconf.DockerImage.Get(b.submitted) == "" && b.executorURI() == "" &&
+// usesAgentsSpark reports whether the driver relies on the agent's PATH, because nothing says where Spark is.
+func (b *builder) usesAgentsSpark() bool {
+	return b.desc.Command == "" && sparkconf.DockerImage.Get(b.submitted) == "" && b.executorURI() == "" &&
 		cmp.Or(sparkconf.ExecutorHome.Get(b.submitted), b.conf.SparkHome) == ""
 }
 
+// executorURI returns the URI of the Spark package, from spark.executor.uri or else from the client's environment, or
+// "".
 func (b *builder) executorURI() string {
 	uri := sparkconf.ExecutorURI.Get(b.submitted)
 	if uri == "" {
-		for _, e := range b.d.Environment {
+		for _, e := range b.desc.Environment {
 			if e.Key == executorURIVariable {
 				uri = e.Value
 			}
@@ -74,18 +84,19 @@ func (b *builder) executorURI() string {
 	return strings.TrimSpace(uri)
 }
 
+// libraryPath returns the dispatcher's extra library path, followed by the driver's own.
 func (b *builder) libraryPath() []string {
 	var paths []string
 	if b.conf.ExtraLibraryPath != "" {
 		paths = append(paths, b.conf.ExtraLibraryPath)
 	}
-	return append(paths, b.d.LibraryPath()...)
+	return append(paths, b.desc.LibraryPath()...)
 }
 
-// commandLine returns the command for the agent's shell, and the secret
-// properties to pass in the environment ("" if there are none).
+// commandLine returns the command for the agent's shell. secrets is the value of secretsVariable, with the properties
+// that must stay out of the command line, or "" if there are none.
 func (b *builder) commandLine() (line, secrets string, err error) {
-	before, err := b.preparation()
+	before, err := b.preamble()
 	if err != nil {
 		return "", "", err
 	}
@@ -93,7 +104,8 @@ func (b *builder) commandLine() (line, secrets string, err error) {
 	if err != nil {
 		return "", "", err
 	}
-	if command := b.d.Command; command != "" {
+	// A driver that is a shell command does not go through spark-submit.
+	if command := b.desc.Command; command != "" {
 		if supervisor != "" {
 			command = "exec " + supervisor + "/bin/sh -c " + mesosutil.ShellWord(command) + " sh"
 		}
@@ -103,59 +115,61 @@ func (b *builder) commandLine() (line, secrets string, err error) {
 	if err != nil {
 		return "", "", err
 	}
-	f = b.besideFiles(f)
-	f.enter = before + f.enter + b.restoreApplication(f) + b.unpack(f) + b.unpackPyFiles(f) + b.prepareUploads(f)
+	// From here on, f.setup collects everything that must happen before spark-submit, in order.
+	f = b.runInSandbox(f)
+	f.setup = before + f.setup + b.restoreApplication(f) + b.unpackArchives(f) + b.unpackPyFiles(f) + b.prepareUploads(f)
 	shown, hidden, expanded := b.properties()
 	class, firstArgs := b.entryPoint(f)
 	words := append(b.options(f, class), confOptions(shown)...)
 	hasSecrets := len(hidden)+len(expanded) > 0
 	if hasSecrets {
-		f.enter += writeSecrets(f, b.beforeSecrets(f), expanded)
+		f.setup += writeSecrets(f, b.secretsFileHead(f), expanded)
 		words = append(words, "--properties-file", f.file(secretsFile))
 	}
 	words = append(words, b.primaryResource(f))
 	words = append(words, firstArgs...)
 	if b.writesPlugin() {
-		f.enter += b.writePlugin(f)
+		f.setup += b.writePlugin(f)
 	}
-	f.enter += b.keepAgentConf(f, hasSecrets)
+	f.setup += b.keepAgentConf(f, hasSecrets)
 	if supervisor != "" || b.writesPlugin() {
 		// With exec, no shell stays behind to die at SIGTERM, or to show the encoded plug-in in ps.
 		f.prefix += "exec " + supervisor
 	}
-	line = f.enter + f.prefix + f.executable + " " + strings.Join(words, " ") + " " + arguments(b.d.Args)
+	line = f.setup + f.prefix + f.executable + " " + strings.Join(words, " ") + " " + arguments(b.desc.Args)
 	return line, secretsText(hidden), nil
 }
 
-// preparation returns the commands that precede every driver's own: they set variables, exit if a secret
-// is missing, and unpack a shell command's archives.
-func (b *builder) preparation() (string, error) {
+// preamble returns the commands with which every driver's command line begins. They export variables, exit if a secret
+// file is missing, and unpack a shell command's archives.
+func (b *builder) preamble() (string, error) {
 	secrets, err := b.secrets()
 	return b.exports() + b.exportFrameworkID() + container.RequireSecretFiles(secrets) + b.unpackForCommand(), err
 }
 
-// options returns the options between the executable and the properties.
+// options returns the options of spark-submit that precede the properties, as shell words. class is the main class, or
+// "".
 func (b *builder) options(f sparkForm, class string) []string {
-	esc := mesosutil.ShellWord
-	words := []string{"--name", variableWord(b.d.Name), "--master", esc(b.master())}
+	quote := mesosutil.ShellWord
+	words := []string{"--name", variableWord(b.desc.Name), "--master", quote(b.master())}
 	if b.conf.KeepAgentSettings {
 		words = append(words, "--deploy-mode", "client")
-		words = append(words, "--conf", b.frameworkID()) // spark-env.sh may overwrite SPARK_SUBMIT_OPTS
+		words = append(words, "--conf", b.frameworkIDProperty()) // spark-env.sh may overwrite SPARK_SUBMIT_OPTS
 	}
 	// spark-submit accepts only whole numbers since 3.2 (SPARK-39617). For a
 	// fraction, the container's cpus apply.
-	if b.d.Cores == math.Trunc(b.d.Cores) {
-		words = append(words, "--driver-cores", strconv.FormatFloat(b.d.Cores, 'f', 0, 64))
+	if b.desc.Cores == math.Trunc(b.desc.Cores) {
+		words = append(words, "--driver-cores", strconv.FormatFloat(b.desc.Cores, 'f', 0, 64))
 	}
-	words = append(words, "--driver-memory", strconv.FormatInt(b.d.MemoryMiB, 10)+"M")
+	words = append(words, "--driver-memory", strconv.FormatInt(b.desc.MemoryMiB, 10)+"M")
 	if class != "" {
-		words = append(words, "--class", esc(class))
+		words = append(words, "--class", quote(class))
 	}
 	if v, ok := b.submitted.Lookup(sparkconf.ExecutorMemory.Name); ok {
-		words = append(words, "--executor-memory", esc(v))
+		words = append(words, "--executor-memory", quote(v))
 	}
 	if v, ok := b.submitted.Lookup(sparkconf.CoresMax.Name); ok {
-		words = append(words, "--total-executor-cores", esc(v))
+		words = append(words, "--total-executor-cores", quote(v))
 	}
 	if files := b.pyFiles(f); files != "" {
 		words = append(words, "--py-files", files)
@@ -163,29 +177,30 @@ func (b *builder) options(f sparkForm, class string) []string {
 	return append(words, b.listOptions(f, b.addedJars(f))...)
 }
 
-// master returns where the driver registers.
+// master returns the driver's --master: the submission's or the dispatcher's override if there is one, and otherwise
+// the Mesos master. PluginScheme without hosts stands for all nodes.
 func (b *builder) master() string {
 	switch m := cmp.Or(sparkconf.DriverMaster.Get(b.submitted), b.conf.DriverMaster); m {
 	case "":
 	case PluginScheme:
-		return nodesURL(b.p.Nodes)
+		return nodesURL(b.placement.Nodes)
 	default:
 		return m
 	}
 	return mesosScheme + b.conf.Master
 }
 
-// primaryResource returns the path of the application's file for the driver.
+// primaryResource returns the path of the application's file as a shell word.
 func (b *builder) primaryResource(f sparkForm) string {
-	if b.localInContainer() {
-		return mesosutil.ShellPath(unescaped(strings.TrimPrefix(strings.TrimPrefix(b.d.AppResource, "local:"), "//")))
+	if b.isAppInContainer() {
+		return mesosutil.ShellPath(unescaped(strings.TrimPrefix(strings.TrimPrefix(b.desc.AppResource, "local:"), "//")))
 	}
-	return f.file(mesosutil.URIFileName(b.d.AppResource))
+	return f.file(mesosutil.URIFileName(b.desc.AppResource))
 }
 
-// file returns the path of a fetched file as a shell word. The sandbox is
-// outside the quotes, so that a variable in it expands. Spark would split some names, which are
-// therefore encoded in a URI.
+// file returns the path of a fetched file as a shell word. The sandbox is outside the quotes, so that a variable in it
+// expands. Spark would split a name at a comma or a #, so such a name is passed as an escaped file: URI, which needs an
+// absolute path.
 func (f sparkForm) file(name string) string {
 	if !strings.ContainsAny(name, "#,") {
 		return f.sandbox + "/" + mesosutil.ShellWord(name)
@@ -197,6 +212,7 @@ func (f sparkForm) file(name string) string {
 	return `"file:` + dir + "/" + url.PathEscape(name) + `"`
 }
 
+// arguments quotes the application's arguments, and joins them with spaces.
 func arguments(args []string) string {
 	words := make([]string, len(args))
 	for i, a := range args {
@@ -205,10 +221,12 @@ func arguments(args []string) string {
 	return strings.Join(words, " ")
 }
 
-// supervisor returns the words that precede a driver with a grace period, followed by a space, or "".
+// supervisor returns the words that run a driver under the supervisor script, followed by a space. It returns "" if the
+// driver has no grace period, or if its command has no space for the script.
 //
-// Mesos sends SIGTERM to all processes of a task, but ends the task as soon as the first process has exited. That
-// may be a shell, or the JVM that started Python. Docker signals only the first process.
+// Without the script, the grace period would often be cut short. Mesos sends SIGTERM to all processes of a task, but
+// ends the task as soon as the first process has exited. That may be a shell, or the JVM that started Python. Docker
+// signals only the first process, so there the script also forwards the signal.
 func (b *builder) supervisor() (string, error) {
 	if policy, err := b.killPolicy(); policy == nil || b.shortened {
 		return "", err

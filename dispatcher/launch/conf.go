@@ -30,7 +30,7 @@ const DefaultQueue = "default"
 
 const (
 	mesosScheme         = "mesos://"
-	executorURIVariable = "SPARK_EXECUTOR_URI"
+	executorURIVariable = "SPARK_EXECUTOR_URI" // the client's alternative to spark.executor.uri
 )
 
 // Conf is an immutable set of Spark properties, from NewConf or ReadConf. The zero value is empty.
@@ -60,11 +60,11 @@ type DispatcherConf struct {
 	// DriverMaster, if not empty, replaces the whole --master value of drivers.
 	// PluginScheme without hosts means Placement.Nodes.
 	DriverMaster string
-	// PluginURI is where agents fetch the plug-in for masters with PluginScheme;
-	// empty: tasks contain Bootstrap or Plugin.
+	// PluginURI is where agents fetch the plug-in for masters with PluginScheme. If it is empty, tasks contain
+	// Bootstrap or Plugin instead.
 	PluginURI string
-	// Plugin is the jar file of the plug-in, which may be compressed with gzip. Without it, or if
-	// a submission leaves no room for it in its task, agents fetch it from the first of Placement.Nodes.
+	// Plugin is the jar file of the plug-in, which may be compressed with gzip. Without it, or if a submission leaves
+	// no space for it in its task, agents fetch the plug-in from one of Placement.Nodes.
 	Plugin []byte
 	// Bootstrap is the result of sparkplugin.Bootstrap. With Placement.PluginHashes, a task contains
 	// it instead of Plugin, and downloads the plug-in from any of Placement.Nodes.
@@ -76,14 +76,14 @@ type DispatcherConf struct {
 	ExtraLibraryPath string
 	// URIs are fetched for every driver.
 	URIs []string
-	// FetcherCache applies unless the submission sets it.
+	// FetcherCache makes agents use the cache of Mesos' fetcher, unless the submission says otherwise.
 	FetcherCache bool
 	// DriverDefaults are defaults for every submission's properties.
 	DriverDefaults map[string]string
 	// Queues maps each declared queue to its priority.
 	Queues map[string]float64
-	// KillGracePeriod applies unless the submission sets it; 0 means Mesos'
-	// default.
+	// KillGracePeriod is how long a killed driver has between SIGTERM and SIGKILL, unless the submission sets its own.
+	// 0 means Mesos' default.
 	KillGracePeriod time.Duration
 	// HideSecrets keeps secrets out of the command lines of drivers, unless the submission
 	// sets KeyHideSecrets. In a struct literal, false counts as not set, and secrets are
@@ -105,7 +105,7 @@ type DispatcherConf struct {
 	parsed bool // set by ParseDispatcherConf, in which case a false HideSecrets is deliberate
 }
 
-// withDefaults turns on the protections that a struct literal has left out.
+// withDefaults turns on the protections for secrets that a struct literal has left out.
 func (d DispatcherConf) withDefaults() DispatcherConf {
 	d.HideSecrets = d.HideSecrets || !d.parsed
 	d.Redaction = cmp.Or(d.Redaction, redact.DefaultPattern)
@@ -128,30 +128,32 @@ func ParseDispatcherConf(conf Conf, sparkHomeEnv string) (DispatcherConf, error)
 		Queues:           make(map[string]float64),
 	}
 	if d.Master == "" {
-		return d, &InvalidError{Key: sparkconf.Master.Name, Reason: "the Mesos master is missing; expected mesos://host:port or mesos://zk://…"}
+		return d, &InvalidError{Key: sparkconf.Master.Name,
+			Reason: "the Mesos master is missing; expected mesos://host:port or mesos://zk://…"}
 	}
 	var err error
 	if d.FetcherCache, err = sparkconf.FetcherCache.Get(conf); err != nil {
-		return d, invalid(err, sparkconf.FetcherCache.Name)
+		return d, asInvalid(err, sparkconf.FetcherCache.Name)
 	}
 	if d.HideSecrets, err = sparkconf.HideSecrets.Get(conf); err != nil {
-		return d, invalid(err, KeyHideSecrets)
+		return d, asInvalid(err, KeyHideSecrets)
 	}
 	d.parsed = true
 	gpus, err := sparkconf.MaxGPUs.Get(conf)
 	if err != nil {
-		return d, invalid(err, sparkconf.MaxGPUs.Name)
+		return d, asInvalid(err, sparkconf.MaxGPUs.Name)
 	}
 	d.GPUs = gpus > 0
 	if d.KillGracePeriod, err = sparkconf.KillGracePeriod.Get(conf); err != nil {
-		return d, invalid(err, KeyKillGracePeriod)
+		return d, asInvalid(err, KeyKillGracePeriod)
 	}
 	if d.Redaction, err = sparkconf.Redaction(conf); err != nil {
-		return d, invalid(err, sparkconf.RedactionKey)
+		return d, asInvalid(err, sparkconf.RedactionKey)
 	}
 	return d, d.parseQueues(conf)
 }
 
+// parseQueues fills d.Queues from the properties that declare a queue by giving it a priority.
 func (d *DispatcherConf) parseQueues(conf sparkconf.Conf) error {
 	for key := range conf.All() {
 		name, ok := strings.CutPrefix(key, sparkconf.QueuePriorities.Name)
@@ -160,7 +162,7 @@ func (d *DispatcherConf) parseQueues(conf sparkconf.Conf) error {
 		}
 		priority, err := conf.Double(key, 0)
 		if err != nil {
-			return invalid(err, key)
+			return asInvalid(err, key)
 		}
 		switch name {
 		case "":
@@ -183,7 +185,7 @@ func (d DispatcherConf) Priority(queue string) (float64, bool) {
 	return p, ok
 }
 
-// trimSchemes removes every leading "mesos://".
+// trimSchemes removes every leading "mesos://", which may be doubled.
 func trimSchemes(master string) string {
 	for strings.HasPrefix(master, mesosScheme) {
 		master = strings.TrimPrefix(master, mesosScheme)

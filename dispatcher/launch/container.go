@@ -11,11 +11,16 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
-// checkContainer refuses a container in which the driver or its executors would not work.
+// This file has what is specific to drivers in containers: the checks of the container settings, the command for a
+// Spark that is in an image, and the secrets that Mesos provides as variables or files. As in Spark, a driver uses the
+// container properties of its executors.
+
+// checkContainer refuses an image with settings under which the driver would not work. If the driver gets its executors
+// from the nodes, it checks their secrets too.
 func (d *Description) checkContainer(defaults DispatcherConf, conf sparkconf.Conf) error {
 	c, err := mesosutil.ParseContainer(conf.Lookup)
 	if err != nil || c.Image == "" {
-		return invalid(err, "")
+		return asInvalid(err, "")
 	}
 	targets := []string{"driver"}
 	if defaults.UsesPlugin(d) {
@@ -24,13 +29,13 @@ func (d *Description) checkContainer(defaults DispatcherConf, conf sparkconf.Con
 	for _, target := range targets {
 		secrets, err := mesosutil.ParseSecrets(conf.Lookup, target)
 		if err = cmp.Or(err, container.Check(c, secrets)); err != nil {
-			return invalid(err, "")
+			return asInvalid(err, "")
 		}
 	}
 	return nil
 }
 
-// containerWarnings warns about settings that have no effect, or that keep Spark from working.
+// containerWarnings warns about container settings that have no effect, or that keep Spark from working.
 func (d *Description) containerWarnings(conf sparkconf.Conf) (out []Warning) {
 	c, err := mesosutil.ParseContainer(conf.Lookup)
 	if err != nil {
@@ -44,14 +49,15 @@ func (d *Description) containerWarnings(conf sparkconf.Conf) (out []Warning) {
 	info := c.Info()
 	noImage := "this has no effect without " + mesosutil.DockerImageKey
 	warn(c.Image == "" && len(c.Volumes) > 0, mesosutil.DockerVolumesKey, noImage)
-	if info.Docker == nil {
+	if info.Docker == nil { // the Mesos containerizer runs the driver
 		text := noImage
 		if c.Image != "" {
 			text = "this has no effect with " + mesosutil.ContainerizerKey + "=mesos"
 		}
 		warn(len(c.PortMappings) > 0, mesosutil.DockerPortMapsKey, text)
 		warn(len(c.Parameters) > 0, mesosutil.DockerParamsKey, text)
-		warn(len(c.NetworkLabels) > 0 && c.Network == "", mesosutil.NetworkLabelsKey, "this has no effect without "+mesosutil.NetworkNameKey)
+		warn(len(c.NetworkLabels) > 0 && c.Network == "", mesosutil.NetworkLabelsKey,
+			"this has no effect without "+mesosutil.NetworkNameKey)
 		return out
 	}
 	warn(len(c.NetworkLabels) > 0, mesosutil.NetworkLabelsKey,
@@ -59,6 +65,7 @@ func (d *Description) containerWarnings(conf sparkconf.Conf) (out []Warning) {
 	warn(slices.ContainsFunc(c.Parameters, func(p mesos.Parameter) bool { return p.Key == "entrypoint" }), mesosutil.DockerParamsKey,
 		"the entrypoint replaces /bin/sh, so it gets -c and a shell command as its arguments; unless it is a shell, remove it, "+
 			"and prepare the container in Spark's conf/spark-env.sh")
+	// The network can also be chosen with a Docker parameter. Name the property that has chosen it.
 	network := mesosutil.NetworkNameKey
 	if c.Network == "" {
 		network = mesosutil.DockerParamsKey
@@ -71,16 +78,16 @@ func (d *Description) containerWarnings(conf sparkconf.Conf) (out []Warning) {
 // imageHome is the shell variable with Spark's directory in an image.
 const imageHome = "ha_dispatcher_spark"
 
-// imageForm returns the form for an image. If Spark is in the image's working directory, the driver runs
-// there, as in Spark. Otherwise, it looks for Spark where executors do, and changes to the sandbox only if
-// the working directory is not writable.
+// imageForm returns the form for a driver in an image. If Spark is in the image's working directory, the driver runs
+// there, as in Spark. Otherwise, the command looks for Spark where executors do, and changes to the sandbox only if the
+// working directory is not writable.
 func (b *builder) imageForm() sparkForm {
 	home := `"${SPARK_HOME:-/opt/spark}"`
 	if own := sparkconf.ExecutorHome.Get(b.submitted); own != "" {
 		home = mesosutil.ShellPath(own)
 	}
 	return sparkForm{
-		enter: container.WritableSandbox(b.submitted.Text(mesosutil.ContainerizerKey, "")) + imageHome + "=$PWD; " +
+		setup: container.WritableSandbox(b.submitted.Text(mesosutil.ContainerizerKey, "")) + imageHome + "=$PWD; " +
 			"[ -e bin/spark-submit ] || { " + imageHome + "=$(cd " + home + ` && pwd) || exit; [ -w . ] || cd "$MESOS_SANDBOX"; }; `,
 		executable: `"$` + imageHome + `"/bin/spark-submit`,
 		home:       "$" + imageHome,
@@ -88,6 +95,7 @@ func (b *builder) imageForm() sparkForm {
 	}
 }
 
+// secretVariables returns the environment variables through which Mesos passes secrets to the driver.
 func (b *builder) secretVariables() ([]mesos.Environment_Variable, error) {
 	secrets, err := b.secrets()
 	if err != nil {
@@ -95,16 +103,17 @@ func (b *builder) secretVariables() ([]mesos.Environment_Variable, error) {
 	}
 	c, err := mesosutil.ParseContainer(b.submitted.Lookup)
 	if err != nil {
-		return nil, invalid(err, "")
+		return nil, asInvalid(err, "")
 	}
 	variables, err := container.SecretVariables(c, secrets)
-	return variables, invalid(err, "")
+	return variables, asInvalid(err, "")
 }
 
+// secrets parses and checks the properties that request Mesos secrets for the driver.
 func (b *builder) secrets() (mesosutil.SecretSettings, error) {
 	s, err := mesosutil.ParseSecrets(b.submitted.Lookup, "driver")
 	if err != nil {
-		return s, invalid(err, "")
+		return s, asInvalid(err, "")
 	}
 	for _, name := range s.EnvKeys {
 		if err := checkEnvName(s.Prefix+"envkeys", name); err != nil {
@@ -114,12 +123,12 @@ func (b *builder) secrets() (mesosutil.SecretSettings, error) {
 	return s, nil
 }
 
-// container uses the executor's container properties, as in Spark, and adds the
-// files with the driver's secrets.
+// container returns the driver's container: that of the executors' properties, as in Spark, with a volume for each of
+// the driver's secret files.
 func (b *builder) container() (*mesos.ContainerInfo, error) {
 	c, err := mesosutil.ParseContainer(b.submitted.Lookup)
 	if err != nil {
-		return nil, invalid(err, "")
+		return nil, asInvalid(err, "")
 	}
 	secrets, err := b.secrets()
 	if err != nil {
@@ -127,7 +136,7 @@ func (b *builder) container() (*mesos.ContainerInfo, error) {
 	}
 	volumes, err := secrets.Volumes()
 	if err != nil {
-		return nil, invalid(err, "")
+		return nil, asInvalid(err, "")
 	}
 	info := c.Info()
 	info.Volumes = append(info.Volumes, volumes...)

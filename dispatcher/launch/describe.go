@@ -24,8 +24,8 @@ const (
 	// argument, so that limit also applies to their sum.
 	MaxCommandLength = 120 << 10
 
-	minCores     = 0.01 // minimum accepted by Mesos
-	maxCores     = 1 << 20
+	minCores     = 0.01    // minimum accepted by Mesos
+	maxCores     = 1 << 20 // a sanity limit, like the next
 	maxMemoryMiB = math.MaxInt32
 )
 
@@ -47,7 +47,7 @@ func Describe(defaults DispatcherConf, s Submission) (*Description, []Warning, e
 	conf := sparkconf.View(s.Properties)
 	report := sparkconf.Check(conf, sparkconf.Submission|sparkconf.Application)
 	if len(report.Wrong) > 0 {
-		return nil, nil, invalid(report.Wrong[0], "")
+		return nil, nil, asInvalid(report.Wrong[0], "")
 	}
 	d := &Description{
 		Name:               cmp.Or(sparkconf.AppName.Get(conf), s.MainClass),
@@ -61,69 +61,81 @@ func Describe(defaults DispatcherConf, s Submission) (*Description, []Warning, e
 		Queue:              cmp.Or(sparkconf.Queue.Get(conf), DefaultQueue),
 		Constraints:        sparkconf.DriverConstraints.Get(conf),
 	}
-	steps := []func(sparkconf.Conf) error{d.checkIdentity, d.checkUploads, d.checkFiles, d.readNumbers, d.readMemory, checkClientNumbers, d.readPorts}
+	// The steps check the rest, and fill in the fields of d that need parsing.
+	steps := []func(sparkconf.Conf) error{
+		d.checkNameAndResource, d.checkUploads, d.checkFiles, d.readNumbers, d.readMemory, checkClientNumbers, d.readPorts,
+	}
 	for _, step := range steps {
 		if err := step(conf); err != nil {
-			return nil, nil, invalid(err, "")
+			return nil, nil, asInvalid(err, "")
 		}
 	}
 	if _, ok := defaults.Priority(d.Queue); !ok {
-		return nil, nil, &InvalidError{Key: KeyQueue, Value: d.Queue, Reason: "this queue is not declared by the dispatcher (" + sparkconf.QueuePriorities.Name + "<name>)"}
+		return nil, nil, &InvalidError{Key: KeyQueue, Value: d.Queue,
+			Reason: "this queue is not declared by the dispatcher (" + sparkconf.QueuePriorities.Name + "<name>)"}
 	}
-	plain := plain(defaults, s, size)
-	var taskNotes []Warning
+	// Unless the submission is trivial, the surest way to know that its task can be built is to build it.
+	plain := isPlain(defaults, s, size)
+	var taskWarnings []Warning
 	if !plain {
 		err := d.checkContainer(defaults, conf)
 		if err != nil {
 			return nil, nil, err
 		}
-		if taskNotes, err = d.tryTask(defaults, conf); err != nil {
+		if taskWarnings, err = d.trialBuild(defaults, conf); err != nil {
 			return nil, nil, err
 		}
 	}
-	notes := append(warnings(conf, report, plain), d.fileWarnings(conf)...)
-	notes = append(notes, pyFileWarnings(conf)...)
+	warnings := append(propertyWarnings(conf, report, plain), d.fileWarnings(conf)...)
+	warnings = append(warnings, pyFileWarnings(conf)...)
 	if !plain {
-		notes = slices.Concat(notes, d.containerWarnings(conf), taskNotes)
+		warnings = slices.Concat(warnings, d.containerWarnings(conf), taskWarnings)
 	}
-	if d.GPUs > 0 && !defaults.GPUs && !sparkconf.DriverGPUs.IsSet(conf) { // as in releases that ignored Spark's property
+	// If only Spark's own property asks for GPUs and the dispatcher gets none, the driver runs without them, as it does
+	// in the releases that ignore that property. If the dispatcher's property asks for them, the driver waits.
+	if d.GPUs > 0 && !defaults.GPUs && !sparkconf.DriverGPUs.IsSet(conf) {
 		d.GPUs = 0
-		notes = append(notes, Warning{sparkconf.DriverGPUAmount.Name, "the dispatcher's own " + sparkconf.MaxGPUs.Name + " is 0, so the driver starts on any agent, and Mesos assigns no GPUs to it"})
+		warnings = append(warnings, Warning{sparkconf.DriverGPUAmount.Name,
+			"the dispatcher's own " + sparkconf.MaxGPUs.Name + " is 0, so the driver starts on any agent, and Mesos assigns no GPUs to it"})
 	}
 	if d.GPUs > 0 && !defaults.GPUs {
-		notes = append(notes, Warning{KeyDriverGPUs, "the dispatcher's own " + sparkconf.MaxGPUs.Name + " is 0, so Mesos offers it no GPUs " +
-			"(unless the master runs with --filter_gpu_resources=false), and the driver will wait"})
+		warnings = append(warnings, Warning{KeyDriverGPUs,
+			"the dispatcher's own " + sparkconf.MaxGPUs.Name + " is 0, so Mesos offers it no GPUs " +
+				"(unless the master runs with --filter_gpu_resources=false), and the driver will wait"})
 	}
-	if b := (&builder{conf: defaults, d: d, submitted: conf}); b.agentsOwnSpark() {
-		notes = append(notes, usesAgentsSpark)
+	if b := (&builder{conf: defaults, desc: d, submitted: conf}); b.usesAgentsSpark() {
+		warnings = append(warnings, agentsSparkWarning)
 	}
-	return d, notes, nil
+	return d, warnings, nil
 }
 
-// usesAgentsSpark is the most common warning.
-var usesAgentsSpark = Warning{sparkconf.ExecutorHome.Name, "without it, " + sparkconf.ExecutorURI.Name + " or an image, the driver uses the spark-submit on its agent's PATH"}
+// agentsSparkWarning is the warning for a driver that does not say where Spark is. It is the most common one, so
+// Warning.String has a shortcut for it.
+var agentsSparkWarning = Warning{sparkconf.ExecutorHome.Name,
+	"without it, " + sparkconf.ExecutorURI.Name + " or an image, the driver uses the spark-submit on its agent's PATH"}
 
-// longPlacement is the allowance for what a placement adds to a task: ids, secrets, and the URLs of five nodes.
-var longPlacement = Placement{
+// worstCasePlacement stands in for the real placement in a trial build. It is a generous allowance for what a placement
+// adds to a task's size: ids, secrets, and the URLs of five nodes.
+var worstCasePlacement = Placement{
 	FrameworkID: strings.Repeat("x", 128), Secret: strings.Repeat("x", 128),
 	Nodes:      slices.Repeat([]string{"https://" + strings.Repeat("x", 64)}, 5),
 	FileServer: "https://" + strings.Repeat("x", 64), FileToken: strings.Repeat("x", 128), FileBundles: true,
 }
 
-// tryTask builds the task with a fictitious placement, which detects everything
-// that can go wrong at a launch.
-func (d *Description) tryTask(conf DispatcherConf, submitted sparkconf.Conf) ([]Warning, error) {
+// trialBuild builds the driver's task with worstCasePlacement, which detects everything that can go wrong at a launch.
+// It returns a warning if the task fits only without its optional scripts.
+func (d *Description) trialBuild(conf DispatcherConf, submitted sparkconf.Conf) ([]Warning, error) {
 	if _, err := d.Requirements(); err != nil {
 		return nil, err
 	}
-	// A task that has no room for the plug-in fetches it. If that form works, a launch cannot fail, and there
-	// is no need to encode the plug-in.
+	// A task that has no space for the plug-in fetches it. If that form works, a launch cannot fail, and there is no
+	// need to encode the plug-in.
 	fetching := conf
 	fetching.Plugin = nil
-	b := newBuilder(fetching, d, submitted, longPlacement)
+	b := newBuilder(fetching, d, submitted, worstCasePlacement)
 	_, err := b.build(mesossize.ExecArg.Fits)
-	if err != nil && conf.UsesPlugin(d) { // perhaps only its URI is one too many
-		b = newBuilder(conf, d, submitted, longPlacement)
+	if err != nil && conf.UsesPlugin(d) { // perhaps the plug-in's URI is one too many, so try without fetching it
+		b = newBuilder(conf, d, submitted, worstCasePlacement)
 		_, err = b.build(mesossize.ExecArg.Fits)
 	}
 	if err != nil || !b.shortened {
@@ -133,7 +145,9 @@ func (d *Description) tryTask(conf DispatcherConf, submitted sparkconf.Conf) ([]
 		"Spark settings. The longest text is " + b.longestText() + "; move it to a file"}}, nil
 }
 
-func (d *Description) checkIdentity(conf sparkconf.Conf) error {
+// checkNameAndResource checks that there is something to run, and that it has a name. A shell command without a name is
+// given one.
+func (d *Description) checkNameAndResource(conf sparkconf.Conf) error {
 	if d.Command != "" {
 		if strings.TrimSpace(d.Command) == "" {
 			return &InvalidError{Key: KeyCommand, Value: d.Command, Reason: "the command is blank"}
@@ -150,6 +164,7 @@ func (d *Description) checkIdentity(conf sparkconf.Conf) error {
 	return nil
 }
 
+// readNumbers sets d.Supervise, d.Cores and d.GPUs from the properties.
 func (d *Description) readNumbers(conf sparkconf.Conf) (err error) {
 	if d.Supervise, err = sparkconf.Supervise.Get(conf); err != nil {
 		return err
@@ -161,6 +176,7 @@ func (d *Description) readNumbers(conf sparkconf.Conf) (err error) {
 		return &InvalidError{Key: sparkconf.DriverCores.Name, Value: sparkconf.DriverCores.Raw(conf),
 			Reason: fmt.Sprintf("expected a number from %v to %d", minCores, maxCores)}
 	}
+	// The dispatcher's property for GPUs takes precedence over Spark's.
 	key := sparkconf.DriverGPUs
 	if !key.IsSet(conf) {
 		key = sparkconf.DriverGPUAmount
@@ -168,14 +184,14 @@ func (d *Description) readNumbers(conf sparkconf.Conf) (err error) {
 	if d.GPUs, err = key.Get(conf); err != nil {
 		return err
 	}
-	if least, most := sparkconf.DriverGPUs.Range(); d.GPUs < least || d.GPUs > most {
-		return &InvalidError{Key: key.Name, Value: key.Raw(conf), Reason: fmt.Sprintf("expected a whole number from %d to %d", least, most)}
+	if lo, hi := sparkconf.DriverGPUs.Range(); d.GPUs < lo || d.GPUs > hi {
+		return &InvalidError{Key: key.Name, Value: key.Raw(conf), Reason: fmt.Sprintf("expected a whole number from %d to %d", lo, hi)}
 	}
 	return nil
 }
 
-// readMemory adds the overhead once: the task gets heap + overhead, the JVM
-// only the heap.
+// readMemory sets d.MemoryMiB and d.OverheadMiB from the properties. The task gets the heap plus the overhead, and the
+// JVM only the heap.
 func (d *Description) readMemory(conf sparkconf.Conf) error {
 	bytes, err := sparkconf.DriverMemory.Get(conf)
 	if err != nil {
@@ -191,7 +207,8 @@ func (d *Description) readMemory(conf sparkconf.Conf) error {
 		return err
 	}
 	if factor < 0 || factor > 1000 {
-		return &InvalidError{Key: sparkconf.DriverOverheadFactor.Name, Value: sparkconf.DriverOverheadFactor.Raw(conf), Reason: "expected a number from 0 to 1000"}
+		return &InvalidError{Key: sparkconf.DriverOverheadFactor.Name, Value: sparkconf.DriverOverheadFactor.Raw(conf),
+			Reason: "expected a number from 0 to 1000"}
 	}
 	explicit, err := explicitOverhead(conf)
 	if err != nil {
@@ -201,7 +218,8 @@ func (d *Description) readMemory(conf sparkconf.Conf) error {
 	return nil
 }
 
-// explicitOverhead prefers the Mesos key, which Spark applies to the container.
+// explicitOverhead returns the memory overhead in MiB that the submission sets, or nil if it sets none. Of the two
+// properties, it prefers the one for Mesos, which Spark applies to the container.
 func explicitOverhead(conf sparkconf.Conf) (*int64, error) {
 	if sparkconf.MesosDriverOverhead.IsSet(conf) {
 		v, err := sparkconf.MesosDriverOverhead.Get(conf)
@@ -213,7 +231,8 @@ func explicitOverhead(conf sparkconf.Conf) (*int64, error) {
 	}
 	bytes, err := key.Get(conf)
 	if err != nil || sparkconf.MiB(bytes) > maxMemoryMiB {
-		return nil, &InvalidError{Key: key.Name, Value: key.Raw(conf), Reason: "expected a whole number of MiB, or a size with a unit such as 1g"}
+		return nil, &InvalidError{Key: key.Name, Value: key.Raw(conf),
+			Reason: "expected a whole number of MiB, or a size with a unit such as 1g"}
 	}
 	v := sparkconf.MiB(bytes)
 	return &v, nil
@@ -229,6 +248,7 @@ func checkClientNumbers(conf sparkconf.Conf) error {
 	return err
 }
 
+// readPorts sets d.Ports to the ports that the driver reserves on its agent.
 func (d *Description) readPorts(conf sparkconf.Conf) error {
 	listed := make(map[uint64]bool)
 	for _, item := range sparkconf.DriverPorts.Get(conf) {
@@ -244,13 +264,13 @@ func (d *Description) readPorts(conf sparkconf.Conf) error {
 	return nil
 }
 
-// checkTexts limits the size of the submission, and refuses characters that
-// neither a command line nor an environment can contain.
+// checkTexts limits the size of the submission, and refuses characters that neither a command line nor an environment
+// can contain. It returns the total size of the texts, in bytes.
 func checkTexts(s Submission) (size int, err error) {
 	// Maps are iterated in random order; choosing the smallest key makes the
 	// error deterministic.
 	var first *InvalidError
-	note := func(e *InvalidError) {
+	record := func(e *InvalidError) {
 		if first == nil || e.Key < first.Key {
 			first = e
 		}
@@ -258,7 +278,7 @@ func checkTexts(s Submission) (size int, err error) {
 	check := func(key, text string) {
 		size += len(text)
 		if strings.IndexByte(text, 0) >= 0 {
-			note(&InvalidError{Key: key, Reason: "the text has a NUL byte, which a command line cannot contain"})
+			record(&InvalidError{Key: key, Reason: "the text has a NUL byte, which a command line cannot contain"})
 		}
 	}
 	check("appResource", s.AppResource)
@@ -275,7 +295,7 @@ func checkTexts(s Submission) (size int, err error) {
 		check("environmentVariables", k)
 		check("environmentVariables", v)
 		if e := checkEnvName("environmentVariables", k); e != nil {
-			note(e)
+			record(e)
 		}
 	}
 	switch {
@@ -288,15 +308,17 @@ func checkTexts(s Submission) (size int, err error) {
 	return size, nil
 }
 
-// plainSize is the size, in bytes, up to which a submission's command line is certain to be short enough,
+// maxPlainBytes is the size, in bytes, up to which a submission's command line is certain to be short enough,
 // however much quoting it needs.
-const plainSize = 4 << 10
+const maxPlainBytes = 4 << 10
 
-// plain reports whether a submission is so simple that building its task cannot fail. This spares most
-// submissions a trial build.
-func plain(defaults DispatcherConf, s Submission, size int) bool {
-	const perItem = 16 // even an empty argument or variable takes room
-	if size+perItem*(len(s.Args)+len(s.Environment)) > plainSize || len(defaults.DriverDefaults) > 0 || s.Environment[executorURIVariable] != "" {
+// isPlain reports whether a submission is so simple that building its task cannot fail: it is small, and uses no
+// spark.mesos.* property, no Spark package and no driver default. This spares most submissions a trial build. size is
+// the result of checkTexts.
+func isPlain(defaults DispatcherConf, s Submission, size int) bool {
+	const perItem = 16 // bytes that even an empty argument or variable takes
+	size += perItem * (len(s.Args) + len(s.Environment))
+	if size > maxPlainBytes || len(defaults.DriverDefaults) > 0 || s.Environment[executorURIVariable] != "" {
 		return false
 	}
 	for key := range s.Properties {
@@ -307,6 +329,7 @@ func plain(defaults DispatcherConf, s Submission, size int) bool {
 	return true
 }
 
+// checkEnvName returns an error for the property or field key if name cannot be the name of an environment variable.
 func checkEnvName(key, name string) *InvalidError {
 	if name == "" || strings.ContainsAny(name, "=\x00") {
 		return &InvalidError{Key: key, Value: name, Reason: `the name of an environment variable is empty or has a "="`}
@@ -314,7 +337,9 @@ func checkEnvName(key, name string) *InvalidError {
 	return nil
 }
 
-func warnings(conf sparkconf.Conf, report sparkconf.Report, plain bool) []Warning {
+// propertyWarnings warns about properties that have no effect: unknown and misspelt ones, those that only the
+// dispatcher reads, and secrets without a destination. A plain submission (see isPlain) has no secrets to check.
+func propertyWarnings(conf sparkconf.Conf, report sparkconf.Report, plain bool) []Warning {
 	var out []Warning
 	for _, r := range report.Remarks() {
 		out = append(out, Warning{r.Key, r.Text})
@@ -329,7 +354,8 @@ func warnings(conf sparkconf.Conf, report sparkconf.Report, plain bool) []Warnin
 		return out
 	}
 	if secrets, err := mesosutil.ParseSecrets(conf.Lookup, "driver"); err == nil && secrets.Unused() {
-		out = append(out, Warning{secrets.Prefix + "envkeys", "the driver's secrets have no destination; set this or " + secrets.Prefix + "filenames"})
+		out = append(out, Warning{secrets.Prefix + "envkeys",
+			"the driver's secrets have no destination; set this or " + secrets.Prefix + "filenames"})
 	}
 	return out
 }

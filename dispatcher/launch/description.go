@@ -76,7 +76,8 @@ func (d *Description) JavaOptions() []string {
 	return d.javaOptions(func(words []string) []string { return words })
 }
 
-// javaOptions passes the Java options through a function, one property at a time, and concatenates the results.
+// javaOptions returns the JavaOptions after passing them through convert. It converts the words of each property
+// separately, so that a word in one property cannot make a word in the next look like a secret.
 func (d *Description) javaOptions(convert func(words []string) []string) []string {
 	out := make([]string, 0, len(d.Properties))
 	for _, p := range d.Properties {
@@ -88,20 +89,21 @@ func (d *Description) javaOptions(convert func(words []string) []string) []strin
 	return out
 }
 
-// Display is a description for humans, without its secrets.
+// Display has the texts of a Description with their secrets redacted, for showing them to users.
 type Display struct {
 	AppResource, Command                      string
 	Args, ClassPath, JavaOptions, LibraryPath []string
 	Properties, Environment                   []KV
 }
 
-// Display returns the description with its secrets redacted; pattern matches their names. A value that
-// is secret in one place is redacted everywhere.
+// Display returns the description with its secrets redacted. pattern matches the names of secret properties and
+// variables. A value that is secret in one place is redacted everywhere.
 func (d *Description) Display(pattern *regexp.Regexp) Display {
 	secrets := d.repeatedSecrets(pattern)
 	redactor := redact.New(pattern, secrets)
-	// A password such as "driver" is not repeated by the keys that have this word.
-	keys := redact.New(nil, slices.DeleteFunc(secrets, keyWords.MatchString))
+	// Keys are redacted too if they repeat a secret, but not for one that is an ordinary word: the password "driver"
+	// must not mask a part of spark.driver.memory.
+	keys := redact.New(nil, slices.DeleteFunc(secrets, ordinaryKeyPart.MatchString))
 	text, words := redactor.Text, redactor.Words
 	pairs := func(in []KV) []KV {
 		out := make([]KV, 0, len(in))
@@ -117,15 +119,16 @@ func (d *Description) Display(pattern *regexp.Regexp) Display {
 	}
 }
 
-// keyWords matches what may be an ordinary part of a property's or a variable's name.
-var keyWords = regexp.MustCompile(`^(?:[a-z._-]+|[A-Z_]+|[A-Z]+\d?(?:_[A-Z]+\d?)+)$`)
+// ordinaryKeyPart matches what may be an ordinary part of a property's or a variable's name.
+var ordinaryKeyPart = regexp.MustCompile(`^(?:[a-z._-]+|[A-Z_]+|[A-Z]+\d?(?:_[A-Z]+\d?)+)$`)
 
-// repeatedSecrets returns the secrets that are redacted wherever they appear.
+// repeatedSecrets returns the secrets that are long enough to be redacted wherever they appear.
 func (d *Description) repeatedSecrets(pattern *regexp.Regexp) []string {
 	return redact.KnownSecrets(d.Secrets(pattern))
 }
 
-const repeatedLength = redact.MinKnownSecretLen
+// minKnownSecretLen is the length below which a text cannot contain any of the repeatedSecrets.
+const minKnownSecretLen = redact.MinKnownSecretLen
 
 // Secrets returns the values that Display hides, the longest first, so that they can also be
 // redacted in what the driver prints.
@@ -137,6 +140,7 @@ func (d *Description) Secrets(pattern *regexp.Regexp) (secrets []string) {
 		found = append(found, inField([]string{p.Key + "=" + p.Value})...)
 	}
 	found = append(found, inField(splitWords(d.Command))...)
+	// Drop duplicates, and values that are too common or too short to be recognized elsewhere.
 	skipped := map[string]bool{"true": true, "false": true}
 	for _, secret := range found {
 		if len(secret) > 2 && !skipped[secret] {
@@ -158,31 +162,34 @@ func (d *Description) Property(key string) string {
 	return ""
 }
 
-// DisplayName returns the name, redacted as in Display. It is often a copy of the command.
+// DisplayName returns the driver's name, redacted as in Display. A name may well contain secrets, because it is often a
+// copy of the command.
 func (d *Description) DisplayName(pattern *regexp.Regexp) string {
-	if len(d.Name) < repeatedLength {
+	if len(d.Name) < minKnownSecretLen {
 		return redact.Text(pattern, d.Name)
 	}
-	return redact.Text(pattern, d.Name, d.repeatedIn(d.Name).repeatedSecrets(pattern)...)
+	return redact.Text(pattern, d.Name, d.partsRepeatedIn(d.Name).repeatedSecrets(pattern)...)
 }
 
 // WithoutSecrets redacts those of the description's secrets that a text repeats, such as a label or a message about the driver.
 func (d *Description) WithoutSecrets(pattern *regexp.Regexp, text string) string {
-	if len(text) < repeatedLength {
+	if len(text) < minKnownSecretLen {
 		return text
 	}
-	if !strings.Contains(text, `\`) { // which may escape a part of a secret
-		d = d.repeatedIn(text)
+	// A backslash may escape a part of a secret, which partsRepeatedIn would then miss.
+	if !strings.Contains(text, `\`) {
+		d = d.partsRepeatedIn(text)
 	}
 	return redact.New(nil, d.repeatedSecrets(pattern)).TextIfKnown(text)
 }
 
-// repeatedIn returns the parts of the description from which a text may repeat a secret. Every submission and
-// launch needs the name, and searching all parts for secrets would double their cost.
-func (d *Description) repeatedIn(shown string) *Description {
-	pieces := redact.NewNGramFilter(shown)
-	defer pieces.Release(shown)
-	related := func(text string) bool { return redact.MayContainSecret(pieces, text) }
+// partsRepeatedIn returns a description with only those parts of d from which shown may repeat a secret. It is an
+// optimization: every submission and launch redacts the name, and searching all parts for secrets would double their
+// cost.
+func (d *Description) partsRepeatedIn(shown string) *Description {
+	ngrams := redact.NewNGramFilter(shown)
+	defer ngrams.Release(shown)
+	related := func(text string) bool { return redact.MayContainSecret(ngrams, text) }
 	out := &Description{Command: d.Command}
 	if slices.ContainsFunc(d.Args, related) {
 		out.Args = d.Args // one argument can make the next a secret
@@ -191,8 +198,9 @@ func (d *Description) repeatedIn(shown string) *Description {
 		out.AppResource = d.AppResource
 	}
 	for _, p := range d.Properties {
+		// Java options are unquoted before their secrets are extracted, so the filter cannot judge those with quotes.
 		unquoted := p.Key == sparkconf.DriverJavaOptions.Name || p.Key == sparkconf.DriverDefaultJavaOptions.Name
-		if related(p.Key) || related(p.Value) || unquoted && strings.ContainsAny(p.Value, `'"`) {
+		if related(p.Key) || related(p.Value) || (unquoted && strings.ContainsAny(p.Value, `'"`)) {
 			out.Properties = append(out.Properties, p)
 		}
 	}
@@ -204,6 +212,7 @@ func (d *Description) repeatedIn(shown string) *Description {
 	return out
 }
 
+// splitPath splits a search path at its colons, and drops empty entries.
 func splitPath(text string) []string {
 	return strings.FieldsFunc(text, func(r rune) bool { return r == ':' })
 }

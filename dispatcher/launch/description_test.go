@@ -105,7 +105,7 @@ func TestPartsThatTheNameDoesNotRepeatAreNotSearched(t *testing.T) {
 	for i := range 100 {
 		d.Properties = append(d.Properties, KV{fmt.Sprint("spark.hadoop.option", i), "value"})
 	}
-	if parts := d.repeatedIn(d.Name); parts.Args != nil || len(parts.Properties) > 5 {
+	if parts := d.partsRepeatedIn(d.Name); parts.Args != nil || len(parts.Properties) > 5 {
 		t.Errorf("repeatedInName = %+v, want no arguments and at most 5 properties", parts)
 	}
 }

@@ -22,6 +22,7 @@ type InvalidError struct {
 	Reason string
 }
 
+// Error returns the key, the reason and the value, without the secrets that the default pattern finds in them.
 func (e *InvalidError) Error() string {
 	reason := redact.Text(redact.DefaultPattern, e.Reason)
 	if e.Value == "" {
@@ -32,20 +33,21 @@ func (e *InvalidError) Error() string {
 
 // Warning describes a problem that does not prevent a submission from being accepted.
 type Warning struct {
-	Key  string
+	Key  string // the property or the field of the submission that it is about
 	Text string
 }
 
+// String returns the key and the text, without the secrets that the default pattern finds in the text.
 func (w Warning) String() string {
-	if w == usesAgentsSpark { // has nothing to redact
+	if w == agentsSparkWarning { // the most common warning has nothing to redact
 		return w.Key + ": " + w.Text
 	}
 	return w.Key + ": " + redact.Text(redact.DefaultPattern, w.Text)
 }
 
-// invalid converts errors of other packages to an *InvalidError; key is used if
-// the error does not contain one.
-func invalid(err error, key string) error {
+// asInvalid converts an error of another package to an *InvalidError, and nil to nil. key is used if the error does not
+// name a property itself.
+func asInvalid(err error, key string) error {
 	var (
 		ie *InvalidError
 		ve *sparkconf.ValueError

@@ -13,6 +13,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
+// A driver that gets its executors from the nodes needs the Spark plug-in on its class path. The plug-in gets there in
+// the first of these ways that is possible:
+//
+//   - The agent fetches it from DispatcherConf.PluginURI, if that is set.
+//   - The command contains the bootstrap, a small jar that downloads the plug-in from any node and verifies its hash.
+//   - The command contains the plug-in itself.
+//   - The agent fetches it from one node. This is the last resort, because the launch fails if that node is down.
+
 // PluginScheme is the scheme of master URLs for drivers that get executors from the
 // nodes, through a plug-in for Spark. Without hosts, such a URL means all nodes.
 const PluginScheme = "spark+mesos://"
@@ -29,29 +37,33 @@ func (d *DispatcherConf) UsesPlugin(desc *Description) bool {
 	return desc.Command == "" && strings.HasPrefix(cmp.Or(desc.Property(KeyDriverMaster), d.DriverMaster), PluginScheme)
 }
 
-// writesPlugin reports whether the task's command provides the plug-in, so that the driver can start even if a
-// node is down. Otherwise, Mesos fetches it from a single URL.
+// writesPlugin reports whether the task's command provides the plug-in, by downloading or containing it, so that the
+// driver can start even if a node is down. Otherwise, Mesos fetches it from a single URL.
 func (b *builder) writesPlugin() bool {
-	return b.conf.PluginURI == "" && (b.bootstraps() || len(b.conf.Plugin) > 0) && b.conf.UsesPlugin(b.d)
+	return b.conf.PluginURI == "" && (b.bootstraps() || len(b.conf.Plugin) > 0) && b.conf.UsesPlugin(b.desc)
 }
 
-// bootstraps reports whether that command downloads the plug-in, rather than containing it.
-func (b *builder) bootstraps() bool { return len(b.conf.Bootstrap) > 0 && len(b.p.PluginHashes) > 0 }
+// bootstraps reports whether a command that provides the plug-in downloads it, rather than containing it.
+func (b *builder) bootstraps() bool {
+	return len(b.conf.Bootstrap) > 0 && len(b.placement.PluginHashes) > 0
+}
 
 // pluginURI returns where the agent fetches the plug-in, or "" if it does not.
 func (b *builder) pluginURI() string {
 	switch {
-	case !b.conf.UsesPlugin(b.d) || b.writesPlugin():
+	case !b.conf.UsesPlugin(b.desc) || b.writesPlugin():
 		return ""
-	case b.conf.PluginURI != "" || len(b.p.Nodes) == 0:
+	case b.conf.PluginURI != "" || len(b.placement.Nodes) == 0:
 		return b.conf.PluginURI
 	}
-	return b.p.Nodes[b.p.Attempt%len(b.p.Nodes)] + PluginPath // if one does not respond, the next launch tries another
+	// If this node does not respond, the next attempt tries another.
+	return b.placement.Nodes[b.placement.Attempt%len(b.placement.Nodes)] + PluginPath
 }
 
 // FetchesPlugin reports whether the agent of a driver has to fetch the plug-in from a node if the
 // task cannot use Bootstrap.
 func (d *DispatcherConf) FetchesPlugin(desc *Description) bool {
+	// That depends on whether the command has space for the plug-in, so build the task for a fictitious node.
 	const node = "http://node"
 	task, err := Task(*d, desc, Placement{Nodes: []string{node}})
 	return err == nil && slices.ContainsFunc(task.Command.URIs, func(u mesos.CommandInfo_URI) bool { return u.Value == node+PluginPath })
@@ -60,15 +72,15 @@ func (d *DispatcherConf) FetchesPlugin(desc *Description) bool {
 // pluginDirectory is the shell variable with the directory to which the command writes the plug-in.
 const pluginDirectory = "ha_dispatcher_plugin"
 
-// writePlugin returns the command that writes the plug-in to a file. The user of an image may be
-// unable to write to the sandbox.
+// writePlugin returns the command that downloads or decodes the plug-in into a file. The user of an image may be unable
+// to write to the sandbox, so it falls back to a temporary directory.
 func (b *builder) writePlugin(f sparkForm) string {
 	dir, file := "$"+pluginDirectory, b.pluginJar(f)[0]
 	var write string
 	if b.bootstraps() {
 		write = bootstrap.Download{
 			Jar: b.conf.Bootstrap, Directory: dir, File: file, SparkSubmit: f.executable,
-			URLs: b.pluginSources(), Hashes: b.p.PluginHashes, RetryFor: bootstrap.RetryFor,
+			URLs: b.pluginSources(), Hashes: b.placement.PluginHashes, RetryFor: bootstrap.RetryFor,
 		}.Command()
 	} else {
 		write = mesosutil.WriteFile(b.conf.Plugin, file)
@@ -81,7 +93,8 @@ func (b *builder) writePlugin(f sparkForm) string {
 func (b *builder) pluginSources() (urls []string) {
 	for host := range strings.SplitSeq(strings.TrimPrefix(b.master(), PluginScheme), ",") {
 		host = strings.TrimRight(strings.TrimSpace(host), "/")
-		known := slices.ContainsFunc(b.p.Nodes, func(node string) bool { return node == host || strings.HasSuffix(node, "://"+host) })
+		isHost := func(node string) bool { return node == host || strings.HasSuffix(node, "://"+host) }
+		known := slices.ContainsFunc(b.placement.Nodes, isHost)
 		switch {
 		case known || host == "":
 		case strings.Contains(host, "://"):
@@ -90,13 +103,13 @@ func (b *builder) pluginSources() (urls []string) {
 			urls = append(urls, "http://"+host+PluginPath, "https://"+host+PluginPath)
 		}
 	}
-	for _, node := range b.p.Nodes {
+	for _, node := range b.placement.Nodes {
 		urls = append(urls, node+PluginPath)
 	}
 	return urls
 }
 
-// pluginJar returns the plug-in for the driver's class path, or nil.
+// pluginJar returns the plug-in's entry of --jars, as a list of one shell word, or nil if the driver has no plug-in.
 func (b *builder) pluginJar(f sparkForm) []string {
 	if b.writesPlugin() {
 		return []string{"$" + pluginDirectory + "/" + path.Base(PluginPath)}
@@ -108,7 +121,7 @@ func (b *builder) pluginJar(f sparkForm) []string {
 	return []string{f.file(mesosutil.URIFileName(uri))}
 }
 
-// nodesURL returns the master URL for these nodes.
+// nodesURL returns the master URL that lists these nodes. It leaves out "http://", but keeps any other scheme.
 func nodesURL(nodes []string) string {
 	hosts := make([]string, len(nodes))
 	for i, n := range nodes {
@@ -121,16 +134,19 @@ func nodesURL(nodes []string) string {
 const runAndExit = "io.github.hadispatcher.spark.RunAndExit"
 
 // entryPoint returns the class that spark-submit starts, if any, and the shell words that precede the job's arguments.
+// Usually that is the job's main class. If the JVM is to exit when main returns, it is runAndExit, with the main class
+// as its first argument, or with the jar if the submission names no class.
 func (b *builder) entryPoint(f sparkForm) (class string, args []string) {
 	switch {
 	case !b.exitsWithMain() || !b.hasOwnPlugin() || b.hasSparksMain():
-		return b.d.MainClass, nil
-	case b.d.MainClass == "":
+		return b.desc.MainClass, nil
+	case b.desc.MainClass == "":
 		return runAndExit, []string{b.primaryResource(f)}
 	}
-	return runAndExit, []string{mesosutil.ShellWord(b.d.MainClass)}
+	return runAndExit, []string{mesosutil.ShellWord(b.desc.MainClass)}
 }
 
+// exitsWithMain reports whether the submission, or else the driver defaults, ask for the JVM to exit when main returns.
 func (b *builder) exitsWithMain() bool {
 	value, set := b.submitted.Lookup(sparkconf.ExitOnMainExit.Name)
 	if !set {
@@ -139,20 +155,21 @@ func (b *builder) exitsWithMain() bool {
 	return strings.EqualFold(strings.TrimSpace(value), "true")
 }
 
-// hasOwnPlugin reports whether the driver is sure to download this node's plug-in. An older one lacks runAndExit, and so does
-// the one that a command contains.
+// hasOwnPlugin reports whether the driver is sure to download the plug-in of this release, which is so if all nodes
+// serve the same one. An older plug-in lacks runAndExit, and so does the one that a command contains.
 func (b *builder) hasOwnPlugin() bool {
-	if !b.conf.UsesPlugin(b.d) || b.conf.PluginURI != "" {
+	if !b.conf.UsesPlugin(b.desc) || b.conf.PluginURI != "" {
 		return false
 	}
-	return len(b.p.PluginHashes) == 1 && (b.bootstraps() || !b.writesPlugin())
+	return len(b.placement.PluginHashes) == 1 && (b.bootstraps() || !b.writesPlugin())
 }
 
-// hasSparksMain reports whether the job is a script, or one of the tools that spark-submit recognizes by their class.
+// hasSparksMain reports whether spark-submit must choose or see the main class itself: the job is a script, or one of
+// the tools that spark-submit recognizes by their class.
 func (b *builder) hasSparksMain() bool {
-	switch path.Ext(mesosutil.URIFileName(b.d.AppResource)) {
+	switch path.Ext(mesosutil.URIFileName(b.desc.AppResource)) {
 	case ".py", ".R", ".r":
 		return true
 	}
-	return strings.HasPrefix(b.d.MainClass, "org.apache.spark.sql.") || strings.HasPrefix(b.d.MainClass, "org.apache.spark.repl.")
+	return strings.HasPrefix(b.desc.MainClass, "org.apache.spark.sql.") || strings.HasPrefix(b.desc.MainClass, "org.apache.spark.repl.")
 }

@@ -158,14 +158,14 @@ func TestTrialsAgreeWithTasksThatContainThePlugin(t *testing.T) {
 			d := describe(t, c, submission(props{"spark.mesos.executor.docker.image": "i", "spark.mesos.containerizer": containerizer}))
 			full := func(size int) error {
 				grow(d, strings.Repeat("x", size))
-				_, err := newBuilder(c, d, d.Conf(), longPlacement).build(mesossize.ExecArg.Fits)
+				_, err := newBuilder(c, d, d.Conf(), worstCasePlacement).build(mesossize.ExecArg.Fits)
 				return err
 			}
 			const step = 64 // less than the plug-in's URI takes
 			limit := step * sort.Search(mesossize.MaxArgument/step, func(i int) bool { return full(i*step) != nil })
 			for _, size := range []int{0, limit - step, limit} {
 				want := full(size)
-				if _, got := d.tryTask(c, d.Conf()); fmt.Sprint(got) != fmt.Sprint(want) || (got != nil) != (size == limit) {
+				if _, got := d.trialBuild(c, d.Conf()); fmt.Sprint(got) != fmt.Sprint(want) || (got != nil) != (size == limit) {
 					t.Errorf("%s, %s of %d bytes: got %v, want %v", containerizer, name, size, got, want)
 				}
 			}
@@ -191,13 +191,13 @@ func TestThePluginCallsMainOnlyWhereItCan(t *testing.T) {
 		want   string
 	}{
 		"a class":             {func(*builder) {}, runAndExit + " Job"},
-		"a manifest":          {func(b *builder) { b.d.MainClass = "" }, runAndExit + " ./job.jar"},
-		"a script":            {func(b *builder) { b.d.AppResource = "http://h/job.py" }, "Job"},
-		"a tool of Spark":     {func(b *builder) { b.d.MainClass = "org.apache.spark.repl.Main" }, "org.apache.spark.repl.Main"},
+		"a manifest":          {func(b *builder) { b.desc.MainClass = "" }, runAndExit + " ./job.jar"},
+		"a script":            {func(b *builder) { b.desc.AppResource = "http://h/job.py" }, "Job"},
+		"a tool of Spark":     {func(b *builder) { b.desc.MainClass = "org.apache.spark.repl.Main" }, "org.apache.spark.repl.Main"},
 		"no plug-in":          {func(b *builder) { b.conf.DriverMaster = "" }, "Job"},
 		"another plug-in":     {func(b *builder) { b.conf.PluginURI = "http://h/old.jar" }, "Job"},
 		"an embedded plug-in": {func(b *builder) { b.conf.Plugin = []byte("jar") }, "Job"},
-		"during an upgrade":   {func(b *builder) { b.p.PluginHashes = []string{"new", "old"} }, "Job"},
+		"during an upgrade":   {func(b *builder) { b.placement.PluginHashes = []string{"new", "old"} }, "Job"},
 		"without a request":   {func(b *builder) { b.conf.DriverDefaults = nil }, "Job"},
 		"the job's own word":  {func(b *builder) { b.submitted = sparkconf.New(props{sparkconf.ExitOnMainExit.Name: "false"}) }, "Job"},
 	} {

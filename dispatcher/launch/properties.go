@@ -13,18 +13,23 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
-// properties returns the driver's properties, sorted by key: the dispatcher's defaults, overridden by the
-// submission's properties, except those that only the client or the dispatcher uses. The values in hidden
-// must not appear in a command line. Neither must the variables that the placeholders in expanded refer to.
+// This file determines how a driver's properties reach spark-submit. Most become --conf options. Secret ones would be
+// visible in ps, so they travel in an environment variable, and the command writes them to a properties file. That file
+// and --jars would each replace settings of the agent's own spark-defaults.conf, so the command adds those back.
+
+// properties returns the properties that are passed on to the driver, sorted by key, in three groups. Those in shown
+// may appear in the command line. Those in hidden have secret values. Those in expanded have a placeholder as their
+// value, and either their key or the placeholder's variable looks secret, so the shell must expand it outside the
+// command line.
 func (b *builder) properties() (shown, hidden, expanded []KV) {
-	for _, p := range b.layered() {
+	for _, p := range b.layeredProperties() {
 		if !b.isForwarded(p) {
 			continue
 		}
 		isSecret := func(key string) bool { return redact.Value(b.conf.Redaction, key, p.Value) != p.Value }
 		variable := placeholder.FindStringSubmatch(p.Value)
 		switch {
-		case !b.hideSecrets || !isSecret(p.Key) && (variable == nil || !isSecret(variable[1])):
+		case !b.hideSecrets || (!isSecret(p.Key) && (variable == nil || !isSecret(variable[1]))):
 			shown = append(shown, p)
 		case variable != nil:
 			expanded = append(expanded, p)
@@ -35,13 +40,13 @@ func (b *builder) properties() (shown, hidden, expanded []KV) {
 	return shown, hidden, expanded
 }
 
-// layered returns the submission's properties on top of the dispatcher's
-// defaults.
-func (b *builder) layered() []KV {
+// layeredProperties returns the submission's properties on top of the dispatcher's driver defaults, sorted by key. The
+// result must not be modified.
+func (b *builder) layeredProperties() []KV {
 	if len(b.conf.DriverDefaults) == 0 {
-		return b.d.Properties
+		return b.desc.Properties
 	}
-	return sortedKV(sparkconf.New(b.conf.DriverDefaults).With(AsMap(b.d.Properties)).Map())
+	return sortedKV(sparkconf.New(b.conf.DriverDefaults).With(AsMap(b.desc.Properties)).Map())
 }
 
 // isForwarded reports whether a property is passed on to the driver. The driver needs neither the address that
@@ -54,7 +59,7 @@ func (b *builder) isForwarded(p KV) bool {
 		return p.Value == "" && b.conf.KeepAgentSettings // an empty list has no option, but overrides the agent's
 	case sparkconf.PyFiles.Name:
 		if bundled, _ := b.splitUploads(); len(bundled) > 0 && p.Value != "" {
-			return false // there is no room for the list twice, and --py-files overrides it
+			return false // the command has no space for the list twice, and --py-files overrides it
 		}
 		// spark-submit, which always names its master, sends an empty list if the user has given none.
 		return p.Value != "" || sparkconf.Master.Get(b.submitted) == "" || !b.conf.KeepAgentSettings
@@ -68,9 +73,11 @@ func (b *builder) isForwarded(p KV) bool {
 		return true
 	}
 	k, known := sparkconf.FindKey(key)
+	// Of this project's own keys, pass on only those that the application reads.
 	return !known || !k.Extension() || k.Readers.Has(sparkconf.Application)
 }
 
+// confOptions returns a --conf option for each property, as shell words.
 func confOptions(properties []KV) []string {
 	words := make([]string, 0, 2*len(properties))
 	for _, p := range properties {
@@ -83,11 +90,12 @@ func confOptions(properties []KV) []string {
 	return words
 }
 
-// Since Spark 4, the value {{NAME}} of a property or a variable stands for an environment
-// variable. Spark's master replaces it from its own environment, which would show the secrets
-// of a node to everybody who may submit. Here, the driver's shell does it.
+// placeholder matches a value of the form {{NAME}}. Since Spark 4, such a value of a property or a variable stands for
+// an environment variable. Spark's master replaces it from its own environment, which would show the secrets of a node
+// to everybody who may submit. Here, the driver's shell replaces it.
 var placeholder = regexp.MustCompile(`^\{\{([A-Za-z_][A-Za-z0-9_]*)\}\}$`)
 
+// variableName matches the names that a shell can assign to.
 var variableName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
 
 // variableWord returns the shell word for a text that may be a placeholder. As in Spark, the placeholder is left
@@ -100,15 +108,16 @@ func variableWord(text string) string {
 	return `"${` + match[1] + `-{{` + match[1] + `\}\}}"`
 }
 
-// exported reports whether the driver's shell sets a variable, because its value is a placeholder.
-func exported(name, value string) bool {
+// isExported reports whether an environment variable is set by the driver's shell instead of by Mesos, because its
+// value is a placeholder that only the shell can expand.
+func isExported(name, value string) bool {
 	return placeholder.MatchString(value) && variableName.MatchString(name)
 }
 
-// exports returns the command that sets such variables.
+// exports returns the command that sets the variables for which isExported is true.
 func (b *builder) exports() (command string) {
-	for _, e := range append(sortedKV(sparkconf.DriverEnv.Get(b.submitted)), b.d.Environment...) {
-		if exported(e.Key, e.Value) {
+	for _, e := range append(sortedKV(sparkconf.DriverEnv.Get(b.submitted)), b.desc.Environment...) {
+		if isExported(e.Key, e.Value) {
 			command += "export " + e.Key + "=" + variableWord(e.Value) + "; "
 		}
 	}
@@ -122,13 +131,13 @@ const (
 	secretsFile     = bootstrap.SecretsFile
 )
 
-// writeSecrets returns the command that writes the secret properties to a file
-// that only the driver's user can read. With --properties-file, spark-submit
-// ignores its spark-defaults.conf, so the content of that comes first; if both
-// set a key, the later line wins. The command first prints the start of the file.
-// expanded are properties whose value is a variable of the driver's environment.
-// A failure stops the launch.
-func writeSecrets(f sparkForm, first string, expanded []KV) string {
+// writeSecrets returns the command that writes the secret properties to a file that only the driver's user can read. A
+// failure stops the launch.
+//
+// With --properties-file, spark-submit ignores its spark-defaults.conf, so the file starts with the output of the
+// command head; see secretsFileHead. If a key is set twice, the later line wins. Then come the properties in
+// secretsVariable, and last those in expanded, whose values are variables of the driver's environment.
+func writeSecrets(f sparkForm, head string, expanded []KV) string {
 	// The empty line ends a last property that ends with a backslash.
 	lines := `printf '\n\n%s\n' "$` + secretsVariable + `"; `
 	for _, p := range expanded {
@@ -136,10 +145,11 @@ func writeSecrets(f sparkForm, first string, expanded []KV) string {
 		writeProperty(&key, p.Key, true)
 		lines += "printf %s= " + mesosutil.ShellWord(key.String()) + "; printf '%s\\n' " + variableWord(p.Value) + " | " + escapeProperty + "; "
 	}
-	return `(umask 077; { ` + first + `; ` + lines + `} > ` + f.file(secretsFile) + `) && `
+	return `(umask 077; { ` + head + `; ` + lines + `} > ` + f.file(secretsFile) + `) && `
 }
 
-// escapeProperty escapes a value, of one or more lines, as writeProperty does.
+// escapeProperty is the shell filter that escapes a value of one or more lines for a properties file, as writeProperty
+// does.
 const escapeProperty = `sed 's/\\/\\\\/g; s/^[[:blank:]]/\\&/; $!s/$/\\n\\/'`
 
 // secretsText formats properties in java.util.Properties syntax, in ASCII; ""
@@ -155,6 +165,8 @@ func secretsText(properties []KV) string {
 	return b.String()
 }
 
+// writeProperty writes a key or a value to b with the escapes of java.util.Properties. A key also needs them for
+// spaces, separators and comment characters.
 func writeProperty(b *strings.Builder, text string, key bool) {
 	for i, r := range text {
 		switch {
@@ -179,8 +191,8 @@ func writeProperty(b *strings.Builder, text string, key bool) {
 	}
 }
 
-// keepAgentConf returns the command that adds the agent's settings to --properties-file and --jars, or "" if the
-// launch replaces none of them.
+// keepAgentConf returns the command that adds the agent's settings to --properties-file and --jars, or "" if the launch
+// replaces none of them. It must be the last command before spark-submit; see bootstrap.Settings.
 func (b *builder) keepAgentConf(f sparkForm, hasSecrets bool) string {
 	s := bootstrap.Settings{Sandbox: f.sandbox, SparkSubmit: f.executable}
 	if hasSecrets && b.conf.KeepAgentSettings {
@@ -195,9 +207,10 @@ func (b *builder) keepAgentConf(f sparkForm, hasSecrets bool) string {
 	return s.Command() + " && "
 }
 
-// beforeSecrets returns the command that prints the start of the file with the secrets. Without keepAgentConf, that
-// is the spark-defaults.conf in the usual place.
-func (b *builder) beforeSecrets(f sparkForm) string {
+// secretsFileHead returns the command that prints the start of the file with the secrets. With KeepAgentSettings, that
+// is only a heading, above which keepAgentConf's command inserts the agent's settings. Otherwise, it is the
+// spark-defaults.conf in the usual place.
+func (b *builder) secretsFileHead(f sparkForm) string {
 	switch {
 	case b.conf.KeepAgentSettings:
 		return "echo " + mesosutil.ShellWord(bootstrap.SecretsHeading)
@@ -207,14 +220,14 @@ func (b *builder) beforeSecrets(f sparkForm) string {
 	return `cat "${SPARK_CONF_DIR:-` + f.home + `/conf}/spark-defaults.conf" 2>/dev/null`
 }
 
-// addsToAgentJars reports whether the plug-in is the only reason for --jars. As in spark-submit, a submission's
-// own list replaces the agent's, even if it is empty.
+// addsToAgentJars reports whether the agent's spark.jars must be added to --jars, because the plug-in is the only
+// reason for that option. As in spark-submit, a submission's own list replaces the agent's, even if it is empty.
 func (b *builder) addsToAgentJars(f sparkForm) bool {
 	if !b.conf.KeepAgentSettings || b.pluginJar(f) == nil {
 		return false
 	}
-	fetched, others := b.listed(sparkconf.Jars.Name)
-	return len(fetched)+len(others) == 0 && !slices.Contains(b.layered(), KV{Key: sparkconf.Jars.Name})
+	fetched, others := b.splitList(sparkconf.Jars.Name)
+	return len(fetched)+len(others) == 0 && !slices.Contains(b.layeredProperties(), KV{Key: sparkconf.Jars.Name})
 }
 
 // addedJars returns the part of --jars that does not come from the submission.
@@ -226,16 +239,17 @@ func (b *builder) addedJars(f sparkForm) []string {
 	return jars
 }
 
-// frameworkID returns the property with the driver's framework id, as a shell word.
-func (b *builder) frameworkID() string {
-	return mesosutil.ShellWord(mesosutil.FrameworkIDKey + "=" + b.p.FrameworkID)
+// frameworkIDProperty returns the property with the driver's framework id, as a shell word.
+func (b *builder) frameworkIDProperty() string {
+	return mesosutil.ShellWord(mesosutil.FrameworkIDKey + "=" + b.placement.FrameworkID)
 }
 
-// exportFrameworkID returns the command that passes the id to any spark-submit that the task starts. A variable
-// in the task itself would replace the value of the agent or the image.
+// exportFrameworkID returns the command that passes the driver's framework id to any spark-submit that the task starts,
+// by appending to SPARK_SUBMIT_OPTS. Setting that variable in the task itself would replace the value of the agent or
+// the image.
 func (b *builder) exportFrameworkID() string {
 	if !b.conf.KeepAgentSettings {
 		return ""
 	}
-	return `export SPARK_SUBMIT_OPTS="$SPARK_SUBMIT_OPTS -D"` + b.frameworkID() + "; "
+	return `export SPARK_SUBMIT_OPTS="$SPARK_SUBMIT_OPTS -D"` + b.frameworkIDProperty() + "; "
 }

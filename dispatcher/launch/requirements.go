@@ -21,20 +21,19 @@ type Requirements struct {
 	Constraints mesosutil.Constraints
 }
 
-// Requirements returns what the driver needs. This is cheap unless there are
-// constraints or port mappings, which must be parsed, so keep the result if a driver waits for
-// many offers. It only returns an error, an *InvalidError, for a description
-// that Describe has not created.
+// Requirements returns what the driver needs. This is cheap unless there are constraints or port mappings, which must
+// be parsed, so keep the result if a driver waits for many offers. The error is an *InvalidError, and occurs only for a
+// description that Describe has not created.
 func (d *Description) Requirements() (Requirements, error) {
 	constraints, err := mesosutil.ParseConstraints(d.Constraints)
 	if err != nil {
-		return Requirements{}, invalid(err, KeyConstraints)
+		return Requirements{}, asInvalid(err, KeyConstraints)
 	}
 	ports := d.Ports
 	if d.Property(mesosutil.DockerPortMapsKey) != "" {
 		c, err := mesosutil.ParseContainer(d.Conf().Lookup)
 		if err != nil {
-			return Requirements{}, invalid(err, "")
+			return Requirements{}, asInvalid(err, "")
 		}
 		ports = container.WithHostPorts(ports, c)
 	}
@@ -51,8 +50,8 @@ func (d *Description) Requirements() (Requirements, error) {
 type Agent struct {
 	Host       string
 	Attributes []mesos.Attribute
-	Resources  []mesos.Resource // free
-	Free       Amounts          // in Resources
+	Resources  []mesos.Resource // those that are free
+	Free       Amounts          // the sums of Resources; SetFree keeps both consistent
 }
 
 // SetFree replaces the free resources.
@@ -68,11 +67,12 @@ func (a *Agent) Meets(requirements []Requirement) bool {
 // Requirement is a condition that an agent must meet to run a driver.
 type Requirement struct {
 	Rule  string // its name in the HTTP API
-	Needs string // what the agent must have, for people: "rack:a", "2 cpus free"
+	Needs string // what the agent must have, for users: "rack:a", "2 cpus free"
 	// Passing means that failing this requirement is temporary: an agent may meet it once other tasks
 	// have ended.
 	Passing bool
-	Met     func(*Agent) bool
+	// Met reports whether an agent meets the requirement.
+	Met func(*Agent) bool
 	// Amounts is what must be free, if that is all that Met checks.
 	Amounts Amounts
 }
@@ -108,7 +108,7 @@ func (r Requirements) Others() (list []Requirement) {
 	if ports := r.Ports; len(ports) > 0 {
 		list = append(list, Requirement{
 			Rule: "ports", Needs: "the ports " + strings.Trim(fmt.Sprint(ports), "[]") + " free", Passing: true,
-			Met: func(a *Agent) bool { return portsIn(ports, a.Resources) },
+			Met: func(a *Agent) bool { return hasPorts(ports, a.Resources) },
 		})
 	}
 	return list
@@ -117,7 +117,8 @@ func (r Requirements) Others() (list []Requirement) {
 // Amounts returns the scalar resources that the driver needs.
 func (r Requirements) Amounts() Amounts { return Amounts{r.CPUs, r.MemMiB, r.GPUs} }
 
-func portsIn(ports []uint64, resources []mesos.Resource) bool {
+// hasPorts reports whether all the ports are among the resources, in any role.
+func hasPorts(ports []uint64, resources []mesos.Resource) bool {
 	ranges := make([]mesos.Value_Range, 0, 8) // on the stack, because this runs for many agents
 	for i := range resources {
 		if r := &resources[i]; r.Ranges != nil && r.Name == mesosutil.PortsResource {
@@ -131,7 +132,7 @@ func portsIn(ports []uint64, resources []mesos.Resource) bool {
 // attributes (Constraints), because they stay the same while several drivers
 // share an offer.
 func (r Requirements) Fit(resources []mesos.Resource) bool {
-	return AmountsIn(resources).Hold(r.Amounts()) && portsIn(r.Ports, resources)
+	return AmountsIn(resources).Hold(r.Amounts()) && hasPorts(r.Ports, resources)
 }
 
 // Carve takes the required resources from an offer: cpus, then mem, gpus and
@@ -161,7 +162,7 @@ func (r Requirements) Carve(resources []mesos.Resource, order mesosutil.Partitio
 // compare every driver with every agent.
 type Amounts struct{ CPUs, MemMiB, GPUs float64 }
 
-// epsilon is half of a thousandth, the unit in which Mesos counts resources.
+// epsilon absorbs rounding errors in comparisons. It is half of a thousandth, the unit in which Mesos counts resources.
 const epsilon = 0.0005
 
 // AmountsIn sums up resources over all roles and reservations.
@@ -174,7 +175,7 @@ func (a Amounts) Hold(wanted Amounts) bool {
 	return wanted.CPUs <= a.CPUs+epsilon && wanted.MemMiB <= a.MemMiB+epsilon && wanted.GPUs <= a.GPUs+epsilon
 }
 
-// Plus adds the amounts.
+// Plus returns the sum of each resource.
 func (a Amounts) Plus(b Amounts) Amounts {
 	return Amounts{a.CPUs + b.CPUs, a.MemMiB + b.MemMiB, a.GPUs + b.GPUs}
 }

@@ -10,6 +10,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
+// Some clients don't submit their application directly. They name spark-submit's own class as the main class, and pass
+// its command line as the arguments. This file rewrites such a submission as an ordinary one, before Describe checks
+// it.
+
 // sparkSubmitClass is the main class used to submit Python applications to Spark's standalone master. The
 // submission's arguments are then spark-submit's.
 const sparkSubmitClass = "org.apache.spark.deploy.SparkSubmit"
@@ -41,8 +45,8 @@ var submitOptions = map[string]string{
 	"--total-executor-cores": sparkconf.CoresMax.Name,
 }
 
-// unwrapSparkSubmit converts a call of SparkSubmit to the submission that it stands for. Other submissions are
-// returned unchanged.
+// unwrapSparkSubmit converts a call of SparkSubmit to the submission that it stands for. Other submissions are returned
+// unchanged. It does not modify the caller's properties.
 func unwrapSparkSubmit(s Submission) (Submission, error) {
 	if s.MainClass != sparkSubmitClass {
 		return s, nil
@@ -54,7 +58,7 @@ func unwrapSparkSubmit(s Submission) (Submission, error) {
 		return s, err
 	}
 	s.Args = words
-	if len(words) == 0 || sent != "" && !isApplication(words[0]) {
+	if len(words) == 0 || (sent != "" && !isApplication(words[0])) {
 		return s, nil // all arguments belong to the application
 	}
 	// The script is sent twice, as the resource and as an argument. The resource is what
@@ -64,8 +68,10 @@ func unwrapSparkSubmit(s Submission) (Submission, error) {
 		return s, nil
 	}
 	if !path.IsAbs(words[0]) && !strings.Contains(words[0], ":") {
-		return s, &InvalidError{Key: "appArgs", Value: words[0], Reason: "agents cannot find a relative path; send the application's URI as appResource"}
+		return s, &InvalidError{Key: "appArgs", Value: words[0],
+			Reason: "agents cannot find a relative path; send the application's URI as appResource"}
 	}
+	// The argument names another file, which is the real application. The resource becomes one of its dependencies.
 	s.AppResource = words[0]
 	if sent != "" {
 		key := sparkconf.Files.Name
@@ -80,6 +86,7 @@ func unwrapSparkSubmit(s Submission) (Submission, error) {
 	return s, nil
 }
 
+// isApplication reports whether word names a file that spark-submit can run: a jar, or a Python or R script.
 func isApplication(word string) bool {
 	switch strings.ToLower(path.Ext(mesosutil.URIFileName(word))) {
 	case ".py", ".jar", ".r":
@@ -88,7 +95,8 @@ func isApplication(word string) bool {
 	return false
 }
 
-// takeOptions applies the options before the application, and returns the rest.
+// takeOptions applies the leading options of spark-submit in words to s, and returns the words that follow them. An
+// option's value is the next word, or follows an "=".
 func (s *Submission) takeOptions(words []string) ([]string, error) {
 	for len(words) > 0 && strings.HasPrefix(words[0], "-") {
 		option, value, joined := strings.Cut(words[0], "=")

@@ -16,9 +16,9 @@ import (
 type Placement struct {
 	TaskID      string
 	AgentID     string
-	Hostname    string // of the agent; not part of the task
-	FrameworkID string // the driver's own, which is also its Spark application id; not the dispatcher's
-	Attempt     int
+	Hostname    string           // of the agent; not part of the task
+	FrameworkID string           // the driver's own, which is also its Spark application id; not the dispatcher's
+	Attempt     int              // its number; successive attempts fetch the plug-in from different nodes
 	Resources   []mesos.Resource // already taken from the offer
 	Nodes       []string         // URLs of the dispatcher's nodes, for drivers that get executors from them
 	Secret      string           // with which such a driver registers its application
@@ -26,25 +26,27 @@ type Placement struct {
 	PluginHashes []string
 	// FileServer is the URL of the node from which the agent fetches uploaded files, and FileToken entitles it to.
 	FileServer, FileToken string
-	// FileBundles means that this node can send many files as one archive.
+	// FileBundles means that FileServer can send many files as one archive.
 	FileBundles bool
 }
 
-// builder contains the inputs for the parts of a task.
+// builder builds the task of one attempt. Its methods, here and in the other files of the package, each produce a part
+// of the task. It has its own copy of the configuration, in which command and commandWithPlugin turn off features until
+// the task is small enough.
 type builder struct {
 	conf        DispatcherConf
-	d           *Description
-	p           Placement
-	submitted   sparkconf.Conf
-	hideSecrets bool
-	shortened   bool // the submission leaves no room for the optional scripts
+	desc        *Description
+	placement   Placement
+	submitted   sparkconf.Conf // the submission's properties, without the driver defaults
+	hideSecrets bool           // secret properties stay out of the command line; set by build
+	shortened   bool           // the submission leaves no space for the optional scripts
 }
 
-// Task builds the task of an attempt. It cannot fail for a description that
-// Describe has accepted with the same conf. It returns an *InvalidError if the
-// dispatcher's configuration has changed since, or if an earlier release has accepted
-// a driver that no agent could start.
+// Task builds the task of an attempt. It cannot fail for a description that Describe has accepted with the same conf.
+// It returns an *InvalidError if the dispatcher's configuration has changed since, or if an earlier release has
+// accepted a driver that no agent could start.
 func Task(conf DispatcherConf, d *Description, p Placement) (mesos.TaskInfo, error) {
+	// The driver has been accepted, so be more lenient about its size than Describe, and launch it if it may fit.
 	task, err := newBuilder(conf, d, d.Conf(), p).build(mesossize.ExecArg.MayFit)
 	if err == nil {
 		task.Name = "Driver for " + d.DisplayName(conf.withDefaults().Redaction) // Mesos shows it to everyone
@@ -53,16 +55,17 @@ func Task(conf DispatcherConf, d *Description, p Placement) (mesos.TaskInfo, err
 }
 
 func newBuilder(conf DispatcherConf, d *Description, submitted sparkconf.Conf, p Placement) *builder {
-	return &builder{conf: conf.withDefaults(), d: d.withoutUploadedURIs(), p: p, submitted: submitted}
+	return &builder{conf: conf.withDefaults(), desc: d.withoutUploadedURIs(), placement: p, submitted: submitted}
 }
 
-// build builds a task without its name, which cannot make it fail.
-func (b *builder) build(enough func(mesossize.ExecArg) bool) (mesos.TaskInfo, error) {
+// build builds the task, except for its name, which cannot make it fail. fits is the final test of the command's size;
+// see command.
+func (b *builder) build(fits func(mesossize.ExecArg) bool) (mesos.TaskInfo, error) {
 	var err error
 	if b.hideSecrets, err = sparkconf.HideSecrets.GetOr(b.submitted, b.conf.HideSecrets); err != nil {
-		return mesos.TaskInfo{}, invalid(err, KeyHideSecrets)
+		return mesos.TaskInfo{}, asInvalid(err, KeyHideSecrets)
 	}
-	command, err := b.command(enough)
+	command, err := b.command(fits)
 	if err != nil {
 		return mesos.TaskInfo{}, err
 	}
@@ -72,22 +75,22 @@ func (b *builder) build(enough func(mesossize.ExecArg) bool) (mesos.TaskInfo, er
 	}
 	if user := b.conf.TaskUser; user != "" {
 		if err := taskuser.CheckContainer(b.submitted.Lookup); err != nil {
-			return mesos.TaskInfo{}, invalid(err, "")
+			return mesos.TaskInfo{}, asInvalid(err, "")
 		}
 		command.User = &user
 	}
 	labels, err := mesosutil.ParseLabels(sparkconf.DriverLabels.Get(b.submitted))
 	if err != nil {
-		return mesos.TaskInfo{}, invalid(err, KeyLabels)
+		return mesos.TaskInfo{}, asInvalid(err, KeyLabels)
 	}
 	killPolicy, err := b.killPolicy()
 	if err != nil {
 		return mesos.TaskInfo{}, err
 	}
 	return mesos.TaskInfo{
-		TaskID:     mesos.TaskID{Value: b.p.TaskID},
-		AgentID:    mesos.AgentID{Value: b.p.AgentID},
-		Resources:  b.p.Resources,
+		TaskID:     mesos.TaskID{Value: b.placement.TaskID},
+		AgentID:    mesos.AgentID{Value: b.placement.AgentID},
+		Resources:  b.placement.Resources,
 		Command:    command,
 		Container:  container,
 		Labels:     &mesos.Labels{Labels: labels},
@@ -95,12 +98,13 @@ func (b *builder) build(enough func(mesossize.ExecArg) bool) (mesos.TaskInfo, er
 	}, nil
 }
 
-// command builds the driver's command. An unusually long submission may leave no room for the scripts that keep the
-// agent's settings and supervise the driver. It then runs without them.
-func (b *builder) command(enough func(mesossize.ExecArg) bool) (*mesos.CommandInfo, error) {
-	conf := b.conf
+// command builds the driver's command. An unusually long submission may leave no space for the scripts that keep the
+// agent's settings and supervise the driver. The driver then runs without them, and fits decides whether the command is
+// small enough.
+func (b *builder) command(fits func(mesossize.ExecArg) bool) (*mesos.CommandInfo, error) {
+	conf := b.conf // commandWithPlugin may drop the plug-in, which gets another chance below
 	c, err := b.commandWithPlugin()
-	if err != nil || b.fits(c) == nil {
+	if err != nil || b.checkFits(c) == nil {
 		return c, err
 	}
 	conf.KeepAgentSettings = false
@@ -108,19 +112,21 @@ func (b *builder) command(enough func(mesossize.ExecArg) bool) (*mesos.CommandIn
 	if c, err = b.commandWithPlugin(); err != nil {
 		return nil, err
 	}
-	return c, b.checkSize(c, enough)
+	return c, b.checkSize(c, fits)
 }
 
-// commandWithPlugin includes the plug-in in the command if there is room for it.
+// commandWithPlugin builds a command that provides the plug-in if there is space for that. Otherwise, it removes the
+// plug-in from b.conf, so that the agent fetches it.
 func (b *builder) commandWithPlugin() (*mesos.CommandInfo, error) {
 	c, err := b.tryCommand()
-	if b.writesPlugin() && (err != nil || b.fits(c) != nil) {
+	if b.writesPlugin() && (err != nil || b.checkFits(c) != nil) {
 		b.conf.Plugin, b.conf.Bootstrap = nil, nil
 		return b.tryCommand()
 	}
 	return c, err
 }
 
+// tryCommand builds the command for the current b.conf, without checking its size.
 func (b *builder) tryCommand() (*mesos.CommandInfo, error) {
 	line, secrets, err := b.commandLine()
 	if err != nil {
@@ -141,12 +147,13 @@ func (b *builder) tryCommand() (*mesos.CommandInfo, error) {
 	}, nil
 }
 
-// uris lists the files that the agent fetches: the application, the files of
-// the dispatcher and the submission, Python files, and the Spark package.
+// uris lists the files that the agent fetches: the application, spark.mesos.uris of the dispatcher and of the
+// submission, Python files, the Spark package, the plug-in, and the entries of the fileLists. References to uploaded
+// files are not resolved yet.
 func (b *builder) uris() ([]mesos.CommandInfo_URI, error) {
 	var list []string
-	if b.d.AppResource != "" && !b.localInContainer() {
-		list = append(list, b.d.AppResource)
+	if b.desc.AppResource != "" && !b.isAppInContainer() {
+		list = append(list, b.desc.AppResource)
 	}
 	list = append(list, b.conf.URIs...)
 	list = append(list, sparkconf.URIs.Get(b.submitted)...)
@@ -157,30 +164,32 @@ func (b *builder) uris() ([]mesos.CommandInfo_URI, error) {
 	if len(uris) > 0 {
 		uris[0].Value = strings.TrimPrefix(uris[0].Value, "file:")
 	}
-	b.keepPyFiles(uris)
-	if b.d.Command != "" {
-		return append(uris, b.listedURIs(cache)...), invalid(err, sparkconf.FetcherCache.Name)
+	b.keepPyArchivesPacked(uris)
+	if b.desc.Command != "" {
+		return append(uris, b.listedURIs(cache)...), asInvalid(err, sparkconf.FetcherCache.Name)
 	}
 	if b.mayOverwriteApplication() {
-		uris[0].OutputFile = new(applicationCopy)
+		uris[0].OutputFile = new(applicationCopy) // the application comes first
 	}
-	return b.keepArchives(append(uris, b.listedURIs(cache)...)), invalid(err, sparkconf.FetcherCache.Name)
+	return b.keepArchiveCopies(append(uris, b.listedURIs(cache)...)), asInvalid(err, sparkconf.FetcherCache.Name)
 }
 
-// localInContainer reports whether the application is a file in the image.
-func (b *builder) localInContainer() bool { return b.resolvedInContainer(b.d.AppResource) }
+// isAppInContainer reports whether the application's file is already in the driver's container, and needs no fetching.
+func (b *builder) isAppInContainer() bool { return b.isInContainer(b.desc.AppResource) }
 
-func (b *builder) resolvedInContainer(uri string) bool {
+// isInContainer reports whether uri is a local: URI that the submission wants resolved in the container rather than on
+// the agent.
+func (b *builder) isInContainer(uri string) bool {
 	return strings.HasPrefix(uri, "local:") && sparkconf.LocalResolutionMode.Get(b.submitted) == "container"
 }
 
-// environment returns driverEnv.* first, then the client's variables, then secrets, which are never
-// part of the command, because any user can read command lines. Repeated
-// names stay repeated; in Mesos, the last one wins.
+// environment returns the task's variables: driverEnv.* first, then the client's variables, then the secrets. Secrets
+// are never part of the command, because any user can read command lines. Repeated names stay repeated; in Mesos, the
+// last one wins. secretProperties is the value of secretsVariable, or "".
 func (b *builder) environment(secretProperties string) ([]mesos.Environment_Variable, error) {
 	var out []mesos.Environment_Variable
 	add := func(name, value string) {
-		if !exported(name, value) {
+		if !isExported(name, value) {
 			out = append(out, mesos.Environment_Variable{Name: name, Value: &value})
 		}
 	}
@@ -190,12 +199,12 @@ func (b *builder) environment(secretProperties string) ([]mesos.Environment_Vari
 		}
 		add(e.Key, e.Value)
 	}
-	env := AsMap(b.d.Environment)
+	env := AsMap(b.desc.Environment)
 	for _, name := range b.clientOnlyVariables() {
 		delete(env, name)
 	}
 	if !b.conf.KeepAgentSettings { // otherwise, see exportFrameworkID
-		env["SPARK_SUBMIT_OPTS"] += " -D" + mesosutil.FrameworkIDKey + "=" + b.p.FrameworkID
+		env["SPARK_SUBMIT_OPTS"] += " -D" + mesosutil.FrameworkIDKey + "=" + b.placement.FrameworkID
 	}
 	for _, e := range sortedKV(env) {
 		add(e.Key, e.Value)
@@ -203,8 +212,8 @@ func (b *builder) environment(secretProperties string) ([]mesos.Environment_Vari
 	if secretProperties != "" {
 		add(secretsVariable, secretProperties)
 	}
-	if b.p.Secret != "" {
-		add(DriverSecretVariable, b.p.Secret)
+	if b.placement.Secret != "" {
+		add(DriverSecretVariable, b.placement.Secret)
 	}
 	secrets, err := b.secretVariables()
 	return append(out, secrets...), err
@@ -215,7 +224,7 @@ func (b *builder) environment(secretProperties string) ([]mesos.Environment_Vari
 // master removes the other variables too.
 func (b *builder) clientOnlyVariables() []string {
 	switch {
-	case b.d.Command != "":
+	case b.desc.Command != "":
 		return nil
 	case strings.HasPrefix(sparkconf.Master.Get(b.submitted), "spark://"):
 		return []string{"SPARK_ENV_LOADED", "SPARK_LOCAL_IP", "SPARK_LOCAL_HOSTNAME"}
@@ -223,26 +232,28 @@ func (b *builder) clientOnlyVariables() []string {
 	return []string{"SPARK_ENV_LOADED"}
 }
 
+// killPolicy returns the policy with the driver's grace period, or nil if Mesos' default applies.
 func (b *builder) killPolicy() (*mesos.KillPolicy, error) {
 	grace, err := sparkconf.KillGracePeriod.GetOr(b.submitted, b.conf.KillGracePeriod)
 	if err != nil || grace == 0 {
-		return nil, invalid(err, KeyKillGracePeriod)
+		return nil, asInvalid(err, KeyKillGracePeriod)
 	}
 	return &mesos.KillPolicy{GracePeriod: &mesos.DurationInfo{Nanoseconds: grace.Nanoseconds()}}, nil
 }
 
-// fits returns an error unless c is small enough to start, with room for what the agent adds.
-func (b *builder) fits(c *mesos.CommandInfo) error {
+// checkFits returns an error unless c is small enough to start, with space for what the agent adds.
+func (b *builder) checkFits(c *mesos.CommandInfo) error {
 	return b.checkSize(c, mesossize.ExecArg.Fits)
 }
 
-// checkSize returns an *InvalidError unless enough accepts the text needed to start c.
-func (b *builder) checkSize(c *mesos.CommandInfo, enough func(mesossize.ExecArg) bool) error {
+// checkSize returns an *InvalidError if c is too large to start. fits judges the largest argument that the agent would
+// pass to a process. In addition, the command line and each variable must be within MaxCommandLength.
+func (b *builder) checkSize(c *mesos.CommandInfo, fits func(mesossize.ExecArg) bool) error {
 	container, err := b.container()
 	if err != nil {
 		return err
 	}
-	if t := mesossize.LargestExecArg(&mesos.TaskInfo{Command: c, Container: container}); !enough(t) {
+	if t := mesossize.LargestExecArg(&mesos.TaskInfo{Command: c, Container: container}); !fits(t) {
 		return b.tooLarge(t.Largest, t.Problem())
 	}
 	longest := mesossize.Part{Kind: mesossize.CommandLine, Size: len(c.GetValue())}
@@ -258,7 +269,8 @@ func (b *builder) checkSize(c *mesos.CommandInfo, enough func(mesossize.ExecArg)
 	return nil
 }
 
-// tooLarge adds the remedy for the largest part to a problem.
+// tooLarge returns the *InvalidError for a task that is too large. It adds to problem what the user can do about the
+// task's largest part.
 func (b *builder) tooLarge(largest mesossize.Part, problem string) error {
 	key := "submission"
 	switch {
@@ -270,15 +282,15 @@ func (b *builder) tooLarge(largest mesossize.Part, problem string) error {
 	return &InvalidError{Key: key, Reason: "the driver is too large to start: " + problem + ". " + largest.Remedy()}
 }
 
-// longestText names the longest argument or property, with its length.
+// longestText names the longest argument or property, with its length, for a message.
 func (b *builder) longestText() string {
-	name, size := "the name of the application's file", len(b.d.AppResource)
-	for i, a := range b.d.Args {
+	name, size := "the name of the application's file", len(b.desc.AppResource)
+	for i, a := range b.desc.Args {
 		if len(a) > size {
 			name, size = fmt.Sprintf("argument %d", i+1), len(a)
 		}
 	}
-	for _, p := range b.layered() {
+	for _, p := range b.layeredProperties() {
 		if len(p.Value) > size {
 			name, size = fmt.Sprintf("%.100s", p.Key), len(p.Value)
 		}

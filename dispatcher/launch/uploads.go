@@ -14,19 +14,24 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
-// splitUploads returns the listed uploads that come in the bundle, and the others.
+// A submission refers to a file that was uploaded to the nodes by its hash and name (see package uploadref). Such
+// references pass through the rest of this package like any other URI, and resolveUploads replaces them at the end with
+// URLs of one node. If there are many files, most come in a single archive, the bundle, because a URL for each would
+// make the task too large.
+
+// splitUploads returns the submission's uploaded files that come in the bundle, and those that have their own URLs.
 func (b *builder) splitUploads() (bundled, single fetch.Files) {
 	files := fetch.FromConf(b.submitted)
-	if !b.p.FileBundles {
+	if !b.placement.FileBundles {
 		return nil, files
 	}
 	return files.Split()
 }
 
-// resolveUploads replaces references to uploaded files with the URLs at which this attempt can fetch them. A
-// file that is listed twice is fetched once.
+// resolveUploads replaces the references to uploaded files in uris with the URLs at which this attempt can fetch them,
+// and adds the bundle if there is one. A file that is listed twice is fetched once. It overwrites uris.
 func (b *builder) resolveUploads(uris []mesos.CommandInfo_URI) []mesos.CommandInfo_URI {
-	source := fetch.Source{Server: b.p.FileServer, Token: b.p.FileToken}
+	source := fetch.Source{Server: b.placement.FileServer, Token: b.placement.FileToken}
 	bundled, _ := b.splitUploads()
 	inBundle := make(map[string]bool, len(bundled))
 	for _, f := range bundled {
@@ -38,7 +43,8 @@ func (b *builder) resolveUploads(uris []mesos.CommandInfo_URI) []mesos.CommandIn
 			sum, name, _ := strings.Cut(rest, "/")
 			name = cmp.Or(entry.GetOutputFile(), name)
 			packed := unpackedByMesos.MatchString(name) || path.Ext(name) == ".gz"
-			if seen[name] || inBundle[name] && (!packed || !entry.GetExtract()) {
+			// A bundled file needs its own URL only if Mesos has to unpack it.
+			if seen[name] || (inBundle[name] && (!packed || !entry.GetExtract())) {
 				continue
 			}
 			seen[name] = true
@@ -60,14 +66,15 @@ func (b *builder) resolveUploads(uris []mesos.CommandInfo_URI) []mesos.CommandIn
 // prepareUploads returns the command that puts the uploaded --files on the class path, and deletes the bundle.
 func (b *builder) prepareUploads(f sparkForm) string {
 	bundled, single := b.splitUploads()
-	if b.d.Command != "" { // it has no class path
+	if b.desc.Command != "" { // a shell command has no class path
 		single = nil
 		for i := range bundled {
 			bundled[i].Resource = false
 		}
 	}
 	sandbox := f.sandbox
-	if sandbox == "." { // besideFiles makes sure of that if there are resources
+	// The class path needs an absolute path. If there are files for it, runInSandbox has changed to the sandbox.
+	if sandbox == "." {
 		sandbox = `"$PWD"`
 	}
 	return fetch.Prepare(sandbox, bundled, single)
@@ -84,8 +91,8 @@ func (b *builder) uploadedURIs() (files []listedFile) {
 	return files
 }
 
-// withoutUploadedURIs returns the description without the uploadedURIs, so that the agents of executors don't
-// try to fetch them.
+// withoutUploadedURIs returns d without the uploaded files in spark.mesos.uris (see uploadedURIs), so that the agents
+// of executors don't try to fetch them. It does not modify d.
 func (d *Description) withoutUploadedURIs() *Description {
 	at := slices.IndexFunc(d.Properties, func(p KV) bool {
 		return p.Key == sparkconf.URIs.Name && strings.Contains(p.Value, uploadref.Prefix)
@@ -102,9 +109,10 @@ func (d *Description) withoutUploadedURIs() *Description {
 // checkUploads refuses malformed references, and uploaded files that would overwrite something in the sandbox.
 func (d *Description) checkUploads(conf sparkconf.Conf) error {
 	if uri := sparkconf.ExecutorURI.Get(conf); uploadref.Is(uri) {
-		return &InvalidError{Key: sparkconf.ExecutorURI.Name, Value: uri, Reason: "executors cannot fetch an uploaded Spark package; serve it over HTTP or from HDFS"}
+		return &InvalidError{Key: sparkconf.ExecutorURI.Name, Value: uri,
+			Reason: "executors cannot fetch an uploaded Spark package; serve it over HTTP or from HDFS"}
 	}
-	sums := make(map[string]string) // by name in the sandbox
+	sums := make(map[string]string) // the SHA-256 of each file, by its name in the sandbox
 	check := func(key, entry string) error {
 		if !uploadref.Is(entry) {
 			return nil
@@ -118,10 +126,12 @@ func (d *Description) checkUploads(conf sparkconf.Conf) error {
 			name = newListedFile(key, entry).name
 		}
 		if key == sparkconf.Files.Name && d.Command == "" && strings.ContainsAny(name, ":[]") {
-			return &InvalidError{Key: key, Value: entry, Reason: "Spark cannot open a file with a colon or brackets in its name; rename it, or write FILE#NEW-NAME"}
+			return &InvalidError{Key: key, Value: entry,
+				Reason: "Spark cannot open a file with a colon or brackets in its name; rename it, or write FILE#NEW-NAME"}
 		}
-		if other, taken := sums[name]; taken && other != r.SHA256 || name == "stdout" || name == "stderr" {
-			return &InvalidError{Key: key, Value: entry, Reason: "the driver's directory already has a file named " + name + "; rename this one"}
+		if other, taken := sums[name]; (taken && other != r.SHA256) || name == "stdout" || name == "stderr" {
+			return &InvalidError{Key: key, Value: entry,
+				Reason: "the driver's directory already has a file named " + name + "; rename this one"}
 		}
 		sums[name] = r.SHA256
 		return nil

@@ -30,7 +30,7 @@ import (
 type Config struct {
 	// Raft configures the node's log. These fields differ from raftstore.Open:
 	//
-	//   - Without Peers, the node founds a cluster of its own, unless Join is set.
+	//   - Without Peers, the node bootstraps a cluster of its own, unless Join is set.
 	//   - Without an address, the other nodes use the port 100 above that of RESTAddr.
 	//   - Logger gets everything that the node logs, with secrets redacted.
 	//   - Registerer gets all the node's metrics. It must be a *prometheus.Registry that no node
@@ -73,7 +73,8 @@ type Config struct {
 	Network raftstore.Transport
 }
 
-// complete returns the configuration with its defaults, or everything that is wrong with it.
+// complete fills in the defaults, checks c, and converts it to the configuration that "ha-dispatcher serve" would use.
+// It joins the errors of independent checks, so that the caller can correct several fields at once.
 func (c Config) complete() (node.Config, error) {
 	c.RESTAddr = cmp.Or(c.RESTAddr, "127.0.0.1:7077")
 	host, port, err := splitAddr("RESTAddr", c.RESTAddr)
@@ -88,7 +89,7 @@ func (c Config) complete() (node.Config, error) {
 	if err := errors.Join(c.completePublicHost(host), c.completeRaft(net.JoinHostPort(host, raftPort)), c.check()); err != nil {
 		return node.Config{}, err
 	}
-	c.Raft.Logger = slog.New(redacting{cmp.Or(c.Raft.Logger, slog.Default()).Handler()})
+	c.Raft.Logger = slog.New(redactingHandler{cmp.Or(c.Raft.Logger, slog.Default()).Handler()})
 	c.Raft.JoinHelp = cmp.Or(c.Raft.JoinHelp, "to rejoin, start it with an empty Config.Raft.DataDir and with Config.Join set, "+
 		"and then call a client's Join")
 	registry, _ := c.Raft.Registerer.(*prometheus.Registry)
@@ -100,6 +101,7 @@ func (c Config) complete() (node.Config, error) {
 	}.WithRaft(c.Raft), nil
 }
 
+// completePublicHost gives c.PublicHost its default, and checks it. listening is the host of RESTAddr.
 func (c *Config) completePublicHost(listening string) (err error) {
 	c.PublicHost = strings.Trim(cmp.Or(c.PublicHost, os.Getenv("SPARK_PUBLIC_DNS"), listening), "[]")
 	if isWildcard(c.PublicHost) {
@@ -113,7 +115,8 @@ func (c *Config) completePublicHost(listening string) (err error) {
 	return nil
 }
 
-// completeRaft sets the address and the peers of the log, and checks them.
+// completeRaft fills in the addresses and the peers of the log, and checks them. defaultAddr is used if the
+// configuration has no address for this node.
 func (c *Config) completeRaft(defaultAddr string) error {
 	r := &c.Raft
 	if r.NodeID == "" {
@@ -140,6 +143,8 @@ func (c *Config) completeRaft(defaultAddr string) error {
 	return c.checkRaftAddrs(alone)
 }
 
+// checkRaftAddrs checks the syntax of the log's addresses, and refuses one that exposes the log without TLS. alone
+// means that the node bootstraps a cluster of its own.
 func (c *Config) checkRaftAddrs(alone bool) error {
 	r := &c.Raft
 	host, _, err := splitAddr("Raft.BindAddr", r.BindAddr)
@@ -165,44 +170,47 @@ func (c *Config) checkRaftAddrs(alone bool) error {
 	return nil
 }
 
-// check validates everything except the Raft addresses.
+// check validates everything except RESTAddr, PublicHost and the Raft addresses, and joins all errors.
 func (c *Config) check() error {
-	var wrong []error
-	refuse := func(mistake bool, why string) {
-		if mistake {
-			wrong = append(wrong, errors.New("node: "+why))
+	var errs []error
+	rejectIf := func(invalid bool, reason string) {
+		if invalid {
+			errs = append(errs, errors.New("node: "+reason))
 		}
 	}
 	r := &c.Raft
-	refuse(r.DataDir == "", "Config.Raft.DataDir is required: a directory for this node's log, which must survive restarts")
-	refuse(c.Master == "", `Config.Master is required: the Mesos master, such as "mesos://host:5050"`)
-	refuse(r.Version != 0 && r.Version != fsm.CommandVersion || r.MachineName != "" || r.MaxCommandBytes != 0 || r.Able != nil || r.Answer != nil || r.Clock != nil,
+	rejectIf(r.DataDir == "", "Config.Raft.DataDir is required: a directory for this node's log, which must survive restarts")
+	rejectIf(c.Master == "", `Config.Master is required: the Mesos master, such as "mesos://host:5050"`)
+	otherVersion := r.Version != 0 && r.Version != fsm.CommandVersion
+	rejectIf(otherVersion || r.MachineName != "" || r.MaxCommandBytes != 0 || r.Able != nil || r.Answer != nil || r.Clock != nil,
 		"leave Version, MachineName, MaxCommandBytes, Able, Answer and Clock of Config.Raft empty: the node sets them")
-	refuse(r.Fit != nil, "leave Config.Raft.Fit empty: the node sets it")
-	_, gathers := r.Registerer.(*prometheus.Registry)
-	refuse(r.Registerer != nil && !gathers, "Config.Raft.Registerer must be a *prometheus.Registry, because /metrics serves it")
+	rejectIf(r.Fit != nil, "leave Config.Raft.Fit empty: the node sets it")
+	_, isRegistry := r.Registerer.(*prometheus.Registry)
+	rejectIf(r.Registerer != nil && !isRegistry, "Config.Raft.Registerer must be a *prometheus.Registry, because /metrics serves it")
 	_, _, err := splitAddr("WebAddr", c.WebAddr)
-	wrong = append(wrong, err)
+	errs = append(errs, err)
 	if c.SparkAddr != "" {
 		_, _, err := splitAddr("SparkAddr", c.SparkAddr)
-		wrong = append(wrong, err)
-		refuse(len(c.Auth.TrustedNetworks) == 0, "Config.SparkAddr needs Config.Auth.TrustedNetworks, the networks that may use it")
+		errs = append(errs, err)
+		rejectIf(len(c.Auth.TrustedNetworks) == 0, "Config.SparkAddr needs Config.Auth.TrustedNetworks, the networks that may use it")
 	}
-	return errors.Join(wrong...)
+	return errors.Join(errs...)
 }
 
+// splitAddr parses host:port. field is the name of the Config field, for the error.
 func splitAddr(field, addr string) (host string, port int, _ error) {
 	host, text, err := net.SplitHostPort(addr)
-	number, notNumber := strconv.ParseUint(text, 10, 16)
-	if err != nil || notNumber != nil {
+	number, portErr := strconv.ParseUint(text, 10, 16)
+	if err != nil || portErr != nil {
 		return "", 0, fmt.Errorf("node: Config.%s: %q must be host:port, with a port from 0 to 65535", field, addr)
 	}
 	return host, int(number), nil
 }
 
+// isWildcard reports whether host stands for all local addresses, as "", 0.0.0.0 and :: do.
 func isWildcard(host string) bool {
 	ip, err := netip.ParseAddr(host)
-	return host == "" || err == nil && ip.IsUnspecified()
+	return host == "" || (err == nil && ip.IsUnspecified())
 }
 
 // version returns the version of this module in the running program, or "dev".
@@ -217,14 +225,15 @@ func version() string {
 	return "dev"
 }
 
-// fieldError is an error whose advice names fields of Config instead of the flags of
-// "ha-dispatcher serve".
+// fieldError wraps an error from the code that this package shares with "ha-dispatcher serve". That code's advice names
+// flags, which Error replaces with the corresponding fields of Config.
 type fieldError struct{ err error }
 
-func (e fieldError) Error() string { return "node: " + fields.Replace(e.err.Error()) }
+func (e fieldError) Error() string { return "node: " + flagsToFields.Replace(e.err.Error()) }
 func (e fieldError) Unwrap() error { return e.err }
 
-var fields = strings.NewReplacer(
+// flagsToFields replaces the flags of "ha-dispatcher serve" with the fields of Config.
+var flagsToFields = strings.NewReplacer(
 	"--rest-cert, --rest-key", "Config.TLS",
 	"--webui-cert, --webui-key", "Config.TLS",
 	"--rest-client-ca", "Config.TLS.ClientCAFile",

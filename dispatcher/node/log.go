@@ -4,13 +4,15 @@ import (
 	"context"
 	"log/slog"
 
-	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node/logging"
 )
 
-// redacting removes secrets from records before the program's own handler gets them.
-type redacting struct{ slog.Handler }
+// redactingHandler is a slog.Handler that removes secrets from records before the embedding program's own handler gets
+// them. That handler already exists, so the redaction cannot be installed as its ReplaceAttr option.
+type redactingHandler struct{ slog.Handler }
 
-func (h redacting) Handle(ctx context.Context, r slog.Record) error {
+// Handle passes on a copy of r with its message and attributes redacted.
+func (h redactingHandler) Handle(ctx context.Context, r slog.Record) error {
 	clean := slog.NewRecord(r.Time, r.Level, redact(slog.String(slog.MessageKey, r.Message)).Value.String(), r.PC)
 	for a := range r.Attrs {
 		clean.AddAttrs(redact(a))
@@ -18,17 +20,22 @@ func (h redacting) Handle(ctx context.Context, r slog.Record) error {
 	return h.Handler.Handle(ctx, clean)
 }
 
-func (h redacting) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return redacting{h.Handler.WithAttrs(redactAll(attrs))}
+// WithAttrs redacts attrs at once, because Handle never sees them.
+func (h redactingHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return redactingHandler{h.Handler.WithAttrs(redactAll(attrs))}
 }
 
-func (h redacting) WithGroup(name string) slog.Handler { return redacting{h.Handler.WithGroup(name)} }
+// WithGroup wraps the derived handler, so that it redacts too.
+func (h redactingHandler) WithGroup(name string) slog.Handler {
+	return redactingHandler{h.Handler.WithGroup(name)}
+}
 
+// redact returns an attribute without secrets. It resolves a slog.LogValuer first, and descends into groups.
 func redact(a slog.Attr) slog.Attr {
 	if a.Value = a.Value.Resolve(); a.Value.Kind() == slog.KindGroup {
 		return slog.GroupAttrs(a.Key, redactAll(a.Value.Group())...)
 	}
-	return node.WithoutSecrets(nil, a)
+	return logging.WithoutSecrets(nil, a)
 }
 
 func redactAll(attrs []slog.Attr) []slog.Attr {

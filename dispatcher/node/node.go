@@ -26,8 +26,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// readyInterval is the time between two checks of WaitReady.
-const readyInterval = 50 * time.Millisecond
+// readyPollInterval is the time between two checks of WaitReady.
+const readyPollInterval = 50 * time.Millisecond
 
 // Node is a running node. Its methods are safe for concurrent use.
 type Node struct{ inner *node.Node }
@@ -46,7 +46,8 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, fieldError{err}
 	}
-	c.Logger.Info("serving", "node", c.ID, "rest", n.RESTURL(), "spark", n.SparkURL(), "webui", n.WebURL(), "raft", c.RaftAddr, "version", c.Version)
+	c.Logger.Info("serving", "node", c.ID, "rest", n.RESTURL(), "spark", n.SparkURL(), "webui", n.WebURL(),
+		"raft", c.RaftAddr, "version", c.Version)
 	return &Node{n}, nil
 }
 
@@ -64,7 +65,7 @@ func (n *Node) WaitReady(ctx context.Context) error {
 		if ready {
 			return nil
 		}
-		if !retry.Sleep(ctx, readyInterval) {
+		if !retry.Sleep(ctx, readyPollInterval) {
 			failed := checks[slices.IndexFunc(checks, func(c node.Check) bool { return !c.OK })]
 			return fmt.Errorf("node: not ready: %s: %s: %w", failed.Name, failed.Message, ctx.Err())
 		}
@@ -75,9 +76,9 @@ func (n *Node) WaitReady(ctx context.Context) error {
 // nodes, including those of their web pages.
 func (n *Node) URL() string { return n.inner.RESTURL() }
 
-// Store returns the node's log, for its status and its members. Its Failed channel is closed when the
-// node has stopped by itself, for example because its disk has failed; Close then returns why. The log
-// takes only the dispatcher's commands, and the node closes it.
+// Store returns the node's log, for its status and its members. The log's Failed channel is closed when the node has
+// stopped by itself, for example because its disk has failed; Close then returns the reason. The log takes only the
+// dispatcher's commands, and the node closes it.
 func (n *Node) Store() *raftstore.Store { return n.inner.Store() }
 
 // Close hands leadership over and stops the node. Drivers and executors keep running. It waits for

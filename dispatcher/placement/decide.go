@@ -13,15 +13,15 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
-// OfferTTL is how long a declined offer still counts as room for executors. Mesos offers agents to
-// several frameworks in turn, so the leader may never hold the offers of all of them at once. While
-// Plan.Reserved is not zero, revive offers more often than this.
+// OffersCountFor is how long a declined offer still counts as room for executors. Mesos offers agents to several
+// frameworks in turn, so the leader may never hold the offers of all of them at once. While Plan.Reserved is not zero,
+// revive offers more often than this.
 const OffersCountFor = planner.OfferTTL
 
 // Claims is an opaque list of the room that is kept for waiting jobs.
 type Claims = claim.List
 
-// Cache keeps what decisions have learned about the drivers, so that the next one only reads those that have
+// Cache keeps what decisions have learned about the drivers, so that the next decision only reads the drivers that have
 // changed. It never changes a plan. The zero value is ready for use, and it is safe for concurrent use.
 type Cache struct {
 	plans     planner.Cache
@@ -33,7 +33,7 @@ type Cache struct {
 type Situation struct {
 	View   *fsm.View
 	Offers []mesos.Offer // held by the leader, in the order of arrival
-	Now    time.Time
+	Now    time.Time     // the log time
 	// Need returns what a driver needs. An error means that the driver can never
 	// be launched.
 	Need func(*fsm.Driver) (*Need, error)
@@ -52,7 +52,7 @@ type Situation struct {
 	Roles *Roles
 
 	// Hold is the hold of the last plan. A driver may claim room once it has been due for HoldAfter; 0 disables
-	// this. HoldFor is the least time for which it waits for a later task to end.
+	// this. HoldFor is the minimum time for which it then waits for a later task to end.
 	Hold      Hold
 	HoldAfter time.Duration
 	HoldFor   time.Duration
@@ -60,8 +60,8 @@ type Situation struct {
 	// Agents returns the agents that the leader knows, with or without an offer; see Agents.Known. It is
 	// called at most once. If it is nil, only the offers count.
 	Agents func() *Known
-	// Cache makes a series of decisions on a long queue cheaper. It is optional. With a Cache, Need must always give
-	// the same answer for a driver.
+	// Cache makes a series of decisions on a long queue cheaper. It is optional. With a Cache, Need must always return
+	// the same result for a driver.
 	Cache *Cache
 }
 
@@ -75,38 +75,39 @@ type Plan struct {
 	Wake time.Time
 	// Unplaced is the number of due drivers that did not fit.
 	Unplaced int
-	// NumOverLimit is the number of due drivers that wait for others of their queue or user to end.
+	// OverQuota is the number of due drivers that wait for others of their queue or user to end.
 	OverQuota int
 	// Reserved is how many of Unplaced wait for room for executors, for a claim or for a Mesos quota.
 	Reserved int
 	// Claims are an input for the next decision.
 	Claims Claims
-	// Turns has the queued drivers that have a claim, by the account in which they lack room. The zero Account stands for Mesos.
+	// Turns has the queued drivers that have a claim, by the account in which they lack room. The zero Account stands
+	// for Mesos.
 	Turns map[fsm.Account]*fsm.Driver
 	// More reports that the next plan may place further drivers on the same offers: this one ended at
 	// MaxLaunches.
 	More bool
-	// Least bounds what the remaining drivers ask for, except those that are retried later.
-	// Add the drivers that arrive with With.
+	// Least is a lower bound for what the remaining drivers need, except those that are retried later. Use Least.With
+	// to add the drivers that arrive afterwards.
 	Least Least
 	// Hold is an input for the next decision, together with the offers of the
 	// held agent, which are not declined.
 	Hold Hold
 }
 
-// Accept is how the offers of one agent are used.
+// Accept is how the offers of one agent are used: they are accepted together, for these launches.
 type Accept struct {
-	AgentID  string
-	Host     string
-	OfferIDs []string
-	Launches []Launch
-	left     []mesos.Resource
+	AgentID   string
+	Host      string
+	OfferIDs  []string
+	Launches  []Launch
+	remaining []mesos.Resource // what the launches leave of the offers; see Agents.Used
 }
 
 // Launch is one attempt to launch.
 type Launch struct {
 	Driver    *fsm.Driver
-	Resources []mesos.Resource
+	Resources []mesos.Resource // taken from the offers, with their roles and reservations
 }
 
 // Reject ends a driver that can never be launched.
@@ -158,6 +159,7 @@ func Decide(s Situation) Plan {
 	return out
 }
 
+// known returns the snapshot from s.Agents, or an empty one.
 func (s *Situation) known() *Known {
 	if s.Agents != nil {
 		if k := s.Agents(); k != nil && k.agents != nil {
@@ -167,7 +169,8 @@ func (s *Situation) known() *Known {
 	return new(Agents).Known()
 }
 
-// snapshot returns the situation as the planner takes it.
+// snapshot converts the situation to the planner's input. It adds to the known agents what s.Offers and s.Roles say
+// about them, without modifying known.
 func (s *Situation) snapshot(known *Known) planner.Snapshot {
 	out := planner.Snapshot{
 		Rules: planner.Rules{HoldAfter: s.HoldAfter, HoldFor: s.HoldFor, LendsToPlainDrivers: true},
@@ -181,17 +184,19 @@ func (s *Situation) snapshot(known *Known) planner.Snapshot {
 	if s.Cache != nil {
 		out.Cache = &s.Cache.plans
 	}
-	unheard := func(o mesos.Offer) bool {
+	// The caller need not have recorded the offers. Copying the agents is only necessary if an offer is from an agent
+	// that has not been seen, or shows that its maintenance is over.
+	isNews := func(o mesos.Offer) bool {
 		i, found := out.Agents.Position(o.AgentID.Value)
-		return !found || !out.Agents.All[i].Seen || out.Agents.All[i].Maintenance != nil && o.Unavailability == nil
+		return !found || !out.Agents.All[i].Seen || (out.Agents.All[i].Maintenance != nil && o.Unavailability == nil)
 	}
-	if slices.ContainsFunc(s.Offers, unheard) {
+	if slices.ContainsFunc(s.Offers, isNews) {
 		agents := out.Agents.Tracker()
 		agents.ObserveOffers(planner.OfferScope{}, s.Offers, s.Now)
 		out.Agents = agents.Snapshot()
 	}
 	if s.Roles != nil && s.Roles.master != nil {
-		out.Role, out.Master = s.Roles.own, s.Roles.master
+		out.Role, out.Master = s.Roles.driverRole, s.Roles.master
 		agents := out.Agents.Tracker()
 		if agents.ObserveMaster(out.Master, &out, s.Now.Add(OffersCountFor)) {
 			out.Agents = agents.Snapshot()
@@ -200,13 +205,14 @@ func (s *Situation) snapshot(known *Known) planner.Snapshot {
 	return out
 }
 
-// accept takes the resources of each driver from the offers.
+// accept converts an accept of the planner, which names only the drivers, by taking each driver's resources from the
+// offers.
 func (s *Situation) accept(a *planner.Accept) Accept {
-	out := Accept{AgentID: a.AgentID, Host: a.Host, OfferIDs: a.OfferIDs, left: a.Resources}
-	for _, w := range a.Drivers {
-		n, _ := s.Need(w) // the planner has just read it
-		if rest, used, fits := n.Carve(out.left, mesosutil.ReservedFirst); fits {
-			out.left, out.Launches = rest, append(out.Launches, Launch{w, used})
+	out := Accept{AgentID: a.AgentID, Host: a.Host, OfferIDs: a.OfferIDs, remaining: a.Resources}
+	for _, d := range a.Drivers {
+		n, _ := s.Need(d) // the planner has just called it without an error
+		if rest, used, fits := n.Carve(out.remaining, mesosutil.ReservedFirst); fits {
+			out.remaining, out.Launches = rest, append(out.Launches, Launch{d, used})
 		}
 	}
 	return out
@@ -228,10 +234,10 @@ type Hold struct {
 // Least is a lower bound for what any waiting driver needs. With it, a full
 // cluster doesn't have to search its whole queue for each offer. The zero value
 // is always valid.
-type Least struct{ least planner.MinNeed }
+type Least struct{ need planner.MinNeed }
 
 // With returns the bound after adding a driver.
-func (l Least) With(d *fsm.Driver) Least { return Least{l.least.With(d)} }
+func (l Least) With(d *fsm.Driver) Least { return Least{l.need.With(d)} }
 
 // FitsNowhere reports whether no agent offers this much.
-func (l Least) FitsNowhere(offers []mesos.Offer) bool { return l.least.FitsNowhere(offers) }
+func (l Least) FitsNowhere(offers []mesos.Offer) bool { return l.need.FitsNowhere(offers) }

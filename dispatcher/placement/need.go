@@ -22,7 +22,7 @@ type Need struct {
 	Role string
 }
 
-// NewNeed computes the shape of the requirements.
+// NewNeed returns the need with these requirements, and computes its Shape.
 func NewNeed(r launch.Requirements) *Need {
 	shape := make([]byte, 0, 32) // built for every submission, so avoid fmt in the common case
 	for _, amount := range []float64{r.CPUs, r.MemMiB, r.GPUs} {
@@ -34,29 +34,31 @@ func NewNeed(r launch.Requirements) *Need {
 	return &Need{Requirements: r, Shape: string(shape)}
 }
 
-func (n *Need) need() driverplan.Need {
+// agentNeed converts n, without its executor, to the type from which package driverplan explains a wait.
+func (n *Need) agentNeed() driverplan.Need {
 	return driverplan.Need{Requirements: &n.Requirements, Shape: n.Shape}
 }
 
-func (n *Need) needs() planner.DriverNeeds {
-	out := planner.DriverNeeds{Driver: n.need().In("")}
+// driverNeeds converts n and its executor to the planner's type.
+func (n *Need) driverNeeds() planner.DriverNeeds {
+	out := planner.DriverNeeds{Driver: n.agentNeed().In("")}
 	if e := n.Executor; e != nil {
-		out.Executor = new(e.need().In(e.Role))
+		out.Executor = new(e.agentNeed().In(e.Role))
 	}
 	return out
 }
 
-// plannerNeeds converts Situation.Need.
+// plannerNeeds adapts Situation.Need to planner.Snapshot.Driver. With a nil function, drivers need nothing.
 func plannerNeeds(need func(*fsm.Driver) (*Need, error)) func(*fsm.Driver) (planner.DriverNeeds, error) {
 	if need == nil {
 		return func(*fsm.Driver) (planner.DriverNeeds, error) { return planner.DriverNeeds{}, nil }
 	}
-	return func(w *fsm.Driver) (planner.DriverNeeds, error) {
-		n, err := need(w)
+	return func(d *fsm.Driver) (planner.DriverNeeds, error) {
+		n, err := need(d)
 		if err != nil {
 			return planner.DriverNeeds{}, err
 		}
-		return n.needs(), nil
+		return n.driverNeeds(), nil
 	}
 }
 
@@ -70,16 +72,16 @@ func NeedOf(d *launch.Description) (*Need, error) {
 	return NewNeed(r), nil
 }
 
-// Room returns what a driver needs under its limits, with its first executor.
-func (n *Need) Room(w *fsm.Driver) fsm.Usage {
+// Room returns what the driver d, whose need is n, takes under its limits together with its first executor.
+func (n *Need) Room(d *fsm.Driver) fsm.Usage {
 	if n.Executor == nil {
-		return w.Usage()
+		return d.Usage()
 	}
-	return w.UsageWith(n.Executor.CPUs, int64(n.Executor.MemMiB))
+	return d.UsageWith(n.Executor.CPUs, int64(n.Executor.MemMiB))
 }
 
-// TooLarge explains why a limit could never hold a driver with this need, or returns "". A driver that could
+// TooLarge explains why a limit could never hold the driver d, whose need is n, or returns "". A driver that could
 // never get an executor is not launched, because it would keep its part of the limit for ever.
-func (n *Need) TooLarge(v *fsm.View, w *fsm.Driver) string {
-	return driverplan.TooLarge(v, w, n.Room(w))
+func (n *Need) TooLarge(v *fsm.View, d *fsm.Driver) string {
+	return driverplan.TooLarge(v, d, n.Room(d))
 }

@@ -11,14 +11,19 @@ import (
 	"github.com/netresearch/go-cron"
 )
 
-// options are for the five fields of cron, and @daily, @every 90s and the like.
-const options = cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor |
+// This file has the syntax of cron expressions. The library go-cron parses them. The code here adds a few spellings,
+// tells which releases understand an expression, and produces errors and warnings that name the field at fault.
+
+// parserOptions are for the five fields of cron, and @daily, @every 90s and the like.
+const parserOptions = cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor |
 	cron.DowOrDom | cron.StepWildcard // either day field may match, as in crontab
 
+// parser accepts everything that this release does. strictParser and plainParser accept only what earlier releases do;
+// see Lenient and Extended.
 var (
-	parser       = cron.MustNewParser(options | cron.Extended | cron.LenientSteps)
-	strictParser = cron.MustNewParser(options | cron.Extended)
-	plainParser  = cron.MustNewParser(options)
+	parser       = cron.MustNewParser(parserOptions | cron.Extended | cron.LenientSteps)
+	strictParser = cron.MustNewParser(parserOptions | cron.Extended)
+	plainParser  = cron.MustNewParser(parserOptions)
 )
 
 // Extended reports whether a valid expression uses syntax that releases before 0.4.0 don't understand, such as L, W or #.
@@ -38,8 +43,8 @@ func Lenient(expression string) bool {
 var fields = [...]struct {
 	name, values string
 	first        string // the lowest value
-	cycle        int    // how many values it has; 0 if that varies
-	unit         string // of a step, for @every
+	cycle        int    // how many values the field has; 0 if that varies
+	unit         string // the unit of @every that corresponds to a step, or "" if there is none
 }{
 	{"minute", "0 to 59", "0", 60, "m"},
 	{"hour", "0 to 23", "0", 24, "h"},
@@ -48,6 +53,7 @@ var fields = [...]struct {
 	{"day of the week", "0 to 7, SUN to SAT, FRI#2 or 5L", "SUN", 7, "d"},
 }
 
+// These match the spellings that parseSpec translates: 5L for the last Friday of a month, and an interval in days.
 var (
 	lastWeekday = regexp.MustCompile(`(?i)\b([0-7]|sun|mon|tue|wed|thu|fri|sat)L\b`)
 	everyDays   = regexp.MustCompile(`^@every (\d+(?:\.\d+)?)d(.*)$`)
@@ -62,15 +68,16 @@ func parseSpec(expression string) (cron.Schedule, error) {
 	return parser.Parse(lastWeekday.ReplaceAllString(expression, "$1#L"))
 }
 
-// only returns an expression that restricts only the field with index i.
-func only(i int, text string) string {
+// withOnlyField returns an expression that has text as its field with index i, and * for all others. It serves to test
+// one field at a time.
+func withOnlyField(i int, text string) string {
 	words := slices.Repeat([]string{"*"}, len(fields))
 	words[i] = text
 	return strings.Join(words, " ")
 }
 
-// explain says what is wrong with an expression that cannot be parsed.
-func explain(expression string) error {
+// syntaxError returns an error that says what is wrong with an expression that cannot be parsed, and how to correct it.
+func syntaxError(expression string) error {
 	words := strings.Fields(expression)
 	switch {
 	case len(expression) > cron.MaxSpecLength:
@@ -86,7 +93,7 @@ func explain(expression string) error {
 	}
 	for i, f := range fields {
 		for part := range strings.SplitSeq(words[i], ",") {
-			if _, err := parseSpec(only(i, part)); err == nil || part == "" {
+			if _, err := parseSpec(withOnlyField(i, part)); err == nil || part == "" {
 				continue
 			}
 			if _, step, found := strings.Cut(part, "/"); found {
@@ -100,7 +107,8 @@ func explain(expression string) error {
 	return errors.New("use five fields, such as '0 2 * * *'")
 }
 
-// Warnings returns the ways in which a valid expression may not do what its author expects.
+// Warnings returns the ways in which a valid expression may not do what its author expects. For example, */90 as the
+// minute matches only minute 0, and not every 90 minutes.
 func Warnings(expression string) (warnings []string) {
 	if everyDays.MatchString(expression) {
 		return []string{"a day in @every is 24 hours, counted from when the schedule is set; for a fixed time of day, use an expression such as '0 2 * * *'"}
@@ -114,7 +122,8 @@ func Warnings(expression string) (warnings []string) {
 			span, text, _ := strings.Cut(part, "/")
 			first, _, bounded := strings.Cut(span, "-")
 			step, err := strconv.Atoi(text)
-			if err != nil || !Lenient(only(i, part)) || step == f.cycle && !bounded { // */60 does mean every 60 minutes
+			// Warn only about a step that is too large for its range. But */60 does mean every 60 minutes.
+			if err != nil || !Lenient(withOnlyField(i, part)) || (step == f.cycle && !bounded) {
 				continue
 			}
 			if first == "*" || first == "?" {

@@ -1,4 +1,7 @@
 // Package schedule computes the times of cron expressions. It reads no clock.
+//
+// Parse returns the Times of an expression in a time zone. Times.After and Times.Before step through them, and
+// Times.DueAt tells a scheduler which run to start and how many it has missed.
 package schedule
 
 import (
@@ -36,17 +39,19 @@ func Parse(expression, timezone string) (*Times, error) {
 	}
 	spec, err := parseSpec(expression)
 	if err != nil {
-		return nil, fmt.Errorf("'%s' is not a cron expression: %w", expression, explain(expression))
+		return nil, fmt.Errorf("'%s' is not a cron expression: %w", expression, syntaxError(expression))
 	}
 	t := &Times{spec: spec, zone: zone}
+	// An expression such as February 30 is well formed, but has no times.
 	if t.After(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)).IsZero() {
 		return nil, fmt.Errorf("the cron expression '%s' never matches any date", expression)
 	}
 	return t, nil
 }
 
-// Through returns the times of an interval (@every) that include at. Without it, an interval starts anew
-// at whichever time is passed to After. Other expressions are not affected, nor is any if at is zero.
+// Through returns a copy of t in which an interval (@every) has its phase fixed, so that its times include at.
+// Otherwise, an interval starts anew at whichever time is passed to After. Through has no effect on other expressions,
+// or if at is zero.
 func (t *Times) Through(at time.Time) *Times { return &Times{t.spec, t.zone, at} }
 
 // Zone returns the time zone.
@@ -54,11 +59,12 @@ func (t *Times) Zone() *time.Location { return t.zone }
 
 // After returns the first matching time after from, or the zero time if there is none for years.
 func (t *Times) After(from time.Time) time.Time {
-	const everyHour = 1<<24 - 1
+	const everyHour = 1<<24 - 1 // SpecSchedule.Hour has a bit for each hour
 	switch spec := t.spec.(type) {
 	case cron.ConstantDelaySchedule:
 		if !t.through.IsZero() {
 			step := spec.Delay.Milliseconds()
+			// past is the time since the interval's last time. The double modulo keeps it positive if from is before t.through.
 			past := ((from.UnixMilli()-t.through.UnixMilli())%step + step) % step
 			return time.UnixMilli(from.UnixMilli() - past + step).In(t.zone)
 		}
@@ -75,6 +81,7 @@ func (t *Times) Before(until time.Time) time.Time {
 	if _, constant := t.spec.(cron.ConstantDelaySchedule); constant && t.through.IsZero() {
 		t = t.Through(until)
 	}
+	// Search forward from ever earlier starting points, until a time before until turns up.
 	const longest = 16 * 365 * 24 * time.Hour
 	for window := time.Minute; window < longest; window *= 2 {
 		if at := t.After(until.Add(-window)); !at.IsZero() && at.Before(until) {
@@ -84,7 +91,7 @@ func (t *Times) Before(until time.Time) time.Time {
 	return time.Time{}
 }
 
-// Due is what a schedule has to do at a given moment.
+// Due is what a schedule has to do at a given moment; see Times.DueAt.
 type Due struct {
 	Run    time.Time // the latest due time; zero if there is none, or none that is recent enough
 	Next   time.Time // the first due time after now
@@ -103,14 +110,17 @@ func (t *Times) DueAt(next, now time.Time, catchUp time.Duration) Due {
 	}
 	d := Due{Run: t.latest(next, now)}
 	for at := next; at.Before(d.Run); at = t.After(at) {
-		if d.Missed++; d.Missed == MaxMissed {
+		d.Missed++
+		if d.Missed == MaxMissed { // stop counting, and skip to the last time before d.Run
 			at = t.latest(next, d.Run.Add(-time.Second))
 		}
 		d.Last = at
 	}
 	d.Next = t.After(d.Run)
 	if now.Sub(d.Run) > catchUp {
-		d.Missed, d.Last, d.Run = min(d.Missed+1, MaxMissed), d.Run, time.Time{}
+		// Even the latest time is too long ago, so it is missed as well.
+		d.Missed = min(d.Missed+1, MaxMissed)
+		d.Last, d.Run = d.Run, time.Time{}
 	}
 	return d
 }
@@ -120,6 +130,7 @@ func (t *Times) latest(first, now time.Time) time.Time {
 	if every, constant := t.spec.(cron.ConstantDelaySchedule); constant {
 		return first.Add(now.Sub(first).Truncate(every.Delay))
 	}
+	// After a long outage, stepping from first would be slow. Find a starting point close to now instead.
 	for window := time.Minute; window < now.Sub(first); window *= 2 {
 		if at := t.After(now.Add(-window)); !at.After(now) {
 			first = at

@@ -18,29 +18,32 @@ import (
 const RetryFor = time.Minute
 
 const (
+	// mainClass is the class in Download.Jar that downloads the plug-in, and jarName is the file that the jar is
+	// written to.
 	mainClass = "io.github.hadispatcher.spark.bootstrap.Fetch"
 	jarName   = ".ha-dispatcher-bootstrap.jar"
 
 	// exitStatus is the exit status of a task whose bootstrap failed. Neither Spark nor a shell uses it.
 	exitStatus = "213"
 
-	// Failure is the last line that such a task writes to stderr.
+	// Failure is the last line that a task whose bootstrap failed writes to stderr.
 	Failure = "Spark was not started, because the agent could not download the plug-in. " +
 		"Check that it finds Java and reaches the nodes, or set spark.mesos.dispatcher.pluginUri."
 )
 
 // Download describes how a task gets the plug-in. Directory, File and SparkSubmit are shell words.
 type Download struct {
-	Jar         []byte // contains the bootstrap class
-	Directory   string // must be writable
-	File        string // where to save the plug-in
-	SparkSubmit string // used to find Java
-	URLs        []string
-	Hashes      []string // SHA-256 of each acceptable jar, in hex
-	RetryFor    time.Duration
+	Jar         []byte        // contains the bootstrap class
+	Directory   string        // must be writable
+	File        string        // where to save the plug-in
+	SparkSubmit string        // used to find Java
+	URLs        []string      // of the plug-in on each node
+	Hashes      []string      // SHA-256 of each acceptable jar, in hex
+	RetryFor    time.Duration // how long to keep trying the URLs
 }
 
-// Command returns a shell command that downloads the plug-in, and exits if that fails.
+// Command returns a shell command that writes the bootstrap jar, and runs it to download the plug-in. If that fails,
+// the command prints Failure and exits with exitStatus.
 func (d Download) Command() string {
 	jar := d.Directory + "/" + jarName
 	words := []string{
@@ -71,31 +74,35 @@ const (
 	// SecretsFile is the name of the properties file with a driver's secrets.
 	SecretsFile = ".spark-dispatcher.properties"
 
-	// SecretsHeading is the line of that file below which the secrets stand. The agent's settings go above it.
+	// SecretsHeading is the line of SecretsFile that precedes the secrets. The agent's settings are inserted above it.
 	SecretsHeading = "#submission"
 
 	// AgentJars is a shell word with each of the agent's jars after a comma. It must follow the plug-in in --jars.
 	AgentJars = `"$ha_dispatcher_jars"`
 
+	// hookName is the file to which a task writes the hook.
 	hookName = ".ha-dispatcher-hook.sh"
 )
 
+// The scripts of Settings.Command, as shell words. hook defines ha_dispatcher_read, which finds the agent's settings,
+// and listJars defines the function with which it extracts spark.jars.
 var (
-	names    = strings.NewReplacer("@SECRETS_FILE@", SecretsFile, "@SECRETS_HEADING@", SecretsHeading)
-	hook     = scriptWord(names.Replace(settingsSource) + hookSource)
-	listJars = scriptWord(jarsSource)
+	settingsReplacer = strings.NewReplacer("@SECRETS_FILE@", SecretsFile, "@SECRETS_HEADING@", SecretsHeading)
+	hook             = scriptWord(settingsReplacer.Replace(settingsSource) + hookSource)
+	listJars         = scriptWord(jarsSource)
 )
 
 // Settings describes how a task keeps the agent's Spark settings, which --properties-file and --jars would replace.
 //
-// Only spark-submit knows where they are, since it may be a site's wrapper, and it must run only once. So the task
-// starts it with the settings of the installation around it, and a hook in Spark's bin/spark-class corrects them.
-// If a wrapper does not pass BASH_ENV on, the first settings stay.
+// Only spark-submit knows where the settings are, since it may be a site's wrapper, and it must run only once. So the
+// task starts it with the settings of the installation around it. It also sets BASH_ENV to a hook, which bash runs at
+// the start of Spark's bin/spark-class, and which corrects the settings there. If a wrapper does not pass BASH_ENV on,
+// the first settings stay.
 //
 // All fields are shell words.
 type Settings struct {
-	Sandbox     string
-	SparkSubmit string
+	Sandbox     string // the directory for the hook
+	SparkSubmit string // the executable
 	Secrets     string // the path of SecretsFile, or "" if there is none
 	Plugin      string // the entry of --jars before AgentJars, or "" if the agent's jars are not wanted
 }
@@ -111,7 +118,8 @@ func (s Settings) Command() string {
 	var steps []string
 	if s.Secrets != "" {
 		options += " --properties-file " + s.Secrets
-		steps = append(steps, "rm -f "+s.Secrets+".sum") // with a checksum from an earlier run, the new file would look edited
+		// With a checksum from an earlier run, the new file would look as if a wrapper had edited it.
+		steps = append(steps, "rm -f "+s.Secrets+".sum")
 	}
 	steps = append(steps,
 		// The user of an image may be unable to write to the sandbox.
@@ -128,6 +136,7 @@ func (s Settings) Command() string {
 	return "{ " + strings.Join(steps, "; ") + "; }"
 }
 
+// The shell scripts that become part of a task's command. Each explains itself in its comments.
 var (
 	//go:embed hook.sh
 	hookSource string
@@ -146,13 +155,15 @@ var (
 	commentOrIndent = regexp.MustCompile(`(?m)^ *(#.*\n)?`)
 )
 
-// scriptWord returns a script as a shell word, without comments and indentation.
+// scriptWord returns a script as a single-quoted shell word. It strips comments and indentation, because a task's
+// command is limited in size.
 func scriptWord(source string) string {
 	return "'" + strings.ReplaceAll(commentOrIndent.ReplaceAllString(source, ""), "'", `'\''`) + "'"
 }
 
 // Supervisor returns the words to put before a command so that, after SIGTERM, its task lasts until all of its
-// processes have ended. With forward, the supervisor also passes the signal on to them.
+// processes have ended. With forward, the supervisor also passes the signal on to those processes, for containerizers
+// that signal only the first one.
 func Supervisor(forward bool) string {
 	mode := "wait"
 	if forward {

@@ -15,65 +15,78 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
-// oldOffer is the age from which an explanation says how old its offers are.
-const oldOffer = 30 * time.Second
+// This file explains which agents could run a driver. It applies the driver's requirements one after the other to the
+// set of all agents, and counts how many each of them rules out. A set of agents is an index.Set of their positions in
+// the snapshot.
+//
+// A long queue has many drivers of few shapes, so the results are cached by Need.Shape, at two levels. What depends
+// only on the agents' capacities and attributes lasts as long as their planner.Inventory. What depends on the free room
+// lasts until that changes.
 
-// Agents says which agents could run a driver, and what the others lack. It is safe for concurrent use.
+// staleOfferAge is the age from which an explanation says how old its offers are.
+const staleOfferAge = 30 * time.Second
+
+// Agents is a snapshot of the agents that says which of them could run a driver, and what the others lack.
+// Answers.About creates it. It is safe for concurrent use.
 type Agents struct {
 	*planner.AgentSnapshot
-	lasting func() *lasting
-	current *current
-	oldest  func() []time.Time // the earliest offer in each block of agents
+	byInventory func() *inventoryCache // lazy, because it needs the snapshot's Inventory
+	byFreeRoom  *freeRoomCache
+	oldest      func() []time.Time // the result of oldestOffers, computed on first use
 }
 
-// lasting has the answers, by shape, that launches and ordinary offers don't change.
-type lasting struct {
-	hosted  index.Memo[string, bool]
-	refused index.Memo[string, *filter] // for those that no agent could run
+// inventoryCache has the results, by shape, that launches and ordinary offers don't change.
+type inventoryCache struct {
+	feasible   index.Memo[string, bool]         // some agent could run the shape if it were idle
+	infeasible index.Memo[string, *agentFilter] // what rules out each agent, for shapes that none could run
 }
 
-// current has the answers that depend on the free room.
-type current struct {
-	largest   index.Memo[string, []room.Size] // by filter.constraints
-	explained index.Memo[question, *explanation]
+// freeRoomCache has the results that depend on the free room.
+type freeRoomCache struct {
+	largest   index.Memo[string, []room.Size] // the maximal free sizes, by agentFilter.constraints
+	explained index.Memo[explanationKey, *explanation]
 }
 
-// Answers shares the answers about agents between snapshots, for as long as they are true. The zero value is ready for
-// use, and it is safe for concurrent use.
+// Answers carries the caches of Agents over from one snapshot to the next, for as long as they are true. The zero value
+// is ready for use, and it is safe for concurrent use.
 type Answers struct {
-	mu        sync.Mutex
-	latest    *Agents
-	inventory *planner.Inventory
-	lasting   *lasting
+	mu          sync.Mutex // protects the fields below
+	latest      *Agents
+	inventory   *planner.Inventory // the one that byInventory is valid for
+	byInventory *inventoryCache
 }
 
-// About returns the answers for a snapshot.
-func (c *Answers) About(k *planner.AgentSnapshot) *Agents {
+// About returns the Agents for a snapshot. Consecutive calls with the same snapshot return the same value.
+func (c *Answers) About(snapshot *planner.AgentSnapshot) *Agents {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	last := c.latest
-	if last != nil && last.AgentSnapshot == k {
+	if last != nil && last.AgentSnapshot == snapshot {
 		return last
 	}
 	c.latest = &Agents{
-		AgentSnapshot: k, current: new(current), lasting: sync.OnceValue(func() *lasting { return c.lastingFor(k.Inventory()) }),
-		oldest: sync.OnceValue(func() []time.Time { return oldestOffers(k.All) }),
+		AgentSnapshot: snapshot, byFreeRoom: new(freeRoomCache),
+		byInventory: sync.OnceValue(func() *inventoryCache { return c.cacheFor(snapshot.Inventory()) }),
+		oldest:      sync.OnceValue(func() []time.Time { return oldestOffers(snapshot.All) }),
 	}
-	if last != nil && last.FreeRoom == k.FreeRoom {
-		c.latest.current = last.current
+	if last != nil && last.FreeRoom == snapshot.FreeRoom {
+		c.latest.byFreeRoom = last.byFreeRoom
 	}
 	return c.latest
 }
 
-func (c *Answers) lastingFor(r *planner.Inventory) *lasting {
+// cacheFor returns the cache for an inventory. Only that of the latest inventory is kept.
+func (c *Answers) cacheFor(inv *planner.Inventory) *inventoryCache {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.inventory != r {
-		c.inventory, c.lasting = r, new(lasting)
+	if c.inventory != inv {
+		c.inventory, c.byInventory = inv, new(inventoryCache)
 	}
-	return c.lasting
+	return c.byInventory
 }
 
+// oldestOffers returns, for each block of index.BlockSize agents, the earliest time at which one of them was last seen.
+// That lets oldestOffer skip whole blocks.
 func oldestOffers(agents []*planner.Agent) []time.Time {
 	oldest := make([]time.Time, index.NumBlocks(len(agents)))
 	for i, a := range agents {
@@ -84,63 +97,67 @@ func oldestOffers(agents []*planner.Agent) []time.Time {
 	return oldest
 }
 
-// Never reports whether no agent could ever run a driver. It is the Never of an explanation, at a fraction of the cost.
-func (k *Agents) Never(n Need) bool {
-	r := k.Inventory()
-	return r.NumUnseen == 0 && !k.lasting().hosted.Get(n.Shape, len(n.Shape), func() bool {
+// Never reports whether no agent could ever run a driver. It equals the Never field of Explain's result, at a fraction
+// of the cost. It is false while some agent has not been seen, or if no agent is known at all.
+func (a *Agents) Never(n Need) bool {
+	inv := a.Inventory()
+	return inv.NumUnseen == 0 && !a.byInventory().feasible.Get(n.Shape, len(n.Shape), func() bool {
 		need := n.In("")
-		need.OfferScope = k.DriverScope
-		for range r.FeasibleAgents(&need, r.ForDrivers) {
+		need.OfferScope = a.DriverScope
+		for range inv.FeasibleAgents(&need, inv.ForDrivers) {
 			return true
 		}
-		return r.ForDrivers.Len() == 0
+		return inv.ForDrivers.Len() == 0
 	})
 }
 
-type question struct{ shape, heldAgent, heldFor string }
+// explanationKey identifies a cached explanation: the driver's shape, and the agent and the driver of the offer hold.
+type explanationKey struct{ shape, heldAgent, heldFor string }
 
-// explanation is the part of an explanation that doesn't depend on the time.
+// explanation is the part of Explain's result that doesn't depend on the time.
 type explanation struct {
 	api.Placement
-	fitting index.Set
+	fitting index.Set // the agents that could run the driver now
 }
 
 // Explain says how many agents could run a driver now, and for each of the others the first requirement that it does
-// not meet. hold is the current hold, if it is for another driver.
-func (k *Agents) Explain(n Need, hold planner.Hold, now time.Time) api.Placement {
-	e := k.explanationOf(n, hold)
+// not meet. hold is the current offer hold, if it is for another driver. now is the log time.
+func (a *Agents) Explain(n Need, hold planner.Hold, now time.Time) api.Placement {
+	e := a.explanationOf(n, hold)
 	out := e.Placement
 	out.HeldBack = slices.Clone(out.HeldBack)
-	if age := now.Sub(k.oldestOffer(e.fitting, now.Add(1-oldOffer))); age >= oldOffer {
+	// The limit is a nanosecond short of staleOfferAge, so only a real offer can reach that age.
+	if age := now.Sub(a.oldestOffer(e.fitting, now.Add(1-staleOfferAge))); age >= staleOfferAge {
 		out.Reason += "; based on offers up to " + age.Round(time.Second).String() + " old"
 	}
 	return out
 }
 
 // SawRoomSince reports whether any agent that could run a driver has been offered or listed since a time.
-func (k *Agents) SawRoomSince(n Need, hold planner.Hold, since time.Time) bool {
-	for i := range k.explanationOf(n, hold).fitting.All() {
-		if !k.All[i].SeenAt.Before(since) {
+func (a *Agents) SawRoomSince(n Need, hold planner.Hold, since time.Time) bool {
+	for i := range a.explanationOf(n, hold).fitting.All() {
+		if !a.All[i].SeenAt.Before(since) {
 			return true
 		}
 	}
 	return false
 }
 
-func (k *Agents) explanationOf(n Need, hold planner.Hold) *explanation {
-	return k.current.explained.Get(question{n.Shape, hold.AgentID, hold.DriverID}, len(n.Shape), func() *explanation {
-		return k.explain(n, hold)
+// explanationOf returns the cached result of explain. It must not be modified.
+func (a *Agents) explanationOf(n Need, hold planner.Hold) *explanation {
+	return a.byFreeRoom.explained.Get(explanationKey{n.Shape, hold.AgentID, hold.DriverID}, len(n.Shape), func() *explanation {
+		return a.explain(n, hold)
 	})
 }
 
 // oldestOffer returns the time of the oldest offer of these agents, or limit if that is earlier.
-func (k *Agents) oldestOffer(agents index.Set, limit time.Time) time.Time {
+func (a *Agents) oldestOffer(agents index.Set, limit time.Time) time.Time {
 	for b, word := range agents {
-		if word == 0 || !k.oldest()[b].Before(limit) {
+		if word == 0 || !a.oldest()[b].Before(limit) {
 			continue
 		}
 		for i := range agents[b : b+1].All() {
-			if at := k.All[b*index.BlockSize+i].SeenAt; at.Before(limit) {
+			if at := a.All[b*index.BlockSize+i].SeenAt; at.Before(limit) {
 				limit = at
 			}
 		}
@@ -148,110 +165,121 @@ func (k *Agents) oldestOffer(agents index.Set, limit time.Time) time.Time {
 	return limit
 }
 
-func (k *Agents) explain(n Need, hold planner.Hold) *explanation {
-	r, never := k.Inventory(), k.Never(n)
-	var s filter
+// explain computes the explanation for a need.
+func (a *Agents) explain(n Need, hold planner.Hold) *explanation {
+	inv, never := a.Inventory(), a.Never(n)
+	var f agentFilter
 	if never && len(n.Others()) == 0 { // the free resources don't matter
-		s = *k.lasting().refused.Get(n.Shape, len(n.Shape), func() *filter { return k.applyRequirements(n, r.ForDrivers, never) })
+		f = *a.byInventory().infeasible.Get(n.Shape, len(n.Shape), func() *agentFilter { return a.applyRequirements(n, inv.ForDrivers, never) })
 	} else {
-		s = *k.applyRequirements(n, r.ForDrivers, never)
+		f = *a.applyRequirements(n, inv.ForDrivers, never)
 	}
-	s.heldBack = slices.Clip(s.heldBack)
-	s.besides(k, hold)
-	if r.NumUnseen > 0 {
-		s.heldBack = append(s.heldBack, api.HeldBack{Rule: wording.RuleOffer, Agents: r.NumUnseen})
+	f.heldBack = slices.Clip(f.heldBack) // the array may be the cache's, so appending must copy it
+	f.excludeHeld(a, hold)
+	if inv.NumUnseen > 0 {
+		f.heldBack = append(f.heldBack, api.HeldBack{Rule: wording.RuleOffer, Agents: inv.NumUnseen})
 	}
 	largest := ""
-	if s.count == 0 {
-		largest = largestFor(n, k.current.largest.Get(s.constraints, len(s.constraints), func() []room.Size {
-			return k.FreeRoom.ForDrivers().Maximal(s.matching)
+	if f.count == 0 {
+		largest = largestFor(n, a.byFreeRoom.largest.Get(f.constraints, len(f.constraints), func() []room.Size {
+			return a.FreeRoom.ForDrivers().Maximal(f.matching)
 		}))
 	}
-	e := &explanation{wording.Explain(s.count, s.heldBack, largest), s.left}
+	e := &explanation{wording.Explain(f.count, f.heldBack, largest), f.remaining}
 	e.Never = never
-	if s.count == 0 && !never {
+	// No agent has offered enough. If some have the room and Mesos withholds it, say that instead.
+	if f.count == 0 && !never {
 		need := n.In("")
-		need.OfferScope = k.DriverScope
-		if count := r.CountWithheld(&need); count > 0 {
-			e.Reason = fmt.Sprintf("Mesos does not offer the room that is free on %d of %d agents; %s", count, e.Agents, planner.WithheldOffersAdvice)
-			offered := r.NotWithheld(r.ForDrivers)
-			silent := api.HeldBack{Rule: wording.RuleOffer, Agents: r.NumUnseen + r.ForDrivers.Len() - offered.Len()}
-			e.HeldBack = append(k.applyRequirements(n, offered, false).besides(k, hold).heldBack, silent)
+		need.OfferScope = a.DriverScope
+		if count := inv.CountWithheld(&need); count > 0 {
+			e.Reason = fmt.Sprintf("Mesos does not offer the room that is free on %d of %d agents; %s",
+				count, e.Agents, planner.WithheldOffersAdvice)
+			offered := inv.NotWithheld(inv.ForDrivers)
+			notOffered := api.HeldBack{Rule: wording.RuleOffer, Agents: inv.NumUnseen + inv.ForDrivers.Len() - offered.Len()}
+			e.HeldBack = append(a.applyRequirements(n, offered, false).excludeHeld(a, hold).heldBack, notOffered)
 		}
 	}
 	return e
 }
 
-// filter narrows down the agents, one requirement after the other.
-type filter struct {
-	left     index.Set
-	count    int // of left
-	heldBack []api.HeldBack
+// agentFilter narrows down a set of agents, one requirement after the other, and records how many each rules out.
+type agentFilter struct {
+	remaining index.Set      // the agents that have met all requirements so far
+	count     int            // the size of remaining
+	heldBack  []api.HeldBack // an entry for each requirement that has ruled out any
 
-	matching    index.Set // what was left after the last lasting requirement that left any
-	constraints string    // identifies matching
+	// matching is what remained after the last permanent requirement, such as a constraint, that left any agents. An
+	// explanation quotes the largest free room among these. constraints identifies the set in a cache.
+	matching    index.Set
+	constraints string
 }
 
-func (s *filter) keep(rule, needs string, left index.Set) {
-	count := left.Len()
-	if count < s.count {
-		s.heldBack = append(s.heldBack, api.HeldBack{Rule: rule, Needs: needs, Agents: s.count - count})
+// keep narrows the filter to passed, the remaining agents that meet a requirement. rule and needs describe the
+// requirement, as in api.HeldBack.
+func (f *agentFilter) keep(rule, needs string, passed index.Set) {
+	count := passed.Len()
+	if count < f.count {
+		f.heldBack = append(f.heldBack, api.HeldBack{Rule: rule, Needs: needs, Agents: f.count - count})
 	}
-	if s.left, s.count = left, count; count == 0 {
-		s.left = nil
+	f.remaining, f.count = passed, count
+	if count == 0 {
+		f.remaining = nil
 	}
 }
 
-// besides takes the agent that is held for another driver out of the filter, which it returns.
-func (s *filter) besides(k *Agents, hold planner.Hold) *filter {
-	if held, found := k.Position(hold.AgentID); found && s.left.Has(held) {
-		s.keep(wording.RuleHold, hold.DriverID, s.left.Without(held))
+// excludeHeld rules out the agent that is held for another driver, and returns f.
+func (f *agentFilter) excludeHeld(a *Agents, hold planner.Hold) *agentFilter {
+	if held, found := a.Position(hold.AgentID); found && f.remaining.Has(held) {
+		f.keep(wording.RuleHold, hold.DriverID, f.remaining.Without(held))
 	}
-	return s
+	return f
 }
 
-// applyRequirements applies the requirements of a need: to the sizes of the agents if it can never run, and otherwise to what
-// is free.
-func (k *Agents) applyRequirements(n Need, among index.Set, never bool) *filter {
-	r, amounts := k.Inventory(), k.FreeRoom.ForDrivers()
+// applyRequirements filters the agents in among by the requirements of a need. It compares the amounts with what is
+// free or, if never is true, with the agents' capacities, so that the explanation names what no agent will ever have.
+func (a *Agents) applyRequirements(n Need, among index.Set, never bool) *agentFilter {
+	inv, amounts := a.Inventory(), a.FreeRoom.ForDrivers()
 	if never {
-		amounts = r.Capacities
+		amounts = inv.Capacities
 	}
-	s := &filter{left: among, count: among.Len(), matching: among}
-	s.keep(wording.RuleMaintenance, wording.NoMaintenance, s.left.And(r.Schedulable))
+	f := &agentFilter{remaining: among, count: among.Len(), matching: among}
+	f.keep(wording.RuleMaintenance, wording.NoMaintenance, f.remaining.And(inv.Schedulable))
 	for i, req := range n.List() {
-		var left index.Set
+		var passed index.Set
 		switch {
-		case i < len(n.Constraints):
-			left = s.left.And(r.Attributes.Matching(n.Constraints[i : i+1]))
+		case i < len(n.Constraints): // List starts with the constraints, in order
+			passed = f.remaining.And(inv.Attributes.Matching(n.Constraints[i : i+1]))
 		case req.Amounts != launch.Amounts{}:
-			left = amounts.AtLeast(s.left, sizeOf(req.Amounts))
+			passed = amounts.AtLeast(f.remaining, sizeOf(req.Amounts))
 		default:
-			left = s.left.Where(func(i int) bool { return req.Met(forLaunch(k.All[i], k.All[i].Resources)) })
+			passed = f.remaining.Where(func(i int) bool { return req.Met(launchAgent(a.All[i], a.All[i].Resources)) })
 		}
 		if never && req.Passing {
 			req.Needs = "had " + req.Needs + " so far"
 		}
-		if s.keep(req.Rule, req.Needs, left); s.count == 0 {
+		f.keep(req.Rule, req.Needs, passed)
+		if f.count == 0 {
 			break
 		}
 		if !req.Passing {
-			s.matching, s.constraints = s.left, s.constraints+";"+req.Needs
+			f.matching, f.constraints = f.remaining, f.constraints+";"+req.Needs
 		}
 	}
-	return s
+	return f
 }
 
-// largestFor describes the free resources that come closest to meeting a driver's need.
+// largestFor describes the size in free that comes closest to meeting a driver's need, or returns "" if there is none.
 func largestFor(n Need, free []room.Size) string {
 	if len(free) == 0 {
 		return ""
 	}
 	size := sizeOf(n.Amounts())
-	most := slices.MaxFunc(free, func(a, b room.Size) int { return cmp.Or(cmp.Compare(a.Coverage(size), b.Coverage(size)), a.Compare(b)) })
-	return describe(most, n.GPUs > 0)
+	byCoverage := func(a, b room.Size) int { return cmp.Or(cmp.Compare(a.Coverage(size), b.Coverage(size)), a.Compare(b)) }
+	best := slices.MaxFunc(free, byCoverage)
+	return describeSize(best, n.GPUs > 0)
 }
 
-func describe(s room.Size, withGPUs bool) string {
+// describeSize returns a size in words, for users.
+func describeSize(s room.Size, withGPUs bool) string {
 	return wording.Room(s.Cores(), float64(s.MemMiB), float64(s.GPUs), withGPUs)
 }

@@ -14,46 +14,53 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
-// TooLarge explains why a limit could never hold a driver, or returns "". both includes its first executor, if it
-// needs one. A driver that could never get that is not launched, because it would keep its part of the limit for ever.
-func TooLarge(v *fsm.View, w *fsm.Driver, both fsm.Usage) string {
-	if why := query.TooLarge(v, w.Accounts(), w.Usage(), "the driver"); why != "" || both == w.Usage() {
-		return why
+// This file words the reasons for a wait that do not lie with individual agents: the limits of a driver's queue and
+// user, Mesos' quotas, room that is kept for other jobs, and the drivers that are ahead in the queue.
+
+// TooLarge explains why a limit could never hold a driver, or returns "". withExecutor is the driver's usage together
+// with its first executor, if it needs one. A driver that could never get that executor is not launched, because it
+// would keep its part of the limit for ever.
+func TooLarge(v *fsm.View, d *fsm.Driver, withExecutor fsm.Usage) string {
+	if reason := query.TooLarge(v, d.Accounts(), d.Usage(), "the driver"); reason != "" || withExecutor == d.Usage() {
+		return reason
 	}
-	return query.TooLarge(v, w.Accounts(), both, "with one executor, the driver")
+	return query.TooLarge(v, d.Accounts(), withExecutor, "with one executor, the driver")
 }
 
-// OverLimit describes the limit that has no room for a driver itself, or returns "".
-func OverLimit(v *fsm.View, w *fsm.Driver) string {
-	for _, a := range w.Accounts() {
-		if why := query.OverLimit(a, v.QuotaOf(a), v.Usage(a), w.Usage(), "the driver"); why != "" {
-			return why
+// OverLimit describes the first limit that has no room for the driver itself, not counting its executors, or returns
+// "".
+func OverLimit(v *fsm.View, d *fsm.Driver) string {
+	for _, a := range d.Accounts() {
+		if reason := query.OverLimit(a, v.QuotaOf(a), v.Usage(a), d.Usage(), "the driver"); reason != "" {
+			return reason
 		}
 	}
 	return ""
 }
 
-// UnderLimit puts a wait into words if it is for room under a limit or a quota, and otherwise returns "".
-func UnderLimit(v *fsm.View, w *fsm.Driver, n *planner.DriverNeeds, wait planner.Wait) string {
-	what, both := "this driver", w.Usage()
+// UnderLimit describes a wait for room under a limit, a Mesos quota or a guarantee. It returns "" for any other wait. n
+// is the driver's need, and wait is what the plan says about the driver.
+func UnderLimit(v *fsm.View, d *fsm.Driver, n *planner.DriverNeeds, wait planner.Wait) string {
+	subject, withExecutor := "this driver", d.Usage()
 	if n.Executor != nil {
-		both = both.Plus(n.Executor.Usage())
+		withExecutor = withExecutor.Plus(n.Executor.Usage())
 	}
-	if wait.Needs == both && n.Executor != nil {
-		what += " with one executor"
+	if wait.Needs == withExecutor && n.Executor != nil {
+		subject += " with one executor"
 	} else if wait.Cause == planner.MesosQuota && wait.Needs.Running == 0 {
-		what = "its first executor"
+		subject = "its first executor"
 	}
-	name, why := wait.Account.String(), query.OverLimit(wait.Account, wait.Quota, wait.Used, wait.Needs, what)
+	name, reason := wait.Account.String(), query.OverLimit(wait.Account, wait.Quota, wait.Used, wait.Needs, subject)
 	switch wait.Cause {
 	case planner.AccountLimit:
-		if why := cmp.Or(TooLarge(v, w, both), OverLimit(v, w)); why != "" {
-			return why
+		if reason := cmp.Or(TooLarge(v, d, withExecutor), OverLimit(v, d)); reason != "" {
+			return reason
 		}
 	case planner.MesosQuota:
-		figures := strings.TrimPrefix(why, name)
+		// reason is worded for an account. Keep its figures, but name the role instead.
+		figures := strings.TrimPrefix(reason, name)
 		name = fmt.Sprintf("Mesos role '%s'", wait.Role)
-		why = "under its quota, " + name + figures
+		reason = "under its quota, " + name + figures
 	case planner.FirmGuarantee, planner.OtherRoles:
 		return wait.String()
 	default:
@@ -63,12 +70,13 @@ func UnderLimit(v *fsm.View, w *fsm.Driver, n *planner.DriverNeeds, wait planner
 	case wait.BlockedBy != nil:
 		return name + " is near its limit, and it is the turn of " + wait.BlockedBy.String()
 	case wait.PendingFirstExecutors == 0 && (wait.Cause == planner.MesosQuota || n.Executor == nil):
-		return why
+		return reason
 	}
-	return "waiting for room for an executor: counting the first executors that its launched drivers are owed, " + why
+	return "waiting for room for an executor: counting the first executors that its launched drivers are owed, " + reason
 }
 
-// OnAgents puts a wait into words if the driver would fit an agent, and otherwise returns "".
+// OnAgents describes the wait of a driver that would fit an agent, but for room that is claimed by another job or
+// needed for first executors. It returns "" for any other wait.
 func OnAgents(n *planner.DriverNeeds, wait planner.Wait) string {
 	switch {
 	case wait.Cause != planner.ClaimedRoom && wait.Cause != planner.FirstExecutor:
@@ -80,31 +88,34 @@ func OnAgents(n *planner.DriverNeeds, wait planner.Wait) string {
 	case n.Executor == nil:
 		return "the free resources are set aside for the first executors of launched drivers"
 	}
-	why := fmt.Sprintf("waiting for room for an executor: the driver fits, but not together with its first executor (%s)",
-		describe(n.Executor.Size, n.Executor.GPUs > 0))
+	reason := fmt.Sprintf("waiting for room for an executor: the driver fits, but not together with its first executor (%s)",
+		describeSize(n.Executor.Size, n.Executor.GPUs > 0))
 	if wait.PendingFirstExecutors > 0 {
-		why += " and those of " + wording.Count(float64(wait.PendingFirstExecutors), "launched driver")
+		reason += " and those of " + wording.Count(float64(wait.PendingFirstExecutors), "launched driver")
 	}
-	return why
+	return reason
 }
 
-// aheadLimit caps the number of drivers that Ahead counts.
-const aheadLimit = 10_000
+// maxAhead caps the number of drivers that Ahead counts.
+const maxAhead = 10_000
 
-// Queue counts the drivers that are ahead of others. The zero value is ready for use, and it is safe for concurrent use.
+// Queue counts the drivers that are ahead of a given one. It caches the queue's groups (see fsm.View.Groups) for the
+// latest state that it has seen. The zero value is ready for use, and it is safe for concurrent use.
 type Queue struct {
-	mu     sync.Mutex
-	at     [2]uint64 // the state that groups belong to
-	groups []group
+	mu      sync.Mutex // protects the fields below
+	version [2]uint64  // the Index and NextChange of the view that groups come from
+	groups  []group
 }
 
-// group is a group of queued drivers, and the account whose limit holds it back, if any.
+// group is a cursor at the start of a group of queued drivers, and the account whose limit holds the group back, if
+// any.
 type group struct {
 	planner.Cursor
 	heldBy fsm.Account
 }
 
-// heldBy returns an account whose limit keeps a driver from being launched, or zero. The user comes first.
+// heldBy returns an account whose limit keeps a driver from being launched, or the zero Account. If both the user's
+// limit and the queue's do, it returns the user.
 func heldBy(v *fsm.View, d *fsm.Driver) fsm.Account {
 	for _, a := range slices.Backward(d.Accounts()) {
 		if q := v.QuotaOf(a); q != nil && v.Usage(a).Exceeds(q, d.Usage()) != "" {
@@ -114,37 +125,41 @@ func heldBy(v *fsm.View, d *fsm.Driver) fsm.Account {
 	return fsm.Account{}
 }
 
-// groupsIn returns the groups of the queues that are not paused.
+// groupsIn returns the groups of v that are not paused. The result is shared, and must not be modified.
 func (q *Queue) groupsIn(v *fsm.View) []group {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if at := [2]uint64{v.Index(), v.NextChange()}; q.at != at {
-		q.at, q.groups = at, nil
+	if version := [2]uint64{v.Index(), v.NextChange()}; q.version != version {
+		q.version, q.groups = version, nil
 		for first, size := range v.UnpausedGroups {
-			q.groups = append(q.groups, group{planner.Cursor{Next: first, Remaining: size, Tries: planner.MaxLookAhead}, heldBy(v, first)})
+			cursor := planner.Cursor{Next: first, Remaining: size, Tries: planner.MaxLookAhead}
+			q.groups = append(q.groups, group{cursor, heldBy(v, first)})
 		}
 	}
 	return q.groups
 }
 
-// Ahead returns the number of drivers that are placed before w, and a text that says so; "" if there
-// are none. w need not be in the queue yet. Drivers that a quota of somebody else holds back don't count.
-func (q *Queue) Ahead(v *fsm.View, w *fsm.Driver, now time.Time) (n int, text string) {
-	same, own := 0, append(w.Accounts(), fsm.Account{})
+// Ahead returns the number of drivers that are placed before target, up to maxAhead, and a text that says so, or "" if
+// there are none. target need not be in the queue yet. Drivers that a limit of another queue or user holds back don't
+// count, because target would overtake them. now is the log time, which decides whether a retry is due.
+func (q *Queue) Ahead(v *fsm.View, target *fsm.Driver, now time.Time) (n int, text string) {
+	// A driver counts if heldBy is in own: it is held back by one of target's accounts, or by none.
+	inSameQueue, own := 0, append(target.Accounts(), fsm.Account{})
 	count := func(d *fsm.Driver) {
-		if n++; query.Queue(d) == query.Queue(w) {
-			same++
+		n++
+		if query.Queue(d) == query.Queue(target) {
+			inSameQueue++
 		}
 	}
-	inQueue := func(d *fsm.Driver) planner.WalkAction {
-		if !planner.LaunchesBefore(d, w) || n == aheadLimit {
+	visit := func(d *fsm.Driver) planner.WalkAction {
+		if !planner.LaunchesBefore(d, target) || n == maxAhead {
 			return planner.WalkStop
 		}
 		count(d)
 		return planner.WalkContinue
 	}
 	if !v.HasQuotas() {
-		planner.Walk(v, inQueue)
+		planner.Walk(v, visit)
 	} else {
 		var counted planner.CursorHeap
 		for _, g := range q.groupsIn(v) {
@@ -152,24 +167,24 @@ func (q *Queue) Ahead(v *fsm.View, w *fsm.Driver, now time.Time) (n int, text st
 				counted = append(counted, g.Cursor)
 			}
 		}
-		counted.Walk(v, inQueue)
+		counted.Walk(v, visit)
 	}
 	for d := range v.Retrying {
-		if d.Due() > now.UnixMilli() || n == aheadLimit {
+		if d.Due() > now.UnixMilli() || n == maxAhead {
 			break
 		}
-		if !d.Held() && planner.LaunchesBefore(d, w) && slices.Contains(own, heldBy(v, d)) {
+		if !d.Held() && planner.LaunchesBefore(d, target) && slices.Contains(own, heldBy(v, d)) {
 			count(d)
 		}
 	}
-	queue := fmt.Sprintf("in queue '%s'", query.Queue(w))
+	queue := fmt.Sprintf("in queue '%s'", query.Queue(target))
 	switch {
 	case n == 0:
 		return 0, ""
-	case n == aheadLimit:
+	case n == maxAhead:
 		return n, fmt.Sprintf("at least %d drivers ahead", n)
-	case same == n:
+	case inSameQueue == n:
 		return n, wording.Count(float64(n), "driver") + " ahead " + queue
 	}
-	return n, fmt.Sprintf("%s ahead, %d of them %s", wording.Count(float64(n), "driver"), same, queue)
+	return n, fmt.Sprintf("%s ahead, %d of them %s", wording.Count(float64(n), "driver"), inSameQueue, queue)
 }

@@ -14,7 +14,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/scheduleoutcome"
 )
 
-// MaxTimes is the most times that a page of outcomes lists.
+// This file lists what has become of each of a schedule's times. No single place in the state has that list. The
+// schedule's scheduleoutcome.Record has entries for single times, and spans that give one outcome to all times of an
+// outage or a pause. The drivers of its runs show what is waiting or running now. The functions here expand the spans
+// with their cron expressions, and lay the entries and the runs over them. All int64 times are Unix milliseconds.
+
+// MaxTimes is the maximum number of times on a page of outcomes.
 const MaxTimes = 10_000
 
 // Period selects the latest Limit times from From to To, inclusive.
@@ -24,9 +29,9 @@ type Period struct {
 	Limit int       // 0: fsm.MaxRuns
 }
 
-// Missing reports whether a backfill of the missing times runs a time with this outcome.
+// Missing reports whether a backfill of the missing times runs a time whose outcome has this name in the API.
 func Missing(name string) bool {
-	for o := range scheduleoutcome.Uncertain {
+	for o := range scheduleoutcome.Uncertain { // all outcomes before the last, which is not missing
 		if o.String() == name {
 			return o.Missing()
 		}
@@ -34,7 +39,9 @@ func Missing(name string) bool {
 	return false
 }
 
-// Outcomes returns the times of a period that have come by now or were requested, with their outcomes.
+// Outcomes returns the times of a period that have come by now or were requested, in order, with their outcomes. If
+// there are more than p.Limit, it returns the latest, and sets Earlier to the one before them. An error means that the
+// schedule's time zone or one of its expressions cannot be parsed.
 func Outcomes(v *fsm.View, s *fsm.Schedule, p Period, now time.Time) (api.ScheduleOutcomes, error) {
 	out := api.ScheduleOutcomes{Timezone: s.Timezone, Times: []api.TimeOutcome{}}
 	zone, err := time.LoadLocation(s.Timezone)
@@ -43,7 +50,8 @@ func Outcomes(v *fsm.View, s *fsm.Schedule, p Period, now time.Time) (api.Schedu
 	}
 	r := scheduleoutcome.Decode(v.Outcomes(s, now.UnixMilli()))
 	all := singleTimes(v, s, r)
-	fromMs, toMs, limit := max(p.From.UnixMilli(), 1), int64(fsm.MaxTimeMs), cmp.Or(p.Limit, fsm.MaxRuns)
+	fromMs, toMs := max(p.From.UnixMilli(), 1), int64(fsm.MaxTimeMs)
+	limit := cmp.Or(p.Limit, fsm.MaxRuns)
 	if p.From.IsZero() {
 		fromMs = slices.Min(append(slices.Collect(maps.Keys(all)), r.Forgotten.ToMs+1))
 	}
@@ -51,10 +59,12 @@ func Outcomes(v *fsm.View, s *fsm.Schedule, p Period, now time.Time) (api.Schedu
 		toMs = p.To.UnixMilli()
 	}
 	maps.DeleteFunc(all, func(ms int64, _ api.TimeOutcome) bool { return ms < fromMs || ms > toMs })
-	left, superseded := limit+1, supersededDays(s, r, zone)
+	// Expand the spans, latest first, to one time more than the page holds, which tells whether there are earlier ones.
+	// A time's own outcome takes precedence over that of its span.
+	remaining, superseded := limit+1, supersededDays(s, r, zone)
 	for _, span := range slices.Backward(spansOf(s, r)) {
 		firstMs, lastMs := max(span.FromMs, fromMs), min(span.ToMs, toMs, max(now.UnixMilli(), s.HandledMs))
-		if firstMs > lastMs || left == 0 {
+		if firstMs > lastMs || remaining == 0 {
 			continue
 		}
 		times, err := schedule.Parse(cmp.Or(span.Cron, s.Cron), cmp.Or(span.Timezone, s.Timezone))
@@ -63,11 +73,11 @@ func Outcomes(v *fsm.View, s *fsm.Schedule, p Period, now time.Time) (api.Schedu
 		}
 		times = times.Through(time.UnixMilli(span.PhaseMs))
 		for _, part := range (interval{firstMs, lastMs}).without(superseded) {
-			for _, ms := range latestBetween(times, part.firstMs, part.lastMs, left) {
+			for _, ms := range latestBetween(times, part.firstMs, part.lastMs, remaining) {
 				t := all[ms]
 				t.Outcome = cmp.Or(t.Outcome, span.name)
 				all[ms] = t
-				left--
+				remaining--
 			}
 		}
 	}
@@ -85,9 +95,10 @@ func Outcomes(v *fsm.View, s *fsm.Schedule, p Period, now time.Time) (api.Schedu
 	return out, nil
 }
 
-// addScheduledDates marks the times that were on another date in the zone that the schedule had then.
+// addScheduledDates sets ScheduledDate for the times that fell on another date in the zone that the schedule had then.
+// current is the schedule's present zone, in which the times are given.
 func addScheduledDates(times []api.TimeOutcome, r *scheduleoutcome.Record, current string) {
-	zones := map[string]*time.Location{"": nil, current: nil}
+	zones := map[string]*time.Location{"": nil, current: nil} // nil: there is nothing to compare
 	for i, t := range times {
 		_, rule := r.Lookup(t.Time.UnixMilli())
 		zone, loaded := zones[rule.Timezone]
@@ -101,7 +112,8 @@ func addScheduledDates(times []api.TimeOutcome, r *scheduleoutcome.Record, curre
 	}
 }
 
-// RepeatableTimes returns the times of a period that have their own entry in the record, which keeps their variables.
+// RepeatableTimes returns the times from from to to, inclusive, that have an outcome of their own in the record. The
+// record keeps their expression, so a repeated run gets the same variables.
 func RepeatableTimes(s *fsm.Schedule, from, to time.Time, zone *time.Location) (times []time.Time) {
 	for _, t := range scheduleoutcome.Decode(s.Outcomes).Times {
 		if at := time.UnixMilli(t.Ms); t.Outcome != scheduleoutcome.Unknown && !at.Before(from) && !at.After(to) {
@@ -111,7 +123,8 @@ func RepeatableTimes(s *fsm.Schedule, from, to time.Time, zone *time.Location) (
 	return times
 }
 
-// singleTimes returns the times that have an entry or a run, or are waiting for one. Their Time is not set.
+// singleTimes returns the outcomes of the times that have an entry in the record, have a run, or are waiting for one.
+// The Time of each is not set.
 func singleTimes(v *fsm.View, s *fsm.Schedule, r *scheduleoutcome.Record) map[int64]api.TimeOutcome {
 	all := make(map[int64]api.TimeOutcome, len(r.Times))
 	for _, t := range r.Times {
@@ -122,6 +135,8 @@ func singleTimes(v *fsm.View, s *fsm.Schedule, r *scheduleoutcome.Record) map[in
 	for _, ms := range s.PendingMs() {
 		all[ms] = api.TimeOutcome{Outcome: api.TimeWaiting}
 	}
+	// A time may have had several runs, which come latest first. A run that has not ended determines the outcome. Of the
+	// runs that have ended, the latest that agrees with the recorded outcome supplies the driver's id.
 	for _, d := range Runs(v, s) {
 		t := all[d.Run.TimeMs]
 		switch {
@@ -158,7 +173,8 @@ func supersededDays(s *fsm.Schedule, r *scheduleoutcome.Record, zone *time.Locat
 	}
 	for _, t := range r.Times {
 		listed := len(days) > 0 && t.Ms <= days[len(days)-1].lastMs
-		if listed || t.Ms > r.Forgotten.ToMs || t.Outcome == scheduleoutcome.Unknown || r.Rule(t.Ms) != current || scheduleoutcome.IsExtraRun(t.Ms) {
+		if listed || t.Ms > r.Forgotten.ToMs || t.Outcome == scheduleoutcome.Unknown ||
+			r.Rule(t.Ms) != current || scheduleoutcome.IsExtraRun(t.Ms) {
 			continue
 		}
 		first, last := period.Day(time.UnixMilli(t.Ms).In(zone))
@@ -167,7 +183,8 @@ func supersededDays(s *fsm.Schedule, r *scheduleoutcome.Record, zone *time.Locat
 	return days
 }
 
-// without returns the parts of i that lie outside the sorted holes, latest first.
+// without returns the parts of i that lie outside the holes, latest first. The holes must be sorted. Some parts may be
+// empty.
 func (i interval) without(holes []interval) (parts []interval) {
 	for _, hole := range slices.Backward(holes) {
 		if hole.firstMs > i.lastMs || hole.lastMs < i.firstMs {
@@ -179,12 +196,15 @@ func (i interval) without(holes []interval) (parts []interval) {
 	return append(parts, i)
 }
 
+// namedSpan is a span with the API's name for its outcome. The name may also be one that the record lacks, such as
+// "waiting".
 type namedSpan struct {
 	scheduleoutcome.Span
 	name string
 }
 
-// spansOf returns the spans of a schedule, oldest first. The last one has no end.
+// spansOf returns the spans of a schedule, oldest first: the forgotten times, the recorded spans, and a last one
+// without an end. That is the pause in progress, or else the times from NextMs on.
 func spansOf(s *fsm.Schedule, r *scheduleoutcome.Record) []namedSpan {
 	spans := []namedSpan{{r.Forgotten, api.TimeUnknown}}
 	add := func(span scheduleoutcome.Span, name string) {
@@ -196,7 +216,8 @@ func spansOf(s *fsm.Schedule, r *scheduleoutcome.Record) []namedSpan {
 	for _, span := range r.Spans {
 		add(span, span.Outcome.String())
 	}
-	open, name := scheduleoutcome.Span{FromMs: s.NextMs, PhaseMs: s.NextMs}, api.TimeWaiting // for its jitter, or for a leader
+	// A time that has come and has not been handled is waiting for its jitter, or for a leader.
+	open, name := scheduleoutcome.Span{FromMs: s.NextMs, PhaseMs: s.NextMs}, api.TimeWaiting
 	if s.Paused {
 		open, name = r.Pause, r.Pause.Outcome.String()
 	}
@@ -205,17 +226,17 @@ func spansOf(s *fsm.Schedule, r *scheduleoutcome.Record) []namedSpan {
 	return spans
 }
 
-// latestBetween returns the latest n times from firstMs to lastMs. It searches forward in growing windows, because
-// a step backward costs many steps forward.
+// latestBetween returns the latest n times from firstMs to lastMs, latest first. It searches forward within windows
+// that move back from lastMs and double in length, because a step backward costs many steps forward.
 func latestBetween(times *schedule.Times, firstMs, lastMs int64, n int) (all []int64) {
-	const longest = 32 * 24 * 3_600_000
+	const maxWindowMs = 32 * 24 * 3_600_000 // 32 days; the first window is a minute
 	if n == 0 {
 		return nil
 	}
 	if first := times.After(time.UnixMilli(firstMs - 1)); !first.IsZero() {
 		firstMs = first.UnixMilli()
 	}
-	for window := int64(60_000); lastMs >= firstMs && len(all) < n; window = min(2*window, longest) {
+	for window := int64(60_000); lastMs >= firstMs && len(all) < n; window = min(2*window, maxWindowMs) {
 		startMs := max(lastMs-window, firstMs-1)
 		var found []int64
 		for at := times.After(time.UnixMilli(startMs)); !at.IsZero() && at.UnixMilli() <= lastMs; at = times.After(at) {
@@ -227,18 +248,19 @@ func latestBetween(times *schedule.Times, firstMs, lastMs int64, n int) (all []i
 	return all[:min(len(all), n)]
 }
 
-// FailedTimes returns, in order, the times that a backfill of the failed times runs, and how many other times have failed.
+// FailedTimes returns, in order, the times that a backfill of the failed times would run; see recentFailures. older is
+// the number of other scheduled times that have failed.
 func FailedTimes(v *fsm.View, s *fsm.Schedule) (selected []int64, older int) {
 	return FailedBetween(v, s, 0, fsm.MaxTimeMs)
 }
 
-// FailedBetween is FailedTimes for a period.
+// FailedBetween is like FailedTimes, but only for the times from fromMs to toMs, inclusive.
 func FailedBetween(v *fsm.View, s *fsm.Schedule, fromMs, toMs int64) (selected []int64, older int) {
 	r := scheduleoutcome.Decode(v.Outcomes(s, s.ChangedMs))
 	all := singleTimes(v, s, r)
 	selected = slices.DeleteFunc(recentFailures(s, Runs(v, s)), func(ms int64) bool {
 		o := all[ms].Outcome
-		return ms < fromMs || ms > toMs || o == api.TimeUncertain || o == api.TimeSucceeded && r.Get(ms).Flags == 0
+		return ms < fromMs || ms > toMs || o == api.TimeUncertain || (o == api.TimeSucceeded && r.Get(ms).Flags == 0)
 	})
 	for ms, t := range all {
 		_, found := slices.BinarySearch(selected, ms)
@@ -249,9 +271,11 @@ func FailedBetween(v *fsm.View, s *fsm.Schedule, fromMs, toMs int64) (selected [
 	return selected, older
 }
 
-// recentFailures returns, in order, the times that failed lately or in a backfill, and that no later run has made up for or is about to.
-// runs are the schedule's, latest first.
+// recentFailures returns, in order, the times that failed in a backfill or in one of the last s.Keep finished runs, and
+// that no later run has made up for or is about to. It returns at most the latest fsm.MaxRuns. runs are the schedule's,
+// latest first.
 func recentFailures(s *fsm.Schedule, runs []*fsm.Driver) []int64 {
+	// settled collects the times for which an earlier failure no longer counts.
 	times, settled := slices.Clone(FailedInBackfill(s)), slices.Clone(s.WaitingMs)
 	if s.Backfill != nil {
 		settled = append(settled, s.Backfill.WaitingMs...)
@@ -276,8 +300,8 @@ func recentFailures(s *fsm.Schedule, runs []*fsm.Driver) []int64 {
 	return times[max(len(times)-fsm.MaxRuns, 0):]
 }
 
-// BeforeRestore returns those of the missing times whose outcome is from before a restore or a recovery. They may have
-// been made up in the meantime.
+// BeforeRestore returns those of the missing times whose outcome dates from before a restore or a recovery. They may
+// have been made up for in the history that was lost.
 func BeforeRestore(v *fsm.View, s *fsm.Schedule, missing []time.Time) []time.Time {
 	restoredMs := s.RestoredFromMs
 	if restoredMs == 0 { // before command set 9, only the journal tells

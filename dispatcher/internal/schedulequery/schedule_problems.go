@@ -13,6 +13,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
+// This file decides whether a schedule needs attention, and says why. The predicates also serve the metrics and the
+// filter of the list, so they avoid building texts. hasProblems and problems must agree with each other.
+
 // Failing reports whether a schedule has a failure that no success has made up for, or a run that is being
 // retried. The failed runs of a backfill don't count; see FailedInBackfill.
 func Failing(v *fsm.View, s *fsm.Schedule) bool {
@@ -23,8 +26,8 @@ func Failing(v *fsm.View, s *fsm.Schedule) bool {
 	return ms != 0 || retriedRun(v, s) != nil
 }
 
-// Succeeded reports whether the latest run is a regular one that has succeeded, and no failure or backfill is left. That stays
-// true for as long as s is the schedule's current record.
+// Succeeded reports whether the latest run is a regular one that has succeeded, and no failure or backfill is left.
+// Once true, the result stays true for as long as s is the schedule's current record, so callers may cache it.
 func Succeeded(v *fsm.View, s *fsm.Schedule) bool {
 	if len(s.Runs) == 0 || s.FailedForMs != 0 || s.Backfill.InProgress() {
 		return false
@@ -52,29 +55,30 @@ func Uncertain(s *fsm.Schedule) []int64 {
 // Orphaned reports whether a schedule keeps running for a user whose last token was revoked.
 func Orphaned(s *fsm.Schedule) bool { return s.OwnerRevoked && !s.Paused }
 
-// delayed reports whether several regular runs are waiting for a run of another kind, or for each other since.
-func delayed(s *fsm.Schedule) bool { return len(s.DelayedMs) > 0 && !s.Paused && !s.Blocked }
+// isDelayed reports whether regular runs are late because a run of another kind has held them up. Delays from a pause
+// or a full queue don't count.
+func isDelayed(s *fsm.Schedule) bool { return len(s.DelayedMs) > 0 && !s.Paused && !s.Blocked }
 
-// lockedOut reports whether a schedule's runs are skipped because its owner may not use its queue.
-func lockedOut(v *fsm.View, s *fsm.Schedule) bool {
+// isQueueDenied reports whether a schedule's runs are skipped because its owner may not use its queue.
+func isQueueDenied(v *fsm.View, s *fsm.Schedule) bool {
 	return !s.Paused && v.CheckAccess(s.Driver.GetQueue(), s.Driver.GetUser()) != nil
 }
 
-// Skipping is a problem if it affects manySkipped of the lastTimes.
-const manySkipped, lastTimes = 3, 10
+// Skipping is a problem if it affects at least minFrequentSkips of a schedule's last skipWindow times.
+const minFrequentSkips, skipWindow = 3, 10
 
-// oftenSkipped returns how many of the last times were skipped, if that is a problem, or else 0.
-func oftenSkipped(s *fsm.Schedule) (n int) {
-	if s.Skipped < manySkipped {
+// frequentSkips returns how many of the last skipWindow times were skipped, if that is a problem, and otherwise 0.
+func frequentSkips(s *fsm.Schedule) (n int) {
+	if s.Skipped < minFrequentSkips { // the usual case needs no decoding
 		return 0
 	}
 	times := scheduleoutcome.Decode(s.Outcomes).Times
-	for _, t := range times[max(len(times)-lastTimes, 0):] {
+	for _, t := range times[max(len(times)-skipWindow, 0):] {
 		if t.Outcome == scheduleoutcome.Skipped {
 			n++
 		}
 	}
-	if n < manySkipped || len(times) < lastTimes {
+	if n < minFrequentSkips || len(times) < skipWindow {
 		return 0
 	}
 	return n
@@ -82,11 +86,12 @@ func oftenSkipped(s *fsm.Schedule) (n int) {
 
 // hasProblems reports whether a schedule has problems, without the cost of describing them.
 func hasProblems(v *fsm.View, s *fsm.Schedule) bool {
-	return s.Blocked || delayed(s) || oftenSkipped(s) > 0 || Orphaned(s) || lockedOut(v, s) || len(Uncertain(s)) > 0 || len(FailedInBackfill(s)) > 0 || Failing(v, s) ||
+	return s.Blocked || isDelayed(s) || frequentSkips(s) > 0 || Orphaned(s) || isQueueDenied(v, s) ||
+		len(Uncertain(s)) > 0 || len(FailedInBackfill(s)) > 0 || Failing(v, s) ||
 		query.MissingFile(v, s.Driver.GetUser(), s.Driver.GetSpec(), s.Driver.GetFiles()) != ""
 }
 
-// failedBeforeRestore reports whether a failure that is flagged dates from before a restore or a recovery.
+// failedBeforeRestore reports whether a failure that still needs attention dates from before a restore or a recovery.
 func failedBeforeRestore(v *fsm.View, s *fsm.Schedule) bool {
 	if s.RestoredFromMs == 0 && !v.Framework().Restored {
 		return false
@@ -98,34 +103,36 @@ func failedBeforeRestore(v *fsm.View, s *fsm.Schedule) bool {
 	return len(BeforeRestore(v, s, flagged)) > 0
 }
 
-// problems describes everything about a schedule that needs attention.
+// problems returns a message for everything about a schedule that needs attention, with the remedy where there is one.
 func problems(v *fsm.View, s *fsm.Schedule) (all []string) {
 	add := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
 	run := func(id string, ms int64) string {
 		if len(s.Runs) > 0 && id == s.Runs[len(s.Runs)-1] {
 			return "the latest run"
 		}
-		return "the run for " + utc(ms)
+		return "the run for " + formatUTC(ms)
 	}
-	if why := query.MissingFile(v, s.Driver.GetUser(), s.Driver.GetSpec(), s.Driver.GetFiles()); why != "" {
-		all = append(all, why)
+	if reason := query.MissingFile(v, s.Driver.GetUser(), s.Driver.GetSpec(), s.Driver.GetFiles()); reason != "" {
+		all = append(all, reason)
 	}
 	if id, ms := failedRun(v, s); ms != 0 {
-		why := ""
+		reason := ""
 		if d, found := v.Driver(id); found {
-			why = ": " + cmp.Or(query.FailureCause(d), query.Reason(d), string(d.State))
+			reason = ": " + cmp.Or(query.FailureCause(d), query.Reason(d), string(d.State))
 		}
-		add("%s failed%s", run(id, ms), why)
+		add("%s failed%s", run(id, ms), reason)
 		failed := scheduleoutcome.Decode(s.Outcomes).Flagged(scheduleoutcome.Failing, scheduleoutcome.MaxBytes)
 		if len(failed) > int(s.Keep) || id == "" {
-			add("%s failed without a later success; 'ha-dispatcher schedule times %s' lists them", wording.Count(float64(len(failed)), "time"), s.Name)
+			add("%s failed without a later success; 'ha-dispatcher schedule times %s' lists them",
+				wording.Count(float64(len(failed)), "time"), s.Name)
 		}
 	}
 	if d := retriedRun(v, s); d != nil {
 		add("%s failed: %s (it is being retried)", run(d.ID, d.Run.TimeMs), cmp.Or(query.FailureCause(d), "no cause is known"))
 	}
 	if n := len(FailedInBackfill(s)); n > 0 {
-		add("%s of a backfill failed; retry with 'ha-dispatcher schedule backfill %s --failed'", wording.Count(float64(n), "run"), s.Name)
+		add("%s of a backfill failed; retry with 'ha-dispatcher schedule backfill %s --failed'",
+			wording.Count(float64(n), "run"), s.Name)
 	}
 	if failedBeforeRestore(v, s) {
 		add("a run that failed before the restore may have been rerun successfully after the backup was made; " +
@@ -135,42 +142,47 @@ func problems(v *fsm.View, s *fsm.Schedule) (all []string) {
 	case 0:
 	case 1:
 		add("the run of %s may have happened after the restored backup was made; "+
-			"start it with 'ha-dispatcher schedule run %s', or go on without it with 'ha-dispatcher schedule resume %[2]s'", utc(uncertain[0]), s.Name)
+			"start it with 'ha-dispatcher schedule run %s', or go on without it with 'ha-dispatcher schedule resume %[2]s'",
+			formatUTC(uncertain[0]), s.Name)
 	default:
 		add("%d runs from %s to %s may have happened after the restored backup was made; start the latest with 'ha-dispatcher schedule run %s' "+
 			"or a range with 'ha-dispatcher schedule backfill %[4]s', or dismiss them all with 'ha-dispatcher schedule resume %[4]s'",
-			len(uncertain), utc(uncertain[0]), utc(uncertain[len(uncertain)-1]), s.Name)
+			len(uncertain), formatUTC(uncertain[0]), formatUTC(uncertain[len(uncertain)-1]), s.Name)
 	}
-	if lockedOut(v, s) {
+	if isQueueDenied(v, s) {
 		add(wording.QueueDeniedProblem + "; allow the owner with 'ha-dispatcher queue allow', " +
 			"give it to another user with 'ha-dispatcher schedule give', or change its queue")
-	} else if n := oftenSkipped(s); n > 0 {
+	} else if n := frequentSkips(s); n > 0 {
 		advice := "run it less often, or change its overlap rule"
 		if s.Refused > 0 {
 			advice += ", unless they are those that its queue refused"
 		}
-		add("%d of its last %d times were skipped; %s", n, lastTimes, advice)
+		add("%d of its last %d times were skipped; %s", n, skipWindow, advice)
 	}
 	if s.Blocked {
-		all = append(all, whyBlocked(v, s))
+		all = append(all, explainBlocked(v, s))
 	}
-	if delayed(s) {
-		add("the regular runs since %s are late, because a backfill or a resubmitted run has held them up", utc(s.DelayedMs[0]))
+	if isDelayed(s) {
+		add("the regular runs since %s are late, because a backfill or a resubmitted run has held them up", formatUTC(s.DelayedMs[0]))
 	}
 	if Orphaned(s) {
-		add("it still runs as %s, whose last token was revoked; give it to another user with 'ha-dispatcher schedule give', or pause or delete it", s.Driver.User)
+		add(
+			"it still runs as %s, whose last token was revoked; give it to another user with 'ha-dispatcher schedule give', or pause or delete it",
+			s.Driver.User)
 	}
 	return all
 }
 
-func utc(ms int64) string { return query.Time(ms).Format(time.DateTime) + " UTC" }
+func formatUTC(ms int64) string { return query.Time(ms).Format(time.DateTime) + " UTC" }
 
-// failedRun returns the id and the scheduled time of the failed run that no success has made up for, if any.
+// failedRun returns the id and the scheduled time of the latest failed run that no success has made up for. ms is 0 if
+// there is none. id may be "" if the run is no longer kept.
 func failedRun(v *fsm.View, s *fsm.Schedule) (id string, ms int64) {
 	if s.FailedForMs != 0 {
 		return s.FailedRun, s.FailedForMs
 	}
-	// Earlier releases did not record failures. Their runs have no Cron.
+	// Earlier releases did not record failures, so look for one among the runs, latest first. Only a run without Cron
+	// is from such a release. repeated has the times that a later backfill or rerun has completed.
 	var repeated []int64
 	for _, id := range slices.Backward(s.Runs) {
 		d, found := v.Driver(id)
@@ -190,8 +202,8 @@ func failedRun(v *fsm.View, s *fsm.Schedule) (id string, ms int64) {
 	return "", 0
 }
 
-// retriedRun returns the run that has had a failed attempt, among the latest runs that have not ended, or nil.
-// During a backfill it looks at all runs, because regular ones overtake a run that is being retried.
+// retriedRun returns a run that has not ended and has had a failed attempt, or nil. It stops at the latest run that has
+// ended, except during a backfill, because regular runs then overtake a run that is being retried.
 func retriedRun(v *fsm.View, s *fsm.Schedule) *fsm.Driver {
 	for _, id := range slices.Backward(s.Runs) {
 		d, found := v.Driver(id)
@@ -212,11 +224,12 @@ func killedAtLimit(d *fsm.Driver) bool {
 	return d.State == fsm.DriverKilled && strings.HasPrefix(d.Reason, "it has ") && strings.Contains(d.Reason, " its maximum time of ")
 }
 
-// LockedOutOf returns a warning about the schedules of a queue whose owners may not use it, or "".
+// LockedOutOf returns a warning about the schedules of a queue whose owners may not use that queue, or "" if there are
+// none.
 func LockedOutOf(v *fsm.View, queue string) string {
 	var names []string
 	v.Schedules(func(s *fsm.Schedule) bool {
-		if query.Queue(&fsm.Driver{Queue: s.Driver.GetQueue()}) == queue && lockedOut(v, s) {
+		if query.Queue(&fsm.Driver{Queue: s.Driver.GetQueue()}) == queue && isQueueDenied(v, s) {
 			names = append(names, s.Name)
 		}
 		return true
@@ -228,19 +241,20 @@ func LockedOutOf(v *fsm.View, queue string) string {
 		wording.Count(float64(len(names)), "schedule"), wording.Truncate(strings.Join(names, ", ")))
 }
 
-// whyBlocked explains why the runs of a blocked schedule are not accepted into the queue.
-func whyBlocked(v *fsm.View, s *fsm.Schedule) string {
-	const shared = "runs wait until fewer drivers are in the queue"
+// explainBlocked explains why the runs of a blocked schedule are not accepted into the queue. Either the queue as a
+// whole is full, or a limit or a pause of the schedule's queue or user already holds back as many drivers as it may.
+func explainBlocked(v *fsm.View, s *fsm.Schedule) string {
+	const queueFull = "runs wait until fewer drivers are in the queue"
 	d := &fsm.Driver{Queue: s.Driver.Queue, User: s.Driver.User, Cores: s.Driver.Cores, MemMiB: s.Driver.MemMib}
 	accounts := slices.DeleteFunc(d.Accounts(), func(a fsm.Account) bool { return v.QuotaOf(a) == nil })
 	if len(accounts) == 0 || v.Policy().MaxDriversCountsLaunched {
-		return shared
+		return queueFull
 	}
 	if !v.QuotaOf(accounts[0]).Paused { // the order in which fsm.Backlog counts
 		slices.Reverse(accounts)
 	}
-	because := func(what string) string {
-		return "runs wait because " + what + " already holds back as many drivers as spark.mesos.maxDrivers allows"
+	because := func(cause string) string {
+		return "runs wait because " + cause + " already holds back as many drivers as spark.mesos.maxDrivers allows"
 	}
 	for _, a := range accounts {
 		switch limit := v.Usage(a).Exceeds(v.QuotaOf(a), d.Usage()); {
@@ -252,5 +266,5 @@ func whyBlocked(v *fsm.View, s *fsm.Schedule) string {
 			return because(fmt.Sprintf("the limit of %s (%s)", a, query.Limits(v.QuotaOf(a))))
 		}
 	}
-	return shared
+	return queueFull
 }

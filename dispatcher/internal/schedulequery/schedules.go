@@ -14,24 +14,28 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 )
 
-// Schedule describes a schedule, without its submission.
+// Schedule converts a schedule to the API's type, without its submission. r redacts the texts that may repeat a secret
+// of the submission.
 func Schedule(v *fsm.View, s *fsm.Schedule, r query.Redactor) api.Schedule {
 	out := api.Schedule{
-		Name: s.Name, Revision: strconv.FormatUint(s.Revision, 10), User: s.Driver.User, ChangedBy: s.User, ChangedAt: query.Time(s.ChangedMs),
-		ScheduleTimes: api.ScheduleTimes{Cron: s.Cron, Timezone: s.Timezone, Overlap: s.Overlap, CatchUpMs: &s.CatchUpMs, JitterMs: s.JitterMs, Keep: int(s.Keep)},
-		Paused:        s.Paused, Note: query.Redact(r.Redact(s.Driver.Spec, s.Note)), NextAt: query.OptionalTime(s.NextMs),
+		Name: s.Name, Revision: strconv.FormatUint(s.Revision, 10), User: s.Driver.User,
+		ChangedBy: s.User, ChangedAt: query.Time(s.ChangedMs),
+		ScheduleTimes: api.ScheduleTimes{
+			Cron: s.Cron, Timezone: s.Timezone, Overlap: s.Overlap, CatchUpMs: &s.CatchUpMs, JitterMs: s.JitterMs, Keep: int(s.Keep),
+		},
+		Paused: s.Paused, Note: query.Redact(r.Redact(s.Driver.Spec, s.Note)), NextAt: query.OptionalTime(s.NextMs),
 		LastSuccessAt: query.OptionalTime(s.SuccessMs), Missed: s.Missed, Skipped: s.Skipped, Refused: s.Refused,
 		LastMissedAt: query.OptionalTime(s.MissedMs), DoubtfulAt: query.OptionalTime(s.DoubtfulMs),
-		AppName: query.Redact(s.Driver.Name), Failures: s.Failures, OwnerRevoked: s.OwnerRevoked, Uncertain: times(Uncertain(s)),
-		Waiting: times(slices.Concat(s.DelayedMs, []int64{s.QueuedMs}, s.WaitingMs)), Problems: problems(v, s),
+		AppName: query.Redact(s.Driver.Name), Failures: s.Failures, OwnerRevoked: s.OwnerRevoked, Uncertain: nonZeroTimes(Uncertain(s)),
+		Waiting: nonZeroTimes(slices.Concat(s.DelayedMs, []int64{s.QueuedMs}, s.WaitingMs)), Problems: problems(v, s),
 	}
 	out.Problem = strings.Join(out.Problems, "; also, ")
 	out.FailedRun, _ = failedRun(v, s)
 	if b := s.Backfill; b != nil {
-		out.Waiting = append(out.Waiting, times(b.WaitingMs)...)
+		out.Waiting = append(out.Waiting, nonZeroTimes(b.WaitingMs)...)
 		out.Backfill = &api.BackfillProgress{
 			User: b.User, Total: int(b.Total), Succeeded: int(b.Succeeded), Failed: int(b.Failed), Cancelled: int(b.Cancelled),
-			Waiting: len(b.WaitingMs), FailedTimes: times(b.FailedMs), IgnorePause: b.IgnorePause,
+			Waiting: len(b.WaitingMs), FailedTimes: nonZeroTimes(b.FailedMs), IgnorePause: b.IgnorePause,
 		}
 	}
 	for _, d := range LatestRuns(v, s, 1) {
@@ -40,8 +44,8 @@ func Schedule(v *fsm.View, s *fsm.Schedule, r query.Redactor) api.Schedule {
 	return out
 }
 
-// times converts the timestamps that are not 0.
-func times(list []int64) (out []time.Time) {
+// nonZeroTimes converts Unix milliseconds to times. It skips 0, which means none.
+func nonZeroTimes(list []int64) (out []time.Time) {
 	for _, ms := range list {
 		if ms != 0 {
 			out = append(out, query.Time(ms))
@@ -50,10 +54,10 @@ func times(list []int64) (out []time.Time) {
 	return out
 }
 
-// Runs returns the known runs of a schedule, latest first.
+// Runs returns the runs of a schedule whose drivers are still in the state, latest first.
 func Runs(v *fsm.View, s *fsm.Schedule) []*fsm.Driver { return LatestRuns(v, s, len(s.Runs)) }
 
-// LatestRuns returns the first n of Runs.
+// LatestRuns is like Runs, but returns at most the latest n.
 func LatestRuns(v *fsm.View, s *fsm.Schedule, n int) (runs []*fsm.Driver) {
 	for _, id := range slices.Backward(s.Runs) {
 		if len(runs) == n {
@@ -69,7 +73,7 @@ func LatestRuns(v *fsm.View, s *fsm.Schedule, n int) (runs []*fsm.Driver) {
 // maxSchedulePage is the largest limit of a page of schedules.
 const maxSchedulePage = 1000
 
-// Schedules selects schedules. The zero value selects all.
+// Schedules is a query for a page of schedules. The zero value selects all.
 type Schedules struct {
 	Text     string // part of the name, the application's name or the user, ignoring case
 	Troubled bool   // only those with a problem
@@ -80,12 +84,13 @@ type Schedules struct {
 // SchedulePage is a page of schedules, sorted by name.
 type SchedulePage struct {
 	Schedules []*fsm.Schedule
-	Matching  int    // on all pages
+	Matching  int    // the number of schedules that match, on all pages
 	Next      string // After for the next page; "" on the last one
 	Previous  string // After for the previous page; "" if that is the first one
 }
 
-// ParseSchedules reads the parameters q, problems, cursor and limit.
+// ParseSchedules reads a query from the URL parameters q, problems, cursor and limit. Its errors are meant for the
+// client.
 func ParseSchedules(params url.Values) (q Schedules, err error) {
 	q.Text, q.After = strings.TrimSpace(params.Get("q")), params.Get("cursor")
 	if text := params.Get("problems"); text != "" {
@@ -101,15 +106,15 @@ func ParseSchedules(params url.Values) (q Schedules, err error) {
 	return q, nil
 }
 
-// Find returns the selected page.
+// Find returns the page that q selects. It visits all schedules, because it also counts the matches.
 func (q Schedules) Find(v *fsm.View) (page SchedulePage) {
 	wanted := strings.ToLower(q.Text)
 	has := func(text string) bool { return strings.Contains(strings.ToLower(text), wanted) }
-	var earlier []string
+	var earlier []string // the matching names before this page
 	v.Schedules(func(s *fsm.Schedule) bool {
 		// A search must not reveal a secret in the application's name. Redacting is slow, so it comes last.
-		matches := wanted == "" || has(s.Name) || has(s.Driver.User) || has(s.Driver.Name) && has(query.Redact(s.Driver.Name))
-		if !matches || q.Troubled && !hasProblems(v, s) {
+		matches := wanted == "" || has(s.Name) || has(s.Driver.User) || (has(s.Driver.Name) && has(query.Redact(s.Driver.Name)))
+		if !matches || (q.Troubled && !hasProblems(v, s)) {
 			return true
 		}
 		page.Matching++

@@ -47,8 +47,9 @@ func Start(t storetest.TB, m *mesostest.Mesos, cfg node.Config, opts storetest.O
 		t.Fatal("nodetest: the nodes need a Mesos from mesostest.Start")
 	}
 	opts.TCP, opts.Loopback = true, m.Network()
-	var addrs sync.Map // of the REST API, by node id
-	c := storetest.Start(t, mesosproxy.Opener(m.Addr(), func(ctx context.Context, raft raftstore.Config, master string) (storetest.Process[*node.Node], error) {
+	var addrs sync.Map // the address of the REST API by node id, which a restarted node reuses
+	// open starts a node, at first and after each restart. master is the address at which that node reaches m.
+	open := func(ctx context.Context, raft raftstore.Config, master string) (storetest.Process[*node.Node], error) {
 		raft.Logger = cmp.Or(cfg.Raft.Logger, raft.Logger)
 		addr, known := addrs.Load(raft.NodeID)
 		if !known {
@@ -63,7 +64,8 @@ func Start(t storetest.TB, m *mesostest.Mesos, cfg node.Config, opts storetest.O
 			return storetest.Process[*node.Node]{}, err
 		}
 		return storetest.Process[*node.Node]{Inside: n, Store: n.Store(), Close: n.Close, Crash: n.Crash}, nil
-	}), opts)
+	}
+	c := storetest.Start(t, mesosproxy.Opener(m.Addr(), open), opts)
 	for _, n := range c.Nodes {
 		c.Try(n.ID+" to be ready", n.Inside().WaitReady)
 	}
