@@ -52,7 +52,9 @@ func unwrapSparkSubmit(s Submission) (Submission, error) {
 		return s, nil
 	}
 	sent := s.AppResource
-	s.MainClass, s.Properties = "", maps.Clone(s.Properties)
+	properties := make(map[string]string) // not maps.Clone, because the options need a map even if the caller has none
+	maps.Copy(properties, s.Properties)
+	s.MainClass, s.Properties = "", properties
 	words, err := s.takeOptions(s.Args)
 	if err != nil {
 		return s, err

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 )
 
 // People send Python applications to Spark's standalone master in this form, because its own
@@ -57,4 +59,9 @@ func TestASubmissionOfSparkSubmitIsUnwrapped(t *testing.T) {
 		_, _, err := Describe(home(t), s)
 		wantInvalid(t, err, "appArgs")
 	}
+}
+
+func TestACallOfSparkSubmitNeedsNoProperties(t *testing.T) {
+	d := describe(t, home(t), Submission{AppResource: "/a.py", MainClass: sparkSubmitClass, Args: []string{"--name", "x", "/a.py"}})
+	assert.Equal(t, "the name", d.Name, "x")
 }
