@@ -10,7 +10,13 @@ import (
 	"runtime/debug"
 	"syscall"
 
+	"github.com/spf13/cobra"
+
+	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/admin"
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
+	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/dev"
+	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/jobs"
+	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/schedules"
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/servers"
 )
 
@@ -36,4 +42,37 @@ func stopSignals() []os.Signal {
 
 func run(ctx context.Context, args []string, stderr io.Writer) int {
 	return cli.Run(ctx, newRoot, servers.UpgradeLegacyArgs(args), stderr)
+}
+
+//go:generate go test -run ^TestReferenceIsUpToDate$ -update .
+
+// newRoot returns the whole tree of commands. To add a command, list it in the commands.go of its package, and in a
+// group of the help below.
+func newRoot() *cobra.Command {
+	root := &cobra.Command{
+		Use:     "ha-dispatcher",
+		Short:   "Spark's Mesos cluster dispatcher, replicated over several nodes",
+		Version: version,
+		Long: `ha-dispatcher runs Spark jobs on Apache Mesos. You submit a driver, the main process of a job, with 'submit' or with
+spark-submit --deploy-mode cluster. With three nodes, the cluster keeps working if one of them dies. It does not need ZooKeeper.`,
+		Example: `  # Try it: start three nodes and a small Mesos on this machine
+  ha-dispatcher dev
+
+  # In another terminal, run a shell command as a driver
+  ha-dispatcher submit --follow --command date`,
+	}
+	root.AddCommand(jobs.Commands()...)
+	root.AddCommand(schedules.Commands()...)
+	root.AddCommand(admin.Commands()...)
+	root.AddCommand(servers.Commands()...)
+	root.AddCommand(dev.Commands()...)
+	root.AddCommand(cli.NewContextCommand(), newVersion())
+	cli.GroupCommands(root, "Run jobs", "submit", "spark", "schedule", "resubmit", "kill", "files")
+	cli.GroupCommands(root, "See what jobs are doing", "list", "status", "logs", "events", "apps")
+	cli.GroupCommands(root, "Share the cluster", "queue", "user", "agents")
+	cli.GroupCommands(root, "Operate the cluster", "serve", "config", "cluster", "token", "tls", "shuffle-service", "migrate")
+	cli.GroupCommands(root, "Try it out and test", "dev", "mesos", "bench", "executor")
+	cli.GroupCommands(root, "Set up this tool", "context", "completion", "version", "help")
+	cli.ApplyConventions(root)
+	return root
 }

@@ -1,9 +1,24 @@
 package admin
 
 import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"text/tabwriter"
+	"time"
+
 	"github.com/spf13/cobra"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 // newCluster returns the commands for operating the nodes.
@@ -15,4 +30,170 @@ func newCluster() *cobra.Command {
 	cli.GroupCommands(c, "Change its nodes", "join", "remove", "transfer")
 	cli.GroupCommands(c, "Back up and recover", "snapshot", "repair", "recover", "revive", "reset-framework", "reinstate")
 	return c
+}
+
+func newMembers() *cobra.Command {
+	var cf cli.ClientFlags
+	var offline, keyFile string
+	c := &cobra.Command{
+		Use:   "members",
+		Short: "List the nodes",
+		Example: `  ha-dispatcher cluster members
+
+  # See where the log of a stopped node ends
+  ha-dispatcher cluster members --offline /var/lib/ha-dispatcher`,
+		Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if offline != "" {
+				return explain(stoppedNode(c, offline, keyFile).Inspect(func(info raftstore.Info) error { return printOffline(info, cf.JSON) }))
+			}
+			return withCluster(c.Context(), &cf, func(cl *client.Client) error {
+				out, err := cl.Cluster(c.Context())
+				if err != nil {
+					return err
+				}
+				if cf.JSON {
+					return cli.PrintJSON(os.Stdout, out)
+				}
+				return printMembers(out)
+			})
+		},
+	}
+	cf.Register(c)
+	c.Flags().StringVar(&offline, "offline", "", "read the data directory of this stopped node instead of asking a server")
+	registerKeyFile(c, &keyFile)
+	return cli.Lenient(c)
+}
+
+func printMembers(c *api.Cluster) error {
+	w := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', 0)
+	fmt.Fprintln(w, "ID\tROLE\tHEALTHY\tRAFT\tREST\tVERSION\tPROBLEM")
+	view := node.ViewOf(c)
+	for i, n := range c.Nodes {
+		role, problem := view.Role(view.Members[i]), view.Members[i].Trouble()
+		for _, cert := range c.Certificates {
+			if problem == "" && cert.Node == n.ID && hasExpired(cert) {
+				problem = "certificate " + cli.Plain(cert.File) + " has expired"
+			}
+		}
+		fmt.Fprintf(w, "%s\t%s\t%t\t%s\t%s\t%s\t%s\n", n.ID, role, n.Healthy, n.Raft, n.REST, n.Version, cmp.Or(problem, n.Warning))
+	}
+	if err := w.Flush(); err != nil {
+		return err
+	}
+	if c.Problem != "" {
+		fmt.Println("\nproblem:", c.Problem)
+	}
+	for _, cert := range c.Certificates {
+		if cert.Warning != "" { // not on stdout, where scripts expect one line per node
+			fmt.Fprintln(os.Stderr, "warning:", cli.Plain(cert.Node+": "+cert.Warning))
+		}
+	}
+	return nil
+}
+
+func hasExpired(c api.Certificate) bool { return c.Warning != "" && time.Now().After(c.Expires) }
+
+func newClusterEvents() *cobra.Command {
+	var output string
+	c := clusterCommand("events", "Show recent cluster events", cobra.NoArgs,
+		func(ctx context.Context, cl *client.Client, _ []string, asJSON bool) error {
+			if output != "" && output != "wide" {
+				return cli.UsageError("--output %s: must be wide; --json prints everything", output)
+			}
+			journal, err := cl.Journal(ctx)
+			if err != nil {
+				return err
+			}
+			return cli.Show(asJSON, journal.Events, func(w io.Writer) {
+				for _, e := range slices.Backward(journal.Events) {
+					line := e.String()
+					if output == "wide" {
+						line = e.Detailed()
+					}
+					fmt.Fprintf(w, "%s\t%s\n", e.At.Local().Format(time.DateTime), cli.Plain(line))
+				}
+			})
+		})
+	c.Long = `Shows elections, lost and recovered connections to nodes and Mesos, lost agents, a full queue, and most
+changes that users make, but no submissions. The latest event comes last; with --json, it comes first.
+This works without a leader.`
+	c.Example = "  ha-dispatcher cluster events -o wide"
+	c.Flags().StringVarP(&output, "output", "o", "", "wide: also show the values that each change has set")
+	return cli.Lenient(c)
+}
+
+// withCluster is cli.WithClient for a command that must know which cluster it works on.
+func withCluster(ctx context.Context, cf *cli.ClientFlags, do func(*client.Client) error) error {
+	cfg, err := cf.Config()
+	if err != nil {
+		return err
+	}
+	if cfg.Servers, err = chooseServers(ctx, cfg); err != nil {
+		return cli.Explain(err)
+	}
+	c, err := cli.NewClient(cfg)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	return cli.Explain(do(c))
+}
+
+// clusterCommand is cli.ClientCommand with withCluster.
+func clusterCommand(use, short string, args cobra.PositionalArgs, do cli.Action) *cobra.Command {
+	var cf cli.ClientFlags
+	c := &cobra.Command{Use: use, Short: short, Args: args, RunE: func(c *cobra.Command, args []string) error {
+		return withCluster(c.Context(), &cf, func(cl *client.Client) error { return do(c.Context(), cl, args, cf.JSON) })
+	}}
+	cf.Register(c)
+	return c
+}
+
+// chooseServers returns the servers to try, in order.
+func chooseServers(ctx context.Context, cfg client.Config) (servers []string, _ error) {
+	all, err := cli.NewClient(cfg)
+	if err != nil || len(cfg.Servers) == 1 {
+		return cfg.Servers, err
+	}
+	defer all.Close()
+	ask := func(ctx context.Context, server string) (*api.Cluster, nodeadmin.View, error) {
+		return askOnce(ctx, cfg, server)
+	}
+	answers, err := nodeadmin.Choose(ctx, cfg.Servers, ask)
+	if errors.As(err, new(nodeadmin.NoAnswerError)) {
+		if _, err := all.Cluster(ctx); err != nil { // waits for a server, or says why that is of no use
+			return nil, err
+		}
+		answers, err = nodeadmin.Choose(ctx, cfg.Servers, ask)
+	}
+	if errors.As(err, new(nodeadmin.NoAnswerError)) {
+		return nil, fmt.Errorf("%w: %w", client.ErrUnavailable, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, a := range answers {
+		servers = append(servers, a.Server)
+	}
+	for _, server := range cfg.Servers { // a silent one may be in any cluster, so it is only a last resort
+		if !answers[0].CanServe() && !slices.Contains(servers, server) {
+			servers = append(servers, server)
+		}
+	}
+	return servers, nil
+}
+
+func askOnce(ctx context.Context, cfg client.Config, server string) (*api.Cluster, nodeadmin.View, error) {
+	cfg.Servers, cfg.RetryFor = []string{server}, -1
+	c, err := client.New(cfg)
+	if err != nil {
+		return nil, nodeadmin.View{}, err
+	}
+	defer c.Close()
+	reply, err := c.Cluster(ctx)
+	if err != nil {
+		return nil, nodeadmin.View{}, err
+	}
+	return reply, node.ViewOf(reply), nil
 }

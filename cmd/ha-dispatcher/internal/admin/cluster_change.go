@@ -15,33 +15,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 )
 
-// change returns a command that changes the cluster and then prints it.
-func change(use, short, long string, args cobra.PositionalArgs, flags func(*cobra.Command),
-	do func(context.Context, *client.Client, []string) (*api.Cluster, error)) *cobra.Command {
-	c := clusterCommand(use, short, args, func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error {
-		out, err := do(ctx, cl, args)
-		if err != nil {
-			return err
-		}
-		if asJSON {
-			return cli.PrintJSON(os.Stdout, out)
-		}
-		return printMembers(out)
-	})
-	c.Long = long
-	if flags != nil {
-		flags(c)
-	}
-	return c
-}
-
-// warnAboutAddress does not refuse an address such as 0.0.0.0:7177, because that works while all members share a host.
-func warnAboutAddress(notes io.Writer, addr string) {
-	if err := nodeadmin.CheckAddress(addr); err != nil {
-		fmt.Fprintln(notes, "warning:", err)
-	}
-}
-
 func newJoin() *cobra.Command {
 	nonVoter := false
 	c := change("join NODE-ID RAFT-ADDRESS", "Add a node to the cluster",
@@ -141,4 +114,31 @@ its failover timeout.`,
 	c.Example = `  # After Mesos has reported "Framework has been removed"
   ha-dispatcher cluster reset-framework`
 	return c
+}
+
+// change returns a command that changes the cluster and then prints it.
+func change(use, short, long string, args cobra.PositionalArgs, flags func(*cobra.Command),
+	do func(context.Context, *client.Client, []string) (*api.Cluster, error)) *cobra.Command {
+	c := clusterCommand(use, short, args, func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error {
+		out, err := do(ctx, cl, args)
+		if err != nil {
+			return err
+		}
+		if asJSON {
+			return cli.PrintJSON(os.Stdout, out)
+		}
+		return printMembers(out)
+	})
+	c.Long = long
+	if flags != nil {
+		flags(c)
+	}
+	return c
+}
+
+// warnAboutAddress does not refuse an address such as 0.0.0.0:7177, because that works while all members share a host.
+func warnAboutAddress(notes io.Writer, addr string) {
+	if err := nodeadmin.CheckAddress(addr); err != nil {
+		fmt.Fprintln(notes, "warning:", err)
+	}
 }

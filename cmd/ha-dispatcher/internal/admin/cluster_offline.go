@@ -14,48 +14,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-const keyFileFlag = nodeadmin.KeyFileFlag
-
-// registerKeyFile adds the key file flag, for commands that read a node's data.
-func registerKeyFile(c *cobra.Command, file *string) {
-	c.Flags().StringVar(file, keyFileFlag, "", "file with the node's keys, if its data is encrypted")
-	cli.Optional(c.Flags(), "--"+keyFileFlag)
-	cli.NeverAValue(c.Flags(), "--"+keyFileFlag)
-}
-
-// backupFiles returns the core of the commands that work on backups.
-func backupFiles(c *cobra.Command, keyFile string) nodeadmin.Files {
-	return nodeadmin.Files{Program: node.Program(), KeyFile: keyFile, Notes: c.ErrOrStderr()}
-}
-
-// stoppedNode returns the core of the commands with --offline.
-func stoppedNode(c *cobra.Command, dataDir, keyFile string) nodeadmin.Stopped {
-	return nodeadmin.Stopped{Files: backupFiles(c, keyFile), DataDir: dataDir}
-}
-
-// printOffline prints the data of a stopped node.
-func printOffline(info raftstore.Info, asJSON bool) error {
-	if asJSON {
-		return cli.PrintJSON(os.Stdout, info)
-	}
-	w := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(w, "ID\tVOTER\tRAFT")
-	for _, m := range info.Members {
-		fmt.Fprintf(w, "%s\t%t\t%s\n", m.ID, m.Voter, m.Addr)
-	}
-	if err := w.Flush(); err != nil {
-		return err
-	}
-	fmt.Printf("\n%s\n", describeLog(info))
-	return nil
-}
-
-// describeLog says how far a node's data goes. Operators choose the survivor to recover by it.
-func describeLog(info raftstore.Info) string {
-	return fmt.Sprintf("node %s: the log ends at entry %d of term %d and begins at %d; snapshot at entry %d (%d bytes)",
-		info.NodeID, max(info.LastIndex, info.SnapshotIndex), info.LastTerm, info.FirstIndex, info.SnapshotIndex, info.SnapshotSize)
-}
-
 func newRepair() *cobra.Command {
 	var dataDir, id string
 	c := &cobra.Command{
@@ -147,4 +105,72 @@ Requests that were never acknowledged may take effect. Follow 'Recover from quor
 	cli.NotARequiredValue(c.Flags(), "--yes")
 	registerKeyFile(c, &keyFile)
 	return c
+}
+
+func newRevive() *cobra.Command {
+	var dataDir string
+	yes := false
+	c := &cobra.Command{
+		Use:   "revive --offline DIR --yes",
+		Short: "Let a node start again after a mistaken recovery has replaced its cluster",
+		Long: `Lets a node start again that has stopped because another member was recovered. Its old cluster then goes on, without
+whatever the recovered cluster has done since.
+
+First stop the recovered cluster for good, or both will serve. Follow 'Undo a recovery' in docs/runbooks.md.`,
+		Example: `  # On the host of each old node; then start it as usual
+  ha-dispatcher cluster revive --offline /var/lib/ha-dispatcher --yes`,
+		Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if dataDir == "" || !yes {
+				return cli.UsageError("--offline and --yes are required")
+			}
+			return stoppedNode(c, dataDir, "").Revive(os.Stdout)
+		},
+	}
+	c.Flags().StringVar(&dataDir, "offline", "", "data directory of the stopped node")
+	c.Flags().BoolVar(&yes, "yes", false, "confirm that the recovered cluster is stopped for good")
+	cli.NeverAValue(c.Flags(), "--offline")
+	return c
+}
+
+// printOffline prints the data of a stopped node.
+func printOffline(info raftstore.Info, asJSON bool) error {
+	if asJSON {
+		return cli.PrintJSON(os.Stdout, info)
+	}
+	w := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', 0)
+	fmt.Fprintln(w, "ID\tVOTER\tRAFT")
+	for _, m := range info.Members {
+		fmt.Fprintf(w, "%s\t%t\t%s\n", m.ID, m.Voter, m.Addr)
+	}
+	if err := w.Flush(); err != nil {
+		return err
+	}
+	fmt.Printf("\n%s\n", describeLog(info))
+	return nil
+}
+
+// describeLog says how far a node's data goes. Operators choose the survivor to recover by it.
+func describeLog(info raftstore.Info) string {
+	return fmt.Sprintf("node %s: the log ends at entry %d of term %d and begins at %d; snapshot at entry %d (%d bytes)",
+		info.NodeID, max(info.LastIndex, info.SnapshotIndex), info.LastTerm, info.FirstIndex, info.SnapshotIndex, info.SnapshotSize)
+}
+
+const keyFileFlag = nodeadmin.KeyFileFlag
+
+// registerKeyFile adds the key file flag, for commands that read a node's data.
+func registerKeyFile(c *cobra.Command, file *string) {
+	c.Flags().StringVar(file, keyFileFlag, "", "file with the node's keys, if its data is encrypted")
+	cli.Optional(c.Flags(), "--"+keyFileFlag)
+	cli.NeverAValue(c.Flags(), "--"+keyFileFlag)
+}
+
+// backupFiles returns the core of the commands that work on backups.
+func backupFiles(c *cobra.Command, keyFile string) nodeadmin.Files {
+	return nodeadmin.Files{Program: node.Program(), KeyFile: keyFile, Notes: c.ErrOrStderr()}
+}
+
+// stoppedNode returns the core of the commands with --offline.
+func stoppedNode(c *cobra.Command, dataDir, keyFile string) nodeadmin.Stopped {
+	return nodeadmin.Stopped{Files: backupFiles(c, keyFile), DataDir: dataDir}
 }

@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/replica"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/assert"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -108,4 +110,47 @@ func TestAnEmptyLogEndsAtItsSnapshot(t *testing.T) {
 			t.Errorf("got %q, want %q in it", got, want)
 		}
 	}
+}
+
+func TestARepairKeepsUploadedFilesForTheNodeAndItsCopy(t *testing.T) {
+	t.Chdir(t.TempDir())
+	owner := cmp.Or(os.Geteuid(), 65534) // only root can tell whether the owner is kept
+	assert.NoError(t, errors.Join(os.MkdirAll("disk/files", 0o700), os.Chown("disk", owner, -1), os.Symlink("disk", "data")))
+	assert.NoError(t, errors.Join(os.WriteFile("data/votes.db", nil, 0o600), os.WriteFile("data/files/a", nil, 0o600)))
+	if code, out := command(t, "cluster", "repair", "--offline", "data", "--node-id", "n1"); code != cli.ExitOK {
+		t.Fatalf("got exit code %d, want 0:\n%s", code, out)
+	}
+	for _, path := range []string{"data/files/a", "data/set-aside-1/files", "data/set-aside-1/files/a", "data/set-aside-1/votes.db"} {
+		if st, err := os.Stat(path); err != nil || st.Sys().(*syscall.Stat_t).Uid != uint32(owner) {
+			t.Errorf("%s: got %+v, %v, want it owned by %d", path, st, err, owner)
+		}
+	}
+}
+
+func TestReviveLetsAReplacedNodeStart(t *testing.T) {
+	machine := node.EmptyMachine
+	c := storetest.New(t, machine, storetest.Options{Nodes: 2})
+	c.Leader()
+	c.Applied()
+	old, survivor := c.Nodes[0], c.Nodes[1]
+	old.Crash()
+	survivor.Crash()
+	if err := raftstore.RecoverPeers(survivor.Dir, "", machine(), []raftstore.Peer{{ID: survivor.ID, Addr: survivor.Addr}}); err != nil {
+		t.Fatal(err)
+	}
+	survivor.Start()
+	c.Until("the old node to be refused", func() bool {
+		store, err := raftstore.Open(t.Context(), old.Config(), machine())
+		if err == nil {
+			store.Crash()
+		}
+		return errors.Is(err, raftstore.ErrReplaced)
+	})
+	if code, out := command(t, "cluster", "revive", "--offline", old.Dir); code != cli.ExitUsage {
+		t.Errorf("without --yes: exit code %d and %q", code, out)
+	}
+	if code, out := command(t, "cluster", "revive", "--offline", old.Dir, "--yes"); code != cli.ExitOK {
+		t.Errorf("exit code %d and %q", code, out)
+	}
+	old.Start()
 }

@@ -1,9 +1,27 @@
 // Package admin has the commands for operators: cluster, agents, queue, user, token, tls and migrate.
 package admin
 
-import "github.com/spf13/cobra"
+import (
+	"errors"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
+)
 
 // Commands returns the commands for operating a cluster.
 func Commands() []*cobra.Command {
 	return []*cobra.Command{newCluster(), newAgents(), newQueue(), newUser(), newToken(), newTLS(), newMigrate()}
 }
+
+// withUsageCode gives an error of package nodeadmin its exit code.
+func withUsageCode(err error) error {
+	if errors.As(err, new(nodeadmin.UsageError)) {
+		return cli.WithExitCode(cli.ExitUsage, err)
+	}
+	return err
+}
+
+// explain adds advice and an exit code to an error of package nodeadmin.
+func explain(err error) error { return withUsageCode(nodeadmin.WithKeyAdvice(err)) }

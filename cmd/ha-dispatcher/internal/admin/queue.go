@@ -52,6 +52,22 @@ Drivers and applications that are already in the queue continue, but other users
 	return c
 }
 
+func newQueuePause(verb, short string, paused bool) *cobra.Command {
+	var note string
+	c := cli.ClientCommand(verb+" NAME", short, cobra.ExactArgs(1),
+		func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error {
+			return setQuota(ctx, cl, api.QuotaChange{Queue: args[0], Paused: &paused, Note: note}, asJSON)
+		})
+	c.Example = "  ha-dispatcher queue " + verb + " etl"
+	if paused {
+		c.Example += " --note 'the database is down until noon'"
+		c.Flags().StringVar(&note, "note", "", "reason to show to users whose drivers are waiting")
+		cli.Optional(c.Flags(), "--note")
+		cli.NotARequiredValue(c.Flags(), "--note")
+	}
+	return c
+}
+
 func newQueueList() *cobra.Command {
 	var cf cli.ClientFlags
 	c := &cobra.Command{

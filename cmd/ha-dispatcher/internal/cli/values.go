@@ -10,7 +10,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/address"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/units"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 )
 
 // normalizedValue rewrites or refuses a flag's text before the flag parses it.
@@ -98,4 +100,28 @@ func (a *Age) Set(text string) error {
 		return errors.New("must be a time such as 90m, 12h or 7d")
 	}
 	return nil
+}
+
+// JoinLater takes the place of a list of peers, and makes a node wait until it is added to
+// a cluster.
+const JoinLater = "none"
+
+// ParsePeers parses the value of --peers.
+func ParsePeers(text string) ([]node.Peer, error) {
+	var out []node.Peer
+	if text == JoinLater {
+		return nil, nil
+	}
+	for _, item := range strings.FieldsFunc(text, func(r rune) bool { return r == ',' }) {
+		parts := strings.Split(strings.TrimSpace(item), "=")
+		if len(parts) < 2 || len(parts) > 3 || parts[0] == "" || !address.HasPort(parts[1]) {
+			return nil, UsageError("--peers %q: must be id=host:port[=restaddr]", item)
+		}
+		p := node.Peer{ID: parts[0], Raft: parts[1]}
+		if len(parts) == 3 {
+			p.REST = parts[2]
+		}
+		out = append(out, p)
+	}
+	return out, nil
 }

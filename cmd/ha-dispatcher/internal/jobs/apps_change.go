@@ -15,11 +15,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
 
-// committed reports that a change to an application is committed.
-func committed(asJSON bool, id, text string) error {
-	return cli.Show(asJSON, api.AppReceipt{ID: id, Committed: true}, func(w io.Writer) { fmt.Fprintf(w, "%s: %s\n", id, text) })
-}
-
 func newAppStop() *cobra.Command {
 	var reason string
 	var force bool
@@ -149,4 +144,9 @@ func newAppAdmit() *cobra.Command {
 		})
 	c.Example = "  ha-dispatcher apps admit nightly-7f3a agent-17"
 	return c
+}
+
+// committed reports that a change to an application is committed.
+func committed(asJSON bool, id, text string) error {
+	return cli.Show(asJSON, api.AppReceipt{ID: id, Committed: true}, func(w io.Writer) { fmt.Fprintf(w, "%s: %s\n", id, text) })
 }

@@ -134,6 +134,54 @@ func (s *DriverFlags) request(c *cobra.Command, args []string) (api.CreateReques
 	return r, nil
 }
 
+// Parse reads the arguments of 'submit' that follow the flags of outer.
+func (s *DriverFlags) Parse(outer *cobra.Command, args []string) (api.CreateRequest, error) {
+	c := &cobra.Command{Use: "submit"}
+	c.SetErr(outer.ErrOrStderr())
+	s.Register(c.Flags())
+	if upload := outer.Flags().Lookup("upload"); upload.Changed {
+		if err := c.Flags().Set(upload.Name, upload.Value.String()); err != nil {
+			return api.CreateRequest{}, err
+		}
+	}
+	if len(args) == 0 {
+		return api.CreateRequest{}, cli.UsageError("specify what to submit after --, as for 'ha-dispatcher submit'")
+	}
+	cli.WarnOfSwallowedFlags(c.Flags(), args, outer.ErrOrStderr())
+	if err := c.Flags().Parse(args); err != nil {
+		return api.CreateRequest{}, cli.UsageError("after --: %v; see 'ha-dispatcher submit --help'", err)
+	}
+	if c.Flags().NArg() > 0 && strings.TrimSpace(c.Flags().Arg(0)) == "" {
+		return api.CreateRequest{}, cli.UsageError("the application after -- is empty. Is a variable unset?")
+	}
+	return s.request(c, c.Flags().Args())
+}
+
+// PropertyChanges returns the properties that the flags set, and nil for those whose flags are empty.
+func (s *DriverFlags) PropertyChanges(c *cobra.Command) (map[string]*string, error) {
+	properties, emptied, err := s.properties(c)
+	if err != nil {
+		return nil, err
+	}
+	if s.command != "" {
+		properties[sparkconf.DriverCommand.Name] = s.command
+	} else if s.flags.Changed("command") {
+		emptied = append(emptied, sparkconf.DriverCommand.Name)
+	}
+	if s.flags.Changed("supervise") {
+		properties[sparkconf.Supervise.Name] = strconv.FormatBool(s.supervise)
+	}
+	s.spark.print(c, properties)
+	out := map[string]*string{}
+	for key, value := range properties {
+		out[key] = &value
+	}
+	for _, key := range emptied {
+		out[key] = nil
+	}
+	return out, nil
+}
+
 // properties returns the properties that the flags other than --command set, and the keys whose flags have an empty value.
 // As in spark-submit, a dedicated flag overrides --conf, which overrides the properties files.
 func (s *DriverFlags) properties(c *cobra.Command) (out map[string]string, emptied []string, err error) {
@@ -201,6 +249,18 @@ func (s *DriverFlags) pairs() (map[string]string, error) {
 	return out, nil
 }
 
+// pair splits an option's KEY=VALUE. The value may be empty, but not the key.
+func pair(option, text, form string) (key, value string, err error) {
+	key, value, found := strings.Cut(text, "=")
+	if !found || key == "" {
+		return "", "", cli.UsageError("%s %s: must be %s", option, text, form)
+	}
+	return key, value, nil
+}
+
+// LocateApplication returns where agents find the jar or .py file of an application.
+func (s *DriverFlags) LocateApplication(text string) (string, error) { return s.locate(resource, text) }
+
 // locate returns where agents find a file. With --upload, the text is left for the upload to replace.
 func (s *DriverFlags) locate(onAgents func(string) (string, error), text string) (string, error) {
 	if s.Upload {
@@ -208,9 +268,6 @@ func (s *DriverFlags) locate(onAgents func(string) (string, error), text string)
 	}
 	return onAgents(text)
 }
-
-// LocateApplication returns where agents find the jar or .py file of an application.
-func (s *DriverFlags) LocateApplication(text string) (string, error) { return s.locate(resource, text) }
 
 // fileLists are spark-submit's options for a driver's additional files and dependencies.
 var fileLists = []struct {
@@ -251,13 +308,4 @@ func nameOfResource(resource string) string {
 		resource = resource[:end]
 	}
 	return path.Base(resource)
-}
-
-// pair splits an option's KEY=VALUE. The value may be empty, but not the key.
-func pair(option, text, form string) (key, value string, err error) {
-	key, value, found := strings.Cut(text, "=")
-	if !found || key == "" {
-		return "", "", cli.UsageError("%s %s: must be %s", option, text, form)
-	}
-	return key, value, nil
 }

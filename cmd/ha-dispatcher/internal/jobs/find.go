@@ -25,20 +25,6 @@ type finder struct {
 	strict bool // the command changes the driver, so a vague prefix won't do
 }
 
-// idTime matches the time in a driver's id, with the hyphen before it.
-var idTime = regexp.MustCompile(`-\d{8}T?\d{6}Z?-\d+$`)
-
-// isTooShort reports whether a prefix of a driver's id is more likely a mistake, such as "driver-$UNSET" or part of another
-// schedule's name: it ends before the time, and is not the name of the driver's schedule, with or without its hyphen.
-func isTooShort(prefix string, d api.Summary) bool {
-	at := idTime.FindStringIndex(d.ID)
-	if at == nil || len(prefix) > at[0]+1 || prefix == d.Schedule {
-		return false
-	}
-	namedAfterSchedule := strings.Contains(d.ID[at[0]:], "T") // other ids have only digits in their time
-	return !namedAfterSchedule || len(prefix) <= at[0]
-}
-
 func (f *finder) register(fl *pflag.FlagSet) {
 	fl.BoolVar(&f.latest, "latest", false, "if several drivers match a name, use the most recently submitted one")
 	cli.NeverAValue(fl, "--latest")
@@ -85,4 +71,18 @@ func (f finder) driver(ctx context.Context, c *client.Client, word string) (stri
 		return "", fmt.Errorf("no driver has the id or the name %q: 'ha-dispatcher list' shows the latest", word)
 	}
 	return found[0], nil
+}
+
+// idTime matches the time in a driver's id, with the hyphen before it.
+var idTime = regexp.MustCompile(`-\d{8}T?\d{6}Z?-\d+$`)
+
+// isTooShort reports whether a prefix of a driver's id is more likely a mistake, such as "driver-$UNSET" or part of another
+// schedule's name: it ends before the time, and is not the name of the driver's schedule, with or without its hyphen.
+func isTooShort(prefix string, d api.Summary) bool {
+	at := idTime.FindStringIndex(d.ID)
+	if at == nil || len(prefix) > at[0]+1 || prefix == d.Schedule {
+		return false
+	}
+	namedAfterSchedule := strings.Contains(d.ID[at[0]:], "T") // other ids have only digits in their time
+	return !namedAfterSchedule || len(prefix) <= at[0]
 }

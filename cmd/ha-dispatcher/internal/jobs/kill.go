@@ -79,11 +79,6 @@ func endedBeforeKill(ctx context.Context, c *client.Client, id string, err error
 	return hasEnded(d, err) // if in doubt, the refusal stands
 }
 
-// hasEnded interprets the result of reading a driver that once existed. Only drivers that have ended are deleted.
-func hasEnded(d *api.Driver, err error) bool {
-	return cli.IsNotFound(err) || err == nil && d.FinishedAt != nil
-}
-
 // awaitKilled waits until all of these drivers have ended. One that was never launched may be a replacement, whose
 // job still runs until the drivers that it was to replace have ended too.
 func awaitKilled(ctx context.Context, c *client.Client, cf *cli.ClientFlags, ids []string) error {

@@ -42,8 +42,6 @@ func (f *logFlags) options(c *cobra.Command) (client.LogOptions, error) {
 	return o, nil
 }
 
-func printNotice(err error) { fmt.Fprintln(os.Stderr, "continuing:", cli.Plain(err.Error())) }
-
 func newLogs() *cobra.Command {
 	var cf cli.ClientFlags
 	var f logFlags
@@ -111,41 +109,6 @@ func driverLogs(ctx context.Context, cl *client.Client, find finder, word string
 	return logs(id)
 }
 
-func newAppLogs() *cobra.Command {
-	var cf cli.ClientFlags
-	var f logFlags
-	c := &cobra.Command{
-		Use:   "logs APP-ID EXECUTOR-ID",
-		Short: "Print the output of an executor",
-		Long: `Prints what an executor wrote to stdout or stderr, byte for byte. The output is available until Mesos deletes the
-executor's sandbox.
-
-If you give a driver's id as APP-ID, the command uses that driver's latest application.`,
-		Example: `  # Follow the log of executor 0
-  ha-dispatcher apps logs --stderr -n 100 -f nightly-7f3a 0`,
-		Args: cobra.ExactArgs(2),
-		RunE: func(c *cobra.Command, args []string) error {
-			o, err := f.options(c)
-			if err != nil {
-				return err
-			}
-			return cli.WithClient(&cf, func(cl *client.Client) error {
-				err := withApp(c.Context(), cl, args[0], func(id string) error { return cl.ExecutorLogs(c.Context(), os.Stdout, id, args[1], o) })
-				if c.Context().Err() != nil {
-					return nil
-				}
-				if cli.IsNotFound(err) {
-					err = fmt.Errorf("%w\n'ha-dispatcher apps' lists the applications, and 'ha-dispatcher apps executors APP-ID' their executors", err)
-				}
-				return err
-			})
-		},
-	}
-	cf.RegisterWithoutJSON(c)
-	f.register(c, "keep printing until the executor has ended")
-	return cli.Lenient(c)
-}
-
 // logsSince prints a driver's output, starting at the first line with a timestamp after since.
 func logsSince(ctx context.Context, cl *client.Client, id string, since time.Time, o client.LogOptions) error {
 	d, err := cl.Get(ctx, id)
@@ -196,3 +159,40 @@ func sampleLogs(ctx context.Context, cl *client.Client, id string, a *api.Attemp
 	}
 	return sample, err
 }
+
+func newAppLogs() *cobra.Command {
+	var cf cli.ClientFlags
+	var f logFlags
+	c := &cobra.Command{
+		Use:   "logs APP-ID EXECUTOR-ID",
+		Short: "Print the output of an executor",
+		Long: `Prints what an executor wrote to stdout or stderr, byte for byte. The output is available until Mesos deletes the
+executor's sandbox.
+
+If you give a driver's id as APP-ID, the command uses that driver's latest application.`,
+		Example: `  # Follow the log of executor 0
+  ha-dispatcher apps logs --stderr -n 100 -f nightly-7f3a 0`,
+		Args: cobra.ExactArgs(2),
+		RunE: func(c *cobra.Command, args []string) error {
+			o, err := f.options(c)
+			if err != nil {
+				return err
+			}
+			return cli.WithClient(&cf, func(cl *client.Client) error {
+				err := withApp(c.Context(), cl, args[0], func(id string) error { return cl.ExecutorLogs(c.Context(), os.Stdout, id, args[1], o) })
+				if c.Context().Err() != nil {
+					return nil
+				}
+				if cli.IsNotFound(err) {
+					err = fmt.Errorf("%w\n'ha-dispatcher apps' lists the applications, and 'ha-dispatcher apps executors APP-ID' their executors", err)
+				}
+				return err
+			})
+		},
+	}
+	cf.RegisterWithoutJSON(c)
+	f.register(c, "keep printing until the executor has ended")
+	return cli.Lenient(c)
+}
+
+func printNotice(err error) { fmt.Fprintln(os.Stderr, "continuing:", cli.Plain(err.Error())) }

@@ -2,6 +2,8 @@ package jobs
 
 import (
 	"context"
+	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/units"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/upload/local"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
@@ -30,6 +33,33 @@ func (s *DriverFlags) WithUploads(ctx context.Context, c *cobra.Command, cl *cli
 	meter := NewUploadMeter(c, dryRun)
 	defer meter.Clear()
 	return cl.Upload(ctx, r, client.UploadOptions{DryRun: dryRun, Progress: meter.Show})
+}
+
+// UpdateWithUploads is like WithUploads, for an update of the named schedule.
+func (s *DriverFlags) UpdateWithUploads(ctx context.Context, c *cobra.Command, cl *client.Client,
+	name string, u api.ScheduleUpdate) (api.ScheduleUpdate, error) {
+	if !s.Upload {
+		resource := ""
+		if u.AppResource != nil {
+			resource = *u.AppResource
+		}
+		s.warnOfLocalFiles(c, resource, valuesOf(u.SparkProperties))
+		return u, nil
+	}
+	meter := NewUploadMeter(c, false)
+	defer meter.Clear()
+	return cl.UploadForUpdate(ctx, name, u, client.UploadOptions{Progress: meter.Show})
+}
+
+// valuesOf returns the properties that an update sets.
+func valuesOf(changes map[string]*string) map[string]string {
+	out := map[string]string{}
+	for key, value := range changes {
+		if value != nil {
+			out[key] = *value
+		}
+	}
+	return out
 }
 
 // warnOfLocalFiles points to --upload if a submission names files on this machine, unless the user has turned it off.
@@ -55,5 +85,40 @@ func warnOfUnlistedFile(c *cobra.Command, conf sparkconf.Conf) {
 			c.PrintErrf("warning: %s is not uploaded; if the command needs it, list it in --files\n", cli.Plain(word))
 			return
 		}
+	}
+}
+
+// UploadMeter prints a line for each uploaded file. On a terminal, it also shows the progress.
+type UploadMeter struct {
+	out              io.Writer
+	terminal, dryRun bool
+	drawn            bool // the current line shows progress
+}
+
+// NewUploadMeter returns a meter that prints to the standard error of c.
+func NewUploadMeter(c *cobra.Command, dryRun bool) *UploadMeter {
+	file, ok := c.ErrOrStderr().(*os.File)
+	return &UploadMeter{out: c.ErrOrStderr(), dryRun: dryRun, terminal: ok && isTerminal(file) && os.Getenv("TERM") != "dumb"}
+}
+
+// Show reports progress. It is meant for client.UploadOptions.
+func (m *UploadMeter) Show(p client.UploadProgress) {
+	m.Clear()
+	switch {
+	case m.dryRun:
+		fmt.Fprintf(m.out, "would upload %s (%s)\n", cli.Plain(p.Path), units.FormatSize(p.Size))
+	case p.Stored:
+		fmt.Fprintf(m.out, "uploaded %s (%s)\n", cli.Plain(p.Path), units.FormatSize(p.Size))
+	case m.terminal: // the line must not wrap
+		fmt.Fprintf(m.out, "uploading %.40s: %d%% of %s", cli.Plain(filepath.Base(p.Path)), 100*p.Sent/max(p.Size, 1), units.FormatSize(p.Size))
+		m.drawn = true
+	}
+}
+
+// Clear erases the progress of an unfinished upload from the terminal.
+func (m *UploadMeter) Clear() {
+	if m.drawn {
+		fmt.Fprint(m.out, "\r\x1b[K")
+		m.drawn = false
 	}
 }

@@ -3,9 +3,11 @@ package jobs
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"os"
+	"os/signal"
+	"syscall"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -132,12 +134,27 @@ func unlessFinished(d *api.Driver) error {
 	return cli.WithExitCode(cli.ExitFailed, fmt.Errorf("%s ended as %s: %s", d.ID, d.State, d.Reason))
 }
 
-const keyUsage = "key that makes it safe to repeat this command (default: a new one)"
+// prepareToKill keeps the command alive until the kill. The signal may end the reader of our output before it reaches us.
+// A later Ctrl-C ends the command, but not the copy of the first signal that tools such as timeout send to the process group.
+func prepareToKill(signalled context.Context) (stop func() bool) {
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+	return context.AfterFunc(signalled, func() {
+		time.AfterFunc(time.Second, func() { signal.Reset(os.Interrupt) })
+	})
+}
 
-// repeatable adds a hint on how to retry safely if a submission's outcome is unknown.
-func repeatable(err error, key string) error {
-	if errors.Is(err, client.ErrOutcomeUnknown) {
-		return fmt.Errorf("%w\nto repeat it safely, add --idempotency-key %s", err, key)
+// killOnSignal kills a driver when signalled ends. The returned context ends only if that fails, with the error as its cause.
+// The kill has its own goroutine and prints nothing, because whoever sent the signal may have stopped reading our output.
+func killOnSignal(signalled context.Context, w *waiter, id string) (ctx context.Context, stop func()) {
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(signalled))
+	w.silent = true
+	disarm := context.AfterFunc(signalled, func() {
+		if err := w.kill(ctx, id); err != nil {
+			cancel(err)
+		}
+	})
+	return ctx, func() {
+		disarm()
+		cancel(nil)
 	}
-	return err
 }

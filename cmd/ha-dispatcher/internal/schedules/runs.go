@@ -5,12 +5,14 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
 
 func newScheduleRuns() *cobra.Command {
@@ -37,4 +39,41 @@ func newScheduleRuns() *cobra.Command {
 		})
 	c.Example = "  ha-dispatcher schedule runs nightly"
 	return cli.Lenient(c)
+}
+
+func newScheduleRun() *cobra.Command {
+	var now bool
+	c := cli.ClientCommand("run NAME", "Start a run now, in addition to the scheduled runs", cobra.ExactArgs(1),
+		func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error {
+			run := cl.RunSchedule
+			if now {
+				run = cl.RunScheduleNow
+			}
+			out, err := run(ctx, args[0])
+			if err == nil && len(out.Times) > 0 {
+				fmt.Fprintf(os.Stderr, "this run is for %s, the latest time that was uncertain after a restore; --now runs for the current time\n", out.Times[0].Format(time.RFC3339))
+			}
+			return showRuns(out, err, args[0], asJSON)
+		})
+	c.Long = `Starts a run for the current time, even if the schedule is paused.
+
+After a backup has been restored, it may be uncertain whether some scheduled times have run. In that case, the command
+runs the latest of those times instead, unless you add --now.`
+	c.Example = "  ha-dispatcher schedule run nightly"
+	c.Flags().BoolVar(&now, "now", false, "run for the current time, even if there are uncertain times")
+	cli.NeverAValue(c.Flags(), "--now")
+	return c
+}
+
+func showRuns(out *api.ScheduledRuns, err error, name string, asJSON bool) error {
+	if err != nil {
+		return err
+	}
+	return cli.Show(asJSON, out, func(w io.Writer) {
+		if out.DriverID != "" {
+			fmt.Fprintln(w, out.DriverID)
+			return
+		}
+		fmt.Fprintf(w, "waiting for an earlier run, or for room in the queue; 'ha-dispatcher schedule status %s' shows more\n", name)
+	})
 }

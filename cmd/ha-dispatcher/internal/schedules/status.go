@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -18,6 +19,36 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
+
+func newScheduleList() *cobra.Command {
+	var cf cli.ClientFlags
+	c := cf.Command("list", "List the schedules", cobra.NoArgs,
+		func(ctx context.Context, cl *client.Client, _ []string, asJSON bool) error {
+			list, err := cl.Schedules(ctx)
+			if err != nil {
+				return err
+			}
+			return cli.Show(asJSON, list.Schedules, func(w io.Writer) {
+				local, next := localTimes{}, make([]string, len(list.Schedules))
+				for i := range list.Schedules {
+					next[i] = local.nextRun(&list.Schedules[i])
+				}
+				fmt.Fprintf(w, "NAME\tWHEN\tTIME ZONE\tNEXT (%s)\tLATEST RUN\tMISSED\tSKIPPED\tUSER\tPROBLEM\n", local.zone())
+				for i, s := range list.Schedules {
+					latest := "-"
+					if s.LatestRun != nil {
+						latest = s.LatestRun.State
+					}
+					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\n", s.Name, cli.Plain(s.Cron), cli.Plain(s.Timezone),
+						next[i], latest, s.Missed, s.Skipped, cli.Plain(s.User), cli.Plain(s.Problem))
+				}
+			})
+		})
+	c.Example = "  ha-dispatcher schedule list"
+	c.Aliases = []string{"ls"}
+	cf.RegisterStale(c)
+	return cli.Lenient(c)
+}
 
 func newScheduleStatus() *cobra.Command {
 	c := cli.ClientCommand("status NAME", "Show a schedule", cobra.ExactArgs(1),
@@ -106,4 +137,36 @@ func writeSchedule(w io.Writer, s *api.Schedule) {
 	for _, key := range slices.Sorted(maps.Keys(s.Environment)) {
 		row("environment", key+"="+s.Environment[key])
 	}
+}
+
+// localTimes formats times in the local zone, and collects the zone's names, which change with daylight saving time.
+// The zone is shown separately, because scripts read these times by their position.
+type localTimes map[string]bool
+
+func (l localTimes) format(t time.Time) string {
+	l[t.Local().Format("MST")] = true
+	return t.Local().Format(time.DateTime)
+}
+
+func (l localTimes) zone() string {
+	return cmp.Or(strings.Join(slices.Sorted(maps.Keys(l)), "/"), time.Now().Format("MST"))
+}
+
+func (l localTimes) nextRun(s *api.Schedule) string {
+	switch {
+	case s.Paused:
+		return "paused"
+	case s.NextAt == nil:
+		return "-"
+	}
+	return l.format(*s.NextAt)
+}
+
+// inZoneOf formats a time in the zone of a schedule, in which 'backfill' also reads dates.
+func inZoneOf(s *api.Schedule, t time.Time) string {
+	zone, err := time.LoadLocation(s.Timezone)
+	if err != nil {
+		zone = time.UTC
+	}
+	return t.In(zone).Format(time.DateTime + " MST")
 }

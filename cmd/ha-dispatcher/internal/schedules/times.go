@@ -14,6 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/period"
 )
 
 const (
@@ -100,4 +101,68 @@ func listTimes(ctx context.Context, cl *client.Client, name string, p periodFlag
 		last = *page.Earlier
 	}
 	return nil, cli.UsageError("this period has more than %d times; ask for a shorter one", maxListedTimes)
+}
+
+func newScheduleNext() *cobra.Command {
+	var limit int
+	c := cli.ClientCommand("next NAME", "Show the next run times of a schedule", cobra.ExactArgs(1),
+		func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error {
+			out, err := cl.ScheduleTimes(ctx, args[0], limit)
+			if err != nil {
+				return err
+			}
+			return cli.Show(asJSON, out.Times, func(w io.Writer) {
+				for _, t := range out.Times {
+					fmt.Fprintln(w, t.Format(time.RFC3339))
+				}
+			})
+		})
+	c.Example = "  ha-dispatcher schedule next nightly -n 10"
+	c.Flags().IntVarP(&limit, "limit", "n", 5, "number of run times to show, up to 100")
+	return cli.Lenient(c)
+}
+
+// periodFlags select some of the times of a schedule.
+type periodFlags struct{ from, to string }
+
+func (p *periodFlags) register(c *cobra.Command) {
+	c.Flags().StringVar(&p.from, "from", "", "start of the period, such as 2026-11-01 or 2026-11-01T02:00:00+01:00")
+	c.Flags().StringVar(&p.to, "to", "", "end of the period, which is included")
+	cli.NeverAValue(c.Flags(), "--from", "--to")
+}
+
+func (p *periodFlags) parse(required bool) (from, to period.End, err error) {
+	if required && (p.from == "" || p.to == "") {
+		return from, to, cli.UsageError("give both --from and --to, such as --from 2026-11-01 --to 2026-11-07")
+	}
+	if p.from != "" {
+		from, err = parseDateOrTime("--from", p.from)
+	}
+	if err == nil && p.to != "" {
+		to, err = parseDateOrTime("--to", p.to)
+	}
+	return from, to, err
+}
+
+// resolvePeriod is period.Resolve in the zone of a schedule.
+func resolvePeriod(s *api.Schedule, from, to period.End, now time.Time) (first, last time.Time, cut bool, err error) {
+	zone, err := time.LoadLocation(s.Timezone)
+	if err != nil && (from.Date || to.Date) {
+		return first, last, false, fmt.Errorf("%w; give times with an offset instead of dates", err)
+	}
+	first, last, cut = period.Resolve(from, to, zone, now)
+	return first, last, cut, nil
+}
+
+// parseDateOrTime parses a date, or a time that is in the local time zone unless the text specifies one.
+func parseDateOrTime(flag, text string) (end period.End, err error) {
+	if end.UnmarshalText([]byte(text)) == nil {
+		return end, nil
+	}
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", time.DateTime, "2006-01-02 15:04", "2006-01-02T15:04"} {
+		if t, err := time.ParseInLocation(layout, text, time.Local); err == nil {
+			return period.End{Time: t}, nil
+		}
+	}
+	return end, cli.UsageError("%s %q: must be a time such as 2026-11-01 or 2026-11-01T02:00:00+01:00", flag, text)
 }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -112,4 +114,29 @@ func writeReady(path string, n *node.Node) error {
 	text := fmt.Sprintf(`{"id":%q,"pid":%d,"rest":%q,"spark":%q,"webui":%q,"pprof":%q,"at":%q}`+"\n",
 		n.ID(), os.Getpid(), n.RESTURL(), n.SparkURL(), n.WebURL(), n.PprofURL(), time.Now().Format(time.RFC3339Nano))
 	return durable.WriteFile(path, []byte(text), 0o600)
+}
+
+// serveUsage starts the usage with the same line as Spark's MesosClusterDispatcher.
+func serveUsage(c *cobra.Command) error {
+	return cli.WriteUsage(c, "Usage: MesosClusterDispatcher [options]\n  here: "+c.UseLine()+"\n")
+}
+
+// withUsage prints the usage, as Spark does, and returns a usage error, which is then printed below it.
+func withUsage(c *cobra.Command, err error) error {
+	c.PrintErrln(c.UsageString())
+	return cli.UsageError("%w", err)
+}
+
+// UpgradeLegacyArgs converts the arguments of release 0.1.0, in which --pprof took no value, to the current form.
+func UpgradeLegacyArgs(args []string) []string {
+	if len(args) == 0 || args[0] != "serve" {
+		return args
+	}
+	i := slices.Index(args, "--pprof")
+	if i < 0 || i+1 < len(args) && !strings.HasPrefix(args[i+1], "-") {
+		return args
+	}
+	args = slices.Clone(args)
+	args[i] += "=true"
+	return args
 }

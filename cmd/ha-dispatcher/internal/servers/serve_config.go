@@ -6,18 +6,24 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"os"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/pflag"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli/configfile"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/address"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node/logging"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
 // readFile applies the file of --config, if there is one.
@@ -112,4 +118,182 @@ func (f *serveFlags) print(conf sparkconf.Conf, properties string) {
 	for k, v := range conf.All() {
 		fmt.Fprintf(f.out, "(%s,%s)\n", k, redact.Value(redaction, k, v))
 	}
+}
+
+func (f *serveFlags) replication(cfg *node.Config, host string) (err error) {
+	if cfg.Profile, err = raftstore.ParseProfile(f.profile); err != nil {
+		return cli.UsageError("%v", err)
+	}
+	if f.snapshotEntries < 1 || f.snapshotInterval < time.Second {
+		return cli.UsageError("--snapshot-entries must be at least 1, and --snapshot-interval at least 1s")
+	}
+	if cfg.SnapshotInterval = f.snapshotInterval; f.snapshotEntriesFlag.Changed {
+		cfg.SnapshotEntries = f.snapshotEntries
+	}
+	cfg.EncryptionKeyFile = f.encryptionKeys
+	if cfg.LogStore = raftstore.LogStore(f.logStore); cfg.LogStore != raftstore.WAL && cfg.LogStore != raftstore.Bolt {
+		return cli.UsageError("--log-store %q: must be wal or bolt", f.logStore)
+	}
+	if cfg.Peers, err = cli.ParsePeers(f.peers); err != nil {
+		return err
+	}
+	listed := len(cfg.Peers) == 0
+	for _, p := range cfg.Peers {
+		if p.ID == f.nodeID {
+			listed = true
+			cfg.RaftAddr = cmp.Or(cfg.RaftAddr, p.Raft)
+		}
+	}
+	if !listed {
+		return cli.UsageError("--peers does not list this node, --node-id %s", f.nodeID)
+	}
+	if cfg.RaftAddr == "" {
+		port := 0
+		if f.port != 0 {
+			port = f.port + 100
+		}
+		if port > 65535 {
+			return cli.UsageError("--port %d: the default Raft port (--port plus 100) would exceed 65535; set --raft-addr", f.port)
+		}
+		cfg.RaftAddr = net.JoinHostPort(host, strconv.Itoa(port))
+	}
+	raftHost, port, addrErr := net.SplitHostPort(cfg.RaftAddr)
+	if addrErr == nil && len(cfg.Peers) == 0 && cfg.RaftAdvertise == "" && address.IsUnspecified(raftHost) && port != "0" {
+		cfg.RaftAdvertise = net.JoinHostPort(cfg.PublicHost, port) // nobody can connect to 0.0.0.0
+	}
+	if len(cfg.Peers) == 0 && f.peers != cli.JoinLater {
+		cfg.Peers = []node.Peer{{ID: f.nodeID, Raft: cmp.Or(cfg.RaftAdvertise, cfg.RaftAddr)}}
+	}
+	elsewhere := addrErr == nil && !rest.IsLoopback(raftHost)
+	if elsewhere && f.peers != "" && rest.IsLoopback(cfg.PublicHost) {
+		return cli.UsageError("other machines cannot reach this node as %s: set --public-host to the name of this host", cfg.PublicHost)
+	}
+	if f.raftCert != "" || f.raftKey != "" || f.raftCA != "" {
+		if f.raftCert == "" || f.raftKey == "" || f.raftCA == "" {
+			return cli.UsageError("--raft-cert, --raft-key and --raft-ca must be set together")
+		}
+		cfg.RaftTLS = &raftstore.TLSConfig{CertFile: f.raftCert, KeyFile: f.raftKey, CAFile: f.raftCA}
+		return nil
+	}
+	if elsewhere && !f.allowUnauthenticated {
+		return cli.UsageError("--raft-addr %s can be reached from other machines, and anyone who can reach it can write to the log: "+
+			"use --raft-cert, --raft-key and --raft-ca, or --allow-unauthenticated", cfg.RaftAddr)
+	}
+	return nil
+}
+
+func (f *serveFlags) access(cfg *node.Config) error {
+	cfg.WebTLS = rest.TLSConfig{CertFile: f.webCert, KeyFile: f.webKey}
+	if f.webCert != "" {
+		cfg.WebTLS.ClientCAFile = f.restCA
+	}
+	cfg.REST.TLS = rest.TLSConfig{CertFile: f.restCert, KeyFile: f.restKey, ClientCAFile: f.restCA}
+	cfg.REST.Auth = rest.AuthConfig{TokenFile: f.authTokens, Reads: f.authReads, AllowUnauthenticated: f.allowUnauthenticated, AllowPlainHTTP: f.allowPlainHTTP}
+	wrong := []error{f.names(cfg)}
+	networks := func(flag string, texts []string) []netip.Prefix {
+		list, err := parseNetworks(flag, texts)
+		wrong = append(wrong, err)
+		return list
+	}
+	cfg.REST.Auth.AllowedNetworks = networks("--allow-from", f.allowFrom)
+	cfg.REST.Auth.TrustedNetworks = networks("--trust-from", f.trustFrom)
+	if f.sparkPort != -1 {
+		host, _, _ := net.SplitHostPort(cfg.RESTAddr)
+		cfg.SparkAddr = net.JoinHostPort(host, strconv.Itoa(f.sparkPort))
+		wrong = append(wrong, checkPort("--spark-port", f.sparkPort))
+		if len(f.trustFrom) == 0 {
+			wrong = append(wrong, cli.UsageError("--spark-port needs --trust-from, the networks that may use it"))
+		}
+	}
+	if (f.restCert == "") != (f.restKey == "") {
+		wrong = append(wrong, cli.UsageError("--rest-cert and --rest-key must be set together"))
+	}
+	if (f.webCert == "") != (f.webKey == "") {
+		wrong = append(wrong, cli.UsageError("--webui-cert and --webui-key must be set together"))
+	}
+	if f.restCA != "" && f.restCert == "" {
+		wrong = append(wrong, cli.UsageError("--rest-client-ca needs --rest-cert and --rest-key: clients show certificates only over HTTPS"))
+	}
+	if f.authReads && f.authTokens == "" && f.restCA == "" {
+		wrong = append(wrong, cli.UsageError("--auth-reads needs --auth-tokens or --rest-client-ca"))
+	}
+	return cli.JoinErrors(wrong...)
+}
+
+// names sets the host names that clients may use for the node, and the roles of client certificates.
+func (f *serveFlags) names(cfg *node.Config) error {
+	for _, name := range f.allowHosts {
+		if name == "" || strings.ContainsAny(name, ":/* ") {
+			return cli.UsageError("--allow-host %s: must be a host name without a port", name)
+		}
+	}
+	cfg.REST.Auth.HostNames = f.allowHosts
+	cfg.REST.Auth.CertificateRoles = make(map[string]fsm.Role)
+	for _, text := range f.clientRoles {
+		at := strings.LastIndex(text, "=") // a name may contain one
+		role, err := fsm.ParseRole(text[at+1:])
+		if at <= 0 || err != nil {
+			return cli.UsageError("--rest-client-role %s: must be NAME=read, NAME=submit or NAME=operate", text)
+		}
+		cfg.REST.Auth.CertificateRoles[text[:at]] = role
+	}
+	return nil
+}
+
+// bareHost returns --host without the brackets of an IPv6 address.
+func bareHost(text string) (string, error) {
+	host, bracketed := strings.CutPrefix(text, "[")
+	if bracketed {
+		inner, closed := strings.CutSuffix(host, "]")
+		if ip, err := netip.ParseAddr(inner); closed && err == nil && ip.Is6() {
+			return inner, nil
+		}
+	}
+	if bracketed || text == "" || strings.ContainsAny(text, ":]/ ") {
+		return "", cli.UsageError("--host %s: must be a host without a port; put an IPv6 address in brackets", text)
+	}
+	return text, nil
+}
+
+// publicHost returns the host name to advertise: the given one, or else the host that the node listens on, or
+// the machine's own name if that is a wildcard address.
+func publicHost(given, host string) (string, error) {
+	if given == "" && !address.IsUnspecified(host) {
+		return host, nil
+	}
+	if given == "" {
+		name, err := os.Hostname()
+		if err != nil {
+			return "", cli.UsageError("--host %s is not an address that others can reach, and the host's name is unknown (%v): "+
+				"set --public-host", host, err)
+		}
+		return name, nil
+	}
+	inner := strings.TrimSuffix(strings.TrimPrefix(given, "["), "]")
+	if _, err := netip.ParseAddr(inner); err == nil {
+		return inner, nil
+	}
+	if strings.ContainsAny(given, ":[]/ ") {
+		return "", cli.UsageError("public host %s: must be a name or an address without a port", given)
+	}
+	return given, nil
+}
+
+func parseNetworks(flag string, texts []string) ([]netip.Prefix, error) {
+	var out []netip.Prefix
+	for _, t := range texts {
+		p, err := netip.ParsePrefix(strings.TrimSpace(t))
+		if err != nil {
+			return nil, cli.UsageError("%s %s: must be a network such as 10.1.0.0/16", flag, t)
+		}
+		out = append(out, p)
+	}
+	return out, nil
+}
+
+func checkPort(flag string, port int) error {
+	if port < 0 || port > 65535 {
+		return cli.UsageError("%s %d: must be a port from 0 to 65535", flag, port)
+	}
+	return nil
 }

@@ -8,6 +8,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/backup"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
@@ -108,3 +110,38 @@ const (
 	propertiesUsage = "file of spark.* properties (default $SPARK_CONF_DIR or $SPARK_HOME/conf, spark-defaults.conf)"
 	confUsage       = "property KEY=VALUE; overrides the properties file"
 )
+
+// groupServeFlags groups the flags of serve, starting with those of Spark's MesosClusterDispatcher.
+func groupServeFlags(c *cobra.Command) {
+	cli.GroupFlags(c, "Options of Spark's dispatcher",
+		"host", "port", "webui-port", "name", "master", "zk", "properties-file", "conf", "verbose", "help")
+	cli.GroupFlags(c, "Configuration file", "config")
+	cli.GroupFlags(c, "Replication", "node-id", "raft-addr", "raft-advertise", "peers", "profile", "raft-cert", "raft-key", "raft-ca")
+	cli.GroupFlags(c, "Storage", "data-dir", nodeadmin.KeyFileFlag, "log-store", "snapshot-entries", "snapshot-interval")
+	cli.GroupFlags(c, "Backups", "backup-dir", "backup-interval", "backup-keep", "backup-with-files")
+	cli.GroupFlags(c, "Access", "rest-cert", "rest-key", "rest-client-ca", "rest-client-role", "webui-cert", "webui-key",
+		"auth-tokens", "auth-reads", "allow-unauthenticated", "allow-plain-http", "allow-from", "trust-from", "spark-port",
+		"allow-host", "public-host")
+	cli.GroupFlags(c, "Applications", "backends")
+	cli.GroupFlags(c, "Monitoring", "log-format", "pprof", "ready-file")
+}
+
+// backupFlags are the flags of serve for automatic backups.
+type backupFlags struct {
+	backup.Options
+	flags *pflag.FlagSet
+}
+
+func (f *backupFlags) register(fl *pflag.FlagSet) {
+	f.flags = fl
+	f.Define(fl)
+	fl.BoolVar(&f.WithFiles, "backup-with-files", false, "include the uploaded files in each backup")
+}
+
+// apply sets cfg.Backup.
+func (f *backupFlags) apply(cfg *node.Config) (err error) {
+	if cfg.Backup, err = f.Resolve(cfg.DataDir, f.flags.Changed); err != nil {
+		return cli.WithExitCode(cli.ExitUsage, err)
+	}
+	return nil
+}

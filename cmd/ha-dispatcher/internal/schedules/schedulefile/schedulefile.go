@@ -23,97 +23,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-// document is the content of a file.
-type document struct {
-	Schedules []entry `json:"schedules"`
-}
-
-// entry is one schedule in a file. Omitted keys mean the defaults of 'schedule set'.
-type entry struct {
-	Name                 string            `json:"name"`
-	Cron                 string            `json:"cron"`
-	Timezone             string            `json:"timezone"`
-	Overlap              string            `json:"overlap"`
-	CatchUp              string            `json:"catchUp"`
-	Jitter               string            `json:"jitter"`
-	Keep                 *int              `json:"keep"`
-	AppResource          string            `json:"appResource,omitempty"`
-	MainClass            string            `json:"mainClass,omitempty"`
-	AppArgs              []string          `json:"appArgs,omitempty"`
-	SparkProperties      map[string]string `json:"sparkProperties"`
-	EnvironmentVariables map[string]string `json:"environmentVariables,omitempty"`
-	ClientSparkVersion   string            `json:"clientSparkVersion,omitempty"`
-}
-
-func entryOf(name string, s *api.NewSchedule) entry {
-	sub := s.Submission
-	e := entry{
-		Name: name, Cron: s.Cron, Timezone: s.Timezone, Overlap: s.Overlap, Jitter: shortDuration(s.JitterMs), Keep: &s.Keep,
-		AppResource: sub.AppResource, MainClass: sub.MainClass, AppArgs: sub.AppArgs,
-		SparkProperties: sub.SparkProperties, EnvironmentVariables: sub.EnvironmentVariables, ClientSparkVersion: sub.ClientSparkVersion,
-	}
-	if s.CatchUpMs != nil {
-		e.CatchUp = shortDuration(*s.CatchUpMs)
-	}
-	return e
-}
-
-// shortDuration writes 24h instead of 24h0m0s.
-func shortDuration(ms int64) string {
-	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace((time.Duration(ms) * time.Millisecond).String())
-}
-
-func (e *entry) schedule() (s api.NewSchedule, err error) {
-	catchUp, wrongCatchUp := units.ParseDuration(cmp.Or(e.CatchUp, "24h"))
-	jitter, wrongJitter := units.ParseDuration(cmp.Or(e.Jitter, "0s"))
-	switch {
-	case e.Name == "" || e.Cron == "":
-		return s, errors.New(`a schedule needs "name" and "cron"`)
-	case strings.Trim(e.Name, "./") == "": // it would not even reach the server as a name
-		return s, errors.New("the name of a schedule begins with a letter or a digit")
-	case wrongCatchUp != nil || wrongJitter != nil || catchUp < 0 || jitter < 0:
-		return s, errors.New(`"catchUp" and "jitter" must be durations such as "0s", "90m" or "24h"`)
-	case e.Keep != nil && *e.Keep < 1:
-		return s, errors.New(`"keep" must be at least 1`)
-	}
-	s.ScheduleTimes = api.ScheduleTimes{Cron: e.Cron, Timezone: e.Timezone, Overlap: e.Overlap, CatchUpMs: new(catchUp.Milliseconds()), JitterMs: jitter.Milliseconds()}
-	if e.Keep != nil {
-		s.Keep = *e.Keep
-	}
-	if e.SparkProperties == nil {
-		e.SparkProperties = map[string]string{}
-	}
-	if _, named := e.SparkProperties[sparkconf.AppName.Name]; !named {
-		e.SparkProperties[sparkconf.AppName.Name] = e.Name
-	}
-	sparkconf.NormalizeSubmission(e.SparkProperties)
-	s.Submission = api.CreateRequest{
-		AppResource: e.AppResource, MainClass: e.MainClass, AppArgs: e.AppArgs,
-		SparkProperties: e.SparkProperties, EnvironmentVariables: e.EnvironmentVariables, ClientSparkVersion: e.ClientSparkVersion,
-	}
-	return s, nil
-}
-
-// Write writes schedules in the given order, with sorted properties.
-func Write(w io.Writer, schedules ...Schedule) error {
-	var f document
-	for _, s := range schedules {
-		f.Schedules = append(f.Schedules, entryOf(s.Name, &s.NewSchedule))
-	}
-	data, err := json.Marshal(f, json.Deterministic(true), jsontext.WithIndent("  "))
-	if err == nil {
-		_, err = w.Write(append(data, '\n'))
-	}
-	return err
-}
-
-// Equal reports whether two schedules would be written the same way.
-func Equal(a, b api.NewSchedule) bool {
-	var textA, textB bytes.Buffer
-	err := errors.Join(Write(&textA, Schedule{NewSchedule: a}), Write(&textB, Schedule{NewSchedule: b}))
-	return err == nil && bytes.Equal(textA.Bytes(), textB.Bytes())
-}
-
 // Schedule is a named schedule in a file.
 type Schedule struct {
 	Name     string
@@ -194,4 +103,95 @@ func explainJSON(err error) (offset int64, why string) {
 		return meaning.ByteOffset, fmt.Sprintf("the value of %q must be %s", key(meaning.JSONPointer), cmp.Or(kinds[wanted.Kind()], "an object"))
 	}
 	return 0, `the file must be a JSON object with the key "schedules"`
+}
+
+// Write writes schedules in the given order, with sorted properties.
+func Write(w io.Writer, schedules ...Schedule) error {
+	var f document
+	for _, s := range schedules {
+		f.Schedules = append(f.Schedules, entryOf(s.Name, &s.NewSchedule))
+	}
+	data, err := json.Marshal(f, json.Deterministic(true), jsontext.WithIndent("  "))
+	if err == nil {
+		_, err = w.Write(append(data, '\n'))
+	}
+	return err
+}
+
+// Equal reports whether two schedules would be written the same way.
+func Equal(a, b api.NewSchedule) bool {
+	var textA, textB bytes.Buffer
+	err := errors.Join(Write(&textA, Schedule{NewSchedule: a}), Write(&textB, Schedule{NewSchedule: b}))
+	return err == nil && bytes.Equal(textA.Bytes(), textB.Bytes())
+}
+
+// document is the content of a file.
+type document struct {
+	Schedules []entry `json:"schedules"`
+}
+
+// entry is one schedule in a file. Omitted keys mean the defaults of 'schedule set'.
+type entry struct {
+	Name                 string            `json:"name"`
+	Cron                 string            `json:"cron"`
+	Timezone             string            `json:"timezone"`
+	Overlap              string            `json:"overlap"`
+	CatchUp              string            `json:"catchUp"`
+	Jitter               string            `json:"jitter"`
+	Keep                 *int              `json:"keep"`
+	AppResource          string            `json:"appResource,omitempty"`
+	MainClass            string            `json:"mainClass,omitempty"`
+	AppArgs              []string          `json:"appArgs,omitempty"`
+	SparkProperties      map[string]string `json:"sparkProperties"`
+	EnvironmentVariables map[string]string `json:"environmentVariables,omitempty"`
+	ClientSparkVersion   string            `json:"clientSparkVersion,omitempty"`
+}
+
+func entryOf(name string, s *api.NewSchedule) entry {
+	sub := s.Submission
+	e := entry{
+		Name: name, Cron: s.Cron, Timezone: s.Timezone, Overlap: s.Overlap, Jitter: shortDuration(s.JitterMs), Keep: &s.Keep,
+		AppResource: sub.AppResource, MainClass: sub.MainClass, AppArgs: sub.AppArgs,
+		SparkProperties: sub.SparkProperties, EnvironmentVariables: sub.EnvironmentVariables, ClientSparkVersion: sub.ClientSparkVersion,
+	}
+	if s.CatchUpMs != nil {
+		e.CatchUp = shortDuration(*s.CatchUpMs)
+	}
+	return e
+}
+
+func (e *entry) schedule() (s api.NewSchedule, err error) {
+	catchUp, wrongCatchUp := units.ParseDuration(cmp.Or(e.CatchUp, "24h"))
+	jitter, wrongJitter := units.ParseDuration(cmp.Or(e.Jitter, "0s"))
+	switch {
+	case e.Name == "" || e.Cron == "":
+		return s, errors.New(`a schedule needs "name" and "cron"`)
+	case strings.Trim(e.Name, "./") == "": // it would not even reach the server as a name
+		return s, errors.New("the name of a schedule begins with a letter or a digit")
+	case wrongCatchUp != nil || wrongJitter != nil || catchUp < 0 || jitter < 0:
+		return s, errors.New(`"catchUp" and "jitter" must be durations such as "0s", "90m" or "24h"`)
+	case e.Keep != nil && *e.Keep < 1:
+		return s, errors.New(`"keep" must be at least 1`)
+	}
+	s.ScheduleTimes = api.ScheduleTimes{Cron: e.Cron, Timezone: e.Timezone, Overlap: e.Overlap, CatchUpMs: new(catchUp.Milliseconds()), JitterMs: jitter.Milliseconds()}
+	if e.Keep != nil {
+		s.Keep = *e.Keep
+	}
+	if e.SparkProperties == nil {
+		e.SparkProperties = map[string]string{}
+	}
+	if _, named := e.SparkProperties[sparkconf.AppName.Name]; !named {
+		e.SparkProperties[sparkconf.AppName.Name] = e.Name
+	}
+	sparkconf.NormalizeSubmission(e.SparkProperties)
+	s.Submission = api.CreateRequest{
+		AppResource: e.AppResource, MainClass: e.MainClass, AppArgs: e.AppArgs,
+		SparkProperties: e.SparkProperties, EnvironmentVariables: e.EnvironmentVariables, ClientSparkVersion: e.ClientSparkVersion,
+	}
+	return s, nil
+}
+
+// shortDuration writes 24h instead of 24h0m0s.
+func shortDuration(ms int64) string {
+	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace((time.Duration(ms) * time.Millisecond).String())
 }

@@ -1,0 +1,119 @@
+package cli
+
+import (
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
+)
+
+// Exit codes, for scripts.
+const (
+	ExitOK          = 0
+	ExitFailed      = 1 // the attempt failed
+	ExitUsage       = 2 // usage error; no request was sent
+	ExitUnavailable = 3 // no server or no leader; nothing was done
+	ExitUnknown     = 4 // the outcome is unknown, or only a part was done
+)
+
+// exitError sets the exit code of the program.
+type exitError struct {
+	code int
+	err  error
+}
+
+func (e *exitError) Error() string { return fmt.Sprint(e.err) }
+
+func (e *exitError) Unwrap() error { return e.err }
+
+// WithExitCode returns an error that ends the program with this code. err may be nil if everything has been printed.
+func WithExitCode(code int, err error) error { return &exitError{code, err} }
+
+// ExitCode returns the code with which an error ends the program.
+func ExitCode(err error) int {
+	if exit, ok := errors.AsType[*exitError](err); ok {
+		return exit.code
+	}
+	if err != nil {
+		return ExitFailed
+	}
+	return ExitOK
+}
+
+// UsageError formats an error about the command line, which ends the program with ExitUsage.
+func UsageError(format string, args ...any) error {
+	return &exitError{ExitUsage, fmt.Errorf(format, args...)}
+}
+
+// JoinErrors returns all errors as one, with the exit code of the first that has one.
+func JoinErrors(errs ...error) error {
+	err := errors.Join(errs...)
+	var first *exitError
+	if errors.As(err, &first) {
+		return &exitError{first.code, err}
+	}
+	return err
+}
+
+// Explain adds advice and an exit code to a client error.
+func Explain(err error) error {
+	if text := advice(err); text != "" {
+		err = fmt.Errorf("%w\n%s", err, text)
+	}
+	switch {
+	case err == nil, errors.As(err, new(*exitError)):
+		return err
+	case errors.Is(err, client.ErrOutcomeUnknown):
+		return WithExitCode(ExitUnknown, err)
+	case errors.Is(err, client.ErrUnavailable):
+		return WithExitCode(ExitUnavailable, err)
+	}
+	return err
+}
+
+// IsNotFound reports whether the subject of a request does not exist. A node that is too old for the request may
+// also answer 404.
+func IsNotFound(err error) bool {
+	return errors.Is(err, client.ErrNotFound) && !errors.Is(err, client.ErrNotOffered)
+}
+
+const adviseCA = "pass the servers' CA with --ca FILE, such as ca.pem of 'ha-dispatcher tls create'"
+
+// remedies maps fragments of the servers' error messages to advice.
+var remedies = map[string]string{
+	"Authentication is required":      "pass your token with --token-file FILE",
+	"HTTP request to an HTTPS server": adviseCA,
+	"maximum submission size":         "wait until the queue is shorter ('ha-dispatcher list --state QUEUED'), or raise spark.mesos.maxDrivers on the nodes",
+	"Scheduler is not ready":          "'ha-dispatcher cluster health' says why",
+	"No application has this id":      "'ha-dispatcher apps' lists them",
+	"no such member":                  "'ha-dispatcher cluster members' lists them",
+	"no token has the name":           "'ha-dispatcher token list' lists them",
+	"consistency=stale":               "'list', 'status', 'logs' and 'apps' work without a leader if you add --stale",
+}
+
+// advice returns a hint on how to fix a client error, or "".
+func advice(err error) string {
+	var refused *client.APIError
+	if errors.As(err, &refused) {
+		if strings.Contains(refused.Message, "maximum submission size: ") { // the name of a limit follows
+			return "'ha-dispatcher queue list' and 'ha-dispatcher user list' show the limits and what they hold back"
+		}
+		for text, remedy := range remedies {
+			if strings.Contains(refused.Message, text) {
+				return remedy
+			}
+		}
+	}
+	switch {
+	case errors.As(err, new(x509.UnknownAuthorityError)):
+		return adviseCA
+	case errors.As(err, new(x509.HostnameError)):
+		return "use a name in the certificate, or add this one with 'ha-dispatcher tls create NODE=HOST,HOST'"
+	case errors.Is(err, http.ErrSchemeMismatch):
+		return "the server does not use HTTPS: pass --server http://…"
+	}
+	return ""
+}
