@@ -12,6 +12,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
 
+// This file has the calls about the cluster as a whole: its status and members, the Mesos agents, queues and quotas,
+// tokens, and the import from another dispatcher.
+
 // The operator requests, named by the last segment of their paths.
 const (
 	changeJoin      = "join"
@@ -22,8 +25,8 @@ const (
 	changeReinstate = "reinstate"
 )
 
-// Cluster returns the state of the cluster as seen by the responding node. It prefers a node that
-// knows the leader, and then one that has not lost its data.
+// Cluster returns the state of the cluster as seen by the responding node. It prefers a node that knows the leader, and
+// then one that has not lost its data.
 func (c *Client) Cluster(ctx context.Context) (*api.Cluster, error) {
 	var out *api.Cluster
 	for range c.servers {
@@ -60,7 +63,7 @@ func (c *Client) Remove(ctx context.Context, id string) (*api.Cluster, error) {
 	return c.clusterChange(ctx, changeRemove, api.ClusterChange{ID: id})
 }
 
-// ForceRemove is Remove, even if uploaded files are lost with the node.
+// ForceRemove is like Remove, but removes the node even if uploaded files are lost with it.
 func (c *Client) ForceRemove(ctx context.Context, id string) (*api.Cluster, error) {
 	return c.clusterChange(ctx, changeRemove, api.ClusterChange{ID: id, Force: true})
 }
@@ -90,7 +93,7 @@ func (c *Client) ResetFramework(ctx context.Context) (*api.Cluster, error) {
 
 // Verify compares checksums of the nodes' states. A difference is reported in the result, not as an error.
 func (c *Client) Verify(ctx context.Context) (*api.Verification, error) {
-	a, err := c.do(ctx, &request{method: http.MethodPost, path: "/v1/cluster/verify", readOnly: true, extra: api.ClusterChangeLimit})
+	a, err := c.do(ctx, &request{method: http.MethodPost, path: "/v1/cluster/verify", readOnly: true, extraTimeout: api.ClusterChangeLimit})
 	if err != nil {
 		return nil, err
 	}
@@ -98,12 +101,14 @@ func (c *Client) Verify(ctx context.Context) (*api.Verification, error) {
 	return out, a.decode(out)
 }
 
-func (c *Client) clusterChange(ctx context.Context, what string, change api.ClusterChange) (*api.Cluster, error) {
+// clusterChange posts a change to /v1/cluster/ followed by action, and returns the resulting state of the cluster. It
+// sends no idempotency key, so it does not retry an attempt that may have been executed.
+func (c *Client) clusterChange(ctx context.Context, action string, change api.ClusterChange) (*api.Cluster, error) {
 	body, err := json.Marshal(change)
 	if err != nil {
 		return nil, fmt.Errorf("client: %w", err)
 	}
-	a, err := c.do(ctx, &request{method: http.MethodPost, path: "/v1/cluster/" + what, body: body, extra: api.ClusterChangeLimit})
+	a, err := c.do(ctx, &request{method: http.MethodPost, path: "/v1/cluster/" + action, body: body, extraTimeout: api.ClusterChangeLimit})
 	if err != nil {
 		return nil, err
 	}
@@ -115,7 +120,7 @@ func (c *Client) clusterChange(ctx context.Context, what string, change api.Clus
 type AgentOptions struct {
 	States   []string // see api.AgentStates
 	Text     string   // words that are all part of the id, host or attributes (name:value)
-	Excluded bool     // by an application
+	Excluded bool     // only agents that an application has excluded
 	Limit    int      // agents per page, at most 1000; 0: the server's default
 	Cursor   string   // NextCursor of the previous page
 }
@@ -232,6 +237,7 @@ func (c *Client) Import(ctx context.Context, r api.ImportRequest) (*api.ImportRe
 func (c *Client) ImportRecord(ctx context.Context) (*api.ImportRecord, error) {
 	out := new(api.ImportRecord)
 	err := c.get(ctx, "/v1/admin/import/record", out)
+	// A node without this route, or without a record, responds with one of these statuses.
 	if refused := new(APIError); errors.As(err, &refused) {
 		switch refused.Status {
 		case http.StatusBadRequest, http.StatusNotFound, http.StatusNotImplemented:

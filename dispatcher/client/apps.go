@@ -12,6 +12,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
 
+// This file has the calls for applications in client mode. Their drivers use them to register, request executors and
+// follow them.
+
 // RegisterApp registers an application in client mode. known reports that it was
 // already registered. Set an id or a key, so that it is safe to repeat. It waits
 // up to wait (at most a minute) until Mesos knows the application. The application's
@@ -20,7 +23,9 @@ import (
 // Errors: *APIError, with ErrConflict if the id belongs to an application with
 // different content, and ErrStopped if that application is stopped;
 // ErrNotOffered; ErrOutcomeUnknown; ErrUnavailable.
-func (c *Client) RegisterApp(ctx context.Context, a api.Application, key string, wait time.Duration) (st *api.AppRegistration, known bool, err error) {
+func (c *Client) RegisterApp(
+	ctx context.Context, a api.Application, key string, wait time.Duration,
+) (st *api.AppRegistration, known bool, err error) {
 	if a.Properties == nil {
 		a.Properties = map[string]string{}
 	}
@@ -31,7 +36,7 @@ func (c *Client) RegisterApp(ctx context.Context, a api.Application, key string,
 	if err != nil {
 		return nil, false, fmt.Errorf("client: %w", err)
 	}
-	r := &request{method: http.MethodPost, path: "/v1/apps", body: body, key: key, extra: wait}
+	r := &request{method: http.MethodPost, path: "/v1/apps", body: body, key: key, extraTimeout: wait}
 	if wait > 0 {
 		r.path += "?wait=" + url.QueryEscape(wait.String())
 	}
@@ -44,21 +49,21 @@ func (c *Client) RegisterApp(ctx context.Context, a api.Application, key string,
 		return nil, false, fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
 	}
 	c.setMembers(st.Nodes)
-	return st, reply.status == http.StatusOK, nil
+	return st, reply.status == http.StatusOK, nil // a new application has status 201
 }
 
 // ForApp returns a client that authenticates as the driver of an application. Only its
 // requests and event streams keep the application alive. It has access to nothing else. Both
 // clients use the same connections.
 func (c *Client) ForApp(a *api.AppRegistration) *Client {
-	if a.Secret == "" { // from older servers, which accept the client's own token
+	if a.Secret == "" { // older servers issue no secret, and accept the client's own token
 		return c
 	}
-	own := &Client{cfg: c.cfg, servers: c.servers, http: c.http}
-	own.cfg.Token = a.Secret
-	own.preferred.Store(c.preferred.Load())
-	own.members.Store(c.members.Load())
-	return own
+	app := &Client{cfg: c.cfg, servers: c.servers, http: c.http}
+	app.cfg.Token = a.Secret
+	app.preferred.Store(c.preferred.Load())
+	app.members.Store(c.members.Load())
+	return app
 }
 
 // Apps returns the registered applications and the latest stopped ones.
@@ -81,13 +86,13 @@ func (c *Client) AppExecutors(ctx context.Context, id string) (*api.AppExecutors
 	return out, c.get(ctx, appPath(id, "/executors"), out)
 }
 
-// SetAppTotals sets the total number of executors that an application wants, and the
-// hosts that its driver excludes. Each replaces the previous one, unless it is nil. Do not call it concurrently for one application.
+// SetAppTotals sets the total number of executors that an application wants, and the hosts that its driver excludes.
+// Each replaces the previous value, unless it is nil. If both are nil, the application wants no executors. Do not call
+// it concurrently for one application.
 //
-// This method and those below return once the request is committed. It will then
-// take effect even if nodes fail. They retry by themselves after a lost response.
-// Errors: ErrNotFound, ErrConflict and ErrStopped (as *APIError); *APIError;
-// ErrNotOffered; ErrOutcomeUnknown; ErrUnavailable.
+// This method and the others that change an application return once the request is committed. It will then take effect
+// even if nodes fail. They retry by themselves after a lost response. Errors: ErrNotFound, ErrConflict and ErrStopped
+// (as *APIError); *APIError; ErrNotOffered; ErrOutcomeUnknown; ErrUnavailable.
 func (c *Client) SetAppTotals(ctx context.Context, id string, t api.AppTotals) error {
 	if t.Totals == nil && t.ExcludedHosts == nil {
 		t.Totals = []api.ProfileTotal{}
@@ -133,8 +138,8 @@ func (c *Client) ForceStopApp(ctx context.Context, id, reason string) error {
 	return c.changeApp(ctx, http.MethodPost, appPath(id, "/force-stop?reason="+url.QueryEscape(reason)), nil)
 }
 
-// changeApp sends a change with its own key, so that a delayed attempt cannot
-// undo a later change.
+// changeApp sends a change with a new idempotency key, so that it can be retried and a delayed attempt cannot undo a
+// later change. change is the body, or nil.
 func (c *Client) changeApp(ctx context.Context, method, path string, change any) error {
 	r := &request{method: method, path: path, key: NewKey()}
 	if change != nil {
@@ -159,20 +164,21 @@ func (c *Client) changeApp(ctx context.Context, method, path string, change any)
 // ErrNotOffered.
 func (c *Client) AppEvents(ctx context.Context, id string, since uint64) iter.Seq2[api.AppEvent, error] {
 	return func(yield func(api.AppEvent, error) bool) {
-		f := &eventReader[api.AppEvent]{c: c, path: appPath(id, "/events"), last: since}
+		r := &eventReader[api.AppEvent]{c: c, path: appPath(id, "/events"), lastID: since}
 		if since == 0 {
-			f.last = FromNow
+			r.lastID = FromNow
 		}
-		f.yield = func(e api.AppEvent) bool {
+		r.yield = func(e api.AppEvent) bool {
 			if e.App != nil {
 				c.setMembers(e.App.Nodes)
 			}
 			return yield(e, nil) && (e.App == nil || !e.App.Over())
 		}
-		if err := f.run(ctx); err != nil {
+		if err := r.run(ctx); err != nil {
 			yield(api.AppEvent{}, err)
 		}
 	}
 }
 
-func appPath(id, rest string) string { return "/v1/apps/" + url.PathEscape(id) + rest }
+// appPath returns the path of an application, followed by suffix.
+func appPath(id, suffix string) string { return "/v1/apps/" + url.PathEscape(id) + suffix }

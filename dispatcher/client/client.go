@@ -34,12 +34,13 @@ type Config struct {
 	// RetryFor is how long to retry if that is safe; default 30 s. If it is
 	// negative, each server is tried once.
 	RetryFor time.Duration
-	// KeepTrying is called with the latest error when RetryFor has passed. If it returns true, that time starts again. Optional.
+	// KeepTrying is called with the latest error when RetryFor has passed. If it returns true, that time starts again.
+	// Optional.
 	KeepTrying func(error) bool
-	// Stale lets any node answer reads from its own state, without a leader.
+	// Stale lets any node serve reads from its own state, without a leader.
 	Stale bool
-	// OnRepeated is called when a server responds with the result of an earlier request that had the same idempotency key.
-	// That may be the client's own, if its response was lost. Optional.
+	// OnRepeated is called when a server responds with the result of an earlier request that had the same idempotency
+	// key. That may be the client's own request, if its response was lost. Optional.
 	OnRepeated func()
 	// Dialer connects to a server's host:port. Default: TCP. In a test in virtual time, pass mesostest.Mesos.Network.
 	Dialer interface {
@@ -50,11 +51,11 @@ type Config struct {
 // Client is a client for one cluster. It is safe for concurrent use.
 type Client struct {
 	cfg       Config
-	servers   []string                 // in cfg
-	members   atomic.Pointer[[]string] // other members learned from the cluster; may be nil
+	servers   []string                 // the base URLs of Config.Servers
+	members   atomic.Pointer[[]string] // the base URLs of other members, learned from the cluster; may be nil
 	http      *http.Client
-	preferred atomic.Int64 // index of the last server that responded
-	reached   atomic.Bool  // a server has responded
+	preferred atomic.Int64 // the server that calls try first, as an index modulo their number
+	reached   atomic.Bool  // some server has responded; see isMisdirected
 }
 
 // New creates a client. It does not connect yet.
@@ -106,8 +107,11 @@ func isLocal(server string) bool {
 	return host == "localhost" || net.ParseIP(host).IsLoopback()
 }
 
+// defaultPort is the port of a server that is given without http:// or https://.
 const defaultPort = "7077"
 
+// baseURL converts an entry of Config.Servers to a URL without a trailing slash, to which a request's path can be
+// appended. Unless the entry says otherwise, a token is sent to another machine only over HTTPS.
 func (c *Client) baseURL(server string) (string, error) {
 	scheme, host, found := strings.Cut(server, "://")
 	if !found {
@@ -119,7 +123,7 @@ func (c *Client) baseURL(server string) (string, error) {
 	case "http", "https":
 	case "", "mesos", "spark": // as in spark-submit's --master
 		scheme, port = "http", defaultPort
-		if c.cfg.TLS != nil || c.cfg.Token != "" && !isLocal(host) {
+		if c.cfg.TLS != nil || (c.cfg.Token != "" && !isLocal(host)) {
 			scheme = "https"
 		}
 	default:
@@ -142,8 +146,8 @@ func prefixOf(server string) string {
 	return prefix
 }
 
-// proxied reports whether all servers have a path prefix. The addresses that the nodes advertise would then
-// bypass the proxy, and may be unreachable.
-func (c *Client) proxied() bool {
+// behindProxy reports whether all servers have a path prefix, which means that a reverse proxy is in front of them. The
+// addresses that the nodes advertise would then bypass the proxy, and may be unreachable.
+func (c *Client) behindProxy() bool {
 	return !slices.ContainsFunc(c.servers, func(s string) bool { return prefixOf(s) == "" })
 }

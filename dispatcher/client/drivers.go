@@ -15,6 +15,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 )
 
+// This file has the calls for drivers in cluster mode: submitting, killing, resubmitting, listing and polling them.
+
 // Submit submits a driver. It sets Action, and ClientSparkVersion if that is empty. SparkProperties
 // needs spark.app.name; other maps and slices may be nil. An idempotency key makes the request safe to
 // repeat; key may be empty.
@@ -43,12 +45,13 @@ func (c *Client) SubmitRun(ctx context.Context, r api.CreateRequest, run api.Nam
 	return c.create(ctx, "/v1/runs?"+q.Encode(), r, key)
 }
 
+// create posts a submission to one of the routes that accept Spark's CreateSubmissionRequest.
 func (c *Client) create(ctx context.Context, path string, r api.CreateRequest, key string) (*api.SubmissionResponse, error) {
 	body, err := encodeCreate(r)
 	if err != nil {
 		return nil, err
 	}
-	return c.change(ctx, &request{method: http.MethodPost, path: path, body: body, key: key})
+	return c.doSparkChange(ctx, &request{method: http.MethodPost, path: path, body: body, key: key})
 }
 
 // DryRun checks a submission like Submit, and returns what would happen to it. Nothing is submitted.
@@ -60,12 +63,13 @@ func (c *Client) DryRun(ctx context.Context, r api.CreateRequest) (*api.DryRun, 
 // DryRunReplace is like DryRun, and also lists the drivers that Replace would kill.
 func (c *Client) DryRunReplace(ctx context.Context, r api.CreateRequest) (*api.DryRun, error) {
 	out, err := c.dryRun(ctx, r, "?replace=true")
-	if err == nil && out.Replaces == nil {
+	if err == nil && out.Replaces == nil { // an older node has ignored the parameter
 		return nil, fmt.Errorf("%w: replacing drivers; upgrade all nodes first", ErrNotOffered)
 	}
 	return out, err
 }
 
+// dryRun posts a submission to the route for dry runs. query is empty, or starts with a question mark.
 func (c *Client) dryRun(ctx context.Context, r api.CreateRequest, query string) (*api.DryRun, error) {
 	body, err := encodeCreate(r)
 	if err != nil {
@@ -79,6 +83,7 @@ func (c *Client) dryRun(ctx context.Context, r api.CreateRequest, query string) 
 	return out, a.decode(out)
 }
 
+// encodeCreate returns the JSON of a submission, after filling in the fields that Spark's dispatcher requires.
 func encodeCreate(r api.CreateRequest) ([]byte, error) {
 	r.Action = api.ActionCreate
 	if r.ClientSparkVersion == "" {
@@ -103,10 +108,12 @@ func encodeCreate(r api.CreateRequest) ([]byte, error) {
 // Errors as for Submit. If the driver does not exist or has already ended, the
 // error is an *APIError with Status 200.
 func (c *Client) Kill(ctx context.Context, id, key string) (*api.SubmissionResponse, error) {
-	return c.change(ctx, &request{method: http.MethodPost, path: "/v1/submissions/kill/" + url.PathEscape(id), key: key})
+	return c.doSparkChange(ctx, &request{method: http.MethodPost, path: "/v1/submissions/kill/" + url.PathEscape(id), key: key})
 }
 
-func (c *Client) change(ctx context.Context, r *request) (*api.SubmissionResponse, error) {
+// doSparkChange sends a submission or a kill in Spark's protocol, where a refusal has status 200 and "success": false.
+// For a refusal, it returns the response together with an *APIError.
+func (c *Client) doSparkChange(ctx context.Context, r *request) (*api.SubmissionResponse, error) {
 	a, err := c.do(ctx, r)
 	if err != nil {
 		return nil, err
@@ -119,7 +126,8 @@ func (c *Client) change(ctx context.Context, r *request) (*api.SubmissionRespons
 	}
 	if !reply.Success {
 		outcome := api.OutcomeNotExecuted
-		// The queue may have had room for an earlier attempt, whose response was lost.
+		// The queue may have had room for an earlier attempt, whose response was lost. Only submissions have a body, so
+		// this does not apply to a kill.
 		if a.maybeExecuted && !a.repeated && r.body != nil {
 			outcome = api.OutcomeUnknown
 		}
@@ -161,10 +169,10 @@ func (c *Client) Get(ctx context.Context, id string) (*api.Driver, error) {
 // ListOptions filter drivers. Zero values do not filter. Servers of earlier releases refuse User,
 // Labels, Cause and Stuck with status 400.
 type ListOptions struct {
-	States       []string
+	States       []string // any of them
 	Queue, Name  string
 	User         string
-	Labels       []string // all of them; each is key:value, or only a key
+	Labels       []string // a driver must have all of them; each is key:value, or only a key
 	Cause        string   // as in api.Summary
 	Text         string   // part of id, name, main class or user
 	Since, Until time.Time
@@ -174,13 +182,14 @@ type ListOptions struct {
 	Stuck        bool   // only drivers that can never launch, or should have launched, started or ended by now
 }
 
+// query returns the options as the query of a URL, including its question mark, or "" if none is set.
 func (o ListOptions) query() string {
 	q := url.Values{}
 	for _, s := range o.States {
 		q.Add("state", s)
 	}
 	for _, l := range o.Labels {
-		q.Add("label", strings.ReplaceAll(l, ",", `\,`))
+		q.Add("label", strings.ReplaceAll(l, ",", `\,`)) // an unescaped comma would separate two labels
 	}
 	for name, v := range map[string]string{
 		"queue": o.Queue, "name": o.Name, "user": o.User, "cause": o.Cause, "q": o.Text, "cursor": o.Cursor,
@@ -217,7 +226,7 @@ func (c *Client) List(ctx context.Context, o ListOptions) (*api.DriverList, erro
 	return out, nil
 }
 
-// Drivers iterates over all pages. An error is the last value.
+// Drivers yields the drivers of all pages of List, latest first. An error is the last value.
 func (c *Client) Drivers(ctx context.Context, o ListOptions) iter.Seq2[api.Summary, error] {
 	return func(yield func(api.Summary, error) bool) {
 		for {
@@ -251,6 +260,7 @@ func (c *Client) ResubmitOnce(ctx context.Context, id, key string) (*api.Resubmi
 	return c.resubmit(ctx, id, "?once=true", key)
 }
 
+// resubmit posts a resubmission. If a successful response cannot be decoded, the outcome counts as unknown.
 func (c *Client) resubmit(ctx context.Context, id, query, key string) (*api.Resubmission, error) {
 	a, err := c.do(ctx, &request{method: http.MethodPost, path: "/v1/drivers/" + url.PathEscape(id) + "/resubmit" + query, key: key})
 	if err != nil {
@@ -269,6 +279,7 @@ func (c *Client) Lookup(ctx context.Context, id string) (*api.Driver, error) {
 	return d, err
 }
 
+// lookup is like Lookup, and also returns the server that responded.
 func (c *Client) lookup(ctx context.Context, id string) (d *api.Driver, server string, err error) {
 	a, err := c.do(ctx, &request{method: http.MethodGet, path: "/v1/drivers/" + url.PathEscape(id) + "?outcome=true"})
 	if err != nil {
@@ -281,8 +292,9 @@ func (c *Client) lookup(ctx context.Context, id string) (d *api.Driver, server s
 	return d, a.server, nil
 }
 
-// Poll yields the results of Lookup, errors included, until ctx ends or the caller stops. It asks five times a second at first,
-// and later once a second. Like a stream, it learns the cluster's other members, and continues with them if its servers fail.
+// Poll yields the results of Lookup, errors included, until ctx ends or the caller stops. It asks five times a second
+// at first, and later once a second. Like a stream, it learns the cluster's other members, and continues with them if
+// its servers fail.
 func (c *Client) Poll(ctx context.Context, id string) iter.Seq2[*api.Driver, error] {
 	return func(yield func(*api.Driver, error) bool) {
 		began := time.Now()

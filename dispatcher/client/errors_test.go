@@ -72,7 +72,7 @@ func TestProxyErrorsAreNotMistakenForNodeErrors(t *testing.T) {
 func TestAClientBehindAProxyIgnoresTheAddressesOfNodes(t *testing.T) {
 	c := tryingOnce(t, "http://127.0.0.1:1/prefix")
 	c.setMembers([]string{"http://127.0.0.1:2"})
-	if got := c.search().servers; len(got) != 1 {
+	if got := c.newFailover().servers; len(got) != 1 {
 		t.Errorf("got %q, want only the proxy", got)
 	}
 }
@@ -84,7 +84,7 @@ func TestAWrongPrefixIsNotBlamedOnTheNode(t *testing.T) {
 	} {
 		server := "http://proxy" + c.prefix
 		reply := &http.Response{StatusCode: api.StatusUnknownProtocol, Request: httptest.NewRequest(http.MethodGet, server+"/v1/drivers", nil)}
-		e := apiError(server, reply, []byte(`{"message":"Unknown protocol version '`+c.seen+`'."}`))
+		e := parseAPIError(server, reply, []byte(`{"message":"Unknown protocol version '`+c.seen+`'."}`))
 		if errors.Is(e, ErrNotOffered) || !strings.Contains(e.Message, c.want) {
 			t.Errorf("%s: got %v, want an error with %q that is not ErrNotOffered", server, e, c.want)
 		}

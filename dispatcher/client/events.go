@@ -20,11 +20,11 @@ import (
 const FromNow = ^uint64(0)
 
 const (
-	// idleTimeout is how long a stream may be silent before it counts as broken;
+	// eventIdleTimeout is how long a stream may be silent before it counts as broken;
 	// servers send a heartbeat every 15 s.
-	idleTimeout = time.Minute
-	// maxEvent is the maximum length of a line in a stream.
-	maxEvent = 4 << 20
+	eventIdleTimeout = time.Minute
+	// maxLineBytes is the maximum length of a line in a stream.
+	maxLineBytes = 4 << 20
 )
 
 // Events yields all changes after the number since (FromNow: only new ones; 0:
@@ -37,40 +37,43 @@ const (
 // solve, or ErrUnavailable if no server was reachable for Config.RetryFor.
 func (c *Client) Events(ctx context.Context, since uint64) iter.Seq2[api.Event, error] {
 	return func(yield func(api.Event, error) bool) {
-		f := &eventReader[api.Event]{c: c, path: "/v1/events", last: since}
-		f.yield = func(e api.Event) bool { return yield(e, nil) }
-		if err := f.run(ctx); err != nil {
+		r := &eventReader[api.Event]{c: c, path: "/v1/events", lastID: since}
+		r.yield = func(e api.Event) bool { return yield(e, nil) }
+		if err := r.run(ctx); err != nil {
 			yield(api.Event{}, err)
 		}
 	}
 }
 
-// eventReader reads one sequence of events over any number of connections.
+// eventReader reads one sequence of server-sent events over any number of connections, and decodes each event into a T.
 type eventReader[T any] struct {
 	c    *Client
 	path string
-	// last is the id of the last event, or FromNow. Events without an id belong
+	// lastID is the id of the last event, after which a new connection resumes, or FromNow. Events without an id belong
 	// to a group that must be read again together.
-	last    uint64
-	yield   func(T) bool
-	served  bool // by the current server
-	missing int  // consecutive servers that lacked the next changes
+	lastID  uint64
+	yield   func(T) bool // passes an event to the caller; false ends the stream
+	served  bool         // the current connection has delivered something
+	missing int          // how many servers in a row lacked the changes after lastID
 }
 
-var errStopped = errors.New("the caller stopped")
+// errCallerStopped ends a connection after yield has returned false.
+var errCallerStopped = errors.New("the caller stopped")
 
-func (f *eventReader[T]) run(ctx context.Context) error {
-	for s := f.c.search(); ; {
-		f.served = false
-		err := f.follow(ctx, s.server())
-		if errors.Is(err, errStopped) {
+// run follows the stream, and reconnects to the next server whenever it breaks. It returns nil once the caller stops,
+// and an error if ctx ends or the failover gives up.
+func (r *eventReader[T]) run(ctx context.Context) error {
+	for fo := r.c.newFailover(); ; {
+		r.served = false
+		err := r.follow(ctx, fo.server())
+		if errors.Is(err, errCallerStopped) {
 			return nil
 		}
-		if f.served {
-			s.served()
-			s.backoff.Wait(ctx)
+		if r.served {
+			fo.reset()
+			fo.backoff.Wait(ctx) // so that servers that end their streams at once don't cause a busy loop
 		}
-		if err = s.next(ctx, err); ctx.Err() != nil {
+		if err = fo.next(ctx, err); ctx.Err() != nil {
 			return ctx.Err()
 		} else if err != nil {
 			return err
@@ -78,53 +81,55 @@ func (f *eventReader[T]) run(ctx context.Context) error {
 	}
 }
 
-// follow reads one stream until it breaks.
-func (f *eventReader[T]) follow(ctx context.Context, server string) error {
+// follow reads from one server until the connection breaks or the caller stops, so it always returns an error. A
+// watchdog cancels the request if the server sends nothing for Config.AttemptTimeout at first, and for eventIdleTimeout
+// later.
+func (r *eventReader[T]) follow(ctx context.Context, server string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	watchdog := time.AfterFunc(f.c.cfg.AttemptTimeout, cancel)
+	watchdog := time.AfterFunc(r.c.cfg.AttemptTimeout, cancel)
 	defer watchdog.Stop()
 	position := ""
-	if f.last != FromNow {
-		position = strconv.FormatUint(f.last, 10)
+	if r.lastID != FromNow {
+		position = strconv.FormatUint(r.lastID, 10)
 	}
-	reply, err := f.c.send(ctx, &request{method: http.MethodGet, path: f.path}, server, position)
+	resp, err := r.c.send(ctx, &request{method: http.MethodGet, path: r.path}, server, position)
 	if err != nil {
 		return fmt.Errorf("%s: %w", server, err)
 	}
-	defer reply.Body.Close()
-	if reply.StatusCode != http.StatusOK {
-		body, _ := io.ReadAll(io.LimitReader(reply.Body, 64<<10))
-		return apiError(server, reply, body)
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		body, _ := io.ReadAll(io.LimitReader(resp.Body, maxErrorBytes))
+		return parseAPIError(server, resp, body)
 	}
-	lines := bufio.NewScanner(reply.Body)
-	lines.Buffer(make([]byte, 0, 16<<10), maxEvent)
+	lines := bufio.NewScanner(resp.Body)
+	lines.Buffer(make([]byte, 0, 16<<10), maxLineBytes)
 	var id, kind, data string
 	for lines.Scan() {
-		watchdog.Reset(idleTimeout)
+		watchdog.Reset(eventIdleTimeout)
 		line := lines.Text()
 		switch name, value, _ := strings.Cut(line, ": "); {
 		case strings.HasPrefix(line, ": changes from "):
-			if f.begin(strings.TrimPrefix(line, ": changes from ")) {
-				f.c.discoverMembers(ctx, server)
+			if r.recordStart(strings.TrimPrefix(line, ": changes from ")) {
+				r.c.discoverMembers(ctx, server)
 			}
 		case line == ":": // by the first heartbeat, the server has had time to catch up
-			f.missing = 0
+			r.missing = 0
 		case name == "id":
 			id = value
 		case name == "event":
 			kind = value
 		case name == "data":
 			data = value
-		case line == "":
-			if kind == api.EventReset && f.shouldTryAnotherServer() {
-				return fmt.Errorf("%s: the node cannot resume the event stream after event %d", server, f.last)
+		case line == "": // the end of an event or a comment
+			if kind == api.EventReset && r.shouldTryAnotherServer() {
+				return fmt.Errorf("%s: the node cannot resume the event stream after event %d", server, r.lastID)
 			}
 			if kind == api.EventNode {
-				f.c.discoverMembers(ctx, server)
+				r.c.discoverMembers(ctx, server)
 			}
-			f.served = true
-			if err := f.event(id, data); err != nil {
+			r.served = true
+			if err := r.deliver(id, data); err != nil {
 				return err
 			}
 			id, kind, data = "", "", ""
@@ -136,32 +141,33 @@ func (f *eventReader[T]) follow(ctx context.Context, server string) error {
 	return fmt.Errorf("%s: the stream ended", server)
 }
 
-// begin records where a stream of changes starts, so that it can be continued
-// even if it breaks before its first event. It returns false for an application's
-// stream, which starts with a snapshot that must be read completely first.
-func (f *eventReader[T]) begin(first string) (changes bool) {
-	if _, changes = any(f).(*eventReader[api.Event]); !changes {
+// recordStart records the number of the first change, which the server announces, so that the stream can be resumed
+// even if it breaks before its first event. It does nothing and returns false for an application's stream, which starts
+// with a snapshot that must be read completely first.
+func (r *eventReader[T]) recordStart(first string) (changes bool) {
+	if _, changes = any(r).(*eventReader[api.Event]); !changes {
 		return false
 	}
-	if n, err := strconv.ParseUint(first, 10, 64); err == nil && n > 0 && f.last == FromNow {
-		f.last = n - 1
+	if n, err := strconv.ParseUint(first, 10, 64); err == nil && n > 0 && r.lastID == FromNow {
+		r.lastID = n - 1
 	}
 	return true
 }
 
-// shouldTryAnotherServer reports whether to try another server for the changes after the last event, because this one does
-// not have them yet or has dropped them. If most servers lack them, they are gone.
-func (f *eventReader[T]) shouldTryAnotherServer() bool {
-	if f.last == FromNow {
+// shouldTryAnotherServer counts a server that has sent a reset, because it does not have the changes after lastID yet
+// or has dropped them. It reports whether to ask another server for them. Once most of the configured servers lack
+// them, they count as gone, and the caller gets the reset.
+func (r *eventReader[T]) shouldTryAnotherServer() bool {
+	if r.lastID == FromNow {
 		return false
 	}
-	f.missing++
-	return 2*f.missing <= len(f.c.servers)
+	r.missing++
+	return 2*r.missing <= len(r.c.servers)
 }
 
-// event processes the lines before a blank line. An id without data only
-// updates the position.
-func (f *eventReader[T]) event(id, data string) error {
+// deliver decodes a complete event, advances lastID and passes the event to the caller. An id without data only
+// advances lastID.
+func (r *eventReader[T]) deliver(id, data string) error {
 	var e T
 	if data != "" {
 		if err := json.Unmarshal([]byte(data), &e); err != nil {
@@ -169,10 +175,10 @@ func (f *eventReader[T]) event(id, data string) error {
 		}
 	}
 	if n, err := strconv.ParseUint(id, 10, 64); err == nil {
-		f.last, f.missing = n, 0
+		r.lastID, r.missing = n, 0
 	}
-	if data != "" && !f.yield(e) {
-		return errStopped
+	if data != "" && !r.yield(e) {
+		return errCallerStopped
 	}
 	return nil
 }

@@ -15,74 +15,86 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 )
 
-// search tries the servers in turn until one can serve a request or a stream.
-type search struct {
-	c       *Client
-	servers []string
-	index   int           // of the current server
-	backoff retry.Backoff // between rounds, in which each server is tried
-	since   time.Time     // start of the current run of failures
-	failed  []error       // this round's errors, one per server
-	// serverSpecific lists the HTTP statuses that apply only to the current server.
+// This file decides which server a call tries next, and when the call gives up. It also keeps the list of servers
+// current, by learning the cluster's members.
+
+// failover holds the state of one call or stream while it tries the servers in turn. A round tries each server once,
+// and rounds are separated by a backoff. It is not safe for concurrent use.
+type failover struct {
+	c            *Client
+	servers      []string      // the configured servers, followed by the discovered members
+	index        int           // of the current server
+	backoff      retry.Backoff // between rounds
+	failingSince time.Time     // when the current run of failures began; Config.RetryFor counts from here
+	roundErrors  []error       // this round's errors, one per server
+	// serverSpecific lists the HTTP statuses that say nothing about the other servers. The call tries those, but gives
+	// up after a round in which all have responded like that.
 	serverSpecific []int
 }
 
-func (c *Client) search() *search {
-	s := &search{c: c, since: time.Now(), backoff: retry.Backoff{Min: 50 * time.Millisecond, Max: time.Second}}
-	s.refreshServers()
-	s.index = int(c.preferred.Load()) % len(s.servers)
-	s.serverSpecific = []int{http.StatusUnauthorized, http.StatusForbidden, http.StatusNotImplemented, http.StatusInternalServerError, http.StatusInsufficientStorage}
-	if c.cfg.Stale {
-		s.serverSpecific = append(s.serverSpecific, http.StatusNotFound)
+// newFailover starts a failover at the preferred server.
+func (c *Client) newFailover() *failover {
+	fo := &failover{c: c, failingSince: time.Now(), backoff: retry.Backoff{Min: 50 * time.Millisecond, Max: time.Second}}
+	fo.refreshServers()
+	fo.index = int(c.preferred.Load()) % len(fo.servers)
+	fo.serverSpecific = []int{
+		http.StatusUnauthorized, http.StatusForbidden,
+		http.StatusNotImplemented, http.StatusInternalServerError, http.StatusInsufficientStorage,
 	}
-	return s
+	if c.cfg.Stale { // a node that lags may lack what another one has
+		fo.serverSpecific = append(fo.serverSpecific, http.StatusNotFound)
+	}
+	return fo
 }
 
-func (s *search) server() string { return s.servers[s.index] }
+// server returns the base URL of the server to try.
+func (fo *failover) server() string { return fo.servers[fo.index] }
 
-// served records that the current server worked for a while.
-func (s *search) served() {
-	s.since, s.failed = time.Now(), nil
-	s.backoff.Reset()
-	s.refreshServers()
+// reset forgets the failures so far, and starts Config.RetryFor again. A stream calls it after a connection that has
+// made progress.
+func (fo *failover) reset() {
+	fo.failingSince, fo.roundErrors = time.Now(), nil
+	fo.backoff.Reset()
+	fo.refreshServers()
 }
 
-func (s *search) refreshServers() {
-	s.servers = s.c.servers
-	if more := s.c.members.Load(); more != nil {
-		s.servers = append(slices.Clip(s.servers), *more...)
+// refreshServers picks up the members that the client has discovered.
+func (fo *failover) refreshServers() {
+	fo.servers = fo.c.servers
+	if more := fo.c.members.Load(); more != nil {
+		fo.servers = append(slices.Clip(fo.servers), *more...)
 	}
-	s.index = min(s.index, len(s.servers)-1)
+	fo.index = min(fo.index, len(fo.servers)-1)
 }
 
 // next moves to the next server after err, pausing after each round. It returns an error if there is no point in
 // continuing: all servers would fail the same way, or none has worked for Config.RetryFor.
-func (s *search) next(ctx context.Context, err error) error {
-	if s.refusedByAll(err) {
+func (fo *failover) next(ctx context.Context, err error) error {
+	if fo.refusedByAll(err) {
 		return err
 	}
-	s.failed = append(s.failed, err)
-	s.index = (s.index + 1) % len(s.servers)
-	if len(s.failed) < len(s.servers) && ctx.Err() == nil {
+	fo.roundErrors = append(fo.roundErrors, err)
+	fo.index = (fo.index + 1) % len(fo.servers)
+	if len(fo.roundErrors) < len(fo.servers) && ctx.Err() == nil {
 		return nil
 	}
-	round := s.failed
-	s.failed = nil
-	if err := s.permanentError(round); err != nil {
+	round := fo.roundErrors
+	fo.roundErrors = nil
+	if err := fo.permanentError(round); err != nil {
 		return err
 	}
-	if cfg := s.c.cfg; cfg.KeepTrying != nil && time.Since(s.since) > cfg.RetryFor && cfg.KeepTrying(errors.Join(round...)) {
-		s.since = time.Now()
+	if cfg := fo.c.cfg; cfg.KeepTrying != nil && time.Since(fo.failingSince) > cfg.RetryFor && cfg.KeepTrying(errors.Join(round...)) {
+		fo.failingSince = time.Now()
 	}
-	if s.pause(ctx) {
+	if fo.pause(ctx) {
 		return nil
 	}
 	return unavailable(ctx, errors.Join(round...))
 }
 
 // pause waits before the next round. It returns false if ctx has ended or Config.RetryFor has passed.
-func (s *search) pause(ctx context.Context) bool {
-	return ctx.Err() == nil && time.Since(s.since) <= s.c.cfg.RetryFor && s.backoff.Wait(ctx)
+func (fo *failover) pause(ctx context.Context) bool {
+	return ctx.Err() == nil && time.Since(fo.failingSince) <= fo.c.cfg.RetryFor && fo.backoff.Wait(ctx)
 }
 
 // unavailable returns the error of a call that gives up after err.
@@ -96,15 +108,17 @@ func unavailable(ctx context.Context, err error) error {
 	return err
 }
 
-// permanentError returns an error if the next round would end like this one.
-func (s *search) permanentError(round []error) error {
+// permanentError returns the error with which to give up if the next round would end like this one, and otherwise nil.
+// That is so if a server has rejected the credentials, or if every server has failed for a reason that waiting doesn't
+// cure.
+func (fo *failover) permanentError(round []error) error {
 	serverSpecific := 0
 	for _, err := range round {
 		var refused *APIError
 		if errors.As(err, &refused) && (refused.Status == http.StatusUnauthorized || refused.Status == http.StatusForbidden) {
-			return err // and no other server has accepted it
+			return err // no other server has accepted the credentials either
 		}
-		if refused != nil && s.isServerSpecific(refused) || s.c.misdirected(err) {
+		if (refused != nil && fo.isServerSpecific(refused)) || fo.c.isMisdirected(err) {
 			serverSpecific++
 		}
 	}
@@ -112,64 +126,75 @@ func (s *search) permanentError(round []error) error {
 	switch {
 	case serverSpecific < len(round):
 		return nil
-	case s.c.misdirected(last):
+	case fo.c.isMisdirected(last):
 		return fmt.Errorf("%w: %w", ErrUnavailable, last)
 	}
 	return last
 }
 
-// refusedByAll reports whether every server would refuse the request.
-func (s *search) refusedByAll(err error) bool {
+// refusedByAll reports whether err is a refusal that every server would give, so that there is no point in trying
+// another.
+func (fo *failover) refusedByAll(err error) bool {
 	var refused *APIError
 	if !errors.As(err, &refused) {
 		return false
 	}
-	return strings.HasPrefix(refused.Message, limitRefusalPrefix) || refused.Status < http.StatusInternalServerError &&
-		refused.Status != http.StatusTooManyRequests && !s.isServerSpecific(refused)
+	return strings.HasPrefix(refused.Message, limitRefusalPrefix) || (!isTransient(refused.Status) && !fo.isServerSpecific(refused))
 }
 
 // isServerSpecific reports whether a refusal applies only to the server that sent it.
-func (s *search) isServerSpecific(refused *APIError) bool {
-	return refused.kind == noRoute || refused.kind == notFromNode && refused.Status < http.StatusInternalServerError && refused.Status != http.StatusTooManyRequests ||
-		slices.Contains(s.serverSpecific, refused.Status)
+func (fo *failover) isServerSpecific(refused *APIError) bool {
+	wrongURL := refused.kind == notFromNode && !isTransient(refused.Status)
+	return refused.kind == noRoute || wrongURL || slices.Contains(fo.serverSpecific, refused.Status)
+}
+
+// isTransient reports whether an HTTP status blames the server's condition, which may pass, and not the request.
+func isTransient(status int) bool {
+	return status >= http.StatusInternalServerError || status == http.StatusTooManyRequests
 }
 
 // limitRefusalPrefix begins the refusal of a driver because a limit or a pause holds back too many others; the name of
 // the limit follows. That lasts until drivers end or an operator acts, so the caller is told at once.
 const limitRefusalPrefix = "Already reached maximum submission size: "
 
-// discoverMembers asks a server for the cluster's members, because all servers in Config may be replaced while a stream is
-// open. A client that uses only HTTPS ignores other addresses.
+// discoverMembers asks a server for the cluster's members, because all servers in Config may be replaced while a stream
+// is open. It ignores errors.
 func (c *Client) discoverMembers(ctx context.Context, server string) {
 	a := c.attempt(ctx, &request{method: http.MethodGet, path: "/v1/cluster"}, server)
-	var now api.Cluster
-	if a.err != nil || a.decode(&now) != nil {
+	var cluster api.Cluster
+	if a.err != nil || a.decode(&cluster) != nil {
 		return // the next stream asks again
 	}
 	var urls []string
-	for _, n := range now.Nodes {
+	for _, n := range cluster.Nodes {
 		urls = append(urls, n.REST)
 	}
 	c.setMembers(urls)
 }
 
+// setMembers replaces the discovered members with those of these base URLs that are not configured already. A client
+// that is configured only with HTTPS ignores addresses without it. A client behind a proxy ignores all.
 func (c *Client) setMembers(members []string) {
-	if len(members) == 0 || c.proxied() { // older servers send none
+	if len(members) == 0 || c.behindProxy() { // older servers send none
 		return
 	}
-	plain := slices.ContainsFunc(c.servers, func(s string) bool { return !strings.HasPrefix(s, "https:") })
+	allowHTTP := slices.ContainsFunc(c.servers, func(s string) bool { return !strings.HasPrefix(s, "https:") })
 	var more []string
 	for _, u := range members {
-		if !slices.Contains(c.servers, u) && (strings.HasPrefix(u, "https:") || plain && strings.HasPrefix(u, "http:")) {
+		usable := strings.HasPrefix(u, "https:") || (allowHTTP && strings.HasPrefix(u, "http:"))
+		if usable && !slices.Contains(c.servers, u) {
 			more = append(more, u)
 		}
 	}
 	c.members.Store(&more)
 }
 
-// misdirected reports whether the server does not match the client's configuration, which retrying cannot fix.
-func (c *Client) misdirected(err error) bool {
+// isMisdirected reports whether err shows that the server does not match the client's configuration, which retrying
+// cannot fix: its certificate is not trusted, it doesn't speak HTTPS, or its host name doesn't exist. The last counts
+// only until some server has responded.
+func (c *Client) isMisdirected(err error) bool {
 	var untrusted *tls.CertificateVerificationError
 	var unknown *net.DNSError
-	return errors.As(err, &untrusted) || errors.As(err, &unknown) && unknown.IsNotFound && !c.reached.Load() || errors.Is(err, http.ErrSchemeMismatch)
+	noSuchHost := errors.As(err, &unknown) && unknown.IsNotFound && !c.reached.Load()
+	return errors.As(err, &untrusted) || noSuchHost || errors.Is(err, http.ErrSchemeMismatch)
 }

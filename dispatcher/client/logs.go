@@ -32,10 +32,11 @@ type LogOptions struct {
 	Modified func(time.Time)
 }
 
-// quiet is how long a task may write nothing before its output is requested again, from another
-// server: the first one may be paused or cut off.
-const quiet = 15 * time.Second
+// logIdleTimeout is how long a response may have no output before the output is requested again, from another server.
+// The task may just be silent, but the server may also be paused or cut off.
+const logIdleTimeout = 15 * time.Second
 
+// errNoOutput ends a connection after logIdleTimeout. The server may be fine, so Config.RetryFor starts again.
 var errNoOutput = errors.New("no output")
 
 // Logs writes the output of a driver to w, byte for byte. It continues at another server if one
@@ -47,10 +48,12 @@ func (c *Client) Logs(ctx context.Context, w io.Writer, id string, o LogOptions)
 	if o.Notice == nil {
 		o.Notice = func(error) {}
 	}
-	l := &logReader{c: c, w: w, path: "/v1/drivers/" + url.PathEscape(id) + "/logs", o: o, attempt: o.Attempt}
+	l := &logReader{c: c, w: w, path: "/v1/drivers/" + url.PathEscape(id) + "/logs", opts: o, attempt: o.Attempt}
 	if !o.Follow || o.Attempt > 0 {
 		return l.read(ctx)
 	}
+	// Follow the latest attempt to its end, and then each later one, until the driver has ended. An attempt whose
+	// output is lost is only a notice if another attempt follows.
 	d, err := c.Get(ctx, id)
 	if err != nil {
 		return err
@@ -73,7 +76,7 @@ func (c *Client) Logs(ctx context.Context, w io.Writer, id string, o LogOptions)
 		}
 		if getErr != nil {
 			return getErr
-		} else if !l.next(d) {
+		} else if !l.advanceAttempt(d) {
 			if n := len(d.Attempts); n > 0 && l.attempt > d.Attempts[n-1].Number {
 				return nil // it ended before the awaited attempt started
 			}
@@ -92,7 +95,7 @@ func (c *Client) ExecutorLogs(ctx context.Context, w io.Writer, app, executor st
 		o.Notice = func(error) {}
 	}
 	o.Attempt = 0
-	l := &logReader{c: c, w: w, path: appPath(app, "/executors/"+url.PathEscape(executor)+"/logs"), o: o}
+	l := &logReader{c: c, w: w, path: appPath(app, "/executors/"+url.PathEscape(executor)+"/logs"), opts: o}
 	return l.read(ctx)
 }
 
@@ -101,45 +104,54 @@ type logReader struct {
 	c        *Client
 	w        io.Writer
 	path     string
-	o        LogOptions
-	attempt  int
-	position string // of the latest chunk
-	offset   int64  // for servers that send only raw bytes
-	written  int64
-	begun    bool // some server has found the task
-	stale    bool // the next server may answer without a leader
+	opts     LogOptions
+	attempt  int    // the attempt being read, from 1; 0 for the latest one, or for an executor
+	position string // where to resume: the position of the latest chunk
+	offset   int64  // where to resume at a server that sends only raw bytes
+	written  int64  // bytes passed to w, which show whether a connection has made progress
+	begun    bool   // some server has found the task
+	stale    bool   // the next request may be served without a leader
 }
 
-// next advances to the next attempt, which may not have started. It returns false if there will be none.
-func (l *logReader) next(d *api.Driver) bool {
+// advanceAttempt moves on to the next attempt of d, which may not have started yet, and is read from its beginning. It
+// returns false if there will be none.
+func (l *logReader) advanceAttempt(d *api.Driver) bool {
 	for _, a := range d.Attempts {
 		if a.Number > l.attempt {
-			l.attempt, l.position, l.offset, l.o.Tail = a.Number, "", 0, nil
+			l.startAttempt(a.Number)
 			return true
 		}
 	}
 	if d.FinishedAt != nil {
 		return false
 	}
-	l.attempt, l.position, l.offset, l.o.Tail = l.attempt+1, "", 0, nil
+	l.startAttempt(l.attempt + 1)
 	return true
 }
 
-// read copies the rest of a task's output.
+// startAttempt positions the reader at the beginning of an attempt's output.
+func (l *logReader) startAttempt(number int) {
+	l.attempt = number
+	l.position, l.offset = "", 0
+	l.opts.Tail = nil
+}
+
+// read copies the rest of one task's output, and resumes at the next server whenever a connection breaks.
 func (l *logReader) read(ctx context.Context) error {
-	s, lastNotice := l.c.search(), ""
-	if !l.o.Follow {
-		s.serverSpecific = append(s.serverSpecific, http.StatusGatewayTimeout) // a connection to the agent
+	fo, lastNotice := l.c.newFailover(), ""
+	if !l.opts.Follow {
+		// Status 504 means that the node cannot reach the task's agent. Give up once no node can.
+		fo.serverSpecific = append(fo.serverSpecific, http.StatusGatewayTimeout)
 	}
 	for {
 		before := l.written
-		err := l.stream(ctx, s.server())
+		err := l.copyFrom(ctx, fo.server())
 		if errors.Is(err, errNoOutput) || l.written > before {
-			s.served()
+			fo.reset()
 			l.stale = false
 		}
 		var refused *APIError
-		var broken *sinkError
+		var writeErr *writeError
 		status := 0
 		if errors.As(err, &refused) {
 			status = refused.Status
@@ -147,89 +159,91 @@ func (l *logReader) read(ctx context.Context) error {
 		switch {
 		case err == nil:
 			return nil
-		case errors.As(err, &broken):
-			return broken.error
+		case errors.As(err, &writeErr):
+			return writeErr.error
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case status == http.StatusGatewayTimeout && l.o.Follow: // the agent may return, or the driver starts elsewhere
-			s.since = time.Now()
+		case status == http.StatusGatewayTimeout && l.opts.Follow: // the agent may return, or the driver starts elsewhere
+			fo.failingSince = time.Now()
 			if lastNotice != refused.Message {
 				lastNotice = refused.Message
-				l.o.Notice(err)
+				l.opts.Notice(err)
 			}
 		case status == http.StatusNotFound && l.stale:
-			err, l.stale = errors.New(refused.Error()), false // others may know more
+			// This node may be lagging. Hide the status from the failover, so that it tries another.
+			err, l.stale = errors.New(refused.Error()), false
 		case status == http.StatusServiceUnavailable: // any node can find the output of a known task, even if none leads
 			l.stale = l.begun
 		}
-		if err := s.next(ctx, err); err != nil {
+		if err := fo.next(ctx, err); err != nil {
 			return err
 		}
 	}
 }
 
-// sinkError is an error of the caller's writer.
-type sinkError struct{ error }
+// writeError wraps an error of the caller's writer, which another server would not cure.
+type writeError struct{ error }
 
-func (l *logReader) target() string {
-	q := url.Values{"follow": {strconv.FormatBool(l.o.Follow)}}
+// requestPath returns the path and query that request the output from the reader's position.
+func (l *logReader) requestPath() string {
+	q := url.Values{"follow": {strconv.FormatBool(l.opts.Follow)}}
 	if l.stale {
 		q.Set("consistency", "stale")
 	}
-	if l.o.Stderr {
+	if l.opts.Stderr {
 		q.Set("stream", "stderr")
 	}
 	if l.attempt > 0 {
 		q.Set("attempt", strconv.Itoa(l.attempt))
 	}
-	if l.o.Tail != nil {
-		q.Set("tail", strconv.Itoa(*l.o.Tail))
+	if l.opts.Tail != nil {
+		q.Set("tail", strconv.Itoa(*l.opts.Tail))
 	} else {
 		q.Set("offset", strconv.FormatInt(l.offset, 10))
 	}
 	return l.path + "?" + q.Encode()
 }
 
-// stream copies from one server. It returns nil only if the output is complete: a failing server aborts the
-// response.
-func (l *logReader) stream(ctx context.Context, server string) error {
+// copyFrom copies output from one server. It returns nil only if the output is complete, because a server that fails
+// aborts its response.
+func (l *logReader) copyFrom(ctx context.Context, server string) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	watchdog := time.AfterFunc(l.c.cfg.AttemptTimeout, func() { cancel(context.DeadlineExceeded) })
-	defer func() { watchdog.Stop() }()
+	defer func() { watchdog.Stop() }() // a closure, because watchdog is replaced below
 	header := http.Header{"Accept": {api.LogChunksType + ", */*"}}
 	if l.position != "" {
 		header.Set(api.HeaderPosition, l.position)
 	}
-	reply, err := l.c.send(ctx, &request{method: http.MethodGet, path: l.target(), header: header}, server, "")
+	resp, err := l.c.send(ctx, &request{method: http.MethodGet, path: l.requestPath(), header: header}, server, "")
 	if err != nil {
 		return fmt.Errorf("%s: %w", server, err)
 	}
-	defer reply.Body.Close()
-	if reply.StatusCode != http.StatusOK {
-		body, _ := io.ReadAll(io.LimitReader(reply.Body, 64<<10))
-		return apiError(server, reply, body)
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		body, _ := io.ReadAll(io.LimitReader(resp.Body, maxErrorBytes))
+		return parseAPIError(server, resp, body)
 	}
-	l.offset, err = strconv.ParseInt(reply.Header.Get(api.HeaderOffset), 10, 64)
-	if number := reply.Header.Get(api.HeaderAttempt); err == nil && number != "" {
+	l.offset, err = strconv.ParseInt(resp.Header.Get(api.HeaderOffset), 10, 64)
+	if number := resp.Header.Get(api.HeaderAttempt); err == nil && number != "" {
 		l.attempt, err = strconv.Atoi(number)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: the response has an invalid offset or attempt header: %w", server, err)
 	}
 	l.begun = true
-	if l.o.Follow {
+	if l.opts.Follow {
 		l.c.discoverMembers(ctx, server)
 	}
 	watchdog.Stop()
-	watchdog = time.AfterFunc(quiet, func() { cancel(errNoOutput) })
-	next := l.chunks(reply)
+	watchdog = time.AfterFunc(logIdleTimeout, func() { cancel(errNoOutput) })
+	next := l.chunkReader(resp)
 	for {
-		watchdog.Reset(quiet)
+		watchdog.Reset(logIdleTimeout)
 		chunk, err := next()
 		watchdog.Stop() // a slow writer is not a timeout
 		if err := l.deliver(chunk); err != nil {
-			return &sinkError{err}
+			return &writeError{err}
 		}
 		switch {
 		case errors.Is(err, io.EOF):
@@ -242,38 +256,39 @@ func (l *logReader) stream(ctx context.Context, server string) error {
 	}
 }
 
-// chunks returns a function that reads the next chunk of a response, and notes where to resume after it.
-// That function may return data together with an error.
-func (l *logReader) chunks(reply *http.Response) func() (api.LogChunk, error) {
-	if reply.Header.Get("Content-Type") == api.LogChunksType {
-		decoder := json.NewDecoder(reply.Body)
+// chunkReader returns a function that reads the next chunk of a response, and records where to resume after it. For a
+// server that sends only raw bytes, it makes up the chunks. The function may return data together with an error.
+func (l *logReader) chunkReader(resp *http.Response) func() (api.LogChunk, error) {
+	if resp.Header.Get("Content-Type") == api.LogChunksType {
+		decoder := json.NewDecoder(resp.Body)
 		return func() (c api.LogChunk, err error) {
 			if err := decoder.Decode(&c); err != nil {
 				return api.LogChunk{}, err
 			}
-			l.position, l.offset, l.o.Tail = c.Position, c.Offset, nil
+			l.position, l.offset = c.Position, c.Offset
+			l.opts.Tail = nil // a new connection continues from here, instead of taking another tail
 			return c, nil
 		}
 	}
-	if gap := reply.Header.Get(api.HeaderIncomplete); gap != "" {
-		l.o.Notice(errors.New(gap))
+	if gap := resp.Header.Get(api.HeaderIncomplete); gap != "" {
+		l.opts.Notice(errors.New(gap))
 	}
-	l.position, l.o.Tail = "", nil
+	l.position, l.opts.Tail = "", nil
 	buf := make([]byte, 64<<10)
 	return func() (api.LogChunk, error) {
-		n, err := reply.Body.Read(buf)
+		n, err := resp.Body.Read(buf)
 		l.offset += int64(n)
-		return api.LogChunk{Data: buf[:n], Gap: reply.Trailer.Get(api.HeaderIncomplete)}, err
+		return api.LogChunk{Data: buf[:n], Gap: resp.Trailer.Get(api.HeaderIncomplete)}, err
 	}
 }
 
 // deliver passes a chunk to the caller.
 func (l *logReader) deliver(c api.LogChunk) error {
 	if c.Gap != "" {
-		l.o.Notice(errors.New(c.Gap))
+		l.opts.Notice(errors.New(c.Gap))
 	}
-	if !c.ModifiedAt.IsZero() && l.o.Modified != nil {
-		l.o.Modified(c.ModifiedAt)
+	if !c.ModifiedAt.IsZero() && l.opts.Modified != nil {
+		l.opts.Modified(c.ModifiedAt)
 	}
 	if len(c.Data) == 0 {
 		return nil

@@ -17,7 +17,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
 
-// request is one call, which may involve several servers.
+// This file sends requests. Client.do makes attempts at one server after another, in the order that a failover chooses.
+// It retries only if that is safe: the request is idempotent, or the failed attempt is known to have had no effect.
+// Once an attempt may have been executed, the final error says so with ErrOutcomeUnknown.
+
+// request describes one call, which may take several attempts at different servers.
 type request struct {
 	method string
 	path   string // including the query
@@ -26,61 +30,66 @@ type request struct {
 	// stream is sent instead of body if size is above 0. It can be sent only once.
 	stream io.Reader
 	size   int64
-	// ifMatch is the revision that the request is about, or empty.
+	// ifMatch is the revision of a schedule to send in If-Match, or empty.
 	ifMatch string
 	// header holds additional headers.
 	header http.Header
 	// readOnly marks a POST that changes nothing.
 	readOnly bool
-	// extra is additional time for the server, on top of the AttemptTimeout.
-	extra time.Duration
+	// extraTimeout is added to Config.AttemptTimeout, for requests on which the server may work or wait for long.
+	extraTimeout time.Duration
 }
 
-// reads reports whether the request changes nothing.
-func (r *request) reads() bool { return r.method == http.MethodGet || r.readOnly }
+// isRead reports whether the request changes nothing.
+func (r *request) isRead() bool { return r.method == http.MethodGet || r.readOnly }
 
-// repeatable reports whether the request is idempotent.
-func (r *request) repeatable() bool { return r.reads() || r.key != "" }
+// isIdempotent reports whether the request can be executed twice without harm.
+func (r *request) isIdempotent() bool { return r.isRead() || r.key != "" }
 
 // attempt is the result of one request to one server.
 type attempt struct {
-	server        string
-	node          string // that responded
-	status        int
-	body          []byte // of a successful response
-	err           error
-	retry         bool // retrying is safe and may help
-	maybeExecuted bool // it may have been executed
-	repeated      bool // the response is that to an earlier request
+	server        string // the base URL that was used
+	node          string // the id of the node that responded
+	status        int    // the HTTP status; 0 if there was no response
+	body          []byte // the body of the response
+	err           error  // a transport error or an *APIError; nil for success
+	retry         bool   // retrying is safe and may help
+	maybeExecuted bool   // an attempt without a successful response may have been executed
+	repeated      bool   // the server has replayed the response to an earlier request
 }
 
-const maxReply = 64 << 20
+// maxResponseBytes is how much of a response's body an attempt reads.
+const maxResponseBytes = 64 << 20
 
-// do sends r until a server responds, or until retrying is unsafe or too late.
+// maxErrorBytes is how much of an error response is read by the calls that stream their bodies.
+const maxErrorBytes = 64 << 10
+
+// do sends r until a server accepts it, or until retrying is unsafe, pointless or too late. It returns the successful
+// attempt, whose maybeExecuted also covers the failed attempts before it.
 func (c *Client) do(ctx context.Context, r *request) (*attempt, error) {
 	maybeExecuted := false
-	for s := c.search(); ; {
-		a := c.attempt(ctx, r, s.server())
+	for fo := c.newFailover(); ; {
+		a := c.attempt(ctx, r, fo.server())
 		maybeExecuted = maybeExecuted || a.maybeExecuted
 		if a.err == nil {
-			c.preferred.Store(int64(s.index))
+			c.preferred.Store(int64(fo.index))
 			a.maybeExecuted = maybeExecuted
 			return a, nil
 		}
 		if a.repeated && a.status < http.StatusInternalServerError {
-			return nil, a.err // the first attempt was refused too
+			return nil, a.err // a replayed refusal shows that the original request was refused too
 		}
 		if !a.retry {
 			return nil, withOutcome(a.err, maybeExecuted)
 		}
-		if err := s.next(ctx, a.err); err != nil {
+		if err := fo.next(ctx, a.err); err != nil {
 			return nil, withOutcome(err, maybeExecuted)
 		}
 	}
 }
 
-// withOutcome adds that an earlier attempt may have been executed, unless the
-// error itself settles the question.
+// withOutcome wraps err in ErrOutcomeUnknown if an attempt may have been executed. A response with status 400 or 422
+// settles the question: it rejects the request itself, so an earlier attempt was rejected too.
 func withOutcome(err error, maybeExecuted bool) error {
 	var refused *APIError
 	final := errors.As(err, &refused) && (refused.Status == http.StatusBadRequest || refused.Status == http.StatusUnprocessableEntity)
@@ -90,47 +99,48 @@ func withOutcome(err error, maybeExecuted bool) error {
 	return fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
 }
 
+// attempt sends r to one server, reads the response, and determines whether a failure may be retried.
 func (c *Client) attempt(ctx context.Context, r *request, server string) *attempt {
-	ctx, cancel := context.WithTimeout(ctx, c.cfg.AttemptTimeout+r.extra)
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.AttemptTimeout+r.extraTimeout)
 	defer cancel()
 	a := &attempt{server: server}
-	ctx, progress := watch(ctx)
-	reply, err := c.send(ctx, r, server, "")
+	ctx, progress := traceProgress(ctx)
+	resp, err := c.send(ctx, r, server, "")
 	if err == nil {
-		defer reply.Body.Close()
-		a.body, err = io.ReadAll(io.LimitReader(reply.Body, maxReply))
+		defer resp.Body.Close()
+		a.body, err = io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
 	}
 	if err != nil {
 		a.err = fmt.Errorf("%s: %w", server, err)
-		a.maybeExecuted = progress.sent.Load() && !r.reads()
-		a.retry = !a.maybeExecuted || r.repeatable()
+		a.maybeExecuted = progress.sent.Load() && !r.isRead()
+		a.retry = !a.maybeExecuted || r.isIdempotent()
 		return a
 	}
-	a.repeated = reply.Header.Get("Idempotency-Replayed") == "true"
+	a.repeated = resp.Header.Get("Idempotency-Replayed") == "true"
 	if a.repeated && c.cfg.OnRepeated != nil {
 		c.cfg.OnRepeated()
 	}
-	a.node = reply.Header.Get("X-Ha-Dispatcher-Node")
-	if a.status = reply.StatusCode; a.status != http.StatusOK && a.status != http.StatusCreated {
-		a.classifyRefusal(r, apiError(server, reply, a.body))
+	a.node = resp.Header.Get("X-Ha-Dispatcher-Node")
+	if a.status = resp.StatusCode; a.status != http.StatusOK && a.status != http.StatusCreated {
+		a.classifyRefusal(r, parseAPIError(server, resp, a.body))
 	}
-	if progress.resent.Load() && !r.reads() {
+	if progress.resent.Load() && !r.isRead() {
 		a.maybeExecuted = true
 	}
 	return a
 }
 
-// progress says how far a request has come.
+// progress records how far net/http has come with a request. Its fields are set on the transport's goroutines.
 type progress struct {
-	// sent means that its header was written. If not, the request had no effect.
+	// sent means that the transport has begun to write the header. If not, the request had no effect.
 	sent atomic.Bool
-	// resent means that net/http has retried it after that. It does so for a request with an idempotency key, if a
-	// reused connection breaks before the response.
+	// resent means that net/http has retried the request after that. It does so for a request with an idempotency key,
+	// if a reused connection breaks before the response.
 	resent atomic.Bool
 }
 
-// watch tracks the progress of the request that uses the returned context.
-func watch(ctx context.Context) (context.Context, *progress) {
+// traceProgress tracks the progress of the request that uses the returned context.
+func traceProgress(ctx context.Context) (context.Context, *progress) {
 	p := new(progress)
 	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		GetConn:          func(string) { p.resent.Store(p.sent.Load()) },
@@ -138,15 +148,17 @@ func watch(ctx context.Context) (context.Context, *progress) {
 	}), p
 }
 
-// classifyRefusal decides whether a retry is safe after a refusal.
+// classifyRefusal records the error response e, whether the request may have been executed nevertheless, and whether it
+// is safe to retry. Whether another server would respond differently is for the failover to decide.
 func (a *attempt) classifyRefusal(r *request, e *APIError) {
 	a.err = e
-	a.maybeExecuted = (e.Outcome == api.OutcomeUnknown || e.lostByProxy()) && !r.reads()
+	a.maybeExecuted = (e.Outcome == api.OutcomeUnknown || e.lostByProxy()) && !r.isRead()
 	notExecuted := e.Outcome == api.OutcomeNotExecuted || e.Status < http.StatusInternalServerError || e.Status == http.StatusNotImplemented
-	a.retry = notExecuted || r.repeatable()
+	a.retry = notExecuted || r.isIdempotent()
 }
 
-// send sends r once. lastEvent is for event streams.
+// send sends r to one server and returns the response, whatever its status. The caller must close its body. lastEvent
+// is the Last-Event-ID with which to resume an event stream, or empty.
 func (c *Client) send(ctx context.Context, r *request, server, lastEvent string) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, r.method, server+r.path, bytes.NewReader(r.body))
 	if err != nil {
@@ -165,7 +177,7 @@ func (c *Client) send(ctx context.Context, r *request, server, lastEvent string)
 	if r.size > 0 {
 		req.Body, req.GetBody, req.ContentLength = io.NopCloser(r.stream), nil, r.size
 		req.Header.Set("Content-Type", "application/octet-stream")
-		req.Header.Set("Expect", "100-continue") // or a refusal might be lost when the server closes the connection
+		req.Header.Set("Expect", "100-continue") // otherwise, a refusal might be lost when the server closes the connection
 	}
 	if r.key != "" {
 		req.Header.Set("Idempotency-Key", r.key)
@@ -179,15 +191,15 @@ func (c *Client) send(ctx context.Context, r *request, server, lastEvent string)
 	if lastEvent != "" {
 		req.Header.Set("Last-Event-ID", lastEvent)
 	}
-	reply, err := c.http.Do(req)
+	resp, err := c.http.Do(req)
 	if err == nil {
 		c.reached.Store(true)
 	}
-	var outer *url.Error // repeats the URL
+	var outer *url.Error // its text has the URL, but callers name the server themselves
 	if errors.As(err, &outer) {
 		err = outer.Err
 	}
-	return reply, err
+	return resp, err
 }
 
 // get requests path and decodes the response into out.
@@ -199,12 +211,14 @@ func (c *Client) get(ctx context.Context, path string, out any) error {
 	return a.decode(out)
 }
 
+// decode decodes the response into out. If the response was replayed, it also sets out's field Repeated, if there is
+// one.
 func (a *attempt) decode(out any) error {
 	if err := json.Unmarshal(a.body, out); err != nil {
 		return fmt.Errorf("client: reply of %s cannot be read: %w", a.server, err)
 	}
 	if a.repeated {
-		return json.Unmarshal([]byte(`{"repeated": true}`), out) // sets that field, if out has it
+		return json.Unmarshal([]byte(`{"repeated": true}`), out)
 	}
 	return nil
 }

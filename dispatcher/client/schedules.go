@@ -13,6 +13,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
 
+// This file has the calls for schedules and their backfills. Each change gets its own idempotency key, so it is retried
+// after a lost response.
+
 // Schedules returns the schedules, sorted by name.
 func (c *Client) Schedules(ctx context.Context) (*api.ScheduleList, error) {
 	out := new(api.ScheduleList)
@@ -51,7 +54,8 @@ func (c *Client) SetSchedule(ctx context.Context, name string, s api.NewSchedule
 // PauseSchedule stops a schedule from starting runs.
 func (c *Client) PauseSchedule(ctx context.Context, name, note string) (*api.ScheduleChange, error) {
 	out := new(api.ScheduleChange)
-	return out, c.changeSchedule(ctx, &request{method: http.MethodPost, path: schedulePath(name, "pause")}, api.SchedulePause{Note: note}, out)
+	r := &request{method: http.MethodPost, path: schedulePath(name, "pause")}
+	return out, c.changeSchedule(ctx, r, api.SchedulePause{Note: note}, out)
 }
 
 // ResumeSchedule lets a schedule start runs again, from its next scheduled time.
@@ -98,7 +102,8 @@ func (c *Client) UpdateSchedule(ctx context.Context, name string, u api.Schedule
 // GiveSchedule makes a schedule, and the runs that it starts from now on, belong to a user.
 func (c *Client) GiveSchedule(ctx context.Context, name, user string) (*api.ScheduleChange, error) {
 	out := new(api.ScheduleChange)
-	return out, c.changeSchedule(ctx, &request{method: http.MethodPost, path: schedulePath(name, "give")}, api.ScheduleOwner{User: user}, out)
+	r := &request{method: http.MethodPost, path: schedulePath(name, "give")}
+	return out, c.changeSchedule(ctx, r, api.ScheduleOwner{User: user}, out)
 }
 
 // Backfill starts a run for each scheduled time in a period, in order.
@@ -109,7 +114,7 @@ func (c *Client) Backfill(ctx context.Context, name string, period api.ScheduleB
 	return out, err
 }
 
-// RunScheduleNow is RunSchedule for the current time, even if the schedule has uncertain times.
+// RunScheduleNow is like RunSchedule, but the run is for the current time even if the schedule has uncertain times.
 func (c *Client) RunScheduleNow(ctx context.Context, name string) (*api.ScheduledRuns, error) {
 	out := new(api.ScheduledRuns)
 	return out, c.changeSchedule(ctx, &request{method: http.MethodPost, path: schedulePath(name, "run") + "?now=true"}, nil, out)
@@ -138,13 +143,14 @@ func (c *Client) ScheduleOutcomes(ctx context.Context, name string, from, to tim
 	return out, c.get(ctx, schedulePath(name, "outcomes")+"?"+params.Encode(), out)
 }
 
-// changeSchedule sends a request with a key of its own, so that it can be repeated.
+// changeSchedule sends r with a new idempotency key, and with body as JSON unless it is nil. It decodes the response
+// into out.
 func (c *Client) changeSchedule(ctx context.Context, r *request, body, out any) error {
 	_, err := c.doScheduleChange(ctx, r, body, out)
 	return err
 }
 
-// doScheduleChange is changeSchedule, but also returns the attempt that was answered.
+// doScheduleChange is like changeSchedule, and also returns the successful attempt.
 func (c *Client) doScheduleChange(ctx context.Context, r *request, body, out any) (a *attempt, err error) {
 	if body != nil {
 		if r.body, err = json.Marshal(body); err != nil {
@@ -158,10 +164,11 @@ func (c *Client) doScheduleChange(ctx context.Context, r *request, body, out any
 	return a, a.decode(out)
 }
 
-// scheduleBody returns the body of a request that sets a schedule.
+// scheduleBody returns the body of a request that sets a schedule, or compares it with the stored one.
 func scheduleBody(s api.NewSchedule) (any, error) {
 	submission, err := encodeCreate(s.Submission)
-	// Nodes before 0.4.0 would store a redacted secret as it is. They refuse keepSecrets, which they don't know.
+	// Nodes before 0.4.0 would store a redacted secret as it is. They reject keepSecrets, which they don't know, so it
+	// is set if the submission contains such a secret.
 	return struct {
 		api.ScheduleTimes
 		Submission  json.RawMessage `json:"submission"`
@@ -169,6 +176,7 @@ func scheduleBody(s api.NewSchedule) (any, error) {
 	}{s.ScheduleTimes, submission, bytes.Contains(submission, []byte("*(redacted)"))}, err
 }
 
+// schedulePath returns the path of a schedule or, unless verb is empty, of the route with that name below it.
 func schedulePath(name, verb string) string {
 	path := "/v1/schedules/" + url.PathEscape(name)
 	if verb != "" {

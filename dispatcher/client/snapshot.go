@@ -15,8 +15,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/checksummed"
 )
 
-// snapshotLimit is the time limit for transferring a snapshot.
-const snapshotLimit = time.Hour
+// This file saves and restores snapshots. They are too large for Client.do, which buffers both bodies, so they are
+// streamed and have their own rules for retries. A transfer goes to the leader's own address or, behind a proxy, is
+// repeated until the proxy picks a node that accepts it.
+
+// snapshotTimeout limits one attempt to transfer a snapshot.
+const snapshotTimeout = time.Hour
 
 // SaveSnapshot writes an archive of the complete state to w. After an error,
 // the written data is incomplete.
@@ -35,8 +39,8 @@ func (c *Client) RestoreSnapshot(ctx context.Context, r io.Reader) error {
 	return c.transferSnapshot(ctx, http.MethodPost, "/v1/cluster/restore", r, io.Discard)
 }
 
-// transferSnapshot calls the leader, because only it can restore. During an election, it keeps looking for
-// the leader for Config.RetryFor.
+// transferSnapshot sends in, which is nil for a download, and copies the response to out. It calls the leader, because
+// only the leader can restore. During an election, it keeps looking for the leader for Config.RetryFor.
 func (c *Client) transferSnapshot(ctx context.Context, method, path string, in io.Reader, out io.Writer) error {
 	body, attempted := in, false
 	if file, ok := in.(io.Closer); ok {
@@ -47,7 +51,7 @@ func (c *Client) transferSnapshot(ctx context.Context, method, path string, in i
 			}
 		}()
 	}
-	for s := c.search(); ; {
+	for fo := c.newFailover(); ; {
 		cluster, err := c.Cluster(ctx)
 		if err != nil {
 			return err
@@ -56,25 +60,25 @@ func (c *Client) transferSnapshot(ctx context.Context, method, path string, in i
 		switch {
 		case leader < 0:
 			err = errors.New(cmp.Or(cluster.Problem, "no leader is known"))
-		case c.proxied():
-			c.prefer(ctx, cluster.Leader)
+		case c.behindProxy():
+			c.preferNode(ctx, cluster.Leader)
 			return c.transferByProxy(ctx, method, path, in, out)
 		default:
 			attempted = true
-			err = c.transfer(ctx, cluster.Nodes[leader].REST, method, path, body, out)
-			if !retryableTransfer(method, err) || c.misdirected(err) {
+			err = c.transferOnce(ctx, cluster.Nodes[leader].REST, method, path, body, out)
+			if !isRetryableTransfer(method, err) || c.isMisdirected(err) {
 				return err
 			}
 		}
-		if !s.pause(ctx) {
+		if !fo.pause(ctx) {
 			return unavailable(ctx, err)
 		}
 	}
 }
 
-// retryableTransfer reports whether a transfer failed without any effect, and another node might succeed.
-// An archive to restore is then still unread.
-func retryableTransfer(method string, err error) bool {
+// isRetryableTransfer reports whether a transfer has failed without any effect, so that another node might succeed. An
+// archive to restore is then still unread.
+func isRetryableTransfer(method string, err error) bool {
 	if refused, ok := errors.AsType[*APIError](err); ok {
 		// An older node that is busy may restore an archive and still respond that it has not.
 		return refused.Status == http.StatusServiceUnavailable && method == http.MethodGet
@@ -82,8 +86,8 @@ func retryableTransfer(method string, err error) bool {
 	return errors.Is(err, ErrUnavailable) && !errors.Is(err, ErrOutcomeUnknown)
 }
 
-// prefer starts the next request at the server that leads to this node, if there is one.
-func (c *Client) prefer(ctx context.Context, node string) {
+// preferNode makes the next call start at the configured server that leads to the node with this id, if there is one.
+func (c *Client) preferNode(ctx context.Context, node string) {
 	for i, server := range c.servers {
 		if c.attempt(ctx, &request{method: http.MethodGet, path: "/v1/cluster"}, server).node == node {
 			c.preferred.Store(int64(i))
@@ -92,32 +96,36 @@ func (c *Client) prefer(ctx context.Context, node string) {
 	}
 }
 
-// transferByProxy repeats a transfer that a follower has refused, because the proxy chooses the node.
+// transferByProxy is the part of transferSnapshot for a client behind a proxy. The proxy chooses the node, so a
+// transfer that a follower has refused is repeated, provided that in can be read again.
 func (c *Client) transferByProxy(ctx context.Context, method, path string, in io.Reader, out io.Writer) error {
-	body, repeatable := replay(in)
-	for s := c.search(); ; {
-		err := c.transfer(ctx, s.server(), method, path, body(), out)
+	body, repeatable := rewindable(in)
+	for fo := c.newFailover(); ; {
+		err := c.transferOnce(ctx, fo.server(), method, path, body(), out)
 		var refused *APIError
-		answered := errors.As(err, &refused)
+		responded := errors.As(err, &refused)
+		lost := responded && refused.lostByProxy()
+		notExecuted := responded && refused.Status == http.StatusServiceUnavailable && refused.Outcome == api.OutcomeNotExecuted
 		switch {
-		case answered && refused.lostByProxy() && in != nil:
+		case lost && in != nil: // the restore may have taken place
 			return withOutcome(err, true)
-		case answered && refused.lostByProxy(), answered && refused.Status == http.StatusServiceUnavailable && refused.Outcome == api.OutcomeNotExecuted:
-		case retryableTransfer(method, err):
+		case lost, notExecuted, isRetryableTransfer(method, err):
+			// Try again below.
 		default:
 			return err
 		}
 		if !repeatable {
 			return fmt.Errorf("%w; only the leader can restore: try again, or use a URL that leads to it", err)
 		}
-		if err := s.next(ctx, err); err != nil {
+		if err := fo.next(ctx, err); err != nil {
 			return fmt.Errorf("the proxy must reach the leader: %w", err)
 		}
 	}
 }
 
-// replay returns a function that provides the rest of r, and whether it can be called more than once.
-func replay(r io.Reader) (body func() io.Reader, repeatable bool) {
+// rewindable returns a function that provides the rest of r, and whether that function can be called more than once. It
+// can if r is nil, or supports Seek and ReadAt, as a regular file does.
+func rewindable(r io.Reader) (body func() io.Reader, repeatable bool) {
 	if file, ok := r.(interface {
 		io.ReaderAt
 		io.Seeker
@@ -129,11 +137,12 @@ func replay(r io.Reader) (body func() io.Reader, repeatable bool) {
 	return func() io.Reader { return r }, r == nil
 }
 
-// transfer sends or receives an archive, in one request to one server.
-func (c *Client) transfer(ctx context.Context, server, method, path string, in io.Reader, out io.Writer) error {
-	ctx, cancel := context.WithTimeout(ctx, snapshotLimit)
+// transferOnce sends or receives an archive, in one request to one server. It verifies the checksum of a download if
+// the server sends one.
+func (c *Client) transferOnce(ctx context.Context, server, method, path string, in io.Reader, out io.Writer) error {
+	ctx, cancel := context.WithTimeout(ctx, snapshotTimeout)
 	defer cancel()
-	ctx, progress := watch(ctx)
+	ctx, progress := traceProgress(ctx)
 	req, err := http.NewRequestWithContext(ctx, method, server+path, in)
 	if err != nil {
 		return fmt.Errorf("client: %w", err)
@@ -143,19 +152,19 @@ func (c *Client) transfer(ctx context.Context, server, method, path string, in i
 	}
 	req.Header.Set("Content-Type", "application/octet-stream")
 	req.Header.Set("Accept", checksummed.MediaType+", */*")
-	reply, err := c.http.Do(req)
+	resp, err := c.http.Do(req)
 	if err != nil {
 		return withOutcome(fmt.Errorf("%w: %w", ErrUnavailable, err), progress.sent.Load() && in != nil)
 	}
-	defer reply.Body.Close()
-	if reply.StatusCode != http.StatusOK {
-		body, _ := io.ReadAll(io.LimitReader(reply.Body, 64<<10))
-		return apiError(server, reply, body)
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		body, _ := io.ReadAll(io.LimitReader(resp.Body, maxErrorBytes))
+		return parseAPIError(server, resp, body)
 	}
-	if reply.Header.Get("Content-Type") == checksummed.MediaType {
-		err = checksummed.Copy(out, reply.Body)
+	if resp.Header.Get("Content-Type") == checksummed.MediaType {
+		err = checksummed.Copy(out, resp.Body)
 	} else {
-		_, err = io.Copy(out, reply.Body)
+		_, err = io.Copy(out, resp.Body)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: the archive is incomplete: %w", server, err)

@@ -22,6 +22,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
+// This file uploads a submission's local files. Files are identified by their SHA-256, so the client first asks which
+// ones the cluster lacks, and sends only those. The node that receives a file copies it to a majority of the nodes
+// before it responds.
+
 // UploadOptions configures Upload. The zero value is ready to use.
 type UploadOptions struct {
 	// Dir is where relative paths start; default: the working directory.
@@ -82,6 +86,8 @@ func (c *Client) UploadForUpdate(ctx context.Context, name string, u api.Schedul
 	if r, err = c.Upload(ctx, r, opts); err != nil {
 		return u, err
 	}
+	// Upload packs the directories in spark.files and moves them to spark.archives. Unless the update replaces that
+	// property, they must be added to the schedule's stored archives.
 	archives := sparkconf.Archives.Name
 	if _, replaced := u.SparkProperties[archives]; !replaced && r.SparkProperties[archives] != "" {
 		if r.SparkProperties[archives], err = addArchives(stored.Submission.SparkProperties, r.SparkProperties[archives]); err != nil {
@@ -92,7 +98,9 @@ func (c *Client) UploadForUpdate(ctx context.Context, name string, u api.Schedul
 		u.AppResource = &r.AppResource
 	}
 	u.SparkProperties = maps.Clone(u.SparkProperties)
-	if files := sparkconf.Files.Name; u.SparkProperties[files] != nil { // it is gone if it had only directories
+	// If spark.files had only directories, r no longer has it, so the update must remove the stored value. Otherwise,
+	// the loop below sets it again.
+	if files := sparkconf.Files.Name; u.SparkProperties[files] != nil {
 		delete(u.SparkProperties, files)
 		if _, had := stored.Submission.SparkProperties[files]; had {
 			u.SparkProperties[files] = nil
@@ -104,8 +112,8 @@ func (c *Client) UploadForUpdate(ctx context.Context, name string, u api.Schedul
 	return u, nil
 }
 
-// addArchives returns the stored archives and the packed directories of spark.files, which replace only the
-// archives with the same names.
+// addArchives returns the spark.archives of the stored properties, with the packed directories appended. A directory
+// replaces the stored archive that has the same name.
 func addArchives(stored map[string]string, directories string) (string, error) {
 	if strings.Contains(stored[sparkconf.Archives.Name], redact.Mask) {
 		return "", errors.New("cannot add a directory to the schedule's stored archives, because their list contains a redacted secret; " +
@@ -134,9 +142,12 @@ func (c *Client) PruneFiles(ctx context.Context) (*api.PrunedFiles, error) {
 	return out, a.decode(out)
 }
 
-// renewEvery is how often a slow upload renews the files that have arrived, which are kept for an hour.
-const renewEvery = 10 * time.Minute
+// renewInterval is how often a slow upload renews the files that have already arrived. The cluster keeps a file that
+// nothing refers to for only an hour.
+const renewInterval = 10 * time.Minute
 
+// uploadMissing sends those of the files that the cluster lacks, one after the other, and reports the progress.
+// Meanwhile, a goroutine repeats the check of all files, which keeps them from expiring.
 func (c *Client) uploadMissing(ctx context.Context, files []*local.File, opts UploadOptions) error {
 	missing, err := c.missingFiles(ctx, files...)
 	if err != nil {
@@ -150,13 +161,14 @@ func (c *Client) uploadMissing(ctx context.Context, files []*local.File, opts Up
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	renewing.Go(func() {
-		for retry.Sleep(ctx, renewEvery) {
+		for retry.Sleep(ctx, renewInterval) {
 			_, _ = c.missingFiles(ctx, files...) // if a file expires after all, the submission is refused
 		}
 	})
 	for _, f := range missing {
 		report := func(sent int64) { opts.Progress(UploadProgress{Path: f.Path, Size: f.Size, Sent: sent}) }
-		if report(0); opts.DryRun {
+		report(0)
+		if opts.DryRun {
 			continue
 		}
 		if err := c.putFile(ctx, f, report); err != nil {
@@ -167,7 +179,8 @@ func (c *Client) uploadMissing(ctx context.Context, files []*local.File, opts Up
 	return nil
 }
 
-// missingFiles returns the files that must be sent, without duplicates, or an error if they exceed a limit.
+// missingFiles returns the files that must be sent, without duplicates, or an error if they exceed a limit. As a side
+// effect, the cluster keeps the other files for another hour.
 func (c *Client) missingFiles(ctx context.Context, files ...*local.File) ([]*local.File, error) {
 	var check api.FileCheck
 	var distinct []*local.File
@@ -189,8 +202,9 @@ func (c *Client) missingFiles(ctx context.Context, files ...*local.File) ([]*loc
 	return slices.DeleteFunc(distinct, func(f *local.File) bool { return !slices.Contains(reply.Missing, f.SHA256) }), err
 }
 
-// checkSize refuses a large file that exceeds the limit per file, before time is spent on hashing it. The other limits
-// depend on whether the cluster has the file already.
+// checkSize rejects a large file that exceeds the limit per file, before time is spent on hashing it. It asks the
+// cluster about a file of this size with a dummy hash. Refusals for the other limits are ignored, because those depend
+// on whether the cluster has the file already.
 func (c *Client) checkSize(ctx context.Context, size int64) error {
 	const quickToHash = 256 << 20
 	if size <= quickToHash {
@@ -198,32 +212,33 @@ func (c *Client) checkSize(ctx context.Context, size int64) error {
 	}
 	_, err := c.missingFiles(ctx, &local.File{SHA256: strings.Repeat("0", 64), Size: size})
 	if refused, ok := errors.AsType[*APIError](err); ok && !strings.Contains(refused.Message, sparkconf.UploadMaxFileSize.Name) {
-		return nil // if it applies, the check with the real hash reports it
+		return nil // if that limit applies, the check with the real hash reports it
 	}
 	return err
 }
 
-// putFile sends a file to the servers in turn, until one confirms that the cluster has it.
+// putFile sends a file to the servers in turn, until one confirms that the cluster has it. Each attempt starts from the
+// beginning of the file, and calls report with the number of bytes that it has sent.
 func (c *Client) putFile(ctx context.Context, f *local.File, report func(sent int64)) error {
 	var furthest int64
-	for s := c.search(); ; {
-		sent, err := c.putFileOnce(ctx, s.server(), f, report)
+	for fo := c.newFailover(); ; {
+		sent, err := c.putFileOnce(ctx, fo.server(), f, report)
 		switch {
 		case err == nil:
-			c.preferred.Store(int64(s.index))
+			c.preferred.Store(int64(fo.index))
 			return nil
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case f.Changed():
 			return errors.New("it changed during the upload; try again when it is complete")
 		case sent > furthest: // Config.RetryFor limits the time without progress
-			furthest, s.since = sent, time.Now()
+			furthest, fo.failingSince = sent, time.Now()
 		}
-		if err := s.next(ctx, err); err != nil {
+		if err := fo.next(ctx, err); err != nil {
 			return err
 		}
 		if sent == f.Size { // perhaps only the response was lost
-			c.preferred.Store(int64(s.index))
+			c.preferred.Store(int64(fo.index))
 			if missing, err := c.missingFiles(ctx, f); err != nil || len(missing) == 0 {
 				return err
 			}
@@ -231,10 +246,13 @@ func (c *Client) putFile(ctx context.Context, f *local.File, report func(sent in
 	}
 }
 
-// slowestCopy is the speed, in bytes per second, at which a server that has received a file must store its copies.
-const slowestCopy = 10 << 20
+// minCopyRate is the lowest speed, in bytes per second, at which a server is expected to copy a received file to the
+// other nodes. It determines how much longer the client waits for the response after the last byte.
+const minCopyRate = 10 << 20
 
-// putFileOnce sends a file to one server. That may take any time, as long as it does not stall for Config.AttemptTimeout.
+// putFileOnce sends a file to one server, and returns how many bytes it has sent. That may take any time, as long as it
+// does not stall for Config.AttemptTimeout. The request runs in a goroutine, while the caller's goroutine polls its
+// progress and calls report.
 func (c *Client) putFileOnce(ctx context.Context, server string, f *local.File, report func(sent int64)) (sent int64, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -252,7 +270,7 @@ func (c *Client) putFileOnce(ctx context.Context, server string, f *local.File, 
 		if n := body.count.Load(); n > sent {
 			sent, deadline = n, time.Now().Add(c.cfg.AttemptTimeout)
 			if sent == f.Size {
-				deadline = deadline.Add(time.Duration(f.Size/slowestCopy) * time.Second)
+				deadline = deadline.Add(time.Duration(f.Size/minCopyRate) * time.Second)
 			}
 			report(sent)
 		} else if time.Now().After(deadline) {
@@ -261,21 +279,23 @@ func (c *Client) putFileOnce(ctx context.Context, server string, f *local.File, 
 	}
 }
 
+// putBody sends the request that uploads f, whose contents body provides.
 func (c *Client) putBody(ctx context.Context, server string, f *local.File, body io.Reader) error {
-	reply, err := c.send(ctx, &request{method: http.MethodPut, path: "/v1/files/" + f.SHA256, stream: body, size: f.Size}, server, "")
+	resp, err := c.send(ctx, &request{method: http.MethodPut, path: "/v1/files/" + f.SHA256, stream: body, size: f.Size}, server, "")
 	if err != nil {
 		return fmt.Errorf("%s: %w", server, err)
 	}
-	defer reply.Body.Close()
-	text, _ := io.ReadAll(io.LimitReader(reply.Body, 64<<10)) // the status is enough
-	if reply.StatusCode == http.StatusOK || reply.StatusCode == http.StatusCreated {
+	defer resp.Body.Close()
+	text, _ := io.ReadAll(io.LimitReader(resp.Body, maxErrorBytes)) // the status is enough
+	if resp.StatusCode == http.StatusOK || resp.StatusCode == http.StatusCreated {
 		return nil
 	}
-	refused := apiError(server, reply, text)
-	refused.Outcome = "" // it doesn't matter, because a file that nothing refers to is deleted
+	refused := parseAPIError(server, resp, text)
+	refused.Outcome = "" // the outcome doesn't matter, because a file that nothing refers to is deleted
 	return refused
 }
 
+// countingReader counts the bytes that have been read, so that another goroutine can watch the progress.
 type countingReader struct {
 	io.Reader
 	count atomic.Int64

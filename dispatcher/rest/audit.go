@@ -21,30 +21,37 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
-// The messages of audit lines. Scripts take every line with the first for a change or a snapshot.
+// The server leaves two records of what clients do. The audit log is part of this node's log. It has a line for each
+// change, whatever its outcome, and rate-limited lines for downloads and rejected tokens. The journal is part of the
+// replicated state, and gets an event for the administrative actions that succeed.
+
+// The log messages of audit lines. Scripts take every line with changeMessage for a change or a snapshot, so all other
+// lines use accessMessage.
 const (
 	changeMessage = "audit"
 	accessMessage = "access"
 )
 
-// audit logs who requested a change or was refused a download, from where, and the outcome. It logs only the ids in
-// the request, because anything else may be secret. Only the first call for a request has an effect.
+// audit logs who requested a change or was denied a download, from where, and with what outcome. For a change, it also
+// records the journal event. It logs only the ids in the request, because anything else may be secret. Only the first
+// call for a request has an effect.
 func (x *exchange) audit() {
 	switch {
 	case x.audited:
 	case x.auditedAsChange():
 		x.audited = true
-		x.record()
-		x.writeAudit(changeMessage, x.r.Method+" "+x.route.path, x.auditTarget(), x.result(), x.status)
-	case x.downloads():
+		x.recordInJournal()
+		x.writeAudit(changeMessage, x.r.Method+" "+x.route.path, x.auditTarget(), x.auditOutcome(), x.status)
+	case x.isDownload(): // a download that has begun was logged by auditDownload
 		x.audited = true
-		x.auditAccess(x.s.access.refusedDownloads, notExecuted, x.status)
+		x.auditAccess(x.srv.access.refusedDownloads, notExecuted, x.status)
 	}
 }
 
-// auditedAsChange reports whether the request always gets an audit line, however many there are.
+// auditedAsChange reports whether the request gets an audit line that no rate limit applies to. These are the changes
+// and the operators' GET requests, such as for a snapshot, unless the route sets noAudit.
 func (x *exchange) auditedAsChange() bool {
-	if x.route.noAudit || x.route.methods[x.r.Method] == nil || !x.changes() {
+	if x.route.noAudit || x.route.methods[x.r.Method] == nil || !x.mayChangeState() {
 		return false
 	}
 	return x.r.Method != http.MethodGet || x.requiredRole() == fsm.RoleOperate
@@ -53,45 +60,47 @@ func (x *exchange) auditedAsChange() bool {
 // auditTarget returns the id in the request, or "" if the client has sent a token of the token file in its place.
 // Such tokens have no fixed format, so the log's redaction cannot recognize them.
 func (x *exchange) auditTarget() string {
-	if x.arg != "" && x.result() != done {
-		if _, isToken := x.s.auth.tokens.Find(x.arg, ""); isToken {
+	if x.target != "" && x.auditOutcome() != outcomeDone {
+		if _, isToken := x.srv.auth.tokens.Find(x.target, ""); isToken {
 			return ""
 		}
 	}
-	return wording.Truncate(x.arg)
+	return wording.Truncate(x.target)
 }
 
-func (x *exchange) writeAudit(message, action, target string, outcome api.Outcome, status int, more ...slog.Attr) {
-	ctx, log := context.Background(), x.s.log.Handler()
+// writeAudit writes one audit line with the given fields, and with the request's caller, address and id.
+func (x *exchange) writeAudit(message, action, target string, outcome api.Outcome, status int, extra ...slog.Attr) {
+	ctx, log := context.Background(), x.srv.log.Handler()
 	if !log.Enabled(ctx, slog.LevelInfo) {
 		return
 	}
 	line := slog.NewRecord(time.Now(), slog.LevelInfo, message, 0) // a Logger would also walk the stack
 	line.AddAttrs(slog.String("action", action), slog.String("target", target),
-		slog.String("user", x.user), slog.String("auth", cmp.Or(x.auth, "none")), slog.String("from", x.r.RemoteAddr),
+		slog.String("user", x.user), slog.String("auth", cmp.Or(x.authMethod, "none")), slog.String("from", x.r.RemoteAddr),
 		slog.String("outcome", string(outcome)), slog.Int("status", status), slog.String("request", x.requestID()))
-	line.AddAttrs(more...)
+	line.AddAttrs(extra...)
 	_ = log.Handle(ctx, line) // there is nowhere to report this
 }
 
-// requestID returns the request's id for the log and the response: the one set by the client or a proxy, or else
-// a random one.
+// requestID returns the request's id for the log and the response. It is the X-Request-Id that the client or a proxy
+// has set, if that is short and printable, and otherwise random.
 func (x *exchange) requestID() string {
-	if x.id == "" {
-		x.id = x.r.Header.Get("X-Request-Id")
+	const maxLength = 128
+	if x.reqID == "" {
+		x.reqID = x.r.Header.Get("X-Request-Id")
 		unprintable := func(r rune) bool { return r <= ' ' || r > '~' }
-		if x.id == "" || len(x.id) > 128 || strings.ContainsFunc(x.id, unprintable) {
-			x.id = strconv.FormatUint(rand.Uint64(), 36)
+		if x.reqID == "" || len(x.reqID) > maxLength || strings.ContainsFunc(x.reqID, unprintable) {
+			x.reqID = strconv.FormatUint(rand.Uint64(), 36)
 		}
 	}
-	return x.id
+	return x.reqID
 }
 
-// done is the outcome of a change that was made.
-const done api.Outcome = "done"
+// outcomeDone is the outcome of a request that succeeded. It appears only in the audit log, never in a response.
+const outcomeDone api.Outcome = "done"
 
-// result returns the outcome of the request.
-func (x *exchange) result() api.Outcome {
+// auditOutcome returns the outcome that the handler has set, or else the one that the HTTP status implies.
+func (x *exchange) auditOutcome() api.Outcome {
 	switch {
 	case x.outcome != "":
 		return x.outcome
@@ -101,62 +110,65 @@ func (x *exchange) result() api.Outcome {
 	case x.status >= http.StatusBadRequest:
 		return notExecuted
 	}
-	return done
+	return outcomeDone
 }
 
-// unconfirmed is the detail of an action that is recorded although it may not have taken effect.
-const unconfirmed = "unconfirmed: the request ended before its outcome was known"
+// detailUnconfirmed is the journalDetail of an action that is recorded although it may not have taken effect.
+const detailUnconfirmed = "unconfirmed: the request ended before its outcome was known"
 
-// record adds an operator's action to the journal. A driver's actions on its own application are not recorded.
-func (x *exchange) record() {
-	a, unsupported := x.s.service.admin.get()
-	if unsupported != nil || x.route.event == "" || (x.result() != done && x.detail != unconfirmed) || secret.IsOfApp(bearer(x.r)) {
+// recordInJournal adds the route's event to the journal, if the request has succeeded or is marked with
+// detailUnconfirmed. A driver's actions on its own application are not recorded.
+func (x *exchange) recordInJournal() {
+	a, unsupported := x.srv.service.admin.get()
+	failed := x.auditOutcome() != outcomeDone && x.journalDetail != detailUnconfirmed
+	if unsupported != nil || x.route.journalEvent == "" || failed || secret.IsOfApp(bearerToken(x.r)) {
 		return
 	}
-	e := &fsm.ClusterEvent{What: x.route.event, User: x.user, Message: x.detail, Change: x.changed}
+	e := &fsm.ClusterEvent{What: x.route.journalEvent, User: x.user, Message: x.journalDetail, Change: x.journalChange}
 	if strings.HasPrefix(x.route.path, "/v1/cluster/") {
-		e.Node = x.arg
+		e.Node = x.target
 	} else {
-		e.Subject = x.arg
+		e.Subject = x.target
 	}
 	a.Record(e)
 }
 
-// tokenIgnored is the outcome of a request that goes on as if it had no token. Its status is not known yet.
-const tokenIgnored api.Outcome = "token_ignored"
+// outcomeTokenIgnored is the outcome of a request that continues as if it had no token. Its status is not known yet.
+const outcomeTokenIgnored api.Outcome = "token_ignored"
 
-// auditToken logs a token that was not accepted. refusal is nil if the request goes on anyway. A change gets no
-// such line, because it has one of its own.
-func (x *exchange) auditToken(refusal *failure) {
+// auditToken logs that the request's token was not accepted, if that is so. rejection is the response to the request,
+// or nil if the request continues anyway. A change gets no such line, because it has one of its own.
+func (x *exchange) auditToken(rejection *failure) {
 	switch {
 	case !x.badToken || x.auditedAsChange():
-	case refusal == nil:
-		x.auditAccess(x.s.access.rejectedTokens, tokenIgnored, 0)
+	case rejection == nil:
+		x.auditAccess(x.srv.access.rejectedTokens, outcomeTokenIgnored, 0)
 	default:
 		x.audited = true
-		x.auditAccess(x.s.access.rejectedTokens, notExecuted, refusal.status)
+		x.auditAccess(x.srv.access.rejectedTokens, notExecuted, rejection.status)
 	}
 }
 
-// auditDownload logs that a download begins. The client may still break it off.
+// auditDownload logs that a download begins. The client may still break it off. Downloads on the public route are those
+// of Mesos' fetcher, and have their own rate limit.
 func (x *exchange) auditDownload() {
-	kind := x.s.access.downloads
+	limiter := x.srv.access.downloads
 	if x.route.role == rolePublic {
-		kind = x.s.access.fetches
+		limiter = x.srv.access.fetches
 	}
 	x.audited = true
-	x.auditAccess(kind, done, http.StatusOK)
+	x.auditAccess(limiter, outcomeDone, http.StatusOK)
 }
 
-// downloads reports whether the request asks for an uploaded file.
-func (x *exchange) downloads() bool {
+// isDownload reports whether the request asks for an uploaded file.
+func (x *exchange) isDownload() bool {
 	return x.route.download && (x.r.Method == http.MethodGet || x.r.Method == http.MethodHead)
 }
 
-// auditAccess logs a line if its kind's limit allows that. Of the URL, it logs only a well-formed id of a file,
-// because a client that misplaces its token may have put it anywhere.
-func (x *exchange) auditAccess(limit *auditLimit, outcome api.Outcome, status int) {
-	if !limit.allow() {
+// auditAccess writes an audit line for a request that changes nothing, if limiter allows it. Of the URL, it logs only
+// the route's pattern and a well-formed file id, because a client that misplaces its token may have put it anywhere.
+func (x *exchange) auditAccess(limiter *auditLimiter, outcome api.Outcome, status int) {
+	if !limiter.allow() {
 		return
 	}
 	path := x.route.path
@@ -164,33 +176,33 @@ func (x *exchange) auditAccess(limit *auditLimit, outcome api.Outcome, status in
 		path = "(" + x.route.name + ")"
 	}
 	target := ""
-	if x.route.download && (uploadref.ValidSHA256(x.arg) || x.arg == fetch.BundleID) {
-		target = x.arg
+	if x.route.download && (uploadref.ValidSHA256(x.target) || x.target == fetch.BundleID) {
+		target = x.target
 	}
-	x.writeAudit(accessMessage, methodLabel(x.r.Method)+" "+path, target, outcome, status, slog.String("kind", limit.kind))
+	x.writeAudit(accessMessage, methodLabel(x.r.Method)+" "+path, target, outcome, status, slog.String("kind", limiter.kind))
 }
 
-// accessAudit limits the audit lines of requests that change nothing. Each kind has its own limit, so that neither
-// a stranger's failures nor the agents' routine downloads can hide a user's download.
+// accessAudit holds the rate limiters for the audit lines of requests that change nothing. Each kind of line has its
+// own, so that neither a stranger's failures nor the agents' routine downloads can hide a user's download.
 type accessAudit struct {
-	downloads, fetches, refusedDownloads, rejectedTokens *auditLimit
+	downloads, fetches, refusedDownloads, rejectedTokens *auditLimiter
 }
 
 func newAccessAudit(log *slog.Logger) accessAudit {
-	limit := func(kind string, perSecond rate.Limit, burst int) *auditLimit {
-		return &auditLimit{kind: kind, log: log, limiter: rate.NewLimiter(perSecond, burst)}
+	newLimiter := func(kind string, perSecond rate.Limit, burst int) *auditLimiter {
+		return &auditLimiter{kind: kind, log: log, limiter: rate.NewLimiter(perSecond, burst)}
 	}
 	return accessAudit{
-		downloads:        limit("download", 10, 1000),
-		fetches:          limit("fetch", 10, 1000),
-		refusedDownloads: limit("refused_download", 1, 100),
-		rejectedTokens:   limit("rejected_token", 1, 100),
+		downloads:        newLimiter("download", 10, 1000),
+		fetches:          newLimiter("fetch", 10, 1000),
+		refusedDownloads: newLimiter("refused_download", 1, 100),
+		rejectedTokens:   newLimiter("rejected_token", 1, 100),
 	}
 }
 
 // close reports the lines that were omitted since the latest summaries.
 func (a accessAudit) close() {
-	for _, l := range []*auditLimit{a.downloads, a.fetches, a.refusedDownloads, a.rejectedTokens} {
+	for _, l := range []*auditLimiter{a.downloads, a.fetches, a.refusedDownloads, a.rejectedTokens} {
 		l.close()
 	}
 }
@@ -198,20 +210,20 @@ func (a accessAudit) close() {
 // summaryDelay is the time from the first omitted line to the line that counts it.
 const summaryDelay = 10 * time.Second
 
-// auditLimit bounds the rate of one kind of audit line, and logs how many it has omitted.
-type auditLimit struct {
+// auditLimiter bounds the rate of one kind of audit line, and logs how many it has omitted.
+type auditLimiter struct {
 	kind    string
 	log     *slog.Logger
 	limiter *rate.Limiter
 
-	mu      sync.Mutex
-	omitted int
+	mu      sync.Mutex  // guards the fields below
+	omitted int         // lines omitted since the latest summary
 	summary *time.Timer // nil unless a summary is due
-	closed  bool
+	closed  bool        // no further summary is scheduled
 }
 
 // allow reports whether a line may be written, and counts it if not.
-func (l *auditLimit) allow() bool {
+func (l *auditLimiter) allow() bool {
 	if l.limiter.Allow() {
 		return true
 	}
@@ -224,7 +236,8 @@ func (l *auditLimit) allow() bool {
 	return false
 }
 
-func (l *auditLimit) summarize() {
+// summarize logs how many lines were omitted since the previous summary, if any were.
+func (l *auditLimiter) summarize() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.summary != nil {
@@ -237,7 +250,8 @@ func (l *auditLimit) summarize() {
 	}
 }
 
-func (l *auditLimit) close() {
+// close logs the pending summary at once, and prevents further timers.
+func (l *auditLimiter) close() {
 	l.mu.Lock()
 	l.closed = true
 	l.mu.Unlock()

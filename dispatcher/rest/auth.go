@@ -22,13 +22,19 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
+// A client can authenticate with a token from the token file, a cluster token from the replicated state, or a client
+// certificate. Drivers use their own secrets; see auth_secrets.go. Each of these yields a caller, whose role must
+// include the one that the route requires. Without credentials, a client can still read, unless AuthConfig.Reads
+// forbids that, and can use Spark's protocol from a trusted network.
+
 // authenticator decides whether a request is allowed, and identifies the user.
 type authenticator struct {
 	cfg      Config
-	required bool
-	tokens   *tokenfile.Tokens // nil without a file
+	required bool              // a token file or a client CA is configured; otherwise, every client is an operator
+	tokens   *tokenfile.Tokens // nil without a token file
 }
 
+// newAuthenticator returns the authenticator for cfg, and loads the token file if there is one.
 func newAuthenticator(cfg Config, log *slog.Logger) (a *authenticator, err error) {
 	a = &authenticator{cfg: cfg, required: cfg.authenticates()}
 	if cfg.Auth.TokenFile == "" {
@@ -50,21 +56,21 @@ func (s *Server) TokenFileError() error {
 	return fmt.Errorf("rest: %w", err)
 }
 
-// caller is who has sent a request, according to its credentials.
+// caller identifies the sender of a request, according to its credentials.
 type caller struct {
-	user string   // owns the drivers that it submits; empty without credentials
-	role fsm.Role // empty without credentials, unless they are not needed
-	auth string   // the authentication method, for the audit log
+	user       string   // owns the drivers that it submits; empty without credentials
+	role       fsm.Role // empty without credentials, unless they are not needed
+	authMethod string   // the authentication method, for the audit log
 }
 
-// check returns nil if the request is allowed.
+// check authenticates the request, stores its sender in x.caller, and returns nil if the route allows that sender.
 func (a *authenticator) check(x *exchange) *failure {
-	nets := a.cfg.Auth
+	cfg := a.cfg.Auth
 	var source netip.Addr
-	if len(nets.AllowedNetworks) > 0 {
-		source = sourceOf(x.r.RemoteAddr)
+	if len(cfg.AllowedNetworks) > 0 {
+		source = remoteIP(x.r.RemoteAddr)
 	}
-	if len(nets.AllowedNetworks) > 0 && !within(source, nets.AllowedNetworks) {
+	if len(cfg.AllowedNetworks) > 0 && !inNetworks(source, cfg.AllowedNetworks) {
 		return &failure{
 			status: http.StatusForbidden, outcome: notExecuted,
 			message: "Requests from this network address are not allowed.",
@@ -81,35 +87,37 @@ func (a *authenticator) check(x *exchange) *failure {
 	}
 	var f *failure
 	if x.caller, f = a.identify(x); f == nil && x.role == "" {
-		f = nets.checkHost(x.r)
+		f = cfg.checkHost(x.r)
 	}
 	if f != nil {
 		return f
 	}
+	anonymousRead := needed == fsm.RoleRead && !cfg.Reads && !x.route.private
 	switch {
 	case !a.required:
 		x.role = fsm.RoleOperate
 		return nil
-	case x.role.Includes(needed), needed == fsm.RoleRead && !nets.Reads && !x.route.private:
+	case x.role.Includes(needed), anonymousRead:
 		return nil
 	case x.role != "":
 		return &failure{
 			status: http.StatusForbidden, outcome: notExecuted,
 			message: fmt.Sprintf("This needs the role '%s', but '%s' has the role '%s'.", needed, x.user, x.role),
 		}
-	case x.route.spark && x.trusted():
-		x.role, x.auth = fsm.RoleSubmit, "network"
+	case x.route.spark && x.fromTrustedNetwork(): // spark-submit cannot send credentials
+		x.role, x.authMethod = fsm.RoleSubmit, "network"
 		return nil
 	}
 	return x.unauthorized()
 }
 
-// identify returns who sent the request. A token takes precedence over a certificate, because sending it is a
-// deliberate choice.
+// identify returns the sender of the request, or the zero caller if it has no valid credentials. A token takes
+// precedence over a certificate, because sending it is a deliberate choice. An invalid token is not a failure here: it
+// is recorded in x.badToken, and the request continues as if it had none.
 func (a *authenticator) identify(x *exchange) (caller, *failure) {
 	name, secret, basic := x.r.BasicAuth()
 	if !basic {
-		secret = bearer(x.r)
+		secret = bearerToken(x.r)
 	}
 	if secret != "" {
 		if user, ok := a.tokens.Find(secret, name); ok {
@@ -121,39 +129,42 @@ func (a *authenticator) identify(x *exchange) (caller, *failure) {
 		x.badToken = a.required
 	}
 	if x.r.TLS != nil && len(x.r.TLS.VerifiedChains) > 0 {
-		// It may have expired since the connection began.
+		// The certificate may have expired since the handshake.
 		if c := x.r.TLS.VerifiedChains[0][0]; time.Now().Before(c.NotAfter) {
-			return a.cfg.Auth.callerByCertificate(nameOf(c)), nil
+			return a.cfg.Auth.callerByCertificate(certificateName(c)), nil
 		}
 	}
 	return caller{}, nil
 }
 
-// callerByToken returns the caller whose cluster token has this secret.
+// callerByToken returns the caller whose cluster token has this secret, or the zero caller. name is the user name of
+// Basic authentication; unless it is empty, it must be the name or the user of the token.
 func (x *exchange) callerByToken(name, secret string) (caller, *failure) {
-	tokens, unsupported := x.s.service.tokens.get()
+	tokens, unsupported := x.srv.service.tokens.get()
 	if unsupported != nil || !strings.HasPrefix(secret, api.TokenPrefix) {
 		return caller{}, nil
 	}
 	t := tokens.Token(secret)
-	if t == nil { // this node may just be lagging
+	if t == nil {
+		// The token may be newer than this node's state. A linearizable read makes the node catch up.
 		if f := x.admit(); f != nil {
 			return caller{}, f
 		}
-		_, err := x.s.service.View(x.r.Context(), dispatcher.Linearizable)
+		_, err := x.srv.service.View(x.r.Context(), dispatcher.Linearizable)
 		x.releaseSlot()
 		if err != nil {
 			return caller{}, cannotDetermine("whether the token is valid", err)
 		}
 		t = tokens.Token(secret)
 	}
-	if t == nil || name != "" && name != t.Name && name != t.User {
+	if t == nil || (name != "" && name != t.Name && name != t.User) {
 		return caller{}, nil
 	}
 	return caller{cmp.Or(t.User, t.Name), fsm.Role(t.Role), "token " + t.Name}, nil
 }
 
-// callerByCertificate returns the caller whose certificate has this name.
+// callerByCertificate returns the caller whose certificate has this name, or the zero caller if the name is empty or
+// CertificateRoles gives it no role.
 func (c AuthConfig) callerByCertificate(name string) caller {
 	role, listed := c.CertificateRoles[name]
 	if !listed {
@@ -168,9 +179,9 @@ func (c AuthConfig) callerByCertificate(name string) caller {
 	return caller{name, role, "certificate"}
 }
 
-// nameOf returns the common name of a certificate or, since many have none, its first
-// other name.
-func nameOf(c *x509.Certificate) string {
+// certificateName returns the common name of a certificate or, since many have none, its first subject alternative
+// name.
+func certificateName(c *x509.Certificate) string {
 	names := slices.Concat([]string{c.Subject.CommonName}, c.DNSNames, c.EmailAddresses)
 	for _, u := range c.URIs {
 		names = append(names, u.String())
@@ -178,19 +189,19 @@ func nameOf(c *x509.Certificate) string {
 	return cmp.Or(names...)
 }
 
-// checkHost refuses requests to a host name that is not one of this node's.
+// checkHost rejects requests to a host name that is not one of this node's.
 //
 // Anybody can point a DNS name at this node and open a web page under that name.
 // To a browser, page and node then have the same origin, so the page can do
 // whatever the browser's user can (DNS rebinding). Only the Host header gives it
 // away. Such a page has no credentials, so requests with valid ones may use any name.
 func (c AuthConfig) checkHost(r *http.Request) *failure {
-	name := hostName(r.Host)
+	name := normalizeHost(r.Host)
 	_, err := netip.ParseAddr(name)
 	if name == "" || name == "localhost" || err == nil {
 		return nil
 	}
-	if slices.ContainsFunc(c.HostNames, func(known string) bool { return hostName(known) == name }) {
+	if slices.ContainsFunc(c.HostNames, func(known string) bool { return normalizeHost(known) == name }) {
 		return nil
 	}
 	return &failure{
@@ -200,36 +211,39 @@ func (c AuthConfig) checkHost(r *http.Request) *failure {
 	}
 }
 
-// hostName returns the host in a Host header in the form in which names are compared.
-func hostName(host string) string {
+// normalizeHost returns the host in a Host header in lower case, without a port, brackets or a trailing dot.
+func normalizeHost(host string) string {
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
 	}
 	return strings.ToLower(strings.TrimSuffix(strings.Trim(host, "[]"), "."))
 }
 
-// trusted reports whether the client may submit and kill drivers because of its network, without credentials.
-func (x *exchange) trusted() bool {
-	return x.r.Header.Get("Authorization") == "" && within(sourceOf(x.r.RemoteAddr), x.s.auth.cfg.Auth.TrustedNetworks)
+// fromTrustedNetwork reports whether the client sends no Authorization header and is in one of
+// AuthConfig.TrustedNetworks, which lets it submit and kill drivers.
+func (x *exchange) fromTrustedNetwork() bool {
+	return x.r.Header.Get("Authorization") == "" && inNetworks(remoteIP(x.r.RemoteAddr), x.srv.auth.cfg.Auth.TrustedNetworks)
 }
 
-// searcher returns the caller of a read, with the role in which they could kill a driver.
-func (x *exchange) searcher() query.Caller {
-	if x.role == "" && x.trusted() {
+// queryCaller returns the client as package query sees it, with the role in which it could kill a driver. Search
+// filters match redacted text only in drivers that the client may change, so that nobody else can confirm a secret by
+// guessing it.
+func (x *exchange) queryCaller() query.Caller {
+	if x.role == "" && x.fromTrustedNetwork() {
 		return query.Caller{Role: fsm.RoleSubmit}
 	}
 	return query.Caller{User: x.user, Role: x.role}
 }
 
-// requireLogin refuses a client that was let in only because reads need no credentials.
+// requireLogin rejects a client that was let in only because reads need no credentials.
 func (x *exchange) requireLogin() *failure {
-	if x.role != "" || x.auth == byApplication {
+	if x.role != "" || x.authMethod == authApplication {
 		return nil
 	}
 	return x.unauthorized()
 }
 
-// unauthorized asks the client for valid credentials.
+// unauthorized returns the failure with status 401 that asks the client for valid credentials.
 func (x *exchange) unauthorized() *failure {
 	f := &failure{
 		status: http.StatusUnauthorized, outcome: notExecuted,
@@ -245,18 +259,20 @@ func (x *exchange) unauthorized() *failure {
 	return f
 }
 
-// reauthenticate returns nil if a streaming response may continue. For example, the token may have been revoked
-// since the response began.
+// reauthenticate checks the request's credentials again, and returns nil if a streaming response may continue. For
+// example, the token may have been revoked since the response began. The check runs on a new exchange, so that it
+// doesn't change x.
 func (x *exchange) reauthenticate() *failure {
-	again := &exchange{s: x.s, w: x.w, r: x.r, route: x.route, arg: x.arg, executor: x.executor}
-	f := x.s.auth.check(again)
+	again := &exchange{srv: x.srv, w: x.w, r: x.r, route: x.route, target: x.target, executorID: x.executorID}
+	f := x.srv.auth.check(again)
 	if f != nil {
 		again.auditToken(f)
 	}
 	return f
 }
 
-func bearer(r *http.Request) string {
+// bearerToken returns the token in the request's Authorization header, or "" if the header has another scheme.
+func bearerToken(r *http.Request) string {
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	if !strings.EqualFold(scheme, "bearer") {
 		return ""
@@ -264,7 +280,9 @@ func bearer(r *http.Request) string {
 	return strings.TrimSpace(token)
 }
 
-func sourceOf(remote string) netip.Addr {
+// remoteIP returns the IP address of an ip:port, or the zero Addr if it cannot be parsed. IPv4-mapped addresses are
+// unmapped and zones are removed, because netip.Prefix.Contains would match neither.
+func remoteIP(remote string) netip.Addr {
 	ap, err := netip.ParseAddrPort(remote)
 	if err != nil {
 		return netip.Addr{}
@@ -272,7 +290,7 @@ func sourceOf(remote string) netip.Addr {
 	return ap.Addr().Unmap().WithZone("")
 }
 
-func within(a netip.Addr, networks []netip.Prefix) bool {
+func inNetworks(a netip.Addr, networks []netip.Prefix) bool {
 	for _, n := range networks {
 		if n.Contains(a) {
 			return true

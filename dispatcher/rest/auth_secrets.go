@@ -14,87 +14,103 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-// byApplication means that a request is authenticated by an application's secret.
-const byApplication = "application"
+// Drivers don't hold a user's token. They authenticate with secrets that the nodes issue, and of which the replicated
+// state has only a hash. A driver in cluster mode is launched with a secret that lets it register its applications.
+// Each registration returns another secret, which gives access to that application alone. This file checks both kinds,
+// and who else may act on an application.
 
-// checkSecret authenticates drivers. A driver accesses its own application with the secret that it got at
-// registration. To register the application, a driver in cluster mode uses the secret that it was launched
-// with. decided is false if the request needs other credentials.
+// authApplication is the caller's authMethod if the request carries the secret of the application in its path.
+const authApplication = "application"
+
+// checkSecret authenticates a request by an application's secret or a driver's launch secret. If decided is true, f is
+// the verdict, and nil allows the request. If it is false, the request has no valid secret for this route, and needs
+// other credentials.
 func (x *exchange) checkSecret() (decided bool, f *failure) {
-	text := bearer(x.r)
-	if strings.HasPrefix(x.route.path, "/v1/apps/{id}") && secret.IsOfApp(text) {
-		v, f := x.viewWith(func(v *fsm.View) bool { _, found := v.App(x.arg); return found })
+	token := bearerToken(x.r)
+	if strings.HasPrefix(x.route.path, "/v1/apps/{id}") && secret.IsOfApp(token) {
+		v, f := x.viewSatisfying(func(v *fsm.View) bool { _, found := v.App(x.target); return found })
 		if f != nil {
 			return true, f
 		}
-		a, found := v.App(x.arg)
+		a, found := v.App(x.target)
 		if !found {
 			return true, noSuchApp()
 		}
-		if !secret.Matches(a.SecretHash, text) {
+		if !secret.Matches(a.SecretHash, token) {
 			return false, nil
 		}
-		x.auth = byApplication
+		x.authMethod = authApplication
 		return true, nil
 	}
-	task, ok := secret.Task(text)
+	// A launch secret is valid only for POST /v1/apps, and only while its attempt is the driver's current one.
+	task, ok := secret.Task(token)
 	if !ok || x.route.name != "apps" || x.r.Method != http.MethodPost {
 		return false, nil
 	}
 	// Only a current view knows whether the attempt has ended.
-	v, f := x.viewWith(func(*fsm.View) bool { return false })
+	v, f := x.currentView()
 	if f != nil {
 		return true, f
 	}
 	d, found := v.Driver(fsm.DriverOfTask(task))
 	// The secret contains the task id, so its hash also rules out other attempts.
-	if !found || !d.State.Active() || d.Current().TaskID != task || !secret.Matches(d.Current().SecretHash, text) {
+	if !found || !d.State.Active() || d.Current().TaskID != task || !secret.Matches(d.Current().SecretHash, token) {
 		if err := query.CheckTaskConfirmed(v, task); err != nil {
 			return true, classifyApp(err, true)
 		}
 		return false, nil
 	}
 	x.caller = caller{d.User, fsm.RoleSubmit, "driver " + d.ID}
-	x.framework = d.Current().FrameworkID
+	x.frameworkID = d.Current().FrameworkID
 	return true, nil
 }
 
-// viewWith returns this node's possibly stale view if it suffices, and otherwise a linearizable one.
-func (x *exchange) viewWith(suffices func(*fsm.View) bool) (*fsm.View, *failure) {
-	v, err := x.s.service.View(x.r.Context(), dispatcher.Stale)
+// viewSatisfying returns this node's possibly stale view if suffices accepts it, and otherwise a linearizable one,
+// which need not satisfy suffices. A linearizable read involves the leader, so it takes a slot of Limits.MaxInFlight,
+// even for a client that is not authenticated yet.
+func (x *exchange) viewSatisfying(suffices func(*fsm.View) bool) (*fsm.View, *failure) {
+	v, err := x.srv.service.View(x.r.Context(), dispatcher.Stale)
 	if err == nil && !suffices(v) {
 		if f := x.admit(); f != nil {
 			return nil, f
 		}
 		defer x.releaseSlot()
-		v, err = x.s.service.View(x.r.Context(), dispatcher.Linearizable)
+		v, err = x.srv.service.View(x.r.Context(), dispatcher.Linearizable)
 	}
 	if err != nil {
-		return nil, classifyApp(err, x.changes())
+		return nil, classifyApp(err, x.mayChangeState())
 	}
 	return v, nil
 }
 
-// checkFramework lets a driver in cluster mode register only its own applications, which end with it. It also
-// keeps a client from taking over someone else's framework, because Mesos would disconnect the previous
-// owner.
+// currentView returns a linearizable view, in the manner of viewSatisfying.
+func (x *exchange) currentView() (*fsm.View, *failure) {
+	return x.viewSatisfying(func(*fsm.View) bool { return false })
+}
+
+// checkFramework checks the framework id that a registration asks for. A driver in cluster mode may register only its
+// own applications, which end with it. Any other client but an operator must leave the id out, or use that of one of
+// its user's active drivers. Otherwise, it could take over someone else's framework, because Mesos would disconnect the
+// previous owner.
 func (x *exchange) checkFramework(a *api.Application) *failure {
 	id := a.Properties[sparkconf.FrameworkID.Name]
-	if _, own := frameworkid.Number(x.framework, id); own || x.framework == "" && (id == "" || x.role.Includes(fsm.RoleOperate)) {
+	_, ownFramework := frameworkid.Number(x.frameworkID, id)
+	isDriver := x.frameworkID != ""
+	if ownFramework || (!isDriver && (id == "" || x.role.Includes(fsm.RoleOperate))) {
 		return nil
 	}
 	f := &failure{status: http.StatusForbidden, outcome: notExecuted}
-	if x.framework != "" {
-		f.message = "This driver can only register its own applications, with " + sparkconf.FrameworkID.Name + "=" + x.framework + "."
+	if isDriver {
+		f.message = "This driver can only register its own applications, with " + sparkconf.FrameworkID.Name + "=" + x.frameworkID + "."
 		return f
 	}
 	owns := func(v *fsm.View) bool {
 		d, attempt := v.DriverOfFramework(id)
 		return d != nil && d.State.Active() && d.User == x.user && d.Current() == attempt
 	}
-	v, unknown := x.viewWith(owns)
-	if unknown != nil || owns(v) {
-		return unknown
+	v, viewFailure := x.viewSatisfying(owns)
+	if viewFailure != nil || owns(v) {
+		return viewFailure
 	}
 	if err := query.CheckFrameworkConfirmed(v, id); err != nil {
 		return classifyApp(err, true)
@@ -104,21 +120,24 @@ func (x *exchange) checkFramework(a *api.Application) *failure {
 	return f
 }
 
-// checkAppOwner refuses a client that is neither the application's driver, its user nor an operator.
+// checkAppOwner rejects a client that is neither the application's driver, its user nor an operator.
 func (x *exchange) checkAppOwner() *failure {
-	if x.auth == byApplication || x.role.Includes(fsm.RoleOperate) {
+	if x.authMethod == authApplication || x.role.Includes(fsm.RoleOperate) {
 		return nil
 	}
-	v, f := x.viewWith(func(*fsm.View) bool { return false }) // the id of a forgotten application can be used again
+	v, f := x.currentView() // a stale view may show an earlier application with the same id
 	if f != nil {
 		return f
 	}
-	switch a, found := v.App(x.arg); {
+	switch a, found := v.App(x.target); {
 	case !found:
 		return noSuchApp()
-	// Callers without a user have already been refused by authenticator.check.
+	// Callers without a user have already been rejected by authenticator.check.
 	case x.user == "" || x.user != cmp.Or(a.Owner.GetUser(), a.RegisteredBy):
-		return &failure{status: http.StatusForbidden, outcome: notExecuted, message: "This application belongs to somebody else: you need the role 'operate'."}
+		return &failure{
+			status: http.StatusForbidden, outcome: notExecuted,
+			message: "This application belongs to somebody else: you need the role 'operate'.",
+		}
 	}
 	return nil
 }
@@ -126,5 +145,5 @@ func (x *exchange) checkAppOwner() *failure {
 // isDriverOf reports whether the request comes from the application's driver. Applications registered by an
 // older release have no secret, so any reader may be the driver.
 func (x *exchange) isDriverOf(a *fsm.App) bool {
-	return len(a.SecretHash) == 0 || secret.Matches(a.SecretHash, bearer(x.r))
+	return len(a.SecretHash) == 0 || secret.Matches(a.SecretHash, bearerToken(x.r))
 }

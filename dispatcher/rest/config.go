@@ -20,7 +20,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
 )
 
-// sparkVersion is the Spark version in responses.
+// sparkVersion is the version that responses report as serverSparkVersion.
 const sparkVersion = "3.5.1"
 
 // Config configures a Server. The zero value of a field means its default.
@@ -36,21 +36,22 @@ type Config struct {
 	Agents api.ListAgents
 	// Queues are the declared queues with their priorities, except the default one.
 	Queues map[string]float64
-	// KillGracePeriod is that of the drivers that set none. A killed driver does not count as stuck during it.
+	// KillGracePeriod is the grace period of drivers that don't set their own. During it, a driver that is being killed
+	// does not count as stuck.
 	KillGracePeriod time.Duration
 	// HistoryServerURL is the base URL of a Spark History Server, for links. Optional.
 	HistoryServerURL string
 	// FileModified returns when a task's file was last written, like sandbox.Reader.Modified. Optional.
 	FileModified func(context.Context, sandbox.File) (time.Time, error)
-	// SparkPlugin is the plug-in for Spark to serve for download; nil: none.
+	// SparkPlugin is the jar of the plug-in for Spark, which the server offers for download. nil means none.
 	SparkPlugin []byte
 	// KeysByUser reports whether each user has idempotency keys of their own. During an upgrade it may
 	// return false, because a request that is retried on a node of the other release would otherwise
 	// count as a new one. nil means true.
 	KeysByUser func() bool
-	// Performer carries out the changes that the Dispatcher's interfaces cannot express. If it is nil and the Dispatcher
-	// is a *dispatcher.Service, that is used. A type that embeds the Service must be set here, because Perform would
-	// bypass the methods that it overrides.
+	// Performer carries out the changes that the Dispatcher's interfaces cannot express. If it is nil and the
+	// Dispatcher is a *dispatcher.Service, the server uses that Service. A type that embeds the Service must be set
+	// here, because the Service's Perform would bypass the methods that the type overrides.
 	Performer Performer
 
 	Limits Limits
@@ -128,6 +129,7 @@ type TLSConfig struct {
 	ClientCAFile string
 }
 
+// withDefaults returns a copy of c in which each limit that is zero has its default.
 func (c Config) withDefaults() Config {
 	l := &c.Limits
 	l.MaxBodyBytes = cmp.Or(l.MaxBodyBytes, 10<<20)
@@ -185,16 +187,17 @@ func (c Config) Check() error {
 		return err
 	}
 	quiet := slog.New(slog.DiscardHandler)
-	_, tokens := newAuthenticator(c, quiet)
-	_, certificates := c.TLS.Load(quiet)
-	return errors.Join(tokens, certificates)
+	_, tokenErr := newAuthenticator(c, quiet)
+	_, tlsErr := c.TLS.Load(quiet)
+	return errors.Join(tokenErr, tlsErr)
 }
 
 // authenticates reports whether any authentication is configured.
 func (c Config) authenticates() bool { return c.Auth.TokenFile != "" || c.TLS.ClientCAFile != "" }
 
-// validateBind prevents offering "run this command on my cluster" to a network by
-// accident, as upstream does (CVE-2018-11770).
+// validateBind returns an error if Addr is reachable from other machines, unless requests are authenticated over TLS or
+// the operator has accepted the risk explicitly. Whoever can submit a driver can run any command on the cluster, and
+// Spark's dispatcher is easily exposed like that by accident (CVE-2018-11770).
 func (c Config) validateBind() error {
 	host, _, err := net.SplitHostPort(c.Addr)
 	if err != nil {
@@ -243,8 +246,8 @@ func (c TLSConfig) Load(log *slog.Logger) (*tls.Config, error) {
 	if !t.ClientCAs.AppendCertsFromPEM(pem) {
 		return nil, fmt.Errorf("rest: client CA: no certificate in %s", c.ClientCAFile)
 	}
-	// Optional, because a token is the other way to authenticate. Which routes
-	// require either is decided per request.
+	// A certificate is optional, because a token is the other way to authenticate. The authenticator decides for each
+	// request whether it needs one of them.
 	t.ClientAuth = tls.VerifyClientCertIfGiven
 	return t, nil
 }

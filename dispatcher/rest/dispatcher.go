@@ -21,22 +21,30 @@ import (
 // ErrClosed, ErrTooLarge, ErrOutcomeUnknown, and context errors. The Dispatcher
 // must wait for a leader itself; the server doesn't retry.
 type Dispatcher interface {
+	// Submit validates a submission and queues a driver for it.
 	Submit(ctx context.Context, s launch.Submission, r dispatcher.Request) (dispatcher.Receipt, error)
 	// DryRun returns what would happen to a submission, without submitting it.
 	DryRun(ctx context.Context, s launch.Submission) (api.DryRun, error)
+	// Kill requests the end of a driver. It returns once the request is committed.
 	Kill(ctx context.Context, id string, r dispatcher.Request) (dispatcher.KillReceipt, error)
+	// Driver returns the driver with this id, or dispatcher.ErrNotFound.
 	Driver(ctx context.Context, id string, c dispatcher.Consistency) (*fsm.Driver, error)
+	// View returns a read-only view of the replicated state.
 	View(ctx context.Context, c dispatcher.Consistency) (*fsm.View, error)
+	// Feed returns the latest changes of the replicated state.
 	Feed() *fsm.Feed
+	// Cluster describes the cluster as this node sees it.
 	Cluster(ctx context.Context) (api.Cluster, error)
 	// Description decodes a submission, secrets included.
 	Description(d *fsm.Driver) (*launch.Description, error)
+	// Resubmit queues a new driver with the submission of an earlier one.
 	Resubmit(ctx context.Context, id string, r dispatcher.Request) (dispatcher.Receipt, error)
 	// Waiting returns what a driver is waiting for, or nil if it isn't waiting.
 	Waiting(ctx context.Context, d *fsm.Driver) *api.Placement
 	// MesosProblem returns why the leader is not subscribed to Mesos, if that is known.
 	MesosProblem(ctx context.Context) string
-	// Reasons returns what each of these queued drivers is waiting for, if known.
+	// Reasons returns what each of these queued drivers is waiting for, if known. Without ids, it covers the queued
+	// drivers that no known agent could ever run.
 	Reasons(ctx context.Context, ids []string) map[string]string
 	// Output returns a part of a task's stdout or stderr, and the size of the whole. Errors:
 	// dispatcher.ErrNoOutput, or why Mesos did not respond.
@@ -61,13 +69,15 @@ type Performer interface {
 	// Accept only the names that you know. If you override the Perform of an embedded dispatcher.Service, either pass
 	// each operation on to it, or override Supports too.
 	Supports(field string) bool
+	// Perform carries out an operation on behalf of the client that r describes.
 	Perform(ctx context.Context, op dispatcher.Operation, r dispatcher.Request) (dispatcher.Receipt, error)
 }
 
 var _ Performer = (*dispatcher.Service)(nil)
 
-// service is how handlers reach the Dispatcher. A program's own Dispatcher may lack any of the optional
-// interfaces. newService looks for them once, and decides what happens without each.
+// service wraps the Dispatcher for the handlers. A program's own Dispatcher may lack any of the optional interfaces, so
+// newService looks for them once, and decides what happens without each: either fallback stands in, or the request gets
+// status 501.
 type service struct {
 	Dispatcher
 
@@ -93,6 +103,7 @@ type service struct {
 	missingBackfiller optional[missingBackfiller]
 }
 
+// newService wraps d. p is Config.Performer, for which a plain *dispatcher.Service stands in if it is nil.
 func newService(d Dispatcher, p Performer) *service {
 	if plain, ok := d.(*dispatcher.Service); ok && p == nil {
 		p = plain
@@ -106,24 +117,26 @@ func newService(d Dispatcher, p Performer) *service {
 
 		performer: p,
 
-		admin:             orUnsupported[Admin](d, "This node does not support cluster administration."),
-		uploader:          orUnsupported[uploader](d, "This node does not store files."),
-		verifier:          orUnsupported[Verifier](d, "This node cannot compare states."),
-		replacer:          orUnsupported[replacer](d, "This node cannot replace drivers."),
-		importer:          orUnsupported[Importer](d, "This node does not support imports."),
-		importRecorder:    orUnsupported[importRecorder](d, "This node keeps no record of imports."),
-		quotas:            orUnsupported[Quotas](d, "This node does not support quotas."),
-		tokens:            orUnsupported[Tokens](d, "This node does not support cluster tokens."),
-		schedules:         orUnsupported[Schedules](d, "This node does not support schedules."),
-		scheduleEditor:    orUnsupported[scheduleEditor](d, "This node does not support this request for schedules."),
-		runController:     orUnsupported[runController](d, "This node cannot cancel backfills."),
-		pausedBackfiller:  orUnsupported[pausedBackfiller](d, "This node cannot ignore a pause; resume the schedule instead."),
-		missingBackfiller: orUnsupported[missingBackfiller](d, "This node cannot run only the missing times; backfill their periods instead."),
+		admin:            orUnsupported[Admin](d, "This node does not support cluster administration."),
+		uploader:         orUnsupported[uploader](d, "This node does not store files."),
+		verifier:         orUnsupported[Verifier](d, "This node cannot compare states."),
+		replacer:         orUnsupported[replacer](d, "This node cannot replace drivers."),
+		importer:         orUnsupported[Importer](d, "This node does not support imports."),
+		importRecorder:   orUnsupported[importRecorder](d, "This node keeps no record of imports."),
+		quotas:           orUnsupported[Quotas](d, "This node does not support quotas."),
+		tokens:           orUnsupported[Tokens](d, "This node does not support cluster tokens."),
+		schedules:        orUnsupported[Schedules](d, "This node does not support schedules."),
+		scheduleEditor:   orUnsupported[scheduleEditor](d, "This node does not support this request for schedules."),
+		runController:    orUnsupported[runController](d, "This node cannot cancel backfills."),
+		pausedBackfiller: orUnsupported[pausedBackfiller](d, "This node cannot ignore a pause; resume the schedule instead."),
+		missingBackfiller: orUnsupported[missingBackfiller](d,
+			"This node cannot run only the missing times; backfill their periods instead."),
 	}
 }
 
-// Methods of dispatcher.Service that the exported interfaces lack. Programs implement them, so they cannot change.
-// Don't add to this list: a further change or option is a field of dispatcher.Operation; see Performer.
+// These interfaces describe methods of dispatcher.Service that the exported interfaces lack. Other programs implement
+// them, so they cannot change. Don't add to this list: a further change or option is a field of dispatcher.Operation;
+// see Performer.
 type (
 	propertyReader interface {
 		// Property reads one property without decoding the whole submission.
@@ -142,21 +155,29 @@ type (
 		Replace(ctx context.Context, s launch.Submission, r dispatcher.Request) (dispatcher.Receipt, error)
 	}
 	importRecorder interface {
+		// ImportRecord returns what the other dispatcher had stored when its drivers were imported.
 		ImportRecord(ctx context.Context) (*api.ImportRecord, error)
+		// RecordLeftOut adds drivers that are not imported to that record.
 		RecordLeftOut(ctx context.Context, frameworkID string, in api.ImportLeftOut) error
 	}
 	scheduleEditor interface {
+		// DiffSchedule returns what Schedules.SetSchedule would change.
 		DiffSchedule(ctx context.Context, name string, when dispatcher.ScheduleTimes, s launch.Submission) (*api.ScheduleDiff, error)
+		// GiveSchedule changes the owner of a schedule.
 		GiveSchedule(ctx context.Context, name, owner string, r dispatcher.Request) error
 	}
 	runController interface {
+		// RunUncertain starts a run for a time that may already have run before a backup was restored.
 		RunUncertain(ctx context.Context, name string, at time.Time, r dispatcher.Request) (id string, err error)
+		// CancelBackfill drops the runs of a backfill that have not been launched.
 		CancelBackfill(ctx context.Context, name string, r dispatcher.Request) error
 	}
 	missingBackfiller interface {
+		// BackfillMissing backfills those of the times that still lack a successful run.
 		BackfillMissing(ctx context.Context, name string, times []time.Time, ignorePause bool, r dispatcher.Request) (id string, err error)
 	}
 	pausedBackfiller interface {
+		// BackfillIgnoringPause starts a backfill that runs even while the schedule is paused.
 		BackfillIgnoringPause(ctx context.Context, name string, times []time.Time, r dispatcher.Request) (id string, err error)
 	}
 )
@@ -173,10 +194,10 @@ var (
 	_ missingBackfiller = (*dispatcher.Service)(nil)
 )
 
-// optional is an interface that the Dispatcher may lack.
+// optional holds the Dispatcher as an interface T that it may not implement.
 type optional[T any] struct {
 	impl        T
-	unsupported *failure
+	unsupported *failure // nil if impl is set
 }
 
 // get returns the implementation, or else the response to a request that needs it.
@@ -201,6 +222,7 @@ func orFallback[T any](d Dispatcher, substitute T) T {
 // fallback approximates optional methods with those that every Dispatcher has.
 type fallback struct{ Dispatcher }
 
+// Property decodes the whole submission in order to read one property.
 func (f fallback) Property(d *fsm.Driver, key string) (string, error) {
 	desc, err := f.Description(d)
 	if err != nil {
@@ -209,10 +231,12 @@ func (f fallback) Property(d *fsm.Driver, key string) (string, error) {
 	return desc.Property(key), nil
 }
 
+// DryRunAs ignores the user, and so the user's limit.
 func (f fallback) DryRunAs(ctx context.Context, s launch.Submission, _ string) (api.DryRun, error) {
 	return f.DryRun(ctx, s)
 }
 
+// ResubmitOnce never skips a driver.
 func (f fallback) ResubmitOnce(ctx context.Context, id string, r dispatcher.Request) (dispatcher.Receipt, error) {
 	return f.Resubmit(ctx, id, r)
 }
@@ -222,7 +246,8 @@ func (s *service) supports(op dispatcher.Operation) bool {
 	return s.performer != nil && supportsFields(s.performer, "", reflect.ValueOf(op))
 }
 
-// perform passes an operation to the Performer. If that doesn't support it, the response has this message.
+// perform passes op to the Performer. If there is none, or it doesn't support op, the error is a failure with status
+// 501 and the given message.
 func (s *service) perform(ctx context.Context, op dispatcher.Operation, r dispatcher.Request, message string) (dispatcher.Receipt, error) {
 	if !s.supports(op) {
 		return dispatcher.Receipt{}, notImplemented(message)
@@ -230,14 +255,15 @@ func (s *service) perform(ctx context.Context, op dispatcher.Operation, r dispat
 	return s.performer.Perform(ctx, op, r)
 }
 
-// supportsFields asks p about each field of a struct that is set, and about those of the structs that it points to.
+// supportsFields reports whether p supports every exported field of the struct v that is not zero. It descends into
+// nested structs, whose fields it names by their path, such as "Backfill.Period". prefix is the path of v.
 func supportsFields(p Performer, prefix string, v reflect.Value) bool {
 	for field, value := range v.Fields() {
 		if !field.IsExported() || value.IsZero() {
 			continue
 		}
 		name, inner := prefix+field.Name, reflect.Indirect(value)
-		if !p.Supports(name) || inner.Kind() == reflect.Struct && !supportsFields(p, name+".", inner) {
+		if !p.Supports(name) || (inner.Kind() == reflect.Struct && !supportsFields(p, name+".", inner)) {
 			return false
 		}
 	}

@@ -244,10 +244,10 @@ func (n *node) Output(_ context.Context, f sandbox.File, offset int64) ([]byte, 
 	}
 	size := int64(len(text))
 	begin := min(offset, size)
-	if size-begin >= logPage {
+	if size-begin >= tailPageBytes {
 		n.reads++
 	}
-	return []byte(text[begin:min(begin+logPage, size)]), size, nil
+	return []byte(text[begin:min(begin+tailPageBytes, size)]), size, nil
 }
 
 // write appends to the output of a driver's latest attempt.

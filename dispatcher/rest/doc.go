@@ -34,4 +34,11 @@
 // Anyone who can submit can run commands on the cluster. So Config.Validate refuses to listen
 // beyond loopback without a token file, a client CA or explicit permission. Bodies, headers,
 // nesting, connections, concurrent requests and the time per request are all limited.
+//
+// # Source files
+//
+// Each file named route_*.go has the handlers of one subject, and the other files have what they
+// share. A request enters in server.go, is matched to a route in router.go, and is authenticated in
+// auth.go. Its handler is a method of the type in exchange.go. If it fails, errors.go chooses the
+// status and the outcome.
 package rest

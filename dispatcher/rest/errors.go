@@ -18,6 +18,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
+// This file turns errors into responses. Besides a status and a message, the response to a failed write carries an
+// outcome, from which the client learns whether it can safely retry.
+
+// Short names for what most error responses are made of.
 const (
 	statusUnknownProtocol = api.StatusUnknownProtocol
 	malformedPrefix       = "Malformed request: "
@@ -25,25 +29,27 @@ const (
 	outcomeUnknown        = api.OutcomeUnknown
 )
 
-// failure is an ErrorResponse to send.
+// failure is an api.ErrorResponse that has yet to be sent, with its HTTP status. Helpers return a nil *failure for
+// success. It is also an error, so that it can pass through code that returns errors; classify unwraps it again.
 type failure struct {
-	status     int
-	message    string
-	highest    string // highestProtocolVersion
-	outcome    api.Outcome
-	retryAfter string // in seconds
+	status         int
+	message        string
+	highestVersion string      // the field highestProtocolVersion; only with statusUnknownProtocol
+	outcome        api.Outcome // whether a write may have been executed; may be empty
+	retryAfter     string      // the Retry-After header, in seconds; may be empty
 }
 
 func (f *failure) Error() string { return f.message }
 
-// err returns the failure as an error, and nil if there is none.
-func (f *failure) err() error {
+// asError returns f as an error. For a nil f it returns a nil error, which a plain conversion would not.
+func (f *failure) asError() error {
 	if f == nil {
 		return nil
 	}
 	return f
 }
 
+// fail sends f as Spark's ErrorResponse, which all routes use for their errors.
 func (x *exchange) fail(f *failure) {
 	x.outcome = f.outcome
 	h := x.w.Header()
@@ -58,24 +64,25 @@ func (x *exchange) fail(f *failure) {
 		}
 		h.Add("WWW-Authenticate", `Bearer realm="ha-dispatcher"`)
 	}
-	x.replySpark(f.status, api.ActionError, func(o *sparkwire.Response) {
-		o.Optional("highestProtocolVersion", f.highest)
-		o.Text("message", f.message)
-		o.Optional("outcome", string(f.outcome))
-		o.Text("serverSparkVersion", sparkVersion)
+	x.replySpark(f.status, api.ActionError, func(resp *sparkwire.Response) {
+		resp.Optional("highestProtocolVersion", f.highestVersion)
+		resp.Text("message", f.message)
+		resp.Optional("outcome", string(f.outcome))
+		resp.Text("serverSparkVersion", sparkVersion)
 	})
 }
 
-// failWith sends the error response for err.
+// failWith classifies err and sends the error response. It also logs internal errors.
 func (x *exchange) failWith(err error) {
-	f := classify(err, x.changes())
+	f := classify(err, x.mayChangeState())
 	if f.status == http.StatusInternalServerError {
-		x.s.log.Error("request failed", "route", x.route.name, "request", x.requestID(), "err", err)
+		x.srv.log.Error("request failed", "route", x.route.name, "request", x.requestID(), "err", err)
 	}
 	x.fail(f)
 }
 
-// failChange is failWith for commands that the state machine validates.
+// failChange is like failWith, for commands whose arguments the state machine validates. fsm.CodeMalformed then means a
+// mistake of the client and gets status 400, where failWith would report an internal error.
 func (x *exchange) failChange(err error) {
 	if isRefusal(err, fsm.CodeMalformed) {
 		x.fail(&failure{status: http.StatusBadRequest, outcome: notExecuted, message: malformedPrefix + err.Error()})
@@ -84,8 +91,9 @@ func (x *exchange) failChange(err error) {
 	x.failWith(err)
 }
 
-// failAfterChange is failWith for an error that follows a committed change. Clients know no outcome for a change that
-// was executed without a response, so it counts as unknown.
+// failAfterChange is like failWith, for an error that occurs after the change was committed. The response must not say
+// that the request was not executed. The protocol has no outcome for a change that was made but cannot be shown, so the
+// outcome is reported as unknown.
 func (x *exchange) failAfterChange(err error) {
 	if classify(err, true).status == http.StatusInternalServerError {
 		x.failWith(err)
@@ -97,58 +105,62 @@ func (x *exchange) failAfterChange(err error) {
 	})
 }
 
+// badRequest returns a failure with status 400 and a formatted message.
 func badRequest(format string, args ...any) *failure {
 	return &failure{status: http.StatusBadRequest, message: malformedPrefix + fmt.Sprintf(format, args...)}
 }
 
-func tryAgain(why string) *failure {
+// tryAgain returns a failure with status 503, for a request that was not executed and that the client should retry.
+func tryAgain(reason string) *failure {
 	return &failure{
 		status: http.StatusServiceUnavailable, outcome: notExecuted, retryAfter: "1",
-		message: "The request was not executed: " + why + "; try again shortly.",
+		message: "The request was not executed: " + reason + "; try again shortly.",
 	}
 }
 
-// cannotDetermine is tryAgain for a question that needs a current view, which err prevented.
+// cannotDetermine is like tryAgain, for a request that depends on a linearizable read that has failed with err.
+// question says what the read was to find out, such as "whether the token is valid".
 func cannotDetermine(question string, err error) *failure {
 	f := tryAgain("this node cannot tell at the moment " + question)
-	if why := noClusterReason(err); why != "" {
-		f.message = "The request was not executed" + why
+	if reason := noClusterReason(err); reason != "" {
+		f.message = "The request was not executed" + reason
 	} else if errors.Is(err, raftstore.ErrRemoved) {
 		f.message = "The request was not executed: " + err.Error()
 	}
 	return f
 }
 
-func tooLarge(limit int64) *failure {
+// bodyTooLarge returns the failure for a body of more than limit bytes.
+func bodyTooLarge(limit int64) *failure {
 	return &failure{
 		status: http.StatusRequestEntityTooLarge, outcome: notExecuted,
 		message: fmt.Sprintf("The request body exceeds this server's limit of %d bytes.", limit),
 	}
 }
 
+// notImplemented returns a failure with status 501, for a request that this node's Dispatcher doesn't support.
 func notImplemented(message string) *failure {
 	return &failure{status: http.StatusNotImplemented, message: message, outcome: notExecuted}
 }
 
-// classify returns the error response for an error. A request to change state
-// must never look unexecuted if it may have been executed, so any error not known
-// to be harmless means an unknown outcome.
+// classify returns the error response for err. write says whether the request may change state. A write must never look
+// unexecuted if it may have been executed, so any error that is not known to be harmless has an unknown outcome.
 func classify(err error, write bool) *failure {
 	var (
-		known    *failure
-		plain    *routing.Error
-		refused  *fsm.RefusedError
-		invalid  *launch.InvalidError
-		bad      *sparkwire.MalformedError
-		notOwner *notOwnerError
+		known     *failure
+		plain     *routing.Error
+		refused   *fsm.RefusedError
+		invalid   *launch.InvalidError
+		malformed *sparkwire.MalformedError
+		notOwner  *notOwnerError
 	)
 	switch {
 	case errors.As(err, &known):
 		return known
 	case errors.As(err, &plain):
 		return &failure{status: plain.Status, message: plain.Message}
-	case errors.As(err, &bad):
-		return &failure{status: http.StatusBadRequest, message: malformedPrefix + query.Redact(bad.Error())}
+	case errors.As(err, &malformed):
+		return &failure{status: http.StatusBadRequest, message: malformedPrefix + query.Redact(malformed.Error())}
 	case errors.As(err, &invalid):
 		return &failure{status: http.StatusBadRequest, message: malformedPrefix + invalid.Error()}
 	case errors.As(err, &notOwner):
@@ -168,6 +180,7 @@ func classify(err error, write bool) *failure {
 	return classifyWrite(err)
 }
 
+// classifyRefusal returns the response to a command that was refused, and so has changed nothing.
 func classifyRefusal(r *fsm.RefusedError) *failure {
 	f := &failure{outcome: notExecuted, message: r.Error()}
 	switch r.Code {
@@ -189,6 +202,8 @@ func classifyRefusal(r *fsm.RefusedError) *failure {
 	return f
 }
 
+// classifyWrite returns the response to a write that has failed in the replicated log. An error can wrap several
+// causes, so the cases in which the command may have been committed precede those for a missing leader.
 func classifyWrite(err error) *failure {
 	switch {
 	case errors.Is(err, raftstore.ErrRemoved) && !errors.Is(err, raftstore.ErrOutcomeUnknown):
@@ -208,7 +223,8 @@ func classifyWrite(err error) *failure {
 	case errors.Is(err, raftstore.ErrNoLeader), errors.Is(err, raftstore.ErrNotLeader), errors.Is(err, raftstore.ErrClosed):
 		return &failure{
 			status: http.StatusServiceUnavailable, outcome: notExecuted, retryAfter: "1",
-			message: "The request was not executed" + cmp.Or(noClusterReason(err), ": the cluster has no leader at the moment; try again shortly."),
+			message: "The request was not executed" +
+				cmp.Or(noClusterReason(err), ": the cluster has no leader at the moment; try again shortly."),
 		}
 	}
 	return &failure{
@@ -217,6 +233,8 @@ func classifyWrite(err error) *failure {
 	}
 }
 
+// classifyRead returns the response to a read that has failed in the replicated log. It has no outcome, because a read
+// changes nothing.
 func classifyRead(err error) *failure {
 	if errors.Is(err, raftstore.ErrRemoved) {
 		return &failure{status: http.StatusServiceUnavailable, retryAfter: "1", message: err.Error()}
@@ -236,14 +254,16 @@ func classifyRead(err error) *failure {
 	return &failure{status: http.StatusInternalServerError, message: "Internal server error: " + err.Error()}
 }
 
-// noClusterReason returns why this node does not belong to a cluster yet, or "" if it does.
+// noClusterReason returns the end of a sentence that says why this node does not belong to a cluster yet, or "" if err
+// is about something else. The details are whatever follows raftstore.ErrNotAdmitted in the text of err.
 func noClusterReason(err error) string {
-	if _, why, found := strings.Cut(err.Error(), raftstore.ErrNotAdmitted.Error()); found {
-		return ": this node does not belong to a cluster yet" + why + "."
+	if _, details, found := strings.Cut(err.Error(), raftstore.ErrNotAdmitted.Error()); found {
+		return ": this node does not belong to a cluster yet" + details + "."
 	}
 	return ""
 }
 
+// isRefusal reports whether err is a *fsm.RefusedError with the given code.
 func isRefusal(err error, code fsm.Code) bool {
 	var refused *fsm.RefusedError
 	return errors.As(err, &refused) && refused.Code == code

@@ -18,44 +18,50 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
-// exchange is a request and its response.
+// exchange is the state of one request and its response. Only the goroutine that serves the request uses it, so it
+// needs no lock.
+//
+// Handlers are methods of exchange, and their helpers report errors in one of two ways. A helper that returns a
+// *failure has sent nothing, and its caller passes the failure to fail. A helper that returns an ok flag has already
+// sent the error response if the flag is false.
 type exchange struct {
-	s     *Server
-	w     http.ResponseWriter
-	r     *http.Request
-	route *route
-	arg   string // the id in the path, or of what was created
-	caller
-	status   int  // of the response; 0 if none was sent yet
-	admitted bool // holds a MaxInFlight slot, charged to holder
-	bodyRead bool // the body was read completely
-	audited  bool
-	badToken bool // the client sent a token that is wrong, has expired or was revoked
+	srv      *Server
+	w        http.ResponseWriter
+	r        *http.Request
+	route    *route
+	target   string // the {id} in the path, or the id of what the request creates or changes
+	caller          // set by authenticator.check
+	status   int    // the HTTP status of the response; 0 until it is sent
+	admitted bool   // holds a slot of Limits.MaxInFlight, charged to slotOwner
+	bodyRead bool   // the body was read completely
+	audited  bool   // the audit line has been written, or omitted by a rate limit
+	badToken bool   // the client sent a token that is wrong, has expired or was revoked
 
-	holder    requester
-	id        string      // see requestID
-	executor  string      // in the path
-	framework string      // the only one that this driver may register; empty: any
-	outcome   api.Outcome // set if the status code is not enough to tell
-	detail    string      // for the journal
-	changed   string      // the new values, likewise
+	slotOwner     requester   // the client when the slot was taken, which may be before it is authenticated
+	reqID         string      // cached by requestID
+	executorID    string      // the {executor} in the path
+	frameworkID   string      // set for a driver in cluster mode, which may register only its own frameworks
+	outcome       api.Outcome // set if the HTTP status does not imply the outcome
+	journalDetail string      // the message of the journal event
+	journalChange string      // the new values in the journal event
 
-	key     string        // the idempotency key, scoped to the user
-	command propose.Trace // if there is a key
+	scopedKey string        // the idempotency key, scoped to the user; empty if there is none
+	trace     propose.Trace // the request's command and its result; used only if there is a key
 }
 
 // requiredRole returns the role that the request requires.
 func (x *exchange) requiredRole() fsm.Role { return x.route.roleFor(x.r.Method) }
 
-// changes reports whether the request may change something.
-func (x *exchange) changes() bool { return x.requiredRole().Includes(fsm.RoleSubmit) }
+// mayChangeState reports whether the request may change something, judging by the role that it requires. This includes
+// the reads that only operators may make.
+func (x *exchange) mayChangeState() bool { return x.requiredRole().Includes(fsm.RoleSubmit) }
 
-// writes reports whether the request's method is one that changes things.
-func (x *exchange) writes() bool {
+// hasWriteMethod reports whether the HTTP method is any but GET, HEAD and OPTIONS.
+func (x *exchange) hasWriteMethod() bool {
 	return x.r.Method != http.MethodGet && x.r.Method != http.MethodHead && x.r.Method != http.MethodOptions
 }
 
-// consistency returns the consistency requested in the query.
+// consistency returns the consistency that the query asks for. The default is linearizable.
 func (x *exchange) consistency() (dispatcher.Consistency, *failure) {
 	if x.r.URL.RawQuery == "" {
 		return dispatcher.Linearizable, nil
@@ -70,8 +76,7 @@ func (x *exchange) consistency() (dispatcher.Consistency, *failure) {
 	}
 }
 
-// beginRead admits a read request and returns the requested consistency. If the
-// request is invalid, it sends the error.
+// beginRead admits a read and returns the consistency that it asks for. If ok is false, it has sent the error response.
 func (x *exchange) beginRead() (c dispatcher.Consistency, ok bool) {
 	c, f := x.consistency()
 	if f == nil {
@@ -83,20 +88,21 @@ func (x *exchange) beginRead() (c dispatcher.Consistency, ok bool) {
 	return c, f == nil
 }
 
-// readView admits a read request and returns the state.
+// readView admits a read and returns the state at the requested consistency. If it returns false, it has sent the error
+// response.
 func (x *exchange) readView() (*fsm.View, bool) {
 	consistency, ok := x.beginRead()
 	if !ok {
 		return nil, false
 	}
-	v, err := x.s.service.View(x.r.Context(), consistency)
+	v, err := x.srv.service.View(x.r.Context(), consistency)
 	if err != nil {
 		x.failWith(err)
 	}
 	return v, err == nil
 }
 
-// beginChange is beginRead for requests that change state.
+// beginChange is like admitChange, but sends the error response itself, and then returns false.
 func (x *exchange) beginChange() (r dispatcher.Request, ok bool) {
 	r, f := x.admitChange()
 	if f != nil {
@@ -105,14 +111,16 @@ func (x *exchange) beginChange() (r dispatcher.Request, ok bool) {
 	return r, f == nil
 }
 
-// admitChange admits a request that changes state, and returns its user and idempotency key.
+// admitChange admits a request that changes state, and returns what the Dispatcher needs to know about it: its
+// idempotency key, user and address. If there is a key, it replaces x.r with a request whose context traces the
+// command, so callers must take the context from x.r afterward.
 func (x *exchange) admitChange() (dispatcher.Request, *failure) {
 	key, f := x.idempotencyKey()
 	if f == nil {
 		f = x.admit()
 	}
 	if f == nil && key != "" && x.user != "" {
-		key, f = x.keyOfUser(key)
+		key, f = x.scopeKeyToUser(key)
 	}
 	if key != "" {
 		x.traceCommand(key)
@@ -121,29 +129,32 @@ func (x *exchange) admitChange() (dispatcher.Request, *failure) {
 	return dispatcher.Request{Key: key, User: x.user, Address: address}, f
 }
 
-// admit takes a slot of MaxInFlight, unless the request has one. reply releases it once the response is sent.
+// admit takes a slot of Limits.MaxInFlight, unless the request already holds one. It doesn't wait for a slot, but tells
+// the client to try again. reply releases the slot; a handler that responds in another way must call releaseSlot.
 func (x *exchange) admit() *failure {
 	if x.admitted {
 		return nil
 	}
 	r := x.requester()
-	if !x.s.inFlight.tryAcquire(r, 1) {
+	if !x.srv.inFlight.tryAcquire(r, 1) {
 		return tryAgain("the node has too many requests at once, in total or from this client")
 	}
-	x.admitted, x.holder = true, r
+	x.admitted, x.slotOwner = true, r
 	return nil
 }
 
+// releaseSlot releases the slot that admit has taken, if the request still holds it.
 func (x *exchange) releaseSlot() {
 	if x.admitted {
 		x.admitted = false
-		x.s.inFlight.release(x.holder, 1)
+		x.srv.inFlight.release(x.slotOwner, 1)
 	}
 }
 
+// jsonContentType is a header value that all responses share, to save an allocation. It must not be modified.
 var jsonContentType = []string{"application/json;charset=utf-8"}
 
-// reply sends a complete response with a JSON body.
+// reply writes the audit line, sends a complete response, and releases the request's slot. body is JSON, or nil.
 func (x *exchange) reply(status int, body []byte) {
 	defer x.releaseSlot() // not earlier: the response takes memory until the client has read it
 	x.status = status
@@ -152,11 +163,11 @@ func (x *exchange) reply(status int, body []byte) {
 	if body != nil {
 		h["Content-Type"] = jsonContentType
 	}
-	if x.repeated() {
+	if x.isRepeated() {
 		h.Set(headerReplayed, "true")
 	}
 	h["Content-Length"] = []string{strconv.Itoa(len(body))}
-	if status >= http.StatusBadRequest || x.changes() {
+	if status >= http.StatusBadRequest || x.mayChangeState() {
 		h["X-Request-Id"] = []string{x.requestID()}
 	}
 	x.setWriteDeadline()
@@ -168,9 +179,10 @@ func (x *exchange) reply(status int, body []byte) {
 	_, _ = x.w.Write(body)
 }
 
-// replyJSON sends a message of our own API.
+// replyJSON sends v, a message of package api, with status 200.
 func (x *exchange) replyJSON(v any) { x.replyJSONStatus(http.StatusOK, v) }
 
+// replyJSONStatus is like replyJSON, with the given status.
 func (x *exchange) replyJSONStatus(status int, v any) {
 	body, err := json.Marshal(v)
 	if err != nil {
@@ -180,42 +192,44 @@ func (x *exchange) replyJSONStatus(status int, v any) {
 	x.reply(status, append(body, '\n'))
 }
 
-// replies holds buffers for Spark's responses.
-var replies = sync.Pool{New: func() any { b := make([]byte, 0, 1024); return &b }}
+// replyPool holds buffers for responses in Spark's format.
+var replyPool = sync.Pool{New: func() any { b := make([]byte, 0, 1024); return &b }}
 
-// replySpark sends a message with this action, which build completes.
+// replySpark sends a response in Spark's format. It writes the action, and build writes the other fields, in
+// alphabetical order.
 func (x *exchange) replySpark(status int, action string, build func(*sparkwire.Response)) {
-	p := replies.Get().(*[]byte)
-	o := sparkwire.NewResponse((*p)[:0], action)
-	build(&o)
-	*p = o.End()
+	p := replyPool.Get().(*[]byte)
+	resp := sparkwire.NewResponse((*p)[:0], action)
+	build(&resp)
+	*p = resp.End()
 	x.reply(status, *p)
-	if cap(*p) <= keepBuffer {
-		replies.Put(p)
+	if cap(*p) <= maxPooledBuffer {
+		replyPool.Put(p)
 	}
 }
 
-// setWriteDeadline sets the time limit for the next write. Without it, a client that
-// doesn't read would block its goroutine forever. Errors mean that the
-// ResponseWriter has no connection.
+// setWriteDeadline sets the deadline for the next write. Without one, a client that doesn't read would block its
+// goroutine forever. The error is ignored, because it only means that the ResponseWriter has no connection.
 func (x *exchange) setWriteDeadline() {
-	_ = http.NewResponseController(x.w).SetWriteDeadline(time.Now().Add(x.s.cfg.Limits.WriteTimeout))
+	_ = http.NewResponseController(x.w).SetWriteDeadline(time.Now().Add(x.srv.cfg.Limits.WriteTimeout))
 }
 
-// panicked responds to a request whose handler panicked.
-func (x *exchange) panicked(p any) {
+// handlePanic deals with the value p that was recovered from a handler. Handlers panic with http.ErrAbortHandler on
+// purpose, to break off a response that they have begun, so that value is passed on to net/http. Any other panic is a
+// bug: it is logged, and the client gets status 500 unless the response has begun.
+func (x *exchange) handlePanic(p any) {
 	if p == http.ErrAbortHandler { //nolint:errorlint // it is the value itself that net/http panics with
 		x.releaseSlot()
 		x.audit()
 		panic(p)
 	}
-	x.s.log.Error("request handler panicked", "route", x.route.name, "panic", p, "stack", string(debug.Stack()))
+	x.srv.log.Error("request handler panicked", "route", x.route.name, "panic", p, "stack", string(debug.Stack()))
 	if x.status != 0 {
 		x.releaseSlot()
 		return
 	}
 	f := &failure{status: http.StatusInternalServerError, message: "Internal server error: this is a bug; see the node's log for details."}
-	if x.changes() {
+	if x.mayChangeState() {
 		f.outcome = outcomeUnknown
 	}
 	x.fail(f)
@@ -224,10 +238,11 @@ func (x *exchange) panicked(p any) {
 // streamWriter sends a body of unknown length and extends the deadline for each part.
 type streamWriter struct {
 	x         *exchange
-	begun     bool
-	mediaType string // optional
+	begun     bool   // Write has been called, so it is too late for an error response
+	mediaType string // default: application/octet-stream
 }
 
+// Write sends p. The first call also sets the content type, and records the status 200.
 func (w *streamWriter) Write(p []byte) (int, error) {
 	if !w.begun {
 		w.begun = true

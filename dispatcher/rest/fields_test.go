@@ -20,12 +20,12 @@ func TestEveryFieldOfAChangeIsShown(t *testing.T) {
 		return c
 	}
 	// Package query tests the driver. Applications have an event stream of their own.
-	show := func(c *fsm.Change) api.Event { return event(c, nil) }
+	show := func(c *fsm.Change) api.Event { return eventOf(c, nil) }
 	fill.Reads(t, change, show, "Driver App Executor")
 	fill.Written(t, new(show(change())), "Driver.Schedule Driver.Held Driver.Labels")
 }
 
 func TestEveryFieldOfAnImportIsPassedOn(t *testing.T) {
-	fill.Reads(t, fill.New[api.ImportDriver], imported, "")
-	fill.Written(t, new(imported(fill.New[api.ImportDriver]())), "Last.TaskId Last.HasHealthy Last.Healthy Last.Result")
+	fill.Reads(t, fill.New[api.ImportDriver], importedDriver, "")
+	fill.Written(t, new(importedDriver(fill.New[api.ImportDriver]())), "Last.TaskId Last.HasHealthy Last.Healthy Last.Result")
 }

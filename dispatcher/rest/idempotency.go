@@ -9,13 +9,18 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/propose"
 )
 
-// Apply recognizes a repeated command, and returns its first result. For some requests, that is not enough: the handler
-// first reads something that the command then removes, such as the schedule to delete. Such a handler calls keepAnswer before
-// its command, and replayed after each read that it relies on.
+// A client makes a request safe to retry by sending an Idempotency-Key. The state machine then recognizes the repeated
+// command, and returns its first result instead of executing it again.
+//
+// For some requests, that is not enough: the handler first reads something that the command then removes, such as the
+// schedule to delete, so a retry would fail before it reaches the log. Such a handler calls cacheResponse before it
+// proposes its command, and tryReplay after each read that it relies on. tryReplay passes the cached response, an
+// fsmpb.Answer in the replicated state, to the route's replay function.
 
+// headerReplayed is the response header that tells the client that it got the response to an earlier request.
 const headerReplayed = "Idempotency-Replayed"
 
-// idempotencyKey returns the header of that name, or "".
+// idempotencyKey returns the validated Idempotency-Key header, or "" if there is none.
 func (x *exchange) idempotencyKey() (string, *failure) {
 	const maxKeyLength = 255
 	values := x.r.Header["Idempotency-Key"]
@@ -34,11 +39,14 @@ func (x *exchange) idempotencyKey() (string, *failure) {
 	return key, nil
 }
 
-// keyOfUser scopes an idempotency key to the user, because anyone who reuses a key gets the original response.
-func (x *exchange) keyOfUser(key string) (string, *failure) {
-	if keysByUser := x.s.cfg.KeysByUser; keysByUser != nil && !keysByUser() {
-		// This node may just be lagging. If it used a different key, a retry would count as a new request.
-		if _, err := x.s.service.View(x.r.Context(), dispatcher.Linearizable); err != nil {
+// scopeKeyToUser returns key prefixed with the user's name. Whoever reuses a key gets the original response, so users
+// must not share keys. A valid key is printable, so the NUL separator is unambiguous. While Config.KeysByUser reports
+// false during an upgrade, the key is returned unchanged.
+func (x *exchange) scopeKeyToUser(key string) (string, *failure) {
+	if keysByUser := x.srv.cfg.KeysByUser; keysByUser != nil && !keysByUser() {
+		// This node may just be lagging, so catch up and ask again. If it used another key than the other nodes, a
+		// retry would count as a new request.
+		if _, err := x.srv.service.View(x.r.Context(), dispatcher.Linearizable); err != nil {
 			return "", cannotDetermine("whether it is a retry", err)
 		}
 		if !keysByUser() {
@@ -48,41 +56,47 @@ func (x *exchange) keyOfUser(key string) (string, *failure) {
 	return x.user + "\x00" + key, nil
 }
 
-// traceCommand lets the exchange see the command that is written for a request with an idempotency key.
+// traceCommand records the request's idempotency key, and puts x.trace into its context. Through the trace, the handler
+// can attach a cached response to the request's command, and read the command's result.
 func (x *exchange) traceCommand(key string) {
-	x.key = key
-	x.r = x.r.WithContext(propose.WithTrace(x.r.Context(), &x.command))
+	x.scopedKey = key
+	x.r = x.r.WithContext(propose.WithTrace(x.r.Context(), &x.trace))
 }
 
-// repeated reports whether the request's command had been executed before.
-func (x *exchange) repeated() bool { return x.command.Result.GetRepeatedRequest() }
+// isRepeated reports whether the state machine has recognized the request's command as one that it had executed before.
+func (x *exchange) isRepeated() bool { return x.trace.Result.GetRepeatedRequest() }
 
-func (x *exchange) answerID() []byte {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%x %s %s %x", x.key, x.r.Method, x.route.name, x.arg))
+// cachedResponseID returns the id under which the response is cached. It covers the method, the route and the target as
+// well as the key, so a key that is reused for another route or target finds nothing.
+func (x *exchange) cachedResponseID() []byte {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%x %s %s %x", x.scopedKey, x.r.Method, x.route.name, x.target))
 	return sum[:16]
 }
 
-// keepAnswer has the cluster keep the result of the request's command, and a draft of the response, for the route's replay.
-func (x *exchange) keepAnswer(draft []byte) {
-	x.command.Response = &fsmpb.Answer{Id: x.answerID(), Draft: draft}
+// cacheResponse has the state machine keep the result of the request's command, if that succeeds, together with draft.
+// draft is whatever else is needed to rebuild the response, and may be nil. Without an idempotency key, this has no
+// effect.
+func (x *exchange) cacheResponse(draft []byte) {
+	x.trace.Response = &fsmpb.Answer{Id: x.cachedResponseID(), Draft: draft}
 }
 
-// replayed reports whether the request is a repetition whose answer is kept. If so, it has responded.
-func (x *exchange) replayed() bool {
-	var first *fsmpb.Answer
+// tryReplay sends the cached response if the request is a retry and there is one. It reports whether it has responded.
+func (x *exchange) tryReplay() bool {
+	var cached *fsmpb.Answer
 	switch {
-	case x.key == "" || x.route.replay == nil:
-	case x.repeated():
-		first = x.command.Result.FirstAnswer
-	case x.command.Result == nil:
-		if v, err := x.s.service.View(x.r.Context(), dispatcher.Stale); err == nil { // at least as new as the handler's reads
-			first = v.Answer(x.answerID())
+	case x.scopedKey == "" || x.route.replay == nil:
+	case x.isRepeated(): // the command was proposed, and its result carries the cached response
+		cached = x.trace.Result.FirstAnswer
+	case x.trace.Result == nil: // no command has been applied for this request
+		// Even a stale view is at least as new as the handler's earlier reads.
+		if v, err := x.srv.service.View(x.r.Context(), dispatcher.Stale); err == nil {
+			cached = v.Answer(x.cachedResponseID())
 		}
 	}
-	if first == nil {
+	if cached == nil {
 		return false
 	}
 	x.w.Header().Set(headerReplayed, "true")
-	x.route.replay(x, first)
+	x.route.replay(x, cached)
 	return true
 }

@@ -16,45 +16,54 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
-const keepBuffer = 64 << 10 // larger buffers are not reused
+// This file reads and decodes request bodies, within the limits on their size and on the memory for all of them.
 
-var bodies = sync.Pool{New: func() any { b := make([]byte, 0, 4<<10); return &b }}
+// maxPooledBuffer is the capacity, in bytes, above which a buffer is not returned to its pool. It is also the size up
+// to which a body does not count toward Limits.MaxBodyMemory.
+const maxPooledBuffer = 64 << 10
 
-// body reads the request body. release frees its memory; the body must not be
-// used afterwards. No slot is held while reading, so a slow client doesn't delay
-// others.
-func (x *exchange) body() (body []byte, release func(), f *failure) {
-	limit := x.s.cfg.Limits.MaxBodyBytes
+// bodyPool holds buffers for request bodies.
+var bodyPool = sync.Pool{New: func() any { b := make([]byte, 0, 4<<10); return &b }}
+
+// readBody reads the whole request body, and returns it as UTF-8 without a byte order mark. Unless it fails, the caller
+// must call release, and must not use the body afterward.
+//
+// Handlers read the body before they call admit, so that a slow client holds no slot and doesn't delay others. The
+// buffer grows as data arrives, and not according to Content-Length, so a client can reserve memory only by sending
+// data.
+func (x *exchange) readBody() (body []byte, release func(), f *failure) {
+	limit := x.srv.cfg.Limits.MaxBodyBytes
 	if x.route.large {
 		limit *= 4
 	}
 	if x.r.ContentLength > limit {
-		return nil, nil, tooLarge(limit)
+		return nil, nil, bodyTooLarge(limit)
 	}
 	if x.r.Header["Expect"] != nil {
-		x.setWriteDeadline() // the first read writes "100 Continue", and the previous response's deadline may have passed
+		// The first read writes "100 Continue", and the previous response's deadline may have passed.
+		x.setWriteDeadline()
 	}
-	p := bodies.Get().(*[]byte)
+	p := bodyPool.Get().(*[]byte)
 	b := (*p)[:0]
 	client, reserved := x.requester(), 0
 	release = func() {
 		if reserved > 0 {
-			x.s.bodies.release(client, reserved)
+			x.srv.bodyMemory.release(client, reserved)
 		}
-		if cap(b) <= keepBuffer {
+		if cap(b) <= maxPooledBuffer {
 			*p = b[:0]
-			bodies.Put(p)
+			bodyPool.Put(p)
 		}
 	}
 	for {
 		if len(b) == cap(b) {
 			grown := max(2*cap(b), 4<<10)
-			if more := grown - cap(b); grown > keepBuffer {
-				if !x.s.bodies.tryAcquire(client, more) {
+			if growth := grown - cap(b); grown > maxPooledBuffer {
+				if !x.srv.bodyMemory.tryAcquire(client, growth) {
 					release()
 					return nil, nil, tryAgain("too many large requests at once")
 				}
-				reserved += more
+				reserved += growth
 			}
 			b = append(make([]byte, 0, grown), b...)
 		}
@@ -62,7 +71,7 @@ func (x *exchange) body() (body []byte, release func(), f *failure) {
 		b = b[:len(b)+n]
 		if int64(len(b)) > limit {
 			release()
-			return nil, nil, tooLarge(limit)
+			return nil, nil, bodyTooLarge(limit)
 		}
 		if errors.Is(err, io.EOF) {
 			x.bodyRead = true
@@ -78,14 +87,13 @@ func (x *exchange) body() (body []byte, release func(), f *failure) {
 	}
 }
 
-// maxDrainBytes is the maximum number of unread body bytes that drain discards.
+// maxDrainBytes is the maximum number of unread body bytes that drainBody discards.
 const maxDrainBytes = 64 << 20
 
-// drain sends the response and then discards the rest of the body. Clients such
-// as Spark's write the whole body before they read, and if the connection were
-// closed meanwhile, the reset would lose the response. The server's ReadTimeout
-// limits the time.
-func (x *exchange) drain() {
+// drainBody flushes the response and then discards the unread part of an HTTP/1 request's body. Clients such as Spark's
+// write the whole body before they read, and if the connection were closed meanwhile, the TCP reset would lose the
+// response. Limits.ReadTimeout bounds the time that this takes.
+func (x *exchange) drainBody() {
 	if x.bodyRead || x.r.ProtoMajor != 1 || x.r.ContentLength == 0 || x.r.Header["Expect"] != nil {
 		return
 	}
@@ -95,25 +103,25 @@ func (x *exchange) drain() {
 	_, _ = io.CopyN(io.Discard, x.r.Body, maxDrainBytes)
 }
 
-// readInto decodes the body, which must be a single JSON object, into v.
-func (x *exchange) readInto(v any) *failure {
-	body, release, f := x.body()
+// decodeBody reads the body, which must be a single JSON object without unknown fields, and decodes it into v.
+func (x *exchange) decodeBody(v any) *failure {
+	body, release, f := x.readBody()
 	if f != nil {
 		return f
 	}
 	defer release()
 	if err := decodeStrictly(body, v); err != nil {
-		return &failure{status: 400, outcome: notExecuted, message: malformedPrefix + err.Error()}
+		return &failure{status: http.StatusBadRequest, outcome: notExecuted, message: malformedPrefix + err.Error()}
 	}
 	return nil
 }
 
-// arrayIndex matches the indexes in the path of a field, which only some versions of Go report.
+// arrayIndex matches the array indexes in json.UnmarshalTypeError.Field. Only some versions of Go report them, so they
+// are removed from error messages.
 var arrayIndex = regexp.MustCompile(`(?:\.\d+)+(\.|$)`)
 
-// decodeStrictly rejects unknown fields, so that a misspelled field isn't
-// silently ignored. Errors name fields but never contain values, which may be
-// secret.
+// decodeStrictly decodes a JSON object into v. It rejects unknown fields, so that a misspelled field isn't silently
+// ignored. Its errors name fields but never contain values, which may be secret.
 func decodeStrictly(body []byte, v any) error {
 	if len(bytes.TrimSpace(body)) == 0 {
 		return errors.New("the body is empty; it must be a JSON object")
@@ -121,11 +129,13 @@ func decodeStrictly(body []byte, v any) error {
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.DisallowUnknownFields()
 	err := d.Decode(v)
-	var kind *json.UnmarshalTypeError
+	var typeErr *json.UnmarshalTypeError
 	switch {
-	case errors.As(err, &kind) && kind.Field != "":
-		return fmt.Errorf("'%s' has an invalid value (a JSON %s)", wording.Truncate(arrayIndex.ReplaceAllString(kind.Field, "$1")), firstWord(kind.Value))
-	case errors.As(err, &kind):
+	case errors.As(err, &typeErr) && typeErr.Field != "":
+		field := wording.Truncate(arrayIndex.ReplaceAllString(typeErr.Field, "$1"))
+		// Value can be a description such as "number -5", so only its first word is safe to show.
+		return fmt.Errorf("'%s' has an invalid value (a JSON %s)", field, firstWord(typeErr.Value))
+	case errors.As(err, &typeErr):
 		return errors.New("the body must be a JSON object")
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		return errors.New("the JSON text is truncated")
@@ -143,19 +153,21 @@ func firstWord(s string) string {
 	return word
 }
 
+// streamReader reads a body that is too large to buffer, such as a backup or an uploaded file. It extends the read
+// deadline before each read, so the transfer may take any time as long as it doesn't stall.
 type streamReader struct {
-	x    *exchange
-	left int64
+	x         *exchange
+	remaining int64 // how many more bytes are accepted
 }
 
 func (r *streamReader) Read(p []byte) (int, error) {
-	if r.left <= 0 {
+	if r.remaining <= 0 {
 		return 0, errors.New("the archive is too large")
 	}
-	limits := r.x.s.cfg.Limits
+	limits := r.x.srv.cfg.Limits
 	// This fails if the writer has no connection, and then there is no deadline to set.
 	_ = http.NewResponseController(r.x.w).SetReadDeadline(time.Now().Add(limits.ReadTimeout))
 	n, err := r.x.r.Body.Read(p)
-	r.left -= int64(n)
+	r.remaining -= int64(n)
 	return n, err
 }

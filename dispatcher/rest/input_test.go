@@ -195,8 +195,8 @@ func TestRequestsOfUnlimitedSizeAreRefused(t *testing.T) {
 	assert.Equal(t, "a file without a size", announce("PUT", "/v1/files/"+listedFile, -1), 411)
 	assert.Equal(t, "a large body, before it is sent", announce("POST", "/v1/submissions/create", 1<<30), 413)
 
-	x := &exchange{s: s, w: httptest.NewRecorder(), r: httptest.NewRequest(http.MethodPost, "/", bytes.NewReader(make([]byte, 1<<16)))}
-	if _, err := io.ReadAll(&streamReader{x: x, left: 10}); err == nil {
+	x := &exchange{srv: s, w: httptest.NewRecorder(), r: httptest.NewRequest(http.MethodPost, "/", bytes.NewReader(make([]byte, 1<<16)))}
+	if _, err := io.ReadAll(&streamReader{x: x, remaining: 10}); err == nil {
 		t.Error("an archive was read beyond its limit")
 	}
 }

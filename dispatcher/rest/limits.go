@@ -10,6 +10,9 @@ import (
 	"sync"
 )
 
+// This file keeps one client from using up the server. fairLimiter shares out requests in progress, streams and memory
+// for bodies, and connTable does the same for connections. Neither makes a client wait.
+
 // fairLimiter divides a limited number of slots, such as event streams or bytes, fairly among clients. A
 // client gets another slot only while at least as many are free as it holds. So one client can take
 // about half of them, the next one half of the rest, and none can lock out the others. If
@@ -17,14 +20,14 @@ import (
 type fairLimiter struct {
 	limit int
 
-	mu        sync.Mutex
-	taken     int
-	anonymous int // of those taken
-	by        map[requester]int
+	mu        sync.Mutex        // guards the fields below
+	taken     int               // slots in use
+	anonymous int               // the part of taken that anonymous requesters hold
+	byClient  map[requester]int // slots in use, by client; has no zero entries
 }
 
 func newFairLimiter(limit int) *fairLimiter {
-	return &fairLimiter{limit: limit, by: make(map[requester]int)}
+	return &fairLimiter{limit: limit, byClient: make(map[requester]int)}
 }
 
 // tryAcquire acquires n slots for the client and reports whether it succeeded. The caller must release them.
@@ -35,26 +38,29 @@ func (l *fairLimiter) tryAcquire(r requester, n int) bool {
 	if r.anonymous {
 		free = min(free, (l.limit+1)/2-l.anonymous)
 	}
-	if free < n || l.by[r] > free {
+	if free < n || l.byClient[r] > free {
 		return false
 	}
 	l.add(r, n)
 	return true
 }
 
+// release returns n slots that r has acquired.
 func (l *fairLimiter) release(r requester, n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.add(r, -n)
 }
 
+// add adjusts the counts by n, which may be negative. The caller holds l.mu.
 func (l *fairLimiter) add(r requester, n int) {
 	l.taken += n
 	if r.anonymous {
 		l.anonymous += n
 	}
-	if l.by[r] += n; l.by[r] == 0 {
-		delete(l.by, r)
+	l.byClient[r] += n
+	if l.byClient[r] == 0 {
+		delete(l.byClient, r)
 	}
 }
 
@@ -65,7 +71,8 @@ func (l *fairLimiter) count() int {
 	return l.taken
 }
 
-// acquireStream takes a slot for a streaming response.
+// acquireStream takes a slot of l for a streaming response, or fails with status 429. what names such streams in the
+// error message. Unless it fails, the caller must call release when the stream has ended.
 func (x *exchange) acquireStream(l *fairLimiter, what string) (release func(), f *failure) {
 	r := x.requester()
 	if !l.tryAcquire(r, 1) {
@@ -77,29 +84,31 @@ func (x *exchange) acquireStream(l *fairLimiter, what string) (release func(), f
 	return func() { l.release(r, 1) }, nil
 }
 
-// requester is a user, an application or, without credentials, a network address.
+// requester is the client to which a fairLimiter charges slots: a user, an application or, without credentials, a
+// network address.
 type requester struct {
 	kind, name string
-	anonymous  bool // lacks the credentials that others need
+	anonymous  bool // has no credentials, although the server requires authentication
 }
 
+// requester returns the client to charge for the request, as far as it has been authenticated.
 func (x *exchange) requester() requester {
 	switch {
 	case x.user != "":
 		return requester{kind: "user", name: x.user}
-	case x.auth == byApplication:
-		return requester{kind: byApplication, name: x.arg}
+	case x.authMethod == authApplication:
+		return requester{kind: authApplication, name: x.target}
 	}
-	return requester{"address", clientAt(x.r.RemoteAddr), x.s.auth.required && x.auth == ""}
+	return requester{"address", clientKey(x.r.RemoteAddr), x.srv.auth.required && x.authMethod == ""}
 }
 
-// clientAt returns the client's name for a remote address. For IPv6 it is the /64 network, because a machine can
-// use any address in it.
-func clientAt(remote string) string {
-	switch address := sourceOf(remote); {
+// clientKey returns the name under which the client at an ip:port is counted. For IPv4 it is the address. For IPv6 it
+// is the /64 network, because a machine can use any address in it.
+func clientKey(remote string) string {
+	switch address := remoteIP(remote); {
 	case address.Is6():
 		return netip.PrefixFrom(address, 64).Masked().String()
-	case address.Is4() && remote[0] != '[':
+	case address.Is4() && remote[0] != '[': // the same text as below, without an allocation
 		return remote[:strings.IndexByte(remote, ':')]
 	default:
 		return address.String()
@@ -111,23 +120,25 @@ func clientAt(remote string) string {
 // than are free; otherwise it loses one of its own. So clients that just hold connections open, idle or
 // mid-request, can't lock others out.
 type connTable struct {
-	max int
+	limit int
 
-	mu   sync.Mutex
-	open map[net.Conn]*list.Element // nil element: processing a request
-	idle *list.List                 // of net.Conn, longest idle first
-	by   map[string]int             // open connections of each client
+	mu       sync.Mutex                 // guards the fields below
+	open     map[net.Conn]*list.Element // each connection's element in idle, or nil while it serves a request
+	idle     *list.List                 // of net.Conn, the longest idle first
+	byClient map[string]int             // open connections of each client
 }
 
 func newConnTable(limit int) *connTable {
-	return &connTable{max: limit, open: make(map[net.Conn]*list.Element), idle: list.New(), by: make(map[string]int)}
+	return &connTable{limit: limit, open: make(map[net.Conn]*list.Element), idle: list.New(), byClient: make(map[string]int)}
 }
 
-// changed is an http.Server ConnState callback.
-func (t *connTable) changed(c net.Conn, state http.ConnState) {
+// onStateChange is the http.Server.ConnState callback. It updates the table, and closes the evicted connection, if any,
+// outside the lock.
+func (t *connTable) onStateChange(c net.Conn, state http.ConnState) {
 	victim := t.track(c, state)
 	if secure, ok := victim.(*tls.Conn); ok {
-		victim = secure.NetConn() // closing TLS could block on sending close_notify, which would stall new clients
+		// This runs in the accept loop. Closing TLS could block on sending close_notify, which would stall new clients.
+		victim = secure.NetConn()
 	}
 	if victim != nil {
 		// The server's goroutine notices this and reports StateClosed.
@@ -135,6 +146,7 @@ func (t *connTable) changed(c net.Conn, state http.ConnState) {
 	}
 }
 
+// track records that c has entered a state. It returns the connection that must be closed to make space, or nil.
 func (t *connTable) track(c net.Conn, state http.ConnState) (victim net.Conn) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -146,7 +158,7 @@ func (t *connTable) track(c net.Conn, state http.ConnState) (victim net.Conn) {
 	switch {
 	case state == http.StateNew:
 		return t.add(c)
-	case !known: // it was evicted
+	case !known: // c was evicted
 	case state == http.StateIdle:
 		t.open[c] = t.idle.PushBack(c)
 	case state == http.StateClosed, state == http.StateHijacked:
@@ -155,29 +167,35 @@ func (t *connTable) track(c net.Conn, state http.ConnState) (victim net.Conn) {
 	return nil
 }
 
+// add records a new connection, and evicts one if the table is full or the client exceeds its share. The victim is the
+// connection that has been idle longest, among the client's own if it exceeds its share, and can be c itself. The
+// caller holds t.mu.
 func (t *connTable) add(c net.Conn) (victim net.Conn) {
-	client := clientOf(c)
-	overShare := t.by[client] > t.max-len(t.open)
-	t.by[client]++
+	client := connClientKey(c)
+	overShare := t.byClient[client] > t.limit-len(t.open)
+	t.byClient[client]++
 	t.open[c] = t.idle.PushBack(c)
-	if !overShare && len(t.open) <= t.max {
+	if !overShare && len(t.open) <= t.limit {
 		return nil
 	}
 	e := t.idle.Front()
-	for overShare && clientOf(e.Value.(net.Conn)) != client {
-		e = e.Next() // the last one is c
+	for overShare && connClientKey(e.Value.(net.Conn)) != client {
+		e = e.Next() // the search ends at c at the latest
 	}
 	victim = t.idle.Remove(e).(net.Conn)
 	t.remove(victim)
 	return victim
 }
 
+// remove forgets a connection that is not in the idle list. The caller holds t.mu.
 func (t *connTable) remove(c net.Conn) {
 	delete(t.open, c)
-	client := clientOf(c)
-	if t.by[client]--; t.by[client] == 0 {
-		delete(t.by, client)
+	client := connClientKey(c)
+	t.byClient[client]--
+	if t.byClient[client] == 0 {
+		delete(t.byClient, client)
 	}
 }
 
-func clientOf(c net.Conn) string { return clientAt(c.RemoteAddr().String()) }
+// connClientKey returns the clientKey of a connection's peer.
+func connClientKey(c net.Conn) string { return clientKey(c.RemoteAddr().String()) }

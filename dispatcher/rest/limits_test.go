@@ -45,8 +45,8 @@ func TestNoClientLocksOutTheOthers(t *testing.T) {
 	for range greedy {
 		q.release(requester{kind: "address", name: "10.0.0.1"}, 1)
 	}
-	if q.count() != 0 || len(q.by) != 0 {
-		t.Errorf("got %d slots taken by %v, want none", q.count(), q.by)
+	if q.count() != 0 || len(q.byClient) != 0 {
+		t.Errorf("got %d slots taken by %v, want none", q.count(), q.byClient)
 	}
 }
 
@@ -68,15 +68,15 @@ func TestClientsWithCredentialsComeBeforeThoseWithout(t *testing.T) {
 func TestClientsAreLimitedByUserApplicationOrAddress(t *testing.T) {
 	s := guarded(t)
 	request := func(change func(*exchange)) requester {
-		x := &exchange{s: s, r: httptest.NewRequest(http.MethodGet, "/", nil), arg: "pi"}
+		x := &exchange{srv: s, r: httptest.NewRequest(http.MethodGet, "/", nil), target: "pi"}
 		change(x)
 		return x.requester()
 	}
 	for want, got := range map[requester]requester{
 		{"address", "192.0.2.1", true}:  request(func(*exchange) {}),
-		{"address", "192.0.2.1", false}: request(func(x *exchange) { x.auth = "network" }),
-		{"user", "ann", false}:          request(func(x *exchange) { x.user, x.auth = "ann", "certificate" }),
-		{"application", "pi", false}:    request(func(x *exchange) { x.auth = byApplication }),
+		{"address", "192.0.2.1", false}: request(func(x *exchange) { x.authMethod = "network" }),
+		{"user", "ann", false}:          request(func(x *exchange) { x.user, x.authMethod = "ann", "certificate" }),
+		{"application", "pi", false}:    request(func(x *exchange) { x.authMethod = authApplication }),
 	} {
 		if got != want {
 			t.Errorf("got %+v, want %+v", got, want)
@@ -110,7 +110,7 @@ func TestEveryReadOfTheStateTakesASlotAndGivesItBack(t *testing.T) {
 }
 
 func TestAnIPv6NetworkIsOneClient(t *testing.T) {
-	assert.Equal(t, "client", clientAt("[2001:db8::1]:1"), clientAt("[2001:db8::2]:2"))
+	assert.Equal(t, "client", clientKey("[2001:db8::1]:1"), clientKey("[2001:db8::2]:2"))
 }
 
 // A client that leaves requests unfinished has busy connections, which are not closed for others.
@@ -118,9 +118,9 @@ func TestAClientWithManyRequestsLeavesConnectionsToOthers(t *testing.T) {
 	table := newConnTable(8)
 	connect := func(client string) net.Conn {
 		c := &connFrom{client: client}
-		table.changed(c, http.StateNew)
+		table.onStateChange(c, http.StateNew)
 		if !c.closed {
-			table.changed(c, http.StateActive)
+			table.onStateChange(c, http.StateActive)
 		}
 		return c
 	}
@@ -130,13 +130,13 @@ func TestAClientWithManyRequestsLeavesConnectionsToOthers(t *testing.T) {
 		connect("[2001:db8::2]:5") // the same machine
 	}
 	if c := connect("10.0.0.2:5").(*connFrom); c.closed {
-		t.Errorf("another client is locked out; connections: %v", table.by)
+		t.Errorf("another client is locked out; connections: %v", table.byClient)
 	}
 	for c := range table.open {
-		table.changed(c, http.StateClosed)
+		table.onStateChange(c, http.StateClosed)
 	}
-	if len(table.open)+len(table.by)+table.idle.Len() > 0 {
-		t.Errorf("got open connections %v, by client %v, and %d idle ones, want none", table.open, table.by, table.idle.Len())
+	if len(table.open)+len(table.byClient)+table.idle.Len() > 0 {
+		t.Errorf("got open connections %v, by client %v, and %d idle ones, want none", table.open, table.byClient, table.idle.Len())
 	}
 }
 
@@ -152,9 +152,9 @@ func TestAClientThatDoesNotReadDelaysNoOthers(t *testing.T) {
 		go tls.Client(ours, &tls.Config{InsecureSkipVerify: true}).Handshake() //nolint:gosec // the other end tells
 		assert.NoError(t, c.Handshake())
 		table := newConnTable(1)
-		table.changed(c, http.StateNew)
+		table.onStateChange(c, http.StateNew)
 		begin := time.Now()
-		table.changed(&connFrom{client: "10.0.0.1:5"}, http.StateNew)
+		table.onStateChange(&connFrom{client: "10.0.0.1:5"}, http.StateNew)
 		if took := time.Since(begin); took > 0 {
 			t.Errorf("the next client waited for %v", took)
 		}

@@ -2,20 +2,23 @@ package rest
 
 import (
 	"fmt"
+	"net/http"
 	"strconv"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// metrics counts requests by route, not by path, so that clients can't create
-// time series.
+// metrics has the server's Prometheus metrics. Requests are labeled by route and not by path, so that clients can't
+// create time series.
 type metrics struct {
 	requests *prometheus.CounterVec
-	latency  map[string]prometheus.Observer // by route
+	latency  map[string]prometheus.Observer // by route name; streaming routes have none
 	clock    func() time.Time
 }
 
+// newMetrics creates the metrics of s, whose routes and limiters must be set, and registers them with reg unless it is
+// nil.
 func newMetrics(s *Server, reg prometheus.Registerer) (*metrics, error) {
 	m := &metrics{
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
@@ -43,7 +46,7 @@ func newMetrics(s *Server, reg prometheus.Registerer) (*metrics, error) {
 		gauge("ha_dispatcher_rest_in_flight_requests", "Requests being processed.",
 			func() float64 { return float64(s.inFlight.count()) }),
 		gauge("ha_dispatcher_rest_event_streams", "Open connections that follow the cluster's events.",
-			func() float64 { return float64(s.streams.count()) }),
+			func() float64 { return float64(s.eventStreams.count()) }),
 		gauge("ha_dispatcher_rest_app_streams", "Open connections that follow the events of a single application.",
 			func() float64 { return float64(s.appStreams.count()) }),
 		gauge("ha_dispatcher_rest_log_streams", "Open connections that read the output of a driver or an executor.",
@@ -62,8 +65,10 @@ func newMetrics(s *Server, reg prometheus.Registerer) (*metrics, error) {
 	return m, nil
 }
 
+// begin returns the start time of a request, to be passed to end.
 func (m *metrics) begin() time.Time { return m.clock() }
 
+// end counts a finished request, and observes its latency unless the route is a stream.
 func (m *metrics) end(x *exchange, begin time.Time) {
 	m.requests.WithLabelValues(x.route.name, methodLabel(x.r.Method), codeLabel(x.status)).Inc()
 	if o := m.latency[x.route.name]; o != nil {
@@ -71,6 +76,8 @@ func (m *metrics) end(x *exchange, begin time.Time) {
 	}
 }
 
+// methodLabel returns the label for an HTTP method. A client can send any word as the method, so unusual ones share the
+// label "other".
 func methodLabel(method string) string {
 	switch method {
 	case "GET", "HEAD", "POST", "PUT", "DELETE", "PATCH", "OPTIONS", "TRACE":
@@ -79,8 +86,9 @@ func methodLabel(method string) string {
 	return "other"
 }
 
+// codeLabel returns the label for an HTTP status. The most common one needs no allocation.
 func codeLabel(code int) string {
-	if code == 200 { // almost always
+	if code == http.StatusOK {
 		return "200"
 	}
 	return strconv.Itoa(code)

@@ -169,7 +169,7 @@ func TestACertificateWithoutACommonNameUsesItsAlternativeName(t *testing.T) {
 	for want, c := range map[string]*x509.Certificate{
 		"ann": {Subject: pkix.Name{CommonName: "ann"}, DNSNames: []string{"h1"}}, "h1": {DNSNames: []string{"h1", "h2"}}, "spiffe://example/etl": {URIs: []*url.URL{id}}, "": {},
 	} {
-		if got := nameOf(c); got != want {
+		if got := certificateName(c); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

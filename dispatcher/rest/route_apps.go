@@ -13,13 +13,16 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
+// The handlers of /v1/apps are in package apps, which cannot import this package. This file connects the two: appNode
+// presents the server to that package, and appExchange presents a request.
+
 // Applications hosts applications in client mode.
 type Applications interface{ apps.Host }
 
-// appNode adapts the server for package apps. apps.New mounts the client-mode routes on it.
+// appNode adapts the server to apps.Node and routing.Server. apps.New mounts the routes of client mode on it.
 type appNode struct {
 	Dispatcher
-	s *Server
+	srv *Server
 }
 
 var (
@@ -27,23 +30,25 @@ var (
 	_ routing.Exchange              = appExchange{}
 )
 
+// Mount implements routing.Server. It converts the routes and stores them in Server.appRoutes, for the route table.
 func (n appNode) Mount(routes []routing.Route[apps.Exchange]) {
 	for _, r := range routes {
 		methods := make(map[string]func(*exchange))
 		for method, handle := range r.Methods {
-			methods[method] = n.s.appHandler(handle)
+			methods[method] = n.srv.appHandler(handle)
 		}
-		n.s.appRoutes = append(n.s.appRoutes, &route{
+		n.srv.appRoutes = append(n.srv.appRoutes, &route{
 			name: r.Name, path: r.Path, role: r.Role, readable: r.Readable, private: r.Private,
-			stream: r.Stream, large: r.Large, noAudit: r.NoAudit, event: r.Event, methods: methods, parameters: r.Parameters,
+			stream: r.Stream, large: r.Large, noAudit: r.NoAudit, journalEvent: r.Event, methods: methods, parameters: r.Parameters,
 		})
 	}
 }
 
-// appHandler adapts a handler of package apps to this server.
+// appHandler adapts a handler of package apps to this server, and sends the error that the handler returns. On a node
+// that hosts no applications, the routes still exist, so that clients learn why they don't work.
 func (s *Server) appHandler(handle func(apps.Exchange) error) func(*exchange) {
 	if s.cfg.Applications == nil {
-		return hostsNone
+		return rejectAppRequest
 	}
 	return func(x *exchange) {
 		if err := handle(appExchange{x}); err != nil {
@@ -52,48 +57,54 @@ func (s *Server) appHandler(handle func(apps.Exchange) error) func(*exchange) {
 	}
 }
 
-func hostsNone(x *exchange) {
+// rejectAppRequest is the handler of all routes of client mode if Config.Applications is nil.
+func rejectAppRequest(x *exchange) {
 	x.fail(&failure{
 		status: http.StatusNotImplemented, outcome: notExecuted,
 		message: "This node was started with --backends=false and hosts no applications in client mode.",
 	})
 }
 
-// appExchange adapts an exchange for the handlers in package apps.
+// appExchange adapts an exchange to apps.Exchange and routing.Exchange, which document its methods.
 type appExchange struct{ x *exchange }
 
 func (a appExchange) Context() context.Context { return a.x.r.Context() }
 func (a appExchange) Query() url.Values        { return a.x.r.URL.Query() }
-func (a appExchange) ID() string               { return a.x.arg }
-func (a appExchange) Executor() string         { return a.x.executor }
-func (a appExchange) Decode(v any) error       { return a.x.readInto(v).err() }
-func (a appExchange) Enter() error             { return a.x.admit().err() }
+func (a appExchange) ID() string               { return a.x.target }
+func (a appExchange) Executor() string         { return a.x.executorID }
+func (a appExchange) Decode(v any) error       { return a.x.decodeBody(v).asError() }
+func (a appExchange) Enter() error             { return a.x.admit().asError() }
 func (a appExchange) Leave()                   { a.x.releaseSlot() }
-func (a appExchange) SetDetail(text string)    { a.x.detail = text }
-func (a appExchange) SetChange(text string)    { a.x.changed = text }
+func (a appExchange) SetDetail(text string)    { a.x.journalDetail = text }
 func (a appExchange) Reply(v any)              { a.x.replyJSON(v) }
 
-func (a appExchange) RequireLogin() error { return a.x.requireLogin().err() }
-func (a appExchange) RequireOwner() error { return a.x.checkAppOwner().err() }
+// SetChange sets the new values in the journal event. It is in neither interface; apps.Service.Exclude looks for it.
+func (a appExchange) SetChange(text string) { a.x.journalChange = text }
+
+func (a appExchange) RequireLogin() error { return a.x.requireLogin().asError() }
+func (a appExchange) RequireOwner() error { return a.x.checkAppOwner().asError() }
 
 func (a appExchange) BeginRead() (dispatcher.Consistency, error) {
 	c, f := a.x.consistency()
 	if f == nil {
 		f = a.x.admit()
 	}
-	return c, f.err()
+	return c, f.asError()
 }
 
 func (a appExchange) BeginChange() (api.Request, error) {
 	r, f := a.x.admitChange()
-	return r, f.err()
+	return r, f.asError()
 }
 
-func (a appExchange) CheckFramework(app *api.Application) error { return a.x.checkFramework(app).err() }
-func (a appExchange) FromDriver(app *fsm.App) bool              { return a.x.isDriverOf(app) }
+func (a appExchange) CheckFramework(app *api.Application) error {
+	return a.x.checkFramework(app).asError()
+}
+func (a appExchange) FromDriver(app *fsm.App) bool { return a.x.isDriverOf(app) }
 
+// ReplyRegistered responds with status 201 for a new application, and 200 for a known one.
 func (a appExchange) ReplyRegistered(app api.AppRegistration, known bool) {
-	a.x.arg = app.ID
+	a.x.target = app.ID // for the audit log, since the path has no id
 	a.x.w.Header().Set("Location", "/v1/apps/"+url.PathEscape(app.ID))
 	status := http.StatusCreated
 	if known {
@@ -110,24 +121,26 @@ func (a appExchange) Position() (next uint64, given bool, err error) {
 }
 
 func (a appExchange) Stream(changes sse.Source, v sse.View) (*sse.Stream, func(), error) {
-	release, f := a.x.acquireStream(a.x.s.appStreams, "event streams of applications")
-	return a.x.stream(changes, v), release, f.err()
+	release, f := a.x.acquireStream(a.x.srv.appStreams, "event streams of applications")
+	return a.x.newEventStream(changes, v), release, f.asError()
 }
 
+// Connect takes its slot from the same limit as Stream, Limits.MaxAppStreams.
 func (a appExchange) Connect() (routing.Connection, func(), error) {
 	x := a.x
-	release, f := x.acquireStream(x.s.appStreams, "connections of drivers")
+	release, f := x.acquireStream(x.srv.appStreams, "connections of drivers")
 	return routing.Connection{
 		ResponseWriter: x.w,
 		BeforeWrite:    func() { x.status = http.StatusOK; x.setWriteDeadline() },
-		Authenticate:   func() error { return x.reauthenticate().err() },
-		Stopping:       x.s.stopping,
-	}, release, f.err()
+		Authenticate:   func() error { return x.reauthenticate().asError() },
+		Stopping:       x.srv.stopping,
+	}, release, f.asError()
 }
 
+// SendOutput serves an executor's output with the code that serves a driver's.
 func (a appExchange) SendOutput(find routing.FindTask) {
-	a.x.logs(func(l *logStream, v *fsm.View) (routing.Task, *failure) {
-		t, err := find(v, l.q.file)
+	a.x.serveLogs(func(l *logStream, v *fsm.View) (routing.Task, *failure) {
+		t, err := find(v, l.query.file)
 		if err != nil {
 			return t, classifyApp(err, false)
 		}
@@ -135,20 +148,22 @@ func (a appExchange) SendOutput(find routing.FindTask) {
 	})
 }
 
+// noSuchApp returns the failure for an application that doesn't exist.
 func noSuchApp() *failure {
 	return &failure{status: http.StatusNotFound, message: "No application has this id."}
 }
 
 // failApp sends the error response to a request about an application.
 func (x *exchange) failApp(err error) {
-	f := classifyApp(err, x.changes() && x.r.Method != http.MethodGet)
+	f := classifyApp(err, x.mayChangeState() && x.r.Method != http.MethodGet)
 	if f.status == http.StatusInternalServerError {
-		x.s.log.Error("request failed", "route", x.route.name, "request", x.requestID(), "err", err)
+		x.srv.log.Error("request failed", "route", x.route.name, "request", x.requestID(), "err", err)
 	}
 	x.fail(f)
 }
 
-// classifyApp is classify for a request about an application.
+// classifyApp is like classify, for a request about an application. Some refusals have other statuses here: for
+// example, a stopped application is gone (410). The response to a write always has an outcome.
 func classifyApp(err error, write bool) *failure {
 	f := classify(err, write)
 	switch {

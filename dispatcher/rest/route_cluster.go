@@ -20,15 +20,24 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
+// This file serves the status of the cluster and its administration: members, leadership, the Mesos framework and
+// backups. It also serves the list of Mesos agents.
+
 // Admin has the operations for operators. If a Dispatcher implements it, it
 // serves the routes below /v1/cluster/. All of them require the same access as a
 // state change, even the snapshot, because it contains every submission.
 type Admin interface {
+	// Join adds the node with this id and Raft address to the cluster, or updates its address.
 	Join(ctx context.Context, id, raftAddr string, voter bool) error
+	// Remove removes a node from the cluster.
 	Remove(ctx context.Context, id string) error
+	// Transfer hands leadership to the node with the id to, or to one of the cluster's choice if that is empty.
 	Transfer(ctx context.Context, to string) error
+	// ResetFramework allows a new framework id after Mesos has removed the old one.
 	ResetFramework(ctx context.Context) error
+	// SaveSnapshot writes an archive of the whole state to w.
 	SaveSnapshot(ctx context.Context, w io.Writer) error
+	// RestoreSnapshot replaces the whole state with the archive in r.
 	RestoreSnapshot(ctx context.Context, r io.Reader) error
 	// Record adds an event to the journal. It must not block.
 	Record(e *fsm.ClusterEvent)
@@ -39,8 +48,8 @@ type Verifier interface {
 	Verify(ctx context.Context) (api.Verification, error)
 }
 
-// cluster handles GET /v1/cluster from this node's own data, whether or not it is the leader.
-func (x *exchange) cluster() {
+// getCluster handles GET /v1/cluster from this node's own data, whether or not it is the leader.
+func (x *exchange) getCluster() {
 	if f := x.admit(); f != nil {
 		x.fail(f)
 		return
@@ -48,16 +57,17 @@ func (x *exchange) cluster() {
 	x.replyCluster()
 }
 
-// replyCluster describes the cluster. It needs no admission, because a change that has been made must not be
-// reported as refused.
+// replyCluster responds with the status of the cluster. It doesn't call admit, because it also concludes administrative
+// changes, and a change that has been made must not be reported as rejected. Only operators see the names of expiring
+// tokens.
 func (x *exchange) replyCluster() {
-	c, err := x.s.service.Cluster(x.r.Context())
+	c, err := x.srv.service.Cluster(x.r.Context())
 	if err != nil {
 		x.failWith(err)
 		return
 	}
 	if c.Framework.State != string(fsm.FrameworkSubscribed) && !c.Framework.Retired {
-		c.Framework.Problem = cmp.Or(query.Redact(x.s.service.MesosProblem(x.r.Context())), c.Framework.Problem)
+		c.Framework.Problem = cmp.Or(query.Redact(x.srv.service.MesosProblem(x.r.Context())), c.Framework.Problem)
 	}
 	if !x.role.Includes(fsm.RoleOperate) {
 		for i := range c.ExpiringTokens {
@@ -67,14 +77,14 @@ func (x *exchange) replyCluster() {
 	x.replyJSON(c)
 }
 
-// journal handles GET /v1/cluster/events from this node's local state, because the journal is needed most when
-// there is no leader.
-func (x *exchange) journal() {
+// getJournal handles GET /v1/cluster/events from this node's local state, because the journal is needed most when there
+// is no leader.
+func (x *exchange) getJournal() {
 	if f := x.admit(); f != nil {
 		x.fail(f)
 		return
 	}
-	v, err := x.s.service.View(x.r.Context(), dispatcher.Stale)
+	v, err := x.srv.service.View(x.r.Context(), dispatcher.Stale)
 	if err != nil {
 		x.failWith(err)
 		return
@@ -82,13 +92,13 @@ func (x *exchange) journal() {
 	x.replyJSON(api.Journal{Events: query.Journal(v, x.role.Includes(fsm.RoleOperate))})
 }
 
-// agents handles GET /v1/agents from this node's own data, whether or not it is the leader.
-func (x *exchange) agents() {
+// listAgents handles GET /v1/agents from this node's own data, whether or not it is the leader.
+func (x *exchange) listAgents() {
 	if f := x.admit(); f != nil {
 		x.fail(f)
 		return
 	}
-	if x.s.cfg.Agents == nil {
+	if x.srv.cfg.Agents == nil {
 		x.fail(&failure{status: http.StatusNotImplemented, message: "This node does not list agents."})
 		return
 	}
@@ -99,7 +109,7 @@ func (x *exchange) agents() {
 			return
 		}
 	}
-	list, err := x.s.cfg.Agents(x.r.Context(), parameters)
+	list, err := x.srv.cfg.Agents(x.r.Context(), parameters)
 	if err != nil {
 		x.fail(badRequest("%v", err))
 		return
@@ -107,8 +117,9 @@ func (x *exchange) agents() {
 	x.replyJSON(list)
 }
 
+// verify handles POST /v1/cluster/verify. It changes nothing, so its errors are classified as those of a read.
 func (x *exchange) verify() {
-	v, f := x.s.service.verifier.get()
+	v, f := x.srv.service.verifier.get()
 	if f != nil {
 		x.fail(f)
 		return
@@ -123,26 +134,30 @@ func (x *exchange) verify() {
 	x.replyJSON(out)
 }
 
+// join handles POST /v1/cluster/join.
 func (x *exchange) join() {
-	x.change(func(ctx context.Context, a Admin, c *api.ClusterChange) error {
+	x.changeCluster(func(ctx context.Context, a Admin, c *api.ClusterChange) error {
 		err := a.Join(ctx, c.ID, c.Raft, !c.NonVoter)
-		x.changed = "voter at " + c.Raft
-		if c.NonVoter || (err == nil && x.lacksVote(ctx, c.ID)) { // a non-voter that has moved stays one
-			x.changed = "non-voter at " + c.Raft
+		x.journalChange = "voter at " + c.Raft
+		if c.NonVoter || (err == nil && x.isNonVoter(ctx, c.ID)) { // a non-voter that has moved stays one
+			x.journalChange = "non-voter at " + c.Raft
 		}
 		return err
 	}, "id", "raft")
 }
 
-func (x *exchange) lacksVote(ctx context.Context, id string) bool {
-	c, err := x.s.service.Cluster(ctx)
+// isNonVoter reports whether this node knows the member with this id as a non-voter.
+func (x *exchange) isNonVoter(ctx context.Context, id string) bool {
+	c, err := x.srv.service.Cluster(ctx)
 	return err == nil && slices.ContainsFunc(c.Nodes, func(n api.ClusterNode) bool { return n.ID == id && !n.Voter })
 }
 
+// remove handles POST /v1/cluster/remove. Unless the request is forced, it fails if an uploaded file would be lost with
+// the node.
 func (x *exchange) remove() {
-	x.change(func(ctx context.Context, a Admin, c *api.ClusterChange) error {
-		if keeper, unsupported := x.s.service.uploader.get(); unsupported == nil && !c.Force {
-			if err := keeper.Uploads().CheckRemoval(ctx, c.ID); err != nil {
+	x.changeCluster(func(ctx context.Context, a Admin, c *api.ClusterChange) error {
+		if files, unsupported := x.srv.service.uploader.get(); unsupported == nil && !c.Force {
+			if err := files.Uploads().CheckRemoval(ctx, c.ID); err != nil {
 				return err
 			}
 		}
@@ -150,46 +165,54 @@ func (x *exchange) remove() {
 	}, "id")
 }
 
+// retire handles POST /v1/cluster/retire.
 func (x *exchange) retire() { x.setRetired(true) }
 
+// reinstate handles POST /v1/cluster/reinstate, which undoes retire.
 func (x *exchange) reinstate() { x.setRetired(false) }
 
+// setRetired retires the cluster, so that it leaves its Mesos framework to another dispatcher, or undoes that.
 func (x *exchange) setRetired(retired bool) {
-	x.change(func(ctx context.Context, _ Admin, c *api.ClusterChange) error {
+	x.changeCluster(func(ctx context.Context, _ Admin, c *api.ClusterChange) error {
 		op := dispatcher.Operation{Retirement: &dispatcher.Retirement{Undo: !retired, Force: c.Force}}
-		_, err := x.s.service.perform(ctx, op, dispatcher.Request{}, "This node cannot retire its cluster as requested.")
+		_, err := x.srv.service.perform(ctx, op, dispatcher.Request{}, "This node cannot retire its cluster as requested.")
 		return err
 	})
 }
 
+// transfer handles POST /v1/cluster/transfer.
 func (x *exchange) transfer() {
-	x.change(func(ctx context.Context, a Admin, c *api.ClusterChange) error { return a.Transfer(ctx, c.To) })
+	x.changeCluster(func(ctx context.Context, a Admin, c *api.ClusterChange) error { return a.Transfer(ctx, c.To) })
 }
 
+// resetFramework handles POST /v1/cluster/reset-framework.
 func (x *exchange) resetFramework() {
-	x.change(func(ctx context.Context, a Admin, _ *api.ClusterChange) error { return a.ResetFramework(ctx) })
+	x.changeCluster(func(ctx context.Context, a Admin, _ *api.ClusterChange) error { return a.ResetFramework(ctx) })
 }
 
-// change reads the requested change, makes it, and replies with the resulting cluster.
-func (x *exchange) change(do func(context.Context, Admin, *api.ClusterChange) error, wanted ...string) {
-	c, f := x.readChange(wanted)
-	a, unsupported := x.s.service.admin.get()
+// changeCluster reads an api.ClusterChange, passes it to apply with a timeout, and responds with the resulting status
+// of the cluster. required names the fields that the request must have; see readClusterChange.
+func (x *exchange) changeCluster(apply func(context.Context, Admin, *api.ClusterChange) error, required ...string) {
+	c, f := x.readClusterChange(required)
+	a, unsupported := x.srv.service.admin.get()
 	if f = cmp.Or(f, unsupported); f != nil {
 		x.fail(f)
 		return
 	}
-	x.arg = cmp.Or(c.ID, c.To)
+	x.target = cmp.Or(c.ID, c.To)
 	ctx, cancel := context.WithTimeout(x.r.Context(), api.ClusterChangeLimit)
 	defer cancel()
-	if err := do(ctx, a, c); err != nil {
+	if err := apply(ctx, a, c); err != nil {
 		x.failAdmin(err)
 		return
 	}
 	x.replyCluster()
 }
 
-func (x *exchange) readChange(wanted []string) (*api.ClusterChange, *failure) {
-	body, release, f := x.body()
+// readClusterChange decodes the body, which may be empty. required lists the fields that must be set, out of "id" and
+// "raft".
+func (x *exchange) readClusterChange(required []string) (*api.ClusterChange, *failure) {
+	body, release, f := x.readBody()
 	if f != nil {
 		return nil, f
 	}
@@ -200,16 +223,17 @@ func (x *exchange) readChange(wanted []string) (*api.ClusterChange, *failure) {
 			return nil, badRequest("%v", err)
 		}
 	}
-	for _, field := range wanted {
-		if field == "id" && c.ID == "" || field == "raft" && c.Raft == "" {
+	for _, field := range required {
+		if (field == "id" && c.ID == "") || (field == "raft" && c.Raft == "") {
 			return nil, badRequest("'%s' is missing", field)
 		}
 	}
 	return c, nil
 }
 
-// failAdmin replies with the reason why the log refused a change. If the change
-// may have been made anyway, the reply says so; otherwise, nothing has changed.
+// failAdmin sends the error response to an administrative request. An error that classify doesn't recognize is taken as
+// the log's reason to reject the change, and gets status 409 instead of 500. If the change may have been made anyway,
+// the response says so.
 func (x *exchange) failAdmin(err error) {
 	f := classify(err, true)
 	if f.status == http.StatusInternalServerError {
@@ -218,9 +242,10 @@ func (x *exchange) failAdmin(err error) {
 	x.fail(f)
 }
 
-// saveSnapshot streams an archive of the whole state.
+// saveSnapshot handles GET /v1/cluster/snapshot, which streams an archive of the whole state. A client that accepts
+// checksummed.MediaType gets the archive with a checksum.
 func (x *exchange) saveSnapshot() {
-	a, f := x.s.service.admin.get()
+	a, f := x.srv.service.admin.get()
 	if f != nil {
 		x.fail(f)
 		return
@@ -234,7 +259,7 @@ func (x *exchange) saveSnapshot() {
 	switch {
 	case err == nil:
 	case w.begun:
-		x.s.log.Warn("snapshot aborted", "err", err)
+		x.srv.log.Warn("snapshot aborted", "err", err)
 		x.outcome = outcomeUnknown
 		panic(http.ErrAbortHandler) // so that the client does not mistake it for complete
 	default:
@@ -244,26 +269,27 @@ func (x *exchange) saveSnapshot() {
 
 // writeBackup writes a backup, with the uploaded files if the query asks for them.
 func (x *exchange) writeBackup(a Admin, w io.Writer) error {
-	wanted, err := strconv.ParseBool(cmp.Or(x.r.URL.Query().Get("files"), "false"))
+	withFiles, err := strconv.ParseBool(cmp.Or(x.r.URL.Query().Get("files"), "false"))
 	if err != nil {
 		return badRequest("'files' must be true or false")
 	}
-	if u, unsupported := x.s.service.uploader.get(); wanted && unsupported == nil {
+	if u, unsupported := x.srv.service.uploader.get(); withFiles && unsupported == nil {
 		return u.SaveWithFiles(x.r.Context(), w)
 	}
 	return a.SaveSnapshot(x.r.Context(), w)
 }
 
-// restoreSnapshot replaces the whole state with an archive.
+// restoreSnapshot handles POST /v1/cluster/restore, which replaces the whole state with the archive in the body.
 func (x *exchange) restoreSnapshot() {
-	a, f := x.s.service.admin.get()
+	a, f := x.srv.service.admin.get()
 	if f != nil {
 		x.fail(f)
 		return
 	}
 	if err := x.restoreBackup(a); err != nil {
-		if errors.Is(err, raftstore.ErrOutcomeUnknown) { // nothing else would explain the changes that it may have undone
-			x.detail = unconfirmed
+		if errors.Is(err, raftstore.ErrOutcomeUnknown) {
+			// Record the restore in the journal anyway. Nothing else would explain the changes that it may have undone.
+			x.journalDetail = detailUnconfirmed
 		}
 		x.failAdmin(err)
 		return
@@ -271,14 +297,14 @@ func (x *exchange) restoreSnapshot() {
 	x.replyCluster()
 }
 
-// maxArchive is the maximum size of an archive to restore, in bytes.
-const maxArchive = 8 << 30
+// maxArchiveBytes is the maximum size of an archive to restore, in bytes.
+const maxArchiveBytes = 8 << 30
 
-// restoreBackup restores the backup in the body. Its uploaded files don't count toward maxArchive.
+// restoreBackup restores the backup in the body. Its uploaded files don't count toward maxArchiveBytes.
 func (x *exchange) restoreBackup(a Admin) error {
-	r := &streamReader{x: x, left: maxArchive}
-	if u, unsupported := x.s.service.uploader.get(); unsupported == nil {
-		return u.RestoreWithFiles(x.r.Context(), r, func(size int64) { r.left += size })
+	r := &streamReader{x: x, remaining: maxArchiveBytes}
+	if u, unsupported := x.srv.service.uploader.get(); unsupported == nil {
+		return u.RestoreWithFiles(x.r.Context(), r, func(size int64) { r.remaining += size })
 	}
 	return a.RestoreSnapshot(x.r.Context(), r)
 }

@@ -18,7 +18,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
-// listDrivers handles GET /v1/drivers.
+// This file serves the list of drivers and the details of one. Requests that submit or kill drivers are in
+// route_submissions.go, and a driver's output is in route_logs.go.
+
+// listDrivers handles GET /v1/drivers. It responds with one page of the drivers that match the query, latest first.
 func (x *exchange) listDrivers() {
 	q, f := parseListQuery(x.r.URL.Query())
 	if f != nil {
@@ -29,24 +32,29 @@ func (x *exchange) listDrivers() {
 	if !ok {
 		return
 	}
-	v, err := x.s.service.View(x.r.Context(), consistency)
+	v, err := x.srv.service.View(x.r.Context(), consistency)
 	if err != nil {
 		x.failWith(err)
 		return
 	}
 	if q.Stuck != nil {
-		*q.Stuck = query.StuckCriteria{Ms: time.Now().UnixMilli(), Impossible: x.s.service.Reasons(x.r.Context(), nil), KillGrace: x.s.cfg.KillGracePeriod}
+		*q.Stuck = query.StuckCriteria{
+			Ms:         time.Now().UnixMilli(),
+			Impossible: x.srv.service.Reasons(x.r.Context(), nil), // without ids: the drivers that could never run
+			KillGrace:  x.srv.cfg.KillGracePeriod,
+		}
 	}
-	q.Redactor, q.Caller = x.redactor(), x.searcher()
+	q.Redactor, q.Caller = x.redactor(), x.queryCaller()
 	list := x.driverList(v, q.Page(v))
 	if q.Why {
-		x.explain(list.Drivers)
+		x.addWaitReasons(list.Drivers)
 	}
 	x.replyJSON(list)
 }
 
-// explain adds the reason why each queued driver is waiting, if the leader responds.
-func (x *exchange) explain(drivers []api.Summary) {
+// addWaitReasons sets the Reason of each queued driver to what it is waiting for. Only the leader knows that, so the
+// drivers stay as they are if it doesn't respond.
+func (x *exchange) addWaitReasons(drivers []api.Summary) {
 	var queued []string
 	for i := range drivers {
 		if drivers[i].State == string(fsm.DriverQueued) {
@@ -56,15 +64,20 @@ func (x *exchange) explain(drivers []api.Summary) {
 	if len(queued) == 0 {
 		return
 	}
-	reasons := x.s.service.Reasons(x.r.Context(), queued)
+	reasons := x.srv.service.Reasons(x.r.Context(), queued)
 	for i := range drivers {
 		drivers[i].Reason = cmp.Or(reasons[drivers[i].ID], drivers[i].Reason)
 	}
 }
 
+// parseListQuery parses the parameters of GET /v1/drivers. It rejects unknown ones, so that a misspelled filter doesn't
+// silently select every driver.
 func parseListQuery(v url.Values) (q query.DriverQuery, f *failure) {
+	known := []string{
+		"state", "queue", "user", "label", "cause", "name", "q", "since", "until", "limit", "cursor", "why", "stuck", "consistency",
+	}
 	for name := range v {
-		if !slices.Contains([]string{"state", "queue", "user", "label", "cause", "name", "q", "since", "until", "limit", "cursor", "why", "stuck", "consistency"}, name) {
+		if !slices.Contains(known, name) {
 			return q, badRequest("unknown parameter '%s'", wording.Truncate(name))
 		}
 	}
@@ -81,8 +94,12 @@ func parseListQuery(v url.Values) (q query.DriverQuery, f *failure) {
 	return q, nil
 }
 
-func (x *exchange) redactor() query.Redactor { return dispatcher.SpecRedactor(x.s.service.Redaction()) }
+// redactor returns the Redactor that hides the secrets of submissions, according to the Dispatcher's pattern.
+func (x *exchange) redactor() query.Redactor {
+	return dispatcher.SpecRedactor(x.srv.service.Redaction())
+}
 
+// driverList converts a page of drivers, taken from v, to its API form.
 func (x *exchange) driverList(v *fsm.View, p query.Page) api.DriverList {
 	list := api.DriverList{
 		Drivers: make([]api.Summary, 0, len(p.Drivers)), Index: v.Index(), Change: v.NextChange() - 1,
@@ -97,14 +114,16 @@ func (x *exchange) driverList(v *fsm.View, p query.Page) api.DriverList {
 	return list
 }
 
-// A cursor is opaque to clients. It contains a version and the Seq of the last
-// driver examined.
+// cursorVersion is the first byte of a cursor. The Seq of the last driver examined follows as a uvarint, and the whole
+// is encoded in base64. Clients treat a cursor as opaque.
 const cursorVersion = 1
 
+// encodeCursor returns the cursor that continues a list with the drivers older than seq.
 func encodeCursor(seq uint64) string {
 	return base64.RawURLEncoding.EncodeToString(binary.AppendUvarint([]byte{cursorVersion}, seq))
 }
 
+// decodeCursor is the inverse of encodeCursor. It rejects another version, trailing bytes and a Seq of 0.
 func decodeCursor(text string) (seq uint64, ok bool) {
 	b, err := base64.RawURLEncoding.DecodeString(text)
 	if err != nil || len(b) < 2 || b[0] != cursorVersion {
@@ -114,15 +133,16 @@ func decodeCursor(text string) (seq uint64, ok bool) {
 	return seq, n == len(b)-1 && seq > 0
 }
 
-// getDriver handles GET /v1/drivers/{id}.
+// getDriver handles GET /v1/drivers/{id}. With ?outcome=true, it responds with the outcome of a driver whose record has
+// been deleted.
 func (x *exchange) getDriver() {
 	consistency, ok := x.beginRead()
 	if !ok {
 		return
 	}
-	d, err := x.s.service.Driver(x.r.Context(), x.arg, consistency)
+	d, err := x.srv.service.Driver(x.r.Context(), x.target, consistency)
 	if errors.Is(err, dispatcher.ErrNotFound) && x.r.URL.Query().Get("outcome") == "true" {
-		if d, err = x.outcomeOf(x.arg); err == nil {
+		if d, err = x.outcomeOf(x.target); err == nil {
 			x.replyJSON(query.Outcome(d))
 			return
 		}
@@ -135,32 +155,35 @@ func (x *exchange) getDriver() {
 		x.failWith(err)
 		return
 	}
-	desc, err := x.s.service.Description(d)
+	desc, err := x.srv.service.Description(d)
 	if err != nil {
 		x.failWith(err)
 		return
 	}
-	shown := desc.Display(x.s.service.Redaction())
+	shown := desc.Display(x.srv.service.Redaction())
 	out := query.Driver(d, x.redactor())
 	out.AppResource, out.AppArgs = shown.AppResource, shown.Args
 	out.Properties, out.Environment = launch.AsMap(shown.Properties), launch.AsMap(shown.Environment)
-	if v, err := x.s.service.View(x.r.Context(), dispatcher.Stale); err == nil { // at least as new as d
-		out.WebUIURL, out.HistoryURL = query.DriverLinks(v, d, desc.Property, x.s.cfg.HistoryServerURL)
-		if latest, found := v.Driver(d.ID); found && len(d.Attempts) > 0 { // an application may have passed its cost on since
+	// The links and the cost need more of the state. Even a stale view is at least as new as d.
+	if v, err := x.srv.service.View(x.r.Context(), dispatcher.Stale); err == nil {
+		out.WebUIURL, out.HistoryURL = query.DriverLinks(v, d, desc.Property, x.srv.cfg.HistoryServerURL)
+		// Take the driver from v too, because an application may have passed its cost on to it since d was read.
+		if latest, found := v.Driver(d.ID); found && len(d.Attempts) > 0 {
 			out.Cost = query.Cost(v, latest, time.Now())
 		}
 	}
-	if desc.WithoutSecrets(x.s.service.Redaction(), out.WebUIURL) != out.WebUIURL {
-		out.WebUIURL = ""
+	if desc.WithoutSecrets(x.srv.service.Redaction(), out.WebUIURL) != out.WebUIURL {
+		out.WebUIURL = "" // the URL contains one of the driver's secrets
 	}
-	out.Waiting = x.s.service.Waiting(x.r.Context(), d)
-	out.Reason = x.withLostFile(out.Reason, d)
+	out.Waiting = x.srv.service.Waiting(x.r.Context(), d)
+	out.Reason = x.reasonWithLostFile(out.Reason, d)
 	x.replyJSON(out)
 }
 
-// outcomeOf returns the outcome of a driver whose record was not found, or dispatcher.ErrNotFound.
+// outcomeOf returns the outcome that the state keeps for a while after it has deleted a driver's record, or
+// dispatcher.ErrNotFound. Callers use it after a read that has not found the record.
 func (x *exchange) outcomeOf(id string) (*fsm.Driver, error) {
-	v, err := x.s.service.View(x.r.Context(), dispatcher.Stale) // at least as new as the state that lacked the record
+	v, err := x.srv.service.View(x.r.Context(), dispatcher.Stale) // at least as new as the state that lacked the record
 	if err != nil {
 		return nil, err
 	}
@@ -170,12 +193,13 @@ func (x *exchange) outcomeOf(id string) (*fsm.Driver, error) {
 	return nil, dispatcher.ErrNotFound
 }
 
-// withLostFile replaces the reason of a driver that has not ended, if it could not be launched again.
-func (x *exchange) withLostFile(reason string, d *fsm.Driver) string {
+// reasonWithLostFile returns the reason to show for d. If d has not ended and one of its uploaded files is lost or
+// offline, so that it could not be launched again, the result says so. Otherwise, it is the given reason.
+func (x *exchange) reasonWithLostFile(reason string, d *fsm.Driver) string {
 	if len(d.Files) == 0 || d.State.Terminal() {
 		return reason
 	}
-	v, err := x.s.service.View(x.r.Context(), dispatcher.Stale)
+	v, err := x.srv.service.View(x.r.Context(), dispatcher.Stale)
 	if err != nil {
 		return reason
 	}

@@ -13,7 +13,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 )
 
-var changeTypes = map[fsm.ChangeKind]string{
+// eventTypes maps the kinds of changes in the feed to the event types of the API.
+var eventTypes = map[fsm.ChangeKind]string{
 	fsm.ChangeDriver: api.EventDriver, fsm.ChangeFramework: api.EventFramework,
 	fsm.ChangePolicy: api.EventPolicy, fsm.ChangeNode: api.EventNode,
 	fsm.ChangeApp: api.EventApp, fsm.ChangeExecutor: api.EventExecutor,
@@ -21,48 +22,51 @@ var changeTypes = map[fsm.ChangeKind]string{
 	fsm.ChangeQuota: api.EventPolicy,
 }
 
-// A write costs more than the events in it. So the more readers there are, the longer each waits between writes.
+// A write to a connection costs more than the events in it. So the more readers there are, the longer each one collects
+// events between writes: pausePerReader for each other reader, up to maxPause.
 const (
 	pausePerReader = 500 * time.Microsecond
 	maxPause       = 50 * time.Millisecond
 )
 
-// events handles GET /v1/events with a stream of server-sent events. An event's
+// streamEvents handles GET /v1/events with a stream of server-sent events. An event's
 // id is the number of its change, which is the same on every node, so a reader
 // whose node goes away can continue on another one.
-func (x *exchange) events() {
-	release, f := x.acquireStream(x.s.streams, "event streams")
+func (x *exchange) streamEvents() {
+	release, f := x.acquireStream(x.srv.eventStreams, "event streams")
 	if f != nil {
 		x.fail(f)
 		return
 	}
 	defer release()
-	feed := x.s.service.Feed()
+	feed := x.srv.service.Feed()
 	next, f := x.firstChange(feed)
 	if f != nil {
 		x.fail(f)
 		return
 	}
-	st := x.stream(feed, clusterView{x.s.service, &x.s.encoded})
+	st := x.newEventStream(feed, clusterView{x.srv.service, &x.srv.encodedEvents})
 	st.Next = next
-	st.Pause = func() time.Duration { return min(time.Duration(x.s.streams.count()-1)*pausePerReader, maxPause) }
+	st.Pause = func() time.Duration { return min(time.Duration(x.srv.eventStreams.count()-1)*pausePerReader, maxPause) }
 	if st.Open() == nil {
 		_ = st.Run(x.r.Context()) // an error means that the reader is gone
 	}
 }
 
-// stream returns an event stream as the response.
-func (x *exchange) stream(changes sse.Source, v sse.View) *sse.Stream {
+// newEventStream returns a stream that shows changes through v and writes to the response. It sends nothing yet. The
+// stream checks the client's credentials again at each heartbeat.
+func (x *exchange) newEventStream(changes sse.Source, v sse.View) *sse.Stream {
 	response := sse.Response{
 		ResponseWriter: x.w,
 		BeforeWrite:    func() { x.status = http.StatusOK; x.setWriteDeadline() },
 		Allowed:        func() bool { return x.reauthenticate() == nil },
-		Heartbeat:      x.s.cfg.Limits.EventHeartbeat, Stopping: x.s.stopping,
+		Heartbeat:      x.srv.cfg.Limits.EventHeartbeat, Stopping: x.srv.stopping,
 	}
 	return &sse.Stream{Response: response, Feed: changes, View: v}
 }
 
-// firstChange returns the number of the first change to send.
+// firstChange returns the number of the first change to send. Without a position in the request, that is the next
+// change to occur. The position 0 asks for all changes that the feed still has.
 func (x *exchange) firstChange(feed *fsm.Feed) (uint64, *failure) {
 	next, given, err := sse.Position(x.r)
 	if err != nil {
@@ -70,51 +74,58 @@ func (x *exchange) firstChange(feed *fsm.Feed) (uint64, *failure) {
 	}
 	if !given {
 		next = feed.Next()
-	} else if first := oldest(feed); next == 1 && first < feed.Next() {
+	} else if first := oldestChange(feed); next == 1 && first < feed.Next() {
 		next = first
 	}
 	return next, nil
 }
 
-// oldest returns the number of the oldest change that is kept, or else of the next one.
-func oldest(feed *fsm.Feed) uint64 {
+// oldestChange returns the number of the oldest change that the feed still has, or else of the next one. The feed
+// doesn't expose that number, so this is a binary search for the first change that is not lost.
+func oldestChange(feed *fsm.Feed) uint64 {
 	return uint64(sort.Search(int(feed.Next()), func(n int) bool {
 		_, lost, _ := feed.Since(uint64(n), 1)
 		return !lost
 	}))
 }
 
-// clusterView is the view of the feed for GET /v1/events.
+// clusterView is the sse.View of GET /v1/events. It shows every change, and has no state of its own.
 type clusterView struct {
 	service *service
 	encoded *sse.Shared[[]byte]
 }
 
+// Reset skips to the end of the feed, and tells the reader that it has missed changes.
 func (clusterView) Reset(st *sse.Stream) {
 	st.Next = st.Feed.Next()
 	st.Append(st.Next-1, api.EventReset, api.Event{Type: api.EventReset, Change: st.Next - 1})
 }
 
+// Show appends the event for c, which is encoded only once for all readers.
 func (v clusterView) Show(st *sse.Stream, c *fsm.Change) {
 	st.AppendEncoded(c.Number, v.encoded.Get(c, func(c *fsm.Change) []byte {
-		e := event(c, dispatcher.SpecRedactor(v.service.Redaction()))
+		e := eventOf(c, dispatcher.SpecRedactor(v.service.Redaction()))
 		return sse.Encode(e.Type, e)
 	}))
 }
 
+// Idle does nothing.
 func (clusterView) Idle(*sse.Stream) {}
 
+// Tick is never called, because the stream has no ticks.
 func (clusterView) Tick(*sse.Stream) {}
 
-// Beat also ends the stream if this node is cut off, so that the reader switches to a more current node.
+// Beat appends a heartbeat. It also ends the stream if this node knows no leader: the node may be cut off, and the
+// reader should switch to a more current one.
 func (v clusterView) Beat(st *sse.Stream) {
 	st.AppendHeartbeat(sse.NoID)
 	st.Done = v.service.Leader() == ""
 }
 
-func event(c *fsm.Change, r query.Redactor) api.Event {
+// eventOf converts a change to its API form, with secrets redacted.
+func eventOf(c *fsm.Change, r query.Redactor) api.Event {
 	e := api.Event{
-		Type: changeTypes[c.Kind], Change: c.Number, Index: c.Index, At: query.Time(c.TimeMs), ID: c.ID,
+		Type: eventTypes[c.Kind], Change: c.Number, Index: c.Index, At: query.Time(c.TimeMs), ID: c.ID,
 		Event: c.Event, From: c.From, To: c.To, TaskID: c.TaskID, Reason: query.Redact(c.Reason),
 	}
 	if c.Driver != nil {

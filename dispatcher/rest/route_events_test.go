@@ -210,7 +210,7 @@ func TestStreamsAreLimitedAndEndWithTheServer(t *testing.T) {
 		for r.lines.Scan() {
 		}
 	}
-	if n := s.streams.count() + s.appStreams.count(); n != 0 {
+	if n := s.eventStreams.count() + s.appStreams.count(); n != 0 {
 		t.Errorf("got %d open streams, want none", n)
 	}
 }
@@ -219,7 +219,7 @@ func TestStreamsAreLimitedAndEndWithTheServer(t *testing.T) {
 func TestARetryHasItsReason(t *testing.T) {
 	last := &fsm.Status{State: int32(fsm.TaskFailed), Message: "exited"}
 	d := &fsm.Driver{State: fsm.DriverRetrying, Attempts: []*fsm.Attempt{{Last: last}}, NextAttempt: 1}
-	if e := event(&fsm.Change{Kind: fsm.ChangeDriver, Event: fsm.EventRetry, Driver: d}, nil); e.Reason != "exited" {
+	if e := eventOf(&fsm.Change{Kind: fsm.ChangeDriver, Event: fsm.EventRetry, Driver: d}, nil); e.Reason != "exited" {
 		t.Errorf("got %+v, want the reason 'exited'", e)
 	}
 }

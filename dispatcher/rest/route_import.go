@@ -14,24 +14,31 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
+// This file serves the import of drivers from another dispatcher, such as Spark's. A client sends the drivers in
+// requests of up to api.MaxImport each, and then completes the import, after which the cluster subscribes to Mesos with
+// the other dispatcher's framework id. Every step may be repeated.
+
 // Importer imports drivers from another dispatcher. If a Dispatcher implements
 // it, it serves /v1/admin/import.
 type Importer interface {
+	// Import adds the drivers in order, and returns an outcome for each. With dryRun, it changes nothing.
 	Import(ctx context.Context, frameworkID string, d []dispatcher.ImportedDriver, dryRun bool) ([]dispatcher.ImportOutcome, error)
+	// CompleteImport ends the import, so that the cluster can subscribe as this framework.
 	CompleteImport(ctx context.Context, frameworkID string) error
 }
 
-// importDrivers handles POST /v1/admin/import.
+// importDrivers handles POST /v1/admin/import. A request has up to three steps, which commit separately: it imports its
+// drivers, records those that were left out, and completes the import unless one of its drivers was refused.
 func (x *exchange) importDrivers() {
-	importer, f := x.s.service.importer.get()
+	importer, f := x.srv.service.importer.get()
 	if f != nil {
 		x.fail(f)
 		return
 	}
-	q, f := x.readImport()
+	req, f := x.readImport()
 	var recorder importRecorder
-	if f == nil && q.LeftOut != nil {
-		recorder, f = x.s.service.importRecorder.get()
+	if f == nil && req.LeftOut != nil {
+		recorder, f = x.srv.service.importRecorder.get()
 	}
 	if f == nil {
 		f = x.admit()
@@ -40,30 +47,30 @@ func (x *exchange) importDrivers() {
 		x.fail(f)
 		return
 	}
-	x.arg = q.FrameworkID
-	drivers := make([]dispatcher.ImportedDriver, len(q.Drivers))
-	for i := range q.Drivers {
-		drivers[i] = imported(&q.Drivers[i])
+	x.target = req.FrameworkID
+	drivers := make([]dispatcher.ImportedDriver, len(req.Drivers))
+	for i := range req.Drivers {
+		drivers[i] = importedDriver(&req.Drivers[i])
 	}
-	outcomes, err := importer.Import(x.r.Context(), q.FrameworkID, drivers, q.DryRun)
+	outcomes, err := importer.Import(x.r.Context(), req.FrameworkID, drivers, req.DryRun)
 	if err != nil {
 		x.failWith(err)
 		return
 	}
-	out := api.ImportResponse{FrameworkID: q.FrameworkID, Drivers: make([]api.ImportOutcome, 0, len(q.Drivers))}
+	out := api.ImportResponse{FrameworkID: req.FrameworkID, Drivers: make([]api.ImportOutcome, 0, len(req.Drivers))}
 	refused := false
 	for _, o := range outcomes {
 		refused = refused || o.Err != nil
 		out.Drivers = append(out.Drivers, importOutcome(o))
 	}
-	if recorder != nil && !q.DryRun {
-		if err := recorder.RecordLeftOut(x.r.Context(), q.FrameworkID, *q.LeftOut); err != nil {
+	if recorder != nil && !req.DryRun {
+		if err := recorder.RecordLeftOut(x.r.Context(), req.FrameworkID, *req.LeftOut); err != nil {
 			x.failImport(err, len(drivers) > 0)
 			return
 		}
 	}
-	if q.Complete && !q.DryRun && !refused {
-		if err := importer.CompleteImport(x.r.Context(), q.FrameworkID); err != nil {
+	if req.Complete && !req.DryRun && !refused {
+		if err := importer.CompleteImport(x.r.Context(), req.FrameworkID); err != nil {
 			x.failImport(err, len(drivers) > 0 || recorder != nil)
 			return
 		}
@@ -72,9 +79,9 @@ func (x *exchange) importDrivers() {
 	x.replyJSON(out)
 }
 
-// importRecord handles GET /v1/admin/import/record.
-func (x *exchange) importRecord() {
-	recorder, f := x.s.service.importRecorder.get()
+// getImportRecord handles GET /v1/admin/import/record.
+func (x *exchange) getImportRecord() {
+	recorder, f := x.srv.service.importRecorder.get()
 	if f == nil {
 		f = x.admit()
 	}
@@ -90,47 +97,50 @@ func (x *exchange) importRecord() {
 	x.replyJSON(record)
 }
 
-// failImport reports a framework other than the cluster's as a conflict. begun says that an earlier step of the request
-// has succeeded.
-func (x *exchange) failImport(err error, begun bool) {
+// failImport sends the error response for a later step of importDrivers. A framework id other than the cluster's is a
+// conflict. partlyDone says that an earlier step has succeeded. An error from the log is then reported with an unknown
+// outcome, because it would be wrong to say that the request was not executed.
+func (x *exchange) failImport(err error, partlyDone bool) {
 	switch refused, ok := errors.AsType[*fsm.RefusedError](err); {
 	case ok && refused.Code == fsm.CodeFrameworkID:
 		x.fail(&failure{status: http.StatusConflict, message: refused.Error(), outcome: notExecuted})
 	case ok && refused.Code == fsm.CodeMalformed:
 		x.fail(badRequest("%s", refused.Message))
-	case !ok && begun:
+	case !ok && partlyDone:
 		x.failWith(errors.Join(raftstore.ErrOutcomeUnknown, err))
 	default:
 		x.failWith(err)
 	}
 }
 
+// readImport decodes and validates the body of an import request.
 func (x *exchange) readImport() (*api.ImportRequest, *failure) {
-	body, release, f := x.body()
+	body, release, f := x.readBody()
 	if f != nil {
 		return nil, f
 	}
 	defer release()
-	q := new(api.ImportRequest)
+	req := new(api.ImportRequest)
 	d := json.NewDecoder(bytes.NewReader(body))
-	d.DisallowUnknownFields() // unknown data must not get lost
-	if err := d.Decode(q); err != nil {
+	d.DisallowUnknownFields() // a field that this node doesn't know would be lost silently
+	if err := d.Decode(req); err != nil {
 		return nil, badRequest("%v", err)
 	}
 	switch {
 	case d.More():
 		return nil, badRequest("the body contains more than one value")
-	case q.FrameworkID == "":
+	case req.FrameworkID == "":
 		return nil, badRequest("'frameworkId' is missing")
-	case q.LeftOut != nil && len(q.LeftOut.Digests) > api.MaxImport:
-		return nil, badRequest("'leftOut' lists %d drivers; the limit per request is %d", len(q.LeftOut.Digests), api.MaxImport)
-	case len(q.Drivers) > api.MaxImport:
-		return nil, badRequest("%d drivers; the limit per request is %d", len(q.Drivers), api.MaxImport)
+	case req.LeftOut != nil && len(req.LeftOut.Digests) > api.MaxImport:
+		return nil, badRequest("'leftOut' lists %d drivers; the limit per request is %d", len(req.LeftOut.Digests), api.MaxImport)
+	case len(req.Drivers) > api.MaxImport:
+		return nil, badRequest("%d drivers; the limit per request is %d", len(req.Drivers), api.MaxImport)
 	}
-	return q, nil
+	return req, nil
 }
 
-func imported(d *api.ImportDriver) dispatcher.ImportedDriver {
+// importedDriver converts a driver from its API form to the one that the Importer takes.
+func importedDriver(d *api.ImportDriver) dispatcher.ImportedDriver {
 	out := dispatcher.ImportedDriver{
 		ID: d.ID, SubmittedMs: d.SubmittedMs,
 		Submission: launch.Submission{
@@ -156,6 +166,7 @@ func imported(d *api.ImportDriver) dispatcher.ImportedDriver {
 	return out
 }
 
+// importOutcome converts the Importer's outcome for one driver to its API form.
 func importOutcome(o dispatcher.ImportOutcome) api.ImportOutcome {
 	out := api.ImportOutcome{ID: o.DriverID, Outcome: api.ImportImported, Warnings: o.Warnings}
 	switch {

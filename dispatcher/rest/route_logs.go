@@ -23,27 +23,34 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
 )
 
+// This file serves the stdout and stderr of drivers and executors, which the node reads from the task's Mesos sandbox.
+//
+// A response has one of two forms. By default, it is the raw bytes of the current file, and a client resumes it by
+// offset. If the client accepts api.LogChunksType, it is a sequence of api.LogChunk that includes the rotated files,
+// and a client resumes it with the position of the latest chunk.
+
 const (
 	// logPollInterval is how often a followed file is polled.
 	logPollInterval = time.Second
-	// maxTail is how many bytes from the end of a file are searched for the last lines.
-	maxTail = 16 << 20
-	// logPage is the size of each read in that search.
-	logPage = 64 << 10
+	// maxTailBytes is how many bytes from the end of a file are searched for the last lines.
+	maxTailBytes = 16 << 20
+	// tailPageBytes is the size of each read in that search.
+	tailPageBytes = 64 << 10
 )
 
 // logQuery selects a part of a task's output.
 type logQuery struct {
 	file    string // stdout or stderr
 	attempt int    // of a driver, starting at 1; 0: the latest
-	offset  int64  // in bytes
+	offset  int64  // in bytes, within the current file
 	tail    int64  // lines from the end; -1: all
-	follow  bool
+	follow  bool   // keep sending new output until the task has ended
 }
 
-// parseLogQuery also accepts the parameters in more.
-func parseLogQuery(v url.Values, more ...string) (q logQuery, f *failure) {
-	known := append(more, "stream", "offset", "tail", "follow", "consistency")
+// parseLogQuery parses the parameters of a request for output. extra names those that the route accepts in addition to
+// the common ones.
+func parseLogQuery(v url.Values, extra ...string) (q logQuery, f *failure) {
+	known := append(extra, "stream", "offset", "tail", "follow", "consistency")
 	for name := range v {
 		if !slices.Contains(known, name) {
 			return q, badRequest("unknown parameter '%s'", wording.Truncate(name))
@@ -56,18 +63,21 @@ func parseLogQuery(v url.Values, more ...string) (q logQuery, f *failure) {
 	default:
 		return q, badRequest("stream must be 'stdout' or 'stderr', not '%s'", wording.Truncate(q.file))
 	}
-	number := func(name string, least, otherwise int64) int64 {
+	// parseInt returns the named parameter, or fallback if it is absent. It reports an invalid value through f.
+	parseInt := func(name string, minValue, fallback int64) int64 {
 		text := v.Get(name)
 		if text == "" {
-			return otherwise
+			return fallback
 		}
 		n, err := strconv.ParseInt(text, 10, 64)
-		if err != nil || n < least || name == "attempt" && n > math.MaxUint32 {
-			f = badRequest("%s must be a number of at least %d, not '%s'", name, least, wording.Truncate(text))
+		if err != nil || n < minValue || (name == "attempt" && n > math.MaxUint32) {
+			f = badRequest("%s must be a number of at least %d, not '%s'", name, minValue, wording.Truncate(text))
 		}
 		return n
 	}
-	q.attempt, q.offset, q.tail = int(number("attempt", 1, 0)), number("offset", 0, 0), number("tail", 0, -1)
+	q.attempt = int(parseInt("attempt", 1, 0))
+	q.offset = parseInt("offset", 0, 0)
+	q.tail = parseInt("tail", 0, -1)
 	if q.offset > 0 && q.tail >= 0 {
 		return q, badRequest("offset and tail are mutually exclusive")
 	}
@@ -80,31 +90,31 @@ func parseLogQuery(v url.Values, more ...string) (q logQuery, f *failure) {
 	return q, f
 }
 
-// driverLogs handles GET /v1/drivers/{id}/logs.
-func (x *exchange) driverLogs() { x.logs((*logStream).attempt, "attempt") }
+// getDriverLogs handles GET /v1/drivers/{id}/logs.
+func (x *exchange) getDriverLogs() { x.serveLogs((*logStream).findAttempt, "attempt") }
 
-// logs responds with a task's output, buffering one page at a time. If the response ends early, it is aborted,
-// so that no client mistakes it for complete.
-func (x *exchange) logs(find func(*logStream, *fsm.View) (routing.Task, *failure), parameters ...string) {
+// serveLogs responds with the output of the task that find looks up, and buffers only one page at a time. If an error
+// occurs after the response has begun, it aborts the response, so that no client mistakes it for complete.
+func (x *exchange) serveLogs(find func(*logStream, *fsm.View) (routing.Task, *failure), parameters ...string) {
 	q, f := parseLogQuery(x.r.URL.Query(), parameters...)
-	consistency, bad := x.consistency()
+	consistency, consistencyFailure := x.consistency()
 	if f == nil {
-		f = bad
+		f = consistencyFailure
 	}
 	if f != nil {
 		x.fail(f)
 		return
 	}
-	release, f := x.acquireStream(x.s.logStreams, "readers of output")
+	release, f := x.acquireStream(x.srv.logStreams, "readers of output")
 	if f != nil {
 		x.fail(f)
 		return
 	}
 	defer release()
-	l := &logStream{x: x, q: q, offset: q.offset, find: find, reader: tasklog.Reader{Read: x.s.service.Output}}
+	l := &logStream{x: x, query: q, offset: q.offset, find: find, reader: tasklog.Reader{Read: x.srv.service.Output}}
 	l.chunks = strings.Contains(x.r.Header.Get("Accept"), api.LogChunksType)
 	if text := x.r.Header.Get(api.HeaderPosition); text != "" {
-		if l.reader.At, l.placed = tasklog.ParsePosition(text); !l.placed {
+		if l.reader.At, l.positioned = tasklog.ParsePosition(text); !l.positioned {
 			x.fail(badRequest("%s must be a position from an earlier log chunk, not '%s'", api.HeaderPosition, wording.Truncate(text)))
 			return
 		}
@@ -119,21 +129,23 @@ func (x *exchange) logs(find func(*logStream, *fsm.View) (routing.Task, *failure
 
 // logStream sends stdout or stderr of one task.
 type logStream struct {
-	x      *exchange
-	q      logQuery
-	find   func(*logStream, *fsm.View) (routing.Task, *failure)
-	reader tasklog.Reader
-	chunks bool  // the response consists of api.LogChunk instead of raw bytes
-	placed bool  // the reader has been moved to where the response starts
-	offset int64 // of that place in the current file
-	begun  bool
+	x          *exchange
+	query      logQuery
+	find       func(*logStream, *fsm.View) (routing.Task, *failure) // looks up the task, again in each new view
+	reader     tasklog.Reader
+	chunks     bool  // the response consists of api.LogChunk instead of raw bytes
+	positioned bool  // the reader has been moved to where the response starts
+	offset     int64 // where the response starts in the current file, for api.HeaderOffset
+	begun      bool  // the header has been sent, so it is too late for an error response
 }
 
-// run returns nil if the response is complete.
+// run sends the task's output. If the client follows it, run polls for more until the task has ended. It returns nil if
+// the response is complete or the client has gone. Only the first read of the state has the consistency c; later ones
+// are stale.
 func (l *logStream) run(ctx context.Context, c dispatcher.Consistency) *failure {
 	for {
 		// Read the state before the file, so that if the task has ended, this read gets all of its output.
-		v, err := l.x.s.service.View(ctx, c)
+		v, err := l.x.srv.service.View(ctx, c)
 		if err != nil {
 			return classify(err, false)
 		}
@@ -142,20 +154,21 @@ func (l *logStream) run(ctx context.Context, c dispatcher.Consistency) *failure 
 			return f
 		}
 		if t.Output.TaskID != "" {
-			err := l.copy(ctx, t.Output)
-			waits := errors.Is(err, dispatcher.ErrNoOutput) && !t.Started && !t.Ended
-			if err != nil && !waits {
+			err := l.copyOutput(ctx, t.Output)
+			// A task that has yet to start may have no sandbox, which is not an error.
+			notStarted := errors.Is(err, dispatcher.ErrNoOutput) && !t.Started && !t.Ended
+			if err != nil && !notStarted {
 				return classify(t.Unreadable(err), false)
 			}
 		}
-		if err := l.flush(); err != nil || !l.q.follow || t.Ended {
-			return nil // or the client is gone
+		if err := l.flush(); err != nil || !l.query.follow || t.Ended {
+			return nil // an error from flush means that the client is gone
 		}
 		select {
 		case <-time.After(logPollInterval):
 		case <-ctx.Done():
 			return nil
-		case <-l.x.s.stopping:
+		case <-l.x.srv.stopping:
 			return tryAgain("the node is stopping")
 		}
 		if f := l.x.reauthenticate(); f != nil {
@@ -165,29 +178,31 @@ func (l *logStream) run(ctx context.Context, c dispatcher.Consistency) *failure 
 	}
 }
 
-// attempt finds an attempt of a driver.
-func (l *logStream) attempt(v *fsm.View) (t routing.Task, f *failure) {
-	d, found := v.Driver(l.x.arg)
+// findAttempt looks up the requested attempt of the driver in the path. If the state doesn't have that attempt, the
+// result is a failure with status 404, with two exceptions, for which it is a Task without output: the response has
+// already begun, or the client follows an attempt that may still be launched.
+func (l *logStream) findAttempt(v *fsm.View) (t routing.Task, f *failure) {
+	d, found := v.Driver(l.x.target)
 	if !found {
 		return t, classify(dispatcher.ErrNotFound, false)
 	}
-	if l.q.attempt == 0 { // pin the stream to the latest attempt
-		l.q.attempt = 1
+	if l.query.attempt == 0 { // pin the stream to the latest attempt
+		l.query.attempt = 1
 		if a := d.Current(); a != nil {
-			l.q.attempt = int(a.Number) + 1
+			l.query.attempt = int(a.Number) + 1
 		}
 	}
-	number := uint32(l.q.attempt - 1)
-	t.Name = fmt.Sprint("attempt ", l.q.attempt)
+	number := uint32(l.query.attempt - 1) // the state counts attempts from 0, and the API from 1
+	t.Name = fmt.Sprint("attempt ", l.query.attempt)
 	for _, a := range d.Attempts {
 		if a.Number == number {
-			t.Output, t.Started = dispatcher.FileOf(a, v.Framework().ID, l.q.file), a.StartedMs != 0
+			t.Output, t.Started = dispatcher.FileOf(a, v.Framework().ID, l.query.file), a.StartedMs != 0
 			t.Ended = a.EndedMs != 0 || d.FinishedMs != 0 || a != d.Current()
 			return t, nil
 		}
 	}
 	t.Ended = d.FinishedMs != 0 || number < d.NextAttempt
-	if l.begun || !t.Ended && l.q.follow {
+	if l.begun || (!t.Ended && l.query.follow) {
 		return t, nil
 	}
 	f = &failure{status: http.StatusNotFound}
@@ -195,32 +210,34 @@ func (l *logStream) attempt(v *fsm.View) (t routing.Task, f *failure) {
 	case d.NextAttempt == 0:
 		f.message = fmt.Sprintf("%s is %s: no attempt has been started.", d.ID, d.State)
 	case number < d.NextAttempt:
-		f.message = fmt.Sprintf("Attempt %d of %s is no longer kept.", l.q.attempt, d.ID)
+		f.message = fmt.Sprintf("Attempt %d of %s is no longer kept.", l.query.attempt, d.ID)
 	default:
-		f.message = fmt.Sprintf("%s has no attempt %d; the latest is %d.", d.ID, l.q.attempt, d.NextAttempt)
+		f.message = fmt.Sprintf("%s has no attempt %d; the latest is %d.", d.ID, l.query.attempt, d.NextAttempt)
 	}
 	return t, f
 }
 
-// copy sends what has been written so far.
-func (l *logStream) copy(ctx context.Context, file sandbox.File) error {
+// copyOutput sends the output from the reader's position up to the size that the current file has when the reader
+// reaches it. Without that bound, a task that writes faster than the client reads would keep the loop going forever.
+func (l *logStream) copyOutput(ctx context.Context, file sandbox.File) error {
 	l.reader.File = file
-	if !l.placed {
-		if err := l.place(ctx); err != nil {
+	if !l.positioned {
+		if err := l.seek(ctx); err != nil {
 			return err
 		}
-		l.placed = true
+		l.positioned = true
 	}
-	for left := int64(math.MaxInt64); left > 0; {
+	for remaining := int64(math.MaxInt64); remaining > 0; {
 		c, err := l.reader.Next(ctx)
-		if err != nil || len(c.Data) == 0 && c.Gap == "" {
+		if err != nil || (len(c.Data) == 0 && c.Gap == "") {
 			return err
 		}
 		if err := l.send(api.LogChunk{Gap: c.Gap, Data: c.Data}); err != nil {
 			return err
 		}
-		if left -= int64(len(c.Data)); l.reader.At.File == 0 {
-			left = min(left, c.Left)
+		remaining -= int64(len(c.Data))
+		if l.reader.At.File == 0 {
+			remaining = min(remaining, c.Left)
 		} else if f := l.x.reauthenticate(); f != nil { // a slow client may never reach the current file
 			return errors.New(f.message)
 		}
@@ -228,35 +245,36 @@ func (l *logStream) copy(ctx context.Context, file sandbox.File) error {
 	return nil
 }
 
-// place moves the reader to where the response starts.
-func (l *logStream) place(ctx context.Context) error {
+// seek moves the reader to where the response starts. It then sends a chunk without data, which carries that position,
+// any warning about omitted output and, for a tail, the time of the last write.
+func (l *logStream) seek(ctx context.Context) error {
 	var first api.LogChunk
 	err := l.reader.MoveTo(ctx, func(all *tasklog.Joined) (start int64, err error) {
-		start, first.Gap, err = l.start(ctx, all)
+		start, first.Gap, err = l.startOffset(ctx, all)
 		l.offset = max(0, start-all.Current)
 		return start, err
 	})
 	if err != nil {
 		return err
 	}
-	if modified := l.x.s.cfg.FileModified; modified != nil && l.chunks && l.q.tail >= 0 && !l.q.follow {
+	if modified := l.x.srv.cfg.FileModified; modified != nil && l.chunks && l.query.tail >= 0 && !l.query.follow {
 		first.ModifiedAt, _ = modified(ctx, l.reader.File) // clients can do without it
 	}
 	return l.send(first)
 }
 
-// start returns the offset at which the response starts, and a warning if that omits requested output.
-func (l *logStream) start(ctx context.Context, all *tasklog.Joined) (start int64, gap string, err error) {
+// startOffset returns the offset in all at which the response starts, and a warning if that omits requested output.
+func (l *logStream) startOffset(ctx context.Context, all *tasklog.Joined) (start int64, gap string, err error) {
 	switch {
-	case l.q.tail >= 0:
-		start, err = lastLines(func(offset int64) ([]byte, int64, error) { return all.Read(ctx, offset) }, l.q.tail)
-		if start > 0 && all.Size-start >= maxTail {
-			gap = fmt.Sprintf("earlier lines are left out: a tail goes back at most %d MiB", maxTail>>20)
+	case l.query.tail >= 0:
+		start, err = tailOffset(func(offset int64) ([]byte, int64, error) { return all.Read(ctx, offset) }, l.query.tail)
+		if start > 0 && all.Size-start >= maxTailBytes {
+			gap = fmt.Sprintf("earlier lines are left out: a tail goes back at most %d MiB", maxTailBytes>>20)
 		}
-	case l.q.offset > all.Size-all.Current:
-		start, gap = all.Current, "output may be missing here: "+l.q.file+" was rotated"
-	case l.q.offset > 0:
-		start = all.Current + l.q.offset
+	case l.query.offset > all.Size-all.Current: // the current file is shorter than the one that the client was reading
+		start, gap = all.Current, "output may be missing here: "+l.query.file+" was rotated"
+	case l.query.offset > 0:
+		start = all.Current + l.query.offset
 	}
 	if !l.chunks && start < all.Current { // a raw response is resumed by its offset in the current file
 		start, gap = all.Current, "earlier output is in rotated files; accept "+api.LogChunksType+" to get it"
@@ -264,7 +282,8 @@ func (l *logStream) start(ctx context.Context, all *tasklog.Joined) (start int64
 	return start, gap, err
 }
 
-// send writes a chunk that ends at the reader's position.
+// send writes a chunk that ends at the reader's position. A raw response has no place for a gap in its body, so there
+// it goes into a header, or a trailer if the body has begun.
 func (l *logStream) send(c api.LogChunk) error {
 	l.x.setWriteDeadline()
 	if l.chunks {
@@ -289,7 +308,7 @@ func (l *logStream) send(c api.LogChunk) error {
 	return err
 }
 
-// begin sends the header of the response.
+// begin sends the header of the response, unless it has been sent.
 func (l *logStream) begin() {
 	if l.begun {
 		return
@@ -303,9 +322,9 @@ func (l *logStream) begin() {
 	}
 	h.Set("X-Content-Type-Options", "nosniff") // tasks may write HTML
 	h.Set("Cache-Control", "no-store")
-	h.Set("X-Accel-Buffering", "no")
-	if l.q.attempt > 0 {
-		h.Set(api.HeaderAttempt, strconv.Itoa(l.q.attempt))
+	h.Set("X-Accel-Buffering", "no") // keeps proxies from buffering the output
+	if l.query.attempt > 0 {
+		h.Set(api.HeaderAttempt, strconv.Itoa(l.query.attempt))
 	}
 	h.Set(api.HeaderOffset, strconv.FormatInt(l.offset, 10))
 	// The server's read timeout must not end the response.
@@ -314,21 +333,23 @@ func (l *logStream) begin() {
 	x.w.WriteHeader(http.StatusOK)
 }
 
+// flush sends the header, even if there is no output yet, and whatever is buffered.
 func (l *logStream) flush() error {
 	l.begin()
 	l.x.setWriteDeadline()
 	return http.NewResponseController(l.x.w).Flush()
 }
 
-// lastLines returns where the last lines of a file begin.
-func lastLines(read func(offset int64) (data []byte, size int64, err error), lines int64) (int64, error) {
-	_, size, err := read(math.MaxInt64)
+// tailOffset returns the offset at which the given number of lines at the end of a file begins. It reads backward, one
+// page at a time, and stops after maxTailBytes even if it has found fewer lines.
+func tailOffset(read func(offset int64) (data []byte, size int64, err error), lines int64) (int64, error) {
+	_, size, err := read(math.MaxInt64) // a read beyond the end returns only the size
 	if err != nil || lines == 0 {
 		return size, err
 	}
 	at := size
-	for at > 0 && size-at < maxTail {
-		begin := max(0, at-logPage)
+	for at > 0 && size-at < maxTailBytes {
+		begin := max(0, at-tailPageBytes)
 		data, _, err := read(begin)
 		if err != nil {
 			return 0, err

@@ -206,7 +206,7 @@ func TestAReaderThatStopsCostsLittle(t *testing.T) {
 		n := newNode()
 		id := n.submitNamed("a", "")
 		n.launchDriver(id, running())
-		n.write(id, "stdout", strings.Repeat("x", 100*logPage))
+		n.write(id, "stdout", strings.Repeat("x", 100*tailPageBytes))
 		s := newServer(t, cfg, n)
 		addr := listenPipe(t, s)
 		followLog(t, addr, id)
@@ -358,10 +358,10 @@ type writerFunc func([]byte) (int, error)
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
 func TestLastLinesFindsTheStartOfTheTail(t *testing.T) {
-	for _, text := range []string{"", "\n", "a", "a\n", "\n\n", "a\nb\n\nc", strings.Repeat(strings.Repeat("y", logPage-1)+"\n", 3)} {
+	for _, text := range []string{"", "\n", "a", "a\n", "\n\n", "a\nb\n\nc", strings.Repeat(strings.Repeat("y", tailPageBytes-1)+"\n", 3)} {
 		read := func(offset int64) ([]byte, int64, error) {
 			begin := min(offset, int64(len(text)))
-			return []byte(text[begin:min(begin+logPage, int64(len(text)))]), int64(len(text)), nil
+			return []byte(text[begin:min(begin+tailPageBytes, int64(len(text)))]), int64(len(text)), nil
 		}
 		lines := strings.SplitAfter(text, "\n")
 		if lines[len(lines)-1] == "" {
@@ -369,7 +369,7 @@ func TestLastLinesFindsTheStartOfTheTail(t *testing.T) {
 		}
 		for n := range 6 {
 			want := strings.Join(lines[max(0, len(lines)-n):], "")
-			if at, err := lastLines(read, int64(n)); err != nil || text[at:] != want {
+			if at, err := tailOffset(read, int64(n)); err != nil || text[at:] != want {
 				t.Errorf("%d lines of %.20q: got %.20q, %v, want %.20q", n, text, text[at:], err, want)
 			}
 		}

@@ -16,8 +16,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 )
 
+// This file serves the queues, and the quotas of queues and users. Most of it finds warnings: a change that is valid
+// but probably not what the operator meant is made all the same, and the response says what looks wrong.
+
 // Quotas limits queues and users. If a Dispatcher implements it, the server can change quotas.
 type Quotas interface {
+	// SetQuota changes the quota of the queue or the user that c names.
 	SetQuota(ctx context.Context, c api.QuotaChange, r dispatcher.Request) error
 }
 
@@ -30,12 +34,12 @@ func (x *exchange) listQuotas() {
 	}
 }
 
-// setQuota handles POST /v1/quotas.
+// setQuota handles POST /v1/quotas. It responds with all quotas after the change, and with warnings about it.
 func (x *exchange) setQuota() {
 	var c api.QuotaChange
-	quotas, unsupported := x.s.service.quotas.get()
-	f := cmp.Or(x.readInto(&c), unsupported)
-	x.arg = cmp.Or(c.Queue, c.User)
+	quotas, unsupported := x.srv.service.quotas.get()
+	f := cmp.Or(x.decodeBody(&c), unsupported)
+	x.target = cmp.Or(c.Queue, c.User)
 	if f == nil {
 		f = checkQuotaChange(&c)
 	}
@@ -51,63 +55,68 @@ func (x *exchange) setQuota() {
 		x.failChange(err)
 		return
 	}
-	v, err := x.s.service.View(x.r.Context(), dispatcher.Linearizable)
+	v, err := x.srv.service.View(x.r.Context(), dispatcher.Linearizable)
 	if err != nil {
 		x.failAfterChange(err)
 		return
 	}
 	list := query.Quotas(v)
-	if warning := query.UndeclaredQueueWarning(c.Queue, x.s.cfg.Queues); c.Queue != "" && warning != "" {
+	if warning := query.UndeclaredQueueWarning(c.Queue, x.srv.cfg.Queues); c.Queue != "" && warning != "" {
 		list.Warnings = []string{warning}
 	}
 	if c.AllowedUsers != nil {
 		if warning := schedulequery.LockedOutOf(v, c.Queue); warning != "" {
 			list.Warnings = append(list.Warnings, warning)
 		}
-		if len(*c.AllowedUsers) > 0 && !x.s.auth.required {
-			list.Warnings = append(list.Warnings, "this node requires no credentials, and clients without them cannot use a restricted queue; start the nodes with --auth-tokens")
+		if len(*c.AllowedUsers) > 0 && !x.srv.auth.required {
+			list.Warnings = append(list.Warnings,
+				"this node requires no credentials, and clients without them cannot use a restricted queue; start the nodes with --auth-tokens")
 		}
 	}
 	if warning := query.GuaranteeOverLimit(v, c.Queue); warning != "" {
 		list.Warnings = append(list.Warnings, warning)
 	}
 	if c.GuaranteedCores != nil || c.GuaranteedMemoryMiB != nil {
-		if warning := x.excessGuarantees(v); warning != "" {
+		if warning := x.excessGuaranteesWarning(v); warning != "" {
 			list.Warnings = append(list.Warnings, warning)
 		}
 	}
-	list.Warnings = append(list.Warnings, x.s.auth.unknownUsers(v, &c)...)
+	list.Warnings = append(list.Warnings, x.srv.auth.unknownUserWarnings(v, &c)...)
 	x.replyJSON(list)
 }
 
+// checkQuotaChange checks that a change names either a queue or a user, and that its amounts are in range.
 func checkQuotaChange(c *api.QuotaChange) *failure {
 	switch {
 	case (c.Queue == "") == (c.User == ""), strings.TrimSpace(c.Queue+c.User) == "":
 		return badRequest("set either 'queue' or 'user' to a name; the user '*' stands for each user who has no limit of their own")
-	case negative(c.Cores), negative(c.TotalCores), negative(c.TotalMemoryMiB):
+	case isNegative(c.Cores), isNegative(c.TotalCores), isNegative(c.TotalMemoryMiB):
 		return badRequest("'cores', 'totalCores' and 'totalMemoryMiB' must not be negative; 0 removes a limit")
-	case negative(c.GuaranteedCores), negative(c.GuaranteedMemoryMiB):
+	case isNegative(c.GuaranteedCores), isNegative(c.GuaranteedMemoryMiB):
 		return badRequest("'guaranteedCores' and 'guaranteedMemoryMiB' must not be negative; 0 removes a guarantee")
-	case overflows(c.TotalMemoryMiB), overflows(c.GuaranteedMemoryMiB):
+	case exceedsMaxMiB(c.TotalMemoryMiB), exceedsMaxMiB(c.GuaranteedMemoryMiB):
 		return badRequest("'totalMemoryMiB' and 'guaranteedMemoryMiB' must be at most %d; 0 removes a limit", maxMiB)
 	}
 	return nil
 }
 
-// maxMiB is the largest amount of memory whose bytes can be counted.
+// maxMiB is the largest amount of memory, in MiB, whose size in bytes fits in an int64.
 const maxMiB int64 = math.MaxInt64 >> 20
 
-func overflows(mib *int64) bool { return mib != nil && *mib > maxMiB }
+// exceedsMaxMiB reports whether an optional amount of memory is set and too large.
+func exceedsMaxMiB(mib *int64) bool { return mib != nil && *mib > maxMiB }
 
-func negative[N int64 | float64](n *N) bool { return n != nil && *n < 0 }
+// isNegative reports whether an optional amount is set and negative.
+func isNegative[N int64 | float64](n *N) bool { return n != nil && *n < 0 }
 
-// unknownUsers returns a warning for each user in a change whose name is probably a mistake.
-func (a *authenticator) unknownUsers(v *fsm.View, c *api.QuotaChange) (warnings []string) {
+// unknownUserWarnings returns a warning for each user in a change whose name is probably a mistake. A user counts as
+// known if they have a token, a certificate role of their own, or drivers that are running or waiting.
+func (a *authenticator) unknownUserWarnings(v *fsm.View, c *api.QuotaChange) (warnings []string) {
 	var names []string
 	if c.User != "" && c.User != fsm.AnyUser {
 		names = append(names, c.User)
 	}
-	if c.AllowedUsers != nil && a.required { // otherwise, there is one warning for the whole list
+	if c.AllowedUsers != nil && a.required { // without authentication, setQuota warns once about the whole list
 		names = append(names, *c.AllowedUsers...)
 	}
 	known, userOfToken := map[string]bool{}, map[string]string{}
@@ -118,7 +127,8 @@ func (a *authenticator) unknownUsers(v *fsm.View, c *api.QuotaChange) (warnings 
 		known[cmp.Or(t.User, t.Name)], userOfToken[t.Name] = true, t.User
 		return true
 	})
-	for _, u := range query.Usage(v) { // they may have a certificate, or a token in another node's file
+	// Users who have drivers may authenticate with a certificate, or with a token in another node's file.
+	for _, u := range query.Usage(v) {
 		known[u.User] = known[u.User] || u.Running > 0 || u.Waiting > 0
 	}
 	for _, name := range names {
@@ -140,18 +150,18 @@ func (a *authenticator) unknownUsers(v *fsm.View, c *api.QuotaChange) (warnings 
 	return warnings
 }
 
-// queues handles GET /v1/queues.
-func (x *exchange) queues() {
+// listQueues handles GET /v1/queues.
+func (x *exchange) listQueues() {
 	consistency, ok := x.beginRead()
 	if !ok {
 		return
 	}
-	v, err := x.s.service.View(x.r.Context(), consistency)
+	v, err := x.srv.service.View(x.r.Context(), consistency)
 	if err != nil {
 		x.failWith(err)
 		return
 	}
-	list := query.Queues(v, x.s.cfg.Queues, query.Usage(v))
+	list := query.Queues(v, x.srv.cfg.Queues, query.Usage(v))
 	x.flagExcessGuarantees(v, list.Queues)
 	x.replyJSON(list)
 }
@@ -159,22 +169,25 @@ func (x *exchange) queues() {
 // capacityTimeout is how long a response waits for the size of the cluster, which only a warning needs.
 const capacityTimeout = 2 * time.Second
 
-// excessGuarantees returns a warning if the guarantees are known to exceed the cluster, or else "".
-func (x *exchange) excessGuarantees(v *fsm.View) string {
-	if x.s.cfg.Agents == nil {
+// excessGuaranteesWarning returns a warning if the queues' guarantees are known to exceed the capacity of the active
+// agents, or else "".
+func (x *exchange) excessGuaranteesWarning(v *fsm.View) string {
+	if x.srv.cfg.Agents == nil {
 		return ""
 	}
 	return query.ExcessGuarantees(v, func() []api.AgentResource {
 		ctx, cancel := context.WithTimeout(x.r.Context(), capacityTimeout)
 		defer cancel()
-		list, _ := x.s.cfg.Agents(ctx, url.Values{"state": {api.AgentActive}, "limit": {"1"}}) // the parameters are valid
+		// The resources cover all pages, so one agent is enough. Only invalid parameters would cause an error.
+		list, _ := x.srv.cfg.Agents(ctx, url.Values{"state": {api.AgentActive}, "limit": {"1"}})
 		return list.Resources
 	})
 }
 
-// flagExcessGuarantees adds that warning to the queues that have a guarantee.
+// flagExcessGuarantees appends the result of excessGuaranteesWarning to the GuaranteeProblem of each queue that has a
+// guarantee.
 func (x *exchange) flagExcessGuarantees(v *fsm.View, queues []api.Queue) {
-	warning := x.excessGuarantees(v)
+	warning := x.excessGuaranteesWarning(v)
 	for i := range queues {
 		q := &queues[i]
 		if quota := v.Quota(q.Name, ""); warning != "" && (quota.GetGuaranteedCores() > 0 || quota.GetGuaranteedMemMib() > 0) {

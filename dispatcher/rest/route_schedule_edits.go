@@ -17,31 +17,52 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-func scheduleChangeRoutes() []*route {
+// This file serves the requests that edit an existing schedule: exporting its definition, comparing that with a new
+// one, updating some of its fields, and giving it to another user.
+
+// scheduleEditRoutes returns the routes that this file serves.
+func scheduleEditRoutes() []*route {
 	return []*route{
-		{name: "schedule-definition", path: "/v1/schedules/{id}/definition", role: fsm.RoleRead, methods: onGet((*exchange).scheduleDefinition)},
-		{name: "diff-schedule", path: "/v1/schedules/{id}/diff", role: fsm.RoleSubmit, methods: onPost((*exchange).diffSchedule), noAudit: true},
-		{name: "update-schedule", path: "/v1/schedules/{id}/update", role: fsm.RoleSubmit, methods: onPost(changesSchedule((*exchange).updateSchedule))},
-		{name: "give-schedule", path: "/v1/schedules/{id}/give", role: fsm.RoleOperate, methods: onPost(changesSchedule((*exchange).giveSchedule))},
+		{
+			name: "schedule-definition", path: "/v1/schedules/{id}/definition", role: fsm.RoleRead,
+			methods: onGet((*exchange).getScheduleDefinition),
+		},
+		{
+			name: "diff-schedule", path: "/v1/schedules/{id}/diff", role: fsm.RoleSubmit,
+			methods: onPost((*exchange).diffSchedule), noAudit: true,
+		},
+		{
+			name: "update-schedule", path: "/v1/schedules/{id}/update", role: fsm.RoleSubmit,
+			methods: onPost(scheduleHandler((*exchange).updateSchedule)),
+		},
+		{
+			name: "give-schedule", path: "/v1/schedules/{id}/give", role: fsm.RoleOperate,
+			methods: onPost(scheduleHandler((*exchange).giveSchedule)),
+		},
 	}
 }
 
+// timesOfSchedule returns the settings that determine when s runs, in their API form.
 func timesOfSchedule(s *fsm.Schedule) api.ScheduleTimes {
-	return api.ScheduleTimes{Cron: s.Cron, Timezone: s.Timezone, Overlap: s.Overlap, CatchUpMs: new(s.CatchUpMs), JitterMs: s.JitterMs, Keep: int(s.Keep)}
+	return api.ScheduleTimes{
+		Cron: s.Cron, Timezone: s.Timezone, Overlap: s.Overlap,
+		CatchUpMs: new(s.CatchUpMs), JitterMs: s.JitterMs, Keep: int(s.Keep),
+	}
 }
 
-// scheduleDefinition handles GET /v1/schedules/{id}/definition.
-func (x *exchange) scheduleDefinition() {
+// getScheduleDefinition handles GET /v1/schedules/{id}/definition. It responds with the schedule in the form that
+// setSchedule accepts, with secrets redacted.
+func (x *exchange) getScheduleDefinition() {
 	_, s, ok := x.readSchedule()
 	if !ok {
 		return
 	}
-	d, err := x.s.service.Description(&fsm.Driver{ID: s.Name, Spec: s.Driver.Spec})
+	d, err := x.srv.service.Description(&fsm.Driver{ID: s.Name, Spec: s.Driver.Spec})
 	if err != nil {
 		x.failWith(err)
 		return
 	}
-	pattern := x.s.service.Redaction()
+	pattern := x.srv.service.Redaction()
 	shown := d.Display(pattern)
 	x.w.Header().Set("ETag", strconv.Quote(strconv.FormatUint(s.Revision, 10)))
 	x.replyJSON(api.NewSchedule{ScheduleTimes: timesOfSchedule(s), Submission: api.CreateRequest{
@@ -51,14 +72,14 @@ func (x *exchange) scheduleDefinition() {
 	}})
 }
 
-// diffSchedule handles POST /v1/schedules/{id}/diff.
+// diffSchedule handles POST /v1/schedules/{id}/diff. It responds with what setSchedule would change for the same body.
 func (x *exchange) diffSchedule() {
-	editor, f := x.s.service.scheduleEditor.get()
+	editor, f := x.srv.service.scheduleEditor.get()
 	if f != nil {
 		x.fail(f)
 		return
 	}
-	when, m, f := x.readNewSchedule()
+	when, msg, f := x.readNewSchedule()
 	if f == nil {
 		f = x.admit()
 	}
@@ -66,10 +87,11 @@ func (x *exchange) diffSchedule() {
 		x.fail(f)
 		return
 	}
-	if !x.authorizeScheduleChange(x.arg, true) { // others could use it to guess secrets
+	// A diff changes nothing, but it shows whether a secret differs, so anyone else could use it to guess secrets.
+	if !x.authorizeScheduleChange(x.target, true) {
 		return
 	}
-	diff, err := editor.DiffSchedule(x.r.Context(), x.arg, when, m.Submission)
+	diff, err := editor.DiffSchedule(x.r.Context(), x.target, when, msg.Submission)
 	if err != nil {
 		x.failChange(err)
 		return
@@ -77,86 +99,95 @@ func (x *exchange) diffSchedule() {
 	x.replyJSON(diff)
 }
 
-// updateAttempts limits how often an update starts over because the schedule was changed at the same time.
-const updateAttempts = 50
+// maxUpdateAttempts limits how often an update starts over because the schedule was changed at the same time.
+const maxUpdateAttempts = 50
 
-// updateSchedule handles POST /v1/schedules/{id}/update.
+// updateSchedule handles POST /v1/schedules/{id}/update, which changes only the fields that the body sets. It is a
+// read-modify-write with a compare-and-swap on the schedule's revision. After a conflict it starts over, unless the
+// client has named a revision in If-Match.
 func (x *exchange) updateSchedule(schedules Schedules, r dispatcher.Request, u *api.ScheduleUpdate) {
-	wanted, f := x.revision()
+	ifMatch, f := x.revision()
 	if f != nil {
 		x.fail(f)
 		return
 	}
 	key := r.Key
 	for attempt := 1; ; attempt++ {
-		out, err := x.tryUpdate(schedules, r, u, wanted)
+		out, err := x.tryUpdate(schedules, r, u, ifMatch)
 		switch {
 		case err == nil:
 			x.replySchedule(out)
 			return
-		case !isRefusal(err, fsm.CodeConflict) || wanted != 0 || attempt == updateAttempts:
+		case !isRefusal(err, fsm.CodeConflict) || ifMatch != 0 || attempt == maxUpdateAttempts:
 			x.failChange(err)
 			return
 		case key != "":
-			// The state remembers the conflict under its key. A client that repeats the request goes through
-			// the same keys, and so arrives at the remembered success.
+			// The state machine remembers the conflict under the key, so each attempt needs a new one. A retry by the
+			// client goes through the same keys, and so arrives at the remembered success.
 			r.Key = key + "\x00" + strconv.Itoa(attempt)
 		}
 	}
 }
 
-// tryUpdate applies an update to the current schedule, and stores the result unless that has changed in the meantime.
-func (x *exchange) tryUpdate(schedules Schedules, r dispatcher.Request, u *api.ScheduleUpdate, revision uint64) (out api.ScheduleChange, err error) {
-	v, err := x.s.service.View(x.r.Context(), dispatcher.Linearizable)
+// tryUpdate applies u to the current schedule, and stores the result if the schedule still has the given revision or,
+// if that is 0, the revision that was read. Otherwise, the error is a refusal with fsm.CodeConflict.
+func (x *exchange) tryUpdate(
+	schedules Schedules, r dispatcher.Request, u *api.ScheduleUpdate, revision uint64,
+) (out api.ScheduleChange, err error) {
+	v, err := x.srv.service.View(x.r.Context(), dispatcher.Linearizable)
 	if err != nil {
 		return out, err
 	}
-	s, found := v.Schedule(x.arg)
+	s, found := v.Schedule(x.target)
 	if !found {
-		return out, noSchedule(x.arg)
+		return out, noSchedule(x.target)
 	}
-	if f := x.checkScheduleOwner(s); f != nil {
+	if f := x.checkScheduleOwner(s); f != nil { // the owner may have changed since the request was authorized
 		return out, f
 	}
 	when, f := updatedTimes(timesOfSchedule(s), u)
 	if f != nil {
 		return out, f
 	}
-	d, err := x.s.service.Description(&fsm.Driver{ID: s.Name, Spec: s.Driver.Spec})
+	d, err := x.srv.service.Description(&fsm.Driver{ID: s.Name, Spec: s.Driver.Spec})
 	if err != nil {
 		return out, err
 	}
-	sub, notes, err := updatedSubmission(d, u)
+	sub, updateWarnings, err := updatedSubmission(d, u)
 	if err != nil {
 		return out, err
 	}
 	warnings, err := schedules.SetSchedule(x.r.Context(), s.Name, when, sub, cmp.Or(revision, s.Revision), r)
-	out.Warnings = notes
+	out.Warnings = updateWarnings
 	for _, w := range warnings {
 		out.Warnings = append(out.Warnings, w.String())
 	}
 	return out, err
 }
 
-// orKeep returns the value that an update gives, or else the old one.
-func orKeep[T any](given *T, old T) T {
+// valueOr returns the value that an update gives, or the old one if given is nil.
+func valueOr[T any](given *T, old T) T {
 	if given != nil {
 		return *given
 	}
 	return old
 }
 
+// updatedTimes applies u to the times t, and validates the result. It rejects empty values, which would otherwise
+// select the defaults.
 func updatedTimes(t api.ScheduleTimes, u *api.ScheduleUpdate) (dispatcher.ScheduleTimes, *failure) {
 	t = api.ScheduleTimes{
-		Cron: orKeep(u.Cron, t.Cron), Timezone: orKeep(u.Timezone, t.Timezone), Overlap: orKeep(u.Overlap, t.Overlap),
-		CatchUpMs: cmp.Or(u.CatchUpMs, t.CatchUpMs), JitterMs: orKeep(u.JitterMs, t.JitterMs), Keep: orKeep(u.Keep, t.Keep),
+		Cron: valueOr(u.Cron, t.Cron), Timezone: valueOr(u.Timezone, t.Timezone), Overlap: valueOr(u.Overlap, t.Overlap),
+		CatchUpMs: cmp.Or(u.CatchUpMs, t.CatchUpMs), JitterMs: valueOr(u.JitterMs, t.JitterMs), Keep: valueOr(u.Keep, t.Keep),
 	}
 	if t.Timezone == "" || t.Overlap == "" || t.Keep == 0 {
 		return dispatcher.ScheduleTimes{}, badRequest("'timezone' and 'overlap' must not be empty, and 'keep' must be at least 1")
 	}
-	return checkScheduleTimes(t)
+	return convertScheduleTimes(t)
 }
 
+// updatedSubmission applies u to the stored submission d, and validates the result. It warns about each key that u
+// removes although it is not set.
 func updatedSubmission(d *launch.Description, u *api.ScheduleUpdate) (sub launch.Submission, warnings []string, err error) {
 	merge := func(old []launch.KV, changes map[string]*string) map[string]string {
 		out := launch.AsMap(old)
@@ -174,25 +205,30 @@ func updatedSubmission(d *launch.Description, u *api.ScheduleUpdate) (sub launch
 		return out
 	}
 	sub = launch.Submission{
-		AppResource: orKeep(u.AppResource, d.AppResource), MainClass: orKeep(u.MainClass, d.MainClass), Args: orKeep(u.AppArgs, d.Args),
-		Properties: merge(d.Properties, u.SparkProperties), Environment: merge(d.Environment, u.EnvironmentVariables), ClientSparkVersion: d.ClientSparkVersion,
+		AppResource: valueOr(u.AppResource, d.AppResource), MainClass: valueOr(u.MainClass, d.MainClass), Args: valueOr(u.AppArgs, d.Args),
+		Properties: merge(d.Properties, u.SparkProperties), Environment: merge(d.Environment, u.EnvironmentVariables),
+		ClientSparkVersion: d.ClientSparkVersion,
 	}
+	// A name that was derived from the shell command follows that command, unless the update sets a name itself.
 	_, named := u.SparkProperties[launch.KeyAppName]
 	name, command := sub.Properties[launch.KeyAppName], sub.Properties[launch.KeyCommand]
 	if !named && command != "" && command != d.Command &&
 		(name == d.Command || name == sparkconf.NameOfCommand(d.Command)) {
 		sub.Properties[launch.KeyAppName] = sparkconf.NameOfCommand(command)
 	}
+	// An update must not combine a shell command with an application. A schedule that already has both can still be updated.
 	hadBoth := d.Command != "" && (d.AppResource != "" || len(d.Args) > 0)
 	if !hadBoth && sub.Properties[launch.KeyCommand] != "" && (sub.AppResource != "" || len(sub.Args) > 0) {
-		return sub, nil, badRequest("a schedule runs either a shell command or an application with arguments; to switch between them, use 'ha-dispatcher schedule set'")
+		return sub, nil, badRequest(
+			"a schedule runs either a shell command or an application with arguments; to switch between them, use 'ha-dispatcher schedule set'")
 	}
 	return sub, warnings, sparkwire.ValidateProperties(sub.Properties)
 }
 
-// giveSchedule handles POST /v1/schedules/{id}/give.
+// giveSchedule handles POST /v1/schedules/{id}/give, which changes the schedule's owner. It warns if the new owner has
+// no cluster token, because the name may be misspelled.
 func (x *exchange) giveSchedule(_ Schedules, r dispatcher.Request, to *api.ScheduleOwner) {
-	editor, f := x.s.service.scheduleEditor.get()
+	editor, f := x.srv.service.scheduleEditor.get()
 	if f != nil {
 		x.fail(f)
 		return
@@ -201,13 +237,16 @@ func (x *exchange) giveSchedule(_ Schedules, r dispatcher.Request, to *api.Sched
 		x.fail(badRequest("'user' must be the name of the new owner, without spaces around it"))
 		return
 	}
-	if err := editor.GiveSchedule(x.r.Context(), x.arg, to.User, r); err != nil {
+	if err := editor.GiveSchedule(x.r.Context(), x.target, to.User, r); err != nil {
 		x.failChange(err)
 		return
 	}
 	var out api.ScheduleChange
-	if v, err := x.s.service.View(x.r.Context(), dispatcher.Stale); err == nil && x.s.auth.required && to.User != x.user && !hasToken(v, to.User, "") {
-		out.Warnings = []string{"'" + wording.Truncate(to.User) + "' has no cluster token; check the name, unless this user authenticates in another way"}
+	v, err := x.srv.service.View(x.r.Context(), dispatcher.Stale)
+	if err == nil && x.srv.auth.required && to.User != x.user && !hasToken(v, to.User, "") {
+		out.Warnings = []string{
+			"'" + wording.Truncate(to.User) + "' has no cluster token; check the name, unless this user authenticates in another way",
+		}
 	}
 	x.replySchedule(out)
 }

@@ -15,9 +15,13 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/period"
 )
 
-// scheduleTimes handles GET /v1/schedules/{id}/times.
-func (x *exchange) scheduleTimes() {
-	schedules, f := x.s.service.schedules.get()
+// This file serves the requests about a schedule's times and runs: listing the next times, showing what became of past
+// ones, starting a run by hand, and backfills. A backfill starts one run for each of a set of scheduled times.
+
+// listScheduleTimes handles GET /v1/schedules/{id}/times. It responds with the next times of the schedule, five by
+// default.
+func (x *exchange) listScheduleTimes() {
+	schedules, f := x.srv.service.schedules.get()
 	limit := 5
 	if text := x.r.URL.Query().Get("limit"); text != "" && f == nil {
 		var err error
@@ -41,8 +45,9 @@ func (x *exchange) scheduleTimes() {
 	x.replyJSON(api.ScheduledRuns{Times: times})
 }
 
-// scheduleOutcomes handles GET /v1/schedules/{id}/outcomes.
-func (x *exchange) scheduleOutcomes() {
+// listScheduleOutcomes handles GET /v1/schedules/{id}/outcomes. It responds with the outcome of each scheduled time in
+// a period, whose ends may be dates in the schedule's time zone.
+func (x *exchange) listScheduleOutcomes() {
 	params := x.r.URL.Query()
 	var ends [2]period.End
 	for i, name := range []string{"from", "to"} {
@@ -74,7 +79,8 @@ func (x *exchange) scheduleOutcomes() {
 	x.replyJSON(out)
 }
 
-// runSchedule handles POST /v1/schedules/{id}/run.
+// runSchedule handles POST /v1/schedules/{id}/run. It starts a run for the current time. But if a restore has left it
+// uncertain whether earlier times have run, the run is for the latest of those, unless the query has now=true.
 func (x *exchange) runSchedule(schedules Schedules, r dispatcher.Request, _ *struct{}) {
 	parameters := x.r.URL.Query()
 	now := parameters.Get("now")
@@ -89,7 +95,7 @@ func (x *exchange) runSchedule(schedules Schedules, r dispatcher.Request, _ *str
 	var out api.ScheduledRuns
 	var err error
 	zone, _ := zoneOf(s) // only for display
-	if runs, unsupported := x.s.service.runController.get(); unsupported == nil && s.DoubtfulMs != 0 && now != "true" {
+	if runs, unsupported := x.srv.service.runController.get(); unsupported == nil && s.DoubtfulMs != 0 && now != "true" {
 		out.Times = []time.Time{time.UnixMilli(s.DoubtfulMs).In(zone)}
 		out.DriverID, err = runs.RunUncertain(x.r.Context(), s.Name, out.Times[0], r)
 	} else {
@@ -99,8 +105,9 @@ func (x *exchange) runSchedule(schedules Schedules, r dispatcher.Request, _ *str
 		x.failChange(err)
 		return
 	}
-	// If the request is a repetition, its run is for a time that is not uncertain any more.
-	if v, err := x.s.service.View(x.r.Context(), dispatcher.Stale); err == nil {
+	// If the request is a retry, its first attempt has already taken an uncertain time, so the time chosen above may be
+	// wrong. The driver records the right one.
+	if v, err := x.srv.service.View(x.r.Context(), dispatcher.Stale); err == nil {
 		if d, found := v.Driver(out.DriverID); found && d.Run.Kind == fsm.RunAgain {
 			out.Times = []time.Time{time.UnixMilli(d.Run.TimeMs).In(zone)}
 		}
@@ -108,27 +115,30 @@ func (x *exchange) runSchedule(schedules Schedules, r dispatcher.Request, _ *str
 	x.replyJSONStatus(http.StatusCreated, out)
 }
 
-// backfillRequest is api.ScheduleBackfill with ends that may be dates.
+// backfillRequest is an api.ScheduleBackfill whose From and To may also be dates. Its fields hide the embedded ones
+// from the JSON decoder.
 type backfillRequest struct {
 	api.ScheduleBackfill
 	From period.End `json:"from"`
 	To   period.End `json:"to"`
 }
 
-// backfillSchedule handles POST /v1/schedules/{id}/backfill.
-func (x *exchange) backfillSchedule(schedules Schedules, r dispatcher.Request, c *backfillRequest) {
+// backfillSchedule handles POST /v1/schedules/{id}/backfill. It selects the times and, unless the request is a dry run,
+// requests a run for each. The selection depends on state that the backfill itself changes, so the response is cached
+// for retries.
+func (x *exchange) backfillSchedule(schedules Schedules, r dispatcher.Request, req *backfillRequest) {
 	v, s, ok := x.scheduleToRun()
-	if !ok || (!c.DryRun && x.replayed()) {
+	if !ok || (!req.DryRun && x.tryReplay()) {
 		return
 	}
-	selected, err := x.backfillTimes(schedules, v, s, c)
+	selected, err := x.selectBackfillTimes(schedules, v, s, req)
 	if err != nil {
 		x.failWith(err)
 		return
 	}
 	out := selected.ScheduledRuns
 	times := out.Times
-	if c.Failed || c.Missing {
+	if req.Failed || req.Missing {
 		out.BeforeRestore = schedulequery.BeforeRestore(v, s, times)
 	}
 	timesMs := make([]int64, len(times))
@@ -136,7 +146,7 @@ func (x *exchange) backfillSchedule(schedules Schedules, r dispatcher.Request, c
 		timesMs[i] = t.UnixMilli()
 	}
 	out.AlreadyRequested = len(times) - len(v.Unrequested(s, timesMs))
-	if c.DryRun || len(times) == 0 {
+	if req.DryRun || len(times) == 0 {
 		x.replyJSON(out)
 		return
 	}
@@ -145,26 +155,29 @@ func (x *exchange) backfillSchedule(schedules Schedules, r dispatcher.Request, c
 		x.failWith(err)
 		return
 	}
-	x.keepAnswer(draft)
-	missing, noMissing := x.s.service.missingBackfiller.get()
-	paused, noPaused := x.s.service.pausedBackfiller.get()
+	x.cacheResponse(draft)
+	// Each option of a backfill has its own optional interface, which the Dispatcher may lack. Backfill.Period needs
+	// the Performer, and is dropped without it.
+	missing, missingUnsupported := x.srv.service.missingBackfiller.get()
+	paused, pausedUnsupported := x.srv.service.pausedBackfiller.get()
 	op := dispatcher.Operation{
-		Backfill: &dispatcher.Backfill{Schedule: s.Name, Times: times, IgnorePause: c.IgnorePause, Period: selected.period},
+		Backfill: &dispatcher.Backfill{Schedule: s.Name, Times: times, IgnorePause: req.IgnorePause, Period: selected.wholePeriod},
 	}
+	preferPerformer := selected.wholePeriod || (req.IgnorePause && pausedUnsupported != nil)
 	switch ctx := x.r.Context(); {
-	case c.Missing && noMissing != nil:
-		x.fail(noMissing)
+	case req.Missing && missingUnsupported != nil:
+		x.fail(missingUnsupported)
 		return
-	case c.Missing:
-		out.DriverID, err = missing.BackfillMissing(ctx, s.Name, times, c.IgnorePause, r)
-	case (selected.period || c.IgnorePause && noPaused != nil) && x.s.service.supports(op):
+	case req.Missing:
+		out.DriverID, err = missing.BackfillMissing(ctx, s.Name, times, req.IgnorePause, r)
+	case preferPerformer && x.srv.service.supports(op):
 		var receipt dispatcher.Receipt
-		receipt, err = x.s.service.performer.Perform(ctx, op, r)
+		receipt, err = x.srv.service.performer.Perform(ctx, op, r)
 		out.DriverID = receipt.DriverID
-	case c.IgnorePause && noPaused != nil:
-		x.fail(noPaused)
+	case req.IgnorePause && pausedUnsupported != nil:
+		x.fail(pausedUnsupported)
 		return
-	case c.IgnorePause:
+	case req.IgnorePause:
 		out.DriverID, err = paused.BackfillIgnoringPause(ctx, s.Name, times, r)
 	default:
 		out.DriverID, err = schedules.RunSchedule(ctx, s.Name, times, r)
@@ -173,46 +186,54 @@ func (x *exchange) backfillSchedule(schedules Schedules, r dispatcher.Request, c
 		x.failChange(err)
 		return
 	}
-	if !x.replayed() {
-		x.command.Result = nil // even if it is a repetition, this is not the first answer
+	if !x.tryReplay() {
+		// Even if the request is a retry, out is not the original response, so reply must not mark it as replayed.
+		x.trace.Result = nil
 		x.replyJSONStatus(http.StatusCreated, out)
 	}
 }
 
-func (x *exchange) replayBackfill(first *fsmpb.Answer) {
-	out := api.ScheduledRuns{DriverID: first.DriverId}
-	if err := json.Unmarshal(first.Draft, &out); err != nil {
+// replayBackfill responds to a retry of backfillSchedule. The draft is the original response without the driver's id,
+// which only the command's result has.
+func (x *exchange) replayBackfill(cached *fsmpb.Answer) {
+	out := api.ScheduledRuns{DriverID: cached.DriverId}
+	if err := json.Unmarshal(cached.Draft, &out); err != nil {
 		x.failWith(err)
 		return
 	}
 	x.replyJSONStatus(http.StatusCreated, out)
 }
 
-// backfillSelection is what a request for a backfill selects.
+// backfillSelection holds the times that a backfill request selects.
 type backfillSelection struct {
 	api.ScheduledRuns
-	period bool // the times are all that the current expression has in a period, as opposed to repeats of earlier runs
+	// wholePeriod means that the times are all those that the current cron expression has in a period, as opposed to
+	// repeats of earlier runs.
+	wholePeriod bool
 }
 
-// backfillTimes returns the times that a request selects. Only a request for failed or missing times can select none.
-func (x *exchange) backfillTimes(schedules Schedules, v *fsm.View, s *fsm.Schedule, c *backfillRequest) (out backfillSelection, err error) {
+// selectBackfillTimes returns the times that a request selects: the failed ones, the missing ones, or all in a period.
+// Only a request for failed or missing times can select none; any other is then rejected.
+func (x *exchange) selectBackfillTimes(
+	schedules Schedules, v *fsm.View, s *fsm.Schedule, req *backfillRequest,
+) (out backfillSelection, err error) {
 	zone, err := zoneOf(s)
-	if err != nil && (c.From.Date || c.To.Date) {
+	if err != nil && (req.From.Date || req.To.Date) {
 		return out, err
 	}
-	from, to, _ := period.Resolve(c.From, c.To, zone, time.Now())
-	unlimited := c.Failed && from.IsZero() && to.IsZero()
+	from, to, _ := period.Resolve(req.From, req.To, zone, time.Now())
+	allFailed := req.Failed && from.IsZero() && to.IsZero()
 	switch {
-	case c.Failed && c.Missing:
+	case req.Failed && req.Missing:
 		return out, badRequest("give either 'failed' or 'missing'; the missing times include the failed ones")
-	case !unlimited && (from.IsZero() || to.IsZero()):
+	case !allFailed && (from.IsZero() || to.IsZero()):
 		return out, badRequest("'from' and 'to' are required")
-	case !unlimited && to.Before(from):
+	case !allFailed && to.Before(from):
 		return out, badRequest("'from' must not be after 'to'")
-	case !unlimited && from.Year() < 1970:
+	case !allFailed && from.Year() < 1970:
 		return out, badRequest("'from' must not be before 1970")
-	case c.Failed:
-		if unlimited {
+	case req.Failed:
+		if allFailed {
 			to = time.UnixMilli(fsm.MaxTimeMs)
 		}
 		var failed []int64
@@ -221,11 +242,13 @@ func (x *exchange) backfillTimes(schedules Schedules, v *fsm.View, s *fsm.Schedu
 			out.Times = append(out.Times, time.UnixMilli(ms).In(zone))
 		}
 		return out, nil
-	case c.Missing:
+	case req.Missing:
 		out.ScheduledRuns, err = missingTimes(v, s, from, to)
 	default:
+		// ScheduleTimes excludes the start of the period, so begin just before it. One time more than fsm.MaxRuns shows
+		// that the period is too long.
 		out.Times, err = schedules.ScheduleTimes(x.r.Context(), s.Name, from.Add(-time.Nanosecond), to, fsm.MaxRuns+1)
-		out.period = len(out.Times) > 0 && to.After(from)
+		out.wholePeriod = len(out.Times) > 0 && to.After(from)
 		if len(out.Times) == 0 { // the request can only mean times of an earlier expression
 			out.Times = schedulequery.RepeatableTimes(s, from, to, zone)
 		}
@@ -233,10 +256,11 @@ func (x *exchange) backfillTimes(schedules Schedules, v *fsm.View, s *fsm.Schedu
 	switch {
 	case err != nil:
 		return out, err
-	case len(out.Times) == 0 && !c.Missing:
+	case len(out.Times) == 0 && !req.Missing:
 		return out, badRequest("the schedule has no runs from %s to %s", from.Format(time.RFC3339), to.Format(time.RFC3339))
 	case len(out.Times) > fsm.MaxRuns:
-		return out, badRequest("this period has more than %d runs; ask for a shorter period, such as up to %s", fsm.MaxRuns, out.Times[fsm.MaxRuns-1].Format(time.RFC3339))
+		return out, badRequest("this period has more than %d runs; ask for a shorter period, such as up to %s",
+			fsm.MaxRuns, out.Times[fsm.MaxRuns-1].Format(time.RFC3339))
 	}
 	return out, nil
 }
@@ -244,18 +268,20 @@ func (x *exchange) backfillTimes(schedules Schedules, v *fsm.View, s *fsm.Schedu
 // maxSearchedTimes limits the period of a backfill of missing times. It covers two months of a job that runs every minute.
 const maxSearchedTimes = 100_000
 
-// missingTimes returns the missing times of a period, and those that may or may not be.
+// missingTimes returns the times of a period that need a run according to schedulequery.Missing. Times that may have
+// run, because their outcome is uncertain or unknown, are listed separately and get no run.
 func missingTimes(v *fsm.View, s *fsm.Schedule, from, to time.Time) (out api.ScheduledRuns, err error) {
 	all, err := schedulequery.Outcomes(v, s, schedulequery.Period{From: from, To: to, Limit: maxSearchedTimes}, time.Now())
 	if err != nil {
 		return out, err
 	}
 	if all.Earlier != nil {
-		return out, badRequest("this period has more than %d times; ask for a shorter period, such as from %s", maxSearchedTimes, all.Times[0].Time.Format(time.RFC3339))
+		return out, badRequest("this period has more than %d times; ask for a shorter period, such as from %s",
+			maxSearchedTimes, all.Times[0].Time.Format(time.RFC3339))
 	}
 	for _, t := range all.Times {
 		switch {
-		case t.Extra: // no work was due then
+		case t.Extra: // a run that was started by hand, when no work was due
 		case schedulequery.Missing(t.Outcome):
 			out.Times = append(out.Times, t.Time)
 		case t.Outcome == api.TimeUncertain:
@@ -269,24 +295,25 @@ func missingTimes(v *fsm.View, s *fsm.Schedule, from, to time.Time) (out api.Sch
 
 // cancelBackfill handles POST /v1/schedules/{id}/cancel-backfill.
 func (x *exchange) cancelBackfill(_ Schedules, r dispatcher.Request, _ *struct{}) {
-	runs, f := x.s.service.runController.get()
+	runs, f := x.srv.service.runController.get()
 	if f != nil {
 		x.fail(f)
 		return
 	}
-	x.replyChanged(runs.CancelBackfill(x.r.Context(), x.arg, r))
+	x.replyScheduleOrError(runs.CancelBackfill(x.r.Context(), x.target, r))
 }
 
-// scheduleToRun returns the schedule in the path of a change. If there is none, it sends the error.
+// scheduleToRun returns the schedule in the path of a request that authorizeScheduleChange has accepted. If it returns
+// false, it has sent the error response.
 func (x *exchange) scheduleToRun() (*fsm.View, *fsm.Schedule, bool) {
-	v, err := x.s.service.View(x.r.Context(), dispatcher.Stale) // authorizeScheduleChange has brought it up to date
+	v, err := x.srv.service.View(x.r.Context(), dispatcher.Stale) // authorizeScheduleChange has made this node catch up
 	if err != nil {
 		x.failWith(err)
 		return nil, nil, false
 	}
-	s, found := v.Schedule(x.arg)
+	s, found := v.Schedule(x.target)
 	if !found {
-		x.fail(noSchedule(x.arg))
+		x.fail(noSchedule(x.target))
 	}
 	return v, s, found
 }

@@ -19,33 +19,63 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
+// This file lists the routes of schedules, serves those that read, set, delete, pause and resume one, and has the
+// helpers that all of them share. Partial updates are in route_schedule_edits.go, and runs and backfills in
+// route_schedule_runs.go. The {id} in a path is the schedule's name.
+
 // Schedules starts drivers at scheduled times. If a Dispatcher implements it, it serves /v1/schedules.
 type Schedules interface {
-	SetSchedule(ctx context.Context, name string, when dispatcher.ScheduleTimes, s launch.Submission, revision uint64, r dispatcher.Request) ([]launch.Warning, error)
+	// SetSchedule creates a schedule, or changes the one with this revision.
+	SetSchedule(
+		ctx context.Context, name string, when dispatcher.ScheduleTimes, s launch.Submission, revision uint64, r dispatcher.Request,
+	) ([]launch.Warning, error)
+	// PauseSchedule stops a schedule from starting runs. note says why.
 	PauseSchedule(ctx context.Context, name, note string, r dispatcher.Request) error
+	// ResumeSchedule ends a pause.
 	ResumeSchedule(ctx context.Context, name string, r dispatcher.Request) error
+	// DeleteSchedule deletes a schedule if it has this revision, or whatever its revision if that is 0.
 	DeleteSchedule(ctx context.Context, name string, revision uint64, r dispatcher.Request) error
+	// RunSchedule starts a run now or, if there are times, a backfill with a run for each. It returns the id of the
+	// first driver, or "" if that run has to wait.
 	RunSchedule(ctx context.Context, name string, times []time.Time, r dispatcher.Request) (id string, err error)
+	// ScheduleTimes returns up to limit times of a schedule that are later than after and, unless until is zero, no
+	// later than until.
 	ScheduleTimes(ctx context.Context, name string, after, until time.Time, limit int) ([]time.Time, error)
 }
 
+// scheduleRoutes returns the routes below /v1/schedules, except for those of scheduleEditRoutes.
 func (s *Server) scheduleRoutes() []*route {
 	post := func(name string, f func(*exchange), parameters ...string) *route {
-		return &route{name: name + "-schedule", path: "/v1/schedules/{id}/" + name, role: fsm.RoleSubmit, methods: onPost(f), parameters: parameters}
+		return &route{
+			name: name + "-schedule", path: "/v1/schedules/{id}/" + name, role: fsm.RoleSubmit,
+			methods: onPost(f), parameters: parameters,
+		}
 	}
-	backfill := post("backfill", changesSchedule((*exchange).backfillSchedule))
+	backfill := post("backfill", scheduleHandler((*exchange).backfillSchedule))
 	backfill.replay = (*exchange).replayBackfill
 	return []*route{
 		{name: "schedules", path: "/v1/schedules", role: fsm.RoleRead, methods: onGet((*exchange).listSchedules)},
-		{name: "schedule", path: "/v1/schedules/{id}", role: fsm.RoleSubmit, readable: true, methods: with(with(onGet((*exchange).getSchedule),
-			http.MethodPut, (*exchange).setSchedule), http.MethodDelete, changesSchedule((*exchange).deleteSchedule)),
-			parameters: []string{"consistency"}, replay: (*exchange).replayDeletion},
-		{name: "schedule-runs", path: "/v1/schedules/{id}/runs", role: fsm.RoleRead, methods: onGet((*exchange).scheduleRuns)},
-		{name: "schedule-times", path: "/v1/schedules/{id}/times", role: fsm.RoleRead, methods: onGet((*exchange).scheduleTimes)},
-		{name: "schedule-outcomes", path: "/v1/schedules/{id}/outcomes", role: fsm.RoleRead, methods: onGet((*exchange).scheduleOutcomes)},
-		post("pause", changesSchedule((*exchange).pauseSchedule)), post("resume", changesSchedule((*exchange).resumeSchedule)),
-		post("run", changesSchedule((*exchange).runSchedule), "now"), backfill,
-		post("cancel-backfill", changesSchedule((*exchange).cancelBackfill)),
+		{
+			name: "schedule", path: "/v1/schedules/{id}", role: fsm.RoleSubmit, readable: true,
+			methods: map[string]func(*exchange){
+				http.MethodGet:    (*exchange).getSchedule,
+				http.MethodHead:   (*exchange).getSchedule,
+				http.MethodPut:    (*exchange).setSchedule,
+				http.MethodDelete: scheduleHandler((*exchange).deleteSchedule),
+			},
+			parameters: []string{"consistency"}, replay: (*exchange).replayDeletion,
+		},
+		{name: "schedule-runs", path: "/v1/schedules/{id}/runs", role: fsm.RoleRead, methods: onGet((*exchange).listScheduleRuns)},
+		{name: "schedule-times", path: "/v1/schedules/{id}/times", role: fsm.RoleRead, methods: onGet((*exchange).listScheduleTimes)},
+		{
+			name: "schedule-outcomes", path: "/v1/schedules/{id}/outcomes", role: fsm.RoleRead,
+			methods: onGet((*exchange).listScheduleOutcomes),
+		},
+		post("pause", scheduleHandler((*exchange).pauseSchedule)),
+		post("resume", scheduleHandler((*exchange).resumeSchedule)),
+		post("run", scheduleHandler((*exchange).runSchedule), "now"),
+		backfill,
+		post("cancel-backfill", scheduleHandler((*exchange).cancelBackfill)),
 	}
 }
 
@@ -72,7 +102,8 @@ func (x *exchange) listSchedules() {
 	x.replyJSON(out)
 }
 
-// getSchedule handles GET /v1/schedules/{id}.
+// getSchedule handles GET /v1/schedules/{id}. The ETag is the schedule's revision, which a client can send back in
+// If-Match.
 func (x *exchange) getSchedule() {
 	v, s, ok := x.readSchedule()
 	if !ok {
@@ -87,49 +118,55 @@ func (x *exchange) getSchedule() {
 	x.replyJSON(out)
 }
 
+// describeSchedule returns the full API form of a schedule: what a list shows, and also its submission with secrets
+// redacted.
 func (x *exchange) describeSchedule(v *fsm.View, s *fsm.Schedule) (api.Schedule, error) {
 	out := schedulequery.Schedule(v, s, x.redactor())
-	desc, err := x.s.service.Description(&fsm.Driver{ID: s.Name, Spec: s.Driver.Spec})
+	desc, err := x.srv.service.Description(&fsm.Driver{ID: s.Name, Spec: s.Driver.Spec})
 	if err != nil {
 		return out, err
 	}
-	shown := desc.Display(x.s.service.Redaction())
-	out.AppResource, out.AppArgs, out.MainClass, out.Properties = shown.AppResource, shown.Args, query.Redact(s.Driver.MainClass), launch.AsMap(shown.Properties)
-	out.Environment, out.Queue = launch.AsMap(shown.Environment), query.Queue(&fsm.Driver{Queue: s.Driver.Queue})
-	out.Cores, out.MemMiB, out.Supervise, out.MaxRetries = s.Driver.Cores, s.Driver.MemMib, s.Driver.Supervise, int(s.Driver.MaxRetries)
+	shown := desc.Display(x.srv.service.Redaction())
+	out.AppResource, out.AppArgs = shown.AppResource, shown.Args
+	out.MainClass = query.Redact(s.Driver.MainClass)
+	out.Properties = launch.AsMap(shown.Properties)
+	out.Environment = launch.AsMap(shown.Environment)
+	out.Queue = query.Queue(&fsm.Driver{Queue: s.Driver.Queue})
+	out.Cores, out.MemMiB = s.Driver.Cores, s.Driver.MemMib
+	out.Supervise, out.MaxRetries = s.Driver.Supervise, int(s.Driver.MaxRetries)
 	out.MaxRunTimeMs, out.MaxQueueTimeMs = s.Driver.TimeLimits.GetRunMs(), s.Driver.TimeLimits.GetQueueMs()
 	return out, nil
 }
 
-// scheduleRuns handles GET /v1/schedules/{id}/runs.
-func (x *exchange) scheduleRuns() {
+// listScheduleRuns handles GET /v1/schedules/{id}/runs.
+func (x *exchange) listScheduleRuns() {
 	v, s, ok := x.readSchedule()
 	if ok {
 		x.replyJSON(x.driverList(v, query.Page{Drivers: schedulequery.Runs(v, s)}))
 	}
 }
 
-// setSchedule handles PUT /v1/schedules/{id}.
+// setSchedule handles PUT /v1/schedules/{id}, which creates a schedule, or replaces the revision that If-Match names.
 func (x *exchange) setSchedule() {
-	schedules, f := x.s.service.schedules.get()
+	schedules, f := x.srv.service.schedules.get()
 	var revision uint64
 	if f == nil {
 		revision, f = x.revision()
 	}
 	var when dispatcher.ScheduleTimes
-	var m *sparkwire.CreateRequest
+	var msg *sparkwire.CreateRequest
 	if f == nil {
-		when, m, f = x.readNewSchedule()
+		when, msg, f = x.readNewSchedule()
 	}
 	if f != nil {
 		x.fail(f)
 		return
 	}
 	request, ok := x.beginChange()
-	if !ok || !x.authorizeScheduleChange(x.arg, true) {
+	if !ok || !x.authorizeScheduleChange(x.target, true) {
 		return
 	}
-	warnings, err := schedules.SetSchedule(x.r.Context(), x.arg, when, m.Submission, revision, request)
+	warnings, err := schedules.SetSchedule(x.r.Context(), x.target, when, msg.Submission, revision, request)
 	if err != nil {
 		x.failChange(err)
 		return
@@ -141,37 +178,48 @@ func (x *exchange) setSchedule() {
 	x.replySchedule(out)
 }
 
-func (x *exchange) readNewSchedule() (when dispatcher.ScheduleTimes, m *sparkwire.CreateRequest, f *failure) {
+// readNewSchedule reads and validates a body in the form of api.NewSchedule. The submission is decoded like one of
+// Spark's protocol, except that unknown fields are an error.
+func (x *exchange) readNewSchedule() (when dispatcher.ScheduleTimes, msg *sparkwire.CreateRequest, f *failure) {
 	var c struct {
 		api.ScheduleTimes
-		Submission  json.RawMessage `json:"submission"`
-		KeepSecrets bool            `json:"keepSecrets"` // has no effect here; it makes nodes that would not keep them refuse the request
+		Submission json.RawMessage `json:"submission"`
+		// KeepSecrets has no effect here. Clients set it if the submission has redacted secrets, so that an older node,
+		// which would store them as they are, rejects the request for its unknown field.
+		KeepSecrets bool `json:"keepSecrets"`
 	}
-	if f = x.readInto(&c); f != nil {
+	if f = x.decodeBody(&c); f != nil {
 		return when, nil, f
 	}
-	m, err := sparkwire.DecodeCreate(c.Submission)
+	msg, err := sparkwire.DecodeCreate(c.Submission)
 	if err == nil {
-		err = m.Validate()
+		err = msg.Validate()
 	}
-	if err == nil && len(m.Unknown) > 0 {
-		err = sparkwire.Malformed("unknown field '%s' in 'submission'", wording.Truncate(m.Unknown[0]))
+	if err == nil && len(msg.Unknown) > 0 {
+		err = sparkwire.Malformed("unknown field '%s' in 'submission'", wording.Truncate(msg.Unknown[0]))
 	}
 	if err != nil {
 		return when, nil, classify(err, true)
 	}
-	when, f = checkScheduleTimes(c.ScheduleTimes)
-	return when, m, f
+	when, f = convertScheduleTimes(c.ScheduleTimes)
+	return when, msg, f
 }
 
-func checkScheduleTimes(c api.ScheduleTimes) (when dispatcher.ScheduleTimes, f *failure) {
-	if catchUp := c.CatchUpMs; c.Keep < 0 || c.Keep > fsm.MaxRuns || c.JitterMs < 0 || c.JitterMs > fsm.MaxScheduleMs || catchUp != nil && (*catchUp < 0 || *catchUp > fsm.MaxScheduleMs) {
+// convertScheduleTimes checks the ranges of the numbers in c, and converts it to the form that Schedules takes.
+func convertScheduleTimes(c api.ScheduleTimes) (when dispatcher.ScheduleTimes, f *failure) {
+	badKeep := c.Keep < 0 || c.Keep > fsm.MaxRuns
+	badJitter := c.JitterMs < 0 || c.JitterMs > fsm.MaxScheduleMs
+	badCatchUp := c.CatchUpMs != nil && (*c.CatchUpMs < 0 || *c.CatchUpMs > fsm.MaxScheduleMs)
+	if badKeep || badJitter || badCatchUp {
 		return when, badRequest("'keep' must be at most %d, and durations from 0 to ten years", fsm.MaxRuns)
 	}
-	when = dispatcher.ScheduleTimes{Cron: c.Cron, Timezone: c.Timezone, Overlap: c.Overlap, Jitter: time.Duration(c.JitterMs) * time.Millisecond, Keep: c.Keep}
+	when = dispatcher.ScheduleTimes{
+		Cron: c.Cron, Timezone: c.Timezone, Overlap: c.Overlap,
+		Jitter: time.Duration(c.JitterMs) * time.Millisecond, Keep: c.Keep,
+	}
 	if c.CatchUpMs != nil {
 		if when.CatchUp = time.Duration(*c.CatchUpMs) * time.Millisecond; when.CatchUp == 0 {
-			when.CatchUp = -1
+			when.CatchUp = -1 // the client wants no catching up, and 0 would select the default
 		}
 	}
 	return when, nil
@@ -190,63 +238,69 @@ func (x *exchange) revision() (uint64, *failure) {
 	return n, nil
 }
 
+// deleteSchedule handles DELETE /v1/schedules/{id}.
 func (x *exchange) deleteSchedule(s Schedules, r dispatcher.Request, _ *struct{}) {
 	revision, f := x.revision()
 	if f != nil {
 		x.fail(f)
 		return
 	}
-	x.keepAnswer(nil)
-	if err := s.DeleteSchedule(x.r.Context(), x.arg, revision, r); err != nil {
+	x.cacheResponse(nil) // a retry will not find the schedule
+	if err := s.DeleteSchedule(x.r.Context(), x.target, revision, r); err != nil {
 		x.failChange(err)
 		return
 	}
-	x.replyJSON(api.DeletedSchedule{Name: x.arg, Deleted: true})
+	x.replyJSON(api.DeletedSchedule{Name: x.target, Deleted: true})
 }
 
+// replayDeletion responds to a retry of deleteSchedule. That a cached response exists is all that it needs to know.
 func (x *exchange) replayDeletion(*fsmpb.Answer) {
-	x.replyJSON(api.DeletedSchedule{Name: x.arg, Deleted: true})
+	x.replyJSON(api.DeletedSchedule{Name: x.target, Deleted: true})
 }
 
+// pauseSchedule handles POST /v1/schedules/{id}/pause.
 func (x *exchange) pauseSchedule(s Schedules, r dispatcher.Request, p *api.SchedulePause) {
-	x.replyChanged(s.PauseSchedule(x.r.Context(), x.arg, p.Note, r))
+	x.replyScheduleOrError(s.PauseSchedule(x.r.Context(), x.target, p.Note, r))
 }
 
+// resumeSchedule handles POST /v1/schedules/{id}/resume.
 func (x *exchange) resumeSchedule(s Schedules, r dispatcher.Request, _ *struct{}) {
-	x.replyChanged(s.ResumeSchedule(x.r.Context(), x.arg, r))
+	x.replyScheduleOrError(s.ResumeSchedule(x.r.Context(), x.target, r))
 }
 
-// changesSchedule returns the handler of a request that changes the schedule in the path. The request may
-// have a body.
-func changesSchedule[M any](change func(*exchange, Schedules, dispatcher.Request, *M)) func(*exchange) {
+// scheduleHandler returns the handler for a request that changes an existing schedule. The handler decodes the optional
+// body into an M, admits the request, and checks that the client may change the schedule. It then calls change, which
+// must respond.
+func scheduleHandler[M any](change func(*exchange, Schedules, dispatcher.Request, *M)) func(*exchange) {
 	return func(x *exchange) {
-		schedules, f := x.s.service.schedules.get()
+		schedules, f := x.srv.service.schedules.get()
 		body := new(M)
 		if f == nil && x.r.ContentLength != 0 {
-			f = x.readInto(body)
+			f = x.decodeBody(body)
 		}
 		if f != nil {
 			x.fail(f)
 			return
 		}
-		if request, ok := x.beginChange(); ok && x.authorizeScheduleChange(x.arg, false) {
+		if request, ok := x.beginChange(); ok && x.authorizeScheduleChange(x.target, false) {
 			change(x, schedules, request, body)
 		}
 	}
 }
 
-// authorizeScheduleChange reports whether the client may change a schedule, as checkDriverOwner does
-// for drivers. If not, it sends the error.
-func (x *exchange) authorizeScheduleChange(name string, orCreate bool) bool {
-	v, err := x.s.service.View(x.r.Context(), dispatcher.Linearizable)
+// authorizeScheduleChange reports whether the client may go on to change a schedule, as checkDriverOwner does for
+// drivers. A schedule that doesn't exist is acceptable only with mayCreate. If the result is false, the response has
+// been sent: either an error, or the cached response to a retry.
+func (x *exchange) authorizeScheduleChange(name string, mayCreate bool) bool {
+	v, err := x.srv.service.View(x.r.Context(), dispatcher.Linearizable)
 	if err != nil {
 		x.failWith(err)
 		return false
 	}
 	s, found := v.Schedule(name)
 	switch {
-	case !found && x.replayed():
-	case !found && !orCreate:
+	case !found && x.tryReplay():
+	case !found && !mayCreate:
 		x.fail(noSchedule(name))
 	case found && x.checkScheduleOwner(s) != nil:
 		x.fail(x.checkScheduleOwner(s))
@@ -256,38 +310,46 @@ func (x *exchange) authorizeScheduleChange(name string, orCreate bool) bool {
 	return false
 }
 
-// checkScheduleOwner returns a failure if a schedule is not the client's to change.
+// checkScheduleOwner returns a failure unless the client owns the schedule or has the operate role.
 func (x *exchange) checkScheduleOwner(s *fsm.Schedule) *failure {
 	if x.role.Includes(fsm.RoleOperate) || s.Driver.User == x.user {
 		return nil
 	}
-	return &failure{status: http.StatusForbidden, outcome: notExecuted, message: "This schedule belongs to somebody else: you need the role 'operate'."}
+	return &failure{
+		status: http.StatusForbidden, outcome: notExecuted,
+		message: "This schedule belongs to somebody else: you need the role 'operate'.",
+	}
 }
 
-// readSchedule is readView for the schedule in the path.
+// readSchedule is like readView, and also returns the schedule in the path, or responds with status 404 if there is
+// none.
 func (x *exchange) readSchedule() (*fsm.View, *fsm.Schedule, bool) {
 	v, ok := x.readView()
 	if !ok {
 		return nil, nil, false
 	}
-	s, found := v.Schedule(x.arg)
+	s, found := v.Schedule(x.target)
 	if !found {
-		x.fail(noSchedule(x.arg))
+		x.fail(noSchedule(x.target))
 	}
 	return v, s, found
 }
 
+// noSchedule returns the failure for a schedule that doesn't exist.
 func noSchedule(name string) *failure {
-	return &failure{status: http.StatusNotFound, outcome: notExecuted, message: "No schedule has the name '" + wording.Truncate(name) + "'."}
+	return &failure{
+		status: http.StatusNotFound, outcome: notExecuted,
+		message: "No schedule has the name '" + wording.Truncate(name) + "'.",
+	}
 }
 
-// replySchedule sends out, after adding the schedule as this node sees it after the change.
+// replySchedule responds to a committed change with out, after filling in the schedule from a linearizable read.
 func (x *exchange) replySchedule(out api.ScheduleChange) {
-	v, err := x.s.service.View(x.r.Context(), dispatcher.Linearizable)
+	v, err := x.srv.service.View(x.r.Context(), dispatcher.Linearizable)
 	if err == nil {
-		s, found := v.Schedule(x.arg)
+		s, found := v.Schedule(x.target)
 		if !found {
-			x.fail(noSchedule(x.arg))
+			x.fail(noSchedule(x.target))
 			return
 		}
 		out.Schedule, err = x.describeSchedule(v, s)
@@ -300,8 +362,9 @@ func (x *exchange) replySchedule(out api.ScheduleChange) {
 	x.replyJSON(out)
 }
 
-// replyChanged responds to a change whose only result is an error or nil.
-func (x *exchange) replyChanged(err error) {
+// replyScheduleOrError responds to a change that has returned err: with the error, or with the changed schedule if err
+// is nil.
+func (x *exchange) replyScheduleOrError(err error) {
 	if err != nil {
 		x.failChange(err)
 		return

@@ -7,27 +7,31 @@ import (
 	"time"
 )
 
+// This file serves content that is fixed while the node runs, and that needs no credentials.
+
 //go:generate go test -run ^TestServedDocumentIsUpToDate$ -update .
 
-// openAPI is docs/openapi.yaml as JSON.
+// openAPI is docs/openapi.yaml as JSON. After a change to that file, run go generate.
 //
 //go:embed openapi.json
 var openAPI []byte
 
-func (x *exchange) openAPI() { x.static("application/json", openAPI) }
+// getOpenAPI handles GET /v1/openapi.json.
+func (x *exchange) getOpenAPI() { x.serveStatic("application/json", openAPI) }
 
-// sparkPlugin serves the plug-in for Spark.
-func (x *exchange) sparkPlugin() {
-	jar := x.s.cfg.SparkPlugin
+// getSparkPlugin handles GET /spark/ha-dispatcher-spark.jar, from which drivers download the plug-in for Spark.
+func (x *exchange) getSparkPlugin() {
+	jar := x.srv.cfg.SparkPlugin
 	if len(jar) == 0 {
 		x.fail(&failure{status: http.StatusNotFound, message: "This node does not host applications and has no plug-in for Spark."})
 		return
 	}
-	x.static("application/java-archive", jar)
+	x.serveStatic("application/java-archive", jar)
 }
 
-// static responds with content that never changes while the node runs.
-func (x *exchange) static(kind string, content []byte) {
+// serveStatic responds with content that never changes while the node runs. http.ServeContent takes care of HEAD and of
+// range requests.
+func (x *exchange) serveStatic(contentType string, content []byte) {
 	if f := x.admit(); f != nil {
 		x.fail(f)
 		return
@@ -35,6 +39,6 @@ func (x *exchange) static(kind string, content []byte) {
 	defer x.releaseSlot()
 	x.setWriteDeadline()
 	x.status = http.StatusOK
-	x.w.Header().Set("Content-Type", kind)
+	x.w.Header().Set("Content-Type", contentType)
 	http.ServeContent(x.w, x.r, "", time.Time{}, bytes.NewReader(content))
 }

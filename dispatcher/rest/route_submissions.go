@@ -19,15 +19,21 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
+// This file serves Spark's submission protocol (create, kill and status), and the other ways to submit a driver:
+// replacements, named runs, dry runs and resubmissions. In Spark's protocol, a refusal such as a full queue is not an
+// HTTP error, but a response with status 200 and "success": false.
+
+// notReadyText is the message of a status response while the cluster is not ready for requests.
 const notReadyText = "Scheduler is not ready to take requests"
 
 // create handles POST /v1/submissions/create.
-func (x *exchange) create() { x.createWith(x.s.service.Submit) }
+func (x *exchange) create() { x.createWith(x.srv.service.Submit) }
 
-// replace handles POST /v1/replacements. It is a separate path, because an older node would ignore a parameter
-// or a property, and start the new driver beside the old one.
+// replace handles POST /v1/replacements, which submits a driver in place of the user's drivers with the same name. It
+// is a separate path, because an older node would ignore a parameter or a property, and start the new driver beside the
+// old one.
 func (x *exchange) replace() {
-	service, f := x.s.service.replacer.get()
+	service, f := x.srv.service.replacer.get()
 	if f != nil {
 		x.fail(f)
 		return
@@ -35,7 +41,8 @@ func (x *exchange) replace() {
 	x.createWith(service.Replace)
 }
 
-// submitRun handles POST /v1/runs, which is a separate path for the same reason.
+// submitRun handles POST /v1/runs, which submits a driver for a named run unless the run is live or has succeeded. Like
+// replace, it has a separate path so that an older node cannot mistake it for a plain submission.
 func (x *exchange) submitRun() {
 	parameters := x.r.URL.Query()
 	for _, name := range []string{"replace", "supersede"} {
@@ -50,13 +57,13 @@ func (x *exchange) submitRun() {
 	}
 	x.createWith(func(ctx context.Context, s launch.Submission, r dispatcher.Request) (dispatcher.Receipt, error) {
 		op := dispatcher.Operation{NamedRun: &dispatcher.NamedRun{Run: run, Submission: s}}
-		return x.s.service.perform(ctx, op, r, "This node does not support run names.")
+		return x.srv.service.perform(ctx, op, r, "This node does not support run names.")
 	})
 }
 
 // createWith reads a submission, passes it to submit, and responds in Spark's protocol.
 func (x *exchange) createWith(submit func(context.Context, launch.Submission, dispatcher.Request) (dispatcher.Receipt, error)) {
-	m, f := x.readCreate()
+	msg, f := x.readCreate()
 	if f != nil {
 		x.fail(f)
 		return
@@ -65,14 +72,14 @@ func (x *exchange) createWith(submit func(context.Context, launch.Submission, di
 	if !ok {
 		return
 	}
-	receipt, err := submit(x.r.Context(), m.Submission, request)
-	if refused := refusedInBand(err); refused != nil {
+	receipt, err := submit(x.r.Context(), msg.Submission, request)
+	if refused := inBandRefusal(err); refused != nil {
 		x.outcome = notExecuted
-		x.replySpark(http.StatusOK, api.ActionCreateResponse, func(o *sparkwire.Response) {
-			o.Text("message", refused.Error())
-			o.Text("serverSparkVersion", sparkVersion)
-			o.Bool("success", false)
-			o.OptionalTexts("unknownFields", m.Unknown)
+		x.replySpark(http.StatusOK, api.ActionCreateResponse, func(resp *sparkwire.Response) {
+			resp.Text("message", refused.Error())
+			resp.Text("serverSparkVersion", sparkVersion)
+			resp.Bool("success", false)
+			resp.OptionalTexts("unknownFields", msg.Unknown)
 		})
 		return
 	}
@@ -80,29 +87,29 @@ func (x *exchange) createWith(submit func(context.Context, launch.Submission, di
 		x.failWith(err)
 		return
 	}
-	x.arg = receipt.DriverID
+	x.target = receipt.DriverID
 	if receipt.Run == api.RunAttached || receipt.Run == api.RunSucceeded {
-		x.outcome = notExecuted
+		x.outcome = notExecuted // no driver was created
 	}
 	if receipt.Repeated {
 		x.w.Header().Set(headerReplayed, "true")
 	}
-	x.replySpark(http.StatusOK, api.ActionCreateResponse, func(o *sparkwire.Response) {
+	x.replySpark(http.StatusOK, api.ActionCreateResponse, func(resp *sparkwire.Response) {
 		// spark-submit prints the message, but ignores fields that Spark doesn't define.
-		o.Optional("message", strings.Join(receipt.Warnings, "\n"))
-		o.Optional("run", string(receipt.Run))
-		o.Text("serverSparkVersion", sparkVersion)
-		o.Text("submissionId", receipt.DriverID)
-		o.Bool("success", true)
-		o.OptionalTexts("unknownFields", m.Unknown)
-		o.OptionalTexts("warnings", receipt.Warnings)
+		resp.Optional("message", strings.Join(receipt.Warnings, "\n"))
+		resp.Optional("run", string(receipt.Run))
+		resp.Text("serverSparkVersion", sparkVersion)
+		resp.Text("submissionId", receipt.DriverID)
+		resp.Bool("success", true)
+		resp.OptionalTexts("unknownFields", msg.Unknown)
+		resp.OptionalTexts("warnings", receipt.Warnings)
 	})
 }
 
 // dryRun handles POST /v1/drivers/dry-run. It is a separate path, because an older
 // node would ignore a parameter and submit the driver.
 func (x *exchange) dryRun() {
-	m, f := x.readCreate()
+	msg, f := x.readCreate()
 	if f == nil {
 		f = x.admit()
 	}
@@ -110,7 +117,7 @@ func (x *exchange) dryRun() {
 		x.fail(f)
 		return
 	}
-	out, err := x.s.service.DryRunAs(x.r.Context(), m.Submission, x.user)
+	out, err := x.srv.service.DryRunAs(x.r.Context(), msg.Submission, x.user)
 	if err != nil {
 		x.failWith(err)
 		return
@@ -121,7 +128,8 @@ func (x *exchange) dryRun() {
 			return
 		}
 		out.Replaces = []string{}
-		replacement := &fsm.Driver{Seq: math.MaxUint64, Replacing: true, User: x.user, Name: m.Submission.Properties[launch.KeyAppName]}
+		// Ask about a driver that is newer than all existing ones, as the real replacement would be.
+		replacement := &fsm.Driver{Seq: math.MaxUint64, Replacing: true, User: x.user, Name: msg.Submission.Properties[launch.KeyAppName]}
 		for _, d := range v.Predecessors(replacement) {
 			out.Replaces = append(out.Replaces, d.ID)
 		}
@@ -129,37 +137,37 @@ func (x *exchange) dryRun() {
 	x.replyJSON(out)
 }
 
-// readCreate reads and validates a submission.
+// readCreate reads the body as a CreateSubmissionRequest, and validates it as Spark's server does.
 func (x *exchange) readCreate() (*sparkwire.CreateRequest, *failure) {
-	body, release, f := x.body()
+	body, release, f := x.readBody()
 	if f != nil {
 		return nil, f
 	}
 	defer release()
-	m, err := sparkwire.DecodeCreate(body)
+	msg, err := sparkwire.DecodeCreate(body)
 	switch {
 	case err != nil:
-	case m.Action == "":
+	case msg.Action == "":
 		err = sparkwire.Malformed("Action field not found in JSON: set 'action' to '%s'", api.ActionCreate)
-	case sparkwire.IsOtherAction(m.Action):
+	case sparkwire.IsOtherAction(msg.Action):
 		return nil, &failure{
 			status:  http.StatusBadRequest,
-			message: "Received message of unexpected type " + m.Action + ".",
+			message: "Received message of unexpected type " + msg.Action + ".",
 		}
-	case m.Action != api.ActionCreate:
-		err = sparkwire.Malformed("unknown action '%s': here it must be '%s'", wording.Truncate(m.Action), api.ActionCreate)
+	case msg.Action != api.ActionCreate:
+		err = sparkwire.Malformed("unknown action '%s': here it must be '%s'", wording.Truncate(msg.Action), api.ActionCreate)
 	default:
-		err = m.Validate()
+		err = msg.Validate()
 	}
 	if err != nil {
 		return nil, classify(err, true)
 	}
-	return m, nil
+	return msg, nil
 }
 
-// refusedInBand returns the refusal in err if Spark's protocol reports it with
-// "success": false instead of an HTTP error.
-func refusedInBand(err error) *fsm.RefusedError {
+// inBandRefusal returns the refusal in err if Spark's protocol reports it with "success": false instead of an HTTP
+// error, and otherwise nil.
+func inBandRefusal(err error) *fsm.RefusedError {
 	refused, ok := errors.AsType[*fsm.RefusedError](err)
 	if !ok {
 		return nil
@@ -171,9 +179,9 @@ func refusedInBand(err error) *fsm.RefusedError {
 	return refused
 }
 
-// kill handles POST /v1/submissions/kill/{id}. Like upstream, it ignores the body.
+// kill handles POST /v1/submissions/kill/{id}. Like Spark's dispatcher, it ignores the body.
 func (x *exchange) kill() {
-	if x.arg == "" {
+	if x.target == "" {
 		x.fail(&failure{status: http.StatusBadRequest, message: "Submission ID is missing in kill request."})
 		return
 	}
@@ -183,11 +191,11 @@ func (x *exchange) kill() {
 	}
 	request.Operator = x.user != "" && x.role.Includes(fsm.RoleOperate)
 	var receipt dispatcher.KillReceipt
-	err := x.checkDriverOwner(x.arg)
+	err := x.checkDriverOwner(x.target)
 	if err == nil {
-		receipt, err = x.s.service.Kill(x.r.Context(), x.arg, request)
+		receipt, err = x.srv.service.Kill(x.r.Context(), x.target, request)
 	}
-	if refused := refusedInBand(err); refused != nil {
+	if refused := inBandRefusal(err); refused != nil {
 		receipt, err = dispatcher.KillReceipt{Code: refused.Code, Message: refused.Error()}, nil
 	}
 	switch {
@@ -203,11 +211,11 @@ func (x *exchange) kill() {
 	if !receipt.Success {
 		x.outcome = notExecuted
 	}
-	x.replySpark(http.StatusOK, api.ActionKillResponse, func(o *sparkwire.Response) {
-		o.Optional("message", receipt.Message)
-		o.Text("serverSparkVersion", sparkVersion)
-		o.Text("submissionId", x.arg)
-		o.Bool("success", receipt.Success)
+	x.replySpark(http.StatusOK, api.ActionKillResponse, func(resp *sparkwire.Response) {
+		resp.Optional("message", receipt.Message)
+		resp.Text("serverSparkVersion", sparkVersion)
+		resp.Text("submissionId", x.target)
+		resp.Bool("success", receipt.Success)
 	})
 }
 
@@ -220,22 +228,23 @@ func (x *exchange) resubmit() {
 		x.fail(badRequest("once must be true or false"))
 		return
 	}
-	resubmit := x.s.service.Resubmit
+	resubmit := x.srv.service.Resubmit
 	if once == "true" {
-		resubmit = x.s.service.ResubmitOnce
+		resubmit = x.srv.service.ResubmitOnce
 	}
 	request, ok := x.beginChange()
 	if !ok {
 		return
 	}
-	x.keepAnswer(nil) // the new driver may push the original out of the history
+	// The new driver may push the original out of the retained drivers, and a retry would then not find it.
+	x.cacheResponse(nil)
 	var receipt dispatcher.Receipt
-	err := x.checkDriverOwner(x.arg)
+	err := x.checkDriverOwner(x.target)
 	if err == nil {
-		receipt, err = resubmit(x.r.Context(), x.arg, request)
+		receipt, err = resubmit(x.r.Context(), x.target, request)
 	}
 	switch {
-	case errors.Is(err, dispatcher.ErrNotFound) && x.replayed():
+	case errors.Is(err, dispatcher.ErrNotFound) && x.tryReplay():
 		return
 	case errors.Is(err, dispatcher.ErrNotFound):
 		x.fail(&failure{status: http.StatusNotFound, outcome: notExecuted, message: notFoundText(dispatcher.Linearizable)})
@@ -247,32 +256,35 @@ func (x *exchange) resubmit() {
 	x.replyResubmitted(receipt)
 }
 
-func (x *exchange) replayResubmission(first *fsmpb.Answer) {
-	skipped := fsm.Code(first.Code) == fsm.CodeUnchanged
-	x.replyResubmitted(dispatcher.Receipt{DriverID: first.DriverId, Skipped: skipped})
+// replayResubmission responds to a retry of resubmit from its cached response.
+func (x *exchange) replayResubmission(cached *fsmpb.Answer) {
+	skipped := fsm.Code(cached.Code) == fsm.CodeUnchanged
+	x.replyResubmitted(dispatcher.Receipt{DriverID: cached.DriverId, Skipped: skipped})
 }
 
+// replyResubmitted responds with status 201 and the new driver, or with status 200 if the resubmission was skipped.
 func (x *exchange) replyResubmitted(receipt dispatcher.Receipt) {
 	if receipt.Skipped {
 		x.outcome = notExecuted
 		x.replyJSON(api.Resubmission{ID: receipt.DriverID, Skipped: true})
 		return
 	}
-	x.arg = receipt.DriverID
+	x.target = receipt.DriverID
 	x.replyJSONStatus(http.StatusCreated, api.Resubmission{ID: receipt.DriverID, Warnings: receipt.Warnings})
 }
 
-// checkDriverOwner returns an error if a driver belongs to someone else, unless the client has the operate role. Drivers
-// submitted without credentials belong to all clients that need none. If the driver does not exist yet, it
-// returns ErrNotFound, because the next submission may get this id.
+// checkDriverOwner returns an error if a driver belongs to someone else, unless the client has the operate role.
+// Drivers submitted without credentials belong to all clients that need none. If the driver does not exist, it returns
+// dispatcher.ErrNotFound instead of letting the request through, because somebody else's next submission may get this
+// id.
 func (x *exchange) checkDriverOwner(id string) error {
 	if x.role.Includes(fsm.RoleOperate) {
 		return nil
 	}
-	d, err := x.s.service.Driver(x.r.Context(), id, dispatcher.Linearizable)
+	d, err := x.srv.service.Driver(x.r.Context(), id, dispatcher.Linearizable)
 	if errors.Is(err, dispatcher.ErrNotFound) {
 		if ended, err := x.outcomeOf(id); err == nil && ended.User == x.user {
-			return nil // the request may be a repetition
+			return nil // the record was deleted, but the request may be a retry
 		}
 	}
 	if err == nil && d.User != x.user {
@@ -292,9 +304,9 @@ func (e *notOwnerError) Error() string {
 	return "This driver was submitted by somebody else: you need the role 'operate'."
 }
 
-// submissionStatus handles GET /v1/submissions/status/{id}.
-func (x *exchange) submissionStatus() {
-	if x.arg == "" {
+// getSubmissionStatus handles GET /v1/submissions/status/{id}.
+func (x *exchange) getSubmissionStatus() {
+	if x.target == "" {
 		x.fail(&failure{status: http.StatusBadRequest, message: "Submission ID is missing in status request."})
 		return
 	}
@@ -302,11 +314,11 @@ func (x *exchange) submissionStatus() {
 	if !ok {
 		return
 	}
-	d, err := x.s.service.Driver(x.r.Context(), x.arg, consistency)
+	d, err := x.srv.service.Driver(x.r.Context(), x.target, consistency)
 	if errors.Is(err, dispatcher.ErrNotFound) {
-		d, err = x.outcomeOf(x.arg)
+		d, err = x.outcomeOf(x.target)
 	}
-	if refused := refusedInBand(err); refused != nil && refused.Code == fsm.CodeNotReady {
+	if refused := inBandRefusal(err); refused != nil && refused.Code == fsm.CodeNotReady {
 		x.replyStatus("", notReadyText, false)
 		return
 	}
@@ -338,13 +350,13 @@ var standaloneStates = map[fsm.DriverState]string{
 // replyState responds with a driver's state in the terms that its submitter expects: those of the standalone
 // master if it was submitted to a spark:// URL, and otherwise those of Spark's Mesos dispatcher.
 func (x *exchange) replyState(d *fsm.Driver) {
-	master, err := x.s.service.Property(d, sparkconf.Master.Name)
+	master, err := x.srv.service.Property(d, sparkconf.Master.Name)
 	switch {
 	case err != nil:
 		x.failWith(err)
 	case !strings.HasPrefix(master, "spark://"):
 		x.replyStatus(d.State.Spark(), statusMessage(d), true)
-	case d.State == fsm.DriverRetrying || d.State.Terminal() && d.State != fsm.DriverFinished:
+	case d.State == fsm.DriverRetrying || (d.State.Terminal() && d.State != fsm.DriverFinished):
 		x.replyStatus(standaloneStates[d.State], query.Reason(d), true)
 	default:
 		// spark-submit logs any message as an error.
@@ -368,16 +380,18 @@ func (x *exchange) replyUnknown(message string) {
 	}
 }
 
+// replyStatus sends a SubmissionStatusResponse. It omits state and message if they are empty.
 func (x *exchange) replyStatus(state, message string, success bool) {
-	x.replySpark(http.StatusOK, api.ActionStatusResponse, func(o *sparkwire.Response) {
-		o.Optional("driverState", state)
-		o.Optional("message", message)
-		o.Text("serverSparkVersion", sparkVersion)
-		o.Text("submissionId", x.arg)
-		o.Bool("success", success)
+	x.replySpark(http.StatusOK, api.ActionStatusResponse, func(resp *sparkwire.Response) {
+		resp.Optional("driverState", state)
+		resp.Optional("message", message)
+		resp.Text("serverSparkVersion", sparkVersion)
+		resp.Text("submissionId", x.target)
+		resp.Bool("success", success)
 	})
 }
 
+// notFoundText returns the message for a driver that a read with this consistency has not found.
 func notFoundText(c dispatcher.Consistency) string {
 	if c == dispatcher.Stale {
 		return "This node has no driver with this id, but it may be behind the leader."
@@ -385,8 +399,8 @@ func notFoundText(c dispatcher.Consistency) string {
 	return "No driver has this id. Only the latest finished drivers are kept; spark.mesos.retainedDrivers sets how many."
 }
 
-// statusMessage returns the text dump of the task status that upstream would have
-// at this point. If there is none, it returns the reason why the driver ended.
+// statusMessage returns the message of a status response: the task status that Spark's dispatcher would hold at this
+// point, in protobuf's text format. If there is no such status, it returns the driver's reason.
 func statusMessage(d *fsm.Driver) string {
 	var last *fsm.Status
 	switch {

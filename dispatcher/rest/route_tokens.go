@@ -11,19 +11,25 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 )
 
+// This file serves the requests that list, create and revoke cluster tokens. auth.go authenticates requests with them.
+
 // Tokens has the tokens in the replicated state. If a Dispatcher implements it, clients
 // can authenticate with them, and it serves /v1/tokens.
 type Tokens interface {
 	// Token returns the valid token with this secret, or nil. It must not block.
 	Token(secret string) *fsm.Token
+	// Tokens returns all tokens, sorted by name.
 	Tokens(ctx context.Context) ([]*fsm.Token, error)
+	// CreateToken creates a token that is valid for validMs milliseconds, or forever if that is 0, and returns its
+	// secret.
 	CreateToken(ctx context.Context, t *fsm.Token, validMs int64) (secret string, err error)
+	// RevokeToken deletes the token with this name.
 	RevokeToken(ctx context.Context, name string, r dispatcher.Request) error
 }
 
 // listTokens handles GET /v1/tokens.
 func (x *exchange) listTokens() {
-	tokens, f := x.s.service.tokens.get()
+	tokens, f := x.srv.service.tokens.get()
 	if f == nil {
 		f = x.admit()
 	}
@@ -43,6 +49,7 @@ func (x *exchange) listTokens() {
 	x.replyJSON(out)
 }
 
+// describeToken converts a token to its API form. A token without a user acts as the user of its own name.
 func describeToken(t *fsm.Token) api.Token {
 	return api.Token{
 		Name: t.Name, Role: t.Role, User: cmp.Or(t.User, t.Name), CreatedBy: t.Creator,
@@ -50,14 +57,15 @@ func describeToken(t *fsm.Token) api.Token {
 	}
 }
 
-// createToken handles POST /v1/tokens.
+// createToken handles POST /v1/tokens. The cluster doesn't keep the secret, so this response is the only place where it
+// appears, and the request takes no idempotency key.
 func (x *exchange) createToken() {
-	tokens, f := x.s.service.tokens.get()
+	tokens, f := x.srv.service.tokens.get()
 	var c api.NewToken
 	if f == nil {
-		f = x.readInto(&c)
+		f = x.decodeBody(&c)
 	}
-	if f == nil && !x.s.auth.required {
+	if f == nil && !x.srv.auth.required {
 		// Otherwise, anyone who can reach this node could create a token and use it once authentication is
 		// enabled.
 		f = &failure{
@@ -73,7 +81,7 @@ func (x *exchange) createToken() {
 		x.fail(f)
 		return
 	}
-	x.arg = c.Name
+	x.target = c.Name
 	t := &fsm.Token{Name: c.Name, Role: c.Role, User: c.User, Creator: x.user}
 	secret, err := tokens.CreateToken(x.r.Context(), t, c.DurationMs)
 	if err != nil {
@@ -83,9 +91,11 @@ func (x *exchange) createToken() {
 	x.replyJSONStatus(http.StatusCreated, api.CreatedToken{Name: c.Name, Secret: secret})
 }
 
-// revokeToken handles DELETE /v1/tokens/{id}.
+// revokeToken handles DELETE /v1/tokens/{id}. The response names the schedules that the revocation leaves with an owner
+// who has no token. That takes the token's user, which a retry could no longer look up, so the user is cached with the
+// response.
 func (x *exchange) revokeToken() {
-	tokens, f := x.s.service.tokens.get()
+	tokens, f := x.srv.service.tokens.get()
 	if f != nil {
 		x.fail(f)
 		return
@@ -94,23 +104,25 @@ func (x *exchange) revokeToken() {
 	if !ok {
 		return
 	}
-	before, err := x.s.service.View(x.r.Context(), dispatcher.Linearizable)
+	before, err := x.srv.service.View(x.r.Context(), dispatcher.Linearizable)
 	user := ""
 	if err == nil {
-		user = userOfToken(before, x.arg)
-		x.keepAnswer([]byte(user))
-		err = tokens.RevokeToken(x.r.Context(), x.arg, request)
+		user = userOfToken(before, x.target)
+		x.cacheResponse([]byte(user))
+		err = tokens.RevokeToken(x.r.Context(), x.target, request)
 	}
 	if err != nil {
 		x.failToken(err)
 		return
 	}
-	if first := x.command.Result.GetFirstAnswer(); first != nil {
-		user = string(first.Draft)
+	if cached := x.trace.Result.GetFirstAnswer(); cached != nil {
+		user = string(cached.Draft)
 	}
-	x.replyJSON(x.revocation(before, user))
+	x.replyJSON(x.describeRevocation(before, user))
 }
 
+// failToken sends the error response to a request that creates or revokes a token. For an unknown outcome, it replaces
+// the general advice, which is about drivers.
 func (x *exchange) failToken(err error) {
 	f := classify(err, true)
 	switch {
@@ -123,16 +135,20 @@ func (x *exchange) failToken(err error) {
 	x.fail(f)
 }
 
-// revocation describes a token's revocation, given the state before it. user is "" for a repetition whose answer is not kept.
-func (x *exchange) revocation(before *fsm.View, user string) api.Revocation {
-	v, err := x.s.service.View(x.r.Context(), dispatcher.Linearizable)
+// describeRevocation returns the response to the revocation of a token that belonged to user. before is the state
+// before the revocation, which stands in if the current state cannot be read. user is "" for a retry whose response is
+// not cached; the result then lists the schedules of all revoked owners.
+func (x *exchange) describeRevocation(before *fsm.View, user string) api.Revocation {
+	v, err := x.srv.service.View(x.r.Context(), dispatcher.Linearizable)
 	if err != nil {
 		v = before
 	}
-	last := user != "" && !hasToken(v, user, x.arg) // during an upgrade, the state does not flag schedules yet
-	out := api.Revocation{RevokedToken: api.RevokedToken{Name: x.arg, Revoked: true}}
+	// During an upgrade, the state machine does not set OwnerRevoked yet, so look for the user's other tokens too.
+	wasLastToken := user != "" && !hasToken(v, user, x.target)
+	out := api.Revocation{RevokedToken: api.RevokedToken{Name: x.target, Revoked: true}}
 	v.Schedules(func(s *fsm.Schedule) bool {
-		if s.Driver.User == user && last || s.OwnerRevoked && (user == "" || s.Driver.User == user) {
+		owned := s.Driver.User == user
+		if (owned && wasLastToken) || (s.OwnerRevoked && (user == "" || owned)) {
 			out.Schedules = append(out.Schedules, s.Name)
 		}
 		return true
@@ -146,8 +162,8 @@ func (x *exchange) revocation(before *fsm.View, user string) api.Revocation {
 
 // hasToken reports whether a user has a cluster token other than the one named except.
 func hasToken(v *fsm.View, user, except string) (found bool) {
-	v.Tokens(func(k *fsm.Token) bool {
-		found = k.Name != except && cmp.Or(k.User, k.Name) == user
+	v.Tokens(func(t *fsm.Token) bool {
+		found = t.Name != except && cmp.Or(t.User, t.Name) == user
 		return !found
 	})
 	return found
@@ -155,9 +171,9 @@ func hasToken(v *fsm.View, user, except string) (found bool) {
 
 // userOfToken returns the user of the token with this name, or "".
 func userOfToken(v *fsm.View, name string) string {
-	for k := range v.Tokens {
-		if k.Name == name {
-			return cmp.Or(k.User, k.Name)
+	for t := range v.Tokens {
+		if t.Name == name {
+			return cmp.Or(t.User, t.Name)
 		}
 	}
 	return ""

@@ -250,7 +250,7 @@ func TestRotatedOutputEndsWhenItsTokenIsRevoked(t *testing.T) {
 	h := newHost()
 	id := h.supervised()
 	h.begin(id, "later\n")
-	h.write(id, "stdout.1", strings.Repeat("x", 3*logPage)+"\n")
+	h.write(id, "stdout.1", strings.Repeat("x", 3*tailPageBytes)+"\n")
 	h.write(id, "stdout.logrotate.conf", "rotate 2\n")
 	s, token := guardedHost(t, h), strings.TrimPrefix(h.login(t, "ci", fsm.RoleRead)[1], "Bearer ")
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

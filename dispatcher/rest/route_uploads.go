@@ -20,8 +20,13 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/upload/fetch"
 )
 
+// This file serves uploaded files. A file is identified by its SHA-256, which is the {id} in its path, and each user
+// sees only their own files. A client checks which files the cluster lacks, uploads those, and then refers to them in a
+// submission. When the driver or one of its executors is launched, Mesos' fetcher downloads them through fetchFile.
+
 // uploader is implemented by the Dispatcher of a node that stores files.
 type uploader interface {
+	// Uploads returns the node's store of uploaded files.
 	Uploads() *upload.Store
 	// SaveWithFiles is Admin.SaveSnapshot, but the backup includes the files.
 	SaveWithFiles(ctx context.Context, w io.Writer) error
@@ -29,8 +34,11 @@ type uploader interface {
 	RestoreWithFiles(ctx context.Context, r io.Reader, accepted func(size int64)) error
 }
 
+// maxCheckedFiles is the maximum number of files in one request to /v1/files/check.
 const maxCheckedFiles = 10_000
 
+// uploadRoutes returns the routes below /v1/files. The last one is public, because fetchFile checks its own kind of
+// token.
 func uploadRoutes() []*route {
 	return []*route{
 		{name: "files", path: "/v1/files", role: fsm.RoleRead, private: true, methods: onGet((*exchange).listFiles)},
@@ -38,13 +46,13 @@ func uploadRoutes() []*route {
 		{name: "prune-files", path: "/v1/files/prune", role: fsm.RoleSubmit, methods: onPost((*exchange).pruneFiles)},
 		{
 			name: "file", path: "/v1/files/{id}", role: fsm.RoleSubmit, readable: true, private: true, download: true,
-			methods: with(onGet((*exchange).getFile), http.MethodPut, (*exchange).putFile),
+			methods: withMethod(onGet((*exchange).getFile), http.MethodPut, (*exchange).putFile),
 		},
 		{name: "fetch-file", path: "/v1/files/{id}/fetch", role: rolePublic, download: true, methods: onGet((*exchange).fetchFile)},
 	}
 }
 
-// listFiles handles GET /v1/files.
+// listFiles handles GET /v1/files. It lists only the client's own files.
 func (x *exchange) listFiles() {
 	v, ok := x.readView()
 	if !ok {
@@ -62,17 +70,18 @@ func (x *exchange) listFiles() {
 	x.replyJSON(list)
 }
 
-// checkFiles handles POST /v1/files/check.
+// checkFiles handles POST /v1/files/check. It responds with the files that the client must upload, and the store keeps
+// the others for another hour.
 func (x *exchange) checkFiles() {
 	var c api.FileCheck
-	u, unsupported := x.s.service.uploader.get()
-	f := x.readInto(&c)
+	u, unsupported := x.srv.service.uploader.get()
+	f := x.decodeBody(&c)
 	if len(c.Files) > maxCheckedFiles {
 		f, c.Files = badRequest("there are more than %d files; pack them into an archive", maxCheckedFiles), nil
 	}
 	sizes := make(map[string]int64)
 	for _, file := range c.Files {
-		f, sizes[file.SHA256] = cmp.Or(f, invalidFile(file)), file.Size
+		f, sizes[file.SHA256] = cmp.Or(f, validateFile(file)), file.Size
 	}
 	if f = cmp.Or(f, unsupported, x.admit()); f != nil {
 		x.fail(f)
@@ -86,15 +95,16 @@ func (x *exchange) checkFiles() {
 	x.replyJSON(api.MissingFiles{Missing: missing})
 }
 
-// pruneFiles handles POST /v1/files/prune.
+// pruneFiles handles POST /v1/files/prune. It deletes the client's files, except those of schedules and unfinished
+// drivers.
 func (x *exchange) pruneFiles() {
-	u, f := x.s.service.uploader.get()
+	u, f := x.srv.service.uploader.get()
 	if f != nil {
 		x.fail(f)
 		return
 	}
 	if _, malformed := x.idempotencyKey(); malformed != nil {
-		x.r.Header.Del("Idempotency-Key") // earlier releases accept any
+		x.r.Header.Del("Idempotency-Key") // earlier releases accept any key here, so ignore a malformed one
 	}
 	request, ok := x.beginChange()
 	if !ok {
@@ -112,27 +122,30 @@ func (x *exchange) pruneFiles() {
 	x.replyJSON(out)
 }
 
-func invalidFile(f api.File) *failure {
+// validateFile returns a failure if the hash or the size of f is malformed.
+func validateFile(f api.File) *failure {
 	if !uploadref.ValidSHA256(f.SHA256) || f.Size < 0 {
 		return badRequest("a file needs a SHA-256 of 64 lowercase hexadecimal digits, and a size that is not negative")
 	}
 	return nil
 }
 
-// putFile handles PUT /v1/files/{sha256}.
+// putFile handles PUT /v1/files/{sha256}. The body is streamed to the store, which enforces its own limits, so
+// Limits.MaxBodyBytes does not apply.
 func (x *exchange) putFile() {
-	file := api.File{SHA256: x.arg, Size: x.r.ContentLength}
-	u, f := x.s.service.uploader.get()
+	file := api.File{SHA256: x.target, Size: x.r.ContentLength}
+	u, f := x.srv.service.uploader.get()
 	if file.Size < 0 {
 		f = &failure{status: http.StatusLengthRequired, outcome: notExecuted, message: "Send the file's size as Content-Length."}
 	}
-	if f = cmp.Or(f, invalidFile(file)); f != nil {
+	if f = cmp.Or(f, validateFile(file)); f != nil {
 		x.fail(f)
 		return
 	}
 	// The first read may write "100 Continue", and the previous response's deadline may have passed.
 	_ = http.NewResponseController(x.w).SetWriteDeadline(time.Time{})
-	if err := u.Uploads().Put(x.r.Context(), x.user, file.SHA256, file.Size, &streamReader{x: x, left: math.MaxInt64}); err != nil {
+	body := &streamReader{x: x, remaining: math.MaxInt64}
+	if err := u.Uploads().Put(x.r.Context(), x.user, file.SHA256, file.Size, body); err != nil {
 		x.failUpload(err)
 		return
 	}
@@ -140,23 +153,23 @@ func (x *exchange) putFile() {
 	x.replyJSON(file)
 }
 
-// getFile handles GET /v1/files/{sha256}. Another user's file looks like one that doesn't exist.
+// getFile handles GET /v1/files/{sha256}. Except to an operator, another user's file looks like one that doesn't exist.
 func (x *exchange) getFile() {
 	v, ok := x.readView()
 	if !ok {
 		return
 	}
-	if _, own := v.File(x.arg, x.user); !own && !x.role.Includes(fsm.RoleOperate) {
+	if _, own := v.File(x.target, x.user); !own && !x.role.Includes(fsm.RoleOperate) {
 		x.failUpload(upload.ErrNotFound)
 		return
 	}
-	x.sendUpload(x.arg)
+	x.sendUpload(x.target)
 }
 
 // sendUpload responds with a file's contents. The caller has checked that the client may read them.
 func (x *exchange) sendUpload(hash string) {
 	defer x.releaseSlot()
-	u, f := x.s.service.uploader.get()
+	u, f := x.srv.service.uploader.get()
 	if f != nil {
 		x.fail(f)
 		return
@@ -172,15 +185,17 @@ func (x *exchange) sendUpload(hash string) {
 	x.w.Header().Set("X-Content-Type-Options", "nosniff")
 	x.w.Header().Set("Cache-Control", "no-store")
 	w := &streamWriter{x: x}
+	// The empty write begins the response, even for HEAD or an empty file.
 	if _, err = w.Write(nil); err == nil && x.r.Method != http.MethodHead {
 		_, err = io.Copy(w, r)
 	}
 	if err != nil {
-		x.s.log.Warn("download aborted", "sha256", hash, "err", err)
+		x.srv.log.Warn("download aborted", "sha256", hash, "err", err)
 		panic(http.ErrAbortHandler) // so that the client does not mistake it for complete
 	}
 }
 
+// failUpload is like failWith, and also knows the errors of package upload.
 func (x *exchange) failUpload(err error) {
 	f := &failure{outcome: notExecuted, message: err.Error()}
 	switch {
@@ -201,51 +216,58 @@ func (x *exchange) failUpload(err error) {
 	x.fail(f)
 }
 
-// fetchFile handles GET /v1/files/{sha256}/fetch. The token is in the query, because Mesos' fetcher cannot send
-// headers.
+// fetchFile handles GET /v1/files/{sha256}/fetch, from which Mesos' fetcher downloads the files of a driver or an
+// executor. The token is in the query, because the fetcher cannot send headers. Mesos writes the URL to the task's
+// stderr, so the token is valid only until the task starts. A wrong token and a wrong file get the same response.
 func (x *exchange) fetchFile() {
 	token := x.r.URL.Query().Get("token")
 	_, ofDriver := secret.FetcherTask(token)
 	_, _, ofExecutor := secret.FetcherExecutor(token)
 	if ofDriver || ofExecutor {
 		// Only a current view knows whether the token has expired.
-		v, f := x.viewWith(func(*fsm.View) bool { return false })
+		v, f := x.currentView()
 		if f != nil {
 			x.fail(f)
 			return
 		}
-		if x.sendDriverFile(v, token) || x.sendExecutorFile(v, token) {
+		if x.trySendDriverFile(v, token) || x.trySendExecutorFile(v, token) {
 			return
 		}
 	}
 	f := &failure{status: http.StatusNotFound,
 		message: "This URL is wrong, or its driver has already started. To download a file of yours, use GET /v1/files/SHA256."}
-	x.badToken = token != "" && x.auth == "" // a valid token may have asked for the wrong file
+	x.badToken = token != "" && x.authMethod == "" // a valid token may have asked for the wrong file
 	x.auditToken(f)
 	x.fail(f)
 }
 
-// sendDriverFile responds, and returns true, if the token entitles a driver to the file.
-func (x *exchange) sendDriverFile(v *fsm.View, token string) bool {
+// trySendDriverFile sends the requested file or bundle if token entitles a driver to it, and reports whether it has
+// responded. If the token is valid, it sets x.caller either way.
+func (x *exchange) trySendDriverFile(v *fsm.View, token string) bool {
 	task, _ := secret.FetcherTask(token)
 	d, found := v.Driver(fsm.DriverOfTask(task))
 	if !found || !query.MayFetchFiles(d, task) || !secret.Matches(d.Current().FetchHash, token) {
 		return false
 	}
-	x.caller = caller{user: d.User, auth: "driver " + d.ID}
-	if slices.Contains(d.Files, x.arg) {
-		x.sendUpload(x.arg)
+	x.caller = caller{user: d.User, authMethod: "driver " + d.ID}
+	if slices.Contains(d.Files, x.target) {
+		x.sendUpload(x.target)
 		return true
 	}
-	desc, err := x.s.service.Description(d)
-	return err == nil && x.sendBundle(fetch.FromConf(desc.Conf()))
+	desc, err := x.srv.service.Description(d)
+	return err == nil && x.trySendBundle(fetch.FromConf(desc.Conf()))
 }
 
-// sendExecutorFile is like sendDriverFile, for an executor that has not started yet.
-func (x *exchange) sendExecutorFile(v *fsm.View, token string) bool {
+// trySendExecutorFile is like trySendDriverFile, for an executor that has not started yet. The executor gets files of
+// its application's driver. Its token is derived from the application's SecretHash, so the state stores nothing for it.
+func (x *exchange) trySendExecutorFile(v *fsm.View, token string) bool {
 	appID, executorID, _ := secret.FetcherExecutor(token)
 	a, found := v.App(appID)
-	if !found || len(a.SecretHash) == 0 || !secret.Matches(secret.Hash(secret.OfExecutorFetcher(a.SecretHash, appID, executorID)), token) {
+	if !found || len(a.SecretHash) == 0 {
+		return false
+	}
+	want := secret.OfExecutorFetcher(a.SecretHash, appID, executorID)
+	if !secret.Matches(secret.Hash(want), token) {
 		return false
 	}
 	e, found := v.Executor(appID, executorID)
@@ -253,24 +275,25 @@ func (x *exchange) sendExecutorFile(v *fsm.View, token string) bool {
 	if !found || e.StartedMs != 0 || e.State.Terminal() || d == nil {
 		return false
 	}
-	x.caller = caller{user: d.User, auth: "executor " + appID + "/" + executorID}
-	desc, err := x.s.service.Description(d)
+	x.caller = caller{user: d.User, authMethod: "executor " + appID + "/" + executorID}
+	desc, err := x.srv.service.Description(d)
 	if err != nil {
 		return false
 	}
 	files := query.ExecutorFiles(v, d, desc.Conf())
-	if slices.ContainsFunc(files, func(f fetch.File) bool { return f.SHA256 == x.arg }) {
-		x.sendUpload(x.arg)
+	if slices.ContainsFunc(files, func(f fetch.File) bool { return f.SHA256 == x.target }) {
+		x.sendUpload(x.target)
 		return true
 	}
-	return x.sendBundle(files)
+	return x.trySendBundle(files)
 }
 
-// sendBundle responds, and returns true, if the request is for the bundle of these files.
-func (x *exchange) sendBundle(files fetch.Files) bool {
-	u, unsupported := x.s.service.uploader.get()
+// trySendBundle sends one archive with those of the files that fetch.Files.Split bundles, if the request is for
+// fetch.BundleID and there are any. It reports whether it has responded.
+func (x *exchange) trySendBundle(files fetch.Files) bool {
+	u, unsupported := x.srv.service.uploader.get()
 	bundled, _ := files.Split()
-	if x.arg != fetch.BundleID || len(bundled) == 0 || unsupported != nil {
+	if x.target != fetch.BundleID || len(bundled) == 0 || unsupported != nil {
 		return false
 	}
 	defer x.releaseSlot()
@@ -280,10 +303,11 @@ func (x *exchange) sendBundle(files fetch.Files) bool {
 	w := &streamWriter{x: x}
 	_, err := w.Write(nil)
 	if err == nil && x.r.Method != http.MethodHead {
-		err = fetch.WriteBundle(w, bundled, func(hash string) (io.ReadCloser, int64, error) { return u.Uploads().Open(x.r.Context(), hash) })
+		open := func(hash string) (io.ReadCloser, int64, error) { return u.Uploads().Open(x.r.Context(), hash) }
+		err = fetch.WriteBundle(w, bundled, open)
 	}
 	if err != nil {
-		x.s.log.Warn("download of a bundle aborted", "err", err)
+		x.srv.log.Warn("download of a bundle aborted", "err", err)
 		panic(http.ErrAbortHandler) // so that the client does not mistake it for complete
 	}
 	return true

@@ -25,31 +25,31 @@ import (
 // Server handles HTTP requests for one node. It has no state about drivers: it
 // asks its Dispatcher for everything. Methods may be called concurrently.
 type Server struct {
-	cfg      Config
-	service  *service
-	log      *slog.Logger
-	metrics  *metrics
-	auth     *authenticator
-	access   accessAudit
-	tls      *tls.Config
-	node     []string // header value, built once
-	origins  http.CrossOriginProtection
-	routes   []*route
-	http     *http.Server
-	spark    *http.Server // see ServeSpark
-	conns    *connTable
-	inFlight *fairLimiter
-	streams  *fairLimiter
-	bodies   *fairLimiter // bytes in request bodies beyond the pooled buffers
-	stopping chan struct{}
-	stopOnce sync.Once
+	cfg          Config
+	service      *service
+	log          *slog.Logger
+	metrics      *metrics
+	auth         *authenticator
+	access       accessAudit                // rate limits for the audit lines of reads
+	tlsConfig    *tls.Config                // nil for plain HTTP
+	nodeHeader   []string                   // the value of X-Ha-Dispatcher-Node, built once
+	origins      http.CrossOriginProtection // rejects changes that web pages of other origins request
+	routes       []*route                   // in the order in which they are matched
+	httpServer   *http.Server               // serves the REST port
+	sparkServer  *http.Server               // serves the port for spark-submit; see ServeSpark
+	conns        *connTable                 // the open connections of all ports
+	inFlight     *fairLimiter               // requests in progress; see exchange.admit
+	eventStreams *fairLimiter               // readers of GET /v1/events
+	bodyMemory   *fairLimiter               // bytes in request bodies beyond the pooled buffers
+	stopping     chan struct{}              // closed when the server stops, which ends all streaming responses
+	stopOnce     sync.Once
 
-	logStreams *fairLimiter
-	livePages  *fairLimiter
-	appStreams *fairLimiter
-	encoded    sse.Shared[[]byte] // the events of GET /v1/events
-	apps       *apps.Service      // serves applications in client mode
-	appRoutes  []*route           // mounted by apps
+	logStreams    *fairLimiter       // readers of a task's output
+	livePages     *fairLimiter       // event streams of open pages of the web UI
+	appStreams    *fairLimiter       // event streams and task connections of applications
+	encodedEvents sse.Shared[[]byte] // the events of GET /v1/events, encoded once for all readers
+	apps          *apps.Service      // serves applications in client mode
+	appRoutes     []*route           // the routes that package apps has mounted
 }
 
 // New creates a server. It reads the token file and the certificates, so that
@@ -72,30 +72,39 @@ func New(cfg Config, d Dispatcher, log *slog.Logger, reg prometheus.Registerer) 
 		return nil, err
 	}
 	s := &Server{
-		cfg: cfg, service: newService(d, cfg.Performer), log: log, auth: auth, tls: tlsConfig,
-		access:   newAccessAudit(log),
-		node:     []string{cfg.NodeID},
-		conns:    newConnTable(cfg.Limits.MaxConnections),
-		inFlight: newFairLimiter(cfg.Limits.MaxInFlight), streams: newFairLimiter(cfg.Limits.MaxEventStreams),
-		logStreams: newFairLimiter(cfg.Limits.MaxLogStreams), appStreams: newFairLimiter(cfg.Limits.MaxAppStreams),
-		livePages: newFairLimiter(cfg.Limits.MaxLivePages), bodies: newFairLimiter(int(cfg.Limits.MaxBodyMemory)),
-		stopping: make(chan struct{}),
+		cfg:          cfg,
+		service:      newService(d, cfg.Performer),
+		log:          log,
+		auth:         auth,
+		tlsConfig:    tlsConfig,
+		access:       newAccessAudit(log),
+		nodeHeader:   []string{cfg.NodeID},
+		conns:        newConnTable(cfg.Limits.MaxConnections),
+		inFlight:     newFairLimiter(cfg.Limits.MaxInFlight),
+		eventStreams: newFairLimiter(cfg.Limits.MaxEventStreams),
+		logStreams:   newFairLimiter(cfg.Limits.MaxLogStreams),
+		appStreams:   newFairLimiter(cfg.Limits.MaxAppStreams),
+		livePages:    newFairLimiter(cfg.Limits.MaxLivePages),
+		bodyMemory:   newFairLimiter(int(cfg.Limits.MaxBodyMemory)),
+		stopping:     make(chan struct{}),
 	}
+	// The order matters: apps.New fills appRoutes, which go into the route table, and newMetrics reads that table.
 	s.apps = apps.New(cfg.Applications, appNode{d, s})
-	s.routes = s.table()
+	s.routes = s.routeTable()
 	if s.metrics, err = newMetrics(s, reg); err != nil {
 		return nil, err
 	}
-	s.http, s.spark = s.port(s), s.port(http.HandlerFunc(s.serveSpark))
+	s.httpServer, s.sparkServer = s.newHTTPServer(s), s.newHTTPServer(http.HandlerFunc(s.serveSpark))
 	if tlsConfig != nil && cfg.GetCertificate != nil {
 		tlsConfig.GetCertificate = cfg.GetCertificate
 	}
-	s.http.TLSConfig = tlsConfig
-	s.http.RegisterOnShutdown(s.stopStreams)
+	s.httpServer.TLSConfig = tlsConfig
+	s.httpServer.RegisterOnShutdown(s.stopStreams)
 	return s, nil
 }
 
-func (s *Server) port(h http.Handler) *http.Server {
+// newHTTPServer returns an http.Server for h that has the configured limits and counts its connections in s.conns.
+func (s *Server) newHTTPServer(h http.Handler) *http.Server {
 	l := s.cfg.Limits
 	return &http.Server{
 		Handler:           h,
@@ -103,7 +112,7 @@ func (s *Server) port(h http.Handler) *http.Server {
 		WriteTimeout: 0, // set per response, since a submission may first wait for a leader
 		IdleTimeout:  l.IdleTimeout, MaxHeaderBytes: l.MaxHeaderBytes,
 		HTTP2:     &http.HTTP2Config{MaxConcurrentStreams: maxStreams},
-		ConnState: s.conns.changed,
+		ConnState: s.conns.onStateChange,
 		ErrorLog:  slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
 	}
 }
@@ -115,18 +124,19 @@ const maxStreams = 32
 // Serve handles requests on ln until Shutdown or Close, and then returns nil. It
 // closes ln. If TLS is configured, it serves HTTPS.
 func (s *Server) Serve(ln net.Listener) error {
-	if s.tls != nil {
-		return served(s.http.ServeTLS(ln, "", ""))
+	if s.tlsConfig != nil {
+		return serveResult(s.httpServer.ServeTLS(ln, "", ""))
 	}
-	return served(s.http.Serve(ln))
+	return serveResult(s.httpServer.Serve(ln))
 }
 
 // ServeSpark handles requests on ln until Shutdown or Close, and then returns nil. It
 // closes ln. It is for spark-submit, which cannot use HTTPS: it serves only Spark's
 // submission routes, over plain HTTP, and only to the trusted networks.
-func (s *Server) ServeSpark(ln net.Listener) error { return served(s.spark.Serve(ln)) }
+func (s *Server) ServeSpark(ln net.Listener) error { return serveResult(s.sparkServer.Serve(ln)) }
 
-func served(err error) error {
+// serveResult converts the error of http.Server.Serve, which is never nil, to nil if the server was stopped on purpose.
+func serveResult(err error) error {
 	if errors.Is(err, http.ErrServerClosed) {
 		return nil
 	}
@@ -140,8 +150,8 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	defer s.access.close()
 	defer s.apps.Wait()
 	var both errgroup.Group
-	both.Go(func() error { return s.http.Shutdown(ctx) })
-	both.Go(func() error { return s.spark.Shutdown(ctx) })
+	both.Go(func() error { return s.httpServer.Shutdown(ctx) })
+	both.Go(func() error { return s.sparkServer.Shutdown(ctx) })
 	return both.Wait()
 }
 
@@ -150,9 +160,12 @@ func (s *Server) Close() error {
 	s.stopStreams()
 	defer s.access.close()
 	defer s.apps.Wait()
-	return errors.Join(s.http.Close(), s.spark.Close())
+	return errors.Join(s.httpServer.Close(), s.sparkServer.Close())
 }
 
+// stopStreams ends the streaming responses and the background work for applications. http.Server.Shutdown waits for
+// running handlers, so without this it would wait for as long as a client reads a stream. It may be called more than
+// once.
 func (s *Server) stopStreams() {
 	s.stopOnce.Do(func() { close(s.stopping) })
 	s.apps.Stop()
@@ -162,15 +175,17 @@ func (s *Server) stopStreams() {
 // connection limits and timeouts only apply with Serve. Close stops everything
 // that it has started.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	s.serve(&exchange{s: s, w: w, r: r}, s.auth.check)
+	s.serve(&exchange{srv: s, w: w, r: r}, s.auth.check)
 }
 
+// serveSpark is the handler behind ServeSpark. On top of the usual authentication, it requires a trusted network and a
+// route of Spark's protocol.
 func (s *Server) serveSpark(w http.ResponseWriter, r *http.Request) {
-	r.Header.Del("Authorization") // it was sent in the clear, so don't trust it
-	s.serve(&exchange{s: s, w: w, r: r}, func(x *exchange) *failure {
+	r.Header.Del("Authorization") // credentials that were sent in the clear are not trusted
+	s.serve(&exchange{srv: s, w: w, r: r}, func(x *exchange) *failure {
 		f := &failure{status: http.StatusForbidden, outcome: notExecuted}
 		switch {
-		case !within(sourceOf(r.RemoteAddr), s.cfg.Auth.TrustedNetworks):
+		case !inNetworks(remoteIP(r.RemoteAddr), s.cfg.Auth.TrustedNetworks):
 			f.message = "Requests from this network address are not allowed."
 		case !x.route.spark:
 			f.message = "This port is only for spark-submit."
@@ -181,25 +196,27 @@ func (s *Server) serveSpark(w http.ResponseWriter, r *http.Request) {
 	})
 }
 
-// serve handles a request if check allows it.
-func (s *Server) serve(x *exchange, check func(*exchange) *failure) {
+// serve takes a request through the steps that all routes share: it matches the route, calls authorize, rejects unsafe
+// requests, and runs the handler. However the request ends, even by a panic, it is then audited if its route calls for
+// that.
+func (s *Server) serve(x *exchange, authorize func(*exchange) *failure) {
 	w, r := x.w, x.r
-	x.route, x.arg, x.executor = s.match(r.URL.EscapedPath())
+	x.route, x.target, x.executorID = s.match(r.URL.EscapedPath())
 	begin := s.metrics.begin()
 	defer func() {
 		if p := recover(); p != nil {
-			x.panicked(p)
+			x.handlePanic(p)
 		}
 		x.audit()
 		s.metrics.end(x, begin)
-		x.drain()
+		x.drainBody()
 	}()
 	h := w.Header()
-	h["X-Ha-Dispatcher-Node"] = s.node
+	h["X-Ha-Dispatcher-Node"] = s.nodeHeader
 	if leader := s.service.Leader(); leader != "" {
 		h["X-Ha-Dispatcher-Leader"] = []string{leader}
 	}
-	f := check(x)
+	f := authorize(x)
 	x.auditToken(f)
 	if f != nil {
 		x.fail(f)
@@ -207,7 +224,7 @@ func (s *Server) serve(x *exchange, check func(*exchange) *failure) {
 	}
 	// A page in somebody's browser must not be able to submit drivers. Spark's
 	// protocol accepts any content type, so browsers would not stop it.
-	if x.changes() && s.origins.Check(r) != nil {
+	if x.mayChangeState() && s.origins.Check(r) != nil {
 		x.fail(&failure{
 			status: http.StatusForbidden, outcome: notExecuted,
 			message: "Requests from web pages of other origins are not allowed.",
@@ -221,10 +238,10 @@ func (s *Server) serve(x *exchange, check func(*exchange) *failure) {
 	x.dispatch()
 }
 
-// pagesRoute is the route for everything behind GuardReads.
+// pagesRoute stands in for a route in requests behind GuardReads and GuardLivePages, which are not in the route table.
 var pagesRoute = &route{name: "pages", role: fsm.RoleRead}
 
-// loginRoute is the route of Login.
+// loginRoute does the same for Login. It is private, so that it asks for credentials even where reads need none.
 var loginRoute = &route{name: "login", role: fsm.RoleRead, private: true}
 
 // Login returns a handler that asks for credentials, even if reads do not require them, and then
@@ -250,7 +267,7 @@ func (s *Server) GuardReads(next http.Handler) http.Handler {
 		f := x.admit()
 		if f == nil {
 			defer x.releaseSlot()
-			next.ServeHTTP(x.w, x.r.WithContext(query.WithCaller(x.r.Context(), x.searcher())))
+			next.ServeHTTP(x.w, x.r.WithContext(query.WithCaller(x.r.Context(), x.queryCaller())))
 		}
 		return f
 	})
@@ -269,13 +286,15 @@ func (s *Server) GuardLivePages(next http.Handler) http.Handler {
 	})
 }
 
-func (s *Server) guard(as *route, next func(*exchange) *failure) http.Handler {
+// guard returns a handler that authenticates each request as if it were for the route rt, and then calls next. If
+// either step returns a failure, the handler sends it.
+func (s *Server) guard(rt *route, next func(*exchange) *failure) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		x := &exchange{s: s, w: w, r: r, route: as}
+		x := &exchange{srv: s, w: w, r: r, route: rt}
 		f := s.auth.check(x)
 		x.auditToken(f)
 		if f == nil {
-			if r.ContentLength == 0 { // or the read timeout would end live pages and long profiles
+			if r.ContentLength == 0 { // otherwise, the read timeout would end live pages and long profiles
 				_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
 			}
 			f = next(x)
@@ -290,17 +309,17 @@ func (s *Server) guard(as *route, next func(*exchange) *failure) http.Handler {
 // Port returns a server for another port of this node. It has the limits of this server, and
 // shares the number of connections with it. The caller must close it.
 func (s *Server) Port(h http.Handler) *http.Server {
-	return s.port(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return s.newHTTPServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		out := &portWriter{w, s.cfg.Limits.WriteTimeout}
 		h.ServeHTTP(out, r)
-		out.setWriteDeadline() // for what is still buffered
+		out.setWriteDeadline() // net/http writes what is still buffered after the handler returns
 	}))
 }
 
 // portWriter sets a deadline for each write. A deadline for the whole response would cut off pprof profiles.
 type portWriter struct {
 	http.ResponseWriter
-	limit time.Duration
+	timeout time.Duration
 }
 
 // http.ResponseController looks for this method.
@@ -314,5 +333,5 @@ func (w *portWriter) Write(p []byte) (int, error) {
 }
 
 func (w *portWriter) setWriteDeadline() {
-	_ = http.NewResponseController(w.ResponseWriter).SetWriteDeadline(time.Now().Add(w.limit))
+	_ = http.NewResponseController(w.ResponseWriter).SetWriteDeadline(time.Now().Add(w.timeout))
 }

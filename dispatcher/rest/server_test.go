@@ -81,7 +81,7 @@ func TestBodiesAreLimited(t *testing.T) {
 	if r.StatusCode != http.StatusRequestEntityTooLarge {
 		t.Errorf("chunked: got status %d, want 413", r.StatusCode)
 	}
-	if got := s.bodies.count(); got != 0 {
+	if got := s.bodyMemory.count(); got != 0 {
 		t.Errorf("%d bytes of body memory are not given back", got)
 	}
 }
@@ -152,8 +152,8 @@ func TestBodyMemoryIsLimitedAndReleased(t *testing.T) {
 	if w := do(s, "POST", "/v1/submissions/create", strings.Repeat(" ", 200<<10)+minimal); w.Code != 503 {
 		t.Errorf("got %d %s, want 503", w.Code, w.Body)
 	}
-	if w := do(s, "POST", "/v1/submissions/create", minimal); w.Code != 200 || s.bodies.count() != 0 {
-		t.Errorf("afterwards: got status %d, %d bytes held, want 200 and 0", w.Code, s.bodies.count())
+	if w := do(s, "POST", "/v1/submissions/create", minimal); w.Code != 200 || s.bodyMemory.count() != 0 {
+		t.Errorf("afterwards: got status %d, %d bytes held, want 200 and 0", w.Code, s.bodyMemory.count())
 	}
 }
 

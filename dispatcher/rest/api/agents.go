@@ -9,16 +9,16 @@ import (
 // The states of an agent. Only an active one can take drivers and executors.
 const (
 	AgentActive       = "ACTIVE"
-	AgentMaintenance  = "MAINTENANCE"  // its machine goes down soon, so we launch nothing new there
-	AgentDeactivated  = "DEACTIVATED"  // by an operator; its tasks continue
-	AgentDraining     = "DRAINING"     // by an operator; its tasks are being ended
+	AgentMaintenance  = "MAINTENANCE"  // its machine goes down soon, so nothing new is launched there
+	AgentDeactivated  = "DEACTIVATED"  // deactivated by an operator; its tasks continue
+	AgentDraining     = "DRAINING"     // being drained by an operator; its tasks are being ended
 	AgentDrained      = "DRAINED"      // has no more tasks
 	AgentRecovering   = "RECOVERING"   // has not registered with a new master yet
 	AgentDisconnected = "DISCONNECTED" // the master will soon give up on it
 	AgentUnreachable  = "UNREACHABLE"  // the master has given up on it; it may return
 	AgentGone         = "GONE"         // permanently removed by an operator
 	AgentDown         = "DOWN"         // its machine is down for maintenance
-	AgentUnknown      = "UNKNOWN"      // the master has not answered
+	AgentUnknown      = "UNKNOWN"      // the master has not responded
 )
 
 // AgentStates are all states of an agent.
@@ -29,14 +29,14 @@ var AgentStates = []string{
 
 // Agent is a Mesos agent, with the tasks that run on it.
 type Agent struct {
-	ID          string            `json:"id,omitempty"`   // empty for a machine that is down
-	Host        string            `json:"host,omitempty"` // may be unknown for a lost agent
-	State       string            `json:"state"`
-	Since       *time.Time        `json:"since,omitempty"` // when it entered the state, if known
-	Version     string            `json:"version,omitempty"`
+	ID          string            `json:"id,omitempty"`      // empty for a machine that is down
+	Host        string            `json:"host,omitempty"`    // may be unknown for a lost agent
+	State       string            `json:"state"`             // one of AgentStates
+	Since       *time.Time        `json:"since,omitempty"`   // when it entered the state, if known
+	Version     string            `json:"version,omitempty"` // of Mesos
 	Attributes  map[string]string `json:"attributes,omitempty"`
 	Resources   []AgentResource   `json:"resources,omitempty"`
-	Reserved    []Reservation     `json:"reserved,omitempty"` // for roles that are not the dispatcher's
+	Reserved    []Reservation     `json:"reserved,omitempty"` // reservations for roles other than the dispatcher's
 	Maintenance *Maintenance      `json:"maintenance,omitempty"`
 	Exclusions  []HostExclusion   `json:"exclusions,omitempty"`
 	Drivers     []AgentTask       `json:"drivers,omitempty"`
@@ -51,13 +51,13 @@ type AgentResource struct {
 	Total  float64 `json:"total"`
 	Ours   float64 `json:"ours"`   // used by drivers and executors of this cluster
 	Others float64 `json:"others"` // used by other frameworks, such as those of drivers with executors of their own
-	Free   float64 `json:"free"`   // for the dispatcher's role
+	Free   float64 `json:"free"`   // available to the dispatcher's role
 }
 
-// Reservation is a part of an agent that only one role can use.
+// Reservation is the amount of one resource of an agent that only one Mesos role can use.
 type Reservation struct {
 	Role  string  `json:"role"`
-	Name  string  `json:"name"`
+	Name  string  `json:"name"` // of the resource, such as cpus
 	Total float64 `json:"total"`
 }
 
@@ -76,7 +76,7 @@ type HostExclusion struct {
 
 // AgentTask is a driver, or an executor of an application, on an agent.
 type AgentTask struct {
-	App    string  `json:"app,omitempty"` // of an executor
+	App    string  `json:"app,omitempty"` // the application of an executor; empty for a driver
 	ID     string  `json:"id"`
 	Name   string  `json:"name,omitempty"`
 	State  string  `json:"state"`
@@ -84,25 +84,26 @@ type AgentTask struct {
 	MemMiB int64   `json:"memMiB"`
 }
 
-// ListAgents answers GET /v1/agents with these parameters. An error means that one of them is invalid.
+// ListAgents computes the response to GET /v1/agents from the request's query parameters. An error means that one of
+// them is invalid.
 type ListAgents func(ctx context.Context, parameters url.Values) (AgentList, error)
 
-// AgentList is one page of agents, by host; those that Mesos has lost come last.
+// AgentList is one page of agents, sorted by host. Agents that Mesos has lost come last.
 type AgentList struct {
 	Agents []Agent `json:"agents"`
 	// AsOf is when Mesos reported this data. Drivers, executors and exclusions are always current.
 	AsOf time.Time `json:"asOf"`
-	// FromLog means that Mesos has never answered this node: the list contains only the agents that have running
+	// FromLog means that Mesos has never responded to this node: the list contains only the agents that have running
 	// tasks according to the cluster's log.
 	FromLog bool   `json:"fromLog,omitempty"`
-	Problem string `json:"problem,omitempty"` // why the answer is old or incomplete
-	Role    string `json:"role"`              // of the dispatcher
+	Problem string `json:"problem,omitempty"` // why the list is old or incomplete
+	Role    string `json:"role"`              // the dispatcher's Mesos role
 
-	// The counts cover all pages.
+	// Matching counts the agents that match the query, and Resources sums up their resources. Both cover all pages.
 	Matching  int             `json:"matching"`
 	Resources []AgentResource `json:"resources"`
 	// States and Excluded count the agents that match the search text, regardless of the state filter.
 	States     map[string]int `json:"states"`
-	Excluded   int            `json:"excluded"` // by an application
-	NextCursor string         `json:"nextCursor,omitempty"`
+	Excluded   int            `json:"excluded"`             // excluded by an application
+	NextCursor string         `json:"nextCursor,omitempty"` // continues the list; empty on the last page
 }

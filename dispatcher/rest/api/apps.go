@@ -5,6 +5,9 @@ import (
 	"time"
 )
 
+// This file has the messages of /v1/apps, through which the driver of an application in client mode requests executors
+// and follows them. A path that starts with ... is relative to /v1/apps/{id}.
+
 // Application is the registration of an application in client mode. The nodes keep
 // the requested number of executors running for it.
 type Application struct {
@@ -46,12 +49,12 @@ const (
 // AppStatus is the current state of an application.
 type AppStatus struct {
 	ID            string `json:"id"`
-	ApplicationID string `json:"applicationId,omitempty"` // in Spark: the Mesos framework id
+	ApplicationID string `json:"applicationId,omitempty"` // Spark's id for the application, which is its Mesos framework id
 	Name          string `json:"name"`
 	State         string `json:"state"`                  // one of the App… constants
 	User          string `json:"user,omitempty"`         // system user of its executors
 	RegisteredBy  string `json:"registeredBy,omitempty"` // name of the client, if it was known
-	Queue         string `json:"queue,omitempty"`        // that of its driver or, in client mode, its own
+	Queue         string `json:"queue,omitempty"`        // the queue of its driver or, in client mode, its own
 	Reason        string `json:"reason,omitempty"`       // why it was stopped
 	// Expired means that it was stopped because its driver was silent for too long. The driver
 	// may continue with a new application.
@@ -61,8 +64,8 @@ type AppStatus struct {
 	HeardAt      time.Time  `json:"heardAt"` // when a heartbeat from its driver was last committed
 	// FailoverTimeoutMs counts from the last heartbeat, which can be later than HeardAt.
 	FailoverTimeoutMs int64          `json:"failoverTimeoutMs"`
-	Totals            []ProfileTotal `json:"totals"`
-	Hosts             []string       `json:"hosts,omitempty"` // preferred
+	Totals            []ProfileTotal `json:"totals"`          // the requested executors, by resource profile
+	Hosts             []string       `json:"hosts,omitempty"` // the hosts that the driver prefers
 	// Checkpoint means that the executors survive a restart of their agent.
 	Checkpoint bool `json:"checkpoint,omitempty"`
 	// FineGrained means that the application launches tasks instead of executors, so Live, Running
@@ -108,16 +111,18 @@ func (s *AppStatus) Lacks() bool {
 	return s.StoppedAt == nil && wanted > int64(s.Live)
 }
 
-// MayLack is like Lacks. But if there are several resource profiles, it is also true while the
-// application wants any executors, because others may be idle. In fine-grained mode, only the leader knows.
+// MayLack reports whether the application may lack executors. It is true whenever Lacks is. With several resource
+// profiles, it is also true while the application wants any executors, because those that it has may belong to another
+// profile. In fine-grained mode, only the leader knows, so it is true until the application stops.
 func (s *AppStatus) MayLack() bool {
 	wanted := slices.ContainsFunc(s.Totals, func(t ProfileTotal) bool { return t.Total > 0 })
-	return s.Lacks() || s.StoppedAt == nil && (s.FineGrained || wanted && len(s.Totals) > 1)
+	undecidable := s.FineGrained || (wanted && len(s.Totals) > 1)
+	return s.Lacks() || (s.StoppedAt == nil && undecidable)
 }
 
 // Over reports whether the application has ended permanently.
 func (s *AppStatus) Over() bool {
-	return s.State == AppStopped || s.State == AppRemoved && s.StoppedAt != nil
+	return s.State == AppStopped || (s.State == AppRemoved && s.StoppedAt != nil)
 }
 
 // DriverAway is the reason for excluding all hosts ("*") after the driver has closed its
@@ -130,12 +135,12 @@ func (s *AppStatus) DriverAway() bool {
 	return slices.ContainsFunc(s.Exclusions, func(x AppExclusion) bool { return x.Host == "*" && x.Reason == DriverAway })
 }
 
-// AppRegistration is the answer to a registration.
+// AppRegistration is the response to a registration.
 type AppRegistration struct {
 	AppStatus
-	// Secret authenticates the application's driver, as a bearer token. Only the client
-	// that has registered the application gets it: repeating the registration with the same
-	// idempotency key returns it again, with another key it is missing.
+	// Secret authenticates the application's driver, as a bearer token. Only the client that has registered the
+	// application gets it. A repeated registration returns it again if it has the same idempotency key, and omits it
+	// otherwise.
 	Secret string `json:"secret,omitempty"`
 }
 
@@ -145,8 +150,8 @@ type ProfileTotal struct {
 	Profile   uint32 `json:"profile"` // 0 is the default profile
 	Total     int64  `json:"total"`
 	Cores     int64  `json:"cores,omitempty"`
-	MemoryMiB int64  `json:"memoryMiB,omitempty"` // of the heap
-	// OverheadMiB is the container's memory in addition to the heap; 0: the default for its size.
+	MemoryMiB int64  `json:"memoryMiB,omitempty"` // the size of the heap
+	// OverheadMiB is the container's memory in addition to the heap. 0 means the default for the heap's size.
 	OverheadMiB int64 `json:"overheadMiB,omitempty"`
 	GPUs        int64 `json:"gpus,omitempty"`
 	// Resources are custom resources that agents advertise, in Mesos' notation: fpga:1;nic:2.
@@ -157,8 +162,8 @@ type ProfileTotal struct {
 // driver excludes, or both. A nil field leaves the current value unchanged.
 type AppTotals struct {
 	Totals []ProfileTotal `json:"totals,omitzero"`
-	// Hosts maps each preferred host to the number of pending tasks that prefer it. It
-	// belongs to Totals.
+	// Hosts maps each preferred host to the number of pending tasks that prefer it. It can only be sent together with
+	// Totals.
 	Hosts map[string]int `json:"hosts,omitempty"`
 	// ProfileHosts are the Hosts of profiles other than 0.
 	ProfileHosts map[uint32]map[string]int `json:"profileHosts,omitempty"`
@@ -168,17 +173,18 @@ type AppTotals struct {
 
 // AppKill is the body of POST .../kill.
 type AppKill struct {
-	Executors []string `json:"executors"` // ids
+	Executors []string `json:"executors"` // the ids of the executors to kill
 }
 
-// AppExclusion excludes a host from running executors, or an agent if failures
-// there are the reason.
+// AppExclusion is a host on which an application gets no new executors. If failures are the reason, it names an agent
+// instead.
 type AppExclusion struct {
 	Host    string     `json:"host,omitempty"`
 	AgentID string     `json:"agentId,omitempty"`
 	Until   *time.Time `json:"until,omitempty"` // nil means permanently
 	Reason  string     `json:"reason,omitempty"`
-	// ByDriver means that the driver has excluded it, or is away. AppExclude does not undo that.
+	// ByDriver means that the driver has excluded the host, or is away. A request to .../admit does not undo such an
+	// exclusion.
 	ByDriver bool `json:"byDriver,omitempty"`
 }
 
@@ -210,7 +216,7 @@ type AppExecutor struct {
 	AgentID    string     `json:"agentId,omitempty"`
 	Host       string     `json:"host,omitempty"`
 	Cores      int64      `json:"cores"`
-	MemMiB     int64      `json:"memMiB"` // of the container
+	MemMiB     int64      `json:"memMiB"` // the memory of the whole container
 	GPUs       int64      `json:"gpus,omitempty"`
 	LaunchedAt time.Time  `json:"launchedAt"`
 	RunningAt  *time.Time `json:"runningAt,omitempty"`
@@ -224,7 +230,7 @@ type AppExecutor struct {
 	// LeaveReason is set once the executor must leave its agent, and says why. LeaveBy is the deadline, if known.
 	LeaveReason string     `json:"leaveReason,omitempty"`
 	LeaveBy     *time.Time `json:"leaveBy,omitempty"`
-	// PreemptedBy is the queue whose guarantee makes it leave.
+	// PreemptedBy is the queue whose guarantee makes the executor leave.
 	PreemptedBy string `json:"preemptedBy,omitempty"`
 	// CausedByApp is true if the application caused the end, and not the cluster or a
 	// request. Spark then counts the tasks on the executor as failed.

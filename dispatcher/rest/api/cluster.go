@@ -6,25 +6,29 @@ import (
 	"time"
 )
 
-// Cluster is the cluster as seen by the answering node.
+// This file has the messages about the cluster itself: its status, the operators' changes to it, its journal, and the
+// stream of events.
+
+// Cluster is the status of the cluster as seen by the responding node. It is the response to GET /v1/cluster, and to a
+// ClusterChange.
 type Cluster struct {
 	// ID is random. It is empty while some node runs a release without cluster ids.
 	ID           string        `json:"id,omitempty"`
-	Leader       string        `json:"leader"` // id, or empty if unknown
+	Leader       string        `json:"leader"` // the leader's id, or empty if it is unknown
 	Term         uint64        `json:"term"`
 	CommitIndex  uint64        `json:"commitIndex"`
 	AppliedIndex uint64        `json:"appliedIndex"`
 	Nodes        []ClusterNode `json:"nodes"`
 	Framework    Framework     `json:"framework"`
 	QueueFull    string        `json:"queueFull,omitempty"` // why no more drivers are accepted at the moment
-	Problem      string        `json:"problem,omitempty"`   // why the answering node is not part of the cluster
+	Problem      string        `json:"problem,omitempty"`   // why the responding node is not part of the cluster
 	Certificates []Certificate `json:"certificates,omitempty"`
 	Deadlocks    []Deadlock    `json:"deadlocks,omitempty"`
 	// Backups has an entry for each member that saves automatic backups.
 	Backups []Backup `json:"backups,omitempty"`
 	// ExpiringTokens are in the order in which they expire.
 	ExpiringTokens []ExpiringToken `json:"expiringTokens,omitempty"`
-	// ConfiguredMaster is the answering node's --master, without a password.
+	// ConfiguredMaster is the responding node's --master, without a password.
 	ConfiguredMaster string `json:"configuredMaster,omitempty"`
 	// ImportSettings is set only while the cluster waits for an import.
 	ImportSettings *ImportSettings `json:"importSettings,omitempty"`
@@ -35,21 +39,22 @@ type Cluster struct {
 // ClusterNode is a member of the cluster.
 type ClusterNode struct {
 	ID      string `json:"id"`
-	Raft    string `json:"raft"`
-	REST    string `json:"rest"`
+	Raft    string `json:"raft"` // its host:port for the other nodes
+	REST    string `json:"rest"` // the base URL of its REST API
 	WebUI   string `json:"webui,omitempty"`
 	Version string `json:"version,omitempty"`
 	Voter   bool   `json:"voter"`
 	Healthy bool   `json:"healthy"`
-	// LastContact is when the answering node last heard from this one. It is omitted
+	// LastContact is when the responding node last heard from this one. It is omitted
 	// if it never has.
 	LastContact time.Time `json:"lastContact,omitzero"`
 	Problem     string    `json:"problem,omitempty"` // what is wrong with the node
 	Warning     string    `json:"warning,omitempty"` // a problem that needs attention although the node is healthy
 	Differs     bool      `json:"differs,omitempty"` // its state was found to differ from that of the others
-	// LacksFiles is how many uploaded files it lacks that another node has.
+	// LacksFiles is the number of uploaded files that this node lacks and another one has.
 	LacksFiles int `json:"lacksFiles,omitempty"`
-	// CannotLead is why it could not take over as the leader now. It does not affect Healthy, which is only about Raft.
+	// CannotLead is why the node is not eligible to take over as the leader now. It does not affect Healthy, which is
+	// only about Raft.
 	CannotLead string `json:"cannotLead,omitempty"`
 }
 
@@ -58,7 +63,7 @@ type Framework struct {
 	ID     string `json:"id,omitempty"`
 	State  string `json:"state"` // NEW, SUBSCRIBED, DISCONNECTED, TORN_DOWN, REMOVED
 	Master string `json:"master,omitempty"`
-	// RefusesDrivers means that no driver can be submitted: Mesos has never answered or has removed
+	// RefusesDrivers means that no driver can be submitted: Mesos has never responded or has removed
 	// the framework, or the cluster is retired.
 	RefusesDrivers bool `json:"refusesDrivers,omitempty"`
 	// Problem says why the leader is not subscribed, if the leader responds.
@@ -67,10 +72,10 @@ type Framework struct {
 	Retired bool `json:"retired,omitempty"`
 }
 
-// ImportSettings are the settings of the answering node that must suit the dispatcher that it takes over from.
+// ImportSettings are the settings of the responding node that must suit the dispatcher that it takes over from.
 type ImportSettings struct {
 	Node string `json:"node"`
-	// The node subscribes to Mesos with these.
+	// Principal, Role and User are those with which the node subscribes to Mesos.
 	Principal string `json:"principal,omitempty"`
 	Role      string `json:"role"`
 	User      string `json:"user"`
@@ -79,11 +84,12 @@ type ImportSettings struct {
 	CountLaunched bool  `json:"countLaunched,omitempty"`
 }
 
-// Deadlock is a group of running drivers that wait for executors, and hold the room for them themselves.
+// Deadlock is a group of running drivers that wait for executors, while they themselves occupy the room that those
+// executors need.
 type Deadlock struct {
 	Drivers      []string `json:"drivers,omitempty"`      // in cluster mode
 	Applications []string `json:"applications,omitempty"` // in client mode
-	// Probable means that some of them have executors, and so may only be slow.
+	// Probable means that some of the drivers have executors, and so may only be slow.
 	Probable bool   `json:"probable,omitempty"`
 	Problem  string `json:"problem"`
 	Remedy   string `json:"remedy"`
@@ -97,7 +103,7 @@ type Backup struct {
 	IntervalSeconds int64     `json:"intervalSeconds"`
 }
 
-// Certificate is a file with a certificate.
+// Certificate describes a certificate file of a node, and when it expires.
 type Certificate struct {
 	Node    string    `json:"node"`
 	File    string    `json:"file"` // on the host of the node
@@ -106,21 +112,20 @@ type Certificate struct {
 	Warning string `json:"warning,omitempty"`
 }
 
-// ClusterChangeLimit is how long a server works on a ClusterChange. A joining node has to catch up
-// in this time.
+// ClusterChangeLimit is the server's timeout for a ClusterChange. A joining node has to catch up within it.
 const ClusterChangeLimit = 2 * time.Minute
 
-// ClusterChange is an operator's request. Which fields are used depends on the route.
+// ClusterChange is the body of an operator's request below /v1/cluster. Each field names the routes that use it.
 type ClusterChange struct {
 	ID       string `json:"id,omitempty"`       // join, remove
 	Raft     string `json:"raft,omitempty"`     // join: the node's host:port for the other nodes
 	NonVoter bool   `json:"nonVoter,omitempty"` // join: the node gets the log but no vote
-	To       string `json:"to,omitempty"`       // transfer; empty: preferably a node that could lead
+	To       string `json:"to,omitempty"`       // transfer: the new leader; if empty, preferably an eligible node
 	// Force removes a node although it has the only copy of a file, or retires a cluster although it is connected to Mesos.
 	Force bool `json:"force,omitempty"`
 }
 
-// Verification is a comparison of the nodes' states.
+// Verification is the response to POST /v1/cluster/verify, which compares the nodes' states.
 type Verification struct {
 	Index uint64         `json:"index"` // the log index at which the states were compared
 	Nodes []NodeChecksum `json:"nodes"`
@@ -136,7 +141,7 @@ type NodeChecksum struct {
 	Differs bool `json:"differs"`
 }
 
-// Journal lists the cluster's recent events, latest first.
+// Journal is the response to GET /v1/cluster/events. It lists the cluster's recent events, latest first.
 type Journal struct {
 	Events []ClusterEvent `json:"events"`
 }
@@ -150,8 +155,8 @@ type ClusterEvent struct {
 	Subject string     `json:"subject,omitempty"` // the latest driver, application or token concerned
 	User    string     `json:"user,omitempty"`    // who did it, if known
 	Message string     `json:"message,omitempty"`
-	Count   int        `json:"count"`
-	Since   *time.Time `json:"since,omitempty"`  // the first of several
+	Count   int        `json:"count"`            // how many events share this entry
+	Since   *time.Time `json:"since,omitempty"`  // the time of the first of them, if there are several
 	Change  string     `json:"change,omitempty"` // the new values, such as "running 3 (was 2)"
 }
 
@@ -161,6 +166,7 @@ func (e *ClusterEvent) String() string { return e.line("") }
 // Detailed is like String, but includes Change.
 func (e *ClusterEvent) Detailed() string { return e.line(e.Change) }
 
+// line returns the event as a line, with change among its details unless that is empty.
 func (e *ClusterEvent) line(change string) string {
 	text := e.Event
 	if e.User != "" {
@@ -185,7 +191,7 @@ func (e *ClusterEvent) line(change string) string {
 	return text
 }
 
-// The event types.
+// The values of Event.Type.
 const (
 	EventDriver    = "driver"
 	EventFramework = "framework"
@@ -200,16 +206,16 @@ const (
 	EventReset = "reset"
 )
 
-// Event is a change of the replicated state. Numbers are the same on every node.
+// Event is a change of the replicated state, as sent by GET /v1/events.
 type Event struct {
 	Type   string    `json:"type"`
-	Change uint64    `json:"change"`
-	Index  uint64    `json:"index,omitempty"`
+	Change uint64    `json:"change"`          // the number of the change, which is the same on every node
+	Index  uint64    `json:"index,omitempty"` // the log index of the change
 	At     time.Time `json:"at,omitzero"`
 	ID     string    `json:"id,omitempty"` // of the driver, the node or the framework
 	Event  string    `json:"event,omitempty"`
-	From   string    `json:"from,omitempty"`
-	To     string    `json:"to,omitempty"`
+	From   string    `json:"from,omitempty"` // the state before the change
+	To     string    `json:"to,omitempty"`   // the state after the change
 	TaskID string    `json:"taskId,omitempty"`
 	Reason string    `json:"reason,omitempty"`
 	Driver *Summary  `json:"driver,omitempty"` // after the change

@@ -18,7 +18,7 @@ type Summary struct {
 	MemMiB      int64      `json:"memMiB"`
 	Supervise   bool       `json:"supervise"`
 	User        string     `json:"user,omitempty"`
-	Labels      string     `json:"labels,omitempty"` // of its task, as in spark.mesos.driver.labels
+	Labels      string     `json:"labels,omitempty"` // the labels of its task, as in spark.mesos.driver.labels
 	SubmittedAt time.Time  `json:"submittedAt"`
 	ChangedAt   time.Time  `json:"changedAt"`
 	FinishedAt  *time.Time `json:"finishedAt,omitempty"`
@@ -29,7 +29,7 @@ type Summary struct {
 	AgentID      string     `json:"agentId,omitempty"` // of the latest attempt
 	AgentHost    string     `json:"agentHost,omitempty"`
 	TaskID       string     `json:"taskId,omitempty"`
-	TaskState    string     `json:"taskState,omitempty"` // of the latest status
+	TaskState    string     `json:"taskState,omitempty"` // the Mesos state in the latest status update
 	Reason       string     `json:"reason,omitempty"`
 	// Cause is the reason for the driver's latest failure, without the ids, hosts, numbers and times,
 	// so that similar failures have the same cause.
@@ -68,17 +68,17 @@ type Driver struct {
 	// Waiting says what a driver waits for; nil unless it is QUEUED or RETRYING, or RUNNING without any
 	// executor.
 	Waiting *Placement `json:"waiting,omitempty"`
-	// WebUIURL and HistoryURL are those of its latest application; see AppStatus.
+	// WebUIURL and HistoryURL are the links of the driver's latest application; see AppStatus.
 	WebUIURL   string `json:"webUiUrl,omitempty"`
 	HistoryURL string `json:"historyUrl,omitempty"`
-	// Cost is nil before its first launch.
+	// Cost is nil before the driver's first launch.
 	Cost *Cost `json:"cost,omitempty"`
-	// Forgotten means that the driver's record has been deleted, and that this is only its outcome: the id, the user, the states, the
-	// times, the number of attempts, the reason and the cause.
+	// Forgotten means that the driver's record has been deleted, and that this is only its outcome: the id, the user,
+	// the states, the times, the number of attempts, the reason and the cause.
 	Forgotten bool `json:"forgotten,omitempty"`
 }
 
-// Cost is what a job has held so far, over all of its attempts, whether or not it has used it.
+// Cost is the resources that a job has occupied so far, over all of its attempts, whether or not it has used them.
 type Cost struct {
 	CoreHours float64 `json:"coreHours"` // of the driver, and of the executors that the nodes have launched
 	GiBHours  float64 `json:"gibHours"`  // likewise, for memory with its overhead
@@ -87,6 +87,7 @@ type Cost struct {
 	DriverGiBHours  float64 `json:"driverGibHours"`
 }
 
+// String returns the cost in words, with the driver's part in parentheses.
 func (c Cost) String() string {
 	return fmt.Sprintf("%.3f core-hours and %.3f GiB-hours (the driver: %.3f and %.3f)",
 		c.CoreHours, c.GiBHours, c.DriverCoreHours, c.DriverGiBHours)
@@ -95,10 +96,10 @@ func (c Cost) String() string {
 // Placement describes how well the agents fit a driver or an application's next executor, based on their latest
 // offers to the leader.
 type Placement struct {
-	Reason   string     `json:"reason"`             // one sentence
-	Agents   int        `json:"agents"`             // that have made an offer to this leader
+	Reason   string     `json:"reason"`             // a summary in one sentence
+	Agents   int        `json:"agents"`             // agents that have made an offer to this leader
 	Fits     int        `json:"fits"`               // agents that have room now
-	HeldBack []HeldBack `json:"heldBack,omitempty"` // the others
+	HeldBack []HeldBack `json:"heldBack,omitempty"` // the other agents, by the rule that they fail
 	Ahead    int        `json:"ahead"`              // drivers that are placed first, up to 10,000
 	// Never says that no known agent could run the driver, even if nothing else ran there.
 	Never bool `json:"never,omitempty"`
@@ -113,7 +114,7 @@ type HeldBack struct {
 	Agents int    `json:"agents"`
 }
 
-// DryRun is what would happen to a submission.
+// DryRun is the response to POST /v1/drivers/dry-run. It says what would happen to a submission.
 type DryRun struct {
 	Warnings  []string  `json:"warnings"`
 	Placement Placement `json:"placement"`
@@ -127,22 +128,22 @@ type Resubmission struct {
 	Warnings []string `json:"warnings,omitempty"`
 	// Skipped means that nothing was submitted, because the driver had already been resubmitted as ID.
 	Skipped  bool `json:"skipped,omitempty"`
-	Repeated bool `json:"repeated,omitempty"` // see SubmissionResponse
+	Repeated bool `json:"repeated,omitempty"` // the response is that of an earlier request; see SubmissionResponse
 }
 
 // Attempt is one task of a driver.
 type Attempt struct {
-	Number      int         `json:"number"` // from 1
+	Number      int         `json:"number"` // counted from 1
 	TaskID      string      `json:"taskId"`
 	AgentID     string      `json:"agentId,omitempty"`
 	AgentHost   string      `json:"agentHost,omitempty"`
 	FrameworkID string      `json:"frameworkId,omitempty"` // the id that the driver itself registers with
 	LaunchedAt  *time.Time  `json:"launchedAt,omitempty"`  // when the intent was committed
-	StartedAt   *time.Time  `json:"startedAt,omitempty"`   // first status
-	EndedAt     *time.Time  `json:"endedAt,omitempty"`     // terminal status
+	StartedAt   *time.Time  `json:"startedAt,omitempty"`   // the time of the first status update
+	EndedAt     *time.Time  `json:"endedAt,omitempty"`     // the time of the terminal status update
 	Dropped     bool        `json:"dropped,omitempty"`     // Mesos did not start it, or it could not download the plug-in
 	Reason      string      `json:"reason,omitempty"`      // one line: why it ended, unless it finished
-	Status      *TaskStatus `json:"status,omitempty"`      // the latest one
+	Status      *TaskStatus `json:"status,omitempty"`      // the latest status update
 	Failure     *Failure    `json:"failure,omitempty"`     // nil if unknown
 }
 
@@ -180,10 +181,10 @@ type DriverList struct {
 
 // Counts is the number of drivers by state.
 type Counts struct {
-	Waiting  int `json:"waiting"`
-	Active   int `json:"active"`
-	Retrying int `json:"retrying"`
-	Finished int `json:"finished"`
+	Waiting  int `json:"waiting"`  // queued
+	Active   int `json:"active"`   // launched, and not yet ended
+	Retrying int `json:"retrying"` // waiting to be launched again
+	Finished int `json:"finished"` // ended in any way, and still retained
 }
 
 // Headers of a response with the output of a driver or an executor.
@@ -205,7 +206,7 @@ const (
 type LogChunk struct {
 	Gap      string `json:"gap,omitempty"` // says that output may be missing before Data, and why
 	Data     []byte `json:"data,omitempty"`
-	Position string `json:"position"` // after Data; opaque
+	Position string `json:"position"` // the opaque position after Data; see HeaderPosition
 	Offset   int64  `json:"offset"`   // after Data, in the current file; 0 if Data is from a rotated one
 	// ModifiedAt is the time of the last write, by the agent's clock. Only the first chunk of a tail has it.
 	ModifiedAt time.Time `json:"modifiedAt,omitzero"`

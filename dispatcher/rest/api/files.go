@@ -1,5 +1,8 @@
 package api
 
+// This file has the messages of /v1/files. A client sends a FileCheck, uploads the MissingFiles, and then refers to the
+// files in a submission.
+
 // File identifies an uploaded file. It is the response of PUT /v1/files/{sha256}.
 type File struct {
 	SHA256 string `json:"sha256"` // in lowercase hexadecimal
@@ -26,15 +29,16 @@ type StoredFile struct {
 	File
 	References int  `json:"references"`     // the number of drivers and schedules that refer to it
 	Lost       bool `json:"lost,omitempty"` // no node has it, so it must be uploaded again
-	// Name is what a schedule or the latest driver calls it. It is empty if none refers to it.
+	// Name is the file's name in a schedule or in the latest driver that uses it. It is empty if none refers to the
+	// file.
 	Name string `json:"name,omitempty"`
 }
 
 // PrunedFiles is the response of POST /v1/files/prune.
 type PrunedFiles struct {
 	Deleted  []File `json:"deleted"`
-	Repeated bool   `json:"repeated,omitempty"` // see SubmissionResponse
-	// Retried is set by the client if it sent the request again, and the cluster did not recognize a repetition. Before command
-	// set 10 it never does, so Deleted may lack the files that the first attempt deleted.
+	Repeated bool   `json:"repeated,omitempty"` // the response is that of an earlier request; see SubmissionResponse
+	// Retried is set by the client if it sent the request again, and the cluster did not recognize the retry. Before
+	// command set 10, the cluster never does, so Deleted may lack the files that the first attempt deleted.
 	Retried bool `json:"retried,omitempty"`
 }

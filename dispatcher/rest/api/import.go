@@ -1,7 +1,7 @@
 package api
 
-// ImportRequest imports drivers from another dispatcher: POST /v1/admin/import.
-// It may be repeated.
+// ImportRequest is the body of POST /v1/admin/import, which imports drivers from another dispatcher. It may be
+// repeated.
 type ImportRequest struct {
 	// FrameworkID is the other dispatcher's framework id. The first import sets it
 	// for the cluster.
@@ -13,7 +13,7 @@ type ImportRequest struct {
 	// imports.
 	Complete bool           `json:"complete,omitempty"`
 	Drivers  []ImportDriver `json:"drivers,omitempty"`
-	// LeftOut may only be set if the ImportRecord is Supported.
+	// LeftOut lists drivers that are not imported. It may only be set if ImportRecord.Supported is true.
 	LeftOut *ImportLeftOut `json:"leftOut,omitempty"`
 }
 
@@ -33,19 +33,19 @@ type ImportDriver struct {
 	Supervise bool    `json:"supervise,omitempty"`
 	State     string  `json:"state"` // QUEUED, RUNNING or RETRYING
 
-	// These describe the latest attempt.
+	// The following fields describe the latest attempt. Their times are in Unix milliseconds.
 	Attempt     uint32        `json:"attempt,omitempty"`
 	TaskID      string        `json:"taskId,omitempty"`
 	AgentID     string        `json:"agentId,omitempty"`
 	FrameworkID string        `json:"frameworkId,omitempty"` // the id that the driver itself registers with
 	LaunchedMs  int64         `json:"launchedMs,omitempty"`
-	Retries     int32         `json:"retries,omitempty"` // consecutive failed attempts
-	WaitSeconds int32         `json:"waitSeconds,omitempty"`
+	Retries     int32         `json:"retries,omitempty"`     // consecutive failed attempts
+	WaitSeconds int32         `json:"waitSeconds,omitempty"` // the back-off after the latest retry
 	NotBeforeMs int64         `json:"notBeforeMs,omitempty"` // earliest next launch
-	Last        *ImportStatus `json:"last,omitempty"`
+	Last        *ImportStatus `json:"last,omitempty"`        // the latest task status
 
-	// Digest identifies what the other dispatcher has stored, in up to 32 bytes. It may only be set if the
-	// ImportRecord is Supported.
+	// Digest identifies what the other dispatcher has stored, in up to 32 bytes. It may only be set if
+	// ImportRecord.Supported is true.
 	Digest string `json:"digest,omitempty"`
 }
 
@@ -59,7 +59,7 @@ type ImportSubmission struct {
 	ClientSparkVersion   string            `json:"clientSparkVersion,omitempty"`
 }
 
-// ImportStatus is the latest task status of an attempt, with the numbers of
+// ImportStatus is the latest task status of an attempt. State, Source and Reason are the numbers of the enums in
 // mesos.proto.
 type ImportStatus struct {
 	State      int32   `json:"state"`
@@ -68,7 +68,7 @@ type ImportStatus struct {
 	Reason     *int32  `json:"reason,omitempty"`
 	AgentID    string  `json:"agentId,omitempty"`
 	ExecutorID string  `json:"executorId,omitempty"`
-	Timestamp  float64 `json:"timestamp,omitempty"` // seconds
+	Timestamp  float64 `json:"timestamp,omitempty"` // Unix seconds
 	UUID       []byte  `json:"uuid,omitempty"`
 }
 
@@ -82,8 +82,8 @@ const (
 // ImportOutcome is the outcome for one driver.
 type ImportOutcome struct {
 	ID       string   `json:"id"`
-	Outcome  string   `json:"outcome"`
-	Reason   string   `json:"reason,omitempty"` // for a refusal
+	Outcome  string   `json:"outcome"`          // ImportImported, ImportKnown or ImportRefused
+	Reason   string   `json:"reason,omitempty"` // why the driver was refused
 	Warnings []string `json:"warnings,omitempty"`
 }
 
@@ -102,7 +102,8 @@ type ImportLeftOut struct {
 	Last bool `json:"last,omitempty"`
 }
 
-// ImportRecord is what the other dispatcher had stored when its drivers were imported: GET /v1/admin/import/record.
+// ImportRecord is the response to GET /v1/admin/import/record. It says what the other dispatcher had stored when its
+// drivers were imported.
 type ImportRecord struct {
 	Supported         bool          `json:"supported"`         // all members can keep a record
 	Whole             bool          `json:"whole"`             // every stored driver has an entry
@@ -110,7 +111,8 @@ type ImportRecord struct {
 	Entries           []ImportEntry `json:"entries"`
 }
 
-// ImportEntry has the values of an ImportDriver. A driver that was left out has no State or Attempt.
+// ImportEntry is one driver in an ImportRecord, with the values that its ImportDriver had. A driver that was left out
+// has no State or Attempt.
 type ImportEntry struct {
 	ID      string `json:"id"`
 	State   string `json:"state,omitempty"`

@@ -2,6 +2,9 @@ package api
 
 import "time"
 
+// This file has the messages of /v1/schedules. A schedule submits a driver, called a run, at each time that its cron
+// expression matches. A backfill starts runs for earlier times.
+
 // ScheduleTimes says when a schedule runs. Zero values mean the defaults.
 type ScheduleTimes struct {
 	// Cron has five fields, or is @hourly, @daily, @every 10m and the like.
@@ -20,23 +23,23 @@ type ScheduleTimes struct {
 	Keep     int   `json:"keep,omitempty"` // how many finished runs are kept; default 10
 }
 
-// NewSchedule creates a schedule or replaces one.
+// NewSchedule is the body of PUT /v1/schedules/{id}, which creates a schedule or replaces one.
 type NewSchedule struct {
 	ScheduleTimes
 	Submission CreateRequest `json:"submission"` // what each run submits
 }
 
-// Schedule describes a schedule.
+// Schedule describes a schedule: its settings, its next time, and how its runs have fared.
 type Schedule struct {
 	Name string `json:"name"`
 	ScheduleTimes
-	Revision  string    `json:"revision"` // for If-Match
-	User      string    `json:"user,omitempty"`
+	Revision  string    `json:"revision"`       // to send in If-Match with a change
+	User      string    `json:"user,omitempty"` // the owner
 	ChangedBy string    `json:"changedBy,omitempty"`
 	ChangedAt time.Time `json:"changedAt"`
 	Paused    bool      `json:"paused"`
 	Note      string    `json:"note,omitempty"` // why it is paused
-	// NextAt is missing if the schedule is paused, or new.
+	// NextAt is the next scheduled time. It is missing if the schedule is paused, or new.
 	NextAt *time.Time `json:"nextAt,omitempty"`
 	// Waiting lists the times of runs that are due or were requested, but could not start yet.
 	Waiting []time.Time `json:"waiting,omitempty"`
@@ -94,7 +97,7 @@ type BackfillProgress struct {
 	Waiting   int    `json:"waiting"` // times that have no run yet
 	// FailedTimes lists the times whose run failed, also in earlier backfills, until they are run again.
 	FailedTimes []time.Time `json:"failedTimes,omitempty"`
-	IgnorePause bool        `json:"ignorePause,omitempty"` // no pause holds it
+	IgnorePause bool        `json:"ignorePause,omitempty"` // the backfill runs even while the schedule is paused
 }
 
 // ScheduleList is the response to GET /v1/schedules.
@@ -108,19 +111,20 @@ type ScheduleList struct {
 type ScheduleChange struct {
 	Schedule
 	Warnings []string `json:"warnings,omitempty"`
-	Repeated bool     `json:"repeated,omitempty"` // see SubmissionResponse
+	Repeated bool     `json:"repeated,omitempty"` // the response is that of an earlier request; see SubmissionResponse
 }
 
-// SchedulePause pauses a schedule.
+// SchedulePause is the body of POST /v1/schedules/{id}/pause.
 type SchedulePause struct {
-	Note string `json:"note,omitempty"`
+	Note string `json:"note,omitempty"` // why the schedule is paused
 }
 
 // ScheduleBackfill requests a run for each scheduled time between From and To.
 type ScheduleBackfill struct {
 	From time.Time `json:"from,omitzero"`
 	To   time.Time `json:"to,omitzero"`
-	// Failed selects only the times whose run failed, in a backfill or lately. From and To are optional with it.
+	// Failed selects only the times whose run has failed, either in a backfill or recently. From and To are then
+	// optional.
 	Failed bool `json:"failed,omitempty"`
 	DryRun bool `json:"dryRun,omitempty"` // only report the times
 	// Missing selects only the failed, killed, skipped, missed and paused times of the period.
@@ -137,29 +141,31 @@ type ScheduledRuns struct {
 	Times    []time.Time `json:"times,omitempty"`
 	// AlreadyRequested is how many of the times get no new run, because the backfill has an unfinished one.
 	AlreadyRequested int `json:"alreadyRequested,omitempty"`
-	// OlderFailures is how many failed times ScheduleBackfill.Failed has not selected. Missing selects them.
+	// OlderFailures is how many failed times ScheduleBackfill.Failed has not selected. ScheduleBackfill.Missing selects
+	// them.
 	OlderFailures int `json:"olderFailures,omitempty"`
 	// Uncertain and Unknown are the times that ScheduleBackfill.Missing has left out, because they may have run.
 	Uncertain []time.Time `json:"uncertain,omitempty"`
 	Unknown   []time.Time `json:"unknown,omitempty"`
-	// BeforeRestore has those of the Times that Failed or Missing has selected by an outcome from before a restore or a
-	// recovery. They may have been made up since the backup.
+	// BeforeRestore lists those of the Times that were selected as failed or missing by an outcome from before a
+	// restore or a recovery. They may have been run again since the backup was made.
 	BeforeRestore []time.Time `json:"beforeRestore,omitempty"`
 	// Retried is set by the client if it sent a backfill again because the response may have been lost.
 	// No run starts twice. But unless Repeated is set, the other fields describe the retry: runs that the first
 	// attempt started may count as AlreadyRequested, or be missing from Times.
 	Retried  bool `json:"retried,omitempty"`
-	Repeated bool `json:"repeated,omitempty"` // see SubmissionResponse
+	Repeated bool `json:"repeated,omitempty"` // the response is that of an earlier request; see SubmissionResponse
 }
 
 // DeletedSchedule is the response to the deletion of a schedule.
 type DeletedSchedule struct {
 	Name     string `json:"name"`
 	Deleted  bool   `json:"deleted"`
-	Repeated bool   `json:"repeated,omitempty"` // see SubmissionResponse
+	Repeated bool   `json:"repeated,omitempty"` // the response is that of an earlier request; see SubmissionResponse
 }
 
-// ScheduleUpdate changes parts of a schedule. Whatever is nil stays as it is.
+// ScheduleUpdate is the body of POST /v1/schedules/{id}/update, which changes parts of a schedule. The fields are those
+// of ScheduleTimes and CreateRequest. Whatever is nil stays as it is.
 type ScheduleUpdate struct {
 	Cron      *string `json:"cron,omitempty"`
 	Timezone  *string `json:"timezone,omitempty"`
@@ -191,7 +197,7 @@ type FieldChange struct {
 	New   *string `json:"new,omitempty"` // nil if it is removed
 }
 
-// ScheduleOwner gives a schedule to a user.
+// ScheduleOwner is the body of POST /v1/schedules/{id}/give, which makes User the owner of a schedule.
 type ScheduleOwner struct {
 	User string `json:"user"`
 }
@@ -214,11 +220,13 @@ const (
 type TimeOutcome struct {
 	Time    time.Time `json:"time"`    // in the schedule's zone
 	Outcome string    `json:"outcome"` // TimeWaiting and so on
-	// DriverID is the id of its latest run, for as long as that run is kept.
+	// DriverID is the id of the latest run for this time, for as long as that run is kept.
 	DriverID string `json:"driverId,omitempty"`
-	// ScheduledDate is the date that its runs get, if that is not the date of Time because the schedule's zone has changed.
+	// ScheduledDate is the date that runs for this time get. It is set only if it differs from the date of Time,
+	// because the schedule's zone has changed.
 	ScheduledDate string `json:"scheduledDate,omitempty"`
-	// Extra means that somebody has started its run by hand, for no scheduled time. It never counts as missing.
+	// Extra means that somebody has started the run by hand, for no scheduled time. Such a time never counts as
+	// missing.
 	Extra bool `json:"extra,omitempty"`
 }
 

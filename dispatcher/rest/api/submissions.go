@@ -5,6 +5,9 @@ import (
 	"fmt"
 )
 
+// This file has the messages of Spark's submission protocol, with the fields that this server adds to them, and what
+// all requests have in common.
+
 // The actions of Spark's submission protocol.
 const (
 	ActionCreate         = "CreateSubmissionRequest"
@@ -18,14 +21,14 @@ const (
 // protocol version.
 const StatusUnknownProtocol = 468
 
-// CreateRequest is Spark's CreateSubmissionRequest.
+// CreateRequest is Spark's CreateSubmissionRequest, which submits a driver.
 type CreateRequest struct {
-	Action               string            `json:"action"`
+	Action               string            `json:"action"` // ActionCreate
 	AppArgs              []string          `json:"appArgs"`
-	AppResource          string            `json:"appResource"`
+	AppResource          string            `json:"appResource"` // the application's jar or script
 	ClientSparkVersion   string            `json:"clientSparkVersion"`
 	EnvironmentVariables map[string]string `json:"environmentVariables"`
-	MainClass            string            `json:"mainClass"`
+	MainClass            string            `json:"mainClass"` // empty for Python and R
 	SparkProperties      map[string]string `json:"sparkProperties"`
 }
 
@@ -51,9 +54,10 @@ type SubmissionResponse struct {
 
 // NamedRun has the parameters of POST /v1/runs.
 type NamedRun struct {
-	// Name identifies the work among that of the same user. It can be any text of up to 4,096 bytes.
+	// Name identifies a piece of work among the runs of the same user. It can be any text of up to 4,096 bytes.
 	Name string
-	// Generation is any such text, or empty. A run that has succeeded is repeated only for another generation.
+	// Generation is optional, and has the same limit as Name. A run that has succeeded is repeated only for another
+	// generation.
 	Generation string
 	// Supersede kills a live driver of another generation, instead of attaching to it. The decision is then RunStopping.
 	Supersede bool
@@ -80,11 +84,12 @@ type RunDecision string
 const (
 	RunStarted   RunDecision = "started"
 	RunAttached  RunDecision = "attached"  // the run's driver is live
-	RunSucceeded RunDecision = "succeeded" // it has finished
-	RunStopping  RunDecision = "stopping"  // it is being killed; wait for its end, and ask again with a new idempotency key
+	RunSucceeded RunDecision = "succeeded" // the run has already succeeded
+	RunStopping  RunDecision = "stopping"  // the driver is being killed; after its end, ask again with a new idempotency key
 )
 
-// Request identifies a client's request, so that retrying it is safe.
+// Request says who has sent a request, and carries the key that makes it safe to retry. It is not sent as JSON: the
+// server builds it from the request's headers and credentials.
 type Request struct {
 	// Key is the client's idempotency key. Without one, the client never retries the
 	// request.
@@ -99,7 +104,8 @@ type Request struct {
 	Force bool
 }
 
-// Requested completes a reason such as "killed on request" with who asked for it.
+// Requested completes a reason such as "killed on request" with who asked for it, as in "killed on request of alice (an
+// operator)".
 func (r Request) Requested(what string) string {
 	switch {
 	case r.User != "":
@@ -118,10 +124,10 @@ type Outcome string
 
 // The outcomes of a failed request.
 const (
-	// OutcomeNotExecuted: nothing has changed, and retrying is safe.
+	// OutcomeNotExecuted means that nothing has changed, and retrying is safe.
 	OutcomeNotExecuted Outcome = "not_executed"
-	// OutcomeUnknown: the request may have been executed, or may still be. Retrying
-	// is safe only with the same Idempotency-Key.
+	// OutcomeUnknown means that the request may have been executed, or may still be. Retrying is safe only with the
+	// same Idempotency-Key.
 	OutcomeUnknown Outcome = "unknown"
 )
 

@@ -1,11 +1,15 @@
 package api
 
+// This file has the messages of fine-grained mode, in which an application's driver chooses Mesos tasks itself. The
+// leader sends it numbered TaskMessages with offers and updates, and the driver replies with TaskAnswers. A path that
+// starts with ... is relative to /v1/apps/{id}. docs/applications-api.md describes the protocol.
+
 // TaskConnection is the body of POST .../tasks, with which the driver of an application in
-// fine-grained mode connects to the leader. The answer is a stream of TaskMessages, one per line. An
+// fine-grained mode connects to the leader. The response is a stream of TaskMessages, one per line. An
 // empty line is a heartbeat.
 type TaskConnection struct {
-	// Session is that of the latest connection. If it is still valid, the stream repeats the
-	// messages that the driver has not confirmed.
+	// Session is the session of the driver's latest connection, if any. If it is still valid, the stream repeats the
+	// messages that the driver has not acknowledged.
 	Session string `json:"session,omitempty"`
 	// Running lists the ids of all tasks that the driver believes to be running. If Session is no
 	// longer valid, the driver gets a terminal update for each of them that is not.
@@ -29,34 +33,35 @@ type TaskMessage struct {
 
 // TaskOffer is an agent that can run tasks.
 type TaskOffer struct {
-	Agent string `json:"agent"` // its id
+	Agent string `json:"agent"` // the agent's id
 	Host  string `json:"host"`
 	Cores int    `json:"cores"`
 }
 
 // TaskUpdate is a change in a task's state.
 type TaskUpdate struct {
-	ID      int64  `json:"id"`
-	State   string `json:"state"` // one of Spark's TaskState
+	ID      int64  `json:"id"`    // the task's id
+	State   string `json:"state"` // a value of Spark's TaskState
 	Data    []byte `json:"data,omitempty"`
 	Message string `json:"message,omitempty"`
 }
 
-// TaskLoss is an agent whose executor has ended.
+// TaskLoss reports that the application's executor on an agent has ended.
 type TaskLoss struct {
 	Agent  string `json:"agent"`
 	Reason string `json:"reason,omitempty"`
 }
 
-// TaskAnswer is the body of POST .../tasks/answer. It can be repeated.
+// TaskAnswer is the body of POST .../tasks/answer, with which the driver acknowledges messages, and launches and kills
+// tasks. It is safe to repeat.
 type TaskAnswer struct {
 	Session  string `json:"session"`
 	Received uint64 `json:"received,omitempty"` // the number of the latest message that the driver has processed
-	// Offers is the number of the message that Tasks answers.
+	// Offers is the number of the message on whose offers Tasks are to be launched.
 	Offers uint64  `json:"offers,omitempty"`
 	Tasks  []Task  `json:"tasks,omitempty"`
 	Kill   []int64 `json:"kill,omitempty"` // ids of tasks; repeat them until they have ended
-	// Shutdown lists agents whose executor does not respond to the driver. Repeat them until it has ended.
+	// Shutdown lists agents whose executor does not respond to the driver. Repeat each until its executor has ended.
 	Shutdown []string `json:"shutdown,omitempty"`
 	// Waiting reports whether more tasks are waiting for offers, and Revive whether agents
 	// that were declined can be used now.
@@ -68,12 +73,12 @@ type TaskAnswer struct {
 type Task struct {
 	ID    int64   `json:"id"` // larger than that of each earlier task
 	Name  string  `json:"name"`
-	Agent string  `json:"agent"`
+	Agent string  `json:"agent"` // the agent's id, from a TaskOffer
 	CPUs  float64 `json:"cpus"`
-	Data  []byte  `json:"data"` // for the executor
+	Data  []byte  `json:"data"` // passed to the executor
 }
 
-// TaskReceipt is the answer to a TaskAnswer.
+// TaskReceipt is the response to a TaskAnswer.
 type TaskReceipt struct {
 	// Expired means that the tasks came too late for their offers. None of them was launched.
 	Expired bool `json:"expired,omitempty"`

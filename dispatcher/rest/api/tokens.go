@@ -6,7 +6,7 @@ import "time"
 // recognize it.
 const TokenPrefix = "token_"
 
-// Token describes a token of the cluster.
+// Token describes a cluster token, without its secret.
 type Token struct {
 	Name string `json:"name"`
 	Role string `json:"role"` // read, submit or operate
@@ -14,7 +14,7 @@ type Token struct {
 	User      string     `json:"user"`
 	CreatedBy string     `json:"createdBy,omitempty"`
 	CreatedAt time.Time  `json:"createdAt"`
-	ExpiresAt *time.Time `json:"expiresAt,omitempty"`
+	ExpiresAt *time.Time `json:"expiresAt,omitempty"` // nil if it never expires
 }
 
 // CreatedToken is the response to the creation of a token. Its secret cannot be retrieved again.
@@ -34,8 +34,8 @@ type Revocation struct {
 	RevokedToken
 	// Schedules names the schedules of the token's user, if that user has no token left. They keep running.
 	Schedules []string `json:"schedules,omitempty"`
-	Advice    string   `json:"advice,omitempty"`   // what to do about them
-	Repeated  bool     `json:"repeated,omitempty"` // see SubmissionResponse
+	Advice    string   `json:"advice,omitempty"`   // what to do about these schedules
+	Repeated  bool     `json:"repeated,omitempty"` // the response is that of an earlier request; see SubmissionResponse
 }
 
 // TokenList is the response to GET /v1/tokens.
@@ -43,7 +43,7 @@ type TokenList struct {
 	Tokens []Token `json:"tokens"`
 }
 
-// NewToken is the request to create a token.
+// NewToken is the body of POST /v1/tokens, which creates a token. Name, Role and User are as in Token.
 type NewToken struct {
 	Name string `json:"name"`
 	Role string `json:"role"`

@@ -9,6 +9,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
+// An application's event stream starts with a snapshot, unless the reader resumes it, and then shows the changes of the
+// application and its executors. If the reader is the application's driver, the open stream also counts as its
+// heartbeat. So a node that is cut off, or can't commit heartbeats, must end the stream in time for the driver to reach
+// another node.
+
 // Events handles GET /v1/apps/{id}/events. It sends the live executors, and then all changes until the
 // application has ended.
 func (s *Service) Events(x Exchange) error {
@@ -16,45 +21,48 @@ func (s *Service) Events(x Exchange) error {
 	if err != nil {
 		return err
 	}
-	v := &appView{s: s, x: x, id: x.ID(), opened: time.Now()}
+	v := &appView{svc: s, x: x, id: x.ID(), openedAt: time.Now()}
 	v.sub = s.router.subscribe(v.id) // before anything is read, so that nothing is missed
 	defer v.sub.close()
-	st, leave, err := x.Stream(v.sub, v)
+	st, release, err := x.Stream(v.sub, v)
 	if err != nil {
 		return err
 	}
-	defer leave()
+	defer release()
 	if err := v.begin(st, c); err != nil {
 		return err
 	}
-	x.Leave()
+	x.Leave() // the stream has a slot of its own
+	// Tick several times per failover timeout, because each tick checks fractions of it.
 	st.Every = min(max(v.timeout/8, 50*time.Millisecond), 5*time.Second)
 	v.Tick(st)
 	if err = st.Flush(); err == nil {
 		err = st.Run(x.Context())
 	}
-	if v.driver && (err != nil || x.Context().Err() != nil) {
+	// The driver is away only if it has gone itself, and not if this node has ended the stream.
+	if v.isDriver && (err != nil || x.Context().Err() != nil) {
 		s.heartbeats.recordDisconnect(v.id)
 	}
 	return nil
 }
 
-// appView is the sse.View for one application's event stream.
+// appView is the sse.View of one application's event stream. Only the stream's goroutine uses it.
 type appView struct {
-	s       *Service
-	x       Exchange
-	id      string
-	sub     *subscription
-	driver  bool          // the reader is the driver
-	status  api.AppStatus // the latest status sent
-	timeout time.Duration // the driver's failover timeout
-	opened  time.Time
-	led     time.Time // when a leader was last known
-	checked bool      // Idle has checked whether the application had already ended
-	over    uint64    // the next change at the time it was first seen to have ended
+	svc          *Service
+	x            Exchange
+	id           string // of the application
+	sub          *subscription
+	isDriver     bool          // the reader is the driver
+	status       api.AppStatus // the latest status sent
+	timeout      time.Duration // the driver's failover timeout
+	openedAt     time.Time     // when the request arrived
+	leaderSeenAt time.Time     // when this node last knew a leader
+	endChecked   bool          // Idle has found that the application had not ended, or could not read it
+	endedBy      uint64        // the next change when Idle first saw that the application had ended; 0 before that
 }
 
-// begin determines the starting position and opens the stream there.
+// begin opens the stream at the position that the reader asks for. Without one, it starts at the current state and
+// appends a snapshot. It returns an error only before the response has begun.
 func (v *appView) begin(st *sse.Stream, c dispatcher.Consistency) error {
 	next, given, err := v.x.Position()
 	if err != nil {
@@ -63,96 +71,101 @@ func (v *appView) begin(st *sse.Stream, c dispatcher.Consistency) error {
 	if given {
 		c = dispatcher.Stale // the stream will deliver any later changes
 	}
-	now, status, err := v.readStatus(c)
-	if given && refusedWith(err, fsm.CodeNotFound) { // this node may lag behind
-		now, status, err = v.readStatus(dispatcher.Linearizable)
+	view, status, err := v.readStatus(c)
+	if given && isRefusal(err, fsm.CodeNotFound) { // this node may lag behind
+		view, status, err = v.readStatus(dispatcher.Linearizable)
 	}
 	if err != nil {
 		return err
 	}
-	v.status, v.timeout = status, timeoutOrDefault(timeoutOf(status.FailoverTimeoutMs))
-	a, _ := now.App(v.id)
-	v.driver = v.x.FromDriver(a)
+	v.status, v.timeout = status, timeoutOrDefault(fromMillis(status.FailoverTimeoutMs))
+	a, _ := view.App(v.id)
+	v.isDriver = v.x.FromDriver(a)
 	if given {
 		st.Next = next
 		_ = st.Open() // the stream stores any error
 		return nil
 	}
-	st.Next = now.NextChange()
+	st.Next = view.NextChange()
 	_ = st.Open()
-	v.snapshot(st, now, status, false)
+	v.appendSnapshot(st, view, status, false)
 	return nil
 }
 
 // readStatus returns the application's status and the view that it was read from.
-func (v *appView) readStatus(c dispatcher.Consistency) (now *fsm.View, status api.AppStatus, err error) {
-	if now, err = v.s.node.View(v.x.Context(), c); err == nil {
-		status, err = v.s.host.App(now, v.id)
+func (v *appView) readStatus(c dispatcher.Consistency) (view *fsm.View, status api.AppStatus, err error) {
+	if view, err = v.svc.node.View(v.x.Context(), c); err == nil {
+		status, err = v.svc.host.App(view, v.id)
 	}
-	return now, status, err
+	return view, status, err
 }
 
-// snapshot sends the application's current state: its executors, then the application itself. Only that last
-// event has an id.
-func (v *appView) snapshot(st *sse.Stream, now *fsm.View, status api.AppStatus, all bool) {
-	st.Next = now.NextChange()
-	list, _ := v.s.host.Executors(now, v.id) // the application exists in this view
+// appendSnapshot appends the state in view: an event for each executor, and then one for the application. Executors
+// that have ended are left out unless includeEnded is set. Only the last event has an id, so a reader that disconnects
+// earlier gets the whole snapshot again.
+func (v *appView) appendSnapshot(st *sse.Stream, view *fsm.View, status api.AppStatus, includeEnded bool) {
+	st.Next = view.NextChange()
+	list, _ := v.svc.host.Executors(view, v.id) // the application exists in this view
 	for i := range list.Executors {
 		e := &list.Executors[i]
-		if !all && e.EndedAt != nil {
+		if !includeEnded && e.EndedAt != nil {
 			continue
 		}
 		st.Append(sse.NoID, api.EventExecutor, api.AppEvent{
 			Type: api.EventExecutor, Change: list.Change, Event: api.AppEventSnapshot, To: e.State, Reason: e.Reason, Executor: e,
 		})
 	}
-	v.now(st, list.Change, status)
+	v.appendStatus(st, list.Change, status)
 }
 
-// now sends the application's status after a change.
-func (v *appView) now(st *sse.Stream, change uint64, status api.AppStatus) {
+// appendStatus appends a snapshot event with the application's status, as of the given change.
+func (v *appView) appendStatus(st *sse.Stream, change uint64, status api.AppStatus) {
 	st.Append(change, api.EventApp, api.AppEvent{
 		Type: api.EventApp, Change: change, Event: api.AppEventSnapshot, Reason: status.Reason, App: &status,
 	})
 }
 
-// Show appends what the driver should know of a change.
+// Show appends the event for a change of the application or of one of its executors, and ends the stream once the
+// application has ended. A change of the cluster's members is shown as a new status, which lists their addresses.
 func (v *appView) Show(st *sse.Stream, c *fsm.Change) {
-	if c.Kind == fsm.ChangeNode { // the driver may need the address
+	if c.Kind == fsm.ChangeNode {
 		if _, status, err := v.readStatus(dispatcher.Stale); err == nil {
-			v.now(st, c.Number, status)
+			v.appendStatus(st, c.Number, status)
 		}
 		return
 	}
 	if !concernsApp(c, v.id) {
 		return
 	}
-	e := v.s.encoded.Get(c, v.s.encode)
-	if e.app != nil && time.Since(e.at) > statusSharedFor {
-		e = v.s.encode(c)
+	e := v.svc.encoded.Get(c, v.svc.encode)
+	if e.app != nil && time.Since(e.at) > sharedStatusTTL {
+		e = v.svc.encode(c)
 	}
 	if e.text == nil {
 		return
 	}
 	if e.app != nil {
 		st.Done = e.app.Over()
-		if v.status = *e.app; v.status.DriverAway() {
+		v.status = *e.app
+		if v.status.DriverAway() { // if the driver is this reader, it is back
 			v.recordHeartbeat()
 		}
 	}
 	st.AppendEncoded(c.Number, e.text)
 }
 
-// statusSharedFor is how long readers share an application's status, which has the current leader and counts.
-const statusSharedFor = 100 * time.Millisecond
+// sharedStatusTTL is how long readers share an encoded event that contains an application's status. That status has the
+// leader and the counts from when it was encoded, so it goes out of date.
+const sharedStatusTTL = 100 * time.Millisecond
 
 // encodedEvent is a change as all readers of its application see it.
 type encodedEvent struct {
-	text []byte         // nil if it is not shown
-	app  *api.AppStatus // nil if it concerns an executor
-	at   time.Time
+	text []byte         // nil if the change is not shown
+	app  *api.AppStatus // nil if the change concerns an executor
+	at   time.Time      // when it was encoded
 }
 
+// encode converts a change to the event that all readers of its application get.
 func (s *Service) encode(c *fsm.Change) encodedEvent {
 	e, shown := s.host.Event(c)
 	if !shown {
@@ -164,14 +177,14 @@ func (s *Service) encode(c *fsm.Change) encodedEvent {
 // Reset sends a new snapshot. It includes finished executors, so that the reader learns about any terminations
 // that it missed.
 func (v *appView) Reset(st *sse.Stream) {
-	now, status, err := v.readStatus(dispatcher.Stale)
+	view, status, err := v.readStatus(dispatcher.Stale)
 	if err != nil { // the application was deleted; the reader finds out when it reconnects
 		st.Done = true
 		return
 	}
-	st.Append(sse.NoID, api.EventReset, api.AppEvent{Type: api.EventReset, Change: now.NextChange() - 1})
-	v.snapshot(st, now, status, true)
-	v.checked, v.over = false, 0
+	st.Append(sse.NoID, api.EventReset, api.AppEvent{Type: api.EventReset, Change: view.NextChange() - 1})
+	v.appendSnapshot(st, view, status, true)
+	v.endChecked, v.endedBy = false, 0
 }
 
 // Beat sends a heartbeat that advances the reader's position. Otherwise, the position of a quiet application in
@@ -180,52 +193,54 @@ func (v *appView) Beat(st *sse.Stream) {
 	st.AppendHeartbeat(st.Next - 1)
 }
 
-// Idle ends the stream if the application had ended before the stream began.
+// Idle advances the stream past the changes of other applications. It also ends the stream if the application had ended
+// before the stream's position, because no later change would end it.
 func (v *appView) Idle(st *sse.Stream) {
 	st.Next = v.sub.position(st.Next)
-	if v.checked {
+	if v.endChecked {
 		return
 	}
-	now, status, err := v.readStatus(dispatcher.Stale)
+	view, status, err := v.readStatus(dispatcher.Stale)
 	if err != nil || !status.Over() {
-		v.checked = true
+		v.endChecked = true
 		return
 	}
-	if v.over == 0 {
-		v.over = now.NextChange()
+	if v.endedBy == 0 {
+		v.endedBy = view.NextChange()
 	}
-	if st.Next < v.over {
-		return // the change that ended it may not have reached this stream yet
+	if st.Next < v.endedBy {
+		return // the change that ended the application may not have reached this stream yet
 	}
-	v.now(st, st.Next-1, status)
+	v.appendStatus(st, st.Next-1, status)
 	st.Done = true
 }
 
-// Tick records a driver heartbeat. If this node is cut off from the cluster, it ends the stream, so that the
-// driver can switch to another node before its failover timeout expires.
+// Tick records a heartbeat if the reader is the driver. It ends the stream if this node has known no leader for a
+// quarter of the failover timeout (at most five seconds), or has committed no heartbeat of the driver for half of it.
+// The driver can then switch to another node before the timeout expires.
 func (v *appView) Tick(st *sse.Stream) {
 	now := time.Now()
-	if v.s.node.Leader() != "" || v.led.IsZero() {
-		v.led = now
+	if v.svc.node.Leader() != "" || v.leaderSeenAt.IsZero() {
+		v.leaderSeenAt = now
 	}
-	if now.Sub(v.led) > min(v.timeout/4, 5*time.Second) {
+	if now.Sub(v.leaderSeenAt) > min(v.timeout/4, 5*time.Second) {
 		st.Done = true
 		return
 	}
-	if !v.driver {
+	if !v.isDriver {
 		return
 	}
 	v.recordHeartbeat()
-	lastCommitted := v.s.heartbeats.lastCommitted(v.id)
-	if lastCommitted.Before(v.opened) {
-		lastCommitted = v.opened
+	lastCommitted := v.svc.heartbeats.lastCommitted(v.id)
+	if lastCommitted.Before(v.openedAt) {
+		lastCommitted = v.openedAt
 	}
 	st.Done = st.Done || now.Sub(lastCommitted) > v.timeout/2
 }
 
-// recordHeartbeat counts the open stream as a heartbeat.
+// recordHeartbeat counts the open stream as a heartbeat, if the reader is the driver.
 func (v *appView) recordHeartbeat() {
-	if v.driver {
-		v.s.heartbeats.record(&v.status)
+	if v.isDriver {
+		v.svc.heartbeats.record(&v.status)
 	}
 }

@@ -11,111 +11,120 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/heartbeat"
 )
 
-// heartbeats commits the heartbeats of applications' drivers. A commit per request would cost more than the
-// request itself, so each application gets at most one per quarter of its failover timeout. Commits run in the
+// heartbeats commits the heartbeats of applications' drivers. A commit per request would cost more than the request
+// itself, so record commits at most one per quarter of an application's failover timeout. These commits run in the
 // background, because there may be no leader for a while, and then many are due at once.
 type heartbeats struct {
-	host Host
-	ctx  context.Context
-	end  context.CancelFunc
+	host   Host
+	ctx    context.Context // of the background commits; canceled by stop
+	cancel context.CancelFunc
 
-	mu      sync.Mutex
-	byApp   map[string]commitState
-	running sync.WaitGroup
+	mu      sync.Mutex             // guards byApp, and orders the start of goroutines with stop
+	byApp   map[string]commitState // by application id
+	running sync.WaitGroup         // the background commits
 }
 
+// commitState tracks this node's heartbeat commits for one application.
 type commitState struct {
-	lastCommitted time.Time // when the last one was committed; zero if none yet
-	busy          bool      // a commit is in progress
+	lastCommitted time.Time // when the last heartbeat was committed; zero if none was
+	busy          bool      // a background commit is in progress
 }
 
 const (
-	// maxHeartbeats limits the applications tracked. A heartbeat of an untracked application is committed
-	// immediately.
-	maxHeartbeats = 20_000
+	// maxTrackedApps is the size at which byApp is cleared. Forgetting an application is harmless: its next heartbeat
+	// is committed at once.
+	maxTrackedApps = 20_000
 	// defaultFailoverTimeout stands in for a failover timeout that is not known.
 	defaultFailoverTimeout = time.Minute
 )
 
-func newHeartbeats(h Host) *heartbeats {
-	s := &heartbeats{host: h, byApp: make(map[string]commitState)}
-	s.ctx, s.end = context.WithCancel(context.Background())
-	return s
+// newHeartbeats returns heartbeats that commit through host. The caller must call stop.
+func newHeartbeats(host Host) *heartbeats {
+	hb := &heartbeats{host: host, byApp: make(map[string]commitState)}
+	hb.ctx, hb.cancel = context.WithCancel(context.Background())
+	return hb
 }
 
-// record notes a heartbeat and commits it if one is due, or if the driver was away.
-func (s *heartbeats) record(st *api.AppStatus) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	g := s.byApp[st.ID]
-	due := st.DriverAway() || time.Since(g.lastCommitted) >= commitInterval(st)
-	if g.busy || !due || s.ctx.Err() != nil {
+// record reports a sign of life from an application's driver, and doesn't block. It starts a commit in the background
+// if none is in progress, and either one is due or the driver counts as away.
+func (hb *heartbeats) record(st *api.AppStatus) {
+	hb.mu.Lock()
+	defer hb.mu.Unlock()
+	state := hb.byApp[st.ID]
+	due := st.DriverAway() || time.Since(state.lastCommitted) >= commitInterval(st)
+	if state.busy || !due || hb.ctx.Err() != nil {
 		return
 	}
-	g.busy = true
-	s.set(st.ID, g)
+	state.busy = true
+	hb.setLocked(st.ID, state)
 	// After a failure, the next heartbeat tries again. Copy the id, because the caller may change st.
 	id := st.ID
-	s.running.Go(func() { _ = s.commit(s.ctx, id) })
+	hb.running.Go(func() { _ = hb.commit(hb.ctx, id) })
 }
 
-// recordDisconnect commits that a driver has disconnected. If that fails, its failover timeout still
-// applies.
-func (s *heartbeats) recordDisconnect(id string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.ctx.Err() == nil {
-		s.running.Go(func() { _ = s.host.Away(s.ctx, id) })
+// recordDisconnect commits in the background that a driver has disconnected, so that it gets no new executors. If the
+// commit fails, the driver's failover timeout still applies.
+func (hb *heartbeats) recordDisconnect(id string) {
+	hb.mu.Lock()
+	defer hb.mu.Unlock()
+	if hb.ctx.Err() == nil {
+		hb.running.Go(func() { _ = hb.host.Away(hb.ctx, id) })
 	}
 }
 
 // commit commits a heartbeat and waits for the result.
-func (s *heartbeats) commit(ctx context.Context, id string) error {
-	err := s.host.Heard(ctx, id)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	g := s.byApp[id]
-	g.busy = false
+func (hb *heartbeats) commit(ctx context.Context, id string) error {
+	err := hb.host.Heard(ctx, id)
+	hb.mu.Lock()
+	defer hb.mu.Unlock()
+	state := hb.byApp[id]
+	state.busy = false
 	var refused *fsm.RefusedError
 	if err == nil || errors.As(err, &refused) { // even a refusal means that the log was reached
-		g.lastCommitted = time.Now()
+		state.lastCommitted = time.Now()
 	}
-	s.set(id, g)
+	hb.setLocked(id, state)
 	return err
 }
 
-func (s *heartbeats) set(id string, g commitState) {
-	if _, known := s.byApp[id]; !known && len(s.byApp) >= maxHeartbeats {
-		for other, o := range s.byApp {
+// setLocked stores an application's state. If the map is full, it first drops all entries without a commit in progress,
+// which is the only way that ended applications leave it. The caller holds mu.
+func (hb *heartbeats) setLocked(id string, state commitState) {
+	if _, known := hb.byApp[id]; !known && len(hb.byApp) >= maxTrackedApps {
+		for other, o := range hb.byApp {
 			if !o.busy {
-				delete(s.byApp, other)
+				delete(hb.byApp, other)
 			}
 		}
 	}
-	s.byApp[id] = g
+	hb.byApp[id] = state
 }
 
 // lastCommitted returns when this node last committed a heartbeat for the application, or the zero time.
-func (s *heartbeats) lastCommitted(id string) time.Time {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.byApp[id].lastCommitted
+func (hb *heartbeats) lastCommitted(id string) time.Time {
+	hb.mu.Lock()
+	defer hb.mu.Unlock()
+	return hb.byApp[id].lastCommitted
 }
 
-func (s *heartbeats) stop() {
-	s.mu.Lock() // so that record cannot start a commit concurrently with wait
-	defer s.mu.Unlock()
-	s.end()
+// stop cancels the background commits, and prevents new ones.
+func (hb *heartbeats) stop() {
+	hb.mu.Lock() // so that record cannot start a commit concurrently with wait
+	defer hb.mu.Unlock()
+	hb.cancel()
 }
 
-func (s *heartbeats) wait() { s.running.Wait() }
+// wait waits until the background commits have ended.
+func (hb *heartbeats) wait() { hb.running.Wait() }
 
+// commitInterval returns the time after which the application's next heartbeat is due to be committed.
 func commitInterval(st *api.AppStatus) time.Duration {
-	return heartbeat.CommitInterval(timeoutOrDefault(timeoutOf(st.FailoverTimeoutMs)))
+	return heartbeat.CommitInterval(timeoutOrDefault(fromMillis(st.FailoverTimeoutMs)))
 }
 
-func timeoutOf(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }
+func fromMillis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }
 
+// timeoutOrDefault returns a failover timeout, or defaultFailoverTimeout if it is not set.
 func timeoutOrDefault(timeout time.Duration) time.Duration {
 	if timeout <= 0 {
 		return defaultFailoverTimeout

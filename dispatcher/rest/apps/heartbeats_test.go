@@ -19,7 +19,7 @@ func TestHeartbeatsOfApplicationsThatAreGoneAreForgotten(t *testing.T) {
 	g := newHeartbeats(acceptingHost{})
 	defer g.wait()
 	defer g.stop()
-	for i := range maxHeartbeats {
+	for i := range maxTrackedApps {
 		g.byApp[fmt.Sprint(i)] = commitState{lastCommitted: time.Now()}
 	}
 	g.record(&api.AppStatus{ID: "a"})

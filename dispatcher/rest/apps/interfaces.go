@@ -10,6 +10,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
+// This file has the interfaces on which Service depends. A Host carries out the requests, an Exchange is one request,
+// and a Node gives access to the replicated state.
+
 // Host hosts applications. *host.Host of package backend/host implements it. All methods may be called
 // concurrently. As for drivers, api.Request.Key makes a request safe to repeat.
 //
@@ -19,7 +22,7 @@ import (
 type Host interface {
 	// Register registers an application, or returns the existing one and sets known. It returns once
 	// the registration is committed; Mesos may not know the application yet.
-	Register(ctx context.Context, a api.Application, r api.Request) (answer api.AppRegistration, known bool, err error)
+	Register(ctx context.Context, a api.Application, r api.Request) (registration api.AppRegistration, known bool, err error)
 	// SetTotals, Kill, Exclude, Admit and Stop return once the request is committed; from then on, it
 	// takes effect even if a node fails. Stopping a stopped application is not an error.
 	SetTotals(ctx context.Context, id string, t api.AppTotals, r api.Request) error
@@ -44,11 +47,11 @@ type Host interface {
 	Event(c *fsm.Change) (api.AppEvent, bool)
 }
 
-// Exchange is a request and its response. The server in dispatcher/rest implements it, because it
-// does the same for drivers in cluster mode: it has authenticated the request, limits what clients
-// use at once, decodes and encodes. A handler either responds or returns an error, which the server
-// converts to a response.
+// Exchange is a request and its response. The server in dispatcher/rest implements it, so that applications share its
+// authentication, limits and encoding with drivers in cluster mode. The request is authenticated before a handler gets
+// it. A handler either responds or returns an error, which the server converts to a response.
 type Exchange interface {
+	// Context and Query return those of the HTTP request.
 	Context() context.Context
 	Query() url.Values
 	// ID returns the id of the application in the path.
@@ -56,8 +59,9 @@ type Exchange interface {
 	// Decode decodes the body, which must be a JSON object without unknown fields.
 	Decode(v any) error
 
-	// BeginRead, BeginChange and Enter take one of the slots for requests in progress. The slot is
-	// released after the response, or by Leave.
+	// BeginRead, BeginChange and Enter take one of the slots for requests in progress, or fail if none is free. The
+	// slot is released after the response, or by Leave. BeginRead also returns the requested consistency, and
+	// BeginChange the client's idempotency key, user and address.
 	BeginRead() (dispatcher.Consistency, error)
 	BeginChange() (api.Request, error)
 	Enter() error
@@ -71,12 +75,14 @@ type Exchange interface {
 	// SetDetail sets the description of the change for the journal.
 	SetDetail(text string)
 
+	// Reply responds with v as JSON.
 	Reply(v any)
 	// ReplyRegistered responds to a registration. known means that the application already existed.
 	ReplyRegistered(a api.AppRegistration, known bool)
 	// Stream takes a slot for an event stream. The caller must call leave when the stream has ended.
 	Stream(changes StreamSource, v StreamView) (st *Stream, leave func(), err error)
-	// Position returns the number of the change after the last one that the reader has seen.
+	// Position returns the number of the change after the last one that the reader has seen. given is false if the
+	// request names none.
 	Position() (next uint64, given bool, err error)
 }
 
@@ -95,7 +101,9 @@ type (
 
 // Node is what the handlers need to know about their node.
 type Node interface {
+	// View returns a read-only view of the replicated state.
 	View(ctx context.Context, c dispatcher.Consistency) (*fsm.View, error)
+	// Feed returns the latest changes of the replicated state.
 	Feed() *fsm.Feed
 	// WaitingApp returns why an application gets no more executors.
 	WaitingApp(ctx context.Context, id string) *api.Placement

@@ -13,19 +13,19 @@ import (
 // thousands of changes per second that concern none of them.
 type router struct {
 	feed func() *fsm.Feed
-	quit chan struct{}
+	quit chan struct{} // closed by stop
 
-	mu      sync.Mutex
-	done    chan struct{} // nil if not started
+	mu      sync.Mutex    // guards the fields below, and the subscriptions
+	done    chan struct{} // closed when run returns; nil until the first subscription starts it
 	stopped bool
-	next    uint64 // all changes before it have been passed on
-	subs    map[string][]*subscription
+	next    uint64                     // all changes with smaller numbers have been passed on
+	subs    map[string][]*subscription // by application id
 }
 
 const (
 	// feedInterval is the minimum time between two reads of the feed: batches are cheaper.
 	feedInterval = 5 * time.Millisecond
-	// maxQueue is how many changes are queued for a stream with a slow reader.
+	// maxQueue is how many changes are queued for a stream with a slow reader. Beyond that, the stream is reset.
 	maxQueue = 4096
 )
 
@@ -33,7 +33,8 @@ func newRouter(feed func() *fsm.Feed) *router {
 	return &router{feed: feed, quit: make(chan struct{}), subs: make(map[string][]*subscription)}
 }
 
-// subscribe starts to collect the changes of an application. Call close when done.
+// subscribe starts to collect the changes of an application. The first call starts the router's goroutine. The caller
+// must close the subscription.
 func (r *router) subscribe(id string) *subscription {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -46,21 +47,23 @@ func (r *router) subscribe(id string) *subscription {
 	return s
 }
 
+// run is the router's goroutine. It reads the feed from the change next onward until stop is called.
 func (r *router) run(next uint64) {
 	defer close(r.done)
 	feed := r.feed()
 	for {
 		changes, lost, wake := feed.Since(next, 0)
-		if next += uint64(len(changes)); lost {
+		next += uint64(len(changes))
+		if lost {
 			next = feed.Next()
 		}
 		r.route(changes, lost, next)
-		var rest <-chan time.Time
+		var pause <-chan time.Time
 		if len(changes) > 0 {
-			wake, rest = nil, time.After(feedInterval)
+			wake, pause = nil, time.After(feedInterval)
 		}
 		select {
-		case <-rest:
+		case <-pause:
 		case <-wake:
 		case <-r.quit:
 			return
@@ -68,16 +71,17 @@ func (r *router) run(next uint64) {
 	}
 }
 
+// route queues each change for the subscriptions that it concerns, and advances r.next to next. If the router itself
+// has lost changes, every subscription may have missed some.
 func (r *router) route(changes []fsm.Change, lost bool, next uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.next = next
-	for _, subs := range r.subs {
-		if !lost {
-			break
-		}
-		for _, s := range subs {
-			s.markLost()
+	if lost {
+		for _, subs := range r.subs {
+			for _, s := range subs {
+				s.markLost()
+			}
 		}
 	}
 	for i := range changes {
@@ -86,7 +90,7 @@ func (r *router) route(changes []fsm.Change, lost bool, next uint64) {
 			for _, s := range r.subs[c.ID] {
 				s.add(c)
 			}
-		case fsm.ChangeNode: // concerns all
+		case fsm.ChangeNode: // every driver needs the nodes' addresses
 			for _, subs := range r.subs {
 				for _, s := range subs {
 					s.add(c)
@@ -96,6 +100,7 @@ func (r *router) route(changes []fsm.Change, lost bool, next uint64) {
 	}
 }
 
+// stop tells the router's goroutine to end. It may be called more than once.
 func (r *router) stop() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -105,6 +110,7 @@ func (r *router) stop() {
 	}
 }
 
+// wait waits until the router's goroutine has ended, if it was ever started.
 func (r *router) wait() {
 	r.mu.Lock()
 	done := r.done
@@ -114,16 +120,18 @@ func (r *router) wait() {
 	}
 }
 
-// subscription is one stream's view of a router. The router's lock guards its fields.
+// subscription is the sse.Source of one stream: the part of the feed that concerns one application. The router's lock
+// guards queue and lost.
 type subscription struct {
 	r     *router
-	id    string
-	start uint64 // earlier changes must be read from the feed
-	queue []fsm.Change
-	lost  bool
-	wake  chan struct{}
+	id    string        // of the application
+	start uint64        // the first change that the router passes on; earlier ones must be read from the feed
+	queue []fsm.Change  // changes that Since has yet to return
+	lost  bool          // changes were dropped; Since reports that once
+	wake  chan struct{} // has a buffer of one, so that signal never blocks
 }
 
+// add queues a change, or drops the whole queue if it is full. The caller holds the router's lock.
 func (s *subscription) add(c *fsm.Change) {
 	if len(s.queue) == maxQueue {
 		s.markLost()
@@ -133,11 +141,13 @@ func (s *subscription) add(c *fsm.Change) {
 	s.signal()
 }
 
+// markLost drops the queue, so that the stream starts again from a snapshot. The caller holds the router's lock.
 func (s *subscription) markLost() {
 	s.queue, s.lost = nil, true
 	s.signal()
 }
 
+// signal wakes the stream, unless a wake-up is already pending.
 func (s *subscription) signal() {
 	select {
 	case s.wake <- struct{}{}:
@@ -145,12 +155,12 @@ func (s *subscription) signal() {
 	}
 }
 
-// Since is like the feed's method, but omits changes of other applications once
-// the subscription has begun.
+// Since is like fsm.Feed.Since, but from s.start onward it omits the changes of other applications. It consumes the
+// queue, so it returns each of those changes only once, and limit must be positive.
 func (s *subscription) Since(number uint64, limit int) (changes []fsm.Change, lost bool, wake <-chan struct{}) {
 	feed := s.r.feed()
 	if number > feed.Next() {
-		return feed.Since(number, limit) // ahead of this node
+		return feed.Since(number, limit) // the reader is ahead of this node
 	}
 	s.r.mu.Lock()
 	defer s.r.mu.Unlock()
@@ -158,7 +168,7 @@ func (s *subscription) Since(number uint64, limit int) (changes []fsm.Change, lo
 	case s.lost:
 		s.lost = false
 		return nil, true, s.wake
-	case number < s.start:
+	case number < s.start: // read the feed up to where the queue begins
 		limit = min(limit, int(min(s.start-number, sse.Batch)))
 		return feed.Since(number, limit)
 	}
@@ -173,11 +183,12 @@ func (s *subscription) Since(number uint64, limit int) (changes []fsm.Change, lo
 	return changes, false, s.wake
 }
 
+// Next returns the number of the feed's next change.
 func (s *subscription) Next() uint64 { return s.r.feed().Next() }
 
-// position returns the number of the next change that the stream may not have
-// seen. number is the stream's current position, after it has read everything
-// that Since returned.
+// position returns the number of the next change that the stream may not have seen. number is the stream's position
+// after it has read everything that Since returned. If nothing is pending, the result skips the changes of other
+// applications that the router has handled since.
 func (s *subscription) position(number uint64) uint64 {
 	s.r.mu.Lock()
 	defer s.r.mu.Unlock()
@@ -187,6 +198,7 @@ func (s *subscription) position(number uint64) uint64 {
 	return max(number, s.r.next)
 }
 
+// close removes the subscription from its router.
 func (s *subscription) close() {
 	s.r.mu.Lock()
 	defer s.r.mu.Unlock()

@@ -14,18 +14,20 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 )
 
-// Service handles the requests. The methods that take an Exchange are the handlers.
+// Service serves the routes of client mode. The methods that take an Exchange are the handlers, and may be called
+// concurrently.
 type Service struct {
 	host       Host
-	taskHost   taskHost // host, if it supports fine-grained mode
+	taskHost   taskHost // host, if it supports fine-grained mode; otherwise nil
 	node       Node
-	server     routing.Server[Exchange] // node, if it is the server of package rest
+	server     routing.Server[Exchange] // node, if it is the server of package rest; otherwise nil
 	heartbeats *heartbeats
-	router     *router
-	encoded    sse.Shared[encodedEvent]
+	router     *router                  // passes the feed's changes to the event streams
+	encoded    sse.Shared[encodedEvent] // the latest events, encoded once for all streams
 }
 
-// New creates a service. The caller must stop it.
+// New creates a service that passes requests to h and reads the state from n. If n is the server of package rest, New
+// also mounts the routes on it. The caller must call Stop.
 func New(h Host, n Node) *Service {
 	s := &Service{host: h, node: n, heartbeats: newHeartbeats(h), router: newRouter(n.Feed)}
 	s.taskHost, _ = h.(taskHost)
@@ -36,20 +38,20 @@ func New(h Host, n Node) *Service {
 	return s
 }
 
-// Stop ends everything that the service has started. It does not wait.
+// Stop cancels the service's background work. It does not wait for it; see Wait.
 func (s *Service) Stop() {
 	s.heartbeats.stop()
 	s.router.stop()
 }
 
-// Wait waits for the background goroutines.
+// Wait waits until the background goroutines have ended. Call Stop first.
 func (s *Service) Wait() {
 	s.heartbeats.wait()
 	s.router.wait()
 }
 
-// read responds with what find returns.
-func (s *Service) read(x Exchange, find func(*fsm.View) (any, error)) error {
+// serveRead admits a read, calls find with the state at the requested consistency, and responds with its result.
+func (s *Service) serveRead(x Exchange, find func(*fsm.View) (any, error)) error {
 	c, err := x.BeginRead()
 	if err != nil {
 		return err
@@ -68,12 +70,12 @@ func (s *Service) read(x Exchange, find func(*fsm.View) (any, error)) error {
 
 // List handles GET /v1/apps.
 func (s *Service) List(x Exchange) error {
-	return s.read(x, func(v *fsm.View) (any, error) { return s.host.Apps(v), nil })
+	return s.serveRead(x, func(v *fsm.View) (any, error) { return s.host.Apps(v), nil })
 }
 
-// Get handles GET /v1/apps/{id}.
+// Get handles GET /v1/apps/{id}. If the application may lack executors, the response also says why.
 func (s *Service) Get(x Exchange) error {
-	return s.read(x, func(v *fsm.View) (any, error) {
+	return s.serveRead(x, func(v *fsm.View) (any, error) {
 		st, err := s.host.App(v, x.ID())
 		if err == nil && (st.MayLack() || query.Preempted(v, st.ID) != "") {
 			st.Waiting = s.node.WaitingApp(x.Context(), st.ID)
@@ -84,7 +86,7 @@ func (s *Service) Get(x Exchange) error {
 
 // Executors handles GET /v1/apps/{id}/executors.
 func (s *Service) Executors(x Exchange) error {
-	return s.read(x, func(v *fsm.View) (any, error) { return s.host.Executors(v, x.ID()) })
+	return s.serveRead(x, func(v *fsm.View) (any, error) { return s.host.Executors(v, x.ID()) })
 }
 
 // status returns the status of an application.
@@ -96,7 +98,8 @@ func (s *Service) status(ctx context.Context, id string, c dispatcher.Consistenc
 	return s.host.App(v, id)
 }
 
-// Register handles POST /v1/apps.
+// Register handles POST /v1/apps. With the parameter wait, it delays the response for up to that long, until Mesos
+// knows the application.
 func (s *Service) Register(x Exchange) error {
 	var a api.Application
 	if err := x.Decode(&a); err != nil {
@@ -121,7 +124,8 @@ func (s *Service) Register(x Exchange) error {
 		x.Leave() // don't hold a slot while waiting
 		st.AppStatus = s.awaitMesos(x.Context(), st.AppStatus, wait)
 	}
-	if known && st.Secret != "" { // its driver came back
+	// Only the original registrant gets the secret again, so this is the application's driver, which has come back.
+	if known && st.Secret != "" {
 		s.heartbeats.record(&st.AppStatus)
 	}
 	x.ReplyRegistered(st, known)
@@ -131,6 +135,7 @@ func (s *Service) Register(x Exchange) error {
 // maxWait is the longest that a registration may wait for Mesos.
 const maxWait = time.Minute
 
+// parseWait parses the parameter wait of a registration. An empty text means no waiting.
 func parseWait(text string) (time.Duration, error) {
 	if text == "" {
 		return 0, nil
@@ -142,20 +147,22 @@ func parseWait(text string) (time.Duration, error) {
 	return d, nil
 }
 
-// awaitMesos waits until Mesos knows the application or it ends, and returns its status then.
-func (s *Service) awaitMesos(ctx context.Context, st api.AppStatus, limit time.Duration) api.AppStatus {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+// awaitMesos waits until the application leaves the state STARTING, because Mesos knows it or it has ended, and returns
+// its latest status. It returns earlier if the timeout passes, ctx ends or the service stops.
+func (s *Service) awaitMesos(ctx context.Context, st api.AppStatus, timeout time.Duration) api.AppStatus {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	feed := s.node.Feed()
-	next := feed.Next()
+	next := feed.Next() // before the status is read, so that no change is missed
 	for {
 		// This node may not know of the registration yet.
-		if now, err := s.status(ctx, st.ID, dispatcher.Stale); err == nil {
-			st = now
+		if latest, err := s.status(ctx, st.ID, dispatcher.Stale); err == nil {
+			st = latest
 		}
 		if st.State != api.AppStarting {
 			return st
 		}
+		// Wait for a change of this application. Lost changes may have included one.
 		for changed := false; !changed; {
 			changes, lost, wake := feed.Since(next, sse.Batch)
 			if lost {
@@ -184,8 +191,8 @@ func concernsApp(c *fsm.Change, id string) bool {
 	return (c.Kind == fsm.ChangeApp || c.Kind == fsm.ChangeExecutor) && c.ID == id
 }
 
-// endOwn is End for clients that may stop the application.
-func (s *Service) endOwn(x serverExchange) error {
+// endIfOwner is End, restricted to the application's driver, its user and operators.
+func (s *Service) endIfOwner(x serverExchange) error {
 	if err := x.RequireOwner(); err != nil {
 		return err
 	}
@@ -198,6 +205,8 @@ func (s *Service) End(x Exchange) error { return s.end(x, false) }
 // forceEnd handles POST /v1/apps/{id}/force-stop.
 func (s *Service) forceEnd(x Exchange) error { return s.end(x, true) }
 
+// end stops the application in the path. One that is already stopped is not an error. With force, the application ends
+// without waiting for Mesos, which its own driver may not request.
 func (s *Service) end(x Exchange, force bool) error {
 	const maxReason = 1024
 	reason := strings.ToValidUTF8(x.Query().Get("reason"), "\uFFFD")
@@ -214,23 +223,24 @@ func (s *Service) end(x Exchange, force bool) error {
 			"ask an operator"}
 	}
 	err = s.host.Stop(x.Context(), x.ID(), reason, r)
-	if err != nil && !refusedWith(err, fsm.CodeTerminated) {
+	if err != nil && !isRefusal(err, fsm.CodeTerminated) {
 		return err
 	}
 	x.Reply(receipt(x))
 	return nil
 }
 
-// fromOperator reports whether a request comes from somebody other than the application's driver. If the
-// application has no secret, only the name of the client can tell.
+// fromOperator reports whether a request comes from somebody other than the application's driver. If the application
+// has no secret, only the name of the client can tell. The result is false if the application cannot be found.
 func (s *Service) fromOperator(x Exchange, r api.Request) bool {
-	for _, c := range []dispatcher.Consistency{dispatcher.Stale, dispatcher.Linearizable} { // this node may be lagging
+	// A stale read is usually enough, but this node may not know the application yet.
+	for _, c := range []dispatcher.Consistency{dispatcher.Stale, dispatcher.Linearizable} {
 		v, err := s.node.View(x.Context(), c)
 		if err != nil {
 			break
 		}
 		if a, found := v.App(x.ID()); found {
-			return !x.FromDriver(a) || len(a.SecretHash) == 0 && r.User != a.RegisteredBy
+			return !x.FromDriver(a) || (len(a.SecretHash) == 0 && r.User != a.RegisteredBy)
 		}
 	}
 	return false
@@ -239,7 +249,8 @@ func (s *Service) fromOperator(x Exchange, r api.Request) bool {
 // SetTotals handles PUT /v1/apps/{id}/totals.
 func (s *Service) SetTotals(x Exchange) error {
 	var t api.AppTotals
-	return s.change(x, &t, func(r api.Request) error {
+	return s.serveChange(x, &t, func(r api.Request) error {
+		// Totals may be omitted only by a request that sets nothing but the excluded hosts.
 		if t.Totals == nil && (t.ExcludedHosts == nil || t.Hosts != nil || t.ProfileHosts != nil) {
 			return malformed("'totals' is missing; use an empty list to request no executors")
 		}
@@ -250,12 +261,12 @@ func (s *Service) SetTotals(x Exchange) error {
 // Kill handles POST /v1/apps/{id}/kill.
 func (s *Service) Kill(x Exchange) error {
 	var k api.AppKill
-	return s.change(x, &k, func(r api.Request) error {
+	return s.serveChange(x, &k, func(r api.Request) error {
 		r.Operator = s.fromOperator(x, r)
 		err := s.host.Kill(x.Context(), x.ID(), k.Executors, r)
-		if refusedWith(err, fsm.CodeNotFound) {
-			// Check the state to see whether it is the application or an executor that was not found.
-			if _, known := s.status(x.Context(), x.ID(), dispatcher.Stale); known == nil {
+		if isRefusal(err, fsm.CodeNotFound) {
+			// If the application exists, it was an executor that was not found, which is a conflict.
+			if _, appErr := s.status(x.Context(), x.ID(), dispatcher.Stale); appErr == nil {
 				return &fsm.RefusedError{Code: fsm.CodeConflict, Message: err.Error()}
 			}
 		}
@@ -266,8 +277,9 @@ func (s *Service) Kill(x Exchange) error {
 // Exclude handles POST /v1/apps/{id}/exclude.
 func (s *Service) Exclude(x Exchange) error {
 	var e api.AppExclude
-	return s.change(x, &e, func(r api.Request) error {
+	return s.serveChange(x, &e, func(r api.Request) error {
 		x.SetDetail(e.Host)
+		// SetChange is not part of Exchange, which other modules may implement and which therefore cannot grow.
 		if journal, ok := x.(interface{ SetChange(text string) }); ok {
 			period := "permanently"
 			if e.DurationMs > 0 {
@@ -282,7 +294,7 @@ func (s *Service) Exclude(x Exchange) error {
 // Admit handles POST /v1/apps/{id}/admit.
 func (s *Service) Admit(x Exchange) error {
 	var e api.AppExclude
-	return s.change(x, &e, func(r api.Request) error {
+	return s.serveChange(x, &e, func(r api.Request) error {
 		if e.DurationMs != 0 || e.Reason != "" {
 			return malformed("admitting a host takes no duration or reason; send only 'host'")
 		}
@@ -291,9 +303,9 @@ func (s *Service) Admit(x Exchange) error {
 	})
 }
 
-// change decodes the body into v, calls do, and responds. If the request comes from the
-// application's driver, it counts as a heartbeat.
-func (s *Service) change(x Exchange, v any, do func(api.Request) error) error {
+// serveChange decodes the body into v, admits the request, calls apply, and responds with a receipt. If the request
+// comes from the application's driver, it counts as a heartbeat.
+func (s *Service) serveChange(x Exchange, v any, apply func(api.Request) error) error {
 	if err := x.Decode(v); err != nil {
 		return err
 	}
@@ -301,7 +313,7 @@ func (s *Service) change(x Exchange, v any, do func(api.Request) error) error {
 	if err != nil {
 		return err
 	}
-	if err := do(r); err != nil {
+	if err := apply(r); err != nil {
 		return err
 	}
 	if v, err := s.node.View(x.Context(), dispatcher.Stale); err == nil {
@@ -315,9 +327,11 @@ func (s *Service) change(x Exchange, v any, do func(api.Request) error) error {
 	return nil
 }
 
+// receipt returns the response to a change that has been committed.
 func receipt(x Exchange) api.AppReceipt { return api.AppReceipt{ID: x.ID(), Committed: true} }
 
-// Heartbeat handles POST /v1/apps/{id}/heartbeat. A body is ignored.
+// Heartbeat handles POST /v1/apps/{id}/heartbeat. Unless this node has committed a heartbeat very recently, it responds
+// only once this one is committed. A body is ignored.
 func (s *Service) Heartbeat(x Exchange) error {
 	if err := x.Enter(); err != nil {
 		return err
@@ -328,7 +342,7 @@ func (s *Service) Heartbeat(x Exchange) error {
 		err = &fsm.RefusedError{Code: fsm.CodeTerminated, Message: "application " + st.ID + " is stopped"}
 	case err == nil && !st.DriverAway() && time.Since(s.heartbeats.lastCommitted(x.ID())) < commitInterval(&st)/2:
 		// A very recent heartbeat covers this one too.
-	default: // this node may not know the application yet
+	default: // also after an error, because this node may not know the application yet
 		err = s.heartbeats.commit(x.Context(), x.ID())
 	}
 	if err != nil {
@@ -338,11 +352,13 @@ func (s *Service) Heartbeat(x Exchange) error {
 	return nil
 }
 
-func malformed(what string) error {
-	return &fsm.RefusedError{Code: fsm.CodeMalformed, Message: what}
+// malformed returns the error for an invalid request, which the server sends with status 400.
+func malformed(message string) error {
+	return &fsm.RefusedError{Code: fsm.CodeMalformed, Message: message}
 }
 
-func refusedWith(err error, code fsm.Code) bool {
+// isRefusal reports whether err is a *fsm.RefusedError with the given code.
+func isRefusal(err error, code fsm.Code) bool {
 	var refused *fsm.RefusedError
 	return errors.As(err, &refused) && refused.Code == code
 }

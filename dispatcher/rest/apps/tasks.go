@@ -11,19 +11,25 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
-// taskHost is a Host that hosts applications in fine-grained mode, too.
+// In fine-grained mode, a driver talks to the leader through two routes. On a long-lived response, it receives offers
+// and task updates as lines of JSON. It sends the tasks to launch, its kills and its acknowledgments in separate
+// requests. The Host implements the protocol, and this file only carries it over HTTP.
+
+// taskHost is implemented by a Host that also hosts applications in fine-grained mode.
 type taskHost interface {
-	// Tasks sends messages to the driver of an application, or heartbeats, until ctx ends, write fails,
-	// another node leads or the application has ended.
+	// Tasks calls write with the messages for an application's driver, or without any as a heartbeat. It returns when
+	// ctx ends, write fails, another node leads or the application has ended.
 	Tasks(ctx context.Context, id string, c *api.TaskConnection, write func(...api.TaskMessage) error) error
+	// AnswerTasks processes the driver's reply to those messages.
 	AnswerTasks(ctx context.Context, id string, a *api.TaskAnswer) (api.TaskReceipt, error)
 }
 
 // errNoTaskHost is the response to requests about tasks if the Host is not a taskHost.
 var errNoTaskHost = &fsm.RefusedError{Code: fsm.CodeIllegal, Message: "this node hosts no applications in fine-grained mode"}
 
-// tasks handles POST /v1/apps/{id}/tasks.
-func (s *Service) tasks(x serverExchange) error {
+// streamTasks handles POST /v1/apps/{id}/tasks. The response lasts until the Host ends it, the driver disconnects or
+// the server stops.
+func (s *Service) streamTasks(x serverExchange) error {
 	var c api.TaskConnection
 	if err := x.Decode(&c); err != nil {
 		return err
@@ -31,11 +37,11 @@ func (s *Service) tasks(x serverExchange) error {
 	if s.taskHost == nil {
 		return errNoTaskHost
 	}
-	conn, leave, err := x.Connect()
+	conn, release, err := x.Connect()
 	if err != nil {
 		return err
 	}
-	defer leave()
+	defer release()
 	ctx, cancel := context.WithCancel(x.Context())
 	defer cancel()
 	go func() {
@@ -55,10 +61,11 @@ func (s *Service) tasks(x serverExchange) error {
 // taskStream is the response to POST /v1/apps/{id}/tasks.
 type taskStream struct {
 	conn  routing.Connection
-	begun bool
+	begun bool // write has been called, so the response has begun
 }
 
-// write sends one message per line, or an empty line as a heartbeat.
+// write sends one message per line, and flushes them. Without messages, it sends an empty line as a heartbeat, after
+// checking that the driver's credentials are still valid.
 func (t *taskStream) write(messages ...api.TaskMessage) error {
 	w := t.conn.ResponseWriter
 	control := http.NewResponseController(w)

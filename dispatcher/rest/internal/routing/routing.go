@@ -14,41 +14,43 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/sandbox"
 )
 
-// Route is one resource. Its handlers take an X, which is the request and its response.
+// Route describes one resource to the server. Its handlers take an X, which is the request and its response. X is a
+// type parameter because package apps, which declares that type, imports this package.
 type Route[X any] struct {
-	Name     string
-	Path     string   // "{id}" and "{executor}" match one segment each
-	Role     fsm.Role // the role that a client needs
-	Readable bool     // GET and HEAD require only fsm.RoleRead
-	Private  bool     // requires credentials even if other reads don't: it may show secrets
-	Stream   bool     // the response streams indefinitely
-	Large    bool     // the body may have four times the usual size
-	NoAudit  bool     // is left out of the audit log
-	Event    string   // recorded in the journal if the request succeeds
-	Methods  map[string]func(X) error
+	Name     string                   // the label in metrics and logs
+	Path     string                   // "{id}" and "{executor}" match one segment each
+	Role     fsm.Role                 // the role that a client needs
+	Readable bool                     // GET and HEAD require only fsm.RoleRead
+	Private  bool                     // requires credentials even if other reads don't: it may show secrets
+	Stream   bool                     // the response streams indefinitely
+	Large    bool                     // the body may have four times the usual size
+	NoAudit  bool                     // requests are left out of the audit log
+	Event    string                   // recorded in the journal if the request succeeds
+	Methods  map[string]func(X) error // the handlers, by HTTP method
 
-	Parameters []string // the query parameters that writes accept; they refuse all others
+	Parameters []string // the query parameters that writes accept; they reject all others
 }
 
-// Server extends apps.Node.
+// Server is what the server of package rest offers in addition to apps.Node.
 type Server[X any] interface {
 	// Mount adds routes to the server. The X that it passes to their handlers is also an Exchange.
 	Mount(routes []Route[X])
-	// Output and Redaction are those of rest.Dispatcher.
+	// Output returns a page of a task's file from offset onward, and the size of the whole file.
 	Output(ctx context.Context, f sandbox.File, offset int64) (data []byte, size int64, err error)
+	// Redaction matches the names of secret properties; nil hides nothing.
 	Redaction() *regexp.Regexp
 }
 
-// Exchange extends apps.Exchange.
+// Exchange is what a request to that server offers in addition to apps.Exchange.
 type Exchange interface {
 	// Executor returns the ID of the executor in the path.
 	Executor() string
 	// Connect takes a slot for a driver's long-lived connection. The caller must call leave when
 	// the connection has ended.
 	Connect() (c Connection, leave func(), err error)
-	// RequireLogin refuses a client without credentials, as a Private route does.
+	// RequireLogin rejects a client without credentials, as a Private route does.
 	RequireLogin() error
-	// RequireOwner refuses all clients but the application's driver, its user and operators.
+	// RequireOwner rejects all clients but the application's driver, its user and operators.
 	RequireOwner() error
 	// SendOutput responds with the part of a task's output that the query selects, or with an error.
 	SendOutput(find FindTask)
@@ -57,7 +59,7 @@ type Exchange interface {
 // Connection is a response that a handler writes piece by piece.
 type Connection struct {
 	http.ResponseWriter
-	BeforeWrite  func()          // must be called before each write
+	BeforeWrite  func()          // sets the write deadline; must be called before each write
 	Authenticate func() error    // checks that the client's credentials are still valid
 	Stopping     <-chan struct{} // closed when the server stops
 }
@@ -68,13 +70,14 @@ type FindTask func(v *fsm.View, file string) (Task, error)
 
 // Task is what the state says about a task whose output is read.
 type Task struct {
-	Name    string       // for messages
-	Output  sandbox.File // empty if the task may still be launched
-	Started bool         // it has a sandbox
-	Ended   bool
+	Name    string       // for error messages, such as "attempt 2"
+	Output  sandbox.File // the file to read; zero if the task has not been launched
+	Started bool         // the task has started, so it has a sandbox
+	Ended   bool         // the task writes no more output
 }
 
-// Unreadable explains why reading the task's output failed with err, and whether it may work later.
+// Unreadable returns the *Error for a read of the task's output that has failed with err. Its status is 410 if the
+// output is gone for good, and 504 if a later read may work.
 func (t Task) Unreadable(err error) error {
 	what := t.Output.Name + " of " + t.Name
 	if t.Ended && errors.Is(err, dispatcher.ErrNoOutput) {

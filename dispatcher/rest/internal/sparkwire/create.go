@@ -12,11 +12,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-// field is a set of the fields that have a value in a message.
-type field uint8
+// This file decodes and validates a CreateSubmissionRequest. It follows Spark's server even where that is surprising,
+// as with repeated keys and nulls, so that any client of Spark's dispatcher gets the same result here.
+
+// fieldSet is a bit mask of the known fields of a message.
+type fieldSet uint8
 
 const (
-	fieldAction field = 1 << iota
+	fieldAction fieldSet = 1 << iota
 	fieldClientVersion
 	fieldResource
 	fieldMainClass
@@ -26,7 +29,8 @@ const (
 	fieldMessage
 )
 
-var fieldsByName = map[string]field{
+// fieldsByName maps the JSON keys that Spark's server knows to their bits.
+var fieldsByName = map[string]fieldSet{
 	"action": fieldAction, "clientSparkVersion": fieldClientVersion, "appResource": fieldResource,
 	"mainClass": fieldMainClass, "appArgs": fieldArgs, "sparkProperties": fieldProperties,
 	"environmentVariables": fieldEnvironment, "message": fieldMessage,
@@ -40,7 +44,7 @@ type CreateRequest struct {
 	// those it doesn't know, and repeated ones after their first occurrence.
 	Unknown []string
 
-	present field
+	present fieldSet // the fields whose last occurrence was not null
 }
 
 // DecodeCreate decodes a message and keeps no reference to data. Like Spark's
@@ -52,12 +56,12 @@ func DecodeCreate(data []byte) (*CreateRequest, error) {
 		case errors.Is(err, io.EOF):
 			return nil, Malformed("the body is empty; it must be a JSON object, a %s", api.ActionCreate)
 		case err != nil:
-			return nil, syntax(err)
+			return nil, syntaxError(err)
 		}
 		return nil, Malformed("Action field not found in JSON: the body must be an object, a %s", api.ActionCreate)
 	}
 	m := &CreateRequest{}
-	var seen field
+	var seen fieldSet
 	err := s.object(func(key string) error {
 		f := fieldsByName[key]
 		if f == 0 {
@@ -69,7 +73,7 @@ func DecodeCreate(data []byte) (*CreateRequest, error) {
 		}
 		first := seen&f == 0
 		seen |= f
-		return m.read(s, key, f, first)
+		return m.readField(s, key, f, first)
 	})
 	if err != nil {
 		return nil, err
@@ -77,10 +81,10 @@ func DecodeCreate(data []byte) (*CreateRequest, error) {
 	return m, nil
 }
 
-// read reads the value of a known field. If a field is repeated, the last one
-// counts. Only for the action, which Spark looks up separately, does the first
-// one count.
-func (m *CreateRequest) read(s scanner, key string, f field, first bool) error {
+// readField reads the value of the known field f, whose JSON key is key. first says whether this is its first
+// occurrence. If a field is repeated, the last value counts, and a null makes the field absent again. Only for the
+// action, which Spark looks up separately, does the first value count.
+func (m *CreateRequest) readField(s scanner, key string, f fieldSet, first bool) error {
 	switch f {
 	case fieldArgs:
 		return m.readArgs(s)
@@ -93,18 +97,18 @@ func (m *CreateRequest) read(s scanner, key string, f field, first bool) error {
 			return s.skip()
 		}
 	}
-	v, wrong, err := s.scalar()
+	v, wrongKind, err := s.scalar()
 	switch {
 	case err != nil:
 		return err
-	case wrong == null:
+	case wrongKind == kindNull:
 		m.present &^= f
 		if f == fieldMessage { // Spark drops it and so reports it as unknown
 			m.Unknown = append(m.Unknown, key)
 		}
 		return nil
-	case wrong != "":
-		return Malformed("field '%s' must be a string, not %s", key, wrong)
+	case wrongKind != "":
+		return Malformed("field '%s' must be a string, not %s", key, wrongKind)
 	}
 	m.present |= f
 	switch f {
@@ -122,6 +126,7 @@ func (m *CreateRequest) read(s scanner, key string, f field, first bool) error {
 	return nil
 }
 
+// readArgs reads the value of appArgs, which is an array of strings or null.
 func (m *CreateRequest) readArgs(s scanner) error {
 	switch s.PeekKind() {
 	case jsontext.KindBeginArray:
@@ -133,9 +138,9 @@ func (m *CreateRequest) readArgs(s scanner) error {
 	}
 	args := []string{}
 	err := s.array(func() error {
-		v, wrong, err := s.scalar()
-		if wrong != "" && err == nil {
-			return Malformed("element %d of 'appArgs' must be a string, not %s", len(args), wrong)
+		v, wrongKind, err := s.scalar()
+		if wrongKind != "" && err == nil {
+			return Malformed("element %d of 'appArgs' must be a string, not %s", len(args), wrongKind)
 		}
 		args = append(args, v)
 		return err
@@ -145,7 +150,9 @@ func (m *CreateRequest) readArgs(s scanner) error {
 	return err
 }
 
-func (m *CreateRequest) readMap(s scanner, name string, f field, into *map[string]string) error {
+// readMap reads the value of the field f, which is an object of strings or null, and stores it in *into. name is the
+// field's JSON key, for error messages.
+func (m *CreateRequest) readMap(s scanner, name string, f fieldSet, into *map[string]string) error {
 	switch s.PeekKind() {
 	case jsontext.KindBeginObject:
 	case jsontext.KindNull:
@@ -156,14 +163,14 @@ func (m *CreateRequest) readMap(s scanner, name string, f field, into *map[strin
 	}
 	values := make(map[string]string)
 	err := s.object(func(key string) error {
-		v, wrong, err := s.scalar()
+		v, wrongKind, err := s.scalar()
 		switch {
 		case err != nil:
 			return err
-		case wrong == null:
+		case wrongKind == kindNull:
 			return Malformed("null value for '%s' in '%s': omit the key or give it a value", key, name)
-		case wrong != "":
-			return Malformed("value of '%s' in '%s' must be a string, not %s", key, name, wrong)
+		case wrongKind != "":
+			return Malformed("value of '%s' in '%s' must be a string, not %s", key, name, wrongKind)
 		}
 		values[key] = v
 		return nil
@@ -173,25 +180,25 @@ func (m *CreateRequest) readMap(s scanner, name string, f field, into *map[strin
 	return err
 }
 
-// validationFailed is the message of Spark's server. The reason follows, which
-// Spark doesn't reveal.
+// validationFailed is the message of Spark's server for an invalid submission. Here the reason follows it, which Spark
+// doesn't reveal.
 const validationFailed = "Validation of message CreateSubmissionRequest failed! "
 
-// Validate checks what the protocol requires of a submission, whatever the server
-// does with it. The order is upstream's. Like Spark 4, it does not require appArgs
-// and environmentVariables.
+// Validate checks what the protocol requires of a submission, whatever the server does with it. The checks are in the
+// same order as in Spark's server. Like Spark 4, it does not require appArgs and environmentVariables. A submission of
+// a shell command needs neither appResource nor mainClass.
 func (m *CreateRequest) Validate() error {
-	command := m.Submission.Properties[launch.KeyCommand] != ""
+	isCommand := m.Submission.Properties[launch.KeyCommand] != ""
 	if m.present&fieldProperties == 0 {
 		return Malformed("%sNo Spark properties set! ('sparkProperties' is missing)", validationFailed)
 	}
 	for _, required := range [...]struct {
-		f    field
+		f    fieldSet
 		name string
 	}{
 		{fieldClientVersion, "clientSparkVersion"}, {fieldResource, "appResource"},
 	} {
-		if m.present&required.f != 0 || command && required.f == fieldResource {
+		if m.present&required.f != 0 || (isCommand && required.f == fieldResource) {
 			continue
 		}
 		return Malformed("%s'%s' is missing in message CreateSubmissionRequest.", validationFailed, required.name)
@@ -199,7 +206,7 @@ func (m *CreateRequest) Validate() error {
 	if err := ValidateProperties(m.Submission.Properties); err != nil {
 		return err
 	}
-	if m.present&fieldMainClass == 0 && !command {
+	if m.present&fieldMainClass == 0 && !isCommand {
 		return Malformed("Main class 'mainClass' is missing. (For Python and R it is the empty string.)")
 	}
 	return nil
@@ -215,11 +222,14 @@ func isNumeric(v string) bool {
 	return ok
 }
 
-// isBoolean is stricter than sparkconf, because Spark allows no spaces here.
+// isBoolean reports whether v is true or false, in any case. It is stricter than sparkconf, because Spark allows no
+// spaces here.
 func isBoolean(v string) bool {
 	return strings.EqualFold(v, "true") || strings.EqualFold(v, "false")
 }
 
+// propertyRules lists the properties whose format Spark's server validates. kind is the word for the format in Spark's
+// message, and allowed is the explanation that is added to it.
 var propertyRules = [...]struct {
 	key, kind, allowed string
 	valid              func(string) bool

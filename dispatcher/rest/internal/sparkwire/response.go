@@ -12,6 +12,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 )
 
+// This file formats responses byte for byte as Spark's dispatcher does. That takes three of Java's formats: Jackson's
+// indented JSON, protobuf's text format for a task status, and Double.toString.
+
 // Response writes a JSON object as Jackson does with INDENT_OUTPUT, which is how
 // Spark's responses look: `"key" : value`, two spaces, no trailing newline. The
 // caller must write the keys in alphabetical order.
@@ -24,7 +27,8 @@ func NewResponse(b []byte, action string) Response {
 	return r
 }
 
-func (r *Response) key(name string) {
+// writeKey starts a member of the object. name must need no escaping.
+func (r *Response) writeKey(name string) {
 	if r.b[len(r.b)-1] != '{' {
 		r.b = append(r.b, ',')
 	}
@@ -35,7 +39,7 @@ func (r *Response) key(name string) {
 
 // Text writes a string.
 func (r *Response) Text(name, value string) {
-	r.key(name)
+	r.writeKey(name)
 	r.b = appendString(r.b, value)
 }
 
@@ -48,7 +52,7 @@ func (r *Response) Optional(name, value string) {
 
 // Bool writes a boolean.
 func (r *Response) Bool(name string, value bool) {
-	r.key(name)
+	r.writeKey(name)
 	if value {
 		r.b = append(r.b, "true"...)
 	} else {
@@ -61,7 +65,7 @@ func (r *Response) OptionalTexts(name string, values []string) {
 	if len(values) == 0 {
 		return
 	}
-	r.key(name)
+	r.writeKey(name)
 	r.b = append(r.b, "[ "...)
 	for i, v := range values {
 		if i > 0 {
@@ -81,8 +85,8 @@ func appendString(b []byte, s string) []byte {
 	return b
 }
 
-// v0Name returns the name of an enum value in Mesos' v0 API, which upstream uses.
-// There, an agent is still called a slave.
+// v0Name returns the name of an enum value in Mesos' v0 API, which Spark's dispatcher uses. There, an agent is still
+// called a slave.
 func v0Name(v1 fmt.Stringer) string { return strings.Replace(v1.String(), "_AGENT", "_SLAVE", 1) }
 
 // StatusText formats a status in the protobuf text format, as Java prints a v0
@@ -123,12 +127,14 @@ func StatusText(st *fsm.Status) string {
 	return string(b)
 }
 
+// appendNested appends a field whose type is a message with the single string field "value", as Mesos' ids are.
 func appendNested(b []byte, name, value string) []byte {
 	b = append(append(b, name...), " {\n  "...)
 	b = appendQuoted(b, "value", value)
 	return append(b, "}\n"...)
 }
 
+// appendQuoted appends a string or bytes field in the text format.
 func appendQuoted(b []byte, name, value string) []byte {
 	b = append(append(b, name...), ": \""...)
 	for i := range len(value) {
@@ -137,10 +143,13 @@ func appendQuoted(b []byte, name, value string) []byte {
 	return append(b, "\"\n"...)
 }
 
+// textEscapes maps the bytes that have a short escape sequence to the character that follows the backslash.
 var textEscapes = map[byte]byte{
 	'\a': 'a', '\b': 'b', '\f': 'f', '\n': 'n', '\r': 'r', '\t': 't', '\v': 'v', '\\': '\\', '\'': '\'', '"': '"',
 }
 
+// appendTextByte appends one byte of a quoted string: as it is if it is printable ASCII, and otherwise as a short
+// escape sequence or three octal digits. Quotes and backslashes are escaped too.
 func appendTextByte(b []byte, c byte) []byte {
 	if c >= ' ' && c <= '~' && c != '\\' && c != '\'' && c != '"' {
 		return append(b, c)
@@ -157,7 +166,7 @@ func appendTextByte(b []byte, c byte) []byte {
 // digit.
 func appendJavaDouble(b []byte, v float64) []byte {
 	abs := max(v, -v)
-	if abs == 0 || abs >= 1e-3 && abs < 1e7 {
+	if abs == 0 || (abs >= 1e-3 && abs < 1e7) {
 		text := strconv.FormatFloat(v, 'f', -1, 64)
 		if !strings.Contains(text, ".") {
 			text += ".0"
@@ -175,5 +184,6 @@ func appendJavaDouble(b []byte, v float64) []byte {
 	if exponent[0] == '-' {
 		b = append(b, '-')
 	}
+	// Java writes neither a plus sign nor leading zeros in the exponent.
 	return append(b, strings.TrimLeft(exponent, "+-0")...)
 }

@@ -32,18 +32,22 @@ type scanner struct {
 	text string // a copy of the input, which most of the strings that it returns share
 }
 
+// newScanner returns a scanner for data. It copies data, so the strings that it returns stay valid when the caller
+// reuses its buffer.
 func newScanner(data []byte) scanner {
-	return scanner{jsontext.NewDecoder(bytes.NewBuffer(data), lenient...), string(data)}
+	return scanner{jsontext.NewDecoder(bytes.NewBuffer(data), lenientOptions...), string(data)}
 }
 
-var lenient = []jsontext.Options{jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)}
+// lenientOptions make the decoder accept repeated keys and invalid UTF-8, which it would otherwise reject.
+var lenientOptions = []jsontext.Options{jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)}
 
-// token reads a token and returns its text.
+// token reads a token and returns its text. A string that needs no unescaping or repair is sliced from s.text, which
+// saves an allocation.
 func (s scanner) token() (string, error) {
 	from := s.InputOffset()
 	token, err := s.ReadToken()
 	if err != nil {
-		return "", syntax(err)
+		return "", syntaxError(err)
 	}
 	if token.Kind() == jsontext.KindString {
 		_, text, _ := strings.Cut(s.text[from:s.InputOffset()-1], `"`) // only delimiters precede the quote
@@ -54,8 +58,8 @@ func (s scanner) token() (string, error) {
 	return token.String(), nil
 }
 
-// syntax turns an error of the decoder into a *MalformedError.
-func syntax(err error) error {
+// syntaxError converts an error of the decoder to a *MalformedError. It returns nil for nil.
+func syntaxError(err error) error {
 	switch s, syntactic := errors.AsType[*jsontext.SyntacticError](err); {
 	case err == nil:
 		return nil
@@ -67,9 +71,10 @@ func syntax(err error) error {
 	return Malformed("invalid JSON: %v", err)
 }
 
-func (s scanner) skip() error { return syntax(s.SkipValue()) }
+// skip reads and discards the next value.
+func (s scanner) skip() error { return syntaxError(s.SkipValue()) }
 
-// object calls member for each member, with the scanner positioned at its value.
+// object reads an object, and calls member with each key. member must read or skip the value.
 func (s scanner) object(member func(key string) error) error {
 	return s.array(func() error {
 		key, err := s.token()
@@ -80,38 +85,40 @@ func (s scanner) object(member func(key string) error) error {
 	})
 }
 
-// array calls element for each element, with the scanner positioned at it.
+// array reads an array, and calls element for each element, which it must read or skip. The caller has checked the
+// opening delimiter. Either closing delimiter ends the loop, so that object can use it too.
 func (s scanner) array(element func() error) error {
 	_, err := s.ReadToken()
 	for err == nil {
 		if k := s.PeekKind(); k == jsontext.KindEndObject || k == jsontext.KindEndArray {
 			_, err = s.ReadToken()
-			return syntax(err)
+			return syntaxError(err)
 		}
 		if err := element(); err != nil {
 			return err
 		}
 	}
-	return syntax(err)
+	return syntaxError(err)
 }
 
-// scalar reads a value as Spark's server does where it expects a string: numbers
-// and booleans are converted to their text. For anything else, wrong says what it
-// is.
-func (s scanner) scalar() (text, wrong string, err error) {
+// scalar reads a value as Spark's server does where it expects a string: numbers and booleans are converted to their
+// text. Any other value is skipped, and wrongKind describes it for an error message: "an object", "an array" or
+// kindNull.
+func (s scanner) scalar() (text, wrongKind string, err error) {
 	switch s.PeekKind() {
 	case jsontext.KindBeginObject:
 		return "", "an object", s.skip()
 	case jsontext.KindBeginArray:
 		return "", "an array", s.skip()
 	case jsontext.KindNull:
-		return "", null, s.skip()
+		return "", kindNull, s.skip()
 	}
 	text, err = s.token()
 	return text, "", err
 }
 
-const null = "null"
+// kindNull is how scalar describes a JSON null.
+const kindNull = "null"
 
 // PlainText returns the text of a body in UTF-8 without a byte order mark. Editors on
 // Windows save files with one, some of them in UTF-16.
@@ -129,7 +136,7 @@ func PlainText(body []byte) []byte {
 		return body
 	}
 	units := make([]uint16, 0, len(body)/2)
-	for rest := body[2:]; len(rest) >= 2; rest = rest[2:] {
+	for rest := body[2:]; len(rest) >= 2; rest = rest[2:] { // after the byte order mark
 		units = append(units, order.Uint16(rest))
 	}
 	return []byte(string(utf16.Decode(units)))

@@ -1,4 +1,7 @@
 // Package sse sends the changes of the replicated state as server-sent events.
+//
+// A [Stream] serves one reader. It reads changes from a [Source], and a [View] decides which events they become. An
+// event's id is the number of its change, which is the same on every node, so a reader can resume at any node.
 package sse
 
 import (
@@ -17,11 +20,11 @@ import (
 const (
 	// Batch is how many changes are read and written at a time.
 	Batch = 256
-	// catchUp is how long a reader that comes from a node ahead of this one waits
-	// for this node to catch up.
-	catchUp = 10 * time.Second
-	// flushAt is the buffer size at which events are sent, in bytes.
-	flushAt = 64 << 10
+	// catchUpTimeout is how long a reader that comes from a node ahead of this one waits for this node to catch up.
+	// After that, its stream is reset.
+	catchUpTimeout = 10 * time.Second
+	// flushThreshold is the buffer size, in bytes, above which events are sent before the end of their batch.
+	flushThreshold = 64 << 10
 )
 
 // View determines what a kind of stream shows. Its methods run in the stream's
@@ -39,8 +42,8 @@ type View interface {
 	Beat(st *Stream)
 }
 
-// Source provides a stream's changes: the whole feed or the relevant part of it.
-// The methods are like the feed's.
+// Source provides a stream's changes: the whole feed or the relevant part of it. Its methods are like those of
+// fsm.Feed.
 type Source interface {
 	Since(number uint64, limit int) (changes []fsm.Change, lost bool, wake <-chan struct{})
 	Next() uint64
@@ -55,22 +58,22 @@ type Response struct {
 	Stopping    <-chan struct{} // closed when the server stops
 }
 
-// Stream sends changes to one reader.
+// Stream sends changes to one reader. Set Next, call Open, and then call Run. It is not safe for concurrent use.
 type Stream struct {
 	Response
 	Feed  Source
 	View  View
-	Next  uint64        // number of the next change
-	Every time.Duration // 0 disables ticks
+	Next  uint64        // the number of the next change to read
+	Every time.Duration // the interval of View.Tick; 0 disables ticks
 	// Pause returns how long to collect changes after a write that has caught up with the feed. Optional.
 	Pause func() time.Duration
-	Done  bool // set by a view to end the stream after what it has appended
-	buf   []byte
-	err   error // of the connection
+	Done  bool   // set by a view to end the stream after what it has appended
+	buf   []byte // what has been appended since the last Flush
+	err   error  // the first error of the connection; nothing is written after it
 }
 
-// Position returns the number of the change after the last one that the reader has seen, if the request
-// specifies it.
+// Position returns the number of the change after the last one that the reader has seen, from the Last-Event-ID header
+// or else the parameter since. given is false if the request has neither.
 func Position(r *http.Request) (next uint64, given bool, err error) {
 	text := r.Header.Get("Last-Event-ID")
 	if text == "" {
@@ -86,7 +89,8 @@ func Position(r *http.Request) (next uint64, given bool, err error) {
 	return n + 1, true, nil
 }
 
-// Open sends the header of the response.
+// Open sends the header of the response, and a comment with the number of the first change. With that number, a client
+// can resume a stream that breaks before its first event.
 func (st *Stream) Open() error {
 	h := st.Header()
 	h.Set("Content-Type", "text/event-stream")
@@ -110,17 +114,18 @@ func (st *Stream) Run(ctx context.Context) error {
 		defer t.Stop()
 		ticks = t.C
 	}
-	var behind <-chan time.Time // set while this node is behind the reader
+	var catchUpDeadline <-chan time.Time // non-nil while waiting for this node to catch up with the reader
 	for {
 		changes, lost, wake := st.Feed.Since(st.Next, Batch)
-		ahead := lost && st.Next > st.Feed.Next()
+		// The feed lacks the reader's position either because it has dropped it, or because it has yet to reach it.
+		readerAhead := lost && st.Next > st.Feed.Next()
 		switch {
-		case ahead && behind == nil:
-			behind = time.After(catchUp)
-		case lost && !ahead:
+		case readerAhead && catchUpDeadline == nil:
+			catchUpDeadline = time.After(catchUpTimeout)
+		case lost && !readerAhead:
 			st.View.Reset(st)
 		case !lost:
-			behind = nil
+			catchUpDeadline = nil
 			st.show(changes)
 			if len(changes) == 0 {
 				st.View.Idle(st)
@@ -130,17 +135,18 @@ func (st *Stream) Run(ctx context.Context) error {
 		if st.Flush() != nil || st.Done {
 			return st.err
 		}
-		var rest <-chan time.Time
+		var paused <-chan time.Time
 		if busy {
-			// There may be more changes even if wake doesn't fire.
+			// There may be more changes even if wake doesn't fire, so read again after a pause. After a full batch, the
+			// reader is still behind, and there is no pause.
 			var pause time.Duration
 			if st.Pause != nil && len(changes) < Batch {
 				pause = st.Pause()
 			}
-			wake, rest = nil, time.After(pause)
+			wake, paused = nil, time.After(pause)
 		}
 		select {
-		case <-rest:
+		case <-paused:
 		case <-wake:
 		case <-ticks:
 			st.View.Tick(st)
@@ -149,9 +155,9 @@ func (st *Stream) Run(ctx context.Context) error {
 				return st.err
 			}
 			st.View.Beat(st)
-		case <-behind:
+		case <-catchUpDeadline:
 			st.View.Reset(st)
-			behind = nil
+			catchUpDeadline = nil
 		case <-ctx.Done():
 			return st.err
 		case <-st.Stopping:
@@ -160,6 +166,7 @@ func (st *Stream) Run(ctx context.Context) error {
 	}
 }
 
+// show passes changes to the view and advances st.Next, until the view ends the stream.
 func (st *Stream) show(changes []fsm.Change) {
 	for i := range changes {
 		if st.Done {
@@ -170,11 +177,11 @@ func (st *Stream) show(changes []fsm.Change) {
 	}
 }
 
-// NoID is for all but the last of several events with the same position: a reader
-// that reconnects continues after the last event that had an id.
+// NoID sends an event without an id. It is for all but the last of several events with the same position: a reader that
+// reconnects continues after the last event that had an id.
 const NoID = ^uint64(0)
 
-// Append adds an event.
+// Append encodes an event as JSON, and adds it to the buffer with this id and name.
 func (st *Stream) Append(id uint64, name string, event any) {
 	st.AppendEncoded(id, Encode(name, event))
 }
@@ -183,7 +190,7 @@ func (st *Stream) Append(id uint64, name string, event any) {
 func (st *Stream) AppendEncoded(id uint64, event []byte) {
 	st.appendID(id)
 	st.buf = append(st.buf, event...)
-	if len(st.buf) > flushAt {
+	if len(st.buf) > flushThreshold {
 		_ = st.Flush() // stored in st.err
 	}
 }
@@ -217,7 +224,8 @@ func (st *Stream) Flush() error {
 	return st.err
 }
 
-// Encode returns an event as it is sent, without its id.
+// Encode returns an event as it is sent, but without its id: a line with its name, a line with its JSON, and a blank
+// line.
 func Encode(name string, event any) []byte {
 	data, err := json.Marshal(event)
 	if err != nil { // a number that JSON can't represent
@@ -226,31 +234,33 @@ func Encode(name string, event any) []byte {
 	return slices.Concat([]byte("event: "), []byte(name), []byte("\ndata: "), data, []byte("\n\n"))
 }
 
-// sharedChanges is how many changes a Shared remembers: as many as the feed.
+// sharedChanges is how many changes a Shared remembers. It matches the length of fsm.Feed.
 const sharedChanges = 4096
 
-// Shared remembers what was made of the latest changes, so that each is encoded once for all readers. The zero
-// value is ready for concurrent use.
+// Shared caches the encodings of the latest changes, so that each is encoded once for all readers. The zero value is
+// ready for concurrent use.
 type Shared[T any] struct {
-	mu     sync.Mutex
-	latest [sharedChanges]*sharedChange[T] // by number
+	mu     sync.Mutex                      // guards latest, but is not held while a change is encoded
+	latest [sharedChanges]*sharedChange[T] // a ring, indexed by the change's number
 }
 
+// sharedChange is one entry of a Shared. The first reader computes value, and concurrent readers wait for it.
 type sharedChange[T any] struct {
 	change fsm.Change // all of it is compared, because numbers can repeat after a restore
 	once   sync.Once
 	value  T
 }
 
-// Get returns the result of encode for a change. It must not be modified.
+// Get returns the result of encode for c, and calls encode only if that result is not cached. Other readers share the
+// result, so the caller must not modify it.
 func (s *Shared[T]) Get(c *fsm.Change, encode func(*fsm.Change) T) T {
 	s.mu.Lock()
 	slot := &s.latest[c.Number%sharedChanges]
 	if *slot == nil || (*slot).change != *c {
 		*slot = &sharedChange[T]{change: *c}
 	}
-	known := *slot
+	entry := *slot
 	s.mu.Unlock()
-	known.once.Do(func() { known.value = encode(c) })
-	return known.value
+	entry.once.Do(func() { entry.value = encode(c) })
+	return entry.value
 }

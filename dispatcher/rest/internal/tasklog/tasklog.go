@@ -25,31 +25,35 @@ import (
 )
 
 const (
-	overlap    = 4 << 10                // bytes that are read again to recognize a file
-	maxFiles   = 1000                   // rotated files that are searched
-	maxTries   = 10                     // of an operation that rotations interrupt
-	renameTime = 200 * time.Millisecond // how long logrotate gets to fill a missing number
+	overlap     = 4 << 10                // bytes that are read again to recognize a file
+	maxFiles    = 1000                   // rotated files that are searched
+	maxTries    = 10                     // attempts at an operation that rotations interrupt
+	renameDelay = 200 * time.Millisecond // how long logrotate gets to fill a missing number
 )
 
+// errRotating means that a rotation has interrupted an operation. Callers get it only after maxTries attempts.
 var errRotating = errors.New("it is rotated faster than it can be read")
 
 // Position is a place in the output that stays valid across rotations. The zero value is the start.
 type Position struct {
 	File   int    // the file's number when it was last seen; 0 is the current file
 	Offset int64  // in that file
-	sum    uint32 // of the overlap before Offset
+	sum    uint32 // the CRC-32 of up to overlap bytes before Offset, which identifies the file
 }
 
+// String returns the position in the form in which clients get it and send it back.
 func (p Position) String() string { return fmt.Sprintf("%d-%d-%x", p.File, p.Offset, p.sum) }
 
-// ParsePosition is the inverse of Position.String.
+// ParsePosition is the inverse of Position.String. The text comes from a client, so it accepts only the canonical form,
+// with numbers that are in range.
 func ParsePosition(text string) (p Position, ok bool) {
 	_, err := fmt.Sscanf(text, "%d-%d-%x", &p.File, &p.Offset, &p.sum)
 	return p, err == nil && p.String() == text && p.File >= 0 && p.File <= maxFiles && p.Offset >= 0
 }
 
-// after returns the position after data that was read at an offset.
-func after(file int, offset int64, data []byte) Position {
+// positionAfter returns the position at the end of data, which was read from the given file and offset. data must
+// include the overlap, unless it starts at the beginning of the file.
+func positionAfter(file int, offset int64, data []byte) Position {
 	return Position{file, offset + int64(len(data)), crc32.ChecksumIEEE(data[max(0, len(data)-overlap):])}
 }
 
@@ -60,20 +64,23 @@ type Chunk struct {
 	Left int64  // bytes after Data in the same file
 }
 
-// Reader reads stdout or stderr of one task.
+// Reader reads stdout or stderr of one task, from the oldest rotated file to the current one. It is not safe for
+// concurrent use.
 type Reader struct {
+	// Read returns a page of a file and the file's size, or sandbox.ErrNotFound. Beyond the end, it returns only the
+	// size.
 	Read func(ctx context.Context, f sandbox.File, offset int64) (data []byte, size int64, err error)
-	File sandbox.File
-	At   Position
+	File sandbox.File // the current file; rotated ones have a suffix such as .1
+	At   Position     // where Next continues
 
-	warned bool // that the oldest file may not be the first
+	warned bool // a gap at the start of the oldest file has been reported
 }
 
 // Next returns the next chunk, which has neither data nor a gap if there is nothing more for now. It returns
 // sandbox.ErrNotFound if none of the files exists.
 func (r *Reader) Next(ctx context.Context) (Chunk, error) {
 	if r.At.Offset == 0 {
-		return r.first(ctx, "")
+		return r.readOldest(ctx, "")
 	}
 	waited := false
 	for range maxTries {
@@ -82,21 +89,22 @@ func (r *Reader) Next(ctx context.Context) (Chunk, error) {
 		case err != nil:
 			return c, err
 		case !found:
-			return r.first(ctx, r.lost())
+			return r.readOldest(ctx, r.lostMessage())
 		case len(c.Data) > 0 || r.At.File == 0:
 			return c, nil
 		}
-		c, next, err := r.successor(ctx, r.At.File)
+		// A rotated file has been read to its end, so continue in the next newer one.
+		c, next, err := r.readSuccessor(ctx, r.At.File)
 		if err != nil || len(c.Data) == 0 {
 			return Chunk{}, err
 		}
-		if c.Gap != "" && !waited {
-			waited = retry.Sleep(ctx, renameTime)
+		if c.Gap != "" && !waited { // a number is missing, perhaps only because logrotate is renaming the files
+			waited = retry.Sleep(ctx, renameDelay)
 			continue
 		}
-		// That was the successor only if our own file has not moved in the meantime.
+		// The chunk is from the true successor only if the finished file has not been renamed in the meantime.
 		more, _, same, err := r.readAt(ctx, r.At)
-		if failed(err) {
+		if isReadFailure(err) {
 			return Chunk{}, err
 		}
 		if same && len(more.Data) == 0 {
@@ -107,19 +115,23 @@ func (r *Reader) Next(ctx context.Context) (Chunk, error) {
 	return Chunk{}, errRotating
 }
 
-func (r *Reader) lost() string {
-	return "output may be missing here: " + r.File.Name + " was rotated, and the old file was deleted, compressed or moved before it could be read"
+// lostMessage returns the Gap for a file that has disappeared before it was read to its end.
+func (r *Reader) lostMessage() string {
+	return "output may be missing here: " + r.File.Name +
+		" was rotated, and the old file was deleted, compressed or moved before it could be read"
 }
 
-// failed reports whether err means more than that a file does not exist.
-func failed(err error) bool { return err != nil && !errors.Is(err, sandbox.ErrNotFound) }
+// isReadFailure reports whether err is an error other than that a file does not exist.
+func isReadFailure(err error) bool { return err != nil && !errors.Is(err, sandbox.ErrNotFound) }
 
+// readSibling reads the file whose name is that of the current file plus suffix.
 func (r *Reader) readSibling(ctx context.Context, suffix string, offset int64) ([]byte, int64, error) {
 	f := r.File
 	f.Name += suffix
 	return r.Read(ctx, f, offset)
 }
 
+// readFile reads the rotated file with this number, or the current file for 0.
 func (r *Reader) readFile(ctx context.Context, number int, offset int64) ([]byte, int64, error) {
 	if number == 0 {
 		return r.Read(ctx, r.File, offset)
@@ -127,18 +139,20 @@ func (r *Reader) readFile(ctx context.Context, number int, offset int64) ([]byte
 	return r.readSibling(ctx, "."+strconv.Itoa(number), offset)
 }
 
-// readAt reads what follows p, if p's file still has the same number.
+// readAt reads what follows p, and returns the position after that. same is false if the file with p's number does not
+// have the overlap that p describes, or cannot be read.
 func (r *Reader) readAt(ctx context.Context, p Position) (c Chunk, next Position, same bool, err error) {
-	known := min(p.Offset, overlap)
-	data, size, err := r.readFile(ctx, p.File, p.Offset-known)
-	if err != nil || int64(len(data)) < known || crc32.ChecksumIEEE(data[:known]) != p.sum {
+	overlapLen := min(p.Offset, overlap)
+	data, size, err := r.readFile(ctx, p.File, p.Offset-overlapLen)
+	if err != nil || int64(len(data)) < overlapLen || crc32.ChecksumIEEE(data[:overlapLen]) != p.sum {
 		return c, p, false, err
 	}
-	next = after(p.File, p.Offset-known, data)
-	return Chunk{Data: data[known:], Left: size - next.Offset}, next, true, nil
+	next = positionAfter(p.File, p.Offset-overlapLen, data)
+	return Chunk{Data: data[overlapLen:], Left: size - next.Offset}, next, true, nil
 }
 
-// resume finds the file that is being read, and continues in it.
+// resume finds the file that r.At refers to, which rotations may have given a higher number, and reads on in it. One
+// number can be missing during a rotation, so the search ends after two missing files in a row.
 func (r *Reader) resume(ctx context.Context) (c Chunk, found bool, err error) {
 	for p, missing := r.At, 0; missing < 2 && p.File <= maxFiles; p.File++ {
 		c, next, same, err := r.readAt(ctx, p)
@@ -146,7 +160,7 @@ func (r *Reader) resume(ctx context.Context) (c Chunk, found bool, err error) {
 		case same:
 			r.At = next
 			return c, true, nil
-		case failed(err):
+		case isReadFailure(err):
 			return c, false, err
 		case err != nil:
 			missing++
@@ -157,41 +171,43 @@ func (r *Reader) resume(ctx context.Context) (c Chunk, found bool, err error) {
 	return c, false, nil
 }
 
-// successor reads the start of the oldest nonempty file that is newer than the given one.
-func (r *Reader) successor(ctx context.Context, file int) (c Chunk, next Position, err error) {
+// readSuccessor reads the start of the oldest nonempty file that is newer than the given one. The chunk has a Gap if a
+// rotated file in between is missing, and no Data if there is no such file.
+func (r *Reader) readSuccessor(ctx context.Context, file int) (c Chunk, next Position, err error) {
 	for file--; file >= 0; file-- {
 		data, size, err := r.readFile(ctx, file, 0)
 		switch {
-		case failed(err):
+		case isReadFailure(err):
 			return c, next, err
 		case len(data) > 0:
 			c.Data, c.Left = data, size-int64(len(data))
-			return c, after(file, 0, data), nil
+			return c, positionAfter(file, 0, data), nil
 		case err != nil && file > 0:
-			c.Gap = r.lost()
+			c.Gap = r.lostMessage()
 		}
 	}
 	return c, next, nil
 }
 
-// first reads the start of the oldest file. gap is set if output is already known to be lost.
-func (r *Reader) first(ctx context.Context, gap string) (Chunk, error) {
+// readOldest reads the start of the oldest file, and moves the reader past that chunk. gap is set if output is already
+// known to be lost.
+func (r *Reader) readOldest(ctx context.Context, gap string) (Chunk, error) {
 	for range maxTries {
 		sizes, err := r.sizes(ctx)
 		if err != nil {
 			return Chunk{}, err
 		}
-		c, next, err := r.successor(ctx, len(sizes))
+		c, next, err := r.readSuccessor(ctx, len(sizes))
 		if err != nil {
 			return Chunk{}, err
 		}
-		if _, _, err := r.readFile(ctx, len(sizes), math.MaxInt64); failed(err) {
+		if _, _, err := r.readFile(ctx, len(sizes), math.MaxInt64); isReadFailure(err) {
 			return Chunk{}, err
 		} else if err == nil && len(sizes) <= maxFiles { // the oldest file has moved
 			continue
 		}
 		if gap == "" && !r.warned {
-			if gap, err = r.missingStart(ctx, len(sizes)-1); err != nil {
+			if gap, err = r.missingStartWarning(ctx, len(sizes)-1); err != nil {
 				return Chunk{}, err
 			}
 		}
@@ -201,12 +217,13 @@ func (r *Reader) first(ctx context.Context, gap string) (Chunk, error) {
 	return Chunk{}, errRotating
 }
 
-// sizes returns the sizes of the files by number.
+// sizes returns the sizes of the files, indexed by number, up to the oldest one that exists. Like resume, it looks past
+// one missing number, whose size is 0. It returns sandbox.ErrNotFound if there are no files.
 func (r *Reader) sizes(ctx context.Context) (sizes []int64, err error) {
 	count := 0
 	for file := 0; file < count+2 && file <= maxFiles; file++ {
 		var size int64
-		if _, size, err = r.readFile(ctx, file, math.MaxInt64); failed(err) {
+		if _, size, err = r.readFile(ctx, file, math.MaxInt64); isReadFailure(err) {
 			return nil, err
 		}
 		if sizes = append(sizes, size); err == nil {
@@ -221,12 +238,14 @@ func (r *Reader) sizes(ctx context.Context) (sizes []int64, err error) {
 
 // Directives in the configuration that Mesos writes for logrotate.
 var (
-	keepsFiles   = regexp.MustCompile(`(?m)^\s*rotate\s+(\d+)`)
-	removesFiles = regexp.MustCompile(`(?m)^\s*(compress|maxage)\b`)
+	rotateDirective  = regexp.MustCompile(`(?m)^\s*rotate\s+(\d+)`)
+	removalDirective = regexp.MustCompile(`(?m)^\s*(compress|maxage)\b`)
 )
 
-// missingStart returns a warning unless the oldest of the rotated files is known to be the first.
-func (r *Reader) missingStart(ctx context.Context, rotated int) (string, error) {
+// missingStartWarning returns a warning unless the oldest file is known to be the task's first. rotated is the number
+// of rotated files. If there are none, it looks for traces of an earlier rotation. Otherwise, nothing is missing if
+// logrotate's configuration keeps more files than there are, and neither compresses nor expires them.
+func (r *Reader) missingStartWarning(ctx context.Context, rotated int) (string, error) {
 	warning := "earlier output may be missing: " + r.File.Name + " was rotated; look for compressed or renamed files in the sandbox"
 	if rotated == 0 {
 		for _, trace := range []string{".logrotate.state", ".1.gz"} {
@@ -237,10 +256,10 @@ func (r *Reader) missingStart(ctx context.Context, rotated int) (string, error) 
 		return "", nil
 	}
 	conf, _, err := r.readSibling(ctx, ".logrotate.conf", 0)
-	if failed(err) {
+	if isReadFailure(err) {
 		return "", err
 	}
-	if m := keepsFiles.FindSubmatch(conf); m != nil && !removesFiles.Match(conf) {
+	if m := rotateDirective.FindSubmatch(conf); m != nil && !removalDirective.Match(conf) {
 		if kept, _ := strconv.Atoi(string(m[1])); rotated < min(kept, maxFiles) {
 			return "", nil
 		}
@@ -248,20 +267,22 @@ func (r *Reader) missingStart(ctx context.Context, rotated int) (string, error) 
 	return warning, nil
 }
 
-// Joined presents the rotated files and the current one as a single file.
+// Joined presents the rotated files and the current one as a single file, oldest first. It is based on the sizes that
+// the files had at one moment, and is valid only during the call of MoveTo's callback.
 type Joined struct {
-	Size    int64
+	Size    int64 // of all files together
 	Current int64 // the offset at which the current file starts
 
 	r     *Reader
-	sizes []int64
+	sizes []int64 // indexed by file number, so the current file comes first
 }
 
-// Read returns a page, and the size of the whole.
+// Read returns up to sandbox.PageSize bytes from offset onward, which may span several files, and the size of the
+// whole.
 func (j *Joined) Read(ctx context.Context, offset int64) (page []byte, size int64, err error) {
 	for file, length := range slices.Backward(j.sizes) {
 		if n := min(length-offset, int64(sandbox.PageSize-len(page))); n > 0 {
-			data, err := j.exactly(ctx, file, offset, n)
+			data, err := j.readExactly(ctx, file, offset, n)
 			if err != nil {
 				return nil, 0, err
 			}
@@ -272,10 +293,11 @@ func (j *Joined) Read(ctx context.Context, offset int64) (page []byte, size int6
 	return page, j.Size, nil
 }
 
-// exactly reads n bytes that the file is known to have had.
-func (j *Joined) exactly(ctx context.Context, file int, offset, n int64) ([]byte, error) {
+// readExactly reads n bytes that the file is known to have had. If it no longer has them, it has been rotated, and the
+// error is errRotating.
+func (j *Joined) readExactly(ctx context.Context, file int, offset, n int64) ([]byte, error) {
 	data, _, err := j.r.readFile(ctx, file, offset)
-	if failed(err) {
+	if isReadFailure(err) {
 		return nil, err
 	}
 	if int64(len(data)) < n {
@@ -284,20 +306,22 @@ func (j *Joined) exactly(ctx context.Context, file int, offset, n int64) ([]byte
 	return data[:n], nil
 }
 
-// position converts an offset. Between two files, it returns the end of the older one, which can be recognized.
+// position converts an offset in the joined file to a Position. Between two files, it returns the end of the older one,
+// because the start of the newer one has no overlap by which to recognize it.
 func (j *Joined) position(ctx context.Context, offset int64) (Position, error) {
 	for file, length := range slices.Backward(j.sizes) {
 		if offset > 0 && offset <= length {
-			known := min(offset, overlap)
-			data, err := j.exactly(ctx, file, offset-known, known)
-			return after(file, offset-known, data), err
+			overlapLen := min(offset, overlap)
+			data, err := j.readExactly(ctx, file, offset-overlapLen, overlapLen)
+			return positionAfter(file, offset-overlapLen, data), err
 		}
 		offset -= length
 	}
 	return Position{}, nil
 }
 
-// MoveTo moves to the offset that choose returns. It calls choose again if the files are rotated meanwhile.
+// MoveTo moves the reader to the offset in the joined files that choose returns. It calls choose again if the files are
+// rotated meanwhile.
 func (r *Reader) MoveTo(ctx context.Context, choose func(*Joined) (int64, error)) error {
 	for range maxTries {
 		if err := r.tryMove(ctx, choose); !errors.Is(err, errRotating) {
@@ -307,6 +331,8 @@ func (r *Reader) MoveTo(ctx context.Context, choose func(*Joined) (int64, error)
 	return errRotating
 }
 
+// tryMove is one attempt of MoveTo. It records the end of the output before it calls choose, and afterward checks that
+// this end is still in the same file. If not, it returns errRotating.
 func (r *Reader) tryMove(ctx context.Context, choose func(*Joined) (int64, error)) error {
 	sizes, err := r.sizes(ctx)
 	if err != nil {
@@ -333,7 +359,7 @@ func (r *Reader) tryMove(ctx context.Context, choose func(*Joined) (int64, error
 			return cmp.Or(err, errRotating)
 		}
 	}
-	if _, _, same, err := r.readAt(ctx, end); same || failed(err) {
+	if _, _, same, err := r.readAt(ctx, end); same || isReadFailure(err) {
 		return err
 	}
 	return errRotating
