@@ -195,7 +195,8 @@ func (c *Client) CreateToken(ctx context.Context, t api.NewToken) (secret string
 		return "", err
 	}
 	var out api.CreatedToken
-	return out.Secret, a.decode(&out)
+	err = a.decode(&out)
+	return out.Secret, err
 }
 
 // RevokeToken deletes the token with this name.
