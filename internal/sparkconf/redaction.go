@@ -2,6 +2,7 @@ package sparkconf
 
 import (
 	"regexp"
+	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
 )
@@ -22,4 +23,13 @@ func Redaction(conf Conf) (*regexp.Regexp, error) {
 		return nil, &ValueError{Key: RedactionKey, Value: text, Allowed: "a regular expression: " + err.Error()}
 	}
 	return re, nil
+}
+
+// NameOfCommand derives a driver's name from its command. Names are visible everywhere, so a command
+// that may contain a secret is not used.
+func NameOfCommand(command string) string {
+	if redact.Text(redact.DefaultPattern, command) != command || strings.Contains(command, redact.Mask) {
+		return "command"
+	}
+	return command
 }

@@ -26,6 +26,14 @@ func Write(path string, mode os.FileMode, write func(*os.File) error) error {
 	return SyncParent(path)
 }
 
+// WriteFile is Write for data in memory.
+func WriteFile(path string, data []byte, mode os.FileMode) error {
+	return Write(path, mode, func(f *os.File) error {
+		_, err := f.Write(data)
+		return err
+	})
+}
+
 // MkdirAll creates a directory and its missing parents, and syncs each in its own parent.
 func MkdirAll(path string, mode os.FileMode) error {
 	path = filepath.Clean(path)
@@ -48,14 +56,6 @@ func SyncParent(path string) error {
 		return nil // not every directory can be opened or synced
 	}
 	return err
-}
-
-// WriteFile is Write for data in memory.
-func WriteFile(path string, data []byte, mode os.FileMode) error {
-	return Write(path, mode, func(f *os.File) error {
-		_, err := f.Write(data)
-		return err
-	})
 }
 
 // SyncDir makes the names in a directory durable.

@@ -1,6 +1,39 @@
 package redact
 
-import "strings"
+import (
+	"strings"
+	"sync"
+)
+
+// MinKnownSecretLen is the minimum length of a secret that is also redacted wherever else it appears. A shorter
+// one may be an ordinary word.
+const MinKnownSecretLen = 6
+
+var labelEscaper = strings.NewReplacer(",", `\,`, ":", `\:`)
+
+// KnownSecrets returns those secrets that are redacted wherever they appear, also as they are written in a label.
+func KnownSecrets(secrets []string) (out []string) {
+	for _, secret := range secrets {
+		if len(secret) < MinKnownSecretLen {
+			continue
+		}
+		out = append(out, secret)
+		if escaped := labelEscaper.Replace(secret); escaped != secret {
+			out = append(out, escaped)
+		}
+	}
+	return out
+}
+
+// TextIfKnown redacts a text only if it has known secrets. It then hides the usual ones too: a known secret such as "password" may
+// be the name by which a later search would have found them.
+func (r Redactor) TextIfKnown(text string) string {
+	known := r.known.find(text)
+	if len(known) == 0 {
+		return text
+	}
+	return hide(text, append(known, find(DefaultPattern, text, false)...))
+}
 
 // dictionary finds any number of known secrets in one pass over a text. It is an Aho-Corasick automaton: a trie
 // of the secrets, whose root is the first node. It is nil if there are none.
@@ -82,32 +115,48 @@ func (d dictionary) find(text string) (secrets []span) {
 	return secrets
 }
 
-// MinKnownSecretLen is the minimum length of a secret that is also redacted wherever else it appears. A shorter
-// one may be an ordinary word.
-const MinKnownSecretLen = 6
+// NGramFilter is a Bloom filter of a text's substrings of length MinKnownSecretLen.
+type NGramFilter [1 << 10]uint64
 
-var labelEscaper = strings.NewReplacer(",", `\,`, ":", `\:`)
+// idlePieces has empty filters. Clearing a new one would cost more than using it.
+var idlePieces = sync.Pool{New: func() any { return new(NGramFilter) }}
 
-// KnownSecrets returns those secrets that are redacted wherever they appear, also as they are written in a label.
-func KnownSecrets(secrets []string) (out []string) {
-	for _, secret := range secrets {
-		if len(secret) < MinKnownSecretLen {
-			continue
-		}
-		out = append(out, secret)
-		if escaped := labelEscaper.Replace(secret); escaped != secret {
-			out = append(out, escaped)
+// NewNGramFilter returns the filter for a text. The caller must pass that text to Release.
+func NewNGramFilter(text string) *NGramFilter {
+	p := idlePieces.Get().(*NGramFilter)
+	var piece uint64
+	for i := range len(text) {
+		if word, bit := nextPiece(&piece, text[i]); i >= MinKnownSecretLen-1 {
+			p[word] |= bit
 		}
 	}
-	return out
+	return p
 }
 
-// TextIfKnown redacts a text only if it has known secrets. It then hides the usual ones too: a known secret such as "password" may
-// be the name by which a later search would have found them.
-func (r Redactor) TextIfKnown(text string) string {
-	known := r.known.find(text)
-	if len(known) == 0 {
-		return text
+// Release ends the use of the filter for a text.
+func (p *NGramFilter) Release(text string) {
+	var piece uint64
+	for i := range len(text) {
+		word, _ := nextPiece(&piece, text[i])
+		p[word] = 0
 	}
-	return hide(text, append(known, find(DefaultPattern, text, false)...))
+	idlePieces.Put(p)
+}
+
+// MayContainSecret reports whether the text that the pieces are from may repeat a secret in source.
+func MayContainSecret[T string | []byte](p *NGramFilter, source T) bool {
+	var piece uint64
+	for i := range len(source) {
+		if word, bit := nextPiece(&piece, source[i]); p[word]&bit != 0 || source[i] == '%' { // a password in a URL is also decoded
+			return true
+		}
+	}
+	return false
+}
+
+// nextPiece shifts a byte into a piece, and returns the piece's place in Pieces.
+func nextPiece(piece *uint64, c byte) (word, bit uint64) {
+	*piece = (*piece<<8 | uint64(c)) & (1<<(8*MinKnownSecretLen) - 1)
+	hash := *piece * 0x9e3779b97f4a7c15 >> 48 // Fibonacci hashing
+	return hash / 64, 1 << (hash % 64)
 }

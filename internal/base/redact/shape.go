@@ -128,27 +128,6 @@ func (s *shape) marked(text string, bytes byteSet) bool {
 	return false
 }
 
-// blanks is the same as [\s\x00].
-const blanks = " \t\n\f\r\x00"
-
-// byteSet is the set of ASCII characters in a text. Checking it is much faster than searching the text. Other
-// bytes are mapped to ASCII characters, which can only cause unnecessary searches.
-type byteSet [2]uint64
-
-func bytesOf(text string) byteSet {
-	var low, high uint64 // unlike an array, these stay in registers
-	for i := range len(text) {
-		upper := uint64(text[i] >> 6 & 1)
-		low |= (upper ^ 1) << (text[i] & 63)
-		high |= upper << (text[i] & 63)
-	}
-	return byteSet{low, high}
-}
-
-func (s byteSet) hasAll(of byteSet) bool { return of[0]&^s[0]|of[1]&^s[1] == 0 }
-
-func (s byteSet) hasAny(of byteSet) bool { return s[0]&of[0]|s[1]&of[1] != 0 }
-
 // userOf matches the user in user:password.
 const userOf = `[\s\x00=]*["']?[^\s\x00:"'/]+:`
 
@@ -270,3 +249,24 @@ func userEnd(rest string) int {
 	}
 	return max(0, strings.IndexByte(rest, '@'))
 }
+
+// blanks is the same as [\s\x00].
+const blanks = " \t\n\f\r\x00"
+
+// byteSet is the set of ASCII characters in a text. Checking it is much faster than searching the text. Other
+// bytes are mapped to ASCII characters, which can only cause unnecessary searches.
+type byteSet [2]uint64
+
+func bytesOf(text string) byteSet {
+	var low, high uint64 // unlike an array, these stay in registers
+	for i := range len(text) {
+		upper := uint64(text[i] >> 6 & 1)
+		low |= (upper ^ 1) << (text[i] & 63)
+		high |= upper << (text[i] & 63)
+	}
+	return byteSet{low, high}
+}
+
+func (s byteSet) hasAll(of byteSet) bool { return of[0]&^s[0]|of[1]&^s[1] == 0 }
+
+func (s byteSet) hasAny(of byteSet) bool { return s[0]&of[0]|s[1]&of[1] != 0 }

@@ -3,12 +3,63 @@ package textfile
 
 import (
 	"bytes"
+	"crypto/tls"
 	"encoding/binary"
 	"fmt"
+	"io"
+	"io/fs"
+	"os"
 	"strings"
 	"unicode"
 	"unicode/utf16"
 )
+
+// MaxSize is the size of the largest file that is read whole. It leaves 26 KiB for each of 10,000 schedules.
+const MaxSize = 256 << 20
+
+var errTooLarge = fmt.Errorf("the file is larger than the limit of %d MiB", MaxSize>>20)
+
+// Read returns the normalized content of a file of at most MaxSize bytes.
+func Read(path string) ([]byte, error) {
+	raw, err := ReadRaw(path)
+	return Normalize(raw), err
+}
+
+// ReadRaw is [os.ReadFile] for files of at most MaxSize bytes.
+func ReadRaw(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return ReadAll(f)
+}
+
+// ReadAll is ReadRaw for an open file, which may be a pipe or a device that never ends.
+func ReadAll(f *os.File) ([]byte, error) {
+	tooLarge := &fs.PathError{Op: "read", Path: f.Name(), Err: errTooLarge}
+	if info, err := f.Stat(); err == nil && info.Size() > MaxSize {
+		return nil, tooLarge
+	}
+	raw, err := io.ReadAll(io.LimitReader(f, MaxSize+1))
+	if len(raw) > MaxSize {
+		return nil, tooLarge
+	}
+	return raw, err
+}
+
+// LoadKeyPair is [tls.LoadX509KeyPair] for files that may need normalizing.
+func LoadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
+	cert, err := Read(certFile)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	key, err := Read(keyFile)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair(cert, key)
+}
 
 const byteOrderMark = '\ufeff'
 
@@ -37,12 +88,6 @@ func fromUTF16(raw []byte) []byte {
 		}
 	}
 	return raw
-}
-
-// Read returns the normalized content of a file of at most MaxSize bytes.
-func Read(path string) ([]byte, error) {
-	raw, err := ReadRaw(path)
-	return Normalize(raw), err
 }
 
 // Line is a line that is neither blank nor a comment.

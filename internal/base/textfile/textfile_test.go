@@ -2,6 +2,7 @@ package textfile
 
 import (
 	"encoding/binary"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -54,5 +55,11 @@ func TestOtherEncodingsAreRefusedWithoutQuotingTheLine(t *testing.T) {
 func TestBytesThatAreNotUTF8StayAsTheyAre(t *testing.T) {
 	if got, err := Lines([]byte("# caf\xe9\n\xe9t\xe9\n")); err != nil || !slices.Equal(got, []Line{{2, "\xe9t\xe9"}}) {
 		t.Errorf("Lines = %#v, %v; want only line 2, with its bytes unchanged", got, err)
+	}
+}
+
+func TestAFileThatNeverEndsIsRefused(t *testing.T) {
+	if _, err := Read("/dev/zero"); !errors.Is(err, errTooLarge) {
+		t.Errorf("got %v, want %v", err, errTooLarge)
 	}
 }

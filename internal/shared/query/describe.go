@@ -2,8 +2,11 @@ package query
 
 import (
 	"cmp"
+	"math"
 	"strings"
 	"time"
+
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
@@ -68,6 +71,41 @@ func failure(f *fsm.Failure) *api.Failure {
 		return nil
 	}
 	return &api.Failure{Reason: Redact(f.Reason), Stderr: Redact(f.Stderr)}
+}
+
+// Status converts a task status to its API form, using Mesos' names. It returns nil for nil.
+func Status(st *fsm.Status) *api.TaskStatus {
+	if st == nil {
+		return nil
+	}
+	out := &api.TaskStatus{
+		State: mesos.TaskState(st.State).String(), Message: Redact(st.Message), AgentID: st.AgentId,
+	}
+	const year10000 = 253402300800 // JSON timestamps cannot represent it
+	if st.Timestamp > 0 && st.Timestamp < year10000 {
+		out.At = OptionalTime(int64(st.Timestamp * 1000))
+	}
+	if st.HasSource {
+		out.Source = mesos.TaskStatus_Source(st.Source).String()
+	}
+	if st.HasReason {
+		out.Reason = mesos.TaskStatus_Reason(st.Reason).String()
+	}
+	if st.HasHealthy {
+		out.Healthy = new(st.Healthy)
+	}
+	return out
+}
+
+// Cost returns what a driver and its executors have held until now.
+func Cost(v *fsm.View, d *fsm.Driver, now time.Time) *api.Cost {
+	const hourMs, gibMiB = 3_600_000, 1024
+	round := func(x float64) float64 { return math.Round(x*1e6) / 1e6 }
+	own, executors := v.Cost(d, now.UnixMilli())
+	return &api.Cost{
+		CoreHours: round((own.CoreMs + executors.CoreMs) / hourMs), GiBHours: round((own.MibMs + executors.MibMs) / hourMs / gibMiB),
+		DriverCoreHours: round(own.CoreMs / hourMs), DriverGiBHours: round(own.MibMs / hourMs / gibMiB),
+	}
 }
 
 // LaunchedBy returns the ID of the framework that launched an attempt, which differs from current if the framework

@@ -2,6 +2,7 @@ package query
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -86,4 +87,114 @@ func Queues(v *fsm.View, declared map[string]float64, usage []api.Usage) api.Que
 		return cmp.Or(cmp.Compare(b.Priority, a.Priority), strings.Compare(a.Name, b.Name))
 	})
 	return out
+}
+
+// CountTowardMaxDrivers returns the number of drivers that count against everybody's spark.mesos.maxDrivers.
+func CountTowardMaxDrivers(v *fsm.View) int {
+	if v.Policy().MaxDriversCountsLaunched {
+		return v.Counts().Active
+	}
+	return v.Backlog().Shared
+}
+
+// QueueFull explains why new drivers are being rejected, or returns "" if the queue has room.
+func QueueFull(v *fsm.View) string {
+	p := v.Policy()
+	if v.Counts().Limited(p) < int(p.MaxDrivers) { // avoids looking at each group
+		return ""
+	}
+	n := CountTowardMaxDrivers(v)
+	if n < int(p.MaxDrivers) {
+		return ""
+	}
+	what := "waiting"
+	if p.MaxDriversCountsLaunched {
+		what = "launched"
+	}
+	return wording.Count(float64(n), "driver") + " " + what + ", the most that spark.mesos.maxDrivers allows"
+}
+
+// Guarantee says what its queue's guarantee does for a waiting driver or application, or returns "".
+func Guarantee(v *fsm.View, id string) string {
+	i := slices.IndexFunc(v.Claims(), func(c *fsm.Claim) bool { return c.DriverId == id || c.AppId == id })
+	if i < 0 {
+		return ""
+	}
+	c := v.Claims()[i]
+	guarantee := "the guarantee of " + fsm.Account{Queue: c.Queue}.String()
+	switch {
+	case c.FreeMs != 0 && len(c.Rooms) > 0, c.Problem == "" && len(c.Others) == 0:
+		return "room is claimed for it under " + guarantee
+	case len(c.Others) > 0 && len(c.Rooms) > 0 && c.LostMs == 0:
+		return "executors were preempted for it under " + guarantee
+	}
+	return "nothing is preempted for it under " + guarantee + ", because " + c.Problem
+}
+
+// Preempted says who has last taken an executor from an application that still lacks some, or returns "".
+func Preempted(v *fsm.View, appID string) string {
+	var latest *fsm.Executor
+	staying := make(map[uint32]int64) // by profile
+	v.Executors(appID, func(e *fsm.Executor) bool {
+		switch {
+		case e.PreemptedBy != "" && (latest == nil || e.KillClockMs >= latest.KillClockMs):
+			latest = e
+		case latest != nil && latest.State.Terminal() && latest.EndedMs < e.LaunchedMs: // it has been replaced
+			latest = nil
+		}
+		if e.Staying() {
+			staying[e.Profile]++
+		}
+		return true
+	})
+	if a, _ := v.App(appID); latest == nil || a.Stopped || staying[latest.Profile] >= a.Total(latest.Profile) {
+		return ""
+	}
+	return "executor " + latest.TaskID() + " was " + latest.LeaveReason
+}
+
+// GuaranteeProblem says why a queue's guarantee does not help one of its jobs, or returns "".
+func GuaranteeProblem(v *fsm.View, queue string) string {
+	for _, c := range v.Claims() {
+		if c.Queue == queue && c.Problem != "" {
+			return "nothing more is preempted for " + cmp.Or(c.DriverId, "application "+c.AppId) + ", because " + c.Problem
+		}
+	}
+	return ""
+}
+
+// GuaranteeOverLimit returns a warning if a queue's limit keeps it from using all of its guarantee, or else "".
+func GuaranteeOverLimit(v *fsm.View, queue string) string {
+	q := v.Quota(queue, "")
+	if q.GetTotalCores() > 0 && q.GuaranteedCores > q.TotalCores || q.GetTotalMemMib() > 0 && q.GuaranteedMemMib > q.TotalMemMib {
+		return fsm.Account{Queue: queue}.String() + " is guaranteed more than its total limit lets it use; raise the limit or lower the guarantee"
+	}
+	return ""
+}
+
+// ExcessGuarantees returns a warning if the guarantees add up to more than the agents have, or else "". It only
+// calls resources if there is a guarantee.
+func ExcessGuarantees(v *fsm.View, resources func() []api.AgentResource) string {
+	var sum fsm.Usage
+	v.Quotas(func(q *fsm.Quota) bool {
+		sum = sum.Plus(fsm.UsageOf(q.GuaranteedCores, q.GuaranteedMemMib))
+		return q.User == "" // queues come first
+	})
+	if sum == (fsm.Usage{}) {
+		return ""
+	}
+	var guaranteed, have []string
+	for _, r := range resources() {
+		switch {
+		case r.Name == "cpus" && sum.TotalCores > r.Total:
+			guaranteed, have = append(guaranteed, wording.Count(sum.TotalCores, "core")), append(have, wording.Count(r.Total, "core"))
+		case r.Name == "mem" && float64(sum.TotalMemMiB) > r.Total:
+			guaranteed, have = append(guaranteed, memory(sum.TotalMemMiB)), append(have, memory(int64(r.Total)))
+		}
+	}
+	if len(have) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("the guarantees exceed the cluster: they add up to %s, and the active agents have %s; lower them or add agents",
+		strings.Join(guaranteed, " and "), strings.Join(have, " and "))
 }

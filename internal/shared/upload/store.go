@@ -9,14 +9,19 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm/fsmpb"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/uploadref"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/hold"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/propose"
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
@@ -72,6 +77,128 @@ func New(cfg Config) (*Store, error) {
 		return nil, err
 	}
 	return s, nil
+}
+
+// Open returns the contents of a file and their size, from another member if this node lacks them. If they are
+// damaged, reading fails before the last byte. Errors: ErrNotFound, ErrUnavailable, and those of the log.
+func (s *Store) Open(ctx context.Context, hash string) (io.ReadCloser, int64, error) {
+	f, found := s.cfg.State.View().AnyFile(hash)
+	if !found { // this node may just be lagging
+		v, err := s.view(ctx)
+		if err != nil {
+			return nil, 0, err
+		}
+		if f, found = v.AnyFile(hash); !found {
+			return nil, 0, ErrNotFound
+		}
+	}
+	r, err := s.open(ctx, f)
+	if err != nil && f.Lost {
+		err = fmt.Errorf("%w: it is no longer on any node; upload it again", ErrNotFound)
+	}
+	return r, f.Size, err
+}
+
+func (s *Store) open(ctx context.Context, f fsm.File) (io.ReadCloser, error) {
+	if !uploadref.ValidSHA256(f.SHA256) {
+		return nil, ErrNotFound
+	}
+	members := slices.DeleteFunc(s.cfg.Log.Status().Members, func(m raftstore.Member) bool { return m.ID == s.cfg.NodeID })
+	slices.SortFunc(members, func(a, b raftstore.Member) int { return b.LastContact.Compare(a.LastContact) })
+	own := 0
+	if s.disk.isUnreadable(f.SHA256) { // it may fail halfway, so it is the last resort
+		own = len(members)
+	}
+	var reasons []string
+	for _, m := range slices.Insert(members, own, raftstore.Member{ID: s.cfg.NodeID}) {
+		r, err := s.openOn(ctx, m, f)
+		if err == nil {
+			return r, nil
+		}
+		reasons = append(reasons, m.ID+": "+err.Error())
+	}
+	return nil, fmt.Errorf("%w (%s)", ErrUnavailable, strings.Join(reasons, "; "))
+}
+
+// openOn reads one member's copy.
+func (s *Store) openOn(ctx context.Context, m raftstore.Member, f fsm.File) (io.ReadCloser, error) {
+	if m.ID == s.cfg.NodeID {
+		return s.disk.open(f.SHA256, f.Size)
+	}
+	p, _, err := s.call(ctx, m, request{Op: opGet, SHA256: f.SHA256, Size: f.Size})
+	if err != nil {
+		return nil, err
+	}
+	return struct {
+		io.Reader
+		io.Closer
+	}{verify(p, f.SHA256, f.Size), p}, nil
+}
+
+// Prune deletes a user's files, except those of schedules and unfinished drivers, and returns the deleted ones.
+// key is the idempotency key, and may be empty.
+func (s *Store) Prune(ctx context.Context, user, key string) ([]fsm.File, error) {
+	v, err := s.view(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if s.cfg.Log.MinVersion() < fsm.NumberPruneFiles.Since() {
+		return s.pruneInBatches(ctx, v, user)
+	}
+	ctx, cancel := context.WithTimeout(ctx, logTimeout)
+	defer cancel()
+	stamp := propose.Stamp(s.cfg.Clock(), "prune files", key)
+	stamp.Answer = &fsmpb.Answer{Id: stamp.RequestID[:]}
+	r, err := propose.WithRetry(ctx, s.cfg.Log, fsm.NumberPruneFiles, stamp, &fsmpb.PruneFiles{User: user})
+	if err != nil {
+		return nil, err
+	}
+	if r.FirstAnswer != nil {
+		r.Files = r.FirstAnswer.Files
+	}
+	if fsm.Code(r.Code) == fsm.CodeOK && len(r.Files) == 0 {
+		return nil, &fsm.RefusedError{
+			Code: fsm.CodeConflict, Message: "an earlier request with this key deleted files, but their list is no longer kept; use a new key",
+		}
+	}
+	var deleted []fsm.File
+	for _, f := range r.Files {
+		deleted = append(deleted, fsm.File{SHA256: f.Sha256, User: user, Size: f.Size})
+	}
+	return deleted, fsm.ResultError(r)
+}
+
+// pruneInBatches is Prune for earlier command sets, which do not recognize a repetition.
+func (s *Store) pruneInBatches(ctx context.Context, v *fsm.View, user string) (deleted []fsm.File, err error) {
+	own := slices.DeleteFunc(slices.Collect(v.Files), func(f fsm.File) bool { return f.User != user })
+	for part := range slices.Chunk(own, updatesPerEntry) {
+		update := new(fsmpb.UpdateFiles)
+		for _, f := range part {
+			update.Prune = append(update.Prune, &fsmpb.File{Sha256: f.SHA256, User: user})
+		}
+		if err := s.propose(ctx, fsm.NumberUpdateFiles, update); err != nil {
+			return nil, err
+		}
+	}
+	if v, err = s.view(ctx); err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(own, func(f fsm.File) bool { _, kept := v.File(f.SHA256, user); return kept }), nil
+}
+
+// Servers returns the URLs from which agents can fetch uploaded files, in the order of the members. It leaves out
+// the members that have not announced a URL.
+func Servers(members []raftstore.Member, state *fsm.State) (healthy, unhealthy []string) {
+	for _, m := range members {
+		switch n, _ := state.Node(m.ID); {
+		case n.GetRestUrl() == "":
+		case m.Healthy:
+			healthy = append(healthy, n.RestUrl)
+		default:
+			unhealthy = append(unhealthy, n.RestUrl)
+		}
+	}
+	return healthy, unhealthy
 }
 
 // view returns a state that includes everything acknowledged so far.

@@ -2,7 +2,6 @@ package wording
 
 import (
 	"fmt"
-	"strconv"
 	"strings"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
@@ -89,30 +88,4 @@ func NoOffer(role string) string {
 		return "Mesos has offered no agent yet"
 	}
 	return "Mesos has offered no agent yet to the role '" + role + "'"
-}
-
-// Count returns "1 cpu" or "2 cpus".
-func Count(n float64, what string) string {
-	if n != 1 {
-		what += "s"
-	}
-	return strconv.FormatFloat(n, 'g', -1, 64) + " " + what
-}
-
-// Memory formats an amount in GiB if that is exact, and otherwise in MiB, so that rounding never makes it look as
-// if it would fit.
-func Memory(mib float64) string {
-	if n := int64(mib); n >= 1024 && n%1024 == 0 {
-		return strconv.FormatInt(n/1024, 10) + " GiB"
-	}
-	return strconv.FormatInt(int64(mib), 10) + " MiB"
-}
-
-// Room describes an agent's free resources. It mentions GPUs only if some are needed.
-func Room(cpus, mem, gpus float64, needsGPUs bool) string {
-	text := Count(cpus, "cpu") + ", " + Memory(mem)
-	if needsGPUs {
-		text += ", " + Count(gpus, "gpu")
-	}
-	return text
 }

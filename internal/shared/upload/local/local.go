@@ -4,8 +4,11 @@ package local
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"net/url"
@@ -14,6 +17,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/uploadref"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
@@ -26,53 +30,6 @@ var lists = []string{sparkconf.Jars.Name, sparkconf.PyFiles.Name, sparkconf.Arch
 const application = "application"
 
 var scheme = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+.-]*:`)
-
-// split returns the path and the name after # of an entry of a list. The path is empty unless the entry is a path
-// or a file: URI. In the name of an existing file, # and : have no special meaning.
-func (s *Set) split(list, entry string) (path, alias string) {
-	isFile := func() bool { return !strings.Contains(entry, ":/") && exists(s.resolve(entry)) }
-	if !isFile() && (list == sparkconf.Files.Name || list == sparkconf.Archives.Name) {
-		entry, alias, _ = strings.Cut(entry, "#")
-	}
-	if isFile() {
-		return entry, alias
-	}
-	switch prefix := scheme.FindString(entry); strings.ToLower(prefix) {
-	case "":
-		return entry, alias
-	case "file:":
-		path = entry[len(prefix):]
-		if rest, found := strings.CutPrefix(path, "//localhost/"); found {
-			path = "/" + rest
-		}
-		if plain, err := url.PathUnescape(path); err == nil {
-			path = plain
-		}
-		return filepath.Clean(path), alias
-	}
-	return "", ""
-}
-
-// ExistingPaths returns the paths in a submission that exist on this machine.
-func ExistingPaths(resource string, properties map[string]string) (paths []string) {
-	look := func(list, entry string) {
-		if path, _ := new(Set).split(list, entry); exists(path) && !slices.Contains(paths, path) {
-			paths = append(paths, path)
-		}
-	}
-	look(application, resource)
-	for _, list := range lists {
-		for _, entry := range sparkconf.View(properties).List(list) {
-			look(list, entry)
-		}
-	}
-	return paths
-}
-
-func exists(path string) bool {
-	_, err := os.Stat(path)
-	return err == nil
-}
 
 // Set collects the files of one submission. Close it after use.
 type Set struct {
@@ -198,4 +155,102 @@ func (s *Set) add(ctx context.Context, list, path, alias string) (target, refere
 	}
 	s.named[seen] = f
 	return list, uploadref.Ref{SHA256: f.SHA256, Name: name, Alias: alias}.String(), nil
+}
+
+// split returns the path and the name after # of an entry of a list. The path is empty unless the entry is a path
+// or a file: URI. In the name of an existing file, # and : have no special meaning.
+func (s *Set) split(list, entry string) (path, alias string) {
+	isFile := func() bool { return !strings.Contains(entry, ":/") && exists(s.resolve(entry)) }
+	if !isFile() && (list == sparkconf.Files.Name || list == sparkconf.Archives.Name) {
+		entry, alias, _ = strings.Cut(entry, "#")
+	}
+	if isFile() {
+		return entry, alias
+	}
+	switch prefix := scheme.FindString(entry); strings.ToLower(prefix) {
+	case "":
+		return entry, alias
+	case "file:":
+		path = entry[len(prefix):]
+		if rest, found := strings.CutPrefix(path, "//localhost/"); found {
+			path = "/" + rest
+		}
+		if plain, err := url.PathUnescape(path); err == nil {
+			path = plain
+		}
+		return filepath.Clean(path), alias
+	}
+	return "", ""
+}
+
+// ExistingPaths returns the paths in a submission that exist on this machine.
+func ExistingPaths(resource string, properties map[string]string) (paths []string) {
+	look := func(list, entry string) {
+		if path, _ := new(Set).split(list, entry); exists(path) && !slices.Contains(paths, path) {
+			paths = append(paths, path)
+		}
+	}
+	look(application, resource)
+	for _, list := range lists {
+		for _, entry := range sparkconf.View(properties).List(list) {
+			look(list, entry)
+		}
+	}
+	return paths
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+var errNotAFile = errors.New("it is neither a regular file nor a directory")
+
+// File is a file to upload, or the archive of a directory. It stays open, so a build may replace it meanwhile.
+type File struct {
+	Path   string
+	SHA256 string
+	Size   int64
+
+	data     *os.File
+	modified time.Time
+}
+
+// Reader returns the contents from the start.
+func (f *File) Reader() io.Reader { return io.NewSectionReader(f.data, 0, f.Size) }
+
+// Changed reports whether the file has been written to since it was opened.
+func (f *File) Changed() bool {
+	info, err := f.data.Stat()
+	return err == nil && (info.Size() != f.Size || !info.ModTime().Equal(f.modified))
+}
+
+// identify sets the size and, unless accept refuses the file, the hash.
+func (f *File) identify(ctx context.Context, accept func(*File) error) error {
+	info, err := f.data.Stat()
+	if err != nil {
+		return err
+	}
+	f.Size, f.modified = info.Size(), info.ModTime()
+	if accept != nil {
+		if err := accept(f); err != nil {
+			return err
+		}
+	}
+	hash := sha256.New()
+	err = copyUntil(ctx, hash, f.Reader())
+	f.SHA256 = hex.EncodeToString(hash.Sum(nil))
+	return err
+}
+
+// copyUntil is like io.Copy, but stops when ctx ends.
+func copyUntil(ctx context.Context, w io.Writer, r io.Reader) error {
+	for ctx.Err() == nil {
+		if _, err := io.CopyN(w, r, 4<<20); errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+	}
+	return ctx.Err()
 }

@@ -11,7 +11,23 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/uploadref"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/upload/fetch"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
+
+// MayFetchFiles reports whether a task of the driver may fetch its uploaded files: from its launch until it starts
+// or ends. Its token must not last longer, because Mesos writes the URLs to the task's stderr.
+func MayFetchFiles(d *fsm.Driver, task string) bool {
+	a := d.Current()
+	return d.State.Active() && a != nil && a.TaskID == task && len(a.FetchHash) > 0 && a.StartedMs == 0
+}
+
+// ExecutorFiles returns the uploaded files that a driver's executors fetch. conf has the driver's properties.
+func ExecutorFiles(v *fsm.View, d *fsm.Driver, conf sparkconf.Conf) fetch.Files {
+	return fetch.FromConf(conf).ForExecutors(func(hash string) int64 {
+		f, _ := v.File(hash, d.User)
+		return f.Size
+	})
+}
 
 // LostFile describes the first of a driver's or schedule's uploaded files that no node has, or returns "".
 func LostFile(v *fsm.View, user string, spec []byte, hashes []string) string {
@@ -53,29 +69,6 @@ func WithFileName(refusal string, spec []byte) string {
 	return refusal
 }
 
-// reference returns how a specification refers to an uploaded file, with its name.
-func reference(spec []byte, hash string) string {
-	for _, r := range references(spec) {
-		if r.SHA256 == hash {
-			return uploadref.Ref{SHA256: hash, Name: r.Name}.String()
-		}
-	}
-	return uploadref.Prefix + hash
-}
-
-// references returns the uploaded files in a specification.
-func references(spec []byte) []uploadref.Ref {
-	var d specpb.Spec
-	if proto.Unmarshal(spec, &d) != nil {
-		return nil
-	}
-	properties := make(map[string]string, len(d.Properties))
-	for _, p := range d.Properties {
-		properties[p.Key] = p.Value
-	}
-	return fetch.References(d.AppResource, properties)
-}
-
 // FileNames returns the names of a user's uploaded files, by hash. Those in schedules come first, then those of the latest drivers.
 func FileNames(v *fsm.View, user string) map[string]string {
 	names := make(map[string]string)
@@ -100,4 +93,27 @@ func FileNames(v *fsm.View, user string) map[string]string {
 		return true
 	})
 	return names
+}
+
+// reference returns how a specification refers to an uploaded file, with its name.
+func reference(spec []byte, hash string) string {
+	for _, r := range references(spec) {
+		if r.SHA256 == hash {
+			return uploadref.Ref{SHA256: hash, Name: r.Name}.String()
+		}
+	}
+	return uploadref.Prefix + hash
+}
+
+// references returns the uploaded files in a specification.
+func references(spec []byte) []uploadref.Ref {
+	var d specpb.Spec
+	if proto.Unmarshal(spec, &d) != nil {
+		return nil
+	}
+	properties := make(map[string]string, len(d.Properties))
+	for _, p := range d.Properties {
+		properties[p.Key] = p.Value
+	}
+	return fetch.References(d.AppResource, properties)
 }
