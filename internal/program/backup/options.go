@@ -8,24 +8,25 @@ import (
 	"time"
 )
 
-// Options are the operator's choices. Without Dir, there are no automatic backups.
+// Options are the operator's settings for automatic backups. If Dir is empty, no backups are saved.
 type Options struct {
 	Dir       string
 	Interval  time.Duration // at least a second
-	Keep      int           // at least 1
-	WithFiles bool
-	// URL is what the operator gave as the directory, if that looks like a URL. Dir is a local directory all the same.
+	Keep      int           // how many backups to keep; at least 1
+	WithFiles bool          // include the uploaded files
+	// URL is what the operator gave as the directory, if that looks like a URL. Resolve sets it. Dir is still a local
+	// directory.
 	URL string
 }
 
-// FlagSet is a set of package flag or pflag.
+// FlagSet is the part of a flag.FlagSet or a pflag.FlagSet that Define needs.
 type FlagSet interface {
 	StringVar(p *string, name, value, usage string)
 	DurationVar(p *time.Duration, name string, value time.Duration, usage string)
 	IntVar(p *int, name string, value int, usage string)
 }
 
-// Define defines the flags that all programs have.
+// Define defines the flags that all programs have. A program with uploaded files defines --backup-with-files itself.
 func (o *Options) Define(set FlagSet) {
 	set.StringVar(&o.Dir, "backup-dir", "",
 		"directory in which this node saves backups; nodes and clusters can share one (default: no automatic backups)")
@@ -33,39 +34,42 @@ func (o *Options) Define(set FlagSet) {
 	set.IntVar(&o.Keep, "backup-keep", 24, "how many of this node's backups to keep")
 }
 
+// urlScheme matches the start of a URL, such as s3://bucket.
 var urlScheme = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+.-]*:/`)
 
-// Resolve checks the parsed flags, and returns the options for a Saver. It does not touch the directory, so that a
-// node starts even if that hangs.
+// Resolve validates the parsed flags, and returns the options for a Saver, with an absolute Dir. isSet reports whether
+// the operator has given a flag. Resolve does not touch the directory, so that a node starts even if the directory
+// hangs.
 func (o Options) Resolve(dataDir string, isSet func(flag string) bool) (Options, error) {
-	var wrong []error
+	var errs []error
 	if o.Dir == "" {
 		for _, name := range []string{"backup-interval", "backup-keep", "backup-with-files"} {
 			if isSet(name) {
-				wrong = append(wrong, fmt.Errorf("--%s needs --backup-dir, the directory for the backups", name))
+				errs = append(errs, fmt.Errorf("--%s needs --backup-dir, the directory for the backups", name))
 			}
 		}
-		return Options{}, errors.Join(wrong...)
+		return Options{}, errors.Join(errs...)
 	}
 	if o.Interval < time.Second {
-		wrong = append(wrong, fmt.Errorf("--backup-interval %s: must be at least 1s", o.Interval))
+		errs = append(errs, fmt.Errorf("--backup-interval %s: must be at least 1s", o.Interval))
 	}
 	if o.Keep < 1 {
-		wrong = append(wrong, fmt.Errorf("--backup-keep %d: must be at least 1", o.Keep))
+		errs = append(errs, fmt.Errorf("--backup-keep %d: must be at least 1", o.Keep))
 	}
 	dir, dirErr := filepath.Abs(o.Dir)
 	data, dataErr := filepath.Abs(dataDir)
 	if below, err := filepath.Rel(data, dir); err == nil && filepath.IsLocal(below) {
-		wrong = append(wrong, fmt.Errorf("--backup-dir %s: must be outside the data directory, which is emptied before a restore", o.Dir))
+		errs = append(errs, fmt.Errorf("--backup-dir %s: must be outside the data directory, which is emptied before a restore", o.Dir))
 	}
 	if urlScheme.MatchString(o.Dir) {
 		o.URL = o.Dir
 	}
 	o.Dir = dir
-	return o, errors.Join(append(wrong, dirErr, dataErr)...)
+	return o, errors.Join(append(errs, dirErr, dataErr)...)
 }
 
-// CheckLocal returns an error if the operator seems to expect the backups on other storage than they go to.
+// CheckLocal returns an error if the operator has given a URL as the directory, and so probably expects the backups on
+// other storage than they go to.
 func (o Options) CheckLocal() error {
 	if o.URL == "" {
 		return nil

@@ -13,19 +13,21 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// leaderWait is how long one attempt at a backup waits for a leader.
-const leaderWait = 5 * time.Second
+// leaderTimeout is how long one attempt at a backup waits to catch up with a leader.
+const leaderTimeout = 5 * time.Second
 
-// ErrCopy is why a cluster that leaves the work to another saves nothing.
+// ErrCopy means that the cluster saves no backups, because it is a copy that has yielded to another cluster.
 var ErrCopy = errors.New("the cluster stays away from Mesos, and its backups could be taken for those of the one that does the work")
 
-// Replica is the Source of a node. It saves that node's own state, with that node's key.
+// Replica is the Source for a node's store. It saves that node's own state, encrypted with that node's key if it has
+// one.
 type Replica struct {
 	Store   *raftstore.Store
 	Program nodeadmin.Program
-	// Encrypts reports whether a member has a key. Nothing is saved in plain text while that is not known of all.
+	// Encrypts reports whether a member has an encryption key, and whether that is known. Nothing is saved in plain
+	// text until it is known for all members.
 	Encrypts func(id string) (yes, known bool)
-	// Repair says what to do about a state that differs.
+	// Repair is the advice for an operator if this node's state differs from the others'.
 	Repair string
 }
 
@@ -38,12 +40,14 @@ func (r Replica) Empty() bool { return r.Store.Sidecar().StateIsEmpty() }
 // Write implements Source.
 func (r Replica) Write(ctx context.Context, w io.Writer) error { return r.Store.SaveSnapshot(ctx, w) }
 
-// Ready refuses a state that is known to differ, and allows plain text only if no member has a key.
+// Ready implements Source. It refuses if the node's state is known to differ from the others', or if the cluster has
+// yielded to a copy. It allows a backup in plain text only if no member has an encryption key.
 func (r Replica) Ready(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, leaderWait)
+	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
-	if !r.Store.Sidecar().CannotWrite() { // or it cannot catch up, and saves the leader's state
-		// This limits the wait. SaveSnapshot catches up as well, and Ready is asked again afterward.
+	// A node that cannot write its log cannot catch up either, and SaveSnapshot then saves the leader's state.
+	if !r.Store.Sidecar().CannotWrite() {
+		// SaveSnapshot catches up as well, but doing it here limits the wait to leaderTimeout.
 		if _, err := r.Store.Linearize(ctx); err != nil {
 			return fmt.Errorf("catch up with the leader: %w", err)
 		}
@@ -74,7 +78,8 @@ func (r Replica) Ready(ctx context.Context) error {
 	return nil
 }
 
-// Verify uses the keys in memory, because their file may have changed since the node started.
+// Verify implements Source. It uses the store's keys in memory, because their file may have changed since the node
+// started.
 func (r Replica) Verify(path string) error {
 	in, _, err := r.Store.Sidecar().Decrypt(path)
 	if err != nil {
@@ -93,7 +98,8 @@ func (r Replica) Problem(s *Saver) string {
 	return problem
 }
 
-// KeyWarning returns a warning if a member has no key although another has one, or else "".
+// KeyWarning returns a warning if the member id has no encryption key although another member has one. Otherwise it
+// returns "".
 func (r Replica) KeyWarning(id string, members []raftstore.Member) string {
 	hasKey := func(m raftstore.Member) bool {
 		yes, _ := r.Encrypts(m.ID)

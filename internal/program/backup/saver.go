@@ -20,23 +20,27 @@ import (
 )
 
 const (
-	firstRetry = 250 * time.Millisecond
-	// maxPause limits the time until a retry, and until a deleted backup or a jump of the clock is noticed.
-	maxPause = 30 * time.Second
-	// clusterPause limits the time until a retry while the node waits for its cluster.
-	clusterPause = 2 * time.Second
-	// clusterGrace is how long that wait may last before it is reported. Every start and election causes a short one.
-	clusterGrace = 5 * time.Second
-	// stopWait is how long a stopping node waits for its partial file to be deleted.
-	stopWait = time.Second
-	// A round is reported as stuck once it has taken a whole interval, within these limits.
+	// minRetryDelay is the first delay after a failure.
+	minRetryDelay = 250 * time.Millisecond
+	// maxDelay limits the time until a retry, and until a deleted backup or a jump of the clock is noticed.
+	maxDelay = 30 * time.Second
+	// notReadyRetryDelay limits the time until a retry while the node waits for its cluster.
+	notReadyRetryDelay = 2 * time.Second
+	// notReadyGrace is how long the node may wait for its cluster before that is reported as a problem. Every start and
+	// every election causes a short wait.
+	notReadyGrace = 5 * time.Second
+	// stopTimeout is how long Run waits for an interrupted backup to delete its temporary file.
+	stopTimeout = time.Second
+	// An attempt is reported as stuck once it has taken a whole interval, clamped to minStuck and maxStuck.
 	minStuck, maxStuck = 10 * time.Second, 10 * time.Minute
 )
 
+// errAwaitsRestore keeps an empty cluster from saving backups in a directory that has those of another cluster. The
+// empty cluster may be the other one's replacement, waiting for one of those backups to be restored.
 var errAwaitsRestore = errors.New("this cluster is empty, and the directory has backups of another; " +
 	"backups begin after a restore or the first use")
 
-// AwaitsRestore reports whether a Status.Problem only says that the cluster was empty.
+// AwaitsRestore reports whether a Status.Problem only says that the cluster is empty, and may be waiting for a restore.
 func AwaitsRestore(problem string) bool { return strings.HasSuffix(problem, errAwaitsRestore.Error()) }
 
 // notReadyError means that the node's cluster, rather than the directory, prevents a backup.
@@ -46,23 +50,26 @@ type notReadyError struct{ error }
 type Config struct {
 	Options
 	NodeID string
-	// MinFree bytes, but no more than a quarter of the disk, are left free if Dir is on the disk of DataDir.
+	// If Dir is on the same disk as DataDir, a backup leaves MinFree bytes free for the log, or a quarter of the disk
+	// if that is less.
 	DataDir string
 	MinFree int64
 	Logger  *slog.Logger
 	Program nodeadmin.Program // only its Contents is used
-	KeyFile string            // opens the backups that 0.6.0 has encrypted, which have no label
+	KeyFile string            // opens the backups that release 0.6.0 has encrypted, which have no label
 }
 
 // Source is the node whose state is saved.
 type Source interface {
-	// Cluster returns the id of the cluster, or "" if it has none yet.
+	// Cluster returns the ID of the cluster, or "" if it has none yet.
 	Cluster() string
 	// Ready catches up with the cluster, and returns an error if no backup may be saved now.
 	Ready(ctx context.Context) error
 	// Empty reports whether the state holds nothing that users have put there.
 	Empty() bool
+	// Write writes a backup to w.
 	Write(ctx context.Context, w io.Writer) error
+	// Verify reads back the backup that Write has written to a file.
 	Verify(path string) error
 }
 
@@ -70,27 +77,29 @@ type Source interface {
 type Status struct {
 	Latest  time.Time // when the latest backup was begun; zero if there is none
 	File    string    // its path
-	Problem string
+	Problem string    // what is wrong with the backups, or empty
 }
 
-// Saver saves the backups of one node.
+// Saver saves the backups of one node. It is safe for concurrent use, but Run must be called only once.
 type Saver struct {
-	cfg        Config
-	source     Source
+	cfg    Config
+	source Source
+
+	// Only the goroutine of loop uses these fields.
 	pruneErr   error  // from the latest attempt to delete old backups
 	mountPoint string // of the directory; empty for the root file system
 
 	awaitsRestore atomic.Bool // there is nothing to save, so no backup is overdue
 
-	mu        sync.Mutex // never held during I/O
+	mu        sync.Mutex // guards the fields below; never held during I/O
 	status    Status
-	busySince time.Time // zero between rounds
+	busySince time.Time // when the running call of saveIfDue began, or zero
 }
 
 // New returns a Saver. It does not touch the directory.
 func New(cfg Config, source Source) *Saver { return &Saver{cfg: cfg, source: source} }
 
-// Status returns at once, even if the directory hangs.
+// Status returns the status of the backups. It never blocks, even if the directory hangs.
 func (s *Saver) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -98,13 +107,13 @@ func (s *Saver) Status() Status {
 	if err := s.cfg.CheckLocal(); err != nil {
 		status.Problem = cmp.Or(status.Problem, err.Error())
 	}
-	if limit := min(max(s.cfg.Interval, minStuck), maxStuck); !s.busySince.IsZero() && time.Since(s.busySince) > limit {
-		status.Problem = fmt.Sprintf("its backup has taken more than %s; check that %s responds", limit, s.cfg.Dir)
+	if timeout := min(max(s.cfg.Interval, minStuck), maxStuck); !s.busySince.IsZero() && time.Since(s.busySince) > timeout {
+		status.Problem = fmt.Sprintf("its backup has taken more than %s; check that %s responds", timeout, s.cfg.Dir)
 	}
 	return status
 }
 
-// Run saves backups until ctx ends. It then returns even if the directory hangs.
+// Run saves backups until ctx ends. It then returns even if the directory hangs, leaving the blocked goroutine behind.
 func (s *Saver) Run(ctx context.Context) {
 	if s.cfg.Dir == "" {
 		return
@@ -117,40 +126,43 @@ func (s *Saver) Run(ctx context.Context) {
 	<-ctx.Done()
 	select {
 	case <-done:
-	case <-time.After(stopWait):
+	case <-time.After(stopTimeout):
 	}
 }
 
+// loop calls saveIfDue until ctx ends, and retries failures with exponential backoff.
 func (s *Saver) loop(ctx context.Context) {
 	var failingSince time.Time
-	backoff := retry.Exponential{Min: firstRetry, Max: min(s.cfg.Interval, maxPause)}
+	backoff := retry.Exponential{Min: minRetryDelay, Max: min(s.cfg.Interval, maxDelay)}
 	for ctx.Err() == nil {
-		began := time.Now()
-		s.setBusy(began)
-		err := s.round(ctx)
+		start := time.Now()
+		s.setBusy(start)
+		err := s.saveIfDue(ctx)
 		s.setBusy(time.Time{})
 		s.awaitsRestore.Store(errors.Is(err, errAwaitsRestore))
-		pause := time.Until(s.Status().Latest.Add(s.cfg.Interval))
+		delay := time.Until(s.Status().Latest.Add(s.cfg.Interval))
 		if err != nil && ctx.Err() == nil {
-			failingSince = cmp.Or(failingSince, began)
+			failingSince = cmp.Or(failingSince, start)
 			notReady := errors.As(err, new(notReadyError))
-			if !notReady || time.Since(failingSince) >= clusterGrace {
+			if !notReady || time.Since(failingSince) >= notReadyGrace {
 				s.setProblem(fmt.Sprintf("it cannot save a backup in %s: %v", s.cfg.Dir, err))
 			}
 			if notReady || s.awaitsRestore.Load() {
-				backoff.Shorten(clusterPause)
+				backoff.Shorten(notReadyRetryDelay)
 			}
-			pause = backoff.Next()
+			delay = backoff.Next()
 		} else {
 			backoff.Reset()
 			failingSince = time.Time{}
 		}
-		retry.Sleep(ctx, min(max(pause, time.Since(began)), maxPause)) // slow backups must not run back to back
+		// Sleep at least as long as the attempt took, so that slow backups don't run back to back.
+		retry.Sleep(ctx, min(max(delay, time.Since(start)), maxDelay))
 	}
 }
 
-// round saves a backup if one is due, and then deletes the old ones.
-func (s *Saver) round(ctx context.Context) error {
+// saveIfDue saves a backup if one is due, and then deletes the old ones. It reads the directory each time, so it
+// notices if a backup has been deleted.
+func (s *Saver) saveIfDue(ctx context.Context) error {
 	own := series{s.source.Cluster(), s.cfg.NodeID}
 	if own.cluster == "" {
 		return notReadyError{errors.New("the node has not joined a cluster yet, or the cluster has no id")}
@@ -188,30 +200,30 @@ func (s *Saver) round(ctx context.Context) error {
 	return nil
 }
 
-// prune deletes all but the latest backups. It returns the first error.
+// prune deletes all but the latest Options.Keep backups. It continues after an error, and returns the first one.
 func (s *Saver) prune(own series, saved []entry) (first error) {
 	var paths []string
 	for _, e := range saved {
 		paths = append(paths, filepath.Join(s.cfg.Dir, own.name(e)))
 	}
 	for i := range len(paths) - s.cfg.Keep {
-		first = cmp.Or(first, s.retire(paths[i], paths[i+1:]))
+		first = cmp.Or(first, s.deleteOrSetAside(paths[i], paths[i+1:]))
 	}
 	return first
 }
 
-// retire deletes a backup, or sets it aside if the later ones lack some of its data.
-func (s *Saver) retire(path string, later []string) error {
-	why, err := nodeadmin.Files{Program: s.cfg.Program, KeyFile: s.cfg.KeyFile}.WhyKeep(path, later)
+// deleteOrSetAside deletes a backup, or sets it aside if the later ones lack some of its data.
+func (s *Saver) deleteOrSetAside(path string, later []string) error {
+	reason, err := nodeadmin.Files{Program: s.cfg.Program, KeyFile: s.cfg.KeyFile}.WhyKeep(path, later)
 	if err != nil {
 		return err
 	}
-	if why == "" {
+	if reason == "" {
 		return remove(s.cfg.Dir, []string{filepath.Base(path)})
 	}
 	kept, err := nodeadmin.SetAside(path)
 	if err == nil {
-		s.cfg.Logger.Warn("set an old backup aside; delete it once you no longer need it", "file", kept, "why", why)
+		s.cfg.Logger.Warn("set an old backup aside; delete it once you no longer need it", "file", kept, "why", reason)
 	}
 	return err
 }
@@ -231,6 +243,7 @@ func (s *Saver) setLatest(own series, e entry) {
 	}
 }
 
+// setProblem sets Status.Problem, and logs the problem if it is a new one.
 func (s *Saver) setProblem(problem string) {
 	s.mu.Lock()
 	before := s.status.Problem
@@ -241,7 +254,7 @@ func (s *Saver) setProblem(problem string) {
 	}
 }
 
-// Register exports the metrics of the backups.
+// Register registers the metrics of the backups.
 func (s *Saver) Register(r prometheus.Registerer) error {
 	return errors.Join(
 		r.Register(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
@@ -255,6 +268,8 @@ func (s *Saver) Register(r prometheus.Registerer) error {
 	)
 }
 
+// intervalSeconds returns the interval for the metric. It is 0 while no backup is expected, so that none counts as
+// overdue.
 func (s *Saver) intervalSeconds() float64 {
 	if s.awaitsRestore.Load() {
 		return 0

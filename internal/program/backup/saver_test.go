@@ -143,7 +143,7 @@ func TestAFailureDeletesNothingAndIsRetriedSoon(t *testing.T) {
 			wantBackups(t, dir, 1, 2)
 			wantProblem(t, s, failing+" failed")
 			repaired.Store(true)
-			time.Sleep(maxPause)
+			time.Sleep(maxDelay)
 			wantBackups(t, dir, 2, 3)
 			wantProblem(t, s, "")
 		})
@@ -181,7 +181,7 @@ func TestOnlyALongWaitForTheClusterIsReported(t *testing.T) {
 		wantProblem(t, s, "")
 		time.Sleep(time.Minute)
 		wantProblem(t, s, "no leader")
-		time.Sleep(time.Until(formed) + clusterPause)
+		time.Sleep(time.Until(formed) + notReadyRetryDelay)
 		wantProblem(t, s, "")
 		wantBackups(t, dir, 1)
 	})
@@ -226,7 +226,7 @@ func TestABackupIsPrivateAndSurvivesAPowerFailure(t *testing.T) {
 	}
 	defer disk.Close()
 	s, source := newSaver(filepath.Join(disk.Dir(), "backups"))
-	roundErr := s.round(t.Context())
+	roundErr := s.saveIfDue(t.Context())
 	outcomes, err := disk.CrashStates()
 	if err := errors.Join(roundErr, err); err != nil {
 		t.Fatal(err)
@@ -266,7 +266,7 @@ func TestABackupIsDroppedIfTheNodeBecomesUnfitMeanwhile(t *testing.T) {
 		ready = differs
 		return nil
 	}
-	if err := s.round(t.Context()); !errors.Is(err, differs) {
+	if err := s.saveIfDue(t.Context()); !errors.Is(err, differs) {
 		t.Errorf("got %v, want %v", err, differs)
 	}
 	wantBackups(t, s.cfg.Dir)

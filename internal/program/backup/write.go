@@ -16,10 +16,13 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/units"
 )
 
-// write saves one backup, which gets its name only once it has been read back.
+// This file writes one backup, and guards against the ways in which that could do harm: filling the log's disk, and
+// writing beneath a mount point.
+
+// write saves one backup. The file gets its final name only after it has been synced and read back.
 func (s *Saver) write(ctx context.Context, path string) error {
 	err := durable.Write(path, 0o600, func(f *os.File) error {
-		if err := s.stream(ctx, sparingWriter{f, s.cfg}); err != nil {
+		if err := s.stream(ctx, reservingWriter{f, s.cfg}); err != nil {
 			return err
 		}
 		if err := durable.Sync(f); err != nil {
@@ -28,15 +31,18 @@ func (s *Saver) write(ctx context.Context, path string) error {
 		if err := s.source.Verify(f.Name()); err != nil {
 			return fmt.Errorf("the new backup cannot be read back: %w", err)
 		}
-		return s.source.Ready(ctx) // that may have changed meanwhile
+		return s.source.Ready(ctx) // the node may have become unready during the backup
 	})
+	// Leave the temporary file out of the error. It is gone, and its name would make each failure look like a new
+	// problem.
 	if e, ok := errors.AsType[*fs.PathError](err); ok && strings.Contains(e.Path, filepath.Base(path)) {
-		return fmt.Errorf("%s: %w", e.Op, e.Err) // the temporary file is gone, and has another name each time
+		return fmt.Errorf("%s: %w", e.Op, e.Err)
 	}
 	return err
 }
 
-// stream copies a backup to w. The pipe releases the source when ctx ends, even if w hangs.
+// stream copies a backup from the source to w. It goes through a pipe, so that the source is released when ctx ends,
+// even if w hangs.
 func (s *Saver) stream(ctx context.Context, w io.Writer) error {
 	in, out := io.Pipe()
 	defer in.Close()
@@ -49,18 +55,19 @@ func (s *Saver) stream(ctx context.Context, w io.Writer) error {
 	return buffered.Flush()
 }
 
-// sparingWriter writes to a file, but fails rather than take the space that the log needs.
-type sparingWriter struct {
+// reservingWriter writes to a file, but fails rather than use the disk space that is reserved for the log.
+type reservingWriter struct {
 	file *os.File
 	cfg  Config
 }
 
-func (w sparingWriter) Write(p []byte) (int, error) {
+func (w reservingWriter) Write(p []byte) (int, error) {
 	var disk, logDisk syscall.Statfs_t
 	if err := errors.Join(syscall.Statfs(w.cfg.Dir, &disk), syscall.Statfs(w.cfg.DataDir, &logDisk)); err != nil {
 		return 0, fmt.Errorf("check the free space: %w", err)
 	}
-	// Device numbers would miss subvolumes and overlays, which share their space.
+	// Take file systems of equal size for the same disk. Comparing device numbers would miss subvolumes and overlays,
+	// which share their space.
 	if disk.Blocks == logDisk.Blocks {
 		block := uint64(disk.Bsize)
 		reserve := min(w.cfg.MinFree, int64(disk.Blocks*block/4))
@@ -72,8 +79,8 @@ func (w sparingWriter) Write(p []byte) (int, error) {
 	return w.file.Write(p)
 }
 
-// checkMounted returns an error if the directory's file system has been unmounted since an earlier call.
-// Backups would otherwise go to the disk beneath it, and be hidden by the next mount.
+// checkMounted returns an error if the directory's file system has been unmounted since an earlier call. Backups would
+// otherwise go to the disk beneath the mount point, and be hidden by the next mount.
 func (s *Saver) checkMounted() error {
 	if s.mountPoint != "" && !isMountPoint(s.mountPoint) {
 		return fmt.Errorf("%s is no longer mounted; mount it again, or restart the node to use the disk beneath it", s.mountPoint)

@@ -11,6 +11,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
+// This file adapts the dispatcher to package nodeadmin, whose rules are shared with other programs on the library.
+
 // Program describes the dispatcher to package nodeadmin.
 func Program() nodeadmin.Program {
 	return nodeadmin.Program{
@@ -23,8 +25,11 @@ func Program() nodeadmin.Program {
 	}
 }
 
-// ReadBackup checks a whole archive of any release, and returns its state. The Contents are what it has found.
+// ReadBackup verifies a whole archive of any release, and returns its state. The Contents of the result describe what
+// ReadBackup has found in the archive, rather than what the archive says about itself.
 func ReadBackup(archive io.Reader, keyFile string) (raftstore.ArchiveMeta, *fsm.View, error) {
+	// The archive's reader writes the state, but State.Restore reads it, so a pipe connects the two. Each side closes
+	// its end with its error, which unblocks the other.
 	r, w := io.Pipe()
 	state, read := fsm.New(), make(chan error, 1)
 	go func() {
@@ -32,7 +37,7 @@ func ReadBackup(archive io.Reader, keyFile string) (raftstore.ArchiveMeta, *fsm.
 		r.CloseWithError(err)
 		read <- err
 	}()
-	files := map[string]bool{}
+	files := map[string]bool{} // the hashes of the uploaded files in the archive
 	trailer := upload.VerifyTrailer(func(hash string) { files[hash] = true })
 	meta, err := raftstore.ReadArchiveWithTrailer(archive, w, MachineName, keyFile, trailer)
 	w.CloseWithError(err)
@@ -45,7 +50,7 @@ func ReadBackup(archive io.Reader, keyFile string) (raftstore.ArchiveMeta, *fsm.
 	return meta, v, nil
 }
 
-// ViewOf translates a node's answer for package nodeadmin. The members keep their order.
+// ViewOf converts a node's description of its cluster to the form of package nodeadmin. The members keep their order.
 func ViewOf(c *api.Cluster) nodeadmin.View {
 	v := nodeadmin.View{Cluster: c.ID, Leader: c.Leader, Outside: c.Problem, Checked: c.Checked}
 	if c.Leader == "" {

@@ -17,16 +17,20 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 )
 
+// Each node announces a description of itself in the replicated state: its addresses, its release, its certificates and
+// its warnings. Any node can therefore report on all members, including those that are down.
+
 // announceInterval is how often a node checks whether its announced description is still current.
 const announceInterval = 2 * time.Second
 
+// pluginHash returns the SHA-256 hash of the Spark plug-in that this node serves.
 var pluginHash = sync.OnceValue(func() []byte {
 	sum := sha256.Sum256(sparkplugin.Jar)
 	return sum[:]
 })
 
-// describe returns this node's description, limited to the fields that the cluster's command set supports.
-func (n *Node) describe() *fsm.Node {
+// description returns this node's description, limited to the fields that the cluster's command set supports.
+func (n *Node) description() *fsm.Node {
 	self := &fsm.Node{
 		Id: n.cfg.ID, RaftAddr: cmp.Or(n.cfg.RaftAdvertise, n.cfg.RaftAddr), RestUrl: n.RESTURL(), WebuiUrl: n.WebURL(),
 		Version: n.cfg.Version, CommandVersion: n.cfg.reportedCommandSet(),
@@ -35,7 +39,8 @@ func (n *Node) describe() *fsm.Node {
 	if set >= commandset.CertificatesSince {
 		self.Certificates = n.tlsFiles.Certificates()
 	}
-	// Apply also drops the following fields. Leaving them out here makes the node announce them after the upgrade.
+	// Under an older command set, Apply would drop the following fields anyway. Leaving them out here makes the
+	// description change at the upgrade, so that the node announces them then.
 	if set >= commandset.UnusableFilesSince {
 		self.Warnings = append(n.unusableFiles(), n.cfg.holdWarnings()...)
 		self.Warnings = append(self.Warnings, n.userWarnings(set)...)
@@ -49,7 +54,8 @@ func (n *Node) describe() *fsm.Node {
 	return self
 }
 
-// unusableFiles describes the files that this node has failed to reload.
+// unusableFiles returns a warning for each certificate or token file that has changed, but that this node cannot
+// reload.
 func (n *Node) unusableFiles() (all []string) {
 	seen := map[string]bool{}
 	add := func(file, kept string, err error) {
@@ -65,18 +71,20 @@ func (n *Node) unusableFiles() (all []string) {
 	return all
 }
 
-// announce publishes this node's description to the cluster. It does so again whenever the description changes,
-// and after a restore, because the restored state may lack it, for example if it came from another cluster.
+// announce publishes this node's description to the cluster until ctx ends. It publishes again whenever the description
+// changes, and whenever a snapshot replaces the state. A restored state may lack the description, for example if it
+// came from another cluster.
 func (n *Node) announce(ctx context.Context) error {
-	started := sync.OnceFunc(func() {
+	recordStart := sync.OnceFunc(func() {
 		n.service.Record(&fsm.ClusterEvent{What: fsm.JournalNodeStarted, Node: n.cfg.ID, Message: "version " + n.cfg.Version})
 	})
 	for ctx.Err() == nil {
-		restarted, self := n.state.Feed().Restarted(), n.describe()
+		// Get the channel before announcing, so that a restore in between is not missed.
+		restarted, self := n.state.Feed().Restarted(), n.description()
 		err := n.service.Announce(ctx, self)
 		if err == nil {
-			started()
-			n.awaitChange(ctx, restarted, self)
+			recordStart()
+			n.awaitDescriptionChange(ctx, restarted, self)
 			continue
 		}
 		if ctx.Err() == nil {
@@ -87,13 +95,13 @@ func (n *Node) announce(ctx context.Context) error {
 	return nil
 }
 
-// awaitChange waits until the announced description is out of date, restarted is closed or ctx is done. The
-// description changes when a certificate is renewed or a backup is saved, and when the command set rises as the
-// cluster forms or is upgraded.
-func (n *Node) awaitChange(ctx context.Context, restarted <-chan struct{}, announced *fsm.Node) {
+// awaitDescriptionChange waits until announced is out of date, restarted is closed or ctx is done. The description
+// changes when a certificate is renewed or a backup is saved, and when the command set rises because the cluster has
+// formed or has been upgraded.
+func (n *Node) awaitDescriptionChange(ctx context.Context, restarted <-chan struct{}, announced *fsm.Node) {
 	ticker := time.NewTicker(announceInterval)
 	defer ticker.Stop()
-	for proto.Equal(announced, n.describe()) {
+	for proto.Equal(announced, n.description()) {
 		select {
 		case <-restarted:
 			return

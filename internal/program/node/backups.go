@@ -16,6 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
+// openBackups creates the saver of automatic backups, and registers its metrics.
 func (n *Node) openBackups(rc raftstore.Config) error {
 	limits, err := upload.LimitsOf(n.cfg.Spark)
 	if err != nil {
@@ -25,11 +26,13 @@ func (n *Node) openBackups(rc raftstore.Config) error {
 	n.backups = backup.New(backup.Config{
 		Options: n.cfg.Backup, NodeID: n.cfg.ID, DataDir: rc.DataDir, MinFree: limits.MinFree, Logger: n.cfg.Logger, Program: Program(),
 		KeyFile: rc.EncryptionKeyFile,
-	}, backupSource{n.replica(), n})
+	}, backupSource{n.backupReplica(), n})
 	return n.backups.Register(n.cfg.Registry)
 }
 
-func (n *Node) replica() backup.Replica {
+// backupReplica returns the backup.Replica of this node. It learns which members encrypt their data from their
+// announced descriptions.
+func (n *Node) backupReplica() backup.Replica {
 	return backup.Replica{
 		Store: n.store, Program: Program(), Repair: "follow 'Repair a node whose state differs' in docs/runbooks.md",
 		Encrypts: func(id string) (yes, known bool) {
@@ -39,14 +42,18 @@ func (n *Node) replica() backup.Replica {
 	}
 }
 
-// backupSource adds what is special about the dispatcher's state.
+// backupSource is the backup.Source of a dispatcher node. It overrides the methods of backup.Replica that depend on the
+// dispatcher's state.
 type backupSource struct {
 	backup.Replica
 	n *Node
 }
 
+// Empty implements backup.Source.
 func (s backupSource) Empty() bool { return !hasUserRecords(s.n.state.View()) }
 
+// Ready implements backup.Source. It also refuses while the cluster has yielded its framework to another one. A cluster
+// that was retired by the rollback of a migration still saves backups.
 func (s backupSource) Ready(ctx context.Context) error {
 	if err := s.Replica.Ready(ctx); err != nil {
 		return err
@@ -57,25 +64,27 @@ func (s backupSource) Ready(ctx context.Context) error {
 	return nil
 }
 
+// Write implements backup.Source.
 func (s backupSource) Write(ctx context.Context, w io.Writer) error {
 	return s.n.WriteBackup(ctx, w, s.n.cfg.Backup.WithFiles)
 }
 
-// storageOf returns how a member protects its data, or nil if it has not announced that.
+// storageOf returns a member's encryption and backup status, or nil if the member has not announced it. For this node,
+// it returns the current status rather than the announced one.
 func (n *Node) storageOf(id string) *fsmpb.NodeStorage {
 	if id != n.cfg.ID {
 		announced, _ := n.state.Node(id)
 		return announced.GetStorage()
 	}
 	status := n.backups.Status()
-	status.Problem = n.replica().Problem(n.backups)
+	status.Problem = n.backupReplica().Problem(n.backups)
 	return &fsmpb.NodeStorage{
 		Encrypted: n.encrypts, BackupIntervalMs: n.cfg.Backup.Interval.Milliseconds(), BackupMs: max(0, status.Latest.UnixMilli()),
 		BackupFile: strings.ToValidUTF8(status.File, "?"), BackupProblem: strings.ToValidUTF8(status.Problem, "?"),
 	}
 }
 
-// reportStorage adds the members' backups to c, and warns about failed backups and missing keys.
+// reportStorage adds the members' latest backups to c, and warns about failed backups and missing encryption keys.
 func (n *Node) reportStorage(c *api.Cluster) {
 	members := n.store.Status().Members
 	for i := range c.Nodes {
@@ -84,11 +93,12 @@ func (n *Node) reportStorage(c *api.Cluster) {
 		if storage == nil {
 			continue
 		}
-		// A member needs a moment to notice a restore, and to announce that.
+		// Omit the warning that the cluster is empty once that is no longer true. A member needs a moment to notice a
+		// restore, and to announce it.
 		if !backup.AwaitsRestore(storage.BackupProblem) || !hasUserRecords(n.state.View()) {
 			m.Warning = nodeadmin.JoinWarnings(m.Warning, storage.BackupProblem)
 		}
-		if warning := n.replica().KeyWarning(m.ID, members); warning != "" {
+		if warning := n.backupReplica().KeyWarning(m.ID, members); warning != "" {
 			m.Warning = nodeadmin.JoinWarnings(m.Warning, warning+": follow 'Encrypt the data' in docs/runbooks.md")
 		}
 		if storage.BackupIntervalMs > 0 {
@@ -103,10 +113,11 @@ func (n *Node) reportStorage(c *api.Cluster) {
 
 // WriteBackup writes a backup of the cluster, with or without the uploaded files. It works on any node.
 func (n *Node) WriteBackup(ctx context.Context, w io.Writer, withFiles bool) error {
-	// The state learns the command set from entries, and an idle cluster has had none since its upgrade or restore.
+	// The state learns the command set from log entries, and an idle cluster has had none since its upgrade or restore.
+	// An announcement is a harmless entry that brings the state up to date before it is saved.
 	const portable = commandset.PortableArchivesSince
 	if n.commandSet() >= portable && n.state.CommandSet() < portable {
-		if err := n.service.Announce(ctx, n.describe()); err != nil {
+		if err := n.service.Announce(ctx, n.description()); err != nil {
 			return err
 		}
 	}

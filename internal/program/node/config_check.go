@@ -15,11 +15,15 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
+// This file validates a Config before the node starts. Mistakes that earlier releases accepted, and properties that
+// have no effect, are only logged.
+
 // Check returns every error for which Start would reject the configuration. It reads the files that the
 // configuration names, but does not open any port or the data directory.
 func (c Config) Check() error {
 	dc, err := c.check()
-	if completed := c.election != nil; completed && dc.NewMesos == nil {
+	// The Mesos settings can only be checked if complete has succeeded, which sets masterDetector.
+	if completed := c.masterDetector != nil; completed && dc.NewMesos == nil {
 		err = errors.Join(err, checkMesosSettings(c.mesosFactory("")))
 	}
 	return err
@@ -35,11 +39,11 @@ func (c *Config) check() (dispatcher.Config, error) {
 	if webErr != nil {
 		webErr = fmt.Errorf("pages: %w", webErr)
 	}
-	return dc, errors.Join(err, c.REST.Check(), c.raftConfig().Check(), webErr, c.checkPages(), c.checkPprof())
+	return dc, errors.Join(err, c.REST.Check(), c.raftConfig().Check(), webErr, c.checkWebUI(), c.checkPprof())
 }
 
-// checkPages refuses to serve the web UI to other machines over plain HTTP, unless that is explicitly allowed.
-func (c *Config) checkPages() error {
+// checkWebUI refuses to serve the web UI to other machines over plain HTTP, unless that is explicitly allowed.
+func (c *Config) checkWebUI() error {
 	host, _, err := net.SplitHostPort(c.WebUIAddr)
 	explicitlyAllowed := c.REST.Auth.AllowUnauthenticated || c.REST.Auth.AllowPlainHTTP
 	if err != nil || rest.IsLoopback(host) || c.WebTLS.CertFile != "" || explicitlyAllowed {
@@ -65,7 +69,8 @@ func (c *Config) checkPprof() error {
 		"use 127.0.0.1, or allow it explicitly (--allow-unauthenticated)", c.PprofAddr)
 }
 
-// checkMesosSettings detects invalid Mesos settings at startup, rather than when this node becomes the leader.
+// checkMesosSettings creates a scheduler client without running it. This detects invalid Mesos settings at startup,
+// rather than when the node becomes the leader.
 func checkMesosSettings(create dispatcher.MesosFactory) error {
 	if _, err := create("", nil); err != nil {
 		return fmt.Errorf("mesos: %w", err)
@@ -73,44 +78,44 @@ func checkMesosSettings(create dispatcher.MesosFactory) error {
 	return nil
 }
 
-// errSecretSet starts with Spark's own text.
+// errSecretSet rejects sparkconf.AuthSecret. Its message starts with the text of Spark's own dispatcher.
 var errSecretSet = errors.New("The MesosClusterDispatcher does not support authentication via " + sparkconf.AuthSecret.Name + ".  " +
 	"It is not currently possible to run jobs in cluster mode with authentication on. " +
 	"Remove " + sparkconf.AuthSecret.Name + " from the dispatcher's properties; --auth-tokens is for access to the dispatcher itself")
 
-// checkProperties returns all errors in the properties, and logs the properties
-// without effect.
+// checkProperties returns all errors in the Spark properties, and logs the properties that have no effect on a node.
 func (c *Config) checkProperties() []error {
-	var wrong []error
+	var errs []error
 	report := sparkconf.Check(c.Spark, sparkconf.Dispatcher|sparkconf.WebUI)
 	for _, w := range report.Wrong {
-		wrong = append(wrong, w)
+		errs = append(errs, w)
 	}
 	switch mode := sparkconf.RecoveryMode.Get(c.Spark); strings.ToUpper(mode) {
 	case "NONE", "ZOOKEEPER":
 	default:
-		wrong = append(wrong, &sparkconf.ValueError{Key: sparkconf.RecoveryMode.Name, Value: mode,
+		errs = append(errs, &sparkconf.ValueError{Key: sparkconf.RecoveryMode.Name, Value: mode,
 			Allowed: "NONE or ZOOKEEPER, and neither is needed: the nodes replicate their state themselves"})
 	}
 	for _, r := range report.Remarks() {
 		c.Logger.Warn("property without effect", "key", r.Key, "why", r.Text)
 	}
 	for _, key := range report.Unread {
-		why := "only submissions and applications use it"
+		reason := "only submissions and applications use it"
 		if effect, _ := effectOfDefault(key); effect == defaultWorks {
-			why += "; " + sparkconf.DriverDefaults.Name + key + " sets it for all drivers"
+			reason += "; " + sparkconf.DriverDefaults.Name + key + " sets it for all drivers"
 		}
-		c.Logger.Info("property without effect", "key", key, "why", why)
+		c.Logger.Info("property without effect", "key", key, "why", reason)
 	}
-	c.warnOfDriverDefaults()
-	return wrong
+	c.warnAboutDriverDefaults()
+	return errs
 }
 
-// onePerKey joins errors, but keeps only the first for each property.
-func onePerKey(all []error) error {
+// joinOnePerKey joins errors, but keeps only the first for each property, because several checks may reject the same
+// value. Errors that name no property are all kept.
+func joinOnePerKey(all []error) error {
 	seen := make(map[string]bool)
 	var kept []error
-	for _, err := range flatten(all) {
+	for _, err := range flattenErrors(all) {
 		var (
 			value   *sparkconf.ValueError
 			invalid *launch.InvalidError
@@ -130,11 +135,12 @@ func onePerKey(all []error) error {
 	return errors.Join(kept...)
 }
 
-func flatten(all []error) []error {
+// flattenErrors replaces each joined error with its parts, recursively, and drops nil errors.
+func flattenErrors(all []error) []error {
 	var out []error
 	for _, err := range all {
 		if joined, ok := err.(interface{ Unwrap() []error }); ok {
-			out = append(out, flatten(joined.Unwrap())...)
+			out = append(out, flattenErrors(joined.Unwrap())...)
 		} else if err != nil {
 			out = append(out, err)
 		}
@@ -142,34 +148,37 @@ func flatten(all []error) []error {
 	return out
 }
 
-// defaultEffect is what a property does if it is set as a driver default.
+// defaultEffect is the effect that a property has if it is set as a driver default, that is, under the prefix
+// sparkconf.DriverDefaults.
 type defaultEffect int
 
 const (
-	defaultWorks     defaultEffect = iota
-	defaultSparkOnly               // Spark and the executors get it, but the driver's task is built without it
-	defaultIgnored
+	defaultWorks     defaultEffect = iota // as if each submission had set it
+	defaultSparkOnly                      // Spark and the executors get it, but the driver's task is built without it
+	defaultIgnored                        // it has no effect
 )
 
-// effectOfDefault returns the effect of a driver default and, unless it works, what to do instead.
+// effectOfDefault returns the effect of setting key as a driver default. Unless that is defaultWorks, advice tells the
+// operator what to do instead.
 func effectOfDefault(key string) (effect defaultEffect, advice string) {
-	const each = "set it in each submission, or in the clients' spark-defaults.conf"
+	const perSubmission = "set it in each submission, or in the clients' spark-defaults.conf"
 	switch key {
 	case sparkconf.MaxRunTime.Name, sparkconf.MaxQueueTime.Name, sparkconf.KeepFor.Name, sparkconf.DriverMaxRetries.Name, sparkconf.Queue.Name:
 		return defaultWorks, ""
 	case sparkconf.AppName.Name, sparkconf.Supervise.Name, sparkconf.DriverCores.Name, sparkconf.DriverMemory.Name,
 		sparkconf.DriverOverhead.Name, sparkconf.DriverOverheadFactor.Name:
-		return defaultIgnored, each
+		return defaultIgnored, perSubmission
 	case sparkconf.Master.Name:
 		return defaultIgnored, "set " + sparkconf.DriverMaster.Name + " on the nodes"
 	case sparkconf.ExecutorURI.Name, sparkconf.ExecutorHome.Name, sparkconf.PyFiles.Name, sparkconf.DriverGPUAmount.Name:
-		return defaultSparkOnly, each
+		return defaultSparkOnly, perSubmission
 	}
+	// For the remaining properties, the effect follows from which components read them.
 	k, known := sparkconf.FindKey(key)
 	if !known || !k.Readers.Has(sparkconf.Submission) {
 		return defaultWorks, ""
 	}
-	effect, advice = defaultIgnored, each
+	effect, advice = defaultIgnored, perSubmission
 	if k.Readers.Has(sparkconf.Application) {
 		effect = defaultSparkOnly
 	}
@@ -179,9 +188,9 @@ func effectOfDefault(key string) (effect defaultEffect, advice string) {
 	return effect, advice
 }
 
-// warnOfDriverDefaults logs each driver default that has no effect, or only part of it. Earlier releases
-// accepted them, so they don't keep a node from starting.
-func (c *Config) warnOfDriverDefaults() {
+// warnAboutDriverDefaults logs each driver default that has no effect, or only a partial one. Earlier releases accepted
+// such defaults, so they don't keep a node from starting.
+func (c *Config) warnAboutDriverDefaults() {
 	for _, key := range slices.Sorted(maps.Keys(sparkconf.DriverDefaults.Get(c.Spark))) {
 		name := sparkconf.DriverDefaults.Name + key
 		switch effect, advice := effectOfDefault(key); effect {
@@ -194,7 +203,7 @@ func (c *Config) warnOfDriverDefaults() {
 	}
 }
 
-// Exposed warns of secrets that every user of this host can read.
+// Exposed returns a warning for each of the configuration's key and token files that every user of this host can read.
 func (c Config) Exposed() (warnings []string) {
 	files := []string{c.REST.TLS.KeyFile, c.WebTLS.KeyFile, c.REST.Auth.TokenFile, c.EncryptionKeyFile}
 	if c.RaftTLS != nil {

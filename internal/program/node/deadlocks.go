@@ -16,37 +16,46 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/room"
 )
 
+// The leader searches for deadlocks in the background, with package deadlock, and the followers poll it for the result.
+// Every node caches the latest report for its API, its web UI and its metrics.
+
 const (
-	// deadlockAfter is how long applications must have waited before they can count as deadlocked.
-	// deadlockChecks is the number of checks in that time.
+	// deadlockAfter is how long applications must have waited before they can count as deadlocked. deadlockChecks is
+	// the number of searches in that time.
 	deadlockAfter  = 30 * time.Second
 	deadlockChecks = 10
-	// deadlockListKeptFor is how long the last list of agents is used while the master gives no other.
-	deadlockListKeptFor = time.Minute
-	// deadlocksQuery asks the leader for a deadlockReport. An earlier release answers with an error, or without any.
+	// maxAgentListAge is how long a search keeps using the last list of agents while the master returns none.
+	maxAgentListAge = time.Minute
+	// deadlocksQuery asks the leader for a deadlockReport. A leader of an earlier release responds with an error, or
+	// with a message that has no deadlocks.
 	deadlocksQuery        = `{"deadlocks":true}`
 	deadlocksQueryTimeout = time.Second
 )
 
+// deadlockReport is the leader's response to deadlocksQuery.
 type deadlockReport struct {
 	Deadlocks []api.Deadlock `json:"deadlocks,omitempty"`
 }
 
-// deadlocks holds the latest report, so that requests and scrapes neither compute it nor wait for the leader.
-type deadlocks struct {
+// deadlockCache holds the latest report, so that requests and scrapes neither compute it nor wait for the leader. It is
+// safe for concurrent use.
+type deadlockCache struct {
 	latest atomic.Pointer[deadlockReport]
 }
 
-func (d *deadlocks) all() []api.Deadlock {
+// all returns the deadlocks of the latest report. The caller must not modify them.
+func (d *deadlockCache) all() []api.Deadlock {
 	if r := d.latest.Load(); r != nil {
 		return r.Deadlocks
 	}
 	return nil
 }
 
-func (d *deadlocks) answer() ([]byte, error) { return json.Marshal(deadlockReport{d.all()}) }
+// marshal encodes the latest report for a follower.
+func (d *deadlockCache) marshal() ([]byte, error) { return json.Marshal(deadlockReport{d.all()}) }
 
-// watchDeadlocks keeps n.deadlocks up to date until ctx ends. The leader looks for them, and the others ask it.
+// watchDeadlocks keeps n.deadlocks up to date until ctx ends. A leader that is not subscribed to Mesos, or hosts no
+// applications, reports no deadlocks.
 func (n *Node) watchDeadlocks(ctx context.Context) {
 	var search deadlockSearch
 	for ; ctx.Err() == nil; retry.Sleep(ctx, deadlockAfter/deadlockChecks) {
@@ -55,8 +64,9 @@ func (n *Node) watchDeadlocks(ctx context.Context) {
 		case !st.Leading:
 			report = n.queryDeadlocks(ctx)
 		case st.Subscribed && n.host != nil:
-			if !st.Since.Equal(search.subscribed) { // applications need time to get offers again
-				search = deadlockSearch{subscribed: st.Since}
+			// After a new subscription, applications need time to get offers again, so their waits start over.
+			if !st.Since.Equal(search.subscribedAt) {
+				search = deadlockSearch{subscribedAt: st.Since}
 			}
 			report.Deadlocks = search.run(ctx, n, deadlockAfter)
 			n.logDeadlocks(report.Deadlocks)
@@ -65,7 +75,7 @@ func (n *Node) watchDeadlocks(ctx context.Context) {
 	}
 }
 
-// logDeadlocks logs the deadlocks that the last report did not have.
+// logDeadlocks logs the deadlocks in found that the cached report does not have.
 func (n *Node) logDeadlocks(found []api.Deadlock) {
 	known := make(map[string]bool)
 	for _, d := range n.deadlocks.all() {
@@ -78,7 +88,8 @@ func (n *Node) logDeadlocks(found []api.Deadlock) {
 	}
 }
 
-// queryDeadlocks returns the leader's report, or an empty one if it doesn't answer.
+// queryDeadlocks returns the leader's report, or an empty one if the leader doesn't respond. It doesn't ask if no
+// hosted application is running.
 func (n *Node) queryDeadlocks(ctx context.Context) (report deadlockReport) {
 	hosting := false
 	n.state.View().Apps(func(a *fsm.App) bool {
@@ -96,34 +107,37 @@ func (n *Node) queryDeadlocks(ctx context.Context) (report deadlockReport) {
 	return report
 }
 
-// deadlockSearch is what a leader remembers between its checks, for as long as it stays subscribed.
+// deadlockSearch is what a leader remembers between its searches, for as long as one subscription lasts. Its times,
+// except for subscribedAt, are log times.
 type deadlockSearch struct {
-	subscribed time.Time
-	watch      deadlock.Watch
-	idle       *planner.IdleCluster
-	askedAt    time.Time
-	listedAt   time.Time
+	subscribedAt time.Time // identifies the subscription
+	watch        deadlock.Watch
+	idle         *planner.IdleCluster // the agents as they would be if all work ended
+	requestedAt  time.Time            // when the master was last asked for its agents
+	listedAt     time.Time            // when it last listed any
 }
 
+// run returns the deadlocks among the applications that have been stalled for at least after.
 func (s *deadlockSearch) run(ctx context.Context, n *Node, after time.Duration) []api.Deadlock {
 	v, now := n.state.View(), n.logTime()
-	stalled := s.watch.Stalled(v, now, after, n.want)
+	stalled := s.watch.Stalled(v, now, after, n.wantOf)
 	if len(stalled) == 0 {
 		return nil
 	}
-	if s.idle == nil || now.Sub(s.askedAt) >= after { // the list is expensive for the master, and capacities rarely change
-		s.askedAt = now
+	// Listing the agents is expensive for the master, and their capacities rarely change.
+	if s.idle == nil || now.Sub(s.requestedAt) >= after {
+		s.requestedAt = now
 		if idle, listed := n.board().FetchIdleCluster(ctx); listed {
 			s.idle, s.listedAt = idle, now
-		} else if now.Sub(s.listedAt) > deadlockListKeptFor {
+		} else if now.Sub(s.listedAt) > maxAgentListAge {
 			s.idle = idle
 		}
 	}
 	return deadlock.Find(v, stalled, s.idle)
 }
 
-// want returns what an application waits for, or false if more room would not help it.
-func (n *Node) want(a *fsm.App) (deadlock.Want, bool) {
+// wantOf returns what an application waits for, or false if more room would not help it.
+func (n *Node) wantOf(a *fsm.App) (deadlock.Want, bool) {
 	s, set := n.host.Shortage(a)
 	if s == nil || s.Paused != nil || s.MaxCores || s.MaxGPUs {
 		return deadlock.Want{}, false
@@ -131,9 +145,11 @@ func (n *Node) want(a *fsm.App) (deadlock.Want, bool) {
 	w := &planner.Waiter{App: a, Executor: planner.Need{Constraints: set.Constraints}}
 	w.Executor.Size = room.Of(max(s.Needs.Cores, 1), s.Needs.MemMiB, s.Needs.GPUs)
 	w.Executor.Role = cmp.Or(cmp.Or(set.Framework.Roles...), "*")
-	// At a limit, it asks for no offers, which would show whether Mesos keeps the agents with GPUs from it.
+	// An application at a limit asks for no offers, so it is unknown whether Mesos would withhold the agents with GPUs
+	// from it. Assume that it can use them.
 	w.Executor.AcceptsGPUs = set.Framework.GPUs || s.OverLimit != fsm.Usage{} ||
 		slices.ContainsFunc(a.Totals, func(t *fsm.ProfileTotal) bool { return t.Gpus > 0 })
+	// A fine-grained application needs room for an agent's executor and for one task.
 	if a.FineGrained {
 		w.Executor.Size, w.Task = room.Of(set.AgentExecutorCores, s.Needs.MemMiB, s.Needs.GPUs), room.Of(float64(set.TaskCPUs), 0, 0)
 	}

@@ -11,20 +11,26 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
-// announceSetup lets the other nodes compare their Mesos with this one's.
-func (n *Node) announceSetup() {
+// This file connects the node to the rules of leader eligibility in package framework. A leader that cannot use Mesos
+// hands over to a node that can; see "A leader that cannot do its job" in docs/architecture.md.
+
+// startEligibility sets n.eligibility, and publishes this node's Mesos setup so that the other nodes can compare it
+// with theirs.
+func (n *Node) startEligibility() {
 	if n.cfg.Master == "" { // a test provides its own clients
 		return
 	}
-	n.fitness = &framework.Eligibility{
-		Peers: n.store, Topic: "mesos", Master: n.cfg.Master, ClientConfig: n.cfg.probeConfig, Framework: n.state.Framework, Status: n.LeaderStatus,
+	n.eligibility = &framework.Eligibility{
+		Peers: n.store, Topic: "mesos", Master: n.cfg.Master, ClientConfig: n.cfg.probeConfig,
+		Framework: n.state.Framework, Status: n.LeaderStatus,
 	}
-	n.fitness.Announce()
+	n.eligibility.Announce()
 }
 
-// probeConfig returns the configuration with which this node would subscribe now.
+// probeConfig returns the configuration with which this node would subscribe now. It has a value receiver, so that it
+// can replace the logger.
 func (c Config) probeConfig() (scheduler.Config, error) {
-	c.Logger = slog.New(slog.DiscardHandler) // or each probe would repeat the warnings
+	c.Logger = slog.New(slog.DiscardHandler) // otherwise each probe would repeat the startup warnings
 	credentials, err := mesosutil.CredentialsFrom(c.Spark.Lookup, c.env)
 	if err != nil {
 		return scheduler.Config{}, err
@@ -37,48 +43,53 @@ func (c Config) probeConfig() (scheduler.Config, error) {
 	if err != nil {
 		return scheduler.Config{}, err
 	}
-	return c.driverConfig(scheduler.Config{Framework: info, Credentials: credentials})
+	return c.withConnection(scheduler.Config{Framework: info, Credentials: credentials})
 }
 
-// able returns nil if this node could do the leader's work in Mesos.
-func (n *Node) able(ctx context.Context) error {
+// checkEligibility returns nil if this node could do the leader's work in Mesos. It is the node's raftstore.Config.Fit,
+// which the store may call before Start has assembled the node.
+func (n *Node) checkEligibility(ctx context.Context) error {
 	select {
 	case <-n.assembled:
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	if n.fitness == nil {
+	if n.eligibility == nil {
 		return nil
 	}
-	return n.fitness.Check(ctx)
+	return n.eligibility.Check(ctx)
 }
 
-// gate returns the gate for each of this node's subscriptions.
+// gate wraps the scheduler.Config.Gate of a subscription, so that this node never subscribes to another Mesos than the
+// cluster's.
 func (n *Node) gate(next func(context.Context) error) func(context.Context) error {
-	if n.fitness == nil {
+	if n.eligibility == nil {
 		return next
 	}
-	return n.fitness.Gate(next)
+	return n.eligibility.Gate(next)
 }
 
-func (n *Node) watchFitness(ctx context.Context, _ uint64) error {
-	if n.fitness != nil {
-		n.fitness.Watch(ctx, n.transferLeadership)
+// watchEligibility runs while this node leads. It asks for a handover whenever Mesos refuses the node, or the cluster
+// uses another Mesos.
+func (n *Node) watchEligibility(ctx context.Context, _ uint64) error {
+	if n.eligibility != nil {
+		n.eligibility.Watch(ctx, n.transferLeadership)
 	}
 	return nil
 }
 
-// transferLeadership transfers leadership to a node that can use Mesos if this one cannot.
-func (n *Node) transferLeadership(ctx context.Context, why error) {
+// transferLeadership starts a handover to a node that can use Mesos, which this node cannot for the given reason. A
+// handover takes seconds, so it runs on a worker. If it succeeds, it is recorded in the cluster's journal.
+func (n *Node) transferLeadership(ctx context.Context, reason error) {
 	cause := " cannot reach Mesos"
 	switch {
-	case errors.Is(why, framework.ErrOtherMesos):
+	case errors.Is(reason, framework.ErrOtherMesos):
 		cause = " has another Mesos master than the cluster"
-	case framework.IsSubscriptionRefused(why):
+	case framework.IsSubscriptionRefused(reason):
 		cause = " is refused by Mesos"
 	}
 	n.workers.Go(func() error {
-		if n.handover.Try(ctx, why) {
+		if n.handover.Try(ctx, reason) {
 			n.service.Record(&fsm.ClusterEvent{What: fsm.JournalLeadershipHandedOver, Message: n.cfg.ID + cause})
 		}
 		return nil

@@ -10,10 +10,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// A node holds the cluster at an older command set by reporting that set as its raftstore.Config.Version. The other
-// members cannot tell it from an older release, so the hold needs nothing in the log.
+// A hold keeps the cluster at an older command set, so that a rollback stays possible. A node with a hold reports that
+// set as its raftstore.Config.Version. The other members cannot tell such a node from one that runs an older release,
+// so a hold needs no command in the log. This file validates the property, and explains the errors that a hold causes.
 
-// checkHold refuses a set above this release's, too: it would hold nothing, and that mistake cannot be undone.
+// checkHold validates sparkconf.HoldCommandSet. It also rejects a set above this release's: such a hold would have no
+// effect, and a cluster that has moved to a higher set cannot go back.
 func (c *Config) checkHold() error {
 	oldest, _ := sparkconf.HoldCommandSet.Range()
 	r := sparkconf.Reader{Conf: c.Spark}
@@ -21,43 +23,47 @@ func (c *Config) checkHold() error {
 	return errors.Join(r.Errors...)
 }
 
-// reportedCommandSet returns the command set that this node reports to the others.
+// reportedCommandSet returns the command set that this node reports to the others: that of its hold, or else that of
+// its release.
 func (c *Config) reportedCommandSet() uint32 {
-	if c.checkHold() != nil { // the node does not start
+	if c.checkHold() != nil { // Start rejects this configuration anyway
 		return fsm.CommandVersion
 	}
 	set, _ := sparkconf.HoldCommandSet.GetOr(c.Spark, fsm.CommandVersion)
 	return uint32(set)
 }
 
-func (c *Config) holds() bool { return c.reportedCommandSet() < fsm.CommandVersion }
+// hasHold reports whether this node holds the cluster below the command set of its release.
+func (c *Config) hasHold() bool { return c.reportedCommandSet() < fsm.CommandVersion }
 
-// holdWarnings returns the warning that a node with a hold announces. Because it is in the state, it also shows
-// while that node is down, and on nodes of older releases.
+// holdWarnings returns the warning that a node with a hold announces. Because the warning is in the state, it also
+// shows while that node is down, and on nodes of older releases.
 func (c *Config) holdWarnings() []string {
-	if !c.holds() {
+	if !c.hasHold() {
 		return nil
 	}
 	return []string{fmt.Sprintf(hold.Warning+" %d, so newer features are off; "+
 		"once you no longer need to roll back, remove %s and restart it", c.reportedCommandSet(), sparkconf.HoldCommandSet.Name)}
 }
 
-// explainLateHold adds advice to the error with which a node stops if the cluster has already passed its hold.
+// explainLateHold adds advice to the error with which a node stops if the cluster has already moved beyond the node's
+// hold. It returns other errors unchanged.
 func (c *Config) explainLateHold(err error) error {
-	if !errors.Is(err, raftstore.ErrTooOld) || !c.holds() {
+	if !errors.Is(err, raftstore.ErrTooOld) || !c.hasHold() {
 		return err
 	}
 	return fmt.Errorf("%w, because of %s=%d. A hold cannot take a cluster back: "+
 		"remove the property and start the node again. No data is lost", err, sparkconf.HoldCommandSet.Name, c.reportedCommandSet())
 }
 
-// explainHeldRestore adds advice to the error of a restore that a hold may have prevented.
+// explainHeldRestore adds advice to the error of a restore that a hold on this node, or on another member, may have
+// prevented. It returns other errors unchanged.
 func (n *Node) explainHeldRestore(err error) error {
 	if !errors.Is(err, raftstore.ErrTooOld) {
 		return err
 	}
 	name := sparkconf.HoldCommandSet.Name
-	if n.cfg.holds() {
+	if n.cfg.hasHold() {
 		return fmt.Errorf("%w; nothing has changed. This node has %s=%d: restore an older backup, or end the hold on all nodes first",
 			err, name, n.cfg.reportedCommandSet())
 	}

@@ -17,12 +17,15 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle/registrar"
 )
 
-// newHost creates the host of applications in client mode.
+// This file configures the host of client-mode applications (package backend/host), which a node runs if
+// Config.Backends is set.
+
+// newHost creates the host of client-mode applications. queues has the priorities of the declared queues.
 func (n *Node) newHost(clock func() time.Time, queues map[string]float64) (*host.Host, error) {
 	c := &n.cfg
 	failover, err := sparkconf.AppFailoverTimeout.Get(c.Spark)
-	most, wrong := sparkconf.MaxApps.Get(c.Spark)
-	if err = errors.Join(err, wrong); err != nil {
+	maxApps, maxAppsErr := sparkconf.MaxApps.Get(c.Spark)
+	if err = errors.Join(err, maxAppsErr); err != nil {
 		return nil, err
 	}
 	if failover < host.MinFailoverTimeout || failover > host.MaxFailoverTimeout {
@@ -37,11 +40,11 @@ func (n *Node) newHost(clock func() time.Time, queues map[string]float64) (*host
 		return nil, err
 	}
 	home, _ := c.env("SPARK_HOME")
-	// Without CommandSet, the host would get the same number from the status of its Log.
-	hc := host.Config{
+	hostCfg := host.Config{
 		State: n.state, Log: n.store, Clock: clock, LogTime: n.logTime, Queues: queues,
-		User: c.User, Users: sparkconf.AppUsers.Get(c.Spark), Role: sparkconf.Role.Raw(c.Spark), SparkHome: sparkconf.ExecutorHome.GetOr(c.Spark, home),
-		FailoverTimeout: failover, MaxApplications: int(most), CommandSet: n.commandSet, HistoryServerURL: sparkconf.HistoryServerURL.Get(c.Spark),
+		User: c.User, Users: sparkconf.AppUsers.Get(c.Spark), Role: sparkconf.Role.Raw(c.Spark),
+		SparkHome: sparkconf.ExecutorHome.GetOr(c.Spark, home), HistoryServerURL: sparkconf.HistoryServerURL.Get(c.Spark),
+		FailoverTimeout: failover, MaxApplications: int(maxApps), CommandSet: n.commandSet,
 		DefaultQueue: c.appQueue(queues), TaskUser: sparkconf.TaskUser.Get(c.Spark),
 		Shuffle: func(properties map[string]string) (backend.ShuffleRegistrar, error) {
 			r, err := registrar.FromProperties(properties)
@@ -53,17 +56,17 @@ func (n *Node) newHost(clock func() time.Time, queues map[string]float64) (*host
 		TaskExecutor: executor, Nodes: n.service.NodeURLs, Claims: n.leader.Claims(), Redaction: n.service.Redaction(),
 		Logger: c.Logger.With("part", "host"), Registerer: c.Registry,
 	}
-	hc.NewMesos = func(f scheduler.Framework, credentials *mesosutil.Credentials, gate func(context.Context) error) (backend.Mesos, error) {
-		return c.appMesos(f, credentials, n.gate(gate))
+	hostCfg.NewMesos = func(f scheduler.Framework, creds *mesosutil.Credentials, gate func(context.Context) error) (backend.Mesos, error) {
+		return c.appMesos(f, creds, n.gate(gate))
 	}
 	if c.TuneHost != nil {
-		c.TuneHost(&hc)
+		c.TuneHost(&hostCfg)
 	}
-	hc.Tune = n.withExecutorFiles(hc.Tune)
-	return host.New(hc)
+	hostCfg.Tune = n.withExecutorFiles(hostCfg.Tune)
+	return host.New(hostCfg)
 }
 
-// appQueue returns the default queue of applications in client mode, or "" if it is not set or not declared.
+// appQueue returns the default queue of client-mode applications, or "" if none is set or the queue is not declared.
 func (c *Config) appQueue(declared map[string]float64) string {
 	name := sparkconf.AppQueue.Get(c.Spark)
 	if query.UndeclaredQueueWarning(name, declared) != "" {
@@ -72,9 +75,9 @@ func (c *Config) appQueue(declared map[string]float64) string {
 	return name
 }
 
-// warnOfAppQueue logs a default queue that is not declared. Earlier releases accepted any, so it doesn't keep a
-// node from starting.
-func (c *Config) warnOfAppQueue(declared map[string]float64) {
+// warnAboutAppQueue logs a warning if the default queue of applications is not declared. Earlier releases accepted any
+// name, so this doesn't keep a node from starting.
+func (c *Config) warnAboutAppQueue(declared map[string]float64) {
 	if name := sparkconf.AppQueue.Get(c.Spark); name != c.appQueue(declared) {
 		c.Logger.Warn("the default queue for applications is not declared, so applications that specify no queue run outside all queues",
 			"key", sparkconf.AppQueue.Name, "queue", name,
@@ -82,8 +85,9 @@ func (c *Config) warnOfAppQueue(declared map[string]float64) {
 	}
 }
 
-// smallestExecutor returns the least that an application needs on one agent to run a task. It reads the
-// properties as the application's backend will. If they are invalid, the application will be refused.
+// smallestExecutor returns the minimum that a driver's application needs on one agent in order to run a task. It parses
+// the properties as the application's backend will. It returns false if they are invalid, in which case the application
+// will be rejected.
 func smallestExecutor(properties map[string]string) (launch.Requirements, bool) {
 	coarse, err := sparkconf.Coarse.Get(sparkconf.View(properties))
 	if err != nil {
@@ -93,12 +97,16 @@ func smallestExecutor(properties map[string]string) (launch.Requirements, bool) 
 	if !coarse {
 		parse = backend.ParseFineSettings
 	}
-	// The driver supplies the rest of the context later, and it has no bearing on sizes.
-	s, err := parse(backend.Context{AppName: "-", User: "-", SparkHome: "/", DriverURL: "spark://CoarseGrainedScheduler@driver:1", Conf: properties})
+	// The driver supplies the rest of the context later. Placeholders will do, because those values don't affect sizes.
+	s, err := parse(backend.Context{
+		AppName: "-", User: "-", SparkHome: "/", DriverURL: "spark://CoarseGrainedScheduler@driver:1", Conf: properties,
+	})
 	if err != nil {
 		return launch.Requirements{}, false
 	}
-	r := launch.Requirements{CPUs: float64(s.MinCores), MemMiB: float64(s.MemoryMiB), GPUs: float64(s.ExecutorGPUs), Ports: s.Ports, Constraints: s.Constraints}
+	r := launch.Requirements{
+		CPUs: float64(s.MinCores), MemMiB: float64(s.MemoryMiB), GPUs: float64(s.ExecutorGPUs), Ports: s.Ports, Constraints: s.Constraints,
+	}
 	if !coarse {
 		r.CPUs = s.AgentExecutorCores + float64(s.TaskCPUs)
 	}

@@ -9,13 +9,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/commandset"
 )
 
-// Machine is the state machine of a dispatcher node. Other programs use replica.Machine itself, so the format of
-// their data directories does not depend on their version.
+// Machine is the state machine of a dispatcher node. It adds the interfaces of package commandset to replica.Machine,
+// which tell raftstore that the node's version is a command set. Other programs use replica.Machine directly, so the
+// format of their data directories does not depend on their version.
 type Machine struct{ replica.Machine }
 
 var _ commandset.Dispatcher = Machine{}
 
-// EmptyMachine returns a machine for the commands that read the data of a stopped node.
+// EmptyMachine returns a machine with an empty state, for the commands that replay the data of a stopped node.
 func EmptyMachine() Machine { return Machine{replica.Machine{State: fsm.New()}} }
 
 // NewestCommandSet implements commandset.Dispatcher.
@@ -35,12 +36,15 @@ var _ commandset.WorkHolder = Machine{}
 // HasWork implements commandset.WorkHolder.
 func (m Machine) HasWork() bool { return hasWork(m.State.View()) }
 
+// hasWork reports whether users have ever used the cluster, as far as the state shows. Unlike hasUserRecords, it also
+// counts uploaded files and drivers that have been forgotten.
 func hasWork(v *fsm.View) bool {
 	used := hasUserRecords(v) || !v.RetainsAllDrivers()
 	v.Files(func(fsm.File) bool { used = true; return false })
 	return used
 }
 
+// hasUserRecords reports whether the state has a driver, quota, schedule, application or token.
 func hasUserRecords(v *fsm.View) bool {
 	used := v.Len() > 0 || v.HasQuotas() || v.HasSchedules()
 	v.Apps(func(*fsm.App) bool { used = true; return false })

@@ -19,8 +19,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/scheduler"
 )
 
-// mesosFactory returns a function that creates the scheduler client of one
-// leadership.
+// This file creates the node's clients of Mesos: the scheduler clients of the dispatcher and of the hosted
+// applications, and the HTTP clients that query the master and read sandboxes.
+
+// mesosFactory returns a function that creates a scheduler client for the dispatcher's framework. webURL is the link
+// that Mesos shows for the framework, unless a property overrides it.
 func (c *Config) mesosFactory(webURL string) dispatcher.MesosFactory {
 	return func(frameworkID string, gate func(context.Context) error) (dispatcher.Mesos, error) {
 		credentials, err := mesosutil.CredentialsFrom(c.Spark.Lookup, c.env)
@@ -35,22 +38,23 @@ func (c *Config) mesosFactory(webURL string) dispatcher.MesosFactory {
 		if err != nil {
 			return nil, err
 		}
-		return c.newDriver(scheduler.Config{Framework: info, Credentials: credentials, Gate: gate})
+		return c.newSchedulerClient(scheduler.Config{Framework: info, Credentials: credentials, Gate: gate})
 	}
 }
 
+// framework describes the dispatcher's framework, as the node subscribes with it.
 func (c *Config) framework(id, webURL string) (scheduler.Framework, error) {
 	gpus, err := sparkconf.MaxGPUs.Get(c.Spark)
 	if err != nil {
 		return scheduler.Framework{}, err
 	}
-	failover, err := sparkconf.DispatcherFailoverTimeout.Get(c.Spark)
+	failoverTimeout, err := sparkconf.DispatcherFailoverTimeout.Get(c.Spark)
 	if err != nil {
 		return scheduler.Framework{}, err
 	}
 	f := scheduler.Framework{
 		User: c.User, Name: c.Name, Hostname: c.PublicHost, WebUIURL: sparkconf.DispatcherWebUIURL.GetOr(c.Spark, webURL),
-		ID: id, Checkpoint: true, FailoverTimeout: failover, GPUs: gpus > 0,
+		ID: id, Checkpoint: true, FailoverTimeout: failoverTimeout, GPUs: gpus > 0,
 	}
 	if role := sparkconf.Role.Raw(c.Spark); role != "" {
 		f.Roles = []string{role}
@@ -58,8 +62,8 @@ func (c *Config) framework(id, webURL string) (scheduler.Framework, error) {
 	return f, nil
 }
 
-// appMesos creates the scheduler client of an application. Without its own
-// credentials, the application uses the cluster's.
+// appMesos creates the scheduler client of a hosted application. If credentials is nil, the application uses the
+// node's.
 func (c *Config) appMesos(f scheduler.Framework, credentials *mesosutil.Credentials, gate func(context.Context) error) (backend.Mesos, error) {
 	if credentials == nil {
 		var err error
@@ -71,57 +75,57 @@ func (c *Config) appMesos(f scheduler.Framework, credentials *mesosutil.Credenti
 	if err != nil {
 		return nil, err
 	}
-	d, err := c.newDriver(scheduler.Config{Framework: info, Credentials: credentials, Gate: gate, Secondary: true})
+	client, err := c.newSchedulerClient(scheduler.Config{Framework: info, Credentials: credentials, Gate: gate, Secondary: true})
 	if err != nil {
 		return nil, err
 	}
-	return d, nil
+	return client, nil
 }
 
-func (c *Config) newDriver(dc scheduler.Config) (*scheduler.Client, error) {
-	dc.Suppressed, dc.ReadOnlyOffers = true, true
-	dc, err := c.driverConfig(dc)
+// newSchedulerClient completes sc and creates a client, which subscribes with offers suppressed.
+func (c *Config) newSchedulerClient(sc scheduler.Config) (*scheduler.Client, error) {
+	sc.Suppressed, sc.ReadOnlyOffers = true, true
+	sc, err := c.withConnection(sc)
 	if err != nil {
 		return nil, err
 	}
-	return scheduler.New(dc)
+	return scheduler.New(sc)
 }
 
-// driverConfig adds the connection to Mesos to the configuration of a scheduler
-// client.
-func (c *Config) driverConfig(dc scheduler.Config) (_ scheduler.Config, err error) {
-	dc.Logger, dc.Registerer = c.Logger, c.Registry
-	dc.Dialer = c.Network
-	if dc.TLS, err = c.mesosTLS(); err != nil {
-		return dc, err
+// withConnection returns sc with the settings for reaching Mesos, and with the node's logger and registry.
+func (c *Config) withConnection(sc scheduler.Config) (_ scheduler.Config, err error) {
+	sc.Logger, sc.Registerer = c.Logger, c.Registry
+	sc.Dialer = c.Network
+	if sc.TLS, err = c.mesosTLS(); err != nil {
+		return sc, err
 	}
-	if dc.Master, dc.Detector, err = c.masters(); err != nil {
-		return dc, err
+	if sc.Master, sc.Detector, err = c.masters(); err != nil {
+		return sc, err
 	}
 	if c.TuneMesos != nil {
-		c.TuneMesos(&dc)
+		c.TuneMesos(&sc)
 	}
-	return dc, nil
+	return sc, nil
 }
 
 // mesosTLS returns the TLS configuration for connections to Mesos, or nil if they use plain HTTP.
 func (c *Config) mesosTLS() (*tls.Config, error) { return tlsfiles.ForMesos(c.env, c.Logger) }
 
-// masters returns how to find the leading Mesos master: a list of masters, or
-// their election in ZooKeeper, which all clients of the node follow together.
+// masters returns how a scheduler client finds the leading Mesos master: either a list of addresses or, for a zk://
+// URL, the node's shared detector.
 func (c *Config) masters() (list string, _ mesosutil.MasterDetector, _ error) {
 	m, err := mesosutil.ParseMaster(c.Master)
 	if err != nil || !m.ZooKeeper {
 		return c.Master, nil, err
 	}
-	d, err := c.election()
+	d, err := c.masterDetector()
 	if err != nil {
 		return "", nil, err
 	}
 	return "", d, nil
 }
 
-// masterText returns the Mesos master without the password of a zk:// URL.
+// masterText names the Mesos master in a message, without the password of a zk:// URL.
 func (c *Config) masterText() string {
 	m, err := mesosutil.ParseMaster(c.Master)
 	if err != nil {
@@ -130,7 +134,7 @@ func (c *Config) masterText() string {
 	return m.String()
 }
 
-// printableMaster returns the Mesos master without its password, or "" if the node has none.
+// printableMaster is like masterText, but returns "" if the node has no valid master.
 func (c *Config) printableMaster() string {
 	m, err := mesosutil.ParseMaster(c.Master)
 	if err != nil {
@@ -139,14 +143,16 @@ func (c *Config) printableMaster() string {
 	return m.String()
 }
 
-// master returns a client that queries Mesos with this node's own credentials.
+// master returns a client of the leading master's operator API. It shares the connections and credentials of
+// n.sandboxes.
 func (n *Node) master() *operator.Client {
-	return &operator.Client{Master: n.files.Master, HTTP: n.files.Client, Credentials: n.files.Credentials}
+	return &operator.Client{Master: n.sandboxes.Master, HTTP: n.sandboxes.Client, Credentials: n.sandboxes.Credentials}
 }
 
-// sandboxes returns a reader for task files that uses this node's own Mesos credentials.
-func (n *Node) sandboxes() (*sandbox.Reader, error) {
-	secure, err := n.cfg.mesosTLS()
+// newSandboxReader returns a reader for the files of tasks, which uses this node's own Mesos credentials. It takes the
+// leading master from the replicated state, so it also works on a follower.
+func (n *Node) newSandboxReader() (*sandbox.Reader, error) {
+	tlsCfg, err := n.cfg.mesosTLS()
 	if err != nil {
 		return nil, err
 	}
@@ -160,8 +166,8 @@ func (n *Node) sandboxes() (*sandbox.Reader, error) {
 		// Limit idle connections: requests may go to any of thousands of agents, and to some of them constantly.
 		Client: &http.Client{Transport: &http.Transport{
 			DialContext:     dial.ContextFunc(n.cfg.Network, net.Dialer{}),
-			TLSClientConfig: mesostls.Compatible(secure), MaxIdleConns: 100, IdleConnTimeout: 5 * time.Second,
-			ForceAttemptHTTP2: secure == nil,
+			TLSClientConfig: mesostls.Compatible(tlsCfg), MaxIdleConns: 100, IdleConnTimeout: 5 * time.Second,
+			ForceAttemptHTTP2: tlsCfg == nil,
 		}},
 	}, nil
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -16,6 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/backend/host"
 	"github.com/ha-dispatcher/ha-dispatcher/backend/sparkplugin"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher"
+	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 	"github.com/ha-dispatcher/ha-dispatcher/fsm/replica"
@@ -33,61 +35,66 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// Node is a running node.
+// Node is a running dispatcher node. It is safe for concurrent use: Start sets its plain fields, which never change
+// afterward.
 type Node struct {
-	cfg      Config
-	state    *fsm.State
-	logTime  func() time.Time
-	store    *raftstore.Store
-	service  *dispatcher.Service
-	leader   *dispatcher.Leader
-	host     *host.Host // nil without Config.Backends
-	files    *sandbox.Reader
-	agents   *agents.List
-	uploads  *upload.Store
-	backups  *backup.Saver
-	encrypts bool // it has an encryption key
-	// frameworkHidden means that Mesos does not show the framework, although it is subscribed.
+	cfg       Config
+	state     *fsm.State
+	logTime   func() time.Time // the cluster's log time; see raftstore.LogClock
+	store     *raftstore.Store
+	service   *dispatcher.Service
+	leader    *dispatcher.Leader
+	host      *host.Host      // nil without Config.Backends
+	sandboxes *sandbox.Reader // reads the files of tasks on their agents
+	agents    *agents.List
+	uploads   *upload.Store
+	backups   *backup.Saver
+	encrypts  bool // the node has an encryption key
+	// frameworkHidden is set by watchFrameworkUser if Mesos does not show the framework although it is subscribed.
 	frameworkHidden atomic.Bool
 	// deadlocks is the latest result of watchDeadlocks.
-	deadlocks deadlocks
+	deadlocks deadlockCache
 	// assembled is closed once service, leader and host are set. The node may win an election before then.
 	assembled chan struct{}
-	// preemptions counts while this node leads.
+	// preemptions and costs count only while this node leads.
 	preemptions *metrics.Preemptions
 	costs       *metrics.Costs
 	// frameworkUser is the latest result of watchFrameworkUser, or nil.
 	frameworkUser atomic.Pointer[string]
 
-	rest     *rest.Server
-	restLn   net.Listener
-	sparkLn  net.Listener // nil without Config.SparkAddr
-	web      *http.Server
-	webLn    net.Listener
-	pprof    *http.Server
-	pprofLn  net.Listener // nil without Config.PprofAddr
+	// The HTTP servers and their listeners. rest serves both restLn and sparkLn.
+	rest    *rest.Server
+	restLn  net.Listener
+	sparkLn net.Listener // nil without Config.SparkAddr
+	web     *http.Server
+	webLn   net.Listener
+	pprof   *http.Server
+	pprofLn net.Listener // nil without Config.PprofAddr
+
 	tlsFiles *tlsfiles.Set
-	tokenUse *tokenUse
-	cancel   context.CancelFunc
-	workers  *errgroup.Group
-	handover framework.Handover
-	fitness  *framework.Eligibility // nil without Config.Master
-	closing  atomic.Bool
-	closed   chan struct{}
+	tokenUse *tokenUse // accepted tokens that the state does not mark as in use yet
+
+	cancel      context.CancelFunc // stops the workers
+	workers     *errgroup.Group    // the goroutines that run starts
+	handover    framework.Handover
+	eligibility *framework.Eligibility // nil without Config.Master
+	closing     atomic.Bool            // Close or Crash has been called
+	closed      chan struct{}          // closed when the node has stopped
 }
 
 // ErrPortInUse means that another program is listening on one of this node's addresses.
 var ErrPortInUse = errors.New("port in use")
 
-// Start starts a node, and returns once it is serving. Use Ready to find out whether there is a leader and whether
-// Mesos is responding.
+// Start starts a node, and returns once it is serving. ctx applies only to the start. Use Ready to find out whether the
+// cluster has a leader and whether Mesos is responding.
 func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
-	dc, err := cfg.check()
+	dispatcherCfg, err := cfg.check()
 	if err != nil {
 		return nil, err
 	}
 	n := &Node{cfg: cfg, state: fsm.New(), assembled: make(chan struct{}), closed: make(chan struct{})}
 	n.tokenUse = newTokenUse()
+	// If a step fails, undo releases what the earlier steps have acquired, in reverse order.
 	var undo []func()
 	defer func() {
 		if err != nil {
@@ -96,6 +103,8 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 			}
 		}
 	}()
+
+	// Open the ports before the store, so that a port in use is reported without touching the data directory.
 	webTLS, err := cfg.WebTLS.Load(cfg.Logger)
 	if err != nil {
 		return nil, fmt.Errorf("pages: %w", err)
@@ -105,7 +114,12 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 		addr     string
 		flag     string
 		optional bool
-	}{{&n.restLn, cfg.RESTAddr, "--port", false}, {&n.sparkLn, cfg.SparkAddr, "--spark-port", true}, {&n.webLn, cfg.WebUIAddr, "--webui-port", false}, {&n.pprofLn, cfg.PprofAddr, "--pprof", true}} {
+	}{
+		{&n.restLn, cfg.RESTAddr, "--port", false},
+		{&n.sparkLn, cfg.SparkAddr, "--spark-port", true},
+		{&n.webLn, cfg.WebUIAddr, "--webui-port", false},
+		{&n.pprofLn, cfg.PprofAddr, "--pprof", true},
+	} {
 		if port.optional && port.addr == "" {
 			continue
 		}
@@ -114,38 +128,44 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 		}
 		undo = append(undo, func() { (*port.ln).Close() })
 	}
-	if dc.NewMesos == nil {
-		dc.NewMesos = cfg.mesosFactory(n.WebURL())
-		if err := checkMesosSettings(dc.NewMesos); err != nil {
+	if dispatcherCfg.NewMesos == nil {
+		dispatcherCfg.NewMesos = cfg.mesosFactory(n.WebURL())
+		if err := checkMesosSettings(dispatcherCfg.NewMesos); err != nil {
 			return nil, err
 		}
 	}
 
-	if n.files, err = n.sandboxes(); err != nil {
+	// Open the store. From then on, it may call answerQuery and checkEligibility, which wait for n.assembled.
+	if n.sandboxes, err = n.newSandboxReader(); err != nil {
 		return nil, fmt.Errorf("mesos: %w", err)
 	}
-	dc.ReadFile, dc.LiveTasks = n.files.Read, n.master().LiveTasks
-	rc := cfg.raftConfig()
-	rc.Answer, rc.Fit = n.answer, n.able
+	dispatcherCfg.ReadFile, dispatcherCfg.LiveTasks = n.sandboxes.Read, n.master().LiveTasks
+	raftCfg := cfg.raftConfig()
+	raftCfg.Answer, raftCfg.Fit = n.answerQuery, n.checkEligibility
 	if cfg.Tune != nil {
-		cfg.Tune(&dc, &rc)
+		cfg.Tune(&dispatcherCfg, &raftCfg)
 	}
 	preemptAfter, preemptGrace, err := cfg.preemptionDelays()
 	if err != nil {
 		return nil, err
 	}
-	rc.Clock = dc.Clock
-	clock := replica.NewClock(dc.Clock)
-	n.logTime, dc.LogTime = clock.Now, clock.Now
-	if n.store, err = raftstore.Open(ctx, rc, Machine{replica.Machine{State: n.state, Clock: clock}}); err != nil {
+	raftCfg.Clock = dispatcherCfg.Clock
+	clock := replica.NewClock(dispatcherCfg.Clock)
+	n.logTime, dispatcherCfg.LogTime = clock.Now, clock.Now
+	if n.store, err = raftstore.Open(ctx, raftCfg, Machine{replica.Machine{State: n.state, Clock: clock}}); err != nil {
 		return nil, cfg.explainLateHold(err)
 	}
 	undo = append(undo, n.store.Crash)
-	n.announceSetup()
-	connect := dc.NewMesos
-	dc.NewMesos = func(id string, gate func(context.Context) error) (dispatcher.Mesos, error) {
+
+	// Every subscription to Mesos must pass the eligibility gate, which keeps this node away from another Mesos than
+	// the cluster's.
+	n.startEligibility()
+	connect := dispatcherCfg.NewMesos
+	dispatcherCfg.NewMesos = func(id string, gate func(context.Context) error) (dispatcher.Mesos, error) {
 		return connect(id, n.gate(gate))
 	}
+
+	// Load the certificates, and open the uploaded files and the backups. All of these need the store.
 	n.tlsFiles, err = tlsfiles.Load(tlsfiles.Config{
 		REST: cfg.REST.TLS, Web: cfg.WebTLS, Raft: cfg.RaftTLS, Store: n.store, PublicHost: cfg.PublicHost, Logger: cfg.Logger,
 	})
@@ -158,29 +178,31 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	if n.tlsFiles.Web != nil {
 		webTLS.GetCertificate = n.tlsFiles.Web.GetCertificate
 	}
-	if err := n.openUploads(rc.DataDir, dc.Clock); err != nil {
+	if err := n.openUploads(raftCfg.DataDir, dispatcherCfg.Clock); err != nil {
 		return nil, err
 	}
-	if err := n.openBackups(rc); err != nil {
+	if err := n.openBackups(raftCfg); err != nil {
 		return nil, err
 	}
+
+	// Assemble the dispatcher, and the host of client-mode applications.
 	n.handover = framework.Handover{
-		Check: n.able, Transfer: n.store.HandOver, StatusSince: func() time.Time { return n.leader.Status().Since },
+		Check: n.checkEligibility, Transfer: n.store.HandOver, StatusSince: func() time.Time { return n.leader.Status().Since },
 		NoSuccessorMessage: "no node can reach mesos; this one remains the leader", Logger: cfg.Logger,
 	}
-	dc.Master = n.master
-	dc.Unreachable = n.transferLeadership
+	dispatcherCfg.Master = n.master
+	dispatcherCfg.Unreachable = n.transferLeadership
 	if cfg.Backends {
-		dc.ExplainApp = (&appExplainer{node: n}).explain
+		dispatcherCfg.ExplainApp = (&appExplainer{node: n}).explain
 		reserve, err := sparkconf.ReserveForExecutors.Get(cfg.Spark)
 		if err != nil {
 			return nil, err
 		}
 		if reserve {
-			dc.SmallestExecutor = smallestExecutor
+			dispatcherCfg.SmallestExecutor = smallestExecutor
 		}
 	}
-	n.service = dispatcher.NewService(dc, n.store, n.state)
+	n.service = dispatcher.NewService(dispatcherCfg, n.store, n.state)
 	if n.leader, err = dispatcher.NewLeader(n.service); err != nil {
 		return nil, err
 	}
@@ -188,37 +210,46 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	n.board().AcceptsGPUs = gpus > 0
 	n.board().PreemptAfter, n.board().PreemptGrace = preemptAfter, preemptGrace
 	if cfg.Backends {
-		if n.host, err = n.newHost(dc.Clock, dc.Launch.Queues); err != nil {
+		if n.host, err = n.newHost(dispatcherCfg.Clock, dispatcherCfg.Launch.Queues); err != nil {
 			return nil, err
 		}
 		cfg.REST.Applications = n.host
 	}
-	cfg.REST.SparkPlugin = sparkplugin.Jar // even without Backends: drivers launched by any leader download it
-	n.agents = n.newAgents(dc.Role, dc.Clock)
+	n.agents = n.newAgents(dispatcherCfg.Role, dispatcherCfg.Clock)
 	undo = append(undo, n.agents.Stop)
-	cfg.REST.Agents = n.agents.Agents
-	cfg.REST.Performer = n.service
-	cfg.REST.Queues = dc.Launch.Queues
-	cfg.REST.KillGracePeriod = dc.Launch.KillGracePeriod
-	cfg.REST.KeysByUser = func() bool { return n.commandSet() >= commandset.KeysByUserSince }
 	close(n.assembled)
-	cfg.REST.HistoryServerURL, cfg.REST.FileModified = sparkconf.HistoryServerURL.Get(cfg.Spark), n.files.Modified
-	if n.rest, err = rest.New(cfg.REST, restDispatcher{n.reporting(), n.store, n}, cfg.Logger, cfg.Registry); err != nil {
+
+	if err := n.openServers(cfg.REST, &dispatcherCfg.Launch, webTLS); err != nil {
 		return nil, err
 	}
-	pages, err := n.pages(&dc.Launch)
-	if err != nil {
+	if err := n.registerMetrics(dispatcherCfg.Launch.Queues); err != nil {
 		return nil, err
+	}
+	n.run()
+	return n, nil
+}
+
+// openServers creates the HTTP servers, which run starts later. webTLS is nil if the web UI uses plain HTTP.
+func (n *Node) openServers(restCfg rest.Config, conf *launch.DispatcherConf, webTLS *tls.Config) (err error) {
+	restCfg.SparkPlugin = sparkplugin.Jar // even without Backends: drivers launched by any leader download it
+	restCfg.Agents = n.agents.Agents
+	restCfg.Performer = n.service
+	restCfg.Queues = conf.Queues
+	restCfg.KillGracePeriod = conf.KillGracePeriod
+	restCfg.KeysByUser = func() bool { return n.commandSet() >= commandset.KeysByUserSince }
+	restCfg.HistoryServerURL, restCfg.FileModified = sparkconf.HistoryServerURL.Get(n.cfg.Spark), n.sandboxes.Modified
+	if n.rest, err = rest.New(restCfg, restDispatcher{n.reporting(), n.store, n}, n.cfg.Logger, n.cfg.Registry); err != nil {
+		return err
+	}
+	pages, err := n.newPages(conf)
+	if err != nil {
+		return err
 	}
 	n.web = n.rest.Port(n.webHandler(pages))
 	n.web.TLSConfig = webTLS
 	n.web.RegisterOnShutdown(pages.Stop)
 	n.pprof = n.rest.Port(n.pprofHandler())
-	if err := n.registerMetrics(dc.Launch.Queues); err != nil {
-		return nil, err
-	}
-	n.run()
-	return n, nil
+	return nil
 }
 
 // registerMetrics registers the collectors of package metrics. queues has the priorities of the declared queues.
@@ -241,6 +272,7 @@ func (n *Node) registerMetrics(queues map[string]float64) error {
 	return errors.Join(reg.Register(guarantees), reg.Register(metrics.Claims{Board: b}), reg.Register(n.preemptions))
 }
 
+// listen opens a port. flag is the command-line flag that chooses the port, for the error message.
 func (c *Config) listen(addr, flag string) (ln net.Listener, err error) {
 	if c.Network != nil {
 		ln, err = c.Network.Listen(addr)
@@ -256,12 +288,13 @@ func (c *Config) listen(addr, flag string) (ln net.Listener, err error) {
 	return ln, nil
 }
 
+// run starts the node's background workers and its HTTP servers. They run until Close or Crash.
 func (n *Node) run() {
 	ctx, cancel := context.WithCancel(context.Background())
 	n.cancel = cancel
 	n.workers = new(errgroup.Group)
 	n.workers.Go(func() error {
-		_ = n.store.RunWhileLeader(ctx, n.costs.Lead) // it ends only when the node stops
+		_ = n.store.RunWhileLeader(ctx, n.costs.Lead) // returns only when the node stops
 		return nil
 	})
 	n.workers.Go(func() error {
@@ -272,7 +305,7 @@ func (n *Node) run() {
 		return nil
 	})
 	n.workers.Go(func() error {
-		_ = n.store.RunWhileLeader(ctx, n.watchFitness) // it ends only when the node stops
+		_ = n.store.RunWhileLeader(ctx, n.watchEligibility) // returns only when the node stops
 		return nil
 	})
 	n.workers.Go(func() error {
@@ -287,10 +320,11 @@ func (n *Node) run() {
 			return nil
 		})
 		n.workers.Go(func() error {
-			_ = n.store.RunWhileLeader(ctx, n.preemptions.Lead) // it ends only when the node stops
+			_ = n.store.RunWhileLeader(ctx, n.preemptions.Lead) // returns only when the node stops
 			return nil
 		})
 	}
+	// Stop the node if its store fails. This goroutine is not a worker, because Crash waits for the workers.
 	go func() {
 		select {
 		case <-n.store.Failed():
@@ -321,6 +355,7 @@ func (n *Node) serveWeb() error {
 	return n.web.Serve(n.webLn)
 }
 
+// ignoreClosed returns nil if err only says that a server was shut down.
 func ignoreClosed(err error) error {
 	if errors.Is(err, http.ErrServerClosed) || errors.Is(err, net.ErrClosed) {
 		return nil
@@ -328,14 +363,14 @@ func ignoreClosed(err error) error {
 	return err
 }
 
-// Done returns a channel that is closed when the node has stopped for any
-// reason; see Err.
+// Done returns a channel that is closed when the node has stopped for any reason; see Err.
 func (n *Node) Done() <-chan struct{} { return n.closed }
 
 // Err returns the error that caused the node to stop on its own, or nil.
 func (n *Node) Err() error { return n.cfg.explainLateHold(n.store.Err()) }
 
-// stopOnce calls stop, or waits for an earlier call. Waiting in a sync.Once would stop the clock of a test in virtual time.
+// stopOnce calls stop, or waits until an earlier call has finished. It doesn't use sync.Once, because a goroutine that
+// blocks on a mutex stops the clock of a test in virtual time.
 func (n *Node) stopOnce(stop func()) {
 	if n.closing.Swap(true) {
 		<-n.closed
@@ -345,16 +380,17 @@ func (n *Node) stopOnce(stop func()) {
 	stop()
 }
 
-// stopWait is the longest that Close waits for clients.
-const stopWait = 10 * time.Second
+// shutdownTimeout limits how long Close waits for the leadership transfer, in-flight requests and the store.
+const shutdownTimeout = 10 * time.Second
 
-// Close stops the node gracefully. ctx limits the wait for clients.
+// Close stops the node gracefully: it transfers leadership, lets in-flight requests finish, and closes the store. If
+// ctx ends first, the remaining requests are aborted. Close may be called more than once.
 func (n *Node) Close(ctx context.Context) error {
 	var errs []error
 	n.stopOnce(func() {
-		ctx, cancel := context.WithTimeout(ctx, stopWait)
+		ctx, cancel := context.WithTimeout(ctx, shutdownTimeout)
 		defer cancel()
-		// Store.Close hands over too, but only after the wait for clients.
+		// Store.Close transfers leadership too, but only after the wait for in-flight requests.
 		if n.store.IsLeader() {
 			if err := n.store.Transfer(ctx, ""); err != nil {
 				n.cfg.Logger.Info("leadership was not handed over", "error", err)
@@ -368,13 +404,13 @@ func (n *Node) Close(ctx context.Context) error {
 		errs = append(errs, n.store.Close(ctx))
 		errs = append(errs, n.workers.Wait())
 		n.agents.Stop()
-		n.files.Client.CloseIdleConnections()
+		n.sandboxes.Client.CloseIdleConnections()
 	})
 	return errors.Join(errs...)
 }
 
-// Crash stops the node like SIGKILL: nothing is handed over, finished or
-// flushed. For tests.
+// Crash stops the node as SIGKILL would: nothing is handed over, finished or flushed. Tests call it, and so does the
+// node itself when its store has failed.
 func (n *Node) Crash() {
 	n.stopOnce(func() {
 		n.store.Crash()
@@ -384,16 +420,17 @@ func (n *Node) Crash() {
 		n.cancel()
 		_ = n.workers.Wait() // errors are expected in a crash
 		n.agents.Stop()
-		n.files.Client.CloseIdleConnections()
+		n.sandboxes.Client.CloseIdleConnections()
 	})
 }
 
-// answer passes another node's question to this node's dispatcher.Leader, waiting for it to be created first.
-func (n *Node) answer(ctx context.Context, question []byte) ([]byte, error) {
+// answerQuery is the node's raftstore.Config.Answer: it responds to the queries that other nodes send to the leader. A
+// query that arrives during Start waits until the node is assembled.
+func (n *Node) answerQuery(ctx context.Context, question []byte) ([]byte, error) {
 	select {
 	case <-n.assembled:
 		if string(question) == deadlocksQuery {
-			return n.deadlocks.answer()
+			return n.deadlocks.marshal()
 		}
 		return n.leader.Answer(ctx, question)
 	case <-ctx.Done():
@@ -401,7 +438,7 @@ func (n *Node) answer(ctx context.Context, question []byte) ([]byte, error) {
 	}
 }
 
-// RESTURL returns the URL for clients.
+// RESTURL returns the URL of the REST API, as clients reach it.
 func (n *Node) RESTURL() string { return n.publicURL(n.cfg.REST.TLS, n.restLn) }
 
 // SparkURL returns the URL of the dedicated spark-submit port, or "" if there is none.
@@ -423,9 +460,11 @@ func (n *Node) PprofURL() string {
 	return "http://" + n.pprofLn.Addr().String() + "/debug/pprof"
 }
 
-func (n *Node) publicURL(secure rest.TLSConfig, ln net.Listener) string {
+// publicURL returns the URL of a listener under Config.PublicHost. The port comes from the listener, because the
+// configured one may be 0.
+func (n *Node) publicURL(tlsCfg rest.TLSConfig, ln net.Listener) string {
 	scheme := "http"
-	if secure.CertFile != "" {
+	if tlsCfg.CertFile != "" {
 		scheme = "https"
 	}
 	_, port, err := net.SplitHostPort(ln.Addr().String())
@@ -435,7 +474,7 @@ func (n *Node) publicURL(secure rest.TLSConfig, ln net.Listener) string {
 	return scheme + "://" + net.JoinHostPort(n.cfg.PublicHost, port)
 }
 
-// ID returns the id of the node.
+// ID returns the node's ID.
 func (n *Node) ID() string { return n.cfg.ID }
 
 // Store returns the replicated log.
@@ -453,5 +492,5 @@ func (n *Node) LeaderStatus() dispatcher.LeaderStatus { return n.leader.Status()
 // board returns the board on which the node plans while it leads.
 func (n *Node) board() *board.Board { return claim.BoardOf(n.leader.Claims()) }
 
-// commandSet returns the latest command set that all members know.
+// commandSet returns the cluster's command set, which is the highest one that all members support.
 func (n *Node) commandSet() uint32 { return n.store.MinVersion() }

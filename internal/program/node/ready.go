@@ -11,6 +11,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
+// This file implements /readyz. A node is ready if it knows a leader, the framework is subscribed to Mesos, and the
+// node's state is up to date.
+
 // Check is the result of one readiness check.
 type Check struct {
 	Name    string `json:"name"`
@@ -18,9 +21,8 @@ type Check struct {
 	Message string `json:"message,omitempty"`
 }
 
-// readLimit is how long a node may take to catch up with everything that was
-// acknowledged.
-const readLimit = 2 * time.Second
+// catchUpTimeout is how long checkState lets the node catch up with every acknowledged write.
+const catchUpTimeout = 2 * time.Second
 
 // Ready reports whether this node can accept submissions and has caught up with every acknowledged write. The
 // checks say what is wrong if it is not ready.
@@ -36,25 +38,28 @@ func (n *Node) Ready(ctx context.Context) (bool, []Check) {
 	return ready, checks
 }
 
+// checkLeader checks that this node takes part in a cluster that has a leader. If there is none, the message lists the
+// unhealthy members.
 func (n *Node) checkLeader() Check {
-	if why := n.store.Status().Waiting; why != "" {
-		return Check{"leader", false, why}
+	if reason := n.store.Status().Waiting; reason != "" {
+		return Check{"leader", false, reason}
 	}
 	m, term, known := n.store.Leader()
 	if !known {
-		why := "no leader is known; a majority of the nodes must be up and reach each other"
+		reason := "no leader is known; a majority of the nodes must be up and reach each other"
 		for _, m := range n.store.Status().Members {
 			if !m.Healthy {
-				why += fmt.Sprintf("; %s: %s", m.ID, cmp.Or(m.Problem, "no response"))
+				reason += fmt.Sprintf("; %s: %s", m.ID, cmp.Or(m.Problem, "no response"))
 			}
 		}
-		return Check{"leader", false, why}
+		return Check{"leader", false, reason}
 	}
 	return Check{"leader", true, fmt.Sprintf("%s in term %d", m.ID, term)}
 }
 
+// checkState checks that this node has applied every acknowledged write.
 func (n *Node) checkState(ctx context.Context) Check {
-	ctx, cancel := context.WithTimeout(ctx, readLimit)
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	if _, err := n.store.Linearize(ctx); err != nil {
 		return Check{"state", false, "this node has not caught up with the others yet: " + err.Error()}
@@ -62,6 +67,8 @@ func (n *Node) checkState(ctx context.Context) Check {
 	return Check{"state", true, "up to date"}
 }
 
+// checkMesos checks that the dispatcher's framework is subscribed. A follower goes by the replicated state. The leader
+// also looks at its own connection, which may have failed since the state was last written.
 func (n *Node) checkMesos() Check {
 	fw := n.state.Framework()
 	c := Check{Name: "mesos", OK: fw.State == fsm.FrameworkSubscribed}
@@ -96,6 +103,7 @@ func (n *Node) checkMesos() Check {
 	return c
 }
 
+// serveReady responds with the result of Ready as JSON, and with status 503 if the node is not ready.
 func (n *Node) serveReady(w http.ResponseWriter, r *http.Request) {
 	ready, checks := n.Ready(r.Context())
 	w.Header().Set("Content-Type", "application/json")

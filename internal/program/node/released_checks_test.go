@@ -30,7 +30,7 @@ func (d releasedData) shown(command string) any {
 	return all[command]
 }
 
-// compareShown compares the output of a command, if it was recorded, with a field of the answer to path.
+// compareShown compares the output of a command, if it was recorded, with a field of the response to path.
 func (d releasedData) compareShown(n *node.Node, command, path, field string) {
 	d.t.Helper()
 	if want := d.shown(command); want != nil {

@@ -166,7 +166,7 @@ func (d releasedData) recorded(name string, into any) bool {
 	return true
 }
 
-// answer waits for a linearizable answer, and decodes it.
+// answer waits for a linearizable response, and decodes it.
 func answer[T any](t *testing.T, n *node.Node, path string) (value T) {
 	t.Helper()
 	wait.Until(t, "an answer to "+path, func() bool {

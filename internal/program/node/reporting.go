@@ -19,16 +19,20 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
-// reportingService adds what only the node knows to the service's answers.
+// This file adds what only the assembled node knows, such as deadlocks and the state of its backups, to the responses
+// of the REST API and the web UI. It also connects the list of agents to its sources.
+
+// reportingService wraps the dispatcher's service, and adds what only the node knows to its responses.
 type reportingService struct {
 	*dispatcher.Service
-	deadlocks *deadlocks
+	deadlocks *deadlockCache
 	node      *Node
 }
 
 func (n *Node) reporting() reportingService { return reportingService{n.service, &n.deadlocks, n} }
 
-// Cluster adds deadlocks, expiring tokens, import settings, and the health of uploads and backups.
+// Cluster describes the cluster. It adds deadlocks, expiring tokens, the settings for an import, and warnings about
+// uploads, backups and the ownership of frameworks.
 func (s reportingService) Cluster(ctx context.Context) (api.Cluster, error) {
 	c, err := s.Service.Cluster(ctx)
 	c.ExpiringTokens = s.node.expiringTokens()
@@ -45,7 +49,8 @@ func (s reportingService) Cluster(ctx context.Context) (api.Cluster, error) {
 	return c, err
 }
 
-// Waiting explains what a driver waits for, or returns nil.
+// Waiting explains what a driver waits for, including guarantees and deadlocks. It returns nil if there is nothing to
+// explain.
 func (s reportingService) Waiting(ctx context.Context, d *fsm.Driver) *api.Placement {
 	p := s.Service.Waiting(ctx, d)
 	if (p != nil || d.State == fsm.DriverRunning) && s.node.state.HasQuotas() {
@@ -66,7 +71,7 @@ func (s reportingService) WaitingApp(ctx context.Context, id string) *api.Placem
 	return s.withDeadlock(p, func(found api.Deadlock) bool { return p != nil && slices.Contains(found.Applications, id) })
 }
 
-// withDeadlock puts the first matching deadlock before the reason of p, which may be nil.
+// withDeadlock prepends the first deadlock that matches to the reason of p, which may be nil.
 func (s reportingService) withDeadlock(p *api.Placement, matches func(api.Deadlock) bool) *api.Placement {
 	all := s.deadlocks.all()
 	i := slices.IndexFunc(all, matches)
@@ -80,7 +85,8 @@ func (s reportingService) withDeadlock(p *api.Placement, matches func(api.Deadlo
 	return p
 }
 
-// withGuarantees adds to p, which may be nil, what guarantees do for a job and have done to its applications.
+// withGuarantees prepends to the reason of p, which may be nil, what a guarantee does for the job and what the given
+// applications have lost to preemption. job is the ID of a driver or of an application.
 func withGuarantees(v *fsm.View, p *api.Placement, job string, apps ...string) *api.Placement {
 	reasons := []string{query.Guarantee(v, job)}
 	for _, id := range apps {
@@ -96,7 +102,7 @@ func withGuarantees(v *fsm.View, p *api.Placement, job string, apps ...string) *
 	return p
 }
 
-// appsOf returns the ids of a running driver's applications that have not stopped.
+// appsOf returns the IDs of a running driver's applications that have not stopped.
 func appsOf(v *fsm.View, d *fsm.Driver) (ids []string) {
 	if d.State == fsm.DriverRunning {
 		for _, a := range query.Applications(v, d.Current()) {
@@ -108,7 +114,8 @@ func appsOf(v *fsm.View, d *fsm.Driver) (ids []string) {
 	return ids
 }
 
-// ownerWarning says if a copy of the cluster could not be recognized, or has the frameworks of applications.
+// ownerWarning returns a warning if Mesos hides the framework, so that a copy of the cluster could not tell that it has
+// an owner, or if applications have yielded their frameworks to another cluster. Otherwise it returns "".
 func (n *Node) ownerWarning() (warning string) {
 	if n.frameworkHidden.Load() && n.state.Framework().State == fsm.FrameworkSubscribed {
 		warning = "Mesos does not show the nodes their own framework, so a restored copy of the cluster would take it over; " +
@@ -127,7 +134,8 @@ func (n *Node) ownerWarning() (warning string) {
 		fsm.Clip(strings.Join(yielded, ", "), 200)+`; see "Choose between two clusters" in docs/runbooks.md`)
 }
 
-// importSettings returns what 'migrate' compares with the old dispatcher, or nil if it cannot be read.
+// importSettings returns the settings that 'ha-dispatcher migrate' compares with those of the old dispatcher, or nil if
+// they cannot be read.
 func (c *Config) importSettings() *api.ImportSettings {
 	credentials, err := mesosutil.CredentialsFrom(c.Spark.Lookup, c.env)
 	if err != nil {
@@ -143,7 +151,7 @@ func (c *Config) importSettings() *api.ImportSettings {
 	}
 }
 
-// newAgents creates the agent list.
+// newAgents creates the list of agents. role is the dispatcher's Mesos role, and clock may be nil.
 func (n *Node) newAgents(role string, clock func() time.Time) *agents.List {
 	if clock == nil {
 		clock = time.Now
@@ -155,7 +163,7 @@ func (n *Node) newAgents(role string, clock func() time.Time) *agents.List {
 	return agents.New(cfg)
 }
 
-// excludingApps returns the hosted applications that have exclusions, in the order of their registration.
+// excludingApps returns the hosted applications that exclude agents, in the order of their registration.
 func (n *Node) excludingApps(v *fsm.View) (list api.AppList) {
 	var apps []*fsm.App
 	v.Apps(func(a *fsm.App) bool {
@@ -173,7 +181,8 @@ func (n *Node) excludingApps(v *fsm.View) (list api.AppList) {
 	return list
 }
 
-// driverGPUs returns how many GPUs a driver has.
+// driverGPUs returns how many GPUs a driver has asked for, or 0 if its submission cannot be read. The driver's record
+// doesn't have that number.
 func (n *Node) driverGPUs(d *fsm.Driver) float64 {
 	desc, err := n.service.Description(d)
 	if err != nil {

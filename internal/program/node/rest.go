@@ -17,14 +17,15 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// restDispatcher adapts the service and the log to the REST server.
+// restDispatcher is what the REST server serves. It adds the operations on the cluster, the backups and the uploaded
+// files to the dispatcher's service.
 type restDispatcher struct {
 	reportingService
 	store *raftstore.Store
 	node  *Node
 }
 
-// The server finds these by type assertion, and turns a feature off if one is missing.
+// The REST server finds these interfaces by type assertion, and turns a feature off if one is missing.
 var (
 	_ rest.Admin     = restDispatcher{}
 	_ rest.Importer  = restDispatcher{}
@@ -34,6 +35,8 @@ var (
 	_ rest.Verifier  = restDispatcher{}
 )
 
+// Join adds a node to the cluster, or changes a member's address or vote. It adds advice to the errors that an operator
+// can correct.
 func (r restDispatcher) Join(ctx context.Context, id, raftAddr string, voter bool) error {
 	err := nodeadmin.Join(ctx, r.store, nodeadmin.Joiner{Peer: raftstore.Peer{ID: id, Addr: raftAddr}, NonVoter: !voter})
 	if errors.Is(err, raftstore.ErrWrongCluster) {
@@ -45,15 +48,17 @@ func (r restDispatcher) Join(ctx context.Context, id, raftAddr string, voter boo
 	return err
 }
 
-// Remove removes a node from the cluster. Its description stays in the state in
-// case it returns; lists show only members.
+// Remove removes a member from the cluster. The member's announced description stays in the state, in case it returns,
+// but lists show only current members.
 func (r restDispatcher) Remove(ctx context.Context, id string) error { return r.store.Remove(ctx, id) }
 
-// Transfer returns once the next leader is known.
+// Transfer transfers leadership to the given member, or to any other if to is empty. It returns once the next leader is
+// known.
 func (r restDispatcher) Transfer(ctx context.Context, to string) error {
 	return nodeadmin.Transfer(ctx, r.store, to)
 }
 
+// Verify compares the checksums of the members' states.
 func (r restDispatcher) Verify(ctx context.Context) (api.Verification, error) {
 	v, err := r.store.Verify(ctx)
 	out := api.Verification{Index: v.Index}
@@ -63,47 +68,57 @@ func (r restDispatcher) Verify(ctx context.Context) (api.Verification, error) {
 	return out, err
 }
 
+// SaveSnapshot writes a backup without the uploaded files.
 func (r restDispatcher) SaveSnapshot(ctx context.Context, w io.Writer) error {
 	return r.node.WriteBackup(ctx, w, false)
 }
 
+// SaveWithFiles writes a backup that includes the uploaded files.
 func (r restDispatcher) SaveWithFiles(ctx context.Context, w io.Writer) error {
 	return r.node.WriteBackup(ctx, w, true)
 }
 
+// RestoreSnapshot replaces the cluster's state with a backup.
 func (r restDispatcher) RestoreSnapshot(ctx context.Context, in io.Reader) error {
 	return r.RestoreWithFiles(ctx, in, func(int64) {})
 }
 
+// RestoreWithFiles replaces the cluster's state with a backup, after a majority of the nodes has stored the backup's
+// uploaded files. It calls accepted with the size of each of those files before reading it.
 func (r restDispatcher) RestoreWithFiles(ctx context.Context, in io.Reader, accepted func(size int64)) error {
 	err := r.store.Sidecar().RestoreSnapshot(ctx, in, r.node.uploads.RestoreTrailer(ctx, accepted))
 	if errors.As(err, new(*raftstore.KeyError)) {
 		return fmt.Errorf("%w; nothing has changed. 'ha-dispatcher cluster snapshot restore --encryption-key-file FILE' decrypts it for the cluster", err)
 	}
-	if err == nil { // so that the next command of a script finds the outcome
+	if err == nil {
+		// Wait until the restored cluster knows whether it owns its framework, so that a script's next command sees that.
 		framework.AwaitOwnerCheck(ctx, r.node.state)
 	}
 	return r.node.explainHeldRestore(err)
 }
 
-// Cluster has the members check themselves first, because scripts act on its answer.
+// Cluster describes the cluster. It first has the members check their leader eligibility, because scripts act on the
+// response.
 func (r restDispatcher) Cluster(ctx context.Context) (api.Cluster, error) {
 	r.store.CheckMembers(ctx)
 	c, err := r.reportingService.Cluster(ctx)
 	c.Checked = true
-	for i, m := range ViewOf(&c).Members { // the command lines of earlier releases don't know CannotLead
+	// The command lines of earlier releases don't know CannotLead, so Problem repeats it.
+	for i, m := range ViewOf(&c).Members {
 		c.Nodes[i].Problem = m.Trouble()
 	}
 	return c, err
 }
 
+// Uploads returns the store of uploaded files.
 func (r restDispatcher) Uploads() *upload.Store { return r.node.uploads }
 
-// Token returns the valid token with this secret or nil, and notes its use.
+// Token returns the valid token with this secret, or nil. If the token will expire soon enough for its use to matter,
+// Token queues it for recordTokenUse.
 func (r restDispatcher) Token(secret string) *fsm.Token {
-	k := r.Service.Token(secret)
-	if k != nil && k.ExpiresMs != 0 && !k.InUse && expiryOf(k, r.node.logTime(), time.Now()).countsUse() {
-		r.node.tokenUse.add(k.Hash)
+	token := r.Service.Token(secret)
+	if token != nil && token.ExpiresMs != 0 && !token.InUse && expiryOf(token, r.node.logTime(), time.Now()).countsUse() {
+		r.node.tokenUse.add(token.Hash)
 	}
-	return k
+	return token
 }

@@ -14,88 +14,102 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
 
+// To an application, a Mesos role that has used up its quota looks the same as a cluster of full agents: no suitable
+// offers arrive. This file asks the master about the quotas, so that the explanation of a wait can name the real cause.
+
 const (
-	// rolesKeptFor is how long explanations use the master's list of roles, and rolesWait how long they wait for it.
-	rolesKeptFor = 5 * time.Second
-	rolesWait    = 300 * time.Millisecond
+	// rolesCacheTTL is how long explanations reuse the master's list of roles.
+	rolesCacheTTL = 5 * time.Second
+	// rolesTimeout is how long an explanation waits for that list.
+	rolesTimeout = 300 * time.Millisecond
 )
 
-// appExplainer explains why applications get no more executors.
+// appExplainer explains why applications get no more executors. It is safe for concurrent use.
 type appExplainer struct {
 	node *Node
 
-	mu      longlock.Mutex
-	answer  *planner.MasterResponse
-	askedAt time.Time
+	// mu guards the fields below. It is held while the master is asked, so that concurrent explanations share one
+	// request.
+	mu        longlock.Mutex
+	cached    *planner.MasterResponse
+	fetchedAt time.Time
 }
 
-// explain names a Mesos quota that is used up. In an application's offers, that looks like full agents.
+// explain returns the host's explanation for an application. If the quota of the application's role has no room for
+// another executor, the reason starts with that.
 func (e *appExplainer) explain(id string) (api.Placement, error) {
 	p, err := e.node.host.Explain(id)
 	app, found := e.node.state.App(id)
 	if err != nil || p.Reason == "" || !found {
 		return p, err
 	}
-	want, ok := e.node.want(app)
+	want, ok := e.node.wantOf(app)
 	if !ok {
 		return p, nil
 	}
-	needs := byName(want.Executor.Size)
+	needs := resourcesByName(want.Executor.Size)
 	needs["cpus"] += want.Task.Cores()
-	if why := overQuota(e.latest(), want.Executor.Role, needs); why != "" {
-		p.Reason = why + "; " + p.Reason
+	if reason := quotaReason(e.quotas(), want.Executor.Role, needs); reason != "" {
+		p.Reason = reason + "; " + p.Reason
 	}
 	return p, nil
 }
 
-// overQuota says that the quota of a role has no room for an executor, or returns "".
-func overQuota(master *planner.MasterResponse, role string, needs map[string]float64) string {
+// quotaReason describes the first resource in which the quota of role has no room for needs, or returns "" if needs
+// fit. Reservations that the role cannot use still count against its quota.
+func quotaReason(master *planner.MasterResponse, role string, needs map[string]float64) string {
 	for _, r := range master.Roles {
 		if r.Name != role {
 			continue
 		}
-		stranded := byName(master.StrandedReservations(&r))
+		stranded := resourcesByName(master.StrandedReservations(&r))
 		for _, name := range slices.Sorted(maps.Keys(r.Limit)) {
 			used := r.Allocated[name] + stranded[name]
 			if needs[name] == 0 || used+needs[name] <= r.Limit[name] {
 				continue
 			}
-			why := fmt.Sprintf("Mesos role '%s' uses %g of its quota of %g %s", r.Name, used, r.Limit[name], name)
+			reason := fmt.Sprintf("Mesos role '%s' uses %g of its quota of %g %s", r.Name, used, r.Limit[name], name)
 			if stranded[name] > 0 {
-				why += fmt.Sprintf(", including %g in reservations that it cannot use", stranded[name])
+				reason += fmt.Sprintf(", including %g in reservations that it cannot use", stranded[name])
 			}
-			return fmt.Sprintf("%s, and an executor needs %g", why, needs[name])
+			return fmt.Sprintf("%s, and an executor needs %g", reason, needs[name])
 		}
 	}
 	return ""
 }
 
-func byName(s room.Size) map[string]float64 {
+// resourcesByName converts a size to amounts by the names of Mesos' resources.
+func resourcesByName(s room.Size) map[string]float64 {
 	return map[string]float64{"cpus": s.Cores(), "mem": float64(s.MemMiB), "gpus": float64(s.GPUs)}
 }
 
-func (e *appExplainer) latest() *planner.MasterResponse {
+// quotas returns the master's roles, from the cache if they are recent enough.
+func (e *appExplainer) quotas() *planner.MasterResponse {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if time.Since(e.askedAt) >= rolesKeptFor {
-		ctx, cancel := context.WithTimeout(context.Background(), rolesWait)
+	if time.Since(e.fetchedAt) >= rolesCacheTTL {
+		ctx, cancel := context.WithTimeout(context.Background(), rolesTimeout)
 		defer cancel()
-		e.answer = askAboutQuotas(ctx, e.node.master())
-		e.askedAt = time.Now()
+		e.cached = fetchQuotas(ctx, e.node.master())
+		e.fetchedAt = time.Now()
 	}
-	return e.answer
+	return e.cached
 }
 
-// askAboutQuotas ignores errors, because the rest of an explanation is still true.
-func askAboutQuotas(ctx context.Context, master *operator.Client) *planner.MasterResponse {
-	var a planner.MasterResponse
-	a.Roles, _ = master.Roles(ctx)
-	if slices.ContainsFunc(a.Roles, isChargedForUnusedRoom) { // only the agents show whether the role can use it
-		a.Agents, _ = master.Agents(ctx)
+// fetchQuotas asks the master for its roles, and for its agents if they matter. It ignores errors, because an
+// explanation is still true without the quotas.
+func fetchQuotas(ctx context.Context, master *operator.Client) *planner.MasterResponse {
+	var resp planner.MasterResponse
+	resp.Roles, _ = master.Roles(ctx)
+	// Only the agents show whether a role can use its reservations.
+	if slices.ContainsFunc(resp.Roles, isChargedForUnusedRoom) {
+		resp.Agents, _ = master.Agents(ctx)
 	}
-	return &a
+	return &resp
 }
 
+// isChargedForUnusedRoom reports whether a role's quota counts more of a resource than is allocated to the role, as it
+// does for unused reservations.
 func isChargedForUnusedRoom(r operator.Role) bool {
 	for name := range r.Limit {
 		if r.Consumed[name] > r.Allocated[name] {

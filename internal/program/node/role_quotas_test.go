@@ -21,7 +21,7 @@ func TestRealMesosReservationsExplainAQuotaUnlessTheRoleCanUseThem(t *testing.T)
 			if err := master.Call(t.Context(), m.URL()+"/api/v1", []byte(quota), new(any)); err != nil && !errors.Is(err, io.EOF) {
 				t.Fatal(err)
 			}
-			if got := overQuota(askAboutQuotas(t.Context(), master), "eng", map[string]float64{"cpus": 2}); got != want {
+			if got := quotaReason(fetchQuotas(t.Context(), master), "eng", map[string]float64{"cpus": 2}); got != want {
 				t.Errorf("the reason is %q, want %q", got, want)
 			}
 		})

@@ -17,49 +17,54 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-// checkTaskUser refuses a user for tasks that no agent can have, or that would protect nothing.
+// Drivers run as sparkconf.TaskUser if that is set, and otherwise as the user of the framework. This file validates the
+// property, and warns if drivers don't run as the user that the node's configuration suggests.
+
+// checkTaskUser rejects a task user that is not a valid user name, that could read the node's secrets, or that a hold
+// would make ineffective.
 func (c *Config) checkTaskUser() error {
 	name := sparkconf.TaskUser.Get(c.Spark)
-	wrong := &sparkconf.ValueError{Key: sparkconf.TaskUser.Name, Value: name}
+	invalid := &sparkconf.ValueError{Key: sparkconf.TaskUser.Name, Value: name}
 	switch {
 	case !sparkconf.TaskUser.IsSet(c.Spark):
 		return nil
 	case strings.Trim(name, "0123456789") == "" || strings.ContainsAny(name, " \t\r\n:/,*\"'"):
-		wrong.Allowed = "the name of one Unix user, such as spark"
+		invalid.Allowed = "the name of one Unix user, such as spark"
 	case taskuser.Privileged(name, c.User):
-		wrong.Allowed = "a user other than root and the node's own, because those can read its tokens and keys"
+		invalid.Allowed = "a user other than root and the node's own, because those can read its tokens and keys"
 	case c.reportedCommandSet() < commandset.TaskUserSince:
 		return fmt.Errorf("%s cannot be used with %s=%d, because older releases ignore it; finish the upgrade first",
 			sparkconf.TaskUser.Name, sparkconf.HoldCommandSet.Name, c.reportedCommandSet())
 	default:
 		return nil
 	}
-	return wrong
+	return invalid
 }
 
-// userWarnings says if drivers may not run as the user that this node's configuration suggests. set is the cluster's command set.
+// userWarnings returns a warning if the task user cannot take effect yet, or if the framework has another user in Mesos
+// than this node's. set is the cluster's command set.
 func (n *Node) userWarnings(set uint32) []string {
 	key := sparkconf.TaskUser
-	chosen, inMesos := key.IsSet(n.cfg.Spark), n.frameworkUser.Load()
+	isSet, frameworkUser := key.IsSet(n.cfg.Spark), n.frameworkUser.Load()
 	switch {
-	case chosen && set < commandset.TaskUserSince:
+	case isSet && set < commandset.TaskUserSince:
 		return []string{"it refuses new jobs, because another node is too old for " + key.Name +
 			" or has a hold; finish the upgrade and end any hold, or remove the property until then"}
-	case !chosen && inMesos != nil && *inMesos != n.cfg.User:
+	case !isSet && frameworkUser != nil && *frameworkUser != n.cfg.User:
 		return []string{fmt.Sprintf("it runs as %q, but drivers run as %q, because Mesos keeps the user that the framework first "+
-			"registered with; choose their user with %s on all nodes", n.cfg.User, *inMesos, key.Name)}
+			"registered with; choose their user with %s on all nodes", n.cfg.User, *frameworkUser, key.Name)}
 	}
 	return nil
 }
 
-// watchFrameworkUser asks Mesos for the framework's user after each subscription, until ctx is done. Only Mesos knows that user:
-// it silently ignores the one in a later subscription, unless a new master has forgotten the framework.
+// watchFrameworkUser asks Mesos for the framework's user after each subscription, until ctx is done. Only Mesos knows
+// that user: it silently ignores the user in a later subscription, unless a new master has forgotten the framework.
 func (n *Node) watchFrameworkUser(ctx context.Context) {
-	var answered fsm.Framework
+	var checked fsm.Framework // the subscription for which the user is known
 	backoff := retry.Backoff{Min: time.Second, Max: time.Minute}
 	for retry.Sleep(ctx, announceInterval/2) {
 		fw := n.state.Framework()
-		if fw.State != fsm.FrameworkSubscribed || (fw.SinceMs == answered.SinceMs && fw.Master == answered.Master) {
+		if fw.State != fsm.FrameworkSubscribed || (fw.SinceMs == checked.SinceMs && fw.Master == checked.Master) {
 			continue
 		}
 		if err := n.readFrameworkUser(ctx, fw.ID); err != nil {
@@ -67,11 +72,12 @@ func (n *Node) watchFrameworkUser(ctx context.Context) {
 			backoff.Wait(ctx)
 			continue
 		}
-		answered = fw
+		checked = fw
 		backoff.Reset()
 	}
 }
 
+// readFrameworkUser asks the leading master about the framework, and updates n.frameworkUser and n.frameworkHidden.
 func (n *Node) readFrameworkUser(ctx context.Context, id string) error {
 	master, err := n.master().Leader()
 	if err != nil {
@@ -79,7 +85,8 @@ func (n *Node) readFrameworkUser(ctx context.Context, id string) error {
 	}
 	m := frameworklist.Master{URL: master, Call: func(ctx context.Context, master, path string, body []byte, into any) error {
 		err := n.master().Call(ctx, master+path, body, into)
-		if err != nil && !errors.As(err, new(net.Error)) { // the master has responded
+		// Any error other than a network error means that the master has responded, but does not show the framework.
+		if err != nil && !errors.As(err, new(net.Error)) {
 			return frameworklist.ErrHidden
 		}
 		return err

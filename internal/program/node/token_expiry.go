@@ -14,37 +14,46 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/propose"
 )
 
+// The cluster warns before an API token expires, but only if the token is still in use. Each node collects the tokens
+// that it accepts near the end of their lives, and marks them as in use in the replicated state. Every node can then
+// report them, even after the node that saw the requests is gone.
+
 const (
-	// tokenUseWindow is how long before a token's warning is due its uses begin to count. It covers monthly jobs.
+	// tokenUseWindow is how long before a token's warning is due its uses begin to count. It is long enough to catch a
+	// monthly job.
 	tokenUseWindow = 35 * 24 * time.Hour
-	// expiredTokenNotice is the longest time for which the warning outlasts the token.
+	// expiredTokenNotice is the longest time for which the warning remains after the token has expired.
 	expiredTokenNotice = 24 * time.Hour
 )
 
-// tokenExpiry is the end of a token's life, as seen at one moment.
+// tokenExpiry describes the end of a token's life, as seen at one moment.
 type tokenExpiry struct {
-	at           time.Time
+	at time.Time // wall-clock time
+	// left is negative once the token has expired. notice is how long before the expiry the warning begins.
 	left, notice time.Duration
 }
 
-// expiryOf converts a token's expiry from log time, which stands still while the cluster is down.
-func expiryOf(k *fsm.Token, logTime, now time.Time) tokenExpiry {
-	left := time.UnixMilli(k.ExpiresMs).Sub(logTime)
+// expiryOf returns the expiry of a token. The state has it in log time, which stands still while the cluster is down,
+// so expiryOf converts it to the wall-clock time now.
+func expiryOf(token *fsm.Token, logTime, now time.Time) tokenExpiry {
+	left := time.UnixMilli(token.ExpiresMs).Sub(logTime)
 	at := now.Add(left)
-	return tokenExpiry{at, left, nodeadmin.Notice(at.Sub(time.UnixMilli(k.CreatedMs)))}
+	return tokenExpiry{at, left, nodeadmin.Notice(at.Sub(time.UnixMilli(token.CreatedMs)))}
 }
 
+// countsUse reports whether the token is close enough to its expiry for a request to mark it as in use.
 func (e tokenExpiry) countsUse() bool { return e.left <= e.notice+tokenUseWindow }
 
+// warns reports whether the token is due for a warning, provided that it is in use.
 func (e tokenExpiry) warns() bool {
 	return e.left <= e.notice && -e.left < min(e.notice, expiredTokenNotice)
 }
 
-// tokenUse holds the tokens that this node has accepted, until the state marks them as in use. The mark is
-// permanent, so further requests add nothing to the log.
+// tokenUse passes the hashes of accepted tokens from request handlers to recordTokenUse, without blocking the handlers.
+// The state's mark is permanent, so further requests with a token add nothing to the log.
 type tokenUse struct {
-	hashes sync.Map // the keys are strings
-	added  chan struct{}
+	hashes sync.Map      // a set of strings
+	added  chan struct{} // wakes recordTokenUse
 }
 
 func newTokenUse() *tokenUse { return &tokenUse{added: make(chan struct{}, 1)} }
@@ -57,6 +66,7 @@ func (u *tokenUse) add(hash []byte) {
 	}
 }
 
+// take removes and returns all hashes.
 func (u *tokenUse) take() (hashes [][]byte) {
 	for hash := range u.hashes.Range {
 		u.hashes.Delete(hash)
@@ -65,7 +75,8 @@ func (u *tokenUse) take() (hashes [][]byte) {
 	return hashes
 }
 
-// recordTokenUse replicates the noted uses until ctx ends, with at most one entry per second.
+// recordTokenUse marks the tokens in n.tokenUse as in use, until ctx ends. It proposes at most one command per second,
+// and retries until the command succeeds.
 func (n *Node) recordTokenUse(ctx context.Context) {
 	for {
 		select {
@@ -86,7 +97,8 @@ func (n *Node) recordTokenUse(ctx context.Context) {
 	}
 }
 
-// markTokens reports whether it could mark the tokens as in use.
+// markTokens proposes to mark the tokens as in use, and reports whether that succeeded. It fails while the cluster's
+// command set lacks the command.
 func (n *Node) markTokens(ctx context.Context, hashes [][]byte) bool {
 	if n.commandSet() < fsm.NumberMarkTokens.Since() {
 		return false
@@ -95,7 +107,7 @@ func (n *Node) markTokens(ctx context.Context, hashes [][]byte) bool {
 	return err == nil && fsm.ResultError(r) == nil
 }
 
-// expiringTokens returns the tokens that deserve a warning, in the order in which they expire.
+// expiringTokens returns the tokens that are in use and due for a warning, in the order in which they expire.
 func (n *Node) expiringTokens() (all []api.ExpiringToken) {
 	logTime, now := n.logTime(), time.Now()
 	n.state.View().Tokens(func(k *fsm.Token) bool {

@@ -20,9 +20,13 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/upload/fetch"
 )
 
-// UploadsDir is where in its data directory a node keeps uploaded files.
+// This file connects the node to its store of uploaded files (package upload), and has Mesos agents fetch a driver's
+// uploaded files for its executors.
+
+// UploadsDir is the subdirectory of the data directory in which a node keeps uploaded files.
 const UploadsDir = "files"
 
+// openUploads opens the store of uploaded files, and registers its metrics. clock may be nil.
 func (n *Node) openUploads(dataDir string, clock func() time.Time) error {
 	limits, err := upload.LimitsOf(n.cfg.Spark)
 	if err != nil {
@@ -44,36 +48,42 @@ func (n *Node) openUploads(dataDir string, clock func() time.Time) error {
 // Uploads returns the store of uploaded files.
 func (n *Node) Uploads() *upload.Store { return n.uploads }
 
-// reportUploads adds to each member what is wrong with its copies.
+// reportUploads adds to each member how many uploaded files it lacks, and any warnings about its copies.
 func (n *Node) reportUploads(ctx context.Context, members []api.ClusterNode) {
-	lacking := n.uploads.MissingByMember(ctx)
+	missing := n.uploads.MissingByMember(ctx)
 	for i := range members {
 		m := &members[i]
-		if m.LacksFiles = lacking[m.ID]; m.LacksFiles > 0 {
+		if m.LacksFiles = missing[m.ID]; m.LacksFiles > 0 {
 			m.Problem = strings.TrimPrefix(m.Problem+"; it lacks uploaded files, so don't replace another disk or remove another node yet", "; ")
 		}
 		m.Warning = nodeadmin.JoinWarnings(m.Warning, strings.Join(n.uploads.Warnings(m.ID), "; "))
 	}
 }
 
-// withExecutorFiles extends a host's Tune, so that the executors of a driver start with its uploaded --files.
+// withExecutorFiles wraps a host.Config.Tune, which may be nil, so that a driver's executors start with its uploaded
+// --files.
 func (n *Node) withExecutorFiles(tune func(*backend.Config)) func(*backend.Config) {
 	return func(cfg *backend.Config) {
 		appID := cfg.AppID
-		cfg.TuneExecutor = func(e *backend.ExecutorSpec) { n.addFiles(appID, e) }
+		cfg.TuneExecutor = func(e *backend.ExecutorSpec) { n.addExecutorFiles(appID, e) }
 		if tune != nil {
 			tune(cfg)
 		}
 	}
 }
 
-// addFiles has an executor's agent fetch the files. If the nodes cannot serve them, it still gets them from its driver later.
-func (n *Node) addFiles(appID string, e *backend.ExecutorSpec) {
+// addExecutorFiles changes an executor's launch so that its agent fetches the driver's uploaded files from a node. If
+// the nodes cannot serve the files, it changes nothing, and the executor gets them from its driver after it has
+// started.
+func (n *Node) addExecutorFiles(appID string, e *backend.ExecutorSpec) {
 	v := n.state.View()
 	a, found := v.App(appID)
 	d, _ := v.DriverOfFramework(e.AppID)
-	if !found || d == nil || len(d.Files) == 0 || len(a.SecretHash) == 0 || n.commandSet() < commandset.BundlesSince ||
-		query.MissingFile(v, d.User, d.Spec, d.Files) != "" {
+	if !found || d == nil || len(d.Files) == 0 {
+		return
+	}
+	// The agent's token is derived from the application's secret, and the cluster must have all files and serve bundles.
+	if len(a.SecretHash) == 0 || n.commandSet() < commandset.BundlesSince || query.MissingFile(v, d.User, d.Spec, d.Files) != "" {
 		return
 	}
 	desc, err := n.service.Description(d)
@@ -103,39 +113,46 @@ func (n *Node) addFiles(appID string, e *backend.ExecutorSpec) {
 	e.Prepare += fetch.Prepare(sandbox, bundled, single) + fetch.LinkResources(sandbox) + acceptDriversCopy
 }
 
-// acceptDriversCopy keeps Spark from failing if the driver has changed one of the files.
+// acceptDriversCopy is a shell command that lets the driver's copy of a file overwrite the fetched one. Otherwise Spark
+// would fail if the driver has changed the file.
 const acceptDriversCopy = `export SPARK_EXECUTOR_OPTS="-Dspark.files.overwrite=true $SPARK_EXECUTOR_OPTS"; `
 
 const (
-	fetchPatience    = 30 * time.Second // for which fetches must keep failing on an agent
-	fetchPause       = 10 * time.Minute // after which they are tried again
-	maxFailedFetches = 150              // in a row on all agents; the state keeps only 200 executors that have ended
+	// fetchFailurePeriod is how long launches with files must keep failing on an agent before its executors go without.
+	fetchFailurePeriod = 30 * time.Second
+	// fetchRetryDelay is how long a failure counts. After that, launches with files are tried again.
+	fetchRetryDelay = 10 * time.Minute
+	// maxFailedFetches is the number of consecutive failures, on any agents, after which all executors go without
+	// files. It must stay below 200, the number of ended executors that the state keeps.
+	maxFailedFetches = 150
 )
 
-// cannotFetch reports whether an application's executors keep failing to fetch their files on an agent. It may not reach
-// the nodes, or the executors fail for another reason, which only shows without the files.
+// cannotFetch reports whether an application's executors keep failing to start with uploaded files, on this agent or on
+// all of them. The agent may be unable to reach the nodes. The executors may also fail for another reason, which only a
+// launch without the files reveals.
 func cannotFetch(executors iter.Seq[*fsm.Executor], agentID string, now time.Time) bool {
-	var firstMs, lastMs int64 // of the failures on this agent
-	anywhere := 0
+	var firstMs, lastMs int64 // when the first and the last of the consecutive failures on this agent ended
+	consecutive := 0          // failures on all agents
 	for e := range executors {
 		switch {
-		case !e.Uploads:
+		case !e.Uploads: // launched without files, so it proves nothing
 		case e.StartedMs != 0:
-			anywhere = 0
+			consecutive = 0
 			if e.AgentID == agentID {
 				firstMs, lastMs = 0, 0
 			}
-		case e.Dropped && now.Sub(time.UnixMilli(e.EndedMs)) < fetchPause:
-			anywhere++
+		case e.Dropped && now.Sub(time.UnixMilli(e.EndedMs)) < fetchRetryDelay:
+			consecutive++
 			if e.AgentID == agentID {
 				firstMs, lastMs = cmp.Or(firstMs, e.EndedMs), e.EndedMs
 			}
 		}
 	}
-	return lastMs-firstMs >= fetchPatience.Milliseconds() || anywhere >= maxFailedFetches
+	return lastMs-firstMs >= fetchFailurePeriod.Milliseconds() || consecutive >= maxFailedFetches
 }
 
-// fileServer returns the URL of a healthy node, or "". Different keys are spread over all of them.
+// fileServer returns the URL of a healthy node, or "" if there is none. It chooses by the hash of key, which spreads
+// the downloads over all nodes.
 func (n *Node) fileServer(key string) string {
 	urls, _ := upload.Servers(n.store.Status().Members, n.state)
 	if len(urls) == 0 {

@@ -12,8 +12,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-// webHandler serves the web UI to clients with read access. The health endpoints need no authentication, because
-// load balancers and supervisors have no tokens.
+// webHandler returns the handler of the web UI's port. It serves the pages, the metrics and the REST routes that the
+// pages call. /healthz and /readyz need no authentication, because load balancers and supervisors have no tokens.
 func (n *Node) webHandler(pages http.Handler) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
@@ -43,7 +43,9 @@ func (n *Node) webHandler(pages http.Handler) http.Handler {
 		case !strings.Contains(r.URL.EscapedPath(), "//"):
 			mux.ServeHTTP(w, r)
 		case r.Method == http.MethodGet || r.Method == http.MethodHead:
-			pages.ServeHTTP(w, r) // only redirects, and unlike mux, keeps a proxy's prefix
+			// For a path with an empty segment, pages only redirects. Unlike mux, it keeps the prefix of a reverse
+			// proxy.
+			pages.ServeHTTP(w, r)
 		default:
 			http.Error(w, "the path has an empty segment; is a name or an id missing?", http.StatusBadRequest)
 		}
@@ -58,6 +60,7 @@ func (c *Config) webActionsAllowed() bool {
 	return port.Validate() == nil
 }
 
+// uiConfig returns the part of the web UI's configuration that is known before the node starts.
 func (c *Config) uiConfig() ui.Config {
 	return ui.Config{
 		NodeID: c.ID, Version: c.Version, Logger: c.Logger,
@@ -65,8 +68,8 @@ func (c *Config) uiConfig() ui.Config {
 	}
 }
 
-// pages returns the handler of the web UI.
-func (n *Node) pages(conf *launch.DispatcherConf) (*ui.Pages, error) {
+// newPages creates the pages of the web UI.
+func (n *Node) newPages(conf *launch.DispatcherConf) (*ui.Pages, error) {
 	cfg := n.cfg.uiConfig()
 	cfg.RESTURL, cfg.SparkURL, cfg.Actions, cfg.Agents = n.RESTURL(), n.SparkURL(), n.cfg.webActionsAllowed(), n.agents.Agents
 	cfg.AppAndQueueActions = true
@@ -78,13 +81,14 @@ func (n *Node) pages(conf *launch.DispatcherConf) (*ui.Pages, error) {
 	return ui.New(cfg, pagesSource{n.reporting(), n.leader})
 }
 
-// pagesSource provides the data for the web UI: the state, and this node's
-// connection to Mesos.
+// pagesSource provides the data for the web UI: the dispatcher's service, and the status of this node's connection to
+// Mesos.
 type pagesSource struct {
 	reportingService
 	leader *dispatcher.Leader
 }
 
+// Status returns the status of this node's connection to Mesos.
 func (s pagesSource) Status() dispatcher.LeaderStatus { return s.leader.Status() }
 
 // pprofHandler serves Go's profiles to clients with read access.

@@ -20,12 +20,15 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
 )
 
+// This file issues the nodes' certificates from a CA that is kept in a directory, and decides when a certificate is due
+// for renewal.
+
 const (
-	caYears = 10
-	maxDays = 825 // some browsers reject longer validity periods
+	caYears = 10  // the lifetime of a new CA
+	maxDays = 825 // the longest lifetime of a certificate; some browsers reject longer ones
 )
 
-// Validity checks the flag --days, and returns it as a duration.
+// Validity checks the value of the flag --days, and returns it as a duration.
 func Validity(days int) (time.Duration, error) {
 	if days < 1 || days > maxDays {
 		return 0, Usagef("--days %d: must be from 1 to %d", days, maxDays)
@@ -33,8 +36,8 @@ func Validity(days int) (time.Duration, error) {
 	return time.Duration(days) * 24 * time.Hour, nil
 }
 
-// CreateCertificates writes a key and a certificate for each NODE=HOST[,HOST...] to a subdirectory of dir, and lists them
-// on out. It keeps the CA in dir, or creates one there.
+// CreateCertificates issues a key and a certificate for each argument of the form NODE=HOST[,HOST...], writes them to
+// the subdirectory NODE of dir, and lists them on out. It uses the CA in dir, or creates one there.
 func CreateCertificates(out io.Writer, dir string, args []string, valid time.Duration) error {
 	nodes, err := parseNodes(args)
 	if err != nil {
@@ -59,21 +62,22 @@ func CreateCertificates(out io.Writer, dir string, args []string, valid time.Dur
 		if err != nil {
 			return err
 		}
-		into := filepath.Join(dir, n.id)
-		if err := keepForeignKey(out, into, ca); err != nil {
+		nodeDir := filepath.Join(dir, n.id)
+		if err := keepForeignKey(out, nodeDir, ca); err != nil {
 			return err
 		}
 		// The key is group-readable, so that the node can read a copy in the packages' /etc/ha-dispatcher.
-		if err := errors.Join(os.MkdirAll(into, 0o700), writePair(filepath.Join(into, "node"), pair, 0o640),
-			durable.WriteFile(filepath.Join(into, "ca.pem"), ca.PEM(), 0o644)); err != nil {
+		if err := errors.Join(os.MkdirAll(nodeDir, 0o700), writePair(filepath.Join(nodeDir, "node"), pair, 0o640),
+			durable.WriteFile(filepath.Join(nodeDir, "ca.pem"), ca.PEM(), 0o644)); err != nil {
 			return err
 		}
-		fmt.Fprintf(out, "%s  node.key node.pem ca.pem, valid until %s\n", into, until.Format(time.DateOnly))
+		fmt.Fprintf(out, "%s  node.key node.pem ca.pem, valid until %s\n", nodeDir, until.Format(time.DateOnly))
 	}
 	return nil
 }
 
-// keepForeignKey copies a node's files to a new directory if they are not from this CA, which could not issue them again.
+// keepForeignKey copies a node's files to a new directory beside dir, unless ca has issued them. They are about to be
+// overwritten, and ca could not issue them again.
 func keepForeignKey(out io.Writer, dir string, ca *certs.Authority) error {
 	if _, err := os.Stat(filepath.Join(dir, "node.key")); errors.Is(err, fs.ErrNotExist) || issuedBy(ca, filepath.Join(dir, "node.pem")) {
 		return nil
@@ -95,6 +99,7 @@ func keepForeignKey(out io.Writer, dir string, ca *certs.Authority) error {
 	return durable.SyncParent(aside)
 }
 
+// issuedBy reports whether ca has signed the first certificate in a PEM file.
 func issuedBy(ca *certs.Authority, file string) bool {
 	text, _ := textfile.Read(file) // an unreadable file has no block
 	block, _ := pem.Decode(text)
@@ -105,12 +110,14 @@ func issuedBy(ca *certs.Authority, file string) bool {
 	return err == nil && cert.CheckSignatureFrom(ca.Certificate()) == nil
 }
 
-type node struct {
+// nodeSpec is a parsed argument of CreateCertificates.
+type nodeSpec struct {
 	id    string
 	hosts []string
 }
 
-func parseNodes(args []string) (nodes []node, err error) {
+// parseNodes parses arguments of the form NODE=HOST[,HOST...]. An ID must be usable as the name of a directory.
+func parseNodes(args []string) (nodes []nodeSpec, err error) {
 	for _, arg := range args {
 		id, list, found := strings.Cut(arg, "=")
 		if !found || id == "" {
@@ -121,16 +128,17 @@ func parseNodes(args []string) (nodes []node, err error) {
 		}
 		hosts := strings.Split(list, ",")
 		for _, h := range hosts {
-			if h == "" || strings.ContainsAny(h, ":/ ") && net.ParseIP(h) == nil {
+			if h == "" || (strings.ContainsAny(h, ":/ ") && net.ParseIP(h) == nil) {
 				return nil, Usagef("node %s: %q is not a host name or an IP address; ports are not part of it", arg, h)
 			}
 		}
-		nodes = append(nodes, node{id, hosts})
+		nodes = append(nodes, nodeSpec{id, hosts})
 	}
 	return nodes, nil
 }
 
-// lockDir creates a directory and waits for its lock, so that two commands cannot mix their keys and certificates.
+// lockDir creates a directory and waits for an exclusive lock on it, so that two commands cannot mix their keys and
+// certificates.
 func lockDir(dir string) (unlock func(), err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
@@ -143,7 +151,7 @@ func lockDir(dir string) (unlock func(), err error) {
 	return func() { _ = f.Close() }, nil
 }
 
-// openCA returns the CA in a directory, or creates one there.
+// openCA returns the CA in dir, or creates one if dir has neither of its files.
 func openCA(out io.Writer, dir string) (*certs.Authority, error) {
 	file := filepath.Join(dir, "ca")
 	cert, certErr := textfile.Read(file + ".pem")
@@ -161,6 +169,7 @@ func openCA(out io.Writer, dir string) (*certs.Authority, error) {
 	return ca, nil
 }
 
+// newCA creates a CA, and saves it as file.key and file.pem.
 func newCA(out io.Writer, dir, file string) (*certs.Authority, error) {
 	pair, err := certs.NewAuthority(time.Now().AddDate(caYears, 0, 0))
 	if err != nil {
@@ -173,16 +182,16 @@ func newCA(out io.Writer, dir, file string) (*certs.Authority, error) {
 	return certs.ReadAuthority(pair)
 }
 
-// writePair writes FILE.key, with this mode, and FILE.pem.
+// writePair writes the key to file.key with the given mode, and the certificate to file.pem.
 func writePair(file string, p certs.Pair, mode os.FileMode) error {
 	return errors.Join(durable.WriteFile(file+".key", p.Key, mode), durable.WriteFile(file+".pem", p.Certificate, 0o644))
 }
 
-// renewBefore is how long before its expiry a certificate should be renewed. A certificate that is valid for less
-// than a year gets a twelfth of its lifetime instead, because automatic renewal happens earlier than that.
+// renewBefore is how long before its expiry a certificate should be renewed. A certificate that is valid for less than
+// a year gets a twelfth of its lifetime instead, so that an automatic renewal happens before the warning.
 const renewBefore = 30 * 24 * time.Hour
 
-// FirstToExpire returns the certificate of a chain that expires first, which may be an intermediate CA.
+// FirstToExpire returns the certificate of a chain that expires first, which may be that of an intermediate CA.
 func FirstToExpire(pair *tls.Certificate) *x509.Certificate {
 	first := pair.Leaf
 	for _, der := range pair.Certificate[1:] {

@@ -9,31 +9,32 @@ import (
 	"time"
 )
 
-// Answer is what a server has said about its cluster.
+// Answer is one server's response to Choose.
 type Answer[T any] struct {
 	View
 	Server string
-	Reply  T // in the front's wire format
+	Reply  T // the response in the front end's wire format
 }
 
-// NoAnswerError has the error of each server, if none has answered.
+// NoAnswerError is the error of Choose if no server has responded. It has the error of each server.
 type NoAnswerError []error
 
 func (e NoAnswerError) Error() string { return errors.Join(e...).Error() }
 
-// othersLimit is how long the other servers may take once one has said that it can serve.
-const othersLimit = time.Second
+// stragglerTimeout is how long Choose waits for the other servers once one has responded that it can serve.
+const stragglerTimeout = time.Second
 
-// Choose asks all servers at once, and returns at least one answer. The best suited server comes first, although it
-// may be unable to serve. Choose fails if the servers belong to several clusters, whether or not those can serve.
+// Choose asks all servers concurrently, and returns the responses of at least one. They are sorted so that the best
+// suited server comes first, although even that one may be unable to serve. Choose fails if the servers belong to
+// different clusters, whether or not those can serve, because a command could then reach the wrong one.
 func Choose[T any](ctx context.Context, servers []string, ask func(context.Context, string) (T, View, error)) ([]Answer[T], error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	hurry := sync.OnceFunc(func() { time.AfterFunc(othersLimit, cancel) })
+	startTimeout := sync.OnceFunc(func() { time.AfterFunc(stragglerTimeout, cancel) })
 	answers, failures := make([]Answer[T], len(servers)), make(NoAnswerError, len(servers))
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, server := range servers {
-		asking.Go(func() {
+		wg.Go(func() {
 			reply, view, err := ask(ctx, server)
 			if err != nil {
 				failures[i] = err
@@ -41,11 +42,11 @@ func Choose[T any](ctx context.Context, servers []string, ask func(context.Conte
 			}
 			answers[i] = Answer[T]{view, server, reply}
 			if view.CanServe() {
-				hurry()
+				startTimeout()
 			}
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 	answers = slices.DeleteFunc(answers, func(a Answer[T]) bool { return a.Server == "" })
 	if len(answers) == 0 {
 		return nil, failures
@@ -57,7 +58,8 @@ func Choose[T any](ctx context.Context, servers []string, ask func(context.Conte
 	return answers, nil
 }
 
-// rank says how well the server is suited to a request. Higher is better.
+// rank says how well the server is suited to a request; higher is better. Among the servers that can serve, it prefers
+// voters, and then those that check leader eligibility. Among the others, it prefers members of a cluster.
 func (v View) rank() int {
 	switch own, _ := v.member(v.Node); {
 	case v.CanServe() && own.Voter && v.Checked:
@@ -74,7 +76,8 @@ func (v View) rank() int {
 	return 0
 }
 
-// checkOneCluster ignores nodes that wait to be added or were removed, because they execute no request.
+// checkOneCluster returns an error if the responses name more than one cluster. It ignores nodes that wait to be added
+// or were removed, because they execute no requests.
 func checkOneCluster[T any](answers []Answer[T]) error {
 	var first Answer[T]
 	for _, a := range answers {
@@ -92,6 +95,7 @@ func checkOneCluster[T any](answers []Answer[T]) error {
 	return nil
 }
 
+// describe names the server, its cluster and the members, for an error message.
 func (a Answer[T]) describe() string {
 	ids := make([]string, len(a.Members))
 	for i, m := range a.Members {

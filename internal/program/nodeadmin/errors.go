@@ -11,15 +11,16 @@ import (
 // UsageError is a mistake in a command's flags or arguments.
 type UsageError struct{ error }
 
-// Usagef returns a UsageError.
+// Usagef formats a UsageError.
 func Usagef(format string, args ...any) error { return UsageError{fmt.Errorf(format, args...)} }
 
-// KeyFileFlag is the flag for raftstore.Config.EncryptionKeyFile.
+// KeyFileFlag is the name of the flag for raftstore.Config.EncryptionKeyFile.
 const KeyFileFlag = "encryption-key-file"
 
+// lacksKey reports whether err means that data is encrypted with a key that is not available.
 func lacksKey(err error) bool { return errors.As(err, new(*raftstore.KeyError)) }
 
-// WithKeyAdvice adds a hint to an error about a missing key.
+// WithKeyAdvice adds advice to an error about a missing encryption key. It returns other errors unchanged.
 func WithKeyAdvice(err error) error {
 	if !lacksKey(err) {
 		return err
@@ -27,12 +28,12 @@ func WithKeyAdvice(err error) error {
 	return fmt.Errorf("%w\nNothing has changed. Use --%s with a file that has this key", err, KeyFileFlag)
 }
 
-// IsUnavailable reports whether another node, or this one later, may do what this one could not.
+// IsUnavailable reports whether a request that failed with err may succeed on another node, or on the same node later.
 func IsUnavailable(err error) bool {
 	return IsAny(err, raftstore.ErrNoLeader, raftstore.ErrNotLeader, raftstore.ErrClosed, raftstore.ErrRemoved, raftstore.ErrNotAdmitted)
 }
 
-// IsAny is errors.Is for several targets.
+// IsAny reports whether errors.Is(err, target) holds for any of the targets.
 func IsAny(err error, targets ...error) bool {
 	return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
 }

@@ -17,34 +17,39 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
+// A backup is never overwritten or deleted while it may have data that its successors lack, for example because it is
+// from another cluster or from before a restore. Such a backup is "set aside" instead: it is renamed so that no later
+// command touches it. description.keepReason has the rules.
+
 // Program describes the program whose data is administered.
 type Program struct {
-	MachineName string
+	MachineName string // as in raftstore.Config
 	// Machine returns an empty state machine. Without it, a stopped node's log cannot be replayed.
 	Machine func() raftstore.Machine
-	// Version is the latest command set that the program knows, or 0 to ask its machine.
+	// Version is the highest command set that the program supports, or 0 to ask its machine.
 	Version uint32
 	// Trailer verifies what the program appends to its archives. Optional.
 	Trailer raftstore.TrailerReader
-	// Contents reads a whole archive that does not say what it contains. Optional.
+	// Contents reads a whole archive to find out what it contains, for archives that don't say so. Optional.
 	Contents func(archive io.Reader, keyFile string) (raftstore.ArchiveContents, error)
 }
 
-// Files works on a program's backups, for one command.
+// Files saves, checks and opens the backup files of a program, with the options of one command.
 type Files struct {
 	Program
-	KeyFile string
+	KeyFile string // the file with the encryption keys; optional
 	// WithFiles means that a new backup is meant to include the uploaded files.
 	WithFiles bool
-	// Notes gets warnings, and the paths of what was set aside.
+	// Notes receives warnings, and the paths of the files that were set aside.
 	Notes io.Writer
 }
 
-// Save writes a backup to a file. It refuses to replace a file with other content. It sets an earlier backup aside
-// if the new one may lack some of its data.
+// Save calls write to save a backup at path. It refuses to replace a file that is not a backup. It sets an earlier
+// backup at path aside if the new one may lack some of its data. A regular file is replaced atomically, and only after
+// the new backup has been read back.
 func (f Files) Save(path string, write func(io.Writer) error) error {
 	switch st, err := os.Stat(path); {
-	case err != nil: // a new file, or durable.Write reports it
+	case err != nil: // the file is new, or durable.Write will report the error
 	case !st.Mode().IsRegular(): // a pipe or a device must be written to, not replaced
 		out, err := os.OpenFile(path, os.O_WRONLY, 0)
 		if err != nil {
@@ -54,11 +59,13 @@ func (f Files) Save(path string, write func(io.Writer) error) error {
 	case keptName.MatchString(path):
 		return Usagef("%s was set aside because it may be the last copy; choose another name", path)
 	}
+	// Reject a file that is not a backup before anything is written. Without a Program, this doesn't read the whole
+	// archive.
 	if _, err := (Files{KeyFile: f.KeyFile}).describe(path); err != nil {
 		return err
 	}
 	return durable.Write(path, 0o600, func(out *os.File) error {
-		if err := f.fill(out, write); err != nil {
+		if err := f.writeVerified(out, write); err != nil {
 			return err
 		}
 		next, err := f.describe(out.Name())
@@ -69,12 +76,12 @@ func (f Files) Save(path string, write func(io.Writer) error) error {
 			fmt.Fprintf(f.Notes, "warning: the backup lacks %d of %d uploaded files, because no node has them; upload them again\n",
 				c.Omitted, c.Files+c.Omitted)
 		}
-		return f.makeWay(path, next)
+		return f.preserveIfNeeded(path, next)
 	})
 }
 
-// fill writes a backup, and reads it back if it has the key.
-func (f Files) fill(out *os.File, write func(io.Writer) error) error {
+// writeVerified writes a backup to out, syncs it, and reads it back.
+func (f Files) writeVerified(out *os.File, write func(io.Writer) error) error {
 	if err := writeTo(out, write); err != nil {
 		return err
 	}
@@ -84,23 +91,25 @@ func (f Files) fill(out *os.File, write func(io.Writer) error) error {
 	return f.readBack(out)
 }
 
+// readBack verifies a backup that has just been written. A backup whose key is not available passes unchecked.
 func (f Files) readBack(archive io.ReaderAt) error {
-	f.MachineName = "" // any program's command line can save another's state
-	if err := f.Verify(fromStart(archive), f.usableKeys()); err != nil && !lacksKey(err) {
+	f.MachineName = "" // any program's command line can save another program's state
+	if err := f.Verify(fromStart(archive), f.usableKeyFile()); err != nil && !lacksKey(err) {
 		return fmt.Errorf("the new backup cannot be read back, and was not saved: %w", err)
 	}
 	return nil
 }
 
-// usableKeys returns the key file if it can be read. A running cluster is saved without it.
-func (f Files) usableKeys() string {
+// usableKeyFile returns f.KeyFile, or "" if that file cannot be read. Saving the backup of a running cluster needs no
+// key, so an unreadable key file must not prevent it.
+func (f Files) usableKeyFile() string {
 	if _, err := raftstore.DecryptArchive(strings.NewReader(""), f.KeyFile); err != nil {
 		return ""
 	}
 	return f.KeyFile
 }
 
-// writeTo calls write. If the file fails, it blames neither the server nor the archive.
+// writeTo calls write. If writing to out fails, the error blames the disk, rather than the server or the archive.
 func writeTo(out *os.File, write func(io.Writer) error) error {
 	err := write(out)
 	if failed, ok := errors.AsType[*fs.PathError](err); ok && failed.Path == out.Name() {
@@ -109,47 +118,51 @@ func writeTo(out *os.File, write func(io.Writer) error) error {
 	return err
 }
 
-// makeWay sets the backup at path aside, unless the next one supersedes it.
-func (f Files) makeWay(path string, next description) error {
+// preserveIfNeeded sets the backup at path aside, unless next, which is about to replace it, has all of its data.
+func (f Files) preserveIfNeeded(path string, next description) error {
 	old, err := f.describe(path)
 	if err != nil || old.size == 0 {
 		return err
 	}
-	why := old.whyKeep(next)
-	if why == "" {
+	reason := old.keepReason(next)
+	if reason == "" {
 		return nil
 	}
-	if _, err := os.Readlink(path); err == nil { // only the link is replaced
+	// Replacing a symbolic link leaves its target intact, so a warning is enough.
+	if _, err := os.Readlink(path); err == nil {
 		target, err := filepath.EvalSymlinks(path)
 		if err == nil {
-			fmt.Fprintf(f.Notes, "warning: %s no longer links to %s; keep that file, because %s\n", path, target, why)
+			fmt.Fprintf(f.Notes, "warning: %s no longer links to %s; keep that file, because %s\n", path, target, reason)
 		}
 		return err
 	}
 	kept, err := SetAside(path)
 	if err == nil {
-		fmt.Fprintf(f.Notes, "warning: the earlier %s is now %s, because %s\n", path, kept, why)
+		fmt.Fprintf(f.Notes, "warning: the earlier %s is now %s, because %s\n", path, kept, reason)
 	}
 	return err
 }
 
-// Verify reads a whole archive.
+// Verify reads a whole archive, including its trailer, and returns an error if it is damaged or belongs to another
+// program.
 func (p Program) Verify(archive io.Reader, keyFile string) error {
 	_, err := raftstore.ReadArchiveWithTrailer(archive, io.Discard, p.MachineName, keyFile, p.Trailer)
 	return err
 }
 
+// fromStart returns a reader of all of f, which is independent of any other reader's position.
 func fromStart(f io.ReaderAt) io.Reader { return io.NewSectionReader(f, 0, math.MaxInt64) }
 
-// description is what can be told about a backup without verifying it.
+// description is what a backup says about itself, which can be read without verifying it.
 type description struct {
 	raftstore.ArchiveMeta
 	size int64 // of the file; 0 if there is none
-	// sealedWith is the id of the missing key, if ArchiveMeta is unknown without it.
+	// sealedWith is the ID of the missing key, if ArchiveMeta cannot be read without it.
 	sealedWith string
 }
 
-// describe returns a UsageError if a file has content that does not start like a backup.
+// describe describes the backup at path. It returns the zero description for a missing or empty file, and a UsageError
+// for a file that is not a backup.
 func (f Files) describe(path string) (d description, _ error) {
 	st, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) || (err == nil && st.Size() == 0) {
@@ -163,49 +176,53 @@ func (f Files) describe(path string) (d description, _ error) {
 		return d, fmt.Errorf("cannot tell whether the existing file is a backup: %w; choose another name, or remove the file", err)
 	}
 	defer in.Close()
-	watched := &watchedReader{from: in}
-	d, err = f.describeArchive(watched, st.Size())
+	tracked := &errorTrackingReader{src: in}
+	d, err = f.describeArchive(tracked, st.Size())
 	if err != nil {
 		err = Usagef("%s exists and is not a backup; choose another name, or remove the file", path)
 	}
-	return d, cmp.Or(watched.err, err)
+	return d, cmp.Or(tracked.err, err)
 }
 
+// describeArchive describes an archive of the given size. If the archive does not say what it contains,
+// Program.Contents reads all of it to find out.
 func (f Files) describeArchive(in io.ReaderAt, size int64) (d description, err error) {
 	d.size = size
-	d.ArchiveMeta, err = raftstore.DescribeArchive(in, f.usableKeys())
+	d.ArchiveMeta, err = raftstore.DescribeArchive(in, f.usableKeyFile())
 	if missing, ok := errors.AsType[*raftstore.KeyError](err); ok {
 		d.sealedWith = missing.Key
 		return d, nil
 	}
 	if err == nil && !d.Contents.Counted && f.Contents != nil {
-		if found, err := f.Contents(fromStart(in), f.usableKeys()); err == nil { // or it is damaged or encrypted
+		// If the archive is damaged or encrypted, its contents stay unknown.
+		if found, err := f.Contents(fromStart(in), f.usableKeyFile()); err == nil {
 			d.Contents = found
 		}
 	}
 	return d, err
 }
 
-// watchedReader remembers a failure of the disk, which says nothing about the file's content.
-type watchedReader struct {
-	from io.ReaderAt
-	err  error
+// errorTrackingReader remembers an I/O error, so that a failing disk is not mistaken for a file that is not a backup.
+type errorTrackingReader struct {
+	src io.ReaderAt
+	err error
 }
 
-func (r *watchedReader) ReadAt(p []byte, offset int64) (int, error) {
-	n, err := r.from.ReadAt(p, offset)
+func (r *errorTrackingReader) ReadAt(p []byte, offset int64) (int, error) {
+	n, err := r.src.ReadAt(p, offset)
 	if err != nil && !errors.Is(err, io.EOF) {
 		r.err = err
 	}
 	return n, err
 }
 
-// whyKeep returns why a backup may have data that the next one lacks, or "" if that one continues its history.
-func (d description) whyKeep(next description) string {
+// keepReason returns why the backup d may have data that next lacks, or "" if next continues its history.
+func (d description) keepReason(next description) string {
+	omitsMore := next.Contents.Omitted > d.Contents.Omitted || next.Contents.OmittedBits&^d.Contents.OmittedBits != 0
 	switch {
 	case d.sealedWith != next.sealedWith:
 		return "it cannot be compared with the new one without --" + KeyFileFlag
-	case d.sealedWith != "" && next.size < d.size/2: // nodes of 0.6.0 leave nothing else to go by
+	case d.sealedWith != "" && next.size < d.size/2: // an encrypted backup of release 0.6.0 reveals only its size
 		return "the new one is much smaller"
 	case d.Cluster != next.Cluster:
 		return "it is from another cluster"
@@ -213,40 +230,44 @@ func (d description) whyKeep(next description) string {
 		return fmt.Sprintf("it reaches log entry %d, and the new one only %d", d.Index, next.Index)
 	case next.RestoredAt > d.Index:
 		return "the cluster has restored a backup since"
-	case d.Contents.Files > 0 && (next.Contents.Omitted > d.Contents.Omitted || next.Contents.OmittedBits&^d.Contents.OmittedBits != 0):
+	case d.Contents.Files > 0 && omitsMore:
 		return "it may have uploaded files that the new one lacks"
 	}
 	return ""
 }
 
-// WhyKeep returns why an automatic backup may have data that the later ones lack, or "". It compares it with the first
-// of them that can be read. An error means that it cannot tell for now.
+// WhyKeep returns why the automatic backup at path may have data that the later ones lack, or "" if it can be deleted.
+// It compares the backup with the first of the later ones that can be read. An error means that WhyKeep cannot tell for
+// now.
 func (f Files) WhyKeep(path string, later []string) (string, error) {
 	old, err := f.describe(path)
 	if err != nil && !errors.As(err, new(UsageError)) {
 		return "", err
 	}
-	if err != nil || old.Cluster == "" { // it is destroyed, or 0.6.0 has encrypted it with a key that is gone
+	// There is no reason to keep a backup that is destroyed, or that release 0.6.0 has encrypted with a key that is
+	// gone.
+	if err != nil || old.Cluster == "" {
 		return "", nil
 	}
 	for _, nextPath := range later {
 		if next, err := f.describe(nextPath); err == nil && next.Cluster != "" {
-			return old.whyKeep(next), nil
+			return old.keepReason(next), nil
 		}
 	}
 	return "", fmt.Errorf("no backup after %s can be read; check that disk", path)
 }
 
-// keptName matches the names of createKept. They don't end like a backup's, so patterns such as *.snap miss them.
+// keptName matches the names that createKept generates. They don't end like a backup's, so patterns such as *.snap miss
+// them.
 var keptName = regexp.MustCompile(`\.kept-\d{8}T\d{6}Z-\d+$`)
 
-// createKept creates a file with a new name that starts with path.
+// createKept creates a file with a unique name that starts with path, and has the current time in it.
 func createKept(path string) (*os.File, error) {
 	return os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".kept-"+time.Now().UTC().Format("20060102T150405Z")+"-*")
 }
 
-// SetAside gives a backup a name under which nothing overwrites or deletes it, and returns that path.
-// The file keeps its time, so that it never passes for the latest backup.
+// SetAside renames a backup so that nothing overwrites or deletes it, and returns the new path. The file keeps its
+// modification time, so that it never passes for the latest backup.
 func SetAside(path string) (string, error) {
 	kept, err := createKept(path)
 	if err != nil {

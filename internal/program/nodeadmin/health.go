@@ -13,28 +13,28 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// View is what one server says about its cluster.
+// View is what one server reports about its cluster. Each front end converts its own wire format to a View.
 type View struct {
-	Node    string // the server's own id, if it says that
-	Cluster string // empty if it has no id yet
-	Leader  string
-	// Outside is why the server takes no part in a cluster. What it says about the others is then outdated.
+	Node    string // the server's own ID, if it reports that
+	Cluster string // the cluster's ID; empty if it has none yet
+	Leader  string // the leader's ID; empty if none is known
+	// Outside is the reason why the server takes no part in a cluster, or empty. If it is set, Members is outdated.
 	Outside string
-	// NotReady is why it cannot serve requests.
+	// NotReady is the reason why the server cannot serve requests, or empty.
 	NotReady string
 	Members  []Member
-	// Checked means that it has asked the members whether they could lead. Release 0.6.0 does not.
+	// Checked means that the server has asked the members whether they could lead. Release 0.6.0 does not.
 	Checked bool
 }
 
 // Member is a member in a View.
 type Member struct {
 	raftstore.Member
-	// Incomplete means that it has yet to copy data that is kept beside the log.
+	// Incomplete means that the member has yet to copy data that is kept outside the log, such as uploaded files.
 	Incomplete bool
 }
 
-// CanServe reports whether the server is fit for a request.
+// CanServe reports whether the server can execute a request.
 func (v View) CanServe() bool { return v.Outside == "" && v.NotReady == "" }
 
 func (v View) member(id string) (_ Member, found bool) {
@@ -44,7 +44,7 @@ func (v View) member(id string) (_ Member, found bool) {
 	return Member{}, false
 }
 
-// Role returns a member's role, for a table.
+// Role returns a member's role, as tables show it.
 func (v View) Role(m Member) string {
 	switch {
 	case m.ID == v.Leader:
@@ -55,7 +55,8 @@ func (v View) Role(m Member) string {
 	return "follower"
 }
 
-// Trouble returns all that a member is known to have wrong, or "".
+// Trouble returns all known problems of a member as one text, or "" if it has none. It includes CannotLead, unless
+// Problem already does.
 func (m Member) Trouble() string {
 	if strings.Contains(m.Problem, m.CannotLead) {
 		return m.Problem
@@ -63,14 +64,16 @@ func (m Member) Trouble() string {
 	return strings.TrimPrefix(m.Problem+"; it could not take over: "+m.CannotLead, "; ")
 }
 
+// warningSeparator separates the warnings in the result of JoinWarnings. WarnsOfMember splits at it.
 const warningSeparator = "; also, "
 
-// JoinWarnings combines those of a member's warnings that are not empty.
+// JoinWarnings combines a member's warnings into one text, and skips the empty ones. It may modify all.
 func JoinWarnings(all ...string) string {
 	return strings.Join(slices.DeleteFunc(all, func(w string) bool { return w == "" }), warningSeparator)
 }
 
-// WarnsOfMember reports whether joined warnings say more than that another system has an outage.
+// WarnsOfMember reports whether the result of JoinWarnings has a warning about the member itself, rather than only
+// about the outage of another system, such as Mesos.
 func WarnsOfMember(warnings string) bool {
 	return slices.ContainsFunc(strings.Split(warnings, warningSeparator), func(w string) bool {
 		return w != "" && !strings.HasPrefix(w, raftstore.ErrOutage.Error())
@@ -79,24 +82,25 @@ func WarnsOfMember(warnings string) bool {
 
 // Health is the verdict on a cluster.
 type Health struct {
-	// These counts are only about the data, because runbooks wait for them while no node could do the leader's work.
+	// CanLose is how many more voters can fail while a majority still has all data. These counts ignore leader
+	// eligibility, because runbooks wait for them even while no node could do the leader's work.
 	Voters, HealthyVoters, CanLose int
-	// Outage is why the cluster accepts no changes, or empty.
+	// Outage is the reason why the cluster accepts no changes, or empty.
 	Outage string
-	// NoMajority means that the outage lasts until nodes return, or one is recovered.
+	// NoMajority means that the outage lasts until nodes return, or until the cluster is recovered from one node.
 	NoMajority bool
-	// Troubled lists the members that fail the check.
+	// Troubled lists the members that are unhealthy or have a problem.
 	Troubled []Member
-	// Warnings fail nothing. Each starts with the id of a member.
+	// Warnings don't make the cluster unhealthy. Each starts with the ID of a member.
 	Warnings []string
 }
 
-// Health judges the cluster.
+// Health judges the cluster from the server's point of view.
 func (v View) Health() (h Health) {
 	if v.Outside != "" {
 		return Health{Outage: v.Outside}
 	}
-	complete := 0
+	complete := 0 // healthy voters that have all data
 	for _, m := range v.Members {
 		if !m.Healthy || m.Trouble() != "" {
 			h.Troubled = append(h.Troubled, m)
@@ -128,19 +132,20 @@ func (v View) Health() (h Health) {
 	return h
 }
 
-// firstPoll is how long a server of release 0.6.0 or earlier calls a restarted member healthy without having asked it.
-const firstPoll = 1200 * time.Millisecond
+// firstPollDelay is how long a server of release 0.6.0 or earlier reports a restarted member as healthy without having
+// asked it.
+const firstPollDelay = 1200 * time.Millisecond
 
-// AwaitSecondOpinion reports whether the server has to be asked again before the cluster may be called healthy.
-// If so, it first waits until the server can know better.
+// AwaitSecondOpinion reports whether the server must be asked again before the cluster may be called healthy, because
+// it runs a release that may not have polled the members yet. If so, it first waits for firstPollDelay.
 func (v View) AwaitSecondOpinion(ctx context.Context) bool {
 	if v.Checked || !v.CanServe() || len(v.Members) < 2 || len(v.Health().Troubled) > 0 {
 		return false
 	}
-	return retry.Sleep(ctx, firstPoll)
+	return retry.Sleep(ctx, firstPollDelay)
 }
 
-// PrintVerification prints a table with tabs between its columns.
+// PrintVerification prints the members' checksums as a table, with tabs between the columns.
 func PrintVerification(w io.Writer, v raftstore.Verification) {
 	fmt.Fprintln(w, "ID\tINDEX\tCHECKSUM\tRESULT")
 	for _, m := range v.Members {
@@ -158,7 +163,8 @@ func PrintVerification(w io.Writer, v raftstore.Verification) {
 	}
 }
 
-// CheckVerification returns an error unless all members were compared and agree. repair says what to do if they differ.
+// CheckVerification returns an error unless all members were compared and agree. differs tells a mismatch from a member
+// that was skipped. repair is the advice that the error gives for a mismatch.
 func CheckVerification(v raftstore.Verification, repair string) (differs bool, err error) {
 	var different, skipped []string
 	for _, m := range v.Members {

@@ -14,24 +14,26 @@ import (
 )
 
 const (
-	// readyLimit is how long a node may take to prove that it is up to date.
-	readyLimit = 2 * time.Second
-	// ElectionLimit outlasts an election.
+	// readyTimeout is how long a node may take to prove that it is up to date, or to show a change in its status.
+	readyTimeout = 2 * time.Second
+	// ElectionLimit is how long to wait for a leader. It is longer than an election takes.
 	ElectionLimit = 15 * time.Second
 )
 
-// CheckReady returns an error unless a node reaches a leader with a majority, and has applied all that was acknowledged.
+// CheckReady returns an error unless node reaches a leader that has a majority, and has applied every acknowledged
+// write.
 func CheckReady(ctx context.Context, node *raftstore.Store) error {
-	ctx, cancel := context.WithTimeout(ctx, readyLimit)
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	_, err := node.Linearize(ctx)
 	if err != nil && ctx.Err() != nil {
-		return fmt.Errorf("it has not caught up with a leader within %v", readyLimit)
+		return fmt.Errorf("it has not caught up with a leader within %v", readyTimeout)
 	}
 	return err
 }
 
-// CheckAddress returns an error for an address on which a node can listen, but which does not lead other nodes to it.
+// CheckAddress returns an error for an address on which a node can listen, but which other nodes cannot connect to,
+// such as 0.0.0.0 or port 0.
 func CheckAddress(addr string) error {
 	if host, port, err := net.SplitHostPort(addr); err == nil && (host == "" || port == "0" || address.IsUnspecified(host)) {
 		return fmt.Errorf("nodes on other hosts cannot connect to %s; give the node's own host and Raft port", addr)
@@ -39,30 +41,36 @@ func CheckAddress(addr string) error {
 	return nil
 }
 
-// Joiner is a node to add, or a member to change.
+// Joiner describes a node to add, or a member to change.
 type Joiner struct {
 	raftstore.Peer
-	// NonVoter takes its vote away. Otherwise it gets one, unless it is a non-voter that moves or has KeepVote.
+	// NonVoter makes the node a non-voter. Otherwise, the node gets a vote, unless it is already a non-voter and either
+	// changes its address or has KeepVote.
 	NonVoter bool
-	// KeepVote is for a node that asks by itself, because it has no data.
+	// KeepVote keeps a non-voter from getting a vote. It is for a node that asks to join by itself, because it has no
+	// data.
 	KeepVote bool
 }
 
-// Join adds a node, or changes a member's address or vote.
+// Join adds a node to the cluster, or changes a member's address or vote. node is the member that executes the request.
+// If the error wraps raftstore.ErrOutcomeUnknown, the change may have been made.
 func Join(ctx context.Context, node *raftstore.Store, j Joiner) error {
-	if err := CheckReady(ctx, node); err != nil { // or the members below may be outdated
+	// Catch up first, because the checks below go by this node's list of members.
+	if err := CheckReady(ctx, node); err != nil {
 		return fmt.Errorf("%w: %w", raftstore.ErrNoLeader, err)
 	}
 	if err := node.CheckJoin(ctx, j.Peer); err != nil {
 		return err
 	}
 	voter := !j.NonVoter
-	if slices.ContainsFunc(node.Status().Members, func(m raftstore.Member) bool { return m.ID == j.ID && (j.KeepVote || m.Addr != j.Addr) }) {
+	keepsVote := func(m raftstore.Member) bool { return m.ID == j.ID && (j.KeepVote || m.Addr != j.Addr) }
+	if slices.ContainsFunc(node.Status().Members, keepsVote) {
 		voter = voter && node.ShouldVote(j.ID)
 	}
-	// Join may report a lost leadership after it has made its change, so only a repetition tells the outcome.
-	err := raftstore.Retry(ctx, briefly{node}, func() error {
-		if !voter && j.ID == node.LeaderID() && !node.IsLeader() { // a leader of 0.6.0 cannot give up its vote
+	// Store.Join may report a lost leadership after it has made its change, so only a retry tells the outcome.
+	err := raftstore.Retry(ctx, leaderWaiter{node}, func() error {
+		// A leader of release 0.6.0 cannot give up its vote, so move the leadership first. ErrNoLeader causes a retry.
+		if !voter && j.ID == node.LeaderID() && !node.IsLeader() {
 			return cmp.Or(node.Transfer(ctx, ""), raftstore.ErrNoLeader)
 		}
 		return node.Join(ctx, j.Peer, voter)
@@ -74,38 +82,40 @@ func Join(ctx context.Context, node *raftstore.Store, j Joiner) error {
 		joined := func(m raftstore.Member) bool {
 			return m.ID == j.ID && m.Addr == j.Addr && m.Healthy && m.Voter == voter && m.CannotLead == ""
 		}
-		settle(ctx, node, func(st raftstore.Status) bool { return slices.ContainsFunc(st.Members, joined) })
+		awaitStatus(ctx, node, func(st raftstore.Status) bool { return slices.ContainsFunc(st.Members, joined) })
 	}
 	return err
 }
 
-// Transfer hands leadership to a member, or to any other if to is empty. It waits for the next leader.
+// Transfer transfers leadership to the member to, or to any other member if to is empty. It returns once node knows the
+// next leader.
 func Transfer(ctx context.Context, node *raftstore.Store, to string) error {
 	before := node.LeaderID()
 	if err := node.Transfer(ctx, to); err != nil || to == before {
 		return err
 	}
-	settle(ctx, node, func(st raftstore.Status) bool { return st.LeaderID != before })
-	if err := (briefly{node}).WaitLeader(ctx); err != nil {
+	awaitStatus(ctx, node, func(st raftstore.Status) bool { return st.LeaderID != before })
+	if err := (leaderWaiter{node}).WaitLeader(ctx); err != nil {
 		return fmt.Errorf("%w: %w", raftstore.ErrOutcomeUnknown, err)
 	}
 	return nil
 }
 
-// briefly waits for a leader only as long as an election may take.
-type briefly struct{ node *raftstore.Store }
+// leaderWaiter waits for a leader for at most ElectionLimit, for example between the attempts of raftstore.Retry.
+type leaderWaiter struct{ node *raftstore.Store }
 
-func (b briefly) WaitLeader(ctx context.Context) error {
+func (b leaderWaiter) WaitLeader(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, ElectionLimit)
 	defer cancel()
 	return b.node.WaitLeader(ctx)
 }
 
-// settle waits briefly until this node's status shows a change, so that the reply does too.
-func settle(ctx context.Context, node *raftstore.Store, shows func(raftstore.Status) bool) {
-	ctx, cancel := context.WithTimeout(ctx, readyLimit)
+// awaitStatus polls node's status until done returns true, so that the response to a request shows the change that it
+// has made. It gives up silently after readyTimeout.
+func awaitStatus(ctx context.Context, node *raftstore.Store, done func(raftstore.Status) bool) {
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
-	for !shows(node.Status()) {
+	for !done(node.Status()) {
 		if !retry.Sleep(ctx, 20*time.Millisecond) {
 			return
 		}

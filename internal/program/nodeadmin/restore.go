@@ -12,22 +12,23 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// The flag for Target.Discard, and its help.
+// DiscardFlag is the name of the flag for Target.Discard, and DiscardHelp is its help text.
 const (
 	DiscardFlag = "discard-state"
 	DiscardHelp = "do not save the cluster's present state first"
 )
 
-// Backup is an open file that has been checked.
+// Backup is a backup file that is open for a restore.
 type Backup struct {
-	// Sealed means that it could not be checked without a key, which the nodes may have.
+	// Sealed means that the backup is encrypted and could not be checked. The nodes may still have its key.
 	Sealed bool
 
 	files Files
 	file  *os.File
 }
 
-// Open opens a backup for a restore, and passes it to check, such as Program.Verify. The caller must close it.
+// Open opens a backup for a restore, and verifies it with check, such as Program.Verify. A backup that cannot be
+// checked for lack of a key file is returned as Sealed. The caller must close the Backup.
 func (f Files) Open(path string, check func(archive io.Reader, keyFile string) error) (*Backup, error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -45,7 +46,8 @@ func (f Files) Open(path string, check func(archive io.Reader, keyFile string) e
 	return b, nil
 }
 
-// CheckRereadable refuses a backup that cannot be read a second time, such as a pipe.
+// CheckRereadable rejects a backup that cannot be read a second time, such as a pipe. A restore reads it once to check
+// it, and once to send it.
 func CheckRereadable(path string) error {
 	if st, err := os.Stat(path); err == nil && !st.Mode().IsRegular() {
 		return fmt.Errorf("%s is not a regular file; save the backup in one, so that it can be checked first", path)
@@ -54,9 +56,9 @@ func CheckRereadable(path string) error {
 }
 
 // Close closes the file.
-func (b *Backup) Close() { _ = b.file.Close() } // it was only read
+func (b *Backup) Close() { _ = b.file.Close() } // the file was only read
 
-// Reader reads the archive from its start, decrypted if there is a key file.
+// Reader returns a reader of the archive from its start, which decrypts it if there is a key file.
 func (b *Backup) Reader() (io.Reader, error) {
 	if b.files.KeyFile == "" {
 		return fromStart(b.file), nil
@@ -66,20 +68,21 @@ func (b *Backup) Reader() (io.Reader, error) {
 
 // Target is the cluster into which a backup is restored.
 type Target struct {
-	// Save writes its present state, unless Discard is set.
+	// Save writes a backup of the cluster's current state. It is not called if Discard is set.
 	Save    func(io.Writer) error
 	Discard bool
-	// Send restores the backup. refused means that the state is surely unchanged.
+	// Send restores the backup. refused means that the cluster's state is certain to be unchanged.
 	Send func() (refused bool, err error)
 }
 
-// Restore replaces a cluster's state with the backup. It first saves that state, of which there may be no other copy.
+// Restore replaces a cluster's state with the backup. Unless to.Discard is set, it first saves the current state to a
+// file, because there may be no other copy of it. That file is removed again if the cluster refuses the restore.
 func (b *Backup) Restore(to Target) error {
 	if to.Discard {
 		_, err := to.Send()
 		return err
 	}
-	kept, err := b.keepPresentState(to.Save)
+	kept, err := b.saveCurrentState(to.Save)
 	if err != nil {
 		return fmt.Errorf("nothing was restored, because the cluster's present state could not be saved first: %w\n"+
 			"Correct that, and try again. If only the saving fails, and you don't need that state, add --%s", err, DiscardFlag)
@@ -95,9 +98,9 @@ func (b *Backup) Restore(to Target) error {
 	return err
 }
 
-// keepPresentState saves a state beside the backup, or elsewhere if that storage is read-only or full. It returns the path,
-// or "" if the state is empty.
-func (b *Backup) keepPresentState(save func(io.Writer) error) (string, error) {
+// saveCurrentState saves the cluster's state beside the backup, or elsewhere if that storage is read-only or full. It
+// returns the path, or "" if the state is empty and was not saved.
+func (b *Backup) saveCurrentState(save func(io.Writer) error) (string, error) {
 	var state bytes.Buffer
 	if err := save(&state); err != nil {
 		return "", err
@@ -112,10 +115,10 @@ func (b *Backup) keepPresentState(save func(io.Writer) error) (string, error) {
 	var failures error
 	home, _ := os.UserHomeDir() // there may be none
 	for _, dir := range []string{filepath.Dir(b.file.Name()), ".", home, os.TempDir()} {
-		if dir == "" || dir == "/dev" { // of /dev/stdin
+		if dir == "" || dir == "/dev" { // the backup may be /dev/stdin
 			continue
 		}
-		path, err := keepIn(dir, state.Bytes())
+		path, err := saveHidden(dir, state.Bytes())
 		if err == nil {
 			return path, nil
 		}
@@ -124,9 +127,9 @@ func (b *Backup) keepPresentState(save func(io.Writer) error) (string, error) {
 	return "", failures
 }
 
-// keepIn writes a hidden file. Otherwise, a script that restores the latest file of the directory would undo its restore
-// when it runs again.
-func keepIn(dir string, state []byte) (string, error) {
+// saveHidden writes state to a new hidden file in dir, and returns its path. If the file were visible, a script that
+// restores the latest file of a directory would undo its own restore when it runs again.
+func saveHidden(dir string, state []byte) (string, error) {
 	out, err := createKept(filepath.Join(dir, ".before-restore"))
 	if err != nil {
 		return "", err

@@ -14,13 +14,17 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// Stopped is a node that is not running.
+// The commands in this file work on the data directory of a node that is not running. They may be run as root, so they
+// give the files that they create to the directory's owner.
+
+// Stopped administers the data directory of a node that is not running.
 type Stopped struct {
 	Files
 	DataDir string
 }
 
-// Inspect calls use if the directory is that of a stopped node, and can be read.
+// Inspect calls use with a description of the data directory. It fails if the node is running, or the directory cannot
+// be read.
 func (n Stopped) Inspect(use func(raftstore.Info) error) error {
 	return n.open(func(info raftstore.Info, unreadable error) error {
 		if unreadable != nil {
@@ -30,29 +34,33 @@ func (n Stopped) Inspect(use func(raftstore.Info) error) error {
 	})
 }
 
+// open inspects the data directory, and calls use even if that has failed, unless the node is running. Afterward, it
+// restores the ownership of the directory's files.
 func (n Stopped) open(use func(_ raftstore.Info, unreadable error) error) error {
 	info, err := raftstore.Inspect(n.DataDir, n.KeyFile)
 	if errors.Is(err, raftstore.ErrLocked) {
 		return fmt.Errorf("%w; stop the node first", err)
 	}
 	err = use(info, err)
-	if err != nil && info.NodeID == "" { // it may be any directory
+	// This may not be a data directory at all, so leave its ownership alone.
+	if err != nil && info.NodeID == "" {
 		return err
 	}
 	return errors.Join(err, KeepOwner(n.DataDir))
 }
 
-// Replay calls use with an empty machine, unless that would drop a part of the node's state. It leaves damage for use
-// to find, which may not need the damaged part.
+// Replay calls use with an empty state machine, into which use can replay the node's log. It refuses if the data needs
+// a higher command set than the program's, because a replay would then drop a part of the state. It does not refuse a
+// damaged directory, because use may not need the damaged part. If the machine panics, Replay returns an error.
 func (n Stopped) Replay(use func(raftstore.Info, raftstore.Machine) error) error {
 	if n.Machine == nil {
 		return errors.New("this command needs the program's state machine; set CLI.Machine")
 	}
 	return n.open(func(info raftstore.Info, _ error) (err error) {
 		defer func() {
-			if why := recover(); why != nil {
+			if panicked := recover(); panicked != nil {
 				err = fmt.Errorf("the log cannot be replayed: %v; use a release that handles the command, "+
-					"and to keep the node's data until then, copy its directory", why)
+					"and to keep the node's data until then, copy its directory", panicked)
 			}
 		}()
 		m, version := n.Machine(), n.Version
@@ -67,14 +75,15 @@ func (n Stopped) Replay(use func(raftstore.Info, raftstore.Machine) error) error
 	})
 }
 
-// Backup saves the node's state to a file.
+// Backup saves the node's state to a file, by the rules of Files.Save.
 func (n Stopped) Backup(path string) error {
 	return n.Replay(func(_ raftstore.Info, m raftstore.Machine) error {
 		return n.Save(path, func(w io.Writer) error { return raftstore.ExportSnapshot(n.DataDir, n.KeyFile, n.MachineName, m, w) })
 	})
 }
 
-// Recover makes the node a member of a new cluster of these peers.
+// Recover turns the node's data into that of a new cluster of these peers. It is for a cluster that has lost its
+// majority.
 func (n Stopped) Recover(peers []raftstore.Peer) error {
 	return n.Replay(func(info raftstore.Info, m raftstore.Machine) error {
 		if len(info.Members) > 0 && !slices.ContainsFunc(info.Members, func(m raftstore.Member) bool { return m.ID == info.NodeID }) {
@@ -89,7 +98,7 @@ func (n Stopped) Recover(peers []raftstore.Peer) error {
 	})
 }
 
-// Revive lets a node start again that has stopped because a recovery replaced its cluster.
+// Revive lets a node start again that has stopped because a recovery replaced its cluster. It prints the result on out.
 func (n Stopped) Revive(out io.Writer) error {
 	replaced, err := raftstore.Revive(n.DataDir)
 	if errors.Is(err, raftstore.ErrLocked) {
@@ -107,12 +116,14 @@ func (n Stopped) Revive(out io.Writer) error {
 	return KeepOwner(n.DataDir)
 }
 
-// Repair sets a stopped node's data aside. It prints the result on out, and where the data is on messages.
+// Repair sets a stopped node's data aside, so that the node copies the data from the other members when it starts
+// again. It prints the result on out, and the location of the old data on messages.
 //
-// immutable names the subdirectories whose files the program never changes in place. The node keeps them, and the copy gets links to
-// them, because the program may delete what its next state doesn't mention.
+// immutable names the subdirectories whose files the program never changes in place. They stay with the node, and the
+// set-aside copy gets hard links to their files, because the program may delete those that its next state doesn't
+// mention.
 func Repair(out, messages io.Writer, dataDir, id string, immutable ...string) error {
-	earlier, _ := raftstore.SetAsideCopies(dataDir) // the repair reports an unusable directory
+	earlier, _ := raftstore.SetAsideCopies(dataDir) // raftstore.Repair reports an unusable directory
 	if err := raftstore.Repair(dataDir, id); err != nil {
 		return err
 	}
@@ -137,6 +148,7 @@ func Repair(out, messages io.Writer, dataDir, id string, immutable ...string) er
 	return nil
 }
 
+// linkFiles creates a hard link in the directory to for each file in the directory from, which need not exist.
 func linkFiles(from, to string) error {
 	entries, err := os.ReadDir(from)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -153,18 +165,19 @@ func linkFiles(from, to string) error {
 	return durable.SyncDir(to)
 }
 
-// KeepOwner changes the owner of the files that root wrote in a data directory to the directory's owner, which
-// is the node's user.
+// KeepOwner gives all files in a data directory to the directory's owner, which is the node's user. It does nothing
+// unless the process runs as root.
 func KeepOwner(dir string) error {
 	st, err := os.Stat(dir)
 	if err != nil || os.Geteuid() != 0 {
 		return err
 	}
 	owner := st.Sys().(*syscall.Stat_t)
-	if owner.Uid == 0 { // the node may still run as another user, who must keep its files
+	// If root owns the directory, the node may still run as another user, who must keep its files.
+	if owner.Uid == 0 {
 		return nil
 	}
-	// With the slash, dir may be a symbolic link.
+	// The trailing slash makes WalkDir follow dir if that is a symbolic link.
 	return filepath.WalkDir(dir+"/", func(path string, _ fs.DirEntry, err error) error {
 		return errors.Join(err, os.Lchown(path, int(owner.Uid), int(owner.Gid)))
 	})

@@ -18,11 +18,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/operator"
 )
 
+// This file converts the master's report on its agents to the types of the REST API.
+
 const (
-	// lostFor is how long a lost agent is listed. Masters remember them for weeks.
-	lostFor = 24 * time.Hour
-	// driversSearched is how many recent drivers are searched for a lost agent's host name.
-	driversSearched = 10_000
+	// lostRetention is how long an unreachable or gone agent stays in the list, unless something still runs on it.
+	// Masters remember such agents for weeks.
+	lostRetention = 24 * time.Hour
+	// maxDriversSearched is how many recent drivers are searched for a lost agent's host name.
+	maxDriversSearched = 10_000
 )
 
 // agent is the master's report on one agent, prepared for searching and sorting.
@@ -32,15 +35,19 @@ type agent struct {
 	text string // for searches, in lower case
 }
 
-var numbers = regexp.MustCompile("[0-9]+")
+var digits = regexp.MustCompile("[0-9]+")
 
-// newAgent builds the sort key and search text, so a's ID, host, state and attributes must already be set.
+// newAgent adds the sort key and the search text to a, whose ID, host, state and attributes must already be set.
+//
+// The key sorts agents by host name. Lost agents whose time of loss is known follow the others, because their keys
+// start with "1". The ID makes each key unique, so that a key can serve as a cursor.
 func newAgent(a api.Agent) agent {
 	out := agent{Agent: a}
-	key := "0" + numbers.ReplaceAllStringFunc(strings.ToLower(a.Host), func(n string) string { // agent-9 before agent-10
+	// Pad numbers with zeros, so that agent-9 sorts before agent-10.
+	key := "0" + digits.ReplaceAllStringFunc(strings.ToLower(a.Host), func(n string) string {
 		return strings.Repeat("0", max(0, 10-len(n))) + n
 	})
-	if lost(a.State) && a.Since != nil { // most recently lost first
+	if isLost(a.State) && a.Since != nil { // most recently lost first
 		key = fmt.Sprintf("1%020d", math.MaxInt64-a.Since.UnixNano())
 	}
 	out.key = key + "\x00" + a.ID
@@ -53,19 +60,19 @@ func newAgent(a api.Agent) agent {
 	return out
 }
 
-func lost(state string) bool { return state == api.AgentUnreachable || state == api.AgentGone }
+func isLost(state string) bool { return state == api.AgentUnreachable || state == api.AgentGone }
 
-// read converts the master's response to a sorted list of agents.
-func (l *List) read(said []operator.Agent) []agent {
+// convert converts the master's response to a list of agents that is sorted by key.
+func (l *List) convert(reported []operator.Agent) []agent {
 	v := l.cfg.View()
 	now := l.cfg.Clock()
-	run, oldest := running(v), now.Add(-lostFor)
-	hosts := l.hosts(v, said, run)
-	out := make([]agent, 0, len(said))
-	for i := range said {
-		s := &said[i]
+	usages, cutoff := usageByAgent(v), now.Add(-lostRetention)
+	hosts := l.findHosts(v, reported, usages)
+	out := make([]agent, 0, len(reported))
+	for i := range reported {
+		s := &reported[i]
 		a := api.Agent{ID: s.ID, Host: cmp.Or(s.Host, hosts[s.ID]), State: string(s.State), Version: s.Version}
-		if lost(a.State) && s.Since.Before(oldest) && run[s.ID] == nil {
+		if isLost(a.State) && s.Since.Before(cutoff) && usages[s.ID] == nil {
 			continue
 		}
 		if !s.Since.IsZero() {
@@ -81,18 +88,18 @@ func (l *List) read(said []operator.Agent) []agent {
 			}
 			a.Attributes[name] = fmt.Sprint(value)
 		}
-		l.count(&a, s.Resources, s.Refined, run[s.ID])
+		l.setResources(&a, s.Resources, s.Refined, usages[s.ID])
 		out = append(out, newAgent(a))
 	}
 	slices.SortFunc(out, func(a, b agent) int { return cmp.Compare(a.key, b.key) })
 	return out
 }
 
-// setMaintenance records an agent's maintenance window, unless that is over, and changes the agent's state
-// while placement avoids it.
+// setMaintenance records an agent's maintenance window, unless the window is over and the agent is not down. It changes
+// the state of an active agent for as long as placement avoids it.
 func setMaintenance(a *api.Agent, w operator.Window, now time.Time) {
 	over := !w.End.IsZero() && !now.Before(w.End)
-	if w.Begin.IsZero() || over && a.State != api.AgentDown {
+	if w.Begin.IsZero() || (over && a.State != api.AgentDown) {
 		return
 	}
 	a.Maintenance = &api.Maintenance{Begin: w.Begin.UTC()}
@@ -106,12 +113,13 @@ func setMaintenance(a *api.Agent, w operator.Window, now time.Time) {
 	}
 }
 
-// hosts finds the host names of the agents that the master knows only by ID.
-func (l *List) hosts(v *fsm.View, said []operator.Agent, run map[string]*usage) map[string]string {
+// findHosts returns the host names, by agent ID, of the agents that the master knows only by ID. It looks in the
+// previous response, and in the records of running work, applications and recent drivers.
+func (l *List) findHosts(v *fsm.View, reported []operator.Agent, usages map[string]*usage) map[string]string {
 	hosts := make(map[string]string)
-	for i := range said {
-		if said[i].Host == "" {
-			hosts[said[i].ID] = ""
+	for i := range reported {
+		if reported[i].Host == "" {
+			hosts[reported[i].ID] = ""
 		}
 	}
 	if len(hosts) == 0 {
@@ -123,14 +131,14 @@ func (l *List) hosts(v *fsm.View, said []operator.Agent, run map[string]*usage) 
 		}
 	}
 	l.mu.Lock()
-	known := l.known
+	cached := l.cached
 	l.mu.Unlock()
-	if known != nil {
-		for i := range known.agents {
-			learn(known.agents[i].ID, known.agents[i].Host)
+	if cached != nil {
+		for i := range cached.agents {
+			learn(cached.agents[i].ID, cached.agents[i].Host)
 		}
 	}
-	for id, o := range run {
+	for id, o := range usages {
 		learn(id, o.host)
 	}
 	v.Apps(func(a *fsm.App) bool {
@@ -139,45 +147,50 @@ func (l *List) hosts(v *fsm.View, said []operator.Agent, run map[string]*usage) 
 		}
 		return true
 	})
-	left := driversSearched
+	remaining := maxDriversSearched
 	v.Before(math.MaxUint64, func(d *fsm.Driver) bool {
 		for _, a := range d.Attempts {
 			learn(a.AgentID, a.AgentHost)
 		}
-		left--
-		return left > 0
+		remaining--
+		return remaining > 0
 	})
 	return hosts
 }
 
-// count fills in the resources of an agent.
-func (l *List) count(a *api.Agent, all, refined []operator.Resource, run *usage) {
+// setResources sums up an agent's resources by name, and splits the used amounts between this cluster and other
+// frameworks. all is sorted by name, and refined is its part with refined reservations. ours is nil if this cluster
+// runs nothing on the agent.
+func (l *List) setResources(a *api.Agent, all, refined []operator.Resource, ours *usage) {
 	for i := range all {
 		r := &all[i]
-		if len(a.Resources) == 0 || a.Resources[len(a.Resources)-1].Name != r.Name { // they are sorted
+		if len(a.Resources) == 0 || a.Resources[len(a.Resources)-1].Name != r.Name {
 			a.Resources = append(a.Resources, api.AgentResource{Name: r.Name})
 		}
-		sum := &a.Resources[len(a.Resources)-1]
-		sum.Total += r.Total
-		sum.Others += r.Used
+		total := &a.Resources[len(a.Resources)-1]
+		total.Total += r.Total
+		total.Others += r.Used
 		switch {
 		case !r.OpenTo(l.cfg.Role):
 			a.Reserved = append(a.Reserved, api.Reservation{Role: r.Role, Name: r.Name, Total: r.Total})
 		case a.State == api.AgentActive:
-			sum.Free += max(0, r.Total-r.Used)
-			for _, part := range refined { // Mesos does not offer it to the nodes
+			total.Free += max(0, r.Total-r.Used)
+			// Mesos does not offer refined reservations to the nodes, so they are not free.
+			for _, part := range refined {
 				if part.Name == r.Name && part.Role == r.Role {
-					sum.Free = max(0, sum.Free-(part.Total-part.Used))
+					total.Free = max(0, total.Free-(part.Total-part.Used))
 				}
 			}
 		}
 	}
+	// So far, Others includes what this cluster uses.
 	for i := range a.Resources {
 		r := &a.Resources[i]
-		if run != nil {
-			mine := run.used[r.Name]
+		if ours != nil {
+			mine := ours.used[r.Name]
+			// The state doesn't record the GPUs of drivers, so look those up if some GPUs are unaccounted for.
 			if r.Name == "gpus" && r.Others > mine && l.cfg.GPUs != nil {
-				for _, d := range run.drivers {
+				for _, d := range ours.drivers {
 					mine += l.cfg.GPUs(d)
 				}
 			}
@@ -189,17 +202,18 @@ func (l *List) count(a *api.Agent, all, refined []operator.Resource, run *usage)
 	normalize(a.Resources)
 }
 
-// normalize rounds the amounts as Mesos does, and sorts the standard resources first.
+// normalize rounds the amounts to three decimals, as Mesos does, and sorts the standard resources first.
 func normalize(all []api.AgentResource) {
 	for i := range all {
 		for _, n := range []*float64{&all[i].Total, &all[i].Ours, &all[i].Others, &all[i].Free} {
 			*n = math.Round(*n*1000) / 1000
 		}
 	}
-	slices.SortStableFunc(all, func(a, b api.AgentResource) int { return rank(a.Name) - rank(b.Name) })
+	slices.SortStableFunc(all, func(a, b api.AgentResource) int { return resourceRank(a.Name) - resourceRank(b.Name) })
 }
 
-func rank(name string) int {
+// resourceRank returns the position of a standard resource in lists. All other resources come last.
+func resourceRank(name string) int {
 	if i := slices.Index([]string{"cpus", "mem", "gpus", "disk"}, name); i >= 0 {
 		return i
 	}

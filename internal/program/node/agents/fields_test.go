@@ -38,7 +38,7 @@ func TestEveryFieldOfAnAgentIsShown(t *testing.T) {
 	fill.Written(t, new(fill.New[reported]().agent()), "Refined") // reported has every other field
 	l := listOf(t, &master{})
 	l.cfg.Clock = func() time.Time { return time.Unix(0, 0) } // before the maintenance window is over
-	show := func(r *reported) api.Agent { return l.read([]operator.Agent{r.agent()})[0].Agent }
+	show := func(r *reported) api.Agent { return l.convert([]operator.Agent{r.agent()})[0].Agent }
 	fill.Reads(t, fill.New[reported], show, "")
 	// These come from the state, and only an active agent has free resources.
 	fill.Written(t, new(show(fill.New[reported]())), "Exclusions Drivers Executors Resources.Ours Resources.Free")
@@ -47,7 +47,7 @@ func TestEveryFieldOfAnAgentIsShown(t *testing.T) {
 func TestARefinedReservationIsNotFree(t *testing.T) {
 	l := listOf(t, &master{})
 	l.cfg.Role = "eng/a"
-	shown := l.read([]operator.Agent{{
+	shown := l.convert([]operator.Agent{{
 		State:     operator.Active,
 		Resources: []operator.Resource{{Name: "cpus", Role: "eng/a", Total: 5, Used: 1}},
 		Refined:   []operator.Resource{{Name: "cpus", Role: "eng/a", Total: 3, Used: 1}},
@@ -59,7 +59,7 @@ func TestARefinedReservationIsNotFree(t *testing.T) {
 
 func TestEveryFieldOfAResourceIsSummed(t *testing.T) {
 	fill.RoundTrip(t, func(r *api.AgentResource) *api.AgentResource {
-		return &sum([]api.AgentResource{{Name: r.Name}}, []api.AgentResource{*r})[0]
+		return &addResources([]api.AgentResource{{Name: r.Name}}, []api.AgentResource{*r})[0]
 	}, "")
 }
 
@@ -94,7 +94,7 @@ func busyState(t *testing.T) *fsm.State {
 
 func TestEveryFieldOfWhatRunsOnAnAgentIsShown(t *testing.T) {
 	var a api.Agent
-	running(busyState(t).View())["S0"].fill(&a)
+	usageByAgent(busyState(t).View())["S0"].fill(&a)
 	if len(a.Drivers) != 1 || len(a.Executors) != 2 {
 		t.Fatalf("agent = %+v, want 1 driver and 2 executors", a)
 	}
@@ -108,7 +108,7 @@ func TestEveryFieldOfAnExclusionIsShown(t *testing.T) {
 		l := &List{cfg: Config{Apps: func(*fsm.View) api.AppList {
 			return api.AppList{Applications: []api.AppStatus{{ID: "app", Exclusions: []api.AppExclusion{*x}}}}
 		}}}
-		byAgent, _ := l.excluded(nil)
+		byAgent, _ := l.exclusions(nil)
 		return byAgent
 	}
 	fill.Reads(t, fill.New[api.AppExclusion], show, "Host ByDriver") // the agent's ID takes precedence over the host

@@ -22,49 +22,50 @@ import (
 )
 
 const (
-	// freshFor is how long the master's response is cached.
-	freshFor = 5 * time.Second
-	// cacheFactor and maxCacheTime protect a slow master: its response is cached for cacheFactor times as long as it took, up to
-	// maxCacheTime.
+	// minCacheTime is the shortest time for which the master's response is cached.
+	minCacheTime = 5 * time.Second
+	// cacheFactor and maxCacheTime protect a slow master: its response is cached for cacheFactor times as long as the
+	// request took, up to maxCacheTime.
 	cacheFactor  = 20
 	maxCacheTime = 30 * time.Second
-	// refreshWait is how long a caller waits for a fresh response before it settles for a stale one.
-	refreshWait = time.Second
+	// refreshTimeout is how long a caller waits for a fresh response before it settles for a stale one.
+	refreshTimeout = time.Second
 )
 
 // Config holds a List's data sources.
 type Config struct {
 	// Ask returns the agents that the master knows, as operator.Client.Agents does.
 	Ask func(ctx context.Context) ([]operator.Agent, error)
-	// View returns the state of this node.
+	// View returns this node's copy of the replicated state.
 	View func() *fsm.View
-	// Apps returns the applications that this node hosts; those without exclusions may be missing. Optional.
+	// Apps returns the hosted applications. It may omit those that exclude no agents. Optional.
 	Apps func(v *fsm.View) api.AppList
-	// GPUs returns the number of GPUs that a driver uses.
+	// GPUs returns the number of GPUs that a driver uses. Optional.
 	GPUs func(d *fsm.Driver) float64
-	// Role is the dispatcher's role. Default "*".
+	// Role is the dispatcher's Mesos role. The default is "*".
 	Role  string
 	Clock func() time.Time
 }
 
-// List lists agents. It is safe for concurrent use.
+// List lists the agents, from a cache of the master's latest response. It is safe for concurrent use.
 type List struct {
-	cfg  Config
-	stop context.CancelFunc
-	ctx  context.Context
-	work sync.WaitGroup
+	cfg    Config
+	cancel context.CancelFunc // cancels ctx
+	ctx    context.Context    // for requests to the master, which may outlive the call that starts them
+	wg     sync.WaitGroup     // counts the running refresh
 
-	mu       sync.Mutex
-	known    *answer       // the latest response; nil before the first
-	inFlight chan struct{} // closed when the master responds; nil if no request is in flight
-	next     time.Time     // when the master may be asked again
-	err      error         // from the latest request
+	mu          sync.Mutex    // guards the fields below
+	cached      *listing      // the latest response; nil before the first
+	inFlight    chan struct{} // closed when the master responds; nil if no request is in flight
+	nextRefresh time.Time     // when the master may be asked again
+	err         error         // from the latest request
 }
 
-// answer is one response from the master, with resource usage split between this cluster and others.
-type answer struct {
+// listing is one response from the master, with each agent's used resources split between this cluster and others. It
+// is immutable.
+type listing struct {
 	at     time.Time
-	agents []agent
+	agents []agent // sorted by key
 }
 
 // New returns a List. The caller must call Stop when it is done with it.
@@ -73,33 +74,34 @@ func New(cfg Config) *List {
 		cfg.Role = "*"
 	}
 	l := &List{cfg: cfg}
-	l.ctx, l.stop = context.WithCancel(context.Background())
+	l.ctx, l.cancel = context.WithCancel(context.Background())
 	return l
 }
 
 // Stop cancels any request to the master, and waits for it to return.
 func (l *List) Stop() {
 	l.mu.Lock()
-	l.stop() // no new requests from now on
+	l.cancel() // under mu, so that latest starts no request after wg.Wait has begun
 	l.mu.Unlock()
-	l.work.Wait()
+	l.wg.Wait()
 }
 
-// latest returns the master's latest response, and an error that explains why it is stale or incomplete. It starts
-// a new request if the cached response has expired.
-func (l *List) latest(ctx context.Context) (*answer, error) {
+// latest returns the master's latest response, which may be nil, and an error that explains why it is stale or
+// incomplete. If the cached response has expired, latest starts a request. It waits for that request until ctx ends,
+// but only for refreshTimeout if it has a stale response to fall back on.
+func (l *List) latest(ctx context.Context) (*listing, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.inFlight == nil && !l.cfg.Clock().Before(l.next) && l.ctx.Err() == nil {
+	if l.inFlight == nil && !l.cfg.Clock().Before(l.nextRefresh) && l.ctx.Err() == nil {
 		l.inFlight = make(chan struct{})
-		l.work.Go(l.refresh)
+		l.wg.Go(l.refresh)
 	}
 	if l.inFlight == nil {
-		return l.known, l.err
+		return l.cached, l.err
 	}
 	inFlight, timeout := l.inFlight, (<-chan time.Time)(nil)
-	if l.known != nil {
-		timeout = time.After(refreshWait)
+	if l.cached != nil {
+		timeout = time.After(refreshTimeout)
 	}
 	l.mu.Unlock()
 	select {
@@ -108,23 +110,25 @@ func (l *List) latest(ctx context.Context) (*answer, error) {
 	case <-ctx.Done():
 	}
 	l.mu.Lock()
-	return l.known, l.err
+	return l.cached, l.err
 }
 
+// refresh asks the master and updates the cache. At most one refresh runs at a time. If the master lists nothing, the
+// previous response stays.
 func (l *List) refresh() {
-	began := l.cfg.Clock()
-	said, err := l.cfg.Ask(l.ctx)
+	start := l.cfg.Clock()
+	reported, err := l.cfg.Ask(l.ctx)
 	now := l.cfg.Clock()
-	var a *answer
-	if said != nil {
-		a = &answer{at: now, agents: l.read(said)}
+	var fresh *listing
+	if reported != nil {
+		fresh = &listing{at: now, agents: l.convert(reported)}
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if a != nil {
-		l.known = a
+	if fresh != nil {
+		l.cached = fresh
 	}
-	l.err, l.next = err, now.Add(min(max(freshFor, cacheFactor*now.Sub(began)), maxCacheTime))
+	l.err, l.nextRefresh = err, now.Add(min(max(minCacheTime, cacheFactor*now.Sub(start)), maxCacheTime))
 	close(l.inFlight)
 	l.inFlight = nil
 }
@@ -133,14 +137,15 @@ func (l *List) refresh() {
 type filter struct {
 	words    []string // each must occur in the ID, host or attributes
 	states   []string
-	excluded bool
+	excluded bool   // only agents that an application excludes
 	after    string // key of the last agent on the previous page
-	limit    int
+	limit    int    // the size of a page
 }
 
-func parse(v url.Values) (f filter, err error) {
-	f.words, f.limit = strings.Fields(strings.ToLower(v.Get("q"))), 100
-	for _, list := range v["state"] {
+// parseFilter parses the query parameters of List.Agents.
+func parseFilter(params url.Values) (f filter, err error) {
+	f.words, f.limit = strings.Fields(strings.ToLower(params.Get("q"))), 100
+	for _, list := range params["state"] {
 		for s := range strings.SplitSeq(list, ",") {
 			state := strings.ToUpper(strings.TrimSpace(s))
 			if !slices.Contains(api.AgentStates, state) {
@@ -149,17 +154,17 @@ func parse(v url.Values) (f filter, err error) {
 			f.states = append(f.states, state)
 		}
 	}
-	if text := v.Get("excluded"); text != "" {
+	if text := params.Get("excluded"); text != "" {
 		if f.excluded, err = strconv.ParseBool(text); err != nil {
 			return f, errors.New("excluded must be true or false")
 		}
 	}
-	if text := v.Get("limit"); text != "" {
+	if text := params.Get("limit"); text != "" {
 		if f.limit, err = strconv.Atoi(text); err != nil || f.limit < 1 || f.limit > 1000 {
 			return f, errors.New("limit must be a number from 1 to 1000")
 		}
 	}
-	after, err := base64.RawURLEncoding.DecodeString(v.Get("cursor"))
+	after, err := base64.RawURLEncoding.DecodeString(params.Get("cursor"))
 	if err != nil {
 		return f, errors.New("invalid cursor")
 	}
@@ -167,60 +172,63 @@ func parse(v url.Values) (f filter, err error) {
 	return f, nil
 }
 
-// Agents returns a page of agents. v has the parameters q, state, excluded, limit and cursor; an error
-// means that one of them is invalid.
-func (l *List) Agents(ctx context.Context, v url.Values) (api.AgentList, error) {
-	f, err := parse(v)
+// Agents returns a page of agents. params has the query parameters q, state, excluded, limit and cursor, and an error
+// means that one of them is invalid. A failure to reach the master is reported in the result's Problem instead.
+func (l *List) Agents(ctx context.Context, params url.Values) (api.AgentList, error) {
+	f, err := parseFilter(params)
 	if err != nil {
 		return api.AgentList{}, err
 	}
-	known, problem := l.latest(ctx)
+	all, problem := l.latest(ctx)
 	view := l.cfg.View()
 	out := api.AgentList{Agents: []api.Agent{}, Role: l.cfg.Role, States: make(map[string]int), Resources: []api.AgentResource{}}
 	if problem != nil {
 		out.Problem = query.Redact(problem.Error())
 	}
-	if known == nil {
-		known, out.FromLog = l.fromLog(view), true
+	if all == nil {
+		all, out.FromLog = l.fromLog(view), true
 	}
-	out.AsOf = known.at.UTC()
-	byAgent, byHost := l.excluded(view)
-	last, onPage := "", make(map[string]bool)
-	for i := range known.agents {
-		a := &known.agents[i]
+	out.AsOf = all.at.UTC()
+	byAgent, byHost := l.exclusions(view)
+	lastKey, onPage := "", make(map[string]bool)
+	for i := range all.agents {
+		a := &all.agents[i]
 		if slices.ContainsFunc(f.words, func(word string) bool { return !strings.Contains(a.text, word) }) {
 			continue
 		}
+		// The counts by state and of exclusions cover all agents that match the search, whatever the other filters are.
 		out.States[a.State]++
 		exclusions := slices.Concat(byAgent[a.ID], byHost[strings.ToLower(a.Host)])
 		if len(exclusions) > 0 {
 			out.Excluded++
 		}
-		if len(f.states) > 0 && !slices.Contains(f.states, a.State) || f.excluded && len(exclusions) == 0 {
+		if (len(f.states) > 0 && !slices.Contains(f.states, a.State)) || (f.excluded && len(exclusions) == 0) {
 			continue
 		}
 		out.Matching++
-		out.Resources = sum(out.Resources, a.Resources)
+		out.Resources = addResources(out.Resources, a.Resources)
 		switch {
-		case a.key <= f.after:
-		case len(out.Agents) == f.limit:
-			out.NextCursor = base64.RawURLEncoding.EncodeToString([]byte(last))
+		case a.key <= f.after: // on an earlier page
+		case len(out.Agents) == f.limit: // on a later page
+			out.NextCursor = base64.RawURLEncoding.EncodeToString([]byte(lastKey))
 		default:
 			shown := a.Agent
 			shown.Exclusions = exclusions
 			onPage[a.ID] = true
-			out.Agents, last = append(out.Agents, shown), a.key
+			out.Agents, lastKey = append(out.Agents, shown), a.key
 		}
 	}
-	run := runningOn(view, func(agent string) bool { return onPage[agent] })
+	// Drivers and executors come from the current state, and are only collected for the agents on this page.
+	usages := usageOfAgents(view, func(agent string) bool { return onPage[agent] })
 	for i := range out.Agents {
-		run[out.Agents[i].ID].fill(&out.Agents[i])
+		usages[out.Agents[i].ID].fill(&out.Agents[i])
 	}
 	normalize(out.Resources)
 	return out, nil
 }
 
-func sum(total, more []api.AgentResource) []api.AgentResource {
+// addResources adds the amounts in more to those of the same name in total, and returns the updated slice.
+func addResources(total, more []api.AgentResource) []api.AgentResource {
 	for _, r := range more {
 		i := slices.IndexFunc(total, func(t api.AgentResource) bool { return t.Name == r.Name })
 		if i < 0 {
@@ -233,13 +241,14 @@ func sum(total, more []api.AgentResource) []api.AgentResource {
 	return total
 }
 
-// fromLog lists the agents on which the replicated state shows something running.
-func (l *List) fromLog(v *fsm.View) *answer {
-	out := &answer{at: l.cfg.Clock()}
+// fromLog lists the agents on which the replicated state shows something running. It is the fallback if the master has
+// never responded.
+func (l *List) fromLog(v *fsm.View) *listing {
+	out := &listing{at: l.cfg.Clock()}
 	if fw := v.Framework(); fw.State != fsm.FrameworkSubscribed && fw.SinceMs > 0 {
 		out.at = query.Time(fw.SinceMs) // the list has not been updated since then
 	}
-	for id, o := range running(v) {
+	for id, o := range usageByAgent(v) {
 		out.agents = append(out.agents, newAgent(api.Agent{ID: id, Host: o.host, State: api.AgentUnknown}))
 	}
 	slices.SortFunc(out.agents, func(a, b agent) int { return strings.Compare(a.key, b.key) })

@@ -94,7 +94,7 @@ func TestCallersShareOneRequestToTheMaster(t *testing.T) {
 		m.takes = 3 * time.Second // it is busy
 		began := time.Now()
 		old := l.must(t, "")
-		assert.Equal(t, "the wait for a busy master", time.Since(began), refreshWait)
+		assert.Equal(t, "the wait for a busy master", time.Since(began), refreshTimeout)
 		if len(old.Agents) == 0 {
 			t.Fatal("the agents while the master is busy: got none, want those of the old answer")
 		}
@@ -110,7 +110,7 @@ func TestCallersShareOneRequestToTheMaster(t *testing.T) {
 
 		time.Sleep(time.Minute)
 		m.takes, m.err = 0, errors.New("connection refused")
-		for range 3 { // the last answer remains
+		for range 3 { // the last response remains
 			away := l.must(t, "")
 			assert.Equal(t, "requests to the master once it is away", m.asked, 3)
 			assert.Equal(t, "the problem", away.Problem, "connection refused")
@@ -119,7 +119,7 @@ func TestCallersShareOneRequestToTheMaster(t *testing.T) {
 				t.Error("the agents while the master is away: got none, want those of the last answer")
 			}
 		}
-		time.Sleep(freshFor)
+		time.Sleep(minCacheTime)
 		if m.err = nil; l.must(t, "").Problem != "" {
 			t.Error("the problem is still reported")
 		}

@@ -8,30 +8,32 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 )
 
-// usage is what this cluster runs on one agent.
+// usage is what this cluster runs on one agent, according to the replicated state.
 type usage struct {
 	host      string
 	drivers   []*fsm.Driver
 	executors []api.AgentTask
-	used      map[string]float64
+	used      map[string]float64 // by the name of the resource; memory is in MiB
 }
 
-func (u *usage) uses(cpus, mem, gpus float64) {
+func (u *usage) addResources(cpus, mem, gpus float64) {
 	u.used["cpus"] += cpus
 	u.used["mem"] += mem
 	u.used["gpus"] += gpus
 }
 
-func (u *usage) runs(executor api.AgentTask, gpus int64) {
+func (u *usage) addExecutor(executor api.AgentTask, gpus int64) {
 	u.executors = append(u.executors, executor)
-	u.uses(executor.Cores, float64(executor.MemMiB), float64(gpus))
+	u.addResources(executor.Cores, float64(executor.MemMiB), float64(gpus))
 }
 
-// running returns what this cluster runs, by agent.
-func running(v *fsm.View) map[string]*usage { return runningOn(v, func(string) bool { return true }) }
+// usageByAgent returns what this cluster runs, by agent ID.
+func usageByAgent(v *fsm.View) map[string]*usage {
+	return usageOfAgents(v, func(string) bool { return true })
+}
 
-// runningOn is like running, but only for the wanted agents.
-func runningOn(v *fsm.View, wanted func(agent string) bool) map[string]*usage {
+// usageOfAgents is like usageByAgent, but only for the agents whose ID is wanted.
+func usageOfAgents(v *fsm.View, wanted func(agent string) bool) map[string]*usage {
 	all := make(map[string]*usage)
 	on := func(agent, host string) *usage {
 		u := all[agent]
@@ -48,22 +50,26 @@ func runningOn(v *fsm.View, wanted func(agent string) bool) map[string]*usage {
 		}
 		u := on(a.AgentID, a.AgentHost)
 		u.drivers = append(u.drivers, d)
-		u.uses(d.Cores, float64(d.MemMiB), 0) // the state does not record a driver's GPUs
+		u.addResources(d.Cores, float64(d.MemMiB), 0) // the state does not record a driver's GPUs
 		return true
 	})
 	v.Apps(func(a *fsm.App) bool {
-		for _, e := range a.AgentExecutors {
+		for _, e := range a.AgentExecutors { // those of fine-grained mode
 			if !wanted(e.AgentId) {
 				continue
 			}
-			on(e.AgentId, e.Host).runs(api.AgentTask{App: a.ID, ID: e.AgentId, State: string(fsm.ExecutorRunning), Cores: e.Cpus, MemMiB: e.MemMib}, 0)
+			task := api.AgentTask{App: a.ID, ID: e.AgentId, State: string(fsm.ExecutorRunning), Cores: e.Cpus, MemMiB: e.MemMib}
+			on(e.AgentId, e.Host).addExecutor(task, 0)
 		}
 		v.Live(a.ID, func(e *fsm.Executor) bool {
 			if !wanted(e.AgentID) {
 				return true
 			}
 			cores := float64(e.Cores) + e.CPUs // covers both executors and fine-grained tasks
-			on(e.AgentID, e.Host).runs(api.AgentTask{App: a.ID, ID: e.TaskID(), Name: query.Redact(e.Name), State: string(e.State), Cores: cores, MemMiB: e.MemMiB}, e.GPUs)
+			task := api.AgentTask{
+				App: a.ID, ID: e.TaskID(), Name: query.Redact(e.Name), State: string(e.State), Cores: cores, MemMiB: e.MemMiB,
+			}
+			on(e.AgentID, e.Host).addExecutor(task, e.GPUs)
 			return true
 		})
 		return true
@@ -71,18 +77,21 @@ func runningOn(v *fsm.View, wanted func(agent string) bool) map[string]*usage {
 	return all
 }
 
+// fill lists the drivers and executors of u in a. u may be nil.
 func (u *usage) fill(a *api.Agent) {
 	if u == nil {
 		return
 	}
 	for _, d := range u.drivers {
-		a.Drivers = append(a.Drivers, api.AgentTask{ID: d.ID, Name: query.Redact(d.Name), State: string(d.State), Cores: d.Cores, MemMiB: d.MemMiB})
+		task := api.AgentTask{ID: d.ID, Name: query.Redact(d.Name), State: string(d.State), Cores: d.Cores, MemMiB: d.MemMiB}
+		a.Drivers = append(a.Drivers, task)
 	}
 	a.Executors = u.executors
 }
 
-// excluded returns the applications' exclusions, indexed by agent and by host.
-func (l *List) excluded(v *fsm.View) (byAgent, byHost map[string][]api.HostExclusion) {
+// exclusions returns the exclusions of the running applications, by agent ID and by host name in lower case. Each
+// exclusion is in only one of the maps.
+func (l *List) exclusions(v *fsm.View) (byAgent, byHost map[string][]api.HostExclusion) {
 	byAgent, byHost = make(map[string][]api.HostExclusion), make(map[string][]api.HostExclusion)
 	if l.cfg.Apps == nil {
 		return byAgent, byHost

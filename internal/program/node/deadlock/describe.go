@@ -12,13 +12,14 @@ import (
 )
 
 const (
-	// named is how many parties a text names.
-	named = 5
-	// victimsTried bounds the search for a party whose end resolves a deadlock.
-	victimsTried = 32
+	// maxNamed is the maximum number of parties that a message names.
+	maxNamed = 5
+	// maxVictimsTried bounds the search for a party whose end resolves a deadlock.
+	maxVictimsTried = 32
 )
 
-// describe describes a group of parties with the same cause.
+// describe returns the report for a group of deadlocked parties with the same cause: what the problem is, and how an
+// operator can resolve it. It sorts group.
 func (s *reducedState) describe(group []*party, probable bool) api.Deadlock {
 	d := api.Deadlock{Probable: probable}
 	slices.SortFunc(group, func(a, b *party) int { return cmp.Compare(a.String(), b.String()) })
@@ -37,59 +38,62 @@ func (s *reducedState) describe(group []*party, probable bool) api.Deadlock {
 		where = fmt.Sprintf("under the --%s limit of %s", c.limit, c.account)
 		grow = "raise the limit to at least " + sufficientLimit(group)
 	}
-	victim := s.victim(group)
+	victim := s.chooseVictim(group)
 	switch {
 	case len(group) == 1 && victim == group[0]:
 		d.Problem = fmt.Sprintf("%s waits for an executor, but leaves no room for it %s", victim, where)
-		d.Remedy = fmt.Sprintf("%s, or %s and ask for less", grow, end(victim))
+		d.Remedy = fmt.Sprintf("%s, or %s and ask for less", grow, endAction(victim))
 	case probable:
-		d.Problem = fmt.Sprintf("%s for more executors, as in a barrier stage, but waiting applications hold the room for them %s", waiting(group), where)
-		d.Remedy = fmt.Sprintf("if they make no progress, %s first, or %s", end(victim), grow)
+		d.Problem = fmt.Sprintf("%s for more executors, as in a barrier stage, but waiting applications hold the room for them %s",
+			waitClause(group), where)
+		d.Remedy = fmt.Sprintf("if they make no progress, %s first, or %s", endAction(victim), grow)
 	default:
-		d.Problem = fmt.Sprintf("%s for executors, but waiting drivers hold the room for them %s", waiting(group), where)
-		d.Remedy = fmt.Sprintf("%s first, or %s", end(victim), grow)
+		d.Problem = fmt.Sprintf("%s for executors, but waiting drivers hold the room for them %s", waitClause(group), where)
+		d.Remedy = fmt.Sprintf("%s first, or %s", endAction(victim), grow)
 	}
 	return d
 }
 
-// waiting returns "a waits" or "a, b and c wait".
-func waiting(group []*party) string {
+// waitClause returns the subject and verb of a message, such as "a waits" or "a, b and c wait".
+func waitClause(group []*party) string {
 	if len(group) == 1 {
 		return group[0].String() + " waits"
 	}
 	var names []string
-	for _, p := range group[:min(len(group), named)] {
+	for _, p := range group[:min(len(group), maxNamed)] {
 		names = append(names, p.String())
 	}
-	if more := len(group) - named; more > 0 {
+	if more := len(group) - maxNamed; more > 0 {
 		names = append(names, fmt.Sprint(more, " more"))
 	}
 	return strings.Join(names[:len(names)-1], ", ") + " and " + names[len(names)-1] + " wait"
 }
 
-func end(p *party) string {
+// endAction tells an operator how to end a party: a driver is killed, and a client-mode application is stopped.
+func endAction(p *party) string {
 	if p.driver != nil {
 		return "kill " + p.String()
 	}
 	return "stop " + p.String()
 }
 
-// sufficientLimit returns the lowest limit that lets one of the group continue.
+// sufficientLimit returns, as text with a unit, the lowest limit that lets one party of the group continue.
 func sufficientLimit(group []*party) string {
-	c, least := group[0].cause(), group[0].wait.Needs
+	c, minNeed := group[0].cause(), group[0].wait.Needs
 	for _, p := range group {
-		least = fsm.UsageOf(min(least.TotalCores, p.wait.Needs.TotalCores), min(least.TotalMemMiB, p.wait.Needs.TotalMemMiB))
+		minNeed = fsm.UsageOf(min(minNeed.TotalCores, p.wait.Needs.TotalCores), min(minNeed.TotalMemMiB, p.wait.Needs.TotalMemMiB))
 	}
-	sum := group[0].wait.Used.Plus(least)
+	sum := group[0].wait.Used.Plus(minNeed)
 	if c.limit == fsm.LimitTotalMemory {
 		return fmt.Sprintf("%d MiB", sum.TotalMemMiB)
 	}
 	return wording.Count(sum.TotalCores, "core")
 }
 
-// victim chooses the party to end. It prefers one whose end is enough, then one that could never get an
-// executor anyway, then the newest, which has done the least work.
-func (s *reducedState) victim(group []*party) *party {
+// chooseVictim chooses the party that the operator should end, among those that hold the missing room. It prefers a
+// party whose end is enough to unblock another, then one that could never get an executor anyway, and then the newest,
+// which has done the least work.
+func (s *reducedState) chooseVictim(group []*party) *party {
 	holders := slices.DeleteFunc(slices.Clone(s.parties), func(p *party) bool { return !s.Occupies(p.Waiter, group[0].wait) })
 	slices.SortFunc(holders, func(a, b *party) int {
 		switch {
@@ -100,13 +104,15 @@ func (s *reducedState) victim(group []*party) *party {
 		}
 		return 1
 	})
-	for _, gone := range holders[:min(len(holders), victimsTried)] {
-		if s.unblocks(gone, group) {
-			return gone
+	for _, candidate := range holders[:min(len(holders), maxVictimsTried)] {
+		if s.unblocks(candidate, group) {
+			return candidate
 		}
 	}
+	// No single victim is enough. Suggest a member of the group or, if the group has only one, a party that is in its
+	// way.
 	for _, p := range holders {
-		if member := slices.Contains(group, p); member && len(group) > 1 || !member && len(group) == 1 {
+		if member := slices.Contains(group, p); (member && len(group) > 1) || (!member && len(group) == 1) {
 			return p
 		}
 	}

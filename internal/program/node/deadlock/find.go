@@ -8,9 +8,15 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
 )
 
-// Find returns the deadlocks among stalled applications, the certain ones first. If the agents are unknown, it
-// finds only those under limits.
+// The search is a reduction, as in the classic algorithm for deadlock detection. It starts from a model of the cluster
+// in which only the stalled applications hold room. An application that gets an executor in this model can finish, so
+// it is removed and its room is freed. Those that remain when no more can be removed are deadlocked.
+
+// Find returns the deadlocks among stalled applications, the certain ones first. A deadlock is certain if it involves
+// only applications without any executors, and probable if it depends on some that have executors and may still be
+// working. If the agents are unknown, Find reports only deadlocks under limits.
 func Find(v *fsm.View, stalled []Stalled, idle *planner.IdleCluster) (found []api.Deadlock) {
+	// Find the parties whose executor would not fit even if they were alone in the cluster.
 	alone := idle.DeadlockModel(v)
 	all := partiesOf(v, stalled)
 	for _, p := range all {
@@ -19,7 +25,8 @@ func Find(v *fsm.View, stalled []Stalled, idle *planner.IdleCluster) (found []ap
 		alone.RemoveWaiter(p.Waiter)
 		p.unschedulable = !fits
 	}
-	all = slices.DeleteFunc(all, func(p *party) bool { return p.Partial && p.unschedulable }) // it works with all that it can get
+	// An unschedulable party that has executors already has all that it can get, so it is working rather than waiting.
+	all = slices.DeleteFunc(all, func(p *party) bool { return p.Partial && p.unschedulable })
 
 	reported := make(map[*party]bool)
 	certain := reduce(idle.DeadlockModel(v), slices.DeleteFunc(slices.Clone(all), isPartial))
@@ -35,7 +42,8 @@ func Find(v *fsm.View, stalled []Stalled, idle *planner.IdleCluster) (found []ap
 	probable := reduce(idle.DeadlockModel(v), all)
 	for _, group := range probable.groups() {
 		group = slices.DeleteFunc(group, func(p *party) bool { return reported[p] })
-		if len(slices.DeleteFunc(slices.Clone(group), isStarved)) > 1 { // one alone has nobody's executors to wait for
+		// A probable deadlock needs at least two parties with executors, each of which may be waiting for the other's.
+		if len(slices.DeleteFunc(slices.Clone(group), isStarved)) > 1 {
 			found = append(found, probable.describe(group, true))
 		}
 	}
@@ -45,14 +53,14 @@ func Find(v *fsm.View, stalled []Stalled, idle *planner.IdleCluster) (found []ap
 func isPartial(p *party) bool { return p.Partial }
 func isStarved(p *party) bool { return !p.Partial }
 
-// reducedState is the cluster after all work has ended that can end.
+// reducedState is the cluster after all work that can end has ended. Its parties are those that still wait.
 type reducedState struct {
 	*planner.DeadlockModel
 	parties []*party
 }
 
-// reduce lets each party finish that gets an executor once all other work has ended, until none is left that
-// can.
+// reduce adds the parties to an empty model, and then repeatedly removes those that can get an executor, until none is
+// left that can.
 func reduce(empty *planner.DeadlockModel, parties []*party) *reducedState {
 	s := &reducedState{empty, slices.Clone(parties)}
 	for _, p := range parties {
@@ -60,15 +68,16 @@ func reduce(empty *planner.DeadlockModel, parties []*party) *reducedState {
 	}
 	for {
 		before := len(s.parties)
-		s.parties = slices.DeleteFunc(s.parties, s.finish)
+		s.parties = slices.DeleteFunc(s.parties, s.tryFinish)
 		if len(s.parties) == before {
 			return s
 		}
 	}
 }
 
-// finish ends a party if it gets an executor, and otherwise notes why it waits.
-func (s *reducedState) finish(p *party) bool {
+// tryFinish removes p from the model and returns true if p can get an executor. Otherwise, it records in p.wait where
+// the room is missing.
+func (s *reducedState) tryFinish(p *party) bool {
 	p.wait = s.WaitOf(p.Waiter)
 	if p.wait.Cause != planner.NoWait {
 		return false
@@ -77,8 +86,8 @@ func (s *reducedState) finish(p *party) bool {
 	return true
 }
 
-// groups returns the deadlocked parties by cause. It omits applications in client mode whose executors
-// exceed a limit under which nothing is held.
+// groups returns the deadlocked parties, grouped by cause. It omits unschedulable parties, and client-mode applications
+// whose executors exceed a limit under which nothing is held.
 func (s *reducedState) groups() (groups [][]*party) {
 	index := make(map[cause]int)
 	for _, p := range s.parties {
@@ -94,13 +103,14 @@ func (s *reducedState) groups() (groups [][]*party) {
 	return groups
 }
 
-// unblocks reports whether the end of one party makes the room that another one of a group waits for.
-func (s *reducedState) unblocks(gone *party, group []*party) bool {
-	s.RemoveWaiter(gone.Waiter)
-	defer s.AddWaiter(gone.Waiter)
+// unblocks reports whether ending victim would free the room that another party of the group waits for. It leaves the
+// model unchanged.
+func (s *reducedState) unblocks(victim *party, group []*party) bool {
+	s.RemoveWaiter(victim.Waiter)
+	defer s.AddWaiter(victim.Waiter)
 	return slices.ContainsFunc(group, func(p *party) bool {
-		then := s.WaitOf(p.Waiter)
-		return p != gone && (then.Cause != p.wait.Cause || then.Account != p.wait.Account)
+		after := s.WaitOf(p.Waiter)
+		return p != victim && (after.Cause != p.wait.Cause || after.Account != p.wait.Account)
 	})
 }
 
@@ -109,13 +119,14 @@ type party struct {
 	Stalled
 	driver *fsm.Driver // nil in client mode
 
-	// unschedulable means that its executor would fit no agent even if the others were gone. It holds its room for
-	// ever, but is not deadlocked itself.
+	// unschedulable means that the party's executor would fit on no agent even if the other parties were gone. Such a
+	// party holds its room forever, but is not deadlocked itself.
 	unschedulable bool
-	wait          planner.Wait
+	wait          planner.Wait // set by tryFinish
 }
 
-// cause is where the room is missing: under a limit of an account or a Mesos role or, if zero, on the agents.
+// cause identifies where room is missing: under a limit of an account, under the quota of a Mesos role or, if it is the
+// zero value, on the agents.
 type cause struct {
 	account fsm.Account
 	role    string
@@ -126,9 +137,10 @@ func (p *party) cause() cause {
 	return cause{p.wait.Account, p.wait.Role, p.wait.Used.Exceeds(p.wait.Quota, p.wait.Needs)}
 }
 
-// partiesOf leaves out the applications whose drivers are ending, or have another application.
+// partiesOf pairs the stalled applications with their drivers. It leaves out an application whose driver is ending or
+// has another application.
 func partiesOf(v *fsm.View, stalled []Stalled) (parties []*party) {
-	apps := make(map[string]int) // by the driver's task
+	apps := make(map[string]int) // the number of running applications, by the task ID of their driver
 	v.Apps(func(a *fsm.App) bool {
 		if !a.Stopped {
 			apps[a.Owner.GetTaskId()]++
@@ -137,13 +149,14 @@ func partiesOf(v *fsm.View, stalled []Stalled) (parties []*party) {
 	})
 	for _, s := range stalled {
 		d, attempt := v.DriverOfFramework(s.App.Framework.ID)
-		if d == nil || d.State == fsm.DriverRunning && attempt == d.Current() && apps[attempt.TaskID] <= 1 {
+		if d == nil || (d.State == fsm.DriverRunning && attempt == d.Current() && apps[attempt.TaskID] <= 1) {
 			parties = append(parties, &party{Stalled: s, driver: d})
 		}
 	}
 	return parties
 }
 
+// String names the party in messages.
 func (p *party) String() string {
 	if p.driver != nil {
 		return p.driver.ID

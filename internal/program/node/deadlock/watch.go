@@ -1,8 +1,8 @@
-// Package deadlock finds applications that wait for executors, although they themselves hold the room for
-// them. It is pure.
+// Package deadlock finds applications that wait for executors, although waiting applications and their drivers hold the
+// room for those executors. It does no I/O and reads no clock.
 //
-// A Watch notes which applications have been stalled for a while. Find then asks the planner which of them
-// would get no executor even if all other work ended.
+// A [Watch] records which applications have been stalled for a while. [Find] then asks the planner's model which of
+// them would get no executor even if all other work ended.
 package deadlock
 
 import (
@@ -12,13 +12,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner"
 )
 
-// probableFactor is how much longer an application must have waited if it has executors.
+// probableFactor is how many times longer an application must have waited if it already has executors. Such an
+// application is usually working, so it can only be part of a probable deadlock.
 const probableFactor = 20
 
 // Want is what an application waits for.
 type Want struct {
 	*planner.Waiter
-	// Finite means that it would not take every executor that it can get.
+	// Finite means that the application wants a limited number of executors, rather than all that it can get.
 	Finite bool
 }
 
@@ -26,12 +27,14 @@ type Want struct {
 // launched or ended.
 type Stalled struct {
 	Want
-	Partial bool // it has some executors, and so may be working
+	Partial bool // the application has some executors, and so may be working
 }
 
-// Watch measures how long applications wait. Each leader starts with a zero Watch.
+// Watch measures how long applications wait. The zero value is ready to use, and each leader starts with one. A Watch
+// is not safe for concurrent use.
 type Watch struct{ waits map[string]wait }
 
+// wait records since when an application has lacked executors without making progress.
 type wait struct {
 	progress
 	since time.Time
@@ -42,12 +45,14 @@ type progress struct{ seq, launched, ended uint64 }
 
 func progressOf(a *fsm.App) progress { return progress{a.Seq, a.NextNumber, a.NextEnd} }
 
-// Stalled returns the applications that have waited for at least after. Call it several times within that time.
-// want returns what an application waits for, or false if more room would not help it.
+// Stalled returns the applications that have waited for at least after. It only observes the waits when it is called,
+// so call it several times within that time. want returns what an application waits for, or false if more room would
+// not help it.
 func (w *Watch) Stalled(v *fsm.View, now time.Time, after time.Duration, want func(*fsm.App) (Want, bool)) (stalled []Stalled) {
+	// Rebuild the map, which forgets the applications that no longer wait.
 	waits := make(map[string]wait)
 	v.Apps(func(a *fsm.App) bool {
-		lacks, partial := lacking(v, a)
+		lacks, partial := lacksExecutors(v, a)
 		if !lacks {
 			return true
 		}
@@ -56,7 +61,8 @@ func (w *Watch) Stalled(v *fsm.View, now time.Time, after time.Duration, want fu
 			current = wait{progressOf(a), now}
 		}
 		waited := now.Sub(current.since)
-		if partial && waited < probableFactor*after { // most applications; asking about them is not free
+		// Most applications end here, which saves the cost of calling want.
+		if partial && waited < probableFactor*after {
 			waits[a.ID] = current
 			return true
 		}
@@ -72,8 +78,9 @@ func (w *Watch) Stalled(v *fsm.View, now time.Time, after time.Duration, want fu
 	return stalled
 }
 
-// lacking reports whether the state allows that an application is stalled, and whether it has executors.
-func lacking(v *fsm.View, a *fsm.App) (lacks, partial bool) {
+// lacksExecutors reports whether the state shows that an application may be stalled, and whether the application has
+// some of its executors.
+func lacksExecutors(v *fsm.View, a *fsm.App) (lacks, partial bool) {
 	if !a.Hosted() || a.Stopped {
 		return false, false
 	}
@@ -82,7 +89,8 @@ func lacking(v *fsm.View, a *fsm.App) (lacks, partial bool) {
 		live[e.Profile]++
 		return !a.FineGrained
 	})
-	if a.FineGrained { // only a fine-grained driver knows whether it has tasks; any running task is progress
+	// Only the driver of a fine-grained application knows whether it has tasks to run. Any running task is progress.
+	if a.FineGrained {
 		return len(live) == 0, false
 	}
 	for _, p := range a.Totals {

@@ -14,8 +14,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/redact"
 )
 
-// NewHandler returns the handler for a node's log. Its output is that of slog's text or JSON handler with
-// WithoutSecrets. A line has been written to w when the call that logs it returns.
+// NewHandler returns the handler for a node's log. Its output equals that of slog's text or JSON handler with
+// WithoutSecrets as ReplaceAttr. When a call that logs a line returns, the line has been written to w.
 func NewHandler(w io.Writer, level slog.Level, json bool) slog.Handler {
 	out := newGroupWriter(w)
 	opts := &slog.HandlerOptions{Level: level, ReplaceAttr: WithoutSecrets}
@@ -25,7 +25,8 @@ func NewHandler(w io.Writer, level slog.Level, json bool) slog.Handler {
 	return &handler{Handler: slog.NewTextHandler(out, opts), out: out}
 }
 
-// WithoutSecrets redacts what a node logs. It is a slog.HandlerOptions.ReplaceAttr.
+// WithoutSecrets redacts the secrets in the value of an attribute. It has the signature of
+// slog.HandlerOptions.ReplaceAttr.
 func WithoutSecrets(_ []string, a slog.Attr) slog.Attr {
 	if kind := a.Value.Kind(); kind != slog.KindString && kind != slog.KindAny {
 		return a
@@ -37,15 +38,20 @@ func WithoutSecrets(_ []string, a slog.Attr) slog.Attr {
 	return a
 }
 
-// handler formats simple records itself, because every change request logs one. A record is simple if it has
-// only integers and texts that need no escaping. All others go to slog's handler.
+// handler is a fast path in front of one of slog's handlers. It formats simple records itself: those whose attributes
+// are only integers, and strings that need no escaping. All other records go to the embedded Handler, which writes to
+// the same groupWriter.
+//
+// The append methods return nil for input that is not simple. WithGroup is inherited, so a logger with a group doesn't
+// use the fast path.
 type handler struct {
 	slog.Handler
 	out   *groupWriter
 	json  bool
-	attrs []byte // from WithAttrs, formatted
+	attrs []byte // the attributes of WithAttrs, already formatted
 }
 
+// WithAttrs implements slog.Handler. If an attribute is not simple, it returns slog's own handler.
 func (h *handler) WithAttrs(attrs []slog.Attr) slog.Handler {
 	next := &handler{h.Handler.WithAttrs(attrs), h.out, h.json, slices.Clone(h.attrs)}
 	for _, a := range attrs {
@@ -56,6 +62,7 @@ func (h *handler) WithAttrs(attrs []slog.Attr) slog.Handler {
 	return next
 }
 
+// Handle implements slog.Handler.
 func (h *handler) Handle(ctx context.Context, r slog.Record) error {
 	if line := h.appendRecord(make([]byte, 0, 512), &r); line != nil {
 		_, err := h.out.Write(line)
@@ -64,7 +71,7 @@ func (h *handler) Handle(ctx context.Context, r slog.Record) error {
 	return h.Handler.Handle(ctx, r)
 }
 
-// appendRecord returns nil unless the record is simple.
+// appendRecord appends a whole line, or returns nil if the record is not simple.
 func (h *handler) appendRecord(b []byte, r *slog.Record) []byte {
 	if r.Time.IsZero() {
 		return nil
@@ -88,15 +95,16 @@ func (h *handler) appendRecord(b []byte, r *slog.Record) []byte {
 	return append(b, end...)
 }
 
-// appendMilliseconds appends a time in RFC 3339 with three decimals. Package time has a fast path only for
-// RFC3339Nano, which drops trailing zeros, so this adds a fourth decimal and removes it again.
+// appendMilliseconds appends a time in RFC 3339 with three decimals, as slog's text handler does. Package time has a
+// fast path only for RFC3339Nano, which drops trailing zeros, so appendMilliseconds adds a nonzero fourth decimal and
+// removes it again.
 func appendMilliseconds(b []byte, t time.Time) []byte {
 	fourth := len(b) + len("2006-01-02T15:04:05.000")
 	b = t.Truncate(time.Millisecond).Add(time.Millisecond/10).AppendFormat(b, time.RFC3339Nano)
 	return append(b[:fourth], b[fourth+1:]...)
 }
 
-// appendAttr returns nil unless the attribute is simple.
+// appendAttr appends a redacted attribute, or returns nil if the attribute is not simple.
 func (h *handler) appendAttr(b []byte, a slog.Attr) []byte {
 	if a.Key == "" || classOf(a.Key) != bare {
 		return nil
@@ -111,6 +119,7 @@ func (h *handler) appendAttr(b []byte, a slog.Attr) []byte {
 	}
 }
 
+// appendKey appends a separator, and a key that needs no quoting.
 func (h *handler) appendKey(b []byte, key string) []byte {
 	if h.json {
 		return append(append(append(b, `,"`...), key...), `":`...)
@@ -118,7 +127,7 @@ func (h *handler) appendKey(b []byte, key string) []byte {
 	return append(append(append(b, ' '), key...), '=')
 }
 
-// appendText returns nil if the text may need escaping.
+// appendText appends a string value, quoted if the format requires that. It returns nil if the text may need escaping.
 func (h *handler) appendText(b []byte, text string) []byte {
 	switch class := classOf(text); {
 	case class&escaped != 0:
@@ -129,13 +138,14 @@ func (h *handler) appendText(b []byte, text string) []byte {
 	return append(b, text...)
 }
 
-// The ways in which the text format writes a text.
+// The classes say how slog's text format writes a string. They are bits, so that classOf can combine them.
 const (
-	bare = iota
-	quoted
-	escaped
+	bare    = iota // as it is
+	quoted         // in quotes
+	escaped        // in quotes, and possibly with escape sequences
 )
 
+// byteClasses has the class of each byte. It errs on the side of escaped, which only costs the fast path.
 var byteClasses = func() (classes [256]uint8) {
 	for c := range classes {
 		switch {

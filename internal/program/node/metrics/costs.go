@@ -11,7 +11,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 )
 
-// costResolution is how closely the counters follow a busy cluster.
+// costResolution is the minimum time between two samples of the state. It bounds the work of following a busy cluster.
 const costResolution = 250 * time.Millisecond
 
 var (
@@ -25,30 +25,32 @@ var (
 		"Byte-seconds of memory held by a user's drivers and executors while this node was the leader.", []string{"user"}, nil)
 )
 
-// Costs adds up what each queue and user holds over time.
+// Costs is a collector that integrates the cores and memory that each queue and user holds over time. It counts only
+// while Lead runs. It is safe for concurrent use.
 type Costs struct {
 	state *fsm.State
 
-	mu    sync.Mutex
-	held  *fsm.View // what has been held since then; nil on a follower
-	since time.Time
-	sums  map[fsm.Account]spent
+	mu     sync.Mutex // guards the fields below
+	held   *fsm.View  // the latest sample; nil on a follower
+	since  time.Time  // the time up to which totals is complete
+	totals map[fsm.Account]cost
 }
 
-type spent struct{ coreSeconds, byteSeconds float64 }
+type cost struct{ coreSeconds, byteSeconds float64 }
 
 // NewCosts returns counters that start at zero.
 func NewCosts(state *fsm.State) *Costs {
-	return &Costs{state: state, sums: make(map[fsm.Account]spent)}
+	return &Costs{state: state, totals: make(map[fsm.Account]cost)}
 }
 
-// Lead counts until ctx ends.
+// Lead samples the state whenever it changes, until ctx ends. Pass it to raftstore.Store.RunWhileLeader.
 func (m *Costs) Lead(ctx context.Context, _ uint64) error {
-	defer m.follow(nil)
+	defer m.advance(nil)
 	feed := m.state.Feed()
 	for {
+		// Get the channel before the view, so that no change is missed.
 		_, _, changed := feed.Since(feed.Next(), 1)
-		m.follow(m.state.View())
+		m.advance(m.state.View())
 		if !retry.Sleep(ctx, costResolution) {
 			return nil
 		}
@@ -60,15 +62,16 @@ func (m *Costs) Lead(ctx context.Context, _ uint64) error {
 	}
 }
 
-// follow counts the time up to now, and continues with what is held in v.
-func (m *Costs) follow(v *fsm.View) {
+// advance charges the time up to now to the previous sample, and continues with v. If v is nil, counting stops.
+func (m *Costs) advance(v *fsm.View) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.count()
+	m.accumulate()
 	m.held = v
 }
 
-func (m *Costs) count() {
+// accumulate adds the cost of m.held since m.since to the totals. The caller must hold m.mu.
+func (m *Costs) accumulate() {
 	now := time.Now()
 	seconds := now.Sub(m.since).Seconds()
 	m.since = now
@@ -76,23 +79,26 @@ func (m *Costs) count() {
 		return
 	}
 	m.held.Usages(func(a fsm.Account, u fsm.Usage) bool {
-		sum := m.sums[a]
-		m.sums[a] = spent{sum.coreSeconds + u.TotalCores*seconds, sum.byteSeconds + float64(u.TotalMemMiB)*(1<<20)*seconds}
+		sum := m.totals[a]
+		m.totals[a] = cost{sum.coreSeconds + u.TotalCores*seconds, sum.byteSeconds + float64(u.TotalMemMiB)*(1<<20)*seconds}
 		return true
 	})
 }
 
+// Describe implements prometheus.Collector.
 func (*Costs) Describe(out chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{queueCoreSeconds, queueByteSeconds, userCoreSeconds, userByteSeconds} {
 		out <- d
 	}
 }
 
+// Collect implements prometheus.Collector.
 func (m *Costs) Collect(out chan<- prometheus.Metric) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.count()
-	for a, sum := range m.sums {
+	m.accumulate()
+	for a, sum := range m.totals {
+		// An account is either a queue or a user, so a.Queue+a.User is its name.
 		cores, memory := queueCoreSeconds, queueByteSeconds
 		if a.User != "" {
 			cores, memory = userCoreSeconds, userByteSeconds

@@ -12,8 +12,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/planner/board"
 )
 
-// guaranteesInMetrics is how many guaranteed queues have series of their own.
-const guaranteesInMetrics = 100
+// maxGuaranteedQueues is the maximum number of guaranteed queues that have series of their own.
+const maxGuaranteedQueues = 100
 
 func guaranteeDesc(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc("ha_dispatcher_guarantee_"+name, help, labels, nil)
@@ -28,12 +28,12 @@ var (
 	preemptionDelay  = guaranteeDesc("delay_seconds", "How long it takes to free room by preemption: preemptAfter plus preemptGrace.")
 )
 
-// Guarantees reports how well the guarantees of queues are kept. It reads the replicated state, so all nodes
-// report the same values, and a failover does not reset them.
+// Guarantees is a collector that reports how well the guarantees of queues are kept. It reads the replicated state, so
+// all nodes report the same values, and a failover does not reset them.
 type Guarantees struct {
 	State   *fsm.State
-	LogTime func() time.Time
-	Delay   time.Duration
+	LogTime func() time.Time // the clock of the claims' timestamps
+	Delay   time.Duration    // how long it takes to free room by preemption
 }
 
 var claims = prometheus.NewDesc("ha_dispatcher_claims",
@@ -41,13 +41,13 @@ var claims = prometheus.NewDesc("ha_dispatcher_claims",
 		"Only the leader has any.",
 	[]string{"stage"}, nil)
 
-// Claims counts the claims of the latest plan.
+// Claims is a collector that counts the claims of the board's latest plan, by stage. Only the leader has any.
 type Claims struct{ Board *board.Board }
 
-// Describe sends the description of the metric.
+// Describe implements prometheus.Collector.
 func (Claims) Describe(out chan<- *prometheus.Desc) { out <- claims }
 
-// Collect sends the metric.
+// Collect implements prometheus.Collector.
 func (m Claims) Collect(out chan<- prometheus.Metric) {
 	var count [planner.StageQueued + 1]float64
 	for _, c := range m.Board.Claims() {
@@ -58,20 +58,20 @@ func (m Claims) Collect(out chan<- prometheus.Metric) {
 	}
 }
 
-// Describe sends the descriptions of the metrics.
+// Describe implements prometheus.Collector.
 func (Guarantees) Describe(out chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{guaranteedCores, guaranteedMemory, claimingJobs, blockedJobs, longestWait, preemptionDelay} {
 		out <- d
 	}
 }
 
-// Collect sends the metrics.
+// Collect implements prometheus.Collector.
 func (m Guarantees) Collect(out chan<- prometheus.Metric) {
 	gauge := func(d *prometheus.Desc, value float64, labels ...string) {
 		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, labels...)
 	}
 	gauge(preemptionDelay, m.Delay.Seconds())
-	for _, q := range longestWaitsAndRest(guaranteedQueues(m.State.View(), m.LogTime())) {
+	for _, q := range capQueues(guaranteedQueues(m.State.View(), m.LogTime())) {
 		gauge(guaranteedCores, q.cores, q.name)
 		gauge(guaranteedMemory, float64(q.memMiB)*(1<<20), q.name)
 		gauge(claimingJobs, float64(q.claiming), q.name)
@@ -85,8 +85,8 @@ type guaranteedQueue struct {
 	name              string
 	cores             float64
 	memMiB            int64
-	claiming, blocked int
-	wait              time.Duration // the longest
+	claiming, blocked int           // numbers of jobs
+	wait              time.Duration // the longest current wait of a job
 }
 
 // guaranteedQueues returns the queues that have a guarantee, in order of their names. now is log time.
@@ -97,7 +97,7 @@ func guaranteedQueues(v *fsm.View, now time.Time) (all []guaranteedQueue) {
 			index[q.Queue] = len(all)
 			all = append(all, guaranteedQueue{name: q.Queue, cores: q.GuaranteedCores, memMiB: q.GuaranteedMemMib})
 		}
-		return q.User == "" // queues come first
+		return q.User == "" // the quotas of queues come first, so stop at the first user
 	})
 	for _, c := range v.Claims() {
 		if i, found := index[c.Queue]; found { // a claim can outlast its guarantee for a moment
@@ -108,7 +108,7 @@ func guaranteedQueues(v *fsm.View, now time.Time) (all []guaranteedQueue) {
 	return all
 }
 
-// add counts a claim. starting means that its driver runs, and has not asked for an executor yet.
+// add counts a job's claim. starting means that the job's driver is running, but has not asked for an executor yet.
 func (q *guaranteedQueue) add(c *fsm.Claim, now time.Time, starting bool) {
 	if len(c.Rooms) > 0 {
 		q.claiming++
@@ -116,27 +116,29 @@ func (q *guaranteedQueue) add(c *fsm.Claim, now time.Time, starting bool) {
 	if c.Problem != "" {
 		q.blocked++
 	}
+	// The longest wait ignores a job that needs more than the whole guarantee, and one whose room is free. A job that
+	// launches one task after another may keep its claim for hours without waiting.
 	tooLarge := c.SinceMs == 0
-	served := c.FreeMs != 0 && c.Problem == "" // a job that launches one task after another may keep its claim for hours
+	served := c.FreeMs != 0 && c.Problem == ""
 	if !tooLarge && !served && !starting {
 		q.wait = max(q.wait, now.Sub(time.UnixMilli(c.SinceMs)))
 	}
 }
 
-// longestWaitsAndRest bounds the number of series. It keeps the queues that have waited longest, so that alerts
-// can name them, and combines the others under the empty name.
-func longestWaitsAndRest(all []guaranteedQueue) []guaranteedQueue {
-	if len(all) <= guaranteesInMetrics {
+// capQueues bounds the number of series. It keeps the maxGuaranteedQueues queues that have waited longest, so that
+// alerts can name them, and combines the others under the empty name. It may reorder and overwrite all.
+func capQueues(all []guaranteedQueue) []guaranteedQueue {
+	if len(all) <= maxGuaranteedQueues {
 		return all
 	}
 	slices.SortStableFunc(all, func(a, b guaranteedQueue) int { return cmp.Compare(b.wait, a.wait) })
 	var rest guaranteedQueue
-	for _, q := range all[guaranteesInMetrics:] {
+	for _, q := range all[maxGuaranteedQueues:] {
 		rest.cores += q.cores
 		rest.memMiB += q.memMiB
 		rest.claiming += q.claiming
 		rest.blocked += q.blocked
 		rest.wait = max(rest.wait, q.wait)
 	}
-	return append(all[:guaranteesInMetrics], rest)
+	return append(all[:maxGuaranteedQueues], rest)
 }

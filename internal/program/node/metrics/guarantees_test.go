@@ -81,12 +81,12 @@ func TestGuaranteeMetricsDescribeTheWaitingJobs(t *testing.T) {
 
 func TestGuaranteeMetricsAreBounded(t *testing.T) {
 	quotas := []*fsm.Quota{{Queue: "z", GuaranteedCores: 1}}
-	for i := range guaranteesInMetrics + 2 {
+	for i := range maxGuaranteedQueues + 2 {
 		quotas = append(quotas, &fsm.Quota{Queue: fmt.Sprint("q", i), GuaranteedCores: 1})
 	}
 	got := scrapedGuarantees(t, quotas, []*fsm.Claim{{Queue: "z", DriverId: "d", SinceMs: 1_000, FreeMs: 2_000, Problem: "unused room"}})
-	if len(got) != 1+5*(guaranteesInMetrics+1) || got["cores "] != 3 || got["longest_wait_seconds z"] != 99 {
-		t.Errorf("metrics = %v, want %d queues, among them the one that waits, and 3 cores for the rest", got, guaranteesInMetrics)
+	if len(got) != 1+5*(maxGuaranteedQueues+1) || got["cores "] != 3 || got["longest_wait_seconds z"] != 99 {
+		t.Errorf("metrics = %v, want %d queues, among them the one that waits, and 3 cores for the rest", got, maxGuaranteedQueues)
 	}
 }
 

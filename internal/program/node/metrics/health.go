@@ -10,11 +10,17 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 )
 
-// Health exports what this node would tell 'cluster health'.
+// The collectors in this file export what 'ha-dispatcher cluster health' reports, so that alerts and the command agree.
+
+// Health is a collector for the health of the cluster and its members, as one node sees it.
 type Health struct {
-	Self    string
+	// Self is the ID of the node.
+	Self string
+	// Cluster describes the cluster. It gets a canceled context, and must then respond with what the node already
+	// knows.
 	Cluster func(context.Context) (api.Cluster, error)
-	ViewOf  func(*api.Cluster) nodeadmin.View
+	// ViewOf converts that description for package nodeadmin, which judges it.
+	ViewOf func(*api.Cluster) nodeadmin.View
 }
 
 var (
@@ -30,14 +36,14 @@ var (
 		"1 if this node has a warning about the member. A node without a leader reports only on itself.", []string{"member"}, nil)
 )
 
-// Describe sends the descriptions of the metrics.
+// Describe implements prometheus.Collector.
 func (Health) Describe(out chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{clusterHasLeader, clusterVoters, clusterCanLose, memberHealthy, memberCannotLead, memberWarning} {
 		out <- d
 	}
 }
 
-// Collect sends the metrics.
+// Collect implements prometheus.Collector.
 func (h Health) Collect(out chan<- prometheus.Metric) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel() // a scrape must not wait for a leader
@@ -46,7 +52,8 @@ func (h Health) Collect(out chan<- prometheus.Metric) {
 		out <- prometheus.NewInvalidMetric(clusterHasLeader, err)
 		return
 	}
-	if c.Problem != "" { // it is not part of the cluster, so what it knows about the others is outdated
+	// A node with a problem of its own is not part of the cluster, so what it knows about the members is outdated.
+	if c.Problem != "" {
 		c.Leader, c.Nodes = "", []api.ClusterNode{{ID: h.Self}}
 	}
 	gauge := func(d *prometheus.Desc, value int, labels ...string) {
@@ -72,7 +79,7 @@ func oneIf(condition bool) int {
 	return 0
 }
 
-// Certificates exports the expiry and renewal times of a node's certificates.
+// Certificates is a collector for the expiry and renewal times of the certificates that the function returns.
 type Certificates func() []*fsm.Certificate
 
 var (
@@ -82,42 +89,48 @@ var (
 		"When each of this node's certificates is due for renewal.", []string{"file"}, nil)
 )
 
-func (Certificates) Describe(ch chan<- *prometheus.Desc) {
-	ch <- certificateExpiration
-	ch <- certificateRenewal
+// Describe implements prometheus.Collector.
+func (Certificates) Describe(out chan<- *prometheus.Desc) {
+	out <- certificateExpiration
+	out <- certificateRenewal
 }
 
-func (m Certificates) Collect(ch chan<- prometheus.Metric) {
-	for _, c := range m() {
-		ch <- prometheus.MustNewConstMetric(certificateExpiration, prometheus.GaugeValue, float64(c.ExpiresMs)/1000, c.File)
-		ch <- prometheus.MustNewConstMetric(certificateRenewal, prometheus.GaugeValue, float64(c.RenewMs)/1000, c.File)
+// Collect implements prometheus.Collector.
+func (f Certificates) Collect(out chan<- prometheus.Metric) {
+	for _, c := range f() {
+		out <- prometheus.MustNewConstMetric(certificateExpiration, prometheus.GaugeValue, float64(c.ExpiresMs)/1000, c.File)
+		out <- prometheus.MustNewConstMetric(certificateRenewal, prometheus.GaugeValue, float64(c.RenewMs)/1000, c.File)
 	}
 }
 
-// ExpiringTokens exports the number of expiring tokens. It omits their names, which only operators may see.
+// ExpiringTokens is a collector for the number of tokens that the function returns. It omits their names, which only
+// operators may see.
 type ExpiringTokens func() []api.ExpiringToken
 
-var tokensExpiring = prometheus.NewDesc("ha_dispatcher_tokens_expiring", "Tokens that are in use, and expire soon or have just expired.", nil, nil)
+var tokensExpiring = prometheus.NewDesc("ha_dispatcher_tokens_expiring",
+	"Tokens that are in use, and expire soon or have just expired.", nil, nil)
 
-func (ExpiringTokens) Describe(ch chan<- *prometheus.Desc) { ch <- tokensExpiring }
+// Describe implements prometheus.Collector.
+func (ExpiringTokens) Describe(out chan<- *prometheus.Desc) { out <- tokensExpiring }
 
-func (m ExpiringTokens) Collect(ch chan<- prometheus.Metric) {
-	ch <- prometheus.MustNewConstMetric(tokensExpiring, prometheus.GaugeValue, float64(len(m())))
+// Collect implements prometheus.Collector.
+func (f ExpiringTokens) Collect(out chan<- prometheus.Metric) {
+	out <- prometheus.MustNewConstMetric(tokensExpiring, prometheus.GaugeValue, float64(len(f())))
 }
 
-// Deadlocks counts the drivers and applications that are deadlocked.
+// Deadlocks is a collector for the number of drivers and applications in the deadlocks that the function returns.
 type Deadlocks func() []api.Deadlock
 
 var deadlockedDrivers = prometheus.NewDesc("ha_dispatcher_deadlocked_drivers",
 	"Deadlocked drivers and client-mode applications. The certainty is either certain or probable.", []string{"certainty"}, nil)
 
-// Describe sends the description of the metric.
+// Describe implements prometheus.Collector.
 func (Deadlocks) Describe(out chan<- *prometheus.Desc) { out <- deadlockedDrivers }
 
-// Collect sends the metric.
-func (d Deadlocks) Collect(out chan<- prometheus.Metric) {
+// Collect implements prometheus.Collector.
+func (f Deadlocks) Collect(out chan<- prometheus.Metric) {
 	count := make(map[bool]float64) // by whether it is only probable
-	for _, one := range d() {
+	for _, one := range f() {
 		count[one.Probable] += float64(len(one.Drivers) + len(one.Applications))
 	}
 	out <- prometheus.MustNewConstMetric(deadlockedDrivers, prometheus.GaugeValue, count[false], "certain")

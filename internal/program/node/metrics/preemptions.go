@@ -9,14 +9,16 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 )
 
-// Preemptions counts preempted executors. A node counts only while it leads, so the counters of all nodes
-// can be added up, and replaying the log after a restart adds nothing.
+// Preemptions is a collector that counts preempted executors. It counts only while Lead runs, so the counters of all
+// nodes can be added up, and replaying the log after a restart adds nothing.
 type Preemptions struct {
 	state       *fsm.State
-	queues      map[string]bool // those with series of their own; the configuration bounds their number
-	taken, lost *prometheus.CounterVec
+	queues      map[string]bool        // the queues with series of their own; the configuration bounds their number
+	taken, lost *prometheus.CounterVec // by the queue that gains the room, and by the one that loses it
 }
 
+// NewPreemptions returns counters that start at zero. The default queue and the declared ones, which are the keys of
+// declared, get series of their own.
 func NewPreemptions(state *fsm.State, declared map[string]float64) *Preemptions {
 	counter := func(name, help string) *prometheus.CounterVec {
 		opts := prometheus.CounterOpts{Namespace: "ha_dispatcher", Subsystem: "preemption", Name: name, Help: help}
@@ -30,20 +32,21 @@ func NewPreemptions(state *fsm.State, declared map[string]float64) *Preemptions 
 	for name := range declared {
 		p.queues[name] = true
 	}
-	for name := range p.queues { // Prometheus sees no increase in the first value of a series
+	// Create the series at zero, because Prometheus sees no increase in the first value of a series.
+	for name := range p.queues {
 		p.taken.WithLabelValues(name)
 		p.lost.WithLabelValues(name)
 	}
 	return p
 }
 
-// Lead counts the preemptions that are committed until ctx ends.
+// Lead counts the preemptions that are committed until ctx ends. Pass it to raftstore.Store.RunWhileLeader.
 func (p *Preemptions) Lead(ctx context.Context, _ uint64) error {
 	feed := p.state.Feed()
 	var buffer []fsm.Change
 	for next := feed.Next(); ctx.Err() == nil; {
-		changes, lost, wake := feed.SinceInto(buffer, next, 0)
-		if lost {
+		changes, overrun, wake := feed.SinceInto(buffer, next, 0)
+		if overrun { // the feed has dropped these changes, so they go uncounted
 			next = feed.Next()
 			continue
 		}
@@ -59,9 +62,10 @@ func (p *Preemptions) Lead(ctx context.Context, _ uint64) error {
 	return nil
 }
 
+// count counts c if it is the notice of a preemption.
 func (p *Preemptions) count(c *fsm.Change) {
 	e := c.Executor
-	// A preempted executor gets a second notice, without a deadline, if its agent is drained.
+	// A preempted executor gets a second notice, without a deadline, if its agent is drained. That one must not count.
 	if e == nil || c.Event != fsm.EventLeave || e.PreemptedBy == "" || e.LeaveByMs == 0 {
 		return
 	}
@@ -73,7 +77,7 @@ func (p *Preemptions) count(c *fsm.Change) {
 	p.lost.WithLabelValues(p.label(loser)).Inc()
 }
 
-// label returns the name of a declared queue, or else "".
+// label returns the label of a queue, which is "" for all queues without series of their own.
 func (p *Preemptions) label(queue string) string {
 	if p.queues[queue] {
 		return queue

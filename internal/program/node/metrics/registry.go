@@ -18,11 +18,14 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// Registry is a Prometheus registry with a shortcut for collectors that can gather their own series.
+// Registry is a Prometheus registry with a shortcut for collectors that are also a prometheus.Gatherer. Such a
+// collector builds its own metric families, which saves the registry's work for each of its series.
 type Registry struct {
 	*prometheus.Registry
-	private bool // only /metrics reads the Registry, so it need not have all series
-	direct  []prometheus.Gatherer
+	// private means that only Handler reads the embedded Registry. The shortcut bypasses that Registry, so it is not
+	// taken if the embedding program may gather from it.
+	private bool
+	direct  []prometheus.Gatherer // the collectors that take the shortcut
 }
 
 // NewRegistry wraps the registry of the program that embeds the node. If shared is nil, NewRegistry creates a private
@@ -36,7 +39,7 @@ func NewRegistry(shared *prometheus.Registry) *Registry {
 	return &Registry{Registry: own, private: true}
 }
 
-// Register must not be called concurrently with Gather.
+// Register registers a collector. It must not be called concurrently with Gather.
 func (r *Registry) Register(c prometheus.Collector) error {
 	if g, gathers := c.(prometheus.Gatherer); gathers && r.private {
 		r.direct = append(r.direct, g)
@@ -45,25 +48,26 @@ func (r *Registry) Register(c prometheus.Collector) error {
 	return r.Registry.Register(c)
 }
 
-// Gather returns all metrics, sorted by name.
+// Gather returns the metrics of all collectors, sorted by name.
 func (r *Registry) Gather() ([]*dto.MetricFamily, error) {
 	all, err := r.Registry.Gather()
 	for _, g := range r.direct {
-		more, failure := g.Gather()
-		all, err = append(all, more...), errors.Join(err, failure)
+		more, gatherErr := g.Gather()
+		all, err = append(all, more...), errors.Join(err, gatherErr)
 	}
 	slices.SortFunc(all, func(a, b *dto.MetricFamily) int { return strings.Compare(a.GetName(), b.GetName()) })
 	return all, err
 }
 
-// Handler serves /metrics. For scrapers that ask for gzip as Prometheus does, it uses a faster level than promhttp.
+// Handler returns the handler of /metrics. If a scraper accepts exactly gzip, as Prometheus does, the handler
+// compresses the response itself, at a faster level than promhttp would.
 func (r *Registry) Handler() http.Handler {
 	metrics := promhttp.HandlerFor(r, promhttp.HandlerOpts{Registry: r.Registry})
 	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		if req.Header.Get("Accept-Encoding") == "gzip" {
 			req = req.Clone(req.Context())
 			req.Header.Del("Accept-Encoding")
-			compressed := &fastGzip{ResponseWriter: w}
+			compressed := &gzipResponseWriter{ResponseWriter: w}
 			defer compressed.close()
 			w = compressed
 		}
@@ -71,31 +75,33 @@ func (r *Registry) Handler() http.Handler {
 	})
 }
 
-// fastGzip compresses a response, unless it is an error.
-type fastGzip struct {
+// gzipResponseWriter compresses a response, unless it is an error. promhttp calls WriteHeader only for errors, so a
+// call before the first Write turns compression off.
+type gzipResponseWriter struct {
 	http.ResponseWriter
-	plain bool
-	z     *gzip.Writer
+	plain bool         // the response is not compressed
+	gz    *gzip.Writer // nil until the first compressed Write
 }
 
-func (w *fastGzip) WriteHeader(status int) {
-	w.plain = w.z == nil
+func (w *gzipResponseWriter) WriteHeader(status int) {
+	w.plain = w.gz == nil
 	w.ResponseWriter.WriteHeader(status)
 }
 
-func (w *fastGzip) Write(p []byte) (int, error) {
+func (w *gzipResponseWriter) Write(p []byte) (int, error) {
 	if w.plain {
 		return w.ResponseWriter.Write(p)
 	}
-	if w.z == nil {
+	if w.gz == nil {
 		w.Header().Set("Content-Encoding", "gzip")
-		w.z, _ = gzip.NewWriterLevel(w.ResponseWriter, gzip.BestSpeed) // the level is valid
+		w.gz, _ = gzip.NewWriterLevel(w.ResponseWriter, gzip.BestSpeed) // the level is valid
 	}
-	return w.z.Write(p)
+	return w.gz.Write(p)
 }
 
-func (w *fastGzip) close() {
-	if w.z != nil {
-		_ = w.z.Close() // an error means that the scraper is gone
+// close flushes the compressed stream, if there is one.
+func (w *gzipResponseWriter) close() {
+	if w.gz != nil {
+		_ = w.gz.Close() // an error means that the scraper is gone
 	}
 }

@@ -18,23 +18,25 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 )
 
-// certificateSource is a file with certificates that a node uses.
+// certificateSource is a certificate file or CA file that the node uses.
 type certificateSource struct {
 	file string
-	// current returns the certificate in use that decides how long the file works, or nil.
+	// current returns the certificate in use that determines when the file stops working, or nil.
 	current func() *x509.Certificate
-	// failed returns why the changed file cannot be used, or nil. It is optional.
-	failed  func() error
-	restart bool // the node reads the file only when it starts
+	// reloadErr returns why the changed file cannot be used, or nil. It is nil for CA files.
+	reloadErr    func() error
+	needsRestart bool // the node reads the file only when it starts
 }
 
-// certificateSources returns the node's files.
+// certificateSources returns the files of Raft and of the HTTP ports. The key pairs must have been loaded.
 func (s *Set) certificateSources() (all []certificateSource) {
 	if files := s.cfg.Raft; files != nil {
-		all = append(all, certificateSource{file: files.CertFile, failed: func() error { return s.cfg.Store.CertificatesError() }, current: func() *x509.Certificate {
-			return nodeadmin.FirstToExpire(s.cfg.Store.Sidecar().Certificate())
-		}}, certificateSource{file: files.CAFile, current: func() *x509.Certificate {
-			_, ca := s.cfg.Store.Certificates()
+		store := s.cfg.Store
+		all = append(all, certificateSource{file: files.CertFile, reloadErr: store.CertificatesError, current: func() *x509.Certificate {
+			return nodeadmin.FirstToExpire(store.Sidecar().Certificate())
+		}})
+		all = append(all, certificateSource{file: files.CAFile, current: func() *x509.Certificate {
+			_, ca := store.Certificates()
 			return ca
 		}})
 	}
@@ -43,20 +45,21 @@ func (s *Set) certificateSources() (all []certificateSource) {
 		pair *filewatch.KeyPair
 	}{{s.cfg.REST, s.REST}, {s.cfg.Web, s.Web}} {
 		if port.pair != nil {
-			all = append(all, certificateSource{file: port.CertFile, failed: port.pair.Err, current: func() *x509.Certificate {
+			all = append(all, certificateSource{file: port.CertFile, reloadErr: port.pair.Err, current: func() *x509.Certificate {
 				return nodeadmin.FirstToExpire(port.pair.Current())
 			}})
 		}
 		if content, err := textfile.Read(port.ClientCAFile); err == nil {
 			ca := clientCA(content, time.Now())
-			all = append(all, certificateSource{file: port.ClientCAFile, current: func() *x509.Certificate { return ca }, restart: true})
+			current := func() *x509.Certificate { return ca }
+			all = append(all, certificateSource{file: port.ClientCAFile, current: current, needsRestart: true})
 		}
 	}
 	return all
 }
 
-// clientCA returns the CA in a PEM file that expires next. A CA that has already expired is only returned if all
-// have, because otherwise no client depends on it any more.
+// clientCA returns the CA in a PEM file that expires next, or nil if the file has none. It returns an expired CA only
+// if all have expired, because otherwise no client depends on that CA any more.
 func clientCA(file []byte, now time.Time) *x509.Certificate {
 	var all []*x509.Certificate
 	for block, more := pem.Decode(file); block != nil; block, more = pem.Decode(more) {
@@ -73,7 +76,7 @@ func clientCA(file []byte, now time.Time) *x509.Certificate {
 	return nil
 }
 
-// Certificates describes the certificates that this node currently uses, one per file.
+// Certificates describes the certificates that the node currently uses, one per file, with advice on how to renew each.
 func (s *Set) Certificates() (all []*fsm.Certificate) {
 	seen := map[string]bool{}
 	for _, source := range s.sources {
@@ -85,11 +88,13 @@ func (s *Set) Certificates() (all []*fsm.Certificate) {
 			continue
 		}
 		seen[file] = true
-		how := remedy(c)
-		if source.restart {
-			how += "; then remove the old CA from this file, and restart the node"
+		advice := remedy(c)
+		if source.needsRestart {
+			advice += "; then remove the old CA from this file, and restart the node"
 		}
-		all = append(all, &fsm.Certificate{File: file, RenewMs: nodeadmin.Renewal(c).UnixMilli(), ExpiresMs: c.NotAfter.UnixMilli(), Remedy: how})
+		all = append(all, &fsm.Certificate{
+			File: file, RenewMs: nodeadmin.Renewal(c).UnixMilli(), ExpiresMs: c.NotAfter.UnixMilli(), Remedy: advice,
+		})
 	}
 	return all
 }
@@ -98,16 +103,17 @@ func (s *Set) Certificates() (all []*fsm.Certificate) {
 // the previous certificate. A file that serves several ports may be yielded more than once.
 func (s *Set) ReloadErrors(yield func(file string, err error) bool) {
 	for _, source := range s.sources {
-		if source.failed == nil {
+		if source.reloadErr == nil {
 			continue
 		}
-		if err := source.failed(); err != nil && !yield(source.file, err) {
+		if err := source.reloadErr(); err != nil && !yield(source.file, err) {
 			return
 		}
 	}
 }
 
-// remedy says how to renew a certificate.
+// remedy tells an operator how to renew a certificate. That depends on whether 'ha-dispatcher tls create' has issued
+// it.
 func remedy(c *x509.Certificate) string {
 	id, hosts := certs.NodeOf(c)
 	switch {

@@ -39,29 +39,32 @@ type Set struct {
 	sources []certificateSource
 }
 
-// Load loads the certificates of the REST API and the web UI. A port that has the same certificate file as
-// Raft presents whatever Raft does, so that a new certificate is accepted on all of them or on none.
+// Load loads the key pairs of the REST API and the web UI.
+//
+// A port that has the same certificate file as Raft presents whatever certificate Raft does, so that a renewed
+// certificate is accepted on all of these ports or on none. On behalf of such a port, Raft also rejects a certificate
+// that drops cfg.PublicHost and all other names of the host.
 func Load(cfg Config) (_ *Set, err error) {
 	s := &Set{cfg: cfg}
-	if s.cfg.Raft != nil {
-		s.cfg.Store.Sidecar().RequireHost(func() string {
-			if s.sharesWithRaft(s.cfg.REST) || s.sharesWithRaft(s.cfg.Web) {
-				return s.cfg.PublicHost
+	if cfg.Raft != nil {
+		cfg.Store.Sidecar().RequireHost(func() string {
+			if s.sharesWithRaft(cfg.REST) || s.sharesWithRaft(cfg.Web) {
+				return cfg.PublicHost
 			}
 			return ""
 		})
 	}
-	if s.REST, err = s.loadKeyPair(s.cfg.REST); err != nil {
+	if s.REST, err = s.loadKeyPair(cfg.REST); err != nil {
 		return nil, fmt.Errorf("rest: server certificate: %w", err)
 	}
-	if s.Web, err = s.loadKeyPair(s.cfg.Web); err != nil {
+	if s.Web, err = s.loadKeyPair(cfg.Web); err != nil {
 		return nil, fmt.Errorf("pages: server certificate: %w", err)
 	}
 	s.sources = s.certificateSources()
 	return s, nil
 }
 
-// loadKeyPair returns nil for a port without TLS.
+// loadKeyPair loads the key pair of one port. It returns nil for a port without TLS.
 func (s *Set) loadKeyPair(port rest.TLSConfig) (*filewatch.KeyPair, error) {
 	if port.CertFile == "" {
 		return nil, nil
@@ -80,7 +83,8 @@ func (s *Set) loadKeyPair(port rest.TLSConfig) (*filewatch.KeyPair, error) {
 	return pair, nil
 }
 
-// sharesWithRaft reports whether a port's certificate file is currently Raft's, a link to it or a copy of it.
+// sharesWithRaft reports whether a port's certificate file is currently Raft's file, a link to it or a copy of it. This
+// can change while the node runs, so the result is not cached.
 func (s *Set) sharesWithRaft(port rest.TLSConfig) bool {
 	if s.cfg.Raft == nil || port.CertFile == "" {
 		return false

@@ -12,16 +12,17 @@ import (
 
 // The environment variables that configure TLS in libmesos.
 const (
-	envSSLEnabled = "LIBPROCESS_SSL_ENABLED"
-	envSSLCert    = "LIBPROCESS_SSL_CERT_FILE"
-	envSSLKey     = "LIBPROCESS_SSL_KEY_FILE"
-	envSSLCA      = "LIBPROCESS_SSL_CA_FILE"
-	envSSLVerify  = "LIBPROCESS_SSL_VERIFY_CERT"
-	envSSLVerify2 = "LIBPROCESS_SSL_VERIFY_SERVER_CERT" // its name since Mesos 1.10
+	envSSLEnabled      = "LIBPROCESS_SSL_ENABLED"
+	envSSLCert         = "LIBPROCESS_SSL_CERT_FILE"
+	envSSLKey          = "LIBPROCESS_SSL_KEY_FILE"
+	envSSLCA           = "LIBPROCESS_SSL_CA_FILE"
+	envSSLVerify       = "LIBPROCESS_SSL_VERIFY_CERT"
+	envSSLVerifyServer = "LIBPROCESS_SSL_VERIFY_SERVER_CERT" // the name of envSSLVerify since Mesos 1.10
 )
 
-// ForMesos builds a TLS configuration from libmesos' environment variables. It returns nil if TLS is off. Unlike
-// libmesos, it verifies the master's certificate by default.
+// ForMesos returns the TLS configuration for connections to Mesos, or nil if TLS is off. It reads the same environment
+// variables as libmesos, through env, so that the settings of Spark's dispatcher carry over. Unlike libmesos, it
+// verifies the master's certificate by default, and logs a warning if that is disabled.
 func ForMesos(env func(string) (string, bool), logger *slog.Logger) (*tls.Config, error) {
 	if on, err := boolVar(env, envSSLEnabled, false); err != nil || !on {
 		return nil, err
@@ -30,12 +31,13 @@ func ForMesos(env func(string) (string, bool), logger *slog.Logger) (*tls.Config
 	if err != nil {
 		return nil, err
 	}
-	verify2, err := boolVar(env, envSSLVerify2, true)
+	verifyServer, err := boolVar(env, envSSLVerifyServer, true)
 	if err != nil {
 		return nil, err
 	}
-	conf := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: !verify || !verify2} // only if the operator disables verification
-	if !verify || !verify2 {
+	// Either variable can turn verification off.
+	conf := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: !verify || !verifyServer}
+	if !verify || !verifyServer {
 		logger.Warn("the certificate of the Mesos master is not verified", "variable", envSSLVerify)
 	}
 	if file, _ := env(envSSLCA); file != "" {
@@ -61,7 +63,7 @@ func ForMesos(env func(string) (string, bool), logger *slog.Logger) (*tls.Config
 	return conf, nil
 }
 
-// boolVar parses a boolean environment variable the way libprocess does.
+// boolVar parses a boolean environment variable as libprocess does. It returns def if the variable is unset or empty.
 func boolVar(env func(string) (string, bool), name string, def bool) (bool, error) {
 	text, _ := env(name)
 	switch strings.ToLower(text) {

@@ -7,6 +7,11 @@ import (
 	"time"
 )
 
+// This file converts the serialized forms of Scala's and Java's library classes to Go values. Those forms are not
+// specified, and differ between Scala 2.11, 2.12 and 2.13. Many collections are written as a serialization proxy, whose
+// writeObject method writes the items.
+
+// The names of Scala's classes.
 const (
 	listProxy = "scala.collection.immutable.List$SerializationProxy"
 	listEnd   = "scala.collection.immutable.ListSerializeEnd$"
@@ -14,13 +19,12 @@ const (
 	end213    = "scala.collection.generic.SerializeEnd$"
 	module213 = "scala.runtime.ModuleSerializationProxy" // for a Scala object, for example None
 	mapProxy  = "scala.collection.immutable.HashMap$SerializationProxy"
-	smallMap  = "scala.collection.immutable.Map$"
+	smallMap  = "scala.collection.immutable.Map$" // the prefix of EmptyMap$ and of Map1 to Map4
 )
 
-// StringSlice returns a sequence of strings: an array, or a collection that
-// Scala 2.11 to 2.13 creates from one (WrappedArray, ArraySeq, List, and any
-// that 2.13 writes as a list of items). It returns a *TypeError for anything
-// else.
+// StringSlice converts a sequence of strings: an array, or a collection that Scala 2.11 to 2.13 creates from one
+// (WrappedArray, ArraySeq, List, and any that 2.13 writes as a list of items). Null is an empty sequence. It returns a
+// *TypeError for anything else.
 func StringSlice(v Value) ([]string, error) {
 	items, err := sequence(v)
 	if err != nil {
@@ -30,13 +34,14 @@ func StringSlice(v Value) ([]string, error) {
 	for _, item := range items {
 		s, isText := item.(string)
 		if !isText {
-			return nil, mismatch("a string in "+ClassName(v), item)
+			return nil, typeError("a string in "+ClassName(v), item)
 		}
 		out = append(out, s)
 	}
 	return out, nil
 }
 
+// sequence returns the items of any of the sequences that StringSlice accepts.
 func sequence(v Value) ([]Value, error) {
 	switch v := v.(type) {
 	case nil:
@@ -44,7 +49,7 @@ func sequence(v Value) ([]Value, error) {
 	case *Array:
 		return v.Items, nil
 	case *Object:
-		switch kind(v) {
+		switch scalaClassName(v) {
 		case "scala.collection.immutable.Nil$":
 			return nil, nil
 		case "scala.collection.mutable.WrappedArray$ofRef":
@@ -54,28 +59,28 @@ func sequence(v Value) ([]Value, error) {
 		case "scala.collection.mutable.ArraySeq$ofRef":
 			return arrayField(v, "array", -1)
 		case proxy213:
-			return proxied(v)
+			return proxyItems(v)
 		case "scala.collection.mutable.ArraySeq":
 			n, _ := v.Field("length")
 			length, isInt := n.(int32)
 			if !isInt {
-				return nil, mismatch("the length of an ArraySeq", n)
+				return nil, typeError("the length of an ArraySeq", n)
 			}
 			return arrayField(v, "array", int(length))
 		case listProxy:
-			return untilEnd(v)
+			return listItems(v)
 		}
 	}
-	return nil, mismatch("a sequence", v)
+	return nil, typeError("a sequence", v)
 }
 
-// arrayField returns the backing array of a collection; length is the number of
+// arrayField returns the items of a collection's backing array, which is in the named field. length is the number of
 // items in use, or negative for all.
 func arrayField(o *Object, name string, length int) ([]Value, error) {
 	field, _ := o.Field(name)
 	a, isArray := field.(*Array)
 	if !isArray || length > len(a.Items) {
-		return nil, mismatch("the array of "+o.Class.Name, field)
+		return nil, typeError("the array of "+o.Class.Name, field)
 	}
 	if length < 0 {
 		return a.Items, nil
@@ -83,35 +88,36 @@ func arrayField(o *Object, name string, length int) ([]Value, error) {
 	return a.Items[:length], nil
 }
 
-func untilEnd(o *Object) ([]Value, error) {
+// listItems returns the items of a List before Scala 2.13, which are followed by an end marker.
+func listItems(o *Object) ([]Value, error) {
 	var items []Value
-	for _, v := range objects(o.Extra(listProxy)) {
+	for _, v := range withoutBlockData(o.Extra(listProxy)) {
 		if ClassName(v) == listEnd {
 			return items, nil
 		}
 		items = append(items, v)
 	}
-	return nil, mismatch("the end of a List", nil)
+	return nil, typeError("the end of a List", nil)
 }
 
-// proxied returns the items of a Scala 2.13 collection. Scala writes their
+// proxyItems returns the items of a Scala 2.13 collection. Scala writes their
 // number and then the items, or -1, the items and an end marker if it does not
 // know the number in advance.
-func proxied(o *Object) ([]Value, error) {
+func proxyItems(o *Object) ([]Value, error) {
 	extra := o.Extra(proxy213)
 	if len(extra) == 0 {
-		return nil, mismatch("the number of items", nil)
+		return nil, typeError("the number of items", nil)
 	}
 	count, isBlock := extra[0].([]byte)
 	if !isBlock || len(count) != 4 {
-		return nil, mismatch("the number of items", extra[0])
+		return nil, typeError("the number of items", extra[0])
 	}
-	items := objects(extra)
+	items := withoutBlockData(extra)
 	n := int(int32(binary.BigEndian.Uint32(count)))
 	if n < 0 {
 		n = len(items) - 1
-		if n < 0 || kind(items[n]) != end213 {
-			return nil, mismatch("the end of a collection", nil)
+		if n < 0 || scalaClassName(items[n]) != end213 {
+			return nil, typeError("the end of a collection", nil)
 		}
 		items = items[:n]
 	}
@@ -121,9 +127,9 @@ func proxied(o *Object) ([]Value, error) {
 	return items, nil
 }
 
-// kind returns the class of a value. Since 2.13, a Scala object (a singleton) is
-// written as the name of its class.
-func kind(v Value) string {
+// scalaClassName is like ClassName, but also recognizes a Scala object (a singleton), which Scala 2.13 writes as a
+// proxy that names its class.
+func scalaClassName(v Value) string {
 	if o, isObject := v.(*Object); isObject && o.Class.Name == module213 {
 		field, _ := o.Field("moduleClass")
 		if class, isClass := field.(*Class); isClass && class != nil {
@@ -133,8 +139,8 @@ func kind(v Value) string {
 	return ClassName(v)
 }
 
-// objects returns extra without the block data.
-func objects(extra []any) []Value {
+// withoutBlockData returns the objects in a Part.Extra.
+func withoutBlockData(extra []any) []Value {
 	var out []Value
 	for _, e := range extra {
 		if _, isBlock := e.([]byte); !isBlock {
@@ -144,9 +150,8 @@ func objects(extra []any) []Value {
 	return out
 }
 
-// StringMap returns a map of strings: one of Scala's immutable maps (Map1 to
-// Map4, HashMap; in 2.13, any map) or of java.util's HashMap and
-// ConcurrentHashMap. It returns a *TypeError for anything else.
+// StringMap converts a map of strings: one of Scala's immutable maps (Map1 to Map4, HashMap; in 2.13, any map), or
+// java.util's HashMap or ConcurrentHashMap. Null is an empty map. It returns a *TypeError for anything else.
 func StringMap(v Value) (map[string]string, error) {
 	pairs, err := mapPairs(v)
 	if err != nil {
@@ -156,29 +161,30 @@ func StringMap(v Value) (map[string]string, error) {
 	for i := 0; i+1 < len(pairs); i += 2 {
 		key, isText := pairs[i].(string)
 		if !isText {
-			return nil, mismatch("a string as key in "+ClassName(v), pairs[i])
+			return nil, typeError("a string as key in "+ClassName(v), pairs[i])
 		}
 		if out[key], isText = pairs[i+1].(string); !isText {
-			return nil, mismatch("a string as value in "+ClassName(v), pairs[i+1])
+			return nil, typeError("a string as value in "+ClassName(v), pairs[i+1])
 		}
 	}
 	return out, nil
 }
 
-// mapPairs returns alternating keys and values.
+// mapPairs returns the alternating keys and values of any of the maps that StringMap accepts.
 func mapPairs(v Value) ([]Value, error) {
 	o, isObject := v.(*Object)
 	if !isObject {
 		if v == nil {
 			return nil, nil
 		}
-		return nil, mismatch("a map", v)
+		return nil, typeError("a map", v)
 	}
 	var pairs []Value
-	switch name := kind(o); name {
+	switch name := scalaClassName(o); name {
 	case smallMap + "EmptyMap$":
 	case smallMap + "Map1", smallMap + "Map2", smallMap + "Map3", smallMap + "Map4":
-		// Scala 2.13 adds the class to the name of a private field.
+		// MapN has the fields key1, value1 and so on up to N. Scala 2.13 may prefix a private field with the name of
+		// its class.
 		mangled := strings.ReplaceAll(name, ".", "$") + "$$"
 		for i := '1'; i <= rune(name[len(name)-1]); i++ {
 			for _, part := range []string{"key", "value"} {
@@ -190,26 +196,26 @@ func mapPairs(v Value) ([]Value, error) {
 			}
 		}
 	case proxy213:
-		return tuples(o)
+		return tuplePairs(o)
 	case mapProxy, "java.util.HashMap":
-		pairs = objects(o.Extra(name))
+		pairs = withoutBlockData(o.Extra(name))
 	case "java.util.concurrent.ConcurrentHashMap":
-		pairs = objects(o.Extra(name))
+		pairs = withoutBlockData(o.Extra(name))
 		if n := len(pairs); n >= 2 && pairs[n-1] == nil && pairs[n-2] == nil { // the end marker
 			pairs = pairs[:n-2]
 		}
 	default:
-		return nil, mismatch("a map", v)
+		return nil, typeError("a map", v)
 	}
 	if len(pairs)%2 != 0 {
-		return nil, mismatch("pairs in a map", nil)
+		return nil, typeError("pairs in a map", nil)
 	}
 	return pairs, nil
 }
 
-// tuples returns the entries of a Scala 2.13 map.
-func tuples(o *Object) ([]Value, error) {
-	items, err := proxied(o)
+// tuplePairs returns the alternating keys and values of a Scala 2.13 map, which is written as a sequence of tuples.
+func tuplePairs(o *Object) ([]Value, error) {
+	items, err := proxyItems(o)
 	if err != nil {
 		return nil, err
 	}
@@ -217,7 +223,7 @@ func tuples(o *Object) ([]Value, error) {
 	for _, item := range items {
 		t, isObject := item.(*Object)
 		if !isObject || t.Class.Name != "scala.Tuple2" {
-			return nil, mismatch("a pair in a map", item)
+			return nil, typeError("a pair in a map", item)
 		}
 		key, _ := t.Field("_1")
 		value, _ := t.Field("_2")
@@ -228,7 +234,7 @@ func tuples(o *Object) ([]Value, error) {
 
 // Option returns the value of a scala.Option and whether there is one.
 func Option(v Value) (Value, bool, error) {
-	switch kind(v) {
+	switch scalaClassName(v) {
 	case "scala.None$":
 		return nil, false, nil
 	case "scala.Some":
@@ -239,7 +245,7 @@ func Option(v Value) (Value, bool, error) {
 			}
 		}
 	}
-	return nil, false, mismatch("an Option", v)
+	return nil, false, typeError("an Option", v)
 }
 
 // Time converts a java.util.Date.
@@ -252,7 +258,7 @@ func Time(v Value) (time.Time, error) {
 			}
 		}
 	}
-	return time.Time{}, mismatch(date, v)
+	return time.Time{}, typeError(date, v)
 }
 
 // ProtobufBytes returns the encoded message of a serialised Java protobuf
@@ -261,7 +267,7 @@ func Time(v Value) (time.Time, error) {
 func ProtobufBytes(v Value, class string) ([]byte, error) {
 	o, isObject := v.(*Object)
 	if !isObject || !strings.HasSuffix(o.Class.Name, "$SerializedForm") {
-		return nil, mismatch("a protobuf message", v)
+		return nil, typeError("a protobuf message", v)
 	}
 	name, _ := o.Field("messageClassName")
 	text, _ := name.(string)
@@ -271,7 +277,7 @@ func ProtobufBytes(v Value, class string) ([]byte, error) {
 	field, _ := o.Field("asBytes")
 	a, isArray := field.(*Array)
 	if !isArray || a.Class.Name != "[B" {
-		return nil, mismatch("the bytes of a protobuf message", field)
+		return nil, typeError("the bytes of a protobuf message", field)
 	}
 	return a.Bytes, nil
 }
@@ -285,4 +291,5 @@ func (e *TypeError) Error() string {
 	return fmt.Sprintf("javaser: expected %s, found %s", e.Want, e.Got)
 }
 
-func mismatch(want string, v Value) error { return &TypeError{Want: want, Got: ClassName(v)} }
+// typeError returns the error for finding v where want was expected.
+func typeError(want string, v Value) error { return &TypeError{Want: want, Got: ClassName(v)} }

@@ -7,7 +7,7 @@ import (
 	"math"
 )
 
-// Kinds of errors in a stream; a [SyntaxError] wraps one of them.
+// The kinds of errors in a stream. A [SyntaxError] wraps one of them.
 var (
 	ErrNotStream = errors.New("not a Java serialisation stream")
 	ErrTruncated = errors.New("the stream ends too early")
@@ -54,11 +54,12 @@ func (l Limits) withDefaults() Limits {
 	return l
 }
 
-// The marks (type codes) in the stream (specification, section 6.4.2).
+// The constants of the stream format (specification, section 6.4.2).
 const (
 	magic   = 0xaced
 	version = 5
 
+	// Type codes, which start each element.
 	tcNull           = 0x70
 	tcReference      = 0x71
 	tcClassDesc      = 0x72
@@ -75,8 +76,10 @@ const (
 	tcProxyClassDesc = 0x7d
 	tcEnum           = 0x7e
 
+	// baseHandle is the first handle that a stream assigns.
 	baseHandle = 0x7e0000
 
+	// The bits of Class.Flags.
 	scWriteMethod    = 0x01
 	scSerializable   = 0x02
 	scExternalizable = 0x04
@@ -84,17 +87,17 @@ const (
 	scEnum           = 0x10
 )
 
-// Decode decodes a stream that contains exactly one value. Errors are
-// *SyntaxError.
+// Decode decodes a stream that contains exactly one value. Any error is a *SyntaxError. Byte slices in the result share
+// memory with data.
 func Decode(data []byte, limits Limits) (v Value, err error) {
 	d := &decoder{data: data, limits: limits.withDefaults()}
 	defer func() {
 		if p := recover(); p != nil {
-			fault, ours := p.(*SyntaxError)
+			syntaxErr, ours := p.(*SyntaxError)
 			if !ours {
 				panic(p)
 			}
-			v, err = nil, fault
+			v, err = nil, syntaxErr
 		}
 	}()
 	if len(data) > d.limits.Bytes {
@@ -103,36 +106,39 @@ func Decode(data []byte, limits Limits) (v Value, err error) {
 	if len(data) < 4 || d.u16() != magic || d.u16() != version {
 		d.fail(ErrNotStream, "")
 	}
-	v = d.content(d.mark())
+	v = d.content(d.typeCode())
 	if d.pos != len(d.data) {
 		d.fail(ErrSyntax, "%d bytes follow the value", len(d.data)-d.pos)
 	}
 	return v, nil
 }
 
-// decoder reads one stream. Its methods panic with a *SyntaxError, which Decode
-// returns. Otherwise, the error handling would obscure a dozen recursive rules.
+// decoder is a recursive descent parser for one stream. Most of its methods are named after rules of the
+// specification's grammar. They panic with a *SyntaxError, which Decode recovers, because returning errors would
+// obscure a dozen recursive rules.
 type decoder struct {
 	data    []byte
 	pos     int
 	limits  Limits
-	depth   int
-	values  int
-	handles []Value
+	depth   int     // the current nesting, for Limits.Depth
+	values  int     // the count so far, for Limits.Values
+	handles []Value // the values that references can refer to, by handle - baseHandle
 }
 
+// fail aborts the decoding with an error of the given kind. It does not return.
 func (d *decoder) fail(err error, format string, args ...any) {
 	panic(&SyntaxError{Offset: d.pos, Err: err, Detail: fmt.Sprintf(format, args...)})
 }
 
-// spend counts n values against the limit before memory is allocated for them.
-func (d *decoder) spend(n int) {
+// reserve counts n values against Limits.Values. Call it before allocating memory for them.
+func (d *decoder) reserve(n int) {
 	if n < 0 || n > d.limits.Values-d.values {
 		d.fail(ErrLimit, "more than %d values", d.limits.Values)
 	}
 	d.values += n
 }
 
+// take consumes n bytes, and returns them without copying.
 func (d *decoder) take(n int) []byte {
 	if n < 0 || n > len(d.data)-d.pos {
 		d.fail(ErrTruncated, "%d bytes expected, %d are left", n, len(d.data)-d.pos)
@@ -146,9 +152,10 @@ func (d *decoder) u16() uint16 { return binary.BigEndian.Uint16(d.take(2)) }
 func (d *decoder) i32() int32  { return int32(binary.BigEndian.Uint32(d.take(4))) }
 func (d *decoder) i64() int64  { return int64(binary.BigEndian.Uint64(d.take(8))) }
 
-func (d *decoder) utf() string { return d.text(int(d.u16())) }
+// utf reads a string in modified UTF-8 that is preceded by its length.
+func (d *decoder) utf() string { return d.utfOfLength(int(d.u16())) }
 
-func (d *decoder) text(n int) string {
+func (d *decoder) utfOfLength(n int) string {
 	raw := d.take(n)
 	s, ok := decodeUTF(raw)
 	if !ok {
@@ -157,8 +164,8 @@ func (d *decoder) text(n int) string {
 	return s
 }
 
-// mark reads the byte that starts a content element, and skips resets.
-func (d *decoder) mark() byte {
+// typeCode reads the byte that starts the next element. It skips resets, which discard all handles.
+func (d *decoder) typeCode() byte {
 	for {
 		tc := d.u8()
 		if tc != tcReset {
@@ -171,13 +178,14 @@ func (d *decoder) mark() byte {
 	}
 }
 
-// assign gives v the next handle. Objects get theirs before they are complete,
-// because their fields may refer to them.
-func (d *decoder) assign(v Value) {
-	d.spend(1)
+// newHandle gives v the next handle. An object gets its handle before it is complete, because its fields may refer to
+// it.
+func (d *decoder) newHandle(v Value) {
+	d.reserve(1)
 	d.handles = append(d.handles, v)
 }
 
+// reference reads a handle, and returns the earlier value that it refers to.
 func (d *decoder) reference() Value {
 	h := int64(d.i32()) - baseHandle
 	if h < 0 || h >= int64(len(d.handles)) {
@@ -186,7 +194,7 @@ func (d *decoder) reference() Value {
 	return d.handles[h]
 }
 
-// content reads the object after its mark.
+// content reads the value that starts with the type code tc, which has already been consumed.
 func (d *decoder) content(tc byte) Value {
 	d.depth++
 	if d.depth > d.limits.Depth {
@@ -209,8 +217,8 @@ func (d *decoder) content(tc byte) Value {
 	case tcEnum:
 		return d.enum()
 	case tcClass:
-		c := d.classDesc(d.mark())
-		d.assign(c)
+		c := d.classDesc(d.typeCode())
+		d.newHandle(c)
 		return c
 	case tcClassDesc, tcProxyClassDesc:
 		return d.classDesc(tc)
@@ -223,19 +231,20 @@ func (d *decoder) content(tc byte) Value {
 	return nil
 }
 
+// string reads a string object of n bytes. Unlike the strings that utf reads, it gets a handle.
 func (d *decoder) string(n int64) string {
 	if n < 0 || n > math.MaxInt32 {
 		d.fail(ErrSyntax, "a string of %d bytes", n)
 	}
-	s := d.text(int(n))
-	d.assign(s)
+	s := d.utfOfLength(int(n))
+	d.newHandle(s)
 	return s
 }
 
 func (d *decoder) enum() *Enum {
-	e := &Enum{Class: d.needClass(d.mark())}
-	d.assign(e)
-	name, isText := d.content(d.mark()).(string)
+	e := &Enum{Class: d.requiredClass(d.typeCode())}
+	d.newHandle(e)
+	name, isText := d.content(d.typeCode()).(string)
 	if !isText {
 		d.fail(ErrSyntax, "an enum constant without a name")
 	}
@@ -243,21 +252,21 @@ func (d *decoder) enum() *Enum {
 	return e
 }
 
+// array reads an array. The name of its class is "[" followed by the type code of its items.
 func (d *decoder) array() *Array {
-	c := d.needClass(d.mark())
+	c := d.requiredClass(d.typeCode())
 	if len(c.Name) < 2 || c.Name[0] != '[' {
 		d.fail(ErrSyntax, "array of class %q", c.Name)
 	}
 	a := &Array{Class: c}
-	d.assign(a)
+	d.newHandle(a)
 	n := int(d.i32())
 	if c.Name[1] == 'B' {
 		a.Bytes = d.take(n)
 		return a
 	}
-	d.spend(n)
-	// Each item takes at least one byte, so a short stream cannot allocate
-	// much.
+	d.reserve(n)
+	// Each item takes at least one byte, so a short stream cannot make this allocate much.
 	if n > len(d.data)-d.pos {
 		d.fail(ErrTruncated, "array of %d items", n)
 	}
@@ -268,7 +277,7 @@ func (d *decoder) array() *Array {
 	return a
 }
 
-// value reads a field or array item of the given type.
+// value reads a field or an array item. code is its type, as in FieldType.Type.
 func (d *decoder) value(code byte) Value {
 	switch code {
 	case 'B':
@@ -288,17 +297,17 @@ func (d *decoder) value(code byte) Value {
 	case 'Z':
 		return d.u8() != 0
 	case 'L', '[':
-		return d.content(d.mark())
+		return d.content(d.typeCode())
 	}
 	d.fail(ErrSyntax, "type code %q", code)
 	return nil
 }
 
-// maxHierarchy is the maximum number of superclasses.
+// maxHierarchy is the maximum number of classes in an object's hierarchy.
 const maxHierarchy = 64
 
-// needClass reads a class description and fails if it is null.
-func (d *decoder) needClass(tc byte) *Class {
+// requiredClass is like classDesc, but fails if the class is null.
+func (d *decoder) requiredClass(tc byte) *Class {
 	c := d.classDesc(tc)
 	if c == nil {
 		d.fail(ErrSyntax, "an object without a class")
@@ -306,6 +315,7 @@ func (d *decoder) needClass(tc byte) *Class {
 	return c
 }
 
+// classDesc reads the class description that starts with the type code tc. It returns nil for null.
 func (d *decoder) classDesc(tc byte) *Class {
 	switch tc {
 	case tcNull:
@@ -326,19 +336,20 @@ func (d *decoder) classDesc(tc byte) *Class {
 	return nil
 }
 
+// newClass reads the description of an ordinary class that is new to the stream.
 func (d *decoder) newClass() *Class {
 	c := &Class{Name: d.utf()}
 	c.Serial = d.i64()
-	d.assign(c)
+	d.newHandle(c)
 	c.Flags = d.u8()
 	n := int(d.u16())
-	d.spend(n)
+	d.reserve(n)
 	for range n {
 		f := FieldType{Type: d.u8()}
 		f.Name = d.utf()
 		if f.Type == 'L' || f.Type == '[' {
 			// The name of the field's class is not needed, but it has a handle.
-			if _, isText := d.content(d.mark()).(string); !isText {
+			if _, isText := d.content(d.typeCode()).(string); !isText {
 				d.fail(ErrSyntax, "field %s.%s without a type", c.Name, f.Name)
 			}
 		}
@@ -348,11 +359,12 @@ func (d *decoder) newClass() *Class {
 	return c
 }
 
+// proxyClass reads the description of a dynamic proxy class.
 func (d *decoder) proxyClass() *Class {
 	c := &Class{Flags: scSerializable}
-	d.assign(c)
+	d.newHandle(c)
 	n := int(d.i32())
-	d.spend(n)
+	d.reserve(n)
 	for range n {
 		c.Proxy = append(c.Proxy, d.utf())
 	}
@@ -360,7 +372,7 @@ func (d *decoder) proxyClass() *Class {
 	return c
 }
 
-// endOfClass reads the annotations and the superclass, which follow the fields.
+// endOfClass reads the end of a class description: its annotations, which it discards, and its superclass.
 func (d *decoder) endOfClass(c *Class) {
 	d.depth++
 	if d.depth > d.limits.Depth {
@@ -368,36 +380,37 @@ func (d *decoder) endOfClass(c *Class) {
 	}
 	defer func() { d.depth-- }()
 	d.annotations()
-	c.Super = d.classDesc(d.mark())
+	c.Super = d.classDesc(d.typeCode())
 }
 
-// annotations reads block data and objects up to their end marker.
+// annotations reads block data and objects up to tcEndBlockData, in the form of Part.Extra.
 func (d *decoder) annotations() []any {
 	var all []any
 	for {
-		switch tc := d.mark(); tc {
+		switch tc := d.typeCode(); tc {
 		case tcEndBlockData:
 			return all
 		case tcBlockData:
-			d.spend(1)
+			d.reserve(1)
 			all = append(all, d.take(int(d.u8())))
 		case tcBlockDataLong:
-			d.spend(1)
+			d.reserve(1)
 			all = append(all, d.take(int(d.i32())))
 		default:
-			d.spend(1)
+			d.reserve(1)
 			all = append(all, d.content(tc))
 		}
 	}
 }
 
+// object reads an object. The stream has the data of its topmost superclass first.
 func (d *decoder) object() *Object {
-	c := d.needClass(d.mark())
+	c := d.requiredClass(d.typeCode())
 	if c.Flags&scEnum != 0 {
 		d.fail(ErrSyntax, "enum class %s as an object", c.Name)
 	}
 	o := &Object{Class: c}
-	d.assign(o)
+	d.newHandle(o)
 	chain := d.hierarchy(c)
 	for i := len(chain) - 1; i >= 0; i-- {
 		o.Parts = append(o.Parts, d.part(chain[i]))
@@ -418,12 +431,13 @@ func (d *decoder) hierarchy(c *Class) []*Class {
 	return chain
 }
 
+// part reads the data that one class of its hierarchy contributes to an object.
 func (d *decoder) part(c *Class) Part {
 	p := Part{Class: c}
-	d.spend(1)
+	d.reserve(1)
 	switch {
 	case c.Flags&scSerializable != 0:
-		d.spend(len(c.Fields))
+		d.reserve(len(c.Fields))
 		p.Fields = make(map[string]Value, len(c.Fields))
 		for _, f := range c.Fields {
 			p.Fields[f.Name] = d.value(f.Type)

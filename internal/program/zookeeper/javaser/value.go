@@ -9,9 +9,9 @@ type Value any
 type Class struct {
 	Name   string // for example java.util.Date or [Ljava.lang.String;
 	Serial int64  // serialVersionUID
-	Flags  byte
+	Flags  byte   // the specification's classDescFlags
 	Fields []FieldType
-	Super  *Class
+	Super  *Class // nil if there is no serializable superclass
 	// Proxy lists the interfaces of a dynamic proxy class, which has no name.
 	Proxy []string
 }
@@ -52,8 +52,8 @@ type Enum struct {
 	Name  string
 }
 
-// Field returns the value of a field. If several classes have one with this
-// name, the most derived one wins.
+// Field returns the value of a field, and whether the object has it. If several classes of the hierarchy declare the
+// name, the most derived one wins. o may be nil.
 func (o *Object) Field(name string) (Value, bool) {
 	if o == nil {
 		return nil, false
@@ -66,7 +66,7 @@ func (o *Object) Field(name string) (Value, bool) {
 	return nil, false
 }
 
-// Extra returns what the writeObject method of this class wrote.
+// Extra returns what the writeObject method of the named class of the hierarchy wrote, or nil.
 func (o *Object) Extra(class string) []any {
 	for _, p := range o.Parts {
 		if p.Class.Name == class {
@@ -76,8 +76,8 @@ func (o *Object) Extra(class string) []any {
 	return nil
 }
 
-// ClassName returns the class of an object, array or enum, and otherwise the
-// kind of value.
+// ClassName returns the name of a value's Java class, for comparisons and error messages. It is "null" for nil, and
+// "primitive" for numbers and booleans.
 func ClassName(v Value) string {
 	switch v := v.(type) {
 	case nil:

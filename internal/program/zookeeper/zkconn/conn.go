@@ -29,9 +29,9 @@ type (
 // Conn is a session with ZooKeeper. It is safe for concurrent use.
 type Conn struct {
 	zk     *zk.Conn
-	cancel func()        // begins to end the session
-	stop   func() bool   // detaches it from Dial's context
-	closed chan struct{} // the library's loop has ended
+	cancel func()        // starts to end the session, without waiting
+	stop   func() bool   // detaches the session from Dial's context; nil until Dial returns
+	closed chan struct{} // closed when the library's loop has ended
 }
 
 // Close ends the session and waits until all its goroutines have ended.
@@ -43,48 +43,50 @@ func (c *Conn) Close() {
 	<-c.closed
 }
 
-// Get returns the data of a node.
+// Get returns the data and the metadata of a node.
 func (c *Conn) Get(path string) ([]byte, *Stat, error) {
 	data, stat, err := c.zk.Get(path)
-	return data, stat, at("read", path, err)
+	return data, stat, wrapErr("read", path, err)
 }
 
 // Children returns the names of a node's children, unordered.
 func (c *Conn) Children(path string) ([]string, *Stat, error) {
 	names, stat, err := c.zk.Children(path)
-	return names, stat, at("list", path, err)
+	return names, stat, wrapErr("list", path, err)
 }
 
-// ChildrenW is like Children, and also sets a watch that fires once, when they change or the session is lost.
+// ChildrenW is like Children, and also sets a watch that fires once, when the children change or the session is lost.
 func (c *Conn) ChildrenW(path string) ([]string, <-chan Event, error) {
 	names, _, changed, err := c.zk.ChildrenW(path)
-	return names, changed, at("list", path, err)
+	return names, changed, wrapErr("list", path, err)
 }
 
 // ExistsW reports whether a node exists, and sets a watch that fires once, when that changes or the session is
 // lost.
 func (c *Conn) ExistsW(path string) (bool, <-chan Event, error) {
 	found, _, changed, err := c.zk.ExistsW(path)
-	return found, changed, at("look for", path, err)
+	return found, changed, wrapErr("look for", path, err)
 }
 
 // Create creates a persistent node that everyone may read and write.
 func (c *Conn) Create(path string, data []byte) error {
 	_, err := c.zk.Create(path, data, 0, zk.WorldACL(zk.PermAll))
-	return at("create", path, err)
+	return wrapErr("create", path, err)
 }
 
 // CreateEphemeral creates a node that is deleted when the session ends. It appends a sequence number to the path,
 // and returns the full path.
 func (c *Conn) CreateEphemeral(path string, data []byte) (string, error) {
 	name, err := c.zk.Create(path, data, zk.FlagEphemeral|zk.FlagSequence, zk.WorldACL(zk.PermAll))
-	return name, at("create", path, err)
+	return name, wrapErr("create", path, err)
 }
 
 // Delete deletes a node without children.
-func (c *Conn) Delete(path string) error { return at("delete", path, c.zk.Delete(path, -1)) }
+func (c *Conn) Delete(path string) error { return wrapErr("delete", path, c.zk.Delete(path, -1)) }
 
-func at(verb, path string, err error) error {
+// wrapErr adds the operation and its path to an error of the client library. It maps all of the library's errors for a
+// broken session to ErrLost.
+func wrapErr(verb, path string, err error) error {
 	switch {
 	case err == nil:
 		return nil

@@ -22,10 +22,10 @@ type Config struct {
 	Servers []string // host:port
 	// User and Password authenticate with the scheme "digest"; optional.
 	User, Password string
-	// Session is how long the servers keep the session of a silent client, from
-	// 2 to 20 ticks. Default 10 s.
+	// Session is the session timeout: how long the servers keep the session of a silent client. They clamp it to
+	// between 2 and 20 of their ticks. Default 10 s.
 	Session time.Duration
-	// Wait limits the wait for a session. Default 10 s.
+	// Wait is how long Dial waits for a session. Default 10 s.
 	Wait time.Duration
 	// LookupHost resolves a server's name. The default is the system's resolver.
 	LookupHost func(ctx context.Context, host string) ([]string, error)
@@ -34,14 +34,14 @@ type Config struct {
 }
 
 const (
-	// stagger is the time over which attempts are spread, so that a healthy ensemble usually sees only one.
+	// stagger is the time over which race spreads its attempts, so that a healthy ensemble usually sees only one.
 	stagger = 500 * time.Millisecond
-	// redialPause separates two attempts at the same server.
-	redialPause = time.Second
+	// redialDelay is the time between two attempts at the same server.
+	redialDelay = time.Second
 )
 
 // Dial opens a session, which lasts until ctx is done, Close is called or the connection is lost. It fails with
-// ctx.Err(), or with ErrUnreachable and what is wrong with each server.
+// ctx.Err(), or with an error that wraps ErrUnreachable and says what is wrong with each server.
 func Dial(ctx context.Context, cfg Config) (*Conn, error) {
 	cfg.Session = cmp.Or(cfg.Session, 10*time.Second)
 	cfg.Wait = cmp.Or(cfg.Wait, 10*time.Second)
@@ -49,9 +49,9 @@ func Dial(ctx context.Context, cfg Config) (*Conn, error) {
 	if cfg.LookupHost == nil {
 		cfg.LookupHost = net.DefaultResolver.LookupHost
 	}
-	limited, cancel := context.WithTimeout(ctx, cfg.Wait)
+	dialCtx, cancel := context.WithTimeout(ctx, cfg.Wait)
 	defer cancel()
-	c, err := race(limited, cfg.Servers, cfg.keepDialing)
+	c, err := race(dialCtx, cfg.Servers, cfg.keepDialing)
 	if err != nil {
 		return nil, cmp.Or(ctx.Err(), fmt.Errorf("%w within %v: %w", ErrUnreachable, cfg.Wait, err))
 	}
@@ -59,7 +59,8 @@ func Dial(ctx context.Context, cfg Config) (*Conn, error) {
 	return c, nil
 }
 
-// race dials the targets concurrently, starting them in random order, and returns the first session.
+// race calls open for the targets concurrently, with staggered starts in random order. It returns the first session,
+// and closes any later ones. It returns only when all calls have ended.
 func race(ctx context.Context, targets []string, open func(context.Context, string) (*Conn, error)) (*Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -93,25 +94,25 @@ func race(ctx context.Context, targets []string, open func(context.Context, stri
 	return nil, errors.New(strings.Join(slices.Compact(failures), "; "))
 }
 
-// keepDialing tries one listed server until ctx is done.
+// keepDialing tries one of the configured servers until it gets a session or ctx is done.
 func (cfg Config) keepDialing(ctx context.Context, server string) (*Conn, error) {
-	var why error
+	var lastErr error
 	for {
 		c, err := cfg.dialServer(ctx, server)
 		if err == nil {
 			return c, nil
 		}
-		// An attempt that was cut short says less than the one before it.
-		if deadline, _ := ctx.Deadline(); why == nil || time.Now().Before(deadline) {
-			why = err
+		// The error of an attempt that the deadline has cut short says less than the one before it.
+		if deadline, _ := ctx.Deadline(); lastErr == nil || time.Now().Before(deadline) {
+			lastErr = err
 		}
-		if !retry.Sleep(ctx, redialPause) {
-			return nil, fmt.Errorf("%s (%w)", server, why)
+		if !retry.Sleep(ctx, redialDelay) {
+			return nil, fmt.Errorf("%s (%w)", server, lastErr)
 		}
 	}
 }
 
-// dialServer tries all current addresses of a server once.
+// dialServer resolves a server's name, and tries each of its addresses once.
 func (cfg Config) dialServer(ctx context.Context, server string) (*Conn, error) {
 	host, port, err := net.SplitHostPort(server)
 	if err != nil {
@@ -126,7 +127,8 @@ func (cfg Config) dialServer(ctx context.Context, server string) (*Conn, error) 
 	})
 }
 
-// Read calls read with a new session. If that is lost, it starts over with another, at most twice.
+// Read calls read with a new session, which it closes afterward. If the session is lost, it starts over with another
+// one, at most twice, so read must be safe to repeat.
 func Read[T any](ctx context.Context, cfg Config, read func(*Conn) (T, error)) (result T, err error) {
 	for range 3 {
 		var c *Conn

@@ -19,38 +19,39 @@ import (
 var ErrNoMaster = errors.New("no Mesos master is registered in ZooKeeper")
 
 const (
-	// electionWait is how long Detect waits for a first master before it reports that there is none.
-	electionWait = 2 * time.Second
-	// reconnectPause keeps a server that drops every session from causing a busy loop.
-	reconnectPause = 100 * time.Millisecond
+	// electionTimeout is how long Detect waits for a first master before it reports that there is none.
+	electionTimeout = 2 * time.Second
+	// reconnectDelay keeps a server that drops every session from causing a busy loop.
+	reconnectDelay = 100 * time.Millisecond
 )
 
-// Detector follows the election of the Mesos masters. All concurrent calls of
-// Detect share one session with ZooKeeper, which ends with the last of them, so
-// a Detector need not be closed.
+// Detector follows the election of the Mesos masters. It is safe for concurrent use. All concurrent calls share one
+// session with ZooKeeper, which ends with the last of them, so a Detector need not be closed.
 type Detector struct {
 	path   string
 	conn   zkconn.Config
-	scheme string
+	scheme string // the prefix of each address: "https://" or empty
 	log    *slog.Logger
 
-	mu      sync.Mutex
-	current *watch // nil without callers
-	warned  bool   // the current outage has been logged
+	mu      sync.Mutex // guards the fields below, and the state of each watch
+	current *watch     // nil without callers
+	warned  bool       // the current outage has been logged
 }
 
-// watch is what concurrent callers know about the election.
+// watch is the state of the election, as one goroutine follows it on behalf of all concurrent callers.
 type watch struct {
-	callers int // guarded by Detector.mu, like the fields below
-	leader  string
+	// Detector.mu guards these fields.
+	callers int
+	leader  string        // the leader's address, or empty
 	err     error         // why there is no leader
-	updated chan struct{} // closed when leader or err changes
+	updated chan struct{} // closed and replaced when leader or err changes
 
-	cancel context.CancelFunc
-	ended  chan struct{}
+	cancel context.CancelFunc // stops the goroutine
+	ended  chan struct{}      // closed when the goroutine has ended
 }
 
-// failed reports whether the watch has given up. Without a master it continues, because one may appear.
+// failed reports whether the watch has given up. It continues after ErrNoMaster, because a master may appear. The
+// caller must hold Detector.mu.
 func (w *watch) failed() bool { return w.err != nil && !errors.Is(w.err, ErrNoMaster) }
 
 var _ mesosutil.MasterDetector = (*Detector)(nil)
@@ -90,23 +91,25 @@ func (d *Detector) Detect(ctx context.Context, previous []string) ([]string, err
 	if len(previous) > 0 {
 		return d.await(ctx, previous[0], nil)
 	}
-	return d.await(ctx, "", time.After(electionWait))
+	return d.await(ctx, "", time.After(electionTimeout))
 }
 
-// Leader is Detect for callers that do not retry. It waits for a master until ctx is done, and then says why there is none.
+// Leader is like Detect, for callers that do not retry. It waits for a master until ctx is done, and then returns an
+// error that says why there is none.
 func (d *Detector) Leader(ctx context.Context) ([]string, error) { return d.await(ctx, "", nil) }
 
-// await waits for a leader other than previous. Once patience has fired, an election without masters is an error.
-func (d *Detector) await(ctx context.Context, previous string, patience <-chan time.Time) ([]string, error) {
+// await waits for a leader other than previous. Once timeout has fired, an election without masters is an error.
+// timeout may be nil.
+func (d *Detector) await(ctx context.Context, previous string, timeout <-chan time.Time) ([]string, error) {
 	w := d.join()
 	defer d.leave(w)
-	overdue := false
+	timedOut := false
 	for {
 		d.mu.Lock()
 		leader, err, failed, updated := w.leader, w.err, w.failed(), w.updated
 		d.mu.Unlock()
 		switch {
-		case failed, overdue && err != nil:
+		case failed, timedOut && err != nil:
 			return nil, err
 		case leader != "" && leader != previous:
 			return []string{leader}, nil
@@ -117,14 +120,15 @@ func (d *Detector) await(ctx context.Context, previous string, patience <-chan t
 		}
 		select {
 		case <-updated:
-		case <-patience:
-			overdue = true
+		case <-timeout:
+			timedOut = true
 		case <-ctx.Done():
 		}
 	}
 }
 
-// join returns the current session, or starts one.
+// join registers a caller with the current watch, and starts a new watch if there is none or it has failed. The caller
+// must call leave.
 func (d *Detector) join() *watch {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -143,7 +147,7 @@ func (d *Detector) join() *watch {
 	return d.current
 }
 
-// leave ends the session after its last caller.
+// leave unregisters a caller. The last caller stops the watch, and waits until its goroutine has ended.
 func (d *Detector) leave(w *watch) {
 	d.mu.Lock()
 	w.callers--
@@ -158,6 +162,8 @@ func (d *Detector) leave(w *watch) {
 	}
 }
 
+// publish records the leader, or the reason why there is none, and wakes the watch's callers. It logs each new leader,
+// but only the first error of an outage.
 func (d *Detector) publish(w *watch, leader string, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -183,14 +189,15 @@ func (d *Detector) follow(ctx context.Context, w *watch) error {
 			return err
 		}
 		select {
-		case <-time.After(reconnectPause):
+		case <-time.After(reconnectDelay):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 }
 
-// followSession follows the election with one session, and reports whether it could read it at all.
+// followSession follows the election with one session, until an error occurs. worked reports whether it has read the
+// election at least once.
 func (d *Detector) followSession(ctx context.Context, w *watch) (worked bool, err error) {
 	conn, err := zkconn.Dial(ctx, d.conn)
 	if err != nil {
@@ -208,12 +215,13 @@ func (d *Detector) followSession(ctx context.Context, w *watch) (worked bool, er
 	}
 }
 
-// noMaster explains what is wrong with the path.
-func (d *Detector) noMaster(problem string) error {
+// noMasterError returns an ErrNoMaster that says what is wrong with the path.
+func (d *Detector) noMasterError(problem string) error {
 	return fmt.Errorf("%w: the path %s %s; check that the masters are running, and that their --zk has the same path", ErrNoMaster, d.path, problem)
 }
 
-// readLeader returns the current leader or ErrNoMaster, and with either a channel that signals a change in the election.
+// readLeader returns the address of the current leader, or an error that wraps ErrNoMaster. In both cases, changed
+// signals the next change in the election. Any other error comes from ZooKeeper.
 func (d *Detector) readLeader(conn *zkconn.Conn) (leader string, changed <-chan zkconn.Event, err error) {
 	for {
 		names, changed, err := conn.ChildrenW(d.path)
@@ -226,33 +234,33 @@ func (d *Detector) readLeader(conn *zkconn.Conn) (leader string, changed <-chan 
 			if found {
 				continue
 			}
-			return "", created, d.noMaster("does not exist")
+			return "", created, d.noMasterError("does not exist")
 		}
 		if err != nil {
 			return "", nil, err
 		}
-		name := leading(names)
+		name := leaderNode(names)
 		if name == "" {
-			return "", changed, d.noMaster("has no masters")
+			return "", changed, d.noMasterError("has no masters")
 		}
 		data, _, err := conn.Get(path.Join(d.path, name))
 		if errors.Is(err, zkconn.ErrNoNode) {
-			continue // it was deleted meanwhile
+			continue // the master has left since the listing
 		}
 		if err != nil {
 			return "", nil, err
 		}
 		address, err := d.address(name, data)
 		if err != nil {
-			// The next leader may be readable.
+			// Keep watching, because the next leader's node may be readable.
 			return "", changed, fmt.Errorf("%w: the leader's node %s is invalid: %w", ErrNoMaster, path.Join(d.path, name), err)
 		}
 		return d.scheme + address, changed, nil
 	}
 }
 
-// leading returns the name of the leader's node, or "".
-func leading(names []string) string {
+// leaderNode returns the name of the master's node with the lowest sequence number, or "" if there is none.
+func leaderNode(names []string) string {
 	masters := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
 		_, _, ok := parseName(name)
 		return !ok

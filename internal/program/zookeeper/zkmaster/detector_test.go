@@ -330,7 +330,7 @@ func TestTheMasterWithTheLowestSequenceNumberLeads(t *testing.T) {
 		"json.info_0000000012,info_0000000003,replicas_01": "info_0000000003",
 		"json.info_x,json.info_0000000009":                 "json.info_0000000009",
 	} {
-		if got := leading(strings.Split(names, ",")); got != want {
+		if got := leaderNode(strings.Split(names, ",")); got != want {
 			t.Errorf("%s: %q, want %q", names, got, want)
 		}
 	}

@@ -12,13 +12,13 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
+// The labels with which the names of the masters' nodes start. They tell the encoding of the MasterInfo.
 const (
 	labelJSON     = "json.info"
 	labelProtobuf = "info"
 )
 
-// parseName splits the name of a master's node, for example
-// json.info_0000000012.
+// parseName splits the name of a node, such as json.info_0000000012. ok is false if the node is not a master's.
 func parseName(name string) (label string, sequence int64, ok bool) {
 	at := strings.LastIndexByte(name, '_')
 	if at < 0 {
@@ -41,7 +41,8 @@ type masterInfo struct {
 	} `json:"address"` // since 0.24
 }
 
-func readInfo(name string, data []byte) (m masterInfo, err error) {
+// parseMasterInfo decodes the data of a master's node, in the encoding that the node's name tells.
+func parseMasterInfo(name string, data []byte) (m masterInfo, err error) {
 	label, _, _ := parseName(name)
 	if label == labelJSON {
 		return m, json.Unmarshal(data, &m)
@@ -57,9 +58,10 @@ func readInfo(name string, data []byte) (m masterInfo, err error) {
 	return m, nil
 }
 
-// address returns the host:port of the master that a node describes.
+// address returns the host:port of the master that a node describes. For HTTPS, it prefers the host name, which the
+// master's certificate is for. Otherwise, it prefers the IP address.
 func (d *Detector) address(name string, data []byte) (string, error) {
-	m, err := readInfo(name, data)
+	m, err := parseMasterInfo(name, data)
 	if err != nil {
 		return "", fmt.Errorf("its MasterInfo cannot be read: %w", err)
 	}
@@ -72,8 +74,8 @@ func (d *Detector) address(name string, data []byte) (string, error) {
 		host = cmp.Or(m.Address.Hostname, m.Hostname, host)
 	}
 	// Masters before 0.24 have the IP address as text only in the pid.
-	if _, place, found := strings.Cut(m.PID, "@"); found && m.Address.IP == "" && d.scheme == "" {
-		if h, p, err := net.SplitHostPort(place); err == nil {
+	if _, hostPort, found := strings.Cut(m.PID, "@"); found && m.Address.IP == "" && d.scheme == "" {
+		if h, p, err := net.SplitHostPort(hostPort); err == nil {
 			host = h
 			if n, err := strconv.ParseUint(p, 10, 16); err == nil {
 				port = int(n)

@@ -13,10 +13,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-// Caveat is something that will not be as it was with the old dispatcher. It never stops a migration.
+// Caveat is a warning that something will behave differently than with the old dispatcher. It never stops a migration.
 type Caveat struct {
-	// Kind is arguments, properties, heap, maxDrivers, principal, role, user, master, task or framework. It is unchecked for a
-	// comparison that could not be made.
+	// Kind is arguments, properties, heap, maxDrivers, principal, role, user, master, task or framework. It is
+	// "unchecked" for a comparison that could not be made.
 	Kind     string `json:"kind"`
 	DriverID string `json:"driverId,omitempty"` // for arguments and properties
 	Message  string `json:"message"`
@@ -35,7 +35,8 @@ func nodeSettings(ctx context.Context, target Target) *api.ImportSettings {
 	return c.ImportSettings
 }
 
-// findCaveats fills in r.Caveats, for the drivers that the report lists as taken over.
+// findCaveats adds to r.Caveats what will change for the drivers that r lists as taken over, and for the framework.
+// node is nil if the cluster does not report its settings.
 func (r *Report) findCaveats(p *Plan, node *api.ImportSettings) {
 	if r.Already {
 		return
@@ -50,13 +51,13 @@ func (r *Report) findCaveats(p *Plan, node *api.ImportSettings) {
 		r.addChanges("arguments", d, changedArguments(d, argumentChange))
 		r.addChanges("properties", d, changedProperties(d))
 	}
-	r.Caveats = slices.Concat(r.Caveats, smallerHeap(launches), overLimit(taken, node), frameworkCaveats(r.framework, node),
-		strayTasks(r.framework, p.without(r.Quarantine)))
+	r.Caveats = slices.Concat(r.Caveats, heapCaveats(launches), maxDriversCaveats(taken, node), frameworkCaveats(r.framework, node),
+		strayTaskCaveats(r.framework, p.without(r.Quarantine)))
 }
 
-// strayTasks names the running tasks that no migrated driver accounts for, such as those left by a rollback.
+// strayTaskCaveats warns about the running tasks that belong to no migrated driver, such as those left by a rollback.
 // It goes by the plan, because the report of a failed run lacks the drivers that the next run will import.
-func strayTasks(f *Framework, p *Plan) (all []Caveat) {
+func strayTaskCaveats(f *Framework, p *Plan) (all []Caveat) {
 	if f == nil {
 		return nil
 	}
@@ -73,7 +74,8 @@ func strayTasks(f *Framework, p *Plan) (all []Caveat) {
 	return all
 }
 
-// futureLaunches returns the drivers that the cluster may launch, for the first time or again.
+// futureLaunches returns the drivers that the cluster may launch: those that are waiting, and running ones that are
+// supervised. It omits those of which the cluster has warned that they cannot be launched again.
 func futureLaunches(p *Plan, taken []Line) (drivers []api.ImportDriver) {
 	valid := make(map[string]bool, len(taken))
 	for _, l := range taken {
@@ -87,7 +89,8 @@ func futureLaunches(p *Plan, taken []Line) (drivers []api.ImportDriver) {
 	return drivers
 }
 
-// requestedHeap returns the heap in MiB that a driver has asked for, and gets from the nodes; 0 if it is invalid.
+// requestedHeap returns the heap in MiB that a driver has asked for, which is what the nodes give it, or 0 if the
+// property is invalid.
 func requestedHeap(d api.ImportDriver) int64 {
 	bytes, err := sparkconf.DriverMemory.Get(sparkconf.View(d.Submission.SparkProperties))
 	if err != nil {
@@ -96,25 +99,28 @@ func requestedHeap(d api.ImportDriver) int64 {
 	return sparkconf.MiB(bytes)
 }
 
-// storedBySpark2 reports whether a driver shows that the dispatcher was Spark 2's. ZooKeeper has no version, but
-// Spark 3 stores a driver's memory with the overhead.
+// storedBySpark2 reports whether a driver shows that the old dispatcher was Spark 2's. The tree doesn't name a release,
+// but Spark 3 stores a driver's memory including the overhead, and Spark 2 without it.
 func storedBySpark2(d api.ImportDriver) bool {
 	return d.MemoryMiB == requestedHeap(d) && d.Submission.SparkProperties[sparkconf.DriverOverhead.Name] != "0"
 }
 
+// addChanges adds one caveat that lists the changes to a driver's arguments or properties, if there are any.
 func (r *Report) addChanges(kind string, d api.ImportDriver, changes []string) {
-	const most = 5
+	const maxListed = 5
 	if len(changes) == 0 {
 		return
 	}
-	if len(changes) > most {
-		changes = append(changes[:most], fmt.Sprintf("and %d more", len(changes)-most))
+	if len(changes) > maxListed {
+		changes = append(changes[:maxListed], fmt.Sprintf("and %d more", len(changes)-maxListed))
 	}
 	r.Caveats = append(r.Caveats, Caveat{Kind: kind, DriverID: d.ID,
 		Message: fmt.Sprintf("%s gets different %s at its next launch: %s. If that matters, kill it and submit a corrected one",
 			d.ID, kind, strings.Join(changes, "; "))})
 }
 
+// changedArguments describes each argument that the driver will receive differently. change is escapedChange or
+// unescapedChange.
 func changedArguments(d api.ImportDriver, change func(string) string) (changes []string) {
 	for i, a := range d.Submission.AppArgs {
 		if how := change(a); how != "" {
@@ -124,17 +130,18 @@ func changedArguments(d api.ImportDriver, change func(string) string) (changes [
 	return changes
 }
 
-// placeholder is a value that the nodes, like Spark 4, replace with an environment variable.
+// placeholder matches a value that the nodes, like Spark 4, replace with an environment variable.
 var placeholder = regexp.MustCompile(`^\{\{[A-Za-z_]\w*\}\}$`)
 
+// changedProperties describes each Spark property that the driver will receive differently.
 func changedProperties(d api.ImportDriver) (changes []string) {
 	for key, value := range sparkconf.View(d.Submission.SparkProperties).All() {
 		var how string
 		switch {
-		case key == sparkconf.Jars.Name, key == sparkconf.Master.Name, key == sparkconf.DeployMode.Name: // Spark omits them
+		case key == sparkconf.Jars.Name, key == sparkconf.Master.Name, key == sparkconf.DeployMode.Name: // Spark leaves these out of the command
 		case placeholder.MatchString(value):
 			how = "will be replaced by the environment variable that it names, if that is set"
-		case key == sparkconf.AppName.Name: // a word of its own, after --name
+		case key == sparkconf.AppName.Name: // the name is a word of its own, after --name
 			how = escapedChange(value)
 		default:
 			how = escapedChange(key + "=" + value)
@@ -146,7 +153,8 @@ func changedProperties(d api.ImportDriver) (changes []string) {
 	return changes
 }
 
-func smallerHeap(drivers []api.ImportDriver) []Caveat {
+// heapCaveats warns if drivers will get a smaller heap than the old dispatcher gave them.
+func heapCaveats(drivers []api.ImportDriver) []Caveat {
 	smaller := slices.DeleteFunc(slices.Clone(drivers), func(d api.ImportDriver) bool { return requestedHeap(d) >= d.MemoryMiB })
 	if len(smaller) == 0 {
 		return nil
@@ -156,7 +164,9 @@ func smallerHeap(drivers []api.ImportDriver) []Caveat {
 		wording.Count(float64(len(smaller)), "driver"), requestedHeap(smaller[0]), smaller[0].MemoryMiB, sparkconf.DriverMemory.Name)}
 }
 
-func overLimit(taken []Line, node *api.ImportSettings) []Caveat {
+// maxDriversCaveats warns if the migrated drivers exceed the nodes' sparkconf.MaxDrivers, so that new submissions will
+// be rejected.
+func maxDriversCaveats(taken []Line, node *api.ImportSettings) []Caveat {
 	counted := fsm.DriverQueued
 	if node != nil && node.CountLaunched {
 		counted = fsm.DriverRunning
@@ -179,7 +189,8 @@ func overLimit(taken []Line, node *api.ImportSettings) []Caveat {
 	return nil
 }
 
-// frameworkCaveats compares the framework with what a node subscribes as. f is nil if Mesos has not answered.
+// frameworkCaveats compares the framework's principal, role and user with those that the nodes will subscribe with. f
+// is nil if Mesos has not responded.
 func frameworkCaveats(f *Framework, node *api.ImportSettings) (all []Caveat) {
 	switch {
 	case f == nil:
@@ -193,12 +204,13 @@ func frameworkCaveats(f *Framework, node *api.ImportSettings) (all []Caveat) {
 			"its ACLs (view_frameworks) let you see the framework. A master that has just been elected may not know it yet")}
 	case node == nil:
 		return []Caveat{caveat("unchecked", "the nodes do not report their settings. Make sure that they match the framework, "+
-			"which has %s, %s and %s", setting("principal", f.Principal), setting("role", f.Roles...), setting("user", f.User))}
+			"which has %s, %s and %s",
+			describeSetting("principal", f.Principal), describeSetting("role", f.Roles...), describeSetting("user", f.User))}
 	}
 	compare := func(kind string, theirs []string, ours, advice string) {
 		if !slices.Equal(theirs, []string{ours}) {
 			all = append(all, caveat(kind, "the framework has %s, but node %s has %s. %s",
-				setting(kind, theirs...), node.Node, setting(kind, ours), advice))
+				describeSetting(kind, theirs...), node.Node, describeSetting(kind, ours), advice))
 		}
 	}
 	compare("principal", []string{f.Principal}, node.Principal,
@@ -210,8 +222,8 @@ func frameworkCaveats(f *Framework, node *api.ImportSettings) (all []Caveat) {
 	return all
 }
 
-// setting describes the values of a setting, as in: the role "a".
-func setting(name string, values ...string) string {
+// describeSetting describes the values of a setting, as in: the role "a".
+func describeSetting(name string, values ...string) string {
 	switch {
 	case len(values) != 1:
 		return fmt.Sprintf("the %ss %q", name, values)

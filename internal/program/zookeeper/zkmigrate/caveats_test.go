@@ -74,7 +74,7 @@ func TestTheQueueIsComparedWithTheLimitThatApplies(t *testing.T) {
 		nil: "unchecked", {MaxDrivers: 200}: "maxDrivers", {MaxDrivers: 201}: "",
 		{MaxDrivers: 1, CountLaunched: true}: "maxDrivers", {MaxDrivers: 3, CountLaunched: true}: "",
 	} {
-		if got := kinds(overLimit(taken, node)); got != want {
+		if got := kinds(maxDriversCaveats(taken, node)); got != want {
 			t.Errorf("%+v: got %q, want %q", node, got, want)
 		}
 	}

@@ -18,10 +18,15 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
+// Both a repeated migration and a rollback must know whether the old dispatcher has run since the import. This file
+// compares what ZooKeeper holds now with the cluster's record of the import. A cluster that had a node of an earlier
+// release, or a hold, may have no whole record. The comparison then falls back on the drivers that the cluster still
+// retains.
+
 // ErrDiverged means that ZooKeeper no longer holds what was imported.
 var ErrDiverged = errors.New("ZooKeeper has changed since the import")
 
-// Difference is a driver that is not in ZooKeeper as it was at the import.
+// Difference is a driver whose state in ZooKeeper has changed since the import.
 type Difference struct {
 	ID     string `json:"id"`
 	Change string `json:"change"` // added, changed or gone
@@ -37,14 +42,14 @@ func (d Difference) String() string {
 type origin int
 
 const (
-	imported origin = iota
-	leftOut
-	added     // it was not there, or the import has not reached it
-	uncertain // the cluster has neither the driver nor a whole record
+	imported  origin = iota // the cluster has received it
+	leftOut                 // it was quarantined
+	added                   // it was not in ZooKeeper then, or the import has not reached it
+	uncertain               // the cluster has neither the driver nor a whole record
 )
 
-// entry is a driver that is in ZooKeeper now.
-type entry struct {
+// storedDriver is a driver that ZooKeeper holds now.
+type storedDriver struct {
 	driver  *api.ImportDriver // nil if it cannot be decoded
 	digest  string
 	origin  origin
@@ -55,35 +60,38 @@ type entry struct {
 // not even when it restarts, so a difference means that it has accepted, launched or ended a driver.
 type comparison struct {
 	plan      *Plan
-	framework api.Framework
+	framework api.Framework // the cluster's
 	record    *api.ImportRecord
-	// The maps are by driver id.
-	then  map[string]api.ImportEntry
-	now   map[string]*entry
-	known map[string]api.Summary // to the cluster
+	// The maps are by driver ID.
+	recorded map[string]api.ImportEntry // the entries of record
+	stored   map[string]*storedDriver   // the drivers in ZooKeeper
+	known    map[string]api.Summary     // the drivers that the cluster retains
 }
 
 // compare reads the cluster and compares it with a plan. It returns ErrInUse if the cluster has another framework.
 func compare(ctx context.Context, target Target, p *Plan) (*comparison, error) {
-	c := &comparison{plan: p, then: map[string]api.ImportEntry{}, now: map[string]*entry{}, known: map[string]api.Summary{}}
+	c := &comparison{plan: p, recorded: map[string]api.ImportEntry{}, stored: map[string]*storedDriver{}, known: map[string]api.Summary{}}
 	if err := c.readCluster(ctx, target); err != nil {
 		return nil, err
 	}
 	for i := range p.Drivers {
 		d := &p.Drivers[i]
-		c.now[d.ID] = &entry{driver: d, digest: digest(d, nil)}
+		c.stored[d.ID] = &storedDriver{driver: d, digest: digest(d, nil)}
 	}
 	for _, q := range p.Quarantine {
-		c.now[q.ID] = &entry{digest: digest(nil, q.Data)}
+		c.stored[q.ID] = &storedDriver{digest: digest(nil, q.Data)}
 	}
-	for id, e := range c.now {
+	for id, e := range c.stored {
 		e.origin, e.changed = c.classify(id, e)
 	}
 	return c, c.resolveUncertain(ctx, target)
 }
 
+// readCluster reads the cluster's framework, its drivers and its record of the import. The order matters, because these
+// are separate requests.
 func (c *comparison) readCluster(ctx context.Context, target Target) (err error) {
-	// Cluster reports what one node has applied, so make that node catch up: it may just have restarted.
+	// Target.Cluster reports what one node has applied, and that node may just have restarted. Listing drivers makes it
+	// catch up.
 	for _, err := range target.Drivers(ctx, client.ListOptions{Limit: 1}) {
 		if err != nil {
 			return err
@@ -111,31 +119,34 @@ func (c *comparison) readCluster(ctx context.Context, target Target) (err error)
 		return err
 	}
 	for _, e := range c.record.Entries {
-		c.then[e.ID] = e
+		c.recorded[e.ID] = e
 	}
 	return nil
 }
 
-// complete reports whether the cluster has taken over.
-func (c *comparison) complete() bool {
+// takenOver reports whether the cluster has taken over.
+func (c *comparison) takenOver() bool {
 	return c.framework.ID != "" && c.framework.State != string(fsm.FrameworkNew)
 }
 
-func (c *comparison) classify(id string, e *entry) (o origin, changed bool) {
-	then, recorded := c.then[id]
+// classify returns what the import did with a driver that ZooKeeper holds, and whether the driver has changed there
+// since. It uses the best evidence that the cluster has: a digest in the record, a recorded state and attempt, or the
+// driver's current state.
+func (c *comparison) classify(id string, e *storedDriver) (o origin, changed bool) {
+	entry, isRecorded := c.recorded[id]
 	ours, known := c.known[id]
 	switch {
-	case then.LeftOut:
-		return leftOut, then.Digest != e.digest
-	case then.Digest != "":
-		return imported, then.Digest != e.digest
-	case recorded:
-		return imported, e.driver == nil || e.driver.State != then.State || e.driver.Attempt != then.Attempt
+	case entry.LeftOut:
+		return leftOut, entry.Digest != e.digest
+	case entry.Digest != "":
+		return imported, entry.Digest != e.digest
+	case isRecorded:
+		return imported, e.driver == nil || e.driver.State != entry.State || e.driver.Attempt != entry.Attempt
 	case known:
 		return imported, e.driver == nil || isAhead(e.driver, &ours)
-	case len(id) > maxID:
+	case len(id) > maxIDLength:
 		return leftOut, false
-	case !c.complete() || c.record.Whole:
+	case !c.takenOver() || c.record.Whole:
 		return added, false
 	case e.driver == nil:
 		return leftOut, false
@@ -143,7 +154,7 @@ func (c *comparison) classify(id string, e *entry) (o origin, changed bool) {
 	return uncertain, false
 }
 
-// isAhead reports whether ZooKeeper has a launch or a failure that the cluster lacks.
+// isAhead reports whether ZooKeeper has a launch or a failure of a driver that the cluster does not know of.
 func isAhead(stored *api.ImportDriver, ours *api.Summary) bool {
 	if stored.State == string(fsm.DriverQueued) {
 		return false
@@ -155,54 +166,56 @@ func isAhead(stored *api.ImportDriver, ours *api.Summary) bool {
 	return stored.State == string(fsm.DriverRetrying) && (state.Active() || state == fsm.DriverFinished)
 }
 
-// resolveUncertain infers what it can without a whole record. A driver that the cluster finds invalid was left out.
-// A valid one was added, unless it may have been forgotten, or left out for a queue that has been declared since.
+// resolveUncertain narrows down the origin of uncertain drivers, by sending them to the cluster in a dry run. A driver
+// that the cluster finds invalid was left out. A valid one that is newer than all imported drivers was added, unless it
+// may have been forgotten, or left out for a queue that has been declared since.
 func (c *comparison) resolveUncertain(ctx context.Context, target Target) error {
 	p := &Plan{FrameworkID: c.plan.FrameworkID}
-	var latest int64 // by the old dispatcher's clock
+	var latest int64 // the latest submission of an imported driver, by the old dispatcher's clock
 	for _, d := range c.plan.Drivers {
-		if o := c.now[d.ID].origin; o == uncertain {
+		if o := c.stored[d.ID].origin; o == uncertain {
 			p.Drivers = append(p.Drivers, d)
 		} else if o == imported {
 			latest = max(latest, d.SubmittedMs)
 		}
 	}
 	trial := new(Report)
-	if err := send(ctx, target, p, true, trial, func(string, int, int) {}); err != nil {
+	if err := sendDrivers(ctx, target, p, true, trial, func(string, int, int) {}); err != nil {
 		return err
 	}
 	for _, q := range trial.Quarantine {
 		queue := cmp.Or(q.Driver.Submission.SparkProperties[sparkconf.Queue.Name], launch.DefaultQueue)
 		switch {
 		case !strings.HasSuffix(q.Reason, "the import is over"): // how every release refuses a valid driver
-			c.now[q.ID].origin = leftOut
+			c.stored[q.ID].origin = leftOut
 		case c.record.RetainsAllDrivers && queue == launch.DefaultQueue && q.Driver.SubmittedMs > latest:
-			c.now[q.ID].origin = added
+			c.stored[q.ID].origin = added
 		}
 	}
 	return nil
 }
 
-// differences returns what the old dispatcher has done that the cluster would miss, ordered by id. Until the
-// import is complete, only imported drivers count, because the others can still be imported as they are now.
+// differences returns what the old dispatcher has done that the cluster would miss, sorted by ID. Until the cluster has
+// taken over, only imported drivers count, because the others can still be imported as they are now.
 func (c *comparison) differences() []Difference {
 	changes := make(map[string]string)
-	for id, e := range c.now {
+	for id, e := range c.stored {
 		switch {
-		case e.changed && (e.origin == imported || c.complete()):
+		case e.changed && (e.origin == imported || c.takenOver()):
 			changes[id] = "changed"
-		case e.origin == added && c.complete():
+		case e.origin == added && c.takenOver():
 			changes[id] = "added"
 		}
 	}
-	for id, then := range c.then {
-		if !then.LeftOut && c.now[id] == nil {
+	for id, entry := range c.recorded {
+		if !entry.LeftOut && c.stored[id] == nil {
 			changes[id] = "gone"
 		}
 	}
-	if c.framework.ID != "" && !c.complete() { // so it has no drivers of its own
+	// A cluster that has not taken over has no drivers of its own, so all of its drivers came from ZooKeeper.
+	if c.framework.ID != "" && !c.takenOver() {
 		for id := range c.known {
-			if c.now[id] == nil {
+			if c.stored[id] == nil {
 				changes[id] = "gone"
 			}
 		}
@@ -210,7 +223,7 @@ func (c *comparison) differences() []Difference {
 	var out []Difference
 	for _, id := range slices.Sorted(maps.Keys(changes)) {
 		d := Difference{ID: id, Change: changes[id], Name: c.known[id].Name}
-		if e := c.now[id]; e != nil {
+		if e := c.stored[id]; e != nil {
 			d.Path = c.plan.paths[id][0]
 			if e.driver != nil {
 				d.Name = e.driver.Submission.SparkProperties[sparkconf.AppName.Name]
@@ -221,18 +234,18 @@ func (c *comparison) differences() []Difference {
 	return out
 }
 
-// unchecked returns warnings about what the comparison cannot tell.
-func (c *comparison) unchecked() []string {
+// uncheckedWarnings returns warnings about what the comparison cannot tell.
+func (c *comparison) uncheckedWarnings() []string {
 	switch {
-	case !c.complete() && !c.record.Supported:
+	case !c.takenOver() && !c.record.Supported:
 		return []string{"a node is too old to keep a record of the import, or has a hold, " +
 			"so only the states and attempts of retained drivers can be compared with ZooKeeper"}
-	case !c.complete() || c.record.Whole:
+	case !c.takenOver() || c.record.Whole:
 		return nil
 	}
 	out := []string{"the cluster has no full record of the import, so drivers that have changed or gone in ZooKeeper may have been missed"}
 	for _, d := range c.plan.Drivers {
-		if c.now[d.ID].origin == uncertain {
+		if c.stored[d.ID].origin == uncertain {
 			out = append(out, printable(d.ID)+" could not be checked: it has ended and been forgotten, was left out, or was accepted by the old dispatcher later")
 		}
 	}
@@ -241,8 +254,9 @@ func (c *comparison) unchecked() []string {
 
 // check adds the comparison to a report, and returns ErrDiverged if there are differences.
 func (c *comparison) check(r *Report) error {
-	r.Already, r.Complete, r.Differences = c.complete(), c.complete(), c.differences()
-	for _, text := range c.unchecked() {
+	r.Already, r.Complete = c.takenOver(), c.takenOver()
+	r.Differences = c.differences()
+	for _, text := range c.uncheckedWarnings() {
 		r.Caveats = append(r.Caveats, Caveat{Kind: "unchecked", Message: text})
 	}
 	if len(r.Differences) == 0 {
@@ -253,7 +267,7 @@ func (c *comparison) check(r *Report) error {
 		what += fmt.Sprintf(" and %d more", more)
 	}
 	const startOver = "stop all nodes, empty their data directories, start them and run migrate again"
-	if !c.complete() {
+	if !c.takenOver() {
 		return fmt.Errorf("%w (%s): the old dispatcher has run in between, so continuing could run drivers twice. "+
 			"To start over, keep it stopped, %s", ErrDiverged, what, startOver)
 	}
@@ -262,11 +276,11 @@ func (c *comparison) check(r *Report) error {
 		ErrDiverged, what, startOver)
 }
 
-// maxID is the length of the longest id that a cluster imports or records.
-const maxID = 200
+// maxIDLength is the length of the longest driver ID that a cluster imports or records.
+const maxIDLength = 200
 
-// digest identifies what is stored for a driver: d, or data if that cannot be decoded. Clusters keep digests, so the
-// result must be the same in every release.
+// digest returns a hash of what is stored for a driver: of d, or of data if the driver cannot be decoded and d is nil.
+// Clusters keep digests, so the result must be the same in every release.
 func digest(d *api.ImportDriver, data []byte) string {
 	if d != nil {
 		s := &d.Submission

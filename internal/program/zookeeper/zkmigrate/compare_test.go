@@ -45,7 +45,7 @@ func importAll(t *testing.T, target Target, files map[string][]byte, quarantine 
 	c, r := compared(t, target, files), new(Report)
 	o := Options{Quarantine: quarantine, Progress: func(string, int, int) {}}
 	r.begin(c.plan)
-	assert.NoError(t, send(t.Context(), target, c.plan, true, r, o.Progress))
+	assert.NoError(t, sendDrivers(t.Context(), target, c.plan, true, r, o.Progress))
 	return importDrivers(t.Context(), o, target, c, r)
 }
 
@@ -99,7 +99,7 @@ func TestWorkOfTheOldDispatcherIsNoticed(t *testing.T) {
 			}
 			assert.NoError(t, importAll(t, targets[c.oldCommand], trees["same"], filepath.Join(t.TempDir(), "left.json")))
 			expect("interrupted", map[string]string{"ended": "gone", "launched": "changed"})
-			assert.NoError(t, complete(t.Context(), cl, oldUUID+"-0000", new(Report)))
+			assert.NoError(t, completeImport(t.Context(), cl, oldUUID+"-0000", new(Report)))
 			expect("complete", c.after)
 		})
 	}
@@ -164,7 +164,7 @@ func TestOnlyTheQuarantineFileOfTheSameMigrationIsReused(t *testing.T) {
 func TestDigestsAreTheSameInEveryRelease(t *testing.T) {
 	all := make(map[string]string)
 	for _, version := range []string{"2.4.8", "3.5.1", "3.5.1-scala2.13"} {
-		for id, e := range compared(t, &memory{}, sample(t, version)).now {
+		for id, e := range compared(t, &memory{}, sample(t, version)).stored {
 			all[version+"/"+id] = e.digest
 		}
 	}

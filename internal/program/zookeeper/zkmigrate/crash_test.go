@@ -84,11 +84,13 @@ func TestAnImportThatLosesItsLeaderIsRetriedWithoutLossOrDuplicates(t *testing.T
 	testcluster.InVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{Conf: map[string]string{"spark.mesos.dispatcher.awaitMigration": "true"}})
 		p := &Plan{FrameworkID: "00000000-0000-0000-0000-000000000001-0000"}
-		const small, large = 20, 2*batchDrivers + 100
+		const small, large = 20, 2*maxBatchDrivers + 100
 		for i := range small + large {
-			name, command, cores := fmt.Sprintf("small-%03d", i), c.Journal.RunFor(fmt.Sprintf("small-%03d", i), 0, 0), "0.1"
+			name := fmt.Sprintf("small-%03d", i)
+			command, cores := c.Journal.RunFor(name, 0, 0), "0.1"
 			if i >= small {
-				name, command, cores = "large", "exit 1", "1000"
+				name = "large"
+				command, cores = "exit 1", "1000"
 			}
 			p.Drivers = append(p.Drivers, api.ImportDriver{
 				ID: fmt.Sprintf("driver-20261122141233-%05d", i), State: "QUEUED", SubmittedMs: int64(1_795_356_704_000 + i),
@@ -109,7 +111,7 @@ func TestAnImportThatLosesItsLeaderIsRetriedWithoutLossOrDuplicates(t *testing.T
 			r = &Report{}
 			r.begin(p)
 			k.imports, k.at = 0, tries%3
-			err = send(c.Ctx(), k, p, false, r, func(string, int, int) {})
+			err = sendDrivers(c.Ctx(), k, p, false, r, func(string, int, int) {})
 		}
 		assert.Equal(t, "the kills that are left", k.kills, 0)
 		assert.Equal(t, "imported and known drivers together", len(r.Imported)+len(r.Known), len(p.Drivers))
@@ -141,7 +143,7 @@ func TestAnImportThatLosesItsLeaderIsRetriedWithoutLossOrDuplicates(t *testing.T
 
 		// Once the import is complete, the drivers for which there is room run,
 		// once.
-		c.Must(complete(c.Ctx(), k, p.FrameworkID, r))
+		c.Must(completeImport(c.Ctx(), k, p.FrameworkID, r))
 		leader := c.WaitReady()
 		for i := range small {
 			c.WaitDriver(p.Drivers[i].ID, func(d *fsm.Driver) bool { return d.State == fsm.DriverFinished })

@@ -13,20 +13,24 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/zookeeper/javaser"
 )
 
+// This file decodes the Java objects that Spark's dispatcher stores. The names of classes and fields are those of
+// Spark's source, in the releases that can be migrated.
+
 const (
 	classDescription = "org.apache.spark.deploy.mesos.MesosDriverDescription"
 	classSubmission  = "org.apache.spark.scheduler.cluster.mesos.MesosClusterSubmissionState"
 	classRetry       = "org.apache.spark.scheduler.cluster.mesos.MesosClusterRetryState"
 )
 
-// object is a Java object of a class with known fields. It remembers the first
-// field that is missing or has the wrong type, and ignores later errors, so a
-// decoder reads like the class that it decodes.
+// object is a Java object of a class with known fields. Its accessors return no errors. Instead, the first field that
+// is missing or has the wrong type sets *err, which all objects of one node share. This lets a decoding function read
+// like the class that it decodes.
 type object struct {
 	*javaser.Object
 	err *error
 }
 
+// objectOf returns v as an object of the given class, or sets *err if it is not one.
 func objectOf(v javaser.Value, class string, err *error) object {
 	o, isObject := v.(*javaser.Object)
 	if *err == nil && (!isObject || o.Class.Name != class) {
@@ -38,8 +42,8 @@ func objectOf(v javaser.Value, class string, err *error) object {
 	return object{o, err}
 }
 
-// get returns the first of these fields that the class has, because names of
-// fields differ between versions.
+// get returns the value of the first of these fields that the class has. Some fields have different names in different
+// releases.
 func (o object) get(names ...string) javaser.Value {
 	for _, name := range names {
 		if v, found := o.Field(name); found {
@@ -50,6 +54,7 @@ func (o object) get(names ...string) javaser.Value {
 	return nil
 }
 
+// fail records err, if it is the first error. field may be empty.
 func (o object) fail(field string, err error) {
 	if *o.err != nil || err == nil {
 		return
@@ -60,28 +65,30 @@ func (o object) fail(field string, err error) {
 	*o.err = err
 }
 
+// field returns the value of a field that has a primitive type or is a string.
 func field[T any](o object, names ...string) T {
 	v := o.get(names...)
-	out, right := v.(T)
-	if !right {
+	out, ok := v.(T)
+	if !ok {
 		o.fail(names[0], fmt.Errorf("its type is %s", javaser.ClassName(v)))
 	}
 	return out
 }
 
+// date returns a java.util.Date field in Unix milliseconds.
 func (o object) date(name string) int64 {
 	t, err := javaser.Time(o.get(name))
 	o.fail(name, err)
 	return t.UnixMilli()
 }
 
-func (o object) texts(name string) []string {
+func (o object) stringSlice(name string) []string {
 	out, err := javaser.StringSlice(o.get(name))
 	o.fail(name, err)
 	return out
 }
 
-func (o object) textMap(names ...string) map[string]string {
+func (o object) stringMap(names ...string) map[string]string {
 	out, err := javaser.StringMap(o.get(names...))
 	o.fail(names[0], err)
 	return out
@@ -94,30 +101,31 @@ func (o object) message(class string, names ...string) []byte {
 	return out
 }
 
+// option returns the value in a scala.Option field, or nil for None.
 func (o object) option(name string) javaser.Value {
 	v, _, err := javaser.Option(o.get(name))
 	o.fail(name, err)
 	return v
 }
 
-// retry is a MesosClusterRetryState.
-type retry struct {
+// retryState is the relevant part of a MesosClusterRetryState, which records the failures of a supervised driver.
+type retryState struct {
 	retries, waitSeconds int32
-	nextMs               int64
-	last                 *api.ImportStatus
+	nextMs               int64             // when the next attempt is due, in Unix milliseconds
+	last                 *api.ImportStatus // the status of the latest failure
 	lastTask             string
 }
 
 // description is the relevant part of a MesosDriverDescription.
 type description struct {
 	driver api.ImportDriver // without attempts
-	retry  *retry
+	retry  *retryState      // nil if the driver has never failed
 }
 
 func decode(data []byte) (javaser.Value, error) { return javaser.Decode(data, javaser.Limits{}) }
 
-// frameworkID decodes the node frameworkId.
-func frameworkID(data []byte) (string, error) {
+// decodeFrameworkID decodes the node scheduler/frameworkId.
+func decodeFrameworkID(data []byte) (string, error) {
 	v, err := decode(data)
 	if err != nil {
 		return "", err
@@ -129,7 +137,8 @@ func frameworkID(data []byte) (string, error) {
 	return id, nil
 }
 
-func describe(v javaser.Value, err *error) description {
+// decodeDescription decodes a MesosDriverDescription. It reports errors through err, as object does.
+func decodeDescription(v javaser.Value, err *error) description {
 	o := objectOf(v, classDescription, err)
 	command := objectOf(o.get("command"), "org.apache.spark.deploy.Command", err)
 	var d description
@@ -139,30 +148,31 @@ func describe(v javaser.Value, err *error) description {
 		Submission: api.ImportSubmission{
 			AppResource:          field[string](o, "jarUrl"),
 			MainClass:            field[string](command, "mainClass"),
-			AppArgs:              command.texts("arguments"),
-			EnvironmentVariables: command.textMap("environment"),
-			SparkProperties:      properties(o, err),
+			AppArgs:              command.stringSlice("arguments"),
+			EnvironmentVariables: command.stringMap("environment"),
+			SparkProperties:      decodeProperties(o, err),
 		},
 		Cores:     field[float64](o, "cores"),
 		MemoryMiB: int64(field[int32](o, "mem")),
 		Supervise: field[bool](o, "supervise"),
 	}
 	if state := o.option("retryState"); state != nil {
-		d.retry = retryOf(state, err)
+		d.retry = decodeRetryState(state, err)
 	}
 	return d
 }
 
-// properties returns the properties of the description's SparkConf. Scala 2.11
-// mangles the name of a private field.
-func properties(o object, err *error) map[string]string {
+// decodeProperties returns the properties of a description's SparkConf. Scala 2.11 mangles the name of its private
+// field.
+func decodeProperties(o object, err *error) map[string]string {
 	conf := objectOf(o.get("conf"), "org.apache.spark.SparkConf", err)
-	return conf.textMap("settings", "org$apache$spark$SparkConf$$settings")
+	return conf.stringMap("settings", "org$apache$spark$SparkConf$$settings")
 }
 
-func retryOf(v javaser.Value, err *error) *retry {
+// decodeRetryState decodes a MesosClusterRetryState. It returns nil if *err is set.
+func decodeRetryState(v javaser.Value, err *error) *retryState {
 	o := objectOf(v, classRetry, err)
-	r := &retry{
+	r := &retryState{
 		retries:     field[int32](o, "retries"),
 		waitSeconds: field[int32](o, "waitTime"),
 		nextMs:      o.date("nextRetry"),
@@ -177,8 +187,8 @@ func retryOf(v javaser.Value, err *error) *retry {
 	return r
 }
 
-// statusOf converts the parts of a status that are needed later. A status that has been processed is not
-// acknowledged again, but its UUID identifies duplicates.
+// statusOf converts the parts of a status that the cluster needs. The old dispatcher has processed the status, so it is
+// not acknowledged again, but its UUID identifies duplicates.
 func statusOf(s *mesos.TaskStatus) *api.ImportStatus {
 	out := &api.ImportStatus{
 		State: int32(s.GetState()), Message: strings.ToValidUTF8(s.GetMessage(), "\uFFFD"),
@@ -200,20 +210,19 @@ func decodeQueued(n Node) (d api.ImportDriver, err error) {
 	if err != nil {
 		return d, err
 	}
-	desc := describe(v, &err)
+	desc := decodeDescription(v, &err)
 	d = desc.driver
 	d.State = "QUEUED"
-	return d, named(n, d, err)
+	return d, checkName(n, d, err)
 }
 
-// decodeRetrying decodes a node of retryList. A driver with n failures in a row
-// has had the attempts 0 to n-1.
+// decodeRetrying decodes a node of retryList. A driver with n failures in a row has had the attempts 0 to n-1.
 func decodeRetrying(n Node) (d api.ImportDriver, err error) {
 	v, err := decode(n.Data)
 	if err != nil {
 		return d, err
 	}
-	desc := describe(v, &err)
+	desc := decodeDescription(v, &err)
 	d = desc.driver
 	if err == nil && (desc.retry == nil || desc.retry.retries < 1) {
 		err = errors.New("it is waiting for a retry but has no failure")
@@ -226,7 +235,7 @@ func decodeRetrying(n Node) (d api.ImportDriver, err error) {
 	d.TaskID = fsm.TaskID(d.ID, d.Attempt)
 	d.Retries, d.WaitSeconds, d.NotBeforeMs, d.Last = r.retries, r.waitSeconds, r.nextMs, r.last
 	d.AgentID = r.last.AgentID
-	return d, named(n, d, err)
+	return d, checkName(n, d, err)
 }
 
 // decodeLaunched decodes a node of launchedDrivers.
@@ -236,7 +245,7 @@ func decodeLaunched(n Node) (d api.ImportDriver, err error) {
 		return d, err
 	}
 	o := objectOf(v, classSubmission, &err)
-	desc := describe(o.get("driverDescription"), &err)
+	desc := decodeDescription(o.get("driverDescription"), &err)
 	d = desc.driver
 	d.State = "RUNNING"
 	var task mesos.TaskID
@@ -252,19 +261,21 @@ func decodeLaunched(n Node) (d api.ImportDriver, err error) {
 	if d.Attempt, err = attemptOf(d.ID, d.TaskID, err); err != nil {
 		return d, err
 	}
-	return d, named(n, d, err)
+	return d, checkName(n, d, err)
 }
 
-// named checks that a node's name matches the driver that it contains.
-func named(n Node, d api.ImportDriver, err error) error {
+// checkName returns err if that is not nil. Otherwise, it checks that a node's name is the ID of the driver that it
+// contains.
+func checkName(n Node, d api.ImportDriver, err error) error {
 	if err == nil && d.ID != n.ID {
 		return fmt.Errorf("the node of %s contains driver %q", n.ID, d.ID)
 	}
 	return err
 }
 
-// attemptOf returns the number of the attempt in a driver's task id. Before
-// Spark 2.3, the id of every attempt was the driver's id.
+// attemptOf returns the number of the attempt in a driver's task ID, which is DRIVER for the first attempt and
+// DRIVER-retry-N for later ones. Before Spark 2.3, every attempt had the driver's ID. If err is not nil, attemptOf only
+// returns it.
 func attemptOf(driver, task string, err error) (uint32, error) {
 	if err != nil {
 		return 0, err

@@ -26,6 +26,6 @@ func FuzzNode(f *testing.F) {
 		if d, err := decodeRetrying(n); err == nil && (d.ID != id || d.Retries < 1 || d.Last == nil) {
 			t.Errorf("retrying: %+v", d)
 		}
-		_, _ = frameworkID(data)
+		_, _ = decodeFrameworkID(data)
 	})
 }

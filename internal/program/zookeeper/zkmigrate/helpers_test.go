@@ -253,7 +253,7 @@ func (m *memory) Drivers(context.Context, client.ListOptions) iter.Seq2[api.Summ
 }
 func (m *memory) Import(_ context.Context, r api.ImportRequest) (*api.ImportResponse, error) {
 	m.batches = append(m.batches, len(r.Drivers))
-	if raw, _ := json.Marshal(r); len(raw) > batchBytes+batchBytes/2 {
+	if raw, _ := json.Marshal(r); len(raw) > maxBatchBytes+maxBatchBytes/2 {
 		return nil, errors.New("too large")
 	}
 	out := &api.ImportResponse{Complete: r.Complete}

@@ -16,21 +16,21 @@ import (
 )
 
 const (
-	// maxMasterState limits the response of a master about its frameworks.
-	maxMasterState = 64 << 20
-	maxRedirects   = 10
+	// maxResponseBytes limits how much of a master's list of frameworks is read.
+	maxResponseBytes = 64 << 20
+	maxRedirects     = 10
 )
 
-// ErrCredentials means that a master has answered with status 401 or 403.
+// ErrCredentials means that a master has responded with status 401 or 403.
 var ErrCredentials = errors.New("it needs the credentials of a principal that may view the framework")
 
 // Framework is what a Mesos master knows about a framework.
 type Framework struct {
-	// Listed is false if the master does not know the framework, has removed it, or hides it. The fields after
-	// Removed are then empty.
+	// Listed is false if the master does not know the framework, has removed it, or hides it. The fields after Removed
+	// are then empty.
 	Listed    bool
-	Removed   bool
-	Connected bool
+	Removed   bool // the master lists it as completed
+	Connected bool // a scheduler is connected
 	Principal string
 	User      string
 	Roles     []string
@@ -43,8 +43,9 @@ type Task struct {
 	State string `json:"state"`
 }
 
-// AskMesos returns a function for Options.Mesos that asks the masters in turn, each host:port or a URL, about
-// the framework. A standby redirects to the leader. credentials may be nil.
+// AskMesos returns a function for Options.Mesos that asks the masters in turn, until one responds. Each master is
+// host:port or a URL, and a standby master redirects to the leader. credentials may be nil. If all masters fail and one
+// has rejected the credentials, only that error is returned.
 func AskMesos(client *http.Client, credentials *mesosutil.Credentials, masters ...string) func(context.Context, string) (Framework, error) {
 	following := *client
 	following.CheckRedirect = keepCredentials
@@ -64,8 +65,8 @@ func AskMesos(client *http.Client, credentials *mesosutil.Credentials, masters .
 	}
 }
 
-// keepCredentials takes the credentials along to the leader, unless that would leave TLS. By itself, net/http
-// drops them when the host changes.
+// keepCredentials is an http.Client.CheckRedirect that passes the credentials on to the leading master, unless that
+// would send them without TLS after a request with TLS. By itself, net/http drops them when the host changes.
 func keepCredentials(next *http.Request, via []*http.Request) error {
 	if len(via) >= maxRedirects {
 		return errors.New("the masters keep redirecting; try again when they have elected a leader")
@@ -80,6 +81,7 @@ func keepCredentials(next *http.Request, via []*http.Request) error {
 	return nil
 }
 
+// askMaster asks one master about a framework.
 func askMaster(ctx context.Context, client *http.Client, credentials *mesosutil.Credentials, master, frameworkID string) (Framework, error) {
 	if !strings.Contains(master, "://") {
 		master = "http://" + master
@@ -100,7 +102,7 @@ func askMaster(ctx context.Context, client *http.Client, credentials *mesosutil.
 	defer reply.Body.Close()
 	switch reply.StatusCode {
 	case http.StatusOK:
-		return findFramework(io.LimitReader(reply.Body, maxMasterState), frameworkID)
+		return findFramework(io.LimitReader(reply.Body, maxResponseBytes), frameworkID)
 	case http.StatusUnauthorized, http.StatusForbidden:
 		sent := "without a secret"
 		if credentials.Secret() != "" {
@@ -111,6 +113,7 @@ func askMaster(ctx context.Context, client *http.Client, credentials *mesosutil.
 	return Framework{}, fmt.Errorf("GET /master/frameworks: %s", reply.Status)
 }
 
+// findFramework looks for a framework in the response to GET /master/frameworks.
 func findFramework(body io.Reader, id string) (Framework, error) {
 	type entry struct {
 		ID        string   `json:"id"`
@@ -138,7 +141,8 @@ func findFramework(body io.Reader, id string) (Framework, error) {
 	if len(e.Roles) == 0 {
 		e.Roles = []string{cmp.Or(e.Role, "*")}
 	}
+	connected := *cmp.Or(e.Connected, &e.Active) // older masters only say whether it is active
 	return Framework{
-		Listed: true, Connected: *cmp.Or(e.Connected, &e.Active), Principal: e.Principal, User: e.User, Roles: e.Roles, Tasks: e.Tasks,
+		Listed: true, Connected: connected, Principal: e.Principal, User: e.User, Roles: e.Roles, Tasks: e.Tasks,
 	}, nil
 }

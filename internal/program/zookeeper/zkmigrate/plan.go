@@ -9,22 +9,22 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
 
-// ErrNeverRegistered means that the dispatcher never had a framework, so there
-// is nothing to take over from Mesos.
+// ErrNeverRegistered means that the old dispatcher never had a framework, so there is nothing to take over from Mesos.
 var ErrNeverRegistered = errors.New("the dispatcher never registered with Mesos: there is no framework id")
 
-// Plan is what to import.
+// Plan is a decoded tree: the framework and the drivers to import.
 type Plan struct {
 	FrameworkID string
-	// Drivers are in import order, which is by submission time, the order in which the old dispatcher would launch
-	// them.
+	// Drivers are sorted by submission time, which is the order in which the old dispatcher would launch them.
 	Drivers []api.ImportDriver
 	// Quarantine contains the nodes that cannot be decoded.
 	Quarantine []Quarantined
 	// Notes describe contradictions in the tree.
 	Notes []string
 
-	paths map[string][]string // of each driver's nodes, starting with the one that counts
+	// paths has the paths of each driver's nodes, by driver ID. A driver has several if it is in several lists, and the
+	// first one takes precedence.
+	paths map[string][]string
 }
 
 // Quarantined is a driver that cannot be taken over.
@@ -38,20 +38,20 @@ type Quarantined struct {
 	Driver *api.ImportDriver `json:"driver,omitempty"`
 }
 
-// MakePlan decodes a tree. It returns ErrNeverRegistered, or an error if the
-// framework id cannot be read; drivers that cannot be read are quarantined.
+// MakePlan decodes a tree. It returns ErrNeverRegistered if there is no framework ID, and another error if the ID
+// cannot be decoded. Drivers that cannot be decoded are quarantined instead of causing an error.
 func MakePlan(t *Tree) (*Plan, error) {
 	if len(t.FrameworkID.Data) == 0 {
 		return nil, ErrNeverRegistered
 	}
-	id, err := frameworkID(t.FrameworkID.Data)
+	id, err := decodeFrameworkID(t.FrameworkID.Data)
 	if err != nil {
 		return nil, fmt.Errorf("the framework id in %s cannot be read: %w", t.FrameworkID.Path, err)
 	}
 	p := &Plan{FrameworkID: id, paths: make(map[string][]string)}
-	taken := make(map[string]string)
-	// A crash between two writes leaves a driver in two lists. The list that says that it may have run takes
-	// precedence, because a driver must not run twice.
+	listOf := make(map[string]string) // the list from which each driver was taken
+	// If the old dispatcher crashed between two writes, a driver is in two lists. The list that says that the driver
+	// may have run takes precedence, because a driver must not run twice.
 	for _, part := range []struct {
 		nodes  []Node
 		decode func(Node) (api.ImportDriver, error)
@@ -63,11 +63,11 @@ func MakePlan(t *Tree) (*Plan, error) {
 	} {
 		for _, n := range part.nodes {
 			p.paths[n.ID] = append(p.paths[n.ID], n.Path)
-			if where, twice := taken[n.ID]; twice {
+			if where, duplicate := listOf[n.ID]; duplicate {
 				p.Notes = append(p.Notes, fmt.Sprintf("%s is in both %s and %s; using the first", n.ID, where, part.name))
 				continue
 			}
-			taken[n.ID] = part.name
+			listOf[n.ID] = part.name
 			d, err := part.decode(n)
 			if err != nil {
 				p.Quarantine = append(p.Quarantine, Quarantined{ID: n.ID, Path: n.Path, Reason: "the node cannot be read: " + err.Error(), Data: n.Data})
@@ -82,15 +82,15 @@ func MakePlan(t *Tree) (*Plan, error) {
 	return p, nil
 }
 
-// without returns the plan without the quarantined drivers.
+// without returns a plan with the same framework, and with the drivers that are not in q.
 func (p *Plan) without(q []Quarantined) *Plan {
-	left := make(map[string]bool, len(q))
+	excluded := make(map[string]bool, len(q))
 	for _, d := range q {
-		left[d.ID] = true
+		excluded[d.ID] = true
 	}
 	out := &Plan{FrameworkID: p.FrameworkID}
 	for _, d := range p.Drivers {
-		if !left[d.ID] {
+		if !excluded[d.ID] {
 			out.Drivers = append(out.Drivers, d)
 		}
 	}

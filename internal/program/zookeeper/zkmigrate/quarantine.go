@@ -12,11 +12,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
 )
 
-// saveQuarantine saves the drivers that a report leaves out. It updates the file of an earlier run of the same
-// migration, but never overwrites another one.
+// The quarantine file is a JSON array of the drivers that a migration has left out. An operator submits them again from
+// there, so the file must neither lose a driver nor list one that has been imported.
+
+// saveQuarantine saves the quarantined drivers of r to the named file. It updates the file of an earlier run of the
+// same migration, but never overwrites any other file.
 func saveQuarantine(name string, c *comparison, r *Report) error {
 	if len(r.Quarantine) > 0 {
-		// An empty file claims the name, because the rename below would replace anything.
+		// Create the file exclusively to claim its name, because durable.WriteFile would replace anything.
 		if f, err := os.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600); err == nil {
 			_ = f.Close()
 		} else if !os.IsExist(err) {
@@ -30,10 +33,11 @@ func saveQuarantine(name string, c *comparison, r *Report) error {
 	if err != nil {
 		return err
 	}
-	// A driver that can now be imported must leave the file, or somebody would submit it again.
+	// Keep only those earlier entries that this run knows nothing about. A driver that can now be imported must leave
+	// the file, or somebody would submit it again.
 	all := append([]Quarantined{}, r.Quarantine...)
 	for _, q := range earlier {
-		if c.now[q.ID] == nil || !c.recognizes(q) {
+		if c.stored[q.ID] == nil || !c.recognizes(q) {
 			all = append(all, q)
 			r.Warnings = append(r.Warnings, fmt.Sprintf("%s keeps an earlier entry for %s, which has changed or gone in ZooKeeper; "+
 				"check whether it has run before you submit it again", name, printable(q.ID)))
@@ -49,32 +53,37 @@ func saveQuarantine(name string, c *comparison, r *Report) error {
 	return durable.WriteFile(name, append(raw, '\n'), 0o600)
 }
 
-// readQuarantine returns the drivers in the file of an earlier run, or an error if it is some other file.
-func readQuarantine(name string, c *comparison, now []Quarantined) ([]Quarantined, error) {
-	other := fmt.Errorf("%s: file exists and is not from this migration; choose another name for --quarantine", name)
+// readQuarantine returns the drivers in the file of an earlier run, or an error if the file is not from this migration.
+// It returns no drivers if the file has nothing beyond current, the drivers that are about to be saved.
+func readQuarantine(name string, c *comparison, current []Quarantined) ([]Quarantined, error) {
+	errOtherFile := fmt.Errorf("%s: file exists and is not from this migration; choose another name for --quarantine", name)
 	if info, err := os.Stat(name); err != nil {
 		return nil, err
 	} else if !info.Mode().IsRegular() {
-		return nil, other
+		return nil, errOtherFile
 	}
 	raw, err := textfile.ReadRaw(name)
 	if err != nil {
 		return nil, err
 	}
-	if whole, _ := json.MarshalIndent(now, "", "  "); bytes.HasPrefix(append(whole, '\n'), raw) {
-		return nil, nil // it has nothing else, although its writer may have been interrupted
+	// A prefix of the new content is an empty file, an identical one, or one whose writer was interrupted.
+	if whole, _ := json.MarshalIndent(current, "", "  "); bytes.HasPrefix(append(whole, '\n'), raw) {
+		return nil, nil
 	}
 	var earlier []Quarantined
 	d := json.NewDecoder(bytes.NewReader(raw))
 	d.DisallowUnknownFields()
-	if d.Decode(&earlier) != nil || !json.Valid(raw) || earlier == nil || len(earlier) > 0 && !slices.ContainsFunc(earlier, c.recognizes) {
-		return nil, other
+	if d.Decode(&earlier) != nil || !json.Valid(raw) || earlier == nil { // not exactly one array of drivers
+		return nil, errOtherFile
+	}
+	if len(earlier) > 0 && !slices.ContainsFunc(earlier, c.recognizes) { // the drivers of another migration
+		return nil, errOtherFile
 	}
 	return earlier, nil
 }
 
-// recognizes reports whether ZooKeeper holds this very driver, or did at the import.
+// recognizes reports whether ZooKeeper holds exactly this driver, or did at the time of the import.
 func (c *comparison) recognizes(q Quarantined) bool {
-	sum, e := digest(q.Driver, q.Data), c.now[q.ID]
-	return e != nil && e.digest == sum || c.then[q.ID].Digest == sum
+	sum, e := digest(q.Driver, q.Data), c.stored[q.ID]
+	return (e != nil && e.digest == sum) || c.recorded[q.ID].Digest == sum
 }

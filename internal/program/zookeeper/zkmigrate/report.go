@@ -12,17 +12,17 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-// Report is the result of a migration.
+// Report is the result of a migration. Its JSON form is the output of 'ha-dispatcher migrate --json'.
 type Report struct {
 	DryRun      bool   `json:"dryRun"`
 	FrameworkID string `json:"frameworkId"`
 	Drivers     int    `json:"drivers"` // found in ZooKeeper
-	// Complete is true if the cluster has taken over. Already is true if it had done so before this run, which
+	// Complete means that the cluster has taken over. Already means that it had done so before this run, which
 	// therefore changed nothing.
 	Complete bool `json:"complete"`
 	Already  bool `json:"already"`
-	// Imported and Known are the drivers that the cluster has now or, with
-	// DryRun, would have. Known ones were there before.
+	// Imported and Known are the drivers that the cluster has now or, with DryRun, would have. It had the Known ones
+	// before this run.
 	Imported   []Line        `json:"imported"`
 	Known      []Line        `json:"known"`
 	Quarantine []Quarantined `json:"quarantine"`
@@ -31,17 +31,16 @@ type Report struct {
 	Gone []Line `json:"gone,omitempty"`
 	// Differences are the reason for ErrDiverged.
 	Differences []Difference `json:"differences,omitempty"`
-	// Refused are drivers that were accepted in the dry run but refused in the
-	// import.
+	// Refused are drivers that were accepted in the dry run, but refused in the import.
 	Refused  []Line   `json:"refused,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
 	// Caveats are for standard error, so WriteText leaves them out.
 	Caveats []Caveat `json:"caveats,omitempty"`
 
-	framework *Framework // nil if Mesos has not answered
+	framework *Framework // nil if Mesos has not responded
 }
 
-// Line is one driver.
+// Line describes one driver in a Report or a Rollback.
 type Line struct {
 	ID        string   `json:"id"`
 	State     string   `json:"state"`
@@ -54,6 +53,7 @@ type Line struct {
 	Warnings  []string `json:"warnings,omitempty"`
 }
 
+// begin fills in what the plan says, before any driver has been sent.
 func (r *Report) begin(p *Plan) {
 	r.FrameworkID = p.FrameworkID
 	r.Drivers = len(p.Drivers) + len(p.Quarantine)
@@ -62,12 +62,13 @@ func (r *Report) begin(p *Plan) {
 	r.Warnings = append(r.Warnings, p.Notes...)
 }
 
-// add records the outcome for one driver. Outcomes of the import replace those
-// of the dry run, but drivers that the dry run refused are quarantined.
-func (r *Report) add(d *api.ImportDriver, o api.ImportOutcome, trial bool) {
+// add records the cluster's outcome for one driver. dryRun means that the outcome is from the dry run that precedes
+// each import. A driver that this dry run refuses is quarantined. Its other outcomes are only recorded if no import
+// follows.
+func (r *Report) add(d *api.ImportDriver, o api.ImportOutcome, dryRun bool) {
 	line := Line{
 		ID: d.ID, State: d.State, Name: d.Submission.SparkProperties[sparkconf.AppName.Name], TaskID: d.TaskID, AgentID: d.AgentID,
-		Retries: d.Retries, Submitted: instant(d.SubmittedMs), Reason: o.Reason, Warnings: o.Warnings,
+		Retries: d.Retries, Submitted: formatMillis(d.SubmittedMs), Reason: o.Reason, Warnings: o.Warnings,
 	}
 	if d.State == "QUEUED" || d.State == "RETRYING" {
 		line.TaskID, line.AgentID = "", ""
@@ -75,9 +76,9 @@ func (r *Report) add(d *api.ImportDriver, o api.ImportOutcome, trial bool) {
 	switch {
 	case o.Outcome == api.ImportRefused && r.Already:
 		r.Gone = append(r.Gone, line)
-	case o.Outcome == api.ImportRefused && trial:
+	case o.Outcome == api.ImportRefused && dryRun:
 		r.Quarantine = append(r.Quarantine, Quarantined{ID: d.ID, Reason: o.Reason, Driver: d})
-	case trial && !r.DryRun && !r.Already:
+	case dryRun && !r.DryRun && !r.Already: // the import will report on this driver
 	case o.Outcome == api.ImportRefused:
 		r.Refused = append(r.Refused, line)
 	case o.Outcome == api.ImportKnown:
@@ -149,10 +150,10 @@ func (r *Report) WriteText(w io.Writer) error {
 	return err
 }
 
-// instant formats Unix milliseconds.
-func instant(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339) }
+// formatMillis formats Unix milliseconds in RFC 3339.
+func formatMillis(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339) }
 
-// printable keeps a user's text on one line.
+// printable quotes a user's text if it has control characters, so that it stays on one line.
 func printable(s string) string {
 	if strings.ContainsFunc(s, unicode.IsControl) {
 		return strconv.Quote(s)

@@ -10,7 +10,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
 
-// Rollback says how to return to the old dispatcher.
+// Rollback is the result of PlanRollback. It says how to return to the old dispatcher.
 type Rollback struct {
 	FrameworkID string `json:"frameworkId"`
 	// Preview marks a dry run, which prints no commands.
@@ -18,19 +18,22 @@ type Rollback struct {
 	// Final is false if the cluster can still launch a driver, or learn of its end.
 	Final bool `json:"final"`
 	// Retired means that the cluster stays away from Mesos, even if its nodes are started again.
-	Retired   bool       `json:"retired,omitempty"`
+	Retired bool `json:"retired,omitempty"`
+	// Deletions are the nodes to delete, in this order, before the old dispatcher starts.
 	Deletions []Deletion `json:"deletions"`
 	// Launches are the drivers that the old dispatcher will launch.
 	Launches []Line `json:"launches"`
 	// Saved are the files with the submissions that must be repeated.
 	Saved []string `json:"saved,omitempty"`
-	// Unknown are the drivers that have not ended and that the old dispatcher won't know.
-	Unknown      []Line   `json:"unknown"`
+	// Unknown are the drivers that have not ended, and that the old dispatcher won't know.
+	Unknown []Line `json:"unknown"`
+	// Schedules and Applications are the cluster's schedules and running applications, which the old dispatcher doesn't
+	// support.
 	Schedules    []string `json:"schedules"`
-	Applications []string `json:"applications"` // that have not stopped
+	Applications []string `json:"applications"`
 	Warnings     []string `json:"warnings,omitempty"`
 
-	known map[string]api.Summary // the cluster's drivers
+	known map[string]api.Summary // the cluster's drivers, by ID
 }
 
 // Deletion is a node that has to be deleted from ZooKeeper.
@@ -44,7 +47,8 @@ func (r *Rollback) warn(format string, args ...any) {
 	r.Warnings = append(r.Warnings, fmt.Sprintf(format, args...))
 }
 
-// WriteCommands prints the deletions as input for zkCli.sh. Its error names the paths that cannot be expressed there.
+// WriteCommands prints the deletions as input for zkCli.sh, or nothing for a preview. Its error names the paths that
+// cannot be expressed in that input.
 func (r *Rollback) WriteCommands(w io.Writer) error {
 	if r.Preview {
 		return nil
@@ -62,7 +66,8 @@ func (r *Rollback) WriteCommands(w io.Writer) error {
 	return errors.Join(append(errs, err)...)
 }
 
-// zkCliWord quotes a path for zkCli.sh, which has no escapes, and whose line editor may expand ! and \.
+// zkCliWord quotes a path for zkCli.sh, or returns false if that is impossible. zkCli.sh has no escapes, and its line
+// editor may expand ! and \.
 func zkCliWord(path string) (word string, ok bool) {
 	switch {
 	case strings.ContainsFunc(path, unicode.IsControl) || strings.ContainsAny(path, `!\`):
@@ -116,6 +121,7 @@ func (r *Rollback) WriteNotes(w io.Writer) error {
 	return err
 }
 
+// linesOf formats each driver as one line.
 func linesOf(drivers []Line) (lines []string) {
 	for _, d := range drivers {
 		line := fmt.Sprintf("%-9s %s  %s", d.State, printable(d.ID), printable(d.Name))

@@ -23,23 +23,26 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-// The endings of the saved files. Only those with toRepeat are submitted without a check.
+// The old dispatcher doesn't know the drivers that were submitted after the migration. For those that have yet to run,
+// a rollback saves the submissions in files, which an operator sends to the old dispatcher.
+
+// The suffixes of the saved files.
 const (
-	toRepeat       = ".json"
-	unlessLaunched = ".json.unless-launched"
-	outdated       = ".outdated"
+	suffixRepeat         = ".json"                 // to be submitted again
+	suffixUnlessLaunched = ".json.unless-launched" // to be submitted only if Mesos has no task for the driver
+	suffixOutdated       = ".outdated"             // appended to a file that must no longer be submitted
 )
 
-// saveSubmissions saves the submission of each driver that has yet to run and that the old dispatcher won't know. Each
-// file is a request of Spark's REST protocol.
+// saveSubmissions saves the submission of each driver that has yet to run, and that the old dispatcher won't know, in
+// Options.Submissions. Each file is a request of Spark's REST protocol.
 func (r *Rollback) saveSubmissions(ctx context.Context, o Options, target RollbackTarget) error {
-	files := map[string]string{} // the ids of the drivers, by file
+	files := map[string]string{} // driver IDs, by the path of their file
 	for _, d := range r.Unknown {
 		switch state, name := fsm.DriverState(d.State), filepath.Join(o.Submissions, url.PathEscape(d.ID)); {
 		case state == fsm.DriverLaunching:
-			files[name+unlessLaunched] = d.ID
+			files[name+suffixUnlessLaunched] = d.ID
 		case !state.Active():
-			files[name+toRepeat] = d.ID
+			files[name+suffixRepeat] = d.ID
 		}
 	}
 	if o.DryRun {
@@ -62,30 +65,33 @@ func (r *Rollback) saveSubmissions(ctx context.Context, o Options, target Rollba
 	return nil
 }
 
-// setOutdatedAside renames the submissions of an earlier rollback that must no longer be repeated.
+// setOutdatedAside renames the submissions that an earlier rollback has saved in dir, and that must no longer be
+// repeated. current has the files of this rollback. Files of drivers that the cluster doesn't know only get a warning.
 func (r *Rollback) setOutdatedAside(dir string, current map[string]string) error {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
 		file := filepath.Join(dir, e.Name())
-		if _, wanted := current[file]; wanted || !strings.HasSuffix(file, toRepeat) && !strings.HasSuffix(file, unlessLaunched) {
+		isSubmission := strings.HasSuffix(file, suffixRepeat) || strings.HasSuffix(file, suffixUnlessLaunched)
+		if _, wanted := current[file]; wanted || !isSubmission {
 			continue
 		}
-		id, _ := url.PathUnescape(strings.TrimSuffix(strings.TrimSuffix(e.Name(), unlessLaunched), toRepeat))
+		id, _ := url.PathUnescape(strings.TrimSuffix(strings.TrimSuffix(e.Name(), suffixUnlessLaunched), suffixRepeat))
 		if _, known := r.known[id]; !known {
 			r.warn("%s is not part of this plan; check whether it has run before you submit it", file)
 			continue
 		}
-		err = errors.Join(err, os.Rename(file, file+outdated))
-		r.warn("%s must not be submitted any more, and now ends in %s", file, outdated)
+		err = errors.Join(err, os.Rename(file, file+suffixOutdated))
+		r.warn("%s must not be submitted any more, and now ends in %s", file, suffixOutdated)
 	}
 	return err
 }
 
-// saveSubmission keeps a file that exists, because the operator may have filled in its secrets.
+// saveSubmission saves one driver's submission, and warns if it needs editing. It keeps a file that already exists,
+// because the operator may have filled in its secrets.
 func (r *Rollback) saveSubmission(ctx context.Context, target RollbackTarget, id, file string) error {
 	data, err := textfile.ReadRaw(file)
 	if errors.Is(err, fs.ErrNotExist) {
-		if data, err = requestFor(ctx, target, id); err == nil {
+		if data, err = submissionJSON(ctx, target, id); err == nil {
 			err = durable.WriteFile(file, data, 0o600)
 		}
 	}
@@ -102,7 +108,8 @@ func (r *Rollback) saveSubmission(ctx context.Context, target RollbackTarget, id
 	return nil
 }
 
-func requestFor(ctx context.Context, target RollbackTarget, id string) ([]byte, error) {
+// submissionJSON returns the request that submits a driver to Spark's dispatcher. The cluster has redacted its secrets.
+func submissionJSON(ctx context.Context, target RollbackTarget, id string) ([]byte, error) {
 	d, err := target.Get(ctx, id)
 	if err != nil {
 		return nil, err
@@ -115,6 +122,7 @@ func requestFor(ctx context.Context, target RollbackTarget, id string) ([]byte, 
 	return append(data, '\n'), err
 }
 
+// orEmpty replaces a nil map with an empty one, which is encoded as {} rather than null.
 func orEmpty(m map[string]string) map[string]string {
 	if m == nil {
 		return map[string]string{}

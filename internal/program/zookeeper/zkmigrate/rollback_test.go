@@ -41,7 +41,7 @@ func TestARollbackDeletesWhatWouldRunTwice(t *testing.T) {
 		cmp := &comparison{
 			plan:      &Plan{paths: map[string][]string{"d": {"/first", "/second"}}},
 			framework: api.Framework{ID: "fw", State: c.framework}, record: &api.ImportRecord{},
-			now: map[string]*entry{"d": {origin: c.origin, driver: &api.ImportDriver{State: c.stored, TaskID: "d"}}},
+			stored: map[string]*storedDriver{"d": {origin: c.origin, driver: &api.ImportDriver{State: c.stored, TaskID: "d"}}},
 		}
 		if c.ours != "" {
 			cmp.known = map[string]api.Summary{"d": {ID: "d", State: c.ours, TaskID: c.task, Supervise: true}}
@@ -121,7 +121,7 @@ func TestARollbackNamesWhatTheOldDispatcherWillLaunch(t *testing.T) {
 	c := &comparison{
 		plan:      &Plan{paths: map[string][]string{}},
 		framework: api.Framework{ID: "fw", State: "DISCONNECTED"}, record: &api.ImportRecord{},
-		now: map[string]*entry{
+		stored: map[string]*storedDriver{
 			"finished":    {origin: imported, driver: &api.ImportDriver{State: "QUEUED"}},
 			"killed":      {origin: leftOut, driver: &api.ImportDriver{State: "RUNNING", Supervise: true}},
 			"quarantined": {origin: leftOut, driver: &api.ImportDriver{State: "QUEUED"}},
@@ -131,7 +131,7 @@ func TestARollbackNamesWhatTheOldDispatcherWillLaunch(t *testing.T) {
 		},
 		known: map[string]api.Summary{"finished": {State: "FINISHED"}, "queued": {State: "QUEUED"}, "running": {State: "RUNNING"}},
 	}
-	for id := range c.now {
+	for id := range c.stored {
 		c.plan.paths[id] = []string{"/" + id}
 	}
 	var got []string

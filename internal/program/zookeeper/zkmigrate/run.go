@@ -14,12 +14,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
-// Errors of Run. Unless an import was interrupted, the cluster has not changed.
+// Errors of Run. The cluster has not changed, unless an import was interrupted.
 var (
 	// ErrAlive means that the old dispatcher is still running.
 	ErrAlive = errors.New("the old dispatcher is alive; stop it first")
-	// ErrQuarantine means that some drivers cannot be taken over, and
-	// Options.Quarantine is not set.
+	// ErrQuarantine means that some drivers cannot be taken over, and Options.Quarantine is not set.
 	ErrQuarantine = errors.New("some drivers cannot be taken over")
 	// ErrInUse means that the cluster is not a new one.
 	ErrInUse = errors.New("the cluster is in use and cannot take over drivers")
@@ -33,10 +32,10 @@ type Target interface {
 	Drivers(ctx context.Context, o client.ListOptions) iter.Seq2[api.Summary, error]
 }
 
-// Options configure Run.
+// Options configure Run and PlanRollback.
 type Options struct {
 	Source Source
-	DryRun bool
+	DryRun bool // report what would happen, and change nothing
 	// Quarantine is the file for the drivers that cannot be taken over. If it is set, Run continues without them.
 	Quarantine string
 	// Force continues even if the old dispatcher seems to be running, as a dry run always does.
@@ -45,15 +44,14 @@ type Options struct {
 	Retire bool
 	// Submissions is the directory in which PlanRollback saves the submissions that must be repeated. Optional.
 	Submissions string
-	// Watch is how long the tree must remain unchanged. Default 3 s.
+	// Watch is how long the tree must remain unchanged for the old dispatcher to count as stopped. Default 3 s.
 	Watch time.Duration
 	// Mesos asks the master about the framework; nil skips the checks that need it.
 	Mesos func(ctx context.Context, frameworkID string) (Framework, error)
 	// MasterOf asks a member for its --master; nil skips PlanRollback's comparison of the members.
 	MasterOf func(ctx context.Context, member api.ClusterNode) (string, error)
-	// Progress reports how many drivers a step has processed. Calls do not
-	// overlap. The first call has done = 0 if the step starts with a wait.
-	// Optional.
+	// Progress reports how many drivers a step has processed. Calls do not overlap. The first call has done = 0 if the
+	// step starts with a wait. Optional.
 	Progress func(step string, done, total int)
 }
 
@@ -65,7 +63,11 @@ const (
 	StepImport = "imported"
 )
 
-// Run takes over a dispatcher's drivers. Even if it fails, the report covers everything that it has done.
+// Run imports the old dispatcher's drivers into target, and lets it take over the framework. The report is never nil:
+// even if Run fails, it covers everything that has been done.
+//
+// Run can be repeated. After an interruption, it continues the import, provided that ZooKeeper still holds what was
+// imported. Once the cluster has taken over, it only compares the cluster with ZooKeeper.
 func Run(ctx context.Context, o Options, target Target) (*Report, error) {
 	if o.Progress == nil {
 		o.Progress = func(string, int, int) {}
@@ -80,12 +82,14 @@ func Run(ctx context.Context, o Options, target Target) (*Report, error) {
 		return r, err
 	}
 	r.begin(plan)
+
+	// Check that the cluster can take over, and that any earlier import still matches ZooKeeper.
 	c, err := compare(ctx, target, plan)
 	if err != nil {
 		return r, err
 	}
-	if why := c.framework.Problem; c.framework.Retired && why != "" && why != fsm.RetiredReason {
-		return r, fmt.Errorf("%w: %s", ErrInUse, why)
+	if problem := c.framework.Problem; c.framework.Retired && problem != "" && problem != fsm.RetiredReason {
+		return r, fmt.Errorf("%w: %s", ErrInUse, problem)
 	}
 	if c.framework.Retired {
 		return r, fmt.Errorf("%w: it was retired by a rollback. "+
@@ -96,15 +100,16 @@ func Run(ctx context.Context, o Options, target Target) (*Report, error) {
 	}
 	settings := nodeSettings(ctx, target)
 	defer r.findCaveats(plan, settings)
-	// Once the cluster has taken over, the connected scheduler is the cluster
-	// itself.
+
+	// Once the cluster has taken over, the connected scheduler is the cluster itself.
 	if !r.Already {
-		if err := checkDead(ctx, o, plan.FrameworkID, r); err != nil {
+		if err := checkDisconnected(ctx, o, plan.FrameworkID, r); err != nil {
 			return r, err
 		}
 	}
+
 	// Start with a dry run of all drivers, to avoid importing only some of them.
-	if err := send(ctx, target, plan, true, r, o.Progress); err != nil {
+	if err := sendDrivers(ctx, target, plan, true, r, o.Progress); err != nil {
 		return r, err
 	}
 	if o.DryRun || r.Already {
@@ -113,8 +118,9 @@ func Run(ctx context.Context, o Options, target Target) (*Report, error) {
 	if err := importDrivers(ctx, o, target, c, r); err != nil {
 		return r, err
 	}
-	// A long import gives a supervisor time to restart the old dispatcher.
-	after, err := reread(ctx, o.Source, tree, func(int, int) {})
+
+	// A long import gives a process supervisor time to restart the old dispatcher, so check again before completing it.
+	after, err := rereadTree(ctx, o.Source, tree, func(int, int) {})
 	if err != nil {
 		return r, fmt.Errorf("all drivers have arrived, but the import is not complete; run it again: %w", err)
 	}
@@ -125,10 +131,12 @@ func Run(ctx context.Context, o Options, target Target) (*Report, error) {
 		r.Warnings = append(r.Warnings, "the ZooKeeper nodes changed during the import; stop the old dispatcher and repeat the command "+
 			"to see what changed")
 	}
-	return r, complete(ctx, target, plan.FrameworkID, r)
+	return r, completeImport(ctx, target, plan.FrameworkID, r)
 }
 
-// importDrivers imports the drivers that have passed the dry run, and saves the others.
+// importDrivers saves the quarantined drivers to their file, and imports those that have passed the dry run. If the
+// cluster can keep a record of the import, it also gets a digest of every driver, with which a later run detects
+// changes in ZooKeeper.
 func importDrivers(ctx context.Context, o Options, target Target, c *comparison, r *Report) error {
 	if o.Quarantine != "" {
 		if err := saveQuarantine(o.Quarantine, c, r); err != nil {
@@ -139,22 +147,22 @@ func importDrivers(ctx context.Context, o Options, target Target, c *comparison,
 	}
 	p := c.plan.without(r.Quarantine)
 	if !c.record.Supported {
-		return send(ctx, target, p, false, r, o.Progress)
+		return sendDrivers(ctx, target, p, false, r, o.Progress)
 	}
 	for i := range p.Drivers {
-		p.Drivers[i].Digest = c.now[p.Drivers[i].ID].digest
+		p.Drivers[i].Digest = c.stored[p.Drivers[i].ID].digest
 	}
-	if err := send(ctx, target, p, false, r, o.Progress); err != nil {
+	if err := sendDrivers(ctx, target, p, false, r, o.Progress); err != nil {
 		return err
 	}
 	return recordLeftOut(ctx, target, p.FrameworkID, r.Quarantine)
 }
 
-// readSettled reads the tree twice and interprets a difference as a running
-// dispatcher.
+// readSettled reads the tree twice, Options.Watch apart. A difference means that the old dispatcher is still running,
+// which is ErrAlive, or only a warning in r with Options.Force or Options.DryRun.
 func readSettled(ctx context.Context, o Options, r *Report) (*Tree, error) {
 	o.Watch = cmp.Or(o.Watch, 3*time.Second)
-	before, err := read(ctx, o.Source, func(done, total int) { o.Progress(StepRead, done, total) })
+	before, err := readTree(ctx, o.Source, func(done, total int) { o.Progress(StepRead, done, total) })
 	if err != nil {
 		return nil, err
 	}
@@ -164,7 +172,7 @@ func readSettled(ctx context.Context, o Options, r *Report) (*Tree, error) {
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	tree, err := reread(ctx, o.Source, before, func(done, total int) { o.Progress(StepAgain, done, total) })
+	tree, err := rereadTree(ctx, o.Source, before, func(done, total int) { o.Progress(StepAgain, done, total) })
 	if err != nil {
 		return nil, err
 	}
@@ -177,7 +185,9 @@ func readSettled(ctx context.Context, o Options, r *Report) (*Tree, error) {
 	return tree, nil
 }
 
-func checkDead(ctx context.Context, o Options, frameworkID string, r *Report) error {
+// checkDisconnected asks Mesos whether a scheduler is still connected with the old dispatcher's framework, and saves
+// the response in r. Options.Force turns any error into a warning, and a dry run does so for ErrAlive.
+func checkDisconnected(ctx context.Context, o Options, frameworkID string, r *Report) error {
 	if o.Mesos == nil {
 		r.Warnings = append(r.Warnings, "Mesos was not asked whether the old dispatcher is still connected (--mesos); make sure that it is stopped")
 		return nil
@@ -192,33 +202,35 @@ func checkDead(ctx context.Context, o Options, frameworkID string, r *Report) er
 	case framework.Connected:
 		err = fmt.Errorf("%w: a scheduler is connected to Mesos with its framework %s", ErrAlive, frameworkID)
 	}
-	if err != nil && o.Force || errors.Is(err, ErrAlive) && o.DryRun {
+	if (err != nil && o.Force) || (errors.Is(err, ErrAlive) && o.DryRun) {
 		r.Warnings = append(r.Warnings, err.Error())
 		return nil
 	}
 	return err
 }
 
-// Batches stay below the size limit of a request.
+// The limits of a batch, which keep it below the size limit of a request.
 const (
-	batchDrivers = 500
-	batchBytes   = 1 << 20
+	maxBatchDrivers = 500
+	maxBatchBytes   = 1 << 20
 )
 
-// send imports the drivers of a plan in batches.
-func send(ctx context.Context, target Target, p *Plan, dryRun bool, r *Report, progress func(step string, done, total int)) error {
+// sendDrivers imports the drivers of a plan in batches, or only has the cluster check them if dryRun is set. It records
+// each outcome in r.
+func sendDrivers(ctx context.Context, target Target, p *Plan, dryRun bool, r *Report, progress func(step string, done, total int)) error {
 	step := StepImport
 	if dryRun {
 		step = StepTry
 	}
 	for begin := 0; begin < len(p.Drivers); {
 		end, size := begin, 0
-		for end < len(p.Drivers) && end-begin < batchDrivers {
+		for end < len(p.Drivers) && end-begin < maxBatchDrivers {
 			raw, err := json.Marshal(p.Drivers[end])
 			if err != nil {
 				return fmt.Errorf("driver %s: %w", p.Drivers[end].ID, err)
 			}
-			if size += len(raw); size > batchBytes && end > begin {
+			size += len(raw)
+			if size > maxBatchBytes && end > begin { // a batch has at least one driver, however large
 				break
 			}
 			end++
@@ -246,15 +258,16 @@ func send(ctx context.Context, target Target, p *Plan, dryRun bool, r *Report, p
 	return nil
 }
 
-// recordLeftOut completes the cluster's record with the drivers that are not imported.
+// recordLeftOut completes the cluster's record of the import with the digests of the quarantined drivers. It sends at
+// least one request, because the last one tells the cluster that the record is whole.
 func recordLeftOut(ctx context.Context, target Target, frameworkID string, all []Quarantined) error {
 	for last := false; !last; {
-		batch := all[:min(len(all), batchDrivers)]
+		batch := all[:min(len(all), maxBatchDrivers)]
 		all = all[len(batch):]
 		last = len(all) == 0
 		left := &api.ImportLeftOut{Digests: make(map[string]string), Last: last}
 		for _, q := range batch {
-			if len(q.ID) <= maxID {
+			if len(q.ID) <= maxIDLength {
 				left.Digests[q.ID] = digest(q.Driver, q.Data)
 			}
 		}
@@ -265,7 +278,8 @@ func recordLeftOut(ctx context.Context, target Target, frameworkID string, all [
 	return nil
 }
 
-func complete(ctx context.Context, target Target, frameworkID string, r *Report) error {
+// completeImport tells the cluster that all drivers have arrived, so that it subscribes to Mesos.
+func completeImport(ctx context.Context, target Target, frameworkID string, r *Report) error {
 	reply, err := target.Import(ctx, api.ImportRequest{FrameworkID: frameworkID, Complete: true})
 	if err != nil {
 		return fmt.Errorf("all drivers have arrived, but the import is not complete; run it again: %w", err)

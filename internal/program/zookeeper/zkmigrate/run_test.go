@@ -308,7 +308,7 @@ func TestMigratingFromAnEmptyRealZooKeeperIsAnError(t *testing.T) {
 
 func TestBatchesAreBoundedInNumberAndSize(t *testing.T) {
 	p := &Plan{FrameworkID: "fw"}
-	for range 2*batchDrivers + 50 {
+	for range 2*maxBatchDrivers + 50 {
 		p.Drivers = append(p.Drivers, api.ImportDriver{ID: "driver"})
 	}
 	for range 5 {
@@ -318,10 +318,10 @@ func TestBatchesAreBoundedInNumberAndSize(t *testing.T) {
 	r := &Report{}
 	var done []int
 	of := 0
-	assert.NoError(t, send(t.Context(), m, p, false, r, func(_ string, n, total int) { done = append(done, n); of = total }))
-	assert.Elements(t, "the sizes of the batches", m.batches, []int{batchDrivers, batchDrivers, 52, 2, 1})
+	assert.NoError(t, sendDrivers(t.Context(), m, p, false, r, func(_ string, n, total int) { done = append(done, n); of = total }))
+	assert.Elements(t, "the sizes of the batches", m.batches, []int{maxBatchDrivers, maxBatchDrivers, 52, 2, 1})
 	assert.Equal(t, "imported drivers", len(r.Imported), of)
 	assert.Equal(t, "the number of progress reports", len(done), 5)
-	assert.Equal(t, "the total in the progress reports", of, 2*batchDrivers+55)
+	assert.Equal(t, "the total in the progress reports", of, 2*maxBatchDrivers+55)
 	assert.Equal(t, "the last reported progress", done[4], of)
 }

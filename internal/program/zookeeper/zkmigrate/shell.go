@@ -9,7 +9,8 @@ import (
 // The nodes pass every word as it was submitted. The functions in this file say how a word therefore changes,
 // or return "" if it does not. They never repeat the word, which may be a secret.
 
-// shellEffects lists what a shell does to text that it gets without protection.
+// shellEffects lists what a shell does to an unquoted word, and how the word therefore changes without a shell. The
+// first pattern that matches applies.
 var shellEffects = []struct {
 	pattern *regexp.Regexp
 	change  string
@@ -26,7 +27,8 @@ var shellEffects = []struct {
 	{regexp.MustCompile(`\{[^{}]*(,|\w\.\.\w)[^{}]*\}`), "will no longer be expanded if the agent's /bin/sh is bash"},
 }
 
-// unescapedChange is for a word that Spark writes to the line as it is, as Spark 2 does with arguments.
+// unescapedChange describes the change to a word that Spark writes to the command line as it is, as Spark 2 does with
+// arguments.
 func unescapedChange(word string) string {
 	for _, e := range shellEffects {
 		if e.pattern.MatchString(word) {
@@ -36,10 +38,13 @@ func unescapedChange(word string) string {
 	return ""
 }
 
-// escapedChange is for a word that Spark passes through its shellEscape: options and, since Spark 3, arguments.
+// escapedChange describes the change to a word that Spark passes through its shellEscape: options and, since Spark 3,
+// arguments.
 func escapedChange(word string) string {
 	quoted := len(word) > 2 && (word[0] == '"' || word[0] == '\'') && word[len(word)-1] == word[0]
 	multiline := strings.ContainsAny(word, "\n\r\u0085\u2028\u2029") // what a dot doesn't match in Java
+	// shellEscape protects a word that has one of these characters, unless the word is already quoted or has several
+	// lines. It leaves all other words to the shell.
 	if !quoted && !multiline && strings.ContainsAny(word, " '<>&|?*;!#\\()\"$`") {
 		return ""
 	}

@@ -19,12 +19,12 @@ import (
 // DefaultDir is Spark's default for spark.deploy.zookeeper.dir.
 const DefaultDir = "/spark_mesos_dispatcher"
 
-// The parts of the tree.
+// The paths of the tree's parts, relative to Source.Dir.
 const (
-	dirScheduler = "scheduler/frameworkId"
-	dirQueue     = "driverQueue"
-	dirLaunched  = "launchedDrivers"
-	dirRetry     = "retryList"
+	frameworkIDNode = "scheduler/frameworkId"
+	dirQueue        = "driverQueue"
+	dirLaunched     = "launchedDrivers"
+	dirRetry        = "retryList"
 )
 
 // ErrNoTree means that there is no dispatcher state to migrate from.
@@ -37,8 +37,8 @@ type Source struct {
 	Dir            string   // for example /spark_mesos_dispatcher, including the chroot
 }
 
-// ParseSource parses zk://[user:password@]host[:port][,…][/chroot] and the
-// directory below it, which defaults to DefaultDir.
+// ParseSource parses a URL of the form zk://[user:password@]host[:port][,…][/chroot], and the directory below it, which
+// defaults to DefaultDir.
 func ParseSource(url, dir string) (Source, error) {
 	dir = cmp.Or(dir, DefaultDir)
 	if !strings.HasPrefix(dir, "/") || path.Clean(dir) != dir || dir == "/" {
@@ -57,33 +57,33 @@ func ParseSource(url, dir string) (Source, error) {
 	return s, nil
 }
 
-// Node is one node of the tree, undecoded.
+// Node is one ZooKeeper node of the tree, with its data still encoded.
 type Node struct {
 	Path    string
-	ID      string // of the driver
+	ID      string // the last element of Path; for a driver, its ID
 	Data    []byte
-	Version int64 // transaction that wrote it
+	Version int64 // the ID of the transaction that last wrote the node
 }
 
-// Tree is the state of a dispatcher.
+// Tree is the state that the old dispatcher has stored. Each list of drivers is sorted by ID.
 type Tree struct {
-	FrameworkID Node // no Data: never registered
+	FrameworkID Node // has no Data if the dispatcher has never registered
 	Queued      []Node
 	Launched    []Node
 	Retrying    []Node
 
-	// edits has the latest transaction that added or deleted a node, for each list of drivers.
-	edits [3]int64
+	// listVersions has the version that listDrivers has returned for each of the three lists.
+	listVersions [3]int64
 }
 
 // Len returns the number of drivers.
 func (t *Tree) Len() int { return len(t.Queued) + len(t.Launched) + len(t.Retrying) }
 
-// reads is the number of concurrent requests to ZooKeeper.
-const reads = 32
+// maxConcurrentReads is the number of concurrent requests to ZooKeeper.
+const maxConcurrentReads = 32
 
-// read fetches a tree. It fails with ErrNoTree, ctx.Err() or an error from zkconn.
-func read(ctx context.Context, s Source, progress func(done, total int)) (*Tree, error) {
+// readTree fetches the whole tree. It fails with ErrNoTree, ctx.Err() or an error from zkconn.
+func readTree(ctx context.Context, s Source, progress func(done, total int)) (*Tree, error) {
 	return zkconn.Read(ctx, s.config(), func(conn *zkconn.Conn) (*Tree, error) {
 		t, err := listTree(conn, s)
 		if err != nil {
@@ -99,16 +99,17 @@ func read(ctx context.Context, s Source, progress func(done, total int)) (*Tree,
 	})
 }
 
-// reread is like read, but returns before if the lists of drivers show that nothing has been written since. Spark's
-// dispatcher only ever creates and deletes nodes. A difference in the lists' transactions proves nothing, because
-// servers of older ZooKeeper releases can disagree on them.
-func reread(ctx context.Context, s Source, before *Tree, progress func(done, total int)) (*Tree, error) {
+// rereadTree is like readTree, but returns before, without fetching the drivers, if the lists show that nothing has
+// been written since. That is enough because Spark's dispatcher only ever creates and deletes nodes. A difference in
+// the lists' versions proves nothing, because servers of older ZooKeeper releases can disagree on them, so the tree is
+// then read in full.
+func rereadTree(ctx context.Context, s Source, before *Tree, progress func(done, total int)) (*Tree, error) {
 	now, err := zkconn.Read(ctx, s.config(), func(conn *zkconn.Conn) (*Tree, error) { return listTree(conn, s) })
 	if err != nil {
 		return nil, err
 	}
-	if now.edits != before.edits || now.Len() != before.Len() || now.FrameworkID.Version != before.FrameworkID.Version {
-		return read(ctx, s, progress)
+	if now.listVersions != before.listVersions || now.Len() != before.Len() || now.FrameworkID.Version != before.FrameworkID.Version {
+		return readTree(ctx, s, progress)
 	}
 	if before.Len() > 0 {
 		progress(before.Len(), before.Len())
@@ -120,7 +121,7 @@ func (s Source) config() zkconn.Config {
 	return zkconn.Config{Servers: s.Servers, User: s.User, Password: s.Password}
 }
 
-// listTree returns a tree whose drivers have only their paths.
+// listTree reads the framework ID and lists the drivers, whose nodes have only their paths.
 func listTree(conn *zkconn.Conn, s Source) (*Tree, error) {
 	t := new(Tree)
 	if _, _, err := conn.Children(s.Dir); errors.Is(err, zkconn.ErrNoNode) {
@@ -128,7 +129,7 @@ func listTree(conn *zkconn.Conn, s Source) (*Tree, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	id, _, err := readNode(conn, path.Join(s.Dir, dirScheduler))
+	id, _, err := readNode(conn, path.Join(s.Dir, frameworkIDNode))
 	if err != nil {
 		return nil, err
 	}
@@ -137,15 +138,16 @@ func listTree(conn *zkconn.Conn, s Source) (*Tree, error) {
 		dir   string
 		nodes *[]Node
 	}{{dirLaunched, &t.Launched}, {dirRetry, &t.Retrying}, {dirQueue, &t.Queued}} {
-		if *part.nodes, t.edits[i], err = list(conn, path.Join(s.Dir, part.dir)); err != nil {
+		if *part.nodes, t.listVersions[i], err = listDrivers(conn, path.Join(s.Dir, part.dir)); err != nil {
 			return nil, err
 		}
 	}
 	return t, nil
 }
 
-// list returns the drivers of one part, ordered by id, and the latest transaction that added or deleted one.
-func list(conn *zkconn.Conn, dir string) (nodes []Node, edit int64, err error) {
+// listDrivers returns the nodes in dir, sorted by name and without their data. version is the ID of the latest
+// transaction that added or deleted one. A missing dir is empty.
+func listDrivers(conn *zkconn.Conn, dir string) (nodes []Node, version int64, err error) {
 	names, stat, err := conn.Children(dir)
 	if errors.Is(err, zkconn.ErrNoNode) {
 		return nil, 0, nil
@@ -161,19 +163,19 @@ func list(conn *zkconn.Conn, dir string) (nodes []Node, edit int64, err error) {
 	return nodes, stat.Pzxid, nil
 }
 
-// reader reads the drivers of a tree.
+// reader fetches the drivers of a tree concurrently, and reports its progress.
 type reader struct {
 	conn     *zkconn.Conn
 	progress func(done, total int)
 	total    int
-	mu       sync.Mutex
+	mu       sync.Mutex // guards done, and serializes the calls of progress
 	done     int
 }
 
-// fetch reads nodes. It skips nodes that were deleted meanwhile.
+// fetch reads the data of nodes, and returns those that have not been deleted since they were listed.
 func (r *reader) fetch(nodes []Node) ([]Node, error) {
 	var g errgroup.Group
-	g.SetLimit(reads)
+	g.SetLimit(maxConcurrentReads)
 	for i := range nodes {
 		g.Go(func() (err error) {
 			nodes[i], _, err = readNode(r.conn, nodes[i].Path)
@@ -194,19 +196,19 @@ func (r *reader) reportProgress() {
 	r.progress(r.done, r.total)
 }
 
-func readNode(conn *zkconn.Conn, at string) (n Node, found bool, err error) {
-	data, stat, err := conn.Get(at)
+// readNode reads one node. If it does not exist, the result has only its Path.
+func readNode(conn *zkconn.Conn, nodePath string) (n Node, found bool, err error) {
+	data, stat, err := conn.Get(nodePath)
 	if errors.Is(err, zkconn.ErrNoNode) {
-		return Node{Path: at}, false, nil
+		return Node{Path: nodePath}, false, nil
 	}
 	if err != nil {
 		return Node{}, false, err
 	}
-	return Node{Path: at, ID: path.Base(at), Data: data, Version: stat.Mzxid}, true, nil
+	return Node{Path: nodePath, ID: path.Base(nodePath), Data: data, Version: stat.Mzxid}, true, nil
 }
 
-// Changed reports whether anything wrote to the tree between two reads, which
-// means that its dispatcher is running.
+// Changed reports whether anything wrote to the tree between two reads, which means that its dispatcher is running.
 func Changed(before, after *Tree) bool {
 	same := func(a, b Node) bool { return a.Path == b.Path && a.Version == b.Version }
 	return !same(before.FrameworkID, after.FrameworkID) ||

@@ -23,7 +23,7 @@ func TestEveryWriteOfADispatcherToARealZooKeeperIsNoticed(t *testing.T) {
 	}{
 		{"nothing", func(string) error { return nil }, false},
 		{"a node elsewhere", func(dir string) error { return conn.Create(dir+"/other", nil) }, false},
-		{"a new framework", func(dir string) error { return replace(path.Join(dir, dirScheduler)) }, true},
+		{"a new framework", func(dir string) error { return replace(path.Join(dir, frameworkIDNode)) }, true},
 		{"a queued driver", func(dir string) error { return conn.Create(path.Join(dir, dirQueue)+driver, nil) }, true},
 		{"a launched driver", func(dir string) error { return conn.Create(path.Join(dir, dirLaunched)+driver, nil) }, true},
 		{"a deleted driver", func(dir string) error { return conn.Delete(path.Join(dir, dirRetry) + driver) }, true},
@@ -31,10 +31,10 @@ func TestEveryWriteOfADispatcherToARealZooKeeperIsNoticed(t *testing.T) {
 	} {
 		source := options(server, "/tree"+strconv.Itoa(i)).Source
 		store(t, server, source.Dir, sample(t, "3.5.1"))
-		tree, err := read(t.Context(), source, func(int, int) {})
+		tree, err := readTree(t.Context(), source, func(int, int) {})
 		assert.NoError(t, err)
 		assert.NoError(t, c.write(source.Dir))
-		again, err := reread(t.Context(), source, tree, func(int, int) {})
+		again, err := rereadTree(t.Context(), source, tree, func(int, int) {})
 		assert.NoError(t, err)
 		if changed, fetched := Changed(tree, again), again != tree; changed != c.changed || fetched != c.changed {
 			t.Errorf("after %s: changed = %v and fetched again = %v, want %v", c.name, changed, fetched, c.changed)
