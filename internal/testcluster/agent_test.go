@@ -41,7 +41,9 @@ func interruptFetch(t *testing.T, c *testcluster.Cluster, restart func(*fsm.Driv
 		case <-r.Context().Done():
 		}
 	})
-	id := c.Submit(c.WaitReady(), testcluster.Submission{Key: "d", Command: "true", Conf: map[string]string{"spark.mesos.uris": files + "/file"}})
+	id := c.Submit(c.WaitReady(), testcluster.Submission{
+		Key: "d", Command: "true", Conf: map[string]string{"spark.mesos.uris": files + "/file"},
+	})
 	c.Until("the agent to fetch the file", func() bool { return len(asked) > 0 })
 	restart(c.WaitDriverState(id, fsm.DriverLaunching))
 	close(restarted)

@@ -118,11 +118,15 @@ func TestApplicationsShareALimitWhileLeadersDie(t *testing.T) {
 
 		// The applications end with their driver, and leave nothing in the account.
 		h.End("run", 0)
-		h.WaitReady().WaitState("the driver to end", func(s *fsm.State) bool { return s.View().Usage(fsm.Account{Queue: "default"}).Running == 0 })
+		h.WaitReady().WaitState("the driver to end", func(s *fsm.State) bool {
+			return s.View().Usage(fsm.Account{Queue: "default"}).Running == 0
+		})
 		for _, id := range coarse {
 			h.await(id, "end", func(st api.AppStatus) bool { return st.State == api.AppStopped && st.Reason == "its driver has ended" })
 		}
-		h.WaitReady().WaitState("an empty account", func(s *fsm.State) bool { return s.View().Usage(fsm.Account{Queue: "default"}) == fsm.Usage{} })
+		h.WaitReady().WaitState("an empty account", func(s *fsm.State) bool {
+			return s.View().Usage(fsm.Account{Queue: "default"}) == fsm.Usage{}
+		})
 		h.Same()
 	})
 }

@@ -56,9 +56,9 @@ func TestABackfillAndItsRerunsOutliveTheirLeaders(t *testing.T) {
 		c.Must(err)
 		duringPause := years(2020, 2022)
 		duringPause.IgnorePause = true
-		trap := c.Arm(dispatcher.FailIntentCommitted, testcluster.ActionCrash)
+		fp := c.Arm(dispatcher.FailIntentCommitted, testcluster.ActionCrash)
 		first := backfill(duringPause, 3)
-		c.WaitTriggered(trap).Start()
+		c.WaitTriggered(fp).Start()
 		ended()
 		cl = clientOf(t, c) // nodes have new ports after a restart
 		_, err = cl.ResumeSchedule(c.Ctx(), "years")
@@ -71,10 +71,10 @@ func TestABackfillAndItsRerunsOutliveTheirLeaders(t *testing.T) {
 		c.WaitDriverState(running, fsm.DriverRunning)
 		_, err = cl.CancelBackfill(c.Ctx(), "years")
 		c.Must(err)
-		trap = c.Arm(dispatcher.FailSubmitted, testcluster.ActionCrash)
+		fp = c.Arm(dispatcher.FailSubmitted, testcluster.ActionCrash)
 		again, err := cl.Resubmit(c.Ctx(), first, "again")
 		c.Must(err)
-		c.WaitTriggered(trap)
+		c.WaitTriggered(fp)
 		c.WaitReady()
 		c.Until("the rerun to say what it waits for", func() bool {
 			d, err := cl.Get(c.Ctx(), again.ID)

@@ -125,9 +125,9 @@ func TestABurstOfDriversFinishesWhileLeadersDie(t *testing.T) {
 		b.settled(4, "those of 4 launched drivers")
 		dead.Start()
 
-		trap := b.Arm(dispatcher.FailIntentCommitted, testcluster.ActionCrash)
+		fp := b.Arm(dispatcher.FailIntentCommitted, testcluster.ActionCrash)
 		b.finish(b.ids[:1])
-		b.WaitTriggered(trap).Start()
+		b.WaitTriggered(fp).Start()
 		b.finish(b.ids)
 		b.Same()
 	})

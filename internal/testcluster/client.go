@@ -14,14 +14,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
 
-// Submission is a driver to submit. Its key identifies it in the journal and is
-// its spark.app.name.
+// Submission describes a driver to submit.
 type Submission struct {
+	// Key identifies the driver in the journal and the history, and is its spark.app.name.
 	Key       string
-	Command   string // from Journal.Until or Journal.For
+	Command   string // usually from Journal.RunUntilEnd or Journal.RunFor
 	Supervise bool
-	Conf      map[string]string
-	// IdempotencyKey is the optional Idempotency-Key.
+	Conf      map[string]string // further Spark properties, which override the defaults
+	// IdempotencyKey is the value of the Idempotency-Key header. Optional.
 	IdempotencyKey string
 }
 
@@ -30,20 +30,20 @@ type Outcome string
 
 // The outcomes.
 const (
-	Acked   Outcome = "acked"
+	Acked   Outcome = "acked"   // executed, and acknowledged
 	Refused Outcome = "refused" // definitely not executed
-	Unknown Outcome = "unknown"
+	Unknown Outcome = "unknown" // may or may not have been executed
 )
 
-// Response is the response that a client got.
+// Response is the response that a client got, or the lack of one.
 type Response struct {
 	Outcome Outcome
-	HTTP    int // 0: no response
+	HTTP    int // the status code; 0 if there was no response
 	api.SubmissionResponse
-	Err error // why there was no response
+	Err error // why there was no usable response
 }
 
-// Submit submits a driver to one node and records it in the history.
+// Submit makes one attempt to submit a driver to the node, and records it in Cluster.History.
 func (n *Node) Submit(ctx context.Context, s Submission) Response {
 	props := map[string]string{
 		"spark.app.name": s.Key, "spark.mesos.dispatcher.command": s.Command,
@@ -58,26 +58,26 @@ func (n *Node) Submit(ctx context.Context, s Submission) Response {
 	if err != nil {
 		return Response{Outcome: Refused, Err: err}
 	}
-	a := n.ask(ctx, http.MethodPost, "/v1/submissions/create", body, s.IdempotencyKey)
-	n.c.History.add(Record{Node: n.ID, Submission: s, Response: a})
-	return a
+	response := n.send(ctx, http.MethodPost, "/v1/submissions/create", body, s.IdempotencyKey)
+	n.c.History.add(Record{Node: n.ID, Submission: s, Response: response})
+	return response
 }
 
-// Kill asks one node to kill a driver.
+// Kill makes one attempt to kill a driver through the node.
 func (n *Node) Kill(ctx context.Context, id string) Response {
-	return n.ask(ctx, http.MethodPost, "/v1/submissions/kill/"+id, nil, "")
+	return n.send(ctx, http.MethodPost, "/v1/submissions/kill/"+id, nil, "")
 }
 
-// Status asks one node for a driver's status; with stale, it needs no leader.
+// Status asks the node for a driver's status. A stale read needs no leader.
 func (n *Node) Status(ctx context.Context, id string, stale bool) Response {
 	path := "/v1/submissions/status/" + id
 	if stale {
 		path += "?consistency=stale"
 	}
-	return n.ask(ctx, http.MethodGet, path, nil, "")
+	return n.send(ctx, http.MethodGet, path, nil, "")
 }
 
-// Get requests a path from the REST port or, with web, from the web UI's port.
+// Get requests a path from the node's REST port, or from its web UI's port if web is set.
 func (n *Node) Get(ctx context.Context, path string, web bool) (status int, body string, err error) {
 	base := n.Inside().RESTURL()
 	if web {
@@ -96,7 +96,9 @@ func (n *Node) Get(ctx context.Context, path string, web bool) (status int, body
 	return resp.StatusCode, string(raw), err
 }
 
-func (n *Node) ask(ctx context.Context, method, path string, body []byte, key string) Response {
+// send makes one request to the node's REST API, with an idempotency key unless key is empty. If no response arrives,
+// the outcome only counts as Refused when the request cannot have reached the node.
+func (n *Node) send(ctx context.Context, method, path string, body []byte, key string) Response {
 	if !n.Up() {
 		return Response{Outcome: Refused, Err: errors.New(n.ID + " is down")} // its port may have been reused
 	}
@@ -117,10 +119,12 @@ func (n *Node) ask(ctx context.Context, method, path string, body []byte, key st
 		return Response{Outcome: Unknown, Err: err}
 	}
 	defer resp.Body.Close()
-	return readAnswer(resp)
+	return readResponse(resp)
 }
 
-func readAnswer(resp *http.Response) Response {
+// readResponse decodes a response, and classifies its outcome. A server error leaves the outcome unknown, unless its
+// body says that nothing was executed.
+func readResponse(resp *http.Response) Response {
 	var msg struct {
 		api.SubmissionResponse
 		Outcome api.Outcome `json:"outcome"`
@@ -132,41 +136,43 @@ func readAnswer(resp *http.Response) Response {
 	if err != nil {
 		return Response{Outcome: Unknown, HTTP: resp.StatusCode, Err: fmt.Errorf("response %q: %w", raw, err)}
 	}
-	a := Response{Outcome: Refused, HTTP: resp.StatusCode, SubmissionResponse: msg.SubmissionResponse}
+	response := Response{Outcome: Refused, HTTP: resp.StatusCode, SubmissionResponse: msg.SubmissionResponse}
 	switch {
 	case resp.StatusCode == http.StatusOK && msg.Success:
-		a.Outcome = Acked
+		response.Outcome = Acked
 	case resp.StatusCode >= 500 && msg.Outcome != api.OutcomeNotExecuted:
-		a.Outcome = Unknown
+		response.Outcome = Unknown
 	}
-	return a
+	return response
 }
 
-// Submit submits a driver to n, with an idempotency key, and returns its id. It waits while the node refuses.
+// Submit submits a driver to n, with its Key as the idempotency key, and returns the driver's ID. It retries while the
+// node rejects the request. The default command runs until End. In virtual time, where no machine is ever slow, an
+// unknown outcome fails the test.
 func (c *Cluster) Submit(n *Node, s Submission) string {
 	c.t.Helper()
 	if s.Command == "" {
 		s.Command = c.Journal.RunUntilEnd(s.Key)
 	}
 	s.IdempotencyKey = s.Key
-	var a Response
+	var response Response
 	c.Try("an acknowledgement of "+s.Key, func(ctx context.Context) error {
-		a = n.Submit(ctx, s)
-		if a.Outcome == Unknown && c.Mesos != nil { // in virtual time
-			c.t.Fatal(fmt.Sprintf("the outcome of %s on %s is unknown: %+v", s.Key, n.ID, a))
+		response = n.Submit(ctx, s)
+		if response.Outcome == Unknown && c.Mesos != nil {
+			c.t.Fatal(fmt.Sprintf("the outcome of %s on %s is unknown: %+v", s.Key, n.ID, response))
 		}
-		if a.Outcome != Acked {
-			return fmt.Errorf("%s: %+v", n.ID, a)
+		if response.Outcome != Acked {
+			return fmt.Errorf("%s: %+v", n.ID, response)
 		}
 		return nil
 	})
-	return a.SubmissionID
+	return response.SubmissionID
 }
 
 // Kill kills a driver through n, which must accept the request.
 func (c *Cluster) Kill(n *Node, id string) {
 	c.t.Helper()
-	if a := n.Kill(c.Ctx(), id); a.Outcome != Acked {
-		c.t.Fatal(fmt.Sprintf("kill %s by %s: %+v", id, n.ID, a))
+	if response := n.Kill(c.Ctx(), id); response.Outcome != Acked {
+		c.t.Fatal(fmt.Sprintf("kill %s by %s: %+v", id, n.ID, response))
 	}
 }

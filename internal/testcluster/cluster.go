@@ -51,20 +51,22 @@ type Options struct {
 // Cluster is a running cluster: a storetest.Cluster whose nodes are dispatchers.
 type Cluster struct {
 	*storetest.Cluster[*node.Node]
-	Mesos   *localmesos.Mesos
-	Journal *Journal
-	History *History
-	// Loopback is where everything listens. Faults of Cluster.Network do not affect its other users.
-	Loopback raftstore.Transport
-	HTTP     *http.Client // on Loopback
-	t        storetest.TB
-	opts     Options
-	nodes    []*Node
-	traps    traps
-	log      tail
+	Mesos   *localmesos.Mesos // nil with Options.Master
+	Journal *Journal          // what has really run on the agents
+	History *History          // what the clients were told
+	// Loopback is the network on which everything listens. The faults of Cluster.Network affect only Raft's traffic on
+	// it.
+	Loopback   raftstore.Transport
+	HTTP       *http.Client // dials on Loopback
+	t          storetest.TB
+	opts       Options
+	nodes      []*Node // in the order of storetest.Cluster.Nodes
+	failpoints failpoints
+	log        logTail // shared by all nodes
 }
 
-// InVirtualTime runs a test of a cluster, in parallel with others.
+// InVirtualTime runs test in a synctest bubble, in parallel with other tests. New must be called within it, unless
+// Options.Master is set.
 func InVirtualTime(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
 	t.Parallel()
@@ -88,6 +90,7 @@ func New(t storetest.TB, opts Options) *Cluster {
 	if opts.BeforeNodesStart != nil {
 		opts.BeforeNodesStart(c)
 	}
+	// Each node reaches Mesos through a proxy of its own, so that its connection can fail alone.
 	byID := make(map[string]*Node)
 	for _, id := range []string{"n1", "n2", "n3"} {
 		p, err := mesosproxy.New(master, c.Loopback)
@@ -107,7 +110,8 @@ func New(t storetest.TB, opts Options) *Cluster {
 	return c
 }
 
-// startMesos starts a network and a Mesos in virtual time. By default, that has two agents with 16 CPUs.
+// startMesos starts the in-memory network and the embedded Mesos, or adopts those of Options.ShareMesosWith. By
+// default, Mesos has two agents with 16 CPUs each.
 func (c *Cluster) startMesos() {
 	if first := c.opts.ShareMesosWith; first != nil {
 		c.Mesos, c.Journal = first.Mesos, first.Journal
@@ -145,7 +149,7 @@ func (c *Cluster) Serve(handler http.HandlerFunc) string {
 	return server.URL
 }
 
-// Node returns a node by its number, starting at 0.
+// Node returns the node at index i, counting from 0.
 func (c *Cluster) Node(i int) *Node { return c.nodes[i] }
 
 // Nodes returns all nodes, including those that are down.
@@ -154,7 +158,7 @@ func (c *Cluster) Nodes() []*Node { return c.nodes }
 // Running returns the running nodes.
 func (c *Cluster) Running() []*Node { return c.Others(nil) }
 
-// Others returns the running nodes except one.
+// Others returns the running nodes except for the given one, which may be nil.
 func (c *Cluster) Others(one *Node) []*Node {
 	return slices.DeleteFunc(slices.Clone(c.nodes), func(n *Node) bool { return n == one || !n.Up() })
 }
@@ -177,7 +181,7 @@ func (c *Cluster) Heal() {
 	}
 }
 
-// Must fails the test on an error.
+// Must fails the test if err is not nil.
 func (c *Cluster) Must(err error) {
 	c.t.Helper()
 	if err != nil {
@@ -185,35 +189,38 @@ func (c *Cluster) Must(err error) {
 	}
 }
 
-// tailLines is how much of the log a failed test prints.
+// tailLines is how many lines of the log a failed test prints.
 const tailLines = 200
 
-// tail keeps the last lines of a log.
-type tail struct {
+// logTail is an io.Writer that keeps the last tailLines lines of a log. Each call of Write must be one line, as it is
+// from a slog.TextHandler.
+type logTail struct {
 	mu    sync.Mutex
 	lines []string
 }
 
-func (t *tail) Write(line []byte) (int, error) {
+func (t *logTail) Write(line []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.lines = append(t.lines[max(0, len(t.lines)+1-tailLines):], string(line))
 	return len(line), nil
 }
 
-func (t *tail) String() string {
+func (t *logTail) String() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return strings.Join(t.lines, "")
 }
 
-// Logger writes to the log that all nodes share, whose end is printed if the test fails.
+// Logger returns a logger that writes to the log that all nodes share. The end of that log is printed if the test
+// fails.
 func (c *Cluster) Logger() *slog.Logger { return slog.New(slog.NewTextHandler(&c.log, nil)) }
 
 // LogTail returns the end of the log that all nodes share.
 func (c *Cluster) LogTail() string { return c.log.String() }
 
-// explainFailure prints what the nodes and Mesos were doing, because a rare failure may not happen again.
+// explainFailure prints the status of the nodes, the frameworks in Mesos and the end of the log if the test has failed.
+// A rare failure may not happen again, so its first occurrence has to explain it.
 func (c *Cluster) explainFailure() {
 	t, ok := c.t.(interface {
 		Failed() bool

@@ -8,8 +8,8 @@
 // there are:
 //
 //   - the connection to Mesos: CutMesos, SilenceMesos and HealMesos of a node
-//   - points in the code: arm a failpoint, and the node that reaches it crashes,
-//     waits or gets an error
+//   - points in the code: arm a failpoint, and the node that reaches it crashes
+//     or pauses
 //   - Mesos itself, through the methods of Cluster.Mesos
 //
 // Drivers are functions that write a journal: which attempt ran, as which

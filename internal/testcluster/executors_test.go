@@ -23,9 +23,9 @@ func scaled(t *testing.T, n int64) (h *hosting, pids map[string]int) {
 // crashes runs do, and waits until the leader has crashed at a failpoint.
 func (h *hosting) crashes(place string, do func()) (dead *testcluster.Node) {
 	h.tb.Helper()
-	trap := h.Arm("app-"+place, testcluster.ActionCrash)
+	fp := h.Arm("app-"+place, testcluster.ActionCrash)
 	do()
-	return h.WaitTriggered(trap)
+	return h.WaitTriggered(fp)
 }
 
 // kept checks that these executors still have their processes.

@@ -11,121 +11,123 @@ type Action int
 // The actions.
 const (
 	ActionCrash Action = iota // the node crashes and does nothing more
-	ActionPause               // it waits there until Trap.Release
+	ActionPause               // the node waits there until Failpoint.Release
 )
 
-// Failpoint is an armed failpoint. It triggers once.
+// Failpoint is a failpoint that a test has armed. It triggers once, on the first node to reach it.
 type Failpoint struct {
 	name    string
 	action  Action
-	caught  chan struct{} // closed when a node arrives
-	done    chan struct{} // closed when the crash is complete
-	release chan struct{}
+	reached chan struct{} // closed when a node arrives
+	crashed chan struct{} // with ActionCrash, closed when that node is down
+	release chan struct{} // closed by Release
 	once    sync.Once
-	node    *Node
+	node    *Node // the node that has arrived; set before reached is closed
 }
 
 // triggered reports whether a node has reached the failpoint and, with
 // ActionCrash, is down.
-func (t *Failpoint) triggered() bool {
-	over := t.caught
-	if t.action == ActionCrash {
-		over = t.done
+func (fp *Failpoint) triggered() bool {
+	triggered := fp.reached
+	if fp.action == ActionCrash {
+		triggered = fp.crashed
 	}
 	select {
-	case <-over:
+	case <-triggered:
 		return true
 	default:
 		return false
 	}
 }
 
-// Release releases a held node.
-func (t *Failpoint) Release() { t.once.Do(func() { close(t.release) }) }
+// Release lets a paused node continue. It may be called more than once, and before a node has arrived.
+func (fp *Failpoint) Release() { fp.once.Do(func() { close(fp.release) }) }
 
-// Arm arms a failpoint of package dispatcher for the first node that reaches
-// it.
+// Arm arms a failpoint of package dispatcher for the first node that reaches it. For one of package backend, prefix the
+// name with "app-".
 func (c *Cluster) Arm(name string, a Action) *Failpoint {
-	t := &Failpoint{
+	fp := &Failpoint{
 		name: name, action: a,
-		caught: make(chan struct{}), done: make(chan struct{}), release: make(chan struct{}),
+		reached: make(chan struct{}), crashed: make(chan struct{}), release: make(chan struct{}),
 	}
-	c.traps.mu.Lock()
-	defer c.traps.mu.Unlock()
-	c.traps.armed, c.traps.all = append(c.traps.armed, t), append(c.traps.all, t)
-	return t
+	c.failpoints.mu.Lock()
+	defer c.failpoints.mu.Unlock()
+	c.failpoints.armed, c.failpoints.all = append(c.failpoints.armed, fp), append(c.failpoints.all, fp)
+	return fp
 }
 
-// WaitTriggered waits until a trap has caught a node, and returns it. With ActionCrash, the node is down by then.
-func (c *Cluster) WaitTriggered(trap *Failpoint) *Node {
+// WaitTriggered waits until a node has reached the failpoint, and returns that node. With ActionCrash, the node is down
+// by then.
+func (c *Cluster) WaitTriggered(fp *Failpoint) *Node {
 	c.t.Helper()
-	c.Until("a node to reach "+trap.name, trap.triggered)
-	return trap.node
+	c.Until("a node to reach "+fp.name, fp.triggered)
+	return fp.node
 }
 
-// DisarmAll disarms all traps that have not triggered, releases held nodes, and
-// waits for crashes to complete.
-func (c *Cluster) DisarmAll() { c.traps.releaseAll() }
+// DisarmAll disarms all failpoints that have not triggered, releases paused nodes, and waits for crashes to complete.
+func (c *Cluster) DisarmAll() { c.failpoints.releaseAll() }
 
-// traps are the armed failpoints of a cluster.
-type traps struct {
+// failpoints is the registry of a cluster's failpoints.
+type failpoints struct {
 	mu    sync.Mutex
-	armed []*Failpoint
-	all   []*Failpoint
+	armed []*Failpoint // those that have yet to trigger, in the order of arming
+	all   []*Failpoint // including those that have triggered
 }
 
-// pass is called by nodes at each failpoint.
-func (ts *traps) pass(ctx context.Context, n *Node, name string) error {
-	t := ts.take(n, name)
-	if t == nil {
+// reach is called by n, on the goroutine that gets to the named failpoint. If that is armed, it carries out the action.
+// An error makes the node abandon what it was doing.
+func (fs *failpoints) reach(ctx context.Context, n *Node, name string) error {
+	fp := fs.take(n, name)
+	if fp == nil {
 		return nil
 	}
 	n.c.Logger().Info("test: caught at a failpoint", "node", n.ID, "failpoint", name)
-	close(t.caught)
-	if t.action == ActionCrash {
+	close(fp.reached)
+	if fp.action == ActionCrash {
+		// Crash may wait for the calling goroutine, so it runs on another one.
 		go func() {
 			n.Crash()
-			close(t.done)
+			close(fp.crashed)
 		}()
 		<-ctx.Done() // a dead process does not continue
 		return ctx.Err()
 	}
 	select {
-	case <-t.release:
+	case <-fp.release:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-// take returns and disarms the trap for n at name, or returns nil.
-func (ts *traps) take(n *Node, name string) *Failpoint {
-	ts.mu.Lock()
-	defer ts.mu.Unlock()
-	for i, t := range ts.armed {
-		if t.name == name {
-			ts.armed = append(ts.armed[:i:i], ts.armed[i+1:]...)
-			t.node = n
-			return t
+// take disarms the first armed failpoint with this name, assigns it to n, and returns it. It returns nil if there is
+// none.
+func (fs *failpoints) take(n *Node, name string) *Failpoint {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	for i, fp := range fs.armed {
+		if fp.name == name {
+			fs.armed = append(fs.armed[:i:i], fs.armed[i+1:]...)
+			fp.node = n
+			return fp
 		}
 	}
 	return nil
 }
 
-// releaseAll disarms all traps, releases held nodes, and waits for crashes to
-// complete.
-func (ts *traps) releaseAll() {
-	ts.mu.Lock()
-	ts.armed = nil
+// releaseAll implements Cluster.DisarmAll.
+func (fs *failpoints) releaseAll() {
+	fs.mu.Lock()
+	fs.armed = nil
 	var crashes []*Failpoint
-	for _, t := range ts.all {
-		t.Release()
-		if t.node != nil && t.action == ActionCrash {
-			crashes = append(crashes, t)
+	for _, fp := range fs.all {
+		fp.Release()
+		if fp.node != nil && fp.action == ActionCrash {
+			crashes = append(crashes, fp)
 		}
 	}
-	ts.mu.Unlock()
-	for _, t := range crashes {
-		<-t.done
+	fs.mu.Unlock()
+	for _, fp := range crashes {
+		<-fp.crashed
 	}
 }

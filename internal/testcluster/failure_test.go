@@ -25,9 +25,9 @@ func TestNextLeaderExplainsAFailure(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
 		leader := c.WaitReady()
-		trap := c.Arm(dispatcher.FailFailureRead, testcluster.ActionCrash)
+		fp := c.Arm(dispatcher.FailFailureRead, testcluster.ActionCrash)
 		id := c.Submit(leader, testcluster.Submission{Key: "d", Command: failsWith(c, "stderr", "java.lang.Error: no input")})
-		c.WaitTriggered(trap)
+		c.WaitTriggered(fp)
 		d := c.WaitDriver(id, func(d *fsm.Driver) bool { return d.State == fsm.DriverFailed && d.Current().Failure != nil })
 		assert.Equal(t, "the reason of the failure", d.Current().Failure.Reason, "java.lang.Error: no input")
 		assert.Equal(t, "the number of attempts", len(d.Attempts), 1)
@@ -52,9 +52,9 @@ func TestEachFailedAttemptKeepsItsReasonAcrossAnOutage(t *testing.T) {
 		const why, failures = "java.lang.Error: no input", 5
 		c := testcluster.New(t, testcluster.Options{})
 		leader := c.WaitReady()
-		trap := c.Arm(dispatcher.FailFailureRead, testcluster.ActionCrash)
+		fp := c.Arm(dispatcher.FailFailureRead, testcluster.ActionCrash)
 		id := c.Submit(leader, testcluster.Submission{Key: "d", Supervise: true, Command: failsWith(c, "stderr", why)})
-		crashed := c.WaitTriggered(trap)
+		crashed := c.WaitTriggered(fp)
 		c.Others(crashed)[0].Crash()
 		time.Sleep(2 * time.Minute)
 		crashed.Start()

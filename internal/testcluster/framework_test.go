@@ -27,11 +27,11 @@ func frameworks(t *testing.T, c *testcluster.Cluster) {
 // Mesos knows the framework, but the leader dies before this is committed.
 func TestALeaderCrashDuringRegistrationLeavesOneFramework(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		var trap *testcluster.Failpoint
+		var fp *testcluster.Failpoint
 		c := testcluster.New(t, testcluster.Options{BeforeNodesStart: func(c *testcluster.Cluster) {
-			trap = c.Arm(dispatcher.FailSubscribed, testcluster.ActionCrash)
+			fp = c.Arm(dispatcher.FailSubscribed, testcluster.ActionCrash)
 		}})
-		c.WaitTriggered(trap)
+		c.WaitTriggered(fp)
 		c.WaitReady()
 		frameworks(t, c)
 	})
@@ -42,15 +42,15 @@ func TestALeaderCrashWhileAnApplicationRegistersLeaksNoFramework(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		h := newHosting(t, testcluster.Options{})
 		h.WaitReady()
-		trap := h.Arm("app-"+backend.FailSubscribed, testcluster.ActionCrash)
+		fp := h.Arm("app-"+backend.FailSubscribed, testcluster.ActionCrash)
 		h.register(application("a"))
-		h.WaitTriggered(trap).Start()
+		h.WaitTriggered(fp).Start()
 		h.scale("a", 1)
 		h.running("a", 1)
 		frameworks(t, h.Cluster)
-		trap = h.Arm("app-"+backend.FailSubscribed, testcluster.ActionCrash)
+		fp = h.Arm("app-"+backend.FailSubscribed, testcluster.ActionCrash)
 		h.register(application("b"))
-		h.WaitTriggered(trap)
+		h.WaitTriggered(fp)
 		h.ok("DELETE", "/v1/apps/b", nil, nil)
 		h.await("b", "end", func(st api.AppStatus) bool { return st.State == api.AppStopped })
 		for _, f := range h.Mesos.Frameworks() {

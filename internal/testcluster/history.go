@@ -13,12 +13,12 @@ import (
 
 // Record is one submission from its client's point of view.
 type Record struct {
-	Node string
+	Node string // the ID of the node that got the request
 	Submission
 	Response
 }
 
-// History contains the observations of all clients.
+// History records every submission that the clients have made, with its response. It is safe for concurrent use.
 type History struct {
 	mu      sync.Mutex
 	records []Record
@@ -37,24 +37,25 @@ func (h *History) Records() []Record {
 	return append([]Record(nil), h.records...)
 }
 
-// byKey combines what the clients know about one key.
-type byKey struct {
-	ids     map[string]bool // acknowledged
-	unknown int
-	asked   int // without an idempotency key, each may have created a driver
-	keyed   bool
+// keySummary combines what the clients know about the submissions with one Submission.Key.
+type keySummary struct {
+	ids        map[string]bool // the driver IDs that were acknowledged
+	unknown    int             // requests with an unknown outcome, each of which may have created a driver
+	requests   int             // all requests, for the failure message
+	idempotent bool            // a request had an idempotency key, so at most one driver may exist
 }
 
-func (h *History) byKey() map[string]*byKey {
-	out := make(map[string]*byKey)
+// byKey summarizes the records by their Submission.Key.
+func (h *History) byKey() map[string]*keySummary {
+	out := make(map[string]*keySummary)
 	for _, r := range h.Records() {
 		k := out[r.Key]
 		if k == nil {
-			k = &byKey{ids: make(map[string]bool)}
+			k = &keySummary{ids: make(map[string]bool)}
 			out[r.Key] = k
 		}
-		k.asked++
-		k.keyed = k.keyed || r.IdempotencyKey != ""
+		k.requests++
+		k.idempotent = k.idempotent || r.IdempotencyKey != ""
 		switch r.Outcome {
 		case Acked:
 			k.ids[r.SubmissionID] = true
@@ -65,7 +66,8 @@ func (h *History) byKey() map[string]*byKey {
 	return out
 }
 
-// CheckConsistent checks that all running nodes have byte-identical state, and that clients, state and journal agree.
+// CheckConsistent checks that all running nodes have byte-identical states, that their own comparison agrees, and that
+// Check passes.
 func (c *Cluster) CheckConsistent() {
 	c.t.Helper()
 	c.Same()
@@ -79,12 +81,12 @@ func (c *Cluster) CheckConsistent() {
 	c.Must(c.Check(c.Running()[0], false))
 }
 
-// Check compares what clients were told, n's replicated state and what really ran. Call it when no requests are in
-// flight. overlaps allows two processes of one driver to run at the same time, for example after an agent was
-// unreachable.
-func (c *Cluster) Check(n *Node, overlaps bool) error {
+// Check compares what clients were told, n's replicated state, and what really ran. Call it when no requests are in
+// flight. allowOverlaps permits two processes of one driver to have run at the same time, for example after an agent
+// was unreachable.
+func (c *Cluster) Check(n *Node, allowOverlaps bool) error {
 	v := n.State().View()
-	return errors.Join(c.checkSubmissions(v), checkRuns(v, c.Journal.Runs(), overlaps))
+	return errors.Join(c.checkSubmissions(v), checkRuns(v, c.Journal.Runs(), allowOverlaps))
 }
 
 // checkSubmissions checks that no acknowledged submission is lost, that no
@@ -103,13 +105,13 @@ func (c *Cluster) checkSubmissions(v *fsm.View) error {
 				errs = append(errs, fmt.Errorf("%s: acknowledged as %s, but lost", key, id))
 			}
 		}
-		least, most := len(k.ids), len(k.ids)+k.unknown
-		if k.keyed {
-			most = min(most, 1)
+		minDrivers, maxDrivers := len(k.ids), len(k.ids)+k.unknown
+		if k.idempotent {
+			maxDrivers = min(maxDrivers, 1)
 		}
-		if n := len(drivers[key]); n < least || n > most {
+		if n := len(drivers[key]); n < minDrivers || n > maxDrivers {
 			errs = append(errs, fmt.Errorf("%s: %d drivers, of %d requests with %d ids acknowledged and %d outcomes unknown (keyed: %v)",
-				key, n, k.asked, len(k.ids), k.unknown, k.keyed))
+				key, n, k.requests, len(k.ids), k.unknown, k.idempotent))
 		}
 	}
 	return errors.Join(errs...)
@@ -117,12 +119,12 @@ func (c *Cluster) checkSubmissions(v *fsm.View) error {
 
 // checkRuns checks that each attempt started at most once, that every process
 // belongs to a committed attempt, and that finished drivers did run.
-func checkRuns(v *fsm.View, runs []Run, overlaps bool) error {
+func checkRuns(v *fsm.View, runs []Run, allowOverlaps bool) error {
 	var errs []error
 	starts := make(map[string]int)
 	for _, r := range runs {
 		starts[r.TaskID]++
-		if r.Overlap && !overlaps {
+		if r.Overlap && !allowOverlaps {
 			errs = append(errs, fmt.Errorf("%s (%s) started while another attempt was alive", r.TaskID, r.Key))
 		}
 		d, found := v.Driver(fsm.DriverOfTask(r.TaskID))
@@ -148,6 +150,7 @@ func checkRuns(v *fsm.View, runs []Run, overlaps bool) error {
 	return errors.Join(errs...)
 }
 
+// hasAttempt reports whether one of d's attempts has this task ID.
 func hasAttempt(d *fsm.Driver, task string) bool {
 	for _, a := range d.Attempts {
 		if a.TaskID == task {

@@ -15,26 +15,28 @@ import (
 // Program stands in for an executable on the agents. args are the words that follow its name. It returns the exit code.
 type Program func(p *localmesos.Process, args []string) int
 
-// Journal has the programs that tasks can run, and records the runs of drivers.
+// Journal stands in for the executables on the agents. It has the programs that tasks can run, and records each process
+// of a driver. That record is independent of the replicated state, so Cluster.Check can compare the two. A Journal is
+// safe for concurrent use.
 type Journal struct {
 	mu       sync.Mutex
-	programs map[string]Program
-	runs     []*Run
-	ends     map[string]int // exit codes, by key or task
-	changed  chan struct{}  // closed when ends grows
+	programs map[string]Program // by the name of the executable
+	runs     []*Run             // in start order
+	ends     map[string]int     // the exit codes from End, by key or task ID
+	changed  chan struct{}      // closed and replaced by each call of End
 }
 
 // Run is one process of a driver.
 type Run struct {
 	*localmesos.Process
-	Key    string
+	Key    string // the driver's Submission.Key
 	TaskID string
-	Killed bool // by a signal
-	// Overlap means that an earlier process of the same driver was running when it started.
+	Killed bool // it was ended by a signal
+	// Overlap means that an earlier process of the same driver was still running when this one started.
 	Overlap bool
 }
 
-// NewJournal returns a journal with the programs true, false and sleep. The last never ends by itself.
+// NewJournal returns a journal with the programs true, false, sleep and run-until. sleep runs until it is killed.
 func NewJournal() *Journal {
 	j := &Journal{ends: make(map[string]int), changed: make(chan struct{})}
 	j.programs = map[string]Program{
@@ -46,14 +48,14 @@ func NewJournal() *Journal {
 	return j
 }
 
-// Install adds a program.
+// Install adds a program under the given name.
 func (j *Journal) Install(name string, program Program) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.programs[name] = program
 }
 
-// Script adds a program under a new name, and returns that.
+// Script adds a program under a generated name, and returns that name for use as a command.
 func (j *Journal) Script(program Program) string {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -62,8 +64,9 @@ func (j *Journal) Script(program Program) string {
 	return name
 }
 
-// Execute is a localmesos.Options.Program. It runs the first program that the last line of the command names.
-// Earlier lines belong to the script that passes signals on.
+// Execute is a localmesos.Options.Program. It runs the first known program that the last line of the task's command
+// names. Earlier lines belong to the script that passes signals on. Like a shell, it returns 127 if it finds no
+// program.
 func (j *Journal) Execute(p *localmesos.Process) int {
 	command := strings.Join(p.Args, " ")
 	lastLine := command[strings.LastIndex(command, "\n")+1:]
@@ -92,12 +95,14 @@ func (j *Journal) RunFor(key string, d time.Duration, code int) string {
 	})
 }
 
-// RunDriver is the program of Until.
+// RunDriver is the program behind RunUntilEnd. It records a process of the driver with this key, and runs until End is
+// called for the key or the task, or until the process is killed.
 func (j *Journal) RunDriver(p *localmesos.Process, key string) int {
 	defer j.record(p, key)()
 	return j.Await(p, p.Getenv("MESOS_TASK_ID"), key)
 }
 
+// record adds p to the runs of the driver with this key. Call ended when the process exits.
 func (j *Journal) record(p *localmesos.Process, key string) (ended func()) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -126,7 +131,8 @@ func (j *Journal) Await(p *localmesos.Process, names ...string) int {
 	}
 }
 
-// exitCode returns a channel instead if there is no code yet.
+// exitCode returns the exit code that End has set for one of the names. If there is none yet, it returns a channel that
+// is closed by the next call of End.
 func (j *Journal) exitCode(names []string) (int, <-chan struct{}) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -162,7 +168,7 @@ func (j *Journal) RunsOf(key string) []Run {
 	return slices.DeleteFunc(j.Runs(), func(r Run) bool { return r.Key != key })
 }
 
-// End makes a driver exit with code.
+// End is shorthand for Journal.End.
 func (c *Cluster) End(keyOrTask string, code int) {
 	c.Journal.End(keyOrTask, code)
 }

@@ -34,14 +34,14 @@ func TestADriverCanBeKilledInEveryState(t *testing.T) {
 		c.WaitDriverState(queued, fsm.DriverKilled)
 		never("queued")
 
-		trap := c.Arm(dispatcher.FailIntentCommitted, testcluster.ActionPause)
+		fp := c.Arm(dispatcher.FailIntentCommitted, testcluster.ActionPause)
 		launching := c.Submit(leader, testcluster.Submission{Key: "launching"})
-		c.WaitTriggered(trap)
+		c.WaitTriggered(fp)
 		c.WaitDriverState(launching, fsm.DriverLaunching)
 		kill(launching, "Killing running driver", testcluster.Acked)
 		c.WaitDriverState(launching, fsm.DriverKilling)
 		kill(launching, "Killing running driver", testcluster.Acked) // in KILLING
-		trap.Release()
+		fp.Release()
 		d := c.WaitDriverState(launching, fsm.DriverKilled)
 		if len(d.Attempts) != 1 {
 			t.Errorf("attempts of the driver that was killed during its launch = %s, want one", attempts(d))

@@ -81,13 +81,13 @@ func TestADriverIsRelaunchedIfItsOfferIsGoneBeforeTheAccept(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{Mesos: localmesos.Options{Agents: 1}})
 		leader := c.WaitReady()
-		trap := c.Arm(dispatcher.FailIntentCommitted, testcluster.ActionPause)
+		fp := c.Arm(dispatcher.FailIntentCommitted, testcluster.ActionPause)
 		id := c.Submit(leader, testcluster.Submission{Key: "d"})
-		c.WaitTriggered(trap)
+		c.WaitTriggered(fp)
 		agent := c.Mesos.Agents()[0].ID
 		c.Must(c.Mesos.DisconnectAgent(agent))
 		c.Must(c.Mesos.ReturnAgent(agent))
-		trap.Release()
+		fp.Release()
 		c.WaitDriverState(id, fsm.DriverRunning)
 		c.End("d", 0)
 		d := c.WaitDriverState(id, fsm.DriverFinished)

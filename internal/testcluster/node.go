@@ -15,19 +15,18 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/storetest"
 )
 
-// Node is one member and its connection to Mesos. Node.Inside is the dispatcher
-// node itself.
+// Node is one member of a Cluster, with its connection to Mesos. Inside returns the dispatcher node that it runs.
 type Node struct {
 	*storetest.Node[*node.Node]
 	// Configure changes the configuration of this node from its next start on. Optional.
 	Configure func(*node.Config)
 
 	c     *Cluster
-	mesos *mesosproxy.Proxy
+	mesos *mesosproxy.Proxy // the node's only way to Mesos
 }
 
-// open starts the dispatcher node. A crash first breaks its connections to
-// Mesos.
+// open is the node's storetest.Opener. It starts the dispatcher node. A crash first breaks the node's connections to
+// Mesos, as the death of a process would.
 func (n *Node) open(ctx context.Context, cfg raftstore.Config) (storetest.Process[*node.Node], error) {
 	config := n.config(cfg)
 	if n.Configure != nil {
@@ -43,8 +42,8 @@ func (n *Node) open(ctx context.Context, cfg raftstore.Config) (storetest.Proces
 	}}, nil
 }
 
-// config returns the node's configuration: hooks for faults, high limits on drivers, and a local
-// master for them.
+// config returns the configuration of the dispatcher node around the Raft configuration cfg. It has the hooks for
+// failpoints, limits on drivers that no test reaches, and a local master for the drivers.
 func (n *Node) config(cfg raftstore.Config) node.Config {
 	conf := map[string]string{
 		"spark.mesos.dispatcher.driverMaster": "local[1]",
@@ -60,14 +59,16 @@ func (n *Node) config(cfg raftstore.Config) node.Config {
 	return node.Config{
 		RESTAddr: "127.0.0.1:0", WebUIAddr: "127.0.0.1:0", Master: n.mesos.Addr(), Name: "testcluster",
 		Spark: sparkconf.New(conf), Env: func(string) (string, bool) { return "", false }, Version: "test", User: user,
-		Failpoint: func(ctx context.Context, name string) error { return n.c.traps.pass(ctx, n, name) },
+		Failpoint: func(ctx context.Context, name string) error { return n.c.failpoints.reach(ctx, n, name) },
 		Tune:      n.c.opts.Tune, Backends: n.c.opts.Backends, TuneHost: n.tuneHost, Network: n.c.Loopback,
 	}.WithRaft(cfg)
 }
 
+// tuneHost connects the failpoints of hosted applications, whose names get the prefix "app-", and then applies
+// Options.TuneHost.
 func (n *Node) tuneHost(h *host.Config) {
 	h.Tune = func(b *backend.Config) {
-		b.Failpoint = func(ctx context.Context, name string) error { return n.c.traps.pass(ctx, n, "app-"+name) }
+		b.Failpoint = func(ctx context.Context, name string) error { return n.c.failpoints.reach(ctx, n, "app-"+name) }
 	}
 	if n.c.opts.TuneHost != nil {
 		n.c.opts.TuneHost(h)

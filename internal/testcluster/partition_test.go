@@ -67,14 +67,15 @@ func TestALeaderInTheMinorityAcceptsNothingAndStepsDown(t *testing.T) {
 func TestLateCallsOfADeposedLeaderHaveNoEffect(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := testcluster.New(t, testcluster.Options{})
-		c.WaitDriverState(c.Submit(c.WaitReady(), testcluster.Submission{Key: "warm", Command: c.Journal.RunFor("warm", 0, 0)}), fsm.DriverFinished)
-		trap := c.Arm(dispatcher.FailIntentCommitted, testcluster.ActionPause)
+		warm := c.Submit(c.WaitReady(), testcluster.Submission{Key: "warm", Command: c.Journal.RunFor("warm", 0, 0)})
+		c.WaitDriverState(warm, fsm.DriverFinished)
+		fp := c.Arm(dispatcher.FailIntentCommitted, testcluster.ActionPause)
 		id := c.Submit(c.WaitReady(), testcluster.Submission{Key: "d"})
-		old := c.WaitTriggered(trap)
+		old := c.WaitTriggered(fp)
 		old.SilenceMesos() // its ACCEPT is sent, but does not arrive
 		c.Until("heartbeats to be held back", func() bool { return old.DelayedConns() > 0 })
 		before := old.DelayedConns()
-		trap.Release()
+		fp.Release()
 		c.Until("the ACCEPT to be held back", func() bool { return old.DelayedConns() > before })
 		old.Isolate()
 		c.Until("another leader", func() bool {

@@ -111,11 +111,11 @@ func TestADriverRunsOnceIfTheMasterFailsOverDuringItsLaunch(t *testing.T) {
 	t.Parallel()
 	for name, fail := range map[string]func(*testcluster.Cluster, *testcluster.Node) string{
 		"before the ACCEPT": func(c *testcluster.Cluster, leader *testcluster.Node) string {
-			trap := c.Arm(dispatcher.FailIntentCommitted, testcluster.ActionPause)
+			fp := c.Arm(dispatcher.FailIntentCommitted, testcluster.ActionPause)
 			id := c.Submit(leader, testcluster.Submission{Key: "d"})
-			c.WaitTriggered(trap)
+			c.WaitTriggered(fp)
 			c.Must(c.Mesos.FailoverMaster(c.Ctx()))
-			trap.Release()
+			fp.Release()
 			return id
 		},
 		"with the ACCEPT": func(c *testcluster.Cluster, leader *testcluster.Node) string {
@@ -126,11 +126,11 @@ func TestADriverRunsOnceIfTheMasterFailsOverDuringItsLaunch(t *testing.T) {
 			return id
 		},
 		"after the ACCEPT": func(c *testcluster.Cluster, leader *testcluster.Node) string {
-			trap := c.Arm(dispatcher.FailAccepted, testcluster.ActionPause)
+			fp := c.Arm(dispatcher.FailAccepted, testcluster.ActionPause)
 			id := c.Submit(leader, testcluster.Submission{Key: "d"})
-			c.WaitTriggered(trap)
+			c.WaitTriggered(fp)
 			c.Must(c.Mesos.FailoverMaster(c.Ctx()))
-			trap.Release()
+			fp.Release()
 			return id
 		},
 	} {
@@ -162,7 +162,8 @@ func TestASupervisedDriverMovesOffAnAgentThatIsGone(t *testing.T) {
 			c.WaitRuns("plain", 1)
 			c.WaitRuns("supervised", 1)
 			gone := map[string]bool{
-				c.WaitDriverState(plain, fsm.DriverRunning).Current().AgentID: true, c.WaitDriverState(supervised, fsm.DriverRunning).Current().AgentID: true,
+				c.WaitDriverState(plain, fsm.DriverRunning).Current().AgentID:      true,
+				c.WaitDriverState(supervised, fsm.DriverRunning).Current().AgentID: true,
 			}
 			if len(gone) == len(c.Mesos.Agents()) {
 				t.Fatal("no agent would be left")

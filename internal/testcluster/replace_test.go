@@ -46,9 +46,9 @@ func TestOnlyTheLastOfConcurrentReplacementsRunsWhereverTheLeaderCrashes(t *test
 			c.Must(err)
 			old := c.WaitDriverState(first.SubmissionID, fsm.DriverRunning)
 			c.WaitRuns("stream", 1)
-			var trap *testcluster.Failpoint
+			var fp *testcluster.Failpoint
 			if early {
-				trap = c.Arm(place, testcluster.ActionCrash)
+				fp = c.Arm(place, testcluster.ActionCrash)
 			}
 			var deployments sync.WaitGroup
 			for range 3 {
@@ -60,7 +60,7 @@ func TestOnlyTheLastOfConcurrentReplacementsRunsWhereverTheLeaderCrashes(t *test
 			}
 			deployments.Wait()
 			if early {
-				c.WaitTriggered(trap)
+				c.WaitTriggered(fp)
 			}
 			c.WaitReady()
 			var ids []string // latest first
@@ -74,11 +74,11 @@ func TestOnlyTheLastOfConcurrentReplacementsRunsWhereverTheLeaderCrashes(t *test
 				t.Errorf("the latest of %d drivers is %s, waiting: %+v; want the latest of 4 to wait for %s", len(ids), d.State, d.Waiting, old.ID)
 			}
 			if !early {
-				trap = c.Arm(place, testcluster.ActionCrash)
+				fp = c.Arm(place, testcluster.ActionCrash)
 			}
 			c.End(old.Current().TaskID, 1)
 			if !early {
-				c.WaitTriggered(trap)
+				c.WaitTriggered(fp)
 			}
 			c.WaitDriverState(d.ID, fsm.DriverRunning)
 			for _, id := range ids[1:] {

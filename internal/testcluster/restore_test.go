@@ -31,7 +31,8 @@ func TestAnAdoptedDriverKeepsItsIdentityAndItsQueue(t *testing.T) {
 		}
 		pause(true)
 		id := c.Submit(leader, testcluster.Submission{
-			Key: "job", Command: c.Journal.RunUntilEnd("job"), Conf: map[string]string{sparkconf.DriverLabels.Name: "ha-dispatcher.identity:-AAAAAAAA"},
+			Key: "job", Command: c.Journal.RunUntilEnd("job"),
+			Conf: map[string]string{sparkconf.DriverLabels.Name: "ha-dispatcher.identity:-AAAAAAAA"},
 		})
 		var backup bytes.Buffer
 		c.Must(cl.SaveSnapshot(c.Ctx(), &backup))
@@ -41,9 +42,9 @@ func TestAnAdoptedDriverKeepsItsIdentityAndItsQueue(t *testing.T) {
 		restore()
 		pause(false)
 		want := c.WaitDriverState(id, fsm.DriverRunning).Current()
-		trap := c.Arm(dispatcher.FailLaunchesRead, testcluster.ActionPause) // a crash there could cut off the response
+		fp := c.Arm(dispatcher.FailLaunchesRead, testcluster.ActionPause) // a crash there could cut off the response
 		restore()
-		c.WaitTriggered(trap).Crash()
+		c.WaitTriggered(fp).Crash()
 
 		// The client retries until the next leader knows the driver.
 		app, _, err := clientOf(t, c).RegisterApp(c.Ctx(), api.Application{
@@ -85,11 +86,11 @@ func TestAnOldBackupTimesOutOnlyTheDriversThatStillWait(t *testing.T) {
 		c.Must(err)
 		c.WaitDriverState(launched, fsm.DriverRunning)
 		passed.Store(int64(2 * time.Hour))
-		trap := c.Arm(dispatcher.FailSubscribed, testcluster.ActionCrash)
+		fp := c.Arm(dispatcher.FailSubscribed, testcluster.ActionCrash)
 		if err := cl.RestoreSnapshot(c.Ctx(), &backup); !errors.Is(err, client.ErrOutcomeUnknown) { // the crash may cut off the response
 			c.Must(err)
 		}
-		c.WaitTriggered(trap)
+		c.WaitTriggered(fp)
 
 		c.WaitDriverState(waiting, fsm.DriverKilled)
 		if d := c.WaitDriver(launched, func(d *fsm.Driver) bool { return d.State != fsm.DriverQueued }); d.State != fsm.DriverRunning {

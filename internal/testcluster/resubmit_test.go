@@ -23,7 +23,7 @@ func TestConcurrentSelectionsResubmitADriverOnce(t *testing.T) {
 		c.Must(err)
 		c.WaitDriverState(first.SubmissionID, fsm.DriverFailed)
 
-		trap := c.Arm(dispatcher.FailSubmitted, testcluster.ActionCrash)
+		fp := c.Arm(dispatcher.FailSubmitted, testcluster.ActionCrash)
 		ids, submitted := make([]string, 4), make(chan string, 4)
 		var wg sync.WaitGroup
 		for i := range ids {
@@ -38,7 +38,7 @@ func TestConcurrentSelectionsResubmitADriverOnce(t *testing.T) {
 				}
 			})
 		}
-		c.WaitTriggered(trap)
+		c.WaitTriggered(fp)
 		wg.Wait()
 		c.WaitReady()
 		list, err := cl.List(c.Ctx(), client.ListOptions{})

@@ -47,11 +47,11 @@ func TestNoUpdateOfAScheduleIsLostWhenTheLeaderDies(t *testing.T) {
 			now, err := cl.ScheduleDefinition(c.Ctx(), "n")
 			return err == nil && len(now.Submission.SparkProperties) > len(s.Submission.SparkProperties)+3
 		})
-		trap := c.Arm(dispatcher.FailIntentCommitted, testcluster.ActionCrash)
+		fp := c.Arm(dispatcher.FailIntentCommitted, testcluster.ActionCrash)
 		if _, err := cl.RunSchedule(c.Ctx(), "n"); err != nil {
 			t.Error(err)
 		}
-		c.WaitTriggered(trap)
+		c.WaitTriggered(fp)
 		close(died)
 		clients.Wait()
 

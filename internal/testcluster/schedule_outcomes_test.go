@@ -63,7 +63,7 @@ func TestABackfillOfMissingTimesSparesRunsThatWereLiveInABackup(t *testing.T) {
 		c.Must(leader.RestoreSnapshot(c.Ctx(), bytes.NewReader(backup.Bytes())))
 		await("unknown uncertain failed uncertain uncertain")
 
-		trap := c.Arm(dispatcher.FailIntentCommitted, testcluster.ActionPause) // a crash could lose the response
+		fp := c.Arm(dispatcher.FailIntentCommitted, testcluster.ActionPause) // a crash could lose the response
 		out, err := cl.Backfill(c.Ctx(), "years", api.ScheduleBackfill{From: year(2019), To: year(2023), Missing: true})
 		if err != nil || len(out.Uncertain) != 3 || len(out.Unknown) != 1 {
 			t.Fatalf("Backfill = %+v, %v; want it to name 3 uncertain times and an unknown one", out, err)
@@ -71,7 +71,7 @@ func TestABackfillOfMissingTimesSparesRunsThatWereLiveInABackup(t *testing.T) {
 		if len(out.BeforeRestore) != 1 || !out.BeforeRestore[0].Equal(year(2021)) {
 			t.Errorf("it warns about %v, want the failure from before the restore", out.BeforeRestore)
 		}
-		c.WaitTriggered(trap).Crash()
+		c.WaitTriggered(fp).Crash()
 		await("unknown uncertain succeeded uncertain uncertain")
 		if got, want := received(years), "2020 2021 2022 2020 2023 2021"; got != want {
 			t.Errorf("the runs were for %s, want %s", got, want)

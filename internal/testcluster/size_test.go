@@ -28,13 +28,13 @@ func TestLargeDriversAreSpreadOverSeveralAccepts(t *testing.T) {
 				ids = append(ids, c.Submit(leader, testcluster.Submission{Key: fmt.Sprint("d", i), Command: ": " + strings.Repeat("x", size)}))
 			}
 			state := leader.State()
-			var trap *testcluster.Failpoint
+			var fp *testcluster.Failpoint
 			if crash {
-				trap = c.Arm(dispatcher.FailAccepted, testcluster.ActionCrash)
+				fp = c.Arm(dispatcher.FailAccepted, testcluster.ActionCrash)
 			}
 			c.Must(c.Mesos.StartAgent(agent))
 			if crash {
-				c.WaitTriggered(trap)
+				c.WaitTriggered(fp)
 				if waiting := state.Counts().Waiting; waiting < 5 || waiting == len(ids) {
 					t.Errorf("the drivers that wait after the first ACCEPT: got %d, want at least 5 but not all %d", waiting, len(ids))
 				}

@@ -96,7 +96,9 @@ func TestAnApplicationThatStopsRightAfterARestoreLeavesNoExecutor(t *testing.T) 
 type connectFunc = func(gate func(context.Context) error) (backend.Mesos, error)
 
 // intercepting returns the options of a cluster with one agent, in which each application connects to Mesos through intercept.
-func intercepting(intercept func(app string, gate func(context.Context) error, connect connectFunc) (backend.Mesos, error)) testcluster.Options {
+func intercepting(
+	intercept func(app string, gate func(context.Context) error, connect connectFunc) (backend.Mesos, error),
+) testcluster.Options {
 	return testcluster.Options{Mesos: localmesos.Options{Agents: 1}, TuneHost: func(c *host.Config) {
 		inner := c.NewMesos
 		c.NewMesos = func(f scheduler.Framework, as *mesosutil.Credentials, gate func(context.Context) error) (backend.Mesos, error) {

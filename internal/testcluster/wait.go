@@ -8,7 +8,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
-// WaitReady waits for a leader that is subscribed to Mesos.
+// WaitReady waits for a leader that is subscribed to Mesos and that a majority confirms, and returns it.
 func (c *Cluster) WaitReady() (leader *Node) {
 	c.t.Helper()
 	c.Try("a leader that is subscribed", func(ctx context.Context) error {
@@ -23,14 +23,14 @@ func (c *Cluster) WaitReady() (leader *Node) {
 	return leader
 }
 
-// WaitState waits until the state of this node satisfies ok.
+// WaitState waits until the state of this node satisfies ok. what describes the condition in the failure message.
 func (n *Node) WaitState(what string, ok func(*fsm.State) bool) {
 	n.c.t.Helper()
 	n.c.Until(what+" on "+n.ID, func() bool { return ok(n.State()) })
 }
 
-// WaitDriver waits until a driver satisfies ok on any running node, because one may
-// be cut off. It returns the driver.
+// WaitDriver waits until the driver with this ID satisfies ok, and returns it. Any running node will do, because some
+// may be cut off.
 func (c *Cluster) WaitDriver(id string, ok func(*fsm.Driver) bool) (d *fsm.Driver) {
 	c.t.Helper()
 	c.Try("driver "+id, func(context.Context) error {
@@ -49,13 +49,13 @@ func (c *Cluster) WaitDriver(id string, ok func(*fsm.Driver) bool) (d *fsm.Drive
 	return d
 }
 
-// WaitDriverState waits until a driver is in this state.
+// WaitDriverState waits until a driver is in the given state, and returns it.
 func (c *Cluster) WaitDriverState(id string, state fsm.DriverState) *fsm.Driver {
 	c.t.Helper()
 	return c.WaitDriver(id, func(d *fsm.Driver) bool { return d.State == state })
 }
 
-// WaitRuns waits until a driver has been started n times.
+// WaitRuns waits until the journal has at least n processes of the driver with this key, and returns them all.
 func (c *Cluster) WaitRuns(key string, n int) (runs []Run) {
 	c.t.Helper()
 	c.Until("a process of "+key, func() bool {
@@ -65,8 +65,8 @@ func (c *Cluster) WaitRuns(key string, n int) (runs []Run) {
 	return runs
 }
 
-// WaitOnlyDriver waits for the driver with this key on n, and checks that there is no
-// other.
+// WaitOnlyDriver waits until n knows a driver with this key, and returns its ID. It fails the test if there are
+// several.
 func (c *Cluster) WaitOnlyDriver(n *Node, key string) string {
 	c.t.Helper()
 	var ids []string

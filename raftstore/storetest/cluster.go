@@ -70,9 +70,9 @@ type Cluster[T any] struct {
 	t       TB
 	open    Opener[T]
 	opts    Options
-	dir     string
-	peers   []raftstore.Peer
-	check   stateCheck
+	dir     string           // holds the nodes' data directories
+	peers   []raftstore.Peer // the initial voters; nodes from Add are not among them
+	check   stateCheck       // shared by all nodes, as is history
 	history history
 }
 
@@ -113,10 +113,10 @@ func Start[T any](t TB, open Opener[T], opts Options) *Cluster[T] {
 	}
 	c := &Cluster[T]{t: t, open: open, opts: opts, dir: t.TempDir(), Network: NewNetwork(base)}
 	for range opts.Nodes {
-		n := c.plan()
+		n := c.newNode()
 		c.peers = append(c.peers, raftstore.Peer{ID: n.ID, Addr: n.Addr})
 	}
-	t.Cleanup(c.end)
+	t.Cleanup(c.shutdown)
 	for _, n := range c.Nodes {
 		n.Start()
 	}
@@ -126,7 +126,7 @@ func Start[T any](t TB, open Opener[T], opts Options) *Cluster[T] {
 // Add starts another node. It belongs to no cluster until raftstore.Store.Join.
 func (c *Cluster[T]) Add() *Node[T] {
 	c.t.Helper()
-	n := c.plan()
+	n := c.newNode()
 	n.Start()
 	return n
 }
@@ -136,12 +136,13 @@ func (c *Cluster[T]) Running() []*Node[T] {
 	return slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Node[T]) bool { return !n.Up() })
 }
 
-// Others returns the nodes that are up, except one.
+// Others returns the nodes that are up, except for the given one.
 func (c *Cluster[T]) Others(one *Node[T]) []*Node[T] {
 	return slices.DeleteFunc(c.Running(), func(n *Node[T]) bool { return n == one })
 }
 
-func (c *Cluster[T]) plan() *Node[T] {
+// newNode appends a node to c.Nodes, without starting it.
+func (c *Cluster[T]) newNode() *Node[T] {
 	c.t.Helper()
 	id := fmt.Sprintf("n%d", len(c.Nodes)+1)
 	n := &Node[T]{ID: id, Addr: id, Dir: filepath.Join(c.dir, id), Disk: &Disk{}, c: c}
@@ -153,7 +154,8 @@ func (c *Cluster[T]) plan() *Node[T] {
 	return n
 }
 
-// config returns the configuration for the next start of a node.
+// config returns the configuration for the next start of a node. Its Transport and Hooks are where the faults and the
+// checks of this package come in.
 func (c *Cluster[T]) config(n *Node[T]) raftstore.Config {
 	cfg := raftstore.Config{
 		NodeID: n.ID, DataDir: n.Dir, AdvertiseAddr: n.Addr, Profile: raftstore.WAN, Logger: logger,
@@ -171,6 +173,7 @@ func (c *Cluster[T]) config(n *Node[T]) raftstore.Config {
 	return cfg
 }
 
+// logger is the nodes' logger. It discards all messages unless STORETEST_LOG is set.
 var logger = func() *slog.Logger {
 	if os.Getenv("STORETEST_LOG") == "" {
 		return slog.New(slog.DiscardHandler)
@@ -178,8 +181,9 @@ var logger = func() *slog.Logger {
 	return slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug}))
 }()
 
-// end removes all faults, which could block a node, and then crashes the nodes.
-func (c *Cluster[T]) end() {
+// shutdown runs when the test ends. It heals all faults, which could block a node, crashes the nodes, and checks their
+// final states.
+func (c *Cluster[T]) shutdown() {
 	c.Network.Heal()
 	var wg sync.WaitGroup
 	for _, n := range c.Nodes {
@@ -188,7 +192,7 @@ func (c *Cluster[T]) end() {
 	}
 	wg.Wait()
 	for _, n := range c.Nodes {
-		n.inspector.end()
+		n.inspector.checkFinalState()
 	}
 	c.check.report(c.t)
 }

@@ -14,28 +14,30 @@ type Disk struct {
 	mode diskMode
 }
 
+// diskMode is the fault that a Disk injects into each write. The zero value is a healthy disk.
 type diskMode struct {
-	slow time.Duration
-	hang chan struct{} // writes block until it is closed
-	fail error
-	done bool // do the write, then fail
+	delay          time.Duration // before each write
+	hang           chan struct{} // if not nil, writes block until it is closed
+	err            error         // if not nil, writes fail with it
+	failAfterWrite bool          // a write takes effect before it fails
 }
 
 // Slow delays each write.
-func (d *Disk) Slow(by time.Duration) { d.set(diskMode{slow: by}) }
+func (d *Disk) Slow(by time.Duration) { d.set(diskMode{delay: by}) }
 
 // Hang blocks all writes until the next call of any method.
 func (d *Disk) Hang() { d.set(diskMode{hang: make(chan struct{})}) }
 
 // Fail makes each write fail with err. Nothing is written.
-func (d *Disk) Fail(err error) { d.set(diskMode{fail: err}) }
+func (d *Disk) Fail(err error) { d.set(diskMode{err: err}) }
 
 // FailAfter makes each write fail with err after it has taken effect.
-func (d *Disk) FailAfter(err error) { d.set(diskMode{fail: err, done: true}) }
+func (d *Disk) FailAfter(err error) { d.set(diskMode{err: err, failAfterWrite: true}) }
 
 // Heal removes all faults.
 func (d *Disk) Heal() { d.set(diskMode{}) }
 
+// set replaces the disk's mode, and releases the writes that hang under the previous one.
 func (d *Disk) set(m diskMode) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -45,7 +47,7 @@ func (d *Disk) set(m diskMode) {
 	d.mode = m
 }
 
-// write is the node's raftstore.Hooks.Disk.
+// write is the node's raftstore.Hooks.Disk. A write keeps the mode under which it began.
 func (d *Disk) write(_ raftstore.DiskOp, write func() error) error {
 	d.mu.Lock()
 	m := d.mode
@@ -53,12 +55,12 @@ func (d *Disk) write(_ raftstore.DiskOp, write func() error) error {
 	if m.hang != nil {
 		<-m.hang
 	}
-	time.Sleep(m.slow)
-	if m.fail != nil && !m.done {
-		return m.fail
+	time.Sleep(m.delay)
+	if m.err != nil && !m.failAfterWrite {
+		return m.err
 	}
 	if err := write(); err != nil {
 		return err
 	}
-	return m.fail
+	return m.err
 }

@@ -9,43 +9,49 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
+// The nodes of a test apply the same command at different times. So the first node to apply it leaves a record of the
+// outcome in a shared history, and each of the others compares its own outcome with that record when it gets there.
+
 const (
-	// historySize is how many values a history keeps. Each takes about 100 bytes.
+	// historySize is how many values a history keeps in its outlines. Each takes about 100 bytes.
 	historySize = 1 << 19
-	// recordSize is what a record itself counts for.
+	// recordSize is the overhead of a record, counted in values.
 	recordSize = 8
 )
 
 // step identifies a call of apply that must have the same outcome wherever it runs.
 type step struct {
-	release typed.Release
-	index   uint64
-	ordinal int    // among the commands at that index
-	entry   uint64 // a checksum, because indexes are used again after RecoverPeers
+	release typed.Release // nodes that run different code may differ
+	index   uint64        // of the log entry
+	ordinal int           // the command's position within that entry
+	entry   uint64        // a checksum of the command and its log time, because RecoverPeers reuses indexes
 }
 
-// subject is the "state", "result" or "outcome" of a step.
+// subject is one thing to compare about a step. Its name is "state", "result" or "outcome".
 type subject struct {
 	step
 	name string
 }
 
+// record is the first value that was seen for a subject.
 type record struct {
-	where   string
-	sum     uint64
-	outline fingerprint.Outline
+	where   string              // the node that had the value, for messages
+	sum     uint64              // makes the usual comparison cheap
+	outline fingerprint.Outline // locates a difference once the sums differ
 }
 
-// history remembers what the first node to execute each of the latest commands has got, so that no node waits for another.
+// history holds the records of the latest steps, so that no node has to wait for another. Once a record is evicted, the
+// next value for its subject takes its place unchecked. The zero value is ready to use, and it is safe for concurrent
+// use.
 type history struct {
 	mu      sync.Mutex
 	records map[subject]record
-	order   []subject // oldest first
-	size    int
+	order   []subject // the keys of records, oldest first
+	size    int       // of all records, in the unit of historySize
 }
 
-// compare describes how a value differs from the first one for its subject. It returns "" if they are equal, or if
-// the value has more than limit parts.
+// compare records value if it is the first for its subject, and otherwise describes how it differs from the first.
+// where names its origin. It returns "" if there is no difference, or if the value has more than limit parts.
 func (h *history) compare(s subject, where string, value any, limit int) string {
 	scope := s.release.Scope()
 	sum, ok := scope.SumUpTo(value, limit)
@@ -65,22 +71,24 @@ func (h *history) compare(s subject, where string, value any, limit int) string 
 	return ""
 }
 
-// attempt is what a call of apply has led to.
-type attempt struct {
+// applyOutcome is the result of one call of apply, with the state that the call has left.
+type applyOutcome struct {
 	state, result any
 	err           error
 }
 
-// compareAttempt is compare for all subjects of a step. limit applies to the state.
-func (h *history) compareAttempt(s step, where string, a attempt, limit int) string {
-	state := h.compare(subject{s, "state"}, where, a.state, limit)
-	if a.err != nil { // its text may differ
-		return cmp.Or(state, h.compare(subject{s, "outcome"}, fmt.Sprintf("%s (%.200v)", where, a.err), "error", historySize))
+// compareOutcome calls compare for all subjects of a step, and returns the first difference. limit applies only to the
+// state.
+func (h *history) compareOutcome(s step, where string, o applyOutcome, limit int) string {
+	state := h.compare(subject{s, "state"}, where, o.state, limit)
+	if o.err != nil { // the texts of errors may differ between nodes
+		return cmp.Or(state, h.compare(subject{s, "outcome"}, fmt.Sprintf("%s (%.200v)", where, o.err), "error", historySize))
 	}
 	outcome := h.compare(subject{s, "outcome"}, where, "success", historySize)
-	return cmp.Or(state, outcome, h.compare(subject{s, "result"}, where, a.result, historySize))
+	return cmp.Or(state, outcome, h.compare(subject{s, "result"}, where, o.result, historySize))
 }
 
+// add stores a record, and evicts the oldest ones to stay within historySize. The caller must hold h.mu.
 func (h *history) add(s subject, r record) {
 	if h.records == nil {
 		h.records = make(map[subject]record)

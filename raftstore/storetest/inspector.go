@@ -12,10 +12,15 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
-// smallState is the most values in a state that is compared after every command.
-const smallState = 4096
+// This file checks that a program's apply function is deterministic, and that its state survives a snapshot. A
+// Replicated hands each call of apply to its node's inspector, through raftstore.Hooks.Inspect. The inspector makes the
+// call, and compares the outcome with that of the other nodes in a shared history.
+
+// smallStateSize is the number of values up to which a state is compared after every command.
+const smallStateSize = 4096
 
 const (
+	// These texts end a failure message with its likely remedy.
 	applyAdvice = "apply must not depend on map order, the clock, randomness or variables outside the state, and only apply may change the state"
 	readAdvice  = "only apply may change the state: look for a write inside Read or Wait, or through a pointer, map or slice that was kept from them"
 	cacheAdvice = "a restart from a snapshot empties the fields tagged `json:\"-\"`: " +
@@ -23,37 +28,42 @@ const (
 	invariantAdvice = "apply must check each command against the current state before it changes anything"
 )
 
-// limitAt returns the size of the largest state that is compared at a log index. A state that is twice as large is
-// compared half as often.
-func limitAt(index uint64) int {
-	return smallState << bits.TrailingZeros64(index|historySize/smallState)
+// sizeLimitAt returns the size of the largest state that is compared at a log index. A state that is twice as large is
+// compared half as often, up to historySize. The limit depends only on the index, so all nodes compare at the same
+// commands.
+func sizeLimitAt(index uint64) int {
+	return smallStateSize << bits.TrailingZeros64(index|historySize/smallStateSize)
 }
 
-// inspector compares what a Replicated does on one node with what it has done on the others, and before a restart.
+// inspector compares what a Replicated does on one node with what it has done on the others, and with what it does
+// after a restart from a snapshot.
 type inspector struct {
-	node    string
-	history *history
-	fail    func(message string)
-	advice  string // for differences after apply
-	reloads bool
+	node    string               // the node's ID
+	history *history             // shared by all nodes
+	fail    func(message string) // reports a failure; safe to call on a node's goroutine
+	advice  string               // the likely remedy for a difference after apply
+	reloads bool                 // the node reloads its state from a snapshot after each command
 	opts    *Options
-	claim   func(node string, index uint64) bool // reports whether the node is the first to reach the index
+	// claim reports whether the node is the first to reach the index. The expensive checks run only there; see
+	// stateCheck.claim.
+	claim func(node string, index uint64) bool
 
 	// Only a simulation sets these.
-	rehearse  func(execution, typed.ApplyCall)
-	invariant func(state any) error
+	checkDeterminism func(execution, typed.ApplyCall)
+	invariant        func(state any) error
 
-	mu   sync.Mutex
-	last execution // zero during apply
+	mu   sync.Mutex // guards last, which checkFinalState reads on the test's goroutine
+	last execution  // the previous command; zero during apply
 }
 
-// execution is a command, and the state that it has left.
+// execution is a command on one node, and the state that it has left.
 type execution struct {
 	step
-	data  []byte
-	state any
+	data  []byte // the command as a JSON entry
+	state any    // a pointer to the live state, not a copy
 }
 
+// newInspector returns the inspector for the node with this ID and number, counting from 1.
 func (c *Cluster[T]) newInspector(node string, number int) *inspector {
 	in := &inspector{node: node, history: &c.history, advice: applyAdvice, fail: func(message string) { c.check.fail(c.t, message) }}
 	in.opts, in.claim = &c.opts, c.check.claim
@@ -64,14 +74,16 @@ func (c *Cluster[T]) newInspector(node string, number int) *inspector {
 	return in
 }
 
-// inspect is the node's raftstore.Hooks.Inspect.
+// inspect is the node's raftstore.Hooks.Inspect. It runs with the state locked, and must call apply exactly once.
+// Checks that work on a copy of the state come before that call, and comparisons with the history after it.
 func (in *inspector) inspect(opaque any) {
 	call := opaque.(typed.ApplyCall)
 	e := execution{step{call.Release, call.Index, 0, fingerprint.Sum([]any{call.Entry, call.Now})}, call.Entry, call.State}
-	if last := in.swap(execution{}); last.state == e.state && last.index == e.index {
+	// After a restart or a restore, the state is another object, and the previous command says nothing about it.
+	if last := in.swapLast(execution{}); last.state == e.state && last.index == e.index {
 		e.ordinal = last.ordinal + 1
 	} else if last.state == e.state {
-		in.checkUnchanged(last, limitAt(last.index))
+		in.checkUnchanged(last, sizeLimitAt(last.index))
 	}
 	if in.reloads || in.opts.CheckCaches {
 		defer in.reportPanic(e)
@@ -79,41 +91,44 @@ func (in *inspector) inspect(opaque any) {
 	if in.opts.CheckCaches && in.claim(in.node, e.index) {
 		in.checkCaches(e, call)
 	}
-	if in.rehearse != nil && in.claim(in.node, e.index) {
-		in.rehearse(e, call)
+	if in.checkDeterminism != nil && in.claim(in.node, e.index) {
+		in.checkDeterminism(e, call)
 	}
 	apply := call.Apply
 	if in.opts.CheckErrors && in.claim(in.node, e.index) {
 		apply = func() (any, error) { return in.applyAndCheckError(e, call) }
 	}
 	result, err := apply()
-	limit := limitAt(e.index)
-	in.report(e, in.history.compareAttempt(e.step, in.node, attempt{e.state, result, err}, limit), in.advice)
+	limit := sizeLimitAt(e.index)
+	in.report(e, in.history.compareOutcome(e.step, in.node, applyOutcome{e.state, result, err}, limit), in.advice)
 	in.checkInvariant(e, "the invariant is broken", invariantAdvice)
 	if in.reloads {
 		e.state = in.reload(e, call, limit)
 		in.checkInvariant(e, "a restart breaks the invariant", cacheAdvice)
 	}
-	in.swap(e)
+	in.swapLast(e)
 }
 
-// reportPanic must be deferred.
+// reportPanic turns a panic in apply or Config.Setup into a test failure. It must be deferred directly, so that it can
+// recover.
 func (in *inspector) reportPanic(e execution) {
-	if why := recover(); why != nil {
-		in.report(e, fmt.Sprintf("%s panicked: %v", in.node, why), cacheAdvice+"\n"+string(debug.Stack()))
+	if cause := recover(); cause != nil {
+		in.report(e, fmt.Sprintf("%s panicked: %v", in.node, cause), cacheAdvice+"\n"+string(debug.Stack()))
 	}
 }
 
+// checkInvariant fails the test if the state violates Simulation.Invariant.
 func (in *inspector) checkInvariant(e execution, problem, advice string) {
 	if in.invariant == nil {
 		return
 	}
 	if err := in.invariant(e.state); err != nil {
-		in.blame(e, fmt.Sprintf("%s: %v", problem, err), advice)
+		in.failCommand(e, fmt.Sprintf("%s: %v", problem, err), advice)
 	}
 }
 
-// reload returns the node's new state.
+// reload replaces the node's state with one loaded from a snapshot, checks that this changes nothing, and returns the
+// new state. It leaves a state with more than limit values alone.
 func (in *inspector) reload(e execution, call typed.ApplyCall, limit int) any {
 	if _, ok := fingerprint.SumUpTo(e.state, limit); !ok {
 		return e.state
@@ -127,52 +142,57 @@ func (in *inspector) reload(e execution, call typed.ApplyCall, limit int) any {
 	return state
 }
 
-// end checks the final state, whatever its size. The node has stopped.
-func (in *inspector) end() {
-	if last := in.swap(execution{}); last.state != nil {
+// checkFinalState compares the state of a stopped node with the history, whatever its size.
+func (in *inspector) checkFinalState() {
+	if last := in.swapLast(execution{}); last.state != nil {
 		in.checkUnchanged(last, math.MaxInt)
 	}
 }
 
+// checkUnchanged checks that the state is still what the command e has left, which detects writes outside of apply.
 func (in *inspector) checkUnchanged(e execution, limit int) {
 	if difference := in.history.compare(subject{e.step, "state"}, in.node+" later", e.state, limit); difference != "" {
+		// If the state was too large to be compared right after e, apply itself may be the cause.
 		advice := readAdvice
-		if _, compared := e.release.Scope().SumUpTo(e.state, limitAt(e.index)); !compared {
+		if _, compared := e.release.Scope().SumUpTo(e.state, sizeLimitAt(e.index)); !compared {
 			advice = in.advice
 		}
 		in.report(e, difference, advice)
 	}
 }
 
-func (in *inspector) swap(e execution) (last execution) {
+// swapLast sets in.last to e, and returns its previous value.
+func (in *inspector) swapLast(e execution) (last execution) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	last, in.last = in.last, e
 	return last
 }
 
-// report fails the test, unless problem is empty.
+// report is like failCommand, but does nothing if problem is empty. For a large state, it adds that an earlier command
+// may be the cause.
 func (in *inspector) report(e execution, problem, advice string) {
 	if problem == "" {
 		return
 	}
-	if _, small := e.release.Scope().SumUpTo(e.state, smallState); !small {
+	if _, small := e.release.Scope().SumUpTo(e.state, smallStateSize); !small {
 		problem += " (a state of this size is not compared after every command, so an earlier one may be the cause)"
 	}
-	in.blame(e, problem, advice)
+	in.failCommand(e, problem, advice)
 }
 
-// blame fails the test because of a command.
-func (in *inspector) blame(e execution, problem, advice string) {
+// failCommand fails the test with a message that names the command e.
+func (in *inspector) failCommand(e execution, problem, advice string) {
 	in.fail(fmt.Sprintf("after the command %.200s at log index %d, %s; %s", typed.ExtractCommand(e.data), e.index, problem, advice))
 }
 
-// applyAndCheckError makes a call, and implements Options.CheckErrors.
+// applyAndCheckError implements Options.CheckErrors. It calls apply, and fails the test if that returns an error after
+// changing the state.
 func (in *inspector) applyAndCheckError(e execution, call typed.ApplyCall) (any, error) {
-	call.RemoveTimer()
+	call.RemoveTimer() // so that the removal of a fired timer does not count as a change by apply
 	scope := fingerprint.Scope{Marshaled: true}
 	sum, ok := scope.SumUpTo(e.state, math.MaxInt)
-	if !ok { // it has a cycle, which stateCheck reports
+	if !ok { // the state has a cycle, which stateCheck reports
 		return call.Apply()
 	}
 	before := scope.OutlineOf(e.state)
@@ -183,38 +203,42 @@ func (in *inspector) applyAndCheckError(e execution, call typed.ApplyCall) (any,
 	if after, ok := scope.SumUpTo(e.state, math.MaxInt); ok && after != sum {
 		if d := fingerprint.Diff(before, scope.OutlineOf(e.state)); d != nil {
 			problem := fmt.Sprintf("apply returned the error %.200q, but changed state%s from %s to %s", err, d.Path, d.A, d.B)
-			in.blame(e, problem, "an error undoes nothing, so check first, and then change the state")
+			in.failCommand(e, problem, "an error undoes nothing, so check first, and then change the state")
 		}
 	}
 	return result, err
 }
 
-// checkCaches implements Options.CheckCaches. It works on a copy of the state, whose caches have nothing from queries.
+// checkCaches implements Options.CheckCaches. It applies the command to a copy of the state, whose caches hold nothing
+// that queries have added, and compares these caches with those after a restart.
 func (in *inspector) checkCaches(e execution, call typed.ApplyCall) {
 	defer in.reportPanic(e)
 	applied, restarted, err := call.DryRun()
 	if err != nil {
-		in.blame(e, "a snapshot would be refused", err.Error())
+		in.failCommand(e, "a snapshot would be refused", err.Error())
 	}
 	if restarted == nil {
 		return
 	}
 	if d := fingerprint.DiffCaches(applied, restarted, in.opts.IgnoreCaches); d != nil {
-		in.blame(e, fmt.Sprintf("the cache state%s is %s, but %s after a restart", d.Path, d.A, d.B),
+		in.failCommand(e, fmt.Sprintf("the cache state%s is %s, but %s after a restart", d.Path, d.A, d.B),
 			fmt.Sprintf("Config.Setup must rebuild it, and apply must keep it up to date. "+
 				"If it may differ, for example because every use builds it on demand, add %q to Options.IgnoreCaches", d.Field))
 	}
 }
 
-// stateCheck checks the state of a Replicated after each command, on the node that gets there first.
+// stateCheck checks after each command that the state of a Replicated would survive a snapshot. One node is enough for
+// that, so it runs on the node that gets to the command first. It also keeps the cluster's first failure, and
+// suppresses later ones. It is safe for concurrent use.
 type stateCheck struct {
 	mu         sync.Mutex
 	index      uint64 // the highest index that any node has reached
 	node       string // the node that reached it first, and checks all commands in that entry
 	failed     bool
-	unreported string
+	unreported string // a failure that report has yet to deliver
 }
 
+// hook returns the raftstore.Hooks.AfterApply for a node.
 func (s *stateCheck) hook(t TB, node string) func(raftstore.Entry, func() error) {
 	return func(e raftstore.Entry, check func() error) {
 		if !s.claim(node, e.Index) {
@@ -226,6 +250,8 @@ func (s *stateCheck) hook(t TB, node string) func(raftstore.Entry, func() error)
 	}
 }
 
+// claim reports whether node is the one to check the commands at index: it was the first to reach that index, and no
+// node has gone further. After a failure, it always returns false.
 func (s *stateCheck) claim(node string, index uint64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -235,7 +261,8 @@ func (s *stateCheck) claim(node string, index uint64) bool {
 	return index == s.index && node == s.node && !s.failed
 }
 
-// fail runs on a node's goroutine, where Fatal is not allowed.
+// fail reports the first failure. It runs on a node's goroutine, where Fatal is not allowed, so it uses t's Error
+// method if there is one, and otherwise leaves the message to report.
 func (s *stateCheck) fail(t TB, message string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

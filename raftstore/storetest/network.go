@@ -22,13 +22,14 @@ import (
 type Network struct {
 	base raftstore.Transport
 
-	mu       sync.Mutex
-	cut      map[link]bool
-	shut     map[link]bool
-	isolated map[string]bool
-	conns    map[*conn]struct{}
+	mu       sync.Mutex         // guards the maps
+	cut      map[link]bool      // by the direction in which the bytes travel
+	shut     map[link]bool      // by the direction in which a connection was opened
+	isolated map[string]bool    // by address
+	conns    map[*conn]struct{} // the open connections, at their dialing ends
 }
 
+// link is a direction between two nodes, which are identified by their addresses.
 type link struct{ from, to string }
 
 // NewNetwork returns a network on top of base. A Cluster already has one.
@@ -38,7 +39,7 @@ func NewNetwork(base raftstore.Transport) *Network {
 
 // Node returns the raftstore.Config.Transport for the node that advertises addr.
 // Each node needs its own, so that the network knows who is dialing.
-func (n *Network) Node(addr string) raftstore.Transport { return &view{n, addr} }
+func (n *Network) Node(addr string) raftstore.Transport { return &nodeTransport{n, addr} }
 
 // Cut drops everything between two nodes.
 func (n *Network) Cut(a, b string) {
@@ -84,6 +85,8 @@ func (n *Network) Heal() {
 	n.closeWhere(func(c *conn) bool { return c.lost.Load() })
 }
 
+// closeWhere closes the open connections for which match returns true. It closes them after releasing n.mu, which
+// conn.Close needs.
 func (n *Network) closeWhere(match func(*conn) bool) {
 	n.mu.Lock()
 	var hit []*conn
@@ -98,45 +101,48 @@ func (n *Network) closeWhere(match func(*conn) bool) {
 	}
 }
 
-// blocked reports whether bytes sent in direction l are dropped. dial is the direction in which the
-// connection was opened.
-func (n *Network) blocked(dial, l link) bool {
+// isBlocked reports whether bytes sent in direction l are dropped, on a connection that was opened in direction dial. A
+// node can always reach itself.
+func (n *Network) isBlocked(dial, l link) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return l.from != l.to && (n.shut[dial] || n.cut[l] || n.isolated[l.from] || n.isolated[l.to])
 }
 
-func (l link) back() link { return link{l.to, l.from} }
+func (l link) reverse() link { return link{l.to, l.from} }
 
-// view is the network as seen by one node. Accepted connections need no wrapper,
-// because the dialling side blocks both directions.
-type view struct {
+// nodeTransport is the network as seen by the node with the address self. Accepted connections need no wrapper, because
+// the dialing side injects the faults of both directions.
+type nodeTransport struct {
 	net  *Network
 	self string
 }
 
-func (v *view) Listen(addr string) (net.Listener, error) { return v.net.base.Listen(addr) }
+func (t *nodeTransport) Listen(addr string) (net.Listener, error) { return t.net.base.Listen(addr) }
 
-func (v *view) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	out := link{v.self, addr}
-	for v.net.blocked(out, out) || v.net.blocked(out, out.back()) {
+// Dial waits until neither direction is blocked, as a handshake needs both, and then connects.
+func (t *nodeTransport) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	out := link{t.self, addr}
+	for t.net.isBlocked(out, out) || t.net.isBlocked(out, out.reverse()) {
 		select {
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		case <-time.After(5 * time.Millisecond):
 		}
 	}
-	base, err := v.net.base.Dial(ctx, addr)
+	base, err := t.net.base.Dial(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
-	c := &conn{Conn: base, net: v.net, out: out}
-	v.net.mu.Lock()
-	v.net.conns[c] = struct{}{}
-	v.net.mu.Unlock()
+	c := &conn{Conn: base, net: t.net, out: out}
+	t.net.mu.Lock()
+	t.net.conns[c] = struct{}{}
+	t.net.mu.Unlock()
 	return c, nil
 }
 
+// conn is the dialing end of a connection. Once it has dropped any bytes, it drops all further ones, because a TCP
+// stream never has a gap. Network.Heal then closes it.
 type conn struct {
 	net.Conn
 	net          *Network
@@ -145,14 +151,15 @@ type conn struct {
 	readDeadline atomic.Value // time.Time
 }
 
+// Read discards the data that arrives through a cut, and hides a close by the peer until the cut is healed.
 func (c *conn) Read(p []byte) (int, error) {
 	for {
 		n, err := c.Conn.Read(p)
-		if err == nil && (c.lost.Load() || c.net.blocked(c.out, c.out.back())) {
+		if err == nil && (c.lost.Load() || c.net.isBlocked(c.out, c.out.reverse())) {
 			c.lost.Store(true)
 			continue // dropped; deadlines still work
 		}
-		if err != nil && c.silenced(err) {
+		if err != nil && c.isSilenced(err) {
 			// The other end was closed, but that can't get through the cut.
 			c.lost.Store(true)
 			err = cmp.Or(c.waitHealed(), err)
@@ -161,16 +168,17 @@ func (c *conn) Read(p []byte) (int, error) {
 	}
 }
 
-// silenced reports whether err was caused by a packet, such as a FIN or RST, that would have had to
-// cross the cut.
-func (c *conn) silenced(err error) bool {
+// isSilenced reports whether err was caused by a packet, such as a FIN or RST, that would have had to cross a cut.
+func (c *conn) isSilenced(err error) bool {
 	var ne net.Error
 	ok := errors.As(err, &ne)
-	return (!ok || !ne.Timeout()) && !c.gone() && c.net.blocked(c.out, c.out.back())
+	return (!ok || !ne.Timeout()) && !c.isClosed() && c.net.isBlocked(c.out, c.out.reverse())
 }
 
+// waitHealed blocks until the incoming direction works again or c is closed. It returns an error if the read deadline
+// passes first.
 func (c *conn) waitHealed() error {
-	for c.net.blocked(c.out, c.out.back()) && !c.gone() {
+	for c.net.isBlocked(c.out, c.out.reverse()) && !c.isClosed() {
 		if deadline, _ := c.readDeadline.Load().(time.Time); !deadline.IsZero() && time.Now().After(deadline) {
 			return os.ErrDeadlineExceeded
 		}
@@ -189,16 +197,18 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 	return c.Conn.SetReadDeadline(t)
 }
 
-func (c *conn) gone() bool {
+// isClosed reports whether Close has been called on this end.
+func (c *conn) isClosed() bool {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
 	_, ok := c.net.conns[c]
 	return !ok
 }
 
+// Write discards p if the outgoing direction is blocked, and still reports success.
 func (c *conn) Write(p []byte) (int, error) {
-	if c.lost.Load() || c.net.blocked(c.out, c.out) {
-		if c.gone() {
+	if c.lost.Load() || c.net.isBlocked(c.out, c.out) {
+		if c.isClosed() {
 			return 0, net.ErrClosed
 		}
 		c.lost.Store(true)

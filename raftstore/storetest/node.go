@@ -20,10 +20,12 @@ type Node[T any] struct {
 	c         *Cluster[T]
 	inspector *inspector
 
-	life longlock.Mutex // serializes starts, stops and crashes
-	mu   sync.Mutex
-	up   bool
-	proc Process[T] // the most recent process if the node is down
+	// lifecycleMu serializes starts, stops and crashes. It is held while they wait, so it is separate from mu, which
+	// guards up and proc. Writing proc takes both locks, so either is enough to read it.
+	lifecycleMu longlock.Mutex
+	mu          sync.Mutex
+	up          bool
+	proc        Process[T] // the most recent process if the node is down
 }
 
 // Up reports whether the node is running.
@@ -53,15 +55,15 @@ func (n *Node[T]) Config() raftstore.Config { return n.c.config(n) }
 // Start starts the node on its existing data. It does nothing if the node is up.
 func (n *Node[T]) Start() {
 	n.c.t.Helper()
-	n.life.Lock()
-	defer n.life.Unlock()
+	n.lifecycleMu.Lock()
+	defer n.lifecycleMu.Unlock()
 	if n.Up() {
 		return
 	}
 	p, err := n.c.open(n.c.Ctx(), n.c.config(n))
 	// A process that has crashed with a hung disk releases its files only when its write returns.
 	for end := time.Now().Add(5 * time.Second); errors.Is(err, raftstore.ErrLocked) && time.Now().Before(end); {
-		time.Sleep(poll)
+		time.Sleep(pollInterval)
 		p, err = n.c.open(n.c.Ctx(), n.c.config(n))
 	}
 	if err != nil {
@@ -80,9 +82,9 @@ func (n *Node[T]) Start() {
 
 // Crash ends the node as SIGKILL would. It does nothing if the node is down.
 func (n *Node[T]) Crash() {
-	n.life.Lock()
-	defer n.life.Unlock()
-	if n.down() {
+	n.lifecycleMu.Lock()
+	defer n.lifecycleMu.Unlock()
+	if n.markDown() {
 		n.proc.Crash()
 	}
 }
@@ -90,17 +92,17 @@ func (n *Node[T]) Crash() {
 // Stop shuts the node down gracefully. It does nothing if the node is down.
 func (n *Node[T]) Stop() {
 	n.c.t.Helper()
-	n.life.Lock()
-	defer n.life.Unlock()
-	if n.down() {
+	n.lifecycleMu.Lock()
+	defer n.lifecycleMu.Unlock()
+	if n.markDown() {
 		if err := n.proc.Close(n.c.Ctx()); err != nil {
 			n.c.t.Fatal("stop "+n.ID+": ", err)
 		}
 	}
 }
 
-// down marks the node as down. It returns false if it already was.
-func (n *Node[T]) down() bool {
+// markDown marks the node as down, and reports whether it was up.
+func (n *Node[T]) markDown() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	was := n.up
@@ -125,11 +127,11 @@ func (n *Node[T]) Lead() {
 // Propose proposes a command until it is acknowledged, and returns the machine's
 // result. It retries after every error, so a command whose outcome was unknown
 // may be applied more than once.
-func (n *Node[T]) Propose(cmd []byte) (answer []byte) {
+func (n *Node[T]) Propose(cmd []byte) (response []byte) {
 	n.c.t.Helper()
 	n.c.Try("an acknowledgement by "+n.ID, func(ctx context.Context) (err error) {
-		answer, err = n.Store().Propose(ctx, cmd)
+		response, err = n.Store().Propose(ctx, cmd)
 		return err
 	})
-	return answer
+	return response
 }

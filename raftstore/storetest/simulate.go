@@ -53,7 +53,8 @@ type Simulation[S, C, R any] struct {
 }
 
 const (
-	defaultRuns  = 3
+	defaultRuns = 3
+	// roundsPerRun is the number of rounds of random faults in a run. The final faults come in addition.
 	roundsPerRun = 2
 )
 
@@ -74,11 +75,11 @@ func Simulate[S, C, R any](t *testing.T, s Simulation[S, C, R]) {
 	var outcomes tally
 	for i := range uint64(cmp.Or(s.Runs, defaultRuns)) {
 		seed := cmp.Or(s.Seed, 1) + i
-		plan := sim.Trial{
+		trial := sim.Trial{
 			Seed: seed, Start: firstDate.AddDate(0, 6, 0), NoDataLoss: s.NoDataLoss,
 			Rounds: roundsPerRun, FinalFaults: []string{"blackout", "recovery", "restore"},
 		}
-		failure := failureOf(t, plan, func(w *sim.World) sim.Program { return newSimulated(s, w, calendar, &outcomes) })
+		failure := runTrial(t, trial, func(w *sim.World) sim.Program { return newSimulated(s, w, calendar, &outcomes) })
 		if failure != "" {
 			t.Fatalf("%s\nTo repeat these faults, set Seed: %d and Runs: 1 in the Simulation. Timing varies, so you may need go test -count=10. "+
 				"SIM_TRACE=1 shows the faults and the nodes' logs.", failure, seed)
@@ -90,6 +91,7 @@ func Simulate[S, C, R any](t *testing.T, s Simulation[S, C, R]) {
 	t.Log(&outcomes)
 }
 
+// check returns an error if s is incomplete, or if raftstore would reject its Config or its types.
 func (s Simulation[S, C, R]) check() error {
 	switch {
 	case s.Apply == nil:
@@ -107,18 +109,19 @@ func (s Simulation[S, C, R]) check() error {
 	return cmp.Or(cfg.Check(), raftstore.MachineFor(cfg, s.Apply).(typed.CheckableProgram).ProgramError())
 }
 
-// failureOf makes one run, and returns its first failure, or "".
-func failureOf(t *testing.T, plan sim.Trial, program func(*sim.World) sim.Program) (failure string) {
+// runTrial runs one trial, and returns its first failure, or "" if there is none. That includes a leaked goroutine,
+// which package synctest reports with a panic.
+func runTrial(t *testing.T, trial sim.Trial, program func(*sim.World) sim.Program) (failure string) {
 	var first sync.Once
-	plan.Report = func(message string) { first.Do(func() { failure = message }) }
+	trial.Report = func(message string) { first.Do(func() { failure = message }) }
 	defer func() {
-		why := recover()
-		if strings.Contains(fmt.Sprint(why), "blocked goroutines remain") { // from package synctest
-			plan.Report("a goroutine has outlived the run; Worker and all that it starts must end with its context, and Begin must start none")
-		} else if why != nil {
-			panic(why)
+		cause := recover()
+		if strings.Contains(fmt.Sprint(cause), "blocked goroutines remain") { // from package synctest
+			trial.Report("a goroutine has outlived the run; Worker and all that it starts must end with its context, and Begin must start none")
+		} else if cause != nil {
+			panic(cause)
 		}
 	}()
-	plan.Run(t, program)
+	trial.Run(t, program)
 	return failure
 }

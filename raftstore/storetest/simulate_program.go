@@ -16,50 +16,55 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
-// simulated is the sim.Program for one run of a Simulation.
+// simulated adapts a user's Simulation to sim.Program, for one run. This file has its nodes and faults, and
+// simulate_workload.go its clients and its final check.
 type simulated[S, C, R any] struct {
 	*sim.World
-	user      Simulation[S, C, R]
-	tune      func(*raftstore.Config)
-	keyFile   string
-	rehearsal *rehearsal
-	era       atomic.Pointer[era]
-	executed  atomic.Int64 // how many commands the cluster has executed
-	skipped   atomic.Int64 // the time.Duration by which the nodes' clocks have jumped
+	user        Simulation[S, C, R]
+	tune        func(*raftstore.Config) // applies the settings that the seed has chosen
+	keyFile     string                  // empty unless the seed has chosen encryption
+	determinism *determinismCheck
+	era         atomic.Pointer[era] // replaced by each recovery
+	executed    atomic.Int64        // how many commands the cluster has executed
+	clockOffset atomic.Int64        // the time.Duration by which the nodes' clocks have jumped
 
-	turn     longlock.Mutex // held during the user's callbacks; guards the rest
-	commands sim.RNG
-	outcomes *tally
+	callbackMu longlock.Mutex // held during the user's callbacks; guards the fields below
+	commands   sim.RNG        // for Simulation.Generate
+	outcomes   *tally         // shared by all runs
 }
 
-// era is what the nodes have executed since the latest recovery, after which log indexes can be used again.
+// era holds what the nodes have executed since the latest recovery. A recovery can reuse log indexes, so it begins a
+// new era.
 type era struct {
 	history history
 	check   stateCheck
 }
 
+// newSimulated returns the program for the world w, and calls Simulation.Begin.
 func newSimulated[S, C, R any](user Simulation[S, C, R], w *sim.World, calendar *sim.Calendar, outcomes *tally) sim.Program {
 	s := &simulated[S, C, R]{World: w, user: user, commands: w.NewRNG("commands"), outcomes: outcomes}
-	s.rehearsal = &rehearsal{calendar: calendar, dice: w.NewRNG("rehearsals")}
+	s.determinism = &determinismCheck{calendar: calendar, rng: w.NewRNG("rehearsals")}
 	s.tune, s.keyFile = w.RandomSettings()
 	s.era.Store(new(era))
 	if user.Begin != nil {
-		s.inTurn("Begin", user.Begin)
+		s.runCallback("Begin", user.Begin)
 	}
 	return s
 }
 
-// inTurn makes a call to one of the user's callbacks.
-func (s *simulated[S, C, R]) inTurn(name string, call func()) {
-	s.turn.Lock()
-	defer s.turn.Unlock()
+// runCallback runs call, which invokes the user's callback of the given name. It serializes the callbacks, turns a
+// panic into a failure, and does nothing once the simulation has failed.
+func (s *simulated[S, C, R]) runCallback(name string, call func()) {
+	s.callbackMu.Lock()
+	defer s.callbackMu.Unlock()
 	defer failOnPanic(s.World, name)
 	if !s.Failed() {
 		call()
 	}
 }
 
-// onHost replaces the settings of a program that belong to its surroundings with those of a simulated host.
+// onHost returns the program's cfg with all settings that depend on its environment taken from host, the Config of a
+// simulated host.
 func onHost(cfg, host raftstore.Config) raftstore.Config {
 	cfg.NodeID, cfg.Peers = host.NodeID, host.Peers
 	cfg.BindAddr, cfg.AdvertiseAddr = host.BindAddr, host.AdvertiseAddr
@@ -74,6 +79,8 @@ func onHost(cfg, host raftstore.Config) raftstore.Config {
 	return cfg
 }
 
+// Start implements sim.Program. It opens a Replicated with the user's apply function, and starts Simulation.Worker
+// beside it.
 func (s *simulated[S, C, R]) Start(p *sim.Process, host raftstore.Config) (sim.Node, error) {
 	if s.Failed() {
 		return sim.Node{}, context.Canceled
@@ -81,7 +88,7 @@ func (s *simulated[S, C, R]) Start(p *sim.Process, host raftstore.Config) (sim.N
 	cfg := onHost(s.user.Config, host)
 	s.tune(&cfg)
 	cfg.Clock = s.withJumps(cfg.Clock)
-	cfg.Hooks.Inspect = s.inspect(cfg.NodeID)
+	cfg.Hooks.Inspect = s.newInspectHook(cfg.NodeID)
 	node, err := raftstore.Replicate(p.Ctx, cfg, s.apply)
 	if err != nil {
 		return sim.Node{}, err
@@ -92,10 +99,13 @@ func (s *simulated[S, C, R]) Start(p *sim.Process, host raftstore.Config) (sim.N
 	return sim.Node{Store: node.Store, Close: node.Close, Crash: node.Crash, Value: node}, nil
 }
 
+// nodeOf returns the node that Start has opened for p.
 func (s *simulated[S, C, R]) nodeOf(p *sim.Process) *raftstore.Replicated[S, C, R] {
 	return p.Value.(*raftstore.Replicated[S, C, R])
 }
 
+// runWorker runs Simulation.Worker for one process. An error only fails the simulation if the node is still a running
+// member.
 func (s *simulated[S, C, R]) runWorker(p *sim.Process, node *raftstore.Replicated[S, C, R]) {
 	defer failOnPanic(s.World, "Worker")
 	err := s.user.Worker(p.Ctx, node)
@@ -105,52 +115,55 @@ func (s *simulated[S, C, R]) runWorker(p *sim.Process, node *raftstore.Replicate
 	}
 }
 
+// Recover implements sim.Program.
 func (s *simulated[S, C, R]) Recover(h *sim.Host, peers []raftstore.Peer) error {
 	defer failOnPanic(s.World, "a recovery")
 	s.era.Store(new(era))
 	return raftstore.RecoverPeers(h.DataDir(), s.keyFile, raftstore.MachineFor(s.user.Config, s.apply), peers)
 }
 
+// Faults implements sim.Program. A restore is the only fault that it adds.
 func (s *simulated[S, C, R]) Faults() []sim.Fault {
 	return []sim.Fault{{Name: "restore", Procedure: true, LosesData: true, Inject: s.restore}}
 }
 
-// restore takes a backup, goes on, and restores it.
-func (s *simulated[S, C, R]) restore(strike sim.Injection) {
+// restore takes a backup, lets the workload go on, and then restores the backup.
+func (s *simulated[S, C, R]) restore(inj sim.Injection) {
 	var archive bytes.Buffer
-	err := s.OperatorCall(sim.Pick(strike.RNG, s.Hosts()...), "backup", 5*time.Second, func(ctx context.Context, p *sim.Process) error {
+	err := s.OperatorCall(sim.Pick(inj.RNG, s.Hosts()...), "backup", 5*time.Second, func(ctx context.Context, p *sim.Process) error {
 		return p.Store.SaveSnapshot(ctx, &archive)
 	})
 	if err != nil {
 		return
 	}
-	s.Sleep(time.Second + strike.Duration)
-	_ = strike.Restore(&archive) // the program must be right whether or not it takes effect
-	s.CheckServing(2*time.Minute, strike.Victim)
+	s.Sleep(time.Second + inj.Duration)
+	_ = inj.Restore(&archive) // the program must be right whether or not it takes effect
+	s.CheckServing(2*time.Minute, inj.Victim)
 	s.Sleep(time.Second)
 }
 
 const (
-	// reloadingNode restarts from a snapshot after each command.
+	// reloadingNode is the node that reloads its state from a snapshot after each command.
 	reloadingNode = "n2"
-	// nodesAdvice begins with the causes that a rehearsal can miss.
+	// nodesAdvice is the remedy for a difference between nodes. It begins with the causes that the determinismCheck can
+	// miss.
 	nodesAdvice = "apply probably reads a global variable, or a field tagged `json:\"-\"` that Config.Setup doesn't rebuild " +
 		"after a restart; otherwise, look for map order, randomness or the clock"
 )
 
-// inspect returns the raftstore.Hooks.Inspect for one process.
-func (s *simulated[S, C, R]) inspect(node string) func(any) {
+// newInspectHook returns the raftstore.Hooks.Inspect for a new process of a node.
+func (s *simulated[S, C, R]) newInspectHook(node string) func(any) {
 	era := s.era.Load()
 	in := &inspector{
 		node: node, history: &era.history, claim: era.check.claim, opts: &Options{CheckErrors: s.user.CheckErrors},
 		reloads: node == reloadingNode, advice: nodesAdvice, fail: func(message string) { s.Failf("%s", message) },
 	}
-	in.rehearse = func(e execution, call typed.ApplyCall) {
+	in.checkDeterminism = func(e execution, call typed.ApplyCall) {
 		s.executed.Add(1)
-		s.rehearsal.check(in, e, call)
+		s.determinism.check(in, e, call)
 	}
 	in.invariant = func(state any) (err error) {
-		s.inTurn("Invariant", func() { err = s.user.Invariant(state.(*S)) })
+		s.runCallback("Invariant", func() { err = s.user.Invariant(state.(*S)) })
 		return err
 	}
 	return func(call any) {
@@ -160,33 +173,37 @@ func (s *simulated[S, C, R]) inspect(node string) func(any) {
 	}
 }
 
-// apply wraps the user's function. Background snapshots and recoveries call it too, without an inspector.
+// apply is the apply function that the nodes run. It calls the user's, turns a panic into a failure, and passes the
+// outcome to the determinismCheck. It cannot leave this to the inspector, because background snapshots and recoveries
+// call apply without one.
 func (s *simulated[S, C, R]) apply(state *S, command C) (result R, err error) {
 	defer func() {
-		why := recover()
-		if why != nil {
+		cause := recover()
+		if cause != nil {
 			err = fmt.Errorf("apply panicked on the command %s: %v; that would stop every node, so return an error instead. "+
-				"If it needs a map or a cache, create that in Config.Setup%s", describeCommand(command), why, panicSite())
+				"If it needs a map or a cache, create that in Config.Setup%s", describeCommand(command), cause, panicSite())
 		}
-		s.rehearsal.note(attempt{state, result, err}, func() { _, _ = s.user.Apply(state, command) })
-		if why != nil {
-			s.rehearsal.afterward(func() { s.Failf("%v", err) })
+		s.determinism.record(applyOutcome{state, result, err}, func() { _, _ = s.user.Apply(state, command) })
+		if cause != nil {
+			s.determinism.whenIdle(func() { s.Failf("%v", err) })
 		}
 	}()
 	return s.user.Apply(state, command)
 }
 
-// failOnPanic must be deferred.
+// failOnPanic turns a panic in the user's function of the given name into a failure. It must be deferred directly, so
+// that it can recover.
 func failOnPanic(w *sim.World, name string) {
-	if why := recover(); why != nil {
-		w.Failf("%s panicked: %v%s", name, why, panicSite())
+	if cause := recover(); cause != nil {
+		w.Failf("%s panicked: %v%s", name, cause, panicSite())
 	}
 }
 
-// panicSite returns the calls between this package and a panic. It is for the deferred function that recovers.
+// panicSite returns the source positions of the user's frames between this package and a panic, one per line. The
+// deferred function that recovers must call it directly.
 func panicSite() string {
 	calls := make([]uintptr, 16)
-	frames := runtime.CallersFrames(calls[:runtime.Callers(3, calls)])
+	frames := runtime.CallersFrames(calls[:runtime.Callers(3, calls)]) // skips Callers, panicSite and its caller
 	var site strings.Builder
 	for {
 		frame, more := frames.Next()

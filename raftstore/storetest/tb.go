@@ -23,7 +23,7 @@ type Program struct {
 	cleanups []func()
 }
 
-// End runs the cleanups, last one first.
+// End runs the cleanups, last one first. That includes those that a cleanup registers.
 func (p *Program) End() {
 	for {
 		p.mu.Lock()
@@ -42,7 +42,7 @@ func (p *Program) End() {
 // Helper does nothing.
 func (p *Program) Helper() {}
 
-// Fatal panics.
+// Fatal panics with the formatted arguments.
 func (p *Program) Fatal(args ...any) { panic(fmt.Sprint(args...)) }
 
 // Cleanup registers a function for End to call.

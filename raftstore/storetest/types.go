@@ -25,6 +25,7 @@ type Rollback struct {
 	Limits []string `json:"limits,omitempty"`
 }
 
+// String describes the rollback and its limits for people.
 func (r Rollback) String() string {
 	switch limits := "\n\t" + strings.Join(r.Limits, "\n\t"); {
 	case !r.Possible:
@@ -56,15 +57,16 @@ func CheckTypes[S, C, R any](t TB, file string, cfg raftstore.Config, apply func
 	return rollback
 }
 
-// release is an element of the list in the file.
+// release is an element of the JSON list in the file of CheckTypes, which is ordered from oldest to newest.
 type release struct {
 	Number      int             `json:"release"`
 	Rollback    Rollback        `json:"rollback"`
 	Description json.RawMessage `json:"description"`
 
-	types *schema.Schema
+	types *schema.Schema // parsed from Description
 }
 
+// checkTypes implements CheckTypes. It returns the rollback from the program's types to the release before them.
 func checkTypes(file string, version uint32, program typed.CheckableProgram) (Rollback, error) {
 	releases, err := readReleases(file)
 	if err = cmp.Or(program.ProgramError(), err); err != nil {
@@ -72,6 +74,7 @@ func checkTypes(file string, version uint32, program typed.CheckableProgram) (Ro
 	}
 	types := program.DescribeAll(version)
 	current := release{Number: 1, Rollback: Rollback{Possible: true}, Description: types.JSON}
+	// If the file already ends with the program's types, they are checked against the releases before that one.
 	recorded := len(releases) > 0 && releases[len(releases)-1].types.ID == types.ID
 	if recorded {
 		releases = releases[:len(releases)-1]
@@ -89,7 +92,8 @@ func checkTypes(file string, version uint32, program typed.CheckableProgram) (Ro
 	return current.Rollback, writeReleases(file, append(releases, current))
 }
 
-// upgradeProblems names each problem once, with the latest release that has it.
+// upgradeProblems returns the reasons why the current types could not read the data of the given releases. It names
+// each problem once, with the latest release that has it.
 func upgradeProblems(current *schema.Schema, releases []release) (problems []string) {
 	seen := map[string]bool{}
 	for _, r := range slices.Backward(releases) {
@@ -105,9 +109,11 @@ func upgradeProblems(current *schema.Schema, releases []release) (problems []str
 			}
 		}
 	}
-	return shortened(problems)
+	return truncateList(problems)
 }
 
+// rollbackTo determines whether a release with the earlier types could read what the current ones write. If it could
+// not, Limits lists only the findings that prevent it.
 func rollbackTo(earlier, current *schema.Schema) Rollback {
 	findings := typed.CheckRollback(current, earlier)
 	r := Rollback{Possible: !slices.ContainsFunc(findings, func(f schema.Finding) bool { return f.Always })}
@@ -116,22 +122,24 @@ func rollbackTo(earlier, current *schema.Schema) Rollback {
 			r.Limits = append(r.Limits, f.Path+" "+f.Problem)
 		}
 	}
-	r.Limits = shortened(r.Limits)
+	r.Limits = truncateList(r.Limits)
 	if r.Possible && current.Version > earlier.Version {
 		r.Limits = append(r.Limits, "only until the last node is upgraded, because Config.Version is higher")
 	}
 	return r
 }
 
-// shortened is for lists in which each kind that uses a type repeats its problems.
-func shortened(lines []string) []string {
-	const most = 50
-	if len(lines) <= most {
+// truncateList cuts a long list of problems short. Such lists arise because each kind of command that uses a type
+// repeats the type's problems.
+func truncateList(lines []string) []string {
+	const maxLines = 50
+	if len(lines) <= maxLines {
 		return lines
 	}
-	return append(lines[:most], fmt.Sprintf("and %d more", len(lines)-most))
+	return append(lines[:maxLines], fmt.Sprintf("and %d more", len(lines)-maxLines))
 }
 
+// readReleases reads the file of CheckTypes. A file that does not exist has no releases.
 func readReleases(file string) (releases []release, err error) {
 	data, err := textfile.Read(file)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -149,6 +157,7 @@ func readReleases(file string) (releases []release, err error) {
 	return releases, nil
 }
 
+// writeReleases replaces the file of CheckTypes, and creates its directory if necessary.
 func writeReleases(file string, releases []release) error {
 	data, _ := json.MarshalIndent(releases, "", "\t") // can't fail: its parts are valid
 	if err := cmp.Or(os.MkdirAll(filepath.Dir(file), 0o755), os.WriteFile(file, append(data, '\n'), 0o644)); err != nil {

@@ -17,8 +17,8 @@ const (
 	// Patience is how long anything may take before the test fails. It is generous, since it only
 	// separates what is slow from what never happens.
 	Patience = 60 * time.Second
-	// poll is the interval for checking conditions.
-	poll = 5 * time.Millisecond
+	// pollInterval is the pause between two checks of a condition.
+	pollInterval = 5 * time.Millisecond
 )
 
 // Ctx returns a context for the test's calls. It expires after Patience.
@@ -40,6 +40,7 @@ func (c *Cluster[T]) Until(what string, ok func() bool) {
 	})
 }
 
+// errNotYet is the error with which a function for Try reports an unmet condition.
 var errNotYet = errors.New("not yet")
 
 // Try calls try until it succeeds. what describes the success in the failure
@@ -50,9 +51,9 @@ func (c *Cluster[T]) Try(what string, try func(ctx context.Context) error) {
 	defer cancel()
 	began := time.Now()
 	for err := try(ctx); err != nil; err = try(ctx) {
-		pause := poll
+		pause := pollInterval
 		if c.opts.Loopback != nil { // in virtual time, waiting costs nothing but the checks
-			pause = max(poll, time.Since(began)/50)
+			pause = max(pollInterval, time.Since(began)/50)
 		}
 		select {
 		case <-ctx.Done():
@@ -103,7 +104,7 @@ func (c *Cluster[T]) Same() {
 	c.t.Helper()
 	c.Try("equal states", func(ctx context.Context) error {
 		running := c.Running()
-		// Snapshots rest most of the time, so take them all at once.
+		// Taking a snapshot consists mostly of waiting, so take those of all nodes at once.
 		states, metas, errs := make([]bytes.Buffer, len(running)), make([]raftstore.ArchiveMeta, len(running)), make([]error, len(running))
 		var wg sync.WaitGroup
 		for i, n := range running {
@@ -132,6 +133,7 @@ func (c *Cluster[T]) Same() {
 	})
 }
 
+// snapshot saves an archive of the node, and extracts the snapshot of its state machine into state.
 func (n *Node[T]) snapshot(ctx context.Context, keyFile string, state *bytes.Buffer) (raftstore.ArchiveMeta, error) {
 	var archive bytes.Buffer
 	if err := n.Store().SaveSnapshot(ctx, &archive); err != nil {
@@ -140,8 +142,9 @@ func (n *Node[T]) snapshot(ctx context.Context, keyFile string, state *bytes.Buf
 	return raftstore.ReadArchive(&archive, state, "", keyFile)
 }
 
-// compareSnapshots reports whether two snapshots have the same state. For a Replicated, only the program's value
-// and its backend count, since the rest has error texts and notes on the node's release, and detail names the field if it can.
+// compareSnapshots reports whether two snapshots hold the same state. For a Replicated, only the program's value and
+// its backend's state count, since the rest has error texts and notes on the node's release. If they differ, detail is
+// a suffix for the failure message, which names the field if possible.
 func compareSnapshots(a, b []byte) (same bool, detail string) {
 	a, backendA := valueIn(a)
 	b, backendB := valueIn(b)
@@ -157,7 +160,8 @@ func compareSnapshots(a, b []byte) (same bool, detail string) {
 	return false, detail
 }
 
-// valueIn returns the program's value and its backend's state if a snapshot is that of a Replicated, or else all of it.
+// valueIn returns the program's value as normalized JSON, and its backend's state, if snapshot is that of a Replicated.
+// It returns any other snapshot unchanged.
 func valueIn(snapshot []byte) (value []byte, backend string) {
 	if !bytes.HasPrefix(snapshot, []byte(`{"shape":`)) || !bytes.Contains(snapshot, []byte(`,"notes":{"shape":`)) {
 		return snapshot, ""
@@ -175,7 +179,8 @@ func valueIn(snapshot []byte) (value []byte, backend string) {
 	return value, stored.Embedded
 }
 
-// emptyAsNil hides what Config.Setup may do on only some nodes: create maps and slices that were nil.
+// emptyAsNil replaces the empty objects and arrays in a decoded JSON value with nil. That hides what Config.Setup may
+// do on only some nodes: create maps and slices that were nil.
 func emptyAsNil(v any) any {
 	switch v := v.(type) {
 	case map[string]any:

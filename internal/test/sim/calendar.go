@@ -7,21 +7,25 @@ import (
 	"time"
 )
 
-// Calendar calls functions on other dates. All goroutines of a world share one clock, and a year of heartbeats would take
-// days. So each call gets a bubble of its own, and the caller's time stands still meanwhile.
+// Calendar runs functions on arbitrary dates. All goroutines of a world share one virtual clock, and advancing it by a
+// year would mean simulating a year of heartbeats. So each call runs in a synctest bubble of its own, while the
+// caller's time stands still.
 type Calendar struct {
-	mu     sync.Mutex
-	visits chan func(*testing.T)
-	done   chan struct{}
+	mu     sync.Mutex            // serializes the calls of On
+	visits chan func(*testing.T) // carries a call out of the caller's bubble
+	done   chan struct{}         // signals that the call has ended
 }
 
-// NewCalendar must be called outside of virtual time. The calendar works until the test ends.
+// NewCalendar returns a Calendar that works until the test ends. It must be called outside of virtual time, because one
+// bubble cannot be started from within another.
 func NewCalendar(t *testing.T) *Calendar {
 	c := &Calendar{visits: make(chan func(*testing.T)), done: make(chan struct{})}
 	t.Cleanup(func() { close(c.visits) })
 	go func() {
 		for visit := range c.visits {
-			go func() { // synctest.Test ends its goroutine if the race detector has found something
+			// Each visit gets a goroutine, because synctest.Test ends its caller if the race detector has found
+			// something.
+			go func() {
 				defer func() { c.done <- struct{}{} }()
 				synctest.Test(t, visit)
 			}()
@@ -30,7 +34,8 @@ func NewCalendar(t *testing.T) *Calendar {
 	return c
 }
 
-// On calls f while time.Now returns date, which must not be before 2000. f must not use the channels or timers of a world.
+// On calls f while time.Now returns date, which must not be before 2000, when virtual time begins. f must not use the
+// channels or timers of a world, since those belong to another bubble.
 func (c *Calendar) On(date time.Time, f func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

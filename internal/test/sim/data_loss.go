@@ -14,94 +14,105 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// loseData tells the checks that a stopped host is about to lose its data.
-func (h *Host) loseData() {
+// This file has the procedures in which a node loses its data or finds it damaged, and the repairs, recoveries and
+// restores with which an operator responds.
+
+// recordDataLoss tells the checks that the host is about to lose its data, so that they no longer hold it to its
+// earlier votes.
+func (h *Host) recordDataLoss() {
 	w := h.world
 	h.locked(func() {
-		h.intact, h.emptied = false, time.Now()
+		h.intact, h.dataLostAt = false, time.Now()
 		delete(w.elections.voted, h)
-		w.elections.forgotten[h] = w.sound.Term
+		w.elections.lostTerm[h] = w.lastHealthy.Term
 	})
 }
 
+// replaceDisk gives a stopped host an empty disk.
 func (h *Host) replaceDisk() {
-	h.loseData()
-	h.world.atOnce(func() { h.world.must(h.Disk.Replace()) })
+	h.recordDataLoss()
+	h.world.whileQuiescent(func() { h.world.must(h.Disk.Replace()) })
 }
 
-// CopyLog copies a file of a node's log. goBack puts the copy in its place, once the node has stopped.
-func (h *Host) CopyLog(file string) (goBack func()) {
+// CopyLog copies a file of the node's log. rollBack overwrites the file with that copy, as an operator might by
+// mistake. Call it only while the node is stopped.
+func (h *Host) CopyLog(file string) (rollBack func()) {
 	data, err := os.ReadFile(filepath.Join(h.DataDir(), file))
 	h.world.must(err)
 	return func() {
-		h.loseData()
+		h.recordDataLoss()
 		h.locked(func() { h.damaged = true })
 		h.world.must(os.WriteFile(filepath.Join(h.DataDir(), file), data, 0o600))
 	}
 }
 
-func newDisk(s Injection) {
-	restart := s.Stop(PowerLoss, s.Victim)
-	s.Victim.replaceDisk()
-	s.SleepThenHeal(restart)
+// replaceVictimDisk powers the victim off, and restarts it with an empty disk.
+func replaceVictimDisk(inj Injection) {
+	restart := inj.Stop(PowerLoss, inj.Victim)
+	inj.Victim.replaceDisk()
+	inj.SleepThenHeal(restart)
 }
 
-// firstStart interrupts a node while it creates its files.
-func firstStart(s Injection) {
-	newDisk(s)
+// interruptFirstStart gives the victim an empty disk, and cuts its power again and again while it creates its files.
+func interruptFirstStart(inj Injection) {
+	replaceVictimDisk(inj)
 	for _, file := range []string{`node\.json`, `votes\.db`, `wal|log\.db`} {
 		for range 4 {
-			for range Pick(s.RNG, 1, 2, 2, 2) { // bbolt writes between two syncs
-				s.AwaitEventOn(s.Victim, "^sync .*("+file+")", 3*restartDelay)
+			for range Pick(inj.RNG, 1, 2, 2, 2) { // bbolt writes between two syncs
+				inj.AwaitEventOn(inj.Victim, "^sync .*("+file+")", 3*restartDelay)
 			}
-			restart := s.Stop(PowerLoss, s.Victim)
+			restart := inj.Stop(PowerLoss, inj.Victim)
 			restart()
 		}
 	}
-	crashLoop(s)
+	crashLoop(inj)
 }
 
-// stranded gives a node a new disk, and cuts it off while it catches up. Its members are then those of the past. If the
-// cluster can spare one, it is left with a node that has missed all of this, and asks for its vote.
-func stranded(s Injection) {
-	group := []*Host{s.Victim}
+// strandNode gives the victim an empty disk, and isolates it while it catches up, so that it knows an outdated
+// membership. With five voters, it is isolated together with a node that has missed all of this, and that asks for its
+// vote.
+func strandNode(inj Injection) {
+	group := []*Host{inj.Victim}
 	heal := func() {}
-	if len(s.Hosts())-len(s.nonVoters()) == 5 {
-		group = append(group, s.another())
-		heal = s.Isolate(group[1])
+	if len(inj.Hosts())-len(inj.nonVoters()) == 5 {
+		group = append(group, inj.pickOtherHost())
+		heal = inj.Isolate(group[1])
 	}
-	s.Duration += maxVoteAge
-	newDisk(s)
-	s.AwaitEventOn(s.Victim, Pick(s.RNG, "admitted to the cluster", "Installed remote snapshot"), 5*time.Second)
-	s.Logf("%v are cut off", group)
+	inj.Duration += maxVoteAge // so that checkVoter does not excuse the victim's votes as old ones
+	replaceVictimDisk(inj)
+	inj.AwaitEventOn(inj.Victim, Pick(inj.RNG, "admitted to the cluster", "Installed remote snapshot"), 5*time.Second)
+	inj.Logf("%v are cut off", group)
 	heal()
-	s.SleepThenHeal(s.Isolate(group...))
+	inj.SleepThenHeal(inj.Isolate(group...))
 }
 
-// badSector damages a stopped node's files. Unless that is harmless, the node must refuse to start; see repairIfDamaged.
-func badSector(s Injection) {
-	h := s.Victim
-	defer s.SleepThenHeal(s.Stop(Pick(s.RNG, Shutdown, Kill), h))
-	only := Pick(s.RNG, ".wal", ".wal", ".db", "")
+// corruptSector corrupts a sector of a stopped node's files. Unless the damage is harmless, the node must refuse to
+// start; see repairIfDamaged.
+func corruptSector(inj Injection) {
+	h := inj.Victim
+	defer inj.SleepThenHeal(inj.Stop(Pick(inj.RNG, Shutdown, Kill), h))
+	suffix := Pick(inj.RNG, ".wal", ".wal", ".db", "")
 	h.locked(func() { h.damaged = true })
-	done, err := h.Disk.CorruptSector(func(path string) bool { return strings.HasSuffix(path, only) })
-	s.must(err)
-	s.Logf("%s has %s", h, cmp.Or(done, "no sector to damage"))
+	description, err := h.Disk.CorruptSector(func(path string) bool { return strings.HasSuffix(path, suffix) })
+	inj.must(err)
+	inj.Logf("%s has %s", h, cmp.Or(description, "no sector to damage"))
 }
 
-// repairIfDamaged does what the error of a node with a bad sector advises, and reports whether err is such an error.
+// repairIfDamaged reports whether err is the DamagedError of a node whose files a fault has damaged. If so, it first
+// repairs the node, as the error advises.
 func (h *Host) repairIfDamaged(err error) (damaged bool) {
 	h.locked(func() { damaged = h.damaged })
 	if !damaged || !errors.As(err, new(*raftstore.DamagedError)) {
 		return false
 	}
-	h.loseData()
-	h.world.offline(h, "repair", func() error { return raftstore.Repair(h.DataDir(), h.ID) })
+	h.recordDataLoss()
+	h.world.retryOffline(h, "repair", func() error { return raftstore.Repair(h.DataDir(), h.ID) })
 	return true
 }
 
-// offline repeats an operation on a stopped node for as long as accidents make it fail.
-func (w *World) offline(h *Host, what string, operation func() error) {
+// retryOffline runs an operation on the files of a stopped node, and retries it for as long as concurrent faults make
+// it fail. The data directory moves with a crash, so a changed path means that the result may not have survived.
+func (w *World) retryOffline(h *Host, what string, operation func() error) {
 	w.WaitFor(2*time.Minute, what+" of "+h.ID, func() error {
 		dir := h.DataDir()
 		err := operation()
@@ -113,44 +124,46 @@ func (w *World) offline(h *Host, what string, operation func() error) {
 	})
 }
 
-// recovery loses all but one or two nodes for good, recovers those, and joins the others again with new disks.
-func recovery(s Injection) {
-	survivors := []*Host{s.Victim}
-	if s.RNG.OneIn(3) {
-		survivors = append(survivors, s.another())
+// recoverCluster loses all but one or two nodes for good, recovers the survivors, and joins the others again with empty
+// disks.
+func recoverCluster(inj Injection) {
+	survivors := []*Host{inj.Victim}
+	if inj.RNG.OneIn(3) {
+		survivors = append(survivors, inj.pickOtherHost())
 	}
-	lost := s.Others(survivors...)
-	s.SleepThenHeal(s.Isolate(s.Victim)) // so that the survivors differ
-	restart := s.Stop(Pick(s.RNG, Kill, PowerLoss), s.Hosts()...)
-	s.Logf("only %v survive", survivors)
+	lost := inj.Others(survivors...)
+	inj.SleepThenHeal(inj.Isolate(inj.Victim)) // so that the survivors differ
+	restart := inj.Stop(Pick(inj.RNG, Kill, PowerLoss), inj.Hosts()...)
+	inj.Logf("only %v survive", survivors)
 	for _, h := range lost {
 		h.replaceDisk()
 	}
-	for _, h := range s.Hosts() {
-		h.locked(func() { h.founders, s.elections = nil, newElections() })
+	for _, h := range inj.Hosts() {
+		h.locked(func() { h.initialVoters, inj.elections = nil, newElections() })
 	}
 	var peers []raftstore.Peer
 	for _, h := range survivors {
 		peers = append(peers, h.Peer)
 	}
 	for _, h := range survivors {
-		s.offline(h, "recovery", func() error { return s.program.Recover(h, peers) })
+		inj.retryOffline(h, "recovery", func() error { return inj.program.Recover(h, peers) })
 	}
 	restart()
 	for _, h := range lost {
-		s.joinInTheEnd(s.Victim, h)
+		inj.joinWithRetries(inj.Victim, h)
 	}
-	s.allow(voters(s.Hosts()))
-	if s.RNG.OneIn(2) { // its snapshot has only the survivors as members
-		s.AwaitHealthy()
-		stranded(s)
+	inj.allowMembers(allVoters(inj.Hosts()))
+	if inj.RNG.OneIn(2) { // a node that catches up gets a snapshot in which only the survivors are members
+		inj.AwaitHealthy()
+		strandNode(inj)
 	}
 }
 
-// Restore restores a backup through the victim. The operator often gives up halfway.
-func (s Injection) Restore(archive io.Reader) error {
-	limit := Pick(s.RNG, 10*time.Second, s.RNG.LogUniform(10*time.Microsecond, 100*time.Millisecond))
-	return s.OperatorCall(s.Victim, "restore", limit, func(ctx context.Context, p *Process) error {
+// Restore restores a backup through the victim. Half of the calls have a timeout so short that the operator is likely
+// to give up halfway.
+func (inj Injection) Restore(archive io.Reader) error {
+	timeout := Pick(inj.RNG, 10*time.Second, inj.RNG.LogUniform(10*time.Microsecond, 100*time.Millisecond))
+	return inj.OperatorCall(inj.Victim, "restore", timeout, func(ctx context.Context, p *Process) error {
 		return p.Store.RestoreSnapshot(ctx, archive)
 	})
 }

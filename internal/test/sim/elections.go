@@ -10,21 +10,23 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// Two leaders or a lost entry need several faults in a row. So the rules that prevent them are checked directly, from
-// the nodes' log messages.
+// It takes several faults in a row to get two leaders in one term, or to lose a committed entry, and a random search
+// would rarely find such a sequence. So this file checks the rules that prevent this harm directly. It learns about
+// votes and elections from the nodes' log messages.
 
-// elections is what has happened since the cluster was founded or recovered. World.mu guards it.
+// elections records the elections since the cluster was bootstrapped or recovered. World.mu guards it.
 type elections struct {
 	leaders map[uint64]*Host // by term
 	voted   map[*Host]uint64 // the latest term in which a candidate has counted the host's vote
-	// forgotten is the term in which the cluster was last sound before a voter lost its data.
-	forgotten map[*Host]uint64
+	// lostTerm has, for each host that has lost its data, the term in which the cluster was last healthy before that.
+	lostTerm map[*Host]uint64
 }
 
 func newElections() elections {
 	return elections{make(map[uint64]*Host), make(map[*Host]uint64), make(map[*Host]uint64)}
 }
 
+// checkMessage runs the checks that a log message of the process triggers. values has the message's attributes.
 func (p *Process) checkMessage(message string, values map[string]slog.Value) {
 	h, w := p.Host, p.Host.world
 	switch message {
@@ -40,7 +42,7 @@ func (p *Process) checkMessage(message string, values map[string]slog.Value) {
 		var damaged bool
 		h.locked(func() { damaged = h.damaged })
 		if damaged && strings.Contains(values["why"].String(), "votes are missing") { // a flipped bit can rename the vote's key
-			h.loseData()
+			h.recordDataLoss()
 		}
 		if h.Intact() {
 			w.Failf("%s is intact, but believes that it has lost data: %v", h, values["why"])
@@ -48,6 +50,7 @@ func (p *Process) checkMessage(message string, values map[string]slog.Value) {
 	}
 }
 
+// checkWinner records that h has won term, and checks that the term had no winner yet.
 func (w *World) checkWinner(h *Host, term uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -57,17 +60,18 @@ func (w *World) checkWinner(h *Host, term uint64) {
 	w.elections.leaders[term] = h
 }
 
-// maxVoteAge is how long a vote may take to be counted.
+// maxVoteAge is how long a vote may be in flight before its candidate counts it.
 const maxVoteAge = 3 * time.Second
 
-// checkVoter is called when a candidate counts a vote, or with term 0 a pre-vote.
+// checkVoter is called when a candidate counts the vote of the node with this ID, or with term 0 its pre-vote. It
+// checks that the voter is not still catching up after a loss of data, and records the vote for checkVote.
 func (w *World) checkVoter(id string, term uint64) {
 	for _, h := range w.Hosts() {
 		if h.ID != id {
 			continue
 		}
-		var mayBeOld bool // from before the host lost its data
-		h.locked(func() { mayBeOld = time.Since(h.emptied) < maxVoteAge })
+		var mayBeOld bool // the vote may have been cast before the host lost its data
+		h.locked(func() { mayBeOld = time.Since(h.dataLostAt) < maxVoteAge })
 		if mayBeOld {
 			return
 		}
@@ -78,7 +82,8 @@ func (w *World) checkVoter(id string, term uint64) {
 	}
 }
 
-// checkAdmission makes sure that a node which has lost its term will not follow a leader that it had helped to depose.
+// checkAdmission checks that a node which has lost its data is not admitted in a term lower than one that it had
+// already reached. It would otherwise follow a leader that it had helped to depose.
 func (p *Process) checkAdmission() {
 	if !p.opened.Load() {
 		return
@@ -86,13 +91,14 @@ func (p *Process) checkAdmission() {
 	h, w := p.Host, p.Host.world
 	_, term, _ := p.Store.Leader()
 	h.locked(func() {
-		if lost := w.elections.forgotten[h]; term < lost {
+		if lost := w.elections.lostTerm[h]; term < lost {
 			w.Failf("%s was admitted in term %d, but had reached term %d before it lost its data", h, term, lost)
 		}
 	})
 }
 
-// checkVote makes sure that the host's latest vote has survived a power failure.
+// checkVote checks, after a power failure, that the host's latest counted vote is on its disk. A node that forgets its
+// vote could vote twice in one term.
 func (h *Host) checkVote() {
 	var voted uint64
 	var damaged bool
@@ -105,7 +111,8 @@ func (h *Host) checkVote() {
 	}
 }
 
-// storedVote returns the term of the vote in a data directory. Unlike raftstore.Inspect, it repairs nothing.
+// storedVote returns the term of the vote in a data directory. It reads the file itself, because raftstore.Inspect
+// would repair what it finds.
 func storedVote(dir string) (term uint64, err error) {
 	db, err := bbolt.Open(filepath.Join(dir, "votes.db"), 0, &bbolt.Options{ReadOnly: true})
 	if err != nil {

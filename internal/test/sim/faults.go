@@ -10,84 +10,92 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
 )
 
-// Fault is something that goes wrong, or that an operator does.
+// Fault is a kind of failure, or an operator's action. One that is not a procedure is called a basic fault.
 type Fault struct {
 	Name string
-	// Procedure means that it needs a sound cluster to begin with, and that no other procedure may run beside it.
+	// Procedure means that the fault needs a healthy cluster to begin with, and that no other procedure may run
+	// concurrently.
 	Procedure bool
-	// Exclusive means that no accident may run beside it either, because its promise depends on nodes reaching each other.
+	// Exclusive means that no basic fault may run concurrently either, because the check depends on nodes reaching each
+	// other.
 	Exclusive bool
-	// LosesData means that it may undo acknowledged commands, by design.
+	// LosesData means that the fault may undo acknowledged commands, by design.
 	LosesData bool
-	// Inject returns once the fault has ended.
+	// Inject injects the fault, and returns once it is healed.
 	Inject func(Injection)
 }
 
 // Injection is one occurrence of a Fault.
 type Injection struct {
 	*World
-	Victim   *Host
-	Duration time.Duration
-	RNG      RNG
+	Victim   *Host         // the host to hit; some faults choose their own
+	Duration time.Duration // how long the fault lasts
+	RNG      RNG           // for the fault's own choices
 }
 
-// SleepThenHeal lets the strike's time pass, and then ends the fault.
-func (s Injection) SleepThenHeal(end func()) {
-	s.Sleep(s.Duration)
-	end()
+// SleepThenHeal waits for the injection's duration, and then calls heal.
+func (inj Injection) SleepThenHeal(heal func()) {
+	inj.Sleep(inj.Duration)
+	heal()
 }
 
-// accidents can hit any host at any time, and in any combination.
-var accidents = []Fault{
-	{Name: "shutdown", Inject: func(s Injection) { s.SleepThenHeal(s.Stop(Shutdown, s.Victim)) }},
-	{Name: "kill", Inject: func(s Injection) { s.SleepThenHeal(s.Stop(Kill, s.Victim)) }},
-	{Name: "power", Inject: func(s Injection) { s.SleepThenHeal(s.Stop(PowerLoss, s.Victim)) }},
-	{Name: "blackout", Inject: func(s Injection) { s.SleepThenHeal(s.Stop(PowerLoss, s.Hosts()...)) }},
+// basicFaults can hit any host at any time, and in any combination. Seeds pick faults by their position, so a change to
+// this list changes the faults of every seed.
+var basicFaults = []Fault{
+	{Name: "shutdown", Inject: func(inj Injection) { inj.SleepThenHeal(inj.Stop(Shutdown, inj.Victim)) }},
+	{Name: "kill", Inject: func(inj Injection) { inj.SleepThenHeal(inj.Stop(Kill, inj.Victim)) }},
+	{Name: "power", Inject: func(inj Injection) { inj.SleepThenHeal(inj.Stop(PowerLoss, inj.Victim)) }},
+	{Name: "blackout", Inject: func(inj Injection) { inj.SleepThenHeal(inj.Stop(PowerLoss, inj.Hosts()...)) }},
 	{Name: "crash-loop", Inject: crashLoop},
 	{Name: "freeze", Inject: freeze},
 	{Name: "transfer", Inject: transfer},
-	{Name: "snapshot", Inject: func(s Injection) { s.snapshot(s.Victim) }},
+	{Name: "snapshot", Inject: func(inj Injection) { inj.snapshot(inj.Victim) }},
 
-	{Name: "isolate", Inject: func(s Injection) { s.SleepThenHeal(s.Isolate(s.Victim)) }},
-	{Name: "split", Inject: func(s Injection) { s.SleepThenHeal(s.Isolate(s.Victim, s.another())) }},
-	{Name: "cable", Inject: func(s Injection) { s.SleepThenHeal(s.separate([]*Host{s.Victim}, []*Host{s.another()})) }},
-	{Name: "deaf", Inject: func(s Injection) { s.SleepThenHeal(s.incoming(cut)) }},
-	{Name: "mute", Inject: func(s Injection) { s.SleepThenHeal(s.outgoing(cut)) }},
-	{Name: "switch", Inject: func(s Injection) { s.SleepThenHeal(s.impair(s.Hosts(), s.Hosts(), cut)) }},
-	{Name: "reset", Inject: func(s Injection) { s.Net.Reset(s.Victim.ID) }},
-	{Name: "delay", Inject: func(s Injection) { s.SleepThenHeal(delay(s)) }},
-	{Name: "stragglers", Inject: stragglers},
+	{Name: "isolate", Inject: func(inj Injection) { inj.SleepThenHeal(inj.Isolate(inj.Victim)) }},
+	{Name: "split", Inject: func(inj Injection) { inj.SleepThenHeal(inj.Isolate(inj.Victim, inj.pickOtherHost())) }},
+	{Name: "cable", Inject: func(inj Injection) {
+		inj.SleepThenHeal(inj.partition([]*Host{inj.Victim}, []*Host{inj.pickOtherHost()}))
+	}},
+	{Name: "deaf", Inject: func(inj Injection) { inj.SleepThenHeal(inj.impairIncoming(cut)) }},
+	{Name: "mute", Inject: func(inj Injection) { inj.SleepThenHeal(inj.impairOutgoing(cut)) }},
+	{Name: "switch", Inject: func(inj Injection) { inj.SleepThenHeal(inj.impair(inj.Hosts(), inj.Hosts(), cut)) }},
+	{Name: "reset", Inject: func(inj Injection) { inj.Net.Reset(inj.Victim.ID) }},
+	{Name: "delay", Inject: func(inj Injection) { inj.SleepThenHeal(delayPackets(inj)) }},
+	{Name: "stragglers", Inject: isolateWithLateResponses},
 
 	{Name: "slow-disk", Inject: slowDisk},
-	{Name: "hung-disk", Inject: func(s Injection) { s.SleepThenHeal(s.Victim.breakDisk(hung)) }},
-	{Name: "full-disk", Inject: func(s Injection) { s.SleepThenHeal(s.Victim.breakDisk(full)) }},
-	{Name: "failed-syncs", Inject: func(s Injection) { s.SleepThenHeal(s.Victim.breakDisk(flaky)) }},
+	{Name: "hung-disk", Inject: func(inj Injection) { inj.SleepThenHeal(inj.Victim.breakDisk(setHung)) }},
+	{Name: "full-disk", Inject: func(inj Injection) { inj.SleepThenHeal(inj.Victim.breakDisk(setFull)) }},
+	{Name: "failed-syncs", Inject: func(inj Injection) { inj.SleepThenHeal(inj.Victim.breakDisk(setFlaky)) }},
 }
 
-func (s Injection) another() *Host { return Pick(s.RNG, s.Others(s.Victim)...) }
+// pickOtherHost returns a random host other than the victim.
+func (inj Injection) pickOtherHost() *Host { return Pick(inj.RNG, inj.Others(inj.Victim)...) }
 
-// crashLoop ends a node several times in a row, each time during one of its first syncs.
-func crashLoop(s Injection) {
+// crashLoop crashes a node several times in a row, each time during one of its first syncs.
+func crashLoop(inj Injection) {
 	for range 6 {
-		for range 1 + s.RNG.IntN(12) {
-			s.AwaitEventOn(s.Victim, "^sync", 2*restartDelay)
+		for range 1 + inj.RNG.IntN(12) {
+			inj.AwaitEventOn(inj.Victim, "^sync", 2*restartDelay)
 		}
-		restart := s.Stop(Pick(s.RNG, Kill, PowerLoss, PowerLoss), s.Victim)
+		restart := inj.Stop(Pick(inj.RNG, Kill, PowerLoss, PowerLoss), inj.Victim)
 		restart()
 	}
 }
 
+// cut is the impairment that drops all packets.
 var cut = simnet.Link{Cuts: 1}
 
-// impair makes the paths from some hosts to others worse.
-func (w *World) impair(from, to []*Host, by simnet.Link) (heal func()) {
+// impair adds an impairment to the links from each host in from to each host in to. Impairments add up and heal
+// subtracts them again, so overlapping faults can be healed in any order.
+func (w *World) impair(from, to []*Host, impairment simnet.Link) (heal func()) {
 	add := func(sign int) {
 		for _, a := range from {
 			for _, b := range to {
 				w.Net.UpdateLink(a.ID, b.ID, func(l *simnet.Link) {
-					l.Cuts += sign * by.Cuts
-					l.MTUBlackholes += sign * by.MTUBlackholes
-					l.Jitter += time.Duration(sign) * by.Jitter
+					l.Cuts += sign * impairment.Cuts
+					l.MTUBlackholes += sign * impairment.MTUBlackholes
+					l.Jitter += time.Duration(sign) * impairment.Jitter
 				})
 			}
 		}
@@ -96,18 +104,23 @@ func (w *World) impair(from, to []*Host, by simnet.Link) (heal func()) {
 	return func() { add(-1) }
 }
 
-func (s Injection) incoming(by simnet.Link) (heal func()) {
-	return s.impair(s.Hosts(), []*Host{s.Victim}, by)
-}
-func (s Injection) outgoing(by simnet.Link) (heal func()) {
-	return s.impair([]*Host{s.Victim}, s.Hosts(), by)
+// impairIncoming impairs the links from all hosts to the victim.
+func (inj Injection) impairIncoming(impairment simnet.Link) (heal func()) {
+	return inj.impair(inj.Hosts(), []*Host{inj.Victim}, impairment)
 }
 
-func (w *World) separate(some, others []*Host) (heal func()) {
-	return both(w.impair(some, others, cut), w.impair(others, some, cut))
+// impairOutgoing impairs the links from the victim to all hosts.
+func (inj Injection) impairOutgoing(impairment simnet.Link) (heal func()) {
+	return inj.impair([]*Host{inj.Victim}, inj.Hosts(), impairment)
 }
 
-func both(first, second func()) func() {
+// partition cuts the links between two groups of hosts, in both directions.
+func (w *World) partition(some, others []*Host) (heal func()) {
+	return healBoth(w.impair(some, others, cut), w.impair(others, some, cut))
+}
+
+// healBoth combines the heal functions of two faults.
+func healBoth(first, second func()) func() {
 	return func() {
 		first()
 		second()
@@ -115,68 +128,74 @@ func both(first, second func()) func() {
 }
 
 // Isolate drops the packets between a group of hosts and all others.
-func (w *World) Isolate(group ...*Host) (heal func()) { return w.separate(group, w.Others(group...)) }
+func (w *World) Isolate(group ...*Host) (heal func()) { return w.partition(group, w.Others(group...)) }
 
-func delay(s Injection) (heal func()) {
-	slow := simnet.Link{Jitter: s.RNG.LogUniform(5*time.Millisecond, 500*time.Millisecond)}
-	return both(s.outgoing(slow), s.incoming(slow))
+// delayPackets delays each packet to or from the victim by a random time.
+func delayPackets(inj Injection) (heal func()) {
+	slow := simnet.Link{Jitter: inj.RNG.LogUniform(5*time.Millisecond, 500*time.Millisecond)}
+	return healBoth(inj.impairOutgoing(slow), inj.impairIncoming(slow))
 }
 
-// stragglers isolates a node, with the non-voters, while answers to it are still on their way. Each one that arrives
-// makes a leader believe in its majority for a little longer.
-func stragglers(s Injection) {
+// isolateWithLateResponses isolates the victim, together with the non-voters, while responses to it are still in
+// flight. Each response that arrives makes a leader believe in its majority for a little longer.
+func isolateWithLateResponses(inj Injection) {
 	// A late echo can hide an outage of just over 3 s from the victim, which then keeps its connections. TCP retransmits after
 	// 3.0 s and again after 6.3 s, so its calls wait for up to 3.3 s after the outage.
-	s.SetServeTimeout(ServeTimeout + time.Second)
-	group := append(s.nonVoters(), s.Victim)
-	heal := s.impair(s.Others(group...), group, simnet.Link{Jitter: 700 * time.Millisecond})
-	s.Sleep(60 * time.Millisecond)
+	inj.SetServeTimeout(ServeTimeout + time.Second)
+	group := append(inj.nonVoters(), inj.Victim)
+	heal := inj.impair(inj.Others(group...), group, simnet.Link{Jitter: 700 * time.Millisecond})
+	inj.Sleep(60 * time.Millisecond)
 	heal()
-	defer s.Isolate(group...)()
-	s.Sleep(max(s.Duration, time.Second))
+	defer inj.Isolate(group...)()
+	inj.Sleep(max(inj.Duration, time.Second))
 }
 
 // freeze stops a node's input and output. Its timers go on, because virtual time is the same for all goroutines.
-func freeze(s Injection) {
-	if p := s.Victim.Process(); p != nil {
-		p.Net.Freeze(s.Duration)
-		s.SleepThenHeal(s.Victim.breakDisk(hung))
+func freeze(inj Injection) {
+	if p := inj.Victim.Process(); p != nil {
+		p.Net.Freeze(inj.Duration)
+		inj.SleepThenHeal(inj.Victim.breakDisk(setHung))
 	}
 }
 
-func hung(c *simdisk.Condition, on bool)  { c.Hung = on }
-func full(c *simdisk.Condition, on bool)  { c.Full = on }
-func flaky(c *simdisk.Condition, on bool) { c.Flaky = on }
+func setHung(c *simdisk.Condition, on bool)  { c.Hung = on }
+func setFull(c *simdisk.Condition, on bool)  { c.Full = on }
+func setFlaky(c *simdisk.Condition, on bool) { c.Flaky = on }
 
-func (h *Host) breakDisk(set func(c *simdisk.Condition, on bool)) (mend func()) {
+// breakDisk turns a condition of the disk on, with one of setHung, setFull and setFlaky. heal turns it off.
+func (h *Host) breakDisk(set func(c *simdisk.Condition, on bool)) (heal func()) {
 	h.Disk.UpdateCondition(func(c *simdisk.Condition) { set(c, true) })
 	return func() { h.Disk.UpdateCondition(func(c *simdisk.Condition) { set(c, false) }) }
 }
 
-// slowDown makes each sync take between extra and twice that longer.
-func (h *Host) slowDown(extra time.Duration) (mend func()) {
+// slowDown adds between extra and twice that to the duration of each sync.
+func (h *Host) slowDown(extra time.Duration) (heal func()) {
 	h.Disk.UpdateCondition(func(c *simdisk.Condition) { c.Latency += extra })
 	return func() { h.Disk.UpdateCondition(func(c *simdisk.Condition) { c.Latency -= extra }) }
 }
 
-// fillLog makes appends fail, but not votes.
-func (h *Host) fillLog() (mend func()) {
+// fillLog makes appends to the log fail with ENOSPC, while votes can still be saved.
+func (h *Host) fillLog() (heal func()) {
 	h.logFull.Store(true)
 	return func() { h.logFull.Store(false) }
 }
 
-func slowDisk(s Injection) {
-	s.SleepThenHeal(s.Victim.slowDown(s.RNG.LogUniform(10*time.Millisecond, 400*time.Millisecond)))
+func slowDisk(inj Injection) {
+	inj.SleepThenHeal(inj.Victim.slowDown(inj.RNG.LogUniform(10*time.Millisecond, 400*time.Millisecond)))
 }
 
-func transfer(s Injection) { s.transfer(s.Victim, Pick(s.RNG, "", s.another().ID), s.Duration) }
+func transfer(inj Injection) {
+	inj.transfer(inj.Victim, Pick(inj.RNG, "", inj.pickOtherHost().ID), inj.Duration)
+}
 
-func (w *World) transfer(through *Host, to string, limit time.Duration) {
-	_ = w.OperatorCall(through, "transfer to "+cmp.Or(to, "any node"), limit, func(ctx context.Context, p *Process) error { // it may fail
+// transfer asks the node on via to transfer leadership to the node with the ID to, or to any node if to is empty.
+func (w *World) transfer(via *Host, to string, timeout time.Duration) {
+	_ = w.OperatorCall(via, "transfer to "+cmp.Or(to, "any node"), timeout, func(ctx context.Context, p *Process) error { // it may fail
 		return p.Store.Transfer(ctx, to)
 	})
 }
 
+// snapshot makes the node on h save a snapshot, and discards the archive.
 func (w *World) snapshot(h *Host) {
 	_ = w.OperatorCall(h, "snapshot", 2*time.Second, func(ctx context.Context, p *Process) error { // it may fail
 		return p.Store.SaveSnapshot(ctx, io.Discard)

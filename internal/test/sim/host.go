@@ -16,74 +16,80 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// Host is a machine with a disk, and a supervisor that keeps its node running.
+// Host is a simulated machine. It has a disk, and a supervisor goroutine that restarts its node whenever no fault keeps
+// it down.
 type Host struct {
 	raftstore.Peer
 	Disk *simdisk.Disk
 
 	world   *World
-	logFull atomic.Bool // appends fail, but votes, which need no new room, are saved
+	logFull atomic.Bool // appends fail, but votes, which need no new space, are saved
 	// The rest is guarded by World.mu.
-	founders []raftstore.Peer // its Config.Peers
-	process  *Process         // the latest
-	holds    int              // how many faults keep it down
-	retired  bool
-	leaving  bool // the operator has asked for its removal
-	damaged  bool // it has had a bad sector since the cluster last settled
-	// intact means that it has been a sound member, and that its disk has lost nothing since.
-	intact  bool
-	emptied time.Time // when it last lost its data
+	initialVoters []raftstore.Peer // the Config.Peers of its next process
+	process       *Process         // the latest process, which may have ended
+	stopCount     int              // how many faults keep the node down
+	retired       bool             // the host is gone for good, and its supervisor exits
+	leaving       bool             // the operator has asked for its removal
+	damaged       bool             // its files have been tampered with since the cluster was last healthy
+	// intact means that the node has been a healthy member, and that its disk has lost nothing since.
+	intact     bool
+	dataLostAt time.Time // when the node last lost its data
 
-	mayStopWith error // see expectStop
+	expectedErr error // an error with which the node may stop; see expectStop
 }
 
 // Process is one run of a host's node.
 type Process struct {
-	Node // zero until it has opened
+	Node // zero until Program.Start has returned
 	Host *Host
 	Net  *simnet.Process
 	Ctx  context.Context // ends when the process is killed, or told to stop
 
 	cancel context.CancelFunc
-	opened atomic.Bool
-	dead   atomic.Bool   // it was killed, so whatever its goroutines still do has no effect
-	gone   chan struct{} // closed when they have ended
+	opened atomic.Bool   // Node is set, and may be read
+	dead   atomic.Bool   // the process was killed, so whatever its goroutines still do has no effect
+	done   chan struct{} // closed when run has returned
 }
 
+// peerNumber returns the ID and address of the nth host, counting from 1.
 func peerNumber(n int) raftstore.Peer {
 	id := fmt.Sprint("n", n)
 	return raftstore.Peer{ID: id, Addr: id + ":7000"}
 }
 
-func (w *World) addHost(founders []raftstore.Peer) *Host {
+// addHost creates a host with an empty disk, and starts its supervisor. Without initialVoters, its node waits to be
+// joined.
+func (w *World) addHost(initialVoters []raftstore.Peer) *Host {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.added++
-	h := &Host{Peer: peerNumber(w.added), world: w, founders: founders}
+	w.hostsAdded++
+	h := &Host{Peer: peerNumber(w.hostsAdded), world: w, initialVoters: initialVoters}
 	var err error
 	h.Disk, err = simdisk.New(filepath.Join(w.dir, h.ID), simdisk.Options{
-		Seed: w.NewRNG(h.ID).Uint64(), SegmentSize: w.setup.SegmentSize,
+		Seed: w.NewRNG(h.ID).Uint64(), SegmentSize: w.hardware.SegmentSize,
 		OnSync: func(path string) { w.Emit(h, "sync "+path) },
 	})
 	w.must(err)
-	h.Disk.UpdateCondition(func(c *simdisk.Condition) { c.Latency = w.setup.SyncTime })
+	h.Disk.UpdateCondition(func(c *simdisk.Condition) { c.Latency = w.hardware.SyncTime })
 	w.hosts = append(w.hosts, h)
-	w.running.Go(h.supervise)
+	w.supervisors.Go(h.supervise)
 	return h
 }
 
+// String returns the node's ID.
 func (h *Host) String() string { return h.ID }
 
-// DataDir returns the node's data directory, which moves with each crash.
+// DataDir returns the node's data directory. The path changes with each crash; see simdisk.Disk.Dir.
 func (h *Host) DataDir() string { return filepath.Join(h.Disk.Dir(), "data") }
 
+// locked calls f with World.mu held.
 func (h *Host) locked(f func()) {
 	h.world.mu.Lock()
 	defer h.world.mu.Unlock()
 	f()
 }
 
-// Process returns the running node, or nil.
+// Process returns the host's current process, or nil if its node is down, still opening, or stopping.
 func (h *Host) Process() (p *Process) {
 	h.locked(func() { p = h.process })
 	if p == nil || !p.opened.Load() || p.Stopping() {
@@ -98,7 +104,7 @@ func (h *Host) Leaving() (leaving bool) {
 	return leaving
 }
 
-// Intact reports whether the node has been a sound member, and has lost no data since.
+// Intact reports whether the node has been a healthy member, and has lost no data since.
 func (h *Host) Intact() (intact bool) {
 	h.locked(func() { intact = h.intact })
 	return intact
@@ -110,6 +116,7 @@ func (p *Process) Stopping() bool { return p.Ctx.Err() != nil || p.Store.Err() !
 // restartDelay is how often the supervisor tries to start the node.
 const restartDelay = 100 * time.Millisecond
 
+// supervise runs one process after another until the host is retired.
 func (h *Host) supervise() {
 	for {
 		p, retired := h.spawn()
@@ -123,28 +130,30 @@ func (h *Host) supervise() {
 	}
 }
 
-// spawn returns a new process, unless the host is kept down.
+// spawn returns a new process, or nil if a fault keeps the host down. A retired host is always kept down.
 func (h *Host) spawn() (p *Process, retired bool) {
 	h.world.mu.Lock()
 	defer h.world.mu.Unlock()
-	if h.holds > 0 {
+	if h.stopCount > 0 {
 		return nil, h.retired
 	}
-	p = &Process{Host: h, Net: h.world.Net.Start(h.ID), gone: make(chan struct{})}
+	p = &Process{Host: h, Net: h.world.Net.Start(h.ID), done: make(chan struct{})}
 	p.Ctx, p.cancel = context.WithCancel(context.Background())
 	h.process = p
 	return p, false
 }
 
+// run opens the node and waits until it has ended. It fails the simulation if the node stops by itself with an error
+// that no injected fault explains.
 func (p *Process) run() {
-	defer close(p.gone)
+	defer close(p.done)
 	h, w := p.Host, p.Host.world
-	cfg := raftstore.Config{NodeID: h.ID, DataDir: h.DataDir(), AdvertiseAddr: h.Addr, Transport: p.Net, Logger: slog.New(nodeLog{p})}
-	h.locked(func() { cfg.Peers = h.founders })
+	cfg := raftstore.Config{NodeID: h.ID, DataDir: h.DataDir(), AdvertiseAddr: h.Addr, Transport: p.Net, Logger: slog.New(logHandler{p})}
+	h.locked(func() { cfg.Peers = h.initialVoters })
 	cfg.Hooks.Disk = func(op raftstore.DiskOp, write func() error) error {
 		w.Emit(h, "write "+op.Kind)
 		if op.Kind == "append" && h.logFull.Load() {
-			time.Sleep(w.setup.SyncTime)
+			time.Sleep(w.hardware.SyncTime)
 			return syscall.ENOSPC
 		}
 		return write()
@@ -159,14 +168,15 @@ func (p *Process) run() {
 	}
 	if err != nil && p.Ctx.Err() == nil {
 		w.trace.add(h.ID, "exits: "+err.Error())
-		if !injected(err) && !h.expects(err) && !h.repairIfDamaged(err) {
+		if !isInjectedError(err) && !h.isExpectedError(err) && !h.repairIfDamaged(err) {
 			w.Failf("%s stopped for no good reason: %v", h, err)
 		}
 	}
-	w.atOnce(func() { p.kill(false) })
+	w.whileQuiescent(func() { p.kill(false) })
 }
 
-// serve waits until the node has ended, and returns its own reason, if any.
+// serve waits until the node is told to stop or stops by itself, and then closes or crashes it. It returns the node's
+// own error, if any.
 func (p *Process) serve() error {
 	select {
 	case <-p.Ctx.Done():
@@ -181,20 +191,22 @@ func (p *Process) serve() error {
 	return p.Close(ctx)
 }
 
-// injected reports whether a simulated fault explains an error.
-func injected(err error) bool {
+// isInjectedError reports whether a simulated disk fault or crash explains err. Neither may ever damage a node's data.
+func isInjectedError(err error) bool {
 	if _, damaged := errors.AsType[*raftstore.DamagedError](err); damaged {
 		return false
 	}
-	// The goroutines of a dead process can hold its lock for a moment.
+	// The goroutines of a killed process can hold the lock on the data directory for a moment.
 	return errors.Is(err, syscall.EIO) || errors.Is(err, syscall.ENOSPC) || errors.Is(err, raftstore.ErrLocked)
 }
 
-// kill must be called within World.atOnce.
-func (p *Process) kill(power bool) {
+// kill cuts the process off from its disk and the network. Its goroutines cannot be killed, so they run on without any
+// effect until they have ended. With powerOff, the disk also loses unsynced data, even if the process was already dead.
+// kill must be called within World.whileQuiescent.
+func (p *Process) kill(powerOff bool) {
 	h, wasDead := p.Host, p.dead.Swap(true)
 	switch {
-	case power:
+	case powerOff:
 		h.world.must(h.Disk.PowerOff())
 		h.checkVote()
 		p.Net.PowerOff()
@@ -208,46 +220,47 @@ func (p *Process) kill(power bool) {
 // StopMode is a way in which a process ends.
 type StopMode int
 
-// The endings.
+// The ways to stop a process.
 const (
-	Shutdown StopMode = iota
-	Kill
-	PowerLoss
+	Shutdown  StopMode = iota // the node closes gracefully
+	Kill                      // like SIGKILL: connections are closed, and unsynced writes stay readable
+	PowerLoss                 // the host falls silent, and its disk loses unsynced writes
 )
 
-// Stop ends the nodes of some hosts at the same instant, and keeps them down until restart is called.
-func (w *World) Stop(how StopMode, hosts ...*Host) (restart func()) {
+// Stop ends the nodes of the hosts at the same virtual instant, and waits until they have stopped. They stay down until
+// restart is called, and until every other fault that has stopped them is healed.
+func (w *World) Stop(mode StopMode, hosts ...*Host) (restart func()) {
 	var stopped []*Process
 	for _, h := range hosts {
 		h.locked(func() {
-			h.holds++
+			h.stopCount++
 			if h.process != nil {
 				stopped = append(stopped, h.process)
 			}
 		})
 	}
 	for _, p := range stopped {
-		if how == Shutdown {
+		if mode == Shutdown {
 			p.cancel()
 		} else {
-			w.atOnce(func() { p.kill(how == PowerLoss) })
+			w.whileQuiescent(func() { p.kill(mode == PowerLoss) })
 		}
 	}
 	for _, p := range stopped {
 		select {
-		case <-p.gone:
+		case <-p.done:
 		case <-time.After(2 * time.Minute):
 			w.trace.abort(p.Host.ID + " does not stop")
 		}
 	}
 	return func() {
 		for _, h := range hosts {
-			h.locked(func() { h.holds-- })
+			h.locked(func() { h.stopCount-- })
 		}
 	}
 }
 
-// retire stops a host for good.
+// retire kills the host's node, and removes the host from the world for good.
 func (h *Host) retire() {
 	w := h.world
 	w.Stop(Kill, h)

@@ -12,10 +12,15 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// members says for each member's id whether it has a vote.
+// This file changes the cluster's members, and decides when the cluster is healthy. A change whose call has failed may
+// still take effect, so the world tracks every membership that the operator's calls can have led to. A cluster that
+// ends up with any other one fails the simulation.
+
+// members maps the ID of each member to whether it has a vote.
 type members map[string]bool
 
-func voters(hosts []*Host) members {
+// allVoters returns the membership in which each of the hosts is a voter.
+func allVoters(hosts []*Host) members {
 	all := make(members)
 	for _, h := range hosts {
 		all[h.ID] = true
@@ -23,6 +28,7 @@ func voters(hosts []*Host) members {
 	return all
 }
 
+// membersIn returns the membership that a node reports.
 func membersIn(st raftstore.Status) members {
 	all := make(members)
 	for _, m := range st.Members {
@@ -31,32 +37,34 @@ func membersIn(st raftstore.Status) members {
 	return all
 }
 
-func (w *World) allow(outcomes ...members) {
+// allowMembers replaces the memberships that AwaitHealthy accepts.
+func (w *World) allowMembers(possible ...members) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.allowed = outcomes
+	w.allowedMembers = possible
 }
 
-// outcomes returns the memberships that the operator's calls can have led to.
-func (w *World) outcomes() []members {
+// possibleMembers returns the memberships that the operator's calls can have led to.
+func (w *World) possibleMembers() []members {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.allowed
+	return w.allowedMembers
 }
 
-// members returns the members at the time when the cluster last settled.
+// members returns the membership at the time when the cluster was last healthy.
 func (w *World) members() members {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return membersIn(w.sound)
+	return membersIn(w.lastHealthy)
 }
 
+// nonVoters returns the hosts that had no vote when the cluster was last healthy.
 func (w *World) nonVoters() []*Host {
 	known := w.members()
 	return slices.DeleteFunc(w.Hosts(), func(h *Host) bool { return known[h.ID] })
 }
 
-// Role is what a host is to the cluster.
+// Role is a host's part in the cluster.
 type Role int
 
 // The roles.
@@ -66,7 +74,7 @@ const (
 	Voter
 )
 
-// with returns the members after a host has got a role.
+// with returns a copy of m in which h has the given role.
 func (m members) with(h *Host, role Role) members {
 	after := maps.Clone(m)
 	after[h.ID] = role == Voter
@@ -77,167 +85,172 @@ func (m members) with(h *Host, role Role) members {
 }
 
 // changeMembers adds or removes a node, with a single attempt.
-func changeMembers(s Injection) {
-	h, role := s.pickChange()
-	_ = s.AssignRole(s.Victim, h, role) // it may fail
+func changeMembers(inj Injection) {
+	h, role := inj.pickChange()
+	_ = inj.AssignRole(inj.Victim, h, role) // it may fail
 }
 
-// pickChange returns a member to remove or a new host to add, so that three to five voters remain.
-func (s Injection) pickChange() (*Host, Role) {
-	size := len(s.Hosts())
-	removable := s.Hosts()
-	if size-len(s.nonVoters()) <= 3 {
-		removable = s.nonVoters()
+// pickChange returns a member to remove, or starts a new host to add, so that three to five voters remain.
+func (inj Injection) pickChange() (*Host, Role) {
+	size := len(inj.Hosts())
+	removable := inj.Hosts()
+	if size-len(inj.nonVoters()) <= 3 {
+		removable = inj.nonVoters()
 	}
-	if size >= 5 || (len(removable) > 0 && s.RNG.OneIn(2)) {
-		return Pick(s.RNG, removable...), Removed
+	if size >= 5 || (len(removable) > 0 && inj.RNG.OneIn(2)) {
+		return Pick(inj.RNG, removable...), Removed
 	}
-	return s.AddHost(), Pick(s.RNG, Voter, NonVoter)
+	return inj.AddHost(), Pick(inj.RNG, Voter, NonVoter)
 }
 
-// AddHost starts a node that waits to be joined.
+// AddHost starts a node that waits to be joined, and gives it a second to open.
 func (w *World) AddHost() *Host {
 	defer w.Sleep(time.Second)
 	return w.addHost(nil)
 }
 
-// changeLimit is the timeout of an operator's call that changes the members. The leader gives up after that long too.
-const changeLimit = 5 * time.Second
+// changeTimeout is the timeout of an operator's call that changes the members. The leader gives up after that long too.
+const changeTimeout = 5 * time.Second
 
-// AssignRole makes one attempt to give a host a role. Only that change may happen until the cluster has settled again.
-func (w *World) AssignRole(through, h *Host, role Role) (err error) {
+// AssignRole makes one attempt to give h a role, by a call to the node on via. Until the next AwaitHealthy, no other
+// change of members may happen.
+func (w *World) AssignRole(via, h *Host, role Role) (err error) {
 	before := w.members()
 	if role == Removed {
 		h.locked(func() { h.leaving = true })
-		err = w.OperatorCall(through, "remove "+h.ID, changeLimit, func(ctx context.Context, p *Process) error {
+		err = w.OperatorCall(via, "remove "+h.ID, changeTimeout, func(ctx context.Context, p *Process) error {
 			return p.Store.Remove(ctx, h.ID)
 		})
 	} else {
-		err = w.join(through, h, role == Voter)
+		err = w.join(via, h, role == Voter)
 		_, member := before[h.ID]
-		h.locked(func() { h.leaving = err != nil && !member })
+		h.locked(func() { h.leaving = err != nil && !member }) // a new host that has failed to join may be retired
 	}
 	if err == nil {
-		w.allow(before.with(h, role))
+		w.allowMembers(before.with(h, role))
 	} else {
-		w.allow(before, before.with(h, role))
+		w.allowMembers(before, before.with(h, role))
 	}
 	return err
 }
 
-func (w *World) join(through, h *Host, voter bool) error {
+func (w *World) join(via, h *Host, voter bool) error {
 	what := fmt.Sprintf("join %s (voter: %v)", h, voter)
-	return w.OperatorCall(through, what, changeLimit, func(ctx context.Context, p *Process) error {
+	return w.OperatorCall(via, what, changeTimeout, func(ctx context.Context, p *Process) error {
 		return p.Store.Join(ctx, h.Peer, voter)
 	})
 }
 
-// Demote has a node of a sound cluster give up its vote.
+// Demote makes a node of a healthy cluster give up its vote, and fails the simulation if it cannot.
 func (w *World) Demote(h *Host) {
 	if err := w.AssignRole(h, h, NonVoter); err != nil {
 		w.Failf("%s cannot give up its vote: %v", h, err)
 	}
 }
 
-// failedChange makes the leader's disk fail while it writes a change of members.
-func failedChange(s Injection) {
-	how := Pick(s.RNG, full, hung, flaky)
-	ctx, cancel := s.WithTimeout(10 * time.Second)
+// failDiskDuringChange makes the leader's disk fail while it writes a change of members.
+func failDiskDuringChange(inj Injection) {
+	setFault := Pick(inj.RNG, setFull, setHung, setFlaky)
+	ctx, cancel := inj.WithTimeout(10 * time.Second)
 	var breaking sync.WaitGroup
 	breaking.Go(func() {
-		if leader := s.AwaitEvent(ctx, "updating configuration", nil); leader != nil {
-			s.Logf("the disk of %s fails", leader)
-			s.SleepThenHeal(leader.breakDisk(how))
+		if leader := inj.AwaitEvent(ctx, "updating configuration", nil); leader != nil {
+			inj.Logf("the disk of %s fails", leader)
+			inj.SleepThenHeal(leader.breakDisk(setFault))
 		}
 	})
-	changeMembers(s)
+	changeMembers(inj)
 	cancel()
 	breaking.Wait()
 }
 
-// missedChange adds two voters while a node is down. When that returns, it is left with those whom it does not know.
-func missedChange(s Injection) {
-	old := s.Others(s.Victim)
+// changeWhileDown adds two voters to a cluster of three while the victim is down. It then stops the other old members
+// and restarts the victim, which has to find a majority with nodes that it has never heard of. In a larger cluster, it
+// makes an ordinary change instead.
+func changeWhileDown(inj Injection) {
+	old := inj.Others(inj.Victim)
 	if len(old) > 2 {
-		changeMembers(s)
+		changeMembers(inj)
 		return
 	}
-	restart := s.Stop(Kill, s.Victim)
+	restart := inj.Stop(Kill, inj.Victim)
 	for range 2 {
-		s.joinInTheEnd(old[0], s.addHost(nil))
+		inj.joinWithRetries(old[0], inj.addHost(nil))
 	}
-	s.allow(voters(s.Hosts()))
-	s.CheckServing(settleLimit, s.Others(s.Victim)...)
+	inj.allowMembers(allVoters(inj.Hosts()))
+	inj.CheckServing(healthyTimeout, inj.Others(inj.Victim)...)
 	down := old
-	if s.RNG.OneIn(2) { // one of the others is there, but knows no more than the victim
+	if inj.RNG.OneIn(2) { // one of the others is there, but knows no more than the victim
 		down = old[1:]
-		newDisk(Injection{World: s.World, Victim: old[0], Duration: maxVoteAge})
-		s.AwaitEventOn(old[0], "admitted to the cluster", 5*time.Second)
+		replaceVictimDisk(Injection{World: inj.World, Victim: old[0], Duration: maxVoteAge})
+		inj.AwaitEventOn(old[0], "admitted to the cluster", 5*time.Second)
 	}
-	defer s.Stop(Pick(s.RNG, Kill, PowerLoss), down...)()
+	defer inj.Stop(Pick(inj.RNG, Kill, PowerLoss), down...)()
 	restart()
-	s.CheckServing(2*settleLimit, s.Others(old...)...) // accidents may be under way
+	inj.CheckServing(2*healthyTimeout, inj.Others(old...)...) // concurrent faults may be under way
 }
 
-// joinInTheEnd adds a voter, however many attempts that takes.
-func (w *World) joinInTheEnd(through, h *Host) {
+// joinWithRetries adds h as a voter, and retries until that succeeds.
+func (w *World) joinWithRetries(via, h *Host) {
 	w.WaitFor(3*time.Minute, h.ID+" to join", func() error {
 		w.Sleep(time.Second / 2)
-		return w.join(through, h, true)
+		return w.join(via, h, true)
 	})
 }
 
-// settleLimit is how long a cluster without faults may take to become entirely sound.
-const settleLimit = time.Minute
+// healthyTimeout is how long a cluster without faults may take to become healthy.
+const healthyTimeout = time.Minute
 
-// AwaitHealthy waits until all members are healthy and agree on who they are. It retires the hosts that are not among them.
+// AwaitHealthy waits until all members are healthy and agree on the membership. It then retires the hosts that are not
+// members, and makes this state the baseline for the checks of the next round.
 func (w *World) AwaitHealthy() {
-	sound := w.awaitAgreement()
-	if len(w.outcomes()) > 1 && !w.Failed() {
+	status := w.awaitAgreement()
+	if len(w.possibleMembers()) > 1 && !w.Failed() {
 		// A change whose outcome is unknown may still arrive, or wait at the leader, and rightly be carried out.
 		w.Net.DropAbandoned()
-		w.Sleep(changeLimit)
-		sound = w.awaitAgreement()
+		w.Sleep(changeTimeout)
+		status = w.awaitAgreement()
 	}
 	if w.Failed() {
 		return
 	}
-	now := membersIn(sound)
+	current := membersIn(status)
 	for _, h := range w.Hosts() {
-		if _, member := now[h.ID]; !member {
+		if _, member := current[h.ID]; !member {
 			h.retire()
 		}
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.elections.leaders[sound.Term] == nil {
-		w.Failf("the simulation has missed the election of term %d; have raft's messages changed?", sound.Term)
+	// The checks in elections.go depend on the wording of raft's log messages. Make sure that they still see elections.
+	if w.elections.leaders[status.Term] == nil {
+		w.Failf("the simulation has missed the election of term %d; have raft's messages changed?", status.Term)
 	}
-	w.sound, w.allowed = sound, []members{now}
+	w.lastHealthy, w.allowedMembers = status, []members{current}
 	for _, h := range w.hosts {
 		h.intact = true
 		h.leaving, h.damaged = false, false
 	}
 }
 
-// awaitAgreement returns the leader's status once the cluster has settled.
-func (w *World) awaitAgreement() (sound raftstore.Status) {
-	w.WaitFor(settleLimit, "the cluster to settle", func() (err error) {
-		sound, err = w.agreement()
+// awaitAgreement waits until checkAgreement succeeds, and returns the leader's status.
+func (w *World) awaitAgreement() (status raftstore.Status) {
+	w.WaitFor(healthyTimeout, "the cluster to settle", func() (err error) {
+		status, err = w.checkAgreement()
 		return err
 	})
-	return sound
+	return status
 }
 
-// agreement returns the leader's status, or why the cluster has not settled.
-func (w *World) agreement() (st raftstore.Status, err error) {
+// checkAgreement returns the leader's status, and an error that says why the cluster is not healthy yet, if it is not.
+func (w *World) checkAgreement() (st raftstore.Status, err error) {
 	leader := w.Leader()
 	if leader == nil {
 		return st, errors.New("there is no leader")
 	}
 	st = leader.Store.Status()
 	want := membersIn(st)
-	allowed := w.outcomes()
+	allowed := w.possibleMembers()
 	if !slices.ContainsFunc(allowed, func(m members) bool { return maps.Equal(m, want) }) {
 		return st, fmt.Errorf("the leader %s has the members %v, want one of %v", st.NodeID, want, allowed)
 	}
@@ -249,13 +262,15 @@ func (w *World) agreement() (st raftstore.Status, err error) {
 	}
 	for _, h := range w.Hosts() {
 		if _, member := want[h.ID]; member {
-			err = errors.Join(err, h.agreesWith(st))
+			err = errors.Join(err, h.checkAgreement(st))
 		}
 	}
 	return st, err
 }
 
-func (h *Host) agreesWith(leader raftstore.Status) error {
+// checkAgreement returns an error unless the node on h has the leader's members and term, and reports all members as
+// healthy.
+func (h *Host) checkAgreement(leader raftstore.Status) error {
 	p := h.Process()
 	if p == nil {
 		return fmt.Errorf("%s is down", h)
@@ -275,17 +290,17 @@ func (h *Host) agreesWith(leader raftstore.Status) error {
 	return nil
 }
 
-// haveMajorityWithout reports whether most of the voters are not among these hosts.
+// haveMajorityWithout reports whether the voters that are not among the hosts are a majority.
 func (m members) haveMajorityWithout(hosts []*Host) bool {
-	lead := 0
+	margin := 0
 	for id, voter := range m {
 		switch {
 		case !voter:
 		case slices.ContainsFunc(hosts, func(h *Host) bool { return h.ID == id }):
-			lead--
+			margin--
 		default:
-			lead++
+			margin++
 		}
 	}
-	return lead > 0
+	return margin > 0
 }

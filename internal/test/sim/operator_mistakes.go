@@ -9,119 +9,126 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// slips are an operator's mistakes that could leave two clusters, or a node without its files.
-var slips = []Fault{
-	{Name: "emptied", Procedure: true, Inject: emptied},
-	{Name: "old-nodes", Procedure: true, Exclusive: true, LosesData: true, Inject: oldNodes},
-	{Name: "sole-founder", Procedure: true, Exclusive: true, Inject: soleFounder},
+// operatorMistakes are the procedures in which an operator does something that could leave two clusters, or a node
+// without its files.
+var operatorMistakes = []Fault{
+	{Name: "emptied", Procedure: true, Inject: deleteFiles},
+	{Name: "old-nodes", Procedure: true, Exclusive: true, LosesData: true, Inject: returnOldNodes},
+	{Name: "sole-founder", Procedure: true, Exclusive: true, Inject: restartAsSoleVoter},
 }
 
-// expectStop allows the host's node to stop with an error, or with nil no longer.
-func (h *Host) expectStop(err error) { h.locked(func() { h.mayStopWith = err }) }
+// expectStop allows the host's node to stop with err. A nil err withdraws the permission.
+func (h *Host) expectStop(err error) { h.locked(func() { h.expectedErr = err }) }
 
-func (h *Host) expects(err error) (expected bool) {
-	h.locked(func() { expected = errors.Is(err, h.mayStopWith) })
+// isExpectedError reports whether expectStop has allowed err.
+func (h *Host) isExpectedError(err error) (expected bool) {
+	h.locked(func() { expected = errors.Is(err, h.expectedErr) })
 	return expected
 }
 
-// emptied deletes files of a running node, which must stop.
-func emptied(s Injection) {
-	h := s.Victim
+// deleteFiles deletes the data directory of a running node, or one of its files. The node must notice that and stop.
+func deleteFiles(inj Injection) {
+	h := inj.Victim
 	p := h.Process()
 	if p == nil {
 		return
 	}
-	h.locked(func() { h.holds++ })
-	defer h.locked(func() { h.holds-- })
+	h.locked(func() { h.stopCount++ })
+	defer h.locked(func() { h.stopCount-- })
 	h.expectStop(raftstore.ErrDataDirGone)
 	defer h.expectStop(nil)
-	h.loseData()
-	name := Pick(s.RNG, "", "", "votes.db", "node.json")
-	s.atOnce(func() { s.must(os.RemoveAll(filepath.Join(h.DataDir(), name))) })
-	if s.Sleep(2*time.Second) && !p.Stopping() {
-		s.Failf("%s goes on without its files", h)
+	h.recordDataLoss()
+	name := Pick(inj.RNG, "", "", "votes.db", "node.json")
+	inj.whileQuiescent(func() { inj.must(os.RemoveAll(filepath.Join(h.DataDir(), name))) })
+	if inj.Sleep(2*time.Second) && !p.Stopping() {
+		inj.Failf("%s goes on without its files", h)
 	}
-	newDisk(s)
+	replaceVictimDisk(inj)
 }
 
-// oldNodes recovers one node, and then lets the others return with their data. They must stop, and stay stopped without it.
-func oldNodes(s Injection) {
-	old := s.Others(s.Victim)
-	s.SleepThenHeal(s.Isolate(s.Victim))
-	restartOld := s.Stop(Pick(s.RNG, Kill, PowerLoss), old...)
-	restart := s.Stop(Kill, s.Victim)
-	for _, h := range s.Hosts() {
-		h.locked(func() { h.founders, s.elections = nil, newElections() })
+// returnOldNodes recovers the victim as a new cluster, and then restarts the other nodes with their old data. They must
+// stop when they learn of the recovery, and stay stopped even while they cannot reach the victim. In the end, they
+// rejoin with empty disks.
+func returnOldNodes(inj Injection) {
+	old := inj.Others(inj.Victim)
+	inj.SleepThenHeal(inj.Isolate(inj.Victim))
+	restartOld := inj.Stop(Pick(inj.RNG, Kill, PowerLoss), old...)
+	restart := inj.Stop(Kill, inj.Victim)
+	for _, h := range inj.Hosts() {
+		h.locked(func() { h.initialVoters, inj.elections = nil, newElections() })
 	}
-	s.offline(s.Victim, "recovery", func() error { return s.program.Recover(s.Victim, []raftstore.Peer{s.Victim.Peer}) })
+	inj.retryOffline(inj.Victim, "recovery", func() error { return inj.program.Recover(inj.Victim, []raftstore.Peer{inj.Victim.Peer}) })
 	restart()
-	s.CheckServing(settleLimit, s.Victim)
+	inj.CheckServing(healthyTimeout, inj.Victim)
 	for _, h := range old {
 		h.expectStop(raftstore.ErrReplaced)
 		defer h.expectStop(nil)
 	}
 	restartOld()
-	s.Sleep(2 * time.Second)
-	heal := s.Isolate(s.Victim)
-	s.Sleep(5 * time.Second)
+	inj.Sleep(2 * time.Second)
+	heal := inj.Isolate(inj.Victim)
+	inj.Sleep(5 * time.Second)
 	heal()
 	for _, h := range old {
 		if h.Process() != nil {
-			s.Failf("%s runs although its cluster was replaced", h)
+			inj.Failf("%s runs although its cluster was replaced", h)
 		}
 	}
-	restartOld = s.Stop(Kill, old...)
+	restartOld = inj.Stop(Kill, old...)
 	for _, h := range old {
 		h.replaceDisk()
 	}
 	restartOld()
 	for _, h := range old {
-		s.joinInTheEnd(s.Victim, h)
+		inj.joinWithRetries(inj.Victim, h)
 	}
-	s.allow(voters(s.Hosts()))
+	inj.allowMembers(allVoters(inj.Hosts()))
 }
 
-// soleFounder replaces the disk of a node that lists only itself as a founder. It must rejoin.
-func soleFounder(s Injection) {
-	h := s.Victim
-	restart := s.Stop(Kill, h)
+// restartAsSoleVoter restarts the victim with an empty disk, and with only itself as an initial voter. It must rejoin
+// its cluster instead of bootstrapping a second one.
+func restartAsSoleVoter(inj Injection) {
+	h := inj.Victim
+	restart := inj.Stop(Kill, h)
 	h.replaceDisk()
-	h.locked(func() { h.founders = []raftstore.Peer{h.Peer} })
-	s.SleepThenHeal(restart)
-	if s.AwaitEventOn(h, "founded a cluster", 2*time.Second) {
-		s.Failf("%s has founded a second cluster", h)
+	h.locked(func() { h.initialVoters = []raftstore.Peer{h.Peer} })
+	inj.SleepThenHeal(restart)
+	if inj.AwaitEventOn(h, "founded a cluster", 2*time.Second) {
+		inj.Failf("%s has founded a second cluster", h)
 	}
-	h.locked(func() { h.founders = nil })
+	h.locked(func() { h.initialVoters = nil })
 }
 
-// undoneRepair repairs a sound node by mistake, and puts its data back. The checks go on holding it to all that it has acknowledged.
-func undoneRepair(s Injection) {
-	h := s.Victim
-	defer s.SleepThenHeal(s.Stop(Pick(s.RNG, Shutdown, Kill, PowerLoss), h))
+// undoRepair repairs a healthy node by mistake, and moves the data that the repair has set aside back into place. The
+// node has then lost nothing, so the checks go on holding it to all that it has acknowledged.
+func undoRepair(inj Injection) {
+	h := inj.Victim
+	defer inj.SleepThenHeal(inj.Stop(Pick(inj.RNG, Shutdown, Kill, PowerLoss), h))
 	dir, undone := h.DataDir(), false
-	earlier, _ := raftstore.SetAsideCopies(dir) // it fails after an accident, as below
+	earlier, _ := raftstore.SetAsideCopies(dir) // a concurrent crash can make it fail, which is handled below
 	var damaged bool
 	h.locked(func() { damaged, h.damaged = h.damaged, true }) // a power failure in between finds no votes
 	defer h.locked(func() { h.damaged = damaged })
-	s.offline(h, "mistaken repair", func() error { return raftstore.Repair(h.DataDir(), h.ID) })
-	s.atOnce(func() {
+	inj.retryOffline(h, "mistaken repair", func() error { return raftstore.Repair(h.DataDir(), h.ID) })
+	inj.whileQuiescent(func() {
 		if dir != h.DataDir() { // unlike a real disk, the simulated one can lose both names of a file that is being moved
 			return
 		}
 		copies, err := raftstore.SetAsideCopies(dir)
 		if len(copies) != len(earlier)+1 {
-			s.Failf("the repair of %s has kept no copy: %v, %v", h, copies, err)
+			inj.Failf("the repair of %s has kept no copy: %v, %v", h, copies, err)
 			return
 		}
-		s.must(errors.Join(putBack(copies[len(earlier)], dir), h.Disk.Flush()))
+		inj.must(errors.Join(moveFiles(copies[len(earlier)], dir), h.Disk.Flush()))
 		undone = true
 	})
 	if !undone {
-		h.loseData()
+		h.recordDataLoss()
 	}
 }
 
-func putBack(from, to string) error {
+// moveFiles moves the contents of the directory from into the directory to, and removes from.
+func moveFiles(from, to string) error {
 	entries, err := os.ReadDir(from)
 	for _, e := range entries {
 		err = errors.Join(err, os.Rename(filepath.Join(from, e.Name()), filepath.Join(to, e.Name())))

@@ -11,165 +11,186 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
 )
 
-// A sickness is a fault of one host that lasts until it is cured.
-type sickness struct {
-	name  string
-	begin func(Injection) (cure func())
+// A cluster that recovers once a fault is healed may still be stuck for as long as the fault lasts. The rounds in this
+// file therefore keep a minority of the nodes faulty, and require the others to serve meanwhile.
+
+// persistentFault is a fault of one host that lasts until its heal function is called.
+type persistentFault struct {
+	name   string
+	inject func(Injection) (heal func())
 }
 
-// slowest is the latency of a disk whose syncs take up to 2.8 s.
-const slowest = 1400 * time.Millisecond
+// maxDiskLatency is the most latency that a persistent fault adds to a disk. A sync then takes up to 2.8 s.
+const maxDiskLatency = 1400 * time.Millisecond
 
-var narrow = simnet.Link{MTUBlackholes: 1}
+// mtuBlackhole is the impairment that drops packets larger than simnet.MTU.
+var mtuBlackhole = simnet.Link{MTUBlackholes: 1}
 
-var sicknesses = []sickness{
-	{"dead", func(s Injection) func() { return s.Stop(Kill, s.Victim) }},
-	{"powerless", func(s Injection) func() { return s.Stop(PowerLoss, s.Victim) }},
-	{"isolated", func(s Injection) func() { return s.Isolate(s.Victim) }},
-	{"deaf", func(s Injection) func() { return s.incoming(cut) }},
-	{"mute", func(s Injection) func() { return s.outgoing(cut) }},
-	{"jittery", delay},
-	{"unable to send large packets", func(s Injection) func() { return s.outgoing(narrow) }},
-	{"unable to receive large packets", func(s Injection) func() { return s.incoming(narrow) }},
-	{"unable to exchange large packets", func(s Injection) func() { return both(s.outgoing(narrow), s.incoming(narrow)) }},
-	{"on a hung disk", func(s Injection) func() { return s.Victim.breakDisk(hung) }},
-	{"on a full disk", func(s Injection) func() { return s.Victim.breakDisk(full) }},
-	{"on a disk that has room only for votes", func(s Injection) func() { return s.Victim.fillLog() }},
-	{"on a flaky disk", func(s Injection) func() { return s.Victim.breakDisk(flaky) }},
-	{"on a slow disk", func(s Injection) func() { return s.Victim.slowDown(s.RNG.LogUniform(slowest/10, slowest)) }},
-	{"on a disk that gets ever slower", creep},
+// persistentFaults can hit several hosts at once. persistentRound recognizes some of them by name.
+var persistentFaults = []persistentFault{
+	{"dead", func(inj Injection) func() { return inj.Stop(Kill, inj.Victim) }},
+	{"powerless", func(inj Injection) func() { return inj.Stop(PowerLoss, inj.Victim) }},
+	{"isolated", func(inj Injection) func() { return inj.Isolate(inj.Victim) }},
+	{"deaf", func(inj Injection) func() { return inj.impairIncoming(cut) }},
+	{"mute", func(inj Injection) func() { return inj.impairOutgoing(cut) }},
+	{"jittery", delayPackets},
+	{"unable to send large packets", func(inj Injection) func() { return inj.impairOutgoing(mtuBlackhole) }},
+	{"unable to receive large packets", func(inj Injection) func() { return inj.impairIncoming(mtuBlackhole) }},
+	{"unable to exchange large packets", func(inj Injection) func() {
+		return healBoth(inj.impairOutgoing(mtuBlackhole), inj.impairIncoming(mtuBlackhole))
+	}},
+	{"on a hung disk", func(inj Injection) func() { return inj.Victim.breakDisk(setHung) }},
+	{"on a full disk", func(inj Injection) func() { return inj.Victim.breakDisk(setFull) }},
+	{"on a disk that has room only for votes", func(inj Injection) func() { return inj.Victim.fillLog() }},
+	{"on a flaky disk", func(inj Injection) func() { return inj.Victim.breakDisk(setFlaky) }},
+	{"on a slow disk", func(inj Injection) func() {
+		return inj.Victim.slowDown(inj.RNG.LogUniform(maxDiskLatency/10, maxDiskLatency))
+	}},
+	{"on a disk that gets ever slower", degradeDisk},
 }
 
-// partialCuts are for one host at a time. With two, no leader might reach all voters, and nothing would tell who is sick.
-var partialCuts = []sickness{
-	{"cut off from one host", func(s Injection) func() { return s.separate([]*Host{s.Victim}, []*Host{s.another()}) }},
-	{"bridged by one host", func(s Injection) func() { return s.separate([]*Host{s.Victim}, s.Others(s.Victim, s.another())) }},
+// partialCuts separate a host from only some of the others. They hit one host at a time: with two, no leader might
+// reach all voters, and nothing would tell which nodes are the faulty ones.
+var partialCuts = []persistentFault{
+	{"cut off from one host", func(inj Injection) func() { return inj.partition([]*Host{inj.Victim}, []*Host{inj.pickOtherHost()}) }},
+	{"bridged by one host", func(inj Injection) func() {
+		return inj.partition([]*Host{inj.Victim}, inj.Others(inj.Victim, inj.pickOtherHost()))
+	}},
 }
 
-// creep slows a disk down so gradually that no sync stands out.
-func creep(s Injection) (mend func()) {
-	mend = func() {}
-	for extra := slowest / 32; extra <= slowest; extra *= 2 {
-		mend()
-		mend = s.Victim.slowDown(extra)
+// degradeDisk slows the victim's disk down so gradually that no single sync stands out.
+func degradeDisk(inj Injection) (heal func()) {
+	heal = func() {}
+	for extra := maxDiskLatency / 32; extra <= maxDiskLatency; extra *= 2 {
+		heal()
+		heal = inj.Victim.slowDown(extra)
 		for range 2 {
-			_ = s.Call(s.Victim, "a request", 2*slowest, s.program.Probe) // it only has to make the disk sync
+			_ = inj.Call(inj.Victim, "a request", 2*maxDiskLatency, inj.program.Probe) // it only has to make the disk sync
 		}
 	}
-	return mend
+	return heal
 }
 
-// Padding returns what Program.Serve must add to its command: a few kilobytes while a host drops large packets.
+// Padding returns what Program.Probe must add to its command. That is empty, except in a round in which a link drops
+// large packets. It then makes the command too large for that link.
 func (w *World) Padding() string {
-	if w.narrowed.Load() {
+	if w.needsPadding.Load() {
 		return strings.Repeat("b", 2*simnet.MTU)
 	}
 	return ""
 }
 
-// lastingRound keeps a minority sick, and lets short accidents hit the others. Those must serve before the sick are cured.
-func (w *World) lastingRound(d RNG) {
-	var events sync.WaitGroup
+// persistentRound injects persistent faults into a minority of the nodes, and short faults into the others. It checks
+// that the other voters serve before the persistent faults are healed, and that all nodes serve afterward.
+func (w *World) persistentRound(rng RNG) {
+	var background sync.WaitGroup
 	before := w.members()
-	after, first := w.unsettle(d, &events)
-	var sick []*Host
-	cure, brisk := func() {}, true
-	for _, h := range []*Host{first, w.strike(d).Victim, w.strike(d).Victim} {
-		more := append(slices.Clone(sick), h)
-		if slices.Contains(sick, h) || !before.haveMajorityWithout(more) || !after.haveMajorityWithout(more) {
+	after, first := w.startTransition(rng, &background)
+	var faulty []*Host
+	heal, expectFullSpeed := func() {}, true
+	// A host is skipped if its fault would cost either the old or the new voters their majority.
+	for _, h := range []*Host{first, w.randomInjection(rng).Victim, w.randomInjection(rng).Victim} {
+		withHost := append(slices.Clone(faulty), h)
+		if slices.Contains(faulty, h) || !before.haveMajorityWithout(withHost) || !after.haveMajorityWithout(withHost) {
 			continue
 		}
-		s, how := Injection{World: w, Victim: h, RNG: d.Fork()}, Pick(d, sicknesses...)
-		if len(sick) == 0 {
-			how, cure = Pick(d, slices.Concat(sicknesses, partialCuts)...), s.fade()
+		// Only the first faulty host may get one of the partialCuts.
+		inj, fault := Injection{World: w, Victim: h, RNG: rng.Fork()}, Pick(rng, persistentFaults...)
+		if len(faulty) == 0 {
+			fault, heal = Pick(rng, slices.Concat(persistentFaults, partialCuts)...), inj.limitLastMessages()
 		}
-		w.Logf("%s stays %s", h, how.name)
-		brisk = brisk && how.name != "jittery"
-		w.narrowed.Store(w.narrowed.Load() || strings.HasSuffix(how.name, "large packets"))
-		sick, cure = more, both(cure, how.begin(s))
+		w.Logf("%s stays %s", h, fault.name)
+		expectFullSpeed = expectFullSpeed && fault.name != "jittery"
+		w.needsPadding.Store(w.needsPadding.Load() || strings.HasSuffix(fault.name, "large packets"))
+		faulty, heal = withHost, healBoth(heal, fault.inject(inj))
 	}
-	if d.OneIn(4) || (len(after) != len(before) && d.OneIn(2)) {
+	if rng.OneIn(4) || (len(after) != len(before) && rng.OneIn(2)) {
 		w.Logf("the others restart, and so forget who has led")
-		w.Stop(Kill, w.Others(sick...)...)()
+		w.Stop(Kill, w.Others(faulty...)...)()
 	}
-	for range Pick(d, 0, 0, 1, 2, 4) {
-		d := d.Fork()
-		events.Go(func() { w.shortAccident(d, sick) })
+	for range Pick(rng, 0, 0, 1, 2, 4) {
+		rng := rng.Fork()
+		background.Go(func() { w.injectShortFault(rng, faulty) })
 	}
-	events.Wait()
-	sound := slices.DeleteFunc(w.Others(sick...), func(h *Host) bool { return !before[h.ID] || !after[h.ID] })
-	if brisk {
-		w.checkBrisk(sound)
+	background.Wait()
+	// Non-voters, and a node that joins or leaves, may be cut off from a leader that serves all voters.
+	healthyVoters := slices.DeleteFunc(w.Others(faulty...), func(h *Host) bool { return !before[h.ID] || !after[h.ID] })
+	if expectFullSpeed {
+		w.checkServingAtFullSpeed(healthyVoters)
 	} else {
-		w.CheckServing(compoundLimit, sound...)
+		w.CheckServing(compoundServeTimeout, healthyVoters...)
 	}
-	cure()
-	w.Logf("%v are cured", sick)
-	w.CheckServing(compoundLimit, slices.DeleteFunc(w.Hosts(), (*Host).Leaving)...)
-	w.narrowed.Store(false)
+	heal()
+	w.Logf("%v are cured", faulty)
+	w.CheckServing(compoundServeTimeout, slices.DeleteFunc(w.Hosts(), (*Host).Leaving)...)
+	w.needsPadding.Store(false)
 }
 
-// unsettle may begin an election, a handover or a change of members, and then returns at a delicate moment of it. It
-// returns the members that the operator wants, and the host that is to fall sick first.
-func (w *World) unsettle(d RNG, events *sync.WaitGroup) (after members, first *Host) {
-	s := w.strike(d.Fork())
+// startTransition usually starts an election, a handover or a change of members on a goroutine of background, and
+// returns at a critical event of it. after is the membership that the operator wants, and first is the host that is to
+// get the first persistent fault.
+func (w *World) startTransition(rng RNG, background *sync.WaitGroup) (after members, first *Host) {
+	inj := w.randomInjection(rng.Fork())
 	after, first = w.members(), w.LeadingHost()
-	moment := Pick(d, "entering candidate state", "election won", "raftstore: leading", `sync .*votes\.db`)
+	event := Pick(rng, "entering candidate state", "election won", "raftstore: leading", `sync .*votes\.db`)
 	var begin func()
-	switch d.IntN(5) {
-	case 0:
+	switch rng.IntN(5) {
+	case 0: // no transition
 		return after, first
-	case 1, 2:
-		s.Victim, s.Duration = first, min(s.Duration, time.Second)
-		begin = func() { s.run(Pick(s.RNG, "transfer", "transfer", "shutdown", "kill", "isolate")) }
-	default:
-		h, role := s.pickChange()
+	case 1, 2: // an election or a handover
+		inj.Victim, inj.Duration = first, min(inj.Duration, time.Second)
+		begin = func() { inj.run(Pick(inj.RNG, "transfer", "transfer", "shutdown", "kill", "isolate")) }
+	default: // a change of members
+		h, role := inj.pickChange()
 		after = after.with(h, role)
-		moment = Pick(d, "updating configuration", "updating configuration", "updating configuration", "write append", "promoting it")
-		begin = func() { _ = w.AssignRole(s.Victim, h, role) } // it may fail
+		event = Pick(rng, "updating configuration", "updating configuration", "updating configuration", "write append", "promoting it")
+		begin = func() { _ = w.AssignRole(inj.Victim, h, role) } // it may fail
 	}
-	events.Go(func() {
+	background.Go(func() {
 		w.Sleep(time.Millisecond)
 		begin()
 	})
 	ctx, cancel := w.WithTimeout(time.Second)
 	defer cancel()
-	if h := w.AwaitEvent(ctx, moment, nil); h != nil && !d.OneIn(4) {
+	if h := w.AwaitEvent(ctx, event, nil); h != nil && !rng.OneIn(4) {
 		first = h
 	}
-	w.Sleep(time.Duration(Pick(d, 0, 0, 0, 1, 2, 4)) * w.setup.SyncTime)
+	w.Sleep(time.Duration(Pick(rng, 0, 0, 0, 1, 2, 4)) * w.hardware.SyncTime)
 	return after, first
 }
 
-// fade may let the victim's last messages before its sickness reach only one host, preferably one that is being removed.
-func (s Injection) fade() (heal func()) {
-	if !s.RNG.OneIn(3) {
+// limitLastMessages sometimes lets the victim's last messages before its persistent fault reach only one host,
+// preferably one that is being removed. The links stay cut until heal is called.
+func (inj Injection) limitLastMessages() (heal func()) {
+	if !inj.RNG.OneIn(3) {
 		return func() {}
 	}
-	last := s.another()
-	if i := slices.IndexFunc(s.Hosts(), (*Host).Leaving); i >= 0 {
-		last = s.Hosts()[i]
+	last := inj.pickOtherHost()
+	if i := slices.IndexFunc(inj.Hosts(), (*Host).Leaving); i >= 0 {
+		last = inj.Hosts()[i]
 	}
-	s.Logf("%s reaches only %s", s.Victim, last)
-	defer s.Sleep(4 * (s.setup.SyncTime + s.setup.Latency))
-	return s.impair([]*Host{s.Victim}, s.Others(last), cut)
+	inj.Logf("%s reaches only %s", inj.Victim, last)
+	defer inj.Sleep(4 * (inj.hardware.SyncTime + inj.hardware.Latency))
+	return inj.impair([]*Host{inj.Victim}, inj.Others(last), cut)
 }
 
-// shortAccident strikes a host that is not sick, soon or at a delicate moment.
-func (w *World) shortAccident(d RNG, sick []*Host) {
-	ctx, cancel := w.WithTimeout(d.LogUniform(10*time.Millisecond, 5*time.Second))
+// injectShortFault injects a basic fault into a host that is not among the faulty ones. It does so at a critical event,
+// or after a random timeout if none comes.
+func (w *World) injectShortFault(rng RNG, faulty []*Host) {
+	ctx, cancel := w.WithTimeout(rng.LogUniform(10*time.Millisecond, 5*time.Second))
 	defer cancel()
-	h := w.AwaitEvent(ctx, Pick(d, moments...), nil)
-	if h == nil || slices.Contains(sick, h) {
-		h = Pick(d, w.Others(sick...)...)
+	h := w.AwaitEvent(ctx, Pick(rng, criticalEvents...), nil)
+	if h == nil || slices.Contains(faulty, h) {
+		h = Pick(rng, w.Others(faulty...)...)
 	}
-	s := Injection{World: w, Victim: h, Duration: d.LogUniform(20*time.Millisecond, 2*time.Second), RNG: d}
-	s.run(Pick(d, "kill", w.pickFault(d, false).Name, w.pickFault(d, false).Name))
+	inj := Injection{World: w, Victim: h, Duration: rng.LogUniform(20*time.Millisecond, 2*time.Second), RNG: rng}
+	inj.run(Pick(rng, "kill", w.pickFault(rng, false).Name, w.pickFault(rng, false).Name))
 }
 
-// checkBrisk is CheckServing at the speed of sound disks: three requests in a row must take less than a second.
-func (w *World) checkBrisk(hosts []*Host) {
-	w.checkEach(compoundLimit, "to serve at normal speed", hosts, func(ctx context.Context, p *Process) error {
+// checkServingAtFullSpeed is like CheckServing, but requires the speed of healthy disks: three requests in a row must
+// take less than a second. So a leader with a slow disk has to give way.
+func (w *World) checkServingAtFullSpeed(hosts []*Host) {
+	w.checkEach(compoundServeTimeout, "to serve at normal speed", hosts, func(ctx context.Context, p *Process) error {
 		began := time.Now()
 		for range 3 {
 			if err := w.program.Probe(ctx, p); err != nil {

@@ -8,65 +8,69 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/test/sim/simnet"
 )
 
-// procedures take several steps. Accidents can hit any of them.
+// procedures are the faults that take several steps. Basic faults can hit any of these steps. Those that change the
+// members are in members.go, and those that lose or damage data in data_loss.go and operator_mistakes.go.
 var procedures = []Fault{
 	{Name: "members", Procedure: true, Inject: changeMembers},
-	{Name: "failed-change", Procedure: true, Inject: failedChange},
-	{Name: "missed-change", Procedure: true, Inject: missedChange},
-	{Name: "new-disk", Procedure: true, Inject: newDisk},
-	{Name: "first-start", Procedure: true, Inject: firstStart},
-	{Name: "stranded", Procedure: true, Inject: stranded},
-	{Name: "bad-sector", Procedure: true, Inject: badSector},
-	{Name: "undone-repair", Procedure: true, Inject: undoneRepair},
-	{Name: "recovery", Procedure: true, LosesData: true, Inject: recovery},
-	{Name: "overwritten", Procedure: true, Inject: overwritten},
-	{Name: "unwritten", Procedure: true, Inject: unwritten},
-	{Name: "deposed", Procedure: true, Inject: deposed},
-	{Name: "lagging", Procedure: true, Inject: lagging},
+	{Name: "failed-change", Procedure: true, Inject: failDiskDuringChange},
+	{Name: "missed-change", Procedure: true, Inject: changeWhileDown},
+	{Name: "new-disk", Procedure: true, Inject: replaceVictimDisk},
+	{Name: "first-start", Procedure: true, Inject: interruptFirstStart},
+	{Name: "stranded", Procedure: true, Inject: strandNode},
+	{Name: "bad-sector", Procedure: true, Inject: corruptSector},
+	{Name: "undone-repair", Procedure: true, Inject: undoRepair},
+	{Name: "recovery", Procedure: true, LosesData: true, Inject: recoverCluster},
+	{Name: "overwritten", Procedure: true, Inject: overwriteLog},
+	{Name: "unwritten", Procedure: true, Inject: failUnwrittenLeaders},
+	{Name: "deposed", Procedure: true, Inject: deposeLeaders},
+	{Name: "lagging", Procedure: true, Inject: interruptSnapshot},
 }
 
-// overwritten leaves the leader with entries that the next leader replaces, and strikes while it deletes them.
-func overwritten(s Injection) {
-	s.Victim = s.LeadingHost()
-	heal := s.Isolate(s.Victim)
-	_ = s.Call(s.Victim, "a request", time.Second, s.program.Probe) // it cannot be committed
-	s.Sleep(time.Second)
-	healRest := s.separate([]*Host{s.Victim}, []*Host{s.LeadingHost()})
+// overwriteLog leaves the leader with uncommitted entries that the next leader replaces. It injects another fault while
+// the old leader truncates its log.
+func overwriteLog(inj Injection) {
+	inj.Victim = inj.LeadingHost()
+	heal := inj.Isolate(inj.Victim)
+	_ = inj.Call(inj.Victim, "a request", time.Second, inj.program.Probe) // it cannot be committed
+	inj.Sleep(time.Second)
+	healRest := inj.partition([]*Host{inj.Victim}, []*Host{inj.LeadingHost()})
 	heal()
-	s.Sleep(2 * time.Second) // the followers see how far its log has got
+	inj.Sleep(2 * time.Second) // the followers see how far its log has got
 	healRest()
-	if !s.AwaitEventOn(s.Victim, "clearing log suffix", 5*time.Second) {
+	if !inj.AwaitEventOn(inj.Victim, "clearing log suffix", 5*time.Second) {
 		return
 	}
-	if s.RNG.OneIn(2) {
-		s.AwaitEventOn(s.Victim, "write append", time.Second)
+	if inj.RNG.OneIn(2) {
+		inj.AwaitEventOn(inj.Victim, "write append", time.Second)
 	} else {
-		s.Sleep(time.Duration(s.RNG.IntN(15)) * s.setup.SyncTime)
+		inj.Sleep(time.Duration(inj.RNG.IntN(15)) * inj.hardware.SyncTime)
 	}
-	s.run(Pick(s.RNG, "kill", "power", "power", "full-disk", "failed-syncs"))
+	inj.run(Pick(inj.RNG, "kill", "power", "power", "full-disk", "failed-syncs"))
 }
 
-// deposed has one leader after another replaced before it knows, while answers to it are still on their way.
-func deposed(s Injection) {
+// deposeLeaders replaces one leader after another. Each is isolated just as its successor campaigns, while delayed
+// responses that confirm its leadership are still in flight.
+func deposeLeaders(inj Injection) {
 	for range 4 {
-		s.Victim = s.LeadingHost()
-		successor := s.another()
-		s.Logf("%s is deposed by %s", s.Victim, successor)
-		heal := s.impair(s.Others(successor), []*Host{s.Victim}, simnet.Link{Jitter: 300 * time.Millisecond})
-		s.Sleep(50 * time.Millisecond)
+		inj.Victim = inj.LeadingHost()
+		successor := inj.pickOtherHost()
+		inj.Logf("%s is deposed by %s", inj.Victim, successor)
+		heal := inj.impair(inj.Others(successor), []*Host{inj.Victim}, simnet.Link{Jitter: 300 * time.Millisecond})
+		inj.Sleep(50 * time.Millisecond)
 		var handover sync.WaitGroup
-		handover.Go(func() { s.transfer(s.Victim, successor.ID, time.Second) })
-		s.AwaitEventOn(successor, "entering candidate state", time.Second)
-		reconnect := s.Isolate(s.Victim)
+		handover.Go(func() { inj.transfer(inj.Victim, successor.ID, time.Second) })
+		inj.AwaitEventOn(successor, "entering candidate state", time.Second)
+		reconnect := inj.Isolate(inj.Victim)
 		heal()
-		s.Sleep(time.Second / 2)
+		inj.Sleep(time.Second / 2)
 		reconnect()
 		handover.Wait()
-		s.Sleep(time.Second)
+		inj.Sleep(time.Second)
 	}
 }
 
-// FallBehind keeps a node down for a while, and restarts it once the others have compacted their logs.
+// FallBehind keeps the node on h down for d, and restarts it once the others have taken snapshots to compact their
+// logs.
 func (w *World) FallBehind(h *Host, d time.Duration) {
 	defer w.Stop(Kill, h)()
 	w.Sleep(d)
@@ -75,73 +79,76 @@ func (w *World) FallBehind(h *Host, d time.Duration) {
 	}
 }
 
-// lagging strikes while a node gets a snapshot.
-func lagging(s Injection) {
-	s.FallBehind(s.Victim, time.Second+s.Duration)
-	if !s.AwaitEventOn(s.Victim, Pick(s.RNG, "write snapshot", "copied to local snapshot", "Installed remote snapshot"), 3*time.Second) {
+// interruptSnapshot makes the victim fall behind, and injects another fault while it installs the leader's snapshot.
+func interruptSnapshot(inj Injection) {
+	inj.FallBehind(inj.Victim, time.Second+inj.Duration)
+	if !inj.AwaitEventOn(inj.Victim, Pick(inj.RNG, "write snapshot", "copied to local snapshot", "Installed remote snapshot"), 3*time.Second) {
 		return
 	}
-	s.Sleep(time.Duration(s.RNG.IntN(4)) * s.setup.SyncTime)
-	if s.RNG.OneIn(3) {
-		s.Victim = s.LeadingHost()
+	inj.Sleep(time.Duration(inj.RNG.IntN(4)) * inj.hardware.SyncTime)
+	if inj.RNG.OneIn(3) {
+		inj.Victim = inj.LeadingHost()
 	}
-	s.run(Pick(s.RNG, "reset", "mute", "power", "full-disk"))
+	inj.run(Pick(inj.RNG, "reset", "mute", "power", "full-disk"))
 }
 
-// unwritten strikes leaders that have sent entries which their own disks lack.
-func unwritten(s Injection) {
+// failUnwrittenLeaders repeats failUnwrittenLeader on whichever node leads.
+func failUnwrittenLeaders(inj Injection) {
 	for range 6 {
-		s.Victim = s.LeadingHost()
-		strikeUnwritten(s)
-		s.Sleep(2 * time.Second)
+		inj.Victim = inj.LeadingHost()
+		failUnwrittenLeader(inj)
+		inj.Sleep(2 * time.Second)
 	}
 }
 
-// strikeUnwritten lets only a bare majority get the entries, with the leader. Then the power fails, and the leader comes
-// back with those that have missed them. So whatever was committed without the leader's disk is lost.
-func strikeUnwritten(s Injection) {
-	others := s.Others(s.Victim)
-	informed, ignorant := others[:(len(others)+1)/2], others[(len(others)+1)/2:]
-	heal := s.Isolate(ignorant...)
-	mend := s.holdUpLog()
-	if s.RNG.OneIn(2) { // raft then sends without its pipeline
-		s.Net.Reset(s.Victim.ID)
+// failUnwrittenLeader tests pending writes, with which a leader sends entries before its own disk has them. It holds up
+// the leader's log, and lets the entries reach only as many followers as make a bare majority with the leader. In half
+// of the cases, all these nodes then lose power, and the leader restarts among the followers that have missed the
+// entries. Any entry that was committed without being on the leader's disk is then lost, which the program's checks
+// detect.
+func failUnwrittenLeader(inj Injection) {
+	others := inj.Others(inj.Victim)
+	reached, unreached := others[:(len(others)+1)/2], others[(len(others)+1)/2:]
+	healNetwork := inj.Isolate(unreached...)
+	healDisk := inj.impairLog()
+	if inj.RNG.OneIn(2) { // raft then sends without its pipeline
+		inj.Net.Reset(inj.Victim.ID)
 	}
 	var requests sync.WaitGroup
 	defer requests.Wait()
-	if s.RNG.OneIn(3) && slices.ContainsFunc(s.catalog, func(f Fault) bool { return f.Name == "flood" }) {
-		requests.Go(func() { s.Inject("flood", s.Victim, time.Second) }) // a full entry does not wait for the previous one
+	if inj.RNG.OneIn(3) && slices.ContainsFunc(inj.catalog, func(f Fault) bool { return f.Name == "flood" }) {
+		requests.Go(func() { inj.Inject("flood", inj.Victim, time.Second) }) // a full entry does not wait for the previous one
 	}
 	for range 3 {
-		requests.Go(func() { _ = s.Call(s.Victim, "a request", time.Second, s.program.Probe) }) // it may fail
+		requests.Go(func() { _ = inj.Call(inj.Victim, "a request", time.Second, inj.program.Probe) }) // it may fail
 	}
-	s.Sleep(Pick(s.RNG, 100*time.Millisecond, 1200*time.Millisecond, 3*time.Second)) // for a commit, a poll or an election
-	switch s.RNG.IntN(4) {
+	inj.Sleep(Pick(inj.RNG, 100*time.Millisecond, 1200*time.Millisecond, 3*time.Second)) // for a commit, a poll or an election
+	switch inj.RNG.IntN(4) {
 	case 0: // the write ends after all
 	case 1: // the others remember what the leader has reported
-		defer s.Stop(PowerLoss, s.Victim)()
-	default:
-		restart := s.Stop(PowerLoss, s.Victim)
-		defer s.Stop(PowerLoss, informed...)()
-		defer s.Sleep(3 * time.Second)
+		defer inj.Stop(PowerLoss, inj.Victim)()
+	default: // deferred calls run in reverse: the leader restarts 3 s before the followers that have the entries
+		restart := inj.Stop(PowerLoss, inj.Victim)
+		defer inj.Stop(PowerLoss, reached...)()
+		defer inj.Sleep(3 * time.Second)
 		defer restart()
 	}
-	mend()
-	heal()
+	healDisk()
+	healNetwork()
 }
 
-// holdUpLog makes the victim's appends slow, hang or fail.
-func (s Injection) holdUpLog() (mend func()) {
-	h := s.Victim
-	how := Pick(s.RNG, "slow", "hung", "full", "full, except for votes", "full, except for votes")
-	s.Logf("the disk of %s is %s", h, how)
+// impairLog makes the victim's appends slow, hang or fail.
+func (inj Injection) impairLog() (heal func()) {
+	h := inj.Victim
+	how := Pick(inj.RNG, "slow", "hung", "full", "full, except for votes", "full, except for votes")
+	inj.Logf("the disk of %s is %s", h, how)
 	switch how {
 	case "slow":
 		return h.slowDown(time.Second / 4)
 	case "hung":
-		return h.breakDisk(hung)
+		return h.breakDisk(setHung)
 	case "full":
-		return h.breakDisk(full)
+		return h.breakDisk(setFull)
 	}
 	return h.fillLog()
 }

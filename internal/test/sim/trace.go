@@ -20,37 +20,39 @@ import (
 // fullTrace makes every simulation print all of its trace, even if it passes.
 var fullTrace = os.Getenv("SIM_TRACE") != ""
 
-// nodeLines is how many of the nodes' latest messages a failure prints.
-const nodeLines = 200
+// maxNodeLines is how far from the end of the trace a failure still prints the nodes' messages.
+const maxNodeLines = 200
 
-// trace is the story of a simulation: the faults, and the nodes' logs.
+// trace records the faults of a simulation and the log messages of its nodes. It is safe for concurrent use.
 type trace struct {
 	seed uint64
 
 	mu     sync.Mutex
-	lines  []line
-	now    time.Time // virtual
-	closed bool
+	lines  []traceLine
+	now    time.Time // the virtual time of the latest add, for watchForHangs
+	closed bool      // further lines are dropped, so that the trace ends with the failure
 }
 
-type line struct {
+// traceLine is one line of a trace.
+type traceLine struct {
 	at   time.Time
 	node string // empty for the simulation's own lines
 	text string
 }
 
+// add appends a line. It drops a node's message if the same one is among the last ten lines, as in a retry loop.
 func (t *trace) add(node, text string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.now = time.Now()
 	recent := t.lines[max(0, len(t.lines)-10):]
-	repeated := node != "" && slices.ContainsFunc(recent, func(l line) bool { return l.node == node && l.text == text })
+	repeated := node != "" && slices.ContainsFunc(recent, func(l traceLine) bool { return l.node == node && l.text == text })
 	if !t.closed && !repeated {
-		t.lines = append(t.lines, line{t.now, node, text})
+		t.lines = append(t.lines, traceLine{t.now, node, text})
 	}
 }
 
-// LatestMessage returns the last message with this prefix that a node has logged, or "".
+// LatestMessage returns the last line of the trace that has this prefix, or "" if there is none.
 func (w *World) LatestMessage(prefix string) string {
 	w.trace.mu.Lock()
 	defer w.trace.mu.Unlock()
@@ -68,13 +70,14 @@ func (t *trace) close() {
 	t.closed = true
 }
 
+// String formats the trace, with times in seconds since its first line.
 func (t *trace) String() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var b strings.Builder
 	fmt.Fprintf(&b, "trace of seed %d; SIM_TRACE=1 adds the nodes' earlier messages\n", t.seed)
 	for i, l := range t.lines {
-		if l.node == "" || i >= len(t.lines)-nodeLines || fullTrace {
+		if l.node == "" || i >= len(t.lines)-maxNodeLines || fullTrace {
 			fmt.Fprintf(&b, "%9.4f %-3s %s\n", l.at.Sub(t.lines[0].at).Seconds(), cmp.Or(l.node, "=="), l.text)
 		}
 	}
@@ -83,11 +86,12 @@ func (t *trace) String() string {
 
 // Virtual time stands still while a goroutine spins, or waits for a mutex whose holder waits. These limits end such a run.
 const (
-	hangSeconds = 120
-	maxHeap     = 3 << 30
+	hangSeconds = 120     // real seconds in which the trace sees no virtual time pass
+	maxHeap     = 3 << 30 // bytes of live heap
 )
 
-// watchForHangs must be called outside of virtual time.
+// watchForHangs starts a watchdog that aborts the process if the run exceeds hangSeconds or maxHeap. It must be called
+// outside of virtual time, so that the watchdog runs on the real clock.
 func (t *trace) watchForHangs() (stop func()) {
 	ctx, stop := context.WithCancel(context.Background())
 	go func() {
@@ -108,26 +112,29 @@ func (t *trace) watchForHangs() (stop func()) {
 	return stop
 }
 
-// abort ends the test process, for a failure after which the simulation cannot end by itself.
-func (t *trace) abort(why string) {
-	fmt.Printf("simulation failed: %s\n%s\n", why, t)
+// abort prints the trace and all stacks, and ends the test process. It is for a failure after which the simulation
+// cannot end by itself.
+func (t *trace) abort(reason string) {
+	fmt.Printf("simulation failed: %s\n%s\n", reason, t)
 	_ = pprof.Lookup("goroutine").WriteTo(os.Stdout, 1) // the process ends either way
 	os.Exit(1)
 }
 
-// nodeLog is the slog.Handler of a process. Its messages go to the trace, the traps and the checks.
-type nodeLog struct{ *Process }
+// logHandler is the slog.Handler of a process. It adds each message to the trace, passes it to the checks, and emits it
+// as an event. It drops the messages of a process that was killed.
+type logHandler struct{ *Process }
 
-// noise matches the messages that explain nothing.
-var noise = regexp.MustCompile(`^raft: (failed to (heartbeat|contact$|decode|accept|flush)|accepted connection|calculated votes|` +
-	`asking for|(pre-)?voting for|pre-vote received|snapshot .* progress|found temporary|stream layer)`)
+// ignoredMessages matches raft's frequent messages that don't help to explain a failure.
+var ignoredMessages = regexp.MustCompile(
+	`^raft: (failed to (heartbeat|contact$|decode|accept|flush)|accepted connection|calculated votes|` +
+		`asking for|(pre-)?voting for|pre-vote received|snapshot .* progress|found temporary|stream layer)`)
 
-func (nodeLog) Enabled(_ context.Context, l slog.Level) bool { return l >= slog.LevelDebug }
-func (l nodeLog) WithAttrs([]slog.Attr) slog.Handler         { return l }
-func (l nodeLog) WithGroup(string) slog.Handler              { return l }
+func (logHandler) Enabled(_ context.Context, l slog.Level) bool { return l >= slog.LevelDebug }
+func (l logHandler) WithAttrs([]slog.Attr) slog.Handler         { return l }
+func (l logHandler) WithGroup(string) slog.Handler              { return l }
 
-func (l nodeLog) Handle(_ context.Context, r slog.Record) error {
-	if l.dead.Load() || noise.MatchString(r.Message) {
+func (l logHandler) Handle(_ context.Context, r slog.Record) error {
+	if l.dead.Load() || ignoredMessages.MatchString(r.Message) {
 		return nil
 	}
 	text := r.Message

@@ -17,24 +17,26 @@ import (
 )
 
 const (
-	// ServeTimeout is how soon every node must serve after a single fault has ended, and a majority after it has begun.
+	// ServeTimeout is how soon every node must serve after a single fault is healed, and how soon a majority must serve
+	// after a fault has hit one node.
 	ServeTimeout = 3 * time.Second
-	// compoundLimit is the same for several faults at once, after which elections may have slowed down.
-	compoundLimit = 15 * time.Second
+	// compoundServeTimeout replaces ServeTimeout after overlapping faults, which may have slowed elections down.
+	compoundServeTimeout = 15 * time.Second
 
-	// The rounds of a campaign.
-	rounds        = 8
-	lastingRounds = 4
+	// The numbers of rounds in a trial of RunSeeds.
+	transientRounds  = 8
+	persistentRounds = 4
 )
 
-// RunSeeds runs a campaign of random faults for each of the seeds from 1 to n. The environment can choose others:
-// SEED is the only one, or with TIME the first; TIME alone draws new ones for that long.
+// RunSeeds runs a trial of random faults for each of the seeds from 1 to n, each as a subtest. Environment variables
+// select other seeds: SEED alone runs only that seed. TIME runs consecutive seeds for that long, starting at SEED if
+// that is set, and at a random seed otherwise.
 func RunSeeds(t *testing.T, n int, program func(*World) Program) {
 	first, more := uint64(1), func(done int) bool { return done < n }
-	if limit := os.Getenv("TIME"); limit != "" {
-		d, err := time.ParseDuration(limit)
+	if budget := os.Getenv("TIME"); budget != "" {
+		d, err := time.ParseDuration(budget)
 		if err != nil || d <= 0 {
-			t.Fatalf("TIME=%s: give a positive duration, such as 30s or 1h", limit)
+			t.Fatalf("TIME=%s: give a positive duration, such as 30s or 1h", budget)
 		}
 		end := time.Now().Add(d)
 		first, more = rand.Uint64N(1e12), func(done int) bool { return done == 0 || time.Now().Before(end) }
@@ -48,10 +50,10 @@ func RunSeeds(t *testing.T, n int, program func(*World) Program) {
 	}
 	for done := 0; more(done); done++ {
 		seed := first + uint64(done)
-		ran := false // -failfast and -run can skip it
+		ran := false // -failfast and -run can skip the subtest
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			ran = true
-			Trial{Seed: seed, Rounds: rounds, PersistentRounds: lastingRounds}.Run(t, program)
+			Trial{Seed: seed, Rounds: transientRounds, PersistentRounds: persistentRounds}.Run(t, program)
 		})
 		if !ran && t.Failed() {
 			return
@@ -59,195 +61,211 @@ func RunSeeds(t *testing.T, n int, program func(*World) Program) {
 	}
 }
 
-// Trial describes one campaign.
+// Trial describes one seeded run of random faults. Each of its rounds starts with a healthy cluster, injects faults,
+// heals them, and checks that the nodes serve.
 type Trial struct {
 	Seed             uint64
-	Start            time.Time // in virtual time; optional
-	Rounds           int       // of random faults
-	PersistentRounds int       // further rounds, in which a minority stays sick
-	FinalFaults      []string  // the names of faults that follow those, each in a round of its own
+	Start            time.Time // the virtual time at which the trial begins; optional
+	Rounds           int       // the number of rounds with transient faults
+	PersistentRounds int       // the number of further rounds, in which a minority stays faulty
+	FinalFaults      []string  // the names of faults to inject at the end, each in a round of its own
 	NoDataLoss       bool      // leave out the faults that lose acknowledged commands
-	// Report gets the failure, which then neither fails the test nor prints the trace. Optional.
+	// Report, if set, receives the failure, which then neither fails the test nor prints the trace.
 	Report func(failure string)
 }
 
-// Run runs the campaign on hardware that the seed chooses.
-func (p Trial) Run(t *testing.T, program func(*World) Program) {
-	setup := randomSetup(p.Seed)
-	if p.PersistentRounds > 0 && NewRNG(p.Seed, "even").OneIn(3) {
-		setup.Nodes = 4
+// Run runs the trial on hardware that the seed chooses.
+func (tr Trial) Run(t *testing.T, program func(*World) Program) {
+	hardware := randomHardware(tr.Seed)
+	if tr.PersistentRounds > 0 && NewRNG(tr.Seed, "even").OneIn(3) {
+		// With an even number of voters, an interrupted change of members can leave no node that can win an election.
+		hardware.Nodes = 4
 	}
-	p.run(t, setup, program, (*World).campaign)
+	tr.run(t, hardware, program, (*World).runRounds)
 }
 
-func randomSetup(seed uint64) Hardware {
-	d := NewRNG(seed, "setup")
+// randomHardware returns the hardware for a seed. Small log segments make the nodes start new files often.
+func randomHardware(seed uint64) Hardware {
+	rng := NewRNG(seed, "setup")
 	return Hardware{
-		Nodes:       Pick(d, 3, 3, 5),
-		Latency:     d.LogUniform(50*time.Microsecond, 2*time.Millisecond),
-		SyncTime:    d.LogUniform(100*time.Microsecond, 10*time.Millisecond),
-		SegmentSize: Pick(d, 0, 8<<10, 64<<10),
+		Nodes:       Pick(rng, 3, 3, 5),
+		Latency:     rng.LogUniform(50*time.Microsecond, 2*time.Millisecond),
+		SyncTime:    rng.LogUniform(100*time.Microsecond, 10*time.Millisecond),
+		SegmentSize: Pick(rng, 0, 8<<10, 64<<10),
 	}
 }
 
-// Inject runs the fault of that name, and returns once it has ended.
-func (w *World) Inject(name string, victim *Host, lasts time.Duration) {
+// Inject injects the fault with the given name, and returns once it is healed. It does nothing after a failure.
+func (w *World) Inject(name string, victim *Host, duration time.Duration) {
 	if !w.Failed() {
-		Injection{World: w, Victim: victim, Duration: lasts, RNG: w.NewRNG(fmt.Sprint(name, w.injected.Add(1)))}.run(name)
+		Injection{World: w, Victim: victim, Duration: duration, RNG: w.NewRNG(fmt.Sprint(name, w.injections.Add(1)))}.run(name)
 	}
 }
 
-func (s Injection) run(name string) {
-	i := slices.IndexFunc(s.catalog, func(f Fault) bool { return f.Name == name })
+// run looks a fault up in the catalog, and returns once it has been injected and healed.
+func (inj Injection) run(name string) {
+	i := slices.IndexFunc(inj.catalog, func(f Fault) bool { return f.Name == name })
 	if i < 0 {
-		s.Failf("there is no fault %q", name)
+		inj.Failf("there is no fault %q", name)
 		return
 	}
-	s.Logf("%s: %s, %v", name, s.Victim, s.Duration)
-	s.catalog[i].Inject(s)
-	s.Logf("%s has ended: %s", name, s.Victim)
+	inj.Logf("%s: %s, %v", name, inj.Victim, inj.Duration)
+	inj.catalog[i].Inject(inj)
+	inj.Logf("%s has ended: %s", name, inj.Victim)
 }
 
-func (w *World) campaign() {
-	d := w.NewRNG("faults")
-	if d.OneIn(2) {
+// runRounds is the script of a random trial. Half of the trials first inject faults while the cluster bootstraps. Each
+// round gets a forked RNG, so that the number of its draws, which depends on timing, does not affect later rounds.
+func (w *World) runRounds() {
+	rng := w.NewRNG("faults")
+	if rng.OneIn(2) {
 		w.Logf("round 0: founding")
-		w.beside(d, 1+d.IntN(3), func() { w.Sleep(time.Second) })
+		w.withConcurrentFaults(rng, 1+rng.IntN(3), func() { w.Sleep(time.Second) })
 	}
 	w.AwaitHealthy()
-	for i := 1; i <= w.plan.Rounds+w.plan.PersistentRounds && !w.Failed(); i++ {
+	for i := 1; i <= w.trial.Rounds+w.trial.PersistentRounds && !w.Failed(); i++ {
 		w.Logf("round %d", i)
-		if i <= w.plan.Rounds {
-			w.round(d.Fork())
+		if i <= w.trial.Rounds {
+			w.transientRound(rng.Fork())
 		} else {
-			w.lastingRound(d.Fork())
+			w.persistentRound(rng.Fork())
 		}
 		w.AwaitHealthy()
 	}
 	for _, fault := range w.catalog {
-		if slices.Contains(w.plan.FinalFaults, fault.Name) && !w.Failed() {
+		if slices.Contains(w.trial.FinalFaults, fault.Name) && !w.Failed() {
 			w.Logf("round of the finale")
-			w.strike(d.Fork()).run(fault.Name)
+			w.randomInjection(rng.Fork()).run(fault.Name)
 			w.AwaitHealthy()
 		}
 	}
 }
 
-// round injects one fault into a sound cluster, often with others beside it, and checks that the cluster recovers.
-func (w *World) round(d RNG) {
-	w.Sleep(d.LogUniform(10*time.Millisecond, time.Second))
-	if d.OneIn(8) {
-		w.loseMinority(d)
+// transientRound injects one fault into a healthy cluster, often with concurrent ones, and checks that all nodes serve
+// soon after the faults are healed.
+func (w *World) transientRound(rng RNG) {
+	w.Sleep(rng.LogUniform(10*time.Millisecond, time.Second))
+	if rng.OneIn(8) {
+		w.loseMinority(rng)
 		return
 	}
-	fault := w.pickFault(d, d.OneIn(2))
-	s := w.strike(d.Fork())
-	extra := Pick(d, 0, 1, 2, 4)
+	fault := w.pickFault(rng, rng.OneIn(2))
+	inj := w.randomInjection(rng.Fork())
+	// extra is the number of concurrent faults.
+	extra := Pick(rng, 0, 1, 2, 4)
 	if fault.Exclusive {
 		extra = 0
 	}
-	if extra == 0 && d.OneIn(3) { // long enough for any backoff to reach its limit
-		s.Duration = d.LogUniform(10*time.Second, 40*time.Second)
+	if extra == 0 && rng.OneIn(3) { // long enough for any backoff to reach its limit
+		inj.Duration = rng.LogUniform(10*time.Second, 40*time.Second)
 	}
-	w.beside(d, extra, func() { s.run(fault.Name) })
-	limit := ServeTimeout
+	w.withConcurrentFaults(rng, extra, func() { inj.run(fault.Name) })
+	timeout := ServeTimeout
 	if extra > 0 {
-		limit = compoundLimit
+		timeout = compoundServeTimeout
 	}
-	w.CheckServing(max(limit, time.Duration(w.allowance.Swap(0))), slices.DeleteFunc(w.Hosts(), (*Host).Leaving)...)
+	w.CheckServing(max(timeout, time.Duration(w.serveTimeout.Swap(0))), slices.DeleteFunc(w.Hosts(), (*Host).Leaving)...)
 }
 
-// SetServeTimeout gives the nodes longer to serve at the end of this round, for a fault that has a promise of its own.
-func (w *World) SetServeTimeout(limit time.Duration) { w.allowance.Store(int64(limit)) }
+// SetServeTimeout gives the nodes longer to serve at the end of the current round. It is for a fault after which a
+// correct cluster may need more than ServeTimeout.
+func (w *World) SetServeTimeout(timeout time.Duration) { w.serveTimeout.Store(int64(timeout)) }
 
-func (w *World) pickFault(d RNG, procedure bool) Fault {
-	return Pick(d, slices.DeleteFunc(slices.Clone(w.catalog), func(f Fault) bool { return f.Procedure != procedure })...)
+// pickFault returns a random procedure from the catalog, or a random basic fault.
+func (w *World) pickFault(rng RNG, procedure bool) Fault {
+	return Pick(rng, slices.DeleteFunc(slices.Clone(w.catalog), func(f Fault) bool { return f.Procedure != procedure })...)
 }
 
-// strike picks a duration and a victim, which is often the leader.
-func (w *World) strike(d RNG) Injection {
-	s := Injection{World: w, RNG: d.Fork(), Duration: d.LogUniform(20*time.Millisecond, 5*time.Second)}
-	if d.OneIn(20) {
-		s.Duration = d.LogUniform(5*time.Second, 40*time.Second)
+// randomInjection picks a duration and a victim for a fault. It favors the leader. It draws the same numbers whichever
+// node leads.
+func (w *World) randomInjection(rng RNG) Injection {
+	inj := Injection{World: w, RNG: rng.Fork(), Duration: rng.LogUniform(20*time.Millisecond, 5*time.Second)}
+	if rng.OneIn(20) {
+		inj.Duration = rng.LogUniform(5*time.Second, 40*time.Second)
 	}
-	onLeader := d.OneIn(3)
-	s.Victim = Pick(d, w.Hosts()...)
+	onLeader := rng.OneIn(3)
+	inj.Victim = Pick(rng, w.Hosts()...)
 	if onLeader {
-		s.Victim = w.LeadingHost()
+		inj.Victim = w.LeadingHost()
 	}
-	return s
+	return inj
 }
 
-// beside runs main, and up to n accidents during it or just after it. Most of those wait for a delicate moment.
-func (w *World) beside(d RNG, n int, main func()) {
+// withConcurrentFaults calls primary, and injects up to n basic faults during it or within a second after it. It
+// returns once all of them are healed.
+func (w *World) withConcurrentFaults(rng RNG, n int, primary func()) {
 	ctx, cancel := context.WithCancel(w.ctx)
 	defer cancel()
 	var running sync.WaitGroup
 	for range n {
-		d := d.Fork()
-		running.Go(func() { w.accident(ctx, d) })
+		rng := rng.Fork()
+		running.Go(func() { w.injectConcurrentFault(ctx, rng) })
 	}
-	main()
+	primary()
 	defer time.AfterFunc(time.Second, cancel).Stop()
 	running.Wait()
 }
 
-func (w *World) accident(ctx context.Context, d RNG) {
-	fault := w.pickFault(d, false)
-	if d.OneIn(4) {
-		w.Sleep(d.LogUniform(time.Millisecond, 2*time.Second))
-		w.strike(d).run(fault.Name)
+// injectConcurrentFault injects one basic fault. Usually it waits for a critical event, and hits the host of that event
+// at once or a few syncs later. If ctx ends before the event, it injects nothing.
+func (w *World) injectConcurrentFault(ctx context.Context, rng RNG) {
+	fault := w.pickFault(rng, false)
+	if rng.OneIn(4) {
+		w.Sleep(rng.LogUniform(time.Millisecond, 2*time.Second))
+		w.randomInjection(rng).run(fault.Name)
 		return
 	}
-	moment := Pick(d, moments...) + "|" + Pick(d, moments...)
-	h := w.AwaitEvent(ctx, moment, nil)
+	event := Pick(rng, criticalEvents...) + "|" + Pick(rng, criticalEvents...)
+	h := w.AwaitEvent(ctx, event, nil)
 	if h == nil {
 		return
 	}
-	w.Sleep(time.Duration(Pick(d, 0, 0, 1, 2, 4, 8)) * w.setup.SyncTime)
-	s := w.strike(d.Fork())
-	if !d.OneIn(4) {
-		s.Victim = h
+	w.Sleep(time.Duration(Pick(rng, 0, 0, 1, 2, 4, 8)) * w.hardware.SyncTime)
+	inj := w.randomInjection(rng.Fork())
+	if !rng.OneIn(4) {
+		inj.Victim = h
 	}
-	s.run(fault.Name)
+	inj.run(fault.Name)
 }
 
-// loseMinority checks that the other nodes serve while a minority is out of order.
-func (w *World) loseMinority(d RNG) {
+// loseMinority takes as many nodes out of service as a majority of the voters can spare, and checks that the other
+// nodes serve while those faults last.
+func (w *World) loseMinority(rng RNG) {
 	var victims []*Host
 	var faults sync.WaitGroup
 	defer faults.Wait()
 	for range (len(w.Hosts()) - len(w.nonVoters()) - 1) / 2 {
-		s := w.strike(d.Fork())
-		s.Duration = 2 * ServeTimeout
-		name := Pick(d, "kill", "power", "freeze", "isolate", "deaf", "mute", "hung-disk", "full-disk")
-		victims = append(victims, s.Victim)
-		faults.Go(func() { s.run(name) })
+		inj := w.randomInjection(rng.Fork())
+		inj.Duration = 2 * ServeTimeout
+		name := Pick(rng, "kill", "power", "freeze", "isolate", "deaf", "mute", "hung-disk", "full-disk")
+		victims = append(victims, inj.Victim)
+		faults.Go(func() { inj.run(name) })
 	}
 	w.Sleep(time.Millisecond)
 	w.CheckServing(time.Duration(len(victims))*ServeTimeout, w.Others(victims...)...)
 }
 
-// RandomSettings lets the seed choose the nodes' clocks, log stores, snapshots and encryption. tune applies those to a Config
-// that has its NodeID. keyFile is empty if nothing is encrypted.
+// RandomSettings lets the seed choose the nodes' clocks, log stores, snapshots and encryption. tune applies these
+// choices to a Config whose NodeID is set, and makes the same ones each time that node starts. keyFile is empty if
+// nothing is encrypted. A quarter of the seeds keep the default settings.
 func (w *World) RandomSettings() (tune func(*raftstore.Config), keyFile string) {
-	d := w.NewRNG("settings")
-	if d.OneIn(4) {
+	rng := w.NewRNG("settings")
+	if rng.OneIn(4) {
 		return func(*raftstore.Config) {}, ""
 	}
-	if d.OneIn(4) {
+	if rng.OneIn(4) {
 		keyFile = filepath.Join(w.T.TempDir(), "keys")
 		w.must(os.WriteFile(keyFile, base64.StdEncoding.AppendEncode(nil, make([]byte, 32)), 0o600))
 	}
-	trailing := Pick[uint64](d, 1, 10, 100)
-	interval := Pick(d, 0, 2*time.Second)
-	background := d.OneIn(3)
+	trailing := Pick[uint64](rng, 1, 10, 100)
+	interval := Pick(rng, 0, 2*time.Second)
+	background := rng.OneIn(3)
 	w.Logf("trailing entries: %d, snapshot interval: %v, in the background: %v, keys: %v", trailing, interval, background, keyFile != "")
 	return func(cfg *raftstore.Config) {
-		own := w.NewRNG("settings of " + cfg.NodeID)
-		ahead := time.Duration(own.IntN(7200)-3600) * time.Second
+		nodeRNG := w.NewRNG("settings of " + cfg.NodeID)
+		ahead := time.Duration(nodeRNG.IntN(7200)-3600) * time.Second // up to an hour in either direction
 		cfg.Clock = func() time.Time { return time.Now().Add(ahead) }
-		cfg.LogStore = Pick(own, raftstore.WAL, raftstore.WAL, raftstore.WAL, raftstore.Bolt)
+		cfg.LogStore = Pick(nodeRNG, raftstore.WAL, raftstore.WAL, raftstore.WAL, raftstore.Bolt)
 		cfg.TrailingLogs, cfg.EncryptionKeyFile = trailing, keyFile
 		cfg.SnapshotInterval, cfg.SnapshotThreshold = interval, 50
 		cfg.BackgroundSnapshots = background

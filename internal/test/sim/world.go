@@ -21,11 +21,12 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// Program is what the nodes run, with its clients and its own checks.
+// Program is the part of a simulation that is specific to one user of raftstore: the state machine that the nodes run,
+// the workload of their clients, and its own faults and checks.
 type Program interface {
-	// Start opens a node. It may change cfg first.
+	// Start opens the node of a new process. It may change cfg first.
 	Start(p *Process, cfg raftstore.Config) (Node, error)
-	// RunWorkload runs the clients until ctx ends.
+	// RunWorkload runs the clients until ctx ends. It is called once, on a goroutine of its own.
 	RunWorkload(ctx context.Context)
 	// Probe does a write and a read on a node, and fails unless both succeed before ctx ends.
 	Probe(ctx context.Context, p *Process) error
@@ -33,76 +34,80 @@ type Program interface {
 	Recover(h *Host, peers []raftstore.Peer) error
 	// Faults returns the faults that are particular to the program.
 	Faults() []Fault
-	// FinalCheck makes the last checks, once the clients have stopped and the cluster is sound.
+	// FinalCheck makes the last checks, once the workload has stopped and all faults are healed.
 	FinalCheck()
 }
 
 // Node is a running node of a Program.
 type Node struct {
-	Store *raftstore.Store
-	Close func(context.Context) error
-	Crash func()
-	Value any // for the program
+	Store *raftstore.Store            // the node's store, on which the world runs its checks
+	Close func(context.Context) error // shuts the node down gracefully
+	Crash func()                      // ends the node without a handover or a flush
+	Value any                         // whatever the Program needs to find the node again
 }
 
-// World is one simulated cluster. Its methods are safe for concurrent use.
+// World is one simulated cluster: its hosts, the network between them, and the trace of what has happened. Its methods
+// are safe for concurrent use.
 type World struct {
 	T   *testing.T
 	Net *simnet.Network
 
-	plan      Trial
-	setup     Hardware
-	program   Program
-	catalog   []Fault
-	dir       string
-	trace     *trace
-	ctx       context.Context // ends with the first failure
-	cancel    context.CancelFunc
-	allowance atomic.Int64   // see SetServeTimeout
-	narrowed  atomic.Bool    // see Ballast
-	running   sync.WaitGroup // the hosts' supervisors
-	injected  atomic.Int64   // calls of Inject
-	still     longlock.Mutex // see atOnce
+	trial        Trial
+	hardware     Hardware
+	program      Program
+	catalog      []Fault // all faults that can be injected; seeds pick them by position
+	dir          string  // holds the hosts' disks
+	trace        *trace
+	ctx          context.Context // ends with the first failure, or with the simulation
+	cancel       context.CancelFunc
+	serveTimeout atomic.Int64   // a time.Duration for the current round, or 0; see SetServeTimeout
+	needsPadding atomic.Bool    // a link drops large packets in the current round; see Padding
+	supervisors  sync.WaitGroup // one goroutine for each host
+	injections   atomic.Int64   // counts the calls of Inject, to give each its own RNG
+	quiesceMu    longlock.Mutex // serializes whileQuiescent
 
-	mu        sync.Mutex // also guards the hosts
-	hosts     []*Host    // without the retired ones
-	added     int        // how many hosts there have been
-	traps     map[*trap]bool
-	elections elections
-	sound     raftstore.Status // of the leader, when the cluster last settled
-	allowed   []members        // the memberships that the operator's calls can have led to since
+	// mu guards the fields below, and the mutable fields of all hosts. It is never held while time passes.
+	mu             sync.Mutex
+	hosts          []*Host               // without the retired ones
+	hostsAdded     int                   // including the retired ones, so that no ID is used twice
+	waiters        map[*eventWaiter]bool // the pending calls of AwaitEvent
+	elections      elections
+	lastHealthy    raftstore.Status // the leader's status at the end of the latest AwaitHealthy
+	allowedMembers []members        // the memberships that the operator's calls can have led to since then
 }
 
 // Hardware describes a cluster's hardware.
 type Hardware struct {
-	Nodes       int
-	Latency     time.Duration // of a packet
-	SyncTime    time.Duration
-	SegmentSize int // 0 means the usual size
+	Nodes       int           // the number of initial voters
+	Latency     time.Duration // a packet takes between this and twice as long
+	SyncTime    time.Duration // a sync takes between this and twice as long
+	SegmentSize int           // of the log's files, in bytes; 0 means the production size
 }
 
 // DefaultHardware is a cluster of three nodes in one data center.
 var DefaultHardware = Hardware{Nodes: 3, Latency: 200 * time.Microsecond, SyncTime: time.Millisecond}
 
-// Run creates a world in virtual time, and calls script with it. The nodes are starting by then.
-func Run(t *testing.T, seed uint64, setup Hardware, program func(*World) Program, script func(*World)) {
-	Trial{Seed: seed}.run(t, setup, program, script)
+// Run creates a world in virtual time, and calls script with it while the workload runs. The nodes are still starting
+// when script is called. Use Run for scripted scenarios, and RunSeeds for random faults.
+func Run(t *testing.T, seed uint64, hardware Hardware, program func(*World) Program, script func(*World)) {
+	Trial{Seed: seed}.run(t, hardware, program, script)
 }
 
-func (p Trial) run(t *testing.T, setup Hardware, program func(*World) Program, script func(*World)) {
-	trace := &trace{seed: p.Seed}
+// run creates the world in a synctest bubble, runs script beside the program's workload, and makes the final check.
+func (tr Trial) run(t *testing.T, hardware Hardware, program func(*World) Program, script func(*World)) {
+	trace := &trace{seed: tr.Seed}
 	defer trace.watchForHangs()()
 	synctest.Test(t, func(t *testing.T) {
-		time.Sleep(time.Until(p.Start))
-		w := &World{T: t, Net: simnet.New(p.Seed, setup.Latency), plan: p, setup: setup, dir: t.TempDir(), trace: trace}
-		w.traps, w.elections = make(map[*trap]bool), newElections()
+		time.Sleep(time.Until(tr.Start))
+		w := &World{T: t, Net: simnet.New(tr.Seed, hardware.Latency), trial: tr, hardware: hardware, dir: t.TempDir(), trace: trace}
+		w.waiters, w.elections = make(map[*eventWaiter]bool), newElections()
 		w.ctx, w.cancel = context.WithCancel(context.Background())
-		defer w.end()
-		w.Logf("%+v", setup)
+		defer w.shutdown()
+		w.Logf("%+v", hardware)
 		w.program = program(w)
-		w.catalog = slices.Concat(accidents, procedures, slips, w.program.Faults())
-		w.catalog = slices.DeleteFunc(w.catalog, func(f Fault) bool { return f.LosesData && p.NoDataLoss })
-		w.found()
+		w.catalog = slices.Concat(basicFaults, procedures, operatorMistakes, w.program.Faults())
+		w.catalog = slices.DeleteFunc(w.catalog, func(f Fault) bool { return f.LosesData && tr.NoDataLoss })
+		w.bootstrap()
 		clients, stopClients := context.WithCancel(w.ctx)
 		var working sync.WaitGroup
 		working.Go(func() { w.program.RunWorkload(clients) })
@@ -115,32 +120,35 @@ func (p Trial) run(t *testing.T, setup Hardware, program func(*World) Program, s
 	})
 }
 
-func (w *World) found() {
-	var founders []raftstore.Peer
-	for i := range w.setup.Nodes {
-		founders = append(founders, peerNumber(i+1))
+// bootstrap starts the initial voters.
+func (w *World) bootstrap() {
+	var initialVoters []raftstore.Peer
+	for i := range w.hardware.Nodes {
+		initialVoters = append(initialVoters, peerNumber(i+1))
 	}
-	for range founders {
-		w.addHost(founders)
+	for range initialVoters {
+		w.addHost(initialVoters)
 	}
-	w.allow(voters(w.Hosts()))
+	w.allowMembers(allVoters(w.Hosts()))
 }
 
-// end stops all nodes. If a goroutine outlives that, package synctest fails the test.
-func (w *World) end() {
+// shutdown stops all nodes, and prints the trace if the test has failed. If a goroutine outlives the nodes, package
+// synctest fails the test.
+func (w *World) shutdown() {
 	w.cancel()
 	w.trace.close()
 	for _, h := range w.Hosts() {
 		h.retire()
 	}
-	w.running.Wait()
-	time.Sleep(time.Minute) // for the goroutines that only wait for a timer
+	w.supervisors.Wait()
+	time.Sleep(time.Minute) // let the goroutines end that are only waiting for a timer
 	if w.T.Failed() || fullTrace {
 		w.T.Log(w.trace)
 	}
 }
 
-// Failf reports a broken promise, and ends the simulation. Only the first call counts.
+// Failf reports a violated check, and ends the simulation. Later calls do nothing. Unlike testing.T.Fatalf, it returns,
+// so it may be called from any goroutine.
 func (w *World) Failf(format string, args ...any) {
 	if w.Failed() {
 		return
@@ -148,17 +156,17 @@ func (w *World) Failf(format string, args ...any) {
 	w.cancel()
 	w.Logf("FAILED: "+format, args...)
 	w.trace.close()
-	if w.plan.Report != nil {
-		w.plan.Report(fmt.Sprintf(format, args...))
+	if w.trial.Report != nil {
+		w.trial.Report(fmt.Sprintf(format, args...))
 		return
 	}
 	w.T.Errorf("simulation failed: "+format, args...)
 }
 
-// Failed reports whether the simulation is ending.
+// Failed reports whether the simulation has failed or is shutting down.
 func (w *World) Failed() bool { return w.ctx.Err() != nil }
 
-// must is for errors of the simulation itself.
+// must fails the simulation on an error of the simulator itself, as opposed to one of the code under test.
 func (w *World) must(err error) {
 	if err != nil {
 		w.Failf("the simulator cannot go on: %v", err)
@@ -168,10 +176,11 @@ func (w *World) must(err error) {
 // Logf adds a line to the trace.
 func (w *World) Logf(format string, args ...any) { w.trace.add("", fmt.Sprintf(format, args...)) }
 
-// Debugf adds a detail to the trace. As with the nodes' messages, a failure prints only the latest.
+// Debugf adds a minor detail to the trace. As with the nodes' messages, a failure prints only the latest of these
+// lines.
 func (w *World) Debugf(format string, args ...any) { w.trace.add("--", fmt.Sprintf(format, args...)) }
 
-// Sleep waits, and returns false if the simulation ends first.
+// Sleep waits for d, and returns false if the simulation ends first.
 func (w *World) Sleep(d time.Duration) bool { return retry.Sleep(w.ctx, d) }
 
 // WithTimeout returns a context that ends after d, or with the simulation.
@@ -179,20 +188,22 @@ func (w *World) WithTimeout(d time.Duration) (context.Context, context.CancelFun
 	return context.WithTimeout(w.ctx, d)
 }
 
-// WaitFor fails the simulation unless try returns nil within the limit.
-func (w *World) WaitFor(limit time.Duration, what string, try func() error) {
+// WaitFor polls try until it returns nil, and fails the simulation if that takes longer than timeout. what describes
+// the condition in the failure message.
+func (w *World) WaitFor(timeout time.Duration, what string, try func() error) {
 	began := time.Now()
 	for err := try(); err != nil && w.Sleep(50*time.Millisecond); err = try() {
-		if time.Since(began) > limit {
-			w.Failf("waited %v for %s: %v", limit, what, err)
+		if time.Since(began) > timeout {
+			w.Failf("waited %v for %s: %v", timeout, what, err)
 		}
 	}
 }
 
-// atOnce calls f while every other goroutine is blocked.
-func (w *World) atOnce(f func()) {
-	w.still.Lock()
-	defer w.still.Unlock()
+// whileQuiescent calls f while every other goroutine of the bubble is blocked, so that f appears atomic to the nodes.
+// Calls are serialized because synctest.Wait must not be called concurrently.
+func (w *World) whileQuiescent(f func()) {
+	w.quiesceMu.Lock()
+	defer w.quiesceMu.Unlock()
 	synctest.Wait()
 	f()
 }
@@ -204,12 +215,13 @@ func (w *World) Hosts() []*Host {
 	return slices.Clone(w.hosts)
 }
 
-// Others returns all hosts except some.
+// Others returns all hosts except the given ones.
 func (w *World) Others(except ...*Host) []*Host {
 	return slices.DeleteFunc(w.Hosts(), func(h *Host) bool { return slices.Contains(except, h) })
 }
 
-// Leader returns the process that leads in the highest term, or nil.
+// Leader returns the process that leads in the highest term, or nil. A deposed leader may not know yet that it has been
+// replaced, so several processes can claim to lead.
 func (w *World) Leader() (leader *Process) {
 	var highest uint64
 	for _, h := range w.Hosts() {
@@ -236,24 +248,26 @@ func (w *World) Follower() *Host { return w.Others(w.LeadingHost())[0] }
 // ErrDown is the error of a call to a host whose node is not running.
 var ErrDown = errors.New("the node is down")
 
-// Call makes a call to a host's node. It checks that the call ends with its context, and that its error is about that node.
-func (w *World) Call(h *Host, what string, limit time.Duration, call func(context.Context, *Process) error) error {
+// Call runs call against the current process of h, or returns ErrDown if there is none. It also checks two things that
+// every call promises: that it returns when its context ends, and that its error describes the node that was called.
+// For example, ErrClosed from a leader must not surface on the follower that has forwarded to it.
+func (w *World) Call(h *Host, what string, timeout time.Duration, call func(context.Context, *Process) error) error {
 	p := h.Process()
 	if p == nil {
 		return ErrDown
 	}
 	intact := h.Intact()
-	ctx, cancel := w.WithTimeout(limit)
+	ctx, cancel := w.WithTimeout(timeout)
 	defer cancel()
-	overdue := time.AfterFunc(limit+time.Millisecond, func() {
+	overdue := time.AfterFunc(timeout+time.Millisecond, func() {
 		if !p.dead.Load() {
-			w.Failf("%s on %s has outlasted its context of %v", what, h, limit)
+			w.Failf("%s on %s has outlasted its context of %v", what, h, timeout)
 		}
 	})
 	err := call(ctx, p)
 	overdue.Stop()
 	switch {
-	case p.Stopping():
+	case p.Stopping(): // any error may be true of a node that is stopping
 	case errors.Is(err, raftstore.ErrClosed),
 		errors.Is(err, raftstore.ErrRemoved) && !h.Leaving(),
 		errors.Is(err, raftstore.ErrNotAdmitted) && intact:
@@ -262,24 +276,26 @@ func (w *World) Call(h *Host, what string, limit time.Duration, call func(contex
 	return err
 }
 
-// OperatorCall is Call for an operator's action, which appears in the trace.
-func (w *World) OperatorCall(h *Host, what string, limit time.Duration, call func(context.Context, *Process) error) error {
-	err := w.Call(h, what, limit, call)
+// OperatorCall is like Call, and also records the action and its outcome in the trace.
+func (w *World) OperatorCall(h *Host, what string, timeout time.Duration, call func(context.Context, *Process) error) error {
+	err := w.Call(h, what, timeout, call)
 	w.Logf("%s on %s: %v", what, h, cmp.Or[any](err, "done"))
 	return err
 }
 
-// CheckServing fails the simulation unless each host serves a write and a read within the limit.
-func (w *World) CheckServing(limit time.Duration, hosts ...*Host) {
-	w.checkEach(limit, "to serve", hosts, w.program.Probe)
+// CheckServing fails the simulation unless each of the hosts serves a write and a read within the timeout.
+func (w *World) CheckServing(timeout time.Duration, hosts ...*Host) {
+	w.checkEach(timeout, "to serve", hosts, w.program.Probe)
 }
 
-func (w *World) checkEach(limit time.Duration, what string, hosts []*Host, serve func(context.Context, *Process) error) {
-	deadline := time.Now().Add(limit)
+// checkEach retries serve on all hosts in parallel, and fails the simulation unless it succeeds on each within the
+// timeout.
+func (w *World) checkEach(timeout time.Duration, what string, hosts []*Host, serve func(context.Context, *Process) error) {
+	deadline := time.Now().Add(timeout)
 	var calls sync.WaitGroup
 	for _, h := range hosts {
 		calls.Go(func() {
-			w.WaitFor(limit, h.ID+" "+what, func() error { return w.Call(h, "a request", time.Until(deadline), serve) })
+			w.WaitFor(timeout, h.ID+" "+what, func() error { return w.Call(h, "a request", time.Until(deadline), serve) })
 		})
 	}
 	calls.Wait()

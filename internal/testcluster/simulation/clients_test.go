@@ -40,11 +40,11 @@ func (p *program) ask(ctx context.Context, h *sim.Host, r request) error {
 }
 
 // insist repeats a request until a node accepts it.
-func (p *program) insist(d sim.RNG, what string, r request) {
+func (p *program) insist(rng sim.RNG, what string, r request) {
 	p.WaitFor(10*time.Minute, what, func() error {
 		ctx, cancel := p.WithTimeout(5 * time.Second)
 		defer cancel()
-		err := p.ask(ctx, sim.Pick(d, p.Hosts()...), r)
+		err := p.ask(ctx, sim.Pick(rng, p.Hosts()...), r)
 		if err != nil {
 			p.Sleep(time.Second)
 		}
@@ -63,8 +63,8 @@ func (p *program) submit(j *job, key string) request {
 	return func(ctx context.Context, c *client.Client) error {
 		r := submission(j.name, "job "+j.name)
 		r.SparkProperties["spark.driver.supervise"] = strconv.FormatBool(j.supervised)
-		if j.ballast != "" {
-			r.SparkProperties["spark.ballast"] = j.ballast
+		if j.padding != "" {
+			r.SparkProperties["spark.ballast"] = j.padding
 		}
 		answer, err := c.Submit(ctx, r, key)
 		p.ledger.locked(func() {
@@ -93,7 +93,7 @@ func (p *program) read(j *job) request {
 }
 
 func (p *program) Probe(ctx context.Context, process *sim.Process) error {
-	j := p.ledger.add(&job{takes: 100 * time.Millisecond, ballast: p.Padding()})
+	j := p.ledger.add(&job{takes: 100 * time.Millisecond, padding: p.Padding()})
 	if err := p.ask(ctx, process.Host, p.submit(j, "")); err != nil {
 		if strings.Contains(err.Error(), "Scheduler is not ready") && nodeOf(process).State().Framework().Master == "" {
 			return nil // that is the right answer until the first subscription
@@ -106,18 +106,18 @@ func (p *program) Probe(ctx context.Context, process *sim.Process) error {
 func (p *program) RunWorkload(ctx context.Context) {
 	var users sync.WaitGroup
 	defer users.Wait()
-	d := p.NewRNG("clients")
-	p.setUp(d)
+	rng := p.NewRNG("clients")
+	p.setUp(rng)
 	for range 2 {
-		p.startStream(d)
+		p.startStream(rng)
 	}
-	for retry.Sleep(ctx, d.LogUniform(100*time.Millisecond, 4*time.Second)) {
-		own := d.Fork()
-		use := sim.Pick(d, p.submitOnce, p.submitOnce, p.submitWithKey, p.submitWithKey, p.submitAndKill, p.submitAndKill, p.resize)
-		if d.OneIn(8) {
+	for retry.Sleep(ctx, rng.LogUniform(100*time.Millisecond, 4*time.Second)) {
+		own := rng.Fork()
+		use := sim.Pick(rng, p.submitOnce, p.submitOnce, p.submitWithKey, p.submitWithKey, p.submitAndKill, p.submitAndKill, p.resize)
+		if rng.OneIn(8) {
 			use = p.runTask
 		}
-		if d.OneIn(15) {
+		if rng.OneIn(15) {
 			use = p.runApplication
 		}
 		users.Go(func() { use(own) })
@@ -125,8 +125,8 @@ func (p *program) RunWorkload(ctx context.Context) {
 }
 
 // setUp creates the guarantee, the schedule and the notebook. It can be repeated.
-func (p *program) setUp(d sim.RNG) {
-	p.insist(d, "the guarantee and the schedule", func(ctx context.Context, c *client.Client) error {
+func (p *program) setUp(rng sim.RNG) {
+	p.insist(rng, "the guarantee and the schedule", func(ctx context.Context, c *client.Client) error {
 		if _, err := c.SetQuota(ctx, api.QuotaChange{Queue: "default", GuaranteedCores: new(float64(guaranteedCores))}); err != nil {
 			return err
 		}
@@ -134,61 +134,61 @@ func (p *program) setUp(d sim.RNG) {
 		_, err := c.SetSchedule(ctx, scheduleName, api.NewSchedule{ScheduleTimes: times, Submission: submission(scheduleName, "scheduled")}, "")
 		return err
 	})
-	p.scale(d, notebook, 2)
+	p.scale(rng, notebook, 2)
 }
 
 // startStream submits a supervised job that never ends by itself.
-func (p *program) startStream(d sim.RNG) *job {
+func (p *program) startStream(rng sim.RNG) *job {
 	j := p.ledger.add(&job{supervised: true})
-	p.insist(d, "a stream's submission", p.submit(j, j.name))
+	p.insist(rng, "a stream's submission", p.submit(j, j.name))
 	return j
 }
 
-func (p *program) newJob(d sim.RNG) *job {
-	return p.ledger.add(&job{takes: d.LogUniform(time.Millisecond, 8*time.Second), code: sim.Pick(d, 0, 0, 1)})
+func (p *program) newJob(rng sim.RNG) *job {
+	return p.ledger.add(&job{takes: rng.LogUniform(time.Millisecond, 8*time.Second), code: sim.Pick(rng, 0, 0, 1)})
 }
 
-func (p *program) submitOnce(d sim.RNG) {
-	j := p.newJob(d)
-	ctx, cancel := p.WithTimeout(sim.Pick(d, 20*time.Second, d.LogUniform(time.Millisecond, time.Second)))
+func (p *program) submitOnce(rng sim.RNG) {
+	j := p.newJob(rng)
+	ctx, cancel := p.WithTimeout(sim.Pick(rng, 20*time.Second, rng.LogUniform(time.Millisecond, time.Second)))
 	defer cancel()
-	if p.ask(ctx, sim.Pick(d, p.Hosts()...), p.submit(j, "")) == nil {
-		_ = p.ask(ctx, sim.Pick(d, p.Hosts()...), p.read(j)) // read checks the error
+	if p.ask(ctx, sim.Pick(rng, p.Hosts()...), p.submit(j, "")) == nil {
+		_ = p.ask(ctx, sim.Pick(rng, p.Hosts()...), p.read(j)) // read checks the error
 	}
 }
 
-func (p *program) submitWithKey(d sim.RNG) {
-	j := p.newJob(d)
+func (p *program) submitWithKey(rng sim.RNG) {
+	j := p.newJob(rng)
 	for range 2 {
-		p.insist(d, "the submission of "+j.name, p.submit(j, j.name))
+		p.insist(rng, "the submission of "+j.name, p.submit(j, j.name))
 	}
 }
 
-func (p *program) submitAndKill(d sim.RNG) {
-	j := p.ledger.add(&job{supervised: d.OneIn(2), killed: true})
-	p.insist(d, "the submission of "+j.name, p.submit(j, j.name))
-	p.Sleep(d.LogUniform(time.Millisecond, 8*time.Second))
-	p.kill(d, j.id)
+func (p *program) submitAndKill(rng sim.RNG) {
+	j := p.ledger.add(&job{supervised: rng.OneIn(2), killed: true})
+	p.insist(rng, "the submission of "+j.name, p.submit(j, j.name))
+	p.Sleep(rng.LogUniform(time.Millisecond, 8*time.Second))
+	p.kill(rng, j.id)
 }
 
-func (p *program) kill(d sim.RNG, id string) {
-	p.insist(d, "the kill of "+id, func(ctx context.Context, c *client.Client) error {
+func (p *program) kill(rng sim.RNG, id string) {
+	p.insist(rng, "the kill of "+id, func(ctx context.Context, c *client.Client) error {
 		_, err := c.Kill(ctx, id, "")
 		if refusal, ok := errors.AsType[*client.APIError](err); ok && refusal.Status == http.StatusOK {
-			return nil // it has ended; Finish checks that
+			return nil // it has ended; FinalCheck checks that
 		}
 		return err
 	})
 }
 
 // scale registers an application unless it is known, and asks for executors.
-func (p *program) scale(d sim.RNG, id string, executors int) {
+func (p *program) scale(rng sim.RNG, id string, executors int) {
 	app := api.Application{
 		ID: id, Name: id, DriverURL: "spark://CoarseGrainedScheduler@" + clientHost + ":7000", SparkHome: "/opt/spark",
 		FailoverTimeoutMs: (2 * time.Hour).Milliseconds(),
 		Properties:        map[string]string{"spark.dynamicAllocation.enabled": "true", "spark.executor.cores": strconv.Itoa(executorCores)},
 	}
-	p.insist(d, "the scaling of "+id, func(ctx context.Context, c *client.Client) error {
+	p.insist(rng, "the scaling of "+id, func(ctx context.Context, c *client.Client) error {
 		if _, _, err := c.RegisterApp(ctx, app, "", 0); err != nil {
 			return err
 		}
@@ -196,18 +196,18 @@ func (p *program) scale(d sim.RNG, id string, executors int) {
 	})
 }
 
-// resize leaves the drivers some room. Finish tests what happens without.
-func (p *program) resize(d sim.RNG) { p.scale(d, notebook, d.IntN(allExecutors-1)) }
+// resize leaves the drivers some room. FinalCheck tests what happens without.
+func (p *program) resize(rng sim.RNG) { p.scale(rng, notebook, rng.IntN(allExecutors-1)) }
 
-func (p *program) runApplication(d sim.RNG) {
-	id := fmt.Sprint("app", d.Uint32())
-	p.scale(d, id, 1+d.IntN(2))
-	p.Sleep(d.LogUniform(time.Millisecond, 10*time.Second))
-	p.stop(d, id)
+func (p *program) runApplication(rng sim.RNG) {
+	id := fmt.Sprint("app", rng.Uint32())
+	p.scale(rng, id, 1+rng.IntN(2))
+	p.Sleep(rng.LogUniform(time.Millisecond, 10*time.Second))
+	p.stop(rng, id)
 }
 
-func (p *program) stop(d sim.RNG, id string) {
-	p.insist(d, "the stop of "+id, func(ctx context.Context, c *client.Client) error {
+func (p *program) stop(rng sim.RNG, id string) {
+	p.insist(rng, "the stop of "+id, func(ctx context.Context, c *client.Client) error {
 		err := c.StopApp(ctx, id, "done")
 		if errors.Is(err, client.ErrNotFound) && p.ledger.era.Load() > 0 {
 			return nil

@@ -25,7 +25,7 @@ import (
 )
 
 // spareCopy restores a backup on a spare node, and restarts that while the cluster is down. It must never subscribe.
-func (p *program) spareCopy(s sim.Injection) {
+func (p *program) spareCopy(inj sim.Injection) {
 	p.WaitFor(calmLimit, "the first subscription", func() error { // a copy of an earlier backup would not share the framework
 		if fw := p.view().Framework(); fw.Master == "" {
 			return fmt.Errorf("the framework is %+v", fw)
@@ -33,7 +33,7 @@ func (p *program) spareCopy(s sim.Injection) {
 		return nil
 	})
 	var backup bytes.Buffer
-	p.insist(s.RNG, "a backup", func(ctx context.Context, c *client.Client) error {
+	p.insist(inj.RNG, "a backup", func(ctx context.Context, c *client.Client) error {
 		backup.Reset()
 		return c.SaveSnapshot(ctx, &backup)
 	})
@@ -85,7 +85,7 @@ func (p *program) spareCopy(s sim.Injection) {
 }
 
 // watchedMaster is the spare node's way to Mesos. A copy may take over if its first look finds the cluster gone. So
-// until it has seen the cluster, the master is unavailable during the cluster's accidents.
+// until it has seen the cluster, the master is unavailable during the cluster's faults.
 type watchedMaster struct {
 	*program
 	mesos     operator.Client

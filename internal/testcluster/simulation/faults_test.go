@@ -23,17 +23,17 @@ import (
 
 func (p *program) Faults() []sim.Fault {
 	faults := []sim.Fault{
-		{Name: "failpoint", Inject: p.strikeAtFailpoint},
+		{Name: "failpoint", Inject: p.injectAtFailpoint},
 		{Name: "new-master", Inject: p.newMaster},
 		{Name: "late-agent", Inject: p.lateAgent},
 		{Name: "lost-agent", Inject: p.onAgent(p.mesos.LoseAgent, p.mesos.ReturnAgent)},
 		{Name: "silent-agent", Inject: p.onAgent(p.mesos.DisconnectAgent, p.mesos.ReturnAgent)},
 		{Name: "stopped-agent", Inject: p.onAgent(p.mesos.StopAgent, p.mesos.StartAgent)},
 		{Name: "cut-streams", Inject: func(sim.Injection) { p.mesos.CutStreams() }},
-		{Name: "no-mesos", Inject: func(s sim.Injection) { s.SleepThenHeal(p.cutFromMesos(s.Victim)) }},
+		{Name: "no-mesos", Inject: func(inj sim.Injection) { inj.SleepThenHeal(p.cutFromMesos(inj.Victim)) }},
 		{Name: "flaky-mesos", Inject: p.flakyMesos},
 		{Name: "handover", Procedure: true, Inject: p.handover},
-		{Name: "failpoints", Procedure: true, Inject: p.strikeAtFailpoints},
+		{Name: "failpoints", Procedure: true, Inject: p.injectAtFailpoints},
 	}
 	return append(slices.Repeat(faults, 3), // about as many as those of the log
 		sim.Fault{Name: "old-secret", Procedure: true, Inject: p.oldSecret},
@@ -53,63 +53,63 @@ var failpoints = []string{
 	dispatcher.FailRunCommitted, backend.FailTotalsCommitted,
 }
 
-// strikeAtFailpoint injects a fault between two steps of a leader.
-func (p *program) strikeAtFailpoint(s sim.Injection) {
-	place := sim.Pick(s.RNG, failpoints...)
-	fault := sim.Pick(s.RNG, "kill", "kill", "power", "freeze", "isolate", "no-mesos", "new-master", "lost-agent")
+// injectAtFailpoint injects a fault between two steps of a leader.
+func (p *program) injectAtFailpoint(inj sim.Injection) {
+	place := sim.Pick(inj.RNG, failpoints...)
+	fault := sim.Pick(inj.RNG, "kill", "kill", "power", "freeze", "isolate", "no-mesos", "new-master", "lost-agent")
 	ctx, cancel := p.WithTimeout(5 * time.Second)
 	defer cancel()
 	if h := p.AwaitEvent(ctx, "^failpoint "+place, nil); h != nil {
 		p.Logf("%s is at %s", h, place)
-		p.Inject(fault, h, s.Duration)
+		p.Inject(fault, h, inj.Duration)
 	}
 }
 
-func (p *program) strikeAtFailpoints(s sim.Injection) {
-	s.Duration = min(s.Duration, 3*time.Second)
+func (p *program) injectAtFailpoints(inj sim.Injection) {
+	inj.Duration = min(inj.Duration, 3*time.Second)
 	for range 3 {
 		p.Sleep(2 * time.Second)
-		p.strikeAtFailpoint(s)
+		p.injectAtFailpoint(inj)
 	}
 }
 
-// outage has a part of Mesos fail for the strike's time, unless it has failed already.
-func (p *program) outage(s sim.Injection, part string, begin, end func() error) {
+// outage has a part of Mesos fail for the injection's duration, unless it has failed already.
+func (p *program) outage(inj sim.Injection, part string, begin, end func() error) {
 	if _, busy := p.busy.LoadOrStore(part, true); busy {
 		return
 	}
 	defer p.busy.Delete(part)
 	p.Logf("%s fails", part)
 	err := begin()
-	p.Sleep(s.Duration)
+	p.Sleep(inj.Duration)
 	if err := errors.Join(err, end()); err != nil {
 		p.Failf("the outage of %s: %v", part, err)
 	}
 }
 
-func (p *program) newMaster(s sim.Injection) {
+func (p *program) newMaster(inj sim.Injection) {
 	stop := func() error {
 		p.mesos.StopMaster()
 		return nil
 	}
-	p.outage(s, "the master", stop, func() error { return p.mesos.FailoverMaster(context.Background()) })
+	p.outage(inj, "the master", stop, func() error { return p.mesos.FailoverMaster(context.Background()) })
 }
 
 // lateAgent has a lost agent return to a master that is about to fail, and reach the next one after the leader does.
-func (p *program) lateAgent(s sim.Injection) {
+func (p *program) lateAgent(inj sim.Injection) {
 	p.onAgent(p.mesos.LoseAgent, func(id string) error {
 		p.mesos.CutStreams()
 		err := errors.Join(p.mesos.ReturnAgent(id), p.mesos.DisconnectAgent(id))
-		p.newMaster(s)
+		p.newMaster(inj)
 		p.Sleep(5 * time.Second)
 		return errors.Join(err, p.mesos.ReturnAgent(id))
-	})(s)
+	})(inj)
 }
 
 func (p *program) onAgent(begin, end func(id string) error) func(sim.Injection) {
-	return func(s sim.Injection) {
-		id := sim.Pick(s.RNG, p.mesos.Agents()...).ID
-		p.outage(s, id, func() error { return begin(id) }, func() error { return end(id) })
+	return func(inj sim.Injection) {
+		id := sim.Pick(inj.RNG, p.mesos.Agents()...).ID
+		p.outage(inj, id, func() error { return begin(id) }, func() error { return end(id) })
 	}
 }
 
@@ -126,22 +126,22 @@ func (p *program) cutFromMesos(h *sim.Host) (heal func()) {
 type flakiness struct {
 	faults atomic.Int32 // that are under way
 	mu     sync.Mutex
-	dice   sim.RNG
+	rng    sim.RNG
 }
 
 func (f *flakiness) pick(harms ...localmesos.Action) localmesos.Action {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.faults.Load() == 0 || f.dice.OneIn(2) {
+	if f.faults.Load() == 0 || f.rng.OneIn(2) {
 		return localmesos.Pass
 	}
-	return sim.Pick(f.dice, harms...)
+	return sim.Pick(f.rng, harms...)
 }
 
-func (p *program) flakyMesos(s sim.Injection) {
+func (p *program) flakyMesos(inj sim.Injection) {
 	p.flaky.faults.Add(1)
 	defer p.flaky.faults.Add(-1)
-	p.Sleep(max(s.Duration, 4*time.Second))
+	p.Sleep(max(inj.Duration, 4*time.Second))
 }
 
 func (p *program) onCall(call *scheduler.Call) localmesos.Action {

@@ -77,18 +77,18 @@ func (p *program) await(what string, check func(*fsm.View) error) {
 }
 
 // repeatLostRequests does what users must do after a recovery.
-func (p *program) repeatLostRequests(d sim.RNG) {
-	p.setUp(d)
+func (p *program) repeatLostRequests(rng sim.RNG) {
+	p.setUp(rng)
 	v := p.view()
 	v.After(0, func(driver *fsm.Driver) bool {
 		if j := p.ledger.jobs[driver.Name]; j != nil && j.killed && j.era < p.ledger.era.Load() {
-			p.kill(d, driver.ID)
+			p.kill(rng, driver.ID)
 		}
 		return true
 	})
 	for app := range v.Apps {
 		if app.ID != notebook {
-			p.stop(d, app.ID)
+			p.stop(rng, app.ID)
 		}
 		p.orphans = slices.DeleteFunc(p.orphans, func(f localmesos.FrameworkView) bool { return f.ID == app.Framework.ID })
 	}
@@ -130,8 +130,8 @@ func noDrivers(v *fsm.View) error {
 }
 
 // reclaimGuarantee has the notebook take all cores. A job must run all the same, although the leader dies meanwhile.
-func (p *program) reclaimGuarantee(d sim.RNG) {
-	p.scale(d, notebook, allExecutors+1)
+func (p *program) reclaimGuarantee(rng sim.RNG) {
+	p.scale(rng, notebook, allExecutors+1)
 	p.await("the notebook to fill the cluster", func(v *fsm.View) error {
 		app, _ := v.App(notebook)
 		if n := p.ledger.processes()[notebook]; n != allExecutors {
@@ -139,8 +139,8 @@ func (p *program) reclaimGuarantee(d sim.RNG) {
 		}
 		return nil
 	})
-	p.submitWithKey(d)
-	p.Sleep(d.LogUniform(time.Second, time.Minute))
+	p.submitWithKey(rng)
+	p.Sleep(rng.LogUniform(time.Second, time.Minute))
 	p.Inject("kill", p.LeadingHost(), time.Second)
 	p.await("a job to get its guaranteed room", noDrivers)
 }

@@ -23,7 +23,7 @@ type job struct {
 	takes      time.Duration // 0: it runs until it is killed
 	code       int
 	supervised bool
-	ballast    string // makes its submission larger
+	padding    string // makes its submission larger
 	era        int64  // in which it was submitted
 
 	// ledger.mu guards the rest.

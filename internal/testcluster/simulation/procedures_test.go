@@ -17,14 +17,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// restore takes the cluster back to a backup. What was acknowledged before it must remain. Finish checks that a
+// restore takes the cluster back to a backup. What was acknowledged before it must remain. FinalCheck checks that a
 // later stream is killed.
-func (p *program) restore(s sim.Injection) {
-	p.startStream(s.RNG)
+func (p *program) restore(inj sim.Injection) {
+	p.startStream(inj.RNG)
 	kept := p.ledger.acknowledged()
 	var backup bytes.Buffer
 	save := func() (meta raftstore.ArchiveMeta) {
-		p.insist(s.RNG, "a backup", func(ctx context.Context, c *client.Client) (err error) {
+		p.insist(inj.RNG, "a backup", func(ctx context.Context, c *client.Client) (err error) {
 			backup.Reset()
 			if err = c.SaveSnapshot(ctx, &backup); err == nil {
 				meta, err = raftstore.DescribeArchive(bytes.NewReader(backup.Bytes()), "")
@@ -34,8 +34,8 @@ func (p *program) restore(s sim.Injection) {
 		return meta
 	}
 	before := save()
-	dropped := p.startStream(s.RNG)
-	p.Sleep(s.Duration)
+	dropped := p.startStream(inj.RNG)
+	p.Sleep(inj.Duration)
 	p.checkJobs(p.view(), false)
 
 	p.ledger.nextEra()
@@ -62,20 +62,20 @@ func (p *program) restore(s sim.Injection) {
 }
 
 // upload checks that an acknowledged file survives a blackout, and the loss of the disk to which it was sent.
-func (p *program) upload(s sim.Injection) {
-	contents := bytes.Repeat(fmt.Append(nil, s.RNG.Uint64()), 500)
+func (p *program) upload(inj sim.Injection) {
+	contents := bytes.Repeat(fmt.Append(nil, inj.RNG.Uint64()), 500)
 	hash := fmt.Sprintf("%x", sha256.Sum256(contents))
-	err := p.OperatorCall(s.Victim, "upload", time.Minute, func(ctx context.Context, process *sim.Process) error {
+	err := p.OperatorCall(inj.Victim, "upload", time.Minute, func(ctx context.Context, process *sim.Process) error {
 		return nodeOf(process).Uploads().Put(ctx, "", hash, int64(len(contents)), bytes.NewReader(contents))
 	})
 	if err != nil {
 		return
 	}
 	restart := p.Stop(sim.PowerLoss, p.Hosts()...)
-	p.Inject("new-disk", s.Victim, 0)
+	p.Inject("new-disk", inj.Victim, 0)
 	restart()
 	p.WaitFor(5*time.Minute, "the uploaded file", func() error {
-		return p.Call(s.Victim, "download", time.Minute, func(ctx context.Context, process *sim.Process) error {
+		return p.Call(inj.Victim, "download", time.Minute, func(ctx context.Context, process *sim.Process) error {
 			r, _, err := nodeOf(process).Uploads().Open(ctx, hash)
 			if err != nil {
 				return err
@@ -83,7 +83,7 @@ func (p *program) upload(s sim.Injection) {
 			defer r.Close()
 			got, err := io.ReadAll(r)
 			if err == nil && !bytes.Equal(got, contents) {
-				p.Failf("%s serves other contents than were uploaded", s.Victim)
+				p.Failf("%s serves other contents than were uploaded", inj.Victim)
 			}
 			return err
 		})
@@ -91,20 +91,20 @@ func (p *program) upload(s sim.Injection) {
 }
 
 // unhealthy checks that no node calls another one healthy that has been out of order for a while.
-func (p *program) unhealthy(s sim.Injection) {
+func (p *program) unhealthy(inj sim.Injection) {
 	const noticed = 10 * time.Second
-	fault := sim.Pick(s.RNG, "kill", "power", "freeze", "isolate", "deaf", "mute")
+	fault := sim.Pick(inj.RNG, "kill", "power", "freeze", "isolate", "deaf", "mute")
 	var calls sync.WaitGroup
 	defer calls.Wait()
-	calls.Go(func() { p.Inject(fault, s.Victim, noticed+3*time.Second) })
+	calls.Go(func() { p.Inject(fault, inj.Victim, noticed+3*time.Second) })
 	p.Sleep(noticed)
 	check := func(ctx context.Context, c *client.Client) error {
 		cluster, err := c.Cluster(ctx)
 		if err != nil || cluster.Problem != "" || cluster.Leader == "" {
 			return err
 		}
-		if slices.ContainsFunc(cluster.Nodes, func(n api.ClusterNode) bool { return n.ID == s.Victim.ID && n.Healthy }) {
-			p.Failf("%s is reported as healthy despite the fault %q: %+v", s.Victim, fault, cluster)
+		if slices.ContainsFunc(cluster.Nodes, func(n api.ClusterNode) bool { return n.ID == inj.Victim.ID && n.Healthy }) {
+			p.Failf("%s is reported as healthy despite the fault %q: %+v", inj.Victim, fault, cluster)
 		}
 		return nil
 	}
@@ -132,8 +132,8 @@ func (p *program) handover(sim.Injection) {
 }
 
 // unanswered keeps a leader from learning that a submission was committed, for longer than a request may wait.
-func (p *program) unanswered(s sim.Injection) {
-	h, j := p.LeadingHost(), p.newJob(s.RNG)
+func (p *program) unanswered(inj sim.Injection) {
+	h, j := p.LeadingHost(), p.newJob(inj.RNG)
 	var user sync.WaitGroup
 	defer user.Wait()
 	user.Go(func() { _ = p.ask(context.Background(), h, p.submit(j, "")) }) // the ledger has the outcome
@@ -142,13 +142,13 @@ func (p *program) unanswered(s sim.Injection) {
 }
 
 // forgetfulRecovery starts a stream while the node that will survive is cut off.
-func (p *program) forgetfulRecovery(s sim.Injection) {
-	other, j := p.Others(s.Victim)[0], p.ledger.add(&job{supervised: true})
+func (p *program) forgetfulRecovery(inj sim.Injection) {
+	other, j := p.Others(inj.Victim)[0], p.ledger.add(&job{supervised: true})
 	var user sync.WaitGroup
 	defer user.Wait()
 	user.Go(func() {
 		p.Sleep(time.Second)
 		_ = p.ask(context.Background(), other, p.submit(j, "")) // the ledger has the outcome
 	})
-	p.Inject("recovery", s.Victim, 3*time.Second)
+	p.Inject("recovery", inj.Victim, 3*time.Second)
 }

@@ -75,13 +75,13 @@ type program struct {
 	states  sync.Map // the latest *fsm.State of each *sim.Host
 	busy    sync.Map // the parts of Mesos that have a fault
 
-	slips    sync.Map // see configure
-	mesosNet *simnet.Process
+	misconfigurations sync.Map // see configure
+	mesosNet          *simnet.Process
 }
 
 func newProgram(w *sim.World) sim.Program {
 	p := &program{World: w, clients: w.Net.Start(clientHost), ledger: newLedger(w)}
-	p.flaky.dice = w.NewRNG("messages")
+	p.flaky.rng = w.NewRNG("messages")
 	network := w.Net.Start(mesosHost)
 	p.mesosNet = network
 	w.T.Cleanup(func() {
@@ -113,7 +113,7 @@ func (p *program) Start(process *sim.Process, cfg raftstore.Config) (sim.Node, e
 	failpoint := func(ctx context.Context, name string) error {
 		p.ledger.keepStates()
 		p.Emit(h, "failpoint "+name)
-		retry.Sleep(ctx, time.Microsecond) // so that a fault strikes before the next step
+		retry.Sleep(ctx, time.Microsecond) // so that a fault can hit before the next step
 		return nil
 	}
 	n, err := node.Start(process.Ctx, p.configure(h, node.Config{

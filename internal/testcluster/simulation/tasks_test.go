@@ -14,31 +14,31 @@ import (
 
 // runTask has several workers of a scheduler ask for the same named run, again and again. Its records are deleted soon after their
 // end, so later requests depend on outcomes. Every driver but the last must have ended without success.
-func (p *program) runTask(d sim.RNG) {
-	run, era := api.NamedRun{Name: fmt.Sprint("task", d.Uint32())}, p.ledger.era.Load()
+func (p *program) runTask(rng sim.RNG) {
+	run, era := api.NamedRun{Name: fmt.Sprint("task", rng.Uint32())}, p.ledger.era.Load()
 	var named sync.Map // the drivers in all responses
 	var workers sync.WaitGroup
 	for range 2 {
-		d := d.Fork()
+		rng := rng.Fork()
 		workers.Go(func() {
 			for range 3 {
-				r := submission(run.Name, "task "+run.Name+" "+sim.Pick(d, "succeeds", "fails"))
+				r := submission(run.Name, "task "+run.Name+" "+sim.Pick(rng, "succeeds", "fails"))
 				r.SparkProperties["spark.mesos.dispatcher.driver.keepFor"] = "3s"
-				p.insist(d, "a try of "+run.Name, func(ctx context.Context, c *client.Client) error {
+				p.insist(rng, "a try of "+run.Name, func(ctx context.Context, c *client.Client) error {
 					answer, err := c.SubmitRun(ctx, r, run, "")
 					if err == nil {
 						named.Store(answer.SubmissionID, true)
 					}
 					return err
 				})
-				p.Sleep(d.LogUniform(time.Millisecond, 6*time.Second))
+				p.Sleep(rng.LogUniform(time.Millisecond, 6*time.Second))
 			}
 		})
 	}
 	workers.Wait()
 	var unfailed []any
 	for id := range named.Range {
-		p.insist(d, "the state of a task's driver", func(ctx context.Context, c *client.Client) error {
+		p.insist(rng, "the state of a task's driver", func(ctx context.Context, c *client.Client) error {
 			driver, err := c.Lookup(ctx, id.(string))
 			if !p.ledger.unbrokenSince(era) {
 				return nil

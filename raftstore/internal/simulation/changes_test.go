@@ -245,10 +245,10 @@ func (c *change) interrupt(operator *sync.WaitGroup) {
 	})
 	defer revive()
 
-	sound := c.Others(append(victims, c.subject)...)
+	healthy := c.Others(append(victims, c.subject)...)
 	subjectIsUp := !slices.Contains(victims, c.subject)
 	haveMajority := func(role sim.Role) bool {
-		up, all := len(sound), len(nodes)-1
+		up, all := len(healthy), len(nodes)-1
 		if role == sim.Voter {
 			all++
 			if subjectIsUp && !c.moves {
@@ -259,18 +259,18 @@ func (c *change) interrupt(operator *sync.WaitGroup) {
 	}
 	if !haveMajority(c.from) || !haveMajority(c.to) {
 		revive()
-		sound = c.Others(c.subject)
+		healthy = c.Others(c.subject)
 	}
-	c.CheckServing(afterOverlappingFaults, sound...)
+	c.CheckServing(afterOverlappingFaults, healthy...)
 	if !subjectIsUp && c.to != sim.Removed { // Join calls the node
 		revive()
 	}
 	operator.Wait()
 	c.WaitFor(afterOverlappingFaults, "the change to be finished", func() error {
-		if err := c.AssignRole(sound[0], c.subject, c.to); c.to != sim.Removed || !errors.Is(err, raftstore.ErrUnknownMember) {
+		if err := c.AssignRole(healthy[0], c.subject, c.to); c.to != sim.Removed || !errors.Is(err, raftstore.ErrUnknownMember) {
 			return err
 		}
 		return nil // the first attempt has removed it
 	})
-	c.CheckServing(sim.ServeTimeout, sound...)
+	c.CheckServing(sim.ServeTimeout, healthy...)
 }

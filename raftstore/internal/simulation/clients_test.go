@@ -22,10 +22,10 @@ func (p *program) RunWorkload(ctx context.Context) {
 	var requests sync.WaitGroup
 	defer requests.Wait()
 	requests.Go(func() { p.testDeposedLeaders(ctx) })
-	d := p.NewRNG("clients")
-	for retry.Sleep(ctx, d.LogUniform(time.Millisecond, 300*time.Millisecond)) {
-		request := sim.Pick(d, p.sendOne, p.sendOne, p.sendOne, p.sendMany, p.sendWithKey, p.readOnce, p.readOnce, p.watch)
-		own := d.Fork()
+	rng := p.NewRNG("clients")
+	for retry.Sleep(ctx, rng.LogUniform(time.Millisecond, 300*time.Millisecond)) {
+		request := sim.Pick(rng, p.sendOne, p.sendOne, p.sendOne, p.sendMany, p.sendWithKey, p.readOnce, p.readOnce, p.watch)
+		own := rng.Fork()
 		requests.Go(func() { request(sim.Pick(own, p.Hosts()...), own) })
 	}
 }
@@ -76,33 +76,35 @@ func (p *program) read(ctx context.Context, process *sim.Process) error {
 	return nodeOf(process).Read(ctx, func(s *state) { check(s.Digest) })
 }
 
-func (p *program) readOnce(h *sim.Host, d sim.RNG) { p.call(h, "Read", d.ClientTimeout(), p.read) }
+func (p *program) readOnce(h *sim.Host, rng sim.RNG) { p.call(h, "Read", rng.ClientTimeout(), p.read) }
 
 // sendOne sends a command, and reads from any node as soon as it is acknowledged.
-func (p *program) sendOne(h *sim.Host, d sim.RNG) {
+func (p *program) sendOne(h *sim.Host, rng sim.RNG) {
 	c := p.newCommand()
-	c.Ballast = strings.Repeat("b", sim.Pick(d, 0, 0, 1500)) // a write of several sectors can tear
-	if d.OneIn(4) {
-		c.Remind = d.LogUniform(time.Millisecond, maxReminder)
+	c.Ballast = strings.Repeat("b", sim.Pick(rng, 0, 0, 1500)) // a write of several sectors can tear
+	if rng.OneIn(4) {
+		c.Remind = rng.LogUniform(time.Millisecond, maxReminder)
 	}
-	p.call(h, "Do", d.ClientTimeout(), func(ctx context.Context, process *sim.Process) error {
+	p.call(h, "Do", rng.ClientTimeout(), func(ctx context.Context, process *sim.Process) error {
 		_, err := p.do(ctx, process, c)
 		return err
 	})
-	p.readOnce(sim.Pick(d, p.Hosts()...), d)
+	p.readOnce(sim.Pick(rng, p.Hosts()...), rng)
 }
 
-func (p *program) sendMany(h *sim.Host, d sim.RNG) { p.doAll(h, d.ClientTimeout(), 2+d.IntN(5), 0) }
+func (p *program) sendMany(h *sim.Host, rng sim.RNG) {
+	p.doAll(h, rng.ClientTimeout(), 2+rng.IntN(5), 0)
+}
 
 // flood fills several batches at once, by their bytes or by their number of commands.
-func (p *program) flood(s sim.Injection) {
+func (p *program) flood(inj sim.Injection) {
 	count, size := 4, 200_000
-	if s.RNG.OneIn(4) {
+	if inj.RNG.OneIn(4) {
 		count, size = 1500, 0
 	}
 	var callers sync.WaitGroup
 	for range 4 {
-		callers.Go(func() { p.doAll(s.Victim, s.Duration, count, size) })
+		callers.Go(func() { p.doAll(inj.Victim, inj.Duration, count, size) })
 	}
 	callers.Wait()
 }
@@ -137,17 +139,17 @@ func (p *program) restoredSince(restores int64) bool {
 }
 
 // sendWithKey repeats a command on several nodes. The history notices if it is executed twice.
-func (p *program) sendWithKey(h *sim.Host, d sim.RNG) {
+func (p *program) sendWithKey(h *sim.Host, rng sim.RNG) {
 	c := p.newCommand()
 	for range 2 {
-		p.call(h, "DoWithKey", d.ClientTimeout(), func(ctx context.Context, process *sim.Process) error {
+		p.call(h, "DoWithKey", rng.ClientTimeout(), func(ctx context.Context, process *sim.Process) error {
 			t, err := nodeOf(process).DoWithKey(ctx, c.ID, c)
 			if err == nil {
 				p.history.answered(c.ID, t, nil)
 			}
 			return err
 		})
-		p.Sleep(d.LogUniform(time.Millisecond, 3*time.Second))
-		h = sim.Pick(d, p.Hosts()...)
+		p.Sleep(rng.LogUniform(time.Millisecond, 3*time.Second))
+		h = sim.Pick(rng, p.Hosts()...)
 	}
 }

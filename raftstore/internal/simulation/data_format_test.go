@@ -15,10 +15,10 @@ import (
 )
 
 // switchDataFormat restarts each node with Config.DataFormat 2, the victim last. All must then complete the switch.
-func (p *program) switchDataFormat(s sim.Injection) {
+func (p *program) switchDataFormat(inj sim.Injection) {
 	p.dataFormat.Store(2)
-	for _, h := range append(p.Others(s.Victim), s.Victim) {
-		p.Sleep(min(s.Duration, time.Second))
+	for _, h := range append(p.Others(inj.Victim), inj.Victim) {
+		p.Sleep(min(inj.Duration, time.Second))
 		p.Stop(sim.Shutdown, h)()
 	}
 	p.WaitFor(5*time.Minute, "the switch of data formats", func() error {

@@ -11,8 +11,8 @@ import (
 
 // mistakenRecovery recovers a node while the others serve, and then restarts those. None of them may stop. The
 // recovered node has no clients.
-func (p *program) mistakenRecovery(s sim.Injection) {
-	h, others := s.Victim, p.Others(s.Victim)
+func (p *program) mistakenRecovery(inj sim.Injection) {
+	h, others := inj.Victim, p.Others(inj.Victim)
 	defer p.Stop(sim.Shutdown, h)()
 	defer p.Inject("new-disk", h, 0)
 	net := p.Net.Start(h.ID)
@@ -26,27 +26,27 @@ func (p *program) mistakenRecovery(s sim.Injection) {
 		p.Failf("the recovery of %s: %v", h, err)
 	}
 	restart := func() {}
-	if s.RNG.OneIn(2) { // they hear of it only after an outage
+	if inj.RNG.OneIn(2) { // they hear of it only after an outage
 		p.Sleep(sim.ServeTimeout)
 		restart = p.Stop(sim.Kill, others...)
 	}
 	node, err := raftstore.Replicate(p.T.Context(), cfg, apply)
-	s.SleepThenHeal(restart)
+	inj.SleepThenHeal(restart)
 	if err != nil {
 		p.Failf("the start of %s: %v", h, err)
 		return
 	}
 	defer node.Crash()
 	p.Sleep(sim.ServeTimeout)
-	s.SleepThenHeal(p.Stop(sim.Pick(s.RNG, sim.Shutdown, sim.PowerLoss), others...))
+	inj.SleepThenHeal(p.Stop(sim.Pick(inj.RNG, sim.Shutdown, sim.PowerLoss), others...))
 	p.CheckServing(2*sim.ServeTimeout, others...)
 }
 
-func TestOneClusterRemainsAfterASlip(t *testing.T) {
-	for _, slip := range []string{"emptied", "old-nodes", "sole-founder", "mistaken-recovery"} {
-		scenario(t, slip, func(w *sim.World) {
+func TestOneClusterRemainsAfterAnOperatorsMistake(t *testing.T) {
+	for _, mistake := range []string{"emptied", "old-nodes", "sole-founder", "mistaken-recovery"} {
+		scenario(t, mistake, func(w *sim.World) {
 			for _, victim := range []func() *sim.Host{w.LeadingHost, w.Follower} {
-				w.Inject(slip, victim(), time.Second)
+				w.Inject(mistake, victim(), time.Second)
 				w.AwaitHealthy()
 			}
 		})

@@ -113,11 +113,12 @@ func (p *program) Faults() []sim.Fault {
 }
 
 // restore takes a backup, goes on, and restores it. Its caller often gives up halfway.
-func (p *program) restore(s sim.Injection) {
+func (p *program) restore(inj sim.Injection) {
 	var archive bytes.Buffer
 	var saved digest
 	var later transition
-	err := p.OperatorCall(sim.Pick(s.RNG, p.Hosts()...), "backup", 5*time.Second, func(ctx context.Context, process *sim.Process) (err error) {
+	source := sim.Pick(inj.RNG, p.Hosts()...)
+	err := p.OperatorCall(source, "backup", 5*time.Second, func(ctx context.Context, process *sim.Process) (err error) {
 		check := p.history.beginRead("the backup of " + process.Host.ID)
 		if err := process.Store.SaveSnapshot(ctx, &archive); err != nil {
 			return err
@@ -130,15 +131,15 @@ func (p *program) restore(s sim.Injection) {
 	if err != nil {
 		return
 	}
-	p.Sleep(s.Duration)
+	p.Sleep(inj.Duration)
 	p.restores.Add(1)
 	defer p.restores.Add(1)
 	p.history.mayReturnTo(saved, true)
 	defer p.history.mayReturnTo(saved, false)
-	err = s.Restore(&archive)
+	err = inj.Restore(&archive)
 	var now transition
 	p.WaitFor(2*time.Minute, "a command after the restore", func() error {
-		return p.Call(s.Victim, "Do", time.Second, func(ctx context.Context, process *sim.Process) (err error) {
+		return p.Call(inj.Victim, "Do", time.Second, func(ctx context.Context, process *sim.Process) (err error) {
 			now, err = p.do(ctx, process, p.newCommand())
 			return err
 		})

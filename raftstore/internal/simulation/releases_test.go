@@ -50,12 +50,12 @@ func (p *program) changeRelease(id string) {
 }
 
 // rollOut restarts each node with the other release, and then takes that back on one or more.
-func (p *program) rollOut(s sim.Injection) {
-	hosts := append(p.Others(s.Victim), s.Victim)
-	for _, h := range append(hosts, hosts[s.RNG.IntN(len(hosts)):]...) {
+func (p *program) rollOut(inj sim.Injection) {
+	hosts := append(p.Others(inj.Victim), inj.Victim)
+	for _, h := range append(hosts, hosts[inj.RNG.IntN(len(hosts)):]...) {
 		p.changeRelease(h.ID)
-		p.Stop(sim.Pick(s.RNG, sim.Shutdown, sim.Kill), h)()
-		p.Sleep(min(s.Duration, time.Second))
+		p.Stop(sim.Pick(inj.RNG, sim.Shutdown, sim.Kill), h)()
+		p.Sleep(min(inj.Duration, time.Second))
 	}
 }
 

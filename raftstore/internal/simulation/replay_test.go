@@ -15,22 +15,22 @@ func TestTheWaitOfARollingRestartOutlastsTheReplay(t *testing.T) {
 }
 
 // slowReplay restarts a node whose replay takes a while. The leader must not vouch for it before that has ended.
-func (p *program) slowReplay(s sim.Injection) {
-	h := s.Victim
+func (p *program) slowReplay(inj sim.Injection) {
+	h := inj.Victim
 	restart := p.Stop(sim.Shutdown, h)
 	p.Sleep(5 * time.Second)
 	var committed uint64
 	if leader := p.Leader(); leader != nil {
 		committed = leader.Store.AppliedIndex()
 	}
-	p.replayEnds.Store(h, time.Now().Add(min(s.Duration, 3*time.Second)))
+	p.replayEnds.Store(h, time.Now().Add(min(inj.Duration, 3*time.Second)))
 	restart()
 	fit := func(m raftstore.Member) bool { return m.ID == h.ID && m.Healthy && m.CannotLead == "" }
 	p.WaitFor(5*time.Minute, h.ID+" to be fit", func() error {
 		if leader := p.Leader(); leader == nil || !slices.ContainsFunc(leader.Store.Status().Members, fit) {
 			return fmt.Errorf("no leader vouches for %s", h)
 		}
-		// An accident may have restarted it again, which the leader cannot know at once.
+		// A concurrent fault may have restarted it again, which the leader cannot know at once.
 		if process := h.Process(); process != nil && time.Now().Before(p.replayEnd(h)) && process.Store.AppliedIndex() < committed {
 			p.Failf("%s is reported as fit at entry %d of %d", h, process.Store.AppliedIndex(), committed)
 		}

@@ -14,7 +14,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/liveness"
 )
 
-// scenario runs a script on three sound nodes with the default settings, under all checks of the simulation.
+// scenario runs a script on three healthy nodes with the default settings, under all checks of the simulation.
 func scenario(t *testing.T, name string, script func(w *sim.World)) {
 	t.Run(name, func(t *testing.T) {
 		sim.Run(t, 1, sim.DefaultHardware, withDefaults, func(w *sim.World) {

@@ -78,7 +78,7 @@ type outside struct {
 	ending   atomic.Bool
 
 	mu        sync.Mutex
-	dice      *rand.Rand
+	rng       *rand.Rand
 	handlers  []http.Handler
 	outcomes  map[int64]error
 	messages  map[string]order // by id
@@ -90,7 +90,7 @@ type outside struct {
 func (o *outside) roll(n int) int {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.dice.IntN(n)
+	return o.rng.IntN(n)
 }
 
 // RoundTrip is a bad load balancer. It delays responses and cuts them off.
@@ -98,7 +98,7 @@ func (o *outside) RoundTrip(r *http.Request) (*http.Response, error) {
 	o.mu.Lock()
 	handler := http.NotFoundHandler()
 	if len(o.handlers) > 0 {
-		handler = o.handlers[o.dice.IntN(len(o.handlers))]
+		handler = o.handlers[o.rng.IntN(len(o.handlers))]
 	}
 	o.mu.Unlock()
 	ctx, cancel := context.WithTimeout(r.Context(), time.Second)
@@ -226,7 +226,7 @@ func TestAServiceKeepsItsPromises(t *testing.T) {
 			Runs: *serviceRuns, Seed: uint64(1 + 1000*i),
 			Begin: func() {
 				*o = outside{
-					lossless: lossless, dice: rand.New(rand.NewPCG(1, 2)),
+					lossless: lossless, rng: rand.New(rand.NewPCG(1, 2)),
 					outcomes: map[int64]error{}, messages: map[string]order{}, delivered: map[int64]string{},
 				}
 			},

@@ -39,15 +39,15 @@ func (p *program) keepCursor(c cursor) {
 	}
 }
 
-func (c *cursors) pick(d sim.RNG) cursor {
+func (c *cursors) pick(rng sim.RNG) cursor {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return sim.Pick(d, c.list...)
+	return sim.Pick(rng, c.list...)
 }
 
 // watch follows a node for a while, from its current state or from where any watcher has been.
-func (p *program) watch(h *sim.Host, d sim.RNG) {
-	p.call(h, "Watch", d.LogUniform(100*time.Millisecond, 5*time.Second), func(ctx context.Context, process *sim.Process) (err error) {
+func (p *program) watch(h *sim.Host, rng sim.RNG) {
+	p.call(h, "Watch", rng.LogUniform(100*time.Millisecond, 5*time.Second), func(ctx context.Context, process *sim.Process) (err error) {
 		var at cursor
 		check := p.history.beginRead(h.ID)
 		if at.index, err = nodeOf(process).ReadWithIndex(ctx, func(s *state) { at.state = s.Digest }); err != nil {
@@ -55,10 +55,10 @@ func (p *program) watch(h *sim.Host, d sim.RNG) {
 		}
 		check(at.state)
 		p.keepCursor(at)
-		if d.OneIn(2) {
-			at = p.cursors.pick(d)
+		if rng.OneIn(2) {
+			at = p.cursors.pick(rng)
 		}
-		return p.follow(ctx, process, at, d.OneIn(2))
+		return p.follow(ctx, process, at, rng.OneIn(2))
 	})
 }
 

@@ -23,7 +23,7 @@ import (
 
 func main() {
 	only := flag.String("run", "", "use only the patches whose paths match this pattern")
-	limit := flag.Duration("time", 15*time.Minute, "how long the simulation may search for each bug")
+	timeout := flag.Duration("time", 15*time.Minute, "how long the simulation may search for each bug")
 	flag.Parse()
 	log.SetFlags(0)
 	pattern, err := regexp.Compile(*only)
@@ -44,7 +44,7 @@ func main() {
 	}
 	found := 0
 	for _, b := range bugs {
-		report, err := b.search(*limit)
+		report, err := b.search(*timeout)
 		if err == nil {
 			found++
 		}
@@ -56,23 +56,25 @@ func main() {
 	}
 }
 
-// bug is a patch that brings a fault back.
+// bug is a planted bug: a patch that a simulation must detect.
 type bug struct {
-	path   string
-	pkg    string // with the simulation
-	patch  []byte
-	expect *regexp.Regexp
+	path     string // of the patch file, relative to the repository's root
+	pkg      string // the package whose TestSimulation must detect the bug
+	patch    []byte
+	expected *regexp.Regexp // matches the failure that the bug must cause
 }
 
 func (b bug) name() string { return strings.TrimSuffix(filepath.Base(b.path), ".patch") }
 
 var (
+	// expectLine and fileLine match lines of a patch. seedLine and failureLine match the output of go test.
 	expectLine  = regexp.MustCompile(`(?m)^Expect: (.+)$`)
 	fileLine    = regexp.MustCompile(`(?m)^--- a/(.+)$`)
 	seedLine    = regexp.MustCompile(`(?m)^=== RUN .*seed=`)
 	failureLine = regexp.MustCompile(`(?m)(?:simulation failed|^panic): (.+)$`)
 )
 
+// findBugs reads all patches in the testdata/bugs directories below the working directory.
 func findBugs() (bugs []bug, err error) {
 	err = filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
 		pkg, _, found := strings.Cut(path, "/testdata/bugs/")
@@ -87,14 +89,15 @@ func findBugs() (bugs []bug, err error) {
 		if line == nil {
 			return fmt.Errorf("%s needs a line with \"Expect: \" and a pattern for the failure", path)
 		}
-		b.expect, err = regexp.Compile(string(line[1]))
+		b.expected, err = regexp.Compile(string(line[1]))
 		bugs = append(bugs, b)
 		return err
 	})
 	return bugs, err
 }
 
-// plant writes patched copies of the files into dir, and returns the argument for go's -overlay.
+// plant writes patched copies of the affected files into dir, and returns the path of a file for go's -overlay flag.
+// The overlay makes the compiler use the copies, so the checkout is never modified.
 func (b bug) plant(dir string) (string, error) {
 	copies := make(map[string]string)
 	for _, line := range fileLine.FindAllSubmatch(b.patch, -1) {
@@ -105,7 +108,7 @@ func (b bug) plant(dir string) (string, error) {
 			return "", err
 		}
 	}
-	apply := exec.Command("git", "-C", dir, "apply", "-C1")
+	apply := exec.Command("git", "-C", dir, "apply", "-C1") // -C1 tolerates changes to all but the nearest context
 	apply.Stdin = bytes.NewReader(b.patch)
 	if out, err := apply.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("%s does not apply; plant its bug again, and replace its diff with that of `git diff`: %w\n%s", b.path, err, out)
@@ -115,8 +118,9 @@ func (b bug) plant(dir string) (string, error) {
 	return overlay, errors.Join(err, os.WriteFile(overlay, data, 0o600))
 }
 
-// search tries one seed after another, and describes the first failure.
-func (b bug) search(limit time.Duration) (string, error) {
+// search runs the simulation with the bug planted, on one seed after another until the timeout. It describes the first
+// failure, or returns an error if there is none or if it is not the expected one.
+func (b bug) search(timeout time.Duration) (string, error) {
 	dir, err := os.MkdirTemp("", "planted")
 	if err != nil {
 		return "", err
@@ -128,15 +132,17 @@ func (b bug) search(limit time.Duration) (string, error) {
 	}
 	test := exec.Command("go", "test", "-overlay", overlay, "-vet=off", "-count=1", "-v", "-failfast", "-timeout=0",
 		"-run=^TestSimulation$", b.pkg)
-	test.Env = append(os.Environ(), "SEED="+cmp.Or(os.Getenv("SEED"), "1"), "TIME="+limit.String())
+	test.Env = append(os.Environ(), "SEED="+cmp.Or(os.Getenv("SEED"), "1"), "TIME="+timeout.String())
 	out, err := test.CombinedOutput()
 	seeds := len(seedLine.FindAll(out, -1))
+	// A test that passes has missed the bug. One that fails without a failure line has not run, as after a compile
+	// error.
 	switch failure := failureLine.FindSubmatch(out); {
 	case err == nil:
 		return "", fmt.Errorf("MISSED in %d seeds", seeds)
 	case failure == nil:
 		return "", fmt.Errorf("NOT RUN: %w\n%s", err, out)
-	case !b.expect.Match(failure[1]):
+	case !b.expected.Match(failure[1]):
 		return "", fmt.Errorf("UNEXPECTED after %d seeds: %s", seeds, failure[1])
 	default:
 		return fmt.Sprintf("found after %d seeds: %.100s", seeds, failure[1]), nil

@@ -17,43 +17,49 @@ const sectorSize = 512
 
 var zeroSector [sectorSize]byte
 
-// inode says how a file or directory differs from what the disk has stored.
+// inode tracks how a real file or directory, which plays the part of the page cache, differs from what the simulated
+// disk has stored durably. Disk.mu guards it, and must be held for all functions in this file that take a Disk or an
+// inode.
 type inode struct {
 	file  *os.File // keeps a deleted file readable, and its number from being reused
 	isDir bool
 
-	names   map[string]*inode // of a directory, at its latest sync
-	size    int64             // of a file, at its latest sync
-	sectors map[int64]sector  // by offset
+	names   map[string]*inode // the entries of a directory at its latest sync
+	size    int64             // the size of a file at its latest sync
+	sectors map[int64]sector  // the dirty sectors of a file, by offset
 
-	// The offsets of the furthest complete write of data, and of the furthest one that was synced.
+	// lastWrite is the highest offset at which a successful write of nonzero data has begun, and lastSynced is its
+	// value at the latest sync. CorruptSector needs them to spare the last write to a log.
 	lastWrite, lastSynced int64
 }
 
-// sector is a sector whose latest write has not reached the disk.
+// sector is a dirty sector: one whose latest write has not reached the disk.
 type sector struct {
-	stored []byte
-	// dropped means that its sync has failed. As on Linux, later syncs ignore it until it is written again.
+	stored []byte // the durable contents, which a power failure can bring back
+	// dropped means that a sync of the sector has failed. As on Linux, later syncs ignore it until it is written again.
 	dropped bool
 }
 
-func numberOf(info fs.FileInfo) uint64 { return info.Sys().(*syscall.Stat_t).Ino }
+func inodeNumber(info fs.FileInfo) uint64 { return info.Sys().(*syscall.Stat_t).Ino }
 
-// inodeOf also finds a known file that has been renamed or removed since it was opened.
+// inodeOf returns the inode of an open file. Unlike inodeAt, it also finds a known file that has been renamed or
+// removed since it was opened.
 func (d *Disk) inodeOf(f *os.File) (*inode, error) {
 	info, err := f.Stat()
 	if err != nil {
 		return nil, err
 	}
-	if known := d.inodes[numberOf(info)]; known != nil {
+	if known := d.inodes[inodeNumber(info)]; known != nil {
 		return known, nil
 	}
 	return d.inodeAt(f.Name())
 }
 
+// inodeAt returns the inode at path. If the disk has not seen it yet, it starts tracking it as one of which nothing is
+// durable.
 func (d *Disk) inodeAt(path string) (*inode, error) {
-	if info, err := os.Stat(path); err == nil && d.inodes[numberOf(info)] != nil { // much cheaper than opening it
-		return d.inodes[numberOf(info)], nil
+	if info, err := os.Stat(path); err == nil && d.inodes[inodeNumber(info)] != nil { // much cheaper than opening it
+		return d.inodes[inodeNumber(info)], nil
 	}
 	f, err := os.Open(path)
 	if err != nil {
@@ -63,7 +69,7 @@ func (d *Disk) inodeAt(path string) (*inode, error) {
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	number := numberOf(info)
+	number := inodeNumber(info)
 	if known := d.inodes[number]; known != nil {
 		return known, f.Close()
 	}
@@ -71,7 +77,7 @@ func (d *Disk) inodeAt(path string) (*inode, error) {
 	return d.inodes[number], nil
 }
 
-// list returns the current contents of a directory.
+// list returns the current entries of a directory, whether or not they are synced.
 func (d *Disk) list(dir string) (map[string]*inode, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -91,7 +97,7 @@ func (d *Disk) list(dir string) (map[string]*inode, error) {
 	return names, nil
 }
 
-// persist has the effect of a successful sync.
+// persist makes the file or directory at path durable, as a successful sync does.
 func (d *Disk) persist(path string) error {
 	node, err := d.inodeAt(path)
 	if err != nil {
@@ -100,6 +106,7 @@ func (d *Disk) persist(path string) error {
 	return d.persistInode(node, path)
 }
 
+// persistInode is like persist for a known inode. path is only needed for a directory.
 func (d *Disk) persistInode(node *inode, path string) (err error) {
 	if node.isDir {
 		node.names, err = d.list(path)
@@ -111,7 +118,7 @@ func (d *Disk) persistInode(node *inode, path string) (err error) {
 	return err
 }
 
-// dropDirty has the effect of a failed sync.
+// dropDirty marks all dirty sectors as dropped, as a failed sync does.
 func (n *inode) dropDirty() {
 	for offset, s := range n.sectors {
 		n.sectors[offset] = sector{stored: s.stored, dropped: true}
@@ -119,7 +126,7 @@ func (n *inode) dropDirty() {
 	n.lastWrite = n.lastSynced
 }
 
-// beforeWrite saves the sectors that a write is about to change.
+// beforeWrite saves the durable contents of the sectors that a write of p at offset is about to change.
 func (n *inode) beforeWrite(p []byte, offset int64) error {
 	start := offset / sectorSize * sectorSize
 	end := (offset + int64(len(p)) + sectorSize - 1) / sectorSize * sectorSize

@@ -13,7 +13,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/durable"
 )
 
-// mount is the disk as one process sees it. Once that process is dead, all its calls fail.
+// mount is the disk as one process sees it. It implements durable.Device. Once that process is dead, all writes and
+// syncs fail with errDead.
 type mount struct {
 	disk *Disk
 	dir  string
@@ -23,7 +24,7 @@ var _ durable.Device = (*mount)(nil)
 
 var errDead = fmt.Errorf("the process is dead: %w", syscall.EIO)
 
-// locked calls f with the disk locked, unless the process is dead.
+// locked calls f with Disk.mu held. If the process is dead, it returns errDead instead.
 func (m *mount) locked(f func(d *Disk) error) error {
 	m.disk.mu.Lock()
 	defer m.disk.mu.Unlock()
@@ -33,23 +34,26 @@ func (m *mount) locked(f func(d *Disk) error) error {
 	return f(m.disk)
 }
 
+// SegmentSize returns Options.SegmentSize if that is set.
 func (m *mount) SegmentSize(usual int) int { return cmp.Or(m.disk.opts.SegmentSize, usual) }
 
+// WriteAt writes to the real file at once, and marks the sectors as dirty. A full disk writes a random prefix of p, and
+// then fails.
 func (m *mount) WriteAt(f *os.File, p []byte, offset int64) (n int, err error) {
 	err = m.locked(func(d *Disk) error {
 		node, err := d.inodeOf(f)
 		if err != nil {
 			return err
 		}
-		var full error
+		var fullErr error
 		if d.condition.Full {
-			p, full = p[:d.dice.IntN(len(p)+1)], syscall.ENOSPC
+			p, fullErr = p[:d.rng.IntN(len(p)+1)], syscall.ENOSPC
 		}
 		if err := node.beforeWrite(p, offset); err != nil {
 			return err
 		}
 		n, err = f.WriteAt(p, offset)
-		if err = cmp.Or(err, full); err == nil && !isZero(p) {
+		if err = cmp.Or(err, fullErr); err == nil && !isZero(p) {
 			node.lastWrite = max(node.lastWrite, offset)
 		}
 		return err
@@ -57,14 +61,15 @@ func (m *mount) WriteAt(f *os.File, p []byte, offset int64) (n int, err error) {
 	return n, err
 }
 
+// Sync waits for the disk's latency, and then makes f durable, unless the sync is to fail.
 func (m *mount) Sync(f *os.File) error {
-	m.await(f.Name())
+	m.awaitSync(f.Name())
 	return m.locked(func(d *Disk) error {
 		node, err := d.inodeOf(f)
 		if err != nil {
 			return err
 		}
-		if err := d.failure(!node.isDir); err != nil {
+		if err := d.syncError(!node.isDir); err != nil {
 			node.dropDirty()
 			return &fs.PathError{Op: "sync", Path: f.Name(), Err: err}
 		}
@@ -72,7 +77,9 @@ func (m *mount) Sync(f *os.File) error {
 	})
 }
 
-// Delegate takes the time of two syncs, and lets the library write between them. Either may fail.
+// Delegate lets a library such as bbolt write and sync the paths in synced by itself. It takes the time of two syncs,
+// and calls write between them. If the first sync fails, nothing is written. If the second fails, the caller gets an
+// error although the write is durable.
 func (m *mount) Delegate(write func() error, synced ...string) error {
 	persist := func(d *Disk) (err error) {
 		for _, path := range synced {
@@ -80,17 +87,18 @@ func (m *mount) Delegate(write func() error, synced ...string) error {
 		}
 		return err
 	}
-	m.await(synced[0])
+	m.awaitSync(synced[0])
 	err := m.locked(func(d *Disk) error {
-		if err := d.failure(true); err != nil {
+		if err := d.syncError(true); err != nil {
 			return err
 		}
-		_, missing := os.Stat(synced[0])
+		_, statErr := os.Stat(synced[0])
 		if err := write(); err != nil {
 			return err
 		}
-		// A library that also syncs the directory has moved a complete file into place.
-		if missing != nil && len(synced) == 1 {
+		// The write that creates a file is not atomic, so it stays unsynced until the second sync. The exception is a
+		// library that also syncs the directory, because it has moved a complete file into place.
+		if statErr != nil && len(synced) == 1 {
 			return nil
 		}
 		return persist(d)
@@ -98,45 +106,48 @@ func (m *mount) Delegate(write func() error, synced ...string) error {
 	if err != nil {
 		return err
 	}
-	m.await(synced[0])
-	return m.locked(func(d *Disk) error { return errors.Join(persist(d), d.failure(false)) })
+	m.awaitSync(synced[0])
+	return m.locked(func(d *Disk) error { return errors.Join(persist(d), d.syncError(false)) })
 }
 
-// failure returns the error of a sync, if it is to fail.
-func (d *Disk) failure(needsSpace bool) error {
+// syncError returns the error with which the current sync fails, or nil. A full disk fails only a sync that needs
+// space.
+func (d *Disk) syncError(needsSpace bool) error {
 	switch {
 	case d.failNext:
 		d.failNext = false
 		return syscall.EIO
 	case d.condition.Full && needsSpace:
 		return syscall.ENOSPC
-	case d.condition.Flaky && d.dice.IntN(3) == 0:
+	case d.condition.Flaky && d.rng.IntN(3) == 0:
 		return syscall.EIO
 	}
 	return nil
 }
 
-// await lets the time of a sync pass.
-func (m *mount) await(path string) {
+// awaitSync calls Options.OnSync, and then waits for the latency of a sync and for as long as the disk hangs. It does
+// not hold Disk.mu meanwhile, so the process may be dead when it returns.
+func (m *mount) awaitSync(path string) {
 	var latency time.Duration
-	dead := m.locked(func(d *Disk) error {
-		latency = d.condition.Latency + time.Duration(d.dice.Int64N(int64(d.condition.Latency)+1))
+	err := m.locked(func(d *Disk) error {
+		latency = d.condition.Latency + time.Duration(d.rng.Int64N(int64(d.condition.Latency)+1))
 		return nil
 	})
-	if dead != nil {
+	if err != nil {
 		return
 	}
 	if onSync := m.disk.opts.OnSync; onSync != nil {
 		onSync(strings.TrimPrefix(path, m.dir))
 	}
 	time.Sleep(latency)
-	for changed := m.hung(); changed != nil; changed = m.hung() {
+	for changed := m.hangChannel(); changed != nil; changed = m.hangChannel() {
 		<-changed
 	}
 }
 
-// hung returns nil, or a channel that is closed when the disk may have stopped hanging.
-func (m *mount) hung() <-chan struct{} {
+// hangChannel returns nil unless the disk hangs for this process. Otherwise, it returns a channel that is closed when
+// that may have changed.
+func (m *mount) hangChannel() <-chan struct{} {
 	m.disk.mu.Lock()
 	defer m.disk.mu.Unlock()
 	if m.disk.mount == m && m.disk.condition.Hung {

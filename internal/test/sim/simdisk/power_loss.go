@@ -11,15 +11,19 @@ import (
 	"testing/fstest"
 )
 
-// powerLoss copies what survives a power failure.
+// powerLoss builds the disk's contents after a power failure, by copying what survives into a new directory. It decides
+// independently for each unsynced directory entry, file size and sector whether that is lost. Disk.mu must be held
+// while it is used.
 type powerLoss struct {
 	disk  *Disk
-	total bool // everything that was not synced is lost, instead of half of it
+	total bool // all unsynced changes are lost, instead of each with a probability of one half
 }
 
-func (p powerLoss) lost() bool { return p.total || p.disk.dice.IntN(2) == 0 }
+// isLost decides whether one unsynced change is lost.
+func (p powerLoss) isLost() bool { return p.total || p.disk.rng.IntN(2) == 0 }
 
-// copyDir copies a directory. path is where it is now, or "" if it has been renamed or removed.
+// copyDir copies what survives of dir to the new directory to. path is where dir is now, or "" if it has been renamed
+// or removed, in which case only its synced entries count.
 func (p powerLoss) copyDir(dir *inode, path, to string) (err error) {
 	current := dir.names
 	if path != "" {
@@ -32,7 +36,7 @@ func (p powerLoss) copyDir(dir *inode, path, to string) (err error) {
 	}
 	for _, name := range allNames(current, dir.names) {
 		node, from := current[name], ""
-		if node != dir.names[name] && p.lost() {
+		if node != dir.names[name] && p.isLost() {
 			node = dir.names[name]
 		} else if path != "" {
 			from = filepath.Join(path, name)
@@ -48,20 +52,23 @@ func (p powerLoss) copyDir(dir *inode, path, to string) (err error) {
 	return err
 }
 
-// allNames returns the names in either version of a directory, in order.
+// allNames returns the names in either version of a directory. It sorts them, so that a seed always loses the same
+// entries.
 func allNames(current, synced map[string]*inode) []string {
 	names := slices.AppendSeq(slices.Collect(maps.Keys(current)), maps.Keys(synced))
 	slices.Sort(names)
 	return slices.Compact(names)
 }
 
+// copyFile copies what survives of a file to the path to. A file that has grown since its latest sync may be cut off
+// anywhere in the new part.
 func (p powerLoss) copyFile(node *inode, to string) error {
 	size, err := node.file.Seek(0, io.SeekEnd)
 	if err != nil {
 		return err
 	}
-	if size > node.size && p.lost() {
-		size = node.size + p.disk.dice.Int64N(size-node.size)
+	if size > node.size && p.isLost() {
+		size = node.size + p.disk.rng.Int64N(size-node.size)
 	}
 	out, err := os.Create(to)
 	if err != nil {
@@ -75,7 +82,7 @@ func (p powerLoss) copyFile(node *inode, to string) error {
 			return err
 		}
 		p.loseSectors(node, block, offset)
-		if isZero(block) { // as most of a preallocated file is
+		if isZero(block) { // most of a preallocated file is zero, and can stay a hole
 			continue
 		}
 		if _, err := out.WriteAt(block, offset); err != nil {
@@ -90,21 +97,24 @@ func (p powerLoss) copyFile(node *inode, to string) error {
 	return out.Truncate(size)
 }
 
+// loseSectors reverts the lost sectors in block, which was read from node at offset. A dirty sector gets its durable
+// contents back, and one beyond the synced size becomes zero.
 func (p powerLoss) loseSectors(node *inode, block []byte, offset int64) {
 	for data := range slices.Chunk(block, sectorSize) {
 		s, dirty := node.sectors[offset]
 		switch {
-		case dirty && (s.dropped || p.lost()):
+		case dirty && (s.dropped || p.isLost()):
 			copy(data, s.stored)
-		case offset >= node.size && p.lost():
+		case offset >= node.size && p.isLost():
 			clear(data)
 		}
 		offset += sectorSize
 	}
 }
 
-// CrashStates returns what the disk could hold if the power failed now, and leaves the disk as it is. The first outcome has
-// only what was synced. Each of the others has one unsynced change to a directory as well. OnSync may call it.
+// CrashStates returns states in which a power failure could leave the disk now, without changing the disk. The first
+// state has only what was synced. Each of the others also has one of the unsynced changes to directories. Unsynced data
+// in files is lost in all of them. Options.OnSync may call it.
 func (d *Disk) CrashStates() (all []fstest.MapFS, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -112,63 +122,65 @@ func (d *Disk) CrashStates() (all []fstest.MapFS, err error) {
 	if err != nil {
 		return nil, err
 	}
+	// The first pass keeps no change, and counts how many there are.
 	for changes := 0; len(all) <= changes; {
-		o := outcome{disk: d, files: make(fstest.MapFS), kept: len(all)}
-		if err := o.addDir(root, ".", true); err != nil {
+		s := crashState{disk: d, files: make(fstest.MapFS), kept: len(all)}
+		if err := s.addDir(root, ".", true); err != nil {
 			return nil, err
 		}
-		if o.kept == 0 {
-			changes = o.changes
+		if s.kept == 0 {
+			changes = s.changes
 		}
-		all = append(all, o.files)
+		all = append(all, s.files)
 	}
 	return all, nil
 }
 
-// outcome collects the files that survive one power failure.
-type outcome struct {
+// crashState collects the files of one state for CrashStates.
+type crashState struct {
 	disk    *Disk
 	files   fstest.MapFS
-	changes int // unsynced changes to directories, so far
-	kept    int // the number of the one that survives, or 0
+	changes int // how many unsynced changes to directories have been visited so far
+	kept    int // the number of the change that survives, counting from 1; 0 for none
 }
 
-// addDir adds the contents of a directory. inPlace is false if it has been renamed or removed.
-func (o *outcome) addDir(dir *inode, path string, inPlace bool) (err error) {
+// addDir adds the surviving contents of dir under path. inPlace is false if dir has been renamed or removed.
+func (s *crashState) addDir(dir *inode, path string, inPlace bool) (err error) {
 	current := dir.names
 	if inPlace {
-		if current, err = o.disk.list(filepath.Join(o.disk.mount.dir, path)); err != nil {
+		if current, err = s.disk.list(filepath.Join(s.disk.mount.dir, path)); err != nil {
 			return err
 		}
 	}
 	for _, name := range allNames(current, dir.names) {
 		node := dir.names[name]
 		if node != current[name] {
-			o.changes++
-			if o.changes == o.kept {
+			s.changes++
+			if s.changes == s.kept {
 				node = current[name]
 			}
 		}
 		switch child := filepath.Join(path, name); {
 		case node == nil:
 		case node.isDir:
-			o.files[child] = &fstest.MapFile{Mode: fs.ModeDir}
-			err = errors.Join(err, o.addDir(node, child, inPlace && node == current[name]))
+			s.files[child] = &fstest.MapFile{Mode: fs.ModeDir}
+			err = errors.Join(err, s.addDir(node, child, inPlace && node == current[name]))
 		default:
-			err = errors.Join(err, o.addFile(node, child))
+			err = errors.Join(err, s.addFile(node, child))
 		}
 	}
 	return err
 }
 
-func (o *outcome) addFile(node *inode, path string) error {
+// addFile adds the synced contents of a file under path.
+func (s *crashState) addFile(node *inode, path string) error {
 	data := make([]byte, node.size)
 	if _, err := node.file.ReadAt(data, 0); err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}
-	for offset, s := range node.sectors {
-		copy(data[min(offset, node.size):], s.stored)
+	for offset, dirty := range node.sectors {
+		copy(data[min(offset, node.size):], dirty.stored)
 	}
-	o.files[path] = &fstest.MapFile{Data: data}
+	s.files[path] = &fstest.MapFile{Data: data}
 	return nil
 }

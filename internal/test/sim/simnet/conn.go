@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	// A full packet occupies its connection for packetTime, so that a fault can hit the middle of a large message.
+	// Writes are split into packets of packetSize bytes. A full packet occupies its connection for packetTime, so that
+	// a fault can hit the middle of a large message.
 	packetSize = 16 << 10
 	packetTime = 200 * time.Microsecond
 
@@ -19,23 +20,28 @@ const (
 	// still if a second writer then waits for a mutex, as in net/rpc.
 	window = 64 << 20
 
-	// Linux's limits for the pause before a lost packet is sent again.
-	firstRetransmission = 201 * time.Millisecond
-	lastRetransmission  = 2 * time.Minute
+	// As on Linux, the pause before a lost packet is sent again starts at minRetransmitTimeout and doubles. Here, the
+	// connection times out once the pause exceeds maxRetransmitTimeout.
+	minRetransmitTimeout = 201 * time.Millisecond
+	maxRetransmitTimeout = 2 * time.Minute
 
-	// An idle connection is probed as raftstore.TCP has it probed.
+	// The keep-alive settings match those of raftstore.TCP.
 	keepAliveIdle     = time.Second
 	keepAliveInterval = time.Second
-	keepAliveLimit    = 10 * time.Second
+	keepAliveTimeout  = 10 * time.Second
 )
 
-// packet carries data, or the end of the stream if that is nil.
+// packet is a part of a stream that is in flight, or that has arrived but is unread. Nil data marks the end of the
+// stream, like a FIN.
 type packet struct {
 	data    []byte
 	arrives time.Time
 }
 
-// conn is one end of a connection.
+// conn is one end of a connection, and implements net.Conn. It plays the parts of both the socket and its kernel. The
+// kernel knows the connection for as long as it is in Network.conns, which may outlast Close while data is unsent.
+//
+// Network.mu guards the fields of both ends. The unexported methods require it to be held, except for after.
 type conn struct {
 	signal
 	net   *Network
@@ -43,27 +49,28 @@ type conn struct {
 	addr  address
 	peer  *conn
 
-	unsent  [][]byte
-	unread  int           // bytes that the peer has yet to read
-	waiting bool          // a timer will call transmit
-	backoff time.Duration // before the latest retransmission
+	unsent  [][]byte      // packets to send, in order; nil is the end of the stream
+	unread  int           // bytes written here that the peer has yet to read
+	waiting bool          // transmit must not send, because a timer is pending
+	backoff time.Duration // the latest pause before a retransmission; 0 after a successful send
 
-	incoming []packet
-	heard    time.Time
+	incoming  []packet  // in order of sending, which is also the order of delivery
+	lastHeard time.Time // when the peer last sent a packet or answered a probe
 
 	readDeadline, writeDeadline time.Time
-	closed                      bool  // by its owner
-	failure                     error // why the kernel has given it up
+	closed                      bool  // its owner has closed it
+	err                         error // why the kernel has aborted it
 }
 
+// newConn registers one end of a connection with the network. The caller must hold Network.mu, and set peer.
 func newConn(owner *Process, addr address) *conn {
-	c := &conn{net: owner.net, owner: owner, addr: addr, heard: time.Now()}
+	c := &conn{net: owner.net, owner: owner, addr: addr, lastHeard: time.Now()}
 	c.net.conns[c] = true
 	c.after(keepAliveIdle, c.keepAlive)
 	return c
 }
 
-// after calls f later, with the network locked, unless the kernel has forgotten the connection by then.
+// after calls f after d with Network.mu held, unless the kernel has forgotten the connection by then.
 func (c *conn) after(d time.Duration, f func()) {
 	time.AfterFunc(d, func() {
 		c.net.mu.Lock()
@@ -77,16 +84,17 @@ func (c *conn) after(d time.Duration, f func()) {
 func (c *conn) LocalAddr() net.Addr  { return c.addr.typed() }
 func (c *conn) RemoteAddr() net.Addr { return c.peer.addr.typed() }
 
+// Read waits until the next packet has arrived, and returns data from only that packet.
 func (c *conn) Read(p []byte) (int, error) {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
 	for {
-		if err := c.check("read", c.readDeadline); err != nil {
+		if err := c.checkUsable("read", c.readDeadline); err != nil {
 			return 0, err
 		}
 		until := c.readDeadline
 		if len(c.incoming) > 0 {
-			arrives := later(c.incoming[0].arrives, c.owner.thawed)
+			arrives := later(c.incoming[0].arrives, c.owner.frozenUntil)
 			if !arrives.After(time.Now()) {
 				return c.take(p)
 			}
@@ -98,6 +106,7 @@ func (c *conn) Read(p []byte) (int, error) {
 	}
 }
 
+// take moves data from the first incoming packet to p, and wakes a writer that waits for the window.
 func (c *conn) take(p []byte) (int, error) {
 	next := &c.incoming[0]
 	if next.data == nil {
@@ -115,8 +124,9 @@ func (c *conn) take(p []byte) (int, error) {
 	return n, nil
 }
 
-func (c *conn) check(op string, deadline time.Time) error {
-	err := c.failure
+// checkUsable returns the error for the operation op if the connection is closed or aborted, or if deadline has passed.
+func (c *conn) checkUsable(op string, deadline time.Time) error {
+	err := c.err
 	if c.closed {
 		err = net.ErrClosed
 	} else if !deadline.IsZero() && !deadline.After(time.Now()) {
@@ -128,13 +138,14 @@ func (c *conn) check(op string, deadline time.Time) error {
 	return &net.OpError{Op: op, Net: "tcp", Addr: c.peer.addr, Err: err}
 }
 
+// Write queues all of p, and returns without waiting for its delivery. It only blocks while the window is full.
 func (c *conn) Write(p []byte) (int, error) {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
-	for c.unread >= window && c.check("write", c.writeDeadline) == nil {
+	for c.unread >= window && c.checkUsable("write", c.writeDeadline) == nil {
 		c.wait(&c.net.mu, c.writeDeadline)
 	}
-	if err := c.check("write", c.writeDeadline); err != nil {
+	if err := c.checkUsable("write", c.writeDeadline); err != nil {
 		return 0, err
 	}
 	c.unread += len(p)
@@ -143,29 +154,30 @@ func (c *conn) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// transmit sends as much as it can now, and arranges for the rest.
+// transmit sends as many packets as it can now, and sets a timer for the rest. A packet is not acknowledged: its sender
+// knows at once whether the link would lose it, and if so keeps it for a retransmission.
 func (c *conn) transmit() {
 	from, to := c.owner.host, c.peer.owner.host
 	for len(c.unsent) > 0 && !c.waiting {
 		known := c.net.conns[c.peer]
 		fits := len(c.unsent[0]) <= MTU || c.net.links[[2]string{from, to}].MTUBlackholes == 0
 		switch {
-		case fits && known && c.net.passes(from, to):
+		case fits && known && c.net.canSend(from, to):
 			c.sendPacket()
-		case fits && !known && c.net.connects(from, to):
+		case fits && !known && c.net.canConnect(from, to): // the peer's kernel responds with a reset
 			c.waiting = true
 			c.after(c.resetTime(), func() { c.abort(syscall.ECONNRESET) })
-		case c.backoff > lastRetransmission:
+		case c.backoff > maxRetransmitTimeout:
 			c.abort(syscall.ETIMEDOUT)
 		default:
-			c.backoff = max(2*c.backoff, firstRetransmission+2*c.net.latency)
+			c.backoff = max(2*c.backoff, minRetransmitTimeout+2*c.net.latency)
 			c.pause(c.backoff)
 		}
 	}
 }
 
-// resetTime returns how long the other kernel takes to report that it does not know this connection. That report does
-// not overtake data.
+// resetTime returns how long the peer's kernel takes to report that it does not know this connection. The reset does
+// not overtake the data that is in flight.
 func (c *conn) resetTime() time.Duration {
 	arrives := time.Now()
 	for _, p := range c.incoming {
@@ -174,12 +186,13 @@ func (c *conn) resetTime() time.Duration {
 	return time.Until(arrives) + 2*c.net.latency + time.Nanosecond
 }
 
+// sendPacket puts the first unsent packet in flight. After the end of the stream, the kernel forgets this end.
 func (c *conn) sendPacket() {
 	data := c.unsent[0]
 	c.unsent, c.backoff = c.unsent[1:], 0
-	leaves := later(time.Now(), c.owner.thawed)
+	leaves := later(time.Now(), c.owner.frozenUntil)
 	c.peer.incoming = append(c.peer.incoming, packet{data, leaves.Add(c.net.delay(c.owner.host, c.peer.owner.host))})
-	c.peer.heard = time.Now()
+	c.peer.lastHeard = time.Now()
 	c.peer.wake()
 	if data == nil {
 		delete(c.net.conns, c)
@@ -188,6 +201,7 @@ func (c *conn) sendPacket() {
 	}
 }
 
+// pause suspends transmit for d.
 func (c *conn) pause(d time.Duration) {
 	c.waiting = true
 	c.after(d, func() {
@@ -196,27 +210,29 @@ func (c *conn) pause(d time.Duration) {
 	})
 }
 
+// keepAlive runs every keepAliveInterval. It probes an idle connection, and aborts it if the peer's kernel has
+// forgotten it or has been unreachable for keepAliveTimeout.
 func (c *conn) keepAlive() {
-	idle := time.Since(c.heard)
-	reachable := c.net.connects(c.owner.host, c.peer.owner.host)
+	idle := time.Since(c.lastHeard)
+	reachable := c.net.canConnect(c.owner.host, c.peer.owner.host)
 	switch {
-	case c.unread >= window && reachable && !c.net.conns[c.peer]:
+	case c.unread >= window && reachable && !c.net.conns[c.peer]: // a blocked writer sends nothing that would provoke the reset
 		c.abort(syscall.ECONNRESET)
-	case idle < keepAliveIdle || len(c.unsent) > 0 || len(c.incoming) > 0:
+	case idle < keepAliveIdle || len(c.unsent) > 0 || len(c.incoming) > 0: // not idle, so no probe is sent
 	case reachable && c.net.conns[c.peer]:
-		c.heard = time.Now()
+		c.lastHeard = time.Now()
 	case reachable:
 		c.abort(syscall.ECONNRESET)
-	case idle >= keepAliveLimit:
+	case idle >= keepAliveTimeout:
 		c.abort(syscall.ETIMEDOUT)
 	}
 	c.after(keepAliveInterval, c.keepAlive)
 }
 
-// abort makes the kernel forget this end, without telling the other.
-func (c *conn) abort(why error) {
+// abort makes the kernel forget this end without telling the peer. Further reads and writes fail with err.
+func (c *conn) abort(err error) {
 	delete(c.net.conns, c)
-	c.failure, c.unsent = why, nil
+	c.err, c.unsent = err, nil
 	c.wake()
 }
 
@@ -227,9 +243,9 @@ func (c *conn) Close() error {
 	return nil
 }
 
-// close leaves it to the kernel to send what has been written.
+// close queues the end of the stream. The kernel goes on sending what has been written.
 func (c *conn) close() {
-	if !c.closed && c.failure == nil {
+	if !c.closed && c.err == nil {
 		c.unsent = append(c.unsent, nil)
 		c.transmit()
 	}

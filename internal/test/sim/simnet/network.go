@@ -1,6 +1,6 @@
 // Package simnet simulates TCP between hosts, for tests in virtual time. A cut loses packets and not connections: as on
 // Linux, they are sent again after pauses that double, so a connection can stay stalled long after the cut has ended.
-// Send buffers have no limit.
+// A writer only blocks once 64 MiB are unread.
 package simnet
 
 import (
@@ -14,10 +14,12 @@ import (
 	"time"
 )
 
-// MTU is the size of the largest write that passes a narrow link. A larger one holds up all that follows it on its connection.
+// MTU is the size in bytes of the largest write that passes a link with Link.MTUBlackholes. A larger one is lost, and
+// holds up all data that follows it on its connection.
 const MTU = 1400
 
-// Link is the condition of the path from one host to another, in that direction. The zero value is a sound path.
+// Link is the condition of the path from one host to another, in that direction. The zero value is a healthy path. The
+// fields are counters and sums, so that overlapping faults can be healed independently.
 type Link struct {
 	Cuts          int           // packets are lost while this is positive
 	MTUBlackholes int           // packets of more than MTU bytes are lost while this is positive
@@ -28,29 +30,30 @@ type Link struct {
 type Network struct {
 	latency time.Duration
 
-	mu        sync.Mutex // also guards the processes, listeners and connections
-	dice      *rand.Rand
-	links     map[[2]string]Link
-	off       map[string]bool // hosts without power
-	listeners map[string]*listener
-	conns     map[*conn]bool // the ends that a kernel knows
-	dialed    int            // how many ports have been assigned to connections
-	opened    int            // and to listeners
+	mu         sync.Mutex // guards the fields below, and all processes, listeners and connections
+	rng        *rand.Rand
+	links      map[[2]string]Link   // by source and destination host
+	poweredOff map[string]bool      // by host
+	listeners  map[string]*listener // by address
+	conns      map[*conn]bool       // the ends of connections that their kernels still know
+	dialed     int                  // how many ports have been assigned to connections
+	opened     int                  // likewise for listeners, plus the network's own offset
 }
 
-// networks gives each network other ports, so that a test which mixes up two of them gets no connection.
-var networks atomic.Int32
+// networkCount counts the networks of this process. Each starts its listeners at other ports, so that a test which
+// mixes up two networks gets no connection.
+var networkCount atomic.Int32
 
 // New returns a network in which a packet takes between latency and twice that.
 func New(seed uint64, latency time.Duration) *Network {
 	return &Network{
-		latency: latency, dice: rand.New(rand.NewPCG(seed, 0)), links: make(map[[2]string]Link),
-		off: make(map[string]bool), listeners: make(map[string]*listener), conns: make(map[*conn]bool),
-		opened: 64 * int(networks.Add(1)),
+		latency: latency, rng: rand.New(rand.NewPCG(seed, 0)), links: make(map[[2]string]Link),
+		poweredOff: make(map[string]bool), listeners: make(map[string]*listener), conns: make(map[*conn]bool),
+		opened: 64 * int(networkCount.Add(1)),
 	}
 }
 
-// UpdateLink changes the path from one host to another. Packets that are on their way still arrive.
+// UpdateLink calls change to modify the path from one host to another. Packets that are already in flight still arrive.
 func (n *Network) UpdateLink(from, to string, change func(*Link)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -82,7 +85,8 @@ func (n *Network) Stalled() bool {
 	return false
 }
 
-// DropAbandoned makes the kernels give up the lost packets of connections that their owners have closed.
+// DropAbandoned aborts the connections that their owners have closed while packets still await retransmission.
+// Otherwise, a request that its sender has long given up could still arrive.
 func (n *Network) DropAbandoned() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -93,29 +97,34 @@ func (n *Network) DropAbandoned() {
 	}
 }
 
-func (n *Network) passes(from, to string) bool {
-	return n.links[[2]string{from, to}].Cuts == 0 && !n.off[from] && !n.off[to]
+// canSend reports whether a small packet gets from one host to another. The caller must hold n.mu.
+func (n *Network) canSend(from, to string) bool {
+	return n.links[[2]string{from, to}].Cuts == 0 && !n.poweredOff[from] && !n.poweredOff[to]
 }
 
-func (n *Network) connects(a, b string) bool { return n.passes(a, b) && n.passes(b, a) }
+// canConnect reports whether small packets pass between two hosts in both directions. The caller must hold n.mu.
+func (n *Network) canConnect(a, b string) bool { return n.canSend(a, b) && n.canSend(b, a) }
 
+// delay draws the time that one packet takes from one host to another. The caller must hold n.mu.
 func (n *Network) delay(from, to string) time.Duration {
 	spread := n.latency + n.links[[2]string{from, to}].Jitter
-	return n.latency + time.Duration(n.dice.Int64N(int64(spread)+1))
+	return n.latency + time.Duration(n.rng.Int64N(int64(spread)+1))
 }
 
-// nextAddress returns the next of 16,384 ports. Listeners have a range of their own, so that no connection takes their ports.
+// nextAddress increments *assigned, and returns an address on host with the next of the count ports that start at
+// first. Listeners and connections use separate ranges, so that no connection takes a listener's port.
 func nextAddress(host string, first, count int, assigned *int) address {
 	*assigned++
 	return address(net.JoinHostPort(host, strconv.Itoa(first+*assigned%count)))
 }
 
+// address is a "host:port" that implements net.Addr.
 type address string
 
 func (address) Network() string  { return "tcp" }
 func (a address) String() string { return string(a) }
 
-// typed returns a *net.TCPAddr, unless the host is a name.
+// typed returns a as a *net.TCPAddr, or unchanged if its host is a name rather than an IP address.
 func (a address) typed() net.Addr {
 	if parsed, err := netip.ParseAddrPort(string(a)); err == nil {
 		return net.TCPAddrFromAddrPort(parsed)
@@ -123,9 +132,10 @@ func (a address) typed() net.Addr {
 	return a
 }
 
-// signal wakes the goroutines that wait for a change. Network.mu guards it.
+// signal is a condition variable whose wait can time out. Network.mu guards it.
 type signal struct{ changed chan struct{} }
 
+// wake wakes all goroutines that are waiting.
 func (s *signal) wake() {
 	if s.changed != nil {
 		close(s.changed)
@@ -133,7 +143,8 @@ func (s *signal) wake() {
 	}
 }
 
-// wait releases mu until the next change, or until a time if that is not zero.
+// wait releases mu until wake is called, or until the time until if that is not zero. It locks mu again before it
+// returns.
 func (s *signal) wait(mu *sync.Mutex, until time.Time) {
 	if s.changed == nil {
 		s.changed = make(chan struct{})

@@ -10,19 +10,19 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 )
 
-// Process is the network as one process sees it. It is a raftstore.Transport.
+// Process is the network as one process sees it. It implements raftstore.Transport. Network.mu guards its fields.
 type Process struct {
-	net    *Network
-	host   string
-	dead   bool
-	thawed time.Time // see Freeze
+	net         *Network
+	host        string
+	dead        bool
+	frozenUntil time.Time // no data arrives or leaves before this time; see Freeze
 }
 
 // Start returns a new process on a host, and turns the host on.
 func (n *Network) Start(host string) *Process {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	delete(n.off, host)
+	delete(n.poweredOff, host)
 	return &Process{net: n, host: host}
 }
 
@@ -33,6 +33,7 @@ func (p *Process) Kill() {
 	p.kill()
 }
 
+// kill closes the process's listeners and connections. The caller must hold Network.mu.
 func (p *Process) kill() {
 	p.dead = true
 	for _, l := range p.net.listeners {
@@ -47,11 +48,12 @@ func (p *Process) kill() {
 	}
 }
 
-// PowerOff ends the process without a word to its peers. Its host is silent until the next Start.
+// PowerOff ends the process without closing its connections, so its peers are not told. Its host drops all packets
+// until the next Start.
 func (p *Process) PowerOff() {
 	p.net.mu.Lock()
 	defer p.net.mu.Unlock()
-	p.net.off[p.host] = true
+	p.net.poweredOff[p.host] = true
 	p.kill()
 	for c := range p.net.conns {
 		if c.owner.host == p.host {
@@ -60,11 +62,12 @@ func (p *Process) PowerOff() {
 	}
 }
 
-// Freeze holds back all data to and from the process for a while. Its kernel still accepts connections and keeps them alive.
+// Freeze holds back all data to and from the process for d, as if it had got SIGSTOP. Its kernel still accepts
+// connections and keeps them alive.
 func (p *Process) Freeze(d time.Duration) {
 	p.net.mu.Lock()
 	defer p.net.mu.Unlock()
-	p.thawed = later(p.thawed, time.Now().Add(d))
+	p.frozenUntil = later(p.frozenUntil, time.Now().Add(d))
 }
 
 func later(a, b time.Time) time.Time {
@@ -84,7 +87,8 @@ func (p *Process) Listen(addr string) (net.Listener, error) {
 	defer p.net.mu.Unlock()
 	l := &listener{owner: p, addr: address(net.JoinHostPort(p.host, port))}
 	if port == "0" || port == "" {
-		// Linux assigns none of these, so a client that uses the real network by mistake reaches no other test.
+		// These ports are above Linux's ephemeral range, so a client that uses the real network by mistake reaches no
+		// other test.
 		l.addr = nextAddress(p.host, 61000, 4535, &p.net.opened)
 	}
 	switch {
@@ -97,7 +101,8 @@ func (p *Process) Listen(addr string) (net.Listener, error) {
 	return l, nil
 }
 
-// Dial connects to a port. If its first packet is lost, it is sent again after 1, 3, 7 seconds and so on.
+// Dial connects to addr, which takes one round trip. If the handshake is lost, it is repeated after pauses that start
+// at a second and double, until ctx ends.
 func (p *Process) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -120,8 +125,11 @@ func (p *Process) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return nil, &net.OpError{Op: "dial", Net: "tcp", Addr: address(addr), Err: err}
 }
 
+// errLost means that a handshake did not get through, so that Dial has to repeat it.
 var errLost = errors.New("the packet was lost")
 
+// connect makes one attempt at a handshake with the listener at addr on host, and returns the dialer's end of the
+// connection.
 func (p *Process) connect(host, addr string) (*conn, error) {
 	n := p.net
 	n.mu.Lock()
@@ -130,11 +138,12 @@ func (p *Process) connect(host, addr string) (*conn, error) {
 	switch {
 	case p.dead:
 		return nil, net.ErrClosed
-	case !n.connects(p.host, host):
+	case !n.canConnect(p.host, host):
 		return nil, errLost
 	case l == nil:
 		return nil, syscall.ECONNREFUSED
 	}
+	// The dialer gets a port from Linux's ephemeral range.
 	here, there := newConn(p, nextAddress(p.host, 32768, 16384, &n.dialed)), newConn(l.owner, l.addr)
 	here.peer, there.peer = there, here
 	l.backlog = append(l.backlog, there)
@@ -142,11 +151,12 @@ func (p *Process) connect(host, addr string) (*conn, error) {
 	return here, nil
 }
 
+// listener implements net.Listener. Network.mu guards its fields.
 type listener struct {
 	signal
 	owner   *Process
 	addr    address
-	backlog []*conn
+	backlog []*conn // established connections that Accept has yet to return
 	closed  bool
 }
 
@@ -173,6 +183,7 @@ func (l *listener) Close() error {
 	return nil
 }
 
+// close frees the port, and closes the connections that were not accepted. The caller must hold Network.mu.
 func (l *listener) close() {
 	if l.closed {
 		return

@@ -1,3 +1,3 @@
-// Package simulation has the tests of storetest.Simulate. They are apart from the others, because they are too slow for the
-// race detector.
+// Package simulation has the tests of storetest.Simulate. They have a package of their own, because they are too
+// slow for the race detector.
 package simulation
