@@ -6,34 +6,36 @@ package embedded
 
 import "time"
 
-// Machine is embedded in a program, which has at most one. Like the program's apply function, it must be deterministic.
+// Machine is a state machine that is embedded in a program. A program has at most one.
+// Like the program's apply function, it must be deterministic.
 // Version, PrepareRestore and Empty may be called during Apply and Restore.
 type Machine interface {
 	// Version is the newest command set that the machine knows. It starts at 1, and is independent of the program's version.
 	Version() uint32
-	// Attach connects the machine to its node. It is not called offline, or for copies.
+	// Attach connects the machine to its running node. It is not called for the data of a stopped node, or for copies.
 	Attach(Host)
 	// Apply executes a command and returns its result. It may call execute with a pointer to a command of the program,
 	// which is then applied as part of the same entry. An error means that the command is from a later release.
 	Apply(e Entry, execute func(command any) error) ([]byte, error)
-	// Snapshot returns equal bytes for equal states.
+	// Snapshot encodes the state. It must return equal bytes for equal states.
 	Snapshot() []byte
 	// Restore replaces the state, or leaves it intact if it fails. A nil snapshot is the empty state.
 	Restore(snapshot []byte) error
 	// PrepareRestore turns the snapshot in an archive into the one to restore, or refuses it.
 	PrepareRestore(snapshot []byte, now time.Time) ([]byte, error)
-	// Recover is as in raftstore.Recoverer.
+	// Recover adjusts the state after the recovery of a cluster, which may have lost acknowledged commands. now is zero if
+	// several nodes are recovered; see raftstore.Recoverer.
 	Recover(now time.Time)
-	// Empty returns another machine of the same kind.
+	// Empty returns another machine of the same kind, with an empty state.
 	Empty() Machine
 }
 
 // Entry is a committed command of a Machine, which may modify it.
 type Entry struct {
-	Index   uint64
-	TimeMs  int64  // log time
-	Version uint32 // see Host.Version
-	Command []byte
+	Index   uint64 // of the log entry
+	TimeMs  int64  // the entry's log time, in Unix milliseconds
+	Version uint32 // the command set in use; see Host.Version
+	Command []byte // what was passed to Host.Wrap
 }
 
 // Host is the node that a Machine runs on.

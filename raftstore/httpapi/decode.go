@@ -15,14 +15,16 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
-// strict has the rules of encoding/json, but refuses what that would drop or change, and says where.
-var strict = jsonv2.JoinOptions(jsonv1.DefaultOptionsV1(), jsonv1.ReportErrorsWithLegacySemantics(false),
+// strictOptions has the rules of encoding/json, but rejects what that package would silently drop or change: unknown
+// fields, duplicate names, arrays of the wrong length, invalid UTF-8, and numbers that lose precision. Its errors say
+// where the problem is.
+var strictOptions = jsonv2.JoinOptions(jsonv1.DefaultOptionsV1(), jsonv1.ReportErrorsWithLegacySemantics(false),
 	jsonv2.RejectUnknownMembers(true), jsonv1.UnmarshalArrayFromAnyLength(false),
 	jsontext.AllowDuplicateNames(false), jsontext.AllowInvalidUTF8(false),
 	jsonv2.WithUnmarshalers(jsonv2.JoinUnmarshalers(
 		jsonv2.UnmarshalFunc(decodeNumber), jsonv2.UnmarshalFunc(decodeAny), jsonv2.UnmarshalFromFunc(decodeMapStrictly))))
 
-// decode returns a pointer to the arguments in a body.
+// decode decodes body as the route's arguments, and returns a pointer to them.
 func (r *Route) decode(body []byte) (any, error) {
 	t := r.types[0]
 	if string(body) == "null" && (t.Kind() == reflect.Pointer || t.Kind() == reflect.Struct) {
@@ -32,32 +34,36 @@ func (r *Route) decode(body []byte) (any, error) {
 		return nil, err
 	}
 	args := reflect.New(t).Interface()
-	err := jsonv2.Unmarshal(body, args, strict)
+	err := jsonv2.Unmarshal(body, args, strictOptions)
 	if e, ok := errors.AsType[*jsonv2.SemanticError](err); ok && errors.Is(err, jsonv2.ErrUnknownName) {
 		return nil, fmt.Errorf("there is no field %s", e.JSONPointer)
 	}
 	return args, err
 }
 
-// longestNumber keeps a request quick, because the time to parse a number exactly grows with the square of its length.
-const longestNumber = 1000
+// maxNumberLength limits the characters of a number in a body, because the time to parse a number exactly grows with
+// the square of its length.
+const maxNumberLength = 1000
 
+// checkNumbers returns an error if body has a number of more than maxNumberLength characters. It leaves syntax errors
+// to the decoder.
 func checkNumbers(body []byte) error {
-	if len(body) <= longestNumber {
+	if len(body) <= maxNumberLength {
 		return nil
 	}
 	d := jsontext.NewDecoder(bytes.NewBuffer(body))
-	for token, err := d.ReadToken(); err == nil; token, err = d.ReadToken() { // the decoding reports any error
-		if token.Kind() == '0' && len(token.String()) > longestNumber {
-			return fmt.Errorf("a number may have at most %d characters", longestNumber)
+	for token, err := d.ReadToken(); err == nil; token, err = d.ReadToken() {
+		if token.Kind() == '0' && len(token.String()) > maxNumberLength { // '0' is the kind of all numbers
+			return fmt.Errorf("a number may have at most %d characters", maxNumberLength)
 		}
 	}
 	return nil
 }
 
+// decodeNumber leaves a json.Number to encoding/json, whose type it is.
 func decodeNumber(data []byte, into *json.Number) error { return json.Unmarshal(data, into) }
 
-// decodeAny refuses a number that a float64 would round.
+// decodeAny decodes into an interface value as encoding/json does, but rejects a number that a float64 would round.
 func decodeAny(data []byte, into *any) error {
 	var exact any
 	decoder := json.NewDecoder(bytes.NewReader(data))
@@ -71,11 +77,12 @@ func decodeAny(data []byte, into *any) error {
 	return json.Unmarshal(data, into)
 }
 
-// decodeMapStrictly carries the rules into an ordered map.
+// decodeMapStrictly decodes an ordered map entry by entry, so that strictOptions apply within it, which they would not
+// in its UnmarshalJSON. It is called for every json.Unmarshaler.
 func decodeMapStrictly(d *jsontext.Decoder, into json.Unmarshaler) error {
 	m := reflect.ValueOf(into).Elem()
 	if !anymap.IsOrdered(m.Type()) || d.PeekKind() != '[' {
-		return errors.ErrUnsupported // which selects the type's own method
+		return errors.ErrUnsupported // makes the decoder use the type's own method
 	}
 	return roundtrip.DecodeOrderedMap(d, m, func(entry reflect.Value) error { return jsonv2.UnmarshalDecode(d, entry.Addr().Interface()) })
 }

@@ -20,31 +20,36 @@ import (
 )
 
 const (
-	// defaultWait and maxWait limit how long a request waits for the cluster.
+	// defaultWait is how long a request waits for the cluster unless its header says otherwise, and maxWait limits that
+	// header.
 	defaultWait = 10 * time.Second
 	maxWait     = time.Minute
-	// transferLimit is how long a client may take to send its body, or to accept a line of a watch.
-	transferLimit = 30 * time.Second
+	// transferTimeout is how long a client may take to send its body, or to accept a line of a watch.
+	transferTimeout = 30 * time.Second
 )
 
-// exchange is a request and its response.
+// exchange is one request and its response. run fills in its fields step by step.
 type exchange struct {
 	*handler
 	w http.ResponseWriter
 	r *http.Request
 
-	deadline time.Time
+	deadline time.Time // for waiting for the cluster
 	route    *Route
-	caller   string
+	caller   string // from Options.Caller
 	body     []byte // nil until it has been read
-	args     any    // a pointer
-	cursor   string // of the latest line, once a watch has written one
+	args     any    // a pointer to the decoded and checked arguments
+	cursor   string // of a watch's latest line; empty until the stream has begun
 }
 
+// run authenticates, routes, decodes and checks the request, and then serves it. The caller is identified first, so
+// that one who is not known learns nothing about the routes. If run returns an error, that is still to be sent with
+// fail.
 func (x *exchange) run() (err error) {
-	// Even after a refusal, net/http reads some of the body. A ResponseWriter of middleware may have no deadlines.
+	// Limit the time for the body unless the server does. Even after a rejection, net/http reads some of it. The error
+	// is ignored because a ResponseWriter of middleware may not support deadlines.
 	if server := serverOf(x.r.Context()); x.r.ContentLength != 0 && (server == nil || server.ReadTimeout <= 0) {
-		_ = http.NewResponseController(x.w).SetReadDeadline(time.Now().Add(transferLimit))
+		_ = http.NewResponseController(x.w).SetReadDeadline(time.Now().Add(transferTimeout))
 	}
 	if err := x.setDeadline(); err != nil {
 		return err
@@ -56,9 +61,9 @@ func (x *exchange) run() (err error) {
 		return err
 	}
 	if x.route.typ == httpwire.RouteKind && x.r.Method == http.MethodGet && x.r.URL.Query().Has(httpwire.NewKeyParameter) {
-		return x.newKey()
+		return x.serveNewKey()
 	}
-	if err := x.checkForm(); err != nil {
+	if err := x.checkMethodAndURL(); err != nil {
 		return err
 	}
 	if err := x.readBody(); err != nil {
@@ -70,12 +75,13 @@ func (x *exchange) run() (err error) {
 	return x.route.serve(x)
 }
 
-// serverOf may return nil.
+// serverOf returns the server that has received a request with this context, or nil if the handler was called directly.
 func serverOf(ctx context.Context) *http.Server {
 	server, _ := ctx.Value(http.ServerContextKey).(*http.Server)
 	return server
 }
 
+// setDeadline sets x.deadline from the request's timeout header.
 func (x *exchange) setDeadline() error {
 	wait, err := time.ParseDuration(cmp.Or(x.r.Header.Get(httpwire.TimeoutHeader), defaultWait.String()))
 	if err != nil || wait <= 0 {
@@ -85,24 +91,27 @@ func (x *exchange) setDeadline() error {
 	return nil
 }
 
-// limited returns the context in which to wait for the cluster.
-func (x *exchange) limited() (context.Context, context.CancelFunc) {
+// clusterContext returns the context in which to wait for the cluster. It ends with the request, or at x.deadline.
+func (x *exchange) clusterContext() (context.Context, context.CancelFunc) {
 	return context.WithDeadline(x.r.Context(), x.deadline)
 }
 
+// identify returns the caller's name from Options.Caller.
 func (x *exchange) identify() (string, error) {
 	caller, err := x.Caller(x.r)
 	if err != nil {
-		return "", refusal(httpwire.Unauthenticated, err)
+		return "", accessFailure(httpwire.Unauthenticated, err)
 	}
 	return caller, nil
 }
 
+// findRoute sets x.route from the request's path. If the client says which type of route it expects, that must match.
 func (x *exchange) findRoute() error {
 	name := strings.TrimPrefix(x.r.URL.Path, "/")
 	x.route = x.routes[name]
 	switch expected := x.r.Header.Get(httpwire.RouteHeader); {
-	case x.route == nil || x.r.URL.RawPath != "": // middleware may not have recognized an escaped name
+	// A name with escapes is not served, because middleware that guards paths may not have recognized it.
+	case x.route == nil || x.r.URL.RawPath != "":
 		return httpwire.NotFound.Errorf("there is no route %.200q", x.r.URL.EscapedPath())
 	case expected != "" && expected != x.route.typ:
 		return httpwire.InvalidRequest.Errorf("%q is a %s, not a %.20s", name, x.route.typ, expected)
@@ -110,7 +119,9 @@ func (x *exchange) findRoute() error {
 	return nil
 }
 
-func (x *exchange) checkForm() error {
+// checkMethodAndURL requires a POST without query parameters, except for the cursor of a watch. So arguments that a
+// client has put in the URL by mistake are not silently ignored.
+func (x *exchange) checkMethodAndURL() error {
 	if x.r.Method != http.MethodPost {
 		x.w.Header().Set("Allow", http.MethodPost)
 		return httpwire.WrongMethod.Errorf("use POST, with the arguments as JSON in the body")
@@ -127,6 +138,7 @@ func (x *exchange) checkForm() error {
 	return nil
 }
 
+// readBody reads the body into x.body, without a byte order mark. An empty body counts as {}.
 func (x *exchange) readBody() error {
 	tooLarge := func(limit int64) error { return httpwire.TooLarge.Errorf("the body must have at most %d bytes", limit) }
 	if x.r.ContentLength > x.MaxBodyBytes {
@@ -140,8 +152,8 @@ func (x *exchange) readBody() error {
 	if err != nil {
 		return httpwire.RequestTimeout.Errorf("the body did not arrive: %v", err)
 	}
-	_ = http.NewResponseController(x.w).SetReadDeadline(time.Time{}) // it would end a watch
-	x.deadline = x.deadline.Add(time.Since(began))
+	_ = http.NewResponseController(x.w).SetReadDeadline(time.Time{}) // the read deadline would end a watch
+	x.deadline = x.deadline.Add(time.Since(began))                   // a slow upload does not shorten the wait for the cluster
 	x.body = bytes.TrimSpace(bytes.TrimPrefix(body, []byte("\ufeff")))
 	if len(x.body) == 0 {
 		x.body = []byte("{}")
@@ -149,34 +161,37 @@ func (x *exchange) readBody() error {
 	return nil
 }
 
-// checkedArgs decodes the arguments, and passes them to the route's checks.
+// checkedArgs decodes the arguments from x.body, passes them to the route's checks, and returns a pointer to them.
 func (x *exchange) checkedArgs() (any, error) {
 	args, err := x.route.decode(x.body)
 	if err != nil {
 		return nil, httpwire.InvalidRequest.Errorf("the body is not valid for %q: %.500s", x.route.name, err)
 	}
 	if err := x.route.checks(x.r.Context(), x.caller, args); err != nil {
-		return nil, refusal(httpwire.Denied, err)
+		return nil, accessFailure(httpwire.Denied, err)
 	}
 	return args, nil
 }
 
-// ownFailure reports an error of one of the program's functions.
-func ownFailure(class httpwire.Class, err error) *httpwire.Failure {
+// programFailure converts an error of one of the program's functions. It includes the texts of the wrapped errors, so
+// that errors.Is can match them in the client.
+func programFailure(class httpwire.Class, err error) *httpwire.Failure {
 	return &httpwire.Failure{Text: err.Error(), Class: class, Causes: typed.CausesOf(err)}
 }
 
-// refusal reports an error of Options.Caller or a Check.
-func refusal(class httpwire.Class, err error) *httpwire.Failure {
+// accessFailure converts an error of Options.Caller or of a Check. It has the given class, unless the error asks for
+// another one. A check may read the state, so an error that means that the node is unavailable keeps this meaning.
+func accessFailure(class httpwire.Class, err error) *httpwire.Failure {
 	switch {
 	case errors.Is(err, remote.ErrInvalidRequest):
 		class = httpwire.InvalidRequest
-	case errors.Is(err, remote.ErrUnavailable), httpwire.ClassOf(err) == httpwire.Unavailable: // it may have read the state
+	case errors.Is(err, remote.ErrUnavailable), httpwire.ClassOf(err) == httpwire.Unavailable:
 		class = httpwire.Unavailable
 	}
-	return ownFailure(class, err)
+	return programFailure(class, err)
 }
 
+// failureOf converts any error of a request into the failure to send.
 func (h *handler) failureOf(err error) *httpwire.Failure {
 	if f, ok := errors.AsType[*httpwire.Failure](err); ok {
 		return f
@@ -187,6 +202,7 @@ func (h *handler) failureOf(err error) *httpwire.Failure {
 	return httpwire.ClassOf(err).FromError(err)
 }
 
+// fail sends err to the client: as the last line if a watch has begun to stream, and otherwise as the response.
 func (x *exchange) fail(err error) {
 	f := x.failureOf(err)
 	if x.cursor != "" {
@@ -196,7 +212,8 @@ func (x *exchange) fail(err error) {
 	if f.Class == httpwire.Unavailable {
 		x.w.Header().Set("Retry-After", "1")
 	}
-	if x.body == nil && x.r.ContentLength != 0 && x.r.ProtoMajor == 1 { // or else net/http waits for the body before it responds
+	// Unless the connection is to be closed, net/http waits for the unread body before it responds.
+	if x.body == nil && x.r.ContentLength != 0 && x.r.ProtoMajor == 1 {
 		x.w.Header().Set("Connection", "close")
 	}
 	data, _ := json.Marshal(f) // can't fail: strings
@@ -204,12 +221,16 @@ func (x *exchange) fail(err error) {
 	x.w.Write(append(data, '\n'))
 }
 
+// succeed sends result, which is JSON, with status 200.
 func (x *exchange) succeed(result []byte) {
-	x.w.Header().Set("Content-Length", strconv.Itoa(len(result)+1)) // a number that is cut off would still be JSON
+	// The length lets the client detect a response that was cut off. A truncated number would still be valid JSON.
+	x.w.Header().Set("Content-Length", strconv.Itoa(len(result)+1))
 	x.writeHeader(http.StatusOK, httpwire.Executed, "application/json")
 	x.w.Write(append(result, '\n'))
 }
 
+// writeHeader sends the status and the headers that every response has. The outcome header also tells the client that
+// the response is from this package, and not from a proxy.
 func (x *exchange) writeHeader(status int, outcome, contentType string) {
 	header := x.w.Header()
 	header.Set(httpwire.OutcomeHeader, outcome)

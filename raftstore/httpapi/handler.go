@@ -37,15 +37,21 @@ func Anyone(*http.Request) (string, error) { return "", nil }
 // Those also work in Options.Caller.
 type Check[A any] = func(ctx context.Context, caller string, args *A) error
 
-// Route is something to serve; see Kind, Query and Watch.
+// Route is a named endpoint for NewHandler to serve. Create one with Kind, Query or Watch.
 type Route struct {
-	name, typ string
+	name, typ string         // typ is httpwire.RouteKind, RouteQuery or RouteWatch
 	types     []reflect.Type // of its arguments, and of its results or events
-	checks    func(ctx context.Context, caller string, args any) error
-	validate  func(*handler) error
-	serve     func(*exchange) error
+	// checks runs the route's Checks in order. args is a pointer to the arguments.
+	checks func(ctx context.Context, caller string, args any) error
+	// validate returns an error if the route cannot work on the handler's node. NewHandler calls it once.
+	validate func(*handler) error
+	// serve handles a request whose arguments have been decoded and checked. If it returns an error, the handler
+	// responds with that.
+	serve func(*exchange) error
 }
 
+// newRoute returns a route without its validate and serve functions. It erases the type parameters, so that routes of
+// different types fit in one list.
 func newRoute[A, R any](name, typ string, checks []Check[A]) Route {
 	return Route{
 		name: name, typ: typ, types: []reflect.Type{reflect.TypeFor[A](), reflect.TypeFor[R]()},
@@ -60,17 +66,20 @@ func newRoute[A, R any](name, typ string, checks []Check[A]) Route {
 	}
 }
 
+// change is a log entry's commands and results, as a watch of the node yields them.
 type change = raftstore.Change[raftstore.Command, any]
 
+// handler is the http.Handler that NewHandler returns. It has no type parameter, so it reads and watches the node's
+// state through functions.
 type handler struct {
 	Options
 	node   *inside.Node
-	state  reflect.Type
+	state  reflect.Type // the program's state type
 	read   func(ctx context.Context, read func(state any)) (index uint64, err error)
 	watch  func(ctx context.Context, after uint64, topics ...string) iter.Seq2[change, error]
-	routes map[string]*Route
+	routes map[string]*Route // by name; not changed after NewHandler
 
-	shutdowns sync.Map // see untilShutdown
+	shutdowns sync.Map // by *http.Server; see untilShutdown
 }
 
 // NewHandler returns a handler that serves these routes, and nothing else. It returns an error if one of them could not work,
@@ -86,6 +95,7 @@ func NewHandler[S any](node *raftstore.Node[S], opts Options, routes ...Route) (
 	return h, nil
 }
 
+// configure checks the options, fills in their defaults, and adds the routes.
 func (h *handler) configure(routes []Route) error {
 	switch {
 	case h.Caller == nil:
@@ -106,6 +116,7 @@ func (h *handler) configure(routes []Route) error {
 	return nil
 }
 
+// add checks a route against the node, and registers it.
 func (h *handler) add(r *Route) error {
 	if h.routes[r.name] != nil {
 		return errors.New("another route has that name")
@@ -115,14 +126,15 @@ func (h *handler) add(r *Route) error {
 			return fmt.Errorf(`JSON would leave out the field %s of %v; export it, or tag it json:"-"`, field, t)
 		}
 	}
-	if r.typ != httpwire.RouteKind && takesTime(r.types[0]) {
+	if r.typ != httpwire.RouteKind && hasTimestamps(r.types[0]) {
 		return errors.New("only commands get Timed or Dated, so a client could set them here; call time.Now or the node's Now instead")
 	}
 	h.routes[r.name] = r
 	return r.validate(h)
 }
 
-func takesTime(args reflect.Type) bool {
+// hasTimestamps reports whether args, or the struct that it points to, has a field of a Timed or Dated type.
+func hasTimestamps(args reflect.Type) bool {
 	if args.Kind() == reflect.Pointer {
 		args = args.Elem()
 	}
@@ -135,10 +147,12 @@ func takesTime(args reflect.Type) bool {
 	})
 }
 
+// ServeHTTP serves one request. It responds to a panic with an internal error. net/http would break the connection
+// instead, and the client would retry again and again.
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	x := &exchange{handler: h, w: w, r: r}
 	defer func() {
-		if cause := recover(); cause != nil { // a broken connection would make the client try again and again
+		if cause := recover(); cause != nil {
 			h.node.Logger.Error("httpapi: a request panicked", "path", r.URL.Path, "panic", cause, "stack", string(debug.Stack()))
 			x.fail(httpwire.Internal.Errorf("the request panicked; see the log of node %s", h.node.ID))
 		}

@@ -21,7 +21,8 @@ import (
 //
 // Clients choose the arguments, so the kind's function must cope with any: a panic in it stops every node.
 func Kind[S, A, R any](name remote.Kind[A, R], kind raftstore.Kind[S, A, R], checks ...Check[A]) Route {
-	clearTimes := func(_ context.Context, _ string, args *A) error { // only the leader sets them
+	// Only the leader sets the times of a command, so discard any that the client has sent before the checks see them.
+	clearTimes := func(_ context.Context, _ string, args *A) error {
 		if setTime := inside.Unwrap(kind).SetTime; setTime != nil {
 			setTime(args, typed.Times{})
 		}
@@ -45,6 +46,7 @@ func Kind[S, A, R any](name remote.Kind[A, R], kind raftstore.Kind[S, A, R], che
 	return r
 }
 
+// validateKind returns an error unless the node can execute commands of this kind with idempotency keys.
 func (h *handler) validateKind(kind *typed.Kind) error {
 	switch {
 	case !slices.Contains(h.node.Kinds, kind):
@@ -55,18 +57,22 @@ func (h *handler) validateKind(kind *typed.Kind) error {
 	return nil
 }
 
+// execute runs command under the request's idempotency key, and returns its result. The response gets a current key
+// mark, whether or not the command succeeds.
 func (x *exchange) execute(command raftstore.Command) (any, error) {
-	ctx, cancel := x.limited()
+	ctx, cancel := x.clusterContext()
 	defer cancel()
 	key, err := x.storedKey(ctx)
 	if err != nil {
 		return nil, err
 	}
-	defer x.sendMark()
+	defer x.sendKeyMark()
 	return x.node.Do(ctx, key, command)
 }
 
-// storedKey returns the request's key as the log has it. The caller's name is hashed, because it may be long or secret.
+// storedKey returns the request's idempotency key in the form that the log stores. It scopes the key to the caller,
+// whose name is hashed because it may be long or secret. If the key has a key mark, it appends that in the state
+// machine's form. A mark from another cluster is replaced with one that never lets an unknown key count as new.
 func (x *exchange) storedKey(ctx context.Context) (string, error) {
 	if len(x.r.Header.Values(httpwire.KeyHeader)) > 1 {
 		return "", httpwire.InvalidKey.Errorf("the header %s must appear only once", httpwire.KeyHeader)
@@ -83,8 +89,9 @@ func (x *exchange) storedKey(ctx context.Context) (string, error) {
 	if !ok {
 		return "", httpwire.ErrInvalidKeyMark
 	}
+	// This node may only be lagging, so bring it up to date before judging the mark.
 	if _, ok := x.node.LatestKeyMark(); !ok || at.cluster != x.lineage() {
-		if err := x.awaitMarks(ctx); err != nil {
+		if err := x.awaitKeyMarks(ctx); err != nil {
 			return "", err
 		}
 	}
@@ -94,11 +101,13 @@ func (x *exchange) storedKey(ctx context.Context) (string, error) {
 	return typed.KeyMark{Generation: at.major, KeyCount: at.minor}.AppendTo(key), nil
 }
 
-// scopePrefix starts the keys of callers with a name. No header can contain it, so an anonymous caller cannot reach them.
+// scopePrefix starts the stored keys of callers with a name. No header can contain it, so an anonymous caller cannot
+// forge such a key.
 const scopePrefix = "\n"
 
-// awaitMarks brings the node up to date, and returns an error if it has no marks even then.
-func (h *handler) awaitMarks(ctx context.Context) error {
+// awaitKeyMarks brings the node up to date with a linearizable read, and returns an error if it has no key marks even
+// then.
+func (h *handler) awaitKeyMarks(ctx context.Context) error {
 	if _, err := h.read(ctx, func(any) {}); err != nil {
 		return err
 	}
@@ -108,20 +117,22 @@ func (h *handler) awaitMarks(ctx context.Context) error {
 	return nil
 }
 
-// sendMark gives the client a mark for its next key.
-func (x *exchange) sendMark() {
+// sendKeyMark sets the header with the node's latest key mark, if it has one. The client uses it for its next key,
+// which saves it a request.
+func (x *exchange) sendKeyMark() {
 	if mark, ok := x.node.LatestKeyMark(); ok {
 		x.w.Header().Set(httpwire.KeyMarkHeader, position{x.lineage(), mark.Generation, mark.KeyCount}.String())
 	}
 }
 
-func (x *exchange) newKey() error {
-	ctx, cancel := x.limited()
+// serveNewKey serves GET /NAME?new-key, with a random key that has a current mark.
+func (x *exchange) serveNewKey() error {
+	ctx, cancel := x.clusterContext()
 	defer cancel()
-	if err := x.awaitMarks(ctx); err != nil {
+	if err := x.awaitKeyMarks(ctx); err != nil {
 		return err
 	}
-	x.sendMark()
+	x.sendKeyMark()
 	x.succeed(fmt.Appendf(nil, `{"key":%q}`, rand.Text()+httpwire.KeyMarkSeparator+x.w.Header().Get(httpwire.KeyMarkHeader)))
 	return nil
 }

@@ -6,14 +6,18 @@ import (
 	"strings"
 )
 
-// position is the form of cursors and of the marks of keys: a cluster's id and two numbers.
+// Clients hold two kinds of opaque token: the cursors of watches, and the key marks of idempotency keys. Both name
+// their cluster, because they mean nothing in another one, and both have the text form of a position.
+
+// position is a cursor or a key mark as clients see it: "cluster.major.minor".
 type position struct {
-	cluster      string
-	major, minor uint64
+	cluster      string // the cluster's ID in a cursor, and its lineage in a key mark
+	major, minor uint64 // the fields of a cursor or of a typed.KeyMark, in their order
 }
 
 func (p position) String() string { return fmt.Sprintf("%s.%d.%d", p.cluster, p.major, p.minor) }
 
+// parsePosition parses the result of position.String.
 func parsePosition(text string) (p position, ok bool) {
 	parts := strings.SplitN(text, ".", 3)
 	if len(parts) != 3 {
@@ -24,14 +28,17 @@ func parsePosition(text string) (p position, ok bool) {
 	return position{parts[0], major, minor}, majorErr == nil && minorErr == nil
 }
 
-// cursor follows all events up to a log index, and the first few of the entry with the next index.
+// cursor is a point in a watch. It follows all events up to the log index after, and as many events of the next entry
+// as events says. One entry can yield several events, and a stream may break between them.
 type cursor struct{ after, events uint64 }
 
+// formatCursor returns the text of a cursor for clients.
 func (h *handler) formatCursor(c cursor) string {
 	return position{h.node.Cluster(), c.after, c.events}.String()
 }
 
-// lineage stands for the cluster in a mark. Two recoveries from the same copies have the same id, but different offsets.
+// lineage identifies the cluster in a key mark. The cluster's ID is not enough: two recoveries from the same copies
+// have the same ID, but different index offsets.
 func (h *handler) lineage() string {
 	return h.node.Cluster() + "-" + strconv.FormatUint(h.node.IndexOffset(), 36)
 }

@@ -28,15 +28,18 @@ func Query[S, A, R any](name remote.Query[A, R], query func(*S, A) (R, error), c
 	return r
 }
 
+// query calls query within a linearizable read, and responds with its result. It encodes the result during the read,
+// because that may share memory with the state. The response has the cursor of that state even if query fails, so that
+// a client can watch for a record that does not exist yet.
 func (x *exchange) query(query func(state any) (any, error)) error {
-	ctx, cancel := x.limited()
+	ctx, cancel := x.clusterContext()
 	defer cancel()
 	var data []byte
 	var failure error
 	index, err := x.read(ctx, func(state any) {
 		result, err := query(state)
 		if err != nil {
-			failure = ownFailure(httpwire.Rejected, err)
+			failure = programFailure(httpwire.Rejected, err)
 		} else if data, err = json.Marshal(result); err != nil {
 			failure = httpwire.Internal.Errorf("the result cannot be written as JSON: %v", err)
 		}

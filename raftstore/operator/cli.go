@@ -27,7 +27,7 @@ import (
 //
 // Without arguments, it lists its commands.
 type CLI struct {
-	// Name is how users call it, for the help.
+	// Name is the command as users type it, such as "ledger cluster". It appears in the help and in error messages.
 	Name string
 	// MachineName is the program's Config.MachineName, for backups of a stopped node.
 	MachineName string
@@ -48,15 +48,16 @@ func NewCLI[S, C, R any](name string, base raftstore.Config, apply func(*S, C) (
 	}}
 }
 
-// The exit codes.
+// The exit codes of CLI.Run, other than 0.
 const (
-	exitFailed      = 1
-	exitUsage       = 2
-	exitUnavailable = 3
-	exitUnknown     = 4
+	exitFailed      = 1 // the command has failed or found a problem; repeating it won't help
+	exitUsage       = 2 // the flags or arguments are wrong
+	exitUnavailable = 3 // the cluster cannot serve, and nothing has changed
+	exitUnknown     = 4 // a change may or may not have been made
 )
 
-// exitError is an error with an exit code other than exitFailed.
+// exitError is an error with an exit code other than exitFailed. The client also uses the code to decide whether it may
+// retry.
 type exitError struct {
 	code int
 	err  error
@@ -65,6 +66,7 @@ type exitError struct {
 func (e exitError) Error() string { return e.err.Error() }
 func (e exitError) Unwrap() error { return e.err }
 
+// exitCode returns the exit code for err, which is 0 for nil.
 func exitCode(err error) int {
 	if e, ok := errors.AsType[exitError](err); ok {
 		return e.code
@@ -78,87 +80,91 @@ func exitCode(err error) int {
 	return exitFailed
 }
 
-// verb is a command of the CLI.
-type verb struct {
-	name, args, summary string
-	minArgs, maxArgs    int
-	// define defines its flags, and returns the function that runs it.
-	define func(s *session, set *flag.FlagSet) func(ctx context.Context, args []string) error
+// subcommand is one command of the CLI.
+type subcommand struct {
+	name, args, summary string // as the help shows them
+	minArgs, maxArgs    int    // the number of arguments, not counting flags
+	// define adds the subcommand's flags to set, and returns the function to run once they are parsed.
+	define func(inv *invocation, set *flag.FlagSet) func(ctx context.Context, args []string) error
 }
 
-var verbs = []verb{
-	{"status", "", "Show the members and their problems", 0, 0, (*session).status},
-	{"join", "ID HOST:PORT", "Add a running node, or change a member's address", 2, 2, (*session).join},
-	{"remove", "ID", "Remove a member, dead or alive", 1, 1, (*session).remove},
-	{"transfer", "[ID]", "Hand leadership to another node", 0, 1, (*session).transfer},
-	{"verify", "", "Check that all members have the same state", 0, 0, (*session).verify},
-	{"data-format", "", "Check that all members have switched to data format 2", 0, 0, (*session).dataFormat},
-	{"backup", "FILE", "Save the state of the cluster, or of a stopped node", 1, 1, (*session).backup},
-	{"restore", "FILE", "Replace the state of the cluster with a backup", 1, 1, (*session).restore},
-	{"reinstate", "", "Take back the Mesos frameworks that the cluster has left to a copy of itself", 0, 0, (*session).reinstate},
-	{"log", "", "Print the commands of a stopped node as JSON, one per line", 0, 0, (*session).log},
-	{"state", "", "Print the state of a stopped node as JSON", 0, 0, (*session).state},
-	{"repair", "ID", "Set the damaged data of a stopped node aside, so that it copies that of the others", 1, 1, (*session).repair},
-	{"recover", "", "Turn a stopped node into a new cluster after the majority is lost", 0, 0, (*session).recover},
-	{"revive", "", "Let a node start again after a mistaken recovery has replaced its cluster", 0, 0, (*session).revive},
-	{"certs", "ID=HOST[,HOST...]...", "Create a CA, and a key and a certificate for each node", 1, math.MaxInt, (*session).certs},
+// subcommands lists the commands in the order of the help. Those for a running cluster are in cli_online.go, and those
+// for a stopped node in cli_offline.go and cli_inspect.go.
+var subcommands = []subcommand{
+	{"status", "", "Show the members and their problems", 0, 0, (*invocation).status},
+	{"join", "ID HOST:PORT", "Add a running node, or change a member's address", 2, 2, (*invocation).join},
+	{"remove", "ID", "Remove a member, dead or alive", 1, 1, (*invocation).remove},
+	{"transfer", "[ID]", "Hand leadership to another node", 0, 1, (*invocation).transfer},
+	{"verify", "", "Check that all members have the same state", 0, 0, (*invocation).verify},
+	{"data-format", "", "Check that all members have switched to data format 2", 0, 0, (*invocation).dataFormat},
+	{"backup", "FILE", "Save the state of the cluster, or of a stopped node", 1, 1, (*invocation).backup},
+	{"restore", "FILE", "Replace the state of the cluster with a backup", 1, 1, (*invocation).restore},
+	{"reinstate", "", "Take back the Mesos frameworks that the cluster has left to a copy of itself", 0, 0, (*invocation).reinstate},
+	{"log", "", "Print the commands of a stopped node as JSON, one per line", 0, 0, (*invocation).log},
+	{"state", "", "Print the state of a stopped node as JSON", 0, 0, (*invocation).state},
+	{"repair", "ID", "Set the damaged data of a stopped node aside, so that it copies that of the others", 1, 1, (*invocation).repair},
+	{"recover", "", "Turn a stopped node into a new cluster after the majority is lost", 0, 0, (*invocation).recover},
+	{"revive", "", "Let a node start again after a mistaken recovery has replaced its cluster", 0, 0, (*invocation).revive},
+	{"certs", "ID=HOST[,HOST...]...", "Create a CA, and a key and a certificate for each node", 1, math.MaxInt, (*invocation).certs},
 }
 
-// action runs a verb with its arguments.
+// action runs a subcommand with its arguments, after its flags have been parsed.
 type action = func(ctx context.Context, args []string) error
 
-// session is one run of a CLI.
-type session struct {
+// invocation is one call of CLI.Run. Each subcommand is a method of it.
+type invocation struct {
 	*CLI
-	out, messages io.Writer
+	out, messages io.Writer // for results, and for errors and warnings
 }
 
 // Run runs the command in args, and returns the exit code for the process: 0 for success, 1 if the command has failed or
 // found a problem, 2 for wrong usage, 3 if the cluster is unavailable and nothing has changed, and 4 if a change may or
 // may not have been made.
 func (c *CLI) Run(ctx context.Context, args []string) int {
-	s := &session{CLI: c, out: cmp.Or[io.Writer](c.Stdout, os.Stdout), messages: cmp.Or[io.Writer](c.Stderr, os.Stderr)}
-	err := nodeadmin.WithKeyAdvice(s.run(ctx, args))
+	inv := &invocation{CLI: c, out: cmp.Or[io.Writer](c.Stdout, os.Stdout), messages: cmp.Or[io.Writer](c.Stderr, os.Stderr)}
+	err := nodeadmin.WithKeyAdvice(inv.run(ctx, args))
 	if err != nil {
-		fmt.Fprintf(s.messages, "%s: %v\n", c.Name, err)
+		fmt.Fprintf(inv.messages, "%s: %v\n", c.Name, err)
 	}
 	return exitCode(err)
 }
 
-func (s *session) run(ctx context.Context, args []string) error {
+// run prints the help, or runs the subcommand that args[0] names.
+func (inv *invocation) run(ctx context.Context, args []string) error {
 	if len(args) == 0 {
-		s.printVerbs(s.messages)
+		inv.printSubcommands(inv.messages)
 		return nodeadmin.Usagef("name a command")
 	}
 	if slices.Contains([]string{"help", "-h", "-help", "--help"}, args[0]) {
 		if len(args) > 1 {
-			return s.run(ctx, []string{args[1], "-h"})
+			return inv.run(ctx, []string{args[1], "-h"})
 		}
-		s.printVerbs(s.out)
+		inv.printSubcommands(inv.out)
 		return nil
 	}
-	i := slices.IndexFunc(verbs, func(v verb) bool { return v.name == args[0] })
+	i := slices.IndexFunc(subcommands, func(cmd subcommand) bool { return cmd.name == args[0] })
 	if i < 0 {
-		return nodeadmin.Usagef("%q is not a command; the command comes before its flags, and '%s help' lists them", args[0], s.Name)
+		return nodeadmin.Usagef("%q is not a command; the command comes before its flags, and '%s help' lists them", args[0], inv.Name)
 	}
-	return s.runVerb(ctx, verbs[i], args[1:])
+	return inv.runSubcommand(ctx, subcommands[i], args[1:])
 }
 
-func (s *session) runVerb(ctx context.Context, v verb, args []string) error {
-	set := flag.NewFlagSet(v.name, flag.ContinueOnError)
+// runSubcommand parses and checks the flags and arguments of cmd, and then runs it.
+func (inv *invocation) runSubcommand(ctx context.Context, cmd subcommand, args []string) error {
+	set := flag.NewFlagSet(cmd.name, flag.ContinueOnError)
 	set.SetOutput(io.Discard)
-	run := v.define(s, set)
-	usage := strings.TrimSpace(s.Name + " " + v.name + " [flags] " + v.args)
+	run := cmd.define(inv, set)
+	usage := strings.TrimSpace(inv.Name + " " + cmd.name + " [flags] " + cmd.args)
 	args, err := parseAnywhere(set, args)
 	switch {
 	case errors.Is(err, flag.ErrHelp):
-		fmt.Fprintf(s.out, "Usage: %s\n\n%s.\n\n", usage, v.summary)
-		set.SetOutput(s.out)
+		fmt.Fprintf(inv.out, "Usage: %s\n\n%s.\n\n", usage, cmd.summary)
+		set.SetOutput(inv.out)
 		set.PrintDefaults()
 		return nil
 	case err != nil:
-		return nodeadmin.Usagef("%w; see '%s %s -h'", err, s.Name, v.name)
-	case len(args) < v.minArgs || len(args) > v.maxArgs || slices.Contains(args, ""):
+		return nodeadmin.Usagef("%w; see '%s %s -h'", err, inv.Name, cmd.name)
+	case len(args) < cmd.minArgs || len(args) > cmd.maxArgs || slices.Contains(args, ""):
 		return nodeadmin.Usagef("usage: %s", usage)
 	}
 	if err := checkNotEmpty(set, func(string) bool { return true }); err != nil {
@@ -167,7 +173,8 @@ func (s *session) runVerb(ctx context.Context, v verb, args []string) error {
 	return run(ctx, args)
 }
 
-// parseAnywhere also accepts flags after the arguments, which it returns.
+// parseAnywhere parses the flags in rest, and returns the other arguments. Unlike set.Parse, it also accepts flags
+// after an argument.
 func parseAnywhere(set *flag.FlagSet, rest []string) (args []string, err error) {
 	for {
 		if err := set.Parse(rest); err != nil || set.NArg() == 0 {
@@ -177,33 +184,35 @@ func parseAnywhere(set *flag.FlagSet, rest []string) (args []string, err error) 
 	}
 }
 
-func (s *session) printVerbs(to io.Writer) {
-	fmt.Fprintf(to, "Usage: %s COMMAND [flags]\n\n", s.Name)
+func (inv *invocation) printSubcommands(to io.Writer) {
+	fmt.Fprintf(to, "Usage: %s COMMAND [flags]\n\n", inv.Name)
 	_ = printTable(to, func(w io.Writer) {
-		for _, v := range verbs {
-			fmt.Fprintf(w, "  %s %s\t%s\n", v.name, v.args, v.summary)
+		for _, cmd := range subcommands {
+			fmt.Fprintf(w, "  %s %s\t%s\n", cmd.name, cmd.args, cmd.summary)
 		}
 	})
-	fmt.Fprintf(to, "\n'%s COMMAND -h' lists a command's flags.\n", s.Name)
+	fmt.Fprintf(to, "\n'%s COMMAND -h' lists a command's flags.\n", inv.Name)
 }
 
+// printTable aligns the tab-separated columns that rows writes.
 func printTable(to io.Writer, rows func(io.Writer)) error {
 	w := tabwriter.NewWriter(to, 0, 8, 2, ' ', 0)
 	rows(w)
 	return w.Flush()
 }
 
-// show prints a value as JSON, or else as a table.
-func (s *session) show(asJSON bool, v any, rows func(io.Writer)) error {
+// show prints v as indented JSON if asJSON is set, and otherwise the table that rows writes.
+func (inv *invocation) show(asJSON bool, v any, rows func(io.Writer)) error {
 	if !asJSON {
-		return printTable(s.out, rows)
+		return printTable(inv.out, rows)
 	}
-	e := json.NewEncoder(s.out)
+	e := json.NewEncoder(inv.out)
 	e.SetIndent("", "  ")
 	return e.Encode(v)
 }
 
-// printable keeps a text from another machine on one line, and from controlling the terminal.
+// printable replaces unprintable characters with spaces. It is for text from another machine, which must neither break
+// a line nor control the terminal.
 func printable(text string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsPrint(r) {

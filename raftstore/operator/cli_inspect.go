@@ -23,23 +23,27 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
-func (s *session) log(set *flag.FlagSet) action {
+// This file has the subcommands log and state, which show what a stopped node has on its disk. Users see external
+// indexes, which differ from raft's own after some restores and recoveries.
+
+// log prints the commands in a stopped node's log.
+func (inv *invocation) log(set *flag.FlagSet) action {
 	only := set.Uint64("index", 0, "print only the commands in the log entry with this `index`")
-	return s.offline(set, func(node *nodeadmin.Stopped) error {
+	return inv.offlineAction(set, func(node *nodeadmin.Stopped) error {
 		return node.Inspect(func(info raftstore.Info) error {
-			return printLog(s.out, node, info, *only)
+			return printLog(inv.out, node, info, *only)
 		})
 	})
 }
 
-// logLine is a line of the log command.
+// logLine is one line of the output of the subcommand log. A log entry with several commands gives several lines.
 type logLine struct {
 	Index uint64 `json:"index"`
 	Term  uint64 `json:"term"`
 	typed.CommandSummary
 }
 
-// printLog prints one entry, or all if only is 0.
+// printLog prints the commands in the log entry with the index only, or in all entries if only is 0.
 func printLog(to io.Writer, node *nodeadmin.Stopped, info raftstore.Info, only uint64) (err error) {
 	log, err := openLog(node)
 	if err != nil {
@@ -60,10 +64,10 @@ func printLog(to io.Writer, node *nodeadmin.Stopped, info raftstore.Info, only u
 	for index := max(first, 1); index <= last; index++ {
 		var entry raft.Log
 		if err := log.Files.Log.GetLog(index, &entry); err != nil {
-			return fmt.Errorf("log entry %d: %w", log.shown(index), err)
+			return fmt.Errorf("log entry %d: %w", log.externalIndex(index), err)
 		}
-		for _, d := range describe(&entry) {
-			if err := lines.Encode(logLine{log.shown(index), entry.Term, d}); err != nil {
+		for _, d := range summarizeEntry(&entry) {
+			if err := lines.Encode(logLine{log.externalIndex(index), entry.Term, d}); err != nil {
 				return err
 			}
 		}
@@ -71,8 +75,9 @@ func printLog(to io.Writer, node *nodeadmin.Stopped, info raftstore.Info, only u
 	return nil
 }
 
-// describe returns what a log entry does to the state.
-func describe(entry *raft.Log) (all []typed.CommandSummary) {
+// summarizeEntry returns a summary of each command in a log entry. Entries that don't change the program's state have
+// none.
+func summarizeEntry(entry *raft.Log) (all []typed.CommandSummary) {
 	if entry.Type != raft.LogCommand {
 		return nil
 	}
@@ -80,7 +85,7 @@ func describe(entry *raft.Log) (all []typed.CommandSummary) {
 	case format.EntryCommand:
 		all = append(all, typed.Summarize(entry.Data)...)
 	case format.EntryProposalBatch:
-		commands, _ := proposal.DecodeList(entry.Data) // its checksum was verified
+		commands, _ := proposal.DecodeList(entry.Data) // reading the entry has verified its checksum
 		for _, command := range commands {
 			all = append(all, typed.Summarize(command)...)
 		}
@@ -90,40 +95,46 @@ func describe(entry *raft.Log) (all []typed.CommandSummary) {
 	return all
 }
 
-func (s *session) state(set *flag.FlagSet) action {
+// state prints the state of a stopped node, by replaying its log on its latest snapshot. With -before, it stops at that
+// entry.
+func (inv *invocation) state(set *flag.FlagSet) action {
 	before := set.Uint64("before", 0, "print the state that the commands in the log entry with this `index` find")
-	return s.offline(set, func(node *nodeadmin.Stopped) error {
+	return inv.offlineAction(set, func(node *nodeadmin.Stopped) error {
 		return node.Replay(func(info raftstore.Info, m raftstore.Machine) error {
 			log, err := openLog(node)
 			if err != nil {
 				return err
 			}
 			log.Close()
+			// The machine sees external indexes, but -before may also be one of raft's own.
 			if index, ok := log.find(*before); ok {
-				*before = log.shown(index)
+				*before = log.externalIndex(index)
 			}
 			if *before != 0 && *before <= info.SnapshotIndex {
 				return fmt.Errorf("this node's latest snapshot is of entry %d, so -before must be higher", info.SnapshotIndex)
 			}
-			state, err := (&replay{Machine: m, before: cmp.Or(*before, math.MaxUint64)}).run(node)
+			state, err := (&replayMachine{Machine: m, before: cmp.Or(*before, math.MaxUint64)}).run(node)
 			if err != nil {
 				return err
 			}
-			return s.show(true, state, nil)
+			return inv.show(true, state, nil)
 		})
 	})
 }
 
-// replay is a machine that ignores the log from one command on, and keeps its own snapshot.
-type replay struct {
+// replayMachine wraps a program's machine for raftstore.ExportSnapshot. It ignores the log from the index before on,
+// and captures the resulting snapshot instead of letting it be written to an archive.
+type replayMachine struct {
 	raftstore.Machine
-	before   uint64
-	ended    bool
-	applying uint64 // the index of the running command, or 0
+	before   uint64 // the external index of the first entry to ignore
+	ended    bool   // that entry has been reached
+	applying uint64 // the index of the running command, or 0; it stays set if the command panics
 	snapshot bytes.Buffer
 }
 
-func (r *replay) run(node *nodeadmin.Stopped) (state json.RawMessage, err error) {
+// run replays the node's log, and returns the state as JSON. It turns a panic of the program's apply function into an
+// error that names the entry.
+func (r *replayMachine) run(node *nodeadmin.Stopped) (state json.RawMessage, err error) {
 	defer func() {
 		if r.applying != 0 {
 			err = fmt.Errorf("log entry %d cannot be applied: %v; to see the state before that entry, "+
@@ -136,7 +147,8 @@ func (r *replay) run(node *nodeadmin.Stopped) (state json.RawMessage, err error)
 	return typed.ExtractState(r.snapshot.Bytes())
 }
 
-func (r *replay) Apply(e raftstore.Entry) []byte {
+// Apply applies a command unless the replay has ended.
+func (r *replayMachine) Apply(e raftstore.Entry) []byte {
 	r.ended = r.ended || e.Index >= r.before
 	if r.ended {
 		return nil
@@ -147,15 +159,16 @@ func (r *replay) Apply(e raftstore.Entry) []byte {
 	return result
 }
 
-func (r *replay) Restore(from io.Reader) error {
+// Restore ignores a restore that the log has after the end of the replay.
+func (r *replayMachine) Restore(from io.Reader) error {
 	if r.ended {
 		return nil
 	}
 	return r.Machine.Restore(from)
 }
 
-// Snapshot keeps the state, and returns an empty snapshot for the archive that nobody reads.
-func (r *replay) Snapshot() (raftstore.Snapshot, error) {
+// Snapshot captures the machine's first snapshot, and returns an empty one, because nobody reads the archive.
+func (r *replayMachine) Snapshot() (raftstore.Snapshot, error) {
 	if r.snapshot.Len() > 0 {
 		return noSnapshot{}, nil
 	}
@@ -168,19 +181,22 @@ func (r *replay) Snapshot() (raftstore.Snapshot, error) {
 	return noSnapshot{}, err
 }
 
+// noSnapshot is an empty raftstore.Snapshot.
 type noSnapshot struct{}
 
 func (noSnapshot) WriteTo(io.Writer) (int64, error) { return 0, nil }
 
 func (noSnapshot) Release() {}
 
-// stoppedLog is the log of a stopped node.
+// stoppedLog is the log of a stopped node, opened for reading.
 type stoppedLog struct {
 	*storage.OfflineStorage
-	first, last uint64              // raft's indexes; 0 if it is empty
-	shown       func(uint64) uint64 // turns one of those into the index that users see
+	first, last   uint64              // raft's indexes; 0 if the log is empty
+	externalIndex func(uint64) uint64 // turns one of raft's indexes into the one that users see
 }
 
+// openLog opens the log of a stopped node. A log that the node would discard when it starts counts as empty. The caller
+// must close it.
 func openLog(node *nodeadmin.Stopped) (*stoppedLog, error) {
 	files, err := storage.OpenOffline(node.DataDir, node.KeyFile, slog.New(slog.DiscardHandler))
 	if missing, ok := errors.AsType[*errs.KeyError](err); ok {
@@ -201,11 +217,11 @@ func openLog(node *nodeadmin.Stopped) (*stoppedLog, error) {
 	return &stoppedLog{files, first, last, files.Offsets().ExternalIndex}, nil
 }
 
-// find returns raft's index of an entry. It also accepts that index itself, because some messages name it. An offset is
-// larger than any log, so the two cannot be confused.
+// find returns raft's index of the entry with the external index wanted. It also accepts raft's index itself, because
+// some messages name that. An offset is larger than any log, so the two cannot be confused.
 func (l *stoppedLog) find(wanted uint64) (index uint64, ok bool) {
 	for i := max(l.first, 1); i <= l.last; i++ {
-		if i == wanted || l.shown(i) == wanted {
+		if i == wanted || l.externalIndex(i) == wanted {
 			return i, true
 		}
 	}

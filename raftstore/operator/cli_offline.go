@@ -10,22 +10,26 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// files returns the core of the verbs that work on backups.
-func (s *session) files() nodeadmin.Files {
-	return nodeadmin.Files{Program: nodeadmin.Program{MachineName: s.MachineName, Machine: s.Machine, Version: s.Version}, Notes: s.messages}
+// This file has the subcommands that need no running cluster. Package nodeadmin does their work, which they share with
+// the command ha-dispatcher.
+
+// files returns the settings with which package nodeadmin reads and writes this program's backups.
+func (inv *invocation) files() nodeadmin.Files {
+	program := nodeadmin.Program{MachineName: inv.MachineName, Machine: inv.Machine, Version: inv.Version}
+	return nodeadmin.Files{Program: program, Notes: inv.messages}
 }
 
-// stoppedFlags defines the flags that name a stopped node.
-func (s *session) stoppedFlags(set *flag.FlagSet) *nodeadmin.Stopped {
-	node := &nodeadmin.Stopped{Files: s.files()}
+// stoppedFlags defines the flags that name a stopped node. The result is filled in when set is parsed.
+func (inv *invocation) stoppedFlags(set *flag.FlagSet) *nodeadmin.Stopped {
+	node := &nodeadmin.Stopped{Files: inv.files()}
 	set.StringVar(&node.DataDir, "data-dir", "", "data `directory` of a stopped node")
 	set.StringVar(&node.KeyFile, nodeadmin.KeyFileFlag, "", "`file` with that node's keys, if its data is encrypted")
 	return node
 }
 
-// offline defines a verb that needs a stopped node.
-func (s *session) offline(set *flag.FlagSet, run func(*nodeadmin.Stopped) error) action {
-	node := s.stoppedFlags(set)
+// offlineAction defines the flags that name a stopped node, and returns an action that calls run with that node.
+func (inv *invocation) offlineAction(set *flag.FlagSet, run func(*nodeadmin.Stopped) error) action {
+	node := inv.stoppedFlags(set)
 	return func(context.Context, []string) error {
 		if err := required("data-dir", node.DataDir); err != nil {
 			return err
@@ -34,10 +38,12 @@ func (s *session) offline(set *flag.FlagSet, run func(*nodeadmin.Stopped) error)
 	}
 }
 
-func (s *session) recover(set *flag.FlagSet) action {
+// recover turns a stopped node into a new cluster. Without -yes, it only reports how far the node's log goes, so that
+// the operator can choose the best survivor.
+func (inv *invocation) recover(set *flag.FlagSet) action {
 	list := set.String("peers", "", "the new members, usually only this node: `id=host:port,...`")
 	yes := set.Bool("yes", false, "confirm that the other nodes are lost for good, or stopped")
-	return s.offline(set, func(node *nodeadmin.Stopped) error {
+	return inv.offlineAction(set, func(node *nodeadmin.Stopped) error {
 		if err := required("peers", *list); err != nil {
 			return err
 		}
@@ -55,32 +61,35 @@ func (s *session) recover(set *flag.FlagSet) action {
 		if err := node.Recover(peers); err != nil {
 			return err
 		}
-		fmt.Fprintf(s.out, "%s: the members are now %s\n", node.DataDir, *list)
+		fmt.Fprintf(inv.out, "%s: the members are now %s\n", node.DataDir, *list)
 		return nil
 	})
 }
 
-func (s *session) repair(set *flag.FlagSet) action {
+// repair sets the data of a stopped node aside, so that the node copies that of the others when it starts.
+func (inv *invocation) repair(set *flag.FlagSet) action {
 	dataDir := set.String("data-dir", "", "data `directory` of the stopped node")
 	return func(_ context.Context, args []string) error {
 		if err := required("data-dir", *dataDir); err != nil {
 			return err
 		}
-		return nodeadmin.Repair(s.out, s.messages, *dataDir, args[0])
+		return nodeadmin.Repair(inv.out, inv.messages, *dataDir, args[0])
 	}
 }
 
-func (s *session) revive(set *flag.FlagSet) action {
+// revive lets a node start again after a mistaken recovery has replaced its cluster.
+func (inv *invocation) revive(set *flag.FlagSet) action {
 	yes := set.Bool("yes", false, "confirm that the recovered cluster is stopped for good")
-	return s.offline(set, func(node *nodeadmin.Stopped) error {
+	return inv.offlineAction(set, func(node *nodeadmin.Stopped) error {
 		if !*yes {
 			return nodeadmin.Usagef("stop the recovered cluster for good, or both will serve; then add -yes")
 		}
-		return node.Revive(s.out)
+		return node.Revive(inv.out)
 	})
 }
 
-func (s *session) certs(set *flag.FlagSet) action {
+// certs creates a CA, and a key and a certificate for each node.
+func (inv *invocation) certs(set *flag.FlagSet) action {
 	dir := set.String("dir", "certs", "`directory` for the files; keep its ca.key secret, and do not copy it to the nodes")
 	days := set.Int("days", 365, "`number` of days until the nodes' certificates expire")
 	return func(_ context.Context, args []string) error {
@@ -88,10 +97,10 @@ func (s *session) certs(set *flag.FlagSet) action {
 		if err = cmp.Or(required("dir", *dir), err); err != nil {
 			return err
 		}
-		if err := nodeadmin.CreateCertificates(s.out, *dir, args, valid); err != nil {
+		if err := nodeadmin.CreateCertificates(inv.out, *dir, args, valid); err != nil {
 			return err
 		}
-		fmt.Fprintln(s.out, "\nCopy the files of each node to its host, for -tls-key node.key -tls-cert node.pem -tls-ca ca.pem.")
+		fmt.Fprintln(inv.out, "\nCopy the files of each node to its host, for -tls-key node.key -tls-cert node.pem -tls-ca ca.pem.")
 		return nil
 	}
 }

@@ -19,41 +19,48 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
-// online defines the flags for reaching the cluster. wait is the default of -wait.
-func online(set *flag.FlagSet, wait time.Duration, run func(ctx context.Context, c *client, args []string) error) action {
-	var a access
-	set.StringVar(&a.servers, "server", "", "`URLs` of one or more nodes, separated by commas")
-	set.StringVar(&a.tokenFile, "token-file", "", "`file` with a token of the nodes; if it has several, the first is used")
-	set.StringVar(&a.caFile, "tls-ca", "", "`file` with the CA of the nodes' certificates (default: those of the system)")
-	set.BoolVar(&a.insecure, "insecure", false, "allow plain HTTP to other machines")
-	set.DurationVar(&a.wait, "wait", wait, "how long to wait until the cluster is available; for status, until it is healthy")
-	timeout := set.Duration("timeout", requestLimit, "how long the whole command may take")
+// This file has the subcommands that work on a running cluster, through the routes of NewHandler. Each method defines
+// the flags of one subcommand, and returns its action; see subcommand.define.
+
+// onlineAction defines the flags for reaching the cluster, and returns an action that calls run with a client for it.
+// run's context ends with -timeout, or with SIGINT or SIGTERM. wait is the default of -wait.
+func onlineAction(set *flag.FlagSet, wait time.Duration, run func(ctx context.Context, c *client, args []string) error) action {
+	var cfg clientConfig
+	set.StringVar(&cfg.servers, "server", "", "`URLs` of one or more nodes, separated by commas")
+	set.StringVar(&cfg.tokenFile, "token-file", "", "`file` with a token of the nodes; if it has several, the first is used")
+	set.StringVar(&cfg.caFile, "tls-ca", "", "`file` with the CA of the nodes' certificates (default: those of the system)")
+	set.BoolVar(&cfg.insecure, "insecure", false, "allow plain HTTP to other machines")
+	set.DurationVar(&cfg.wait, "wait", wait, "how long to wait until the cluster is available; for status, until it is healthy")
+	timeout := set.Duration("timeout", requestTimeout, "how long the whole command may take")
 	return func(ctx context.Context, args []string) error {
-		if err := cmp.Or(required("server", a.servers), required("token-file", a.tokenFile)); err != nil {
+		if err := cmp.Or(required("server", cfg.servers), required("token-file", cfg.tokenFile)); err != nil {
 			return err
 		}
 		if *timeout <= 0 {
 			return nodeadmin.Usagef("-timeout must be positive")
 		}
+		// The default timeout must not cut a longer -wait short.
 		if !isSet(set, "timeout") {
-			*timeout = max(*timeout, a.wait)
+			*timeout = max(*timeout, cfg.wait)
 		}
-		c, err := a.client()
+		c, err := cfg.newClient()
 		if err != nil {
 			return err
 		}
 		defer c.close()
-		ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM) // so that it cleans up, and reports the outcome
+		// Catch the signals, so that the command can clean up and report whether its request was executed.
+		ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 		defer stop()
 		ctx, cancel := context.WithTimeout(ctx, *timeout)
 		defer cancel()
-		return unlessStuck(ctx, func() error { return run(ctx, c, args) })
+		return runUnlessBlocked(ctx, func() error { return run(ctx, c, args) })
 	}
 }
 
-// unlessStuck returns the result of run. It gives up soon after ctx ends, because a pipe can block run for ever.
-func unlessStuck(ctx context.Context, run func() error) error {
-	const cleanupLimit = 2 * time.Second
+// runUnlessBlocked returns the result of run. A read or write on a pipe ignores ctx and can block forever, so it
+// abandons run if that has not returned soon after ctx has ended.
+func runUnlessBlocked(ctx context.Context, run func() error) error {
+	const cleanupTimeout = 2 * time.Second
 	done := make(chan error, 1)
 	go func() { done <- run() }()
 	select {
@@ -64,28 +71,31 @@ func unlessStuck(ctx context.Context, run func() error) error {
 	select {
 	case err := <-done:
 		return err
-	case <-time.After(cleanupLimit):
+	case <-time.After(cleanupTimeout):
 		return unknownOutcome(fmt.Errorf("the command is blocked on a file or a pipe: %w", context.Cause(ctx)))
 	}
 }
 
 const (
+	// defaultWait is the default of -wait for most subcommands. It is long enough for an election.
 	defaultWait = nodeadmin.ElectionLimit
-	// requestLimit is enough to copy a state that fills a machine's memory.
-	requestLimit = 10 * time.Minute
+	// requestTimeout is the default of -timeout. It is enough to copy a state that fills a machine's memory.
+	requestTimeout = 10 * time.Minute
 )
 
-func (s *session) status(set *flag.FlagSet) action {
+// status prints the members, and fails unless the cluster is healthy. With -wait, it polls until the cluster is, and
+// then reports the last status that it has seen.
+func (inv *invocation) status(set *flag.FlagSet) action {
 	asJSON := set.Bool("json", false, "print JSON")
-	return online(set, 0, func(ctx context.Context, c *client, _ []string) error {
+	return onlineAction(set, 0, func(ctx context.Context, c *client, _ []string) error {
 		var st *status
-		mayPass := func(err error) bool { return st != nil || exitCode(err) == exitUnavailable }
-		problem := c.patiently(ctx, mayPass, func() error {
-			best, err := c.choose(ctx)
+		isTransient := func(err error) bool { return st != nil || exitCode(err) == exitUnavailable }
+		problem := c.retryWhile(ctx, isTransient, func() error {
+			best, err := c.chooseServer(ctx)
 			if err == nil && best.AwaitSecondOpinion(ctx) {
-				best, err = c.choose(ctx)
+				best, err = c.chooseServer(ctx)
 			}
-			if ctx.Err() == nil || st == nil { // after the timeout, the previous answer says more
+			if ctx.Err() == nil || st == nil { // an attempt that the timeout has cut off says less than the previous one
 				st = best.Reply
 			}
 			if st == nil {
@@ -97,79 +107,86 @@ func (s *session) status(set *flag.FlagSet) action {
 			return problem
 		}
 		for _, warning := range st.view().Health().Warnings { // not on stdout, where scripts expect one line per member
-			fmt.Fprintln(s.messages, "warning:", printable(warning))
+			fmt.Fprintln(inv.messages, "warning:", printable(warning))
 		}
-		return cmp.Or(s.show(*asJSON, st, st.print), problem)
+		return cmp.Or(inv.show(*asJSON, st, st.print), problem)
 	})
 }
 
-// change defines a verb that sends a request and then prints the members.
-func (s *session) change(set *flag.FlagSet, newRequest func(args []string) request) action {
-	return online(set, defaultWait, func(ctx context.Context, c *client, args []string) error {
+// changeAction returns an action that sends the request from newRequest, and then prints the members.
+func (inv *invocation) changeAction(set *flag.FlagSet, newRequest func(args []string) request) action {
+	return onlineAction(set, defaultWait, func(ctx context.Context, c *client, args []string) error {
 		var st status
-		q := newRequest(args)
-		q.read = func(r io.Reader) error {
-			_ = into(&st)(r) // the change was made, whether or not the rest of the answer arrives
+		req := newRequest(args)
+		req.read = func(r io.Reader) error {
+			_ = decodeInto(&st)(r) // the change was made, whether or not the rest of the response arrives
 			return nil
 		}
-		if err := c.call(ctx, q); err != nil {
+		if err := c.call(ctx, req); err != nil {
 			return err
 		}
-		if st.NotReady != "" || st.own() == nil { // it may have removed itself, and the others then know better
-			if best, err := c.choose(ctx); err == nil {
+		// The node may have removed itself, in which case the others know the members better.
+		if st.NotReady != "" || st.self() == nil {
+			if best, err := c.chooseServer(ctx); err == nil {
 				st = *best.Reply
 			}
 		}
-		return printTable(s.out, st.print)
+		return printTable(inv.out, st.print)
 	})
 }
 
-func (s *session) join(set *flag.FlagSet) action {
+// join adds a member, or changes its address or vote.
+func (inv *invocation) join(set *flag.FlagSet) action {
 	nonVoter := set.Bool("non-voter", false, "replicate the state to the node, but give it no vote")
-	return s.change(set, func(args []string) request {
+	return inv.changeAction(set, func(args []string) request {
 		return jsonRequest(http.MethodPost, "/cluster/members", memberChange{ID: args[0], Address: args[1], NonVoter: *nonVoter})
 	})
 }
 
-func (s *session) remove(set *flag.FlagSet) action {
-	return s.change(set, func(args []string) request {
+// remove removes a member.
+func (inv *invocation) remove(set *flag.FlagSet) action {
+	return inv.changeAction(set, func(args []string) request {
 		return request{method: http.MethodDelete, path: "/cluster/members/" + url.PathEscape(args[0])}
 	})
 }
 
-func (s *session) transfer(set *flag.FlagSet) action {
-	return s.change(set, func(args []string) request {
+// transfer transfers leadership to the named node, or without an argument to any other voter.
+func (inv *invocation) transfer(set *flag.FlagSet) action {
+	return inv.changeAction(set, func(args []string) request {
 		return jsonRequest(http.MethodPost, "/cluster/leader", memberChange{ID: cmp.Or(args...)})
 	})
 }
 
+// repairAdvice tells an operator what to do if the members' states differ.
 const repairAdvice = "fix the program, and then restore a backup from a node that you trust"
 
-func (s *session) verify(set *flag.FlagSet) action {
+// verify has the members compare their states, and prints their checksums.
+func (inv *invocation) verify(set *flag.FlagSet) action {
 	asJSON := set.Bool("json", false, "print JSON")
-	return online(set, defaultWait, func(ctx context.Context, c *client, _ []string) error {
+	return onlineAction(set, defaultWait, func(ctx context.Context, c *client, _ []string) error {
 		var v raftstore.Verification
-		if err := c.call(ctx, request{method: http.MethodPost, path: "/cluster/verify", readOnly: true, read: into(&v)}); err != nil {
+		if err := c.call(ctx, request{method: http.MethodPost, path: "/cluster/verify", readOnly: true, read: decodeInto(&v)}); err != nil {
 			return err
 		}
-		if err := s.show(*asJSON, v, func(w io.Writer) { nodeadmin.PrintVerification(w, v) }); err != nil {
+		if err := inv.show(*asJSON, v, func(w io.Writer) { nodeadmin.PrintVerification(w, v) }); err != nil {
 			return err
 		}
 		if len(v.SkippedFields) > 0 && !*asJSON {
-			fmt.Fprintf(s.messages, "These fields were not compared, because the program doesn't set Config.VerifyMarshaled: %s\n",
+			fmt.Fprintf(inv.messages, "These fields were not compared, because the program doesn't set Config.VerifyMarshaled: %s\n",
 				printable(strings.Join(v.SkippedFields, ", ")))
 		}
 		differs, err := nodeadmin.CheckVerification(v, repairAdvice)
-		if err != nil && !differs {
+		if err != nil && !differs { // some members could not be compared
 			return exitError{exitUnavailable, err}
 		}
 		return err
 	})
 }
 
-func (s *session) backup(set *flag.FlagSet) action {
-	node := s.stoppedFlags(set)
-	fromCluster := online(set, defaultWait, func(ctx context.Context, c *client, args []string) error {
+// backup saves a backup from the running cluster, or with -data-dir from a stopped node.
+func (inv *invocation) backup(set *flag.FlagSet) action {
+	node := inv.stoppedFlags(set)
+	fromCluster := onlineAction(set, defaultWait, func(ctx context.Context, c *client, args []string) error {
 		return node.Save(args[0], func(w io.Writer) error { return c.save(ctx, w) })
 	})
 	return func(ctx context.Context, args []string) error {
@@ -183,12 +200,14 @@ func (s *session) backup(set *flag.FlagSet) action {
 	}
 }
 
-func (s *session) restore(set *flag.FlagSet) action {
+// restore replaces the cluster's state with a backup. It verifies the file before it sends anything, and by default
+// first saves the state that it is about to replace.
+func (inv *invocation) restore(set *flag.FlagSet) action {
 	yes := set.Bool("yes", false, "confirm that you want to replace the state")
 	discard := set.Bool(nodeadmin.DiscardFlag, false, nodeadmin.DiscardHelp)
-	files := s.files()
+	files := inv.files()
 	set.StringVar(&files.KeyFile, nodeadmin.KeyFileFlag, "", "`file` with the backup's key, if the nodes don't have it")
-	return online(set, defaultWait, func(ctx context.Context, c *client, args []string) error {
+	return onlineAction(set, defaultWait, func(ctx context.Context, c *client, args []string) error {
 		if err := nodeadmin.CheckRereadable(args[0]); err != nil {
 			return nodeadmin.Usagef("%w", err)
 		}
@@ -204,6 +223,7 @@ func (s *session) restore(set *flag.FlagSet) action {
 		err = b.Restore(nodeadmin.Target{
 			Discard: *discard,
 			Save:    func(w io.Writer) error { return c.save(ctx, w) },
+			// exitFailed means that the restore was rejected, so the state is unchanged.
 			Send: func() (bool, error) {
 				err := c.call(ctx, request{method: http.MethodPost, path: "/cluster/restore", body: b.Reader})
 				return exitCode(err) == exitFailed, err
@@ -212,18 +232,20 @@ func (s *session) restore(set *flag.FlagSet) action {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintln(s.out, "restored")
+		fmt.Fprintln(inv.out, "restored")
 		return nil
 	})
 }
 
-func (s *session) dataFormat(set *flag.FlagSet) action {
-	return online(set, 0, func(ctx context.Context, c *client, _ []string) error {
+// dataFormat prints the cluster's data format, and fails unless the switch to format 2 is complete. With -wait, it
+// polls until it is.
+func (inv *invocation) dataFormat(set *flag.FlagSet) action {
+	return onlineAction(set, 0, func(ctx context.Context, c *client, _ []string) error {
 		var st *status
-		mayPass := func(err error) bool { return st != nil || exitCode(err) == exitUnavailable }
-		problem := c.patiently(ctx, mayPass, func() error {
-			best, err := c.choose(ctx)
-			if ctx.Err() == nil || st == nil { // after the timeout, the previous answer says more
+		isTransient := func(err error) bool { return st != nil || exitCode(err) == exitUnavailable }
+		problem := c.retryWhile(ctx, isTransient, func() error {
+			best, err := c.chooseServer(ctx)
+			if ctx.Err() == nil || st == nil { // an attempt that the timeout has cut off says less than the previous one
 				st = best.Reply
 			}
 			if st == nil {
@@ -232,15 +254,16 @@ func (s *session) dataFormat(set *flag.FlagSet) action {
 			return st.checkDataFormat()
 		})
 		if st != nil && st.NotReady == "" {
-			fmt.Fprintln(s.out, "data format", max(st.DataFormat, format.DataFormat1))
+			fmt.Fprintln(inv.out, "data format", max(st.DataFormat, format.DataFormat1))
 		}
 		return problem
 	})
 }
 
-func (s *session) reinstate(set *flag.FlagSet) action {
+// reinstate makes a cluster that has yielded its Mesos frameworks to a copy of itself take them back.
+func (inv *invocation) reinstate(set *flag.FlagSet) action {
 	yes := set.Bool("yes", false, "confirm that this cluster is to replace the other one")
-	send := s.change(set, func([]string) request { return request{method: http.MethodPost, path: "/cluster/reinstate"} })
+	send := inv.changeAction(set, func([]string) request { return request{method: http.MethodPost, path: "/cluster/reinstate"} })
 	return func(ctx context.Context, args []string) error {
 		if !*yes {
 			return nodeadmin.Usagef("this kills the tasks that only the other cluster knows; stop that cluster, and add -yes")

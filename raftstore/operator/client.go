@@ -25,43 +25,46 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 )
 
-// access says how to reach the handlers of a cluster.
-type access struct {
-	servers           string // URLs, separated by commas
-	tokenFile, caFile string
-	insecure          bool
-	wait              time.Duration // for a node that can serve a request
+// clientConfig says how to reach the HTTP ports of a cluster's nodes.
+type clientConfig struct {
+	servers           string        // URLs, separated by commas
+	tokenFile, caFile string        // caFile is optional
+	insecure          bool          // allow plain HTTP to hosts other than loopback
+	wait              time.Duration // how long to wait for a node that can serve a request
 }
 
-// client calls the routes of NewHandler.
+// client calls the routes of NewHandler, for the CLI and for Flags.Join. Before each request, it asks all servers for
+// their status and chooses the best one. Its errors carry exit codes, which tell whether a request may have been
+// executed.
 type client struct {
-	servers []string
+	servers []string // base URLs, without a trailing slash
 	token   string
-	wait    time.Duration
+	wait    time.Duration // see clientConfig
 	http    *http.Client
 }
 
-// answerLimit is how long a node may take to connect, and to answer a request for its status.
-const answerLimit = 5 * time.Second
+// responseTimeout is how long a node may take to accept a connection, and to respond to a request for its status.
+const responseTimeout = 5 * time.Second
 
-func (a access) client() (c *client, err error) {
-	c = &client{wait: a.wait}
-	for server := range strings.SplitSeq(a.servers, ",") {
+// newClient checks the settings, and reads the token and the CA. The client follows no redirects.
+func (cfg clientConfig) newClient() (c *client, err error) {
+	c = &client{wait: cfg.wait}
+	for server := range strings.SplitSeq(cfg.servers, ",") {
 		server = strings.TrimSuffix(strings.TrimSpace(server), "/")
-		if err := a.checkServer(server); err != nil {
+		if err := cfg.checkServer(server); err != nil {
 			return nil, err
 		}
 		c.servers = append(c.servers, server)
 	}
-	if c.token, err = tokenfile.First(a.tokenFile); err != nil {
+	if c.token, err = tokenfile.First(cfg.tokenFile); err != nil {
 		return nil, err
 	}
 	transport := &http.Transport{
-		DialContext: (&net.Dialer{Timeout: answerLimit}).DialContext, TLSHandshakeTimeout: answerLimit,
+		DialContext: (&net.Dialer{Timeout: responseTimeout}).DialContext, TLSHandshakeTimeout: responseTimeout,
 		TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12},
 	}
-	if a.caFile != "" {
-		if transport.TLSClientConfig.RootCAs, err = readCA(a.caFile); err != nil {
+	if cfg.caFile != "" {
+		if transport.TLSClientConfig.RootCAs, err = readCA(cfg.caFile); err != nil {
 			return nil, err
 		}
 	}
@@ -69,12 +72,13 @@ func (a access) client() (c *client, err error) {
 	return c, nil
 }
 
-func (a access) checkServer(server string) error {
+// checkServer returns a usage error unless server is a URL to which the token may be sent.
+func (cfg clientConfig) checkServer(server string) error {
 	u, err := url.Parse(server)
 	switch {
-	case err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https":
+	case err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https"):
 		return nodeadmin.Usagef("%q is not the URL of a node's HTTP port, such as https://host:8301", server)
-	case u.Scheme == "http" && !a.insecure && !address.IsLoopback(u.Hostname()):
+	case u.Scheme == "http" && !cfg.insecure && !address.IsLoopback(u.Hostname()):
 		return nodeadmin.Usagef("%s would get the token in plain text; use https, or -insecure", server)
 	}
 	return nil
@@ -94,11 +98,11 @@ func readCA(path string) (*x509.CertPool, error) {
 
 func (c *client) close() { c.http.CloseIdleConnections() }
 
-// request is a call of a route.
+// request describes a call of a route.
 type request struct {
 	method, path string
-	readOnly     bool
-	body         func() (io.Reader, error) // called for each attempt; nil without a body
+	readOnly     bool                      // it changes nothing, so its outcome is never unknown
+	body         func() (io.Reader, error) // called for each attempt; nil if there is no body
 	read         func(io.Reader) error     // gets the body of a successful response; may be nil
 }
 
@@ -107,24 +111,27 @@ func jsonRequest(method, path string, body any) request {
 	return request{method: method, path: path, body: func() (io.Reader, error) { return bytes.NewReader(data), nil }}
 }
 
-func into(v any) func(io.Reader) error {
+// decodeInto returns a request.read that decodes JSON into v.
+func decodeInto(v any) func(io.Reader) error {
 	return func(r io.Reader) error { return json.NewDecoder(r).Decode(v) }
 }
 
-func (c *client) askStatus(ctx context.Context, server string) (*status, nodeadmin.View, error) {
-	ctx, cancel := context.WithTimeout(ctx, answerLimit)
+// fetchStatus asks one server for its status. It has the signature that nodeadmin.Choose needs.
+func (c *client) fetchStatus(ctx context.Context, server string) (*status, nodeadmin.View, error) {
+	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
 	st := new(status)
-	err := c.send(ctx, server, request{method: http.MethodGet, path: "/cluster/status", readOnly: true, read: into(st)})
+	err := c.send(ctx, server, request{method: http.MethodGet, path: "/cluster/status", readOnly: true, read: decodeInto(st)})
 	if err == nil && (st.Node == "" || st.Role == "") {
 		err = fmt.Errorf("%s responds, but is not a raftstore node; check the address", server)
 	}
 	return st, st.view(), err
 }
 
-// choose returns the answer of the best suited server. It may not be able to serve.
-func (c *client) choose(ctx context.Context) (best nodeadmin.Answer[*status], _ error) {
-	answers, err := nodeadmin.Choose(ctx, c.servers, c.askStatus)
+// chooseServer returns the status of the server that is best suited for a request, although even that one may be unable
+// to serve. It adds to this status what the other servers report about themselves.
+func (c *client) chooseServer(ctx context.Context) (best nodeadmin.Answer[*status], _ error) {
+	answers, err := nodeadmin.Choose(ctx, c.servers, c.fetchStatus)
 	if failures, ok := errors.AsType[nodeadmin.NoAnswerError](err); ok {
 		for _, err := range failures {
 			if exitCode(err) == exitFailed { // such as a wrong token, which waiting won't fix
@@ -142,88 +149,92 @@ func (c *client) choose(ctx context.Context) (best nodeadmin.Answer[*status], _ 
 	return answers[0], nil
 }
 
-// save writes a backup of the cluster.
+// save writes a backup of the cluster to w, and verifies the checksum that the node appends to it.
 func (c *client) save(ctx context.Context, w io.Writer) error {
 	read := func(archive io.Reader) error { return checksummed.Copy(w, archive) }
-	return c.call(ctx, request{method: http.MethodGet, path: "/cluster/backup?" + withChecksum, readOnly: true, read: read})
+	return c.call(ctx, request{method: http.MethodGet, path: "/cluster/backup?" + checksumParameter, readOnly: true, read: read})
 }
 
-// call sends a request to a node that can serve it. It repeats only a request that surely was not executed, and whose
-// answer it has not begun to pass on.
-func (c *client) call(ctx context.Context, q request) error {
+// call sends a request to a node that can serve it. It retries only if the request was certainly not executed, and if
+// no part of a response has been passed to req.read, which could not take that back.
+func (c *client) call(ctx context.Context, req request) error {
 	cutOff := false
-	mayPass := func(err error) bool { return exitCode(err) == exitUnavailable && !cutOff }
-	return c.patiently(ctx, mayPass, func() error {
-		best, err := c.choose(ctx)
+	isTransient := func(err error) bool { return exitCode(err) == exitUnavailable && !cutOff }
+	return c.retryWhile(ctx, isTransient, func() error {
+		best, err := c.chooseServer(ctx)
 		switch {
 		case err != nil:
 			return err
 		case !best.CanServe():
 			return best.Reply.check()
 		}
-		err = c.send(ctx, best.Server, q)
+		err = c.send(ctx, best.Server, req)
 		cutOff = errors.Is(err, errCutOff)
 		return err
 	})
 }
 
-// patiently repeats try for as long as the client waits, if its error may pass.
-func (c *client) patiently(ctx context.Context, mayPass func(error) bool, try func() error) error {
+// retryWhile calls try until it succeeds, its error is not transient, c.wait has passed, or ctx ends. It returns the
+// last error.
+func (c *client) retryWhile(ctx context.Context, isTransient func(error) bool, try func() error) error {
 	const pause = 200 * time.Millisecond
 	for deadline := time.Now().Add(c.wait); ; {
 		err := try()
-		if err == nil || !mayPass(err) || time.Now().After(deadline) || !retry.Sleep(ctx, pause) {
+		if err == nil || !isTransient(err) || time.Now().After(deadline) || !retry.Sleep(ctx, pause) {
 			return err
 		}
 	}
 }
 
-// send makes one attempt. Its error has the exit code that says whether the request may have been executed.
-func (c *client) send(ctx context.Context, server string, q request) (err error) {
+// send makes one attempt at a request. The exit code of its error says whether the request may have been executed.
+func (c *client) send(ctx context.Context, server string, req request) (err error) {
 	var body io.Reader
-	if q.body != nil {
-		if body, err = q.body(); err != nil {
+	if req.body != nil {
+		if body, err = req.body(); err != nil {
 			return err
 		}
 	}
-	var connected atomic.Bool
+	var connected atomic.Bool // without a connection, nothing can have been sent
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
-	r, err := http.NewRequestWithContext(ctx, q.method, server+q.path, body)
+	r, err := http.NewRequestWithContext(ctx, req.method, server+req.path, body)
 	if err != nil {
 		return err
 	}
 	r.Header.Set("Authorization", "Bearer "+c.token)
 	response, err := c.http.Do(r)
 	if err != nil {
-		return transportError(err, connected.Load() && !q.readOnly)
+		return transportError(err, connected.Load() && !req.readOnly)
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
-		return responseError(server, response, !q.readOnly)
+		return responseError(server, response, !req.readOnly)
 	}
-	if q.read == nil {
+	if req.read == nil {
 		return nil
 	}
-	if err := q.read(download{response.Body}); err != nil {
+	if err := req.read(responseBody{response.Body}); err != nil {
 		return fmt.Errorf("reading the answer of %s: %w", server, err)
 	}
 	return nil
 }
 
-// errCutOff means that only a part of an answer has arrived.
+// errCutOff means that only a part of a response has arrived.
 var errCutOff = errors.New("it was cut off")
 
-// download is the body of a response. Its errors have the exit code for a node that is unavailable.
-type download struct{ body io.Reader }
+// responseBody wraps the body of a response, so that a failed read can be told from an error of whatever consumes the
+// data. Its errors wrap errCutOff, and have the code exitUnavailable.
+type responseBody struct{ body io.Reader }
 
-func (d download) Read(p []byte) (int, error) {
-	n, err := d.body.Read(p)
+func (b responseBody) Read(p []byte) (int, error) {
+	n, err := b.body.Read(p)
 	if err != nil && !errors.Is(err, io.EOF) {
 		err = exitError{exitUnavailable, fmt.Errorf("%w: %v", errCutOff, err.Error())}
 	}
 	return n, err
 }
 
+// transportError classifies the error of a request that got no response. mayHaveChanged means that the request changes
+// something and may have reached the node.
 func transportError(err error, mayHaveChanged bool) error {
 	switch {
 	case mayHaveChanged:
@@ -236,15 +247,20 @@ func transportError(err error, mayHaveChanged bool) error {
 	return exitError{exitUnavailable, err}
 }
 
+// unknownOutcome gives err the code exitUnknown, and advice for the operator.
 func unknownOutcome(err error) error {
 	return exitError{exitUnknown, fmt.Errorf("%w; the request may have been executed, so check before you repeat it", err)}
 }
 
+// responseError turns a response with a status other than 200 into an error with the right exit code. changes means
+// that the request was not read-only.
 func responseError(server string, response *http.Response, changes bool) error {
 	body, _ := io.ReadAll(io.LimitReader(response.Body, 64<<10))
-	var f failure
-	if json.Unmarshal(body, &f) != nil || f.Outcome == "" { // it is from a proxy, or from another program
-		f = failure{fmt.Sprintf("%s: %.200s", response.Status, bytes.TrimSpace(body)), notExecuted}
+	var f errorBody
+	// A body that is not an errorBody is from a proxy or from another program. After a server error from those, the
+	// request may still have reached the node.
+	if json.Unmarshal(body, &f) != nil || f.Outcome == "" {
+		f = errorBody{fmt.Sprintf("%s: %.200s", response.Status, bytes.TrimSpace(body)), notExecuted}
 		if response.StatusCode >= http.StatusInternalServerError {
 			f.Outcome = unknown
 		}

@@ -21,7 +21,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
-// Flags are the command-line flags of a node.
+// Flags are the command-line flags of a node. Create them with NewFlags.
 type Flags struct {
 	nodeID, dataDir         string
 	raftAddr, raftAdvertise string
@@ -33,30 +33,31 @@ type Flags struct {
 	insecure                bool
 	backupFlags, backups    backup.Options // as parsed, and as Config has resolved them
 
-	set    *flag.FlagSet
-	own    []string          // the names of these flags
-	config *raftstore.Config // what Config has returned
+	set      *flag.FlagSet     // the program's flag set
+	ownNames []string          // the flags in set that this package has defined
+	config   *raftstore.Config // what Config has returned; nil until it has succeeded
 }
 
-// NewFlags defines the flags of a node in set. Parse that, and then call Config.
+// NewFlags defines the flags of a node in set. Parse set, and then call Config.
 func NewFlags(set *flag.FlagSet) *Flags {
 	f := &Flags{set: set}
 	f.add(f.define)
 	return f
 }
 
-// add defines flags, and remembers that they are not the program's.
+// add adds the flags that define declares to f.set, and records their names, to tell them from the program's own flags.
 func (f *Flags) add(define func(*flag.FlagSet)) {
 	own := flag.NewFlagSet("", flag.ContinueOnError)
 	define(own)
 	own.VisitAll(func(one *flag.Flag) {
 		f.set.Var(one.Value, one.Name, one.Usage)
-		f.own = append(f.own, one.Name)
+		f.ownNames = append(f.ownNames, one.Name)
 	})
 }
 
-func (f *Flags) isOwn(name string) bool { return slices.Contains(f.own, name) }
+func (f *Flags) isOwn(name string) bool { return slices.Contains(f.ownNames, name) }
 
+// define declares the flags that every node has.
 func (f *Flags) define(set *flag.FlagSet) {
 	set.StringVar(&f.nodeID, "node-id", "", "`name` of this node, which must never change")
 	set.StringVar(&f.dataDir, "data-dir", "", "`directory` for this node's log and snapshots")
@@ -74,15 +75,17 @@ func (f *Flags) define(set *flag.FlagSet) {
 	set.BoolVar(&f.insecure, "insecure", false, "allow addresses other than loopback without TLS")
 }
 
-// checkNotEmpty refuses a flag with an empty value, as from a variable that is not set. It would turn something off.
+// checkNotEmpty returns a usage error for each flag that was given an empty value, among those for which checked
+// returns true. Such a value usually comes from a shell variable that is not set, and would silently turn something
+// off, such as TLS.
 func checkNotEmpty(set *flag.FlagSet, checked func(name string) bool) error {
-	var wrong []error
+	var problems []error
 	set.Visit(func(f *flag.Flag) {
 		if checked(f.Name) && f.Value.String() == "" {
-			wrong = append(wrong, nodeadmin.Usagef("-%s is empty; give it a value, or leave it out", f.Name))
+			problems = append(problems, nodeadmin.Usagef("-%s is empty; give it a value, or leave it out", f.Name))
 		}
 	})
-	return errors.Join(wrong...)
+	return errors.Join(problems...)
 }
 
 // Config returns the configuration for raftstore.Replicate or raftstore.Open: base, with what the flags say.
@@ -98,9 +101,9 @@ func (f *Flags) Config(base raftstore.Config) (raftstore.Config, error) {
 	if cfg.Registerer == nil {
 		cfg.Registerer = prometheus.NewRegistry()
 	}
-	wrong := []error{required("node-id", cfg.NodeID), required("data-dir", cfg.DataDir), f.setProfile(&cfg), f.setTLS(&cfg)}
-	wrong = append(wrong, f.setAddresses(&cfg), f.checkAccess(cfg), f.setBackups(cfg), checkNotEmpty(f.set, f.isOwn))
-	err := errors.Join(wrong...)
+	problems := []error{required("node-id", cfg.NodeID), required("data-dir", cfg.DataDir), f.setProfile(&cfg), f.setTLS(&cfg)}
+	problems = append(problems, f.setAddresses(&cfg), f.checkAccess(cfg), f.setBackups(cfg), checkNotEmpty(f.set, f.isOwn))
+	err := errors.Join(problems...)
 	if err == nil {
 		err = cmp.Or(f.checkExposure(cfg), cfg.Check())
 	}
@@ -111,6 +114,7 @@ func (f *Flags) Config(base raftstore.Config) (raftstore.Config, error) {
 	return cfg, nil
 }
 
+// required returns a usage error if value, which is that of the named flag, is empty.
 func required(name, value string) error {
 	if value == "" {
 		return nodeadmin.Usagef("-%s is required", name)
@@ -136,6 +140,8 @@ func (f *Flags) setTLS(cfg *raftstore.Config) error {
 	return nil
 }
 
+// setAddresses sets cfg's Peers, BindAddr and AdvertiseAddr. Each address defaults to the node's entry in the peers,
+// and then to the other address.
 func (f *Flags) setAddresses(cfg *raftstore.Config) (err error) {
 	if f.peers != "" {
 		if cfg.Peers, err = parsePeers(f.peers); err != nil {
@@ -145,7 +151,7 @@ func (f *Flags) setAddresses(cfg *raftstore.Config) (err error) {
 	if f.join != "" && len(cfg.Peers) > 0 {
 		return errors.New("-peers founds a new cluster, and -join enters a running one; use only one of them")
 	}
-	listed := ""
+	listed := "" // this node's address in the peers
 	if i := slices.IndexFunc(cfg.Peers, func(p raftstore.Peer) bool { return p.ID == cfg.NodeID }); i >= 0 {
 		listed = cfg.Peers[i].Addr
 	} else if len(cfg.Peers) > 0 && cfg.NodeID != "" {
@@ -164,6 +170,7 @@ func (f *Flags) setAddresses(cfg *raftstore.Config) (err error) {
 	return nil
 }
 
+// parsePeers parses a list of the form id=host:port,... as in -peers.
 func parsePeers(text string) (peers []raftstore.Peer, err error) {
 	for item := range strings.SplitSeq(text, ",") {
 		id, addr, _ := strings.Cut(strings.TrimSpace(item), "=")
@@ -175,12 +182,13 @@ func parsePeers(text string) (peers []raftstore.Peer, err error) {
 	return peers, nil
 }
 
-// isReachable reports whether an address names one host and one port.
+// isReachable reports whether addr names one host and one port, so that other nodes could connect to it. It does not
+// try to connect.
 func isReachable(addr string) bool {
 	return address.HasPort(addr) && nodeadmin.CheckAddress(addr) == nil
 }
 
-// checkAccess checks the flags for the HTTP port and for -join, so that a mistake shows before the node starts.
+// checkAccess checks the flags for the HTTP port and for -join, so that a mistake is reported before the node starts.
 func (f *Flags) checkAccess(cfg raftstore.Config) error {
 	if !address.HasPort(f.httpAddr) {
 		return fmt.Errorf("-http-addr %s: must be host:port", f.httpAddr)
@@ -193,10 +201,12 @@ func (f *Flags) checkAccess(cfg raftstore.Config) error {
 	if f.join == "" {
 		return nil
 	}
-	_, err := f.joiner(cfg)
+	_, err := f.newJoinClient(cfg)
 	return err
 }
 
+// checkExposure returns an error if a port without TLS listens on an address other than loopback, unless -insecure
+// allows that.
 func (f *Flags) checkExposure(cfg raftstore.Config) error {
 	for _, addr := range []string{cfg.BindAddr, f.httpAddr} {
 		if host, _, _ := net.SplitHostPort(addr); cfg.TLS == nil && !f.insecure && !address.IsLoopback(host) {
@@ -214,6 +224,7 @@ func (f *Flags) WithBackups() *Flags {
 	return f
 }
 
+// setBackups resolves and checks the flags of WithBackups. It ignores a flag of the program that has the same name.
 func (f *Flags) setBackups(cfg raftstore.Config) (err error) {
 	f.backups, err = f.backupFlags.Resolve(cfg.DataDir, func(name string) bool { return f.isOwn(name) && isSet(f.set, name) })
 	return errors.Join(err, f.backups.CheckLocal())
@@ -229,6 +240,7 @@ func (f *Flags) WithDataFormat() *Flags {
 	return f
 }
 
+// formatFlag is the flag.Value of -data-format.
 type formatFlag uint32
 
 func (f *formatFlag) String() string { return fmt.Sprint(uint32(*f)) }
@@ -242,6 +254,7 @@ func (f *formatFlag) Set(text string) error {
 	return nil
 }
 
+// isSet reports whether the command line has set the named flag.
 func isSet(set *flag.FlagSet, name string) (found bool) {
 	set.Visit(func(f *flag.Flag) { found = found || f.Name == name })
 	return found

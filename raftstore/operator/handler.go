@@ -74,18 +74,21 @@ func NewHandler(node *raftstore.Store, cfg HandlerConfig) (_ http.Handler, err e
 	return routes, nil
 }
 
-// prefixes are the patterns under which a handler must be mounted.
-var prefixes = []string{"/readyz", "/metrics", "/cluster/"}
+// routePrefixes are the patterns under which the result of NewHandler must be mounted.
+var routePrefixes = []string{"/readyz", "/metrics", "/cluster/"}
 
+// handler implements the routes of NewHandler.
 type handler struct {
 	node   *raftstore.Store
-	tokens *tokenfile.Tokens // nil without a file
+	tokens *tokenfile.Tokens // nil without a token file, and then no token is accepted
 	log    *slog.Logger
 }
 
-// operatorKey is the context key for the name of a request's token.
+// operatorKey is the context key for the name of the operator whose token a request has.
 type operatorKey struct{}
 
+// authenticate passes a request to next only if it has a valid bearer token, and adds the operator's name to its
+// context.
 func (h *handler) authenticate(next http.Handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		scheme, secret, _ := strings.Cut(r.Header.Get("Authorization"), " ")
@@ -94,25 +97,28 @@ func (h *handler) authenticate(next http.Handler) http.HandlerFunc {
 			next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), operatorKey{}, name)))
 			return
 		}
-		why := "the token is missing or wrong; send one from the node's token file as 'Authorization: Bearer TOKEN'"
+		reason := "the token is missing or wrong; send one from the node's token file as 'Authorization: Bearer TOKEN'"
 		if h.tokens == nil {
-			why = "this node accepts no tokens; start it with a token file"
+			reason = "this node accepts no tokens; start it with a token file"
 		}
-		_ = http.NewResponseController(w).SetReadDeadline(time.Now()) // don't wait for a stranger's body
+		_ = http.NewResponseController(w).SetReadDeadline(time.Now()) // don't wait for the body of an unauthenticated request
 		w.Header().Set("Connection", "close")
 		w.Header().Set("WWW-Authenticate", "Bearer")
-		writeJSON(w, http.StatusUnauthorized, failure{why, notExecuted})
+		writeJSON(w, http.StatusUnauthorized, errorBody{reason, notExecuted})
 	}
 }
 
+// ready serves GET /readyz, the only route that needs no token.
 func (h *handler) ready(w http.ResponseWriter, r *http.Request) {
 	if nodeadmin.CheckReady(r.Context(), h.node) != nil {
-		http.Error(w, "not ready", http.StatusServiceUnavailable) // the reason would tell strangers about the cluster
+		http.Error(w, "not ready", http.StatusServiceUnavailable) // the reason would reveal details of the cluster
 		return
 	}
 	_, _ = io.WriteString(w, "ready\n")
 }
 
+// status serves GET /cluster/status. It adds the problems that only this node can know about, with its tokens and
+// certificates.
 func (h *handler) status(w http.ResponseWriter, r *http.Request) {
 	st := statusOf(r.Context(), h.node)
 	if err := h.tokens.Err(); err != nil {
@@ -129,19 +135,21 @@ func (h *handler) members(w http.ResponseWriter, _ *http.Request) {
 	writeJSON(w, http.StatusOK, membersOf(h.node.Status()))
 }
 
-// change returns the route for a change to the cluster, which replies with the status after it.
+// change returns the route for a request that changes the cluster. do makes the change, and returns the ID of the
+// member that it concerns, if any, for the audit log. On success, the route responds with the new status.
 func (h *handler) change(do func(*http.Request) (subject string, err error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		subject, err := do(r)
 		h.audit(r, subject, err)
 		if err != nil {
-			fail(w, err)
+			writeError(w, err)
 			return
 		}
 		h.status(w, r)
 	}
 }
 
+// audit logs which operator has made a request, and its outcome.
 func (h *handler) audit(r *http.Request, subject string, err error) {
 	log := h.log.With("operator", r.Context().Value(operatorKey{}), "request", r.Pattern, "subject", subject)
 	if err != nil {
@@ -151,8 +159,9 @@ func (h *handler) audit(r *http.Request, subject string, err error) {
 	log.Info("operator: a request was executed")
 }
 
-// fail replies with the reason why the cluster refused an operator's request.
-func fail(w http.ResponseWriter, err error) {
+// writeError responds with the error of an operator's request, and with whether the request may have been executed. An
+// error that fits no other class gets status 409.
+func writeError(w http.ResponseWriter, err error) {
 	status, outcome := http.StatusConflict, notExecuted
 	switch {
 	case nodeadmin.IsAny(err, raftstore.ErrOutcomeUnknown, context.DeadlineExceeded, context.Canceled):
@@ -164,7 +173,7 @@ func fail(w http.ResponseWriter, err error) {
 	case errors.Is(err, raftstore.ErrUnknownMember):
 		status = http.StatusNotFound
 	}
-	writeJSON(w, status, failure{err.Error(), outcome})
+	writeJSON(w, status, errorBody{err.Error(), outcome})
 }
 
 // memberChange is the body of a request to add a member, or to make one the leader.
@@ -174,6 +183,7 @@ type memberChange struct {
 	NonVoter bool   `json:"nonVoter,omitempty"`
 }
 
+// readChange decodes the body of a request. An empty body counts as {}.
 func readChange(r *http.Request) (c memberChange, err error) {
 	const limit = 4 << 10
 	d := json.NewDecoder(io.LimitReader(r.Body, limit))
@@ -184,8 +194,9 @@ func readChange(r *http.Request) (c memberChange, err error) {
 	return c, nil
 }
 
-// keepVote is the query parameter for nodeadmin.Joiner.KeepVote. Release 0.6.0 would refuse another field in the body.
-const keepVote = "keepVote"
+// keepVoteParameter is the query parameter for nodeadmin.Joiner.KeepVote. It is not a field of memberChange, because
+// release 0.6.0 rejects a body with an unknown field.
+const keepVoteParameter = "keepVote"
 
 func (h *handler) join(r *http.Request) (string, error) {
 	c, err := readChange(r)
@@ -196,7 +207,7 @@ func (h *handler) join(r *http.Request) (string, error) {
 		return c.ID, nodeadmin.Usagef("a member needs an id, and the host:port at which the others reach its Raft port")
 	}
 	return c.ID, nodeadmin.Join(r.Context(), h.node, nodeadmin.Joiner{
-		Peer: raftstore.Peer{ID: c.ID, Addr: c.Address}, NonVoter: c.NonVoter, KeepVote: r.URL.Query().Has(keepVote),
+		Peer: raftstore.Peer{ID: c.ID, Addr: c.Address}, NonVoter: c.NonVoter, KeepVote: r.URL.Query().Has(keepVoteParameter),
 	})
 }
 
@@ -215,41 +226,44 @@ func (h *handler) transfer(r *http.Request) (string, error) {
 func (h *handler) verify(w http.ResponseWriter, r *http.Request) {
 	v, err := h.node.Verify(r.Context())
 	if err != nil {
-		fail(w, err)
+		writeError(w, err)
 		return
 	}
 	writeJSON(w, http.StatusOK, v)
 }
 
-// withChecksum is a query parameter that appends the archive's SHA-256 to it.
-const withChecksum = "sha256"
+// checksumParameter is the query parameter that makes GET /cluster/backup append the archive's SHA-256 to it.
+const checksumParameter = "sha256"
 
+// backup streams an archive of the state. Once the first byte is written, the status can no longer report an error, so
+// a later one aborts the connection.
 func (h *handler) backup(w http.ResponseWriter, r *http.Request) {
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Time{}) // a server's timeout is meant for small responses
 	out := &archiveWriter{w: w}
 	save := func(w io.Writer) error { return h.node.SaveSnapshot(r.Context(), w) }
-	if r.URL.Query().Has(withChecksum) {
+	if r.URL.Query().Has(checksumParameter) {
 		save = checksummed.WithChecksum(save)
 	}
 	err := save(out)
 	h.audit(r, "", err)
 	switch {
 	case err == nil:
-	case out.begun:
+	case out.started:
 		panic(http.ErrAbortHandler) // so that the client does not mistake the archive for complete
 	default:
-		fail(w, err)
+		writeError(w, err)
 	}
 }
 
+// archiveWriter writes an archive as the body of a response, and records whether the response has started.
 type archiveWriter struct {
-	w     http.ResponseWriter
-	begun bool
+	w       http.ResponseWriter
+	started bool
 }
 
 func (a *archiveWriter) Write(p []byte) (int, error) {
-	if !a.begun {
-		a.begun = true
+	if !a.started {
+		a.started = true
 		a.w.Header().Set("Content-Type", "application/octet-stream")
 	}
 	return a.w.Write(p)

@@ -24,18 +24,19 @@ func HTTPStatus(err error) int {
 	return status
 }
 
-// What a failure says about its command.
+// The outcomes in an errorBody, which tell a client whether its request has taken effect.
 const (
 	executed    = httpwire.Executed
 	notExecuted = httpwire.NotExecuted
 	unknown     = httpwire.Unknown
 )
 
+// classify returns the status code and the outcome for err; see HTTPStatus.
 func classify(err error) (status int, outcome string) {
 	switch {
 	case err == nil:
 		return http.StatusOK, executed
-	case errors.As(err, new(*raftstore.CommandError)): // first, because it matches other errors by their text
+	case errors.As(err, new(*raftstore.CommandError)): // first, because errors.Is matches its text against other errors
 		return http.StatusUnprocessableEntity, executed
 	}
 	class := httpwire.ClassOf(err)
@@ -50,22 +51,24 @@ func classify(err error) (status int, outcome string) {
 func Respond(w http.ResponseWriter, result any, err error) {
 	if err != nil {
 		status, outcome := classify(err)
-		writeJSON(w, status, failure{err.Error(), outcome})
+		writeJSON(w, status, errorBody{err.Error(), outcome})
 		return
 	}
 	writeJSON(w, http.StatusOK, result)
 }
 
-// failure is the body of a response that reports an error.
-type failure struct {
+// errorBody is the body of a response that reports an error.
+type errorBody struct {
 	Error   string `json:"error"`
 	Outcome string `json:"outcome"`
 }
 
+// writeJSON responds with status and with body as JSON. If body cannot be encoded, it reports that as an error of a
+// command that was executed.
 func writeJSON(w http.ResponseWriter, status int, body any) {
 	data, err := json.Marshal(body)
 	if err != nil {
-		writeJSON(w, http.StatusInternalServerError, failure{"the result cannot be written as JSON: " + err.Error(), executed})
+		writeJSON(w, http.StatusInternalServerError, errorBody{"the result cannot be written as JSON: " + err.Error(), executed})
 		return
 	}
 	if status == http.StatusServiceUnavailable {

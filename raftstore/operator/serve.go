@@ -23,8 +23,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// drainLimit is how long requests may take to end when a node stops.
-const drainLimit = 5 * time.Second
+// drainTimeout is how long running requests may take to end when a node stops.
+const drainTimeout = 5 * time.Second
 
 var errNoConfig = errors.New("operator: call Flags.Config first")
 
@@ -36,7 +36,7 @@ var errNoConfig = errors.New("operator: call Flags.Config first")
 func (f *Flags) Serve(ctx context.Context, node *raftstore.Store, api http.Handler) error {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	server, err := f.server(node, api)
+	server, err := f.newServer(node, api)
 	if err != nil {
 		return err
 	}
@@ -48,10 +48,11 @@ func (f *Flags) Serve(ctx context.Context, node *raftstore.Store, api http.Handl
 		listener = tls.NewListener(listener, server.TLSConfig)
 	}
 	f.logger().Info("operator: serving", "http", listener.Addr().String(), "tls", server.TLSConfig != nil, "raft", f.config.AdvertiseAddr)
+	// Requests must outlive ctx, so that they can finish while the server drains.
 	requests, endRequests := context.WithCancel(context.WithoutCancel(ctx))
 	defer endRequests()
 	server.BaseContext = func(net.Listener) context.Context { return requests }
-	failed := make(chan error, 3)
+	failed := make(chan error, 3) // one slot for each goroutine that may send, so that none blocks
 	var saving sync.WaitGroup
 	defer saving.Wait()
 	saving.Go(func() {
@@ -65,7 +66,7 @@ func (f *Flags) Serve(ctx context.Context, node *raftstore.Store, api http.Handl
 			failed <- err
 		}
 	}()
-	go f.warnSoleFounder(ctx, node)
+	go f.warnIfSolePeer(ctx, node)
 	select {
 	case <-ctx.Done():
 	case <-node.Failed():
@@ -73,8 +74,9 @@ func (f *Flags) Serve(ctx context.Context, node *raftstore.Store, api http.Handl
 	case err = <-failed:
 	}
 	stop() // so that a second signal ends the process at once
-	defer time.AfterFunc(drainLimit, endRequests).Stop()
-	draining, cancel := context.WithTimeout(context.WithoutCancel(ctx), drainLimit+time.Second) // so that they can still answer
+	defer time.AfterFunc(drainTimeout, endRequests).Stop()
+	// The extra second lets the handlers respond after their contexts have ended.
+	draining, cancel := context.WithTimeout(context.WithoutCancel(ctx), drainTimeout+time.Second)
 	defer cancel()
 	if server.Shutdown(draining) != nil {
 		_ = server.Close() // it only reports errors of the listener, which is closed already
@@ -82,8 +84,9 @@ func (f *Flags) Serve(ctx context.Context, node *raftstore.Store, api http.Handl
 	return err
 }
 
-// warnSoleFounder warns once a cluster that this node has founded alone has other members.
-func (f *Flags) warnSoleFounder(ctx context.Context, node *raftstore.Store) {
+// warnIfSolePeer logs a warning once a cluster that this node has bootstrapped alone has other members. If the node
+// then lost its data, the same flags could make it bootstrap a second cluster.
+func (f *Flags) warnIfSolePeer(ctx context.Context, node *raftstore.Store) {
 	for len(f.config.Peers) == 1 && retry.Sleep(ctx, time.Second) {
 		if len(node.Status().Members) > 1 {
 			f.logger().Warn("operator: -peers lists only this node, so with an empty data directory it may found a second cluster; " +
@@ -93,13 +96,15 @@ func (f *Flags) warnSoleFounder(ctx context.Context, node *raftstore.Store) {
 	}
 }
 
-func (f *Flags) server(node *raftstore.Store, api http.Handler) (*http.Server, error) {
+// newServer returns the HTTP server for Serve, which routes the operator's paths to Handler and all others to api. It
+// reloads its certificate when the files change.
+func (f *Flags) newServer(node *raftstore.Store, api http.Handler) (*http.Server, error) {
 	handler, err := f.Handler(node)
 	if err != nil {
 		return nil, err
 	}
 	routes := http.NewServeMux()
-	for _, prefix := range prefixes {
+	for _, prefix := range routePrefixes {
 		routes.Handle(prefix, handler)
 	}
 	if api != nil {
@@ -146,20 +151,21 @@ func (f *Flags) Join(ctx context.Context, node *raftstore.Store) error {
 		f.logger().Warn("operator: this node has no data and neither -peers nor -join, so it waits for a member to add it")
 		return nil
 	}
-	c, err := f.joiner(*f.config)
+	c, err := f.newJoinClient(*f.config)
 	if err != nil {
 		return err
 	}
 	defer c.close()
 	self := memberChange{ID: f.config.NodeID, Address: f.config.AdvertiseAddr}
 	for {
-		attempt, cancel := context.WithTimeout(ctx, requestLimit)
-		err := c.call(attempt, jsonRequest(http.MethodPost, "/cluster/members?"+keepVote, self))
+		attempt, cancel := context.WithTimeout(ctx, requestTimeout)
+		err := c.call(attempt, jsonRequest(http.MethodPost, "/cluster/members?"+keepVoteParameter, self))
 		cancel()
 		if err == nil {
 			f.logger().Info("operator: joined the cluster")
 			return nil
 		}
+		// Joining again is harmless, so an unknown outcome is retried too.
 		if exitCode(err) == exitFailed {
 			return fmt.Errorf("operator: cannot join: %w", err)
 		}
@@ -170,18 +176,19 @@ func (f *Flags) Join(ctx context.Context, node *raftstore.Store) error {
 	}
 }
 
-func (f *Flags) joiner(cfg raftstore.Config) (*client, error) {
+// newJoinClient returns a client for the members in -join. It uses the node's own token file and CA.
+func (f *Flags) newJoinClient(cfg raftstore.Config) (*client, error) {
 	if f.tokenFile == "" {
 		return nil, errors.New("-join needs -token-file, whose first token the members must accept")
 	}
-	access := access{servers: f.join, tokenFile: f.tokenFile, insecure: f.insecure, wait: 10 * time.Second}
+	clientCfg := clientConfig{servers: f.join, tokenFile: f.tokenFile, insecure: f.insecure, wait: 10 * time.Second}
 	if cfg.TLS != nil {
-		access.caFile = cfg.TLS.CAFile
+		clientCfg.caFile = cfg.TLS.CAFile
 	}
-	return access.client()
+	return clientCfg.newClient()
 }
 
-// logReserve is the space in bytes that backups leave free on the disk of the log.
+// logReserve is the space in bytes that backups leave free on the disk that holds the log.
 const logReserve = 2 << 30
 
 // SaveBackups saves the backups that the flags of WithBackups ask for, until ctx ends. Without -backup-dir, it returns at
@@ -205,7 +212,8 @@ func (f *Flags) SaveBackups(ctx context.Context, node *raftstore.Store) error {
 	return nil
 }
 
-// replicaOf takes a member that has said nothing for one without a key. Otherwise, a dead node would stop all backups.
+// replicaOf returns node as a source of backups. A member that has not said whether it encrypts counts as one without a
+// key. Otherwise, a dead node would stop all backups.
 func replicaOf(node *raftstore.Store) backup.Replica {
 	encrypts := func(id string) (yes, known bool) { return node.Sidecar().Encrypts(id), true }
 	return backup.Replica{Store: node, Encrypts: encrypts, Repair: repairAdvice}

@@ -16,7 +16,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/format"
 )
 
-// status is one node's view of the cluster, as GET /cluster/status returns it.
+// status is one node's view of the cluster, as GET /cluster/status returns it. The CLI of one release also reads that
+// of the others, so its JSON must stay compatible.
 type status struct {
 	Node    string         `json:"node"`
 	Cluster string         `json:"cluster"`
@@ -32,11 +33,12 @@ type status struct {
 	Outside string `json:"outside,omitempty"`
 	// Checked means that the members were asked whether they could lead. Release 0.6.0 does not ask.
 	Checked bool `json:"checked,omitempty"`
-	// These are as in raftstore.Status. Release 0.6.0 sends neither.
+	// DataFormat and DataFormatWaiting are as in raftstore.Status. Release 0.6.0 sends neither.
 	DataFormat        uint32 `json:"dataFormat,omitempty"`
 	DataFormatWaiting string `json:"dataFormatWaiting,omitempty"`
 }
 
+// member is a raftstore.Member as it appears in a status.
 type member struct {
 	ID          string    `json:"id"`
 	Address     string    `json:"address"`
@@ -49,6 +51,8 @@ type member struct {
 	Warning     string    `json:"warning,omitempty"`
 }
 
+// statusOf returns the status of node, after checking that it can serve and asking the other members for their
+// condition.
 func statusOf(ctx context.Context, node *raftstore.Store) status {
 	notReady := nodeadmin.CheckReady(ctx, node)
 	node.CheckMembers(ctx)
@@ -65,6 +69,7 @@ func statusOf(ctx context.Context, node *raftstore.Store) status {
 	return out
 }
 
+// membersOf converts the members in st, and gives each unhealthy one a Problem.
 func membersOf(st raftstore.Status) []member {
 	members := make([]member, 0, len(st.Members))
 	for _, m := range st.Members {
@@ -79,19 +84,22 @@ func membersOf(st raftstore.Status) []member {
 	return members
 }
 
+// addOwnProblem appends a problem to the entry of the node whose view this is.
 func (s *status) addOwnProblem(problem string) {
-	if own := s.own(); own != nil {
+	if own := s.self(); own != nil {
 		own.Problem = strings.TrimPrefix(own.Problem+"; "+problem, "; ")
 	}
 }
 
+// addOwnWarning appends a warning to the entry of the node whose view this is.
 func (s *status) addOwnWarning(warning string) {
-	if own := s.own(); own != nil {
+	if own := s.self(); own != nil {
 		own.Warning = nodeadmin.JoinWarnings(own.Warning, warning)
 	}
 }
 
-// addExpiry reports the node's certificates that are due for renewal.
+// addExpiry reports the node's certificate and its CA: with a warning once one is due for renewal, and as a problem
+// once it has expired.
 func (s *status) addExpiry(node *raftstore.Store) {
 	pair := node.Sidecar().Certificate()
 	if pair == nil {
@@ -111,9 +119,10 @@ func (s *status) addExpiry(node *raftstore.Store) {
 	}
 }
 
-// addProblemOf adds what only another node knows about itself, such as that it cannot read its token file.
+// addProblemOf merges in what another node's status says about that node itself, such as that it cannot read its token
+// file. If the warning in one status includes that in the other, only the longer is kept.
 func (s *status) addProblemOf(other *status) {
-	own := other.own()
+	own := other.self()
 	i := slices.IndexFunc(s.Members, func(m member) bool { return m.ID == other.Node })
 	if own != nil && i >= 0 {
 		m := &s.Members[i]
@@ -126,8 +135,8 @@ func (s *status) addProblemOf(other *status) {
 	}
 }
 
-// own returns the member whose view this is, or nil if the node is none.
-func (s *status) own() *member {
+// self returns the entry of the node whose view this is, or nil if that node is not a member.
+func (s *status) self() *member {
 	if i := slices.IndexFunc(s.Members, func(m member) bool { return m.ID == s.Node }); i >= 0 {
 		return &s.Members[i]
 	}
@@ -148,7 +157,8 @@ func (s *status) view() nodeadmin.View {
 	return v
 }
 
-// check returns an error with the exit code for a cluster that is not entirely well.
+// check returns nil if the cluster is healthy. Otherwise, its error has the code exitUnavailable if the node cannot
+// serve, and exitFailed for any other problem.
 func (s *status) check() error {
 	if s.NotReady != "" {
 		return exitError{exitUnavailable, fmt.Errorf("%s cannot serve: %s", s.Node, s.NotReady)}
@@ -162,7 +172,7 @@ func (s *status) check() error {
 	return nil
 }
 
-// print writes a table with tabs between its columns.
+// print writes the members as a table with tabs between its columns; see printTable.
 func (s *status) print(w io.Writer) {
 	fmt.Fprintln(w, "ID\tROLE\tHEALTHY\tADDRESS\tVERSION\tPROBLEM")
 	v := s.view()
@@ -172,7 +182,7 @@ func (s *status) print(w io.Writer) {
 	}
 }
 
-// checkDataFormat returns nil if no member depends on data in format 1.
+// checkDataFormat returns nil if no member depends on data in format 1, and otherwise says what is missing.
 func (s *status) checkDataFormat() error {
 	switch {
 	case s.NotReady != "":

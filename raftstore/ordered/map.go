@@ -25,9 +25,10 @@ import (
 //
 // Don't embed a Map in a struct: raftstore.Replicate refuses that.
 type Map[K, V any] struct {
-	// Package anymap relies on the order of these fields, and of those of Entry.
+	// Package anymap accesses these fields, and those of Entry, by their positions. The blank field takes no space, and
+	// lets reflection find K and V. The tree has no type parameters: it holds each *Entry[K, V] as an unsafe.Pointer.
 	_    [0][]Entry[K, V]
-	tree *keytree.Tree
+	tree *keytree.Tree // nil in the zero value
 }
 
 var (

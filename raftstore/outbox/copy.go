@@ -9,27 +9,33 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/roundtrip"
 )
 
-// copyOf copies a body as a command would be copied. One that JSON would change holds up snapshots, so it must still be delivered.
+// copyOf returns a deep copy of body, so that the state shares no memory with the caller of Add or with a delivery. It
+// normally copies a body as a command would be copied. That fails for a body that JSON would change. Such a message
+// blocks snapshots until it is delivered, so it is copied by reflection instead of being rejected.
 func copyOf[M any](body M) M {
 	copied, err := roundtrip.CodecFor(reflect.TypeFor[M]()).Copy(&body)
 	if err != nil {
-		copies{}.detach(reflect.ValueOf(&body).Elem())
+		copier{}.detach(reflect.ValueOf(&body).Elem())
 		return body
 	}
 	return *copied.(*M)
 }
 
-// copies has what was copied so far, because a body may contain a cycle.
-type copies map[reference]reflect.Value
+// copier makes deep copies by reflection. It maps each pointer, slice and map that it has seen to its copy, so that
+// cycles and shared parts keep their shape.
+type copier map[reference]reflect.Value
 
+// reference identifies a pointer, a slice or a map. The address alone is ambiguous: a struct shares it with its first
+// field, and a slice with its prefixes.
 type reference struct {
 	typ     reflect.Type
 	address uintptr
 	length  int
 }
 
-// detach replaces all that the exported parts of v refer to with copies.
-func (c copies) detach(v reflect.Value) {
+// detach replaces everything that v refers to with a copy, in place. It leaves unexported fields as they are, because
+// reflection cannot set them.
+func (c copier) detach(v reflect.Value) {
 	switch anymap.KindOf(v) {
 	case reflect.Struct:
 		if copyThroughJSON(v) {
@@ -44,16 +50,17 @@ func (c copies) detach(v reflect.Value) {
 		}
 	case reflect.Interface:
 		if v.CanSet() && !v.IsNil() {
-			v.Set(c.of(v.Elem()))
+			v.Set(c.copyValue(v.Elem()))
 		}
 	case reflect.Pointer, reflect.Slice, reflect.Map:
 		if v.CanSet() && !anymap.IsNil(v) {
-			v.Set(c.ofReference(v))
+			v.Set(c.copyReference(v))
 		}
 	}
 }
 
-// copyThroughJSON reaches the unexported parts of a struct such as big.Int.
+// copyThroughJSON replaces the struct v with a copy made by its own JSON or text methods, and reports whether it could.
+// That reaches the unexported parts of a type such as big.Int.
 func copyThroughJSON(v reflect.Value) (ok bool) {
 	if !v.CanSet() {
 		return false
@@ -68,14 +75,16 @@ func copyThroughJSON(v reflect.Value) (ok bool) {
 	return false
 }
 
-func (c copies) of(v reflect.Value) reflect.Value {
+// copyValue returns a deep copy of v.
+func (c copier) copyValue(v reflect.Value) reflect.Value {
 	copied := reflect.New(v.Type()).Elem()
 	copied.Set(v)
 	c.detach(copied)
 	return copied
 }
 
-func (c copies) ofReference(v reflect.Value) reflect.Value {
+// copyReference returns a deep copy of v, which is a pointer, slice or map that is not nil.
+func (c copier) copyReference(v reflect.Value) reflect.Value {
 	r := reference{typ: v.Type(), address: anymap.Pointer(v)}
 	if v.Kind() == reflect.Slice {
 		r.length = v.Len()
@@ -84,20 +93,20 @@ func (c copies) ofReference(v reflect.Value) reflect.Value {
 		return copied
 	}
 	copied := reflect.New(v.Type()).Elem()
-	c[r] = copied
+	c[r] = copied // before descending, so that a cycle finds it
 	switch v.Kind() {
 	case reflect.Pointer:
 		copied.Set(reflect.New(v.Type().Elem()))
-		copied.Elem().Set(c.of(v.Elem()))
+		copied.Elem().Set(c.copyValue(v.Elem()))
 	case reflect.Slice:
 		copied.Set(reflect.MakeSlice(v.Type(), v.Len(), v.Len()))
 		for i := range v.Len() {
-			copied.Index(i).Set(c.of(v.Index(i)))
+			copied.Index(i).Set(c.copyValue(v.Index(i)))
 		}
 	default:
 		anymap.Make(copied)
 		for key, value := range anymap.All(v) {
-			anymap.Set(copied, key, c.of(value))
+			anymap.Set(copied, key, c.copyValue(value))
 		}
 	}
 	return copied

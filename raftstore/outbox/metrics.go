@@ -7,16 +7,19 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// scrapeLimit is how long a scrape waits for the state. After that, it reports the backlog that it saw last.
-const scrapeLimit = time.Second
+// scrapeTimeout is how long a scrape waits to read the state. After that, it reports the backlog that it saw last.
+const scrapeTimeout = time.Second
 
-// metrics is the prometheus.Collector of a worker.
+// metrics is the prometheus.Collector of a worker. The scheduler updates failing and the counters as deliveries end.
+// The backlog is read from the state during each scrape, so followers report it too.
 type metrics struct {
 	worker                    *worker
 	messages, oldest, failing prometheus.Gauge
 	delivered, failures       prometheus.Counter
 }
 
+// newMetrics returns the metrics of w. They have labels for the node and the outbox, so that several workers can share
+// a registry.
 func newMetrics(w *worker) *metrics {
 	name := func(name, help string) prometheus.Opts {
 		labels := prometheus.Labels{"node": w.node.ID, "outbox": w.kind.Name}
@@ -40,16 +43,18 @@ func (m *metrics) all() []prometheus.Metric {
 	return []prometheus.Metric{m.messages, m.oldest, m.failing, m.delivered, m.failures}
 }
 
+// Describe implements prometheus.Collector.
 func (m *metrics) Describe(to chan<- *prometheus.Desc) {
 	for _, metric := range m.all() {
 		to <- metric.Desc()
 	}
 }
 
+// Collect implements prometheus.Collector.
 func (m *metrics) Collect(to chan<- prometheus.Metric) {
-	ctx, cancel := context.WithTimeout(context.Background(), scrapeLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), scrapeTimeout)
 	defer cancel()
-	_ = m.worker.peek(ctx, func(v view) { // see scrapeLimit
+	_ = m.worker.readStale(ctx, func(v view) { // after an error, the gauges keep their values
 		count, oldest := v.backlog()
 		age := 0.0
 		if count > 0 {

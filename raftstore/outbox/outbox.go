@@ -29,21 +29,23 @@ type Outbox[M any] struct {
 	stored[M]
 }
 
-// stored is plain data, so that it is saved, converted and compared like the rest of the state.
-// Its fields are exported only for encoding/json.
+// stored is the content of an Outbox. It is plain data, so that it is saved, converted and compared like the rest of
+// the state. Its fields are exported only for encoding/json. Messages are numbered from 1, in the order in which they
+// were added.
 type stored[M any] struct {
 	StoredMessages ordered.Map[uint64, record[M]] `json:"messages"`         // by number
-	StoredQueues   map[string][]uint64            `json:"queues,omitempty"` // the numbers for each key
+	StoredQueues   map[string][]uint64            `json:"queues,omitempty"` // the numbers of each key's messages, oldest first
 	StoredLast     uint64                         `json:"last,omitempty"`   // the highest number so far
-	StoredFirst    string                         `json:"first,omitempty"`  // the id of number 1, which changes if apply resets the outbox
+	StoredFirst    string                         `json:"first,omitempty"`  // the ID of number 1; it changes if apply resets the outbox
 
-	added []record[M] `json:"-"` // until the command ends; see seal
+	added []record[M] `json:"-"` // the running command's messages, until assignIDs stores them
 }
 
+// record is a message as it is stored.
 type record[M any] struct {
 	ID      string `json:"id"`
 	Key     string `json:"key"`
-	AddedMs int64  `json:"added"`
+	AddedMs int64  `json:"added"` // log time, in Unix milliseconds
 	Body    M      `json:"body"`
 }
 
@@ -73,7 +75,8 @@ func (o *Outbox[M]) Add(key string, body M) {
 // Len returns the number of messages whose delivery has not been committed.
 func (o *Outbox[M]) Len() int { return o.StoredMessages.Len() + len(o.added) }
 
-// All yields those messages, oldest first. Don't change their bodies. A message gets its ID and time when its command ends.
+// All yields the messages that Len counts, oldest first. Don't change their bodies. A message gets its ID and time when
+// its command ends.
 func (o *Outbox[M]) All() iter.Seq[Message[M]] {
 	return func(yield func(Message[M]) bool) {
 		for _, r := range o.StoredMessages.All() {
@@ -89,8 +92,9 @@ func (o *Outbox[M]) All() iter.Seq[Message[M]] {
 	}
 }
 
-// seal queues the new messages. A number alone would be no id, because a restore turns the numbers back.
-func (o *stored[M]) seal(name string, origin typed.Origin, now time.Time) {
+// assignIDs runs after each command. It gives the messages that the command has added their numbers, IDs and times, and
+// queues them. name is that of the outbox, origin identifies the command, and now is its log time.
+func (o *stored[M]) assignIDs(name string, origin typed.Origin, now time.Time) {
 	for _, r := range o.added {
 		o.StoredLast++
 		r.ID, r.AddedMs = idOf(name, origin, o.StoredLast), now.UnixMilli()
@@ -104,19 +108,24 @@ func (o *stored[M]) seal(name string, origin typed.Origin, now time.Time) {
 	o.added = nil
 }
 
+// dropNew discards the messages that have no ID yet, and reports whether there were any. Between two commands, these
+// can only come from code other than apply.
 func (o *stored[M]) dropNew() (dropped bool) {
 	dropped, o.added = len(o.added) > 0, nil
 	return dropped
 }
 
-// idOf must never change, because a replay has to give each message the id that it had.
+// idOf returns the ID of a message, as a UUID of version 8. The number alone would not be unique, because a restore
+// turns the numbers back, so the ID also covers the command's origin. This function must never change, because a replay
+// has to give each message the ID that it had.
 func idOf(name string, origin typed.Origin, number uint64) string {
 	const customVersion = 8
 	text := fmt.Appendf(nil, "%s %s %d %d %d", name, origin.SessionID, origin.Sequence, origin.Index, number)
 	return uuid.NewHash(sha256.New(), uuid.Nil, text, customVersion).String()
 }
 
-// remove removes a message if it is the first of its key.
+// remove removes and returns a message, if it has this ID and is the oldest of its key. So a receipt that is repeated,
+// or that is from before a restore, removes no other message.
 func (o *stored[M]) remove(number uint64, id string) (r record[M], ok bool) {
 	r, ok = o.StoredMessages.Get(number)
 	queue := o.StoredQueues[r.Key]
@@ -129,7 +138,7 @@ func (o *stored[M]) remove(number uint64, id string) (r record[M], ok bool) {
 	} else {
 		delete(o.StoredQueues, r.Key)
 	}
-	if len(o.StoredQueues) == 0 { // a map never shrinks
+	if len(o.StoredQueues) == 0 { // release the map, which never shrinks
 		o.StoredQueues = nil
 	}
 	return r, true

@@ -22,7 +22,7 @@ func TestAReceiptFromBeforeARestoreRemovesNothingElse(t *testing.T) {
 	var o Outbox[int]
 	o.Add("a", 1)
 	o.Add("a", 2)
-	o.seal("mail", typed.Origin{}, time.Time{})
+	o.assignIDs("mail", typed.Origin{}, time.Time{})
 	all := slices.Collect(o.All())
 	if _, ok := o.remove(1, "another id"); ok {
 		t.Error("it has removed another message with the same number")
@@ -62,10 +62,10 @@ func TestABodyThatJSONWouldChangeIsCopiedToo(t *testing.T) {
 
 func TestNoRetryWaitsForEver(t *testing.T) {
 	q := newRetryQueue()
-	stubborn := &lane{suspicion: 100}
+	stubborn := &lane{penalty: 100}
 	q.push(stubborn)
 	for serial := range 10 {
-		q.push(&lane{suspicion: 1, serial: serial})
+		q.push(&lane{penalty: 1, serial: serial})
 	}
 	if first, second := q.pop(), q.pop(); first.serial != 9 || second != stubborn || q.len() != 9 {
 		t.Errorf("got %+v and %+v, want the newest lane and the one that has waited longest", first, second)

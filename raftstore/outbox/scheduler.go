@@ -9,46 +9,55 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// stepLimit is how many messages are looked at while commands wait.
-const stepLimit = 1024
+// maxBatch limits how many messages are scanned, and how many lanes are started, in one read of the state. Commands
+// cannot be applied during that read.
+const maxBatch = 1024
 
-// schedule decides which keys take their turn during one leadership. Only the goroutine in lead uses it. The state alone says
-// which message of a key is next, so that nothing here can change their order.
-type schedule struct {
+// scheduler decides which keys get a delivery next, during one epoch of this node's leadership. It only chooses among
+// keys. Which message of a key is next is always read from the state, so no mistake here can reorder them.
+//
+// Each key that may have messages has a lane. A lane is in exactly one of four places: in fresh, in retries, running a
+// delivery, or waiting for its backoff timer. The goroutine that runs lead owns all fields. It lends a lane to the
+// goroutine of its delivery, and gets it back through the channel done.
+type scheduler struct {
 	*worker
-	scanned           position         // the keys of all messages up to here have a lane
-	lanes             map[string]*lane // each is in one of the queues, running, or pausing
-	fresh             []*lane
-	retries           *retryQueue
-	running, retrying int
-	retriedLast       bool
-	created           int // lanes
+	scanned           position         // the keys of all messages up to here have been given a lane
+	lanes             map[string]*lane // by key
+	fresh             []*lane          // the ready lanes without a penalty, oldest first
+	retries           *retryQueue      // the ready lanes with a penalty
+	running, retrying int              // deliveries in progress, and how many of them are retries
+	retriedLast       bool             // next has most recently chosen a retry
+	lanesCreated      int              // for lane.serial
 
-	added     chan struct{}
-	done, due chan *lane
-	tasks     sync.WaitGroup
+	added     chan struct{}  // signals that there may be more to scan or start
+	done, due chan *lane     // lanes whose delivery has ended, and whose backoff has
+	tasks     sync.WaitGroup // the deliveries and watchMessages
 }
 
-// lane is a key that may have messages.
+// lane is the delivery state of one key. It has at most one delivery in progress, which keeps the key's messages in
+// order.
 type lane struct {
-	key      string
-	id       string // of the latest message that was tried
-	failures int    // of that message
-	err      error  // of the latest attempt
-	pause    *time.Timer
+	key          string
+	id           string      // the ID of the message that was tried last
+	failures     int         // how often that message has failed in this epoch
+	err          error       // the result of the latest attempt
+	backoffTimer *time.Timer // sends the lane to scheduler.due
 
-	arrival   int // in the retryQueue
-	serial    int // higher for a lane that was created later
-	suspicion int // failures, plus one if the message has probably failed on an earlier leader; a lane with any counts as a retry
+	arrival int // the order in which it has entered the retryQueue
+	serial  int // higher for a lane that was created later
+	// penalty is failures, plus one if the message has probably failed on an earlier leader. A lane with a penalty
+	// counts as a retry.
+	penalty int
 }
 
+// lead runs a scheduler until ctx ends with the node's leadership. It returns once all deliveries have returned.
 func (w *worker) lead(ctx context.Context, _ uint64) error {
-	s := &schedule{worker: w, lanes: map[string]*lane{}, added: make(chan struct{}, 1), done: make(chan *lane), due: make(chan *lane)}
+	s := &scheduler{worker: w, lanes: map[string]*lane{}, added: make(chan struct{}, 1), done: make(chan *lane), due: make(chan *lane)}
 	s.retries = newRetryQueue()
 	ctx, cancel := context.WithCancel(ctx)
-	defer s.end()
+	defer s.stop()
 	defer cancel()
-	s.tasks.Go(func() { s.noticeMessages(ctx) })
+	s.tasks.Go(func() { s.watchMessages(ctx) })
 	for {
 		select {
 		case <-ctx.Done():
@@ -59,8 +68,9 @@ func (w *worker) lead(ctx context.Context, _ uint64) error {
 		case l := <-s.due:
 			s.retries.push(l)
 		}
-		s.collect(ctx)
-		// Unlike a stale read, Wait sees the receipts that this node has committed.
+		s.drainReady(ctx)
+		// The function always returns true, so this is a read. Unlike a stale read, Wait sees the receipts that this
+		// node has committed, so a delivered message is not started again.
 		err := w.wait(ctx, func(v view) bool {
 			s.scan(v)
 			s.start(ctx, v)
@@ -72,8 +82,8 @@ func (w *worker) lead(ctx context.Context, _ uint64) error {
 	}
 }
 
-// collect takes in the other lanes that are ready, so that they share one look at the state.
-func (s *schedule) collect(ctx context.Context) {
+// drainReady takes in all other lanes that are ready, without blocking, so that they share one read of the state.
+func (s *scheduler) drainReady(ctx context.Context) {
 	for {
 		select {
 		case l := <-s.done:
@@ -86,24 +96,27 @@ func (s *schedule) collect(ctx context.Context) {
 	}
 }
 
-func (s *schedule) end() {
+// stop waits for the scheduler's goroutines, whose context must have ended, and stops its timers.
+func (s *scheduler) stop() {
 	s.tasks.Wait()
 	for _, l := range s.lanes {
-		if l.pause != nil {
-			l.pause.Stop()
+		if l.backoffTimer != nil {
+			l.backoffTimer.Stop()
 		}
 	}
 	s.metrics.failing.Set(0)
 }
 
-func (s *schedule) wake() {
+// wake makes lead read the state again. It never blocks, and may be called from any goroutine.
+func (s *scheduler) wake() {
 	select {
 	case s.added <- struct{}{}:
 	default:
 	}
 }
 
-func (s *schedule) noticeMessages(ctx context.Context) {
+// watchMessages wakes the scheduler whenever messages are added, or the outbox is reset. It runs on its own goroutine.
+func (s *scheduler) watchMessages(ctx context.Context) {
 	var seen, end position
 	changed := func(v view) bool {
 		end = v.end()
@@ -115,14 +128,15 @@ func (s *schedule) noticeMessages(ctx context.Context) {
 	}
 }
 
-// scan gives the keys of new messages a lane.
-func (s *schedule) scan(v view) {
+// scan creates lanes for the keys of the messages that it has not seen yet. After maxBatch messages, it leaves the rest
+// for the next read.
+func (s *scheduler) scan(v view) {
 	count := 0
-	if series := v.end().series; series != s.scanned.series {
+	if series := v.end().series; series != s.scanned.series { // the numbers have started again
 		s.scanned = position{series: series}
 	}
 	for m := range v.after(s.scanned.number) {
-		if count == stepLimit {
+		if count == maxBatch {
 			s.wake()
 			return
 		}
@@ -134,48 +148,54 @@ func (s *schedule) scan(v view) {
 	}
 }
 
-func (s *schedule) addLane(first label) {
-	s.created++
-	l := &lane{key: first.key, serial: s.created}
+// addLane creates and queues the lane for the key of a message. Failures are not replicated, so a message that is older
+// than the delivery timeout is assumed to have failed on an earlier leader. It starts as a retry, so that a backlog of
+// such messages does not hold up new ones.
+func (s *scheduler) addLane(first header) {
+	s.lanesCreated++
+	l := &lane{key: first.key, serial: s.lanesCreated}
 	s.lanes[l.key] = l
 	if s.now().Sub(first.added) > s.Timeout {
-		l.suspicion = 1
+		l.penalty = 1
 		s.retries.push(l)
 	} else {
 		s.fresh = append(s.fresh, l)
 	}
 }
 
-// start starts as many deliveries as it may.
-func (s *schedule) start(ctx context.Context, v view) {
-	for range stepLimit {
+// start starts as many deliveries as Concurrency allows, and drops the lanes whose keys have no messages left.
+func (s *scheduler) start(ctx context.Context, v view) {
+	for range maxBatch {
 		l := s.next()
 		if l == nil || ctx.Err() != nil {
 			return
 		}
-		p, ok := v.first(l.key)
-		if l.id != "" && p.id != l.id { // an earlier leader may have committed a message that has failed here
+		d, ok := v.first(l.key)
+		// The failures belong to one message. That may be gone although it failed here, if an earlier leader has
+		// committed it.
+		if l.id != "" && d.id != l.id {
 			s.clearFailures(l)
 		}
 		if !ok {
 			delete(s.lanes, l.key)
 			continue
 		}
-		l.id = p.id
+		l.id = d.id
 		s.running++
-		if l.suspicion > 0 {
+		if l.penalty > 0 {
 			s.retrying++
 		}
 		s.tasks.Go(func() {
-			l.err = s.send(ctx, p, l.failures+1)
-			pass(ctx, l, s.done)
+			l.err = s.send(ctx, d, l.failures+1)
+			sendLane(ctx, l, s.done)
 		})
 	}
 	s.wake()
 }
 
-// next takes turns between retries and other deliveries. Retries may all hang, so they never get more than half of the room.
-func (s *schedule) next() (l *lane) {
+// next removes the next lane to run from its queue, or returns nil if none may start. It alternates between retries and
+// fresh lanes. Retries may all hang until their timeout, so they never get more than half of Concurrency.
+func (s *scheduler) next() (l *lane) {
 	mayRetry := s.retries.len() > 0 && s.retrying < max(1, s.Concurrency/2)
 	switch {
 	case s.running == s.Concurrency:
@@ -189,9 +209,11 @@ func (s *schedule) next() (l *lane) {
 	return l
 }
 
-func (s *schedule) finish(ctx context.Context, l *lane) {
+// finish handles the end of a lane's delivery. After a success, the lane is queued for its next message. After a
+// failure, it waits for its backoff.
+func (s *scheduler) finish(ctx context.Context, l *lane) {
 	s.running--
-	if l.suspicion > 0 {
+	if l.penalty > 0 {
 		s.retrying--
 	}
 	if l.err == nil {
@@ -200,50 +222,54 @@ func (s *schedule) finish(ctx context.Context, l *lane) {
 		s.fresh = append(s.fresh, l)
 		return
 	}
-	if ctx.Err() != nil { // the message is not to blame
+	if ctx.Err() != nil { // leadership has ended, so the failure is not the message's
 		return
 	}
 	if l.failures == 0 {
 		s.metrics.failing.Inc()
 	}
 	l.failures++
-	l.suspicion++
+	l.penalty++
 	s.metrics.failures.Inc()
 	s.warn("outbox: a delivery failed, and will be repeated", "key", l.key, "id", l.id, "attempt", l.failures, "error", l.err)
-	l.pause = time.AfterFunc(s.pause(l.failures), func() { pass(ctx, l, s.due) })
+	l.backoffTimer = time.AfterFunc(s.backoff(l.failures), func() { sendLane(ctx, l, s.due) })
 }
 
-func (s *schedule) clearFailures(l *lane) {
+// clearFailures resets a lane whose message is gone.
+func (s *scheduler) clearFailures(l *lane) {
 	if l.failures > 0 {
 		s.metrics.failing.Dec()
 	}
-	l.failures, l.suspicion = 0, 0
+	l.failures, l.penalty = 0, 0
 }
 
-func pass(ctx context.Context, l *lane, to chan<- *lane) {
+// sendLane sends l on a channel of the scheduler, unless ctx ends first.
+func sendLane(ctx context.Context, l *lane, to chan<- *lane) {
 	select {
 	case to <- l:
 	case <-ctx.Done():
 	}
 }
 
-// retryQueue has the retries that are due. By arrival alone, one slip would put a key behind all that keep failing.
-// By promise alone, a key that has failed often could wait for ever. So the two orders take turns.
+// retryQueue holds the lanes whose retries are due. It alternates between two orders, because each has a flaw. In order
+// of arrival, a key that has failed once waits behind all those that keep failing. In order of penalty, which favors
+// the lowest and then the newest lane, a key that has failed often could wait forever.
 type retryQueue struct {
-	next, other *btree.BTreeG[*lane]
-	arrivals    int
+	next, other *btree.BTreeG[*lane] // the same lanes in both orders; pop takes from next, and swaps the two
+	arrivals    int                  // counts the calls of push
 }
 
 func newRetryQueue() *retryQueue {
-	byPromise := func(a, b *lane) bool {
-		return cmp.Or(cmp.Compare(a.suspicion, b.suspicion), cmp.Compare(b.serial, a.serial)) < 0
+	byPenalty := func(a, b *lane) bool {
+		return cmp.Or(cmp.Compare(a.penalty, b.penalty), cmp.Compare(b.serial, a.serial)) < 0
 	}
 	byArrival := func(a, b *lane) bool { return a.arrival < b.arrival }
-	return &retryQueue{next: btree.NewBTreeG(byPromise), other: btree.NewBTreeG(byArrival)}
+	return &retryQueue{next: btree.NewBTreeG(byPenalty), other: btree.NewBTreeG(byArrival)}
 }
 
 func (q *retryQueue) len() int { return q.next.Len() }
 
+// push adds a lane. Its penalty must not change while it is queued, because that is a key of the trees.
 func (q *retryQueue) push(l *lane) {
 	q.arrivals++
 	l.arrival = q.arrivals
@@ -251,6 +277,7 @@ func (q *retryQueue) push(l *lane) {
 	q.other.Set(l)
 }
 
+// pop removes and returns the next lane. The queue must not be empty.
 func (q *retryQueue) pop() *lane {
 	l, _ := q.next.PopMin()
 	q.other.Delete(l)

@@ -16,9 +16,9 @@ type Sender[S, M any] struct{ inner ResultSender[S, M, struct{}] }
 
 // ResultSender is a Sender whose deliveries have results of type R; see RegisterWithResult.
 type ResultSender[S, M, R any] struct {
-	kind    *typed.Kind
-	field   func(*S) *Outbox[M]
-	command func(receipt[R]) raftstore.Command
+	kind    *typed.Kind                        // the kind of command that removes a delivered message
+	field   func(*S) *Outbox[M]                // locates the outbox in the state
+	command func(receipt[R]) raftstore.Command // builds a command of that kind
 }
 
 // Delivered is a message and the result of its delivery.
@@ -30,7 +30,8 @@ type Delivered[M, R any] struct {
 	Result  R
 }
 
-// receipt has the arguments of the command that removes a message.
+// receipt is the argument of the command that removes a delivered message. Number locates the message, and ID confirms
+// that it is still the same one.
 type receipt[R any] struct {
 	raftstore.Timed
 	raftstore.Dated
@@ -39,6 +40,7 @@ type receipt[R any] struct {
 	Result R      `json:"result"`
 }
 
+// errNotPending is the error of a receipt that removes nothing; see stored.remove.
 var errNotPending = errors.New("outbox: the message is no longer waiting for its delivery")
 
 // Register declares the outbox that field returns. It adds a kind of command with this name, which removes a delivered message.
@@ -65,7 +67,7 @@ func RegisterWithResult[S, M, R, T any](
 	})
 	inside.Unwrap(kind).Outbox = &typed.Outbox{
 		Locate:    func(state any) any { return field(state.(*S)) },
-		AssignIDs: func(state any, origin typed.Origin, now time.Time) { field(state.(*S)).seal(name, origin, now) },
+		AssignIDs: func(state any, origin typed.Origin, now time.Time) { field(state.(*S)).assignIDs(name, origin, now) },
 		DropNew:   func(state any) bool { return field(state.(*S)).dropNew() },
 	}
 	return ResultSender[S, M, R]{kind: inside.Unwrap(kind), field: field, command: kind.Command}
@@ -73,7 +75,7 @@ func RegisterWithResult[S, M, R, T any](
 
 // Options tunes the deliveries. The zero value has the defaults.
 type Options struct {
-	// Concurrency is the most deliveries at a time. Retries take up at most half of them. The default is 16.
+	// Concurrency is the maximum number of deliveries at a time. Retries take up at most half of them. The default is 16.
 	Concurrency int
 	// Timeout ends the context of a delivery. The default is 30 seconds.
 	Timeout time.Duration
@@ -104,13 +106,14 @@ func (s ResultSender[S, M, R]) Run(
 ) error {
 	w := worker{Options: opts, store: node.Store, node: inside.Unwrap(node), kind: s.kind}
 	if deliver == nil {
-		return w.refuse(errors.New("it needs a function that delivers the messages"))
+		return w.startError(errors.New("it needs a function that delivers the messages"))
 	}
+	// The worker has no type parameters, so it reaches the node and the state through these closures.
 	viewOf := func(state *S) view { return typedView[M, R]{&s.field(state).stored, deliver, s.command} }
 	w.wait = func(ctx context.Context, done func(view) bool) error {
 		return node.Wait(ctx, func(state *S) bool { return done(viewOf(state)) })
 	}
-	w.peek = func(ctx context.Context, read func(view)) error {
+	w.readStale = func(ctx context.Context, read func(view)) error {
 		_, err := node.ReadStale(ctx, func(state *S) { read(viewOf(state)) })
 		return err
 	}

@@ -19,50 +19,55 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/typed"
 )
 
-// worker is a call of Run.
+// worker is one call of Run. It has what lasts across changes of leader, and starts a scheduler for each epoch in which
+// this node leads.
 type worker struct {
 	Options
 	store *raftstore.Store
 	node  *inside.Node
 	kind  *typed.Kind
 
-	// These stand for the methods of the node, which has type parameters.
-	wait func(ctx context.Context, done func(view) bool) error
-	peek func(ctx context.Context, read func(view)) error
-	do   func(context.Context, raftstore.Command) (any, error)
-	now  func() time.Time
+	// These call Wait, ReadStale, Do and Now of the node, whose type has parameters that a worker lacks.
+	wait      func(ctx context.Context, done func(view) bool) error
+	readStale func(ctx context.Context, read func(view)) error
+	do        func(context.Context, raftstore.Command) (any, error)
+	now       func() time.Time
 
 	metrics  *metrics
-	warnings *rate.Limiter // a receiver that is down fails every key
+	warnings *rate.Limiter // limits the log, because a receiver that is down fails every key
 }
 
+// run checks that the outbox can be delivered on this node and is not yet, and then delivers it whenever the node
+// leads.
 func (w *worker) run(ctx context.Context) error {
 	if err := w.setDefaults(); err != nil {
-		return w.refuse(err)
+		return w.startError(err)
 	}
 	if !slices.Contains(w.node.Kinds, w.kind) {
-		return w.refuse(errors.New("the outbox was not registered with this node's Kinds before the node started"))
+		return w.startError(errors.New("the outbox was not registered with this node's Kinds before the node started"))
 	}
 	if _, running := w.node.Outboxes.LoadOrStore(w.kind, true); running {
-		return w.refuse(fmt.Errorf("it is already running for %q on this node; for more deliveries, raise Concurrency", w.kind.Name))
+		return w.startError(fmt.Errorf("it is already running for %q on this node; for more deliveries, raise Concurrency", w.kind.Name))
 	}
 	defer w.node.Outboxes.Delete(w.kind)
-	w.metrics, w.warnings = newMetrics(w), rate.NewLimiter(1, 20)
+	w.metrics, w.warnings = newMetrics(w), rate.NewLimiter(1, 20) // one warning per second, in bursts of 20
 	if registry := w.node.Registerer; registry != nil {
 		if err := registry.Register(w.metrics); err != nil {
-			return w.refuse(err)
+			return w.startError(err)
 		}
 		defer registry.Unregister(w.metrics)
 	}
 	return w.store.RunWhileLeader(ctx, w.lead)
 }
 
-// refuse also logs the error, which a go statement would discard.
-func (w *worker) refuse(err error) error {
+// startError returns the error for a Run that cannot start. It also logs it, because Run is often called in a go
+// statement, which discards the result.
+func (w *worker) startError(err error) error {
 	w.node.Logger.Error("outbox: Run cannot start", "error", err)
 	return fmt.Errorf("outbox: Run cannot start: %w", err)
 }
 
+// setDefaults fills in the unset options, and checks the result.
 func (o *Options) setDefaults() error {
 	o.Concurrency = cmp.Or(o.Concurrency, 16)
 	o.Timeout = cmp.Or(o.Timeout, 30*time.Second)
@@ -74,42 +79,46 @@ func (o *Options) setDefaults() error {
 	return nil
 }
 
-// pause returns how long to wait after this many failures.
-func (o *Options) pause(failures int) time.Duration {
+// backoff returns how long to wait after this many failures, which must be at least one. It subtracts a random jitter
+// of up to half.
+func (o *Options) backoff(failures int) time.Duration {
 	longest := o.MaxBackoff
-	if o.MinBackoff <= o.MaxBackoff>>(failures-1) {
+	if o.MinBackoff <= o.MaxBackoff>>(failures-1) { // compared this way, because the left shift could overflow
 		longest = o.MinBackoff << (failures - 1)
 	}
 	return longest - rand.N(longest/2+1)
 }
 
-// send delivers a message, and commits that. Only then may the next one of its key follow, or else a new leader could repeat
-// this one after it.
-func (w *worker) send(ctx context.Context, p parcel, attempt int) error {
-	receipt, err := w.deliver(ctx, p, attempt)
+// send delivers a message, and commits its receipt. Only then may the next message of its key follow. Otherwise, a new
+// leader could repeat this message after the next one, and so break their order.
+func (w *worker) send(ctx context.Context, d delivery, attempt int) error {
+	receipt, err := w.deliver(ctx, d, attempt)
 	if err != nil {
 		return err
 	}
 	return w.commit(ctx, receipt)
 }
 
-func (w *worker) deliver(ctx context.Context, p parcel, attempt int) (receipt raftstore.Command, err error) {
+// deliver calls the program's function with the timeout, and returns the command that records the delivery. It turns a
+// panic into an error, because the same message would otherwise crash one leader after another.
+func (w *worker) deliver(ctx context.Context, d delivery, attempt int) (receipt raftstore.Command, err error) {
 	defer func() {
-		if cause := recover(); cause != nil { // it would end one leader after another
+		if cause := recover(); cause != nil {
 			err = fmt.Errorf("panic: %v\n%s", cause, debug.Stack())
 		}
 	}()
 	ctx, cancel := context.WithTimeout(ctx, w.Timeout)
 	defer cancel()
-	return p.deliver(ctx, attempt)
+	return d.deliver(ctx, attempt)
 }
 
-// commit keeps the result until the cluster accepts it, which it doesn't while a member lacks the outbox's kind.
+// commit proposes a receipt, and retries until the cluster accepts it or ctx ends. That avoids delivering the message
+// again while the cluster rejects receipts, as it does while a member lacks the outbox's kind.
 func (w *worker) commit(ctx context.Context, receipt raftstore.Command) error {
 	for {
 		_, err := w.do(ctx, receipt)
 		switch {
-		case err == nil, errors.As(err, new(*raftstore.CommandError)), errors.Is(err, raftstore.ErrResultLost):
+		case err == nil, errors.As(err, new(*raftstore.CommandError)), errors.Is(err, raftstore.ErrResultLost): // the receipt was applied
 			return nil
 		case errors.Is(err, raftstore.ErrDataLoss), errors.Is(err, raftstore.ErrTooLarge):
 			return fmt.Errorf("its result cannot be committed: %w", err)
@@ -120,43 +129,48 @@ func (w *worker) commit(ctx context.Context, receipt raftstore.Command) error {
 	}
 }
 
+// warn logs a warning, unless there have been too many recently.
 func (w *worker) warn(message string, args ...any) {
 	if w.warnings.Allow() {
 		w.node.Logger.With("outbox", w.kind.Name).Warn(message, args...)
 	}
 }
 
-// view is an outbox without its type parameters. It is only valid while the state is being read.
+// view gives the worker access to an outbox without its type parameters. It is only valid while the state is being
+// read.
 type view interface {
 	// end returns the position of the latest message.
 	end() position
-	// after yields the messages with higher numbers.
-	after(number uint64) iter.Seq[label]
-	// first returns the next message of a key.
-	first(key string) (parcel, bool)
+	// after yields the headers of the messages with higher numbers, in ascending order.
+	after(number uint64) iter.Seq[header]
+	// first returns the delivery of a key's oldest message, or false if the key has none.
+	first(key string) (delivery, bool)
 	// backlog returns how many messages there are, and when the oldest was added.
 	backlog() (count int, oldest time.Time)
 }
 
-// position is a number, and the series that it belongs to.
+// position is the number of a message, and the series in which it was assigned. The series is stored.StoredFirst, which
+// changes when apply resets the outbox and the numbers start again.
 type position struct {
 	series string
 	number uint64
 }
 
-// label is a message without its body.
-type label struct {
+// header is a message without its body.
+type header struct {
 	number uint64
 	key    string
 	added  time.Time
 }
 
-// parcel is a copy of a message, ready to be delivered.
-type parcel struct {
+// delivery is a copy of a message, bound to the program's function that delivers it. Unlike a view, it stays valid
+// after the state has been read.
+type delivery struct {
 	id      string
 	deliver func(ctx context.Context, attempt int) (receipt raftstore.Command, err error)
 }
 
+// typedView implements view for messages of type M and results of type R.
 type typedView[M, R any] struct {
 	*stored[M]
 	deliver func(context.Context, Message[M]) (R, error)
@@ -165,25 +179,25 @@ type typedView[M, R any] struct {
 
 func (v typedView[M, R]) end() position { return position{v.StoredFirst, v.StoredLast} }
 
-func (v typedView[M, R]) after(number uint64) iter.Seq[label] {
-	return func(yield func(label) bool) {
+func (v typedView[M, R]) after(number uint64) iter.Seq[header] {
+	return func(yield func(header) bool) {
 		for number, r := range v.StoredMessages.Range().Above(number).All() {
-			if !yield(label{number, r.Key, time.UnixMilli(r.AddedMs)}) {
+			if !yield(header{number, r.Key, time.UnixMilli(r.AddedMs)}) {
 				return
 			}
 		}
 	}
 }
 
-func (v typedView[M, R]) first(key string) (parcel, bool) {
+func (v typedView[M, R]) first(key string) (delivery, bool) {
 	queue := v.StoredQueues[key]
 	if len(queue) == 0 {
-		return parcel{}, false
+		return delivery{}, false
 	}
 	number := queue[0]
 	r, _ := v.StoredMessages.Get(number)
 	body := copyOf(r.Body)
-	return parcel{r.ID, func(ctx context.Context, attempt int) (raftstore.Command, error) {
+	return delivery{r.ID, func(ctx context.Context, attempt int) (raftstore.Command, error) {
 		m := r.message()
 		m.Body, m.Attempt = body, attempt
 		result, err := v.deliver(ctx, m)

@@ -21,28 +21,32 @@ import (
 //   - The content of an Any is bytes like any others. Protobuf's registry is never asked, because it depends on what is linked.
 
 const (
-	// maxDepth limits the nesting of messages, because each level copies those within it.
+	// maxDepth limits the nesting of messages. The encoder copies the inner messages at each level, so its cost grows
+	// with the square of the depth.
 	maxDepth = 1000
 
+	// The bits of the one NaN that is stored, as a float and as a double.
 	nan32 = 0x7fc00000
 	nan64 = 0x7ff8000000000000
 )
 
-// decoding treats extensions as unknown fields.
-var decoding = proto.UnmarshalOptions{AllowPartial: true, Resolver: new(protoregistry.Types)}
+// unmarshalOptions has an empty registry, so extensions are unknown fields regardless of what the program links.
+var unmarshalOptions = proto.UnmarshalOptions{AllowPartial: true, Resolver: new(protoregistry.Types)}
 
-// canonical turns any encoding of a message into the one that is stored.
+// canonical turns any encoding of a message of type t into the one that is stored. It fails if the encoding is not
+// compatible with t.
 func canonical(t protoreflect.MessageType, wire []byte) ([]byte, error) {
-	if err := checkFit(t.Descriptor(), wire, 0); err != nil {
+	if err := checkCompatible(t.Descriptor(), wire, 0); err != nil {
 		return nil, err
 	}
 	m := t.New()
-	if err := decoding.Unmarshal(wire, m.Interface()); err != nil {
+	if err := unmarshalOptions.Unmarshal(wire, m.Interface()); err != nil {
 		return nil, err
 	}
 	return encodeMessage(m), nil
 }
 
+// encodeMessage returns the canonical encoding of m, including its unknown fields.
 func encodeMessage(m protoreflect.Message) (wire []byte) {
 	type field struct {
 		number protowire.Number
@@ -54,12 +58,13 @@ func encodeMessage(m protoreflect.Message) (wire []byte) {
 	}
 	for rest := m.GetUnknown(); len(rest) > 0; {
 		number, _, size := protowire.ConsumeField(rest)
-		if size < 0 { // within an extension, where checkFit does not look
+		if size < 0 { // malformed, which is possible within an extension, where checkCompatible does not look
 			size = len(rest)
 		}
 		fields = append(fields, field{number, rest[:size]})
 		rest = rest[size:]
 	}
+	// The sort is stable, so that the values of an unknown repeated field keep their order.
 	slices.SortStableFunc(fields, func(a, b field) int { return cmp.Compare(a.number, b.number) })
 	for _, f := range fields {
 		wire = append(wire, f.wire...)
@@ -67,6 +72,7 @@ func encodeMessage(m protoreflect.Message) (wire []byte) {
 	return wire
 }
 
+// encodeField returns the canonical encoding of one field with its tags.
 func encodeField(f protoreflect.FieldDescriptor, v protoreflect.Value) (wire []byte) {
 	switch {
 	case f.IsMap():
@@ -94,6 +100,7 @@ func encodeField(f protoreflect.FieldDescriptor, v protoreflect.Value) (wire []b
 	return wire
 }
 
+// compareKeys orders the keys of a map, which are integers, strings or bools.
 func compareKeys(a, b protoreflect.MapKey) int {
 	switch a.Interface().(type) {
 	case int32, int64:
@@ -104,14 +111,17 @@ func compareKeys(a, b protoreflect.MapKey) int {
 	return cmp.Compare(a.String(), b.String()) // also puts false before true
 }
 
+// appendDelimited appends content as a length-delimited value with the number of f.
 func appendDelimited(b []byte, f protoreflect.FieldDescriptor, content []byte) []byte {
 	return protowire.AppendBytes(protowire.AppendTag(b, f.Number(), protowire.BytesType), content)
 }
 
+// appendTagged appends the tag of f and one value.
 func appendTagged(b []byte, f protoreflect.FieldDescriptor, v protoreflect.Value) []byte {
 	return appendValue(protowire.AppendTag(b, f.Number(), wireType(f)), f, v)
 }
 
+// appendValue appends one value of f without its tag.
 func appendValue(b []byte, f protoreflect.FieldDescriptor, v protoreflect.Value) []byte {
 	switch f.Kind() {
 	case protoreflect.StringKind:
@@ -133,6 +143,7 @@ func appendValue(b []byte, f protoreflect.FieldDescriptor, v protoreflect.Value)
 	}
 }
 
+// bitsOf returns the integer that represents a scalar value on the wire, as a varint or with a fixed width.
 func bitsOf(kind protoreflect.Kind, v protoreflect.Value) uint64 {
 	switch kind {
 	case protoreflect.BoolKind:
@@ -157,7 +168,7 @@ func bitsOf(kind protoreflect.Kind, v protoreflect.Value) uint64 {
 	return v.Uint()
 }
 
-// wireType returns the type of a single value of the field.
+// wireType returns the wire type of a single value of f. For a repeated field, that is the type of an element.
 func wireType(f protoreflect.FieldDescriptor) protowire.Type {
 	switch f.Kind() {
 	case protoreflect.StringKind, protoreflect.BytesKind, protoreflect.MessageKind:
@@ -172,6 +183,7 @@ func wireType(f protoreflect.FieldDescriptor) protowire.Type {
 	return protowire.VarintType
 }
 
+// isPackable reports whether f is a repeated field of numbers, bools or enums, whose elements can share one tag.
 func isPackable(f protoreflect.FieldDescriptor) bool {
 	return f.IsList() && wireType(f) != protowire.BytesType && wireType(f) != protowire.StartGroupType
 }

@@ -9,13 +9,17 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// checkFit returns an error for a value that protobuf would silently hide, truncate or overwrite, because the field with its
-// number has changed.
-func checkFit(message protoreflect.MessageDescriptor, wire []byte, depth int) error {
+// Protobuf decodes without an error even if a field's definition has changed since the value was written. It treats a
+// value of another wire type as unknown, truncates a number that is too large, and keeps only the last of several
+// values. A replicated state must not lose data in this way, so this file checks an encoding before it is decoded.
+
+// checkCompatible returns an error if wire has a value that decoding it as message would silently hide, truncate or
+// overwrite. It accepts unknown fields, which are kept. depth is the nesting of wire within the outermost message.
+func checkCompatible(message protoreflect.MessageDescriptor, wire []byte, depth int) error {
 	if depth > maxDepth {
 		return fmt.Errorf("%s is nested more than %d levels deep", message.FullName(), maxDepth)
 	}
-	var taken []protoreflect.FullName // the fields and oneofs that have their one value
+	var seen []protoreflect.FullName // the singular fields and oneofs that already have a value
 	for len(wire) > 0 {
 		number, typ, size := protowire.ConsumeField(wire)
 		if size < 0 {
@@ -29,14 +33,14 @@ func checkFit(message protoreflect.MessageDescriptor, wire []byte, depth int) er
 			continue
 		}
 		if f.Cardinality() != protoreflect.Repeated {
-			place := f.FullName()
+			name := f.FullName()
 			if oneof := f.ContainingOneof(); oneof != nil {
-				place = oneof.FullName()
+				name = oneof.FullName()
 			}
-			if slices.Contains(taken, place) {
-				return misfit(f)
+			if slices.Contains(seen, name) {
+				return incompatibleError(f)
 			}
-			taken = append(taken, place)
+			seen = append(seen, name)
 		}
 		if err := checkValue(f, typ, value, depth); err != nil {
 			return err
@@ -45,9 +49,10 @@ func checkFit(message protoreflect.MessageDescriptor, wire []byte, depth int) er
 	return nil
 }
 
+// checkValue checks one value of the field f, which has the wire type typ and follows its tag in value.
 func checkValue(f protoreflect.FieldDescriptor, typ protowire.Type, value []byte, depth int) error {
 	if packed := typ == protowire.BytesType && isPackable(f); typ != wireType(f) && !packed {
-		return misfit(f)
+		return incompatibleError(f)
 	}
 	switch typ {
 	case protowire.BytesType:
@@ -56,31 +61,34 @@ func checkValue(f protoreflect.FieldDescriptor, typ protowire.Type, value []byte
 		value, _ = protowire.ConsumeGroup(f.Number(), value)
 	}
 	if f.Message() != nil {
-		return checkFit(f.Message(), value, depth+1)
+		return checkCompatible(f.Message(), value, depth+1)
 	}
+	// value holds a single varint, or several if it is packed.
 	for wireType(f) == protowire.VarintType && len(value) > 0 {
 		n, size := protowire.ConsumeVarint(value)
 		if size < 0 || !inRange(f.Kind(), n) {
-			return misfit(f)
+			return incompatibleError(f)
 		}
 		value = value[size:]
 	}
 	return nil
 }
 
+// inRange reports whether a field of this kind can hold the varint n without truncating it.
 func inRange(kind protoreflect.Kind, n uint64) bool {
 	switch kind {
 	case protoreflect.BoolKind:
 		return n <= 1
 	case protoreflect.Int32Kind, protoreflect.EnumKind:
-		return uint64(int32(n)) == n
+		return uint64(int32(n)) == n // negative numbers are sign-extended to 64 bits
 	case protoreflect.Uint32Kind, protoreflect.Sint32Kind:
 		return n <= math.MaxUint32
 	}
 	return true
 }
 
-func misfit(f protoreflect.FieldDescriptor) error {
+// incompatibleError returns the error for a value that f cannot hold.
+func incompatibleError(f protoreflect.FieldDescriptor) error {
 	return fmt.Errorf("%s cannot hold what was written as field %d; keep that field's earlier definition, and use a new number",
 		f.FullName(), f.Number())
 }

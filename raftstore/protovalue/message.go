@@ -23,15 +23,16 @@ import (
 // Message is an immutable copy of a message. M is a pointer to a type that protoc-gen-go has generated.
 // The zero value holds nil, which is not the same as an empty message. Use == to compare two values.
 type Message[M proto.Message] struct {
-	wire    string // see canonical.go
-	present bool
-	invalid *invalid `json:"-"`
+	wire    string          // the canonical encoding; a string, so that Message is comparable
+	present bool            // tells an empty message from nil
+	invalid *invalidMessage `json:"-"` // set instead of the other fields if Encode has failed
 }
 
-// invalid is a message that cannot be encoded. A state keeps it until the program corrects it.
-type invalid struct {
+// invalidMessage holds a message that cannot be encoded. Encode returns no error, so the error is deferred to
+// MarshalJSON. A state keeps the message until the program corrects it.
+type invalidMessage struct {
 	message proto.Message
-	why     error
+	err     error
 }
 
 // Encode returns a copy of a message. If that cannot be stored, for example because a string is not valid UTF-8, raftstore
@@ -43,13 +44,13 @@ func Encode[M proto.Message](message M) Message[M] {
 	var m Message[M]
 	wire, err := proto.MarshalOptions{AllowPartial: true}.Marshal(message)
 	if err == nil {
-		err = checkFit(message.ProtoReflect().Descriptor(), wire, 0)
+		err = checkCompatible(message.ProtoReflect().Descriptor(), wire, 0)
 	}
 	if err == nil {
 		err = m.set(encodeMessage(message.ProtoReflect())) // only the message itself has the types of its extensions
 	}
 	if err != nil {
-		m.invalid = &invalid{proto.Clone(message), err}
+		m.invalid = &invalidMessage{proto.Clone(message), err}
 	}
 	return m
 }
@@ -63,8 +64,9 @@ func (m Message[M]) Decode() M {
 	case m.present:
 		message = message.ProtoReflect().Type().New().Interface().(M)
 		withExtensions := proto.UnmarshalOptions{AllowPartial: true}
+		// set has only checked the encoding with extensions as unknown fields. If one does not decode, keep it unknown.
 		if withExtensions.Unmarshal([]byte(m.wire), message) != nil {
-			_ = decoding.Unmarshal([]byte(m.wire), message) // set has checked it
+			_ = unmarshalOptions.Unmarshal([]byte(m.wire), message) // can't fail: set has done the same
 		}
 	}
 	return message
@@ -77,7 +79,7 @@ func (m Message[M]) String() string { return fmt.Sprint(m.Decode()) }
 func (m Message[M]) MarshalJSON() ([]byte, error) {
 	switch {
 	case m.invalid != nil:
-		return nil, m.invalid.why
+		return nil, m.invalid.err
 	case !m.present:
 		return []byte("null"), nil
 	}
@@ -97,7 +99,8 @@ func (m *Message[M]) UnmarshalJSON(data []byte) error {
 	return m.set(stored.Protobuf)
 }
 
-// set also encodes stored messages again. Their writer could not sort the inside of the fields that it didn't know.
+// set checks wire, and stores its canonical encoding. It does so even for a stored message, because its writer could
+// not sort the contents of the fields that it didn't know.
 func (m *Message[M]) set(wire []byte) error {
 	t, err := generatedType(reflect.TypeFor[M]())
 	if err == nil {
@@ -110,6 +113,7 @@ func (m *Message[M]) set(wire []byte) error {
 	return nil
 }
 
+// generatedType returns the message type for t, which must be a pointer to a generated message.
 func generatedType(t reflect.Type) (protoreflect.MessageType, error) {
 	if t.Kind() != reflect.Pointer || t.Elem().PkgPath() == "google.golang.org/protobuf/types/dynamicpb" {
 		return nil, fmt.Errorf("%v is not a generated message type; for messages of several types, use a oneof or *anypb.Any", t)

@@ -18,25 +18,28 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore/internal/httpwire"
 )
 
-// attempt is a call's turn on one node.
+// attempt is one try of a call on one node.
 type attempt struct {
 	*call
-	server   int
-	timeout  time.Duration // for each silence of the node
-	deadline time.Time     // by which the node should answer; zero if there is none
+	server   int           // an index of Client.servers
+	timeout  time.Duration // how long the node may be silent, before its response or within it
+	deadline time.Time     // by which the node should respond; zero if there is none
 }
 
-// request is what differs between the requests of a call.
+// request has the parts of an HTTP request that differ within one call. query and key may be empty.
 type request struct {
 	method, query, key string
 }
 
-// maxPauseSeconds limits the Retry-After of a rate limiter.
-const maxPauseSeconds = 3600
+// maxRetryAfterSeconds limits the pause that a rate limiter can ask for with Retry-After.
+const maxRetryAfterSeconds = 3600
 
+// errSilent is the cause with which an attempt's watchdog cancels its request.
 var errSilent = errors.New("the node does not respond")
 
-// open sends a request, and returns a successful response, which the caller must close.
+// open sends a request. It returns either a successful response, which the caller must close, or a failure whose
+// outcome says whether the request may have been executed. It also records the key mark, the cursor and the Retry-After
+// of any response.
 func (a attempt) open(ctx context.Context, r request) (*response, *httpwire.Failure) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	body := &revocableBody{rest: a.body}
@@ -45,6 +48,7 @@ func (a attempt) open(ctx context.Context, r request) (*response, *httpwire.Fail
 		cancel(nil)
 		return nil, httpwire.InvalidRequest.FromError(err)
 	}
+	// The watchdog limits the wait for the header here, and later each read of the body.
 	watchdog := time.AfterFunc(a.timeout, func() { cancel(errSilent) })
 	in, err := a.http.Do(out) //nolint:bodyclose // the response closes it
 	watchdog.Stop()
@@ -54,23 +58,26 @@ func (a attempt) open(ctx context.Context, r request) (*response, *httpwire.Fail
 	}
 	opened := &response{header: in.Header, body: in.Body, watchdog: watchdog, timeout: a.timeout, cancel: cancel}
 	if mark := in.Header.Get(httpwire.KeyMarkHeader); mark != "" {
-		a.mark.Store(&receivedMark{mark, time.Now()})
+		a.keyMark.Store(&keyMark{mark, time.Now()})
 	}
 	a.readCursor = Cursor(in.Header.Get(httpwire.CursorHeader))
-	isOurs := in.Header.Get(httpwire.OutcomeHeader) != ""
-	if isOurs && in.StatusCode == http.StatusOK {
+	// Only package httpapi sets the outcome header. Any other response is from middleware or a proxy, even with status
+	// 200.
+	fromHTTPAPI := in.Header.Get(httpwire.OutcomeHeader) != ""
+	if fromHTTPAPI && in.StatusCode == http.StatusOK {
 		return opened, nil
 	}
 	defer opened.close()
 	if in.StatusCode == http.StatusTooManyRequests {
 		seconds, _ := strconv.Atoi(in.Header.Get("Retry-After")) // it is optional
-		a.pause = time.Duration(min(max(seconds, 1), maxPauseSeconds)) * time.Second
+		a.retryAfter = time.Duration(min(max(seconds, 1), maxRetryAfterSeconds)) * time.Second
 	}
-	if !isOurs {
+	if !fromHTTPAPI {
 		text, _ := io.ReadAll(io.LimitReader(opened, 200)) // the status is enough
 		return nil, foreignClass(in.StatusCode).Errorf("%s %s got status %d and %q, which is not from package httpapi",
 			r.method, out.URL, in.StatusCode, bytes.TrimSpace(text))
 	}
+	// Without its complete body, a failure does not say whether the request was executed.
 	var f httpwire.Failure
 	if data, err := io.ReadAll(opened); err != nil || json.Unmarshal(data, &f) != nil || f.Code == "" {
 		return nil, httpwire.OutcomeUnknown.Errorf("the response with status %d is incomplete", in.StatusCode)
@@ -78,7 +85,7 @@ func (a attempt) open(ctx context.Context, r request) (*response, *httpwire.Fail
 	return nil, &f
 }
 
-// fetch is like open, but reads the whole response.
+// fetch is like open, but reads the whole response, which must be JSON.
 func (a attempt) fetch(ctx context.Context, r request) (http.Header, []byte, *httpwire.Failure) {
 	in, f := a.open(ctx, r)
 	if f != nil {
@@ -92,6 +99,7 @@ func (a attempt) fetch(ctx context.Context, r request) (http.Header, []byte, *ht
 	return in.header, data, nil
 }
 
+// newRequest builds the HTTP request. Its timeout header asks the node to give up a little before the attempt does.
 func (a attempt) newRequest(ctx context.Context, r request, body io.Reader) (*http.Request, error) {
 	out, err := http.NewRequestWithContext(ctx, r.method, a.servers[a.server]+"/"+a.name, nil)
 	if err != nil {
@@ -105,20 +113,23 @@ func (a attempt) newRequest(ctx context.Context, r request, body io.Reader) (*ht
 	out.Header = a.header.Clone()
 	out.Header.Set(httpwire.RouteHeader, a.route)
 	out.Header.Set(httpwire.TimeoutHeader, fmt.Sprintf("%dms", max(wait.Milliseconds(), 1)))
-	if a.route == httpwire.RouteWatch { // a compressor may hold lines back
+	if a.route == httpwire.RouteWatch { // a proxy that compresses the stream may hold lines back
 		out.Header.Set("Accept-Encoding", "identity")
 	}
 	if r.key != "" {
 		out.Header.Set(httpwire.KeyHeader, r.key)
 	}
 	if r.method == http.MethodPost {
-		// With a GetBody, net/http would silently repeat a request that has a key. "Not executed" would then only be true of the last.
+		// Leave GetBody unset. With it, net/http would silently repeat a request that has an idempotency key, and the
+		// outcome "not executed" would only be true of the last repetition.
 		out.Body, out.ContentLength = io.NopCloser(body), int64(len(a.body))
 		out.Header.Set("Content-Type", "application/json")
 	}
 	return out, nil
 }
 
+// transportFailure classifies the error of a request that got no response. sent means that the transport has read the
+// whole body, so the node may have executed it.
 func (a attempt) transportFailure(err error, sent bool) *httpwire.Failure {
 	if e, ok := errors.AsType[*url.Error](err); ok {
 		err = e.Err
@@ -132,9 +143,10 @@ func (a attempt) transportFailure(err error, sent bool) *httpwire.Failure {
 	return httpwire.Unavailable.FromError(err)
 }
 
-// foreignClass interprets the response of middleware or a proxy. Unless that has refused the request, it may have passed it on.
+// foreignClass classifies a response from middleware or a proxy, rather than from package httpapi. Unless its status
+// says that the request was rejected, it may have been passed on and executed.
 func foreignClass(status int) httpwire.Class {
-	const clientClosedRequest = 499
+	const clientClosedRequest = 499 // a nonstandard status of nginx; all from 500 on are treated alike
 	switch {
 	case status == http.StatusUnauthorized, status == http.StatusForbidden:
 		return httpwire.Denied
@@ -150,9 +162,11 @@ func foreignClass(status int) httpwire.Class {
 	return httpwire.Internal
 }
 
-// revocableBody proves that a request was not executed, whatever the transport: a node acts only on a whole body.
+// revocableBody is the body of a request that can be withheld after a failure. A node acts only on a complete body. So
+// if the transport has not read all of it when it is revoked, the request is never executed, whatever the transport
+// does afterward.
 type revocableBody struct {
-	mu      sync.Mutex
+	mu      sync.Mutex // the transport may read on another goroutine, even after its error
 	rest    []byte
 	revoked bool
 }
@@ -171,7 +185,7 @@ func (b *revocableBody) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// revoke withholds the rest of the body, and reports whether that was too late.
+// revoke withholds the rest of the body, and reports whether all of it had already been read.
 func (b *revocableBody) revoke() (sent bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -179,12 +193,12 @@ func (b *revocableBody) revoke() (sent bool) {
 	return len(b.rest) == 0
 }
 
-// response is a body whose reads fail if the node falls silent.
+// response is the body of an HTTP response, whose reads fail if the node falls silent.
 type response struct {
 	header   http.Header
 	body     io.ReadCloser
-	watchdog *time.Timer
-	timeout  time.Duration
+	watchdog *time.Timer   // cancels the request; it only runs during a Read
+	timeout  time.Duration // for each Read
 	cancel   context.CancelCauseFunc
 }
 

@@ -16,25 +16,27 @@ import (
 const (
 	// defaultTimeout limits a call whose context has no deadline.
 	defaultTimeout = 30 * time.Second
-	// maxMargin is the most time that is set aside for a node to report that it has executed nothing.
+	// maxMargin limits the time that is set aside for a node to report that it has executed nothing; see margin.
 	maxMargin = 500 * time.Millisecond
-	// maxDoublings limits the growth of Config.AttemptTimeout.
+	// maxDoublings limits how often Config.AttemptTimeout doubles, which it does after each round in which all nodes
+	// fail.
 	maxDoublings = 3
 )
 
-// call is a request that is tried on one node after another.
+// call is one request of any route, which is tried on one node after another. Only the caller's goroutine uses it. The
+// types command and stream extend it for a Kind and a Watch.
 type call struct {
 	*Client
-	route, name string
-	body        []byte
+	route, name string // the type of the route, such as httpwire.RouteKind, and its name
+	body        []byte // the encoded arguments
 
-	uncertain  bool          // an attempt may have executed a command
-	ended      error         // of the context, if that has ended the call
-	pause      time.Duration // that a rate limiter has asked for
-	readCursor Cursor        // of the latest response
+	uncertain  bool          // an attempt may have executed the command
+	ctxErr     error         // the context's error, if that has ended the call
+	retryAfter time.Duration // the pause that a rate limiter has asked for in the latest attempt
+	readCursor Cursor        // the cursor in the latest response
 }
 
-// prepare takes a pointer to the arguments.
+// prepare checks the route's name, and encodes the arguments to which args points.
 func (c *call) prepare(args any) *httpwire.Failure {
 	err := httpwire.CheckRouteName(c.name)
 	if err == nil {
@@ -46,6 +48,7 @@ func (c *call) prepare(args any) *httpwire.Failure {
 	return nil
 }
 
+// withDefaultTimeout limits ctx to defaultTimeout, unless it has a deadline.
 func withDefaultTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, ok := ctx.Deadline(); ok {
 		return ctx, func() {}
@@ -53,9 +56,12 @@ func withDefaultTimeout(ctx context.Context) (context.Context, context.CancelFun
 	return context.WithTimeout(ctx, defaultTimeout)
 }
 
+// margin returns how much of the available time to set aside, so that a node's response can arrive before the client
+// gives up.
 func margin(available time.Duration) time.Duration { return min(max(available, 0)/10, maxMargin) }
 
-// withMargin returns a context that ends a little before ctx. An attempt that is cut off has an unknown outcome.
+// withMargin returns a context that ends a little before ctx. An attempt that is cut off has an unknown outcome, so
+// nodes are asked to give up by this earlier deadline, and can still report that they have executed nothing.
 func withMargin(ctx context.Context) (context.Context, context.CancelFunc) {
 	deadline, ok := ctx.Deadline()
 	if !ok {
@@ -64,34 +70,37 @@ func withMargin(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithDeadline(ctx, deadline.Add(-margin(time.Until(deadline))))
 }
 
-// retry makes attempts until one succeeds, another cannot help, or ctx ends.
+// retry calls try for each server in turn, in rounds with a backoff between them. It returns nil when an attempt
+// succeeds, or a failure if retrying cannot help or ctx ends.
 func (c *call) retry(ctx context.Context, try func(attempt) *httpwire.Failure) *httpwire.Failure {
-	trying, cancel := withMargin(ctx)
+	attemptsCtx, cancel := withMargin(ctx)
 	defer cancel()
-	deadline, _ := trying.Deadline()
+	deadline, _ := attemptsCtx.Deadline()
 	failures := make([]*httpwire.Failure, len(c.servers))
 	backoff := retry.Backoff{Min: 50 * time.Millisecond, Max: time.Second}
-	for first := int(c.current.Load()); trying.Err() == nil; backoff.Wait(trying) {
-		for i := 0; i < len(c.servers) && trying.Err() == nil; i++ {
+	for first := int(c.current.Load()); attemptsCtx.Err() == nil; backoff.Wait(attemptsCtx) {
+		for i := 0; i < len(c.servers) && attemptsCtx.Err() == nil; i++ {
 			server := (first + i) % len(c.servers)
 			f := try(attempt{call: c, server: server, timeout: c.attemptTimeout << min(backoff.Attempt, maxDoublings), deadline: deadline})
 			if f == nil || isFinal(f) {
 				return f
 			}
 			failures[server] = f
-			if !errors.Is(ctx.Err(), context.Canceled) {
-				c.leave(server)
+			if !errors.Is(ctx.Err(), context.Canceled) { // a canceled call says nothing about the server
+				c.skipServer(server)
 			}
-			retry.Sleep(trying, c.pause)
-			c.pause = 0
+			retry.Sleep(attemptsCtx, c.retryAfter)
+			c.retryAfter = 0
 		}
-		if refusal := c.commonRefusal(failures); refusal != nil {
-			return refusal
+		if rejection := c.commonRejection(failures); rejection != nil {
+			return rejection
 		}
 	}
-	<-ctx.Done() // callers may loop until it has ended
-	c.ended = ctx.Err()
-	reasons := []string{c.ended.Error()}
+	// Wait out the margin, so that the call returns only once ctx has ended. A caller that loops until then would
+	// otherwise spin.
+	<-ctx.Done()
+	c.ctxErr = ctx.Err()
+	reasons := []string{c.ctxErr.Error()}
 	for server, f := range failures {
 		if f != nil {
 			reasons = append(reasons, c.servers[server]+": "+f.Text)
@@ -100,7 +109,7 @@ func (c *call) retry(ctx context.Context, try func(attempt) *httpwire.Failure) *
 	return httpwire.Unavailable.Errorf("no node has served %q: %s", c.name, strings.Join(reasons, "; "))
 }
 
-// isFinal reports whether every node would answer the same.
+// isFinal reports whether every node would respond with the same failure, so that trying another is pointless.
 func isFinal(f *httpwire.Failure) bool {
 	switch f.Code {
 	case httpwire.Rejected.Code, httpwire.ResultLost.Code, httpwire.KeyForgotten.Code,
@@ -110,18 +119,21 @@ func isFinal(f *httpwire.Failure) bool {
 	return false
 }
 
-// commonRefusal returns a failure that waiting won't cure, if half of the nodes have one. A single node may just run an earlier
-// release, or have a shorter history. While an outcome is unknown, it is worth waiting for any node.
-func (c *call) commonRefusal(failures []*httpwire.Failure) *httpwire.Failure {
-	var refusals []*httpwire.Failure
+// commonRejection returns a failure that waiting won't fix if at least half of the nodes have responded with one, and
+// otherwise nil. A single node may just run an earlier release, or have a shorter history. While the outcome is
+// uncertain, all nodes must reject the call, because any one of them could still settle it. failures has the latest
+// failure of each server.
+func (c *call) commonRejection(failures []*httpwire.Failure) *httpwire.Failure {
+	var rejections []*httpwire.Failure
 	for _, f := range failures {
 		if f != nil && f.Code != httpwire.Unavailable.Code && f.Code != httpwire.OutcomeUnknown.Code {
-			refusals = append(refusals, f)
+			rejections = append(rejections, f)
 		}
 	}
-	if len(refusals) < len(failures) && (c.uncertain || 2*len(refusals) < len(failures)) {
+	if len(rejections) < len(failures) && (c.uncertain || 2*len(rejections) < len(failures)) {
 		return nil
 	}
-	behind := slices.IndexFunc(refusals, func(f *httpwire.Failure) bool { return f.Code == httpwire.TooFarBehind.Code })
-	return refusals[max(behind, 0)]
+	// Prefer TooFarBehind, on which the caller can act.
+	behind := slices.IndexFunc(rejections, func(f *httpwire.Failure) bool { return f.Code == httpwire.TooFarBehind.Code })
+	return rejections[max(behind, 0)]
 }

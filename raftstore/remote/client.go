@@ -33,17 +33,17 @@ type Config struct {
 
 // Client sends requests to the nodes of a cluster. It stays with one node until that fails. It is safe for concurrent use.
 type Client struct {
-	servers        []string
-	header         http.Header
-	http           http.Client
-	ownsTransport  bool
+	servers        []string    // base URLs, without a trailing slash
+	header         http.Header // see Config.Header
+	http           http.Client // follows no redirects
+	ownsTransport  bool        // there is no Config.HTTPClient
 	attemptTimeout time.Duration
 
-	current atomic.Int64 // an index of servers
-	mark    atomic.Pointer[receivedMark]
+	current atomic.Int64            // the index of the server at which calls start
+	keyMark atomic.Pointer[keyMark] // the latest that any node has sent; nil before the first
 }
 
-// NewClient checks the settings. It contacts no node.
+// NewClient returns a client for the given servers, or an error if the settings are invalid. It contacts no node.
 func NewClient(cfg Config) (*Client, error) {
 	switch {
 	case len(cfg.Servers) == 0:
@@ -62,7 +62,7 @@ func NewClient(cfg Config) (*Client, error) {
 	}
 	for i, server := range cfg.Servers {
 		server = strings.TrimRight(strings.TrimSpace(server), "/")
-		if !isBaseURL(server) { // which may contain a password
+		if !isBaseURL(server) { // the error does not quote the URL, which may contain a password
 			return nil, fmt.Errorf("remote: Config.Servers[%d] must look like https://host:port, and may only be followed by a path", i)
 		}
 		c.servers = append(c.servers, server)
@@ -80,12 +80,15 @@ func NewClient(cfg Config) (*Client, error) {
 	return c, nil
 }
 
+// isBaseURL reports whether text is an HTTP or HTTPS URL to which a route's name can be appended. It rejects
+// credentials, and a comma, which suggests a list of servers in one string.
 func isBaseURL(text string) bool {
 	u, err := url.Parse(text)
 	return err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Host != "" && u.User == nil && !strings.ContainsAny(text, "?#,")
 }
 
-// newTransport uses HTTP/1, where an attempt that times out takes its dead connection with it.
+// newTransport returns the default transport, which trusts the CA in caFile if that is not empty. It uses HTTP/1, where
+// an attempt that times out closes its connection. With HTTP/2, later attempts would share the dead connection.
 func newTransport(caFile string) (*http.Transport, error) {
 	t := &http.Transport{
 		Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: defaultTimeout}).DialContext,
@@ -113,7 +116,8 @@ func (c *Client) Close() {
 	}
 }
 
-// leave makes later calls start after a server that has failed.
-func (c *Client) leave(server int) {
+// skipServer makes later calls start at the server after one that has failed. It does nothing if another call has moved
+// on already, so concurrent failures don't skip a healthy server.
+func (c *Client) skipServer(server int) {
 	c.current.CompareAndSwap(int64(server), int64((server+1)%len(c.servers)))
 }

@@ -45,6 +45,7 @@ var (
 	ErrTooFarBehind = feed.ErrTooFarBehind
 )
 
+// sentinels maps the code of a httpwire.Failure to the error of this package that it matches.
 var sentinels = map[string]error{
 	httpwire.Rejected.Code: ErrRejected, httpwire.OutcomeUnknown.Code: ErrOutcomeUnknown,
 	httpwire.ResultLost.Code: ErrResultLost, httpwire.KeyForgotten.Code: ErrKeyForgotten,
@@ -55,14 +56,16 @@ var sentinels = map[string]error{
 // Error is the type of all errors of a Kind, a Query or a Watch. errors.Is matches the errors of this package, and that of a
 // context that has ended. It also matches the service's own errors, by their texts.
 type Error struct {
+	// Text is the message, which may come from the service.
 	Text string
 	// Key is set with ErrOutcomeUnknown. To learn the outcome later, pass it to DoWithKey with the same arguments.
 	Key string
 
-	wrapped []error
-	causes  []string
+	wrapped []error  // see Unwrap
+	causes  []string // the texts of the service's error and of those that it wrapped; see Is
 }
 
+// Error returns Text.
 func (e *Error) Error() string { return e.Text }
 
 // Unwrap returns the errors of this package that apply, and that of the context.
@@ -70,23 +73,26 @@ func (e *Error) Unwrap() []error { return e.wrapped }
 
 // Is reports whether target has the text of the service's error, or of one that it wrapped.
 func (e *Error) Is(target error) bool {
-	// The service's error may repeat a user's text, which must not pass for an outcome.
+	// The errors of this package match only through Unwrap. The service's error may repeat a user's text, which must
+	// not pass for an outcome.
 	isOwn := target == ErrNotExecuted || slices.Contains(slices.Collect(maps.Values(sentinels)), target)
+	// The conversion through runes replaces invalid UTF-8, as the encoding of the causes as JSON has done.
 	return !isOwn && slices.Contains(e.causes, string([]rune(target.Error())))
 }
 
-// errorOf converts a failure. ended is the error of a context, or nil.
-func errorOf(f *httpwire.Failure, ended error) *Error {
+// errorOf converts a failure into an Error. ctxErr is the error of the context that has ended the call, or nil.
+func errorOf(f *httpwire.Failure, ctxErr error) *Error {
 	e := &Error{Text: f.Text, causes: append(slices.Clip(f.Causes), f.Text)}
 	if sentinel := sentinels[f.Code]; sentinel != nil {
 		e.wrapped = append(e.wrapped, sentinel)
 	}
-	if ended != nil {
-		e.wrapped = append(e.wrapped, ended)
+	if ctxErr != nil {
+		e.wrapped = append(e.wrapped, ctxErr)
 	}
 	return e
 }
 
-func misfit(name string, err error) error {
+// decodeError returns the error for a result or an event of the named route that the client's type cannot hold.
+func decodeError(name string, err error) error {
 	return &Error{Text: fmt.Sprintf("remote: the response to %q doesn't fit the client's type: %v", name, err)}
 }

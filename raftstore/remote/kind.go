@@ -46,16 +46,20 @@ func (k Kind[A, R]) NewKey(ctx context.Context, c *Client) (string, error) {
 	return c.newKey(ctx, string(k))
 }
 
-// receivedMark is a point in the history of the cluster's keys, which only the nodes interpret.
-type receivedMark struct {
-	text string
-	at   time.Time
+// keyMark is a key mark that a node has sent: a point in the history of the cluster's idempotency keys. Each attempt of
+// a command carries the same mark, which is older than its first attempt. From it, a node can tell whether an unknown
+// key is new or may have been forgotten. Only the nodes interpret its text.
+type keyMark struct {
+	text       string
+	receivedAt time.Time
 }
 
-// markLifetime is how long a mark is used for new commands. The older it is, the sooner their retries count as forgotten.
-const markLifetime = 5 * time.Second
+// keyMarkLifetime is how long a received mark is used for new commands. That saves a request for each command, but the
+// older a mark is, the sooner retries with it count as forgotten.
+const keyMarkLifetime = 5 * time.Second
 
-func (a attempt) fetchMark(ctx context.Context) (string, *httpwire.Failure) {
+// fetchKeyMark asks the node for a current key mark.
+func (a attempt) fetchKeyMark(ctx context.Context) (string, *httpwire.Failure) {
 	header, _, f := a.fetch(ctx, request{method: http.MethodGet, query: httpwire.NewKeyParameter})
 	return header.Get(httpwire.KeyMarkHeader), f
 }
@@ -63,11 +67,12 @@ func (a attempt) fetchMark(ctx context.Context) (string, *httpwire.Failure) {
 // command is a call of a Kind.
 type command struct {
 	call
-	key   string
-	since string // the key's mark
-	given bool   // the caller has passed the mark, and may have used it before
+	key       string // the idempotency key, without its mark
+	mark      string // the key mark; empty until one is known
+	markGiven bool   // the caller's key had the mark, so an earlier call may have used it
 }
 
+// newKey implements Kind.NewKey: it returns a random key with a current mark.
 func (c *Client) newKey(ctx context.Context, name string) (string, error) {
 	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
@@ -75,42 +80,46 @@ func (c *Client) newKey(ctx context.Context, name string) (string, error) {
 	f := cmd.prepare(&struct{}{})
 	if f == nil {
 		f = cmd.retry(ctx, func(a attempt) (f *httpwire.Failure) {
-			cmd.since, f = a.fetchMark(ctx)
+			cmd.mark, f = a.fetchKeyMark(ctx)
 			return f
 		})
 	}
 	if f != nil {
-		return "", cmd.explain(f)
+		return "", cmd.finalError(f)
 	}
 	return cmd.markedKey(), nil
 }
 
+// do implements Kind.DoWithKey. args and result are pointers.
 func (c *Client) do(ctx context.Context, name, key string, args, result any) (err error) {
 	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	cmd := command{call: call{Client: c, route: httpwire.RouteKind, name: name}}
-	if cmd.key, cmd.since, err = httpwire.SplitKey(key); err != nil {
-		return cmd.explain(httpwire.InvalidKey.FromError(err))
+	if cmd.key, cmd.mark, err = httpwire.SplitKey(key); err != nil {
+		return cmd.finalError(httpwire.InvalidKey.FromError(err))
 	}
-	cmd.given = cmd.since != ""
-	cmd.uncertain = cmd.given && strings.HasSuffix(key, httpwire.RetrySuffix)
+	cmd.markGiven = cmd.mark != ""
+	cmd.uncertain = cmd.markGiven && strings.HasSuffix(key, httpwire.RetrySuffix) // the key is an Error.Key
 	if f := cmd.prepare(args); f != nil {
-		return cmd.explain(f)
+		return cmd.finalError(f)
 	}
-	if mark := c.mark.Load(); !cmd.given && mark != nil && time.Since(mark.at) < markLifetime {
-		cmd.since = mark.text
+	if mark := c.keyMark.Load(); !cmd.markGiven && mark != nil && time.Since(mark.receivedAt) < keyMarkLifetime {
+		cmd.mark = mark.text
 	}
 	if f := cmd.retry(ctx, func(a attempt) *httpwire.Failure { return cmd.try(ctx, a, result) }); f != nil {
-		return cmd.explain(f)
+		return cmd.finalError(f)
 	}
 	return nil
 }
 
-func (c *command) markedKey() string { return c.key + httpwire.KeyMarkSeparator + c.since }
+// markedKey returns the key with its mark, as it is sent.
+func (c *command) markedKey() string { return c.key + httpwire.KeyMarkSeparator + c.mark }
 
+// try makes one attempt to execute the command, and decodes its result into result. It first fetches a key mark if it
+// has none.
 func (c *command) try(ctx context.Context, a attempt, result any) (f *httpwire.Failure) {
-	if c.since == "" {
-		if c.since, f = a.fetchMark(ctx); f != nil {
+	if c.mark == "" {
+		if c.mark, f = a.fetchKeyMark(ctx); f != nil {
 			return f
 		}
 	}
@@ -121,28 +130,30 @@ func (c *command) try(ctx context.Context, a attempt, result any) (f *httpwire.F
 		}
 		return nil
 	}
-	isFirst := !c.given && !c.uncertain
-	if isFirst && f.Code == httpwire.KeyForgotten.Code { // there was nothing to forget
+	// No earlier attempt, of this call or of another, can have executed the command with this mark.
+	isFirst := !c.markGiven && !c.uncertain
+	if isFirst && f.Code == httpwire.KeyForgotten.Code { // the key was new, so only its mark was too old
 		f = httpwire.Unavailable.Errorf("the cluster forgets idempotency keys faster than a request arrives; raise its Config.MaxKeys")
 	}
 	if f.Outcome != httpwire.NotExecuted {
 		c.uncertain = true
 	} else if isFirst {
-		c.since = ""
+		c.mark = "" // nothing was executed, so the next attempt may take a newer mark
 	}
 	return f
 }
 
-// explain returns the error for the last failure, in the light of all attempts.
-func (c *command) explain(f *httpwire.Failure) *Error {
-	e := errorOf(f, c.ended)
+// finalError returns the error of the whole call, given its last failure. If any attempt may have executed the command,
+// the outcome is unknown even though the last one did not. Such an error has the key with which to ask again.
+func (c *command) finalError(f *httpwire.Failure) *Error {
+	e := errorOf(f, c.ctxErr)
 	switch {
 	case f.Code == httpwire.Rejected.Code:
 		return e
 	case f.Code == httpwire.ResultLost.Code, f.Code == httpwire.KeyForgotten.Code:
 		e.wrapped = append(e.wrapped, ErrOutcomeUnknown)
 	case c.uncertain:
-		e = errorOf(httpwire.OutcomeUnknown.Errorf("remote: the command may or may not have been executed: %s", f.Text), c.ended)
+		e = errorOf(httpwire.OutcomeUnknown.Errorf("remote: the command may or may not have been executed: %s", f.Text), c.ctxErr)
 	default:
 		e.Text = ErrNotExecuted.Error() + ": " + e.Text
 		e.wrapped = append(e.wrapped, ErrNotExecuted)

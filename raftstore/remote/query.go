@@ -28,6 +28,8 @@ func (q Query[A, R]) ReadWithCursor(ctx context.Context, c *Client, args A) (R, 
 	return result, cursor, nil
 }
 
+// read implements Query.ReadWithCursor. args and result are pointers. A query changes nothing, so it needs no
+// idempotency key, and may be retried after any failure.
 func (c *Client) read(ctx context.Context, name string, args, result any) (Cursor, error) {
 	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
@@ -41,10 +43,10 @@ func (c *Client) read(ctx context.Context, name string, args, result any) (Curso
 		return f
 	})
 	if f != nil {
-		return query.readCursor, errorOf(f, query.ended)
+		return query.readCursor, errorOf(f, query.ctxErr)
 	}
 	if err := json.Unmarshal(data, result); err != nil {
-		return "", misfit(name, err)
+		return "", decodeError(name, err)
 	}
 	return query.readCursor, nil
 }

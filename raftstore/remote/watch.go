@@ -54,29 +54,31 @@ func (w Watch[A, E]) Watch(ctx context.Context, c *Client, after Cursor, args A)
 	}
 }
 
-// reconnectPause spreads out the watchers that have lost their node.
+// reconnectPause is the longest random pause before a watch reconnects. It spreads out the watchers of a node that has
+// failed.
 const reconnectPause = 100 * time.Millisecond
 
-// stream is a call of a Watch.
+// stream is a call of a Watch. It reads lines of JSON from one node at a time, and resumes on another from its cursor.
 type stream struct {
 	call
-	cursor Cursor
+	cursor Cursor // of the latest line that next has consumed
 
-	in     *response // nil unless it is connected
-	lines  *json.Decoder
-	server int
+	in     *response     // nil while the stream is disconnected
+	lines  *json.Decoder // decodes in
+	server int           // the index of the server that in is from
 }
 
-// next decodes the next event.
+// next decodes the next event into into, and advances the cursor past it. It skips heartbeats, which only advance the
+// cursor.
 func (s *stream) next(ctx context.Context, into any) error {
 	for {
 		line, f := s.nextLine(ctx)
 		if f != nil {
-			return errorOf(f, s.ended)
+			return errorOf(f, s.ctxErr)
 		}
 		if line.Event != nil {
 			if err := json.Unmarshal(line.Event, into); err != nil {
-				return misfit(s.name, err)
+				return decodeError(s.name, err)
 			}
 		}
 		s.cursor = Cursor(line.Cursor)
@@ -86,18 +88,19 @@ func (s *stream) next(ctx context.Context, into any) error {
 	}
 }
 
-// nextLine connects again after any failure. If that is permanent, it comes back before the first line.
+// nextLine returns the next line, and reconnects after any failure of the stream. It need not tell permanent failures
+// from others there: a permanent one recurs before the first line of the new stream, where retry classifies it.
 func (s *stream) nextLine(ctx context.Context) (line httpwire.Line, f *httpwire.Failure) {
 	if s.in != nil && ctx.Err() == nil {
 		if line, f = s.readLine(); f == nil {
 			return line, nil
 		}
 		if retry.Sleep(ctx, rand.N(reconnectPause)) {
-			s.leave(s.server)
+			s.skipServer(s.server)
 		}
 	}
-	if s.ended = ctx.Err(); s.ended != nil { // no node is to blame
-		return line, &httpwire.Failure{Text: s.ended.Error()}
+	if s.ctxErr = ctx.Err(); s.ctxErr != nil { // not a failure of any node
+		return line, &httpwire.Failure{Text: s.ctxErr.Error()}
 	}
 	f = s.retry(ctx, func(a attempt) (f *httpwire.Failure) {
 		query := url.Values{}
@@ -107,7 +110,7 @@ func (s *stream) nextLine(ctx context.Context) (line httpwire.Line, f *httpwire.
 		if s.in, f = a.open(ctx, request{method: http.MethodPost, query: query.Encode()}); f != nil {
 			return f
 		}
-		s.in.timeout = s.attemptTimeout + httpwire.WatchHeartbeatInterval
+		s.in.timeout = s.attemptTimeout + httpwire.WatchHeartbeatInterval // a quiet watch sends only heartbeats
 		s.lines, s.server = json.NewDecoder(s.in), a.server
 		line, f = s.readLine()
 		return f
@@ -115,6 +118,8 @@ func (s *stream) nextLine(ctx context.Context) (line httpwire.Line, f *httpwire.
 	return line, f
 }
 
+// readLine reads one line from the current connection. It disconnects if the line is a failure or the stream has
+// broken.
 func (s *stream) readLine() (line httpwire.Line, f *httpwire.Failure) {
 	err := s.lines.Decode(&line)
 	if f = line.Failure; err != nil || line.Cursor == "" {
@@ -126,6 +131,7 @@ func (s *stream) readLine() (line httpwire.Line, f *httpwire.Failure) {
 	return line, f
 }
 
+// disconnect closes the current connection, if there is one.
 func (s *stream) disconnect() {
 	if s.in != nil {
 		s.in.close()
