@@ -13,6 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/launch"
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
+	"github.com/ha-dispatcher/ha-dispatcher/shuffle/registrar"
 )
 
 // This file validates a Config before the node starts. Mistakes that earlier releases accepted, and properties that
@@ -25,6 +26,15 @@ func (c Config) Check() error {
 	// The Mesos settings can only be checked if complete has succeeded, which sets masterDetector.
 	if completed := c.masterDetector != nil; completed && dc.NewMesos == nil {
 		err = errors.Join(err, checkMesosSettings(c.mesosFactory("")))
+	}
+	if err != nil { // it may name the properties below already
+		return err
+	}
+	_, _, err = c.preemptionDelays()
+	if c.Backends {
+		_, _, limitsErr := c.appLimits()
+		_, tlsErr := registrar.TLSFromProperties(c.Spark.Map(), c.Logger)
+		err = errors.Join(err, limitsErr, tlsErr)
 	}
 	return err
 }

@@ -23,13 +23,9 @@ import (
 // newHost creates the host of client-mode applications. queues has the priorities of the declared queues.
 func (n *Node) newHost(clock func() time.Time, queues map[string]float64) (*host.Host, error) {
 	c := &n.cfg
-	failover, err := sparkconf.AppFailoverTimeout.Get(c.Spark)
-	maxApps, maxAppsErr := sparkconf.MaxApps.Get(c.Spark)
-	if err = errors.Join(err, maxAppsErr); err != nil {
+	failover, maxApps, err := c.appLimits()
+	if err != nil {
 		return nil, err
-	}
-	if failover < host.MinFailoverTimeout || failover > host.MaxFailoverTimeout {
-		return nil, fmt.Errorf("%s must be between %v and %v", sparkconf.AppFailoverTimeout.Name, host.MinFailoverTimeout, host.MaxFailoverTimeout)
 	}
 	executor, err := sparkplugin.TaskExecutor()
 	if err != nil {
@@ -111,4 +107,15 @@ func smallestExecutor(properties map[string]string) (launch.Requirements, bool) 
 		r.CPUs = s.AgentExecutorCores + float64(s.TaskCPUs)
 	}
 	return r, true
+}
+
+// appLimits returns how long an application's driver may be silent, and how many applications may be active.
+func (c *Config) appLimits() (failover time.Duration, maxApps int64, err error) {
+	failover, err = sparkconf.AppFailoverTimeout.Get(c.Spark)
+	maxApps, maxAppsErr := sparkconf.MaxApps.Get(c.Spark)
+	err = errors.Join(err, maxAppsErr)
+	if err == nil && (failover < host.MinFailoverTimeout || failover > host.MaxFailoverTimeout) {
+		err = fmt.Errorf("%s must be between %v and %v", sparkconf.AppFailoverTimeout.Name, host.MinFailoverTimeout, host.MaxFailoverTimeout)
+	}
+	return failover, maxApps, err
 }

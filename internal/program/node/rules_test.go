@@ -125,6 +125,8 @@ func TestPropertiesAreChecked(t *testing.T) {
 		"spark.deploy.recoveryMode":                                      {"FILESYSTEM", "NONE or ZOOKEEPER"},
 		"spark.mesos.dispatcher.queue.A":                                 {"abc", "a number"},
 		"spark.mesos.dispatcher.queue.default":                           {"1", "cannot be declared"},
+		"spark.mesos.dispatcher.preemptGrace":                            {"31s", "between 0s and"},
+		"spark.mesos.dispatcher.app.failoverTimeout":                     {"31d", "must be between"},
 		"spark.mesos.maxDrivers":                                         {"0", "1 or more"},
 		"spark.mesos.retainedDrivers":                                    {"2.5", "a whole number"},
 		"spark.mesos.cluster.retry.wait.max":                             {"1m", "a whole number"},
@@ -140,7 +142,8 @@ func TestPropertiesAreChecked(t *testing.T) {
 	} {
 		t.Run(key, func(t *testing.T) {
 			cfg := single(t)
-			cfg.Spark = sparkconf.New(map[string]string{key: c.value})
+			cfg.Spark, cfg.Backends = sparkconf.New(map[string]string{key: c.value}), true
+			assert.ErrorContains(t, cfg.Check(), c.want)
 			err := refused(t, cfg)
 			if !strings.Contains(err.Error(), key[strings.LastIndex(key, ".")+1:]) || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("no %q in: %v", c.want, err)
