@@ -167,7 +167,7 @@ simulate: ## the simulations, with new seeds for TIME=10m; SEED=1 repeats the fa
 planted: ## fail unless the simulations find each planted bug; RUN=stale narrows
 	go run ./internal/test/sim/planted -run '$(RUN)' $(if $(TIME),-time $(TIME))
 
-robustness: ## a random fault campaign over real processes; SEED=1 replays one, TIME=1h runs more
+robustness: ## random faults among real processes; SEED=1 replays a run, TIME=1h runs more
 	HA_DISPATCHER_REAL=1 HA_DISPATCHER_REQUIRE=netns,strace SEED=$(SEED) TIME=$(TIME) \
 	  go test -run '^TestRealRobustness$$' -count=1 -timeout 0 -v $(GOTESTFLAGS) ./internal/test/e2e
 
