@@ -160,21 +160,6 @@ func (v *pageRequest) choice(parameter, value, name string, count int) agentChoi
 	return c
 }
 
-// amount formats an amount of a resource.
-func amount(name string, n float64) string { return roundedAmount(name, n, math.Round) }
-
-func roundedAmount(name string, n float64, round func(float64) float64) string {
-	switch {
-	case name == "mem" || name == "disk":
-		return roundedMemory(n, round)
-	case n >= 1000:
-		return withCommas(int(n))
-	}
-	return number(math.Round(n*1000) / 1000) // as precise as Mesos
-}
-
-var resourceNames = map[string]string{"cpus": "Cores", "mem": "Memory", "gpus": "GPUs", "disk": "Disk"}
-
 func useOf(r *api.AgentResource) use {
 	u := use{Name: cmp.Or(resourceNames[r.Name], r.Name), Total: amount(r.Name, r.Total), used: r.Ours + r.Others}
 	u.Used = amount(r.Name, u.used)

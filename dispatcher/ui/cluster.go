@@ -188,10 +188,3 @@ func (v *pageRequest) policy() []pair {
 		{Name: "Retry limit", Value: limit},
 	}
 }
-
-func orDash(s string) string {
-	if s == "" {
-		return "—"
-	}
-	return s
-}

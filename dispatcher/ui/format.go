@@ -137,3 +137,51 @@ func restyled(text string) string {
 	}
 	return rounded
 }
+
+// pair is a named value or time, with an optional link.
+type pair struct {
+	Name, Value string
+	At          stamp
+	Link        string
+}
+
+var resourceNames = map[string]string{"cpus": "Cores", "mem": "Memory", "gpus": "GPUs", "disk": "Disk"}
+
+// amount formats an amount of a resource.
+func amount(name string, n float64) string { return roundedAmount(name, n, math.Round) }
+
+func roundedAmount(name string, n float64, round func(float64) float64) string {
+	switch {
+	case name == "mem" || name == "disk":
+		return roundedMemory(n, round)
+	case n >= 1000:
+		return withCommas(int(n))
+	}
+	return number(math.Round(n*1000) / 1000) // as precise as Mesos
+}
+
+func orDash(s string) string {
+	if s == "" {
+		return "—"
+	}
+	return s
+}
+
+// counted formats a number of drivers, with a plus sign if there are more.
+func counted(n int, more bool) string {
+	if more {
+		return withCommas(n) + "+"
+	}
+	return withCommas(n)
+}
+
+// length formats a duration in milliseconds, or returns "" for 0.
+func length(ms int64) string {
+	if ms == 0 {
+		return ""
+	}
+	return span(0, ms)
+}
+
+// bar is a part of the timeline, in thousandths of its length.
+type bar struct{ From, Length int64 }

@@ -6,11 +6,10 @@ import (
 	"time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
+	"github.com/ha-dispatcher/ha-dispatcher/fsm"
+	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
-
-// maxContactAge is the age of the last contact up to which a node is known to respond. Nodes contact each other every second.
-const maxContactAge = 2 * time.Second
 
 // health is the one-line cluster summary shown at the top of every page.
 type health struct {
@@ -45,6 +44,33 @@ func (v *pageRequest) health() health {
 	}
 	return h
 }
+
+// alert reports a problem that stops drivers from running, or soon will.
+type alert struct {
+	Serious bool
+	Text    string
+	Remedy  string
+	Command string
+	Link    string // to a page with details
+}
+
+func (v *pageRequest) alerts() []alert {
+	var out []alert
+	if v.members.Leader == "" {
+		out = append(out, alert{Serious: true, Text: "No leader is known: drivers cannot be submitted, killed or launched. Running drivers continue.",
+			Remedy: "A majority of the nodes must be running and able to reach each other."})
+	}
+	out = append(out, v.unreachableAlerts()...)
+	out = append(out, v.warnings()...)
+	if full := v.members.QueueFull; full != "" {
+		out = append(out, alert{Text: "No more drivers are accepted: " + full + ".", Remedy: "Kill drivers that can never run, add agents, or raise the limit on all nodes."})
+	}
+	out = append(out, deadlockAlerts(v.members.Deadlocks)...)
+	return append(out, v.mesosAlerts()...)
+}
+
+// maxContactAge is the age of the last contact up to which a node is known to respond. Nodes contact each other every second.
+const maxContactAge = 2 * time.Second
 
 // unreachable reports whether a node is unhealthy because it does not respond, and not because of a problem
 // that it reports, such as a full disk.
@@ -129,4 +155,55 @@ func (v *pageRequest) tokenAlerts() []alert {
 		text += fmt.Sprintf(" In all, %d tokens must be replaced.", len(due))
 	}
 	return []alert{{Text: text, Remedy: "Run 'ha-dispatcher cluster health' with the operate role to see which."}}
+}
+
+// deadlocksShown limits the alerts about deadlocks, because each user can have one.
+const deadlocksShown = 3
+
+func deadlockAlerts(all []api.Deadlock) (out []alert) {
+	for i, d := range all {
+		if i == deadlocksShown {
+			return append(out, alert{Text: fmt.Sprintf("There are %d deadlocks in all.", len(all)), Remedy: "List them with", Command: "ha-dispatcher cluster health"})
+		}
+		kind := "Deadlock"
+		if d.Probable {
+			kind = "Probable deadlock"
+		}
+		out = append(out, alert{Serious: !d.Probable, Text: kind + ": " + d.Problem + ".", Remedy: "Remedy: " + d.Remedy + "."})
+	}
+	return out
+}
+
+func (v *pageRequest) mesosAlerts() []alert {
+	fw := v.view.Framework()
+	because := ""
+	if st := v.d.Status(); st.Leading && !st.Subscribed && st.Err != nil {
+		because = " Last error: " + query.Redact(st.Err.Error()) + "."
+	} else if fw.Message != "" {
+		because = " Last error: " + query.Redact(fw.Message) + "."
+	}
+	if why := v.view.WhyRetired(); fw.Retired && why != fsm.RetiredReason {
+		return []alert{{Serious: true, Text: "Submissions are refused: " + query.Redact(why) + "."}}
+	}
+	if fw.Retired {
+		return []alert{{Serious: true, Text: "This cluster was retired: Spark's dispatcher has its framework again.",
+			Remedy: "To undo that, stop Spark's dispatcher and run", Command: "ha-dispatcher cluster reinstate"}}
+	}
+	state := fw.State
+	if state == fsm.FrameworkDisconnected && v.members.Framework.RefusesDrivers {
+		state = fsm.FrameworkNew // from the point of view of Mesos
+	}
+	switch state {
+	case fsm.FrameworkSubscribed:
+		return nil
+	case fsm.FrameworkNew:
+		return []alert{{Text: "Not registered with Mesos yet: submissions are refused until then.",
+			Remedy: "Check that the Mesos master is running and that --master is correct." + because}}
+	case fsm.FrameworkDisconnected:
+		return []alert{{Text: "Not connected to Mesos: running drivers continue, queued ones wait.",
+			Remedy: "The leader subscribes again as soon as a Mesos master responds." + because}}
+	default:
+		return []alert{{Serious: true, Text: fmt.Sprintf("Framework %s is %s: it can no longer launch drivers.%s", fw.ID, fw.State, because),
+			Remedy: "Register a new framework with", Command: "ha-dispatcher cluster reset-framework"}}
+	}
 }

@@ -150,16 +150,12 @@ func (n *changeWatcher) poll() (changed bool, wake <-chan struct{}) {
 	return changed, wake
 }
 
-// elsewhere links to the same page on another node.
-type elsewhere struct{ Node, URL string }
-
-func (v *pageRequest) elsewhere() (out []elsewhere) {
-	for _, n := range v.members.Nodes {
-		if n.ID != v.cfg.NodeID && isWebURL(n.WebUI) {
-			out = append(out, elsewhere{n.ID, strings.TrimRight(n.WebUI, "/") + "/" + strings.TrimPrefix(v.with("live", ""), "./")})
-		}
-	}
-	return out
+// live is what keeps the page up to date.
+type live struct {
+	Stream string // of events; empty if the visitor has paused the page
+	Switch string // link that pauses or resumes
+	Script string
+	Others []elsewhere
 }
 
 func (v *pageRequest) live() live {
@@ -181,4 +177,16 @@ func (v *pageRequest) live() live {
 	}
 	l.Stream = v.root() + "live?" + q.Encode()
 	return l
+}
+
+// elsewhere links to the same page on another node.
+type elsewhere struct{ Node, URL string }
+
+func (v *pageRequest) elsewhere() (out []elsewhere) {
+	for _, n := range v.members.Nodes {
+		if n.ID != v.cfg.NodeID && isWebURL(n.WebUI) {
+			out = append(out, elsewhere{n.ID, strings.TrimRight(n.WebUI, "/") + "/" + strings.TrimPrefix(v.with("live", ""), "./")})
+		}
+	}
+	return out
 }

@@ -73,31 +73,6 @@ func (p *Pages) page(name string, build func(*pageRequest) (any, error)) http.Ha
 	})
 }
 
-// compressors are reused, because each takes 800 KB.
-var compressors = sync.Pool{New: func() any { return gzip.NewWriter(nil) }}
-
-// send writes a response, compressed if possible, because open pages refresh often. Pages contain no secrets
-// that the compressed length could reveal.
-func send(w http.ResponseWriter, r *http.Request, status int, content []byte) {
-	h := w.Header()
-	h.Set("Vary", "Accept-Encoding")
-	if strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
-		var out bytes.Buffer
-		z := compressors.Get().(*gzip.Writer)
-		z.Reset(&out)
-		_, _ = z.Write(content) // to memory
-		_ = z.Close()
-		compressors.Put(z)
-		content = out.Bytes()
-		h.Set("Content-Encoding", "gzip")
-	}
-	h.Set("Content-Length", strconv.Itoa(len(content)))
-	w.WriteHeader(status)
-	if r.Method != http.MethodHead {
-		w.Write(content)
-	}
-}
-
 // read gets the view for the whole page. If anything goes wrong, it uses the
 // stale view of this node.
 func (v *pageRequest) read() (err error) {
@@ -163,29 +138,87 @@ func (v *pageRequest) notFound() (any, error) {
 		Link: "./", LinkTo: "Back to Drivers"}
 }
 
-// root returns the relative link to the first page. All links are relative, so
-// that the pages work behind a proxy under another path.
-func (v *pageRequest) root() string {
-	if depth := strings.Count(v.r.URL.Path, "/") - 1; depth > 0 && depth < 10 {
-		return strings.Repeat("../", depth)
-	}
-	return "./"
+func (v *pageRequest) redactor() query.Redactor { return dispatcher.SpecRedactor(v.d.Redaction()) }
+
+// frame contains what all pages have in common.
+type frame struct {
+	Name    string // of the template
+	Title   string
+	Root    string
+	Search  string
+	HasApps bool              // this node hosts applications
+	Runs    bool              // there are schedules
+	Agents  bool              // this node lists agents
+	Login   string            // link for visitors who get more buttons if they log in
+	Orders  map[string]string // the sort parameters, which a search keeps
+	Alerts  []alert
+	Health  health
+	Read    freshness
+	Foot    foot
+	Style   string
+	Icon    string
+	Live    live
+	Body    any
 }
 
-// with returns the link to this page, relative to root, with one parameter
-// changed; an empty value removes it.
-func (v *pageRequest) with(name, value string) string {
-	q := v.r.URL.Query()
-	q.Del(name)
-	if value != "" {
-		q.Set(name, value)
+// freshness describes how current the page is.
+type freshness struct {
+	Node, Leader string
+	Leads        bool
+	Stale        bool
+	At           stamp
+	Other        string // the same page with the other consistency
+}
+
+type foot struct{ Version, Zone string }
+
+func (v *pageRequest) frame(name string, body any) frame {
+	now := v.cfg.Clock().In(v.cfg.Location)
+	f := frame{
+		Name: name, Title: v.title, Root: v.root(), Search: v.search, HasApps: v.cfg.Applications != nil, Agents: v.cfg.Agents != nil, Body: body,
+		Foot:  foot{Version: v.cfg.Version, Zone: now.Format("MST (UTC-07:00)")},
+		Style: staticURL("style.css"), Icon: staticURL("icon.svg"), Live: v.live(), Orders: v.orders(),
 	}
-	path := strings.TrimPrefix(v.r.URL.EscapedPath(), "/")
-	if path == "" {
-		path = "./"
+	if v.cfg.Actions && v.actor().User == "" && !v.mayOperate() {
+		f.Login = v.loginLink()
 	}
-	if len(q) == 0 {
-		return path
+	if v.view == nil {
+		return f
 	}
-	return path + "?" + q.Encode()
+	f.Alerts, f.Health, f.Runs = v.alerts(), v.health(), v.view.HasSchedules()
+	f.Read = freshness{
+		Node: v.cfg.NodeID, Leader: v.members.Leader, Leads: v.members.Leader != "" && v.members.Leader == v.cfg.NodeID,
+		Stale: v.consistency == dispatcher.Stale, At: v.at(now.UnixMilli()),
+	}
+	if f.Read.Stale {
+		f.Read.Other = v.with("consistency", "linearizable")
+	} else {
+		f.Read.Other = v.with("consistency", "")
+	}
+	return f
+}
+
+// compressors are reused, because each takes 800 KB.
+var compressors = sync.Pool{New: func() any { return gzip.NewWriter(nil) }}
+
+// send writes a response, compressed if possible, because open pages refresh often. Pages contain no secrets
+// that the compressed length could reveal.
+func send(w http.ResponseWriter, r *http.Request, status int, content []byte) {
+	h := w.Header()
+	h.Set("Vary", "Accept-Encoding")
+	if strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
+		var out bytes.Buffer
+		z := compressors.Get().(*gzip.Writer)
+		z.Reset(&out)
+		_, _ = z.Write(content) // to memory
+		_ = z.Close()
+		compressors.Put(z)
+		content = out.Bytes()
+		h.Set("Content-Encoding", "gzip")
+	}
+	h.Set("Content-Length", strconv.Itoa(len(content)))
+	w.WriteHeader(status)
+	if r.Method != http.MethodHead {
+		w.Write(content)
+	}
 }

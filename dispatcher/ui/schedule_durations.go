@@ -1,7 +1,6 @@
 package ui
 
 import (
-	"cmp"
 	"net/url"
 	"slices"
 	"time"
@@ -57,16 +56,6 @@ func (v *pageRequest) durationChart(runs []*fsm.Driver, zone *time.Location) (c 
 		c.Median, c.Longest = span(0, (succeeded[(n-1)/2]+succeeded[n/2])/2), span(0, succeeded[n-1])
 	}
 	return c
-}
-
-// ranFor returns the milliseconds for which the latest attempt of a driver has run, or -1 if it has none.
-func (v *pageRequest) ranFor(d *fsm.Driver) int64 {
-	a := d.Current()
-	if a == nil || a.Dropped {
-		return -1
-	}
-	end := cmp.Or(a.EndedMs, d.FinishedMs, v.cfg.Clock().UnixMilli())
-	return max(end-cmp.Or(a.StartedMs, a.LaunchedMs), 0)
 }
 
 // runClass returns the color of a run. For a schedule, a run that was killed at a time limit has failed.

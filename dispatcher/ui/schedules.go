@@ -214,14 +214,6 @@ func (v *pageRequest) scheduleFields(s *fsm.Schedule, d *api.Schedule, zone *tim
 	}...)
 }
 
-// length formats a duration in milliseconds, or returns "" for 0.
-func length(ms int64) string {
-	if ms == 0 {
-		return ""
-	}
-	return span(0, ms)
-}
-
 // submission adds what each run submits.
 func (v *pageRequest) submission(body *scheduleBody, s *fsm.Schedule) {
 	c := s.Driver

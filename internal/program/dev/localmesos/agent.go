@@ -1,13 +1,15 @@
 package localmesos
 
 import (
+	"cmp"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"time"
 
+	"github.com/google/uuid"
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
-	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 )
 
 // agent runs tasks. The fields in the first block belong to the agent itself and
@@ -90,192 +92,6 @@ func (a *agent) url() *mesos.URL {
 	return &mesos.URL{Scheme: "http", Address: address(a.m.servers[0].addr), Path: &path}
 }
 
-func address(hostport string) mesos.Address {
-	host, port, _ := net.SplitHostPort(hostport)
-	n, _ := strconv.Atoi(port)
-	return mesos.Address{Hostname: &host, IP: &host, Port: int32(n)}
-}
-
-// reregister registers an agent and everything that runs on it with the leading
-// master.
-func (m *Mesos) reregister(a *agent) {
-	if m.leader < 0 || a.partitioned || a.phase != agentUp || a.registered && a.connected || !m.master.gone[a.id].IsZero() {
-		return
-	}
-	wasKnown := m.master.recovered[a.id] || a.registered
-	if !a.registered {
-		a.used = nil
-		clear(a.known)
-		for _, r := range a.runs {
-			m.recoverRun(a, r, wasKnown)
-		}
-	}
-	m.recoverExecutors(a)
-	delete(m.master.recovered, a.id)
-	delete(m.master.lost, a.id)
-	a.registered, a.connected, a.registeredAt = true, true, time.Now()
-	m.log.Info("agent registered", "agent", a.id)
-	for id := range a.frameworks {
-		if m.master.completed[id] != nil {
-			a.shutdownFramework(id)
-		}
-	}
-	for _, r := range a.runs {
-		r.resumeUpdates()
-	}
-	kills := a.pendingKills
-	a.pendingKills = nil
-	for _, k := range kills {
-		a.kill(k.framework, k.task, k.policy)
-	}
-	if a.draining {
-		a.startDraining(nil)
-	}
-	m.wakeAllocator()
-}
-
-// recoverRun re-registers a task, and its framework if necessary, with the
-// master. The framework is notified unless the master's registry listed the
-// agent as alive.
-func (m *Mesos) recoverRun(a *agent, r *run, wasKnown bool) {
-	if m.master.completed[r.frameworkID] != nil || r.orphan {
-		return
-	}
-	f := m.recoverFramework(a, r.frameworkID)
-	delete(f.unreachable, r.id())
-	t := &task{frameworkID: f.id, agent: a, info: r.info, role: r.role, resources: r.resources,
-		state: r.state, container: r.containerStatus()}
-	m.addTask(f, t)
-	if !wasKnown {
-		s := m.masterStatus(t, r.state, mesos.REASON_AGENT_REREGISTERED, "Unreachable agent re-reregistered")
-		s.ContainerStatus = t.container
-		m.sendStatus(f, s)
-	}
-}
-
-// recoverFramework returns the framework of something that an agent reports.
-func (m *Mesos) recoverFramework(a *agent, id string) *framework {
-	f := m.master.frameworks[id]
-	if f == nil {
-		f = newFramework(id, a.frameworks[id])
-		f.recovered = true
-		m.master.frameworks[id] = f
-	}
-	return f
-}
-
-// LoseAgent makes an agent unreachable at once, as if the master's pings had
-// failed. Its offers are rescinded, its tasks become TASK_UNREACHABLE (TASK_LOST
-// for frameworks that are not partition-aware), and frameworks get a FAILURE
-// event. The tasks keep running; [Mesos.ReturnAgent] ends the partition.
-func (m *Mesos) LoseAgent(id string) error {
-	return m.withAgent(id, func(a *agent) {
-		a.partitioned = true
-		m.removeAgent(a, mesos.TASK_UNREACHABLE, mesos.REASON_AGENT_REMOVED, "health check timed out")
-	})
-}
-
-// RemoveAgent permanently removes an agent, as if an operator had marked it
-// gone. Its tasks become TASK_GONE_BY_OPERATOR (or TASK_LOST), and their
-// processes are killed.
-func (m *Mesos) RemoveAgent(id string) error {
-	return m.withAgent(id, func(a *agent) {
-		m.removeAgent(a, mesos.TASK_GONE_BY_OPERATOR, mesos.REASON_AGENT_REMOVED_BY_OPERATOR, "Agent has been marked gone")
-		for id := range a.frameworks {
-			a.shutdownFramework(id)
-		}
-	})
-}
-
-// DisconnectAgent cuts the connection between an agent and its master. Offers
-// are rescinded and no updates arrive, but tasks keep their state until
-// [Mesos.ReturnAgent] or [Mesos.LoseAgent]. To end the agent itself, use
-// [Mesos.StopAgent].
-func (m *Mesos) DisconnectAgent(id string) error {
-	return m.withAgent(id, func(a *agent) {
-		a.partitioned, a.connected = true, false
-		m.rescindAll(a)
-	})
-}
-
-// ReturnAgent reconnects a lost or disconnected agent. Tasks that were reported
-// as unreachable are reported again, with REASON_AGENT_REREGISTERED.
-func (m *Mesos) ReturnAgent(id string) error {
-	return m.withAgent(id, func(a *agent) {
-		a.partitioned = false
-		m.reregister(a)
-	})
-}
-
-func (m *Mesos) withAgent(id string, f func(*agent)) error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	a := m.agent(id)
-	if a == nil || !m.master.gone[id].IsZero() {
-		return fmt.Errorf("localmesos: no agent %q", id)
-	}
-	f(a)
-	return nil
-}
-
-// removeAgent removes an agent from the master's list.
-func (m *Mesos) removeAgent(a *agent, state mesos.TaskState, reason mesos.TaskStatus_Reason, message string) {
-	if !m.master.lost[a.id].IsZero() && state == mesos.TASK_UNREACHABLE {
-		return
-	}
-	m.log.Info("agent removed", "agent", a.id, "reason", reason)
-	now := time.Now()
-	a.registered, a.connected = false, false
-	delete(m.master.recovered, a.id)
-	if state == mesos.TASK_UNREACHABLE {
-		m.master.lost[a.id] = now
-	} else {
-		m.master.gone[a.id] = now
-		delete(m.master.lost, a.id)
-	}
-	for _, f := range m.master.frameworks {
-		for id, t := range f.unreachable {
-			if t.agent == a && state != mesos.TASK_UNREACHABLE {
-				delete(f.unreachable, id)
-				m.loseTask(f, t, state, reason, message, now)
-			}
-		}
-		for _, t := range m.sortedTasks(f) {
-			if t.agent == a {
-				m.loseTask(f, t, state, reason, message, now)
-			}
-		}
-	}
-	m.rescindAll(a)
-	for key := range a.known {
-		m.removeExecutor(a, key)
-	}
-	for _, f := range m.master.frameworks {
-		m.sendEvent(f, &scheduler.Event{Type: scheduler.Event_FAILURE,
-			Failure: &scheduler.Event_Failure{AgentID: &mesos.AgentID{Value: a.id}}})
-	}
-}
-
-func (m *Mesos) loseTask(f *framework, t *task, state mesos.TaskState, reason mesos.TaskStatus_Reason, message string, now time.Time) {
-	unreachable := state == mesos.TASK_UNREACHABLE
-	if !f.partitionAware() {
-		state, reason = mesos.TASK_LOST, mesos.REASON_AGENT_REMOVED
-	}
-	s := m.masterStatus(t, state, reason, message)
-	if unreachable {
-		s.UnreachableTime = &mesos.TimeInfo{Nanoseconds: now.UnixNano()}
-	}
-	t.record(s)
-	m.freeTask(f, t)
-	if unreachable {
-		delete(f.tasks, t.id())
-		f.unreachable[t.id()] = t
-	} else {
-		m.complete(f, t)
-	}
-	m.sendStatus(f, s)
-}
-
 // launch starts a task without blocking. For a task with an executor,
 // newExecutor says whether the master expects a new one.
 func (a *agent) launch(f *framework, t *task, newExecutor bool) {
@@ -316,4 +132,180 @@ func (a *agent) shutdownFramework(id string) {
 		}
 	}
 	a.forgetIdle(id)
+}
+
+// userOf returns the Unix user that a real agent would run a task as.
+func userOf(f *framework, t *mesos.TaskInfo) string {
+	return cmp.Or(t.GetCommand().GetUser(), t.GetExecutor().GetCommand().GetUser(), f.info.User)
+}
+
+func (a *agent) lacksUser(user string) bool {
+	all := a.m.opts.AgentOptions
+	return a.number <= len(all) && slices.Contains(all[a.number-1].MissingUsers, user)
+}
+
+// dropForUser ends a task whose user the agent lacks.
+func (a *agent) dropForUser(f *framework, r *run) {
+	key := executorKey{f.id, cmp.Or(r.info.GetExecutor().GetExecutorID().Value, r.id())}
+	a.drop(f, key, r, fmt.Sprintf("Failed to create executor directory '%s': Failed to chown directory to '%s': No such user '%[2]s'",
+		a.sandbox(f.id, key.executor, uuid.NewString()), r.user))
+	if r.info.Executor != nil {
+		a.m.sendFailure(f, a, key.executor, unknownStatus)
+	}
+}
+
+// agentPhase is the state of the agent's process.
+type agentPhase int
+
+const (
+	agentUp agentPhase = iota
+	agentDown
+	agentRecovering // waits for its executors before it re-registers
+)
+
+// StopAgent kills an agent's process, like kill -9: its offers are rescinded, and its executors lose their
+// streams. The tasks and executors of checkpointing frameworks keep running and wait for [Mesos.StartAgent],
+// unless their files are still being fetched, in which case the tasks fail because their executor is gone. All
+// others are killed, and their tasks become TASK_LOST with REASON_AGENT_DISCONNECTED.
+func (m *Mesos) StopAgent(id string) error {
+	var err error
+	notFound := m.withAgent(id, func(a *agent) {
+		if a.phase == agentDown {
+			err = fmt.Errorf("localmesos: agent %q is already stopped", id)
+			return
+		}
+		m.log.Info("agent stopped", "agent", id)
+		m.cancel(a.recovery)
+		a.phase, a.connected = agentDown, false
+		m.rescindAll(a)
+		for id, info := range a.frameworks {
+			if !info.GetCheckpoint() {
+				m.disconnectFramework(a, id)
+				a.shutdownFramework(id)
+			}
+		}
+		for _, r := range a.runs {
+			if r.exec == nil && r.proc == nil && !r.exited && !m.opts.Simulated {
+				r.interrupted = true
+				r.cancel()
+			}
+		}
+		for _, e := range a.executors {
+			if e.stream != nil {
+				e.stream.cut()
+				e.stream = nil
+			}
+		}
+	})
+	if notFound != nil {
+		return notFound
+	}
+	return err
+}
+
+// StartAgent restarts a stopped agent with its work directory. The agent
+// recovers: it waits until its executors have subscribed again, at most
+// Options.ExecutorReregistrationTimeout, kills those that have not (their tasks
+// become TASK_GONE, or TASK_LOST), and then registers with the master. A real
+// agent always waits for the full timeout; this one continues as soon as all
+// executors are back.
+func (m *Mesos) StartAgent(id string) error {
+	var err error
+	notFound := m.withAgent(id, func(a *agent) {
+		if a.phase != agentDown {
+			err = fmt.Errorf("localmesos: agent %q is not stopped", id)
+			return
+		}
+		m.log.Info("agent started", "agent", id)
+		for _, e := range a.executors {
+			e.recover()
+		}
+		a.phase = agentRecovering
+		a.recovery = m.after(m.opts.ExecutorReregistrationTimeout, func() {
+			a.expireLostExecutors()
+			a.recoveryDone()
+		})
+		a.recoveredAll()
+	})
+	if notFound != nil {
+		return notFound
+	}
+	return err
+}
+
+// RestartAgent calls StopAgent and then StartAgent.
+func (m *Mesos) RestartAgent(id string) error {
+	if err := m.StopAgent(id); err != nil {
+		return err
+	}
+	return m.StartAgent(id)
+}
+
+// recover restores an executor that a restarted agent has found in its work
+// directory.
+func (e *executor) recover() {
+	e.agent.m.cancel(e.registration)
+	switch {
+	case e.exited && e.state != terminated:
+		e.terminate()
+	case e.orphan: // its framework is not in the work directory
+		e.destroy()
+		e.remove()
+	case e.state == running:
+		e.state = registering
+		for _, r := range e.tasks {
+			r.queued = false // the executor will report whether it was delivered
+		}
+	}
+}
+
+// recoveredAll completes the recovery once every executor has reconnected.
+func (a *agent) recoveredAll() {
+	for _, e := range a.executors {
+		if e.state == registering {
+			return
+		}
+	}
+	a.recoveryDone()
+}
+
+func (a *agent) recoveryDone() {
+	if a.phase == agentRecovering {
+		a.m.cancel(a.recovery)
+		a.phase = agentUp
+		a.m.reregister(a)
+	}
+}
+
+// expireLostExecutors kills executors that did not reconnect to their restarted agent.
+func (a *agent) expireLostExecutors() {
+	state := func(e *executor) mesos.TaskState {
+		if (&framework{info: a.frameworks[e.frameworkID]}).partitionAware() {
+			return mesos.TASK_GONE
+		}
+		return mesos.TASK_LOST
+	}
+	for _, e := range a.executors {
+		if e.state == registering {
+			e.expire(termination{state(e), mesos.REASON_EXECUTOR_REREGISTRATION_TIMEOUT,
+				"Executor did not reregister within " + formatDuration(a.m.opts.ExecutorReregistrationTimeout)})
+		}
+	}
+}
+
+func (m *Mesos) withAgent(id string, f func(*agent)) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	a := m.agent(id)
+	if a == nil || !m.master.gone[id].IsZero() {
+		return fmt.Errorf("localmesos: no agent %q", id)
+	}
+	f(a)
+	return nil
+}
+
+func address(hostport string) mesos.Address {
+	host, port, _ := net.SplitHostPort(hostport)
+	n, _ := strconv.Atoi(port)
+	return mesos.Address{Hostname: &host, IP: &host, Port: int32(n)}
 }

@@ -1,8 +1,11 @@
 package localmesos
 
 import (
+	"fmt"
 	"slices"
+	"syscall"
 
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
 	execproto "github.com/mesos/mesos-go/api/v1/lib/executor"
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 )
@@ -94,4 +97,73 @@ func (m *Mesos) Silence(on bool) {
 			f.stream.setSilent(on)
 		}
 	}
+}
+
+// LoseAgent makes an agent unreachable at once, as if the master's pings had
+// failed. Its offers are rescinded, its tasks become TASK_UNREACHABLE (TASK_LOST
+// for frameworks that are not partition-aware), and frameworks get a FAILURE
+// event. The tasks keep running; [Mesos.ReturnAgent] ends the partition.
+func (m *Mesos) LoseAgent(id string) error {
+	return m.withAgent(id, func(a *agent) {
+		a.partitioned = true
+		m.removeAgent(a, mesos.TASK_UNREACHABLE, mesos.REASON_AGENT_REMOVED, "health check timed out")
+	})
+}
+
+// RemoveAgent permanently removes an agent, as if an operator had marked it
+// gone. Its tasks become TASK_GONE_BY_OPERATOR (or TASK_LOST), and their
+// processes are killed.
+func (m *Mesos) RemoveAgent(id string) error {
+	return m.withAgent(id, func(a *agent) {
+		m.removeAgent(a, mesos.TASK_GONE_BY_OPERATOR, mesos.REASON_AGENT_REMOVED_BY_OPERATOR, "Agent has been marked gone")
+		for id := range a.frameworks {
+			a.shutdownFramework(id)
+		}
+	})
+}
+
+// DisconnectAgent cuts the connection between an agent and its master. Offers
+// are rescinded and no updates arrive, but tasks keep their state until
+// [Mesos.ReturnAgent] or [Mesos.LoseAgent]. To end the agent itself, use
+// [Mesos.StopAgent].
+func (m *Mesos) DisconnectAgent(id string) error {
+	return m.withAgent(id, func(a *agent) {
+		a.partitioned, a.connected = true, false
+		m.rescindAll(a)
+	})
+}
+
+// ReturnAgent reconnects a lost or disconnected agent. Tasks that were reported
+// as unreachable are reported again, with REASON_AGENT_REREGISTERED.
+func (m *Mesos) ReturnAgent(id string) error {
+	return m.withAgent(id, func(a *agent) {
+		a.partitioned = false
+		m.reregister(a)
+	})
+}
+
+// EndTask ends a running command task as if it had exited with this code. It
+// does not wait for the end.
+func (m *Mesos) EndTask(frameworkID, taskID string, code int) error {
+	if code < 0 || code > 255 {
+		return fmt.Errorf("exit code %d: must be from 0 to 255", code)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, a := range m.agents {
+		r := a.runs[runKey{frameworkID, taskID}]
+		if r == nil || r.state != mesos.TASK_RUNNING || r.exit != nil {
+			continue
+		}
+		if r.exec != nil {
+			return fmt.Errorf("task %q belongs to an executor, and only that can end it", taskID)
+		}
+		r.exit = new(syscall.WaitStatus(code << 8))
+		if r.proc == nil {
+			r.cancel()
+		}
+		r.signal(syscall.SIGKILL)
+		return nil
+	}
+	return fmt.Errorf("task %q is not running", taskID)
 }

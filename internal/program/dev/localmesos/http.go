@@ -1,6 +1,11 @@
 package localmesos
 
 import (
+	"crypto/subtle"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -9,6 +14,10 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/gogo/protobuf/proto"
+	"github.com/mesos/mesos-go/api/v1/lib/encoding"
+	"github.com/mesos/mesos-go/api/v1/lib/encoding/codecs"
 )
 
 // newServer returns the HTTP server of master i.
@@ -150,4 +159,111 @@ func (m *Mesos) agentIn(r *http.Request) *agent {
 		return nil
 	}
 	return m.agents[n-1]
+}
+
+func (m *Mesos) authenticate(w http.ResponseWriter, r *http.Request) (principal string, err error) {
+	if len(m.opts.Credentials) == 0 {
+		return "", nil
+	}
+	name, secret, ok := r.BasicAuth()
+	want, known := m.opts.Credentials[name]
+	if !ok || !known || subtle.ConstantTimeCompare([]byte(secret), []byte(want)) != 1 {
+		w.Header().Set("WWW-Authenticate", `Basic realm="mesos-master-scheduler"`)
+		return "", refusal{http.StatusUnauthorized, ""}
+	}
+	return name, nil
+}
+
+func (m *Mesos) checkMethod(w http.ResponseWriter, r *http.Request) error {
+	if r.Method == http.MethodPost {
+		return nil
+	}
+	w.Header().Set("Allow", http.MethodPost)
+	return refusal{http.StatusMethodNotAllowed, fmt.Sprintf(
+		"405 Method Not Allowed. Expecting one of { 'POST' }, but received '%s'.", r.Method)}
+}
+
+// decodeCall decodes the call in a request, in either media type. If probe is
+// not nil, it is called with the body of a JSON call, and its error is returned.
+func decodeCall(w http.ResponseWriter, r *http.Request, call proto.Message, probe func([]byte) error) error {
+	contentType := r.Header.Get("Content-Type")
+	switch encoding.MediaType(contentType) {
+	case codecs.MediaTypeJSON, codecs.MediaTypeProtobuf:
+	case "":
+		return badRequest("Expecting 'Content-Type' to be present")
+	default:
+		return refusal{http.StatusUnsupportedMediaType,
+			"Expecting 'Content-Type' of application/json or application/x-protobuf"}
+	}
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxCallBytes))
+	if err != nil {
+		if tooBig := (*http.MaxBytesError)(nil); errors.As(err, &tooBig) {
+			return refusal{http.StatusRequestEntityTooLarge, fmt.Sprintf("Body exceeds %d bytes", maxCallBytes)}
+		}
+		return badRequest("Failed to read body: %v", err)
+	}
+	if contentType == string(codecs.MediaTypeProtobuf) {
+		if err := proto.Unmarshal(body, call); err != nil {
+			return badRequest("Failed to parse body into Call protobuf")
+		}
+		return nil
+	}
+	// ffjson is lenient, so the standard library checks the syntax first.
+	if !json.Valid(body) {
+		return badRequest("Failed to parse body into JSON: syntax error")
+	}
+	if err := json.Unmarshal(body, call); err != nil {
+		return badRequest("Failed to convert JSON into Call protobuf: %v", err)
+	}
+	if probe != nil {
+		return probe(body)
+	}
+	return nil
+}
+
+// eventMediaType selects the media type of the events: JSON if both are accepted.
+func eventMediaType(accept []string) encoding.MediaType {
+	if len(accept) == 0 {
+		return codecs.MediaTypeJSON
+	}
+	var protobuf bool
+	for item := range strings.SplitSeq(strings.Join(accept, ","), ",") {
+		media, params, _ := strings.Cut(item, ";")
+		if strings.ReplaceAll(params, " ", "") == "q=0" {
+			continue
+		}
+		switch strings.TrimSpace(media) {
+		case "*/*", "application/*", string(codecs.MediaTypeJSON):
+			return codecs.MediaTypeJSON
+		case string(codecs.MediaTypeProtobuf):
+			protobuf = true
+		}
+	}
+	if protobuf {
+		return codecs.MediaTypeProtobuf
+	}
+	return ""
+}
+
+// refusal is an HTTP error of the scheduler API, with Mesos' own text.
+type refusal struct {
+	status int
+	text   string
+}
+
+func (r refusal) Error() string { return r.text }
+
+func badRequest(format string, args ...any) error {
+	return refusal{http.StatusBadRequest, fmt.Sprintf(format, args...)}
+}
+
+func writeText(w http.ResponseWriter, status int, text string) {
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	w.WriteHeader(status)
+	_, _ = io.WriteString(w, text) // an error means that the client is gone
+}
+
+func writeJSON(w http.ResponseWriter, v any) {
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(v) // an error means that the client is gone
 }

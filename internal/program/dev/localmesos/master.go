@@ -6,8 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mesos/mesos-go/api/v1/lib/allocator"
-	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
+	"github.com/google/uuid"
 )
 
 // master is the state of the leading master. A failover discards it and creates
@@ -102,38 +101,4 @@ func (m *Mesos) StopMaster() {
 	m.elect(-1)
 }
 
-// dispatch executes a valid call of a subscribed framework. Only
-// UPDATE_FRAMEWORK can fail.
-func (m *Mesos) dispatch(f *framework, call *scheduler.Call) error {
-	switch call.Type {
-	case scheduler.Call_TEARDOWN:
-		m.removeFramework(f)
-	case scheduler.Call_ACCEPT:
-		m.accept(f, call.Accept)
-	case scheduler.Call_DECLINE:
-		m.decline(f, call.Decline)
-	case scheduler.Call_REVIVE:
-		m.revive(f, call.GetRevive().GetRoles())
-	case scheduler.Call_SUPPRESS:
-		m.suppress(f, call.GetSuppress().GetRoles())
-	case scheduler.Call_KILL:
-		m.kill(f, call.Kill)
-	case scheduler.Call_ACKNOWLEDGE:
-		m.acknowledge(f, call.Acknowledge)
-	case scheduler.Call_RECONCILE:
-		m.reconcile(f, call.Reconcile)
-	case scheduler.Call_ACCEPT_INVERSE_OFFERS:
-		m.answerInverse(f, call.GetAcceptInverseOffers().GetInverseOfferIDs(), call.GetAcceptInverseOffers().GetFilters(), allocator.InverseOfferStatus_ACCEPT)
-	case scheduler.Call_DECLINE_INVERSE_OFFERS:
-		m.answerInverse(f, call.GetDeclineInverseOffers().GetInverseOfferIDs(), call.GetDeclineInverseOffers().GetFilters(), allocator.InverseOfferStatus_DECLINE)
-	case scheduler.Call_UPDATE_FRAMEWORK:
-		return m.updateFramework(f, call.UpdateFramework)
-	case scheduler.Call_SHUTDOWN:
-		m.shutdownExecutor(f, call.Shutdown)
-	case scheduler.Call_MESSAGE:
-		m.message(f, call.Message)
-	default:
-		m.log.Debug("call without effect", "call", call.Type, "framework", f.id)
-	}
-	return nil
-}
+func newMasterID() string { return uuid.NewString() }

@@ -12,8 +12,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/google/uuid"
 )
 
 // Mesos is a running master with its standbys and agents. Its methods are safe
@@ -222,6 +220,30 @@ func (m *Mesos) Close() error {
 	return err
 }
 
+// TB is the part of testing.TB that ForTest needs.
+type TB interface {
+	Helper()
+	Error(args ...any)
+	Fatal(args ...any)
+	Cleanup(f func())
+	Context() context.Context
+}
+
+// ForTest starts a Mesos that is closed at the end of the test.
+func ForTest(t TB, opts Options) *Mesos {
+	t.Helper()
+	m, err := Start(t.Context(), opts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := m.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	return m
+}
+
 // timer is a pending call scheduled by after.
 type timer struct {
 	t    *time.Timer
@@ -261,5 +283,3 @@ func (m *Mesos) forget(t *timer) {
 	delete(m.timers, t)
 	m.work.Done()
 }
-
-func newMasterID() string { return uuid.NewString() }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"os"
 	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
@@ -181,14 +180,11 @@ func (o Options) agentSpec(i int) (hostname string, total mesos.Resources, attri
 	return cmp.Or(over.Hostname, host, "127.0.0.1"), total, attributes, nil
 }
 
-// taskBaseEnv returns the part of this process's environment that tasks
-// inherit.
-func taskBaseEnv() map[string]string {
-	env := map[string]string{"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}
-	for _, name := range []string{"PATH", "HOME", "USER", "LANG", "TZ", "TMPDIR", "JAVA_HOME"} {
-		if v, ok := os.LookupEnv(name); ok {
-			env[name] = v
-		}
-	}
-	return env
+// Brisk returns o with its unset intervals set to short values, so that failure tests run quickly.
+func (o Options) Brisk() Options {
+	o.HeartbeatInterval = cmp.Or(o.HeartbeatInterval, 500*time.Millisecond)
+	o.UpdateRetry = cmp.Or(o.UpdateRetry, 100*time.Millisecond)
+	o.AllocationInterval = cmp.Or(o.AllocationInterval, 5*time.Millisecond)
+	o.KillGracePeriod = cmp.Or(o.KillGracePeriod, time.Second)
+	return o
 }

@@ -1,32 +1,14 @@
 package localmesos
 
 import (
-	"crypto/subtle"
 	"encoding/json"
 	"errors"
-	"fmt"
-	"io"
 	"net/http"
-	"strings"
 
-	"github.com/gogo/protobuf/proto"
-	"github.com/google/uuid"
+	"github.com/mesos/mesos-go/api/v1/lib/allocator"
 	"github.com/mesos/mesos-go/api/v1/lib/encoding"
-	"github.com/mesos/mesos-go/api/v1/lib/encoding/codecs"
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 )
-
-// refusal is an HTTP error of the scheduler API, with Mesos' own text.
-type refusal struct {
-	status int
-	text   string
-}
-
-func (r refusal) Error() string { return r.text }
-
-func badRequest(format string, args ...any) error {
-	return refusal{http.StatusBadRequest, fmt.Sprintf(format, args...)}
-}
 
 // schedulerAPI serves POST /api/v1/scheduler, with the same checks in the same
 // order as src/master/http.cpp.
@@ -49,72 +31,6 @@ func (m *Mesos) schedulerAPI(w http.ResponseWriter, r *http.Request) {
 	if errors.As(err, &refused) {
 		writeText(w, refused.status, refused.text)
 	}
-}
-
-func writeText(w http.ResponseWriter, status int, text string) {
-	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-	w.WriteHeader(status)
-	_, _ = io.WriteString(w, text) // an error means that the client is gone
-}
-
-func (m *Mesos) authenticate(w http.ResponseWriter, r *http.Request) (principal string, err error) {
-	if len(m.opts.Credentials) == 0 {
-		return "", nil
-	}
-	name, secret, ok := r.BasicAuth()
-	want, known := m.opts.Credentials[name]
-	if !ok || !known || subtle.ConstantTimeCompare([]byte(secret), []byte(want)) != 1 {
-		w.Header().Set("WWW-Authenticate", `Basic realm="mesos-master-scheduler"`)
-		return "", refusal{http.StatusUnauthorized, ""}
-	}
-	return name, nil
-}
-
-func (m *Mesos) checkMethod(w http.ResponseWriter, r *http.Request) error {
-	if r.Method == http.MethodPost {
-		return nil
-	}
-	w.Header().Set("Allow", http.MethodPost)
-	return refusal{http.StatusMethodNotAllowed, fmt.Sprintf(
-		"405 Method Not Allowed. Expecting one of { 'POST' }, but received '%s'.", r.Method)}
-}
-
-// decodeCall decodes the call in a request, in either media type. If probe is
-// not nil, it is called with the body of a JSON call, and its error is returned.
-func decodeCall(w http.ResponseWriter, r *http.Request, call proto.Message, probe func([]byte) error) error {
-	contentType := r.Header.Get("Content-Type")
-	switch encoding.MediaType(contentType) {
-	case codecs.MediaTypeJSON, codecs.MediaTypeProtobuf:
-	case "":
-		return badRequest("Expecting 'Content-Type' to be present")
-	default:
-		return refusal{http.StatusUnsupportedMediaType,
-			"Expecting 'Content-Type' of application/json or application/x-protobuf"}
-	}
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxCallBytes))
-	if err != nil {
-		if tooBig := (*http.MaxBytesError)(nil); errors.As(err, &tooBig) {
-			return refusal{http.StatusRequestEntityTooLarge, fmt.Sprintf("Body exceeds %d bytes", maxCallBytes)}
-		}
-		return badRequest("Failed to read body: %v", err)
-	}
-	if contentType == string(codecs.MediaTypeProtobuf) {
-		if err := proto.Unmarshal(body, call); err != nil {
-			return badRequest("Failed to parse body into Call protobuf")
-		}
-		return nil
-	}
-	// ffjson is lenient, so the standard library checks the syntax first.
-	if !json.Valid(body) {
-		return badRequest("Failed to parse body into JSON: syntax error")
-	}
-	if err := json.Unmarshal(body, call); err != nil {
-		return badRequest("Failed to convert JSON into Call protobuf: %v", err)
-	}
-	if probe != nil {
-		return probe(body)
-	}
-	return nil
 }
 
 func readCall(w http.ResponseWriter, r *http.Request) (*scheduler.Call, error) {
@@ -141,69 +57,6 @@ func requireFields(body []byte) error {
 		}
 	}
 	return nil
-}
-
-// validateCall mirrors Mesos' validation::scheduler::call::validate.
-func validateCall(call *scheduler.Call, principal string) error {
-	if missing := missingPart(call); missing != "" {
-		return badRequest("Failed to validate scheduler::Call: Expecting '%s' to be present", missing)
-	}
-	if call.Type == scheduler.Call_ACKNOWLEDGE {
-		if id, err := uuid.FromBytes(call.Acknowledge.UUID); err != nil || id.Version() < 1 || id.Version() > 5 {
-			return badRequest("Failed to validate scheduler::Call: Not a valid UUID")
-		}
-	}
-	if call.Type != scheduler.Call_SUBSCRIBE {
-		return nil
-	}
-	info := call.Subscribe.FrameworkInfo
-	if info.GetID().GetValue() != call.GetFrameworkID().GetValue() {
-		return badRequest("Failed to validate scheduler::Call: 'framework_id' differs from 'subscribe.framework_info.id'")
-	}
-	if principal != "" && info.Principal != nil && info.GetPrincipal() != principal {
-		return badRequest("Failed to validate scheduler::Call: Authenticated principal '%s' does not match principal '%s' set in `FrameworkInfo`",
-			principal, info.GetPrincipal())
-	}
-	return nil
-}
-
-func missingPart(c *scheduler.Call) string {
-	present := true
-	switch c.Type {
-	case scheduler.Call_UNKNOWN:
-		return "type"
-	case scheduler.Call_SUBSCRIBE:
-		if c.Subscribe == nil {
-			return "subscribe"
-		}
-		if c.Subscribe.FrameworkInfo == nil {
-			return "subscribe.framework_info"
-		}
-		return ""
-	case scheduler.Call_ACCEPT:
-		present = c.Accept != nil
-	case scheduler.Call_DECLINE:
-		present = c.Decline != nil
-	case scheduler.Call_KILL:
-		present = c.Kill != nil
-	case scheduler.Call_SHUTDOWN:
-		present = c.Shutdown != nil
-	case scheduler.Call_ACKNOWLEDGE:
-		present = c.Acknowledge != nil
-	case scheduler.Call_RECONCILE:
-		present = c.Reconcile != nil
-	case scheduler.Call_MESSAGE:
-		present = c.Message != nil
-	case scheduler.Call_UPDATE_FRAMEWORK:
-		present = c.UpdateFramework != nil
-	}
-	if c.GetFrameworkID() == nil {
-		return "framework_id"
-	}
-	if !present {
-		return strings.ToLower(c.Type.String())
-	}
-	return ""
 }
 
 func (m *Mesos) answerCall(w http.ResponseWriter, r *http.Request, call *scheduler.Call, principal string) error {
@@ -300,26 +153,38 @@ func (m *Mesos) executeCall(r *http.Request, call *scheduler.Call, principal str
 	}
 }
 
-// eventMediaType selects the media type of the events: JSON if both are accepted.
-func eventMediaType(accept []string) encoding.MediaType {
-	if len(accept) == 0 {
-		return codecs.MediaTypeJSON
+// dispatch executes a valid call of a subscribed framework. Only
+// UPDATE_FRAMEWORK can fail.
+func (m *Mesos) dispatch(f *framework, call *scheduler.Call) error {
+	switch call.Type {
+	case scheduler.Call_TEARDOWN:
+		m.removeFramework(f)
+	case scheduler.Call_ACCEPT:
+		m.accept(f, call.Accept)
+	case scheduler.Call_DECLINE:
+		m.decline(f, call.Decline)
+	case scheduler.Call_REVIVE:
+		m.revive(f, call.GetRevive().GetRoles())
+	case scheduler.Call_SUPPRESS:
+		m.suppress(f, call.GetSuppress().GetRoles())
+	case scheduler.Call_KILL:
+		m.kill(f, call.Kill)
+	case scheduler.Call_ACKNOWLEDGE:
+		m.acknowledge(f, call.Acknowledge)
+	case scheduler.Call_RECONCILE:
+		m.reconcile(f, call.Reconcile)
+	case scheduler.Call_ACCEPT_INVERSE_OFFERS:
+		m.answerInverse(f, call.GetAcceptInverseOffers().GetInverseOfferIDs(), call.GetAcceptInverseOffers().GetFilters(), allocator.InverseOfferStatus_ACCEPT)
+	case scheduler.Call_DECLINE_INVERSE_OFFERS:
+		m.answerInverse(f, call.GetDeclineInverseOffers().GetInverseOfferIDs(), call.GetDeclineInverseOffers().GetFilters(), allocator.InverseOfferStatus_DECLINE)
+	case scheduler.Call_UPDATE_FRAMEWORK:
+		return m.updateFramework(f, call.UpdateFramework)
+	case scheduler.Call_SHUTDOWN:
+		m.shutdownExecutor(f, call.Shutdown)
+	case scheduler.Call_MESSAGE:
+		m.message(f, call.Message)
+	default:
+		m.log.Debug("call without effect", "call", call.Type, "framework", f.id)
 	}
-	var protobuf bool
-	for item := range strings.SplitSeq(strings.Join(accept, ","), ",") {
-		media, params, _ := strings.Cut(item, ";")
-		if strings.ReplaceAll(params, " ", "") == "q=0" {
-			continue
-		}
-		switch strings.TrimSpace(media) {
-		case "*/*", "application/*", string(codecs.MediaTypeJSON):
-			return codecs.MediaTypeJSON
-		case string(codecs.MediaTypeProtobuf):
-			protobuf = true
-		}
-	}
-	if protobuf {
-		return codecs.MediaTypeProtobuf
-	}
-	return ""
+	return nil
 }

@@ -1,9 +1,7 @@
 package localmesos
 
 import (
-	"encoding/json"
 	"net"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -17,11 +15,6 @@ import (
 const version = "1.11.0" // the version of Mesos whose behaviour this follows
 
 type object = map[string]any
-
-func writeJSON(w http.ResponseWriter, v any) {
-	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(v) // an error means that the client is gone
-}
 
 func versionJSON() object {
 	return object{"version": version, "build_user": "localmesos", "git_tag": version}
@@ -223,76 +216,6 @@ func (m *Mesos) tasksJSON() any {
 		}
 	}
 	return object{"tasks": list}
-}
-
-// agentStateJSON returns the state of an agent. The sandbox of each task is its
-// executor's directory.
-func (m *Mesos) agentStateJSON(a *agent) object {
-	current, past := map[string][]object{}, map[string][]object{}
-	for _, r := range a.runs {
-		if r.exec == nil && r.sandbox != "" {
-			current[r.frameworkID] = append(current[r.frameworkID], r.json("tasks"))
-		}
-	}
-	for _, e := range a.executors {
-		current[e.frameworkID] = append(current[e.frameworkID], e.json())
-	}
-	for _, r := range a.past {
-		if r.sandbox != "" {
-			past[r.frameworkID] = append(past[r.frameworkID], r.json("completed_tasks"))
-		}
-	}
-	for _, e := range a.pastExecs {
-		past[e.frameworkID] = append(past[e.frameworkID], e.json())
-	}
-	for id := range past {
-		if current[id] == nil {
-			current[id] = []object{}
-		}
-	}
-	frameworks, completed := []object{}, []object{}
-	for id, list := range current {
-		doc := object{"id": id, "name": a.frameworks[id].GetName(), "executors": sortByID(list), "completed_executors": past[id]}
-		if len(list) > 0 {
-			frameworks = append(frameworks, doc)
-		} else {
-			completed = append(completed, doc)
-		}
-	}
-	return object{
-		"id": a.id, "pid": a.pid(), "hostname": a.hostname, "version": version,
-		"attributes": attributesJSON(a.attributes), "resources": resourcesJSON(a.total),
-		"flags": object{"work_dir": m.workDir}, "frameworks": sortByID(frameworks), "completed_frameworks": sortByID(completed),
-	}
-}
-
-func (r *run) json(tasks string) object {
-	return object{
-		"id": r.executorID, "name": r.info.Name, "source": r.id(), "container": r.containerID, "directory": r.sandbox,
-		tasks: []object{r.taskJSON()},
-	}
-}
-
-func (r *run) taskJSON() object {
-	return object{"id": r.id(), "name": r.info.Name, "state": r.state.String(), "slave_id": r.agent.id, "framework_id": r.frameworkID}
-}
-
-func (e *executor) json() object {
-	queued, tasks, completed := []object{}, []object{}, []object{}
-	for _, r := range e.tasks {
-		if r.queued {
-			queued = append(queued, r.taskJSON())
-		} else {
-			tasks = append(tasks, r.taskJSON())
-		}
-	}
-	for _, r := range e.completed {
-		completed = append(completed, r.taskJSON())
-	}
-	return object{
-		"id": e.executorID, "name": e.info.GetName(), "source": e.info.GetSource(), "container": e.containerID, "directory": e.sandbox,
-		"queued_tasks": queued, "tasks": tasks, "completed_tasks": completed,
-	}
 }
 
 func (m *Mesos) metricsJSON(i int) object {

@@ -120,22 +120,6 @@ func (m *Mesos) prepare(ctx context.Context, r *run) bool {
 	return false
 }
 
-// unsupported returns an error for container features that this Mesos does not
-// have.
-func unsupported(c *mesos.ContainerInfo) error {
-	if c == nil {
-		return nil
-	}
-	if c.GetType() == mesos.ContainerInfo_DOCKER {
-		return fmt.Errorf("no containerizer could create a container for image %q: the embedded Mesos runs plain processes only, not Docker",
-			c.GetDocker().GetImage())
-	}
-	if c.GetMesos().GetImage() != nil {
-		return fmt.Errorf("container images are not supported by the embedded Mesos: it runs plain processes only")
-	}
-	return nil
-}
-
 // execute runs the command until it ends.
 func (m *Mesos) execute(r *run) {
 	m.mu.Lock()

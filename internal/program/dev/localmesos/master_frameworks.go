@@ -4,9 +4,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 	"time"
-	"unicode"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
@@ -256,98 +254,6 @@ func (m *Mesos) tellAgents(f *framework) {
 			a.frameworks[f.id] = f.info
 		}
 	}
-}
-
-func (m *Mesos) validateFramework(info *mesos.FrameworkInfo) error {
-	multi := slices.ContainsFunc(info.Capabilities, func(c mesos.FrameworkInfo_Capability) bool {
-		return c.Type == mesos.FrameworkInfo_Capability_MULTI_ROLE
-	})
-	switch {
-	case multi && info.Role != nil:
-		return fmt.Errorf("'FrameworkInfo.role' must not be set when the framework is MULTI_ROLE capable")
-	case !multi && len(info.Roles) > 0:
-		return fmt.Errorf("'FrameworkInfo.roles' must not be set when the framework is not MULTI_ROLE capable")
-	case !multi:
-		if err := validateRole(info.GetRole()); err != nil {
-			return fmt.Errorf("'FrameworkInfo.role' is not a valid role: %w", err)
-		}
-	}
-	for i, role := range info.Roles {
-		if slices.Contains(info.Roles[:i], role) {
-			return fmt.Errorf("'FrameworkInfo.roles' contains duplicate items: { %s }", role)
-		}
-		if err := validateRole(role); err != nil {
-			return fmt.Errorf("'FrameworkInfo.roles' contains invalid role: %w", err)
-		}
-	}
-	if id := info.GetID().GetValue(); id != "" {
-		if err := validateID(id); err != nil {
-			return fmt.Errorf("Framework ID is invalid: %w", err)
-		}
-		if m.master.completed[id] != nil {
-			return fmt.Errorf("Framework has been removed")
-		}
-	}
-	if t := info.GetFailoverTimeout(); !(math.Abs(t) < maxSeconds) {
-		return fmt.Errorf("The framework failover_timeout (%v) is invalid", t)
-	}
-	return nil
-}
-
-// validateUpdate returns an error if an immutable field of the FrameworkInfo has changed.
-func validateUpdate(old, info *mesos.FrameworkInfo) error {
-	switch {
-	case old.GetPrincipal() != info.GetPrincipal():
-		return fmt.Errorf("Changing framework's principal is not allowed.")
-	case old.User != info.User:
-		return fmt.Errorf("Updating 'FrameworkInfo.user' is unsupported; attempted to update from '%s' to '%s'", old.User, info.User)
-	case old.GetCheckpoint() != info.GetCheckpoint():
-		return fmt.Errorf("Updating 'FrameworkInfo.checkpoint' is unsupported; attempted to update from '%t' to '%t'",
-			old.GetCheckpoint(), info.GetCheckpoint())
-	}
-	return nil
-}
-
-// validateRole mirrors Mesos' roles::validate.
-func validateRole(role string) error {
-	switch {
-	case role == unreserved:
-		return nil
-	case strings.HasPrefix(role, "/"):
-		return fmt.Errorf("Role '%s' cannot start with a slash", role)
-	case strings.HasSuffix(role, "/"):
-		return fmt.Errorf("Role '%s' cannot end with a slash", role)
-	case strings.Contains(role, "//"):
-		return fmt.Errorf("Role '%s' cannot contain two adjacent slashes", role)
-	case role == "":
-		return fmt.Errorf("Role names cannot be the empty string")
-	}
-	for part := range strings.SplitSeq(role, "/") {
-		switch {
-		case part == "." || part == ".." || part == "*":
-			return fmt.Errorf("Role '%s' cannot include '%s' as a component", role, part)
-		case strings.HasPrefix(part, "-"):
-			return fmt.Errorf("Role component '%s' is invalid because it starts with a dash", part)
-		case strings.ContainsFunc(part, func(r rune) bool { return unicode.IsSpace(r) || r == '\b' || r == 0x7f }):
-			return fmt.Errorf("Role component '%s' is invalid because it contains backspace or whitespace", part)
-		}
-	}
-	return nil
-}
-
-// validateID mirrors Mesos' common::validation::validateID.
-func validateID(id string) error {
-	switch {
-	case id == "":
-		return fmt.Errorf("ID must not be empty")
-	case len(id) > 255:
-		return fmt.Errorf("ID must not be greater than 255 characters")
-	case id == "." || id == "..":
-		return fmt.Errorf("'%s' is disallowed", id)
-	case strings.ContainsFunc(id, func(r rune) bool { return r < 0x20 || r == 0x7f || r == '/' || r == '\\' }):
-		return fmt.Errorf("'%s' contains invalid characters", id)
-	}
-	return nil
 }
 
 // maxSeconds is the longest duration that Go and Mesos can represent.

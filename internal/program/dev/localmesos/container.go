@@ -2,15 +2,19 @@ package localmesos
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
+	"path"
 	"path/filepath"
 	"strings"
 	"syscall"
 
 	"github.com/google/uuid"
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
+	"github.com/ha-dispatcher/ha-dispatcher/internal/base/mesossize"
 )
 
 // sandbox returns the same path as in Mesos, so that tools find it.
@@ -186,4 +190,77 @@ func lookPath(name, dir, path string) (string, error) {
 		}
 	}
 	return "", fmt.Errorf("%q was not found in PATH %s", name, path)
+}
+
+// taskBaseEnv returns the part of this process's environment that tasks
+// inherit.
+func taskBaseEnv() map[string]string {
+	env := map[string]string{"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}
+	for _, name := range []string{"PATH", "HOME", "USER", "LANG", "TZ", "TMPDIR", "JAVA_HOME"} {
+		if v, ok := os.LookupEnv(name); ok {
+			env[name] = v
+		}
+	}
+	return env
+}
+
+// mount puts secrets into the sandbox, where Mesos would mount them. A plain process sees the
+// files of this machine, so nothing else can be mounted for it.
+func (c *container) mount(info *mesos.ContainerInfo) error {
+	if info == nil || len(info.Volumes) == 0 {
+		return nil
+	}
+	root, err := os.OpenRoot(c.sandbox)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	for _, v := range info.Volumes {
+		secret := v.GetSource().GetSecret()
+		switch {
+		case secret == nil:
+			return errors.New("the embedded Mesos runs plain processes, so it supports only secrets as volumes")
+		case secret.GetType() != mesos.Secret_VALUE:
+			return errors.New("the embedded Mesos has no secret store; use a secret of type VALUE")
+		case !filepath.IsLocal(v.ContainerPath):
+			return errors.New("the embedded Mesos runs plain processes, so the path of a secret must be relative to the sandbox: " + v.ContainerPath)
+		}
+		if err := root.MkdirAll(path.Dir(v.ContainerPath), 0o755); err != nil {
+			return err
+		}
+		if err := root.WriteFile(v.ContainerPath, secret.GetValue().GetData(), 0o600); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// unsupported returns an error for container features that this Mesos does not
+// have.
+func unsupported(c *mesos.ContainerInfo) error {
+	if c == nil {
+		return nil
+	}
+	if c.GetType() == mesos.ContainerInfo_DOCKER {
+		return fmt.Errorf("no containerizer could create a container for image %q: the embedded Mesos runs plain processes only, not Docker",
+			c.GetDocker().GetImage())
+	}
+	if c.GetMesos().GetImage() != nil {
+		return fmt.Errorf("container images are not supported by the embedded Mesos: it runs plain processes only")
+	}
+	return nil
+}
+
+// agentVariables is roughly how many bytes a real agent adds to the argument that starts a task.
+const agentVariables = 2 << 10
+
+// withinLimit returns spec unless the task would exceed Linux's argument limit on a real agent. In that case it
+// returns a process that fails the same way, exiting with the error number E2BIG.
+func withinLimit(spec processSpec, task *mesos.TaskInfo) processSpec {
+	if mesossize.LargestExecArg(task).Size+agentVariables <= mesossize.MaxArgument {
+		return spec
+	}
+	spec.path, spec.env = "/bin/sh", nil
+	spec.args = []string{"sh", "-c", `echo "Failed to os::execvpe on path 'mesos-containerizer': 7" >&2; exit 7`}
+	return spec
 }
