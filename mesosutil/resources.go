@@ -6,6 +6,7 @@ import (
 	"sort"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
+	"github.com/mesos/mesos-go/api/v1/lib/roles"
 )
 
 // Mesos stores scalar quantities as fixed-point numbers with three decimals
@@ -180,4 +181,82 @@ func withScalar(r *mesos.Resource, units int64) mesos.Resource {
 	c := *r
 	c.Scalar = &mesos.Value_Scalar{Value: fromUnits(units)}
 	return c
+}
+
+// ResourceRole returns the role of a resource: that of the innermost
+// reservation if it has a reservation stack, otherwise its role field,
+// otherwise "*".
+func ResourceRole(r *mesos.Resource) string {
+	if n := len(r.Reservations); n > 0 {
+		if role := r.Reservations[n-1].GetRole(); role != "" {
+			return role
+		}
+	}
+	if r.Role != nil && *r.Role != "" {
+		return *r.Role
+	}
+	return mesos.DefaultRole
+}
+
+func isReserved(r *mesos.Resource) bool { return ResourceRole(r) != mesos.DefaultRole }
+
+// ResolveRole parses `spark.mesos.role`, the role with which a framework
+// subscribes. "" and "*" mean the default role "*"; any other text must be a
+// Mesos role, possibly hierarchical.
+//
+//	role := "*" | part ("/" part)*
+//
+// A part must not be empty, ".", ".." or "*", start with "-" or contain spaces.
+// The error is a *ParseError.
+func ResolveRole(text string) (string, error) {
+	if text == "" {
+		return mesos.DefaultRole, nil
+	}
+	if err := checkLength("role", text); err != nil {
+		return "", err
+	}
+	role, err := roles.Parse(text)
+	if err != nil {
+		return "", &ParseError{Kind: "role", Item: text, Reason: err.Error()}
+	}
+	return role, nil
+}
+
+const (
+	// MinMemoryOverheadMiB is the minimum that Spark adds to a JVM's heap.
+	MinMemoryOverheadMiB = 384
+	// DefaultMemoryOverheadFactor is the fraction of the heap that Spark adds.
+	DefaultMemoryOverheadFactor = 0.1
+)
+
+// MemoryOverheadMiB returns how much memory, in MiB, a container needs in
+// addition to a heap of heapMiB: explicit if given, otherwise max(factor ×
+// heapMiB, 384), rounded down. A negative explicit overhead counts as 0. If
+// factor is negative or NaN, the minimum applies.
+//
+//	512 → 384    4096 → 409    10000 → 1000    1024 with explicit 512 → 512
+func MemoryOverheadMiB(heapMiB int64, explicit *int64, factor float64) int64 {
+	if explicit != nil {
+		return max(*explicit, 0)
+	}
+	v := factor * float64(heapMiB)
+	switch {
+	case !(v > MinMemoryOverheadMiB): // also NaN
+		return MinMemoryOverheadMiB
+	case v >= math.MaxInt64/2:
+		return math.MaxInt64 / 2
+	}
+	return int64(v)
+}
+
+// ContainerMemoryMiB returns heap plus overhead (see MemoryOverheadMiB), in
+// MiB. The sum saturates instead of overflowing.
+//
+//	512 → 896    4096 → 4505    1024 with explicit 512 → 1536
+func ContainerMemoryMiB(heapMiB int64, explicit *int64, factor float64) int64 {
+	o := MemoryOverheadMiB(heapMiB, explicit, factor)
+	if heapMiB > math.MaxInt64-o {
+		return math.MaxInt64
+	}
+	return heapMiB + o
 }

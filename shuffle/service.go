@@ -3,6 +3,7 @@ package shuffle
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -14,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
@@ -186,8 +188,6 @@ func (s *Service) Close() error {
 	return s.registry.Close()
 }
 
-func (s *Service) releaseChunk() { s.inFlight.Add(-1) }
-
 // acceptPause is how long to wait if the process has no file descriptors left.
 const acceptPause = 50 * time.Millisecond
 
@@ -277,4 +277,32 @@ func (s *Service) Ready() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return !s.closed
+}
+
+// Handler serves GET /healthz (200, or 503 once the service is stopping, with a
+// JSON body) and GET /metrics for Prometheus.
+func (s *Service) Handler() http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /healthz", s.health)
+	mux.Handle("GET /metrics", promhttp.HandlerFor(s.metrics.registry, promhttp.HandlerOpts{}))
+	return mux
+}
+
+func (s *Service) health(w http.ResponseWriter, _ *http.Request) {
+	apps, executors := s.registry.Counts()
+	status, code := "ok", http.StatusOK
+	if !s.Ready() {
+		status, code = "stopping", http.StatusServiceUnavailable
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(code)
+	_ = json.NewEncoder(w).Encode(map[string]any{"status": status, "addr": s.Addr().String(),
+		"apps": apps, "executors": executors, "connections": s.connections()})
+}
+
+func (s *Service) serveHTTP(ctx context.Context) error {
+	server := &http.Server{Handler: s.Handler(), ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 10 * time.Second,
+		WriteTimeout: 30 * time.Second, IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10}
+	defer context.AfterFunc(ctx, func() { server.Close() })()
+	return server.Serve(s.web)
 }

@@ -3,7 +3,6 @@ package agent
 import (
 	"cmp"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"log/slog"
 	"strconv"
@@ -13,28 +12,6 @@ import (
 	mesostime "github.com/mesos/mesos-go/api/v1/lib/time"
 
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
-)
-
-// Errors returned by Client.Run or the calls.
-var (
-	// ErrConfig: the configuration, or the environment from which it was read,
-	// is not what a Mesos agent gives an executor.
-	ErrConfig = errors.New("invalid executor configuration")
-	// ErrAgentLost: the connection to the agent ended and the framework does not
-	// checkpoint, or the agent did not come back within the recovery timeout.
-	// Mesos considers the executor's tasks lost: kill them, then exit.
-	ErrAgentLost = errors.New("the Mesos agent is lost")
-	// ErrUnknown: the agent does not know this executor, or no longer does. Kill
-	// its tasks, then exit.
-	ErrUnknown = errors.New("the Mesos agent does not know this executor")
-	// ErrRefused: the agent considers a call invalid. This indicates a bug in the executor.
-	ErrRefused = errors.New("the Mesos agent refuses the executor's call")
-	// ErrDone: the client is not running, so nothing can be sent.
-	ErrDone = errors.New("the executor client has ended")
-	// ErrUsed: Run was called twice. Create another Client.
-	ErrUsed = errors.New("an executor client can run only once")
-	// ErrStatusSize: a status is larger than MaxStatusBytes.
-	ErrStatusSize = errors.New("task status too large")
 )
 
 // MaxStatusBytes limits one encoded task status to 4 MiB. Only its data and

@@ -7,7 +7,6 @@ import (
 	"io"
 	"mime"
 	"net/http"
-	"strings"
 	"sync"
 	"time"
 
@@ -20,11 +19,6 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/internal/wire"
-)
-
-var (
-	errAgentStream = errors.New("the agent closed the event stream")
-	errNoAnswer    = errors.New("no response within the call timeout")
 )
 
 // session is one subscription, from SUBSCRIBE to the end of the stream.
@@ -205,26 +199,4 @@ func (s *session) idle(d time.Duration) {
 	case <-s.client.outbox.wake:
 	case <-time.After(d):
 	}
-}
-
-// refusal maps the agent's response to an error. The texts come from the v1
-// executor API in Mesos 1.x (slave/http.cpp).
-func refusal(status int, text string) error {
-	switch {
-	case status == http.StatusUnauthorized:
-		return mesosutil.ErrUnauthorized
-	case status == http.StatusNotFound: // a starting agent listens before its routes are installed
-		return ErrAgentRecovering
-	case strings.Contains(text, "cannot be found"):
-		return ErrUnknown
-	case strings.Contains(text, "is not subscribed"):
-		return mesosutil.ErrStaleStream
-	case status == http.StatusForbidden && wire.BarsPrincipal(text):
-		return mesosutil.ErrUnauthorized
-	case status == http.StatusServiceUnavailable:
-		return ErrAgentRecovering
-	case status >= 500:
-		return mesosutil.ErrCallOutcomeUnknown
-	}
-	return ErrRefused
 }

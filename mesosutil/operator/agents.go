@@ -8,8 +8,11 @@ import (
 	"math"
 	"net"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
+
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
 // State says whether an agent can take tasks, and if not, why.
@@ -270,4 +273,23 @@ func (r *registryJSON) complete(agents []Agent, machines map[string]machine) []A
 		}
 	}
 	return agents
+}
+
+// Attribute restores the type of an attribute from its text, as Mesos does when an agent starts.
+func Attribute(name, text string) mesos.Attribute {
+	if number, err := strconv.ParseFloat(text, 64); err == nil {
+		return mesos.Attribute{Name: name, Type: mesos.SCALAR, Scalar: &mesos.Value_Scalar{Value: number}}
+	}
+	list, isRanges := strings.CutPrefix(text, "[")
+	if !isRanges {
+		return mesos.Attribute{Name: name, Type: mesos.TEXT, Text: &mesos.Value_Text{Value: text}}
+	}
+	ranges := &mesos.Value_Ranges{}
+	for item := range strings.SplitSeq(list, ",") {
+		var r mesos.Value_Range
+		if _, err := fmt.Sscanf(item, "%d-%d", &r.Begin, &r.End); err == nil {
+			ranges.Range = append(ranges.Range, r)
+		}
+	}
+	return mesos.Attribute{Name: name, Type: mesos.RANGES, Ranges: ranges}
 }

@@ -9,8 +9,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -88,4 +90,96 @@ func (c *Client) Call(ctx context.Context, target string, body []byte, into any)
 	}
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, 256))
 	return fmt.Errorf("responded %d: %s", resp.StatusCode, bytes.TrimSpace(text))
+}
+
+// Role is what a master knows about a role. The maps have scalar resources by name.
+type Role struct {
+	Name string
+	// Limit is the most that Mesos allocates to the role: the limit of its quota, or its reservations if those are
+	// larger. It lacks the resources that are unlimited.
+	Limit     map[string]float64
+	Allocated map[string]float64 // to tasks and executors, also of nested roles
+	// Exclusive means that a reservation or a guarantee keeps some resources from other roles.
+	Exclusive bool
+	// Guarantee is what the role's quota guarantees, and Consumed is what counts toward that: its reservations, and what
+	// it has been allocated besides. Mesos keeps the difference from other roles.
+	Guarantee, Consumed map[string]float64
+}
+
+// Covers reports whether a role is this one or is nested in it.
+func (r *Role) Covers(role string) bool { return role == r.Name || strings.HasPrefix(role, r.Name+"/") }
+
+// Roles returns the roles that the client's principal may view. It needs Mesos 1.9 or later.
+func (c *Client) Roles(ctx context.Context) ([]Role, error) {
+	master, err := c.Leader()
+	if err != nil {
+		return nil, err
+	}
+	var reply struct {
+		Roles []struct {
+			Name                string
+			Quota               struct{ Guarantee, Limit, Consumed map[string]float64 }
+			Allocated, Reserved map[string]float64
+		}
+	}
+	if err := c.Call(ctx, master+"/roles", nil, &reply); err != nil {
+		return nil, fmt.Errorf("the Mesos master: %w", err)
+	}
+	roles := make([]Role, len(reply.Roles))
+	for i, r := range reply.Roles {
+		for name, limit := range r.Quota.Limit {
+			r.Quota.Limit[name] = max(limit, r.Reserved[name])
+		}
+		roles[i] = Role{
+			Name: r.Name, Limit: r.Quota.Limit, Allocated: r.Allocated, Exclusive: len(r.Reserved)+len(r.Quota.Guarantee) > 0,
+			Guarantee: r.Quota.Guarantee, Consumed: r.Quota.Consumed,
+		}
+	}
+	return roles, nil
+}
+
+// Task is what a master knows about a task.
+type Task struct {
+	ID     string
+	Host   string            // of its agent; empty if the master does not list that
+	Labels map[string]string // if a key is repeated, the last value
+}
+
+// LiveTasks returns the tasks of a framework that have not ended and are reachable, in no particular order. Mesos
+// silently leaves out those that the client's principal may not view.
+func (c *Client) LiveTasks(ctx context.Context, frameworkID string) ([]Task, error) {
+	master, err := c.Leader()
+	if err != nil {
+		return nil, err
+	}
+	var reply struct {
+		Slaves []struct{ ID, Hostname string }
+		Tasks  []struct {
+			ID, State string
+			Framework string `json:"framework_id"`
+			Agent     string `json:"slave_id"`
+			Labels    []struct{ Key, Value string }
+		}
+	}
+	for _, path := range []string{fmt.Sprintf("/tasks?limit=%d&framework_id=%s", math.MaxInt32, url.QueryEscape(frameworkID)), "/slaves"} {
+		if err := c.Call(ctx, master+path, nil, &reply); err != nil {
+			return nil, fmt.Errorf("the Mesos master: %w", err)
+		}
+	}
+	hosts := make(map[string]string, len(reply.Slaves))
+	for _, a := range reply.Slaves {
+		hosts[a.ID] = a.Hostname
+	}
+	var tasks []Task
+	for _, t := range reply.Tasks {
+		if t.Framework != frameworkID || !slices.Contains([]string{"TASK_STAGING", "TASK_STARTING", "TASK_RUNNING", "TASK_KILLING"}, t.State) {
+			continue
+		}
+		labels := make(map[string]string, len(t.Labels))
+		for _, l := range t.Labels {
+			labels[l.Key] = l.Value
+		}
+		tasks = append(tasks, Task{ID: t.ID, Host: hosts[t.Agent], Labels: labels})
+	}
+	return tasks, nil
 }

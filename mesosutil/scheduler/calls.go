@@ -236,16 +236,6 @@ func (d *Client) begin(stale func(*subscription) string, take []string, call *sc
 	return s, nil
 }
 
-// live returns the current subscription, unless it is ending: after Teardown,
-// at the end of Run, or because the master is silent or has been replaced. The
-// caller holds mu.
-func (d *Client) live() *subscription {
-	if d.current != nil && d.current.ctx.Err() == nil {
-		return d.current
-	}
-	return nil
-}
-
 func (d *Client) refused(call *scheduler.Call, kind error, detail string) error {
 	d.metrics.calls.WithLabelValues(call.Type.String(), callOutcome(kind)).Inc()
 	return &mesosutil.CallError{Call: call.Type.String(), Kind: kind, Detail: detail}

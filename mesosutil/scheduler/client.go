@@ -276,3 +276,13 @@ func (d *Client) deliver(ctx context.Context, ev Event) bool {
 		return false
 	}
 }
+
+// live returns the current subscription, unless it is ending: after Teardown,
+// at the end of Run, or because the master is silent or has been replaced. The
+// caller holds mu.
+func (d *Client) live() *subscription {
+	if d.current != nil && d.current.ctx.Err() == nil {
+		return d.current
+	}
+	return nil
+}

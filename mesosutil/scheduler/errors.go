@@ -130,3 +130,14 @@ func terminal(err error) bool {
 	}
 	return false
 }
+
+func refusal(resp *http.Response) error {
+	text := wire.ErrorText(resp.Body)
+	if kind := subscribeRefusal(resp.StatusCode, text); kind != nil {
+		return fmt.Errorf("%w (HTTP %d): %s", kind, resp.StatusCode, text)
+	}
+	if resp.StatusCode == http.StatusServiceUnavailable {
+		return fmt.Errorf("%w: %s", ErrNoLeadingMaster, text)
+	}
+	return fmt.Errorf("HTTP %d: %s", resp.StatusCode, text)
+}

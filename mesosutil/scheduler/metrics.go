@@ -22,35 +22,6 @@ type metrics struct {
 	offersHeld    prometheus.Gauge
 }
 
-// anyGauge is 1 while its count is positive, and otherwise 0.
-type anyGauge struct {
-	prometheus.GaugeFunc
-	count atomic.Int64
-}
-
-func newAnyGauge(opts prometheus.GaugeOpts) *anyGauge {
-	g := new(anyGauge)
-	g.GaugeFunc = prometheus.NewGaugeFunc(opts, func() float64 { return float64(min(g.count.Load(), 1)) })
-	return g
-}
-
-// gaugeShare is what one client has added to the gauges.
-type gaugeShare struct{ subscribed, offers int }
-
-// updateGauges brings the client's share up to date. The caller must hold d.mu.
-func (d *Client) updateGauges() {
-	var now gaugeShare
-	if d.current != nil {
-		now.offers = len(d.current.offers)
-		if !d.cfg.Secondary {
-			now.subscribed = 1
-		}
-	}
-	d.metrics.subscribed.count.Add(int64(now.subscribed - d.share.subscribed))
-	d.metrics.offersHeld.Add(float64(now.offers - d.share.offers))
-	d.share = now
-}
-
 func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 	m := &metrics{
 		subscribed: newAnyGauge(prometheus.GaugeOpts{
@@ -117,4 +88,33 @@ func callOutcome(err error) string {
 		return "error"
 	}
 	return "accepted"
+}
+
+// anyGauge is 1 while its count is positive, and otherwise 0.
+type anyGauge struct {
+	prometheus.GaugeFunc
+	count atomic.Int64
+}
+
+func newAnyGauge(opts prometheus.GaugeOpts) *anyGauge {
+	g := new(anyGauge)
+	g.GaugeFunc = prometheus.NewGaugeFunc(opts, func() float64 { return float64(min(g.count.Load(), 1)) })
+	return g
+}
+
+// gaugeShare is what one client has added to the gauges.
+type gaugeShare struct{ subscribed, offers int }
+
+// updateGauges brings the client's share up to date. The caller must hold d.mu.
+func (d *Client) updateGauges() {
+	var now gaugeShare
+	if d.current != nil {
+		now.offers = len(d.current.offers)
+		if !d.cfg.Secondary {
+			now.subscribed = 1
+		}
+	}
+	d.metrics.subscribed.count.Add(int64(now.subscribed - d.share.subscribed))
+	d.metrics.offersHeld.Add(float64(now.offers - d.share.offers))
+	d.share = now
 }

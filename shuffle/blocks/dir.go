@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 
 	"golang.org/x/sys/unix"
 )
@@ -60,14 +59,4 @@ func openRoot(dir string, id DirID, allowed []string) (*os.Root, error) {
 		return nil, fmt.Errorf("%w: %.100q", ErrNotOurs, dir)
 	}
 	return rootOf(fd)
-}
-
-// CheckOwner returns an error if a directory belongs to a user other than uid. Root may register any
-// directory; -1 means that the user is unknown.
-func (l *Location) CheckOwner(uid int) error {
-	i := slices.IndexFunc(l.owners, func(o owner) bool { return o.uid != uid && o.uid >= 0 })
-	if uid > 0 && i >= 0 {
-		return fmt.Errorf("%w: %.100q belongs to user %d, and the executor runs as user %d", ErrBadLocation, l.Dirs[i], l.owners[i].uid, uid)
-	}
-	return nil
 }

@@ -97,6 +97,16 @@ func (l *Location) Overlaps(o *Location) bool {
 	return false
 }
 
+// CheckOwner returns an error if a directory belongs to a user other than uid. Root may register any
+// directory; -1 means that the user is unknown.
+func (l *Location) CheckOwner(uid int) error {
+	i := slices.IndexFunc(l.owners, func(o owner) bool { return o.uid != uid && o.uid >= 0 })
+	if uid > 0 && i >= 0 {
+		return fmt.Errorf("%w: %.100q belongs to user %d, and the executor runs as user %d", ErrBadLocation, l.Dirs[i], l.owners[i].uid, uid)
+	}
+	return nil
+}
+
 // Find returns the local dir of the file called name, and the path within it
 // (ExecutorDiskUtils.getFilePath in Spark).
 func (l *Location) Find(name string) (dir, rel string) {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"regexp"
 	"strconv"
 )
 
@@ -73,7 +72,3 @@ func shuffleFile(shuffle int32, mapID int64, suffix string) string {
 	p = strconv.AppendInt(append(p, '_'), mapID, 10)
 	return string(append(append(p, "_0."...), suffix...))
 }
-
-// removable matches what RemoveBlocks may name: plain file names that cannot
-// form a path.
-var removable = regexp.MustCompile(`^(shuffle|rdd|broadcast|taskresult|input|temp|test)[A-Za-z]*[_-][A-Za-z0-9_.\-]{1,200}$`)

@@ -138,3 +138,7 @@ func removeEntries(root *os.Root, dir string, remove func(fs.DirEntry) error) er
 		}
 	}
 }
+
+// removable matches what RemoveBlocks may name: plain file names that cannot
+// form a path.
+var removable = regexp.MustCompile(`^(shuffle|rdd|broadcast|taskresult|input|temp|test)[A-Za-z]*[_-][A-Za-z0-9_.\-]{1,200}$`)

@@ -334,59 +334,6 @@ func (r *Registry) RegisterDriver(appID string, timeoutMs int64) (known bool, er
 	return known, nil
 }
 
-func (a *app) heartbeat(now time.Time) {
-	a.heard, a.lastHeartbeat = true, now
-	a.active.Store(now.UnixNano())
-}
-
-// Heartbeat records a driver's heartbeat. It returns false if the driver never
-// registered.
-func (r *Registry) Heartbeat(appID string) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	a := r.apps[appID]
-	if a == nil {
-		return false
-	}
-	a.heartbeat(r.now())
-	return a.driver
-}
-
-// Expired returns the sorted ids of the applications to remove now.
-func (r *Registry) Expired() []string {
-	now := r.now()
-	r.mu.RLock()
-	defer r.mu.RUnlock()
-	var out []string
-	for id, a := range r.apps {
-		if r.expired(a, now) {
-			out = append(out, id)
-		}
-	}
-	slices.Sort(out)
-	return out
-}
-
-func (r *Registry) expired(a *app, now time.Time) bool {
-	if a.driver && a.heard {
-		return now.Sub(a.lastHeartbeat) > a.timeout
-	}
-	if !r.canBeOrphaned(a) {
-		return false
-	}
-	limit := max(r.cfg.OrphanTimeout, a.timeout)
-	// The last heartbeats before a crash may not have been saved, so the driver gets time to reconnect.
-	// That time adds up across restarts too.
-	overdue, grace := a.silence(now)-limit, min(a.timeout, limit/10)
-	return overdue > 0 && max(overdue, now.Sub(r.opened)) >= grace
-}
-
-func (r *Registry) canBeOrphaned(a *app) bool {
-	return r.cfg.OrphanTimeout > 0 && (a.driver || r.cfg.OrphanUnregistered)
-}
-
-func (a *app) silence(now time.Time) time.Duration { return now.Sub(time.Unix(0, a.active.Load())) }
-
 // Counts returns the number of applications and of executors.
 func (r *Registry) Counts() (apps, executors int) {
 	r.mu.RLock()

@@ -1,6 +1,8 @@
 package wire
 
-import "fmt"
+import (
+	"fmt"
+)
 
 // Tag is the first byte of a message, its type.
 type Tag int8
@@ -265,3 +267,73 @@ func (m DiagnoseCorruption) append(p []byte) []byte {
 
 func (m CorruptionCause) append(p []byte) []byte { return append(p, byte(m.Cause)) }
 func (m Unsupported) append(p []byte) []byte     { return append(p, m.Fields...) }
+
+func decodeFetch(d *decoder) FetchShuffleBlocks {
+	m := FetchShuffleBlocks{AppID: d.string("app id"), ExecID: d.string("executor id"),
+		ShuffleID: d.i32("shuffle"), MapIDs: d.i64s("map ids")}
+	k := d.count(4, "reduce id lists")
+	if d.err == nil && k != len(m.MapIDs) {
+		d.fail("%d map ids but %d reduce id lists", len(m.MapIDs), k)
+	}
+	if d.err != nil {
+		return m
+	}
+	m.ReduceCounts = make([]int32, 0, k)
+	m.ReduceIDs = make([]int32, 0, (len(d.p)-4*k)/4) // exact if the frame is well-formed
+	for i := 0; i < k && d.err == nil; i++ {
+		n := d.count(4, "reduce ids")
+		m.ReduceIDs = d.appendI32s(m.ReduceIDs, n, "reduce ids")
+		m.ReduceCounts = append(m.ReduceCounts, int32(n))
+	}
+	m.Batch = d.bool("batch flag")
+	return m
+}
+
+func (m FetchShuffleBlocks) append(p []byte) []byte {
+	p = appendI32(appendString(appendString(p, m.AppID), m.ExecID), m.ShuffleID)
+	p = appendI32(p, int32(len(m.MapIDs)))
+	for _, id := range m.MapIDs {
+		p = appendI64(p, id)
+	}
+	p = appendI32(p, int32(len(m.ReduceCounts)))
+	rest := m.ReduceIDs
+	for _, n := range m.ReduceCounts {
+		p = appendI32s(p, rest[:n])
+		rest = rest[n:]
+	}
+	return appendBool(p, m.Batch)
+}
+
+func decodeLocalDirs(d *decoder) LocalDirs {
+	m := LocalDirs{ExecIDs: d.strings("executor ids")}
+	counts := d.i32s("directory counts")
+	dirs := d.strings("directories")
+	if d.err == nil && len(counts) != len(m.ExecIDs) {
+		d.fail("%d executors but %d directory counts", len(m.ExecIDs), len(counts))
+	}
+	for _, n := range counts {
+		if d.err != nil || n < 0 || int(n) > len(dirs) {
+			d.fail("directory counts do not match the directories")
+			return m
+		}
+		m.Dirs = append(m.Dirs, dirs[:n])
+		dirs = dirs[n:]
+	}
+	return m
+}
+
+func (m LocalDirs) append(p []byte) []byte {
+	p = appendI32(appendStrings(p, m.ExecIDs), int32(len(m.Dirs)))
+	total := 0
+	for _, dirs := range m.Dirs {
+		p = appendI32(p, int32(len(dirs)))
+		total += len(dirs)
+	}
+	p = appendI32(p, int32(total))
+	for _, dirs := range m.Dirs {
+		for _, dir := range dirs {
+			p = appendString(p, dir)
+		}
+	}
+	return p
+}

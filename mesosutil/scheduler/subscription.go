@@ -134,17 +134,6 @@ func (d *Client) subscribeAt(ctx context.Context, endpoint string, call *schedul
 	return nil, "", refusal(resp)
 }
 
-func refusal(resp *http.Response) error {
-	text := wire.ErrorText(resp.Body)
-	if kind := subscribeRefusal(resp.StatusCode, text); kind != nil {
-		return fmt.Errorf("%w (HTTP %d): %s", kind, resp.StatusCode, text)
-	}
-	if resp.StatusCode == http.StatusServiceUnavailable {
-		return fmt.Errorf("%w: %s", ErrNoLeadingMaster, text)
-	}
-	return fmt.Errorf("HTTP %d: %s", resp.StatusCode, text)
-}
-
 // subscribeCall sets the framework ID in both the call and the FrameworkInfo, regardless
 // of the failover timeout (mesos-go's controller omits the ID if the timeout is 0).
 func (d *Client) subscribeCall() *scheduler.Call {

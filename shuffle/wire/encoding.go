@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"iter"
 	"unicode/utf8"
 )
 
@@ -153,4 +154,52 @@ func appendI32s(p []byte, vs []int32) []byte {
 		p = appendI32(p, v)
 	}
 	return p
+}
+
+// StringList is an array of strings in encoded form. A request can name a
+// hundred thousand blocks; iterating over the encoded form takes no extra
+// memory.
+type StringList struct {
+	n   int
+	raw []byte
+}
+
+// NewStringList encodes ss.
+func NewStringList(ss ...string) StringList {
+	l := StringList{n: len(ss)}
+	for _, s := range ss {
+		l.raw = appendString(l.raw, s)
+	}
+	return l
+}
+
+// Len returns the number of strings.
+func (l StringList) Len() int { return l.n }
+
+// All iterates over the bytes of the strings. They are valid as long as the
+// buffer from which the list was decoded.
+func (l StringList) All() iter.Seq2[int, []byte] {
+	return func(yield func(int, []byte) bool) {
+		p := l.raw
+		for i := range l.n {
+			n := int(binary.BigEndian.Uint32(p))
+			if !yield(i, p[4:4+n]) {
+				return
+			}
+			p = p[4+n:]
+		}
+	}
+}
+
+// stringList checks the length of every element once, so that All need not.
+func (d *decoder) stringList(what string) StringList {
+	n := d.count(4, what)
+	start := d.p
+	for i := 0; i < n && d.err == nil; i++ {
+		d.bytes(what)
+	}
+	if d.err != nil {
+		return StringList{}
+	}
+	return StringList{n: n, raw: start[:len(start)-len(d.p)]}
 }

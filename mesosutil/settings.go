@@ -6,6 +6,50 @@ import (
 	"strings"
 )
 
+// Lookup returns the value of a Spark property and whether it is set. Functions
+// that read several properties take a Lookup, so that they depend on no
+// configuration type. MapLookup adapts a plain map.
+type Lookup func(key string) (value string, ok bool)
+
+// MapLookup reads properties from m, which must not change while it is used.
+func MapLookup(m map[string]string) Lookup {
+	return func(key string) (string, bool) {
+		v, ok := m[key]
+		return v, ok
+	}
+}
+
+// SplitList splits a Spark list property as Spark 3 does: at commas, trimming
+// each item and dropping blank ones. It returns nil if nothing is left.
+//
+//	list := item ("," item)*
+func SplitList(text string) []string {
+	var out []string
+	for item := range strings.SplitSeq(text, ",") {
+		if item = strings.TrimSpace(item); item != "" {
+			out = append(out, item)
+		}
+	}
+	return out
+}
+
+// FrameworkIDKey is the property in which a dispatcher gives a driver the framework id to
+// register with.
+const FrameworkIDKey = "spark.mesos.driver.frameworkId"
+
+// WithoutFrameworkID returns a copy of conf without FrameworkIDKey. Call it after the first
+// registration, so that a second application in the same process does not take over the id of the
+// first. The backends and the plug-in add a number to the id instead.
+func WithoutFrameworkID(conf map[string]string) map[string]string {
+	out := make(map[string]string, len(conf))
+	for k, v := range conf {
+		if k != FrameworkIDKey {
+			out[k] = v
+		}
+	}
+	return out
+}
+
 // MaxSettingLength is the maximum size, in bytes, of one textual setting (a
 // complete constraint string, label list, volume list …). Longer text is
 // refused with a *ParseError, so that a single property cannot use up a
@@ -66,33 +110,6 @@ func checkLength(kind, text string) error {
 		Item:   "",
 		Reason: fmt.Sprintf("the text has %d bytes, at most %d are allowed", len(text), MaxSettingLength),
 	}
-}
-
-// Lookup returns the value of a Spark property and whether it is set. Functions
-// that read several properties take a Lookup, so that they depend on no
-// configuration type. MapLookup adapts a plain map.
-type Lookup func(key string) (value string, ok bool)
-
-// MapLookup reads properties from m, which must not change while it is used.
-func MapLookup(m map[string]string) Lookup {
-	return func(key string) (string, bool) {
-		v, ok := m[key]
-		return v, ok
-	}
-}
-
-// SplitList splits a Spark list property as Spark 3 does: at commas, trimming
-// each item and dropping blank ones. It returns nil if nothing is left.
-//
-//	list := item ("," item)*
-func SplitList(text string) []string {
-	var out []string
-	for item := range strings.SplitSeq(text, ",") {
-		if item = strings.TrimSpace(item); item != "" {
-			out = append(out, item)
-		}
-	}
-	return out
 }
 
 // parseItems applies parse to each item. It returns the valid results and the

@@ -1,10 +1,27 @@
 package mesosutil
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 )
+
+// Codec is the encoding of messages on the wire.
+type Codec string
+
+// The codecs of Mesos. Protobuf is the default; JSON is readable in tcpdump.
+const (
+	CodecProtobuf Codec = "protobuf"
+	CodecJSON     Codec = "json"
+)
+
+// Dialer connects to a host:port over another network than TCP, such as that of a test in virtual time.
+// Every raftstore.Transport is one.
+type Dialer interface {
+	Dial(ctx context.Context, addr string) (net.Conn, error)
+}
 
 // Kinds of CallError, to be checked with errors.Is.
 var (

@@ -65,19 +65,20 @@ func DeclineText(offer *mesos.Offer, reason string, refuse *time.Duration) strin
 	return b.String()
 }
 
-// FrameworkIDKey is the property in which a dispatcher gives a driver the framework id to
-// register with.
-const FrameworkIDKey = "spark.mesos.driver.frameworkId"
+// MaintenanceNotice is how long before its maintenance an agent stops getting new work.
+const MaintenanceNotice = time.Hour
 
-// WithoutFrameworkID returns a copy of conf without FrameworkIDKey. Call it after the first
-// registration, so that a second application in the same process does not take over the id of the
-// first. The backends and the plug-in add a number to the id instead.
-func WithoutFrameworkID(conf map[string]string) map[string]string {
-	out := make(map[string]string, len(conf))
-	for k, v := range conf {
-		if k != FrameworkIDKey {
-			out[k] = v
-		}
+// InMaintenance reports whether an agent with this unavailability should get no new
+// work: from MaintenanceNotice before its maintenance begins until that ends. If
+// operators forget to remove a schedule, its agents are used again.
+func InMaintenance(u *mesos.Unavailability, now time.Time) bool {
+	if u == nil {
+		return false
 	}
-	return out
+	begin := MaintenanceStart(u)
+	return !now.Before(begin.Add(-MaintenanceNotice)) &&
+		(u.Duration == nil || now.Before(begin.Add(time.Duration(u.Duration.Nanoseconds))))
 }
+
+// MaintenanceStart returns when an unavailability begins.
+func MaintenanceStart(u *mesos.Unavailability) time.Time { return time.Unix(0, u.Start.Nanoseconds) }
