@@ -1,5 +1,8 @@
-// Command ha-dispatcher is Spark's cluster dispatcher for Mesos, replicated over
-// several nodes. See `ha-dispatcher help` and docs/.
+// Command ha-dispatcher is Spark's cluster dispatcher for Mesos, replicated over several nodes. The same program runs
+// a node and serves as its client. See 'ha-dispatcher help' and docs/.
+//
+// This package only assembles the commands. They are implemented in the packages jobs, schedules, admin, servers and
+// dev, on top of package cli.
 package main
 
 import (
@@ -21,7 +24,7 @@ import (
 )
 
 func main() {
-	if version == declaredVersion {
+	if version == declaredVersion { // the Makefile has not set a more exact version
 		info, _ := debug.ReadBuildInfo()
 		version = versionOf(declaredVersion, info)
 	}
@@ -30,8 +33,8 @@ func main() {
 	os.Exit(run(ctx, os.Args[1:], os.Stderr))
 }
 
-// stopSignals stop the program gracefully. SIGHUP is one of them, as for a JVM,
-// unless nohup ignores it.
+// stopSignals returns the signals that stop the program gracefully. As for a JVM, SIGHUP is one of them, unless the
+// process was started with it ignored, as by nohup.
 func stopSignals() []os.Signal {
 	all := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if !signal.Ignored(syscall.SIGHUP) {
@@ -40,14 +43,15 @@ func stopSignals() []os.Signal {
 	return all
 }
 
+// run runs the command line args, and returns its exit code.
 func run(ctx context.Context, args []string, stderr io.Writer) int {
 	return cli.Run(ctx, newRoot, servers.UpgradeLegacyArgs(args), stderr)
 }
 
 //go:generate go test -run ^TestReferenceIsUpToDate$ -update .
 
-// newRoot returns the whole tree of commands. To add a command, list it in the commands.go of its package, and in a
-// group of the help below.
+// newRoot returns a new tree of all commands. To add a top-level command, list it in the commands.go of its package,
+// and in one of the help's groups below.
 func newRoot() *cobra.Command {
 	root := &cobra.Command{
 		Use:     "ha-dispatcher",

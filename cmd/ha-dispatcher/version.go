@@ -18,15 +18,16 @@ import (
 // Between releases it ends in "~dev", which Debian and RPM sort before the release itself.
 const declaredVersion = "0.8.0~dev"
 
-// version is what the program reports. The Makefile sets it; otherwise main calls versionOf.
+// version is the version that the program reports. The Makefile sets it at link time. Otherwise, main derives it with
+// versionOf.
 var version = declaredVersion
 
 // pseudoVersion matches the version that Go gives an untagged commit, and captures the short hash.
 var pseudoVersion = regexp.MustCompile(`\d{14}-([0-9a-f]{7})[0-9a-f]{5}`)
 
-// versionOf adds to the declared version what Go has recorded about the build, in the Makefile's
-// format: the commit of a development version, and "+dirty" if there were uncommitted changes.
-// Both 'go install …@COMMIT' and 'go build' in a Git checkout record this. info may be nil.
+// versionOf adds to the declared version what Go has recorded about the build, in the Makefile's format: the commit of
+// a development version, and "+dirty" if there were uncommitted changes. Both 'go install …@COMMIT' and 'go build' in a
+// Git checkout record this. info may be nil.
 func versionOf(declared string, info *debug.BuildInfo) string {
 	if info == nil {
 		return declared
@@ -41,6 +42,8 @@ func versionOf(declared string, info *debug.BuildInfo) string {
 	return full
 }
 
+// newVersion returns the 'version' command. It also prints the command set and the snapshot format that this release
+// supports.
 func newVersion() *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
@@ -54,7 +57,8 @@ func newVersion() *cobra.Command {
 					"version": version, "go": runtime.Version(), "commands": fsm.CommandVersion, "snapshot": fsm.SnapshotVersion,
 				})
 			}
-			fmt.Printf("ha-dispatcher %s (%s; command set %d, snapshot format %d)\n", version, runtime.Version(), fsm.CommandVersion, fsm.SnapshotVersion)
+			fmt.Printf("ha-dispatcher %s (%s; command set %d, snapshot format %d)\n",
+				version, runtime.Version(), fsm.CommandVersion, fsm.SnapshotVersion)
 			return nil
 		},
 	}

@@ -19,6 +19,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
+// maxAgentsPerPage is the largest number of agents that a node returns in one response.
+const maxAgentsPerPage = 1000
+
+// newAgents returns the 'agents' command.
 func newAgents() *cobra.Command {
 	var cf cli.ClientFlags
 	var o client.AgentOptions
@@ -46,7 +50,7 @@ reserved for other roles do not count as free.`,
 				return cli.UsageError("--output %s: must be wide; --json prints everything", output)
 			}
 			return cli.WithClient(&cf, func(cl *client.Client) error {
-				list, err := agents(c.Context(), cl, o, limit)
+				list, err := listAgents(c.Context(), cl, o, limit)
 				if err != nil {
 					return err
 				}
@@ -57,6 +61,7 @@ reserved for other roles do not count as free.`,
 			})
 		},
 	}
+
 	cf.Register(c)
 	fl := c.Flags()
 	fl.StringSliceVar(&o.States, "state", nil, "only agents in these states, such as DRAINING,UNREACHABLE")
@@ -71,13 +76,14 @@ reserved for other roles do not count as free.`,
 	return cli.Lenient(c)
 }
 
-// agents returns the first agents that match; limit 0 means all.
-func agents(ctx context.Context, c *client.Client, o client.AgentOptions, limit int) (*api.AgentList, error) {
+// listAgents returns the first limit agents that match o, or all of them if limit is 0. It joins the pages into one
+// list, whose totals are those of the first page.
+func listAgents(ctx context.Context, c *client.Client, o client.AgentOptions, limit int) (*api.AgentList, error) {
 	var all *api.AgentList
 	for {
-		o.Limit = 1000
+		o.Limit = maxAgentsPerPage
 		if limit > 0 {
-			o.Limit = min(limit, 1000)
+			o.Limit = min(limit, maxAgentsPerPage)
 		}
 		page, err := c.Agents(ctx, o)
 		if err != nil {
@@ -89,7 +95,8 @@ func agents(ctx context.Context, c *client.Client, o client.AgentOptions, limit 
 			all.Agents = append(all.Agents, page.Agents...)
 		}
 		if limit > 0 {
-			if limit -= len(page.Agents); limit <= 0 {
+			limit -= len(page.Agents)
+			if limit <= 0 { // the last page has -limit agents too many
 				all.Agents, all.NextCursor = all.Agents[:len(all.Agents)+limit], page.NextCursor
 				return all, nil
 			}
@@ -101,6 +108,7 @@ func agents(ctx context.Context, c *client.Client, o client.AgentOptions, limit 
 	}
 }
 
+// agentsProblem explains why list is incomplete, and what it is based on instead.
 func agentsProblem(list *api.AgentList) string {
 	text := "incomplete information from Mesos: " + list.Problem + "; "
 	if list.FromLog {
@@ -109,34 +117,37 @@ func agentsProblem(list *api.AgentList) string {
 	return text + "the figures are from " + list.AsOf.Local().Format(time.DateTime)
 }
 
+// writeAgents writes a table with one row for each agent, and a last row with the totals of all that match.
 func writeAgents(w io.Writer, list *api.AgentList, wide bool) {
 	header := "HOST\tSTATE\tFREE CORES\tOF\tOTHERS\tFREE MIB\tOF\tOTHERS\tRUNS\tNOTES"
 	if wide {
 		header += "\tATTRIBUTES\tID\tDRIVERS AND EXECUTORS"
 	}
 	fmt.Fprintln(w, header)
-	on := make(map[string]int)
+	agentsOnHost := make(map[string]int)
 	for i := range list.Agents {
-		on[list.Agents[i].Host]++
+		agentsOnHost[list.Agents[i].Host]++
 	}
 	for i := range list.Agents {
 		a := &list.Agents[i]
 		name := cmp.Or(a.Host, a.ID)
-		if a.Host != "" && on[a.Host] > 1 { // ids end with -S and a number
+		// Tell agents on the same host apart by the end of their IDs, which is S and a number.
+		if a.Host != "" && agentsOnHost[a.Host] > 1 {
 			name += " (" + a.ID[strings.LastIndex(a.ID, "-")+1:] + ")"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s", cli.Plain(name), a.State, figures(a.Resources),
+		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s", cli.Plain(name), a.State, resourceCells(a.Resources),
 			len(a.Drivers)+len(a.Executors), cli.Plain(agentNotes(a)))
 		if wide {
 			fmt.Fprintf(w, "\t%s\t%s\t%s", cli.Plain(agentAttributes(a)), cmp.Or(a.ID, "-"), tasksOn(a))
 		}
 		fmt.Fprintln(w)
 	}
-	fmt.Fprintf(w, "%d of %d\tagents\t%s\t\t\n", len(list.Agents), list.Matching, figures(list.Resources))
+	fmt.Fprintf(w, "%d of %d\tagents\t%s\t\t\n", len(list.Agents), list.Matching, resourceCells(list.Resources))
 }
 
-// figures formats the table's six resource columns: three each for cpus and mem.
-func figures(all []api.AgentResource) string {
+// resourceCells formats the table's six resource cells: what is free, the total, and what other frameworks use, first
+// for cpus and then for mem.
+func resourceCells(all []api.AgentResource) string {
 	var columns []string
 	for _, name := range []string{"cpus", "mem"} {
 		i := slices.IndexFunc(all, func(r api.AgentResource) bool { return r.Name == name })
@@ -151,6 +162,8 @@ func figures(all []api.AgentResource) string {
 	return strings.Join(columns, "\t")
 }
 
+// agentNotes returns the NOTES cell of an agent: its reservations, GPUs, maintenance and exclusions, and since when it
+// has not been active.
 func agentNotes(a *api.Agent) string {
 	var notes []string
 	for _, r := range a.Reserved {
@@ -173,6 +186,8 @@ func agentNotes(a *api.Agent) string {
 	return strings.Join(notes, "; ")
 }
 
+// agentAttributes formats the attributes of an agent as Mesos does, such as "os:debian;rack:b", or as "-" if it has
+// none.
 func agentAttributes(a *api.Agent) string {
 	var out []string
 	for _, name := range slices.Sorted(maps.Keys(a.Attributes)) {
@@ -181,6 +196,7 @@ func agentAttributes(a *api.Agent) string {
 	return cmp.Or(strings.Join(out, ";"), "-")
 }
 
+// tasksOn lists the IDs of the drivers and executors on an agent, or returns "-". An executor appears as APP/ID.
 func tasksOn(a *api.Agent) string {
 	var out []string
 	for _, t := range slices.Concat(a.Drivers, a.Executors) {
@@ -192,6 +208,8 @@ func tasksOn(a *api.Agent) string {
 	return cmp.Or(strings.Join(out, ","), "-")
 }
 
+// agentHosts returns the shell completions for --search: the hosts that start with word, each with its state as the
+// description.
 func agentHosts(ctx context.Context, c *client.Client, word string) (hosts []string) {
 	list, err := c.Agents(ctx, client.AgentOptions{Text: word, Limit: 100})
 	if err != nil {

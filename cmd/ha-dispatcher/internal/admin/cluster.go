@@ -8,7 +8,6 @@ import (
 	"io"
 	"os"
 	"slices"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -21,7 +20,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// newCluster returns the commands for operating the nodes.
+// This file has the 'cluster' command, its subcommands 'members' and 'events', and the way in which all its subcommands
+// choose a server.
+
+// newCluster returns the 'cluster' command, whose subcommands operate the nodes.
 func newCluster() *cobra.Command {
 	c := &cobra.Command{Use: "cluster", Short: "Inspect and change the cluster"}
 	c.AddCommand(newMembers(), newHealth(), newVerify(), newClusterEvents(), newJoin(), newRemove(), newTransfer(), newSnapshot())
@@ -32,6 +34,8 @@ func newCluster() *cobra.Command {
 	return c
 }
 
+// newMembers returns the 'cluster members' command. With --offline, it reads the data directory of a stopped node
+// instead of asking a server.
 func newMembers() *cobra.Command {
 	var cf cli.ClientFlags
 	var offline, keyFile string
@@ -45,7 +49,8 @@ func newMembers() *cobra.Command {
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if offline != "" {
-				return explain(stoppedNode(c, offline, keyFile).Inspect(func(info raftstore.Info) error { return printOffline(info, cf.JSON) }))
+				show := func(info raftstore.Info) error { return printOffline(info, cf.JSON) }
+				return explain(stoppedNode(c, offline, keyFile).Inspect(show))
 			}
 			return withCluster(c.Context(), &cf, func(cl *client.Client) error {
 				out, err := cl.Cluster(c.Context())
@@ -59,14 +64,17 @@ func newMembers() *cobra.Command {
 			})
 		},
 	}
+
 	cf.Register(c)
 	c.Flags().StringVar(&offline, "offline", "", "read the data directory of this stopped node instead of asking a server")
 	registerKeyFile(c, &keyFile)
 	return cli.Lenient(c)
 }
 
+// printMembers prints a table with one row for each node. Its last column has the node's problem, or else an expired
+// certificate, or else a warning.
 func printMembers(c *api.Cluster) error {
-	w := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', 0)
+	w := cli.NewTable(os.Stdout)
 	fmt.Fprintln(w, "ID\tROLE\tHEALTHY\tRAFT\tREST\tVERSION\tPROBLEM")
 	view := node.ViewOf(c)
 	for i, n := range c.Nodes {
@@ -85,15 +93,19 @@ func printMembers(c *api.Cluster) error {
 		fmt.Println("\nproblem:", c.Problem)
 	}
 	for _, cert := range c.Certificates {
-		if cert.Warning != "" { // not on stdout, where scripts expect one line per node
+		// Keep warnings off standard output, where scripts expect one line for each node.
+		if cert.Warning != "" {
 			fmt.Fprintln(os.Stderr, "warning:", cli.Plain(cert.Node+": "+cert.Warning))
 		}
 	}
 	return nil
 }
 
+// hasExpired reports whether the server has warned about a certificate, and the certificate has expired by this
+// machine's clock.
 func hasExpired(c api.Certificate) bool { return c.Warning != "" && time.Now().After(c.Expires) }
 
+// newClusterEvents returns the 'cluster events' command, which prints the cluster's journal.
 func newClusterEvents() *cobra.Command {
 	var output string
 	c := clusterCommand("events", "Show recent cluster events", cobra.NoArgs,
@@ -123,7 +135,8 @@ This works without a leader.`
 	return cli.Lenient(c)
 }
 
-// withCluster is cli.WithClient for a command that must know which cluster it works on.
+// withCluster is like cli.WithClient, for a command that must know which cluster it works on. It first asks all
+// servers, and fails if they belong to different clusters, as they can after a recovery. See chooseServers.
 func withCluster(ctx context.Context, cf *cli.ClientFlags, do func(*client.Client) error) error {
 	cfg, err := cf.Config()
 	if err != nil {
@@ -140,7 +153,7 @@ func withCluster(ctx context.Context, cf *cli.ClientFlags, do func(*client.Clien
 	return cli.Explain(do(c))
 }
 
-// clusterCommand is cli.ClientCommand with withCluster.
+// clusterCommand is like cli.ClientCommand, but connects with withCluster.
 func clusterCommand(use, short string, args cobra.PositionalArgs, do cli.Action) *cobra.Command {
 	var cf cli.ClientFlags
 	c := &cobra.Command{Use: use, Short: short, Args: args, RunE: func(c *cobra.Command, args []string) error {
@@ -150,7 +163,8 @@ func clusterCommand(use, short string, args cobra.PositionalArgs, do cli.Action)
 	return c
 }
 
-// chooseServers returns the servers to try, in order.
+// chooseServers returns the servers of cfg in the order in which to try them, with the best suited first. It fails if
+// those that respond belong to several clusters. A single server is returned without being asked.
 func chooseServers(ctx context.Context, cfg client.Config) (servers []string, _ error) {
 	all, err := cli.NewClient(cfg)
 	if err != nil || len(cfg.Servers) == 1 {
@@ -158,14 +172,15 @@ func chooseServers(ctx context.Context, cfg client.Config) (servers []string, _ 
 	}
 	defer all.Close()
 	ask := func(ctx context.Context, server string) (*api.Cluster, nodeadmin.View, error) {
-		return askOnce(ctx, cfg, server)
+		return fetchCluster(ctx, cfg, server)
 	}
-	answers, err := nodeadmin.Choose(ctx, cfg.Servers, ask)
+	responses, err := nodeadmin.Choose(ctx, cfg.Servers, ask)
 	if errors.As(err, new(nodeadmin.NoAnswerError)) {
-		if _, err := all.Cluster(ctx); err != nil { // waits for a server, or says why that is of no use
+		// No server has responded. Let the client retry until one does, or explain why that is of no use.
+		if _, err := all.Cluster(ctx); err != nil {
 			return nil, err
 		}
-		answers, err = nodeadmin.Choose(ctx, cfg.Servers, ask)
+		responses, err = nodeadmin.Choose(ctx, cfg.Servers, ask)
 	}
 	if errors.As(err, new(nodeadmin.NoAnswerError)) {
 		return nil, fmt.Errorf("%w: %w", client.ErrUnavailable, err)
@@ -173,19 +188,21 @@ func chooseServers(ctx context.Context, cfg client.Config) (servers []string, _ 
 	if err != nil {
 		return nil, err
 	}
-	for _, a := range answers {
+	for _, a := range responses {
 		servers = append(servers, a.Server)
 	}
-	for _, server := range cfg.Servers { // a silent one may be in any cluster, so it is only a last resort
-		if !answers[0].CanServe() && !slices.Contains(servers, server) {
+	// A server that has not responded may belong to any cluster, so use it only if none of the others can serve.
+	for _, server := range cfg.Servers {
+		if !responses[0].CanServe() && !slices.Contains(servers, server) {
 			servers = append(servers, server)
 		}
 	}
 	return servers, nil
 }
 
-func askOnce(ctx context.Context, cfg client.Config, server string) (*api.Cluster, nodeadmin.View, error) {
-	cfg.Servers, cfg.RetryFor = []string{server}, -1
+// fetchCluster asks one server for its view of the cluster, without retrying.
+func fetchCluster(ctx context.Context, cfg client.Config, server string) (*api.Cluster, nodeadmin.View, error) {
+	cfg.Servers, cfg.RetryFor = []string{server}, -1 // a negative RetryFor means a single attempt
 	c, err := client.New(cfg)
 	if err != nil {
 		return nil, nodeadmin.View{}, err

@@ -15,9 +15,13 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 )
 
+// This file has the subcommands of 'cluster' that change a running cluster: its members, its leader, or its framework
+// in Mesos. changeCommand builds each of them.
+
+// newJoin returns the 'cluster join' command, which adds a node or changes the address of a member.
 func newJoin() *cobra.Command {
 	nonVoter := false
-	c := change("join NODE-ID RAFT-ADDRESS", "Add a node to the cluster",
+	c := changeCommand("join NODE-ID RAFT-ADDRESS", "Add a node to the cluster",
 		`Adds a node to the cluster. First start that node with its own --node-id, an empty data directory and '--peers none'.
 The command returns when the node has caught up.
 
@@ -37,9 +41,10 @@ To give it a vote, run the command with the address that it already has.`,
 	return c
 }
 
+// newRemove returns the 'cluster remove' command.
 func newRemove() *cobra.Command {
 	force := false
-	c := change("remove NODE-ID", "Remove a node from the cluster",
+	c := changeCommand("remove NODE-ID", "Remove a node from the cluster",
 		`Removes a node from the cluster, whether it is up or down. Until you remove a dead node, it still counts toward the
 size of a majority.
 
@@ -59,9 +64,10 @@ first. It is also refused if the node has the only copy of an uploaded file.`,
 	return c
 }
 
+// newReinstate returns the 'cluster reinstate' command, which puts a retired cluster back to work.
 func newReinstate() *cobra.Command {
 	yes := false
-	c := change("reinstate --yes", "Take the framework back from another cluster, or after 'migrate --rollback'",
+	c := changeCommand("reinstate --yes", "Take the framework back from another cluster, or after 'migrate --rollback'",
 		`Puts a cluster back to work that has yielded its framework to a copy of itself, or that 'migrate --rollback' has retired.
 The cluster connects to Mesos again, and continues where it stopped. It kills the drivers that it does not know.
 
@@ -77,6 +83,7 @@ describes. Otherwise, the cluster also repeats the drivers that you submitted th
 		func(ctx context.Context, c *client.Client, _ []string) (*api.Cluster, error) {
 			return c.Reinstate(ctx)
 		})
+	// Check --yes before connecting, because a usage error means that no request was sent.
 	c.PreRunE = func(*cobra.Command, []string) error {
 		if !yes {
 			return cli.UsageError("if another dispatcher or cluster has had the framework, this kills and repeats drivers; add --yes to continue")
@@ -88,20 +95,22 @@ describes. Otherwise, the cluster also repeats the drivers that you submitted th
 	return c
 }
 
+// newTransfer returns the 'cluster transfer' command.
 func newTransfer() *cobra.Command {
-	c := change("transfer [NODE-ID]", "Transfer leadership to another node",
+	c := changeCommand("transfer [NODE-ID]", "Transfer leadership to another node",
 		`Makes another node the leader. Without NODE-ID, a voting node that has the whole log takes over.
 Healthy nodes that could do the leader's work, such as reaching Mesos, are preferred.`,
 		cobra.MaximumNArgs(1), nil,
 		func(ctx context.Context, c *client.Client, args []string) (*api.Cluster, error) {
-			return c.Transfer(ctx, cmp.Or(args...))
+			return c.Transfer(ctx, cmp.Or(args...)) // an empty ID lets the cluster choose
 		})
 	c.Example = "  ha-dispatcher cluster transfer n2"
 	return c
 }
 
+// newResetFramework returns the 'cluster reset-framework' command.
 func newResetFramework() *cobra.Command {
-	c := change("reset-framework", "Start a new framework after Mesos has removed the old one",
+	c := changeCommand("reset-framework", "Start a new framework after Mesos has removed the old one",
 		`Registers the cluster as a new framework after Mesos has removed the old one. At any other time, the command is refused.
 Drivers that were running become LOST, and supervised ones start again.
 
@@ -116,8 +125,9 @@ its failover timeout.`,
 	return c
 }
 
-// change returns a command that changes the cluster and then prints it.
-func change(use, short, long string, args cobra.PositionalArgs, flags func(*cobra.Command),
+// changeCommand returns a command that calls do, and then prints the members of the cluster that do returns. flags
+// declares the command's own flags, and may be nil.
+func changeCommand(use, short, long string, args cobra.PositionalArgs, flags func(*cobra.Command),
 	do func(context.Context, *client.Client, []string) (*api.Cluster, error)) *cobra.Command {
 	c := clusterCommand(use, short, args, func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error {
 		out, err := do(ctx, cl, args)
@@ -136,9 +146,10 @@ func change(use, short, long string, args cobra.PositionalArgs, flags func(*cobr
 	return c
 }
 
-// warnAboutAddress does not refuse an address such as 0.0.0.0:7177, because that works while all members share a host.
-func warnAboutAddress(notes io.Writer, addr string) {
+// warnAboutAddress writes a warning to w if other nodes could not reach a node at addr. An address such as 0.0.0.0:7177
+// is not an error, because it works while all members share a host.
+func warnAboutAddress(w io.Writer, addr string) {
 	if err := nodeadmin.CheckAddress(addr); err != nil {
-		fmt.Fprintln(notes, "warning:", err)
+		fmt.Fprintln(w, "warning:", err)
 	}
 }

@@ -21,6 +21,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
+// This file has the two checks of a running cluster, 'cluster health' and 'cluster verify'. Both report their result in
+// the exit code as well, so that scripts can wait for it.
+
+// newHealth returns the 'cluster health' command.
 func newHealth() *cobra.Command {
 	var cf cli.ClientFlags
 	c := &cobra.Command{
@@ -40,35 +44,42 @@ certificates or tokens that expire soon.`,
   until ha-dispatcher cluster health; do sleep 1; done`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			return withCluster(c.Context(), &cf, func(cl *client.Client) error { return health(c.Context(), cl, cf.JSON) })
+			return withCluster(c.Context(), &cf, func(cl *client.Client) error { return reportHealth(c.Context(), cl, cf.JSON) })
 		},
 	}
+
 	cf.Register(c)
 	return cli.Lenient(c)
 }
 
-func health(ctx context.Context, c *client.Client, asJSON bool) error {
-	cl, err := c.Cluster(ctx)
+// reportHealth prints the health of the cluster, and returns an error with the exit code that the help describes. A
+// problem makes the command fail, but a warning does not.
+func reportHealth(ctx context.Context, cl *client.Client, asJSON bool) error {
+	cluster, err := cl.Cluster(ctx)
 	if err != nil {
 		return err
 	}
-	served := node.ViewOf(cl).CanServe() && serves(ctx, c)
-	if served { // possibly by another node, with more current information
-		if cl, err = c.Cluster(ctx); err != nil {
+	// A node can know the leader and still be unable to reach it, so test that with a read.
+	served := node.ViewOf(cluster).CanServe() && servesReads(ctx, cl)
+	// Ask again. Another node may have served the read, and may have more current information.
+	if served {
+		if cluster, err = cl.Cluster(ctx); err != nil {
 			return err
 		}
 	}
-	if node.ViewOf(cl).AwaitSecondOpinion(ctx) {
-		if cl, err = c.Cluster(ctx); err != nil {
+	// A node of an earlier release calls a restarted member healthy before it has polled that member.
+	if node.ViewOf(cluster).AwaitSecondOpinion(ctx) {
+		if cluster, err = cl.Cluster(ctx); err != nil {
 			return err
 		}
 	}
-	view := node.ViewOf(cl)
+
+	view := node.ViewOf(cluster)
 	if !served {
 		view.NotReady = "it does not serve reads"
 	}
 	h := view.Health()
-	problems, warnings := []string{}, append([]string{}, h.Warnings...) // [] in JSON, not null
+	problems, warnings := []string{}, append([]string{}, h.Warnings...) // not nil, so that JSON has [] instead of null
 	for _, m := range h.Troubled {
 		if m.Healthy {
 			problems = append(problems, m.ID+": "+m.Trouble())
@@ -76,18 +87,19 @@ func health(ctx context.Context, c *client.Client, asJSON bool) error {
 			problems = append(problems, fmt.Sprintf("%s is not healthy: %s%s", m.ID, cmp.Or(m.Problem, "no response"), lastContact(m)))
 		}
 	}
-	if cl.Problem != "" { // its information about the others is outdated
-		cl.Certificates = nil
+	// A server that has a problem has only outdated information about the other nodes' certificates.
+	if cluster.Problem != "" {
+		cluster.Certificates = nil
 	}
-	for _, c := range cl.Certificates {
+	for _, cl := range cluster.Certificates {
 		switch {
-		case hasExpired(c):
-			problems = append(problems, c.Node+": "+c.Warning)
-		case c.Warning != "":
-			warnings = append(warnings, c.Node+": "+c.Warning)
+		case hasExpired(cl):
+			problems = append(problems, cl.Node+": "+cl.Warning)
+		case cl.Warning != "":
+			warnings = append(warnings, cl.Node+": "+cl.Warning)
 		}
 	}
-	for _, k := range cl.ExpiringTokens {
+	for _, k := range cluster.ExpiringTokens {
 		warnings = append(warnings, tokenWarning(k))
 	}
 	if h.NoMajority {
@@ -96,25 +108,28 @@ func health(ctx context.Context, c *client.Client, asJSON bool) error {
 	if h.Outage != "" {
 		problems = append(problems, h.Outage)
 	}
-	if cl.Framework.State != "SUBSCRIBED" && cl.Leader != "" && cl.Problem == "" {
-		problems = append(problems, fmt.Sprintf("the framework is %s: %s", cl.Framework.State, cmp.Or(cl.Framework.Problem, "the leader's log says why")))
+	if cluster.Framework.State != "SUBSCRIBED" && cluster.Leader != "" && cluster.Problem == "" {
+		problems = append(problems, fmt.Sprintf("the framework is %s: %s",
+			cluster.Framework.State, cmp.Or(cluster.Framework.Problem, "the leader's log says why")))
 	}
+
 	if asJSON {
 		report := map[string]any{
-			"leader": cl.Leader, "framework": cl.Framework, "voters": h.Voters, "healthyVoters": h.HealthyVoters, "canLose": h.CanLose,
+			"leader": cluster.Leader, "framework": cluster.Framework,
+			"voters": h.Voters, "healthyVoters": h.HealthyVoters, "canLose": h.CanLose,
 			"problems": problems, "warnings": warnings,
-			"queueFull": cl.QueueFull, "deadlocks": append([]api.Deadlock{}, cl.Deadlocks...),
+			"queueFull": cluster.QueueFull, "deadlocks": append([]api.Deadlock{}, cluster.Deadlocks...),
 		}
-		if len(cl.Backups) > 0 {
-			report["backups"] = cl.Backups
+		if len(cluster.Backups) > 0 {
+			report["backups"] = cluster.Backups
 		}
 		err = cli.PrintJSON(os.Stdout, report)
 	} else {
-		if cl.Problem == "" {
+		if cluster.Problem == "" {
 			fmt.Printf("leader %s, framework %s %s, %d of %d voters healthy, can lose %d\n",
-				cmp.Or(cl.Leader, "unknown"), cl.Framework.ID, cl.Framework.State, h.HealthyVoters, h.Voters, h.CanLose)
+				cmp.Or(cluster.Leader, "unknown"), cluster.Framework.ID, cluster.Framework.State, h.HealthyVoters, h.Voters, h.CanLose)
 		}
-		for _, b := range cl.Backups {
+		for _, b := range cluster.Backups {
 			fmt.Println("latest backup:", cli.Plain(describeBackup(b)))
 		}
 		for _, p := range problems {
@@ -123,33 +138,36 @@ func health(ctx context.Context, c *client.Client, asJSON bool) error {
 		for _, w := range warnings {
 			fmt.Println("warning:", cli.Plain(w))
 		}
-		if cl.QueueFull != "" {
-			fmt.Println("queue full:", cl.QueueFull)
+		if cluster.QueueFull != "" {
+			fmt.Println("queue full:", cluster.QueueFull)
 		}
-		for _, d := range cl.Deadlocks {
+		for _, d := range cluster.Deadlocks {
 			fmt.Println(cli.Plain(wording.Deadlock(d)))
 		}
 	}
+
 	switch {
 	case err != nil:
 		return err
-	case h.Outage != "", cl.Framework.RefusesDrivers,
-		cl.Framework.State == string(fsm.FrameworkRemoved): // older nodes don't report RefusesDrivers
+	case h.Outage != "", cluster.Framework.RefusesDrivers,
+		cluster.Framework.State == string(fsm.FrameworkRemoved): // older nodes don't report RefusesDrivers
 		return cli.WithExitCode(cli.ExitUnavailable, errors.New("submissions are refused"))
 	case len(problems) > 0:
-		return cli.WithExitCode(cli.ExitFailed, nil)
+		return cli.WithExitCode(cli.ExitFailed, nil) // the problems have been printed
 	}
 	return nil
 }
 
-// serves reports whether any server can forward requests to a leader that has a quorum.
-func serves(ctx context.Context, c *client.Client) bool {
+// servesReads reports whether any server can forward a read to a leader that has a quorum. Errors other than
+// client.ErrUnavailable, such as a missing permission, count as success.
+func servesReads(ctx context.Context, cl *client.Client) bool {
 	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 	defer cancel()
-	_, err := c.List(ctx, client.ListOptions{Limit: 1})
+	_, err := cl.List(ctx, client.ListOptions{Limit: 1})
 	return !errors.Is(err, client.ErrUnavailable)
 }
 
+// lastContact returns a suffix that says when a member was last heard from, or "" if that is unknown.
 func lastContact(n nodeadmin.Member) string {
 	if n.LastContact.IsZero() {
 		return ""
@@ -165,7 +183,8 @@ func describeBackup(b api.Backup) string {
 	return fmt.Sprintf("%s: %s ago, %s", b.Node, max(0, time.Since(b.Latest)).Truncate(time.Second), b.File)
 }
 
-// tokenWarning says when a token expires, and what to do about it.
+// tokenWarning says when a token that is in use expires, and what to do about it. The server names the token only to
+// operators.
 func tokenWarning(k api.ExpiringToken) string {
 	when := "expires on "
 	if k.Expired {
@@ -175,13 +194,16 @@ func tokenWarning(k api.ExpiringToken) string {
 	if k.Name == "" {
 		return "a token that is in use " + when + "; run this command with the operate role to see which"
 	}
-	return fmt.Sprintf("token %s is in use and %s: give its clients a new one from 'ha-dispatcher token create', and then revoke it", k.Name, when)
+	return fmt.Sprintf("token %s is in use and %s: give its clients a new one from 'ha-dispatcher token create', and then revoke it",
+		k.Name, when)
 }
 
+// newVerify returns the 'cluster verify' command.
 func newVerify() *cobra.Command {
 	c := clusterCommand("verify", "Check that all nodes have the same state", cobra.NoArgs,
 		func(ctx context.Context, cl *client.Client, _ []string, asJSON bool) error {
-			if _, err := cl.Cluster(ctx); err != nil { // Verify would wait minutes for a server that hangs
+			// Find a responsive server first, because Verify would wait minutes for one that hangs.
+			if _, err := cl.Cluster(ctx); err != nil {
 				return err
 			}
 			v, err := cl.Verify(ctx)
@@ -210,6 +232,7 @@ func printVerification(w io.Writer, v *api.Verification) {
 	nodeadmin.PrintVerification(w, verificationOf(v))
 }
 
+// verificationOf converts the API's result to the type that package nodeadmin works on.
 func verificationOf(v *api.Verification) raftstore.Verification {
 	out := raftstore.Verification{Index: v.Index}
 	for _, n := range v.Nodes {
@@ -220,7 +243,8 @@ func verificationOf(v *api.Verification) raftstore.Verification {
 	return out
 }
 
-// verificationError returns nil if all nodes agree.
+// verificationError returns nil if all nodes were compared and agree. Otherwise, the exit code is cli.ExitFailed if
+// their states differ, and cli.ExitUnavailable if some could not be compared.
 func verificationError(v *api.Verification) error {
 	differs, err := nodeadmin.CheckVerification(verificationOf(v), wording.StateDiffersAdvice)
 	switch {

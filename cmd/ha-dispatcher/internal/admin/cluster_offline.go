@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -14,6 +13,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
+// This file has the subcommands of 'cluster' that work on the data directory of a stopped node, and the helpers for the
+// --offline flag of other commands. None of them contacts a server. The work itself is done by package nodeadmin.
+
+// newRepair returns the 'cluster repair' command, which sets the damaged data of a node aside.
 func newRepair() *cobra.Command {
 	var dataDir, id string
 	c := &cobra.Command{
@@ -47,6 +50,8 @@ The old data moves to DIR/set-aside-NUMBER, and 'cluster health' warns until you
 	return c
 }
 
+// newRecover returns the 'cluster recover' command, which turns a surviving node into a new cluster after the loss of
+// the majority.
 func newRecover() *cobra.Command {
 	var dataDir, keyFile, peers string
 	yes := false
@@ -107,6 +112,8 @@ Requests that were never acknowledged may take effect. Follow 'Recover from quor
 	return c
 }
 
+// newRevive returns the 'cluster revive' command, which lets a node of the old cluster start again after a mistaken
+// recovery.
 func newRevive() *cobra.Command {
 	var dataDir string
 	yes := false
@@ -133,12 +140,13 @@ First stop the recovered cluster for good, or both will serve. Follow 'Undo a re
 	return c
 }
 
-// printOffline prints the data of a stopped node.
+// printOffline prints the members that a stopped node knows, and the extent of its log, for 'cluster members
+// --offline'.
 func printOffline(info raftstore.Info, asJSON bool) error {
 	if asJSON {
 		return cli.PrintJSON(os.Stdout, info)
 	}
-	w := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', 0)
+	w := cli.NewTable(os.Stdout)
 	fmt.Fprintln(w, "ID\tVOTER\tRAFT")
 	for _, m := range info.Members {
 		fmt.Fprintf(w, "%s\t%t\t%s\n", m.ID, m.Voter, m.Addr)
@@ -150,7 +158,8 @@ func printOffline(info raftstore.Info, asJSON bool) error {
 	return nil
 }
 
-// describeLog says how far a node's data goes. Operators choose the survivor to recover by it.
+// describeLog says how far a node's log and snapshot reach. Operators compare these lines to choose the survivor to
+// recover.
 func describeLog(info raftstore.Info) string {
 	return fmt.Sprintf("node %s: the log ends at entry %d of term %d and begins at %d; snapshot at entry %d (%d bytes)",
 		info.NodeID, max(info.LastIndex, info.SnapshotIndex), info.LastTerm, info.FirstIndex, info.SnapshotIndex, info.SnapshotSize)
@@ -158,19 +167,19 @@ func describeLog(info raftstore.Info) string {
 
 const keyFileFlag = nodeadmin.KeyFileFlag
 
-// registerKeyFile adds the key file flag, for commands that read a node's data.
+// registerKeyFile adds --encryption-key-file to a command that reads a node's data or a backup.
 func registerKeyFile(c *cobra.Command, file *string) {
 	c.Flags().StringVar(file, keyFileFlag, "", "file with the node's keys, if its data is encrypted")
 	cli.Optional(c.Flags(), "--"+keyFileFlag)
 	cli.NeverAValue(c.Flags(), "--"+keyFileFlag)
 }
 
-// backupFiles returns the core of the commands that work on backups.
+// backupFiles returns the nodeadmin.Files with which c reads and writes the dispatcher's backups. keyFile may be empty.
 func backupFiles(c *cobra.Command, keyFile string) nodeadmin.Files {
 	return nodeadmin.Files{Program: node.Program(), KeyFile: keyFile, Notes: c.ErrOrStderr()}
 }
 
-// stoppedNode returns the core of the commands with --offline.
+// stoppedNode returns the nodeadmin.Stopped with which c works on the node in dataDir. keyFile may be empty.
 func stoppedNode(c *cobra.Command, dataDir, keyFile string) nodeadmin.Stopped {
 	return nodeadmin.Stopped{Files: backupFiles(c, keyFile), DataDir: dataDir}
 }

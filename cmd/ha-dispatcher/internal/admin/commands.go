@@ -1,4 +1,7 @@
-// Package admin has the commands for operators: cluster, agents, queue, user, token, tls and migrate.
+// Package admin implements the commands for operators: cluster, agents, queue, user, token, tls and migrate.
+//
+// The rules for administering nodes, backups and certificates are in package nodeadmin, which raftstore/operator
+// uses too. This package adds the flags, the help, the output and the exit codes.
 package admin
 
 import (
@@ -15,7 +18,7 @@ func Commands() []*cobra.Command {
 	return []*cobra.Command{newCluster(), newAgents(), newQueue(), newUser(), newToken(), newTLS(), newMigrate()}
 }
 
-// withUsageCode gives an error of package nodeadmin its exit code.
+// withUsageCode gives err the exit code cli.ExitUsage if it is a nodeadmin.UsageError.
 func withUsageCode(err error) error {
 	if errors.As(err, new(nodeadmin.UsageError)) {
 		return cli.WithExitCode(cli.ExitUsage, err)
@@ -23,5 +26,5 @@ func withUsageCode(err error) error {
 	return err
 }
 
-// explain adds advice and an exit code to an error of package nodeadmin.
+// explain adds a hint about a missing encryption key, and an exit code, to an error of package nodeadmin.
 func explain(err error) error { return withUsageCode(nodeadmin.WithKeyAdvice(err)) }

@@ -16,18 +16,24 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/zookeeper/zkmigrate"
 )
 
+// 'migrate' takes over the framework and the drivers of Spark's own dispatcher, or prepares the way back with
+// --rollback. Package zkmigrate does the work. This file turns the flags into its options and prints its reports, and
+// migrate_mesos.go connects it to the Mesos master.
+
+// migrateFlags holds the flags of 'migrate'.
 type migrateFlags struct {
 	client      cli.ClientFlags
-	from, dir   string
+	from, dir   string // --from-zookeeper and --zk-dir
 	mesos       migrateMesosFlags
 	quarantine  string
 	dryRun      bool
 	rollback    bool
 	force       bool
 	retire      bool
-	submissions string
+	submissions string // --save-submissions
 }
 
+// newMigrate returns the 'migrate' command.
 func newMigrate() *cobra.Command {
 	var f migrateFlags
 	c := &cobra.Command{
@@ -50,14 +56,18 @@ To go back with --rollback, follow the steps in docs/migration.md. That retires 
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return f.run(c.Context()) },
 	}
+
 	f.client.Register(c)
 	fl := c.Flags()
-	fl.StringVar(&f.from, "from-zookeeper", "", "zk://[USER:PASSWORD@]HOST:PORT[,…][/CHROOT] of the old dispatcher (spark.deploy.zookeeper.url)")
+	fl.StringVar(&f.from, "from-zookeeper", "",
+		"zk://[USER:PASSWORD@]HOST:PORT[,…][/CHROOT] of the old dispatcher (spark.deploy.zookeeper.url)")
 	fl.StringVar(&f.dir, "zk-dir", zkmigrate.DefaultDir, "directory in ZooKeeper (spark.deploy.zookeeper.dir)")
 	f.mesos.register(fl)
-	fl.StringVar(&f.quarantine, "quarantine", "", "skip drivers that cannot be migrated, and save them to this file (JSON; may contain secrets)")
+	fl.StringVar(&f.quarantine, "quarantine", "",
+		"skip drivers that cannot be migrated, and save them to this file (JSON; may contain secrets)")
 	fl.BoolVar(&f.dryRun, "dry-run", false, "change nothing")
-	fl.BoolVar(&f.rollback, "rollback", false, "print the deletions for zkCli.sh that let the old dispatcher resume, and name what it won't know")
+	fl.BoolVar(&f.rollback, "rollback", false,
+		"print the deletions for zkCli.sh that let the old dispatcher resume, and name what it won't know")
 	fl.BoolVar(&f.force, "force", false, "continue even if the old dispatcher seems to be running")
 	fl.BoolVar(&f.retire, "retire", false, "with --rollback, retire the cluster even if it is connected to Mesos")
 	fl.StringVar(&f.submissions, "save-submissions", "", "with --rollback, save the submissions that must be repeated in this directory")
@@ -69,6 +79,7 @@ To go back with --rollback, follow the steps in docs/migration.md. That retires 
 	return c
 }
 
+// run validates the flags, and performs the migration or the rollback.
 func (f *migrateFlags) run(ctx context.Context) error {
 	if f.from == "" {
 		return cli.UsageError("--from-zookeeper is required: spark.deploy.zookeeper.url of the old dispatcher, with zk:// in front")
@@ -81,7 +92,7 @@ func (f *migrateFlags) run(ctx context.Context) error {
 		return cli.UsageError("--from-zookeeper: %v", err)
 	}
 	o := zkmigrate.Options{Source: source, DryRun: f.dryRun, Force: f.force, Quarantine: f.quarantine, Progress: progressTo(os.Stderr)}
-	if o.Mesos, err = f.mesos.asker(); err != nil {
+	if o.Mesos, err = f.mesos.frameworkLookup(); err != nil {
 		return err
 	}
 	return cli.WithClient(&f.client, func(cl *client.Client) error {
@@ -90,16 +101,18 @@ func (f *migrateFlags) run(ctx context.Context) error {
 		}
 		report, err := zkmigrate.Run(ctx, o, cl)
 		if err == nil && !report.Already {
-			if c, err := cl.Cluster(ctx); err == nil { // a warning must not fail the migration
-				report.Caveats = append(report.Caveats, f.mesos.compareWith(c.ConfiguredMaster)...)
+			// This request only serves a warning, so its failure must not fail the migration.
+			if c, err := cl.Cluster(ctx); err == nil {
+				report.Caveats = append(report.Caveats, f.mesos.masterCaveats(c.ConfiguredMaster)...)
 			}
 		}
-		print := func() error { return report.WriteText(os.Stdout) }
+		printReport := func() error { return report.WriteText(os.Stdout) }
 		if f.client.JSON {
-			print = func() error { return cli.PrintJSON(os.Stdout, report) }
+			printReport = func() error { return cli.PrintJSON(os.Stdout, report) }
 		}
+		// Print the report even after an error, provided that the old dispatcher's framework was found.
 		if report.FrameworkID != "" {
-			err = errors.Join(err, print())
+			err = errors.Join(err, printReport())
 		}
 		for _, d := range report.Caveats {
 			fmt.Fprintln(os.Stderr, "warning:", cli.Plain(d.Message))
@@ -112,8 +125,8 @@ func (f *migrateFlags) run(ctx context.Context) error {
 	})
 }
 
-// progressTo reports the progress of a step once a second; short steps print
-// nothing.
+// progressTo returns a function for zkmigrate.Options.Progress that writes to w at most once a second, so a short step
+// prints nothing. A call with done == 0 announces a wait, and is always printed.
 func progressTo(w io.Writer) func(step string, done, total int) {
 	var current string
 	var lastPrinted time.Time
@@ -129,7 +142,8 @@ func progressTo(w io.Writer) func(step string, done, total int) {
 	}
 }
 
-// printRollback keeps standard output free of anything that zkCli.sh should not read.
+// printRollback plans a rollback and prints it. Standard output gets only the commands for zkCli.sh, or the JSON, so
+// that it can be piped. The notes for the operator go to standard error.
 func (f *migrateFlags) printRollback(ctx context.Context, o zkmigrate.Options, cl *client.Client) error {
 	o.MasterOf = f.masterOf
 	o.Retire, o.Submissions = f.retire, f.submissions
@@ -143,7 +157,8 @@ func (f *migrateFlags) printRollback(ctx context.Context, o zkmigrate.Options, c
 	return errors.Join(r.WriteCommands(os.Stdout), r.WriteNotes(os.Stderr))
 }
 
-// masterOf asks one member for its --master, with the command's credentials.
+// masterOf asks one member for its --master, with the command's credentials. It is meant for
+// zkmigrate.Options.MasterOf.
 func (f *migrateFlags) masterOf(ctx context.Context, member api.ClusterNode) (master string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()

@@ -23,10 +23,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
-// migrateMesosFlags say how migrate reaches the Mesos master.
+// migrateMesosFlags are the flags that tell 'migrate' how to reach the Mesos master. The command asks the master
+// whether the old dispatcher is still connected, and for its principal, role and user.
 type migrateMesosFlags struct {
-	master     string
-	properties cli.PropertyFlags
+	master     string            // --mesos
+	properties cli.PropertyFlags // used only for the credentials
 }
 
 func (f *migrateMesosFlags) register(fl *pflag.FlagSet) {
@@ -39,8 +40,9 @@ func (f *migrateMesosFlags) register(fl *pflag.FlagSet) {
 	cli.NeverAValue(fl, "--mesos")
 }
 
-// asker returns the function for zkmigrate.Options.Mesos, or nil without --mesos.
-func (f *migrateMesosFlags) asker() (func(context.Context, string) (zkmigrate.Framework, error), error) {
+// frameworkLookup validates the flags, and returns the function for zkmigrate.Options.Mesos, which asks the master
+// about a framework. It returns nil without --mesos.
+func (f *migrateMesosFlags) frameworkLookup() (func(context.Context, string) (zkmigrate.Framework, error), error) {
 	explicit := f.properties.File != "" || len(f.properties.Conf) > 0
 	if f.master == "" {
 		if explicit {
@@ -53,24 +55,25 @@ func (f *migrateMesosFlags) asker() (func(context.Context, string) (zkmigrate.Fr
 	if err != nil {
 		return nil, cli.UsageError("--mesos: %v", err)
 	}
-	// Broken credentials in the environment matter only if the master asks for some.
-	credentials, unreadable := f.credentials(inURL)
-	if unreadable != nil && (explicit || len(inURL) > 0) {
-		return nil, cli.UsageError("--mesos: %v", unreadable)
+	// Broken credentials are an error at once if the command line gives them. If they come from the environment, they
+	// matter only if the master asks for credentials.
+	credentials, credentialsErr := f.credentials(inURL)
+	if credentialsErr != nil && (explicit || len(inURL) > 0) {
+		return nil, cli.UsageError("--mesos: %v", credentialsErr)
 	}
 	return func(ctx context.Context, id string) (zkmigrate.Framework, error) {
 		framework, err := askMesos(ctx, master, credentials, id)
 		if errors.Is(err, zkmigrate.ErrCredentials) {
 			err = errors.Join(fmt.Errorf("%w. Set SPARK_MESOS_PRINCIPAL and SPARK_MESOS_SECRET (or SPARK_MESOS_SECRET_FILE), "+
-				"or pass a --properties-file with spark.mesos.principal and spark.mesos.secret", err), unreadable)
+				"or pass a --properties-file with spark.mesos.principal and spark.mesos.secret", err), credentialsErr)
 		}
 		return framework, err
 	}, nil
 }
 
-// compareWith warns if a node's --master seems to name another Mesos than --mesos. A node that awaits the migration
-// does not contact Mesos, so it would notice a typo only afterward.
-func (f *migrateMesosFlags) compareWith(configured string) []zkmigrate.Caveat {
+// masterCaveats returns a caveat if configured, the --master of a node, seems to name another Mesos than --mesos. A
+// node that awaits the migration does not contact Mesos, so it would notice a typo only afterward.
+func (f *migrateMesosFlags) masterCaveats(configured string) []zkmigrate.Caveat {
 	address, _ := cutCredentials(f.master)
 	asked, err := mesosutil.ParseMaster(address)
 	if err != nil {
@@ -78,13 +81,14 @@ func (f *migrateMesosFlags) compareWith(configured string) []zkmigrate.Caveat {
 	}
 	used, err := mesosutil.ParseMaster(configured)
 	if err != nil || !used.ZooKeeper || !asked.ZooKeeper || used.Path == asked.Path {
-		return nil // only paths are comparable: different hosts can lead to the same Mesos
+		return nil // only ZooKeeper paths are comparable, because different hosts can lead to the same Mesos
 	}
 	return []zkmigrate.Caveat{{Kind: "master", Message: fmt.Sprintf("--mesos is %s, but a node's --master is %s, "+
 		"so it may not find Mesos; use the old dispatcher's --master on every node", asked, used)}}
 }
 
-// credentials finds the credentials as serve does, but those in the URL come first.
+// credentials finds the credentials for Mesos as 'serve' does. The properties in inURL, which come from cutCredentials,
+// take precedence.
 func (f *migrateMesosFlags) credentials(inURL map[string]string) (*mesosutil.Credentials, error) {
 	conf, _, err := f.properties.Load()
 	if err != nil {
@@ -93,11 +97,12 @@ func (f *migrateMesosFlags) credentials(inURL map[string]string) (*mesosutil.Cre
 	return mesosutil.CredentialsFrom(conf.With(inURL).Lookup, os.LookupEnv)
 }
 
-// masterWithUser matches schemes, user information and hosts. A secret may contain any character, so the last @ ends it.
+// masterWithUser splits a master's address into its schemes, its user information and the rest. A secret may contain
+// any character, so the last @ ends the user information.
 var masterWithUser = regexp.MustCompile(`(?s)^\s*((?:\w+://)*)(.*)@(.*)$`)
 
-// cutCredentials takes PRINCIPAL[:SECRET]@ out of a master's address, and returns it as properties. In a zk:// URL,
-// that part is for ZooKeeper, and stays.
+// cutCredentials removes PRINCIPAL[:SECRET]@ from a master's address, and returns it as Spark properties. It leaves a
+// zk:// URL unchanged, because the credentials there are for ZooKeeper.
 func cutCredentials(master string) (address string, properties map[string]string) {
 	parts := masterWithUser.FindStringSubmatch(master)
 	if parts == nil || strings.HasSuffix(parts[1], "zk://") {
@@ -117,7 +122,9 @@ func cutCredentials(master string) (address string, properties map[string]string
 	return parts[1] + parts[3], properties
 }
 
-func askMesos(ctx context.Context, m mesosutil.Master, credentials *mesosutil.Credentials, frameworkID string) (zkmigrate.Framework, error) {
+// askMesos asks the master m about a framework. If m is a ZooKeeper URL, it first finds the leading master there.
+func askMesos(ctx context.Context, m mesosutil.Master, credentials *mesosutil.Credentials,
+	frameworkID string) (zkmigrate.Framework, error) {
 	c, scheme, err := mesosHTTP()
 	if err != nil {
 		return zkmigrate.Framework{}, err
@@ -144,15 +151,15 @@ func askMesos(ctx context.Context, m mesosutil.Master, credentials *mesosutil.Cr
 	return zkmigrate.AskMesos(c, credentials, hosts...)(ctx, frameworkID)
 }
 
-// mesosHTTP returns a client for Mesos, and the default scheme of masters. Like
-// the nodes, it uses libprocess' variables for TLS.
+// mesosHTTP returns an HTTP client for Mesos, and the scheme for masters whose address has none. Like the nodes, it
+// takes its TLS settings from libprocess' environment variables.
 func mesosHTTP() (c *http.Client, scheme string, err error) {
-	secure, err := tlsfiles.ForMesos(os.LookupEnv, slog.Default())
-	if secure != nil {
+	tlsConfig, err := tlsfiles.ForMesos(os.LookupEnv, slog.Default())
+	if tlsConfig != nil {
 		scheme = "https"
 	} else {
 		scheme = "http"
 	}
-	transport := &http.Transport{TLSClientConfig: mesostls.Compatible(secure), Proxy: http.ProxyFromEnvironment}
+	transport := &http.Transport{TLSClientConfig: mesostls.Compatible(tlsConfig), Proxy: http.ProxyFromEnvironment}
 	return &http.Client{Transport: transport}, scheme, err
 }

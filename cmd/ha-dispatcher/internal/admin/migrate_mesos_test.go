@@ -56,7 +56,7 @@ func TestMigrateTakesItsCredentialsToTheLeadingMaster(t *testing.T) {
 				t.Setenv(key, value)
 			}
 			f := migrateMesosFlags{c.master, cli.PropertyFlags{File: c.file, Conf: strings.Fields(c.conf)}}
-			ask, err := f.asker()
+			ask, err := f.frameworkLookup()
 			if err == nil {
 				_, err = ask(t.Context(), "f")
 			}
@@ -74,7 +74,7 @@ func TestMigrateTakesItsCredentialsToTheLeadingMaster(t *testing.T) {
 func TestMigrateWarnsAboutAMistypedMasterPath(t *testing.T) {
 	f := migrateMesosFlags{master: "zk://a,b/mesos"}
 	for configured, want := range map[string]int{"zk://a:2181/mesoss": 1, "zk://u:***@b:2181/mesos": 0, "m:5050": 0, "": 0} {
-		if got := f.compareWith(configured); len(got) != want {
+		if got := f.masterCaveats(configured); len(got) != want {
 			t.Errorf("%q: got %v, want %d warnings", configured, got, want)
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -17,12 +16,17 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 )
 
+// newQueue returns the 'queue' command. Its subcommands that change a queue all set a part of the queue's quota; see
+// quota.go.
 func newQueue() *cobra.Command {
 	c := &cobra.Command{Use: "queue", Short: "List, limit, restrict and pause driver queues"}
-	c.AddCommand(newQueueList(), newLimit("queue"), newQueueAllow(), newQueuePause("pause", "Stop launching drivers from a queue", true), newQueuePause("resume", "Resume launching drivers from a queue", false))
+	c.AddCommand(newQueueList(), newLimit("queue"), newQueueAllow(),
+		newQueuePause("pause", "Stop launching drivers from a queue", true),
+		newQueuePause("resume", "Resume launching drivers from a queue", false))
 	return c
 }
 
+// newQueueAllow returns the 'queue allow' command, which restricts a queue to a list of users.
 func newQueueAllow() *cobra.Command {
 	c := cli.ClientCommand("allow NAME USER...", "Say who may use a queue", cobra.MinimumNArgs(2),
 		func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error {
@@ -31,7 +35,7 @@ func newQueueAllow() *cobra.Command {
 				if len(users) > 1 {
 					return cli.UsageError("'*' opens the queue to everybody; give either that or the names of users")
 				}
-				users = nil
+				users = nil // an empty list opens the queue
 			}
 			for _, user := range users {
 				if strings.Contains(user, ",") {
@@ -52,6 +56,8 @@ Drivers and applications that are already in the queue continue, but other users
 	return c
 }
 
+// newQueuePause returns the 'queue pause' command if paused is set, and otherwise 'queue resume'. verb is the command's
+// name.
 func newQueuePause(verb, short string, paused bool) *cobra.Command {
 	var note string
 	c := cli.ClientCommand(verb+" NAME", short, cobra.ExactArgs(1),
@@ -68,6 +74,7 @@ func newQueuePause(verb, short string, paused bool) *cobra.Command {
 	return c
 }
 
+// newQueueList returns the 'queue list' command.
 func newQueueList() *cobra.Command {
 	var cf cli.ClientFlags
 	c := &cobra.Command{
@@ -103,13 +110,15 @@ Applications can also run outside any queue. Their resources are printed on stan
 			})
 		},
 	}
+
 	cf.Register(c)
 	cf.RegisterStale(c)
 	return cli.Lenient(c)
 }
 
+// printQueues prints a table with the drivers, usage and limits of each queue.
 func printQueues(queues []api.Queue) error {
-	w := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', 0)
+	w := cli.NewTable(os.Stdout)
 	fmt.Fprintln(w, "QUEUE\tPRIORITY\tWAITING\tRETRYING\tLAUNCHED\tFIRST WAITS SINCE\t"+usageColumns+"\tLIMITS")
 	for _, q := range queues {
 		limits := cmp.Or(cli.Plain(q.Limits), "-")

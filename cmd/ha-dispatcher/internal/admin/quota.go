@@ -18,7 +18,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-// limitFlags are the flags of the commands that limit a queue or a user.
+// A quota holds the settings of one queue or one user: its limits, whether it is paused and, for a queue, its guarantee
+// and its allowed users. Each command sends an api.QuotaChange with only the fields that it sets, and the cluster keeps
+// the others.
+
+// limitFlags holds the flags of 'queue limit' and 'user limit'. Only queues have a guarantee.
 type limitFlags struct {
 	running                            uint32
 	cores, totalCores, guaranteedCores float64
@@ -26,31 +30,31 @@ type limitFlags struct {
 	firm                               bool
 }
 
-// newLimit returns the command that limits a queue or a user.
-func newLimit(whose string) *cobra.Command {
+// newLimit returns the 'limit' subcommand for kind, which is "queue" or "user".
+func newLimit(kind string) *cobra.Command {
 	var f limitFlags
-	var c *cobra.Command
+	var c *cobra.Command // declared first, because the action refers to it
 	c = cli.ClientCommand("limit NAME [--running N] [--cores N] [--total-cores N] [--total-memory SIZE]",
-		"Limit what a "+whose+" can hold at once", cobra.ExactArgs(1),
+		"Limit what a "+kind+" can hold at once", cobra.ExactArgs(1),
 		func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error {
-			q, err := f.change(c)
+			q, err := f.quotaChange(c)
 			if err != nil {
 				return err
 			}
-			if whose == "user" {
+			if kind == "user" {
 				q.User = args[0]
 			} else {
 				q.Queue = args[0]
 			}
 			return setQuota(ctx, cl, q, asJSON)
 		})
-	c.Long = `Limits how much a ` + whose + ` can use at once. Drivers over a limit wait without blocking others, and lowering
+	c.Long = `Limits how much a ` + kind + ` can use at once. Drivers over a limit wait without blocking others, and lowering
 a limit kills nothing. Limits that you don't name keep their values, and 0 removes one.
 
 --running and --cores count only drivers. --total-cores and --total-memory also count the executors and tasks that
 the nodes launch; memory includes the overhead. Drivers that were submitted without authentication count only toward
 their queue's limits.`
-	if whose == "user" {
+	if kind == "user" {
 		c.Long += `
 
 The name '*' (quote it in the shell) sets the default for all users. Once a user has any limit of their own, none of
@@ -59,16 +63,18 @@ the default limits apply to them.`
   ha-dispatcher user limit '*' --total-cores 16 --total-memory 64g
   ha-dispatcher user limit ann --total-cores 64 --total-memory 256g`
 	}
+
 	fl := c.Flags()
 	fl.Uint32Var(&f.running, "running", 0, "maximum number of launched drivers; 0 removes the limit")
 	fl.Float64Var(&f.cores, "cores", 0, "maximum cores of launched drivers, without executors; 0 removes the limit")
 	fl.Float64Var(&f.totalCores, "total-cores", 0, "maximum cores of drivers, executors and tasks together; 0 removes the limit")
-	fl.StringVar(&f.totalMemory, "total-memory", "", "maximum memory of drivers, executors and tasks together, such as 64g; 0 removes the limit")
+	fl.StringVar(&f.totalMemory, "total-memory", "",
+		"maximum memory of drivers, executors and tasks together, such as 64g; 0 removes the limit")
 	cli.Optional(fl, "--total-memory")
 	cli.NeverAValue(fl, "--running", "--total-cores", "--total-memory")
 	cli.NotARequiredValue(fl, "--cores")
 	cli.GroupFlags(c, "Limits", "running", "cores", "total-cores", "total-memory")
-	if whose == "queue" {
+	if kind == "queue" {
 		c.Long += `
 
 A guarantee is room that the queue can claim, counted like the total limits. Others may borrow what the queue
@@ -84,10 +90,13 @@ whole guarantee.`
   ha-dispatcher queue limit etl --firm`
 		cli.GroupFlags(c, "Guarantee", "guaranteed-cores", "guaranteed-memory", "firm")
 		fl.Float64Var(&f.guaranteedCores, "guaranteed-cores", 0, "cores that the queue can take back from others; 0 removes the guarantee")
-		fl.StringVar(&f.guaranteedMemory, "guaranteed-memory", "", "memory that the queue can take back from others, such as 64g; 0 removes the guarantee")
-		fl.BoolVar(&f.firm, "firm", false, "keep other queues' drivers and first executors out of the guarantee; --firm=false turns that off")
+		fl.StringVar(&f.guaranteedMemory, "guaranteed-memory", "",
+			"memory that the queue can take back from others, such as 64g; 0 removes the guarantee")
+		fl.BoolVar(&f.firm, "firm", false,
+			"keep other queues' drivers and first executors out of the guarantee; --firm=false turns that off")
 	}
 	for _, name := range []string{"running", "cores", "total-cores", "total-memory", "guaranteed-cores", "guaranteed-memory"} {
+		// 'user limit' lacks the flags of the guarantee.
 		if limit := fl.Lookup(name); limit != nil {
 			cli.NormalizeFlag(limit, normalizeLimit)
 		}
@@ -96,8 +105,9 @@ whole guarantee.`
 	return c
 }
 
-// change returns the limits that were given on the command line.
-func (f *limitFlags) change(c *cobra.Command) (q api.QuotaChange, err error) {
+// quotaChange returns a change with the limits that were given on the command line of c. The caller fills in the queue
+// or the user. It is a usage error to give no limit.
+func (f *limitFlags) quotaChange(c *cobra.Command) (q api.QuotaChange, err error) {
 	given := c.Flags().Changed
 	if given("running") {
 		q.Running = &f.running
@@ -132,25 +142,28 @@ func (f *limitFlags) change(c *cobra.Command) (q api.QuotaChange, err error) {
 	return q, nil
 }
 
-// memoryLimit parses the value of a flag as MiB. It returns nil if the flag was not given.
+// memoryLimit parses value, the size that was given for flag, and returns it in MiB. It returns nil if the flag was not
+// given. A size below 1 MiB is an error, because it would become 0, which removes the limit.
 func memoryLimit(c *cobra.Command, flag, value string) (mib *int64, _ error) {
 	if c.Flags().Changed(flag) {
-		bytes, err := units.ParseSize(value)
+		size, err := units.ParseSize(value)
 		if errors.Is(err, units.ErrRange) {
 			return nil, cli.UsageError("--%s %q %w; 0 removes the limit", flag, value, err)
 		}
-		if err != nil || bytes != 0 && sparkconf.MiB(bytes) < 1 {
+		if err != nil || (size != 0 && sparkconf.MiB(size) < 1) {
 			return nil, cli.UsageError("--%s %q: must be a number with a unit, such as 512m or 64g, and at least 1m; "+
 				"0 removes the limit", flag, value)
 		}
-		mib = new(sparkconf.MiB(bytes))
+		mib = new(sparkconf.MiB(size))
 	}
 	return mib, nil
 }
 
+// setQuota sends a change, and prints the quotas in the response.
 func setQuota(ctx context.Context, cl *client.Client, q api.QuotaChange, asJSON bool) error {
 	list, err := cl.SetQuota(ctx, q)
-	if err != nil && strings.Contains(err.Error(), "unknown field") { // earlier releases have no code for this
+	// An earlier release rejects newer fields, and only its message tells that from other errors.
+	if err != nil && strings.Contains(err.Error(), "unknown field") {
 		return fmt.Errorf("%w; that node runs an earlier release: upgrade all nodes first", err)
 	}
 	if err != nil {
@@ -160,6 +173,8 @@ func setQuota(ctx context.Context, cl *client.Client, q api.QuotaChange, asJSON 
 	return cli.Show(asJSON, list.Quotas, func(w io.Writer) { writeQuotas(w, list.Quotas) })
 }
 
+// writeQuotas writes a table of limits. A second table follows for the queues that have a guarantee or a list of
+// allowed users.
 func writeQuotas(w io.Writer, quotas []api.Quota) {
 	limit := func(n float64) string {
 		if n == 0 {
@@ -186,7 +201,7 @@ func writeQuotas(w io.Writer, quotas []api.Quota) {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", kind, cli.Plain(name), limit(float64(q.Running)), limit(q.Cores), paused,
 			limit(q.TotalCores), memory(q.TotalMemoryMiB), cli.Plain(q.Note))
 	}
-	head := "\nQUEUE\tGUARANTEED CORES\tGUARANTEED MEMORY\tALLOWED USERS\n"
+	head := "\nQUEUE\tGUARANTEED CORES\tGUARANTEED MEMORY\tALLOWED USERS\n" // written with the first row, if any
 	for _, q := range quotas {
 		users := "everybody"
 		if q.AllowedUsers != nil {
@@ -206,7 +221,8 @@ func writeQuotas(w io.Writer, quotas []api.Quota) {
 	}
 }
 
-// normalizeLimit accepts the ways in which the absence of a limit is shown.
+// normalizeLimit turns the words for the absence of a limit, such as the "-" in the tables, into 0. It is meant for
+// cli.NormalizeFlag.
 func normalizeLimit(text string) (string, error) {
 	if slices.Contains([]string{"-", "none", "no limit", "unlimited"}, strings.ToLower(text)) {
 		return "0", nil

@@ -18,12 +18,15 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 )
 
+// newSnapshot returns the 'cluster snapshot' command, whose subcommands save, inspect and restore backups.
 func newSnapshot() *cobra.Command {
 	c := &cobra.Command{Use: "snapshot", Short: "Back up and restore the state of the cluster"}
 	c.AddCommand(newSnapshotSave(), newSnapshotInspect(), newSnapshotRestore())
 	return c
 }
 
+// newSnapshotSave returns the 'cluster snapshot save' command. With --offline, it reads the data directory of a stopped
+// node instead of asking a server.
 func newSnapshotSave() *cobra.Command {
 	var cf cli.ClientFlags
 	var offline, keyFile string
@@ -58,6 +61,7 @@ have data which the new one lacks, and prints that name.`,
 			}))
 		},
 	}
+
 	cf.RegisterWithoutJSON(c)
 	c.Flags().BoolVar(&withFiles, "with-files", false, "include the uploaded files")
 	c.Flags().StringVar(&offline, "offline", "", "read the data directory of this stopped node instead of asking a server")
@@ -67,6 +71,7 @@ have data which the new one lacks, and prints that name.`,
 	return c
 }
 
+// newSnapshotInspect returns the 'cluster snapshot inspect' command, which needs no server.
 func newSnapshotInspect() *cobra.Command {
 	asJSON, keyFile := false, ""
 	c := &cobra.Command{
@@ -80,14 +85,14 @@ func newSnapshotInspect() *cobra.Command {
 				return err
 			}
 			defer f.Close()
-			a := new(archive)
-			switch err := a.read(f, keyFile); {
+			summary := new(backupSummary)
+			switch err := summary.read(f, keyFile); {
 			case err != nil:
 				return explain(fmt.Errorf("%s: %w", args[0], err))
 			case asJSON:
-				return cli.PrintJSON(os.Stdout, a)
+				return cli.PrintJSON(os.Stdout, summary)
 			}
-			a.print(os.Stdout)
+			summary.print(os.Stdout)
 			return nil
 		},
 	}
@@ -96,6 +101,8 @@ func newSnapshotInspect() *cobra.Command {
 	return cli.Lenient(c)
 }
 
+// newSnapshotRestore returns the 'cluster snapshot restore' command. It reads the file twice: first to check it and
+// show what it contains, and then to send it to the leader.
 func newSnapshotRestore() *cobra.Command {
 	var cf cli.ClientFlags
 	var yes, discard, drill bool
@@ -119,18 +126,20 @@ To prove a backup, follow 'Test a backup' in docs/runbooks.md.`,
   ha-dispatcher cluster snapshot restore backup.snap --yes`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			a := new(archive)
-			b, err := backupFiles(c, keyFile).Open(args[0], a.read)
+			summary := new(backupSummary)
+			backup, err := backupFiles(c, keyFile).Open(args[0], summary.read)
 			if err != nil {
 				return explain(err)
 			}
-			defer b.Close()
+			defer backup.Close()
+			// last names the point after which submissions are lost. A sealed backup is encrypted, and could not be
+			// read.
 			last := "the backup"
-			if b.Sealed {
+			if backup.Sealed {
 				fmt.Fprintf(os.Stderr, "%s is encrypted; use --%s to see what it contains\n", args[0], keyFileFlag)
 			} else {
-				a.print(os.Stderr)
-				last = a.LastChange.Format(time.DateTime)
+				summary.print(os.Stderr)
+				last = summary.LastChange.Format(time.DateTime)
 			}
 			if !yes && !drill {
 				return cli.UsageError("this replaces the state of the whole cluster, and kills every driver submitted after %s; "+
@@ -145,7 +154,7 @@ To prove a backup, follow 'Test a backup' in docs/runbooks.md.`,
 						return err
 					}
 				}
-				err := restore(c.Context(), cl, b, discard || drill)
+				err := restore(c.Context(), cl, backup, discard || drill)
 				if err == nil && !drill {
 					warnIfRetired(c, cl)
 				}
@@ -153,6 +162,7 @@ To prove a backup, follow 'Test a backup' in docs/runbooks.md.`,
 			})
 		},
 	}
+
 	cf.RegisterWithoutJSON(c)
 	c.Flags().BoolVar(&yes, "yes", false, "confirm that you want to replace the state")
 	c.Flags().BoolVar(&drill, "drill", false, "only test the backup, on a spare node that then stays away from Mesos")
@@ -162,6 +172,8 @@ To prove a backup, follow 'Test a backup' in docs/runbooks.md.`,
 	return c
 }
 
+// restore replaces the state of the cluster with the backup b. Unless discard is set, it first saves the present state
+// beside the backup.
 func restore(ctx context.Context, cl *client.Client, b *nodeadmin.Backup, discard bool) error {
 	in, err := b.Reader()
 	if err != nil {
@@ -181,18 +193,21 @@ func restore(ctx context.Context, cl *client.Client, b *nodeadmin.Backup, discar
 	return err
 }
 
-// warnIfRetired tells the operator if the restored cluster does no work.
+// warnIfRetired tells the operator if the restored cluster is retired, and so stays away from Mesos. It ignores errors,
+// because the restore has already succeeded.
 func warnIfRetired(c *cobra.Command, cl *client.Client) {
 	ctx, cancel := context.WithTimeout(c.Context(), 2*time.Second)
 	defer cancel()
-	if now, err := cl.Cluster(ctx); err == nil && now.Framework.Retired {
-		c.PrintErrln("warning:", cli.Plain(now.Framework.Problem))
+	if cluster, err := cl.Cluster(ctx); err == nil && cluster.Framework.Retired {
+		c.PrintErrln("warning:", cli.Plain(cluster.Framework.Problem))
 	}
 }
 
-// prepareDrill retires a spare cluster. That outlasts the restore, and keeps the copy away from Mesos.
+// prepareDrill checks that the cluster is a single spare node that has never connected to Mesos, and retires it. The
+// retirement outlasts the restore, so the restored copy cannot take the framework from the real cluster.
 func prepareDrill(ctx context.Context, cl *client.Client) error {
-	if _, err := cl.List(ctx, client.ListOptions{Limit: 1}); err != nil { // a node that is still starting looks unused
+	// Wait until the node serves reads, because one that is still starting looks unused.
+	if _, err := cl.List(ctx, client.ListOptions{Limit: 1}); err != nil {
 		return err
 	}
 	c, err := cl.Cluster(ctx)
@@ -207,11 +222,11 @@ func prepareDrill(ctx context.Context, cl *client.Client) error {
 	return err
 }
 
-// archive is a human-readable summary of a saved state.
-type archive struct {
+// backupSummary describes the contents of a backup. Its JSON form is the output of 'cluster snapshot inspect --json'.
+type backupSummary struct {
 	Cluster      string    `json:"cluster,omitempty"`
 	LastChange   time.Time `json:"last_change"`
-	Index        uint64    `json:"index"`
+	Index        uint64    `json:"index"` // of the last log entry that the backup reflects
 	Version      uint32    `json:"version"`
 	Framework    string    `json:"framework,omitempty"`
 	Waiting      int       `json:"waiting"`
@@ -219,32 +234,32 @@ type archive struct {
 	Retrying     int       `json:"retrying"`
 	Finished     int       `json:"finished"`
 	Applications int       `json:"applications"`
-	Files        int       `json:"files,omitempty"`
-	FilesOmitted int       `json:"files_omitted,omitempty"`
+	Files        int       `json:"files,omitempty"`         // uploaded files that the backup includes
+	FilesOmitted int       `json:"files_omitted,omitempty"` // uploaded files that it lacks
 }
 
-// read checks a complete archive, and summarizes it.
-func (a *archive) read(f io.Reader, keyFile string) error {
+// read reads a whole backup from f, which checks its integrity, and fills in s.
+func (s *backupSummary) read(f io.Reader, keyFile string) error {
 	meta, v, err := node.ReadBackup(f, keyFile)
 	if err != nil {
 		return err
 	}
 	n := v.Counts()
-	*a = archive{
+	*s = backupSummary{
 		Cluster: meta.Cluster, LastChange: time.UnixMilli(v.TimeMs()), Index: meta.Index, Version: max(meta.Version, 1),
 		Framework: v.Framework().ID, Waiting: n.Waiting, Running: n.Active, Retrying: n.Retrying, Finished: n.Finished,
 	}
-	v.Apps(func(*fsm.App) bool { a.Applications++; return true })
-	a.Files, a.FilesOmitted = meta.Contents.Files, meta.Contents.Omitted
+	v.Apps(func(*fsm.App) bool { s.Applications++; return true })
+	s.Files, s.FilesOmitted = meta.Contents.Files, meta.Contents.Omitted
 	return nil
 }
 
-func (a *archive) print(w io.Writer) {
+func (s *backupSummary) print(w io.Writer) {
 	fmt.Fprintf(w, "cluster       %s\nlast change   %s (log entry %d)\nframework     %s\n",
-		cmp.Or(a.Cluster, "-"), a.LastChange.Format(time.DateTime), a.Index, cmp.Or(a.Framework, "-"))
+		cmp.Or(s.Cluster, "-"), s.LastChange.Format(time.DateTime), s.Index, cmp.Or(s.Framework, "-"))
 	fmt.Fprintf(w, "drivers       %d waiting, %d running, %d between attempts, %d finished\napplications  %d\n",
-		a.Waiting, a.Running, a.Retrying, a.Finished, a.Applications)
-	if a.Files+a.FilesOmitted > 0 {
-		fmt.Fprintf(w, "uploads       %d included, %d not included\n", a.Files, a.FilesOmitted)
+		s.Waiting, s.Running, s.Retrying, s.Finished, s.Applications)
+	if s.Files+s.FilesOmitted > 0 {
+		fmt.Fprintf(w, "uploads       %d included, %d not included\n", s.Files, s.FilesOmitted)
 	}
 }

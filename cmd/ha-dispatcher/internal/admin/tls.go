@@ -11,6 +11,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/nodeadmin"
 )
 
+// newTLS returns the 'tls' command with its only subcommand, 'create', which needs no server.
 func newTLS() *cobra.Command {
 	c := &cobra.Command{Use: "tls", Short: "Create and renew certificates for the nodes"}
 	var dir string
@@ -41,6 +42,8 @@ To renew certificates or to add nodes, run the command again with the same --dir
 	return c
 }
 
+// createCertificates issues a key and a certificate in dir for each of nodes, which have the form NODE=HOST[,HOST...],
+// and prints how to use them. valid is the lifetime of the certificates. A CA is created only if dir has none.
 func createCertificates(dir string, nodes []string, valid time.Duration) error {
 	if err := nodeadmin.CreateCertificates(os.Stdout, dir, nodes, valid); err != nil {
 		return withUsageCode(err)

@@ -16,7 +16,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
-// newToken returns the commands for the tokens of the cluster.
+// newToken returns the 'token' command, whose subcommands manage the tokens that are stored in the cluster's state.
+// Those in the file of 'serve --auth-tokens' are separate.
 func newToken() *cobra.Command {
 	c := &cobra.Command{
 		Use: "token", Short: "Create and revoke tokens for clients",
@@ -30,6 +31,8 @@ first token, or if all are lost, authenticate with a token from the 'serve --aut
 	return c
 }
 
+// newTokenCreate returns the 'token create' command. Without --json, it prints only the secret, so that its output can
+// be used as a token file.
 func newTokenCreate() *cobra.Command {
 	var t api.NewToken
 	var days int
@@ -64,18 +67,22 @@ The role says what the token allows:
 
   # Use it
   ha-dispatcher submit --token-file ci.token --command date`
+
 	fl := c.Flags()
 	fl.StringVar(&t.Role, "role", "", "what the token allows: read, submit or operate (required)")
-	fl.StringVar(&t.User, "user", "", "user that the token belongs to; tokens of the same user can kill each other's drivers (default: NAME)")
+	fl.StringVar(&t.User, "user", "",
+		"user that the token belongs to; tokens of the same user can kill each other's drivers (default: NAME)")
 	fl.IntVar(&days, "days", 0, "number of days until the token expires; 0 means never")
-	cli.Optional(fl, "--user") // not a filter: the default is the token's name
+	cli.Optional(fl, "--user") // an empty value means the default, which is the token's name
 	cli.NeverAValue(fl, "--role", "--user", "--days")
 	return c
 }
 
-// maxTokenDays is long enough for any use, and keeps time arithmetic from overflowing.
+// maxTokenDays limits --days to about a century. That is long enough for any use, and keeps the time.Duration from
+// overflowing.
 const maxTokenDays = 36500
 
+// newTokenList returns the 'token list' command.
 func newTokenList() *cobra.Command {
 	c := cli.ClientCommand("list", "List the tokens, without their secrets", cobra.NoArgs,
 		func(ctx context.Context, cl *client.Client, _ []string, asJSON bool) error {
@@ -99,6 +106,7 @@ func newTokenList() *cobra.Command {
 	return cli.Lenient(c)
 }
 
+// newTokenRevoke returns the 'token revoke' command.
 func newTokenRevoke() *cobra.Command {
 	c := cli.ClientCommand("revoke NAME", "Revoke a token on all nodes", cobra.ExactArgs(1),
 		func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error {
@@ -106,8 +114,11 @@ func newTokenRevoke() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			// If this was its user's last token, that user's schedules keep running. Warn about them after the
+			// confirmation.
 			if len(out.Schedules) > 0 {
-				defer fmt.Fprintf(os.Stderr, "warning: %s\n  %s\n", cli.Plain(out.Advice), cli.PlainLines(strings.Join(out.Schedules, "\n  ")))
+				defer fmt.Fprintf(os.Stderr, "warning: %s\n  %s\n",
+					cli.Plain(out.Advice), cli.PlainLines(strings.Join(out.Schedules, "\n  ")))
 			}
 			return cli.Show(asJSON, out, func(w io.Writer) {
 				fmt.Fprintf(w, "%s is revoked\n", cli.Plain(args[0]))

@@ -15,12 +15,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
+// newUser returns the 'user' command. Its subcommand 'limit' is in quota.go, because 'queue' has the same one.
 func newUser() *cobra.Command {
 	c := &cobra.Command{Use: "user", Short: "Show and limit what users hold"}
 	c.AddCommand(newUserList(), newLimit("user"))
 	return c
 }
 
+// newUserList returns the 'user list' command.
 func newUserList() *cobra.Command {
 	c := cli.ClientCommand("list", "List the limits of users and queues, and what each user holds", cobra.NoArgs,
 		func(ctx context.Context, cl *client.Client, _ []string, asJSON bool) error {
@@ -44,18 +46,20 @@ With --json, each entry has "usage", and any limits that are set for its queue o
 	return cli.Lenient(c)
 }
 
-// quotaInUse is an entry of 'user list --json'.
+// quotaInUse is an entry of 'user list --json': the quota of a queue or a user, together with its usage.
 type quotaInUse struct {
 	api.Quota
-	ChangedAt time.Time  `json:"changedAt,omitzero"` // a user without a quota has none
+	ChangedAt time.Time  `json:"changedAt,omitzero"` // shadows Quota.ChangedAt, to omit it for a user without a quota
 	Usage     *api.Usage `json:"usage,omitempty"`
 }
 
-// quotasInUse returns the quotas, followed by the users who have none.
+// quotasInUse joins the quotas in list with their usage. The quotas come first, followed by the users who have usage
+// but no quota of their own.
 func quotasInUse(list *api.QuotaList) []quotaInUse {
 	all, index := []quotaInUse{}, map[fsm.Account]int{}
 	for i, q := range list.Quotas {
-		all, index[fsm.Account{Queue: q.Queue, User: q.User}] = append(all, quotaInUse{Quota: q, ChangedAt: q.ChangedAt}), i
+		all = append(all, quotaInUse{Quota: q, ChangedAt: q.ChangedAt})
+		index[fsm.Account{Queue: q.Queue, User: q.User}] = i
 	}
 	for _, u := range list.Usage {
 		if i, found := index[fsm.Account{Queue: u.Queue, User: u.User}]; found {
@@ -67,6 +71,8 @@ func quotasInUse(list *api.QuotaList) []quotaInUse {
 	return all
 }
 
+// writeUsers writes a table of what each user holds, and whether the user's own limits or the default ones apply. The
+// header is written with the first row, so that nothing appears if there are no users.
 func writeUsers(w io.Writer, usage []api.Usage) {
 	head := "\nUSER\tWAITING\tLAUNCHED\tWAITS SINCE\t" + usageColumns + "\tLIMITS\n"
 	for _, u := range usage {
@@ -74,21 +80,23 @@ func writeUsers(w io.Writer, usage []api.Usage) {
 			continue
 		}
 		var running uint32
-		whose := "-"
+		source := "-"
 		if q := u.Quota; q != nil {
-			if running, whose = q.Running, "own"; q.User == fsm.AnyUser {
-				whose = "default"
+			running, source = q.Running, "own"
+			if q.User == fsm.AnyUser {
+				source = "default"
 			}
 			if q.Paused {
-				whose += ", paused"
+				source += ", paused"
 			}
 		}
 		fmt.Fprintf(w, "%s%s\t%d\t%s\t%s\t%s\t%s\n", head, cli.Plain(u.User), u.Waiting,
-			outOf(float64(u.Running), float64(running)), optionalTime(u.WaitingSince), usageCells(&u), whose)
+			outOf(float64(u.Running), float64(running)), optionalTime(u.WaitingSince), usageCells(&u), source)
 		head = ""
 	}
 }
 
+// usageColumns are the headers of the columns that the tables of queues and of users share.
 const usageColumns = "HELD\tDRIVER CORES\tTOTAL CORES\tTOTAL MEMORY"
 
 // usageCells returns the cells for usageColumns. u is nil if the server is too old to report usage.
@@ -107,7 +115,7 @@ func usageCells(u *api.Usage) string {
 	return fmt.Sprintf("%d\t%s\t%s\t%s", u.Held, outOf(u.Cores, q.Cores), outOf(u.TotalCores, q.TotalCores), memory)
 }
 
-// outOf returns "3 of 8", or "3" if there is no limit.
+// outOf formats an amount and its limit as "3 of 8", or as "3" if limit is 0.
 func outOf(used, limit float64) string {
 	if limit == 0 {
 		return fmt.Sprint(used)
@@ -115,6 +123,7 @@ func outOf(used, limit float64) string {
 	return fmt.Sprint(used, " of ", limit)
 }
 
+// optionalTime formats t as a local date and time, or as "-" if t is nil.
 func optionalTime(t *time.Time) string {
 	if t == nil {
 		return "-"

@@ -19,20 +19,26 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/tokenfile"
 )
 
-// ClientFlags are the flags of every command that calls a server.
+// ClientFlags holds the flags of every command that calls a server, and creates its client.
+//
+// A setting comes from the command line if it is given there, and otherwise from the selected context, the
+// HA_DISPATCHER_* variables or the default. UseContext has the details.
 type ClientFlags struct {
 	Credentials
 	Servers []string       // the value of --server
 	JSON    bool           // whether to print JSON
 	Flags   *pflag.FlagSet // all flags of the command
 
-	timeout  time.Duration
-	stale    bool
-	context  string
-	repeated bool // no command makes changes concurrently
+	timeout time.Duration // --timeout
+	stale   bool          // --stale
+	context string        // --context
+
+	// repeated is set by the client's OnRepeated callback. It needs no lock, because no command makes changes concurrently.
+	repeated bool
 }
 
-// RegisterWithoutJSON adds the flags for the connection. It also lets the shell complete the ids that c.Use names.
+// RegisterWithoutJSON adds the flags for the connection to c. It also lets the shell complete the IDs that c.Use names,
+// so c.Use must be set.
 func (f *ClientFlags) RegisterWithoutJSON(c *cobra.Command) {
 	f.registerConnection(c)
 	f.Flags = c.Flags()
@@ -47,14 +53,15 @@ func (f *ClientFlags) RegisterWithoutJSON(c *cobra.Command) {
 	f.completeIDs(c)
 }
 
-// registerConnection adds the flags that a context can contain.
+// registerConnection adds the connection flags that a context can store.
 func (f *ClientFlags) registerConnection(c *cobra.Command) {
-	def := []string{"127.0.0.1:7077", "127.0.0.1:7087", "127.0.0.1:7097"} // the addresses used by dev
+	defaultServers := []string{"127.0.0.1:7077", "127.0.0.1:7087", "127.0.0.1:7097"} // the nodes of 'ha-dispatcher dev'
 	if env := os.Getenv("HA_DISPATCHER_SERVERS"); env != "" {
-		def = strings.Split(env, ",")
+		defaultServers = strings.Split(env, ",")
 	}
+
 	fl := c.Flags()
-	fl.StringSliceVar(&f.Servers, "server", def, "servers to try in turn: host[:port], or a URL with an optional path prefix; "+
+	fl.StringSliceVar(&f.Servers, "server", defaultServers, "servers to try in turn: host[:port], or a URL with an optional path prefix; "+
 		"$HA_DISPATCHER_SERVERS overrides the default")
 	fl.StringVar(&f.TokenFile, "token-file", os.Getenv("HA_DISPATCHER_TOKEN_FILE"),
 		"file with the token to authenticate with; or set $HA_DISPATCHER_TOKEN_FILE")
@@ -88,19 +95,23 @@ func (f *ClientFlags) Client() (*client.Client, error) {
 	return NewClient(cfg)
 }
 
-// Config returns the configuration of a client for the servers.
+// Config applies the context, loads the credentials, and returns the configuration of a client for the servers.
 func (f *ClientFlags) Config() (client.Config, error) {
 	if err := f.UseContext(); err != nil {
 		return client.Config{}, err
 	}
-	if err := f.findDev(); err != nil {
+	if err := f.checkDevRunning(); err != nil {
 		return client.Config{}, err
 	}
 	token, conf, err := f.Load()
-	return client.Config{Servers: f.Servers, RetryFor: f.timeout, Stale: f.stale, Token: token, TLS: conf, OnRepeated: f.noteRepeated}, err
+	return client.Config{
+		Servers: f.Servers, RetryFor: f.timeout, Stale: f.stale, Token: token, TLS: conf, OnRepeated: f.recordRepeated,
+	}, err
 }
 
-func (f *ClientFlags) noteRepeated() {
+// recordRepeated is called when a server responds with the result of an earlier request that had the same idempotency
+// key. It tells the user, and makes Repeated return true.
+func (f *ClientFlags) recordRepeated() {
 	f.repeated = true
 	fmt.Fprintln(os.Stderr, "this is a repeated request: the cluster has handled it before, and gives its first answer")
 }
@@ -108,10 +119,11 @@ func (f *ClientFlags) noteRepeated() {
 // Repeated reports whether a server has recognized one of the command's requests as a repetition.
 func (f *ClientFlags) Repeated() bool { return f.repeated }
 
-// Patient reports whether a command that waits for a driver outlasts any outage.
+// Patient reports whether a command that waits for a driver should retry through an outage of any length. It should
+// unless the user has set --timeout.
 func (f *ClientFlags) Patient() bool { return !f.Flags.Changed("timeout") }
 
-// NewClient is client.New, with a usage error.
+// NewClient is like client.New, but reports an invalid configuration as a usage error.
 func NewClient(cfg client.Config) (*client.Client, error) {
 	c, err := client.New(cfg)
 	if err != nil {
@@ -120,8 +132,10 @@ func NewClient(cfg client.Config) (*client.Client, error) {
 	return c, nil
 }
 
-// findDev fails fast if no server was specified and no dev node is listening on this machine.
-func (f *ClientFlags) findDev() error {
+// checkDevRunning returns an error if the servers are the default ones, those of 'ha-dispatcher dev', and none of them
+// is listening. Without this check, a user who has started nothing would wait for the whole timeout. An explicit
+// --timeout skips the check.
+func (f *ClientFlags) checkDevRunning() error {
 	if f.Flags.Changed("server") || f.Flags.Changed("timeout") || os.Getenv("HA_DISPATCHER_SERVERS") != "" {
 		return nil
 	}
@@ -146,15 +160,17 @@ func WithClient(cf *ClientFlags, do func(*client.Client) error) error {
 	return Explain(do(c))
 }
 
-// Action is what a command does with a client and its arguments. asJSON is the value of --json.
+// Action is the body of a command that calls a server. args are the command's arguments, and asJSON is the value of
+// --json.
 type Action func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error
 
-// ClientCommand returns a command that calls a server. It has the flags for the connection, and --json.
+// ClientCommand returns a command that calls do with a client for the servers. The command has the flags for the
+// connection, and --json.
 func ClientCommand(use, short string, args cobra.PositionalArgs, do Action) *cobra.Command {
 	return new(ClientFlags).Command(use, short, args, do)
 }
 
-// Command is ClientCommand for a command that needs f, for example to call RegisterStale.
+// Command is like ClientCommand, for a command that needs access to f, for example to call RegisterStale.
 func (f *ClientFlags) Command(use, short string, args cobra.PositionalArgs, do Action) *cobra.Command {
 	c := &cobra.Command{
 		Use:   use,
@@ -173,15 +189,15 @@ type Credentials struct {
 	TokenFile, CAFile, CertFile, KeyFile string
 }
 
-// Load reads the files. conf is nil unless there is a CA or a certificate.
-func (f *Credentials) Load() (token string, conf *tls.Config, err error) {
-	if f.TokenFile != "" {
-		if token, err = readToken(f.TokenFile); err != nil {
+// Load reads the files. token is empty without TokenFile, and conf is nil unless CAFile or CertFile is set.
+func (c *Credentials) Load() (token string, conf *tls.Config, err error) {
+	if c.TokenFile != "" {
+		if token, err = readToken(c.TokenFile); err != nil {
 			return "", nil, err
 		}
 	}
-	if f.CAFile != "" || f.CertFile != "" {
-		conf, err = f.tls()
+	if c.CAFile != "" || c.CertFile != "" {
+		conf, err = c.loadTLS()
 	}
 	return token, conf, err
 }
@@ -195,20 +211,22 @@ func readToken(path string) (string, error) {
 	return token, err
 }
 
-func (f *Credentials) tls() (*tls.Config, error) {
+// loadTLS returns a TLS configuration with the CA and the client certificate. Without CAFile, it trusts the system's
+// CAs.
+func (c *Credentials) loadTLS() (*tls.Config, error) {
 	conf := &tls.Config{MinVersion: tls.VersionTLS12}
-	if f.CAFile != "" {
-		raw, err := textfile.Read(f.CAFile)
+	if c.CAFile != "" {
+		raw, err := textfile.Read(c.CAFile)
 		if err != nil {
 			return nil, fmt.Errorf("CA file: %w", err)
 		}
 		conf.RootCAs = x509.NewCertPool()
 		if !conf.RootCAs.AppendCertsFromPEM(raw) {
-			return nil, fmt.Errorf("CA file %s contains no certificate", f.CAFile)
+			return nil, fmt.Errorf("CA file %s contains no certificate", c.CAFile)
 		}
 	}
-	if f.CertFile != "" {
-		pair, err := textfile.LoadKeyPair(f.CertFile, f.KeyFile)
+	if c.CertFile != "" {
+		pair, err := textfile.LoadKeyPair(c.CertFile, c.KeyFile)
 		if err != nil {
 			return nil, fmt.Errorf("client certificate: %w", err)
 		}

@@ -12,10 +12,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
-// completionWait is how long a shell may wait for the servers.
-const completionWait = 2 * time.Second
+// This file provides the shell's tab completion for arguments and flag values. Cobra takes each suggestion as a word,
+// optionally followed by a tab and a description. Errors yield no suggestions.
 
-// completeIDs lets the shell complete the ids that a command takes as arguments.
+// completionTimeout is how long a completion may wait for the servers.
+const completionTimeout = 2 * time.Second
+
+// completeIDs lets the shell complete the IDs that c takes as arguments. The placeholder in c.Use says which kind they
+// are.
 func (f *ClientFlags) completeIDs(c *cobra.Command) {
 	var ids func(ctx context.Context, c *client.Client, word string) []string
 	switch {
@@ -28,18 +32,20 @@ func (f *ClientFlags) completeIDs(c *cobra.Command) {
 	default:
 		return
 	}
-	several := strings.Contains(c.Use, "DRIVER-ID…")
+	variadic := strings.Contains(c.Use, "DRIVER-ID…")
 	c.ValidArgsFunction = func(c *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
-		if len(args) > 0 && !several {
+		if len(args) > 0 && !variadic {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 		return f.Complete(c, func(ctx context.Context, cl *client.Client) []string { return ids(ctx, cl, word) })
 	}
 }
 
-// Complete returns the completions that ask gets from the servers.
-func (f *ClientFlags) Complete(c *cobra.Command, ask func(context.Context, *client.Client) []string) ([]string, cobra.ShellCompDirective) {
-	ctx, cancel := context.WithTimeout(c.Context(), completionWait)
+// Complete returns the completions that fetch gets from the servers, in the form of a Cobra completion function. It
+// accepts stale data, so that completion works without a leader.
+func (f *ClientFlags) Complete(c *cobra.Command,
+	fetch func(context.Context, *client.Client) []string) ([]string, cobra.ShellCompDirective) {
+	ctx, cancel := context.WithTimeout(c.Context(), completionTimeout)
 	defer cancel()
 	f.stale = true
 	cl, err := f.Client()
@@ -47,10 +53,10 @@ func (f *ClientFlags) Complete(c *cobra.Command, ask func(context.Context, *clie
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	defer cl.Close()
-	return ask(ctx, cl), cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveKeepOrder
+	return fetch(ctx, cl), cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveKeepOrder
 }
 
-// driverIDs returns the latest drivers whose ids begin with word, each with a description for the shell.
+// driverIDs returns the IDs of the latest drivers that begin with word, each described by its state and name.
 func driverIDs(ctx context.Context, c *client.Client, word string) (ids []string) {
 	list, err := c.List(ctx, client.ListOptions{Text: word, Limit: 100})
 	if err != nil {
@@ -64,6 +70,7 @@ func driverIDs(ctx context.Context, c *client.Client, word string) (ids []string
 	return ids
 }
 
+// appIDs returns the IDs of all applications, each described by its state and name.
 func appIDs(ctx context.Context, c *client.Client, _ string) (ids []string) {
 	list, err := c.Apps(ctx)
 	if err != nil {
@@ -75,6 +82,7 @@ func appIDs(ctx context.Context, c *client.Client, _ string) (ids []string) {
 	return ids
 }
 
+// nodeIDs returns the IDs of all nodes, each described by its Raft address.
 func nodeIDs(ctx context.Context, c *client.Client, _ string) (ids []string) {
 	cluster, err := c.Cluster(ctx)
 	if err != nil {
@@ -86,9 +94,15 @@ func nodeIDs(ctx context.Context, c *client.Client, _ string) (ids []string) {
 	return ids
 }
 
-// flagChoices returns the values of flags that take one of a few words.
+// flagChoices returns the possible values of the flags that take one of a few words, by the flag's name.
 func flagChoices() map[string][]string {
-	words := map[string][]string{"log-format": {"text", "json"}, "log-store": {"wal", "bolt"}, "profile": {"lan", "wan"}, "output": {"wide"}, "role": {"read", "submit", "operate"}}
+	words := map[string][]string{
+		"log-format": {"text", "json"},
+		"log-store":  {"wal", "bolt"},
+		"profile":    {"lan", "wan"},
+		"output":     {"wide"},
+		"role":       {"read", "submit", "operate"},
+	}
 	for _, l := range fsm.Lifecycles() {
 		if l.Name() == "driver" {
 			words["state"] = l.States()
@@ -97,10 +111,11 @@ func flagChoices() map[string][]string {
 	return words
 }
 
-// completeFlags lets the shell complete the values of flags.
+// completeFlags lets the shell complete the flags of c and its subcommands whose names are in known.
 func completeFlags(c *cobra.Command, known map[string][]string) {
 	for flag, words := range known {
-		if f := c.Flags().Lookup(flag); f == nil || f.Value.Type() == "uint32" { // --profile of an application is a number
+		// The --profile of 'apps scale' is a number, unlike that of 'serve'.
+		if f := c.Flags().Lookup(flag); f == nil || f.Value.Type() == "uint32" {
 			continue
 		}
 		CompleteWords(c, flag, words)
@@ -110,7 +125,8 @@ func completeFlags(c *cobra.Command, known map[string][]string) {
 	}
 }
 
-// CompleteWords lets the shell complete the values of a flag, unless they are registered already.
+// CompleteWords lets the shell complete a flag of c with words, also after a comma. It does nothing if the flag already
+// has a completion, so a command can override flagChoices.
 func CompleteWords(c *cobra.Command, flag string, words []string) {
 	_ = c.RegisterFlagCompletionFunc(flag, func(_ *cobra.Command, _ []string, word string) ([]string, cobra.ShellCompDirective) {
 		done := word[:strings.LastIndex(word, ",")+1] // the earlier items of a comma-separated list

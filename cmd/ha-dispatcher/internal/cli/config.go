@@ -15,9 +15,13 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-// ApplyConfigFile sets flags from a file, whose keys must be flags of known. Any problem with the file is a usage error.
+// This file reads the two kinds of configuration files: those with a command's flags, and those with Spark properties.
+
+// ApplyConfigFile sets flags from the file at path, except for those that the command line has set. The keys in the
+// file must be flags of known, a fresh command that is used only to validate them. Any problem with the file is a usage
+// error.
 func ApplyConfigFile(path string, flags *pflag.FlagSet, known *cobra.Command) (*configfile.File, error) {
-	normalizeValues(known) // it is not in the tree of commands
+	normalizeValues(known) // ApplyConventions has not seen this command
 	file, err := configfile.Apply(path, flags, known)
 	if err != nil {
 		return nil, UsageError("%w", err)
@@ -25,15 +29,14 @@ func ApplyConfigFile(path string, flags *pflag.FlagSet, known *cobra.Command) (*
 	return file, nil
 }
 
-// PropertyFlags determine where a daemon's spark.* properties come from.
+// PropertyFlags are the flags that say where a daemon's spark.* properties come from.
 type PropertyFlags struct {
 	File string   // --properties-file
 	Conf []string // --conf
 }
 
-// Load reads the properties with Spark's precedence: --conf, then the daemon's
-// JVM options, then the file. It ignores keys other than spark.*. path is the
-// file that was read, or "".
+// Load reads the properties with Spark's precedence: --conf overrides $SPARK_DAEMON_JAVA_OPTS, which overrides the
+// file. It ignores keys other than spark.*. path is the file that was read, or "" if there was none.
 func (f *PropertyFlags) Load() (_ sparkconf.Conf, path string, err error) {
 	path = f.File
 	if path == "" {
@@ -47,23 +50,23 @@ func (f *PropertyFlags) Load() (_ sparkconf.Conf, path string, err error) {
 	if err != nil {
 		return sparkconf.Conf{}, path, UsageError("SPARK_DAEMON_JAVA_OPTS: %w", err)
 	}
-	over := make(map[string]string)
+	overrides := make(map[string]string)
 	for _, kv := range f.Conf {
 		k, v, found := strings.Cut(kv, "=")
 		if !found {
 			return sparkconf.Conf{}, path, UsageError("--conf %s: must be KEY=VALUE", kv)
 		}
 		if strings.HasPrefix(k, "spark.") {
-			over[k] = v
+			overrides[k] = v
 		}
 	}
-	for _, source := range []map[string]string{props, system, over} {
+	for _, source := range []map[string]string{props, system, overrides} {
 		sparkconf.NormalizeDaemon(source)
 	}
-	return sparkconf.New(props).With(system).With(over), path, nil
+	return sparkconf.New(props).With(system).With(overrides), path, nil
 }
 
-// ReadProperties reads a file of Spark properties. An empty path has none.
+// ReadProperties reads a file of Spark properties. If path is empty, it returns none.
 func ReadProperties(path string) (map[string]string, error) {
 	if path == "" {
 		return nil, nil
@@ -83,7 +86,8 @@ func ReadProperties(path string) (map[string]string, error) {
 	return props, nil
 }
 
-// DefaultPropertiesFile returns Spark's default file, if it exists.
+// DefaultPropertiesFile returns the path of spark-defaults.conf in $SPARK_CONF_DIR, or else in $SPARK_HOME/conf. It
+// returns "" if there is no such file.
 func DefaultPropertiesFile() string {
 	dir := os.Getenv("SPARK_CONF_DIR")
 	if dir == "" && os.Getenv("SPARK_HOME") != "" {

@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -16,8 +15,11 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/textfile"
 )
 
-// NewContextCommand returns the commands for contexts. A context is a file of connection flags and --upload,
-// in the format of serve --config.
+// A context is a named cluster: a file with connection flags and --upload, in the format of 'serve --config'. The
+// contexts are in ha-dispatcher/contexts under the user's configuration directory, and the file ha-dispatcher/current
+// names the default one.
+
+// NewContextCommand returns the 'context' command, which lists the contexts if it is run without a subcommand.
 func NewContextCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "context",
@@ -34,11 +36,11 @@ $HA_DISPATCHER_SERVERS, commands ignore the default.`,
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error { return listContexts() },
 	}
-	use := contextVerb("use NAME", "Use this cluster by default", func(name, path string) error {
+	use := contextCommand("use NAME", "Use this cluster by default", func(name, path string) error {
 		return durable.WriteFile(currentFile(path), []byte(name+"\n"), 0o600)
 	})
 	use.Example = "  ha-dispatcher context use prod"
-	remove := contextVerb("remove NAME", "Remove a named cluster", func(name, path string) error {
+	remove := contextCommand("remove NAME", "Remove a named cluster", func(name, path string) error {
 		if _, current := contexts(); current == name {
 			if err := os.Remove(currentFile(path)); err != nil {
 				return err
@@ -51,6 +53,7 @@ $HA_DISPATCHER_SERVERS, commands ignore the default.`,
 	return c
 }
 
+// newContextAdd returns the 'context add' command. Its flags are also the keys that a context file may have.
 func newContextAdd() *cobra.Command {
 	var cf ClientFlags
 	c := &cobra.Command{
@@ -75,7 +78,7 @@ func newContextAdd() *cobra.Command {
 		},
 	}
 	cf.registerConnection(c)
-	// A context stores only the flags that are given.
+	// Remove the defaults and variables from the help, because a context stores only the flags that are given.
 	c.Flag("server").Usage = "servers to try in turn: host[:port], or a URL with an optional path prefix; required (default: none)"
 	c.Flag("token-file").Usage = "file with the token to authenticate with"
 	c.Flag("ca").Usage = "CA of the servers' certificates (PEM); implies HTTPS"
@@ -83,13 +86,14 @@ func newContextAdd() *cobra.Command {
 	return c
 }
 
-// contextText formats the flags that are set as a context file.
+// contextText formats the flags that are set as a context file. It makes file names absolute, so that the context works
+// from any directory, and returns an error for files that do not exist.
 func contextText(flags *pflag.FlagSet) (text string, err error) {
 	flags.Visit(func(f *pflag.Flag) {
 		value := f.Value.String()
 		if list, ok := f.Value.(pflag.SliceValue); ok {
 			value = strings.Join(list.GetSlice(), ",")
-		} else if f.Value.Type() != "bool" { // all others are files
+		} else if f.Value.Type() != "bool" { // every other flag names a file
 			path, absErr := filepath.Abs(value)
 			_, statErr := os.Stat(path)
 			value, err = path, errors.Join(err, absErr, statErr)
@@ -99,8 +103,9 @@ func contextText(flags *pflag.FlagSet) (text string, err error) {
 	return text, err
 }
 
-// contextVerb returns a command that operates on an existing context.
-func contextVerb(use, short string, do func(name, path string) error) *cobra.Command {
+// contextCommand returns a command whose argument names an existing context. It calls do with the name and the file of
+// that context.
+func contextCommand(use, short string, do func(name, path string) error) *cobra.Command {
 	return &cobra.Command{
 		Use: use, Short: short, Args: cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -109,7 +114,7 @@ func contextVerb(use, short string, do func(name, path string) error) *cobra.Com
 				return err
 			}
 			if _, err := os.Stat(path); err != nil {
-				return unknownContext(args[0])
+				return unknownContextError(args[0])
 			}
 			return do(args[0], path)
 		},
@@ -120,11 +125,12 @@ func contextVerb(use, short string, do func(name, path string) error) *cobra.Com
 	}
 }
 
-func unknownContext(name string) error {
+func unknownContextError(name string) error {
 	return UsageError("there is no context %q: 'ha-dispatcher context' lists them, and 'ha-dispatcher context add' adds one", name)
 }
 
-// contextPath returns the file of a context, whether it exists or not.
+// contextPath returns the file of the named context, whether or not it exists. It rejects names that would lead out of
+// the directory of contexts, or to a hidden file.
 func contextPath(name string) (string, error) {
 	if name == "" || name != filepath.Base(name) || strings.HasPrefix(name, ".") {
 		return "", UsageError("%q is not a valid context name", name)
@@ -133,51 +139,57 @@ func contextPath(name string) (string, error) {
 	return filepath.Join(dir, "ha-dispatcher", "contexts", name), err
 }
 
-// currentFile returns the file that names the current context, given the path of any context.
+// currentFile returns the file that names the default context, given the path of any context.
 func currentFile(path string) string {
 	return filepath.Join(filepath.Dir(filepath.Dir(path)), "current")
 }
 
-// contexts returns the names of all contexts, and of the one in use.
+// contexts returns the names of all contexts, and the name of the default one. Files that are missing or unreadable
+// count as empty.
 func contexts() (names []string, current string) {
-	any, err := contextPath("any")
+	anyContext, err := contextPath("any")
 	if err != nil {
 		return nil, "" // no home directory
 	}
-	files, _ := os.ReadDir(filepath.Dir(any))
+	files, _ := os.ReadDir(filepath.Dir(anyContext))
 	for _, f := range files {
 		if !strings.HasPrefix(f.Name(), ".") {
 			names = append(names, f.Name())
 		}
 	}
-	raw, _ := textfile.ReadRaw(currentFile(any))
+	raw, _ := textfile.ReadRaw(currentFile(anyContext))
 	if lines, _ := textfile.Lines(raw); len(lines) > 0 {
 		return names, lines[0].Text
 	}
 	return names, ""
 }
 
+// listContexts prints the contexts with their servers, and marks the default.
 func listContexts() error {
 	names, current := contexts()
-	w := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', 0)
+	w := NewTable(os.Stdout)
 	fmt.Fprintln(w, " \tNAME\tSERVERS")
 	for _, name := range names {
-		mark := " "
+		marker := " "
 		if name == current {
-			mark = "*"
+			marker = "*"
 		}
+		// Read the context as a command would, into flags of its own.
 		var f ClientFlags
 		f.RegisterWithoutJSON(new(cobra.Command))
 		f.context = name
 		if err := f.UseContext(); err != nil {
 			return err
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\n", mark, name, strings.Join(f.Servers, ","))
+		fmt.Fprintf(w, "%s\t%s\t%s\n", marker, name, strings.Join(f.Servers, ","))
 	}
 	return w.Flush()
 }
 
-// UseContext fills in the flags from the selected context. Only a command that reads them before it connects needs this.
+// UseContext fills in the flags that the command line has not set from the selected context. That is the one of
+// --context, or else the default one, unless --server or $HA_DISPATCHER_SERVERS names the servers.
+//
+// Config calls UseContext, so a command has to call it only if it reads the flags before it connects.
 func (f *ClientFlags) UseContext() error {
 	name := f.context
 	if name == "" {
@@ -189,15 +201,16 @@ func (f *ClientFlags) UseContext() error {
 	if err != nil {
 		return err
 	}
-	for _, secret := range []string{"token-file", "ca"} { // those in the environment are for another cluster
-		if !f.Flags.Changed(secret) {
-			if err := f.Flags.Lookup(secret).Value.Set(""); err != nil {
+	// Drop the defaults that come from the environment, because they are meant for another cluster.
+	for _, flag := range []string{"token-file", "ca"} {
+		if !f.Flags.Changed(flag) {
+			if err := f.Flags.Lookup(flag).Value.Set(""); err != nil {
 				return err
 			}
 		}
 	}
 	if _, err = ApplyConfigFile(path, f.Flags, newContextAdd()); errors.Is(err, fs.ErrNotExist) {
-		return unknownContext(name)
+		return unknownContextError(name)
 	}
 	return err
 }

@@ -1,8 +1,9 @@
-// Package cli is what all commands of ha-dispatcher share.
+// Package cli has what all commands of ha-dispatcher share.
 //
 //   - Connections: [ClientCommand] makes a command that calls a server. [ClientFlags] and [WithClient] are its parts,
 //     for a command that needs more control.
-//   - Output: [Show] prints a table or JSON. Pass text from a server through [Plain].
+//   - Output: [Show] prints a table or JSON, and [NewTable] starts a table elsewhere. Pass text from a server
+//     through [Plain].
 //   - Exit codes: return [UsageError] or [WithExitCode]; any other error means [ExitFailed].
 //   - Flags: an empty value is refused, unless the flag is [Optional] or the command is [Lenient].
 //   - Help: [GroupFlags] and [GroupCommands] divide long lists. Descriptions are wrapped to fit the terminal, except

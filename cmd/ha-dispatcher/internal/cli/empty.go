@@ -10,13 +10,17 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// The declarations of commands and flags use the functions in this file to tell CheckFlagValues what to refuse.
-// Without them, an empty value is refused, and a flag that is taken for another flag's value gets a warning.
+// This file guards against unset shell variables. If U is unset, --user "$U" has an empty value, and --user $U --yes
+// swallows the next flag as its value. Either can make a command change something other than what was meant.
 //
-// Leave it at that warning for a new flag, shorthand or alias, because scripts may already pass that word as a value.
+// By default, CheckFlagValues refuses an empty value, and warns about a swallowed flag. Commands adjust this when they
+// declare their flags, with the functions below. Those take flags as they are typed, such as "--dry-run" or "-y", and
+// panic if a flag has not been declared.
+//
+// Leave it at the warning for a new flag, shorthand or alias, because scripts may already pass that word as a value.
 // TestSwallowedFlagsAreRefusedAsInTheRelease fails otherwise.
 
-// Keys of the annotations.
+// Keys of the annotations in which the declarations are stored. lenientKey is for commands, and the others for flags.
 const (
 	lenientKey          = "lenient"
 	optionalKey         = "optional"
@@ -25,38 +29,40 @@ const (
 	notRequiredValueKey = "not a required value"
 )
 
-// Lenient declares that no flag values of a command are refused, because it only reads, or starts a server.
+// Lenient declares that CheckFlagValues refuses no flag values of c, because c only reads or starts a server. Swallowed
+// flags still get a warning. It returns c.
 func Lenient(c *cobra.Command) *cobra.Command {
 	annotateCommand(c, lenientKey)
 	return c
 }
 
-// Optional declares flags that select nothing. An empty value means none or the default, or the command has a better
-// error for it.
+// Optional declares flags that may have an empty value, because they select nothing. An empty value then means none or
+// the default, or the command has a better error for it.
 func Optional(fl *pflag.FlagSet, words ...string) { annotate(fl, optionalKey, words) }
 
-// MayTakeFlags declares flags whose values are meant for another program, so they may well look like our flags.
+// MayTakeFlags declares flags whose values are meant for another program, and so may look like our own flags.
 func MayTakeFlags(fl *pflag.FlagSet, words ...string) { annotate(fl, takesFlagsKey, words) }
 
 // NeverAValue declares spellings of flags, such as --dry-run, that are refused as the value of another flag.
 func NeverAValue(fl *pflag.FlagSet, words ...string) { annotate(fl, neverAValueKey, words) }
 
-// NotARequiredValue is NeverAValue for flags that neither restrict nor redirect a command, such as --json. An optional
-// flag may take them as its value, with a warning, because the command then does no more than it should.
+// NotARequiredValue is like NeverAValue, for flags that neither restrict nor redirect a command, such as --json. An
+// Optional flag may swallow them with only a warning, because the command then does no more than it should.
 func NotARequiredValue(fl *pflag.FlagSet, words ...string) { annotate(fl, notRequiredValueKey, words) }
 
-// CheckFlagValues looks for the values that an unset shell variable leaves behind: an empty one, or the next flag.
-// Otherwise, kill --user "$U" would select everybody's drivers, and --context "$C" the default cluster. The declarations
-// of the command and its flags say what is refused; see empty_rules.go. Any other swallowed flag gets a warning.
+// CheckFlagValues looks in args for the flag values that an unset shell variable leaves behind: an empty value, or the
+// next flag. Without this check, kill --user "$U" would select everybody's drivers, and --context "$C" the default
+// cluster. It returns a usage error for a value that the declarations refuse, and warns on stderr about any other
+// swallowed flag.
 //
-// It reads the arguments as they were typed, because parsing drops empty lists and overwritten values. That leaves
-// root unfit for running the command.
+// It reads the arguments as they were typed, because parsing drops empty lists and overwritten values. That leaves root
+// unfit for running the command.
 func CheckFlagValues(root *cobra.Command, args []string, stderr io.Writer) error {
 	c, args, err := root.Find(args)
 	if err != nil || c.DisableFlagParsing {
-		return nil // running the command reports it
+		return nil // running the command reports an unknown one
 	}
-	guardHelp(c)
+	declareHelpFlag(c)
 	if err := refuseFlagValues(c, args); err != nil {
 		return err
 	}
@@ -64,8 +70,9 @@ func CheckFlagValues(root *cobra.Command, args []string, stderr io.Writer) error
 	return nil
 }
 
-// guardHelp declares the help flag, which Cobra adds only when it runs a command.
-func guardHelp(c *cobra.Command) {
+// declareHelpFlag adds the help flag, which Cobra otherwise adds only when it runs a command, and refuses it as a
+// value. It leaves -h alone if that is another flag, as in 'serve'.
+func declareHelpFlag(c *cobra.Command) {
 	c.InitDefaultHelpFlag()
 	NeverAValue(c.Flags(), "--help")
 	if c.Flags().ShorthandLookup("h") == c.Flags().Lookup("help") {
@@ -96,7 +103,8 @@ func hasFlag(given []givenFlag, name string) bool {
 	return slices.ContainsFunc(given, func(f givenFlag) bool { return f.Name == name })
 }
 
-// refuseFlagValues returns an error for the first value that the declarations refuse.
+// refuseFlagValues returns a usage error for the first flag value in args that the declarations of c refuse. A value
+// that looks like a flag is accepted if the user has joined it to its own flag with =.
 func refuseFlagValues(c *cobra.Command, args []string) error {
 	if isLenient(c) {
 		return nil
@@ -107,7 +115,8 @@ func refuseFlagValues(c *cobra.Command, args []string) error {
 		case refusesAsValue(c.Flags(), f.Flag, f.value) && !slices.Contains(args, "--"+f.Name+"="+f.value):
 			return UsageError("--%[1]s has no value: it is followed by %[2]s. Is a variable unset? "+
 				"If that is the value, write --%[1]s=%[2]s", f.Name, f.value)
-		case isOptional(f.Flag), f.Name == "context" && hasFlag(given, "server"): // that overrides $HA_DISPATCHER_CONTEXT
+		case isOptional(f.Flag), f.Name == "context" && hasFlag(given, "server"):
+			// The value may be empty. With --server, an empty --context overrides $HA_DISPATCHER_CONTEXT.
 		case strings.TrimSpace(f.value) == "":
 			return EmptyFlagError(f.Name)
 		case hasEmptyPart(f.Flag, f.value):
@@ -126,12 +135,12 @@ func EmptyFlagError(name string) error {
 func WarnOfSwallowedFlags(fl *pflag.FlagSet, args []string, stderr io.Writer) {
 	for _, f := range givenFlags(fl, args) {
 		next := flagOf(fl, f.value)
-		if takesFlags(f.Flag) || next == nil && f.value != "--" || !followsFlag(fl, args, f) {
+		if takesFlags(f.Flag) || (next == nil && f.value != "--") || !followsFlag(fl, args, f) {
 			continue
 		}
 		swallowed := "--"
 		if next != nil {
-			swallowed += next.Name // the rest of the word may be a secret
+			swallowed += next.Name // print only the name, because the rest of the word may be a secret
 		}
 		fmt.Fprintf(stderr, "warning: --%[1]s takes %[2]s as its value, so %[2]s has no effect. Is a variable unset? "+
 			"If that is the value, join the two with =\n", f.Name, swallowed)
@@ -148,7 +157,8 @@ func followsFlag(fl *pflag.FlagSet, args []string, f givenFlag) bool {
 	return false
 }
 
-// flagOf returns the flag that a word names, or nil. Of several shorthands in one word, it returns the last.
+// flagOf returns the flag that word names, such as --wait or -f, or nil. If word has several shorthands, it returns the
+// last.
 func flagOf(fl *pflag.FlagSet, word string) (f *pflag.Flag) {
 	word, _, _ = strings.Cut(word, "=")
 	if name, long := strings.CutPrefix(word, "--"); long {
@@ -159,25 +169,28 @@ func flagOf(fl *pflag.FlagSet, word string) (f *pflag.Flag) {
 	}
 	for i := 1; i < len(word); i++ {
 		f = fl.ShorthandLookup(word[i : i+1])
-		if f == nil || f.NoOptDefVal == "" { // the rest would be its value
+		if f == nil || f.NoOptDefVal == "" { // f takes a value, which is the rest of the word
 			break
 		}
 	}
 	return f
 }
 
-// hasEmptyPart reports whether a list has an empty element, or a label an empty key or value.
+// hasEmptyPart reports whether value, a comma-separated list for f, has an empty element. For --label, an empty key or
+// value in an element counts too.
 func hasEmptyPart(f *pflag.Flag, value string) bool {
 	if f.Value.Type() != "stringSlice" {
 		return false
 	}
 	blank := func(text string) bool { return strings.TrimSpace(strings.ReplaceAll(text, `"`, "")) == "" } // lists are CSV
-	return slices.ContainsFunc(strings.Split(strings.ReplaceAll(value, `\,`, "_"), ","), func(element string) bool {
+	// An escaped comma does not separate elements.
+	elements := strings.Split(strings.ReplaceAll(value, `\,`, "_"), ",")
+	return slices.ContainsFunc(elements, func(element string) bool {
 		key, rest, paired := strings.Cut(element, ":")
 		if !paired {
 			key, rest, paired = strings.Cut(element, "=")
 		}
-		return blank(element) || f.Name == "label" && paired && (blank(key) || blank(rest))
+		return blank(element) || (f.Name == "label" && paired && (blank(key) || blank(rest)))
 	})
 }
 
@@ -188,7 +201,8 @@ func annotateCommand(c *cobra.Command, key string) {
 	c.Annotations[key] = ""
 }
 
-// annotate records each word under a key of the flag that it names, which must have been declared.
+// annotate records each word under key in the annotations of the flag that the word names. The flag must have been
+// declared.
 func annotate(fl *pflag.FlagSet, key string, words []string) {
 	for _, word := range words {
 		f := flagOf(fl, word)
@@ -208,7 +222,8 @@ func isOptional(f *pflag.Flag) bool { return len(f.Annotations[optionalKey]) > 0
 
 func takesFlags(f *pflag.Flag) bool { return len(f.Annotations[takesFlagsKey]) > 0 }
 
-// refusesAsValue reports whether a word is a flag, or --, that f must not take as its value.
+// refusesAsValue reports whether f must not take word as its value, because word is -- or a flag that is declared with
+// NeverAValue or NotARequiredValue.
 func refusesAsValue(fl *pflag.FlagSet, f *pflag.Flag, word string) bool {
 	if word == "--" {
 		return !isOptional(f)

@@ -10,16 +10,16 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/client"
 )
 
-// Exit codes, for scripts.
+// Exit codes of the program. Scripts rely on them to decide whether it is safe to repeat a command.
 const (
 	ExitOK          = 0
-	ExitFailed      = 1 // the attempt failed
+	ExitFailed      = 1 // the request, or the driver that was waited for, has failed
 	ExitUsage       = 2 // usage error; no request was sent
 	ExitUnavailable = 3 // no server or no leader; nothing was done
 	ExitUnknown     = 4 // the outcome is unknown, or only a part was done
 )
 
-// exitError sets the exit code of the program.
+// exitError is an error that sets the exit code of the program. If err is nil, Run exits without printing anything.
 type exitError struct {
 	code int
 	err  error
@@ -29,10 +29,12 @@ func (e *exitError) Error() string { return fmt.Sprint(e.err) }
 
 func (e *exitError) Unwrap() error { return e.err }
 
-// WithExitCode returns an error that ends the program with this code. err may be nil if everything has been printed.
+// WithExitCode returns an error that wraps err and ends the program with the given code. err may be nil if the command
+// has already printed everything.
 func WithExitCode(code int, err error) error { return &exitError{code, err} }
 
-// ExitCode returns the code with which an error ends the program.
+// ExitCode returns the code with which err ends the program. It is ExitFailed for an error that has no code of its own,
+// and ExitOK for nil.
 func ExitCode(err error) int {
 	if exit, ok := errors.AsType[*exitError](err); ok {
 		return exit.code
@@ -48,7 +50,7 @@ func UsageError(format string, args ...any) error {
 	return &exitError{ExitUsage, fmt.Errorf(format, args...)}
 }
 
-// JoinErrors returns all errors as one, with the exit code of the first that has one.
+// JoinErrors is like errors.Join, but the result has the exit code of the first error that has one.
 func JoinErrors(errs ...error) error {
 	err := errors.Join(errs...)
 	var first *exitError
@@ -58,7 +60,8 @@ func JoinErrors(errs ...error) error {
 	return err
 }
 
-// Explain adds advice and an exit code to a client error.
+// Explain adds advice and an exit code to an error of package client. An error that already has an exit code keeps it.
+// Explain returns nil if err is nil.
 func Explain(err error) error {
 	if text := advice(err); text != "" {
 		err = fmt.Errorf("%w\n%s", err, text)
@@ -74,15 +77,17 @@ func Explain(err error) error {
 	return err
 }
 
-// IsNotFound reports whether the subject of a request does not exist. A node that is too old for the request may
-// also answer 404.
+// IsNotFound reports whether err means that the subject of a request does not exist. That excludes the 404 of a node
+// that is too old to offer the request.
 func IsNotFound(err error) bool {
 	return errors.Is(err, client.ErrNotFound) && !errors.Is(err, client.ErrNotOffered)
 }
 
+// adviseCA is the advice for errors that suggest a missing --ca.
 const adviseCA = "pass the servers' CA with --ca FILE, such as ca.pem of 'ha-dispatcher tls create'"
 
-// remedies maps fragments of the servers' error messages to advice.
+// remedies maps fragments of the servers' error messages to advice. A message should contain at most one of them,
+// because advice tries them in no particular order.
 var remedies = map[string]string{
 	"Authentication is required":      "pass your token with --token-file FILE",
 	"HTTP request to an HTTPS server": adviseCA,
@@ -96,13 +101,13 @@ var remedies = map[string]string{
 
 // advice returns a hint on how to fix a client error, or "".
 func advice(err error) string {
-	var refused *client.APIError
-	if errors.As(err, &refused) {
-		if strings.Contains(refused.Message, "maximum submission size: ") { // the name of a limit follows
+	var apiErr *client.APIError
+	if errors.As(err, &apiErr) {
+		if strings.Contains(apiErr.Message, "maximum submission size: ") { // a queue's or user's limit, whose name follows
 			return "'ha-dispatcher queue list' and 'ha-dispatcher user list' show the limits and what they hold back"
 		}
 		for text, remedy := range remedies {
-			if strings.Contains(refused.Message, text) {
+			if strings.Contains(apiErr.Message, text) {
 				return remedy
 			}
 		}

@@ -12,7 +12,11 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// installHelp gives a tree of commands our layout of the help, and examples for the commands that Cobra adds.
+// This file replaces Cobra's help with one that fits the terminal, and that divides long lists of flags and subcommands
+// into groups. The man pages and docs/commands.md are generated through its exported functions, so all three agree.
+
+// installHelp makes all commands under root use this layout of the help. It also describes the commands that Cobra
+// adds, 'help' and 'completion'.
 func installHelp(root *cobra.Command) {
 	root.SetHelpFunc(func(c *cobra.Command, _ []string) {
 		fmt.Fprint(c.OutOrStdout(), wrapDescription(Description(c), helpWidth()), "\n", c.UsageString())
@@ -37,6 +41,7 @@ func installHelp(root *cobra.Command) {
 	}
 }
 
+// describeCompletion replaces the help of Cobra's 'completion' command c, and of its subcommand for each shell.
 func describeCompletion(c *cobra.Command) {
 	c.Short = "Set up tab completion for your shell"
 	c.Long = "Prints a script that lets your shell complete commands, flags, states and driver ids."
@@ -61,7 +66,8 @@ func describeCompletion(c *cobra.Command) {
 // lines keep their line breaks.
 func Description(c *cobra.Command) string { return cmp.Or(c.Long, c.Short+".") }
 
-// DoesSomething reports whether a command does more than list its subcommands.
+// DoesSomething reports whether c does more than list its subcommands. Runnable alone cannot tell, because enforceUsage
+// makes every command runnable.
 func DoesSomething(c *cobra.Command) bool {
 	return c.Runnable() && (!c.HasSubCommands() || !c.DisableFlagsInUseLine)
 }
@@ -103,14 +109,15 @@ func WriteUsage(c *cobra.Command, head string) error {
 	return err
 }
 
-// writeGroups writes two columns, which line up across all groups. A name that is too long for its column gets its own line.
+// writeGroups writes each group as a title and two columns, which line up across all groups. The column of names takes
+// at most two fifths of width, and a name that is too long for it gets its own line.
 func writeGroups[T any](b *strings.Builder, groups []Group[T], width int, describe func(T) (name, text string)) {
-	const margins = 4 // before and after the name
-	column := 2 * margins
+	const margins = 4     // two spaces before the name, and two after it
+	column := 2 * margins // where the descriptions start
 	for _, group := range groups {
 		for _, member := range group.Members {
-			if name, _ := describe(member); columns(name)+margins <= width*2/5 {
-				column = max(column, columns(name)+margins)
+			if name, _ := describe(member); textWidth(name)+margins <= width*2/5 {
+				column = max(column, textWidth(name)+margins)
 			}
 		}
 	}
@@ -120,7 +127,7 @@ func writeGroups[T any](b *strings.Builder, groups []Group[T], width int, descri
 		for _, member := range group.Members {
 			name, text := describe(member)
 			first := fmt.Sprintf("  %-*s  ", column-margins, name)
-			if columns(first) > column {
+			if textWidth(first) > column {
 				b.WriteString("  " + name + "\n")
 				first = indent
 			}
@@ -129,7 +136,8 @@ func writeGroups[T any](b *strings.Builder, groups []Group[T], width int, descri
 	}
 }
 
-// DescribeFlag returns the spellings of a flag, the kind of its value, and its description with the default.
+// DescribeFlag returns the parts of a flag's help: its spellings, the kind of its value, and its description. The
+// description gains the default, unless that is a zero value or is already mentioned.
 func DescribeFlag(f *pflag.Flag) (names, value, usage string) {
 	names = "--" + f.Name
 	if f.Shorthand != "" {
@@ -167,12 +175,13 @@ func defaultOf(f *pflag.Flag) string {
 
 // Titles of the groups that commands don't declare themselves.
 const (
-	ConnectionFlags = "Connection flags" // those that all commands have that call a server
-	OtherFlags      = "Other flags"      // those that a command with groups has left out
-	OtherCommands   = "Other commands"   // likewise, for subcommands
+	ConnectionFlags = "Connection flags" // the flags of every command that calls a server
+	OtherFlags      = "Other flags"      // the flags that are in none of their command's groups
+	OtherCommands   = "Other commands"   // the subcommands that are in none of their parent's groups
 )
 
-// Keys of the annotations. Each has one line for each group: its title and its members, separated by tabs.
+// Keys of the command annotations that store the groups. Each annotation has one line for each group, with its title
+// and the names of its members, separated by tabs.
 const (
 	flagGroupsKey     = "flag groups"
 	commandGroupsKey  = "command groups"
@@ -190,11 +199,12 @@ func GroupFlags(c *cobra.Command, title string, names ...string) {
 	declareGroup(c, flagGroupsKey, title, names)
 }
 
-// GroupCommands is GroupFlags for subcommands.
+// GroupCommands is like GroupFlags, for subcommands.
 func GroupCommands(c *cobra.Command, title string, names ...string) {
 	declareGroup(c, commandGroupsKey, title, names)
 }
 
+// declareGroup appends a group to the annotation key of c.
 func declareGroup(c *cobra.Command, key, title string, names []string) {
 	if c.Annotations == nil {
 		c.Annotations = map[string]string{}
@@ -202,7 +212,7 @@ func declareGroup(c *cobra.Command, key, title string, names []string) {
 	c.Annotations[key] += title + "\t" + strings.Join(names, "\t") + "\n"
 }
 
-// FlagGroups returns the visible flags of a command in the order of its help. Those for the connection come last.
+// FlagGroups returns the visible flags of c, grouped and ordered as in its help. The connection flags come last.
 func FlagGroups(c *cobra.Command) []Group[*pflag.Flag] {
 	c.InitDefaultHelpFlag()
 	var rest []*pflag.Flag
@@ -217,14 +227,15 @@ func FlagGroups(c *cobra.Command) []Group[*pflag.Flag] {
 	return append(withRest(groups, rest, "Flags", OtherFlags), connection...)
 }
 
-// CommandGroups returns the visible subcommands of a command in the order of its help.
+// CommandGroups returns the visible subcommands of c, grouped and ordered as in its help.
 func CommandGroups(c *cobra.Command) []Group[*cobra.Command] {
 	rest := slices.DeleteFunc(slices.Clone(c.Commands()), func(sub *cobra.Command) bool { return sub.Hidden })
 	groups, rest := takeGroups(c.Annotations[commandGroupsKey], rest, (*cobra.Command).Name)
 	return withRest(groups, rest, "Commands", OtherCommands)
 }
 
-// takeGroups moves items to the groups that an annotation declares.
+// takeGroups distributes items among the groups in the annotation declared, and returns the items that are left. It
+// ignores unknown names and omits empty groups. It modifies items.
 func takeGroups[T any](declared string, items []T, nameOf func(T) string) (groups []Group[T], rest []T) {
 	for line := range strings.Lines(declared) {
 		words := strings.Split(strings.TrimSuffix(line, "\n"), "\t")
@@ -242,13 +253,14 @@ func takeGroups[T any](declared string, items []T, nameOf func(T) string) (group
 	return groups, items
 }
 
-// withRest adds a group for the items that are in none. Its title depends on whether it is the only one.
-func withRest[T any](groups []Group[T], rest []T, only, other string) []Group[T] {
+// withRest appends a group for rest, the items that are in no declared group. Its title is titleIfOnly if there is no
+// other group.
+func withRest[T any](groups []Group[T], rest []T, titleIfOnly, titleOtherwise string) []Group[T] {
 	switch {
 	case len(rest) == 0:
 		return groups
 	case len(groups) == 0:
-		return []Group[T]{{only, rest}}
+		return []Group[T]{{titleIfOnly, rest}}
 	}
-	return append(groups, Group[T]{other, rest})
+	return append(groups, Group[T]{titleOtherwise, rest})
 }

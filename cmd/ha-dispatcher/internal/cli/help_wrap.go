@@ -10,28 +10,33 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file wraps help texts to the width of the terminal. It fills paragraphs, and leaves code alone so that it can be
+// copied.
+
 // Widths of the help, in columns.
 const (
-	leastWidth   = 40
+	minWidth     = 40
 	defaultWidth = 80  // if the output is not a terminal
-	mostWidth    = 120 // on a terminal, because longer lines are hard to read
+	maxWidth     = 120 // for a terminal, because longer lines are hard to read; $COLUMNS may exceed it
 )
 
 // helpWidth returns the width that the help must fit: $COLUMNS, or else that of the terminal.
 func helpWidth() int {
 	if n, err := strconv.Atoi(os.Getenv("COLUMNS")); err == nil && n > 0 {
-		return max(n, leastWidth)
+		return max(n, minWidth)
 	}
 	size, err := unix.IoctlGetWinsize(unix.Stdout, unix.TIOCGWINSZ)
 	if err != nil || size.Col == 0 {
 		return defaultWidth
 	}
-	return min(max(int(size.Col), leastWidth), mostWidth)
+	return min(max(int(size.Col), minWidth), maxWidth)
 }
 
-func columns(text string) int { return utf8.RuneCountInString(text) }
+// textWidth returns the number of columns that text occupies, assuming one for each rune.
+func textWidth(text string) int { return utf8.RuneCountInString(text) }
 
-// wrap breaks text into lines between its words. The first line starts with first, and the others with indent.
+// wrap breaks text between its words into lines of at most width columns. The first line starts with first, and the
+// others with indent. A word that is too long is not broken.
 func wrap(first, indent, text string, width int) string {
 	var b strings.Builder
 	line := first
@@ -39,7 +44,7 @@ func wrap(first, indent, text string, width int) string {
 		switch {
 		case i == 0:
 			line += word
-		case columns(line)+1+columns(word) > width:
+		case textWidth(line)+1+textWidth(word) > width:
 			b.WriteString(line + "\n")
 			line = indent + word
 		default:
@@ -52,7 +57,8 @@ func wrap(first, indent, text string, width int) string {
 // listedTerm matches the start of an indented line that explains a term, as in "  missed    no node was able to start it".
 var listedTerm = regexp.MustCompile(`^ {2}\S+ {2,}`)
 
-// wrapDescription fills the paragraphs of a description, and wraps its lists of terms. Other indented lines are code.
+// wrapDescription fills the paragraphs of a command's description, and wraps the lines that match listedTerm. Other
+// indented lines are code, and stay as they are.
 func wrapDescription(text string, width int) string {
 	var b, paragraph strings.Builder
 	flush := func() {
@@ -77,23 +83,24 @@ func wrapDescription(text string, width int) string {
 	return b.String()
 }
 
-// wrapTerm puts the meaning of a term beside it, or below it if there is too little room.
+// wrapTerm puts the meaning of a term beside it, or below it if too few columns remain. term includes its padding.
 func wrapTerm(term, meaning string, width int) string {
-	const leastRoom = 20
-	if width-columns(term) < leastRoom {
+	const minMeaningWidth = 20
+	if width-textWidth(term) < minMeaningWidth {
 		const indent = "      "
 		return strings.TrimRight(term, " ") + "\n" + wrap(indent, indent, meaning, width)
 	}
-	return wrap(term, strings.Repeat(" ", columns(term)), meaning, width)
+	return wrap(term, strings.Repeat(" ", textWidth(term)), meaning, width)
 }
 
-// wrapExamples wraps only the comments, so that the commands can be copied.
+// wrapExamples wraps the comment lines of a command's examples. It leaves the commands alone, so that they can be
+// copied.
 func wrapExamples(text string, width int) string {
-	const mark = "  # "
+	const commentPrefix = "  # "
 	var b strings.Builder
 	for line := range strings.SplitSeq(text, "\n") {
-		if comment, found := strings.CutPrefix(line, mark); found {
-			b.WriteString(wrap(mark, mark, comment, width))
+		if comment, found := strings.CutPrefix(line, commentPrefix); found {
+			b.WriteString(wrap(commentPrefix, commentPrefix, comment, width))
 		} else {
 			b.WriteString(line + "\n")
 		}

@@ -11,12 +11,16 @@ import (
 	"unicode"
 )
 
-// Show prints v as JSON, or as a table for humans.
+// NewTable returns a writer that aligns tab-separated cells in columns, two spaces apart. The caller must flush it.
+func NewTable(w io.Writer) *tabwriter.Writer { return tabwriter.NewWriter(w, 0, 8, 2, ' ', 0) }
+
+// Show prints the result of a command to standard output. With asJSON, it prints v. Otherwise, it calls table with a
+// writer that aligns tab-separated cells.
 func Show(asJSON bool, v any, table func(w io.Writer)) error {
 	if asJSON {
 		return PrintJSON(os.Stdout, v)
 	}
-	w := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', 0)
+	w := NewTable(os.Stdout)
 	table(w)
 	return w.Flush()
 }
@@ -38,17 +42,18 @@ func PrintWarnings(warnings []string) {
 	}
 }
 
-// Plain makes untrusted text, such as names and reasons, safe for a terminal: line breaks and escape sequences
-// could forge rows or control the terminal.
+// Plain makes untrusted text, such as names and reasons, safe for a terminal. It escapes unprintable characters as Go
+// does, because line breaks could forge rows and escape sequences could control the terminal.
 func Plain(text string) string {
 	if strings.IndexFunc(text, func(r rune) bool { return !unicode.IsPrint(r) }) < 0 {
 		return text
 	}
 	quoted := strconv.Quote(text)
+	// Quote has also added quotation marks, and escaped those and backslashes. Undo that.
 	return strings.NewReplacer(`\"`, `"`, `\\`, `\`).Replace(quoted[1 : len(quoted)-1])
 }
 
-// PlainLines is Plain for each line of text.
+// PlainLines is like Plain, but keeps the line breaks in text.
 func PlainLines(text string) string {
 	lines := strings.Split(text, "\n")
 	for i, line := range lines {

@@ -13,12 +13,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli/configfile"
 )
 
-// Run runs a command line, prints its error, and returns its exit code. Each call of newRoot must return a new tree.
+// Run runs the command line args, prints its error to stderr, and returns its exit code. It calls newRoot twice, and
+// each call must return a new tree of commands.
 func Run(ctx context.Context, newRoot func() *cobra.Command, args []string, stderr io.Writer) int {
 	root := newRoot()
 	root.SetArgs(args)
 	root.SetErr(stderr)
-	err := CheckFlagValues(newRoot(), args, stderr) // a copy, so that the real flags are parsed only once
+	// Check the flags on a second tree, because the check leaves its tree unfit for running the command.
+	err := CheckFlagValues(newRoot(), args, stderr)
 	if err == nil {
 		err = root.ExecuteContext(ctx)
 	}
@@ -26,17 +28,18 @@ func Run(ctx context.Context, newRoot func() *cobra.Command, args []string, stde
 		return ExitOK
 	}
 	code := ExitFailed
-	var silent *exitError
-	if errors.As(err, &silent) {
-		code, err = silent.code, silent.err
+	var exit *exitError
+	if errors.As(err, &exit) {
+		code, err = exit.code, exit.err
 	}
 	if err != nil {
-		fmt.Fprintln(stderr, "Error:", PlainLines(err.Error())) // it may contain what a driver wrote
+		fmt.Fprintln(stderr, "Error:", PlainLines(err.Error())) // the error may contain a driver's output
 	}
 	return code
 }
 
-// ApplyConventions gives all commands of a complete tree the same errors, syntax of values, completion and help.
+// ApplyConventions gives all commands under root the same error messages, syntax of values, completion and help. Call
+// it once, after all commands have been added.
 func ApplyConventions(root *cobra.Command) {
 	root.SilenceUsage = true
 	root.SilenceErrors = true
@@ -48,10 +51,10 @@ func ApplyConventions(root *cobra.Command) {
 	installHelp(root)
 }
 
-// explainFlagError turns an error in the flags into a usage error that says what the user may have meant.
+// explainFlagError turns an error in the flags of c into a usage error that says what the user may have meant.
 func explainFlagError(c *cobra.Command, err error) error {
-	if c.HasSubCommands() && c.Flags().NArg() > 0 { // the flag is unknown because the subcommand is
-		return unknownVerb(c, c.Flags().Arg(0))
+	if c.HasSubCommands() && c.Flags().NArg() > 0 { // the real mistake is an unknown subcommand
+		return unknownCommandError(c, c.Flags().Arg(0))
 	}
 	text := FlagErrorText(err)
 	if name, found := strings.CutPrefix(err.Error(), "unknown flag: "); found {
@@ -64,6 +67,7 @@ func explainFlagError(c *cobra.Command, err error) error {
 	return UsageError("%s\nSee '%s --help'", text, c.CommandPath())
 }
 
+// isFlagOfSubmit reports whether word, such as --memory, is a flag of the 'submit' command.
 func isFlagOfSubmit(root *cobra.Command, word string) bool {
 	submit, _, err := root.Find([]string{"submit"})
 	return err == nil && submit.Flag(strings.TrimPrefix(word, "--")) != nil
@@ -75,30 +79,33 @@ func FlagErrorText(err error) string {
 	if name, found := strings.CutPrefix(text, "unknown flag: "); found {
 		return fmt.Sprintf("Unrecognized option: '%s'", name)
 	}
+	// pflag's message is: unknown shorthand flag: 'x' in -xyz
 	if i := strings.LastIndex(text, " in "); strings.HasPrefix(text, "unknown shorthand flag") && i >= 0 {
 		return fmt.Sprintf("Unrecognized option: '%s'", text[i+4:])
 	}
 	return text
 }
 
+// passesArgumentsKey is the annotation of a command for which PassesArguments was called.
 const passesArgumentsKey = "passes arguments"
 
-// PassesArguments declares that the arguments of a command after the first are for another program, and may be empty.
+// PassesArguments declares that the arguments of c after the first are for another program, so they may be empty.
+// Otherwise, an empty argument is a usage error.
 func PassesArguments(c *cobra.Command) { annotateCommand(c, passesArgumentsKey) }
 
-// enforceUsage makes every command exit with ExitUsage and a helpful message if
-// it has too few or too many arguments, or an unknown subcommand. By default,
-// Cobra exits with the code of a failed request, and prints the help for an
-// unknown subcommand.
+// enforceUsage makes c and its subcommands exit with ExitUsage and a helpful message for a missing, extra or empty
+// argument, and for an unknown subcommand. By default, a wrong number of arguments would mean ExitFailed, and an
+// unknown subcommand would only print the help.
 func enforceUsage(c *cobra.Command) {
 	if c.HasSubCommands() && c.RunE == nil {
+		// c only groups its subcommands. DoesSomething recognizes that by DisableFlagsInUseLine.
 		c.Args = cobra.ArbitraryArgs
 		c.DisableFlagsInUseLine = true
 		c.RunE = func(c *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return c.Help()
 			}
-			return unknownVerb(c, args[0])
+			return unknownCommandError(c, args[0])
 		}
 	} else if check := c.Args; check != nil {
 		c.Args = func(c *cobra.Command, args []string) error {
@@ -113,10 +120,10 @@ func enforceUsage(c *cobra.Command) {
 			case err == nil:
 				return nil
 			case c.HasSubCommands() && len(args) == 1 && (args[0] == "list" || args[0] == "ls"):
-				return nil // names the command's default action, as in 'token list'
+				return nil // 'apps list' means 'apps', by analogy with 'token list'
 			case c.HasSubCommands() && len(args) > 0:
-				return unknownVerb(c, args[0])
-			case c.Name() == "serve": // uses Spark's error messages
+				return unknownCommandError(c, args[0])
+			case c.Name() == "serve": // it has its own messages, which are Spark's
 				return err
 			}
 			return UsageError("%s\nUsage: %s\nSee '%s --help'", argCountMessage(c, args), c.UseLine(), c.CommandPath())
@@ -127,7 +134,8 @@ func enforceUsage(c *cobra.Command) {
 	}
 }
 
-// argCountMessage describes the missing or extra argument.
+// argCountMessage describes the missing or extra argument. The required arguments are the words of c.Use between the
+// command's name and the first optional part or flag.
 func argCountMessage(c *cobra.Command, args []string) string {
 	use, _, _ := strings.Cut(c.Use, " [")
 	use, _, _ = strings.Cut(use, " --")
@@ -137,8 +145,11 @@ func argCountMessage(c *cobra.Command, args []string) string {
 	return fmt.Sprintf("unexpected argument %q", args[len(args)-1])
 }
 
-func unknownVerb(c *cobra.Command, word string) error {
+// unknownCommandError returns the usage error for word, which is not a subcommand of c. It suggests subcommands with
+// similar names.
+func unknownCommandError(c *cobra.Command, word string) error {
 	text := fmt.Sprintf("unknown command %q for %q", word, c.CommandPath())
+	// Allow fewer edits for a short word, which would otherwise resemble too many commands.
 	c.SuggestionsMinimumDistance = min(2, len(word)/2)
 	if suggestions := c.SuggestionsFor(word); len(suggestions) > 0 {
 		text += "; did you mean '" + strings.Join(suggestions, "' or '") + "'?"

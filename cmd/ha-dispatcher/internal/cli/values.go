@@ -15,7 +15,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 )
 
-// normalizedValue rewrites or refuses a flag's text before the flag parses it.
+// This file defines the syntax of flag values that pflag does not know, or that is wider or narrower here: durations in
+// days, finite numbers, and lists of peers.
+
+// normalizedValue is a pflag.Value that rewrites or rejects a flag's text before the underlying value parses it.
 type normalizedValue struct {
 	pflag.Value
 	normalize func(string) (string, error)
@@ -29,16 +32,16 @@ func (v *normalizedValue) Set(text string) error {
 	return v.Value.Set(text)
 }
 
-// NormalizeFlag makes a flag pass its text through normalize, which may rewrite or refuse it.
+// NormalizeFlag makes f pass its text through normalize, which may rewrite or reject it.
 func NormalizeFlag(f *pflag.Flag, normalize func(string) (string, error)) {
 	f.Value = &normalizedValue{f.Value, normalize}
 }
 
-// normalizeValues gives the flags of a command and its subcommands the same syntax for each kind of value.
+// normalizeValues gives the flags of c and its subcommands the same syntax for each kind of value.
 func normalizeValues(c *cobra.Command) {
 	c.Flags().VisitAll(func(f *pflag.Flag) {
 		switch _, isAge := f.Value.(*Age); {
-		case isAge: // it has the same parser
+		case isAge: // Age.Set already uses units.ParseDuration
 		case f.Value.Type() == "duration":
 			NormalizeFlag(f, normalizeDuration)
 		case f.Value.Type() == "float64":
@@ -52,12 +55,14 @@ func normalizeValues(c *cobra.Command) {
 	}
 }
 
+// normalizeDuration converts a duration in the syntax of units.ParseDuration, such as 7d, to one that pflag accepts.
 func normalizeDuration(text string) (string, error) {
 	d, err := units.ParseDuration(text)
 	return d.String(), err
 }
 
-// RequireFinite refuses NaN and infinities. It is meant for NormalizeFlag.
+// RequireFinite rejects NaN and infinities, which pflag accepts. It leaves other errors to the flag's own parser, and
+// is meant for NormalizeFlag.
 func RequireFinite(text string) (string, error) {
 	if n, _ := strconv.ParseFloat(text, 64); math.IsNaN(n) || math.IsInf(n, 0) {
 		return "", errors.New("must be a number such as 8 or 0.5")
@@ -65,6 +70,7 @@ func RequireFinite(text string) (string, error) {
 	return text, nil
 }
 
+// normalizeDays converts a value of --days to a number. It also accepts a duration of whole days, and "never" for 0.
 func normalizeDays(text string) (string, error) {
 	if _, err := strconv.ParseInt(text, 0, 64); err == nil {
 		return text, nil
@@ -79,7 +85,7 @@ func normalizeDays(text string) (string, error) {
 	return strconv.Itoa(int(d / units.Day)), nil
 }
 
-// Age is the value of a flag that takes a positive duration, such as --since.
+// Age is the value of a flag that takes a positive duration, such as --since. It is zero if the flag is not set.
 type Age time.Duration
 
 // Type implements pflag.Value.
@@ -96,17 +102,18 @@ func (a *Age) String() string {
 // Set implements pflag.Value.
 func (a *Age) Set(text string) error {
 	d, err := units.ParseDuration(text)
-	if *a = Age(d); err != nil || *a <= 0 {
+	*a = Age(d)
+	if err != nil || *a <= 0 {
 		return errors.New("must be a time such as 90m, 12h or 7d")
 	}
 	return nil
 }
 
-// JoinLater takes the place of a list of peers, and makes a node wait until it is added to
-// a cluster.
+// JoinLater is the value of --peers that makes a node wait until it is added to a cluster.
 const JoinLater = "none"
 
-// ParsePeers parses the value of --peers.
+// ParsePeers parses the value of --peers, a comma-separated list of id=host:port[=restaddr]. It returns no peers for
+// JoinLater or an empty text.
 func ParsePeers(text string) ([]node.Peer, error) {
 	var out []node.Peer
 	if text == JoinLater {

@@ -18,6 +18,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
+// newBench returns the 'bench' command, a front end to package loadgen. It declares its own connection flags instead of
+// using cli.ClientFlags, so that a context or a variable cannot point it at a cluster that does real work.
 func newBench() *cobra.Command {
 	var f benchFlags
 	c := &cobra.Command{
@@ -50,8 +52,10 @@ The exit code is 1 if an acknowledged submission is missing, or if no request su
 			return f.run(c.Context())
 		},
 	}
+
 	fl := c.Flags()
-	fl.StringSliceVar(&f.cfg.Servers, "server", []string{"http://127.0.0.1:7077"}, "base URLs or host:port; the clients are distributed over them, and switch to the next one when a connection breaks")
+	fl.StringSliceVar(&f.cfg.Servers, "server", []string{"http://127.0.0.1:7077"},
+		"base URLs or host:port; the clients are distributed over them, and switch to the next one when a connection breaks")
 	fl.BoolVar(&f.cfg.AnyHost, "any-host", false, "allow servers that are not on this machine")
 	fl.StringVar((*string)(&f.cfg.Mode), "mode", string(loadgen.Submit), "submit, status (which submits some drivers first) or mixed")
 	fl.IntVar(&f.cfg.Clients, "clients", 8, "number of clients; 0 means 1")
@@ -84,29 +88,33 @@ The exit code is 1 if an acknowledged submission is missing, or if no request su
 	return c
 }
 
+// benchFlags holds the flags of 'bench'. Most of them set a field of cfg directly.
 type benchFlags struct {
 	cfg            loadgen.Config
-	conf           []string
+	conf           []string // --conf, which completeConfig turns into cfg.Extra
 	credentials    cli.Credentials
 	noVerify, json bool
 	stderr         io.Writer
 }
 
-// statusIDs is how many drivers --mode status submits, to query them.
-const statusIDs = 200
+// numStatusDrivers is how many drivers --mode status submits first, in order to have something to query.
+const numStatusDrivers = 200
 
+// run runs the benchmark, verifies that the acknowledged submissions exist, and prints the report.
 func (f *benchFlags) run(ctx context.Context) error {
-	if err := f.complete(); err != nil {
+	if err := f.completeConfig(); err != nil {
 		return err
 	}
 	if f.cfg.Mode == loadgen.Status {
-		before := f.cfg
-		before.Mode, before.Count, before.Rate, before.Duration = loadgen.Submit, statusIDs, 0, 0
-		r, err := loadgen.Run(ctx, before)
+		setup := f.cfg
+		setup.Mode, setup.Count = loadgen.Submit, numStatusDrivers
+		setup.Rate, setup.Duration = 0, 0 // as fast as possible, and without a time limit
+		r, err := loadgen.Run(ctx, setup)
 		if err != nil {
 			return cli.UsageError("%v", err)
 		}
-		if f.cfg.IDs = r.IDs; len(r.IDs) == 0 {
+		f.cfg.IDs = r.IDs
+		if len(r.IDs) == 0 {
 			return fmt.Errorf("no driver could be submitted for the status queries: %s", r.Submit.FirstError)
 		}
 	}
@@ -115,7 +123,7 @@ func (f *benchFlags) run(ctx context.Context) error {
 		return cli.UsageError("%v", err)
 	}
 	switch {
-	case f.noVerify || len(r.IDs) == 0:
+	case f.noVerify || len(r.IDs) == 0: // nothing to verify
 	case ctx.Err() != nil:
 		fmt.Fprintln(f.stderr, "warning: interrupted, so the acknowledged submissions were not checked")
 	default:
@@ -126,10 +134,11 @@ func (f *benchFlags) run(ctx context.Context) error {
 	if err := f.print(r); err != nil {
 		return err
 	}
-	return f.verdict(r)
+	return f.checkReport(r)
 }
 
-func (f *benchFlags) complete() error {
+// completeConfig fills in the fields of f.cfg that no flag sets directly, and the default number of requests.
+func (f *benchFlags) completeConfig() error {
 	if f.cfg.Count == 0 && f.cfg.Duration == 0 {
 		f.cfg.Count = 2000
 	}
@@ -141,11 +150,11 @@ func (f *benchFlags) complete() error {
 		}
 		f.cfg.Extra[k] = v
 	}
-	return f.connect()
+	return f.configureConnection()
 }
 
-// connect reads the credentials, and completes the servers' URLs.
-func (f *benchFlags) connect() (err error) {
+// configureConnection loads the credentials, and turns each server of the form host:port into a URL.
+func (f *benchFlags) configureConnection() (err error) {
 	if f.cfg.Token, f.cfg.TLS, err = f.credentials.Load(); err != nil {
 		return err
 	}
@@ -170,24 +179,28 @@ func (f *benchFlags) print(r *loadgen.Report) error {
 	return enc.Encode(r)
 }
 
-func (f *benchFlags) verdict(r *loadgen.Report) error {
-	answered := 0
-	var first string
+// checkReport returns an error if an acknowledged submission is missing, or if no request has succeeded. A full queue
+// only gets a warning.
+func (f *benchFlags) checkReport(r *loadgen.Report) error {
+	succeeded := 0
+	var firstError string
 	for _, s := range []*loadgen.Stats{r.Submit, r.Status} {
 		if s != nil {
-			answered += s.OK
-			first = cmp.Or(first, s.FirstError)
+			succeeded += s.OK
+			firstError = cmp.Or(firstError, s.FirstError)
 		}
 	}
 	switch {
 	case r.Verified != nil && r.Verified.MayBeForgotten():
 		return fmt.Errorf("%d of %d acknowledged submissions are missing, but the server may have forgotten them after they finished; "+
-			"to check for losses, set its %s above %[2]d and run this again", r.Verified.Lost, r.Verified.Acknowledged, sparkconf.RetainedDrivers.Name)
+			"to check for losses, set its %s above %[2]d and run this again",
+			r.Verified.Lost, r.Verified.Acknowledged, sparkconf.RetainedDrivers.Name)
 	case r.Verified != nil && r.Verified.Lost > 0:
 		return fmt.Errorf("%d of %d acknowledged submissions are lost", r.Verified.Lost, r.Verified.Acknowledged)
-	case answered == 0:
-		return fmt.Errorf("no request succeeded: %s", cmp.Or(first, "the benchmark ended before any was sent; raise --rate or --duration"))
-	case strings.Contains(first, "maximum submission size"):
+	case succeeded == 0:
+		return fmt.Errorf("no request succeeded: %s",
+			cmp.Or(firstError, "the benchmark ended before any was sent; raise --rate or --duration"))
+	case strings.Contains(firstError, "maximum submission size"):
 		fmt.Fprintf(f.stderr, "warning: the queue was full; raise the server's %s\n", sparkconf.MaxDrivers.Name)
 	}
 	return nil

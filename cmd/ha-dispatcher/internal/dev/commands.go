@@ -1,4 +1,5 @@
-// Package dev has the development tools: dev, mesos, bench and man.
+// Package dev implements the commands for development and packaging: dev, mesos, bench and man. The first three are
+// thin layers over the packages in internal/program/dev.
 package dev
 
 import "github.com/spf13/cobra"

@@ -17,8 +17,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
+// noBackends is the argument of 'serve' that keeps a node from running executors for applications.
 const noBackends = "--backends=false"
 
+// newDev returns the 'dev' command, which runs a cluster and a small Mesos as child processes.
 func newDev() *cobra.Command {
 	var o devcluster.Options
 	var backends bool
@@ -39,14 +41,17 @@ Spark drivers get their executors from the nodes, unless you set spark.mesos.dis
   ha-dispatcher dev --agents 4 --resources 'cpus:8;mem:16384' --data-dir data`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
+			// master is the Spark master of the submitted drivers. Without backends, they run their tasks themselves.
 			master := "spark+mesos://"
 			if !backends {
 				o.NodeArgs = append(o.NodeArgs, noBackends)
 				master = "local[2]"
 			}
-			// All nodes share one busy disk, so another leader would be no faster.
+			// Use the longer timeouts. All nodes share one disk, so replacing a slow leader would gain nothing.
 			o.NodeArgs = append(o.NodeArgs, "--profile", "wan")
-			if o.MesosURL == "" && o.PropertiesFile == "" { // a real Mesos may come with libmesos
+			// Leave the master alone for a real Mesos, which may come with libmesos. The default goes first, so that
+			// the user's --conf overrides it.
+			if o.MesosURL == "" && o.PropertiesFile == "" {
 				o.Conf = append([]string{sparkconf.DriverMaster.Name + "=" + master}, o.Conf...)
 			}
 			temporary := o.DataDir == ""
@@ -61,6 +66,7 @@ Spark drivers get their executors from the nodes, unless you set spark.mesos.dis
 			return runDev(c.Context(), o)
 		},
 	}
+
 	fl := c.Flags()
 	fl.IntVar(&o.Nodes, "nodes", 3, "number of nodes")
 	fl.IntVar(&o.Agents, "agents", 2, "number of agents in the small Mesos")
@@ -79,8 +85,8 @@ Spark drivers get their executors from the nodes, unless you set spark.mesos.dis
 	return cli.Lenient(c)
 }
 
-// servers returns the value of --server for these nodes.
-func servers(nodes []devcluster.NodeInfo) string {
+// serverList returns the value of --server for these nodes.
+func serverList(nodes []devcluster.NodeInfo) string {
 	var hosts []string
 	for _, n := range nodes {
 		hosts = append(hosts, strings.TrimPrefix(n.REST, "http://"))
@@ -88,11 +94,12 @@ func servers(nodes []devcluster.NodeInfo) string {
 	return strings.Join(hosts, ",")
 }
 
+// runDev starts the cluster, prints its addresses, and runs it until ctx is done.
 func runDev(ctx context.Context, o devcluster.Options) error {
 	fmt.Fprintln(os.Stderr, "starting a cluster on this machine …")
-	starting, cancel := context.WithTimeout(ctx, time.Minute)
+	startCtx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	cluster, err := devcluster.Start(starting, o)
+	cluster, err := devcluster.Start(startCtx, o)
 	if err != nil {
 		return err
 	}
@@ -103,26 +110,27 @@ func runDev(ctx context.Context, o devcluster.Options) error {
 		fmt.Printf("node %-5s rest %s  pages %s  pid %d\n", n.ID, n.REST, n.WebUI, n.PID)
 	}
 	if !slices.Contains(o.NodeArgs, noBackends) {
-		fmt.Printf("for a shell with executors, run: %s spark --server %s pyspark\n", os.Args[0], servers(info.Nodes))
+		fmt.Printf("for a shell with executors, run: %s spark --server %s pyspark\n", os.Args[0], serverList(info.Nodes))
 	}
 	fmt.Println("ready")
 	return watchDev(ctx, cluster)
 }
 
-// watchDev reports processes that exit, and restarts nodes on a signal, until ctx is done.
+// watchDev reports each process of the cluster that exits, and restarts the stopped nodes on SIGUSR1, until ctx is
+// done.
 func watchDev(ctx context.Context, cluster *devcluster.Cluster) error {
-	again := make(chan os.Signal, 1)
-	signal.Notify(again, syscall.SIGUSR1)
-	defer signal.Stop(again)
-	look := time.NewTicker(100 * time.Millisecond)
-	defer look.Stop()
-	var reported []string
+	restart := make(chan os.Signal, 1)
+	signal.Notify(restart, syscall.SIGUSR1)
+	defer signal.Stop(restart)
+	ticker := time.NewTicker(100 * time.Millisecond)
+	defer ticker.Stop()
+	var reported []string // the processes whose exit the user has been told about
 	for {
 		select {
 		case <-ctx.Done():
 			fmt.Fprintln(os.Stderr, "stopping …")
 			return nil
-		case <-again:
+		case <-restart:
 			started, err := cluster.Restart()
 			if err != nil {
 				return err
@@ -131,18 +139,18 @@ func watchDev(ctx context.Context, cluster *devcluster.Cluster) error {
 				fmt.Fprintf(os.Stderr, "%s starts again, with pid %d\n", n.ID, n.PID)
 			}
 			reported = nil
-		case <-look.C:
+		case <-ticker.C:
 		}
 		ended := cluster.Ended()
 		for _, name := range ended {
 			if slices.Contains(reported, name) {
 				continue
 			}
-			next := fmt.Sprintf("to start it again, run: kill -USR1 %d", os.Getpid())
+			advice := fmt.Sprintf("to start it again, run: kill -USR1 %d", os.Getpid())
 			if name == "mesos" {
-				next = "stop this command, and run it again"
+				advice = "stop this command, and run it again"
 			}
-			fmt.Fprintf(os.Stderr, "%s has ended; its log is %s\n%s\n", name, cluster.LogFile(name), next)
+			fmt.Fprintf(os.Stderr, "%s has ended; its log is %s\n%s\n", name, cluster.LogFile(name), advice)
 		}
 		reported = ended
 	}

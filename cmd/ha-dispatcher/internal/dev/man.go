@@ -13,7 +13,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 )
 
-// newMan returns the command that packaging uses to generate the man pages.
+// The man pages are generated from the same texts and groups as the help, in roff with the man macros.
+
+// newMan returns the 'man' command. It is hidden, because only packaging uses it.
 func newMan() *cobra.Command {
 	return &cobra.Command{
 		Use:     "man DIR",
@@ -27,7 +29,7 @@ func newMan() *cobra.Command {
 	}
 }
 
-// writeManuals writes the pages for a command and all its subcommands.
+// writeManuals writes the pages of c and all its visible subcommands to dir.
 func writeManuals(dir string, c *cobra.Command) error {
 	if c.Hidden || c.Name() == "help" {
 		return nil
@@ -39,16 +41,17 @@ func writeManuals(dir string, c *cobra.Command) error {
 	return err
 }
 
+// manualName returns the name of the page of c, such as ha-dispatcher-cluster-join.
 func manualName(c *cobra.Command) string { return strings.ReplaceAll(c.CommandPath(), " ", "-") }
 
-// manual returns the page of a command in roff.
+// manual returns the page of c in roff.
 func manual(c *cobra.Command) string {
 	c.InitDefaultHelpFlag()
 	var b strings.Builder
-	fmt.Fprintf(&b, ".TH %s 1 \"\" \"ha-dispatcher %s\"\n", strings.ToUpper(manualName(c)), roff(c.Root().Version))
-	fmt.Fprintf(&b, ".SH NAME\n%s \\- %s\n.SH SYNOPSIS\n%s\n", roff(manualName(c)), roff(c.Short), roff(c.UseLine()))
+	fmt.Fprintf(&b, ".TH %s 1 \"\" \"ha-dispatcher %s\"\n", strings.ToUpper(manualName(c)), escapeRoff(c.Root().Version))
+	fmt.Fprintf(&b, ".SH NAME\n%s \\- %s\n.SH SYNOPSIS\n%s\n", escapeRoff(manualName(c)), escapeRoff(c.Short), escapeRoff(c.UseLine()))
 	if c.Long != "" {
-		b.WriteString(".SH DESCRIPTION\n" + paragraphs(c.Long))
+		b.WriteString(".SH DESCRIPTION\n" + roffParagraphs(c.Long))
 	}
 	if c.HasAvailableSubCommands() {
 		b.WriteString(".SH COMMANDS\n")
@@ -57,20 +60,20 @@ func manual(c *cobra.Command) string {
 	b.WriteString(".SH OPTIONS\n")
 	writeManualGroups(&b, cli.FlagGroups(c), manualFlag)
 	if c.Example != "" {
-		b.WriteString(".SH EXAMPLES\n" + paragraphs(c.Example))
+		b.WriteString(".SH EXAMPLES\n" + roffParagraphs(c.Example))
 	}
 	b.WriteString(".SH EXIT STATUS\n0: done; 1: failed; 2: usage error, no request was sent; 3: no server or no leader, nothing was done; 4: the outcome is unknown, or only a part was done\n")
 	if c.HasParent() {
-		fmt.Fprintf(&b, ".SH SEE ALSO\n.BR %s (1)\n", roff(manualName(c.Parent())))
+		fmt.Fprintf(&b, ".SH SEE ALSO\n.BR %s (1)\n", escapeRoff(manualName(c.Parent())))
 	}
 	return b.String()
 }
 
-// writeManualGroups writes the members of groups, in subsections if there are several.
+// writeManualGroups writes the entry of each member of groups. If there are several groups, each becomes a subsection.
 func writeManualGroups[T any](b *strings.Builder, groups []cli.Group[T], entry func(T) string) {
 	for _, group := range groups {
 		if len(groups) > 1 {
-			b.WriteString(".SS " + roff(group.Title) + "\n")
+			b.WriteString(".SS " + escapeRoff(group.Title) + "\n")
 		}
 		for _, member := range group.Members {
 			b.WriteString(entry(member))
@@ -78,26 +81,33 @@ func writeManualGroups[T any](b *strings.Builder, groups []cli.Group[T], entry f
 	}
 }
 
+// manualCommand returns the entry of a subcommand, which refers to the subcommand's own page.
 func manualCommand(c *cobra.Command) string {
-	entry := fmt.Sprintf(".TP\n.B %s\n%s", roff(c.Name()), roff(c.Short))
-	if c.Name() == "help" { // it has no page
+	entry := fmt.Sprintf(".TP\n.B %s\n%s", escapeRoff(c.Name()), escapeRoff(c.Short))
+	if c.Name() == "help" { // writeManuals gives 'help' no page
 		return entry + "\n"
 	}
-	return fmt.Sprintf("%s; see\n.BR %s (1)\n", entry, roff(manualName(c)))
+	return fmt.Sprintf("%s; see\n.BR %s (1)\n", entry, escapeRoff(manualName(c)))
 }
 
+// manualFlag returns the entry of a flag, with its names in bold and its value in italics.
 func manualFlag(f *pflag.Flag) string {
 	names, value, usage := cli.DescribeFlag(f)
-	return fmt.Sprintf(".TP\n\\fB%s\\fR \\fI%s\\fR\n%s\n", roff(names), roff(value), roff(usage))
+	return fmt.Sprintf(".TP\n\\fB%s\\fR \\fI%s\\fR\n%s\n", escapeRoff(names), escapeRoff(value), escapeRoff(usage))
 }
 
-// paragraphs renders a help text. Its indented lines are examples, and keep their breaks.
-func paragraphs(text string) string {
+// roffParagraphs renders a help text. Indented lines are examples, and keep their line breaks: the request .nf turns
+// filling off, and .fi turns it on again. Outside of examples, a blank line starts a paragraph.
+func roffParagraphs(text string) string {
 	var b strings.Builder
 	verbatim := false
 	for line := range strings.SplitSeq(text, "\n") {
 		if indented := strings.HasPrefix(line, "  "); line != "" && indented != verbatim {
-			b.WriteString(map[bool]string{true: ".PP\n.nf\n", false: ".fi\n"}[indented])
+			if indented {
+				b.WriteString(".PP\n.nf\n")
+			} else {
+				b.WriteString(".fi\n")
+			}
 			verbatim = indented
 		}
 		if line == "" {
@@ -108,7 +118,7 @@ func paragraphs(text string) string {
 			b.WriteString(line + "\n")
 			continue
 		}
-		b.WriteString(roff(line) + "\n")
+		b.WriteString(escapeRoff(line) + "\n")
 	}
 	if verbatim {
 		b.WriteString(".fi\n")
@@ -116,8 +126,9 @@ func paragraphs(text string) string {
 	return b.String()
 }
 
-// roff escapes text, so that nothing in it is taken for a command.
-func roff(text string) string {
+// escapeRoff escapes text, so that roff prints it literally. A line that starts with a period or an apostrophe would be
+// a request, so such lines get the zero-width character \& in front.
+func escapeRoff(text string) string {
 	text = strings.NewReplacer(`\`, `\e`, "-", `\-`, "\n", "\n\\&").Replace(text)
 	if strings.HasPrefix(text, ".") || strings.HasPrefix(text, "'") {
 		text = `\&` + text

@@ -23,6 +23,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
+// newMesos returns the 'mesos' command, which runs the small Mesos of package localmesos. That Mesos runs tasks without
+// isolation, so the command listens beyond loopback only with --credentials.
 func newMesos() *cobra.Command {
 	var f struct {
 		host, credentials, resources, attributes, workDir, readyFile string
@@ -67,10 +69,12 @@ is sent over plain HTTP, so use a network that you trust.`,
 			return runMesos(c.Context(), opts, f.readyFile)
 		},
 	}
+
 	fl := c.Flags()
 	fl.StringVar(&f.host, "host", "127.0.0.1", "address to listen on and advertise; without --credentials, only a loopback address")
 	fl.IntVar(&f.port, "port", 5050, "port; 0 picks a free one")
-	fl.StringVar(&f.credentials, "credentials", "", "file of principals that may use this Mesos, one 'PRINCIPAL SECRET' per line, or JSON as for mesos-master")
+	fl.StringVar(&f.credentials, "credentials", "",
+		"file of principals that may use this Mesos, one 'PRINCIPAL SECRET' per line, or JSON as for mesos-master")
 	fl.IntVar(&f.agents, "agents", 2, "number of agents")
 	fl.StringVar(&f.resources, "resources", "", "resources of each agent (default 'cpus:4;mem:4096;disk:8192' and ports)")
 	fl.StringVar(&f.attributes, "attributes", "", "attributes of each agent, such as 'rack:a;os:debian'")
@@ -83,6 +87,7 @@ is sent over plain HTTP, so use a network that you trust.`,
 	return cli.Lenient(c)
 }
 
+// runMesos starts Mesos, announces its URL, and runs it until ctx is done. readyFile may be empty.
 func runMesos(ctx context.Context, opts localmesos.Options, readyFile string) error {
 	m, err := localmesos.Start(ctx, opts)
 	if err != nil {
@@ -100,7 +105,8 @@ func runMesos(ctx context.Context, opts localmesos.Options, readyFile string) er
 	return m.Close()
 }
 
-// readCredentials reads a file in one of the formats of mesos-master --credentials.
+// readCredentials reads a file in one of the formats of mesos-master --credentials, and returns the secret of each
+// principal. It rejects a file that is open to all users of the host.
 func readCredentials(file string) (secrets map[string]string, err error) {
 	st, err := os.Stat(file)
 	if err != nil {
@@ -133,12 +139,14 @@ func readCredentials(file string) (secrets map[string]string, err error) {
 	return secrets, nil
 }
 
+// credential is an entry of a credentials file. The exported fields are decoded from JSON.
 type credential struct {
 	Principal, Secret string
 
-	place string // in the file, for errors
+	place string // where the entry is in the file, for error messages
 }
 
+// parseCredentials parses a credentials file: either JSON, or lines of the form PRINCIPAL SECRET.
 func parseCredentials(raw []byte) (list []credential, err error) {
 	lines, err := textfile.Lines(raw)
 	if err != nil {
@@ -157,6 +165,8 @@ func parseCredentials(raw []byte) (list []credential, err error) {
 	return list, nil
 }
 
+// parseJSONCredentials parses the JSON form of a credentials file. It takes lines, so that a syntax error can name its
+// line in the original file.
 func parseJSONCredentials(lines []textfile.Line) ([]credential, error) {
 	var text []byte
 	for _, line := range lines {

@@ -17,6 +17,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
 
+// This file has 'apps' and its subcommands that only read. The subcommands that change an application are in
+// apps_change.go, and 'apps logs' is in logs.go.
+
+// newApps returns the 'apps' command, which lists the applications if it is run without a subcommand.
 func newApps() *cobra.Command {
 	var cf cli.ClientFlags
 	c := cf.Command("apps", "List, inspect and change applications and their executors", cobra.NoArgs,
@@ -33,21 +37,23 @@ func newApps() *cobra.Command {
   ha-dispatcher apps
   ha-dispatcher apps status nightly-7f3a`
 	cf.RegisterStale(c)
-	c.AddCommand(newAppStatus(), newAppExecutors(), newAppLogs(), newAppEvents(), newAppStop(), newAppScale(), newAppKill(), newAppExclude(), newAppAdmit())
+	c.AddCommand(newAppStatus(), newAppExecutors(), newAppLogs(), newAppEvents(),
+		newAppStop(), newAppScale(), newAppKill(), newAppExclude(), newAppAdmit())
 	cli.GroupCommands(c, "Inspect an application", "status", "executors", "logs", "events")
 	cli.GroupCommands(c, "Change an application", "scale", "kill", "exclude", "admit", "stop")
 	return cli.Lenient(c)
 }
 
-// appCommand returns a command whose first argument names an application.
+// appCommand is like cli.ClientCommand, for a command whose first argument names an application. It resolves that
+// argument with withApp, so do may be called twice.
 func appCommand(use, short string, args cobra.PositionalArgs, do cli.Action) *cobra.Command {
 	return cli.ClientCommand(use, short, args, func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error {
 		return withApp(ctx, cl, args[0], func(id string) error { return do(ctx, cl, append([]string{id}, args[1:]...), asJSON) })
 	})
 }
 
-// withApp calls do with an application id. If no application has that id, it tries the latest one whose Spark
-// application id or driver id matches.
+// withApp calls do with id. If no application has that ID, it calls do again for the latest application whose Spark
+// application ID or driver ID is id. If there is none, it returns the first error.
 func withApp(ctx context.Context, cl *client.Client, id string, do func(id string) error) error {
 	err := do(id)
 	if id == "" || !cli.IsNotFound(err) {
@@ -73,20 +79,22 @@ func withApp(ctx context.Context, cl *client.Client, id string, do func(id strin
 	return do(latest.ID)
 }
 
+// writeApps writes a table with one row for each application.
 func writeApps(w io.Writer, apps []api.AppStatus) {
 	fmt.Fprintln(w, "ID\tSTATE\tRUNNING\tLIVE\tWANTED\tCORES\tREGISTERED\tNAME\tREGISTERED BY")
 	for i := range apps {
 		a := &apps[i]
-		fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%s\t%d\t%s\t%s\t%s\n", a.ID, a.State, a.Running, a.Live, wanted(a), a.Cores,
+		fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%s\t%d\t%s\t%s\t%s\n", a.ID, a.State, a.Running, a.Live, formatWanted(a), a.Cores,
 			a.RegisteredAt.Local().Format(time.DateTime), cli.Plain(a.Name), cli.Plain(a.RegisteredBy))
 	}
 }
 
-// unlimited is the total of an application that accepts any number of
-// executors.
-const unlimited = 1<<31 - 1
+// unlimitedExecutors is the total of an application that accepts any number of executors. It is the largest Java int.
+const unlimitedExecutors = 1<<31 - 1
 
-func wanted(a *api.AppStatus) string {
+// formatWanted formats the number of executors that a wants in all its resource profiles. It returns "-" for a
+// fine-grained application.
+func formatWanted(a *api.AppStatus) string {
 	if a.FineGrained {
 		return "-"
 	}
@@ -94,16 +102,18 @@ func wanted(a *api.AppStatus) string {
 	for _, p := range a.Totals {
 		total += p.Total
 	}
-	return number(total)
+	return formatTotal(total)
 }
 
-func number(total int64) string {
-	if total >= unlimited {
+// formatTotal formats a number of executors, or "any" if it is unlimited.
+func formatTotal(total int64) string {
+	if total >= unlimitedExecutors {
 		return "any"
 	}
 	return fmt.Sprint(total)
 }
 
+// newAppStatus returns the 'apps status' command.
 func newAppStatus() *cobra.Command {
 	c := appCommand("status APP-ID", "Show an application", cobra.ExactArgs(1),
 		func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error {
@@ -117,6 +127,7 @@ func newAppStatus() *cobra.Command {
 	return cli.Lenient(c)
 }
 
+// writeApp writes the fields of an application as rows of a name and a value. It omits rows whose value is empty.
 func writeApp(w io.Writer, a *api.AppStatus) {
 	row := func(name string, value any) {
 		if value != "" {
@@ -147,7 +158,7 @@ func writeApp(w io.Writer, a *api.AppStatus) {
 		row("executors", fmt.Sprintf("%d, one on each agent that it uses", a.AgentExecutors))
 		row("tasks", counts)
 	} else {
-		row("executors", counts+"; "+wanted(a)+" wanted")
+		row("executors", counts+"; "+formatWanted(a)+" wanted")
 	}
 	row("cores, gpus", fmt.Sprintf("%d, %d", a.Cores, a.GPUs))
 	row("registered", a.RegisteredAt.Local().Format(time.DateTime))
@@ -158,7 +169,7 @@ func writeApp(w io.Writer, a *api.AppStatus) {
 	}
 	row("leader", strings.TrimSpace(a.Leader+" "+a.LeaderURL))
 	for _, p := range a.Totals {
-		row(fmt.Sprintf("profile %d", p.Profile), number(p.Total)+" wanted")
+		row(fmt.Sprintf("profile %d", p.Profile), formatTotal(p.Total)+" wanted")
 	}
 	for _, reason := range slices.Sorted(maps.Keys(a.HeldBack)) {
 		row("offers declined", fmt.Sprintf("%d: %s", a.HeldBack[reason], reason))
@@ -176,6 +187,7 @@ func writeApp(w io.Writer, a *api.AppStatus) {
 	}
 }
 
+// newAppExecutors returns the 'apps executors' command.
 func newAppExecutors() *cobra.Command {
 	c := appCommand("executors APP-ID", "List live executors, and the latest that have ended", cobra.ExactArgs(1),
 		func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error {
@@ -183,12 +195,14 @@ func newAppExecutors() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			list.Executors = append(list.Executors, list.AgentExecutors...) // last, so that they don't scroll away with the tasks
+			// A fine-grained application lists its tasks in Executors. Its real executors go last, so that they don't
+			// scroll away with the tasks.
+			list.Executors = append(list.Executors, list.AgentExecutors...)
 			return cli.Show(asJSON, list.Executors, func(w io.Writer) {
 				fmt.Fprintln(w, "ID\tSTATE\tPROFILE\tHOST\tCORES\tMIB\tLAUNCHED\tENDED\tREASON")
 				for _, e := range list.Executors {
 					fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%d\t%d\t%s\t%s\t%s\n", e.ID, e.State, e.Profile, e.Host, e.Cores, e.MemMiB,
-						clock(&e.LaunchedAt), clock(e.EndedAt), cli.Plain(e.Reason))
+						timeOfDay(&e.LaunchedAt), timeOfDay(e.EndedAt), cli.Plain(e.Reason))
 				}
 			})
 		})
@@ -196,6 +210,7 @@ func newAppExecutors() *cobra.Command {
 	return cli.Lenient(c)
 }
 
+// newAppEvents returns the 'apps events' command.
 func newAppEvents() *cobra.Command {
 	var since uint64
 	c := appCommand("events APP-ID", "Follow the events of an application until it ends", cobra.ExactArgs(1),
@@ -203,7 +218,7 @@ func newAppEvents() *cobra.Command {
 			for e, err := range cl.AppEvents(ctx, args[0], since) {
 				switch {
 				case err != nil && ctx.Err() != nil:
-					return nil
+					return nil // interrupted by the user
 				case err != nil:
 					return err
 				case asJSON:
@@ -221,6 +236,7 @@ func newAppEvents() *cobra.Command {
 	return cli.Lenient(c)
 }
 
+// appEventLine formats an event as one line. If the event has no time, blanks keep the columns aligned.
 func appEventLine(e *api.AppEvent) string {
 	at, what := "            ", ""
 	if !e.At.IsZero() {

@@ -15,6 +15,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
 
+// This file has the subcommands of 'apps' that change an application. Each returns once its change is committed,
+// without waiting for the leader to carry it out in Mesos.
+
+// newAppStop returns the 'apps stop' command.
 func newAppStop() *cobra.Command {
 	var reason string
 	var force bool
@@ -26,7 +30,7 @@ func newAppStop() *cobra.Command {
 			if err := cl.StopApp(ctx, args[0], reason); err != nil {
 				return err
 			}
-			return committed(asJSON, args[0], "is being stopped")
+			return printCommitted(asJSON, args[0], "is being stopped")
 		})
 	c.Example = "  ha-dispatcher apps stop nightly-7f3a --reason 'reads the wrong table'"
 	c.Flags().StringVar(&reason, "reason", "", "reason to show in the application's status and events (default: who stopped it)")
@@ -36,41 +40,45 @@ func newAppStop() *cobra.Command {
 	return c
 }
 
+// forceStop ends an application without waiting for Mesos. It reads the application first, in order to name the
+// framework that the operator may have to tear down.
 func forceStop(ctx context.Context, cl *client.Client, id, reason string, asJSON bool) error {
 	a, err := cl.App(ctx, id)
 	if err != nil {
 		return err
 	}
 	if a.State == api.AppStopped {
-		return committed(asJSON, id, "had already ended")
+		return printCommitted(asJSON, id, "had already ended")
 	}
 	if err := cl.ForceStopApp(ctx, id, reason); err != nil {
 		return err
 	}
-	return committed(asJSON, id, "has ended. If Mesos still lists the framework "+a.ApplicationID+
+	return printCommitted(asJSON, id, "has ended. If Mesos still lists the framework "+a.ApplicationID+
 		", its executors may be running; end them with the master's /teardown endpoint")
 }
 
+// newAppScale returns the 'apps scale' command.
 func newAppScale() *cobra.Command {
 	var profile uint32
 	c := appCommand("scale APP-ID N", "Set the total number of executors for a resource profile", cobra.ExactArgs(2),
 		func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error {
 			n, err := strconv.ParseInt(args[1], 10, 64)
-			if err != nil || n < 0 || n > unlimited {
-				return cli.UsageError("%s: must be a number from 0 to %d", args[1], unlimited)
+			if err != nil || n < 0 || n > unlimitedExecutors {
+				return cli.UsageError("%s: must be a number from 0 to %d", args[1], unlimitedExecutors)
 			}
 			a, err := cl.App(ctx, args[0])
 			if err != nil {
 				return err
 			}
 			t := api.AppTotals{Totals: withTotal(a.Totals, profile, n), Hosts: make(map[string]int)}
-			for _, host := range a.Hosts { // the whole list is replaced
+			// The request replaces the preferred hosts along with the totals, so send the current ones again.
+			for _, host := range a.Hosts {
 				t.Hosts[host] = 1
 			}
 			if err := cl.SetAppTotals(ctx, args[0], t); err != nil {
 				return err
 			}
-			return committed(asJSON, args[0], fmt.Sprintf("%d executors of profile %d requested", n, profile))
+			return printCommitted(asJSON, args[0], fmt.Sprintf("%d executors of profile %d requested", n, profile))
 		})
 	c.Long = `Sets how many executors an application should have in total. The application's driver may ask for a different number
 at any time. Lowering the total does not kill executors: use 'apps kill' for that.
@@ -83,11 +91,13 @@ If the application has several resource profiles, only the one that --profile na
 	return c
 }
 
-// withTotal returns totals with n for one profile.
+// withTotal returns a copy of totals in which the given resource profile has the total n. It adds the profile if totals
+// lacks it.
 func withTotal(totals []api.ProfileTotal, profile uint32, n int64) []api.ProfileTotal {
 	out := slices.Clone(totals)
 	for i := range out {
-		if out[i].Profile == 0 { // its resources are the application's, and must not be set
+		// The default profile always has the application's resources, so the request names only its total.
+		if out[i].Profile == 0 {
 			out[i] = api.ProfileTotal{Total: out[i].Total}
 		}
 	}
@@ -100,6 +110,7 @@ func withTotal(totals []api.ProfileTotal, profile uint32, n int64) []api.Profile
 	return append(out, api.ProfileTotal{Profile: profile, Total: n})
 }
 
+// newAppKill returns the 'apps kill' command.
 func newAppKill() *cobra.Command {
 	c := appCommand("kill APP-ID EXECUTOR…", "Kill executors; the application gets new ones unless you also reduce the total",
 		cobra.MinimumNArgs(2),
@@ -107,13 +118,14 @@ func newAppKill() *cobra.Command {
 			if err := cl.KillExecutors(ctx, args[0], args[1:]...); err != nil {
 				return err
 			}
-			return committed(asJSON, args[0], fmt.Sprintf("%d executors are being killed", len(args)-1))
+			return printCommitted(asJSON, args[0], fmt.Sprintf("%d executors are being killed", len(args)-1))
 		})
 	c.Example = `  # Replace executors 3 and 4
   ha-dispatcher apps kill nightly-7f3a 3 4`
 	return c
 }
 
+// newAppExclude returns the 'apps exclude' command.
 func newAppExclude() *cobra.Command {
 	var e api.AppExclude
 	var duration time.Duration
@@ -123,7 +135,7 @@ func newAppExclude() *cobra.Command {
 			if err := cl.ExcludeHost(ctx, args[0], e); err != nil {
 				return err
 			}
-			return committed(asJSON, args[0], "will launch no more executors on "+e.Host)
+			return printCommitted(asJSON, args[0], "will launch no more executors on "+e.Host)
 		})
 	c.Example = "  ha-dispatcher apps exclude nightly-7f3a agent-17 --for 2h --reason 'slow disk'"
 	c.Flags().DurationVar(&duration, "for", 0, "how long to exclude the host; 0 means indefinitely")
@@ -134,19 +146,21 @@ func newAppExclude() *cobra.Command {
 	return c
 }
 
+// newAppAdmit returns the 'apps admit' command, which undoes 'apps exclude'.
 func newAppAdmit() *cobra.Command {
 	c := appCommand("admit APP-ID HOST", "Allow executors on an excluded host again", cobra.ExactArgs(2),
 		func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error {
 			if err := cl.AdmitHost(ctx, args[0], args[1]); err != nil {
 				return err
 			}
-			return committed(asJSON, args[0], "may launch on "+args[1])
+			return printCommitted(asJSON, args[0], "may launch on "+args[1])
 		})
 	c.Example = "  ha-dispatcher apps admit nightly-7f3a agent-17"
 	return c
 }
 
-// committed reports that a change to an application is committed.
-func committed(asJSON bool, id, text string) error {
+// printCommitted prints that a change to the application id is committed. text describes the change, and is not part of
+// the JSON.
+func printCommitted(asJSON bool, id, text string) error {
 	return cli.Show(asJSON, api.AppReceipt{ID: id, Committed: true}, func(w io.Writer) { fmt.Fprintf(w, "%s: %s\n", id, text) })
 }

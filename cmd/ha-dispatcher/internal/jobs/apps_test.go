@@ -167,8 +167,8 @@ func TestTheStatusOfAnApplicationShowsItsWarnings(t *testing.T) {
 }
 
 func TestUnlimitedExecutorTotalsArePrintedAsAny(t *testing.T) {
-	for total, want := range map[int64]string{0: "0", 7: "7", unlimited: "any", unlimited + 7: "any"} {
-		if got := number(total); got != want {
+	for total, want := range map[int64]string{0: "0", 7: "7", unlimitedExecutors: "any", unlimitedExecutors + 7: "any"} {
+		if got := formatTotal(total); got != want {
 			t.Errorf("%d: got %s, want %s", total, got, want)
 		}
 	}

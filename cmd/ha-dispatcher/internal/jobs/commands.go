@@ -1,5 +1,5 @@
-// Package jobs has the commands for those who run work: submit, resubmit, status, list, kill, logs, events, apps, files
-// and spark. Package schedules also uses the flags that describe a driver.
+// Package jobs implements the commands that run and inspect jobs: submit, resubmit, status, list, kill, logs, events,
+// apps, files and spark. It also exports [DriverFlags], the flags that describe a driver, for package schedules.
 package jobs
 
 import "github.com/spf13/cobra"

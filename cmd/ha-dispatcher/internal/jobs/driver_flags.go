@@ -17,21 +17,25 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-// DriverFlags holds the flags of 'submit' that describe a driver.
+// DriverFlags holds the flags that describe a driver, most of which are spark-submit's. 'submit', 'schedule set' and
+// 'schedule update' share them.
+//
+// Nearly every flag sets a Spark property. For a new flag that takes the value of a property, a row in textFlags is
+// enough.
 type DriverFlags struct {
 	Class  string // the value of --class
 	Upload bool   // the value of --upload
 
-	flags     *pflag.FlagSet // has the values of textFlags
+	flags     *pflag.FlagSet // the command's flags, which hold the values of textFlags
 	spark     sparkOptions
 	command   string
 	cores     float64
 	supervise bool
 	conf, env []string
-	files     [][]string // as in fileLists
+	files     [][]string // files[i] is the value of the flag fileLists[i]
 }
 
-// textFlags are the flags whose value becomes that of a property.
+// textFlags lists the flags that each set one Spark property to their value.
 var textFlags = []struct{ flag, property, usage string }{
 	{"name", sparkconf.AppName.Name, "name of the application"},
 	{"memory", sparkconf.DriverMemory.Name, "memory of the driver, such as 1g; also --driver-memory (default 1g)"},
@@ -53,26 +57,29 @@ var textFlags = []struct{ flag, property, usage string }{
 	{"keytab", sparkconf.KerberosKeytab.Name, "path of the keytab for --principal on the agents; it is not uploaded"},
 }
 
-// Register adds the flags to those of a command. All are optional, because they only describe the driver.
-func (s *DriverFlags) Register(fl *pflag.FlagSet) {
+// Register adds the flags to fl. As in spark-submit, parsing then stops at the first argument, so that all later ones
+// reach the application. Each flag may have an empty value, because it only describes the driver and selects nothing.
+func (f *DriverFlags) Register(fl *pflag.FlagSet) {
 	fl.SetInterspersed(false)
 	fl.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
-		if name == "driver-memory" || name == "driver-cores" { // as in spark-submit
+		if name == "driver-memory" || name == "driver-cores" { // spark-submit's names are aliases
 			name = strings.TrimPrefix(name, "driver-")
 		}
 		return pflag.NormalizedName(name)
 	})
-	s.flags = fl
+	f.flags = fl
+	// Declare the flags in a separate set, so that the other flags of the command don't become optional.
 	own := pflag.NewFlagSet("", pflag.ContinueOnError)
-	s.declare(own)
-	own.VisitAll(func(f *pflag.Flag) { cli.Optional(own, "--"+f.Name) })
+	f.declare(own)
+	own.VisitAll(func(flag *pflag.Flag) { cli.Optional(own, "--"+flag.Name) })
 	fl.AddFlagSet(own)
 	cli.NeverAValue(fl, "--command", "--conf", "--env", "--queue", "--max-run-time", "--max-queue-time", "--keep-for")
 	cli.NeverAValue(fl, "--jars", "--files", "--archives", "--py-files", "--packages")
 	cli.NotARequiredValue(fl, "--name", "--class", "--supervise", "--cores", "--driver-cores", "--memory", "--driver-memory")
 }
 
-// GroupDriverFlags groups the flags of Register in the help, except those that say what to run, and --verbose.
+// GroupDriverFlags arranges the flags of DriverFlags into groups in the help of c. The caller groups --class,
+// --command, --name and --verbose together with its own flags.
 func GroupDriverFlags(c *cobra.Command) {
 	cli.GroupFlags(c, "Files and libraries", "upload", "jars", "py-files", "files", "archives", "packages", "exclude-packages",
 		"repositories")
@@ -85,60 +92,64 @@ func GroupDriverFlags(c *cobra.Command) {
 		"driver-library-path", "principal", "keytab")
 }
 
-func (s *DriverFlags) declare(fl *pflag.FlagSet) {
-	s.spark.register(fl)
+// declare defines the flags in fl.
+func (f *DriverFlags) declare(fl *pflag.FlagSet) {
+	f.spark.register(fl)
 	for _, text := range textFlags {
 		fl.String(text.flag, "", text.usage)
 	}
-	s.files = make([][]string, len(fileLists))
+	f.files = make([][]string, len(fileLists))
 	for i, list := range fileLists {
-		fl.StringSliceVar(&s.files[i], list.flag, nil, list.usage)
+		fl.StringSliceVar(&f.files[i], list.flag, nil, list.usage)
 	}
-	fl.StringVar(&s.command, "command", "", "run this shell command instead of a Spark application")
-	fl.StringVar(&s.Class, "class", "", "main class of the jar")
-	fl.Float64Var(&s.cores, "cores", 0, "cores of the driver; also --driver-cores (default 1)")
-	cli.NormalizeFlag(fl.Lookup("cores"), cli.RequireFinite) // schedules parse these flags outside the tree of commands
-	fl.BoolVar(&s.Upload, "upload", false, UploadUsage)
-	fl.BoolVar(&s.supervise, "supervise", false, "restart the driver when it fails")
-	fl.StringArrayVarP(&s.conf, "conf", "c", nil, "Spark property KEY=VALUE")
-	fl.StringArrayVar(&s.env, "env", nil, "environment variable NAME=VALUE of the driver")
+	fl.StringVar(&f.command, "command", "", "run this shell command instead of a Spark application")
+	fl.StringVar(&f.Class, "class", "", "main class of the jar")
+	fl.Float64Var(&f.cores, "cores", 0, "cores of the driver; also --driver-cores (default 1)")
+	// cli.ApplyConventions would add this check, but Parse uses a command that is not in the tree.
+	cli.NormalizeFlag(fl.Lookup("cores"), cli.RequireFinite)
+	fl.BoolVar(&f.Upload, "upload", false, UploadUsage)
+	fl.BoolVar(&f.supervise, "supervise", false, "restart the driver when it fails")
+	fl.StringArrayVarP(&f.conf, "conf", "c", nil, "Spark property KEY=VALUE")
+	fl.StringArrayVar(&f.env, "env", nil, "environment variable NAME=VALUE of the driver")
 }
 
-// request returns the submission of an application with its arguments, or of a shell command.
-func (s *DriverFlags) request(c *cobra.Command, args []string) (api.CreateRequest, error) {
-	r := api.CreateRequest{EnvironmentVariables: map[string]string{}, MainClass: s.Class}
-	properties, _, err := s.properties(c)
+// request builds the submission. args are the application and its arguments, and must be empty with --command.
+func (f *DriverFlags) request(c *cobra.Command, args []string) (api.CreateRequest, error) {
+	r := api.CreateRequest{EnvironmentVariables: map[string]string{}, MainClass: f.Class}
+	properties, _, err := f.properties(c)
 	if err != nil {
 		return r, err
 	}
 	r.SparkProperties = properties
 	switch {
-	case s.command != "" && len(args) > 0:
+	case f.command != "" && len(args) > 0:
 		return r, cli.UsageError("--command cannot be combined with an application file or arguments; put the whole command in quotes")
-	case s.command == "" && (len(args) == 0 || args[0] == ""):
+	case f.command == "" && (len(args) == 0 || args[0] == ""):
 		return r, cli.UsageError("name the jar or .py file of an application, or a shell command with --command\nSee '%s --help'",
 			c.CommandPath())
-	case s.command != "":
+	case f.command != "":
+		// A command that is set with --conf takes precedence over --command.
 		if _, set := properties[sparkconf.DriverCommand.Name]; !set {
-			properties[sparkconf.DriverCommand.Name] = s.command
+			properties[sparkconf.DriverCommand.Name] = f.command
 		}
 	default:
-		if r.AppResource, err = s.LocateApplication(args[0]); err != nil {
+		if r.AppResource, err = f.LocateApplication(args[0]); err != nil {
 			return r, err
 		}
 		r.AppArgs = args[1:]
 	}
 	properties[sparkconf.AppName.Name] = cmp.Or(properties[sparkconf.AppName.Name],
-		s.Class, sparkconf.NameOfCommand(s.command), nameOfResource(r.AppResource))
-	s.spark.print(c, properties)
+		f.Class, sparkconf.NameOfCommand(f.command), nameOfResource(r.AppResource))
+	f.spark.printIfVerbose(c, properties)
 	return r, nil
 }
 
-// Parse reads the arguments of 'submit' that follow the flags of outer.
-func (s *DriverFlags) Parse(outer *cobra.Command, args []string) (api.CreateRequest, error) {
+// Parse builds a submission from args, which are the flags and arguments of 'submit' as they follow -- on the command
+// line of outer. outer must have an --upload flag, which applies to the submission if it is set.
+func (f *DriverFlags) Parse(outer *cobra.Command, args []string) (api.CreateRequest, error) {
 	c := &cobra.Command{Use: "submit"}
 	c.SetErr(outer.ErrOrStderr())
-	s.Register(c.Flags())
+	f.Register(c.Flags())
 	if upload := outer.Flags().Lookup("upload"); upload.Changed {
 		if err := c.Flags().Set(upload.Name, upload.Value.String()); err != nil {
 			return api.CreateRequest{}, err
@@ -154,24 +165,25 @@ func (s *DriverFlags) Parse(outer *cobra.Command, args []string) (api.CreateRequ
 	if c.Flags().NArg() > 0 && strings.TrimSpace(c.Flags().Arg(0)) == "" {
 		return api.CreateRequest{}, cli.UsageError("the application after -- is empty. Is a variable unset?")
 	}
-	return s.request(c, c.Flags().Args())
+	return f.request(c, c.Flags().Args())
 }
 
-// PropertyChanges returns the properties that the flags set, and nil for those whose flags are empty.
-func (s *DriverFlags) PropertyChanges(c *cobra.Command) (map[string]*string, error) {
-	properties, emptied, err := s.properties(c)
+// PropertyChanges returns the changes that the flags make to the properties of a schedule. A nil value removes the
+// property, and results from a flag with an empty value.
+func (f *DriverFlags) PropertyChanges(c *cobra.Command) (map[string]*string, error) {
+	properties, emptied, err := f.properties(c)
 	if err != nil {
 		return nil, err
 	}
-	if s.command != "" {
-		properties[sparkconf.DriverCommand.Name] = s.command
-	} else if s.flags.Changed("command") {
+	if f.command != "" {
+		properties[sparkconf.DriverCommand.Name] = f.command
+	} else if f.flags.Changed("command") {
 		emptied = append(emptied, sparkconf.DriverCommand.Name)
 	}
-	if s.flags.Changed("supervise") {
-		properties[sparkconf.Supervise.Name] = strconv.FormatBool(s.supervise)
+	if f.flags.Changed("supervise") {
+		properties[sparkconf.Supervise.Name] = strconv.FormatBool(f.supervise)
 	}
-	s.spark.print(c, properties)
+	f.spark.printIfVerbose(c, properties)
 	out := map[string]*string{}
 	for key, value := range properties {
 		out[key] = &value
@@ -182,64 +194,68 @@ func (s *DriverFlags) PropertyChanges(c *cobra.Command) (map[string]*string, err
 	return out, nil
 }
 
-// properties returns the properties that the flags other than --command set, and the keys whose flags have an empty value.
-// As in spark-submit, a dedicated flag overrides --conf, which overrides the properties files.
-func (s *DriverFlags) properties(c *cobra.Command) (out map[string]string, emptied []string, err error) {
-	if err := s.spark.check(s.flags); err != nil {
+// properties returns the properties that the flags other than --command set. As in spark-submit, a dedicated flag
+// overrides --conf, which overrides the properties files.
+//
+// emptied lists the properties whose flags were given with an empty value.
+func (f *DriverFlags) properties(c *cobra.Command) (out map[string]string, emptied []string, err error) {
+	if err := f.spark.check(f.flags); err != nil {
 		return nil, nil, err
 	}
-	if out, err = s.spark.read(c); err != nil {
+	if out, err = f.spark.readFiles(c); err != nil {
 		return nil, nil, err
 	}
-	if s.command != "" {
+	if f.command != "" {
 		delete(out, sparkconf.DriverCommand.Name)
 	}
-	given, err := s.pairs()
+	fromConf, err := f.confProperties()
 	if err != nil {
 		return nil, nil, err
 	}
-	maps.Copy(out, given)
+	maps.Copy(out, fromConf)
 	sparkconf.NormalizeSubmission(out)
 	set := func(flag, key, value string) {
 		if value != "" {
 			out[key] = value
-		} else if s.flags.Changed(flag) {
+		} else if f.flags.Changed(flag) {
 			emptied = append(emptied, key)
 		}
 	}
 	for i, list := range fileLists {
-		files := s.files[i]
-		if _, verbatim := given[list.property]; !verbatim && len(files) == 0 {
+		files := f.files[i]
+		// Without the dedicated flag, resolve the paths that a properties file lists. A list from --conf is sent as it
+		// is.
+		if _, verbatim := fromConf[list.property]; !verbatim && len(files) == 0 {
 			files = sparkconf.View(out).List(list.property)
 		}
 		for j := range files {
-			if files[j], err = s.locate(list.resource, files[j]); err != nil {
+			if files[j], err = f.locate(list.resolve, files[j]); err != nil {
 				return nil, nil, err
 			}
 		}
 		set(list.flag, list.property, strings.Join(files, ","))
 	}
 	for _, text := range textFlags {
-		set(text.flag, text.property, sparkconf.Normalize(text.property, s.flags.Lookup(text.flag).Value.String()))
+		set(text.flag, text.property, sparkconf.Normalize(text.property, f.flags.Lookup(text.flag).Value.String()))
 	}
-	if s.flags.Changed("cores") {
-		out[sparkconf.DriverCores.Name] = strconv.FormatFloat(s.cores, 'f', -1, 64)
+	if f.flags.Changed("cores") {
+		out[sparkconf.DriverCores.Name] = strconv.FormatFloat(f.cores, 'f', -1, 64)
 	}
-	if s.supervise {
+	if f.supervise {
 		out[sparkconf.Supervise.Name] = "true"
 	}
-	return out, emptied, checkExecutors(s.flags, sparkconf.View(out))
+	return out, emptied, checkExecutors(f.flags, sparkconf.View(out))
 }
 
-// pairs returns the properties of --conf and --env.
-func (s *DriverFlags) pairs() (map[string]string, error) {
+// confProperties returns the properties that --conf and --env set.
+func (f *DriverFlags) confProperties() (map[string]string, error) {
 	out := map[string]string{}
 	for _, option := range []struct {
 		flag, form, prefix string
 		pairs              []string
-	}{{"--conf", "KEY=VALUE", "", s.conf}, {"--env", "NAME=VALUE", sparkconf.DriverEnv.Name, s.env}} {
+	}{{"--conf", "KEY=VALUE", "", f.conf}, {"--env", "NAME=VALUE", sparkconf.DriverEnv.Name, f.env}} {
 		for _, text := range option.pairs {
-			key, value, err := pair(option.flag, text, option.form)
+			key, value, err := splitKeyValue(option.flag, text, option.form)
 			if err != nil {
 				return nil, err
 			}
@@ -249,8 +265,9 @@ func (s *DriverFlags) pairs() (map[string]string, error) {
 	return out, nil
 }
 
-// pair splits an option's KEY=VALUE. The value may be empty, but not the key.
-func pair(option, text, form string) (key, value string, err error) {
+// splitKeyValue splits text, the KEY=VALUE argument of option. The value may be empty, but the key may not. form is the
+// syntax to show in the error.
+func splitKeyValue(option, text, form string) (key, value string, err error) {
 	key, value, found := strings.Cut(text, "=")
 	if !found || key == "" {
 		return "", "", cli.UsageError("%s %s: must be %s", option, text, form)
@@ -258,31 +275,38 @@ func pair(option, text, form string) (key, value string, err error) {
 	return key, value, nil
 }
 
-// LocateApplication returns where agents find the jar or .py file of an application.
-func (s *DriverFlags) LocateApplication(text string) (string, error) { return s.locate(resource, text) }
+// LocateApplication returns the URI or absolute path at which agents find the jar or .py file of an application. With
+// --upload, it returns text unchanged.
+func (f *DriverFlags) LocateApplication(text string) (string, error) {
+	return f.locate(resolveResource, text)
+}
 
-// locate returns where agents find a file. With --upload, the text is left for the upload to replace.
-func (s *DriverFlags) locate(onAgents func(string) (string, error), text string) (string, error) {
-	if s.Upload {
+// locate returns resolve(text), the place where agents find a file. With --upload, it returns text unchanged, because
+// the upload later replaces local paths with references.
+func (f *DriverFlags) locate(resolve func(string) (string, error), text string) (string, error) {
+	if f.Upload {
 		return text, nil
 	}
-	return onAgents(text)
+	return resolve(text)
 }
 
-// fileLists are spark-submit's options for a driver's additional files and dependencies.
+// fileLists lists spark-submit's options for a driver's additional files and dependencies. The function resolve turns
+// one element of a list into the form that agents can fetch.
 var fileLists = []struct {
 	flag, property, usage string
-	resource              func(string) (string, error)
+	resolve               func(string) (string, error)
 }{
-	{"jars", sparkconf.Jars.Name, "jars for the class path, separated by commas", resource},
-	{"files", sparkconf.Files.Name, "files for the working directory", namedResource},
-	{"archives", sparkconf.Archives.Name, "archives to unpack into the working directory", namedResource},
-	{"py-files", sparkconf.PyFiles.Name, "Python modules and packages: .py, .zip or .egg files", resource},
-	{"packages", sparkconf.JarsPackages.Name, "Maven coordinates of additional jars", func(text string) (string, error) { return text, nil }},
+	{"jars", sparkconf.Jars.Name, "jars for the class path, separated by commas", resolveResource},
+	{"files", sparkconf.Files.Name, "files for the working directory", resolveNamedResource},
+	{"archives", sparkconf.Archives.Name, "archives to unpack into the working directory", resolveNamedResource},
+	{"py-files", sparkconf.PyFiles.Name, "Python modules and packages: .py, .zip or .egg files", resolveResource},
+	{"packages", sparkconf.JarsPackages.Name, "Maven coordinates of additional jars",
+		func(text string) (string, error) { return text, nil }},
 }
 
-// resource returns the URI for agents to fetch. Like spark-submit, it makes a relative path absolute.
-func resource(text string) (string, error) {
+// resolveResource returns the URI or path that agents fetch for text. Like spark-submit, it makes a relative path
+// absolute, and the file must then exist on this machine.
+func resolveResource(text string) (string, error) {
 	if filepath.IsAbs(text) || strings.Contains(text, ":") {
 		return text, nil
 	}
@@ -292,17 +316,19 @@ func resource(text string) (string, error) {
 	return filepath.Abs(text)
 }
 
-// namedResource is like resource, but allows a #NAME suffix: the file's name in the driver's directory.
-func namedResource(text string) (string, error) {
+// resolveNamedResource is like resolveResource, but allows a #NAME suffix, which names the file in the driver's
+// directory.
+func resolveNamedResource(text string) (string, error) {
 	file, name, named := strings.Cut(text, "#")
-	file, err := resource(file)
+	file, err := resolveResource(file)
 	if err != nil || !named {
 		return file, err
 	}
 	return file + "#" + name, nil
 }
 
-// nameOfResource returns a file's name without the URL's query, which may contain a signature.
+// nameOfResource returns the file name of a resource, as a default name for its application. It drops the query and
+// fragment of a URL, because the query may contain a secret signature.
 func nameOfResource(resource string) string {
 	if end := strings.IndexAny(resource, "?#"); end >= 0 {
 		resource = resource[:end]

@@ -13,15 +13,16 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-// sparkOptions holds the options of spark-submit that don't stand for a single property.
+// sparkOptions holds the options of spark-submit that don't stand for a single property. It is a part of DriverFlags.
 type sparkOptions struct {
 	deployMode, propertiesFile string
 	extraFiles                 []string
 	loadDefaults, verbose      bool
 }
 
-// refusedOptions are the options of spark-submit that don't apply, and what to do instead.
-var refusedOptions = []struct{ flag, instead string }{
+// unsupportedOptions lists the options of spark-submit that don't apply here, each with advice on what to use instead. They
+// are declared as hidden flags, so that the user gets that advice rather than an error about an unknown flag.
+var unsupportedOptions = []struct{ flag, instead string }{
 	{"master", "name the nodes with --server HOST:PORT"},
 	{"remote", "it is for clients of Spark Connect; name the nodes with --server HOST:PORT"},
 	{"proxy-user", "to act as another Hadoop user, pass --env HADOOP_PROXY_USER=NAME"},
@@ -34,18 +35,19 @@ func (o *sparkOptions) register(fl *pflag.FlagSet) {
 	fl.StringVar(&o.deployMode, "deploy-mode", "", "must be cluster; for client mode, use 'ha-dispatcher spark'")
 	fl.StringVar(&o.propertiesFile, "properties-file", "", "file of Spark properties; --conf and other flags override it")
 	fl.StringArrayVar(&o.extraFiles, "extra-properties-file", nil, "another file of Spark properties, which overrides those before it")
-	fl.BoolVar(&o.loadDefaults, "load-spark-defaults", false, "also read this machine's spark-defaults.conf, in $SPARK_CONF_DIR or $SPARK_HOME/conf")
+	fl.BoolVar(&o.loadDefaults, "load-spark-defaults", false,
+		"also read this machine's spark-defaults.conf, in $SPARK_CONF_DIR or $SPARK_HOME/conf")
 	fl.BoolVarP(&o.verbose, "verbose", "v", false, "print the properties to standard error, with secrets redacted")
-	for _, option := range refusedOptions {
+	for _, option := range unsupportedOptions {
 		fl.String(option.flag, "", option.instead)
 		fl.Lookup(option.flag).Hidden = true
 	}
-	fl.Lookup("version").NoOptDefVal = "true"
+	fl.Lookup("version").NoOptDefVal = "true" // --version takes no value
 }
 
-// check refuses the options that don't apply.
+// check returns a usage error for any of unsupportedOptions, and for a deploy mode other than cluster.
 func (o *sparkOptions) check(fl *pflag.FlagSet) error {
-	for _, option := range refusedOptions {
+	for _, option := range unsupportedOptions {
 		if fl.Changed(option.flag) {
 			return cli.UsageError("--%s is not supported here: %s", option.flag, option.instead)
 		}
@@ -58,8 +60,10 @@ func (o *sparkOptions) check(fl *pflag.FlagSet) error {
 	return nil
 }
 
-// read returns the properties in the files, with spark-submit's precedence.
-func (o *sparkOptions) read(c *cobra.Command) (map[string]string, error) {
+// readFiles returns the properties in the properties files. As in spark-submit, each --extra-properties-file overrides
+// the files before it, and --properties-file overrides spark-defaults.conf. The master and the deploy mode are dropped,
+// because a submission always runs in the cluster that --server names.
+func (o *sparkOptions) readFiles(c *cobra.Command) (map[string]string, error) {
 	paths := append([]string{o.propertiesFile}, o.extraFiles...)
 	if o.loadDefaults {
 		paths = slices.Insert(paths, 0, cli.DefaultPropertiesFile())
@@ -81,8 +85,8 @@ func (o *sparkOptions) read(c *cobra.Command) (map[string]string, error) {
 	return all, nil
 }
 
-// print prints properties if --verbose is set.
-func (o *sparkOptions) print(c *cobra.Command, properties map[string]string) {
+// printIfVerbose prints properties to standard error, with secrets redacted, if --verbose is set.
+func (o *sparkOptions) printIfVerbose(c *cobra.Command, properties map[string]string) {
 	if !o.verbose {
 		return
 	}
@@ -96,13 +100,14 @@ func (o *sparkOptions) print(c *cobra.Command, properties map[string]string) {
 	}
 }
 
-// checkExecutors refuses the sizes and numbers that spark-submit refuses. Otherwise, the driver would fail once it has
-// waited its turn.
+// checkExecutors rejects the executor sizes and counts that spark-submit rejects. Without this check, the driver would
+// wait in the queue only to fail when it starts.
 func checkExecutors(fl *pflag.FlagSet, conf sparkconf.Conf) error {
 	dynamic, _ := sparkconf.DynamicAllocation.Get(conf)
 	for _, flag := range []string{"executor-cores", "total-executor-cores", "num-executors"} {
 		text := fl.Lookup(flag).Value.String()
-		if text == "" || text == "0" && flag == "num-executors" && dynamic {
+		// With dynamic allocation, an application may start without executors.
+		if text == "" || (text == "0" && flag == "num-executors" && dynamic) {
 			continue
 		}
 		if n, err := strconv.ParseInt(text, 10, 32); err != nil || n < 1 {

@@ -13,6 +13,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
 
+// newEvents returns the 'events' command.
 func newEvents() *cobra.Command {
 	var cf cli.ClientFlags
 	var since uint64
@@ -34,23 +35,25 @@ only its latest 4096 events.
 		RunE: func(c *cobra.Command, args []string) error {
 			return cli.WithClient(&cf, func(cl *client.Client) error {
 				if len(args) > 0 {
-					return driverEvents(c.Context(), cl, find, args[0], since, cf.JSON)
+					return printDriverEvents(c.Context(), cl, find, args[0], since, cf.JSON)
 				}
 				if !c.Flags().Changed("since") {
 					since = client.FromNow
 				}
-				return events(c.Context(), cl, since, func(e *api.Event) (bool, error) { return true, printEvent(e, cf.JSON) })
+				return streamEvents(c.Context(), cl, since, func(e *api.Event) (bool, error) { return true, printEvent(e, cf.JSON) })
 			})
 		},
 	}
+
 	cf.Register(c)
 	find.register(c.Flags())
 	c.Flags().Uint64Var(&since, "since", 0, "print events after this number (default: only new ones, or all events of one driver)")
 	return cli.Lenient(c)
 }
 
-// events calls show for each event until ctx ends or show returns false.
-func events(ctx context.Context, cl *client.Client, since uint64, show func(*api.Event) (more bool, err error)) error {
+// streamEvents calls show for each event after the number since, until show returns false or an error. The end of ctx
+// is not an error, because an interrupt is the usual way to stop the command.
+func streamEvents(ctx context.Context, cl *client.Client, since uint64, show func(*api.Event) (more bool, err error)) error {
 	for e, err := range cl.Events(ctx, since) {
 		if ctx.Err() != nil {
 			return nil
@@ -65,9 +68,14 @@ func events(ctx context.Context, cl *client.Client, since uint64, show func(*api
 	return nil
 }
 
-// driverEvents prints the events of one driver until it has ended.
-func driverEvents(ctx context.Context, cl *client.Client, find finder, word string, since uint64, asJSON bool) error {
-	id, err := find.driver(ctx, cl, word)
+// printDriverEvents prints the events of the driver that word identifies, starting after the number since, until the
+// driver has ended.
+//
+// It filters the event stream of the whole cluster, which never ends. For a live driver, it stops at the event that
+// ends the driver. For a driver that has already ended, the servers may no longer have that event, so it stops at the
+// cluster's current change number.
+func printDriverEvents(ctx context.Context, cl *client.Client, find finder, word string, since uint64, asJSON bool) error {
+	id, err := find.resolve(ctx, cl, word)
 	if err != nil {
 		return err
 	}
@@ -78,35 +86,39 @@ func driverEvents(ctx context.Context, cl *client.Client, find finder, word stri
 	ended := d.FinishedAt != nil
 	last := uint64(math.MaxUint64) // number of the last event to read
 	if ended {
-		now, err := cl.List(ctx, client.ListOptions{Limit: 1})
+		list, err := cl.List(ctx, client.ListOptions{Limit: 1})
 		if err != nil {
 			return err
 		}
-		last = now.Change
+		last = list.Change
 	}
 	shown := 0
 	if since < last {
-		err = events(ctx, cl, since, func(e *api.Event) (bool, error) {
+		err = streamEvents(ctx, cl, since, func(e *api.Event) (bool, error) {
 			switch {
-			case e.Type == api.EventReset: // the last event may be among those that were missed
+			case e.Type == api.EventReset:
+				// Events were missed, and the driver's end may be among them.
 				d, err := cl.Get(ctx, id)
 				return err == nil && d.FinishedAt == nil, err
 			case e.ID != id:
 				return e.Change < last, nil
 			}
 			shown++
-			return e.Change < last && (ended || e.Driver == nil || e.Driver.FinishedAt == nil), printEvent(e, asJSON)
+			endsDriver := e.Driver != nil && e.Driver.FinishedAt != nil
+			return e.Change < last && (ended || !endsDriver), printEvent(e, asJSON)
 		})
 	}
 	if err == nil && shown == 0 && ended {
 		if since > 0 {
-			return fmt.Errorf("%s has ended, and the servers have none of its events after number %d: leave out --since to see all", id, since)
+			return fmt.Errorf("%s has ended, and the servers have none of its events after number %d: leave out --since to see all",
+				id, since)
 		}
 		err = fmt.Errorf("%s has ended, and the servers no longer have its events: 'ha-dispatcher status %[1]s' shows its attempts", id)
 	}
 	return err
 }
 
+// printEvent prints an event as one line of text or JSON.
 func printEvent(e *api.Event, asJSON bool) error {
 	if asJSON {
 		return cli.PrintJSONLine(os.Stdout, e)

@@ -13,12 +13,14 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
+// newFiles returns the 'files' command, whose subcommands manage the files that the user has uploaded with --upload.
 func newFiles() *cobra.Command {
 	c := &cobra.Command{Use: "files", Short: "List and delete your uploaded files"}
 	c.AddCommand(newFilesList(), newFilesPrune())
 	return c
 }
 
+// newFilesList returns the 'files list' command.
 func newFilesList() *cobra.Command {
 	var names bool
 	c := cli.ClientCommand("list", "List your uploaded files", cobra.NoArgs,
@@ -28,15 +30,17 @@ func newFilesList() *cobra.Command {
 				return err
 			}
 			return cli.Show(asJSON, list.Files, func(w io.Writer) {
-				last := func(name string) string {
+				// The NAME column appears only with --names, because scripts parse the default columns.
+				nameCell := func(name string) string {
 					if !names {
 						return ""
 					}
 					return "\t" + cli.Plain(name)
 				}
-				fmt.Fprintln(w, "SHA256\tSIZE\tREFERENCES\tLOST"+last("NAME"))
+				fmt.Fprintln(w, "SHA256\tSIZE\tREFERENCES\tLOST"+nameCell("NAME"))
 				for _, f := range list.Files {
-					fmt.Fprintf(w, "%s\t%s\t%d\t%t%s\n", cli.Plain(f.SHA256), units.FormatSize(f.Size), f.References, f.Lost, last(f.Name))
+					fmt.Fprintf(w, "%s\t%s\t%d\t%t%s\n",
+						cli.Plain(f.SHA256), units.FormatSize(f.Size), f.References, f.Lost, nameCell(f.Name))
 				}
 			})
 		})
@@ -45,6 +49,7 @@ func newFilesList() *cobra.Command {
 	return c
 }
 
+// newFilesPrune returns the 'files prune' command.
 func newFilesPrune() *cobra.Command {
 	c := cli.ClientCommand("prune", "Delete your uploaded files that are no longer in use", cobra.NoArgs,
 		func(ctx context.Context, cl *client.Client, _ []string, asJSON bool) error {
@@ -52,6 +57,7 @@ func newFilesPrune() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			// Retried means that the client resent the request, and that the cluster did not recognize the retry.
 			if out.Retried {
 				cli.PrintWarnings([]string{"the response to an earlier attempt was lost; if that deleted files, they are not counted here"})
 			}

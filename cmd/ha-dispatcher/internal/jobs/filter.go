@@ -20,15 +20,20 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 )
 
-// filter selects drivers by flags.
+// filter holds the flags that select drivers, for 'list', 'kill' and 'resubmit'.
 type filter struct {
 	client.ListOptions
 	since  cli.Age
-	failed bool
+	failed bool // --failed, which only some commands declare
 }
 
+// maxPageSize is the largest number of drivers that a node returns in one response.
+const maxPageSize = 1000
+
+// failedStates are the states that --failed selects.
 var failedStates = []string{"FAILED", "LOST", "ERROR"}
 
+// failedUsage is the help text of --failed.
 const failedUsage = "only drivers that have failed: FAILED, LOST or ERROR. --state picks among these, or adds other states"
 
 func (f *filter) register(fl *pflag.FlagSet) {
@@ -42,43 +47,51 @@ func (f *filter) register(fl *pflag.FlagSet) {
 	cli.NeverAValue(fl, "--state", "--queue", "--user", "--label", "--cause", "--since", "--search")
 }
 
-// filterFlags are the names of the flags that select drivers.
+// filterFlags names the flags that select drivers, for error messages.
 const filterFlags = "--state, --queue, --user, --label, --cause, --since or --search"
 
-// empty reports whether the flags select all drivers.
-func (f *filter) empty() bool {
-	return len(f.States) == 0 && f.Queue == "" && f.User == "" && len(f.Labels) == 0 && f.Cause == "" && !f.failed && f.since == 0 && f.Text == ""
+// isEmpty reports whether no filter is set, so that all drivers match.
+func (f *filter) isEmpty() bool {
+	return len(f.States) == 0 && f.Queue == "" && f.User == "" && len(f.Labels) == 0 &&
+		f.Cause == "" && !f.failed && f.since == 0 && f.Text == ""
 }
 
-// resubmittedColumn matches a cause, a gap and the count that may end a line of 'list --group'.
+// resubmittedColumn matches the end of a line of 'list --group' that has the RESUBMITTED column. Its groups are the
+// cause, the gap and the count.
 var resubmittedColumn = regexp.MustCompile(`^(.*\S)(\s+)(\d{1,9})$`)
 
-// drivers returns the selected drivers, latest first; limit 0 means all. The cause may be the rest of a line of
-// 'list --group'. Its last number is taken for a count only if no driver matches with it.
-func (f *filter) drivers(ctx context.Context, c *client.Client, limit int) ([]api.Summary, error) {
-	drivers, err := f.withCause(ctx, c, f.Cause, limit)
+// listDrivers returns up to limit of the selected drivers, latest first. A limit of 0 means all.
+//
+// A script may take --cause from the rest of a line of 'list --group', which can end with the count of resubmitted
+// drivers. So if no driver has the cause as given, and it ends with a number, listDrivers tries again without that
+// number.
+func (f *filter) listDrivers(ctx context.Context, c *client.Client, limit int) ([]api.Summary, error) {
+	drivers, err := f.listWithCause(ctx, c, f.Cause, limit)
 	m := resubmittedColumn.FindStringSubmatch(f.Cause)
 	if err != nil || len(drivers) > 0 || m == nil {
 		return drivers, err
 	}
 	cause, gap := m[1], m[2]
-	count, _ := strconv.Atoi(m[3]) // the pattern has checked it
-	// A single space is either a gap that the script has squeezed, or part of another cause, as in "failed 404".
+	count, _ := strconv.Atoi(m[3]) // the pattern admits only digits
+	// A single space is either a gap that the script has squeezed, or part of another cause, as in "failed 404". Take
+	// the number for a count only if that many drivers with the shorter cause have been resubmitted.
 	if gap == " " && count > 0 {
-		all, err := new(filter).withCause(ctx, c, cause, 0)
+		all, err := new(filter).listWithCause(ctx, c, cause, 0)
 		resubmitted := slices.DeleteFunc(all, func(d api.Summary) bool { return d.ResubmittedAs == "" })
 		if err != nil || len(resubmitted) < count {
 			return drivers, err
 		}
 	}
-	return f.withCause(ctx, c, cause, limit)
+	return f.listWithCause(ctx, c, cause, limit)
 }
 
-func (f *filter) withCause(ctx context.Context, c *client.Client, cause string, limit int) ([]api.Summary, error) {
+// listWithCause is like listDrivers, but uses cause exactly as given, in place of f.Cause.
+func (f *filter) listWithCause(ctx context.Context, c *client.Client, cause string, limit int) ([]api.Summary, error) {
 	o := f.ListOptions
-	o.Cause, o.Limit = cause, min(limit, 1000)
+	o.Cause, o.Limit = cause, min(limit, maxPageSize)
 	isOther := func(state string) bool { return !slices.Contains(failedStates, strings.ToUpper(state)) }
-	if f.failed && (len(o.States) == 0 || slices.ContainsFunc(o.States, isOther)) { // --failed --state LOST means only LOST
+	// If --state names only failed states, it narrows --failed. If it names any other, it adds to --failed.
+	if f.failed && (len(o.States) == 0 || slices.ContainsFunc(o.States, isOther)) {
 		o.States = append(o.States, failedStates...)
 	}
 	if f.since > 0 {
@@ -87,8 +100,8 @@ func (f *filter) withCause(ctx context.Context, c *client.Client, cause string, 
 	drivers := []api.Summary{}
 	for {
 		page, err := c.List(ctx, o)
-		if refused := new(client.APIError); errors.As(err, &refused) && refused.Status == http.StatusBadRequest {
-			page, err = listFromOlder(ctx, c, o)
+		if apiErr := new(client.APIError); errors.As(err, &apiErr) && apiErr.Status == http.StatusBadRequest {
+			page, err = listFromOlderNode(ctx, c, o)
 		}
 		if err != nil {
 			return nil, err
@@ -102,14 +115,19 @@ func (f *filter) withCause(ctx context.Context, c *client.Client, cause string, 
 	}
 }
 
-// listFromOlder returns a page from a node of an earlier release, which refuses the newer filters.
-func listFromOlder(ctx context.Context, c *client.Client, o client.ListOptions) (*api.DriverList, error) {
-	known := o
-	known.User, known.Labels, known.Why = "", nil, false
-	known.Text = cmp.Or(o.Text, o.User) // narrows what the server sends
-	known.Limit = 1000
-	page, err := c.List(ctx, known)
-	if refused := new(client.APIError); errors.As(err, &refused) && (o.Cause != "" || o.Stuck) && strings.Contains(refused.Message, "unknown parameter") {
+// listFromOlderNode returns a page from a node of an earlier release, which rejects the newer filters. It asks without
+// the user and the labels, and applies these two filters itself. Filtering by label takes one more request for each
+// driver. There is no such fallback for --cause and --stuck.
+func listFromOlderNode(ctx context.Context, c *client.Client, o client.ListOptions) (*api.DriverList, error) {
+	supported := o
+	supported.User = ""
+	supported.Labels = nil
+	supported.Why = false
+	supported.Text = cmp.Or(o.Text, o.User) // a text search also matches the user, and narrows the page
+	supported.Limit = maxPageSize
+	page, err := c.List(ctx, supported)
+	needsUpgrade := o.Cause != "" || o.Stuck
+	if apiErr := new(client.APIError); errors.As(err, &apiErr) && needsUpgrade && strings.Contains(apiErr.Message, "unknown parameter") {
 		return nil, fmt.Errorf("%w; the node runs an earlier release: use --server to select an upgraded one", err)
 	}
 	if err != nil {

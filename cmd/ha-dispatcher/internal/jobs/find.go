@@ -14,15 +14,15 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
 
-// aboutDriverIDs explains what commands accept as DRIVER-ID.
+// aboutDriverIDs is the paragraph of help that explains what commands accept as DRIVER-ID.
 const aboutDriverIDs = `
 You can name a driver by its id, the start of its id, or its name. If several drivers match, add --latest to pick the
 one that was submitted last.`
 
-// finder resolves a driver id, id prefix or name.
+// finder resolves what the user typed, which may be a driver's ID, a prefix of its ID or its name, to an ID.
 type finder struct {
-	latest bool
-	strict bool // the command changes the driver, so a vague prefix won't do
+	latest bool // --latest: of several matches, pick the one that was submitted last
+	strict bool // ignore prefixes for which isTooShort holds; set by commands that change drivers
 }
 
 func (f *finder) register(fl *pflag.FlagSet) {
@@ -30,10 +30,11 @@ func (f *finder) register(fl *pflag.FlagSet) {
 	cli.NeverAValue(fl, "--latest")
 }
 
-// driver resolves word, which is a driver's id, id prefix or name, to an id. If several drivers match, it fails
-// unless --latest is set.
-func (f finder) driver(ctx context.Context, c *client.Client, word string) (string, error) {
-	if strings.Trim(word, ".") != "" { // a path cannot end with . or ..
+// resolve returns the ID of the driver that word identifies. A complete ID always wins. Otherwise, word must be the
+// name or an ID prefix of exactly one driver, unless --latest is set.
+func (f finder) resolve(ctx context.Context, c *client.Client, word string) (string, error) {
+	// Skip the lookup for "." and "..", which cannot be the last element of a URL path.
+	if strings.Trim(word, ".") != "" {
 		_, err := c.Lookup(ctx, word)
 		if err == nil {
 			return word, nil
@@ -43,7 +44,8 @@ func (f finder) driver(ctx context.Context, c *client.Client, word string) (stri
 		}
 	}
 	var found []string
-	var passed string // the latest id of which word is a vague prefix
+	var vagueMatch string // the latest ID that was ignored because word is too short a prefix of it
+	// The server matches word anywhere in several fields, and lists the latest drivers first.
 	for d, err := range c.Drivers(ctx, client.ListOptions{Text: word}) {
 		if err != nil {
 			return "", err
@@ -52,20 +54,22 @@ func (f finder) driver(ctx context.Context, c *client.Client, word string) (stri
 			continue
 		}
 		if f.strict && d.Name != word && isTooShort(word, d) {
-			passed = cmp.Or(passed, d.ID)
+			vagueMatch = cmp.Or(vagueMatch, d.ID)
 			continue
 		}
-		if found = append(found, d.ID); f.latest {
+		found = append(found, d.ID)
+		if f.latest {
 			break
 		}
 		if len(found) == 2 {
 			return "", fmt.Errorf("several drivers have the name %[1]q or an id that begins with it, such as %[2]s and %[3]s: "+
-				"add --latest for the one that was submitted last; 'ha-dispatcher list --search %[1]q' lists them", word, found[0], found[1])
+				"add --latest for the one that was submitted last; 'ha-dispatcher list --search %[1]q' lists them",
+				word, found[0], found[1])
 		}
 	}
-	if len(found) == 0 && passed != "" {
+	if len(found) == 0 && vagueMatch != "" {
 		return "", fmt.Errorf("no driver has the name %q, and it is too short to be an abbreviation of an id such as "+
-			"%s: include part of the date", word, passed)
+			"%s: include part of the date", word, vagueMatch)
 	}
 	if len(found) == 0 {
 		return "", fmt.Errorf("no driver has the id or the name %q: 'ha-dispatcher list' shows the latest", word)
@@ -73,16 +77,18 @@ func (f finder) driver(ctx context.Context, c *client.Client, word string) (stri
 	return found[0], nil
 }
 
-// idTime matches the time in a driver's id, with the hyphen before it.
+// idTime matches the end of a driver's ID: a hyphen, the time, and a number. The time has a T in IDs that start with
+// the name of a schedule, and only digits in others, such as driver-20261217093000-0042.
 var idTime = regexp.MustCompile(`-\d{8}T?\d{6}Z?-\d+$`)
 
-// isTooShort reports whether a prefix of a driver's id is more likely a mistake, such as "driver-$UNSET" or part of another
-// schedule's name: it ends before the time, and is not the name of the driver's schedule, with or without its hyphen.
+// isTooShort reports whether prefix, a prefix of the ID of d, is more likely a mistake than an abbreviation. Examples
+// are "driver-$UNSET", or the name of a schedule with which another schedule's name begins. A prefix is long enough if
+// it includes a part of the time, or is the name of the driver's schedule, with or without the hyphen.
 func isTooShort(prefix string, d api.Summary) bool {
 	at := idTime.FindStringIndex(d.ID)
 	if at == nil || len(prefix) > at[0]+1 || prefix == d.Schedule {
 		return false
 	}
-	namedAfterSchedule := strings.Contains(d.ID[at[0]:], "T") // other ids have only digits in their time
+	namedAfterSchedule := strings.Contains(d.ID[at[0]:], "T")
 	return !namedAfterSchedule || len(prefix) <= at[0]
 }

@@ -17,32 +17,38 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 )
 
-// lastOutputWait is how long to wait for the rest of the output after a signal has killed the driver. Nobody may be reading it.
-const lastOutputWait = 3 * time.Second
+// outputDrainTimeout is how long to wait for the rest of the output after a signal has killed the driver. The wait is
+// limited, because nobody may be reading our output anymore.
+const outputDrainTimeout = 3 * time.Second
 
-// follower prints a driver's output.
-type follower struct {
-	id          string
-	out, errOut io.Writer // errOut is nil without --stderr
-	patient     bool
-	ended       atomic.Bool // the driver has
+// outputFollower copies a driver's output for --follow.
+type outputFollower struct {
+	id           string
+	out, errOut  io.Writer   // errOut is nil without --stderr
+	retryForever bool        // --timeout is not set
+	ended        atomic.Bool // set once the driver is known to have ended
 }
 
-// follow returns once the output is complete or cannot be read, and meanwhile reports the driver's progress. signalled is ctx, unless
-// a signal kills the driver. It reports whether a signal has cut the output short.
-func (f *follower) follow(ctx, signalled context.Context, config func() (client.Config, error), w *waiter) (interrupted bool) {
+// follow prints the driver's output until it is complete or cannot be read, while w reports the driver's progress. It
+// returns true if the output was cut short because ctx or signalCtx was canceled.
+//
+// signalCtx is canceled by a signal. It is the same as ctx, except with --kill-on-signal, where ctx outlives the signal
+// so that the last output of the killed driver is still printed.
+func (f *outputFollower) follow(ctx, signalCtx context.Context, config func() (client.Config, error), w *waiter) (interrupted bool) {
 	ctx, stop := context.WithCancel(ctx)
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	defer stop()
+	// This goroutine waits for the driver's end, and then limits how long the output may take after a signal.
 	watching.Go(func() {
-		for ctx.Err() == nil && !hasEnded(w.untilEnded(ctx, f.id)) { // the output may flow even without a leader
+		// Keep polling after an error, because the output may flow even while the cluster has no leader.
+		for ctx.Err() == nil && !hasEnded(w.awaitEnd(ctx, f.id)) {
 			retry.Sleep(ctx, time.Second)
 		}
 		f.ended.Store(ctx.Err() == nil)
 		select {
-		case <-signalled.Done():
-			retry.Sleep(ctx, lastOutputWait)
+		case <-signalCtx.Done():
+			retry.Sleep(ctx, outputDrainTimeout)
 			stop()
 		case <-ctx.Done():
 		}
@@ -51,7 +57,8 @@ func (f *follower) follow(ctx, signalled context.Context, config func() (client.
 	if cfg, err := config(); err != nil {
 		printed <- err
 	} else {
-		go func() { printed <- f.print(ctx, cfg) }() // it is left behind if a write blocks
+		// Nothing waits for this goroutine, because a blocked write cannot be interrupted.
+		go func() { printed <- f.print(ctx, cfg) }()
 	}
 	select {
 	case err := <-printed:
@@ -63,8 +70,11 @@ func (f *follower) follow(ctx, signalled context.Context, config func() (client.
 	return ctx.Err() != nil
 }
 
-func (f *follower) print(ctx context.Context, cfg client.Config) error {
-	cfg.KeepTrying = f.keepTrying // calling Logs again would repeat the output
+// print copies the driver's standard output, and concurrently its standard error if errOut is set, until the driver has
+// ended. It uses a client of its own, built from cfg.
+func (f *outputFollower) print(ctx context.Context, cfg client.Config) error {
+	// The client must do the retrying, because calling Logs again would repeat the output from its start.
+	cfg.KeepTrying = f.keepTrying
 	c, err := cli.NewClient(cfg)
 	if err != nil {
 		return err
@@ -73,19 +83,22 @@ func (f *follower) print(ctx context.Context, cfg client.Config) error {
 	logs := func(to io.Writer, stderr bool) error {
 		return c.Logs(ctx, to, f.id, client.LogOptions{Follow: true, Stderr: stderr, Notice: printNotice})
 	}
-	var second sync.WaitGroup
-	var errOfSecond error
+	var stderrDone sync.WaitGroup
+	var stderrErr error
 	if f.errOut != nil {
-		second.Go(func() { errOfSecond = logs(f.errOut, true) })
+		stderrDone.Go(func() { stderrErr = logs(f.errOut, true) })
 	}
 	err = logs(f.out, false)
-	second.Wait()
-	return cmp.Or(err, errOfSecond)
+	stderrDone.Wait()
+	return cmp.Or(err, stderrErr)
 }
 
-// keepTrying outlasts outages. But if working nodes keep refusing the output, that must not hold up the result.
-func (f *follower) keepTrying(err error) bool {
-	refusal, ok := errors.AsType[*client.APIError](err)
-	refused := ok && refusal.Status < http.StatusBadGateway
-	return f.patient && (!refused || !f.ended.Load())
+// keepTrying is the client's KeepTrying callback, which decides whether to go on after the retry timeout. It retries
+// through outages. But if working nodes keep refusing the output of a driver that has ended, it gives up, so that the
+// command can report the result.
+func (f *outputFollower) keepTrying(err error) bool {
+	apiErr, ok := errors.AsType[*client.APIError](err)
+	// A status of 502 or above means that a node, or the agent behind it, is unavailable.
+	refused := ok && apiErr.Status < http.StatusBadGateway
+	return f.retryForever && (!refused || !f.ended.Load())
 }

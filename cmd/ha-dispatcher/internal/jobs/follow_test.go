@@ -41,7 +41,7 @@ func (p pipes) Close() error {
 }
 
 // followFinished follows a finished driver, whose output breaks off in the middle with a status that lasts for an hour.
-func followFinished(signalled context.Context, t *testing.T, f *follower, status int) (interrupted bool) {
+func followFinished(signalled context.Context, t *testing.T, f *outputFollower, status int) (interrupted bool) {
 	const output = "first second"
 	back := time.Now().Add(time.Hour)
 	network := make(pipes, 10)
@@ -66,7 +66,7 @@ func followFinished(signalled context.Context, t *testing.T, f *follower, status
 	c, err := client.New(cfg)
 	assert.NoError(t, err)
 	defer c.Close()
-	return f.follow(t.Context(), signalled, func() (client.Config, error) { return cfg, nil }, &waiter{c: c})
+	return f.follow(t.Context(), signalled, func() (client.Config, error) { return cfg, nil }, &waiter{client: c})
 }
 
 func TestFollowingOutlastsAnOutageButNotARefusal(t *testing.T) {
@@ -82,7 +82,7 @@ func TestFollowingOutlastsAnOutageButNotARefusal(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var out strings.Builder
-			followFinished(t.Context(), t, &follower{id: "d", out: &out, patient: c.patient}, c.status)
+			followFinished(t.Context(), t, &outputFollower{id: "d", out: &out, retryForever: c.patient}, c.status)
 			assert.Equal(t, fmt.Sprint("the output for ", c), out.String(), c.want)
 		})
 	}
@@ -95,7 +95,7 @@ func TestAfterAKillNobodyNeedsToReadTheOutput(t *testing.T) {
 		signalled, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		began := time.Now()
-		assert.Equal(t, "interrupted", followFinished(signalled, t, &follower{id: "d", out: out}, http.StatusOK), true)
-		assert.Equal(t, "the wait", time.Since(began), time.Minute+lastOutputWait)
+		assert.Equal(t, "interrupted", followFinished(signalled, t, &outputFollower{id: "d", out: out}, http.StatusOK), true)
+		assert.Equal(t, "the wait", time.Since(began), time.Minute+outputDrainTimeout)
 	})
 }

@@ -16,9 +16,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/fsm"
 )
 
+// newKill returns the 'kill' command.
 func newKill() *cobra.Command {
 	var cf cli.ClientFlags
-	var which several
+	var sel selection
 	var wait bool
 	c := &cobra.Command{
 		Use:   "kill [DRIVER-ID…]",
@@ -37,14 +38,15 @@ With --json, it prints one line for each driver that was killed.`,
   ha-dispatcher kill --queue nightly --state QUEUED`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(c *cobra.Command, words []string) error {
-			if err := which.check(c, words); err != nil {
+			if err := sel.check(c, words); err != nil {
 				return err
 			}
 			return cli.WithClient(&cf, func(cl *client.Client) error {
 				active := func(d api.Summary) bool { return d.FinishedAt == nil }
 				var killed []string
-				err := which.each(c.Context(), cl, words, "kill", active, func(id string) error {
+				err := sel.forEach(c.Context(), cl, words, "kill", active, func(id string) error {
 					reply, err := cl.Kill(c.Context(), id, client.NewKey())
+					// With --wait, the user only wants the driver to be gone, so it may have ended already.
 					if err != nil && (!wait || !endedBeforeKill(c.Context(), cl, id, err)) {
 						return err
 					}
@@ -62,32 +64,37 @@ With --json, it prints one line for each driver that was killed.`,
 			})
 		},
 	}
+
 	cf.Register(c)
-	which.register(c)
+	sel.register(c)
 	c.Flags().BoolVar(&wait, "wait", false, "wait until the drivers have ended; it is no error if a named one already has")
 	cli.GroupFlags(c, "Filters", "state", "user", "queue", "label", "search", "since", "cause")
 	cli.GroupFlags(c, "Killing", "latest", "yes", "wait", "json")
 	return c
 }
 
-// endedBeforeKill reports whether a kill was refused with err because there was nothing left to kill.
+// endedBeforeKill reports whether err, the result of a kill, means that the driver had already ended. In Spark's
+// protocol, a refusal has the status 200 whatever its reason, so endedBeforeKill reads the driver to find out.
 func endedBeforeKill(ctx context.Context, c *client.Client, id string, err error) bool {
-	if refusal, ok := errors.AsType[*client.APIError](err); !ok || refusal.Status != http.StatusOK {
+	if apiErr, ok := errors.AsType[*client.APIError](err); !ok || apiErr.Status != http.StatusOK {
 		return false
 	}
 	d, err := c.Get(ctx, id)
-	return hasEnded(d, err) // if in doubt, the refusal stands
+	return hasEnded(d, err) // if the read fails, the refusal stands
 }
 
-// awaitKilled waits until all of these drivers have ended. One that was never launched may be a replacement, whose
-// job still runs until the drivers that it was to replace have ended too.
+// awaitKilled waits until all the killed drivers in ids have ended.
+//
+// A driver that was never launched may have been submitted with --replace. It ends at once, but its job still runs
+// until the drivers that it was to replace have ended too. So awaitKilled also waits for the KILLING drivers that have
+// the user and name of such a driver, except for runs of schedules.
 func awaitKilled(ctx context.Context, c *client.Client, cf *cli.ClientFlags, ids []string) error {
 	w := newWaiter(c, cf)
 	w.progress.out = io.Discard
 	type job struct{ user, name string }
 	unlaunched := map[job]bool{}
 	for _, id := range ids {
-		d, err := awaitEndOf(ctx, w, id)
+		d, err := awaitKilledDriver(ctx, w, id)
 		if err != nil {
 			return err
 		}
@@ -99,7 +106,7 @@ func awaitKilled(ctx context.Context, c *client.Client, cf *cli.ClientFlags, ids
 		return nil
 	}
 	var replaced []string
-	err := w.do(ctx, func() error {
+	err := w.withRetry(ctx, func() error {
 		for d, err := range c.Drivers(ctx, client.ListOptions{States: []string{string(fsm.DriverKilling)}}) {
 			if err != nil {
 				return err
@@ -115,16 +122,17 @@ func awaitKilled(ctx context.Context, c *client.Client, cf *cli.ClientFlags, ids
 			fmt.Errorf("it is unknown whether an earlier driver of the same name is still shutting down: %w", err))
 	}
 	for _, id := range replaced {
-		if _, err := awaitEndOf(ctx, w, id); err != nil {
+		if _, err := awaitKilledDriver(ctx, w, id); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// awaitEndOf returns a killed driver once it has ended, or nil if it has been deleted.
-func awaitEndOf(ctx context.Context, w *waiter, id string) (*api.Driver, error) {
-	switch d, err := w.untilEnded(ctx, id); {
+// awaitKilledDriver returns a killed driver once it has ended, or nil if its record has been deleted. Its errors have
+// the exit code cli.ExitUnknown, because the kill is committed.
+func awaitKilledDriver(ctx context.Context, w *waiter, id string) (*api.Driver, error) {
+	switch d, err := w.awaitEnd(ctx, id); {
 	case hasEnded(d, err):
 		return d, nil
 	case ctx.Err() != nil:

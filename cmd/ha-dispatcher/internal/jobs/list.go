@@ -6,7 +6,6 @@ import (
 	"io"
 	"os"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,6 +16,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/query"
 )
 
+// newList returns the 'list' command.
 func newList() *cobra.Command {
 	var cf cli.ClientFlags
 	var f filter
@@ -43,12 +43,15 @@ func newList() *cobra.Command {
 			if group && (quiet || output != "") {
 				return cli.UsageError("--group prints causes, not drivers: use it without --quiet and --output")
 			}
+			// The command is lenient, so cli.CheckFlagValues lets an empty filter through. An empty list prints as [].
 			for _, name := range []string{"state", "queue", "user", "label", "cause", "search"} {
 				if fl := c.Flags().Lookup(name); fl.Changed && strings.Trim(fl.Value.String(), "[]") == "" {
 					fmt.Fprintf(c.ErrOrStderr(), "warning: --%s is empty, so it is ignored. Is a variable unset?\n", name)
 				}
 			}
+			// Ask why queued drivers are waiting only if the output shows the reason.
 			f.Why = !group && (cf.JSON || output == "wide")
+			// By default, --group counts all drivers that have failed or are waiting to be retried.
 			if group && len(f.States) == 0 && !f.failed {
 				f.States = []string{"RETRYING", "FAILED", "LOST", "ERROR"}
 			}
@@ -56,7 +59,7 @@ func newList() *cobra.Command {
 				limit = 0
 			}
 			return cli.WithClient(&cf, func(cl *client.Client) error {
-				drivers, err := f.drivers(c.Context(), cl, limit)
+				drivers, err := f.listDrivers(c.Context(), cl, limit)
 				switch {
 				case err != nil:
 					return err
@@ -74,6 +77,7 @@ func newList() *cobra.Command {
 			})
 		},
 	}
+
 	cf.Register(c)
 	cf.RegisterStale(c)
 	fl := c.Flags()
@@ -82,21 +86,25 @@ func newList() *cobra.Command {
 	fl.BoolVar(&f.Stuck, "stuck", false, "only drivers that are too big for every agent or for a limit, or overdue to launch, start or end")
 	fl.IntVar(&limit, "limit", 100, "maximum number to list; 0 lists all")
 	fl.BoolVarP(&quiet, "quiet", "q", false, "print only ids")
-	fl.BoolVar(&group, "group", false, "count drivers by failure reason; by default, covers all that have failed or are waiting to be retried")
+	fl.BoolVar(&group, "group", false,
+		"count drivers by failure reason; by default, covers all that have failed or are waiting to be retried")
 	fl.StringVarP(&output, "output", "o", "", "'wide' also shows agent, queue, user, resources, labels and reason")
 	cli.GroupFlags(c, "Filters", "state", "failed", "stuck", "user", "queue", "label", "search", "since", "cause")
 	cli.GroupFlags(c, "Output", "output", "group", "quiet", "limit", "json", "stale")
 	return cli.Lenient(c)
 }
 
-// printDrivers prints a table that fits into a terminal of 80 columns, unless it is wide.
+// printDrivers prints a table of drivers. Unless wide is set, it has few enough columns for a terminal of 80
+// characters.
 func printDrivers(out *os.File, drivers []api.Summary, wide bool) error {
-	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
+	w := cli.NewTable(out)
 	colorize := stateColorizer(out)
 	header, submitted := "NAME", "01-02 15:04"
-	if wide { // names go near the end, because tabwriter counts wide characters as one column
+	// Names go near the end, because tabwriter counts a wide character as one column, which shifts the cells after it.
+	if wide {
 		header, submitted = "AGENT\tQUEUE\tUSER\tCORES\tMIB\tNAME\tLABELS\tREASON", time.DateTime
 	}
+	// The heading gets color codes too, so that it is padded like the cells below it.
 	fmt.Fprintln(w, "ID\t"+colorize("STATE")+"\tSUBMITTED\tATTEMPTS\t"+header)
 	for _, d := range drivers {
 		rest := cli.Plain(d.Name)
@@ -110,25 +118,29 @@ func printDrivers(out *os.File, drivers []api.Summary, wide bool) error {
 	return w.Flush()
 }
 
-// causeOf returns a driver's failure cause, with a fallback for earlier releases, which report none.
+// causeOf returns the cause by which to group d. Earlier releases report no cause, so it falls back to the reason, and
+// then to the state.
 func causeOf(d api.Summary) string {
 	return cmp.Or(d.Cause, query.NormalizeCause(cli.FirstLine(d.Reason)), d.State)
 }
 
+// printGroups prints the result of 'list --group', with one row for each cause. The RESUBMITTED column appears only if
+// some driver has been resubmitted; see resubmittedColumn.
 func printGroups(out io.Writer, groups []query.Group[api.Summary], asJSON bool) error {
 	if asJSON {
 		return cli.PrintJSON(out, groups)
 	}
-	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
-	header, repeated := "DRIVERS\tLATEST\tSUBMITTED\tCAUSE", make(map[string]int)
+	w := cli.NewTable(out)
+	header := "DRIVERS\tLATEST\tSUBMITTED\tCAUSE"
+	resubmitted := make(map[string]int) // by cause
 	for _, g := range groups {
 		for _, d := range g.Drivers {
 			if d.ResubmittedAs != "" {
-				repeated[g.Cause]++
+				resubmitted[g.Cause]++
 			}
 		}
 	}
-	if len(repeated) > 0 {
+	if len(resubmitted) > 0 {
 		header += "\tRESUBMITTED"
 	}
 	fmt.Fprintln(w, header)
@@ -136,8 +148,8 @@ func printGroups(out io.Writer, groups []query.Group[api.Summary], asJSON bool) 
 		latest := g.Drivers[0]
 		fmt.Fprintf(w, "%d\t%s\t%s\t%s", len(g.Drivers), latest.ID, latest.SubmittedAt.Local().Format("01-02 15:04"),
 			cli.Plain(cli.FirstLine(g.Cause)))
-		if len(repeated) > 0 {
-			fmt.Fprintf(w, "\t%d", repeated[g.Cause])
+		if len(resubmitted) > 0 {
+			fmt.Fprintf(w, "\t%d", resubmitted[g.Cause])
 		}
 		fmt.Fprintln(w)
 	}

@@ -16,20 +16,20 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
 
-// logFlags select the output of a task.
+// logFlags are the flags that 'logs' and 'apps logs' share. They select which output of a task to print.
 type logFlags struct {
 	client.LogOptions
-	tail int
+	tail int // --tail, which becomes LogOptions.Tail only if the flag is given
 }
 
-func (f *logFlags) register(c *cobra.Command, follow string) {
+func (f *logFlags) register(c *cobra.Command, followUsage string) {
 	fl := c.Flags()
 	fl.BoolVar(&f.Stderr, "stderr", false, "print stderr instead of stdout")
-	fl.BoolVarP(&f.Follow, "follow", "f", false, follow)
+	fl.BoolVarP(&f.Follow, "follow", "f", false, followUsage)
 	fl.IntVarP(&f.tail, "tail", "n", 0, "print only this many lines from the end (default: all)")
 }
 
-// options converts the flags of c to log options.
+// options validates the flags of c, and returns them as options for the client.
 func (f *logFlags) options(c *cobra.Command) (client.LogOptions, error) {
 	o := f.LogOptions
 	if c.Flags().Changed("tail") {
@@ -42,6 +42,7 @@ func (f *logFlags) options(c *cobra.Command) (client.LogOptions, error) {
 	return o, nil
 }
 
+// newLogs returns the 'logs' command.
 func newLogs() *cobra.Command {
 	var cf cli.ClientFlags
 	var f logFlags
@@ -67,11 +68,11 @@ sandbox.
 			if err != nil {
 				return err
 			}
-			if o.Attempt < 0 || o.Attempt == 0 && c.Flags().Changed("attempt") {
+			if o.Attempt < 0 || (o.Attempt == 0 && c.Flags().Changed("attempt")) {
 				return cli.UsageError("--attempt: attempts are counted from 1")
 			}
 			return cli.WithClient(&cf, func(cl *client.Client) error {
-				err := driverLogs(c.Context(), cl, find, args[0], time.Duration(since), o)
+				err := printDriverLogs(c.Context(), cl, find, args[0], time.Duration(since), o)
 				if c.Context().Err() != nil {
 					return nil // interrupted by the user
 				}
@@ -79,9 +80,11 @@ sandbox.
 			})
 		},
 	}
+
 	cf.RegisterWithoutJSON(c)
 	cf.RegisterStale(c)
 	f.register(c, "keep printing until the driver has ended, through all retries")
+	// --mesos has no effect, and is accepted only so that existing scripts keep working.
 	c.Flags().String("mesos", "", "")
 	_ = c.Flags().MarkDeprecated("mesos", "the servers read the output from Mesos") // fails only for an unknown flag
 	find.register(c.Flags())
@@ -90,11 +93,12 @@ sandbox.
 	return cli.Lenient(c)
 }
 
-// driverLogs prints the output of the driver that word identifies. If since is 0, it prints all of it.
-func driverLogs(ctx context.Context, cl *client.Client, find finder, word string, since time.Duration, o client.LogOptions) error {
+// printDriverLogs prints the output of the driver that word identifies. It first tries word as an ID, and resolves it
+// as a name or prefix only if that finds nothing. since is the value of --since, or 0 to print everything.
+func printDriverLogs(ctx context.Context, cl *client.Client, find finder, word string, since time.Duration, o client.LogOptions) error {
 	logs := func(id string) error {
 		if since > 0 {
-			return logsSince(ctx, cl, id, time.Now().Add(-since), o)
+			return printLogsSince(ctx, cl, id, time.Now().Add(-since), o)
 		}
 		return cl.Logs(ctx, os.Stdout, id, o)
 	}
@@ -102,28 +106,33 @@ func driverLogs(ctx context.Context, cl *client.Client, find finder, word string
 	if !cli.IsNotFound(err) {
 		return err
 	}
-	id, unknown := find.driver(ctx, cl, word)
-	if unknown != nil || id == word { // or only the attempt is missing
-		return cmp.Or(unknown, err)
+	id, findErr := find.resolve(ctx, cl, word)
+	// If word was the ID after all, the driver exists and err is about something else, such as the attempt.
+	if findErr != nil || id == word {
+		return cmp.Or(findErr, err)
 	}
 	return logs(id)
 }
 
-// logsSince prints a driver's output, starting at the first line with a timestamp after since.
-func logsSince(ctx context.Context, cl *client.Client, id string, since time.Time, o client.LogOptions) error {
+// printLogsSince prints a driver's output from the time since on. Mesos does not record when each line was written, so
+// package logtime judges by the timestamps in the lines. That is needed only for an attempt that was running at since.
+func printLogsSince(ctx context.Context, cl *client.Client, id string, since time.Time, o client.LogOptions) error {
 	d, err := cl.Get(ctx, id)
 	if err != nil {
 		return err
 	}
+	// Find the attempt of --attempt, or else the latest.
 	var a api.Attempt
 	for _, other := range d.Attempts {
 		if o.Attempt == 0 || o.Attempt == other.Number {
 			a = other
 		}
 	}
+	// All output is too old, and there is no later attempt to follow.
 	if a.EndedAt != nil && a.EndedAt.Before(since) && (!o.Follow || d.FinishedAt != nil) {
 		return nil
 	}
+	// All output is recent enough if the attempt started after since, or has yet to start.
 	started := cmp.Or(a.StartedAt, a.LaunchedAt)
 	if started == nil || started.After(since) {
 		return cl.Logs(ctx, os.Stdout, id, o)
@@ -132,7 +141,8 @@ func logsSince(ctx context.Context, cl *client.Client, id string, since time.Tim
 	if err != nil && !o.Follow {
 		return err
 	}
-	if err != nil { // the agent may return, or the next attempt may start
+	// With --follow, go on without the filter, because the agent may return or the next attempt may start.
+	if err != nil {
 		o.Notice(fmt.Errorf("--since is ignored: %w", err))
 		return cl.Logs(ctx, os.Stdout, id, o)
 	}
@@ -141,8 +151,10 @@ func logsSince(ctx context.Context, cl *client.Client, id string, since time.Tim
 	return cmp.Or(err, w.Flush())
 }
 
-// sampleLogs reads enough of the end of an attempt's output to find its last timestamp.
-func sampleLogs(ctx context.Context, cl *client.Client, id string, a *api.Attempt, o client.LogOptions) (sample *logtime.Sample, err error) {
+// sampleLogs reads enough of the end of an attempt's output to find its last timestamp. It tries the last 1,000 lines,
+// and then all of them. With --tail, it reads exactly the lines that will be printed.
+func sampleLogs(ctx context.Context, cl *client.Client, id string, a *api.Attempt,
+	o client.LogOptions) (sample *logtime.Sample, err error) {
 	tails := []int{1000, math.MaxInt32}
 	if o.Tail != nil {
 		tails = []int{*o.Tail}
@@ -160,6 +172,7 @@ func sampleLogs(ctx context.Context, cl *client.Client, id string, a *api.Attemp
 	return sample, err
 }
 
+// newAppLogs returns the 'apps logs' command.
 func newAppLogs() *cobra.Command {
 	var cf cli.ClientFlags
 	var f logFlags
@@ -179,9 +192,11 @@ If you give a driver's id as APP-ID, the command uses that driver's latest appli
 				return err
 			}
 			return cli.WithClient(&cf, func(cl *client.Client) error {
-				err := withApp(c.Context(), cl, args[0], func(id string) error { return cl.ExecutorLogs(c.Context(), os.Stdout, id, args[1], o) })
+				err := withApp(c.Context(), cl, args[0], func(id string) error {
+					return cl.ExecutorLogs(c.Context(), os.Stdout, id, args[1], o)
+				})
 				if c.Context().Err() != nil {
-					return nil
+					return nil // interrupted by the user
 				}
 				if cli.IsNotFound(err) {
 					err = fmt.Errorf("%w\n'ha-dispatcher apps' lists the applications, and 'ha-dispatcher apps executors APP-ID' their executors", err)
@@ -190,9 +205,11 @@ If you give a driver's id as APP-ID, the command uses that driver's latest appli
 			})
 		},
 	}
+
 	cf.RegisterWithoutJSON(c)
 	f.register(c, "keep printing until the executor has ended")
 	return cli.Lenient(c)
 }
 
+// printNotice tells the user why output is missing or late. It is meant for client.LogOptions.Notice.
 func printNotice(err error) { fmt.Fprintln(os.Stderr, "continuing:", cli.Plain(err.Error())) }

@@ -17,10 +17,15 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
+// Resubmissions form chains: a driver's ResubmittedAs names the next driver of the same job, and ResubmissionOf the
+// previous one. When filters select the drivers, the command follows these links, so that repeating it does not run a
+// job twice. Any record in a chain may already have been deleted from the history.
+
+// newResubmit returns the 'resubmit' command.
 func newResubmit() *cobra.Command {
 	var cf cli.ClientFlags
-	which := several{inOrder: true}
-	var after waitFlags
+	sel := selection{oldestFirst: true}
+	var wf waitFlags
 	var key string
 	var again bool
 	c := &cobra.Command{
@@ -51,46 +56,48 @@ and B, only B is resubmitted.
   ha-dispatcher resubmit --failed --since 12h --cause 'no space left on device'`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(c *cobra.Command, words []string) error {
-			if err := errors.Join(which.check(c, words), after.check(&cf)); err != nil {
+			if err := errors.Join(sel.check(c, words), wf.check(&cf)); err != nil {
 				return err
 			}
-			if after.follow && len(words) != 1 {
+			if wf.follow && len(words) != 1 {
 				return cli.UsageError("--follow prints the output of one driver: name it, or use --wait")
 			}
 			return cli.WithClient(&cf, func(cl *client.Client) error {
+				// With filters, the server also skips drivers that a concurrent command has just resubmitted.
 				resubmit := cl.Resubmit
 				if len(words) == 0 && !again {
 					resubmit = cl.ResubmitOnce
 				}
 				var skipped []string
-				which.narrow = func(drivers []api.Summary) (open []api.Summary, err error) {
+				sel.narrow = func(drivers []api.Summary) (pending []api.Summary, err error) {
 					if again {
-						return oncePerJob(c.Context(), cl, drivers)
+						return latestPerJob(c.Context(), cl, drivers)
 					}
-					open, skipped, err = which.withoutRepeats(c.Context(), cl, drivers, key != "")
-					return open, err
+					pending, skipped, err = sel.splitRepeats(c.Context(), cl, drivers, key != "")
+					return pending, err
 				}
 				started := map[string]bool{}
 				key := cmp.Or(key, client.NewKey())
-				var reports []func() error // after all are submitted
+				var reports []func() error // these wait for a driver, so they run only after all are submitted
 				ended := func(d api.Summary) bool { return d.FinishedAt != nil }
-				err := which.each(c.Context(), cl, words, "resubmit", ended, func(id string) error {
-					own := key
+				err := sel.forEach(c.Context(), cl, words, "resubmit", ended, func(id string) error {
+					// Each resubmission is a request of its own, and needs its own idempotency key.
+					driverKey := key
 					if len(words) != 1 {
-						own += "-" + id
+						driverKey += "-" + id
 					}
-					reply, err := resubmit(c.Context(), id, own)
+					reply, err := resubmit(c.Context(), id, driverKey)
 					if err != nil {
-						return repeatable(err, key)
+						return withRetryHint(err, key)
 					}
 					if reply.Skipped {
 						skipped = append(skipped, id)
 						return nil
 					}
 					started[reply.ID] = true
-					answer := receipt{id: reply.ID, warnings: reply.Warnings, reply: reply, Repeated: reply.Repeated}
-					report := func() error { return after.report(c.Context(), cl, &cf, answer) }
-					if after.wait || after.follow {
+					rcpt := receipt{id: reply.ID, warnings: reply.Warnings, reply: reply, Repeated: reply.Repeated}
+					report := func() error { return wf.report(c.Context(), cl, &cf, rcpt) }
+					if wf.wait || wf.follow {
 						reports = append(reports, report)
 						return nil
 					}
@@ -103,18 +110,19 @@ and B, only B is resubmitted.
 				for _, report := range reports {
 					err = errors.Join(err, report())
 				}
-				if after.wait {
+				if wf.wait {
 					err = errors.Join(err, awaitSkipped(c.Context(), cl, &cf, skipped, started))
 				}
 				return err
 			})
 		},
 	}
+
 	cf.Register(c)
-	which.register(c)
-	c.Flags().BoolVar(&which.failed, "failed", false, failedUsage)
+	sel.register(c)
+	c.Flags().BoolVar(&sel.failed, "failed", false, failedUsage)
 	c.Flags().BoolVar(&again, "again", false, "also select drivers that have been resubmitted already; this can run a job twice")
-	after.register(c.Flags())
+	wf.register(c.Flags())
 	c.Flags().StringVar(&key, "idempotency-key", "", keyUsage)
 	cli.Optional(c.Flags(), "--idempotency-key")
 	cli.NeverAValue(c.Flags(), "--failed", "--idempotency-key")
@@ -125,20 +133,22 @@ and B, only B is resubmitted.
 	return c
 }
 
-// awaitSkipped waits for the latest resubmission of each skipped driver, unless it is among those that were awaited.
-func awaitSkipped(ctx context.Context, cl *client.Client, cf *cli.ClientFlags, skipped []string, awaited map[string]bool) (err error) {
+// awaitSkipped follows each skipped driver to its latest resubmission, and waits for that one. awaited has the drivers
+// whose results are already reported. awaitSkipped adds each driver that it visits, so that it reports none twice.
+func awaitSkipped(ctx context.Context, cl *client.Client, cf *cli.ClientFlags,
+	skipped []string, awaited map[string]bool) (err error) {
 	for _, id := range skipped {
 		for !awaited[id] {
 			awaited[id] = true
 			var d *api.Driver
-			failed := newWaiter(cl, cf).do(ctx, func() (err error) {
+			getErr := newWaiter(cl, cf).withRetry(ctx, func() (err error) {
 				d, err = cl.Get(ctx, id)
 				return err
 			})
 			switch {
-			case cli.IsNotFound(failed): // it has ended and left the history
-			case failed != nil:
-				return errors.Join(err, cli.WithExitCode(cli.ExitUnknown, fmt.Errorf("the state of %s is unknown: %w", id, failed)))
+			case cli.IsNotFound(getErr): // the driver has ended, and its record is deleted
+			case getErr != nil:
+				return errors.Join(err, cli.WithExitCode(cli.ExitUnknown, fmt.Errorf("the state of %s is unknown: %w", id, getErr)))
 			case d.ResubmittedAs != "":
 				id = d.ResubmittedAs
 			default:
@@ -149,16 +159,19 @@ func awaitSkipped(ctx context.Context, cl *client.Client, cf *cli.ClientFlags, s
 	return err
 }
 
-// oncePerJob removes the drivers that lead to another selected one, through any number of resubmissions.
-func oncePerJob(ctx context.Context, cl *client.Client, drivers []api.Summary) (latest []api.Summary, err error) {
+// latestPerJob keeps only the latest selected driver of each chain, for --again. It removes every driver that leads to
+// another one in drivers, through any number of resubmissions.
+func latestPerJob(ctx context.Context, cl *client.Client, drivers []api.Summary) (latest []api.Summary, err error) {
 	selected := idSet(drivers)
-	repeated := make(map[string]bool) // bridges a resubmission whose record is gone
+	// originals has the drivers of which a selected one is a resubmission. Reaching one of them is as good as
+	// reaching that selected driver, and works even if the original's record is deleted.
+	originals := make(map[string]bool)
 	for _, d := range drivers {
-		repeated[d.ResubmissionOf] = true
+		originals[d.ResubmissionOf] = true
 	}
 	for _, d := range drivers {
 		next := d.ResubmittedAs
-		for next != "" && !selected[next] && !repeated[next] {
+		for next != "" && !selected[next] && !originals[next] {
 			later, err := cl.Get(ctx, next)
 			switch {
 			case cli.IsNotFound(err):
@@ -176,16 +189,21 @@ func oncePerJob(ctx context.Context, cl *client.Client, drivers []api.Summary) (
 	return latest, nil
 }
 
-// withoutRepeats splits the selected drivers into those to resubmit, and those that the same command may have dealt
-// with before. keyed means that the command has an idempotency key.
-func (f *filter) withoutRepeats(ctx context.Context, cl *client.Client, drivers []api.Summary, keyed bool) (open []api.Summary, skipped []string, err error) {
+// splitRepeats splits the selected drivers into those to resubmit, and the IDs of those to skip because an earlier run
+// of the same command may have dealt with them. hasKey means that --idempotency-key is set.
+//
+// A driver is skipped if it has been resubmitted. A successful resubmission is skipped with --failed, or if its
+// original is selected too or may have been.
+func (f *filter) splitRepeats(ctx context.Context, cl *client.Client, drivers []api.Summary,
+	hasKey bool) (pending []api.Summary, skipped []string, err error) {
 	selected := idSet(drivers)
 	for _, d := range drivers {
-		// With a key, this may be a retry. Only the server can tell, and then returns the same ids as before.
-		done := d.ResubmittedAs != "" && !keyed
+		// With a key, the command may be a retry. Only the server can tell, and it then returns the same IDs as before.
+		done := d.ResubmittedAs != "" && !hasKey
 		if !done && d.ResubmissionOf != "" && d.State == "FINISHED" {
-			if done = f.failed || selected[d.ResubmissionOf]; !done {
-				if done, err = f.lostOriginal(ctx, cl, d); err != nil {
+			done = f.failed || selected[d.ResubmissionOf]
+			if !done {
+				if done, err = f.originalWasEvicted(ctx, cl, d); err != nil {
 					return nil, nil, fmt.Errorf("look up the original of %s: %w", d.ID, err)
 				}
 			}
@@ -193,14 +211,15 @@ func (f *filter) withoutRepeats(ctx context.Context, cl *client.Client, drivers 
 		if done {
 			skipped = append(skipped, d.ID)
 		} else {
-			open = append(open, d)
+			pending = append(pending, d)
 		}
 	}
-	return open, skipped, nil
+	return pending, skipped, nil
 }
 
-// lostOriginal reports whether the original of d might be selected too, if a full history had not dropped it.
-func (f *filter) lostOriginal(ctx context.Context, cl *client.Client, d api.Summary) (bool, error) {
+// originalWasEvicted reports whether the original of d is missing because the history was full, and might otherwise
+// have been selected too. An original that is too old for --since does not count.
+func (f *filter) originalWasEvicted(ctx context.Context, cl *client.Client, d api.Summary) (bool, error) {
 	if at, known := originalSubmittedAt(d); known && f.since > 0 && time.Since(at) > time.Duration(f.since) {
 		return false, nil
 	}
@@ -208,19 +227,21 @@ func (f *filter) lostOriginal(ctx context.Context, cl *client.Client, d api.Summ
 		return false, err
 	}
 	full, err := cl.Get(ctx, d.ID)
-	if cli.IsNotFound(err) { // it has been dropped as well
+	if cli.IsNotFound(err) { // d has been evicted as well
 		return true, nil
 	}
 	if err != nil {
 		return false, err
 	}
-	// With a retention time of its own, which both have, the original has expired instead.
+	// A resubmission has the retention time of its original. If one is set, the original has expired and was not
+	// evicted.
 	keep, err := sparkconf.KeepFor.Get(sparkconf.New(full.Properties))
 	return err != nil || keep == 0, nil
 }
 
-// originalSubmittedAt returns the latest time at which the original of d can have been submitted, judging by both
-// ids. Only their difference counts, because they have whole seconds in the nodes' time zone.
+// originalSubmittedAt returns the latest time at which the original of d can have been submitted, judging by the times
+// in the two IDs. It uses only their difference, because they are in the nodes' time zone, and adds a second, because
+// they are truncated. known is false if an ID has another format.
 func originalSubmittedAt(d api.Summary) (at time.Time, known bool) {
 	var times [2]time.Time
 	for i, id := range []string{d.ResubmissionOf, d.ID} {

@@ -18,17 +18,18 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
-// several selects the drivers that a command changes: by name, or with flags and a confirmation.
-type several struct {
+// selection chooses the drivers that 'kill' or 'resubmit' changes. The user either names the drivers, or selects them
+// with filter flags and then confirms the list.
+type selection struct {
 	filter
 	finder
-	yes     bool
-	inOrder bool // oldest first instead of latest first
-	// narrow, if set, removes the drivers that have been dealt with from those that the flags select.
+	yes         bool // --yes: skip the confirmation
+	oldestFirst bool // process the drivers that the flags select in the order of their submission
+	// narrow, if set, receives the drivers that the flags select, and returns those that still need the change.
 	narrow func([]api.Summary) ([]api.Summary, error)
 }
 
-func (s *several) register(c *cobra.Command) {
+func (s *selection) register(c *cobra.Command) {
 	s.strict = true
 	s.filter.register(c.Flags())
 	s.finder.register(c.Flags())
@@ -36,11 +37,12 @@ func (s *several) register(c *cobra.Command) {
 	cli.NotARequiredValue(c.Flags(), "--yes", "-y")
 }
 
-func (s *several) check(c *cobra.Command, words []string) error {
+// check returns a usage error unless the user has either named drivers in words or set a filter, but not both.
+func (s *selection) check(c *cobra.Command, words []string) error {
 	switch named := len(words) > 0; {
-	case !named && s.empty():
+	case !named && s.isEmpty():
 		return cli.UsageError("name the drivers to %s, or select them by %s\nSee '%s --help'", c.Name(), filterFlags, c.CommandPath())
-	case named && !s.empty():
+	case named && !s.isEmpty():
 		return cli.UsageError("name the drivers to %s, or select them by %s, but not both", c.Name(), filterFlags)
 	case !named && s.latest:
 		return cli.UsageError("--latest needs a driver's name, because flags select all drivers that match")
@@ -48,15 +50,19 @@ func (s *several) check(c *cobra.Command, words []string) error {
 	return nil
 }
 
-// each calls do for each driver named in words. If words is empty, it asks for confirmation, and then uses the
-// drivers that match the flags and satisfy may.
-func (s *several) each(ctx context.Context, cl *client.Client, words []string, question string, may func(api.Summary) bool, do func(id string) error) error {
-	find := s.driver
+// forEach calls do for each driver that words name. If words is empty, it instead uses the eligible drivers that match
+// the flags, once the user has confirmed them. verb names the action in messages, such as "kill".
+//
+// A failure for one driver does not stop the others, and forEach returns all errors together.
+func (s *selection) forEach(ctx context.Context, cl *client.Client, words []string, verb string,
+	eligible func(api.Summary) bool, do func(id string) error) error {
+	find := s.resolve
 	if len(words) == 0 {
 		var err error
-		if words, err = s.selected(ctx, cl, question, may); err != nil {
+		if words, err = s.selectByFilter(ctx, cl, verb, eligible); err != nil {
 			return err
 		}
+		// words are complete IDs, which need no lookup.
 		find = func(_ context.Context, _ *client.Client, id string) (string, error) { return id, nil }
 	}
 	var errs []error
@@ -74,26 +80,31 @@ func (s *several) each(ctx context.Context, cl *client.Client, words []string, q
 	}
 	err := errors.Join(errs...)
 	if changed && errors.Is(err, client.ErrUnavailable) {
-		return cli.WithExitCode(cli.ExitUnknown, err) // ExitUnavailable means that nothing was done
+		// Some drivers were changed, but cli.ExitUnavailable would say that nothing was done.
+		return cli.WithExitCode(cli.ExitUnknown, err)
 	}
 	return err
 }
 
-// listed is how many drivers the confirmation prompt shows.
-const listed = 30
+// maxDriversInPrompt is how many drivers the confirmation prompt shows.
+const maxDriversInPrompt = 30
 
-func (s *several) selected(ctx context.Context, cl *client.Client, question string, may func(api.Summary) bool) (ids []string, err error) {
-	all, err := s.drivers(ctx, cl, 0)
+// selectByFilter returns the IDs of the eligible drivers that match the flags. Unless --yes is set, it lists the
+// drivers on standard error and asks for confirmation. It is an error if no driver is eligible, but not if narrow
+// removes them all.
+func (s *selection) selectByFilter(ctx context.Context, cl *client.Client, verb string,
+	eligible func(api.Summary) bool) (ids []string, err error) {
+	all, err := s.listDrivers(ctx, cl, 0)
 	if err != nil {
 		return nil, err
 	}
 	matching := len(all)
 	if matching == 0 {
-		return nil, fmt.Errorf("no driver to %s: none matches these flags", question)
+		return nil, fmt.Errorf("no driver to %s: none matches these flags", verb)
 	}
-	drivers := slices.DeleteFunc(all, func(d api.Summary) bool { return !may(d) })
+	drivers := slices.DeleteFunc(all, func(d api.Summary) bool { return !eligible(d) })
 	if len(drivers) == 0 {
-		return nil, fmt.Errorf("no driver to %s among the %d that these flags select", question, matching)
+		return nil, fmt.Errorf("no driver to %s among the %d that these flags select", verb, matching)
 	}
 	if s.narrow != nil {
 		if drivers, err = s.narrow(drivers); err != nil {
@@ -103,30 +114,33 @@ func (s *several) selected(ctx context.Context, cl *client.Client, question stri
 	for _, d := range drivers {
 		ids = append(ids, d.ID)
 	}
-	if s.inOrder {
+	if s.oldestFirst {
 		slices.Reverse(ids)
 	}
 	if s.yes || len(ids) == 0 {
 		return ids, nil
 	}
-	if err := printDrivers(os.Stderr, drivers[:min(len(drivers), listed)], false); err != nil {
+	if err := printDrivers(os.Stderr, drivers[:min(len(drivers), maxDriversInPrompt)], false); err != nil {
 		return nil, err
 	}
-	if more := len(drivers) - listed; more > 0 {
+	if more := len(drivers) - maxDriversInPrompt; more > 0 {
 		fmt.Fprintln(os.Stderr, "and", wording.Count(float64(more), "other driver"))
 	}
-	if !confirm(ctx, fmt.Sprintf("%s %s?", strings.ToUpper(question[:1])+question[1:], wording.Count(float64(len(ids)), "driver"))) {
+	question := fmt.Sprintf("%s %s?", strings.ToUpper(verb[:1])+verb[1:], wording.Count(float64(len(ids)), "driver"))
+	if !confirm(ctx, question) {
 		return nil, errors.New("not confirmed; nothing was done (--yes skips the question)")
 	}
 	return ids, nil
 }
 
-// confirm asks a yes/no question. The default is no.
+// confirm asks a question on standard error, and reports whether the user answered yes. The end of the input and an
+// interrupt count as no.
 func confirm(ctx context.Context, question string) bool {
 	fmt.Fprint(os.Stderr, question, " [y/N] ")
 	in, answers := bufio.NewReader(os.Stdin), make(chan string, 1)
-	go func() { // an interrupt does not unblock the read
-		if line, err := in.ReadString('\n'); err == nil || errors.Is(err, io.EOF) && line != "" {
+	// Read on another goroutine, because canceling ctx does not unblock the read.
+	go func() {
+		if line, err := in.ReadString('\n'); err == nil || (errors.Is(err, io.EOF) && line != "") {
 			answers <- strings.ToLower(strings.TrimSpace(line))
 		}
 		close(answers)

@@ -25,6 +25,13 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil"
 )
 
+// 'ha-dispatcher spark' runs a program whose Spark drivers get their executors from the nodes, without changing the
+// Spark installation. It relies on the fact that Spark starts its drivers through the bash script spark-class.
+//
+// The command points BASH_ENV at spark_startup.bash, which bash then reads before every script. If the script is
+// spark-class, and is about to start SparkSubmit, the startup file sources spark_hook.bash. The hook adds the master,
+// the plug-in and an archive of classes.
+
 var (
 	//go:embed spark_startup.bash
 	sparkStartup string
@@ -32,6 +39,8 @@ var (
 	sparkHook string
 )
 
+// newSpark returns the 'spark' command. On success, the command does not return, because the program replaces the
+// process.
 func newSpark() *cobra.Command {
 	var cf cli.ClientFlags
 	c := &cobra.Command{
@@ -66,8 +75,9 @@ The first run creates an archive of Spark's Java classes in the background, whic
 				return fmt.Errorf("%w; or use Spark with --jars ha-dispatcher-spark.jar and --master spark+mesos://HOST:PORT,…", err)
 			}
 			program, args = withMaster(program, args)
-			if err = syscall.Exec(program, args, os.Environ()); errors.Is(err, syscall.ENOEXEC) { // a script without #!
-				err = syscall.Exec("/bin/sh", append([]string{"sh"}, sourced(program, args[1:])...), os.Environ())
+			// ENOEXEC suggests a script without a #! line. Run it with sh, as a shell would.
+			if err = syscall.Exec(program, args, os.Environ()); errors.Is(err, syscall.ENOEXEC) {
+				err = syscall.Exec("/bin/sh", append([]string{"sh"}, sourceArgs(program, args[1:])...), os.Environ())
 			}
 			return fmt.Errorf("cannot run %s: %w", program, err)
 		},
@@ -78,15 +88,16 @@ The first run creates an archive of Spark's Java classes in the background, whic
 	return c
 }
 
-// setSparkEnvironment makes every spark-class that descends from this process run sparkHook. It sets none of
-// Spark's variables itself, because only the hook knows which Spark runs, with which configuration, and whether
-// as a driver.
+// setSparkEnvironment changes the environment of this process so that every spark-class that descends from it runs
+// sparkHook. It sets none of Spark's variables itself, because only the hook knows which Spark runs, with which
+// configuration, and whether as a driver.
 func setSparkEnvironment(cf *cli.ClientFlags) error {
 	jar, err := cacheForSpark(".jar", sparkplugin.Jar)
 	if err != nil {
 		return err
 	}
-	hook, err := cacheForSpark(".bash", []byte(strings.NewReplacer("@ARCHIVE@", classdata.PrepareDriver(), "@CONCERNS@", classdata.OptionPattern).Replace(sparkHook)))
+	placeholders := strings.NewReplacer("@ARCHIVE@", classdata.PrepareDriver(), "@CONCERNS@", classdata.OptionPattern)
+	hook, err := cacheForSpark(".bash", []byte(placeholders.Replace(sparkHook)))
 	if err != nil {
 		return err
 	}
@@ -95,20 +106,24 @@ func setSparkEnvironment(cf *cli.ClientFlags) error {
 		return err
 	}
 	servers := strings.Join(cf.Servers, ",")
+	// An empty value unsets the variable.
 	env := map[string]string{
 		"BASH_ENV":                   startup,
-		"POSIXLY_CORRECT":            "", // bash would ignore BASH_ENV; spark-class removes it, too
+		"POSIXLY_CORRECT":            "", // makes bash ignore BASH_ENV; spark-class unsets it too
 		"HA_DISPATCHER_SPARK_JAR":    jar,
 		"HA_DISPATCHER_SPARK_MASTER": "spark+mesos://" + servers,
 		"HA_DISPATCHER_SERVERS":      servers,
 		"HA_DISPATCHER_TOKEN_FILE":   absoluteIfSet(cf.TokenFile),
 		"HA_DISPATCHER_CA":           absoluteIfSet(cf.CAFile),
 	}
-	if _, set := os.LookupEnv("MASTER"); set { // override an inherited MASTER, but not one that a script sets later
+	// Override an inherited MASTER. One that a script sets later still applies.
+	if _, set := os.LookupEnv("MASTER"); set {
 		env["MASTER"] = env["HA_DISPATCHER_SPARK_MASTER"]
 	}
-	if own := os.Getenv("BASH_ENV"); filepath.Dir(own) != filepath.Dir(startup) { // otherwise, this is a nested invocation
-		env["HA_DISPATCHER_BASH_ENV"] = own
+	// The startup file also reads the user's own BASH_ENV. If BASH_ENV is in our directory, this command runs inside
+	// another 'ha-dispatcher spark', which has already saved the user's value.
+	if userBashEnv := os.Getenv("BASH_ENV"); filepath.Dir(userBashEnv) != filepath.Dir(startup) {
+		env["HA_DISPATCHER_BASH_ENV"] = userBashEnv
 	}
 	for name, value := range env {
 		if value == "" {
@@ -120,7 +135,8 @@ func setSparkEnvironment(cf *cli.ClientFlags) error {
 	return err
 }
 
-// absoluteIfSet returns a path that stays valid if a program changes its directory.
+// absoluteIfSet makes path absolute, so that it stays valid if a program changes its directory. An empty path stays
+// empty.
 func absoluteIfSet(path string) string {
 	if absolute, err := filepath.Abs(path); path != "" && err == nil {
 		return absolute
@@ -128,8 +144,8 @@ func absoluteIfSet(path string) string {
 	return path
 }
 
-// cacheForSpark writes a file to the directory of the archives, and returns its path. Its name depends on
-// its content, because running drivers may use another version.
+// cacheForSpark writes data to a file in the user's directory of class archives, and returns its path. The name
+// contains a hash of data, so that the file never replaces another version that running drivers still use.
 func cacheForSpark(extension string, data []byte) (string, error) {
 	dir, err := classdata.Dir()
 	if err != nil {
@@ -143,17 +159,19 @@ func cacheForSpark(extension string, data []byte) (string, error) {
 	return path, durable.WriteFile(path, data, 0o600)
 }
 
-// setMaster gives a shell the variable MASTER without exporting it, as spark_startup.bash does for bash.
+// setMaster is a shell command that gives MASTER a default without exporting it, as spark_startup.bash does for bash.
 const setMaster = `: "${MASTER=$HA_DISPATCHER_SPARK_MASTER}"; `
 
+// plainShebang matches the #! line of an sh script. The second group has the options, which may only be -e, -u and -x.
 var plainShebang = regexp.MustCompile(`^#! *(/bin/sh|/usr/bin/sh|/usr/bin/env +sh)( +-[eux]+)? *\n$`)
 
-// withMaster rewrites a command that runs an sh script so that the script sees MASTER, since sh has no BASH_ENV.
-// Other commands are returned unchanged. program is the path of args[0].
+// withMaster rewrites a command that runs an sh script so that the script sees MASTER. This is needed because sh does
+// not read BASH_ENV. It handles 'SCRIPT', 'sh SCRIPT' and 'sh -c COMMAND', and returns other commands unchanged.
+// program is the path of args[0].
 func withMaster(program string, args []string) (string, []string) {
 	if name := filepath.Base(program); name != "sh" && name != "dash" {
 		if shebang := plainShebang.FindStringSubmatch(readFirstLine(program)); shebang != nil {
-			return "/bin/sh", slices.Concat([]string{"sh"}, strings.Fields(shebang[2]), sourced(program, args[1:]))
+			return "/bin/sh", slices.Concat([]string{"sh"}, strings.Fields(shebang[2]), sourceArgs(program, args[1:]))
 		}
 		return program, args
 	}
@@ -161,17 +179,19 @@ func withMaster(program string, args []string) (string, []string) {
 	case len(args) > 2 && args[1] == "-c":
 		return program, slices.Concat(args[:2], []string{setMaster + args[2]}, args[3:])
 	case len(args) > 1 && readFirstLine(args[1]) != "":
-		return program, slices.Concat(args[:1], sourced(args[1], args[2:]))
+		return program, slices.Concat(args[:1], sourceArgs(args[1], args[2:]))
 	}
 	return program, args
 }
 
-// sourced returns the arguments with which sh runs a script after setMaster, with the usual $0.
-func sourced(script string, args []string) []string {
+// sourceArgs returns the arguments that make sh run setMaster and then source script. The script sees the same $0 and
+// arguments as if it had been run directly.
+func sourceArgs(script string, args []string) []string {
 	return append([]string{"-c", setMaster + ". " + mesosutil.ShellWord(absoluteIfSet(script)), script}, args...)
 }
 
-// readFirstLine returns the beginning of a regular file, or "".
+// readFirstLine returns the first line of a file, or its beginning if the line is long. It returns "" unless path is a
+// readable regular file, so it never consumes input from a pipe.
 func readFirstLine(path string) string {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
 		return ""
@@ -181,7 +201,7 @@ func readFirstLine(path string) string {
 		return ""
 	}
 	defer f.Close()
-	const longest = 256
-	line, _ := bufio.NewReader(io.LimitReader(f, longest)).ReadString('\n')
+	const maxLineBytes = 256
+	line, _ := bufio.NewReader(io.LimitReader(f, maxLineBytes)).ReadString('\n')
 	return line
 }

@@ -11,7 +11,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 	"unicode"
 
@@ -24,6 +23,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
+// newStatus returns the 'status' command.
 func newStatus() *cobra.Command {
 	var cf cli.ClientFlags
 	var watch, wait, cost bool
@@ -51,14 +51,14 @@ Passwords are hidden. For up to a week after a driver's record is deleted, its f
 					return awaitStatuses(c.Context(), cl, &cf, find, args, cost)
 				}
 				for i, name := range args {
-					id, err := find.driver(c.Context(), cl, name)
+					id, err := find.resolve(c.Context(), cl, name)
 					if err != nil {
 						return err
 					}
 					if i > 0 && !cf.JSON {
 						fmt.Println()
 					}
-					if err := status(c.Context(), cl, id, statusOptions{watch: watch, cost: cost, asJSON: cf.JSON}); err != nil {
+					if err := showStatus(c.Context(), cl, id, statusOptions{watch: watch, cost: cost, asJSON: cf.JSON}); err != nil {
 						return err
 					}
 				}
@@ -66,6 +66,7 @@ Passwords are hidden. For up to a week after a driver's record is deleted, its f
 			})
 		},
 	}
+
 	cf.Register(c)
 	cf.RegisterStale(c)
 	find.register(c.Flags())
@@ -75,27 +76,29 @@ Passwords are hidden. For up to a week after a driver's record is deleted, its f
 	return cli.Lenient(c)
 }
 
-// awaitStatuses prints each driver once it has ended. It returns an error unless all have succeeded.
+// awaitStatuses implements 'status --wait'. It prints each driver that words name once the driver has ended, and
+// returns an error unless all have succeeded.
 func awaitStatuses(ctx context.Context, cl *client.Client, cf *cli.ClientFlags, find finder, words []string, cost bool) error {
 	w := newWaiter(cl, cf)
-	w.untried = true
+	w.firstContact = true
 	ids := make([]string, len(words))
-	for i, word := range words { // all at once, because a name may later mean another driver
-		err := w.do(ctx, func() (err error) {
-			ids[i], err = find.driver(ctx, cl, word)
+	// Resolve all names before waiting for any driver, because a name may later refer to a newer driver.
+	for i, word := range words {
+		err := w.withRetry(ctx, func() (err error) {
+			ids[i], err = find.resolve(ctx, cl, word)
 			return err
 		})
 		if err != nil {
-			return stateUnknown(ctx, word, cli.Explain(err))
+			return unknownStateError(ctx, word, cli.Explain(err))
 		}
 	}
 	var failures []error
 	for i, id := range ids {
-		d, err := newWaiter(cl, cf).untilExplained(ctx, id)
+		d, err := newWaiter(cl, cf).awaitFinalReason(ctx, id)
 		if err != nil {
-			return stateUnknown(ctx, id, fmt.Errorf("the state of %s is unknown: %w", id, err))
+			return unknownStateError(ctx, id, fmt.Errorf("the state of %s is unknown: %w", id, err))
 		}
-		failures = append(failures, unlessFinished(d))
+		failures = append(failures, checkSucceeded(d))
 		if cf.JSON {
 			failures = append(failures, cli.PrintJSON(os.Stdout, d))
 			continue
@@ -111,12 +114,14 @@ func awaitStatuses(ctx context.Context, cl *client.Client, cf *cli.ClientFlags, 
 	return cli.JoinErrors(failures...)
 }
 
+// statusOptions are the values of --watch, --cost and --json.
 type statusOptions struct{ watch, cost, asJSON bool }
 
-// status prints a driver. With watch, it prints it again after each change until the driver has ended.
-func status(ctx context.Context, cl *client.Client, id string, opts statusOptions) error {
+// showStatus prints a driver. With opts.watch, it polls once a second, and prints the driver again after each change,
+// until the driver has ended and the reason is final.
+func showStatus(ctx context.Context, cl *client.Client, id string, opts statusOptions) error {
 	watch, asJSON := opts.watch, opts.asJSON
-	var last []byte
+	var last []byte // the JSON of the version that was printed last
 	for {
 		d, err := cl.Lookup(ctx, id)
 		if last != nil && ctx.Err() != nil {
@@ -125,20 +130,21 @@ func status(ctx context.Context, cl *client.Client, id string, opts statusOption
 		if err != nil {
 			return err
 		}
+		// The cost grows all the time, so it counts as a change only with --cost. JSON output always includes it.
 		compared := *d
 		if !opts.cost {
-			compared.Cost = nil // it changes all the time
+			compared.Cost = nil
 			if !asJSON {
 				d.Cost = nil
 			}
 		}
-		if now, _ := json.Marshal(compared); !bytes.Equal(now, last) {
+		if current, _ := json.Marshal(compared); !bytes.Equal(current, last) {
 			if watch && !asJSON && isTerminal(os.Stdout) {
 				fmt.Print("\x1b[H\x1b[2J") // clear the screen
 			} else if last != nil && !asJSON {
 				fmt.Println()
 			}
-			last = now
+			last = current
 			switch {
 			case !asJSON:
 				err = printDriver(os.Stdout, d)
@@ -148,17 +154,19 @@ func status(ctx context.Context, cl *client.Client, id string, opts statusOption
 				err = cli.PrintJSON(os.Stdout, d)
 			}
 		}
-		if err != nil || !watch || d.FinishedAt != nil && explained(d) {
+		if err != nil || !watch || (d.FinishedAt != nil && hasFinalReason(d)) {
 			return err
 		}
 		retry.Sleep(ctx, time.Second)
 	}
 }
 
+// printDriver prints a driver's fields, then a table of its attempts, and then the output of its latest failure.
 func printDriver(out *os.File, d *api.Driver) error {
-	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
+	w := cli.NewTable(out)
 	row := func(name string, value any) { fmt.Fprintf(w, "%s\t%s\n", name, cli.Plain(fmt.Sprint(value))) }
 	row("id", d.ID)
+	// Bypass row, which would escape the color codes.
 	fmt.Fprintf(w, "state\t%s\n", stateColorizer(out)(d.State))
 	if d.Reason != "" {
 		row("reason", d.Reason)
@@ -196,7 +204,8 @@ func printDriver(out *os.File, d *api.Driver) error {
 	if d.ResubmittedAs != "" {
 		row("resubmitted as", d.ResubmittedAs)
 	}
-	submission(row, d)
+	submissionRows(row, d)
+	// Flush here, so that the table of attempts gets its own column widths.
 	if err := w.Flush(); err != nil || len(d.Attempts) == 0 {
 		return err
 	}
@@ -209,7 +218,8 @@ func printDriver(out *os.File, d *api.Driver) error {
 		if a.Reason != "" {
 			status += " " + cli.Plain(a.Reason)
 		}
-		fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s\t%s\n", a.Number, a.TaskID, cmp.Or(a.AgentHost, a.AgentID), clock(a.StartedAt), clock(a.EndedAt), status)
+		fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s\t%s\n",
+			a.Number, a.TaskID, cmp.Or(a.AgentHost, a.AgentID), timeOfDay(a.StartedAt), timeOfDay(a.EndedAt), status)
 	}
 	if err := w.Flush(); err != nil {
 		return err
@@ -217,7 +227,7 @@ func printDriver(out *os.File, d *api.Driver) error {
 	return printFailure(out, d.Attempts)
 }
 
-// linkRows prints the addresses of Spark's own pages, if they are known.
+// linkRows calls row for the addresses of the Spark UI and the History Server, if they are known.
 func linkRows(row func(name string, value any), ui, history string) {
 	if ui != "" {
 		row("Spark UI", ui)
@@ -227,7 +237,8 @@ func linkRows(row func(name string, value any), ui, history string) {
 	}
 }
 
-// LimitRows prints the limits that apply, whether they come from the submission or from the defaults.
+// LimitRows calls row for each limit that applies to a driver, whether it comes from the submission or from the
+// defaults. A limit of 0 is omitted. runMs and queueMs are in milliseconds.
 func LimitRows(row func(name string, value any), retries int, runMs, queueMs int64) {
 	if retries > 0 {
 		row("retry limit", retries)
@@ -240,42 +251,45 @@ func LimitRows(row func(name string, value any), retries int, runMs, queueMs int
 	}
 }
 
-// submission prints a driver's submission, using spark-submit's terms.
-func submission(row func(name string, value any), d *api.Driver) {
+// submissionRows calls row for each part of a driver's submission, using spark-submit's terms.
+func submissionRows(row func(name string, value any), d *api.Driver) {
 	command := sparkconf.DriverCommand.Name
 	for _, f := range []struct{ name, value string }{
-		{"command", d.Properties[command]}, {"application", d.AppResource}, {"main class", d.MainClass}, {"arguments", shellWords(d.AppArgs)},
+		{"command", d.Properties[command]}, {"application", d.AppResource},
+		{"main class", d.MainClass}, {"arguments", shellJoin(d.AppArgs)},
 	} {
 		if f.value != "" {
 			row(f.name, f.value)
 		}
 	}
 	for _, list := range []struct {
-		name string
-		of   map[string]string
+		name   string
+		values map[string]string
 	}{{"property", d.Properties}, {"environment", d.Environment}} {
-		for _, key := range slices.Sorted(maps.Keys(list.of)) {
+		for _, key := range slices.Sorted(maps.Keys(list.values)) {
 			if key != command {
-				row(list.name, key+"="+list.of[key])
+				row(list.name, key+"="+list.values[key])
 			}
 		}
 	}
 }
 
-// shellWords joins words, quoting them for a shell.
-func shellWords(words []string) string {
+// shellJoin joins words into a command line, and quotes those that a shell would split or expand.
+func shellJoin(words []string) string {
+	needsQuotes := func(r rune) bool {
+		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("-_./:=,+@%", r)
+	}
 	out := make([]string, len(words))
 	for i, word := range words {
-		if out[i] = word; word == "" || strings.ContainsFunc(word, func(r rune) bool {
-			return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("-_./:=,+@%", r)
-		}) {
+		out[i] = word
+		if word == "" || strings.ContainsFunc(word, needsQuotes) {
 			out[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 		}
 	}
 	return strings.Join(out, " ")
 }
 
-// printFailure prints the output that explains the latest failure.
+// printFailure prints the excerpt of standard error from the latest failed attempt that has one.
 func printFailure(out io.Writer, attempts []api.Attempt) error {
 	for _, a := range slices.Backward(attempts) {
 		if a.Failure == nil || a.Failure.Stderr == "" {
@@ -291,33 +305,37 @@ func printFailure(out io.Writer, attempts []api.Attempt) error {
 	return nil
 }
 
-func clock(t *time.Time) string {
+// timeOfDay formats t as a local time without a date, or as "-" if t is nil.
+func timeOfDay(t *time.Time) string {
 	if t == nil {
 		return "-"
 	}
 	return t.Local().Format(time.TimeOnly)
 }
 
-// colors are ANSI codes of equal length, so that columns stay aligned.
-var colors = map[string]string{
+// stateColors maps driver states to ANSI color codes. All codes have the same length, because tabwriter counts escape
+// sequences toward the width of a cell.
+var stateColors = map[string]string{
 	"RUNNING": "36", "FINISHED": "32",
 	"QUEUED": "33", "LAUNCHING": "33", "RETRYING": "33", "KILLING": "33",
 	"FAILED": "31", "LOST": "31", "ERROR": "31",
 }
 
+// normalColor is the ANSI code of the terminal's default color.
 const normalColor = "39"
 
-// stateColorizer returns a function that colors the state of a driver if out is a terminal. See
+// stateColorizer returns a function that colors the state of a driver if out is a terminal. It honors NO_COLOR; see
 // https://no-color.org.
 func stateColorizer(out *os.File) func(state string) string {
 	if !isTerminal(out) || os.Getenv("NO_COLOR") != "" || os.Getenv("TERM") == "dumb" {
 		return func(state string) string { return state }
 	}
 	return func(state string) string {
-		return "\x1b[" + cmp.Or(colors[state], normalColor) + "m" + state + "\x1b[0m"
+		return "\x1b[" + cmp.Or(stateColors[state], normalColor) + "m" + state + "\x1b[0m"
 	}
 }
 
+// isTerminal reports whether f is a character device, which is taken to be a terminal.
 func isTerminal(f *os.File) bool {
 	st, err := f.Stat()
 	return err == nil && st.Mode()&os.ModeCharDevice != 0

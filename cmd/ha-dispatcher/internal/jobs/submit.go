@@ -17,11 +17,13 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
 
+// newSubmit returns the 'submit' command. DriverFlags builds the request, and submitFlags sends it and reports the
+// result.
 func newSubmit() *cobra.Command {
 	var cf cli.ClientFlags
-	var how submitFlags
-	var s DriverFlags
-	var dry bool
+	var sf submitFlags
+	var df DriverFlags
+	var dryRun bool
 	c := &cobra.Command{
 		Use:   "submit [flags] [APP-RESOURCE [ARG…]]",
 		Short: "Submit a driver: a Spark application or a shell command",
@@ -48,20 +50,22 @@ that is live, reports its success, and starts a new driver if it has failed.`,
   ha-dispatcher submit --run-name "report $(date +%F)" --wait --upload report.py`,
 		RunE: func(c *cobra.Command, args []string) error {
 			warnOfMisplacedFlags(c, args)
-			if how.run.Replace && c.Flag("name").Value.String() == "" { // a default such as main.py may be the name of unrelated drivers
+			// The name must be explicit, because unrelated drivers may share a default name such as main.py.
+			if sf.run.Replace && c.Flag("name").Value.String() == "" {
 				return cli.UsageError("--replace needs --name, which says which drivers to replace")
 			}
-			if err := how.checkRun(); err != nil {
+			if err := sf.checkRun(); err != nil {
 				return err
 			}
-			if err := cf.UseContext(); err != nil { // it may set --upload
+			// Apply the context before building the request, because the context may set --upload.
+			if err := cf.UseContext(); err != nil {
 				return err
 			}
-			r, err := s.request(c, args)
+			r, err := df.request(c, args)
 			if err != nil {
 				return err
 			}
-			if err := how.check(&cf); err != nil && !dry {
+			if err := sf.check(&cf); err != nil && !dryRun {
 				return err
 			}
 			cl, err := cf.Client()
@@ -69,20 +73,21 @@ that is live, reports its success, and starts a new driver if it has failed.`,
 				return err
 			}
 			defer cl.Close()
-			if r, err = s.WithUploads(c.Context(), c, cl, r, dry); err != nil {
+			if r, err = df.WithUploads(c.Context(), c, cl, r, dryRun); err != nil {
 				return cli.Explain(err)
 			}
-			if dry {
-				return cli.Explain(dryRun(c.Context(), cl, r, how.run.Replace, cf.JSON))
+			if dryRun {
+				return cli.Explain(printDryRun(c.Context(), cl, r, sf.run.Replace, cf.JSON))
 			}
-			return how.submit(c.Context(), cl, &cf, r)
+			return sf.submit(c.Context(), cl, &cf, r)
 		},
 	}
+
 	cf.Register(c)
 	fl := c.Flags()
-	s.Register(fl)
-	how.register(fl)
-	fl.BoolVar(&dry, "dry-run", false, "check the submission and say which agents could run it, without submitting")
+	df.Register(fl)
+	sf.register(fl)
+	fl.BoolVar(&dryRun, "dry-run", false, "check the submission and say which agents could run it, without submitting")
 	cli.Optional(fl, "--idempotency-key")
 	cli.NeverAValue(fl, "--idempotency-key", "--dry-run")
 	cli.GroupFlags(c, "What to run", "class", "command", "name")
@@ -92,11 +97,12 @@ that is live, reports its success, and starts a new driver if it has failed.`,
 	return c
 }
 
-// submitFlags say how a submission relates to earlier ones, and what to do afterward.
+// submitFlags are the flags of 'submit' that don't describe the driver. They say how the submission relates to earlier
+// ones, and whether to wait for it.
 type submitFlags struct {
 	waitFlags
-	key string
-	run api.NamedRun // Replace applies even without a name
+	key string       // --idempotency-key
+	run api.NamedRun // run.Replace applies even if run.Name is empty
 }
 
 func (f *submitFlags) register(fl *pflag.FlagSet) {
@@ -109,6 +115,7 @@ func (f *submitFlags) register(fl *pflag.FlagSet) {
 	fl.BoolVar(&f.killOnSignal, "kill-on-signal", false, "on SIGTERM, SIGINT or SIGHUP, kill the driver and wait for its end")
 }
 
+// checkRun validates --run-name and the flags that depend on it or conflict with it.
 func (f *submitFlags) checkRun() error {
 	switch {
 	case f.run.Name == "" && f.run.Generation != "":
@@ -127,14 +134,17 @@ func (f *submitFlags) checkRun() error {
 	return nil
 }
 
+// submit sends the submission r and reports the result, after waiting for the driver if the flags ask for that.
 func (f *submitFlags) submit(ctx context.Context, c *client.Client, cf *cli.ClientFlags, r api.CreateRequest) error {
 	if f.killOnSignal {
 		defer prepareToKill(ctx)()
 	}
 	reply, err := f.send(ctx, c, r)
+	// A named run has only one live driver. If its earlier driver is being killed, the cluster has submitted nothing,
+	// and expects a new request once that driver has ended.
 	for err == nil && reply.Run == api.RunStopping {
 		fmt.Fprintf(os.Stderr, "waiting for the end of %s, this run's earlier driver, which is being killed\n", reply.SubmissionID)
-		if _, err = awaitEndOf(ctx, newWaiter(c, cf), reply.SubmissionID); err == nil {
+		if _, err = awaitKilledDriver(ctx, newWaiter(c, cf), reply.SubmissionID); err == nil {
 			reply, err = f.send(ctx, c, r)
 		}
 	}
@@ -147,16 +157,19 @@ func (f *submitFlags) submit(ctx context.Context, c *client.Client, cf *cli.Clie
 	case api.RunSucceeded:
 		fmt.Fprintf(os.Stderr, "this run has already succeeded as %s; to repeat it, change --run-generation\n", reply.SubmissionID)
 	}
-	answer := receipt{id: reply.SubmissionID, warnings: reply.Warnings, reply: reply, Repeated: reply.Repeated, Run: reply.Run}
-	return f.report(ctx, c, cf, answer)
+	rcpt := receipt{id: reply.SubmissionID, warnings: reply.Warnings, reply: reply, Repeated: reply.Repeated, Run: reply.Run}
+	return f.report(ctx, c, cf, rcpt)
 }
 
+// send makes one submission, with the user's idempotency key or a new one. If the outcome is unknown, the error tells
+// the user how to repeat the command safely.
 func (f *submitFlags) send(ctx context.Context, c *client.Client, r api.CreateRequest) (*api.SubmissionResponse, error) {
 	key := cmp.Or(f.key, client.NewKey())
 	reply, err := f.sendWithKey(ctx, c, r, key)
 	if f.killOnSignal && ctx.Err() != nil && errors.Is(err, client.ErrOutcomeUnknown) {
-		// Only a repetition can tell which driver to kill.
-		if reply, again := f.sendWithKey(context.WithoutCancel(ctx), c, r, key); again == nil {
+		// The signal interrupted the request, which may have created a driver. Retrying with the same key is the
+		// only way to learn the ID of the driver to kill.
+		if reply, retryErr := f.sendWithKey(context.WithoutCancel(ctx), c, r, key); retryErr == nil {
 			return reply, nil
 		}
 	}
@@ -166,9 +179,10 @@ func (f *submitFlags) send(ctx context.Context, c *client.Client, r api.CreateRe
 	if f.run.Name != "" && errors.Is(err, client.ErrOutcomeUnknown) {
 		return nil, fmt.Errorf("%w\nit is safe to repeat the command, because it has a --run-name", err)
 	}
-	return reply, repeatable(err, key)
+	return reply, withRetryHint(err, key)
 }
 
+// sendWithKey submits r as a named run, as a replacement or as a plain driver, depending on the flags.
 func (f *submitFlags) sendWithKey(ctx context.Context, c *client.Client, r api.CreateRequest, key string) (*api.SubmissionResponse, error) {
 	switch {
 	case f.run.Name != "":
@@ -179,7 +193,9 @@ func (f *submitFlags) sendWithKey(ctx context.Context, c *client.Client, r api.C
 	return c.Submit(ctx, r, key)
 }
 
-func dryRun(ctx context.Context, c *client.Client, r api.CreateRequest, replace, asJSON bool) error {
+// printDryRun has the cluster validate r without submitting it. It prints where the driver could run and, if replace is
+// set, which drivers the submission would stop.
+func printDryRun(ctx context.Context, c *client.Client, r api.CreateRequest, replace, asJSON bool) error {
 	check := c.DryRun
 	if replace {
 		check = c.DryRunReplace
@@ -205,11 +221,11 @@ func dryRun(ctx context.Context, c *client.Client, r api.CreateRequest, replace,
 	return nil
 }
 
-// commonOptions are options of this command that many applications have too.
+// commonOptions are flags of 'submit' that many applications have too, so warnOfMisplacedFlags ignores them.
 var commonOptions = []string{"-c", "-v", "--verbose"}
 
-// warnOfMisplacedFlags warns about this command's options if they appear after the application. As with spark-submit,
-// they are passed to the application.
+// warnOfMisplacedFlags warns about flags of c that appear after the application, which is args[0]. As with
+// spark-submit, such flags are passed to the application. A -- before the application silences the warning.
 func warnOfMisplacedFlags(c *cobra.Command, args []string) {
 	if len(args) == 0 || c.Flags().ArgsLenAtDash() == 0 {
 		return
@@ -221,7 +237,8 @@ func warnOfMisplacedFlags(c *cobra.Command, args []string) {
 		if len(name) == 2 && name[0] == '-' {
 			flag = c.Flags().ShorthandLookup(name[1:])
 		}
-		if word == "--" || flag != nil && !flag.Hidden && name[0] == '-' && !slices.Contains(commonOptions, name) {
+		isOwnFlag := flag != nil && !flag.Hidden && name[0] == '-'
+		if word == "--" || (isOwnFlag && !slices.Contains(commonOptions, name)) {
 			misplaced = append(misplaced, name)
 		}
 	}
@@ -232,10 +249,12 @@ func warnOfMisplacedFlags(c *cobra.Command, args []string) {
 	}
 }
 
+// keyUsage is the help text of --idempotency-key.
 const keyUsage = "key that makes it safe to repeat this command (default: a new one)"
 
-// repeatable adds a hint on how to retry safely if a submission's outcome is unknown.
-func repeatable(err error, key string) error {
+// withRetryHint adds the idempotency key to err if the outcome of a submission is unknown, so that the user can retry
+// without creating a second driver. It returns any other error unchanged.
+func withRetryHint(err error, key string) error {
 	if errors.Is(err, client.ErrOutcomeUnknown) {
 		return fmt.Errorf("%w\nto repeat it safely, add --idempotency-key %s", err, key)
 	}

@@ -22,11 +22,12 @@ import (
 // UploadUsage is the help text of --upload.
 const UploadUsage = "upload the application and the local files and directories of --jars, --files, --py-files and --archives"
 
-// WithUploads uploads the local files of a submission if --upload is set, and returns what to submit.
-func (s *DriverFlags) WithUploads(ctx context.Context, c *cobra.Command, cl *client.Client,
+// WithUploads uploads the local files that r names if --upload is set, and returns a request that refers to the
+// uploads. Without --upload, it returns r unchanged. With dryRun, it only reports what it would upload.
+func (f *DriverFlags) WithUploads(ctx context.Context, c *cobra.Command, cl *client.Client,
 	r api.CreateRequest, dryRun bool) (api.CreateRequest, error) {
-	if !s.Upload {
-		s.warnOfLocalFiles(c, r.AppResource, r.SparkProperties)
+	if !f.Upload {
+		f.warnOfLocalFiles(c, r.AppResource, r.SparkProperties)
 		return r, nil
 	}
 	warnOfUnlistedFile(c, sparkconf.View(r.SparkProperties))
@@ -36,14 +37,14 @@ func (s *DriverFlags) WithUploads(ctx context.Context, c *cobra.Command, cl *cli
 }
 
 // UpdateWithUploads is like WithUploads, for an update of the named schedule.
-func (s *DriverFlags) UpdateWithUploads(ctx context.Context, c *cobra.Command, cl *client.Client,
+func (f *DriverFlags) UpdateWithUploads(ctx context.Context, c *cobra.Command, cl *client.Client,
 	name string, u api.ScheduleUpdate) (api.ScheduleUpdate, error) {
-	if !s.Upload {
+	if !f.Upload {
 		resource := ""
 		if u.AppResource != nil {
 			resource = *u.AppResource
 		}
-		s.warnOfLocalFiles(c, resource, valuesOf(u.SparkProperties))
+		f.warnOfLocalFiles(c, resource, valuesOf(u.SparkProperties))
 		return u, nil
 	}
 	meter := NewUploadMeter(c, false)
@@ -51,7 +52,7 @@ func (s *DriverFlags) UpdateWithUploads(ctx context.Context, c *cobra.Command, c
 	return cl.UploadForUpdate(ctx, name, u, client.UploadOptions{Progress: meter.Show})
 }
 
-// valuesOf returns the properties that an update sets.
+// valuesOf returns the properties that an update sets, and leaves out those that it removes.
 func valuesOf(changes map[string]*string) map[string]string {
 	out := map[string]string{}
 	for key, value := range changes {
@@ -62,10 +63,11 @@ func valuesOf(changes map[string]*string) map[string]string {
 	return out
 }
 
-// warnOfLocalFiles points to --upload if a submission names files on this machine, unless the user has turned it off.
-func (s *DriverFlags) warnOfLocalFiles(c *cobra.Command, resource string, properties map[string]string) {
+// warnOfLocalFiles suggests --upload if a submission names files that exist on this machine, because the agents will
+// look for those paths on their own disks. An explicit --upload=false silences the warning.
+func (f *DriverFlags) warnOfLocalFiles(c *cobra.Command, resource string, properties map[string]string) {
 	paths := local.ExistingPaths(resource, properties)
-	if len(paths) == 0 || s.flags.Changed("upload") {
+	if len(paths) == 0 || f.flags.Changed("upload") {
 		return
 	}
 	what := cli.Plain(paths[0])
@@ -75,7 +77,8 @@ func (s *DriverFlags) warnOfLocalFiles(c *cobra.Command, resource string, proper
 	c.PrintErrf("warning: the agents will look for %s on their own disks; add --upload to send your copy, or --upload=false if they have one\n", what)
 }
 
-// warnOfUnlistedFile warns if a shell command has no files, but mentions one in the working directory.
+// warnOfUnlistedFile warns if a shell command mentions a file in the working directory, but the submission lists no
+// files. --upload sends only the files that are listed.
 func warnOfUnlistedFile(c *cobra.Command, conf sparkconf.Conf) {
 	if len(sparkconf.Files.Get(conf))+len(sparkconf.Archives.Get(conf))+len(sparkconf.URIs.Get(conf)) > 0 {
 		return
@@ -90,9 +93,10 @@ func warnOfUnlistedFile(c *cobra.Command, conf sparkconf.Conf) {
 
 // UploadMeter prints a line for each uploaded file. On a terminal, it also shows the progress.
 type UploadMeter struct {
-	out              io.Writer
-	terminal, dryRun bool
-	drawn            bool // the current line shows progress
+	out      io.Writer
+	terminal bool // out is a terminal that can erase a line
+	dryRun   bool
+	drawn    bool // the current line shows progress, and must be erased before any other output
 }
 
 // NewUploadMeter returns a meter that prints to the standard error of c.
@@ -101,7 +105,7 @@ func NewUploadMeter(c *cobra.Command, dryRun bool) *UploadMeter {
 	return &UploadMeter{out: c.ErrOrStderr(), dryRun: dryRun, terminal: ok && isTerminal(file) && os.Getenv("TERM") != "dumb"}
 }
 
-// Show reports progress. It is meant for client.UploadOptions.
+// Show prints the progress of one file. It is meant for client.UploadOptions.Progress.
 func (m *UploadMeter) Show(p client.UploadProgress) {
 	m.Clear()
 	switch {
@@ -109,8 +113,10 @@ func (m *UploadMeter) Show(p client.UploadProgress) {
 		fmt.Fprintf(m.out, "would upload %s (%s)\n", cli.Plain(p.Path), units.FormatSize(p.Size))
 	case p.Stored:
 		fmt.Fprintf(m.out, "uploaded %s (%s)\n", cli.Plain(p.Path), units.FormatSize(p.Size))
-	case m.terminal: // the line must not wrap
-		fmt.Fprintf(m.out, "uploading %.40s: %d%% of %s", cli.Plain(filepath.Base(p.Path)), 100*p.Sent/max(p.Size, 1), units.FormatSize(p.Size))
+	case m.terminal:
+		// Truncate the name, because Clear can erase only one line of the terminal.
+		fmt.Fprintf(m.out, "uploading %.40s: %d%% of %s",
+			cli.Plain(filepath.Base(p.Path)), 100*p.Sent/max(p.Size, 1), units.FormatSize(p.Size))
 		m.drawn = true
 	}
 }
@@ -118,7 +124,7 @@ func (m *UploadMeter) Show(p client.UploadProgress) {
 // Clear erases the progress of an unfinished upload from the terminal.
 func (m *UploadMeter) Clear() {
 	if m.drawn {
-		fmt.Fprint(m.out, "\r\x1b[K")
+		fmt.Fprint(m.out, "\r\x1b[K") // return to the first column, and erase the line
 		m.drawn = false
 	}
 }

@@ -16,139 +16,165 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
 
-// waitFlags say what to do once a driver is submitted.
-type waitFlags struct{ wait, follow, stderr, killOnSignal bool }
+// This file has what 'submit' and 'resubmit' do after the cluster has accepted a driver: print its ID, wait for it,
+// follow its output, or kill it on a signal.
+//
+// Scripts decide by the exit code whether to submit again. So a wait that fails or is interrupted ends with
+// cli.ExitUnknown, never with cli.ExitUnavailable, which would say that nothing was done.
 
-func (a *waitFlags) register(fl *pflag.FlagSet) {
-	fl.BoolVar(&a.wait, "wait", false, waitUsage)
-	fl.BoolVarP(&a.follow, "follow", "f", false, "like --wait, and also print the driver's output")
-	fl.BoolVar(&a.stderr, "stderr", false, "with --follow, also print the driver's standard error, where Spark logs")
+// waitFlags say what to do once a driver is submitted.
+type waitFlags struct {
+	wait, follow, stderr bool
+	killOnSignal         bool // only 'submit' has this flag
+}
+
+func (f *waitFlags) register(fl *pflag.FlagSet) {
+	fl.BoolVar(&f.wait, "wait", false, waitUsage)
+	fl.BoolVarP(&f.follow, "follow", "f", false, "like --wait, and also print the driver's output")
+	fl.BoolVar(&f.stderr, "stderr", false, "with --follow, also print the driver's standard error, where Spark logs")
 	cli.NotARequiredValue(fl, "--wait", "--follow", "-f")
 }
 
+// waitUsage is the help text of --wait.
 const waitUsage = "wait until the driver has ended, through any outage unless you set --timeout; the exit code is 1 unless it is FINISHED"
 
-func (a *waitFlags) check(cf *cli.ClientFlags) error {
+// check returns a usage error for flags that cannot be combined.
+func (f *waitFlags) check(cf *cli.ClientFlags) error {
 	switch {
-	case a.follow && cf.JSON:
+	case f.follow && cf.JSON:
 		return cli.UsageError("--follow prints the driver's output, which is not JSON; use --wait with --json")
-	case a.stderr && !a.follow:
+	case f.stderr && !f.follow:
 		return cli.UsageError("--stderr needs --follow")
 	}
 	return nil
 }
 
-// receipt is the cluster's answer to a submission or a resubmission.
+// receipt is the cluster's response to a submission or a resubmission.
 type receipt struct {
 	id       string
 	warnings []string
-	reply    any // for --json without --wait
+	reply    any // what --json prints without --wait
 
-	// With --wait, --json adds these to the driver.
+	// With --wait, --json prints the driver together with these fields.
 	Repeated bool            `json:"repeated,omitempty"`
 	Run      api.RunDecision `json:"run,omitempty"`
 }
 
-// report prints the driver's id, or the reply as JSON, or the driver's outcome, depending on the flags.
-func (a *waitFlags) report(ctx context.Context, c *client.Client, cf *cli.ClientFlags, s receipt) error {
-	cli.PrintWarnings(s.warnings)
+// report prints the result of a submission: the driver's ID, or JSON. It first waits for the driver with --wait or
+// --follow, or if a signal has already asked to kill the driver. After waiting, it returns an error unless the driver
+// has succeeded.
+func (f *waitFlags) report(ctx context.Context, c *client.Client, cf *cli.ClientFlags, rcpt receipt) error {
+	cli.PrintWarnings(rcpt.warnings)
 	var failure error
-	if a.wait || a.follow || (a.killOnSignal && ctx.Err() != nil) {
-		d, err := a.await(ctx, c, cf, s.id)
+	if f.wait || f.follow || (f.killOnSignal && ctx.Err() != nil) {
+		d, err := f.await(ctx, c, cf, rcpt.id)
 		if err != nil {
 			return err
 		}
-		failure = unlessFinished(d)
-		s.reply = struct {
+		failure = checkSucceeded(d)
+		rcpt.reply = struct {
 			*api.Driver
 			receipt
-		}{d, s}
+		}{d, rcpt}
 	}
 	var err error
 	switch {
 	case cf.JSON:
-		err = cli.PrintJSON(os.Stdout, s.reply)
-	case a.follow:
-	case a.wait:
-		_, err = fmt.Println(s.id)
+		err = cli.PrintJSON(os.Stdout, rcpt.reply)
+	case f.follow:
+		// Standard output has the driver's output, and await has printed the ID to standard error.
+	case f.wait:
+		_, err = fmt.Println(rcpt.id)
 	default:
-		fmt.Println(s.id) // an error would make a script submit again
+		// Ignore a write error, because a failing exit code would make a script submit again.
+		fmt.Println(rcpt.id)
 	}
 	return cmp.Or(err, failure)
 }
 
-// await returns a submitted driver once it has ended, and meanwhile prints its progress and its output.
-func (a *waitFlags) await(ctx context.Context, c *client.Client, cf *cli.ClientFlags, id string) (*api.Driver, error) {
+// await returns a submitted driver once it has ended. Meanwhile, it prints the driver's progress and, with --follow,
+// its output. A signal cancels ctx. That ends the wait, except with --kill-on-signal, which kills the driver and waits
+// on.
+func (f *waitFlags) await(ctx context.Context, c *client.Client, cf *cli.ClientFlags, id string) (*api.Driver, error) {
 	w := newWaiter(c, cf)
-	w.progress.links = a.follow
-	signalled := ctx
-	if a.killOnSignal {
+	w.progress.printLinks = f.follow
+	signalCtx := ctx
+	if f.killOnSignal {
 		var stop func()
 		ctx, stop = killOnSignal(ctx, newWaiter(c, cf), id)
 		defer stop()
 	}
 	interrupted := false
-	if a.follow {
+	if f.follow {
 		fmt.Fprintln(os.Stderr, id)
-		output := &follower{id: id, out: os.Stdout, patient: cf.Patient()}
-		if a.stderr {
+		output := &outputFollower{id: id, out: os.Stdout, retryForever: cf.Patient()}
+		if f.stderr {
 			output.errOut = os.Stderr
 		}
-		interrupted = output.follow(ctx, signalled, cf.Config, w)
+		interrupted = output.follow(ctx, signalCtx, cf.Config, w)
 		if ctx.Err() != nil && output.ended.Load() {
-			return nil, outputIncomplete(id)
+			return nil, incompleteOutputError(id)
 		}
 	}
-	d, err := w.untilExplained(ctx, id)
-	if err != nil && ctx.Err() != nil && a.killOnSignal {
-		return nil, context.Cause(ctx)
+	d, err := w.awaitFinalReason(ctx, id)
+	if err != nil && ctx.Err() != nil && f.killOnSignal {
+		return nil, context.Cause(ctx) // the kill has failed
 	}
 	if err != nil {
-		return nil, stateUnknown(ctx, id, fmt.Errorf("%s was submitted, but its state is unknown: %w", id, err))
+		return nil, unknownStateError(ctx, id, fmt.Errorf("%s was submitted, but its state is unknown: %w", id, err))
 	}
 	w.progress.report(d)
-	if interrupted && unlessFinished(d) == nil {
-		return nil, outputIncomplete(id)
+	// A driver that has succeeded must not yield exit code 0 if part of its output is missing.
+	if interrupted && checkSucceeded(d) == nil {
+		return nil, incompleteOutputError(id)
 	}
 	return d, nil
 }
 
-func outputIncomplete(id string) error {
+// incompleteOutputError returns the error for a driver that has ended, but whose output was not printed completely.
+func incompleteOutputError(id string) error {
 	return cli.WithExitCode(cli.ExitUnknown, fmt.Errorf("%s has ended, but its output was cut short; see 'ha-dispatcher logs %s'", id, id))
 }
 
-// stateUnknown returns the error of a wait that was interrupted or has failed. Its code is never ExitUnavailable,
-// after which a script would submit again.
-func stateUnknown(ctx context.Context, id string, err error) error {
+// unknownStateError returns the error for a wait that has failed with err, or was interrupted. Its exit code is
+// cli.ExitUnknown even if the cluster is unavailable, because a script would submit again after cli.ExitUnavailable.
+func unknownStateError(ctx context.Context, id string, err error) error {
 	if ctx.Err() != nil {
 		err = fmt.Errorf("stopped waiting, but %s continues; to stop it, run: ha-dispatcher kill %s", id, id)
 	}
 	return cli.WithExitCode(cli.ExitUnknown, err)
 }
 
-// unlessFinished returns an error unless a driver that has ended has succeeded.
-func unlessFinished(d *api.Driver) error {
+// checkSucceeded returns an error with cli.ExitFailed unless d, which must have ended, is FINISHED.
+func checkSucceeded(d *api.Driver) error {
 	if d.State == "FINISHED" {
 		return nil
 	}
 	return cli.WithExitCode(cli.ExitFailed, fmt.Errorf("%s ended as %s: %s", d.ID, d.State, d.Reason))
 }
 
-// prepareToKill keeps the command alive until the kill. The signal may end the reader of our output before it reaches us.
-// A later Ctrl-C ends the command, but not the copy of the first signal that tools such as timeout send to the process group.
-func prepareToKill(signalled context.Context) (stop func() bool) {
+// prepareToKill keeps the process alive long enough to kill the driver after a signal, which cancels signalCtx.
+//
+// It catches SIGPIPE, because the signal may end the reader of our output before it reaches this process. One second
+// after the signal, it restores the default action of SIGINT, so that another Ctrl-C ends the command. The delay lets a
+// duplicate of the first signal pass, which tools such as timeout send to the whole process group.
+func prepareToKill(signalCtx context.Context) (stop func() bool) {
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
-	return context.AfterFunc(signalled, func() {
+	return context.AfterFunc(signalCtx, func() {
 		time.AfterFunc(time.Second, func() { signal.Reset(os.Interrupt) })
 	})
 }
 
-// killOnSignal kills a driver when signalled ends. The returned context ends only if that fails, with the error as its cause.
-// The kill has its own goroutine and prints nothing, because whoever sent the signal may have stopped reading our output.
-func killOnSignal(signalled context.Context, w *waiter, id string) (ctx context.Context, stop func()) {
-	ctx, cancel := context.WithCancelCause(context.WithoutCancel(signalled))
+// killOnSignal arranges for w to kill the driver id when signalCtx is canceled. The returned context outlives
+// signalCtx, so that the caller can keep waiting for the driver. It is canceled if the kill fails, with the error as
+// its cause. The caller must call stop when it is done.
+//
+// The kill runs on its own goroutine, so w must not be used elsewhere. It prints nothing, because whoever sent the
+// signal may have stopped reading our output.
+func killOnSignal(signalCtx context.Context, w *waiter, id string) (ctx context.Context, stop func()) {
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(signalCtx))
 	w.silent = true
-	disarm := context.AfterFunc(signalled, func() {
+	disarm := context.AfterFunc(signalCtx, func() {
 		if err := w.kill(ctx, id); err != nil {
 			cancel(err)
 		}

@@ -17,32 +17,36 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/retry"
 )
 
-// waiter waits for drivers. Unless --timeout is set, it outlasts any outage.
+// waiter waits for drivers to end. Unless --timeout is set, it retries through an outage of any length, whereas the
+// client alone gives up after its timeout. A waiter is not safe for concurrent use.
 type waiter struct {
-	c        *client.Client
-	patient  bool
-	progress progress
-	silent   bool // about outages
+	client       *client.Client
+	retryForever bool // --timeout is not set
+	progress     progressPrinter
+	silent       bool // don't announce outages
 
-	untried  bool // no server has responded to this command yet
-	inOutage bool
+	// firstContact is set while no request of this command has succeeded. An error that suggests a wrong --server
+	// or --ca then ends the wait.
+	firstContact bool
+	inOutage     bool // the current outage has been announced
 }
 
+// newWaiter returns a waiter that prints progress to standard error, unless --json is set.
 func newWaiter(c *client.Client, cf *cli.ClientFlags) *waiter {
-	w := &waiter{c: c, patient: cf.Patient(), progress: progress{out: os.Stderr}}
+	w := &waiter{client: c, retryForever: cf.Patient(), progress: progressPrinter{out: os.Stderr}}
 	if cf.JSON {
 		w.progress.out = io.Discard
 	}
 	return w
 }
 
-// outlasts reports whether to try again after a request with this result. It announces each outage once.
-func (w *waiter) outlasts(err error) bool {
+// shouldRetry reports whether to repeat a request that returned err, which may be nil. It announces each outage once.
+func (w *waiter) shouldRetry(err error) bool {
 	if err == nil {
-		w.untried, w.inOutage = false, false
+		w.firstContact, w.inOutage = false, false
 		return false
 	}
-	if !w.patient || !isOutage(err) || (w.untried && isMisconfiguration(err)) {
+	if !w.retryForever || !isOutage(err) || (w.firstContact && isMisconfiguration(err)) {
 		return false
 	}
 	if !w.inOutage && !w.silent {
@@ -52,31 +56,34 @@ func (w *waiter) outlasts(err error) bool {
 	return true
 }
 
+// isOutage reports whether err means that the cluster cannot serve requests at the moment. That includes an internal
+// server error, which the client itself does not retry.
 func isOutage(err error) bool {
-	refused, ok := errors.AsType[*client.APIError](err)
-	return errors.Is(err, client.ErrUnavailable) || (ok && refused.Status == http.StatusInternalServerError)
+	apiErr, ok := errors.AsType[*client.APIError](err)
+	return errors.Is(err, client.ErrUnavailable) || (ok && apiErr.Status == http.StatusInternalServerError)
 }
 
-// isMisconfiguration reports whether an error suggests a mistake in --server or --ca.
+// isMisconfiguration reports whether err suggests a mistake in --server or --ca.
 func isMisconfiguration(err error) bool {
-	name, ok := errors.AsType[*net.DNSError](err)
-	return (ok && name.IsNotFound) || errors.As(err, new(*tls.CertificateVerificationError)) || errors.Is(err, http.ErrSchemeMismatch)
+	dnsErr, ok := errors.AsType[*net.DNSError](err)
+	return (ok && dnsErr.IsNotFound) || errors.As(err, new(*tls.CertificateVerificationError)) || errors.Is(err, http.ErrSchemeMismatch)
 }
 
-// do repeats a request for as long as the cluster is down.
-func (w *waiter) do(ctx context.Context, request func() error) error {
+// withRetry calls request, and repeats it once a second for as long as shouldRetry allows and ctx is not done.
+func (w *waiter) withRetry(ctx context.Context, request func() error) error {
 	for {
-		if err := request(); ctx.Err() != nil || !w.outlasts(err) {
+		if err := request(); ctx.Err() != nil || !w.shouldRetry(err) {
 			return err
 		}
 		retry.Sleep(ctx, time.Second)
 	}
 }
 
-// untilEnded returns a driver once it has ended. It reports all states but the last.
-func (w *waiter) untilEnded(ctx context.Context, id string) (*api.Driver, error) {
-	for d, err := range w.c.Poll(ctx, id) {
-		if w.outlasts(err) {
+// awaitEnd polls a driver, and returns it once it has ended. It prints the driver's progress, except for the final
+// state.
+func (w *waiter) awaitEnd(ctx context.Context, id string) (*api.Driver, error) {
+	for d, err := range w.client.Poll(ctx, id) {
+		if w.shouldRetry(err) {
 			continue
 		}
 		if err != nil || d.FinishedAt != nil {
@@ -87,84 +94,92 @@ func (w *waiter) untilEnded(ctx context.Context, id string) (*api.Driver, error)
 	return nil, ctx.Err()
 }
 
-// reasonWait is how long to wait for the reason for a failure. The leader reads the driver's output only after its end.
-const reasonWait = 2 * time.Second
+// failureReasonTimeout is how long to wait for the reason for a failure. The leader reads the driver's output, and
+// commits the cause that it finds there, only after the driver has ended.
+const failureReasonTimeout = 2 * time.Second
 
-// explained reports whether the reason for a driver's termination is final.
-func explained(d *api.Driver) bool {
+// hasFinalReason reports whether the reason for the end of d is final. It is not if d has failed, and the leader has
+// yet to record the cause of its last attempt.
+func hasFinalReason(d *api.Driver) bool {
 	return d.State != "FAILED" || len(d.Attempts) == 0 || d.Attempts[len(d.Attempts)-1].Failure != nil
 }
 
-// untilExplained is untilEnded, but also waits a moment for the reason for a failure.
-func (w *waiter) untilExplained(ctx context.Context, id string) (*api.Driver, error) {
-	d, err := w.untilEnded(ctx, id)
-	if err != nil || explained(d) {
+// awaitFinalReason is like awaitEnd, but then waits up to failureReasonTimeout for the cause of a failure. If the cause
+// does not arrive in time, it returns the driver without it.
+func (w *waiter) awaitFinalReason(ctx context.Context, id string) (*api.Driver, error) {
+	d, err := w.awaitEnd(ctx, id)
+	if err != nil || hasFinalReason(d) {
 		return d, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, reasonWait)
+	ctx, cancel := context.WithTimeout(ctx, failureReasonTimeout)
 	defer cancel()
-	for later, err := range w.c.Poll(ctx, id) {
-		if err == nil && later.State == d.State && explained(later) {
+	for later, err := range w.client.Poll(ctx, id) {
+		if err == nil && later.State == d.State && hasFinalReason(later) {
 			return later, nil
 		}
 	}
 	return d, nil
 }
 
-// kill kills a driver, unless it has ended.
+// kill kills a driver, and succeeds if the driver has already ended. All retries share one idempotency key.
 func (w *waiter) kill(ctx context.Context, id string) error {
 	key := client.NewKey()
-	err := w.do(ctx, func() error {
-		_, err := w.c.Kill(ctx, id, key)
+	err := w.withRetry(ctx, func() error {
+		_, err := w.client.Kill(ctx, id, key)
 		return err
 	})
-	if err != nil && !endedBeforeKill(ctx, w.c, id, err) {
-		return cli.WithExitCode(cli.ExitUnknown, fmt.Errorf("%s may still be running; to stop it, run 'ha-dispatcher kill %s': %w", id, id, err))
+	if err != nil && !endedBeforeKill(ctx, w.client, id, err) {
+		return cli.WithExitCode(cli.ExitUnknown,
+			fmt.Errorf("%s may still be running; to stop it, run 'ha-dispatcher kill %s': %w", id, id, err))
 	}
 	return nil
 }
 
-// hasEnded interprets the result of reading a driver that once existed. Only drivers that have ended are deleted.
+// hasEnded reports whether a driver has ended, given the result of reading it. The driver must have existed before: not
+// finding it counts as its end, because the cluster deletes only drivers that have ended.
 func hasEnded(d *api.Driver, err error) bool {
-	return cli.IsNotFound(err) || err == nil && d.FinishedAt != nil
+	return cli.IsNotFound(err) || (err == nil && d.FinishedAt != nil)
 }
 
-// reasonInterval is the minimum interval between two reasons printed for the same state, because some reasons change
+// minReasonInterval is the minimum interval between two reasons printed for the same state, because some reasons change
 // with every offer.
-const reasonInterval = 3 * time.Second
+const minReasonInterval = 3 * time.Second
 
-// progress prints a driver's progress.
-type progress struct {
-	out       io.Writer
-	state     string
-	lastText  string
-	printedAt time.Time
-	links     bool   // also print the addresses of Spark's pages
-	link      string // the latest one printed
+// progressPrinter prints a line whenever a driver's state, or its reason for waiting, changes.
+type progressPrinter struct {
+	out        io.Writer
+	lastState  string    // the state in lastText
+	lastText   string    // the state and reason that were printed last
+	printedAt  time.Time // when lastText was printed
+	printLinks bool      // also print the addresses of Spark's pages
+	lastLink   string    // the address that was printed last
 }
 
-func (p *progress) report(d *api.Driver) {
-	if p.links {
+// report prints the state of d if it has changed. A new reason for the same state is printed only once
+// minReasonInterval has passed.
+func (p *progressPrinter) report(d *api.Driver) {
+	if p.printLinks {
 		linkRows(func(name string, address any) {
-			if link := cli.Plain(fmt.Sprint(name, ": ", address)); link != p.link {
-				p.link = link
+			if link := cli.Plain(fmt.Sprint(name, ": ", address)); link != p.lastLink {
+				p.lastLink = link
 				fmt.Fprintln(p.out, link)
 			}
 		}, d.WebUIURL, d.HistoryURL)
 	}
-	state, why := stage(d)
-	text := cli.Plain(state + why)
-	if text == p.lastText || state == p.state && time.Since(p.printedAt) < reasonInterval {
+	state, detail := describeState(d)
+	text := cli.Plain(state + detail)
+	if text == p.lastText || (state == p.lastState && time.Since(p.printedAt) < minReasonInterval) {
 		return
 	}
 	fmt.Fprintln(p.out, d.ID, text)
-	p.state = state
+	p.lastState = state
 	p.lastText = text
 	p.printedAt = time.Now()
 }
 
-// stage returns a driver's state and what it is waiting for.
-func stage(d *api.Driver) (state, why string) {
+// describeState returns a driver's state, with its agent once it has one. detail is a suffix that says what the driver
+// is waiting for, if anything.
+func describeState(d *api.Driver) (state, detail string) {
 	state = d.State
 	if d.FinishedAt != nil {
 		return state, ""
@@ -174,9 +189,10 @@ func stage(d *api.Driver) (state, why string) {
 	}
 	switch {
 	case d.Waiting != nil:
-		why = ": " + d.Waiting.Reason
-	case d.State == "LAUNCHING" && d.AppResource != "": // the first status arrives once the files are fetched
-		why = ", which is fetching its files"
+		detail = ": " + d.Waiting.Reason
+	case d.State == "LAUNCHING" && d.AppResource != "":
+		// Mesos sends the task's first status update only after the agent has fetched the files.
+		detail = ", which is fetching its files"
 	}
-	return state, why
+	return state, detail
 }

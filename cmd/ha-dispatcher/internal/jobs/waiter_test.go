@@ -40,9 +40,9 @@ func TestAWaitOutlastsALongOutage(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		result := make(chan error)
 		go func() {
-			d, err := (&waiter{c: cl, patient: true, progress: progress{out: io.Discard}}).untilEnded(t.Context(), reply.SubmissionID)
+			d, err := (&waiter{client: cl, retryForever: true, progress: progressPrinter{out: io.Discard}}).awaitEnd(t.Context(), reply.SubmissionID)
 			if err == nil {
-				err = unlessFinished(d)
+				err = checkSucceeded(d)
 			}
 			result <- err
 		}()
@@ -67,7 +67,7 @@ func TestAWaitOutlastsALongOutage(t *testing.T) {
 func TestProgressReportsChangesOfStateAndReason(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
-		p := &progress{out: &out}
+		p := &progressPrinter{out: &out}
 		ended := time.Now()
 		waits := func(reason string) *api.Placement { return &api.Placement{Reason: reason} }
 		for _, d := range []api.Driver{
@@ -94,7 +94,7 @@ d FINISHED
 			t.Errorf("%s\nwant\n%s", out.String(), want)
 		}
 		p.report(&api.Driver{Summary: api.Summary{State: "QUEUED"}, Waiting: waits("a")})
-		time.Sleep(reasonInterval)
+		time.Sleep(minReasonInterval)
 		out.Reset()
 		if p.report(&api.Driver{Summary: api.Summary{State: "QUEUED"}, Waiting: waits("b")}); !strings.Contains(out.String(), "b") {
 			t.Error("the new reason is not told")
@@ -121,7 +121,7 @@ func TestAQueuedDriverIsWatched(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	go func() {
 		defer close(stopped)
-		_, _ = (&waiter{c: c, patient: true, progress: progress{out: &out}}).untilEnded(ctx, "d") // it never ends
+		_, _ = (&waiter{client: c, retryForever: true, progress: progressPrinter{out: &out}}).awaitEnd(ctx, "d") // it never ends
 	}()
 	for !out.Contains("d QUEUED: no offer yet\n") && t.Context().Err() == nil {
 		time.Sleep(time.Millisecond)

@@ -23,6 +23,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/uploadref"
 )
 
+// 'schedule export' and 'schedule apply' let users keep their schedules in a file, whose format is in package
+// schedulefile.
+
+// newScheduleExport returns the 'schedule export' command.
 func newScheduleExport() *cobra.Command {
 	c := cli.ClientCommand("export [NAME…]", "Print schedules as a file for 'schedule apply'", cobra.ArbitraryArgs,
 		func(ctx context.Context, cl *client.Client, names []string, _ bool) error {
@@ -58,16 +62,21 @@ Secrets are hidden, so the file alone cannot recreate a schedule that has any. '
 	return cli.Lenient(c)
 }
 
+// newScheduleApply returns the 'schedule apply' command.
+//
+// It has the server check and compare every schedule before it changes any, so a mistake in the file changes no
+// schedule. The changes themselves are not atomic. Each carries the revision that was compared, and so fails if the
+// schedule has changed in the meantime.
 func newScheduleApply() *cobra.Command {
 	var dryRun, upload bool
-	var c *cobra.Command
+	var c *cobra.Command // declared first, because the action refers to it
 	c = cli.ClientCommand("apply FILE", "Create and change schedules from a file", cobra.ExactArgs(1),
 		func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error {
 			schedules, err := readScheduleFile(args[0])
 			if err != nil {
 				return cli.UsageError("%v", err)
 			}
-			written := slices.Clone(schedules)
+			original := slices.Clone(schedules) // without the references that --upload adds
 			if upload {
 				if err := uploadForSchedules(ctx, c, cl, schedules, filepath.Dir(args[0]), dryRun); err != nil {
 					return err
@@ -77,13 +86,14 @@ func newScheduleApply() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := checkReferences(ctx, cl, written, diffs); err != nil {
+			if err := checkReferences(ctx, cl, original, diffs); err != nil {
 				return err
 			}
 			for i, d := range diffs {
 				if !dryRun && len(d.Changes) > 0 {
 					if _, err := cl.SetSchedule(ctx, d.Name, schedules[i].NewSchedule, d.Revision); err != nil {
-						return fmt.Errorf("%s: %w\nonly the schedules before it were applied; it is safe to apply the file again", d.Name, err)
+						return fmt.Errorf("%s: %w\nonly the schedules before it were applied; it is safe to apply the file again",
+							d.Name, err)
 					}
 				}
 				if !asJSON {
@@ -110,12 +120,15 @@ write the real secret into it.`
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "check the file and show what would change, without changing anything")
 	cli.NeverAValue(c.Flags(), "--dry-run")
 	flag := c.Flags().Bool("upload", false, "upload the local files that the schedules name; relative paths start at the directory of FILE")
-	c.PreRun = func(*cobra.Command, []string) { upload = *flag } // not a context's default: the paths in an export are on the agents
+	// Read --upload before a context can set it. A context's default must not apply here, because the paths in an
+	// export are on the agents.
+	c.PreRun = func(*cobra.Command, []string) { upload = *flag }
 	c.ValidArgsFunction = cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault)
 	return c
 }
 
-// uploadForSchedules uploads the local files of the schedules, and makes the schedules refer to them.
+// uploadForSchedules uploads the local files of the schedules, and changes the schedules in place to refer to the
+// uploads. Relative paths start at dir.
 func uploadForSchedules(ctx context.Context, c *cobra.Command, cl *client.Client,
 	schedules []schedulefile.Schedule, dir string, dryRun bool) (err error) {
 	meter := jobs.NewUploadMeter(c, dryRun)
@@ -129,17 +142,17 @@ func uploadForSchedules(ctx context.Context, c *cobra.Command, cl *client.Client
 	return nil
 }
 
-// checkReferences refuses new schedules that refer to files that the caller has not uploaded, as those in an export
-// of another cluster do.
+// checkReferences returns an error if a new schedule refers to a file that the user has not uploaded to this cluster,
+// as happens with an export from another cluster. diffs[i] belongs to schedules[i].
 func checkReferences(ctx context.Context, cl *client.Client, schedules []schedulefile.Schedule, diffs []*api.ScheduleDiff) error {
 	uploaded := sync.OnceValues(func() (*api.FileList, error) { return cl.Files(ctx) })
 	var problems []error
 	for i, s := range schedules {
-		if diffs[i].Revision != "" { // its files may be another user's
+		if diffs[i].Revision != "" { // the schedule exists, and its files may be another user's
 			continue
 		}
 		lists := append(slices.Sorted(maps.Values(s.Submission.SparkProperties)), s.Submission.AppResource)
-		refs, _ := uploadref.In(lists...) // the server has checked their form
+		refs, _ := uploadref.In(lists...) // diffSchedules has had the server validate the references
 		for _, r := range refs {
 			own, err := uploaded()
 			if err != nil {
@@ -157,6 +170,7 @@ func checkReferences(ctx context.Context, cl *client.Client, schedules []schedul
 	return nil
 }
 
+// readScheduleFile reads and parses the file at path, or standard input if path is "-".
 func readScheduleFile(path string) ([]schedulefile.Schedule, error) {
 	read := textfile.ReadRaw
 	if path == "-" {
@@ -169,20 +183,23 @@ func readScheduleFile(path string) ([]schedulefile.Schedule, error) {
 	return schedulefile.Parse(path, data)
 }
 
-// diffSchedules has the server check every schedule, and reports all that it refuses.
+// diffSchedules has the server validate each schedule and compare it with the stored one. It returns one diff for each
+// schedule, or an error that lists all those that the server rejects. Any other failure ends the check.
 func diffSchedules(ctx context.Context, cl *client.Client, schedules []schedulefile.Schedule) ([]*api.ScheduleDiff, error) {
 	diffs := []*api.ScheduleDiff{}
 	var problems []error
 	for _, s := range schedules {
 		d, err := cl.DiffSchedule(ctx, s.Name, s.NewSchedule)
-		var refused *client.APIError
-		if errors.As(err, &refused) && refused.Status == http.StatusForbidden {
-			if same := unchangedSchedule(ctx, cl, &s); same != nil {
+		var apiErr *client.APIError
+		// A file may include schedules that the user must not change, as long as it leaves them as they are.
+		if errors.As(err, &apiErr) && apiErr.Status == http.StatusForbidden {
+			if same := emptyDiffIfUnchanged(ctx, cl, &s); same != nil {
 				d, err = same, nil
 			}
 		}
-		if errors.As(err, &refused) && slices.Contains([]int{http.StatusBadRequest, http.StatusForbidden, http.StatusRequestEntityTooLarge}, refused.Status) {
-			problems = append(problems, fmt.Errorf("%s: %s: %s", s.Position, cli.Plain(s.Name), cli.Plain(refused.Message)))
+		rejections := []int{http.StatusBadRequest, http.StatusForbidden, http.StatusRequestEntityTooLarge}
+		if errors.As(err, &apiErr) && slices.Contains(rejections, apiErr.Status) {
+			problems = append(problems, fmt.Errorf("%s: %s: %s", s.Position, cli.Plain(s.Name), cli.Plain(apiErr.Message)))
 			continue
 		}
 		if err != nil {
@@ -200,9 +217,9 @@ func diffSchedules(ctx context.Context, cl *client.Client, schedules []schedulef
 	return diffs, nil
 }
 
-// unchangedSchedule returns an empty diff if a schedule equals its current export, and otherwise nil. Unlike the
+// emptyDiffIfUnchanged returns an empty diff if a schedule equals its current export, and otherwise nil. Unlike the
 // server's diff, it needs no permission to change the schedule.
-func unchangedSchedule(ctx context.Context, cl *client.Client, s *schedulefile.Schedule) *api.ScheduleDiff {
+func emptyDiffIfUnchanged(ctx context.Context, cl *client.Client, s *schedulefile.Schedule) *api.ScheduleDiff {
 	stored, err := cl.ScheduleDefinition(ctx, s.Name)
 	if err != nil || !schedulefile.Equal(*stored, s.NewSchedule) {
 		return nil
@@ -214,6 +231,8 @@ func unchangedSchedule(ctx context.Context, cl *client.Client, s *schedulefile.S
 	return &api.ScheduleDiff{Name: s.Name, Revision: current.Revision, Changes: []api.FieldChange{}}
 }
 
+// writeScheduleDiff writes whether a schedule is created, changed or unchanged. In a dry run, it also lists the changed
+// fields.
 func writeScheduleDiff(w io.Writer, d *api.ScheduleDiff, dryRun bool) {
 	what := "changed"
 	if d.Revision == "" {
@@ -227,6 +246,7 @@ func writeScheduleDiff(w io.Writer, d *api.ScheduleDiff, dryRun bool) {
 	default:
 		fmt.Fprintln(w, d.Name, "would be", what)
 		for _, c := range d.Changes {
+			// Two different values look the same only if the server has redacted them.
 			if c.Old != nil && c.New != nil && *c.Old == *c.New {
 				fmt.Fprintf(w, "  ~ %s: a secret changes\n", cli.Plain(c.Field))
 				continue

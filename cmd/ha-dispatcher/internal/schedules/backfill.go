@@ -17,11 +17,17 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/shared/wording"
 )
 
+// A backfill runs a schedule for the scheduled times of a period. The nodes choose the times and start the runs. Most
+// of this file explains their response to the user: which times will run, which of them may repeat work, and which were
+// left out. Those messages go to standard error, so that standard output has only the result.
+
+// backfillFlags holds the flags of 'schedule backfill'.
 type backfillFlags struct {
 	periodFlags
 	failed, missing, dryRun, cancel, ignorePause bool
 }
 
+// newScheduleBackfill returns the 'schedule backfill' command, which starts a backfill, or stops one with --cancel.
 func newScheduleBackfill() *cobra.Command {
 	var f backfillFlags
 	c := cli.ClientCommand("backfill NAME --from TIME --to TIME",
@@ -33,6 +39,7 @@ func newScheduleBackfill() *cobra.Command {
 			if f != (backfillFlags{cancel: true}) {
 				return cli.UsageError("--cancel cannot be combined with --from, --to, --failed, --missing, --ignore-pause or --dry-run")
 			}
+			// Read the schedule first, in order to tell the user what the cancellation has changed.
 			before, err := cl.Schedule(ctx, args[0])
 			if err != nil {
 				return err
@@ -41,7 +48,7 @@ func newScheduleBackfill() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return cli.Show(asJSON, out, func(w io.Writer) { fmt.Fprintln(w, out.Name, cancelOutcome(before, &out.Schedule)) })
+			return cli.Show(asJSON, out, func(w io.Writer) { fmt.Fprintln(w, out.Name, describeCancellation(before, &out.Schedule)) })
 		})
 	c.Long = `Runs a schedule for a period, for example to fill a gap or to process old data again. It starts one run for each scheduled
 time. The runs go one after another, or side by side if the schedule has --overlap allow. 'schedule status' shows the progress.
@@ -66,12 +73,16 @@ To reuse the earlier values, add --failed or --missing, or give one exact time a
 
   # Stop a backfill
   ha-dispatcher schedule backfill nightly --cancel`
+
 	fl := c.Flags()
 	f.register(c)
-	fl.BoolVar(&f.missing, "missing", false, "run only the failed, killed, skipped, missed and paused times of the period; never uncertain or unknown ones")
-	fl.BoolVar(&f.failed, "failed", false, "rerun only the times that failed, in backfills or in recent regular runs; --from and --to are optional")
+	fl.BoolVar(&f.missing, "missing", false,
+		"run only the failed, killed, skipped, missed and paused times of the period; never uncertain or unknown ones")
+	fl.BoolVar(&f.failed, "failed", false,
+		"rerun only the times that failed, in backfills or in recent regular runs; --from and --to are optional")
 	fl.BoolVar(&f.dryRun, "dry-run", false, "print the times, and start nothing")
-	fl.BoolVar(&f.ignorePause, "ignore-pause", false, "run the backfill, including times requested earlier, even while the schedule is paused")
+	fl.BoolVar(&f.ignorePause, "ignore-pause", false,
+		"run the backfill, including times requested earlier, even while the schedule is paused")
 	fl.BoolVar(&f.cancel, "cancel", false, "drop the runs that have not been launched; if the backfill has ended, dismiss its failed times")
 	cli.NeverAValue(fl, "--missing", "--failed", "--dry-run", "--cancel")
 	cli.GroupFlags(c, "Which times to run", "from", "to", "missing", "failed")
@@ -79,26 +90,29 @@ To reuse the earlier values, add --failed or --missing, or give one exact time a
 	return c
 }
 
-func inProgress(b *api.BackfillProgress) bool {
+// isInProgress reports whether a backfill has runs that have not ended. b may be nil.
+func isInProgress(b *api.BackfillProgress) bool {
 	return b != nil && b.Succeeded+b.Failed+b.Cancelled < b.Total
 }
 
-// cancelOutcome says what 'backfill --cancel' has done to the schedule s.
-func cancelOutcome(s, after *api.Schedule) string {
-	switch b := s.Backfill; {
-	case inProgress(b) && len(s.Waiting)-b.Waiting > len(after.Waiting):
+// describeCancellation says what 'backfill --cancel' has done, given the schedule before and after. The text continues
+// a sentence that starts with the schedule's name.
+func describeCancellation(before, after *api.Schedule) string {
+	switch b := before.Backfill; {
+	case isInProgress(b) && len(before.Waiting)-b.Waiting > len(after.Waiting):
 		return "starts no more backfill runs; any that were launched continue; it has also dropped " +
-			wording.Count(float64(len(s.Waiting)-b.Waiting-len(after.Waiting)), "other waiting run")
-	case inProgress(b):
+			wording.Count(float64(len(before.Waiting)-b.Waiting-len(after.Waiting)), "other waiting run")
+	case isInProgress(b):
 		return "starts no more backfill runs; any that were launched continue"
-	case len(s.Waiting) > len(after.Waiting): // an earlier release keeps its backfill there
-		return "has dropped " + wording.Count(float64(len(s.Waiting)-len(after.Waiting)), "waiting run")
+	case len(before.Waiting) > len(after.Waiting): // an earlier release keeps its backfill in Waiting
+		return "has dropped " + wording.Count(float64(len(before.Waiting)-len(after.Waiting)), "waiting run")
 	case b != nil && len(b.FailedTimes) > 0:
 		return "has no backfill in progress; dismissed " + wording.Count(float64(len(b.FailedTimes)), "failed time")
 	}
 	return "has no backfill in progress, so nothing was cancelled"
 }
 
+// start requests a backfill of the named schedule, or a dry run of one, and reports the result.
 func (f *backfillFlags) start(ctx context.Context, cl *client.Client, name string, asJSON bool) error {
 	switch {
 	case f.missing && f.failed:
@@ -106,6 +120,7 @@ func (f *backfillFlags) start(ctx context.Context, cl *client.Client, name strin
 	case f.missing && (f.from == "" || f.to == ""):
 		return cli.UsageError("--missing needs a period; add --from and --to")
 	}
+	// Only --failed may omit the period, and then has to omit both ends.
 	from, to, err := f.parse(!f.failed || f.from != "" || f.to != "")
 	if err != nil {
 		return err
@@ -114,28 +129,34 @@ func (f *backfillFlags) start(ctx context.Context, cl *client.Client, name strin
 	if err != nil {
 		return err
 	}
-	first, last, cut, err := resolvePeriod(s, from, to, time.Now()) // here, because older nodes take no dates
+	// Resolve dates on the client, because older nodes accept only times.
+	first, last, cut, err := resolvePeriod(s, from, to, time.Now())
 	if err != nil {
 		return err
 	}
+	// Only a plain backfill can repeat times that have succeeded. Read their outcomes before it changes them.
 	var earlier []api.TimeOutcome
 	if !f.failed && !f.missing {
 		if earlier, err = knownOutcomes(ctx, cl, name, first, last); err != nil {
 			return err
 		}
 	}
-	out, err := cl.Backfill(ctx, name, api.ScheduleBackfill{From: first, To: last, Failed: f.failed, Missing: f.missing, DryRun: f.dryRun, IgnorePause: f.ignorePause})
+	out, err := cl.Backfill(ctx, name, api.ScheduleBackfill{
+		From: first, To: last, Failed: f.failed, Missing: f.missing, DryRun: f.dryRun, IgnorePause: f.ignorePause,
+	})
 	if err != nil {
 		return err
 	}
 	f.report(out, s, cut)
 	warnOfRepeats(out.Times, earlier)
 	if old := out.BeforeRestore; len(old) > 0 {
-		fmt.Fprintf(os.Stderr, "warning: for %s, up to %s, the outcome is from before a restore or a recovery, and that work may have been "+
-			"made up since. Check its output; --cancel drops the runs that have not been launched\n",
+		fmt.Fprintf(os.Stderr,
+			"warning: for %s, up to %s, the outcome is from before a restore or a recovery, and that work may have been "+
+				"made up since. Check its output; --cancel drops the runs that have not been launched\n",
 			wording.Count(float64(len(old)), "time"), old[len(old)-1].Format(time.RFC3339))
 	}
-	defer reportLeftOut(out, name) // last, or the times of a dry run would seem to be left out too
+	// Print this last. Otherwise, the times of a dry run would seem to continue the list of those left out.
+	defer reportLeftOut(out, name)
 	if !f.dryRun && len(out.Times) > 0 {
 		return showRuns(out, nil, name, asJSON)
 	}
@@ -146,7 +167,8 @@ func (f *backfillFlags) start(ctx context.Context, cl *client.Client, name strin
 	})
 }
 
-// report says on stderr what a backfill does. cut means that its period was cut off at the current time.
+// report prints to standard error what a backfill of s does, and what may surprise the user about it. cut means that
+// the period was cut off at the current time.
 func (f *backfillFlags) report(out *api.ScheduledRuns, s *api.Schedule, cut bool) {
 	fmt.Fprintln(os.Stderr, f.summary(out, s.Name))
 	if len(out.Times) == 0 && !out.Retried {
@@ -158,12 +180,13 @@ func (f *backfillFlags) report(out *api.ScheduledRuns, s *api.Schedule, cut bool
 	if slices.ContainsFunc(out.Times, time.Now().Before) {
 		fmt.Fprintln(os.Stderr, "warning: times in the future run now, and again when they come")
 	}
-	if s.Paused && !f.ignorePause && (!inProgress(s.Backfill) || !s.Backfill.IgnorePause) {
-		fmt.Fprintf(os.Stderr, "%s is paused, which holds the backfill until 'ha-dispatcher schedule resume %[1]s'; --ignore-pause runs it now\n", s.Name)
+	if s.Paused && !f.ignorePause && (!isInProgress(s.Backfill) || !s.Backfill.IgnorePause) {
+		fmt.Fprintf(os.Stderr,
+			"%s is paused, which holds the backfill until 'ha-dispatcher schedule resume %[1]s'; --ignore-pause runs it now\n", s.Name)
 	}
 }
 
-// summary says how many runs a backfill starts, and for which times.
+// summary returns a sentence that says how many runs a backfill starts, and for which times.
 func (f *backfillFlags) summary(out *api.ScheduledRuns, name string) string {
 	switch none := len(out.Times) == 0; {
 	case out.Retried && !out.Repeated:
@@ -190,21 +213,22 @@ func (f *backfillFlags) summary(out *api.ScheduledRuns, name string) string {
 	return fmt.Sprintf("%s %s, %s", verb, runs, span)
 }
 
-// reportLeftOut says on stderr which times may still need a run after a backfill.
+// reportLeftOut prints to standard error which times the backfill has left out, although they may need a run.
 func reportLeftOut(out *api.ScheduledRuns, name string) {
 	if n := out.OlderFailures; n > 0 {
 		verb := "remain"
 		if n == 1 {
 			verb = "remains"
 		}
-		fmt.Fprintf(os.Stderr, "%s %s; see 'ha-dispatcher schedule times %s', and use --missing with --from and --to\n", wording.Count(float64(n), "older failure"), verb, name)
+		fmt.Fprintf(os.Stderr, "%s %s; see 'ha-dispatcher schedule times %s', and use --missing with --from and --to\n",
+			wording.Count(float64(n), "older failure"), verb, name)
 	}
 	list := func(noun string, times []time.Time) {
 		if len(times) == 0 {
 			return
 		}
 		var lines []string
-		for _, t := range times[:min(len(times), recentTimes)] {
+		for _, t := range times[:min(len(times), numRecentTimes)] {
 			lines = append(lines, t.Format(time.RFC3339))
 		}
 		if more := len(times) - len(lines); more > 0 {
@@ -217,11 +241,13 @@ func reportLeftOut(out *api.ScheduledRuns, name string) {
 	list("unknown time", out.Unknown)
 }
 
-// knownOutcomes returns the outcomes of a period. Older nodes have no record, so their successful runs stand in for it.
+// knownOutcomes returns the outcomes of the scheduled times from first to last. Older nodes keep no record of outcomes,
+// so if the request fails, the successful runs that the schedule retains stand in for that record.
 func knownOutcomes(ctx context.Context, cl *client.Client, name string, first, last time.Time) (times []api.TimeOutcome, err error) {
-	brief, cancel := context.WithTimeout(ctx, 2*time.Second) // or the client would wait for a node that is down, in case it is newer
+	// Without a short timeout, the client would keep waiting for a node that is down, in case that one is newer.
+	shortCtx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	if page, err := cl.ScheduleOutcomes(brief, name, first, last, timesPerPage); err == nil {
+	if page, err := cl.ScheduleOutcomes(shortCtx, name, first, last, timesPerPage); err == nil {
 		return page.Times, nil
 	}
 	runs, err := cl.ScheduleRuns(ctx, name)
@@ -236,10 +262,11 @@ func knownOutcomes(ctx context.Context, cl *client.Client, name string, first, l
 	return times, nil
 }
 
-// warnOfRepeats says on stderr which work a backfill of the sorted times may do a second time.
+// warnOfRepeats warns about work that a backfill may do a second time. times are those of the backfill, in order, and
+// earlier has the outcomes that the period had before.
 func warnOfRepeats(times []time.Time, earlier []api.TimeOutcome) {
-	repeated, latest := map[int]bool{}, 0
-	var others []api.TimeOutcome
+	repeated, latest := map[int]bool{}, 0 // indexes in times that have already succeeded, and the highest of them
+	var others []api.TimeOutcome          // times that have an outcome, but that the current cron expression does not yield
 	for _, t := range earlier {
 		switch i, requested := slices.BinarySearchFunc(times, t.Time, time.Time.Compare); {
 		case requested && t.Outcome == api.TimeSucceeded:
@@ -249,12 +276,14 @@ func warnOfRepeats(times []time.Time, earlier []api.TimeOutcome) {
 		}
 	}
 	if n := len(repeated); n > 0 {
-		fmt.Fprintf(os.Stderr, "warning: this period repeats %s that already succeeded, up to %s. --to includes its whole day if it is a date, "+
-			"and --failed selects only failed times\n", wording.Count(float64(n), "time"), times[latest].Format(time.RFC3339))
+		fmt.Fprintf(os.Stderr,
+			"warning: this period repeats %s that already succeeded, up to %s. --to includes its whole day if it is a date, "+
+				"and --failed selects only failed times\n", wording.Count(float64(n), "time"), times[latest].Format(time.RFC3339))
 	}
 	if n := len(others); n > 0 {
-		fmt.Fprintf(os.Stderr, "warning: this period also has %s outside the current expression, such as %s (%s). This backfill may repeat that work, "+
-			"and does not change those outcomes; --missing fills only the gaps\n",
+		fmt.Fprintf(os.Stderr,
+			"warning: this period also has %s outside the current expression, such as %s (%s). This backfill may repeat that work, "+
+				"and does not change those outcomes; --missing fills only the gaps\n",
 			wording.Count(float64(n), "time"), others[0].Time.Format(time.RFC3339), cli.Plain(others[0].Outcome))
 	}
 }

@@ -118,7 +118,7 @@ func TestCancelSaysWhatItDid(t *testing.T) {
 		"1 other waiting run":     {Backfill: &api.BackfillProgress{Total: 2, Waiting: 2}, Waiting: make([]time.Time, 3)},
 		"dropped 2 waiting runs":  {Waiting: make([]time.Time, 2)},
 	} {
-		if got := cancelOutcome(s, &api.Schedule{}); !strings.Contains(got, says) {
+		if got := describeCancellation(s, &api.Schedule{}); !strings.Contains(got, says) {
 			t.Errorf("got %q, want it to say %q", got, says)
 		}
 	}

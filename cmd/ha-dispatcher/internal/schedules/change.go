@@ -12,6 +12,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
 
+// This file has the subcommands that change a schedule's owner or pause it. Those that change what it runs, and when,
+// are in set.go and update.go.
+
+// newScheduleGive returns the 'schedule give' command, which changes the owner of a schedule.
 func newScheduleGive() *cobra.Command {
 	c := cli.ClientCommand("give NAME USER", "Give a schedule to another user", cobra.ExactArgs(2),
 		func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error {
@@ -28,6 +32,7 @@ The new owner can change what the schedule runs, and so can use its secrets.`
 	return c
 }
 
+// newSchedulePause returns the 'schedule pause' command.
 func newSchedulePause() *cobra.Command {
 	var note string
 	c := scheduleChange("pause NAME", "Skip the regular runs until the schedule is resumed",
@@ -41,6 +46,7 @@ func newSchedulePause() *cobra.Command {
 	return c
 }
 
+// newScheduleResume returns the 'schedule resume' command.
 func newScheduleResume() *cobra.Command {
 	c := scheduleChange("resume NAME", "Resume a schedule at its next scheduled time",
 		func(ctx context.Context, cl *client.Client, name string) (*api.ScheduleChange, error) {
@@ -50,13 +56,16 @@ func newScheduleResume() *cobra.Command {
 	return c
 }
 
-// scheduleChange returns a command that changes a schedule and prints a confirmation.
-func scheduleChange(use, short string, change func(context.Context, *client.Client, string) (*api.ScheduleChange, error), done string) *cobra.Command {
-	return cli.ClientCommand(use, short, cobra.ExactArgs(1), func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error {
-		out, err := change(ctx, cl, args[0])
-		if err != nil {
-			return err
-		}
-		return cli.Show(asJSON, out, func(w io.Writer) { fmt.Fprintf(w, done+"\n", out.Name) })
-	})
+// scheduleChange returns a command that calls change for the schedule that its argument names. doneFormat is the
+// confirmation to print, with %s for that name.
+func scheduleChange(use, short string, change func(context.Context, *client.Client, string) (*api.ScheduleChange, error),
+	doneFormat string) *cobra.Command {
+	return cli.ClientCommand(use, short, cobra.ExactArgs(1),
+		func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error {
+			out, err := change(ctx, cl, args[0])
+			if err != nil {
+				return err
+			}
+			return cli.Show(asJSON, out, func(w io.Writer) { fmt.Fprintf(w, doneFormat+"\n", out.Name) })
+		})
 }

@@ -1,4 +1,6 @@
-// Package schedules has the command 'schedule'. Each subcommand is in the file with its name.
+// Package schedules implements the 'schedule' command and its subcommands, which manage drivers that run at regular
+// times. The nodes evaluate the cron expressions and start the runs; these commands only send requests and print
+// the responses.
 package schedules
 
 import (
@@ -7,7 +9,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/cmd/ha-dispatcher/internal/cli"
 )
 
-// Commands returns the command 'schedule', with its subcommands.
+// Commands returns the 'schedule' command, with its subcommands.
 func Commands() []*cobra.Command { return []*cobra.Command{newSchedule()} }
 
 func newSchedule() *cobra.Command {

@@ -15,6 +15,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
 
+// newScheduleRuns returns the 'schedule runs' command, which lists the drivers that a schedule has started and still
+// retains.
 func newScheduleRuns() *cobra.Command {
 	c := cli.ClientCommand("runs NAME", "List the retained runs of a schedule, latest first", cobra.ExactArgs(1),
 		func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error {
@@ -32,7 +34,8 @@ func newScheduleRuns() *cobra.Command {
 					if d.Held {
 						d.Reason = "waiting for its turn"
 					}
-					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", d.ID, d.State, d.ScheduledFor.Local().Format(time.DateTime), d.SubmittedAt.Local().Format(time.DateTime), finished,
+					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", d.ID, d.State,
+						d.ScheduledFor.Local().Format(time.DateTime), d.SubmittedAt.Local().Format(time.DateTime), finished,
 						cmp.Or(d.RunKind, "regular"), cli.Plain(d.Reason))
 				}
 			})
@@ -41,6 +44,7 @@ func newScheduleRuns() *cobra.Command {
 	return cli.Lenient(c)
 }
 
+// newScheduleRun returns the 'schedule run' command, which starts one run by hand.
 func newScheduleRun() *cobra.Command {
 	var now bool
 	c := cli.ClientCommand("run NAME", "Start a run now, in addition to the scheduled runs", cobra.ExactArgs(1),
@@ -50,8 +54,12 @@ func newScheduleRun() *cobra.Command {
 				run = cl.RunScheduleNow
 			}
 			out, err := run(ctx, args[0])
+			// The response lists a time if the run stands in for an uncertain one, instead of running for the current
+			// time.
 			if err == nil && len(out.Times) > 0 {
-				fmt.Fprintf(os.Stderr, "this run is for %s, the latest time that was uncertain after a restore; --now runs for the current time\n", out.Times[0].Format(time.RFC3339))
+				fmt.Fprintf(os.Stderr,
+					"this run is for %s, the latest time that was uncertain after a restore; --now runs for the current time\n",
+					out.Times[0].Format(time.RFC3339))
 			}
 			return showRuns(out, err, args[0], asJSON)
 		})
@@ -65,6 +73,8 @@ runs the latest of those times instead, unless you add --now.`
 	return c
 }
 
+// showRuns prints the response to a request for runs of the named schedule: the ID of the driver that has started, or
+// else that the run has to wait. If the request has failed with err, showRuns just returns err.
 func showRuns(out *api.ScheduledRuns, err error, name string, asJSON bool) error {
 	if err != nil {
 		return err

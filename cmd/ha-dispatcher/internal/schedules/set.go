@@ -14,11 +14,13 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/dispatcher/rest/api"
 )
 
+// newScheduleSet returns the 'schedule set' command, which creates a schedule or replaces all its settings. The
+// arguments after the name describe the driver, and jobs.DriverFlags parses them as 'submit' would.
 func newScheduleSet() *cobra.Command {
 	var cf cli.ClientFlags
 	var s api.NewSchedule
 	var catchUp, jitter time.Duration
-	var c *cobra.Command
+	var c *cobra.Command // declared first, because the action refers to it
 	c = cf.Command("set NAME --cron EXPRESSION [flags] -- SUBMIT-ARGUMENTS", "Create or change a schedule", cobra.MinimumNArgs(1),
 		func(ctx context.Context, cl *client.Client, args []string, asJSON bool) (err error) {
 			var d jobs.DriverFlags
@@ -39,6 +41,8 @@ func newScheduleSet() *cobra.Command {
 			if s.Submission, err = d.WithUploads(ctx, c, cl, s.Submission, false); err != nil {
 				return err
 			}
+			// SetSchedule needs the current revision, or none for a new schedule. It fails if the schedule changes in
+			// between.
 			old, err := cl.Schedule(ctx, args[0])
 			if cli.IsNotFound(err) {
 				old, err = &api.Schedule{}, nil
@@ -84,13 +88,16 @@ Arguments and properties can contain placeholders, which each run fills in:
   # Run a shell command every ten minutes
   ha-dispatcher schedule set tidy --cron '@every 10m' -- \
     --command 'find /data/tmp -mtime +1 -delete'`
+
 	fl := c.Flags()
 	fl.StringVar(&s.Cron, "cron", "", "cron expression that says when to run (required)")
 	fl.StringVar(&s.Timezone, "timezone", "UTC", "time zone of the expression, such as Europe/Berlin")
-	fl.StringVar(&s.Overlap, "overlap", "forbid", "what to do if an earlier run is in progress: forbid (skip the run), queue (one run waits), replace (kill the earlier run) or allow")
+	fl.StringVar(&s.Overlap, "overlap", "forbid",
+		"what to do if an earlier run is in progress: forbid (skip the run), queue (one run waits), replace (kill the earlier run) or allow")
 	fl.DurationVar(&catchUp, "catch-up", 24*time.Hour, "after an outage, start the latest missed run if it is at most this old")
 	fl.DurationVar(&jitter, "jitter", 0, "spread the runs of many schedules over this period")
 	fl.IntVar(&s.Keep, "keep", 10, "number of finished runs to keep; the latest failed ones are kept longer")
+	// DriverFlags.Parse reads this flag, so that --upload works before and after --.
 	fl.Bool("upload", false, jobs.UploadUsage)
 	cli.Optional(fl, "--timezone", "--overlap")
 	cli.NeverAValue(fl, "--cron", "--timezone", "--overlap", "--catch-up", "--jitter", "--keep")

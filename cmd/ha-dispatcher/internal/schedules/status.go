@@ -20,6 +20,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
+// newScheduleList returns the 'schedule list' command.
 func newScheduleList() *cobra.Command {
 	var cf cli.ClientFlags
 	c := cf.Command("list", "List the schedules", cobra.NoArgs,
@@ -29,7 +30,8 @@ func newScheduleList() *cobra.Command {
 				return err
 			}
 			return cli.Show(asJSON, list.Schedules, func(w io.Writer) {
-				local, next := localTimes{}, make([]string, len(list.Schedules))
+				// Format the times before the header, which names the zones that they are in.
+				local, next := localTimeFormatter{}, make([]string, len(list.Schedules))
 				for i := range list.Schedules {
 					next[i] = local.nextRun(&list.Schedules[i])
 				}
@@ -50,6 +52,7 @@ func newScheduleList() *cobra.Command {
 	return cli.Lenient(c)
 }
 
+// newScheduleStatus returns the 'schedule status' command.
 func newScheduleStatus() *cobra.Command {
 	c := cli.ClientCommand("status NAME", "Show a schedule", cobra.ExactArgs(1),
 		func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error {
@@ -63,13 +66,15 @@ func newScheduleStatus() *cobra.Command {
 	return cli.Lenient(c)
 }
 
+// writeSchedule writes the state and the settings of a schedule as rows of a name and a value. It omits rows whose
+// value is empty.
 func writeSchedule(w io.Writer, s *api.Schedule) {
 	row := func(name string, value any) {
 		if text := fmt.Sprint(value); text != "" {
 			fmt.Fprintf(w, "%s\t%s\n", name, cli.Plain(text))
 		}
 	}
-	local := localTimes{}
+	local := localTimeFormatter{}
 	at := func(t *time.Time) string {
 		if t == nil {
 			return ""
@@ -83,12 +88,12 @@ func writeSchedule(w io.Writer, s *api.Schedule) {
 	for _, problem := range s.Problems {
 		row("problem", problem)
 	}
-	if len(s.Problems) == 0 { // an earlier release sends only this
+	if len(s.Problems) == 0 { // an earlier release sends only Problem
 		row("problem", s.Problem)
 	}
 	times := func(name string, list []time.Time) {
 		for _, t := range list {
-			row(name, inZoneOf(s, t))
+			row(name, formatInScheduleZone(s, t))
 		}
 	}
 	times("uncertain time", s.Uncertain)
@@ -110,10 +115,12 @@ func writeSchedule(w io.Writer, s *api.Schedule) {
 	row("runs not started", wording.NotStarted(s))
 	row("latest not started", at(s.LastMissedAt))
 	row("overlap", s.Overlap)
-	row("catch-up, jitter", fmt.Sprintf("%v, %v", time.Duration(*s.CatchUpMs)*time.Millisecond, time.Duration(s.JitterMs)*time.Millisecond))
+	row("catch-up, jitter", fmt.Sprintf("%v, %v",
+		time.Duration(*s.CatchUpMs)*time.Millisecond, time.Duration(s.JitterMs)*time.Millisecond))
 	row("keeps", fmt.Sprintf("%d finished runs", s.Keep))
 	row("user", s.User)
 	row("changed", at(&s.ChangedAt)+" "+s.ChangedBy)
+	// This row must follow all local times, because local.zone knows only the zones of times that it has formatted.
 	row("local zone", local.zone()+", for the times above that name no zone")
 	row("application", s.AppName)
 	command := sparkconf.DriverCommand.Name
@@ -124,7 +131,7 @@ func writeSchedule(w io.Writer, s *api.Schedule) {
 		row("argument", cmp.Or(arg, "''"))
 	}
 	row("queue", s.Queue)
-	if s.Cores > 0 { // an earlier release doesn't send these
+	if s.Cores > 0 { // an earlier release doesn't send these fields
 		row("cores, memory", fmt.Sprintf("%g, %d MiB", s.Cores, s.MemMiB))
 		row("supervised", s.Supervise)
 	}
@@ -139,31 +146,36 @@ func writeSchedule(w io.Writer, s *api.Schedule) {
 	}
 }
 
-// localTimes formats times in the local zone, and collects the zone's names, which change with daylight saving time.
-// The zone is shown separately, because scripts read these times by their position.
-type localTimes map[string]bool
+// localTimeFormatter formats times in the local zone, and collects the abbreviations of that zone, which change with
+// daylight saving time. The zone is shown apart from the times, because scripts read those by their position in the
+// line.
+type localTimeFormatter map[string]bool
 
-func (l localTimes) format(t time.Time) string {
-	l[t.Local().Format("MST")] = true
+// format formats t without its zone, and records the zone's abbreviation.
+func (f localTimeFormatter) format(t time.Time) string {
+	f[t.Local().Format("MST")] = true
 	return t.Local().Format(time.DateTime)
 }
 
-func (l localTimes) zone() string {
-	return cmp.Or(strings.Join(slices.Sorted(maps.Keys(l)), "/"), time.Now().Format("MST"))
+// zone returns the abbreviations that format has seen, such as "CEST/CET", or the current one if there are none.
+func (f localTimeFormatter) zone() string {
+	return cmp.Or(strings.Join(slices.Sorted(maps.Keys(f)), "/"), time.Now().Format("MST"))
 }
 
-func (l localTimes) nextRun(s *api.Schedule) string {
+// nextRun formats the time of the next run of s. It returns "paused" or "-" if there is none.
+func (f localTimeFormatter) nextRun(s *api.Schedule) string {
 	switch {
 	case s.Paused:
 		return "paused"
 	case s.NextAt == nil:
 		return "-"
 	}
-	return l.format(*s.NextAt)
+	return f.format(*s.NextAt)
 }
 
-// inZoneOf formats a time in the zone of a schedule, in which 'backfill' also reads dates.
-func inZoneOf(s *api.Schedule, t time.Time) string {
+// formatInScheduleZone formats t in the time zone of s, which is also the zone in which 'schedule backfill' reads
+// dates. It falls back to UTC if this machine does not know that zone.
+func formatInScheduleZone(s *api.Schedule, t time.Time) string {
 	zone, err := time.LoadLocation(s.Timezone)
 	if err != nil {
 		zone = time.UTC

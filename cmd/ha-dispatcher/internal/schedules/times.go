@@ -17,12 +17,16 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/base/period"
 )
 
+// This file has the subcommands that list the past and future times of a schedule, and the flags --from and --to, which
+// 'schedule times' shares with 'schedule backfill'.
+
 const (
-	recentTimes    = 50      // listed without --from
-	timesPerPage   = 10_000  // the most that a node returns
+	numRecentTimes = 50      // the number of times that are listed without --from
+	timesPerPage   = 10_000  // the maximum that a node returns in one response
 	maxListedTimes = 200_000 // more than a year of a job that runs every five minutes
 )
 
+// newScheduleTimes returns the 'schedule times' command.
 func newScheduleTimes() *cobra.Command {
 	var p periodFlags
 	c := cli.ClientCommand("times NAME [--from TIME] [--to TIME]",
@@ -33,7 +37,9 @@ func newScheduleTimes() *cobra.Command {
 				return err
 			}
 			if len(times) == 0 {
-				fmt.Fprintf(os.Stderr, "no times to list; use an earlier --from, or 'ha-dispatcher schedule next %s' for times that have not come yet\n", args[0])
+				fmt.Fprintf(os.Stderr,
+					"no times to list; use an earlier --from, or 'ha-dispatcher schedule next %s' for times that have not come yet\n",
+					args[0])
 			}
 			return cli.Show(asJSON, times, func(w io.Writer) {
 				fmt.Fprintln(w, "TIME\tOUTCOME\tRUN")
@@ -66,6 +72,9 @@ To fill the gaps, use 'schedule backfill --missing'.`
 	return c
 }
 
+// listTimes returns the scheduled times in the period p with their outcomes, oldest first. Without --from, it returns
+// only the latest numRecentTimes. The server returns the latest page first, so listTimes pages backward through the
+// period.
 func listTimes(ctx context.Context, cl *client.Client, name string, p periodFlags) ([]api.TimeOutcome, error) {
 	from, to, err := p.parse(false)
 	if err != nil {
@@ -75,7 +84,8 @@ func listTimes(ctx context.Context, cl *client.Client, name string, p periodFlag
 	if err != nil {
 		return nil, err
 	}
-	first, last, _, err := resolvePeriod(s, from, to, time.Time{}) // not cut off, because a backfill can run future times
+	// Don't cut the period off at the current time, because a backfill may have run future times.
+	first, last, _, err := resolvePeriod(s, from, to, time.Time{})
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +94,7 @@ func listTimes(ctx context.Context, cl *client.Client, name string, p periodFlag
 	}
 	times, limit := []api.TimeOutcome{}, timesPerPage
 	if p.from == "" {
-		limit = recentTimes
+		limit = numRecentTimes
 	}
 	for range maxListedTimes / timesPerPage {
 		page, err := cl.ScheduleOutcomes(ctx, name, first, last, limit)
@@ -103,6 +113,7 @@ func listTimes(ctx context.Context, cl *client.Client, name string, p periodFlag
 	return nil, cli.UsageError("this period has more than %d times; ask for a shorter one", maxListedTimes)
 }
 
+// newScheduleNext returns the 'schedule next' command.
 func newScheduleNext() *cobra.Command {
 	var limit int
 	c := cli.ClientCommand("next NAME", "Show the next run times of a schedule", cobra.ExactArgs(1),
@@ -122,7 +133,7 @@ func newScheduleNext() *cobra.Command {
 	return cli.Lenient(c)
 }
 
-// periodFlags select some of the times of a schedule.
+// periodFlags holds --from and --to, which select a period of a schedule's times. Each is a date or a time.
 type periodFlags struct{ from, to string }
 
 func (p *periodFlags) register(c *cobra.Command) {
@@ -131,6 +142,7 @@ func (p *periodFlags) register(c *cobra.Command) {
 	cli.NeverAValue(c.Flags(), "--from", "--to")
 }
 
+// parse parses both flags. An omitted flag yields the zero period.End, or a usage error if required is set.
 func (p *periodFlags) parse(required bool) (from, to period.End, err error) {
 	if required && (p.from == "" || p.to == "") {
 		return from, to, cli.UsageError("give both --from and --to, such as --from 2026-11-01 --to 2026-11-07")
@@ -144,7 +156,9 @@ func (p *periodFlags) parse(required bool) (from, to period.End, err error) {
 	return from, to, err
 }
 
-// resolvePeriod is period.Resolve in the zone of a schedule.
+// resolvePeriod returns the first and last moment of a period, reading dates in the time zone of s. cut reports whether
+// the period was cut off at now; see period.Resolve. A zone that this machine does not know is an error only if the
+// period has a date.
 func resolvePeriod(s *api.Schedule, from, to period.End, now time.Time) (first, last time.Time, cut bool, err error) {
 	zone, err := time.LoadLocation(s.Timezone)
 	if err != nil && (from.Date || to.Date) {
@@ -154,7 +168,8 @@ func resolvePeriod(s *api.Schedule, from, to period.End, now time.Time) (first, 
 	return first, last, cut, nil
 }
 
-// parseDateOrTime parses a date, or a time that is in the local time zone unless the text specifies one.
+// parseDateOrTime parses text, the value of flag, as a date or a time. A time without an offset is in the local time
+// zone.
 func parseDateOrTime(flag, text string) (end period.End, err error) {
 	if end.UnmarshalText([]byte(text)) == nil {
 		return end, nil

@@ -24,7 +24,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-// updateFlags holds the flags of 'schedule update'.
+// updateFlags holds the flags of 'schedule update': those that describe the driver, and those for the schedule itself.
 type updateFlags struct {
 	jobs.DriverFlags
 	cron, timezone, overlap, resource string
@@ -34,20 +34,22 @@ type updateFlags struct {
 	noArgs                            bool
 }
 
+// newScheduleUpdate returns the 'schedule update' command. Unlike 'schedule set', it sends only the settings that the
+// user has named, and the cluster keeps the rest.
 func newScheduleUpdate() *cobra.Command {
 	var cf cli.ClientFlags
 	var f updateFlags
-	var c *cobra.Command
+	var c *cobra.Command // declared first, because the action refers to it
 	c = cf.Command("update NAME [flags] [-- SUBMIT-ARGUMENTS]", "Change parts of a schedule, and keep the rest", cobra.MinimumNArgs(1),
 		func(ctx context.Context, cl *client.Client, args []string, asJSON bool) error {
 			if len(args) > 1 && c.ArgsLenAtDash() != 1 {
 				return cli.UsageError("name one schedule; to change the application, use --resource and --arg")
 			}
-			u, err := f.update(c, args[1:])
+			u, err := f.buildUpdate(c, args[1:])
 			if err != nil {
 				return err
 			}
-			named := u
+			requested := u // with local paths, which UpdateWithUploads replaces
 			before, errBefore := f.uploadsOf(ctx, cl, args[0])
 			if u, err = f.UpdateWithUploads(ctx, c, cl, args[0], u); err != nil {
 				return err
@@ -58,10 +60,11 @@ func newScheduleUpdate() *cobra.Command {
 			}
 			cli.PrintWarnings(out.Warnings)
 			after, errAfter := f.uploadsOf(ctx, cl, args[0])
-			if err := cmp.Or(errBefore, errAfter); err != nil { // the update itself has succeeded
+			// The update itself has succeeded, so a failed read is only worth a warning.
+			if err := cmp.Or(errBefore, errAfter); err != nil {
 				c.PrintErrln("warning: could not check which earlier uploads the schedule has kept:", cli.Plain(err.Error()))
 			} else {
-				printEarlierUploads(c, before, after, named)
+				printEarlierUploads(c, before, after, requested)
 			}
 			return cli.Show(asJSON, out, func(w io.Writer) { fmt.Fprintf(w, "%s is updated\n", out.Name) })
 		})
@@ -84,9 +87,11 @@ If the application is named after its shell command, a new --command also rename
   # Switch to a new jar, with new arguments
   ha-dispatcher schedule update nightly --resource http://repo/report-2.jar \
     --arg --day --arg '{{HA_DISPATCHER_SCHEDULED_DATE}}'`
+
 	fl := c.Flags()
 	f.Register(fl)
-	fl.SetInterspersed(true)
+	fl.SetInterspersed(true) // Register has turned this off, but flags may follow NAME
+	// Remove the defaults from the help, because an update keeps whatever it does not name.
 	fl.Lookup("memory").Usage, fl.Lookup("cores").Usage = "memory of the driver, such as 1g", "cores of the driver"
 	fl.StringVar(&f.cron, "cron", "", "cron expression that says when to run")
 	fl.StringVar(&f.timezone, "timezone", "", "time zone of the expression, such as Europe/Berlin")
@@ -111,8 +116,9 @@ If the application is named after its shell command, a new --command also rename
 	return c
 }
 
-// update returns the changes that the flags and the words after -- ask for.
-func (f *updateFlags) update(c *cobra.Command, words []string) (u api.ScheduleUpdate, err error) {
+// buildUpdate returns the changes that the flags ask for. words are the arguments after --: more flags, followed by an
+// application and its arguments, as for 'submit'. It is a usage error to change nothing.
+func (f *updateFlags) buildUpdate(c *cobra.Command, words []string) (u api.ScheduleUpdate, err error) {
 	fl := c.Flags()
 	fl.SetInterspersed(false)
 	if len(words) > 0 {
@@ -136,9 +142,15 @@ func (f *updateFlags) update(c *cobra.Command, words []string) (u api.ScheduleUp
 		return u, cli.UsageError("specify the application and its arguments only once")
 	}
 	u = api.ScheduleUpdate{
-		Cron: ifGiven(fl, "cron", f.cron), Timezone: ifGiven(fl, "timezone", f.timezone), Overlap: ifGiven(fl, "overlap", f.overlap),
-		CatchUpMs: ifGiven(fl, "catch-up", f.catchUp.Milliseconds()), JitterMs: ifGiven(fl, "jitter", f.jitter.Milliseconds()), Keep: ifGiven(fl, "keep", f.keep),
-		AppResource: ifGiven(fl, "resource", f.resource), MainClass: ifGiven(fl, "class", f.Class), AppArgs: ifGiven(fl, "arg", f.args),
+		Cron:        ifGiven(fl, "cron", f.cron),
+		Timezone:    ifGiven(fl, "timezone", f.timezone),
+		Overlap:     ifGiven(fl, "overlap", f.overlap),
+		CatchUpMs:   ifGiven(fl, "catch-up", f.catchUp.Milliseconds()),
+		JitterMs:    ifGiven(fl, "jitter", f.jitter.Milliseconds()),
+		Keep:        ifGiven(fl, "keep", f.keep),
+		AppResource: ifGiven(fl, "resource", f.resource),
+		MainClass:   ifGiven(fl, "class", f.Class),
+		AppArgs:     ifGiven(fl, "arg", f.args),
 	}
 	if len(words) > 0 {
 		u.AppResource = &words[0]
@@ -154,14 +166,15 @@ func (f *updateFlags) update(c *cobra.Command, words []string) (u api.ScheduleUp
 			return u, err
 		}
 	}
-	if u.SparkProperties, err = f.changes(c); err == nil && reflect.ValueOf(u).IsZero() {
+	if u.SparkProperties, err = f.propertyUpdates(c); err == nil && reflect.ValueOf(u).IsZero() {
 		err = cli.UsageError("specify what to change, such as --cron or --memory; see 'ha-dispatcher schedule update --help'")
 	}
 	return u, err
 }
 
-// changes returns the properties to set, and nil for those to remove.
-func (f *updateFlags) changes(c *cobra.Command) (map[string]*string, error) {
+// propertyUpdates returns the properties to set, with a nil value for those to remove. The map is nil if no property
+// changes, so that buildUpdate can recognize an empty update.
+func (f *updateFlags) propertyUpdates(c *cobra.Command) (map[string]*string, error) {
 	out, err := f.PropertyChanges(c)
 	if err != nil {
 		return nil, err
@@ -185,13 +198,14 @@ func (f *updateFlags) changes(c *cobra.Command) (map[string]*string, error) {
 	return out, nil
 }
 
-// scheduleUpload is an uploaded file of a schedule, with the property that lists it; "" stands for the application.
+// scheduleUpload is an uploaded file that a schedule uses.
 type scheduleUpload struct {
 	uploadref.Ref
-	key string
+	key string // the property that lists the file, or "" if the file is the application
 }
 
-// uploadsOf returns the uploaded files of a schedule if --upload is set.
+// uploadsOf returns the uploaded files that the named schedule uses. Without --upload, it returns none and sends no
+// request.
 func (f *updateFlags) uploadsOf(ctx context.Context, cl *client.Client, name string) (all []scheduleUpload, err error) {
 	if !f.Upload {
 		return nil, nil
@@ -211,15 +225,18 @@ func (f *updateFlags) uploadsOf(ctx context.Context, cl *client.Client, name str
 	return all, nil
 }
 
-// printEarlierUploads names the uploads that an update has kept, because they may be old code, and those that it has removed.
-// named is the update as the user gave it.
-func printEarlierUploads(c *cobra.Command, before, after []scheduleUpload, named api.ScheduleUpdate) {
+// printEarlierUploads compares a schedule's uploads before and after an update. It names the files that the update has
+// removed, and those that it has kept without being asked for them, because they may be old code. requested is the
+// update as the user gave it, with local paths.
+func printEarlierUploads(c *cobra.Command, before, after []scheduleUpload, requested api.ScheduleUpdate) {
 	var kept, removed []string
 	for _, old := range before {
 		name := old.NameOrAlias()
-		_, repeated := named.SparkProperties[old.key]
-		repeated = repeated || old.key == "" && named.AppResource != nil
-		if files := named.SparkProperties[sparkconf.Files.Name]; files != nil { // its directories are among the archives
+		// repeated means that the update names the file, or its property, again.
+		_, repeated := requested.SparkProperties[old.key]
+		repeated = repeated || (old.key == "" && requested.AppResource != nil)
+		// A directory in --files is stored among the archives, so look for its name as well.
+		if files := requested.SparkProperties[sparkconf.Files.Name]; files != nil {
 			listed := func(entry string) bool { return filepath.Base(entry) == name || strings.HasSuffix(entry, "#"+name) }
 			repeated = repeated || slices.ContainsFunc(sparkconf.ParseList(*files), listed)
 		}
@@ -238,7 +255,7 @@ func printEarlierUploads(c *cobra.Command, before, after []scheduleUpload, named
 	}
 }
 
-// ifGiven returns the value of a flag, or nil if the flag was not used.
+// ifGiven returns a pointer to value if the flag with the given name was set, and otherwise nil.
 func ifGiven[T any](fl *pflag.FlagSet, name string, value T) *T {
 	if !fl.Changed(name) {
 		return nil

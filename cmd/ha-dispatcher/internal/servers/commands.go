@@ -1,5 +1,5 @@
-// Package servers has the commands that run a server: serve, shuffle-service and executor. 'config check' is here too,
-// because it checks the flags of serve.
+// Package servers implements the commands that run a server: serve, shuffle-service and executor. 'config check' is
+// here too, because it checks the flags of serve.
 package servers
 
 import "github.com/spf13/cobra"

@@ -21,6 +21,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/program/node"
 )
 
+// newConfig returns the 'config' command with its only subcommand, 'check'.
 func newConfig() *cobra.Command {
 	c := &cobra.Command{Use: "config", Short: "Check the configuration file of a node"}
 	var f serveFlags
@@ -45,12 +46,15 @@ It starts nothing and does not read the node's data. So it cannot tell whether t
 			return f.check(c.Flags())
 		},
 	}
+	// The command accepts all flags of 'serve', but its help does not repeat them.
 	f.register(check)
 	check.Flags().VisitAll(func(flag *pflag.Flag) { flag.Hidden = flag.Name != "help" })
 	c.AddCommand(cli.Lenient(check))
 	return c
 }
 
+// check builds the configuration as 'serve' would, and then checks the files and directories that it names, without
+// starting a node. Warnings go to f.out, and don't make the check fail.
 func (f *serveFlags) check(flags *pflag.FlagSet) error {
 	file, err := f.readFile(flags)
 	if err != nil {
@@ -84,7 +88,8 @@ func checkDataDir(dir string) error {
 	return checkWritable("--data-dir", dir, existing)
 }
 
-// checkWritable checks existing, which is the directory of a flag or the one in which that would be created.
+// checkWritable returns an error unless existing is a directory in which this user may create files. existing is dir,
+// the value of flag, or else the ancestor in which dir would be created.
 func checkWritable(flag, dir, existing string) error {
 	st, err := os.Stat(existing)
 	switch {
@@ -98,10 +103,10 @@ func checkWritable(flag, dir, existing string) error {
 	return nil
 }
 
-// checkCertificates returns an error if peers or clients would reject this node's certificates. Unreadable files
-// are reported by node.Config.Check.
+// checkCertificates returns an error if peers or clients would reject this node's certificates, because they have
+// expired or have the wrong name. It skips unreadable files, which node.Config.Check reports.
 func checkCertificates(cfg node.Config) error {
-	var wrong []error
+	var errs []error
 	check := func(flag, certFile, keyFile string, accept func(leaf *x509.Certificate) error) {
 		pair, err := textfile.LoadKeyPair(certFile, keyFile)
 		if err != nil {
@@ -111,7 +116,7 @@ func checkCertificates(cfg node.Config) error {
 			err = fmt.Errorf("expired on %s; 'ha-dispatcher tls create' renews certificates", pair.Leaf.NotAfter.Format(time.DateOnly))
 		}
 		if err != nil {
-			wrong = append(wrong, fmt.Errorf("%s %s: %w", flag, certFile, err))
+			errs = append(errs, fmt.Errorf("%s %s: %w", flag, certFile, err))
 		}
 	}
 	if files := cfg.RaftTLS; files != nil {
@@ -125,11 +130,11 @@ func checkCertificates(cfg node.Config) error {
 	ofHost := func(leaf *x509.Certificate) error { return leaf.VerifyHostname(cfg.PublicHost) }
 	check("--rest-cert", cfg.REST.TLS.CertFile, cfg.REST.TLS.KeyFile, ofHost)
 	check("--webui-cert", cfg.WebTLS.CertFile, cfg.WebTLS.KeyFile, ofHost)
-	return errors.Join(wrong...)
+	return errors.Join(errs...)
 }
 
-// checkRaftTrust returns an error if nodes with the same --raft-ca would reject this one. That is only worth a
-// warning, because there may be no such nodes.
+// checkRaftTrust returns an error if nodes with the same --raft-ca would reject this node's certificate. The caller
+// treats that only as a warning, because there may be no such nodes.
 func checkRaftTrust(cfg node.Config) error {
 	files := cfg.RaftTLS
 	if files == nil {
@@ -157,6 +162,7 @@ func checkBackupDir(o backup.Options) error {
 	if dir == "" {
 		return nil
 	}
+	// Check the nearest ancestor that exists.
 	for existing := dir; ; existing = filepath.Dir(existing) {
 		if _, err := os.Lstat(existing); !os.IsNotExist(err) {
 			return checkWritable("--backup-dir", dir, existing)

@@ -7,11 +7,14 @@ import (
 	"runtime/metrics"
 )
 
+// This file has the process-wide settings of long-running servers: how they crash, and how often they collect garbage.
+
 // abortOnCrash makes a panic, a fatal runtime error or SIGQUIT end the process with SIGABRT. Go's default is exit
 // code 2, which a supervisor would take for a configuration mistake that a restart cannot fix. Process 1 of a
 // container is immune to its own SIGABRT, and still exits with 2.
 //
-// A core dump would contain keys and secrets and delay the restart, so it takes GOTRACEBACK=crash to get one.
+// A core dump would contain keys and secrets, and would delay the restart. So dumps are disabled unless the user has
+// set GOTRACEBACK=crash.
 func abortOnCrash() {
 	debug.SetTraceback("crash")
 	if os.Getenv("GOTRACEBACK") != "crash" {
@@ -19,40 +22,43 @@ func abortOnCrash() {
 	}
 }
 
-// leastGarbage is how much garbage a node may always accumulate, in bytes. With
-// it, a node with 5,000 drivers, whose state is about this large, stays below 60
-// MiB.
-const leastGarbage = 14 << 20
+// minGarbage is how much garbage a node may always accumulate between collections, in bytes. With this value, a node
+// with 5,000 drivers, whose state is about as large, stays below 60 MiB.
+const minGarbage = 14 << 20
 
-// enoughGarbage is how much garbage makes collections rare enough, in bytes. A node
-// accumulates more only if its live heap is larger than this.
-const enoughGarbage = 128 << 20
+// maxGarbage is how much garbage makes collections rare enough, in bytes. A node accumulates more only if its live heap
+// is larger than this.
+const maxGarbage = 128 << 20
 
-// gcPercent returns the GOGC value for a live heap of this size, in bytes. Under
-// load, a small heap would otherwise be collected many times a second. For a
-// larger heap, time matters more than memory, so GOGC approaches 200. For the
-// largest, it falls back to 100.
+// gcPercent returns the GOGC value for a live heap of the given size in bytes.
+//
+// A small heap may grow by minGarbage, because under load it would otherwise be collected many times a second. For a
+// larger heap, CPU time matters more than memory, so GOGC approaches 200. Once that would exceed maxGarbage, GOGC
+// declines to Go's default of 100.
 func gcPercent(live uint64) int {
-	live = max(live, 1<<20)
-	garbage := max(leastGarbage, 2*live-min(2*live, leastGarbage))
-	return int(100 * min(garbage, max(enoughGarbage, live)) / live)
+	live = max(live, 1<<20)                                    // live is 0 before the first collection
+	garbage := max(minGarbage, 2*live-min(2*live, minGarbage)) // the inner min prevents an underflow
+	return int(100 * min(garbage, max(maxGarbage, live)) / live)
 }
 
-// tuneGC adjusts GOGC after each collection, unless the user has set it.
+// tuneGC adjusts GOGC to the live heap after each collection, unless the user has set the variable. To run after each
+// collection, it uses the finalizer of an unreachable sentinel, which rearms itself. The sentinel has 16 bytes, because
+// the runtime may batch smaller objects, whose finalizers then need not run.
 func tuneGC() {
 	if os.Getenv("GOGC") != "" {
 		return
 	}
-	set := 0
-	var collected func(*[16]byte)
-	collected = func(last *[16]byte) {
+	current := 0
+	var afterGC func(*[16]byte)
+	afterGC = func(sentinel *[16]byte) {
 		live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 		metrics.Read(live)
-		if want := gcPercent(live[0].Value.Uint64()); want < set*9/10 || want > set*11/10 {
-			set = want
+		// Ignore changes of up to 10%, because SetGCPercent stops the world.
+		if want := gcPercent(live[0].Value.Uint64()); want < current*9/10 || want > current*11/10 {
+			current = want
 			debug.SetGCPercent(want)
 		}
-		runtime.SetFinalizer(last, collected) // rearm: the next collection finalizes it again
+		runtime.SetFinalizer(sentinel, afterGC) // rearm: the next collection finalizes it again
 	}
-	collected(new([16]byte))
+	afterGC(new([16]byte))
 }

@@ -14,6 +14,9 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/mesosutil/agent"
 )
 
+// newExecutor returns the 'executor' command, a custom Mesos executor that runs commands as tasks. An agent starts it,
+// and passes its configuration in environment variables. Package executor does the work; the command only maps its
+// errors to exit codes.
 func newExecutor() *cobra.Command {
 	var f struct {
 		killGrace time.Duration
@@ -58,7 +61,7 @@ framework uses checkpoints. The exit code is:
 				executor.Commands{Dir: cfg.Sandbox})
 			switch {
 			case errors.Is(err, context.Canceled):
-				return nil // after SIGTERM, with all updates delivered to the agent
+				return nil // a signal has stopped the executor, after it delivered all updates to the agent
 			case errors.Is(err, executor.ErrConfig):
 				return cli.WithExitCode(cli.ExitUsage, err)
 			case errors.Is(err, agent.ErrAgentLost):
@@ -67,6 +70,7 @@ framework uses checkpoints. The exit code is:
 			return err
 		},
 	}
+
 	fl := c.Flags()
 	fl.DurationVar(&f.killGrace, "kill-grace", 3*time.Second, "time between SIGTERM and SIGKILL, unless the task or the KILL sets one")
 	fl.IntVar(&f.maxTasks, "max-tasks", 1000, "maximum number of running tasks; additional tasks fail immediately")

@@ -18,6 +18,8 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
+// newServe returns the 'serve' command, which runs a node. It stands in for Spark's MesosClusterDispatcher, so it
+// accepts the same options, and reports mistakes in them in the same words.
 func newServe() *cobra.Command {
 	var f serveFlags
 	c := &cobra.Command{
@@ -41,7 +43,7 @@ For three nodes on three hosts, give each its own --node-id, and all of them the
     --webui-cert node.pem --webui-key node.key`,
 		Args: func(c *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return withUsage(c, fmt.Errorf("Unrecognized option: '%s'", args[0]))
+				return failWithUsage(c, fmt.Errorf("Unrecognized option: '%s'", args[0]))
 			}
 			return nil
 		},
@@ -51,7 +53,7 @@ For three nodes on three hosts, give each its own --node-id, and all of them the
 				return err
 			}
 			if f.master == "" && f.zk == "" {
-				return withUsage(c, errors.New("--master is required"))
+				return failWithUsage(c, errors.New("--master is required"))
 			}
 			f.out = c.ErrOrStderr()
 			f.version = c.Root().Version
@@ -64,11 +66,12 @@ For three nodes on three hosts, give each its own --node-id, and all of them the
 	}
 	f.register(c)
 	c.SetUsageFunc(serveUsage)
-	c.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return withUsage(c, errors.New(cli.FlagErrorText(err))) })
+	c.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return failWithUsage(c, errors.New(cli.FlagErrorText(err))) })
 	groupServeFlags(c)
 	return cli.Lenient(c)
 }
 
+// run starts a node, and runs it until ctx is done or the node stops by itself.
 func (f *serveFlags) run(ctx context.Context, cfg node.Config) error {
 	abortOnCrash()
 	tuneGC()
@@ -77,7 +80,7 @@ func (f *serveFlags) run(ctx context.Context, cfg node.Config) error {
 	}
 	n, err := node.Start(ctx, cfg)
 	if err != nil {
-		return f.remedy(err)
+		return f.withAdvice(err)
 	}
 	cfg.Logger.Info("serving", "rest", n.RESTURL(), "spark", n.SparkURL(), "webui", n.WebURL(), "pprof", n.PprofURL(),
 		"raft", cfg.RaftAddr, "version", f.version)
@@ -91,11 +94,13 @@ func (f *serveFlags) run(ctx context.Context, cfg node.Config) error {
 	case <-n.Done():
 	}
 	cfg.Logger.Info("stopping")
-	return errors.Join(f.remedy(n.Err()), n.Close(context.Background()))
+	// ctx may be done already, so it cannot be used for a graceful shutdown.
+	return errors.Join(f.withAdvice(n.Err()), n.Close(context.Background()))
 }
 
-// remedy adds advice to an error about files that are damaged, need a key, or belong to a replaced cluster.
-func (f *serveFlags) remedy(err error) error {
+// withAdvice adds advice to an error about files that are damaged, need a key, or belong to a cluster that a recovery
+// has replaced. It returns any other error, or nil, unchanged.
+func (f *serveFlags) withAdvice(err error) error {
 	if errors.Is(err, raftstore.ErrReplaced) {
 		return fmt.Errorf("%w\nSee 'If an old node returns' in docs/runbooks.md; to undo the recovery, stop the recovered cluster and run "+
 			"'ha-dispatcher cluster revive --offline %s --yes'", err, f.dataDir)
@@ -109,31 +114,32 @@ func (f *serveFlags) remedy(err error) error {
 		"If no other node has the data, see 'If the last copy is damaged' in docs/runbooks.md", err, f.dataDir, f.nodeID)
 }
 
-// writeReady tells the process that started this one where the node listens.
+// writeReady writes the file of --ready-file, which tells the process that started this one where the node listens.
 func writeReady(path string, n *node.Node) error {
 	text := fmt.Sprintf(`{"id":%q,"pid":%d,"rest":%q,"spark":%q,"webui":%q,"pprof":%q,"at":%q}`+"\n",
 		n.ID(), os.Getpid(), n.RESTURL(), n.SparkURL(), n.WebURL(), n.PprofURL(), time.Now().Format(time.RFC3339Nano))
 	return durable.WriteFile(path, []byte(text), 0o600)
 }
 
-// serveUsage starts the usage with the same line as Spark's MesosClusterDispatcher.
+// serveUsage prints the usage of 'serve', starting with the same line as Spark's MesosClusterDispatcher.
 func serveUsage(c *cobra.Command) error {
 	return cli.WriteUsage(c, "Usage: MesosClusterDispatcher [options]\n  here: "+c.UseLine()+"\n")
 }
 
-// withUsage prints the usage, as Spark does, and returns a usage error, which is then printed below it.
-func withUsage(c *cobra.Command, err error) error {
+// failWithUsage prints the usage, as Spark does, and returns err as a usage error, which cli.Run then prints below it.
+func failWithUsage(c *cobra.Command, err error) error {
 	c.PrintErrln(c.UsageString())
 	return cli.UsageError("%w", err)
 }
 
-// UpgradeLegacyArgs converts the arguments of release 0.1.0, in which --pprof took no value, to the current form.
+// UpgradeLegacyArgs converts a command line of release 0.1.0, in which 'serve --pprof' took no value, to the current
+// form. It turns a --pprof that is last, or is followed by another flag, into --pprof=true.
 func UpgradeLegacyArgs(args []string) []string {
 	if len(args) == 0 || args[0] != "serve" {
 		return args
 	}
 	i := slices.Index(args, "--pprof")
-	if i < 0 || i+1 < len(args) && !strings.HasPrefix(args[i+1], "-") {
+	if i < 0 || (i+1 < len(args) && !strings.HasPrefix(args[i+1], "-")) {
 		return args
 	}
 	args = slices.Clone(args)

@@ -26,7 +26,10 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// readFile applies the file of --config, if there is one.
+// This file turns the flags of 'serve' into a node.Config. The checks go on after a mistake where they can, so that one
+// attempt shows the operator several mistakes. node.Config.Check does the checks that need more than the flags.
+
+// readFile applies the file of --config to flags. It returns nil if --config is not set.
 func (f *serveFlags) readFile(flags *pflag.FlagSet) (*configfile.File, error) {
 	if f.configFile == "" {
 		return nil, nil
@@ -34,7 +37,8 @@ func (f *serveFlags) readFile(flags *pflag.FlagSet) (*configfile.File, error) {
 	return cli.ApplyConfigFile(f.configFile, flags, newServe())
 }
 
-// withPositions adds to an error the lines of the file that it concerns, and keeps its exit code. file may be nil.
+// withPositions prefixes the lines of err with the positions in file that they concern, and keeps the exit code of err.
+// file may be nil.
 func withPositions(file *configfile.File, err error) error {
 	if file == nil {
 		return err
@@ -42,51 +46,53 @@ func withPositions(file *configfile.File, err error) error {
 	return cli.WithExitCode(cli.ExitCode(err), errors.New(file.Annotate(err.Error())))
 }
 
-// config returns the node's configuration, or everything that is wrong with the
-// flags.
+// config returns the node's configuration, or an error that lists what is wrong with the flags.
 func (f *serveFlags) config() (node.Config, error) {
-	wrong := []error{f.checkMaster()}
+	errs := []error{f.checkMaster()}
 	host, err := bareHost(f.host)
 	if err != nil {
-		wrong = append(wrong, err)
+		errs = append(errs, err)
 		host = "localhost" // so that the other flags can still be checked
 	}
 	public, err := publicHost(cmp.Or(f.publicHost, os.Getenv("SPARK_PUBLIC_DNS")), host)
-	wrong = append(wrong, err, checkPort("--port", f.port), checkPort("--webui-port", f.webuiPort))
+	errs = append(errs, err, checkPort("--port", f.port), checkPort("--webui-port", f.webuiPort))
 	if f.port > 0 && f.port == f.webuiPort {
-		wrong = append(wrong, cli.UsageError("--webui-port %d: must differ from --port", f.webuiPort))
+		errs = append(errs, cli.UsageError("--webui-port %d: must differ from --port", f.webuiPort))
 	}
 	if f.sparkPort > 0 && (f.sparkPort == f.port || f.sparkPort == f.webuiPort) {
-		wrong = append(wrong, cli.UsageError("--spark-port %d: must differ from --port and --webui-port", f.sparkPort))
+		errs = append(errs, cli.UsageError("--spark-port %d: must differ from --port and --webui-port", f.sparkPort))
 	}
 	if f.logFormat != "text" && f.logFormat != "json" {
-		wrong = append(wrong, cli.UsageError("--log-format %s: must be text or json", f.logFormat))
+		errs = append(errs, cli.UsageError("--log-format %s: must be text or json", f.logFormat))
 	}
 	spark, path, err := f.properties.Load()
-	wrong = append(wrong, err)
+	errs = append(errs, err)
 	cfg := node.Config{
 		ID: f.nodeID, DataDir: f.dataDir, RaftAddr: f.raftAddr, RaftAdvertise: f.raftAdvertise,
 		RESTAddr:   net.JoinHostPort(host, strconv.Itoa(f.port)),
 		WebUIAddr:  net.JoinHostPort(host, strconv.Itoa(f.webuiPort)),
 		PublicHost: public,
-		Master:     strings.TrimPrefix(f.master, "mesos://"), Name: f.name, Spark: spark, Version: f.version, Backends: f.backends,
+		Master:     strings.TrimPrefix(f.master, "mesos://"),
+		Name:       f.name, Spark: spark, Version: f.version, Backends: f.backends,
 		Logger: f.logger(),
 	}
+	// --pprof is either a boolean, which serves profiles on the port of the web UI, or an address of its own.
 	if onWebPort, err := strconv.ParseBool(f.pprof); err == nil {
 		cfg.Profiling = onWebPort
 	} else {
 		cfg.PprofAddr = f.pprof
 	}
-	if err := cli.JoinErrors(append(wrong, f.replication(&cfg, host), f.access(&cfg), f.backups.apply(&cfg))...); err != nil {
+	errs = append(errs, f.applyReplication(&cfg, host), f.applyAccess(&cfg), f.backups.apply(&cfg))
+	if err := cli.JoinErrors(errs...); err != nil {
 		return cfg, err
 	}
 	if f.verbose {
-		f.print(spark, path)
+		f.printSettings(spark, path)
 	}
 	return cfg, nil
 }
 
-// checkMaster accepts the masters that Spark accepts.
+// checkMaster checks --master as Spark does, and rejects --zk.
 func (f *serveFlags) checkMaster() error {
 	switch {
 	case f.zk != "":
@@ -100,6 +106,7 @@ func (f *serveFlags) checkMaster() error {
 	return nil
 }
 
+// logger returns the node's logger, which writes to standard error.
 func (f *serveFlags) logger() *slog.Logger {
 	level := slog.LevelInfo
 	if f.verbose {
@@ -108,11 +115,13 @@ func (f *serveFlags) logger() *slog.Logger {
 	return slog.New(logging.NewHandler(os.Stderr, level, f.logFormat == "json"))
 }
 
-func (f *serveFlags) print(conf sparkconf.Conf, properties string) {
+// printSettings prints the settings for --verbose in the format of Spark's dispatcher, with secrets redacted.
+// properties is the path of the properties file.
+func (f *serveFlags) printSettings(conf sparkconf.Conf, properties string) {
 	fmt.Fprintf(f.out, "Using host: %s\nUsing port: %d\nUsing webUiPort: %d\nFramework Name: %s\nUsing properties file: %s\nSpark Config properties set:\n",
 		f.host, f.port, f.webuiPort, f.name, properties)
 	redaction, err := sparkconf.Redaction(conf)
-	if err != nil { // the node will reject it at startup
+	if err != nil { // the node will reject the invalid pattern at startup
 		redaction = redact.DefaultPattern
 	}
 	for k, v := range conf.All() {
@@ -120,23 +129,29 @@ func (f *serveFlags) print(conf sparkconf.Conf, properties string) {
 	}
 }
 
-func (f *serveFlags) replication(cfg *node.Config, host string) (err error) {
+// applyReplication sets the fields of cfg that concern Raft and its storage, and returns the first mistake in their
+// flags. host is the value of --host without brackets. cfg.PublicHost must be set.
+func (f *serveFlags) applyReplication(cfg *node.Config, host string) (err error) {
 	if cfg.Profile, err = raftstore.ParseProfile(f.profile); err != nil {
 		return cli.UsageError("%v", err)
 	}
 	if f.snapshotEntries < 1 || f.snapshotInterval < time.Second {
 		return cli.UsageError("--snapshot-entries must be at least 1, and --snapshot-interval at least 1s")
 	}
-	if cfg.SnapshotInterval = f.snapshotInterval; f.snapshotEntriesFlag.Changed {
+	cfg.SnapshotInterval = f.snapshotInterval
+	if f.snapshotEntriesFlag.Changed { // otherwise, the threshold grows with the state
 		cfg.SnapshotEntries = f.snapshotEntries
 	}
 	cfg.EncryptionKeyFile = f.encryptionKeys
-	if cfg.LogStore = raftstore.LogStore(f.logStore); cfg.LogStore != raftstore.WAL && cfg.LogStore != raftstore.Bolt {
+	cfg.LogStore = raftstore.LogStore(f.logStore)
+	if cfg.LogStore != raftstore.WAL && cfg.LogStore != raftstore.Bolt {
 		return cli.UsageError("--log-store %q: must be wal or bolt", f.logStore)
 	}
 	if cfg.Peers, err = cli.ParsePeers(f.peers); err != nil {
 		return err
 	}
+
+	// The Raft address is --raft-addr, or else this node's entry in --peers, or else the REST port plus 100.
 	listed := len(cfg.Peers) == 0
 	for _, p := range cfg.Peers {
 		if p.ID == f.nodeID {
@@ -148,7 +163,7 @@ func (f *serveFlags) replication(cfg *node.Config, host string) (err error) {
 		return cli.UsageError("--peers does not list this node, --node-id %s", f.nodeID)
 	}
 	if cfg.RaftAddr == "" {
-		port := 0
+		port := 0 // with --port 0, Raft picks a free port too
 		if f.port != 0 {
 			port = f.port + 100
 		}
@@ -161,11 +176,14 @@ func (f *serveFlags) replication(cfg *node.Config, host string) (err error) {
 	if addrErr == nil && len(cfg.Peers) == 0 && cfg.RaftAdvertise == "" && address.IsUnspecified(raftHost) && port != "0" {
 		cfg.RaftAdvertise = net.JoinHostPort(cfg.PublicHost, port) // nobody can connect to 0.0.0.0
 	}
+	// Without --peers, the node bootstraps a cluster of its own.
 	if len(cfg.Peers) == 0 && f.peers != cli.JoinLater {
 		cfg.Peers = []node.Peer{{ID: f.nodeID, Raft: cmp.Or(cfg.RaftAdvertise, cfg.RaftAddr)}}
 	}
-	elsewhere := addrErr == nil && !rest.IsLoopback(raftHost)
-	if elsewhere && f.peers != "" && rest.IsLoopback(cfg.PublicHost) {
+
+	// Anyone who reaches the Raft port can write to the log, so beyond loopback it needs TLS or an explicit waiver.
+	exposed := addrErr == nil && !rest.IsLoopback(raftHost)
+	if exposed && f.peers != "" && rest.IsLoopback(cfg.PublicHost) {
 		return cli.UsageError("other machines cannot reach this node as %s: set --public-host to the name of this host", cfg.PublicHost)
 	}
 	if f.raftCert != "" || f.raftKey != "" || f.raftCA != "" {
@@ -175,24 +193,28 @@ func (f *serveFlags) replication(cfg *node.Config, host string) (err error) {
 		cfg.RaftTLS = &raftstore.TLSConfig{CertFile: f.raftCert, KeyFile: f.raftKey, CAFile: f.raftCA}
 		return nil
 	}
-	if elsewhere && !f.allowUnauthenticated {
+	if exposed && !f.allowUnauthenticated {
 		return cli.UsageError("--raft-addr %s can be reached from other machines, and anyone who can reach it can write to the log: "+
 			"use --raft-cert, --raft-key and --raft-ca, or --allow-unauthenticated", cfg.RaftAddr)
 	}
 	return nil
 }
 
-func (f *serveFlags) access(cfg *node.Config) error {
+// applyAccess sets the fields of cfg that say who may use the REST port, the Spark port and the web UI, and returns the
+// mistakes in their flags. cfg.RESTAddr must be set.
+func (f *serveFlags) applyAccess(cfg *node.Config) error {
 	cfg.WebTLS = rest.TLSConfig{CertFile: f.webCert, KeyFile: f.webKey}
 	if f.webCert != "" {
 		cfg.WebTLS.ClientCAFile = f.restCA
 	}
 	cfg.REST.TLS = rest.TLSConfig{CertFile: f.restCert, KeyFile: f.restKey, ClientCAFile: f.restCA}
-	cfg.REST.Auth = rest.AuthConfig{TokenFile: f.authTokens, Reads: f.authReads, AllowUnauthenticated: f.allowUnauthenticated, AllowPlainHTTP: f.allowPlainHTTP}
-	wrong := []error{f.names(cfg)}
+	cfg.REST.Auth = rest.AuthConfig{
+		TokenFile: f.authTokens, Reads: f.authReads, AllowUnauthenticated: f.allowUnauthenticated, AllowPlainHTTP: f.allowPlainHTTP,
+	}
+	errs := []error{f.applyNames(cfg)}
 	networks := func(flag string, texts []string) []netip.Prefix {
 		list, err := parseNetworks(flag, texts)
-		wrong = append(wrong, err)
+		errs = append(errs, err)
 		return list
 	}
 	cfg.REST.Auth.AllowedNetworks = networks("--allow-from", f.allowFrom)
@@ -200,28 +222,28 @@ func (f *serveFlags) access(cfg *node.Config) error {
 	if f.sparkPort != -1 {
 		host, _, _ := net.SplitHostPort(cfg.RESTAddr)
 		cfg.SparkAddr = net.JoinHostPort(host, strconv.Itoa(f.sparkPort))
-		wrong = append(wrong, checkPort("--spark-port", f.sparkPort))
+		errs = append(errs, checkPort("--spark-port", f.sparkPort))
 		if len(f.trustFrom) == 0 {
-			wrong = append(wrong, cli.UsageError("--spark-port needs --trust-from, the networks that may use it"))
+			errs = append(errs, cli.UsageError("--spark-port needs --trust-from, the networks that may use it"))
 		}
 	}
 	if (f.restCert == "") != (f.restKey == "") {
-		wrong = append(wrong, cli.UsageError("--rest-cert and --rest-key must be set together"))
+		errs = append(errs, cli.UsageError("--rest-cert and --rest-key must be set together"))
 	}
 	if (f.webCert == "") != (f.webKey == "") {
-		wrong = append(wrong, cli.UsageError("--webui-cert and --webui-key must be set together"))
+		errs = append(errs, cli.UsageError("--webui-cert and --webui-key must be set together"))
 	}
 	if f.restCA != "" && f.restCert == "" {
-		wrong = append(wrong, cli.UsageError("--rest-client-ca needs --rest-cert and --rest-key: clients show certificates only over HTTPS"))
+		errs = append(errs, cli.UsageError("--rest-client-ca needs --rest-cert and --rest-key: clients show certificates only over HTTPS"))
 	}
 	if f.authReads && f.authTokens == "" && f.restCA == "" {
-		wrong = append(wrong, cli.UsageError("--auth-reads needs --auth-tokens or --rest-client-ca"))
+		errs = append(errs, cli.UsageError("--auth-reads needs --auth-tokens or --rest-client-ca"))
 	}
-	return cli.JoinErrors(wrong...)
+	return cli.JoinErrors(errs...)
 }
 
-// names sets the host names that clients may use for the node, and the roles of client certificates.
-func (f *serveFlags) names(cfg *node.Config) error {
+// applyNames sets the host names that clients may use for the node, and the roles of client certificates.
+func (f *serveFlags) applyNames(cfg *node.Config) error {
 	for _, name := range f.allowHosts {
 		if name == "" || strings.ContainsAny(name, ":/* ") {
 			return cli.UsageError("--allow-host %s: must be a host name without a port", name)
@@ -230,7 +252,7 @@ func (f *serveFlags) names(cfg *node.Config) error {
 	cfg.REST.Auth.HostNames = f.allowHosts
 	cfg.REST.Auth.CertificateRoles = make(map[string]fsm.Role)
 	for _, text := range f.clientRoles {
-		at := strings.LastIndex(text, "=") // a name may contain one
+		at := strings.LastIndex(text, "=") // the name may contain = itself
 		role, err := fsm.ParseRole(text[at+1:])
 		if at <= 0 || err != nil {
 			return cli.UsageError("--rest-client-role %s: must be NAME=read, NAME=submit or NAME=operate", text)
@@ -240,7 +262,7 @@ func (f *serveFlags) names(cfg *node.Config) error {
 	return nil
 }
 
-// bareHost returns --host without the brackets of an IPv6 address.
+// bareHost validates text, the value of --host, and returns it without the brackets of an IPv6 address.
 func bareHost(text string) (string, error) {
 	host, bracketed := strings.CutPrefix(text, "[")
 	if bracketed {
@@ -255,8 +277,8 @@ func bareHost(text string) (string, error) {
 	return text, nil
 }
 
-// publicHost returns the host name to advertise: the given one, or else the host that the node listens on, or
-// the machine's own name if that is a wildcard address.
+// publicHost returns the host name to advertise. That is given if it is not empty, and otherwise host, on which the
+// node listens. If host is a wildcard address, the machine's own name takes its place.
 func publicHost(given, host string) (string, error) {
 	if given == "" && !address.IsUnspecified(host) {
 		return host, nil
@@ -279,6 +301,7 @@ func publicHost(given, host string) (string, error) {
 	return given, nil
 }
 
+// parseNetworks parses the values of flag as networks in CIDR notation.
 func parseNetworks(flag string, texts []string) ([]netip.Prefix, error) {
 	var out []netip.Prefix
 	for _, t := range texts {

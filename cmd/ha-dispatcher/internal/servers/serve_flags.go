@@ -14,46 +14,58 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/raftstore"
 )
 
-// serveFlags are the flags of a node: Spark's own, and those for replication.
+// serveFlags holds the flags of 'serve' and 'config check'. register describes each of them, and config in
+// serve_config.go turns them into a node.Config.
 type serveFlags struct {
 	configFile string
+
+	// Mostly the options of Spark's MesosClusterDispatcher.
 	host       string
 	port       int
 	webuiPort  int
-	sparkPort  int
+	sparkPort  int // -1 if disabled
 	name       string
 	master     string
-	zk         string
+	zk         string // accepted only in order to explain that it is not supported
 	properties cli.PropertyFlags
 	backups    backupFlags
 	verbose    bool
-	out        io.Writer // for --verbose
-	version    string    // of the program
 
+	// These are not flags. The command sets them before it calls config.
+	out     io.Writer // receives the settings with --verbose, and the warnings of 'config check'
+	version string    // the program's version
+
+	// Replication and storage.
 	nodeID, dataDir           string
 	raftAddr, raftAdvertise   string
 	peers, profile, logStore  string
 	snapshotEntries           uint64
-	snapshotEntriesFlag       *pflag.Flag
+	snapshotEntriesFlag       *pflag.Flag // tells whether snapshotEntries was set explicitly
 	snapshotInterval          time.Duration
 	raftCert, raftKey, raftCA string
-	encryptionKeys            string
+	encryptionKeys            string // the path of the key file
+
+	// Access by clients.
 	publicHost                string
 	restCert, restKey, restCA string
 	webCert, webKey           string
-	authTokens                string
+	authTokens                string // the path of the token file
 	authReads                 bool
 	allowUnauthenticated      bool
 	allowPlainHTTP            bool
 	allowFrom, trustFrom      []string
 	allowHosts, clientRoles   []string
-	logFormat, readyFile      string
-	pprof                     string
-	backends                  bool
+
+	// Monitoring and features.
+	logFormat, readyFile string
+	pprof                string // an address, or a boolean for the port of the web UI
+	backends             bool
 }
 
+// register declares the flags on c. A new flag also needs a place in groupServeFlags.
 func (f *serveFlags) register(c *cobra.Command) {
 	fl := c.Flags()
+	// Declare --help without a shorthand, because -h is --host, as in Spark.
 	fl.Bool("help", false, "show this text")
 	fl.StringVar(&f.configFile, "config", "", "file of flags, one NAME = VALUE per line; flags on the command line override it")
 	fl.StringVarP(&f.host, "host", "h", "127.0.0.1", "host to listen on and advertise")
@@ -68,37 +80,47 @@ func (f *serveFlags) register(c *cobra.Command) {
 
 	fl.StringVar(&f.nodeID, "node-id", "n1", "name of this node, which must never change")
 	fl.StringVar(&f.dataDir, "data-dir", "ha-dispatcher-data", "directory for this node's log and snapshots")
-	fl.StringVar(&f.raftAddr, "raft-addr", "", "host:port to listen on for the other nodes (default: this node's entry in --peers, otherwise HOST:PORT+100)")
+	fl.StringVar(&f.raftAddr, "raft-addr", "",
+		"host:port to listen on for the other nodes (default: this node's entry in --peers, otherwise HOST:PORT+100)")
 	fl.StringVar(&f.raftAdvertise, "raft-advertise", "", "address that the other nodes connect to, if it is not --raft-addr")
 	fl.StringVar(&f.peers, "peers", "", "all nodes of a new cluster, the same on each node: id=host:port[=restaddr],…; 'none' waits until the node is added to a cluster (default: a cluster with only this node)")
-	fl.StringVar(&f.logStore, "log-store", string(raftstore.WAL), "how to store the log: wal or bolt; you can change it when you restart the node")
+	fl.StringVar(&f.logStore, "log-store", string(raftstore.WAL),
+		"how to store the log: wal or bolt; you can change it when you restart the node")
 	fl.StringVar(&f.profile, "profile", "lan", "timeouts for detecting failed nodes: lan or wan; must be the same on all nodes")
 	fl.Uint64Var(&f.snapshotEntries, "snapshot-entries", 8192,
 		"write a snapshot after this many commands or 64 MiB of log; if not set, both grow with the state")
 	f.snapshotEntriesFlag = fl.Lookup("snapshot-entries")
-	fl.DurationVar(&f.snapshotInterval, "snapshot-interval", 30*time.Second, "how often to check whether a snapshot is due, at least 1s; it can take up to twice as long")
+	fl.DurationVar(&f.snapshotInterval, "snapshot-interval", 30*time.Second,
+		"how often to check whether a snapshot is due, at least 1s; it can take up to twice as long")
 	fl.StringVar(&f.raftCert, "raft-cert", "", "certificate that this node presents to the other nodes (PEM)")
 	fl.StringVar(&f.raftKey, "raft-key", "", "private key for --raft-cert")
 	fl.StringVar(&f.raftCA, "raft-ca", "", "CA of the other nodes' certificates (PEM)")
 	fl.StringVar(&f.encryptionKeys, nodeadmin.KeyFileFlag, "", "file of keys for the log, snapshots and backups, one per line; "+
 		"the first is used to encrypt, and all to decrypt")
 	f.backups.register(fl)
-	fl.StringVar(&f.publicHost, "public-host", "", "host name to advertise to others (default $SPARK_PUBLIC_DNS, otherwise --host, otherwise the host name)")
+	fl.StringVar(&f.publicHost, "public-host", "",
+		"host name to advertise to others (default $SPARK_PUBLIC_DNS, otherwise --host, otherwise the host name)")
 
 	fl.StringVar(&f.webCert, "webui-cert", "", "certificate of the web UI (PEM); enables HTTPS")
 	fl.StringVar(&f.webKey, "webui-key", "", "private key for --webui-cert")
 	fl.StringVar(&f.restCert, "rest-cert", "", "certificate of the REST port (PEM); enables HTTPS")
 	fl.StringVar(&f.restKey, "rest-key", "", "private key for --rest-cert")
 	fl.StringVar(&f.restCA, "rest-client-ca", "", "CA of the client certificates to accept")
-	fl.StringSliceVar(&f.clientRoles, "rest-client-role", nil, "role of a client certificate, as NAME=ROLE: read, submit or operate; '*' stands for all others (default *=operate)")
-	fl.StringVar(&f.authTokens, "auth-tokens", "", "file of tokens, one name:token per line; clients use them as bearer tokens or for basic authentication")
+	fl.StringSliceVar(&f.clientRoles, "rest-client-role", nil,
+		"role of a client certificate, as NAME=ROLE: read, submit or operate; '*' stands for all others (default *=operate)")
+	fl.StringVar(&f.authTokens, "auth-tokens", "",
+		"file of tokens, one name:token per line; clients use them as bearer tokens or for basic authentication")
 	fl.BoolVar(&f.authReads, "auth-reads", false, "also require authentication for reads, the web UI and metrics")
 	fl.BoolVar(&f.allowUnauthenticated, "allow-unauthenticated", false, "accept requests from other machines without authentication")
-	fl.BoolVar(&f.allowPlainHTTP, "allow-plain-http", false, "accept credentials from other machines over plain HTTP, where eavesdroppers can read them")
+	fl.BoolVar(&f.allowPlainHTTP, "allow-plain-http", false,
+		"accept credentials from other machines over plain HTTP, where eavesdroppers can read them")
 	fl.StringSliceVar(&f.allowFrom, "allow-from", nil, "only serve these networks (CIDR); health checks stay open")
-	fl.StringSliceVar(&f.trustFrom, "trust-from", nil, "networks (CIDR) from which spark-submit may submit drivers without credentials, because it cannot send any")
-	fl.IntVar(&f.sparkPort, "spark-port", -1, "separate port for spark-submit, which does not support HTTPS: plain HTTP, only for submissions from --trust-from; -1 disables it")
-	fl.StringSliceVar(&f.allowHosts, "allow-host", nil, "additional host names that clients may use for this node, such as that of a load balancer")
+	fl.StringSliceVar(&f.trustFrom, "trust-from", nil,
+		"networks (CIDR) from which spark-submit may submit drivers without credentials, because it cannot send any")
+	fl.IntVar(&f.sparkPort, "spark-port", -1,
+		"separate port for spark-submit, which does not support HTTPS: plain HTTP, only for submissions from --trust-from; -1 disables it")
+	fl.StringSliceVar(&f.allowHosts, "allow-host", nil,
+		"additional host names that clients may use for this node, such as that of a load balancer")
 	fl.StringVar(&f.logFormat, "log-format", "text", "log format: text or json")
 	fl.BoolVar(&f.backends, "backends", true,
 		"run executors for applications in client or cluster mode (/v1/apps); must be the same on all nodes")
@@ -106,12 +128,14 @@ func (f *serveFlags) register(c *cobra.Command) {
 	fl.StringVar(&f.readyFile, "ready-file", "", "when the node is up, write its addresses to this file (JSON)")
 }
 
+// Help texts of the flags that 'serve' shares with 'shuffle-service'.
 const (
 	propertiesUsage = "file of spark.* properties (default $SPARK_CONF_DIR or $SPARK_HOME/conf, spark-defaults.conf)"
 	confUsage       = "property KEY=VALUE; overrides the properties file"
 )
 
-// groupServeFlags groups the flags of serve, starting with those of Spark's MesosClusterDispatcher.
+// groupServeFlags arranges the flags of 'serve' into groups in its help, starting with those of Spark's
+// MesosClusterDispatcher.
 func groupServeFlags(c *cobra.Command) {
 	cli.GroupFlags(c, "Options of Spark's dispatcher",
 		"host", "port", "webui-port", "name", "master", "zk", "properties-file", "conf", "verbose", "help")
@@ -126,10 +150,10 @@ func groupServeFlags(c *cobra.Command) {
 	cli.GroupFlags(c, "Monitoring", "log-format", "pprof", "ready-file")
 }
 
-// backupFlags are the flags of serve for automatic backups.
+// backupFlags holds the flags of 'serve' for automatic backups. Package backup declares most of them.
 type backupFlags struct {
 	backup.Options
-	flags *pflag.FlagSet
+	flags *pflag.FlagSet // tells which options were set explicitly
 }
 
 func (f *backupFlags) register(fl *pflag.FlagSet) {
@@ -138,7 +162,7 @@ func (f *backupFlags) register(fl *pflag.FlagSet) {
 	fl.BoolVar(&f.WithFiles, "backup-with-files", false, "include the uploaded files in each backup")
 }
 
-// apply sets cfg.Backup.
+// apply validates the flags and sets cfg.Backup. cfg.DataDir must be set.
 func (f *backupFlags) apply(cfg *node.Config) (err error) {
 	if cfg.Backup, err = f.Resolve(cfg.DataDir, f.flags.Changed); err != nil {
 		return cli.WithExitCode(cli.ExitUsage, err)

@@ -17,6 +17,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/shuffle"
 )
 
+// shuffleFlags holds the flags of 'shuffle-service'.
 type shuffleFlags struct {
 	host, dataDir, logFormat, readyFile string
 	port, webuiPort                     int
@@ -24,6 +25,7 @@ type shuffleFlags struct {
 	conf                                cli.PropertyFlags
 }
 
+// newShuffleService returns the 'shuffle-service' command, which runs the server of package shuffle on an agent's host.
 func newShuffleService() *cobra.Command {
 	var f shuffleFlags
 	c := &cobra.Command{
@@ -57,9 +59,12 @@ func (f *shuffleFlags) register(c *cobra.Command) {
 	fl.StringVar(&f.logFormat, "log-format", "text", "log format: text or json")
 	fl.StringVar(&f.readyFile, "ready-file", "", "when the service is up, write its addresses to this file (JSON)")
 	fl.BoolVar(&f.verbose, "verbose", false, "enable verbose logging")
-	fl.BoolVar(&f.allowUnauthenticated, "allow-unauthenticated", false, "do not warn that other machines can connect without spark.authenticate")
+	fl.BoolVar(&f.allowUnauthenticated, "allow-unauthenticated", false,
+		"do not warn that other machines can connect without spark.authenticate")
 }
 
+// config returns the service's configuration, from the Spark properties and the flags of c. It logs a warning if the
+// service would be open to other machines.
 func (f *shuffleFlags) config(c *cobra.Command) (shuffle.Config, error) {
 	props, _, err := f.conf.Load()
 	if err != nil {
@@ -69,6 +74,7 @@ func (f *shuffleFlags) config(c *cobra.Command) (shuffle.Config, error) {
 	if err != nil {
 		return cfg, cli.WithExitCode(cli.ExitUsage, err)
 	}
+	// An explicit --port overrides spark.shuffle.service.port, which overrides the flag's default.
 	port := strconv.Itoa(f.port)
 	if _, configured, err := net.SplitHostPort(cfg.Addr); err == nil && !c.Flags().Changed("port") {
 		port = configured
@@ -85,18 +91,20 @@ func (f *shuffleFlags) config(c *cobra.Command) (shuffle.Config, error) {
 	if f.logFormat == "json" {
 		cfg.Log = slog.New(slog.NewJSONHandler(os.Stderr, opts))
 	}
-	if f.open(cfg) {
+	if f.isExposed(cfg) {
 		cfg.Log.Warn("anyone who reaches this host can read shuffle files and have them deleted: set spark.authenticate=true, " +
 			"or confirm with --allow-unauthenticated that this is intended")
 	}
 	return cfg, nil
 }
 
-// open reports whether other machines can connect without a secret, and --allow-unauthenticated is not set.
-func (f *shuffleFlags) open(cfg shuffle.Config) bool {
+// isExposed reports whether other machines can connect without a secret, and the user has not accepted that with
+// --allow-unauthenticated.
+func (f *shuffleFlags) isExposed(cfg shuffle.Config) bool {
 	return cfg.Auth == nil && !rest.IsLoopback(f.host) && !f.allowUnauthenticated
 }
 
+// run starts the service, announces its addresses, and serves until the context of c is done.
 func (f *shuffleFlags) run(c *cobra.Command) error {
 	cfg, err := f.config(c)
 	if err != nil {

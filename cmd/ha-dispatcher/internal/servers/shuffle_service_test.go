@@ -22,8 +22,8 @@ func TestTheShuffleServiceWarnsIfItIsOpenToOtherMachines(t *testing.T) {
 		c := new(cobra.Command)
 		f.register(c)
 		assert.NoError(t, c.ParseFlags(strings.Fields(args)))
-		if cfg, err := f.config(c); err != nil || f.open(cfg) != warns {
-			t.Errorf("%q: got %v, warning %v, want no error, warning %v", args, err, f.open(cfg), warns)
+		if cfg, err := f.config(c); err != nil || f.isExposed(cfg) != warns {
+			t.Errorf("%q: got %v, warning %v, want no error, warning %v", args, err, f.isExposed(cfg), warns)
 		}
 	}
 }

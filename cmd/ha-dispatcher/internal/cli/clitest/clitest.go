@@ -1,4 +1,5 @@
-// Package clitest runs commands in a test, and provides the files and servers that several groups of commands are tested with.
+// Package clitest runs commands inside a test. It also provides the files and the fake server that the tests of
+// several groups of commands share.
 package clitest
 
 import (
@@ -22,7 +23,7 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-// NewRoot returns a program that has only these commands.
+// NewRoot returns a root command with the program's conventions, but with only the given commands.
 func NewRoot(commands []*cobra.Command) *cobra.Command {
 	root := &cobra.Command{Use: "ha-dispatcher"}
 	root.AddCommand(commands...)
@@ -30,16 +31,19 @@ func NewRoot(commands []*cobra.Command) *cobra.Command {
 	return root
 }
 
-// Capture runs a command line in this process. output is its stdout, followed by its stderr.
+// Capture runs a command line in this process, and returns its exit code. output is its standard output, followed by
+// what it wrote to the command's error writer; direct writes to os.Stderr are not captured. Capture replaces os.Stdout,
+// so tests that use it must not run in parallel.
 func Capture(t *testing.T, newRoot func() *cobra.Command, args ...string) (code int, output string) {
 	t.Helper()
 	r, w, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
 	}
-	was := os.Stdout
+	stdout := os.Stdout
 	os.Stdout = w
-	defer func() { os.Stdout = was }()
+	defer func() { os.Stdout = stdout }()
+	// Drain the pipe while the command runs, so that the command cannot block on a full pipe.
 	read := make(chan string, 1)
 	go func() {
 		raw, _ := io.ReadAll(r)
@@ -53,7 +57,7 @@ func Capture(t *testing.T, newRoot func() *cobra.Command, args ...string) (code 
 	return code, output + stderr.String()
 }
 
-// File writes a temporary file, and returns its path.
+// File writes text to a file with the given name in a new temporary directory, and returns its path.
 func File(t *testing.T, name, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), name)
@@ -63,13 +67,14 @@ func File(t *testing.T, name, text string) string {
 	return path
 }
 
-// Editors save a text in different ways.
+// Editors has functions that convert a text with Unix line endings to the forms in which various editors and shells
+// save it. Tests use them to check that configuration files are accepted in each form.
 var Editors = map[string]func(text string) string{
 	"LF":           func(text string) string { return text },
 	"CR":           func(text string) string { return strings.ReplaceAll(text, "\n", "\r") },
 	"BOM and CRLF": func(text string) string { return "\ufeff" + strings.ReplaceAll(text, "\n", "\r\n") },
 	"no line end":  func(text string) string { return strings.TrimSuffix(text, "\n") },
-	"PowerShell": func(text string) string {
+	"PowerShell": func(text string) string { // UTF-16LE, with a byte order mark and CRLF
 		var out []byte
 		for _, unit := range utf16.Encode([]rune("\ufeff" + strings.ReplaceAll(text, "\n", "\r\n"))) {
 			out = binary.LittleEndian.AppendUint16(out, unit)
@@ -81,7 +86,9 @@ var Editors = map[string]func(text string) string{
 // propertiesByName has the properties that FewDrivers gives to drivers with these names.
 var propertiesByName = map[string]map[string]string{"job that expires": {sparkconf.KeepFor.Name: "1h"}}
 
-// FewDrivers starts a server that serves these drivers as a node does, and returns its URL.
+// FewDrivers starts a fake node that has the given drivers, and returns its URL. It can list, get, kill and resubmit
+// them, and print their logs. The drivers never change, and lists honor only the filters for cause and text. The server
+// stops when the test ends.
 func FewDrivers(t *testing.T, drivers ...api.Summary) string {
 	t.Helper()
 	mux := http.NewServeMux()
@@ -111,6 +118,7 @@ func FewDrivers(t *testing.T, drivers ...api.Summary) string {
 		_ = json.NewEncoder(w).Encode(api.SubmissionResponse{SubmissionID: r.PathValue("id"), Success: true, Message: "Killing driver"})
 	})
 	mux.HandleFunc("POST /v1/drivers/{id}/resubmit", func(w http.ResponseWriter, r *http.Request) {
+		// The new ID reveals the original, and the first character of the idempotency key.
 		_ = json.NewEncoder(w).Encode(api.Resubmission{ID: "again-" + r.PathValue("id") + r.Header.Get("Idempotency-Key")[:1]})
 	})
 	mux.HandleFunc("GET /v1/drivers/{id}/logs", func(w http.ResponseWriter, r *http.Request) {

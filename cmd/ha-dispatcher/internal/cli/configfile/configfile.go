@@ -1,4 +1,7 @@
 // Package configfile sets a command's flags from a file, such as that of 'serve --config' or a client's context.
+//
+// Each line of a file is KEY = VALUE, where KEY is the name of a flag. A value may be in single or double quotes, and
+// a line that starts with # is a comment. Only the key of a flag that takes a list may appear more than once.
 package configfile
 
 import (
@@ -16,17 +19,18 @@ import (
 	"github.com/ha-dispatcher/ha-dispatcher/internal/sparkconf"
 )
 
-// File is a file of settings for a command. Each line is KEY = VALUE, where KEY
-// is the name of a flag. A line that starts with # is a comment.
+// File records where a file has set each flag, so that Annotate can point later errors to the right line.
 type File struct {
 	path  string
 	lines map[string]int // the line on which each key first appears
-	paths map[string]int // the line on which each path first appears
+	paths map[string]int // the line on which each value that is an absolute path first appears
 }
 
-// Apply sets the flags that are in a file but not on the command line. Lists of properties are merged,
-// with the command line's last so that they take precedence. The valid keys are the flags of known, which
-// must be a fresh command that is used for nothing else. The error lists every problem in the file.
+// Apply sets the flags that are in the file at path, but not on the command line. For repeatable flags such as --conf,
+// it merges the values, with the command line's last so that they take precedence.
+//
+// The valid keys are the flags of known. Apply tries each value on known before it changes flags, so known must be a
+// fresh command that is used for nothing else. The error lists every problem in the file.
 func Apply(path string, flags *pflag.FlagSet, known *cobra.Command) (*File, error) {
 	raw, err := textfile.ReadRaw(path)
 	if err != nil {
@@ -40,7 +44,7 @@ func Apply(path string, flags *pflag.FlagSet, known *cobra.Command) (*File, erro
 	values := make(map[string][]string)
 	var keys []string // in the order of the file
 	var problems []error
-	refuse := func(line int, format string, args ...any) {
+	reject := func(line int, format string, args ...any) {
 		problems = append(problems, fmt.Errorf("%s:%d: "+format, append([]any{path, line}, args...)...))
 	}
 	for _, line := range lines {
@@ -48,18 +52,18 @@ func Apply(path string, flags *pflag.FlagSet, known *cobra.Command) (*File, erro
 		flag := known.Flags().Lookup(key)
 		switch {
 		case err != nil:
-			refuse(line.Number, "%w", err)
+			reject(line.Number, "%w", err)
 		case flag == nil || notInFile[key]:
-			refuse(line.Number, "unknown key %q%s", key, suggestion(key, known))
+			reject(line.Number, "unknown key %q%s", key, suggestion(key, known))
 		case f.lines[key] > 0 && !isList(flag):
-			refuse(line.Number, "%s is already set in line %d", key, f.lines[key])
+			reject(line.Number, "%s is already set in line %d", key, f.lines[key])
 		case f.lines[key] == 0:
 			f.lines[key] = line.Number
 			keys = append(keys, key)
 			fallthrough
 		default:
 			if err := flag.Value.Set(value); err != nil {
-				refuse(line.Number, "%s = %s: %s", key, value, ExplainValueError(err))
+				reject(line.Number, "%s = %s: %s", key, value, ExplainValueError(err))
 			}
 			values[key] = append(values[key], value)
 			if _, found := f.paths[value]; !found && filepath.IsAbs(value) {
@@ -81,6 +85,8 @@ func Apply(path string, flags *pflag.FlagSet, known *cobra.Command) (*File, erro
 // notInFile lists the flags that only make sense on the command line.
 var notInFile = map[string]bool{"help": true, "config": true}
 
+// setFlag gives a flag the values from the file. If the command line has set the flag, it keeps its value, except that
+// a string array gets the file's values in front of its own.
 func setFlag(flags *pflag.FlagSet, key string, values []string) error {
 	flag := flags.Lookup(key)
 	if flag == nil { // a context also has defaults for flags that only some commands have
@@ -107,14 +113,16 @@ func isList(f *pflag.Flag) bool {
 	return list
 }
 
+// parseSetting splits a line into its key and its unquoted value. Its errors never quote the value, which may be
+// secret.
 func parseSetting(text string) (key, value string, err error) {
 	key, value, found := strings.Cut(text, "=")
 	key, value = strings.TrimSpace(key), strings.TrimSpace(value)
 	if !found || key == "" {
-		return "", "", errors.New("must be KEY = VALUE") // omit the line, which may contain a secret
+		return "", "", errors.New("must be KEY = VALUE")
 	}
 	if value != "" && strings.Contains(`"'`, value[:1]) {
-		plain, ok := unquoted(value)
+		plain, ok := unquote(value)
 		if !ok {
 			return "", "", fmt.Errorf("the value of %s must end with its closing quote", key)
 		}
@@ -123,17 +131,18 @@ func parseSetting(text string) (key, value string, err error) {
 	if strings.Contains(value, " #") {
 		return "", "", fmt.Errorf(`the value of %s contains " #": put a comment on a line of its own, or the value in quotes`, key)
 	}
-	if property, text, found := strings.Cut(value, "="); found && key == "conf" { // as a shell reads --conf KEY="VALUE"
-		if plain, ok := unquoted(text); ok {
+	// Remove the quotes in conf = KEY="VALUE", as a shell does for --conf KEY="VALUE".
+	if property, text, found := strings.Cut(value, "="); found && key == "conf" {
+		if plain, ok := unquote(text); ok {
 			value = property + "=" + plain
 		}
 	}
 	return key, value, nil
 }
 
-// unquoted removes the quotes around a text; ok is false if there are none. Inside double quotes, a
-// backslash escapes the next character.
-func unquoted(text string) (plain string, ok bool) {
+// unquote removes the single or double quotes around text, and reports whether it was properly quoted. Inside double
+// quotes, a backslash starts an escape sequence as in Go.
+func unquote(text string) (plain string, ok bool) {
 	if inner, single := strings.CutPrefix(text, "'"); single {
 		plain, ok = strings.CutSuffix(inner, "'")
 		return plain, ok && !strings.Contains(plain, "'")
@@ -145,9 +154,11 @@ func unquoted(text string) (plain string, ok bool) {
 	return plain, err == nil
 }
 
+// flagName matches a flag in an error message, and captures its name.
 var flagName = regexp.MustCompile(`--([a-z-]+)`)
 
-// Annotate prefixes each line of a message with the place in the file that sets the flag or path it mentions.
+// Annotate prefixes each line of an error message with the position in the file of the flag or path that the line
+// mentions. Other lines stay unchanged.
 func (f *File) Annotate(message string) string {
 	lines := strings.Split(message, "\n")
 	for i, text := range lines {
@@ -158,6 +169,8 @@ func (f *File) Annotate(message string) string {
 	return strings.Join(lines, "\n")
 }
 
+// lineOf returns the number of the line that sets the first flag that text mentions, or else of the first line with a
+// path that text mentions. It returns 0 if there is none.
 func (f *File) lineOf(text string) (line int) {
 	if m := flagName.FindStringSubmatch(text); m != nil && f.lines[m[1]] > 0 {
 		return f.lines[m[1]]
@@ -170,6 +183,7 @@ func (f *File) lineOf(text string) (line int) {
 	return line
 }
 
+// suggestion returns advice to append to the error about an unknown key.
 func suggestion(key string, known *cobra.Command) string {
 	near := NearestFlag(key, known)
 	if near == "" && strings.HasPrefix(key, "spark.") && known.Flags().Lookup("conf") != nil {
@@ -181,7 +195,8 @@ func suggestion(key string, known *cobra.Command) string {
 	return fmt.Sprintf("; did you mean %q?", near)
 }
 
-// NearestFlag returns the name of the flag that was most likely meant, or "".
+// NearestFlag returns the name of the flag of c that was most likely meant by the misspelled name, or "" if none is
+// close.
 func NearestFlag(name string, c *cobra.Command) string {
 	return sparkconf.Nearest(strings.TrimLeft(name, "-"), func(yield func(string) bool) {
 		more := true
@@ -189,15 +204,16 @@ func NearestFlag(name string, c *cobra.Command) string {
 	})
 }
 
-// ExplainValueError rewrites strconv's errors, which name a Go function, to say what the flag accepts.
+// ExplainValueError returns the message of err, an error from setting a flag. It replaces strconv's syntax errors,
+// which name a Go function, with a statement of what the flag accepts.
 func ExplainValueError(err error) string {
-	var wrong *strconv.NumError
-	if !errors.As(err, &wrong) || errors.Is(err, strconv.ErrRange) {
+	var numErr *strconv.NumError
+	if !errors.As(err, &numErr) || errors.Is(err, strconv.ErrRange) {
 		return err.Error()
 	}
 	want := "must be a number"
-	if wrong.Func == "ParseBool" {
+	if numErr.Func == "ParseBool" {
 		want = "must be true or false"
 	}
-	return strings.Replace(err.Error(), wrong.Error(), want, 1)
+	return strings.Replace(err.Error(), numErr.Error(), want, 1)
 }

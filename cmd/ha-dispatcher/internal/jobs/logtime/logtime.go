@@ -1,7 +1,11 @@
 // Package logtime filters a task's output by the timestamps of its lines.
 //
-// Most log formats omit the time zone. The last timestamp cannot be later than the last write, which gives the
-// westernmost possible zone. In that zone, lines are as recent as they can be, so an error only keeps too many.
+// Most log formats omit the time zone, so it has to be inferred. That takes two passes: the caller first writes the
+// end of the output to a [Sample], and then the output itself to a [Filter].
+//
+// The last timestamp cannot be later than the last write, which gives the westernmost possible zone. The first cannot
+// be earlier than the launch, which gives the easternmost. The filter assumes the westernmost zone, in which each line
+// is as recent as it can be. So a wrong guess keeps too many lines, but drops none that were asked for.
 package logtime
 
 import (
@@ -13,24 +17,31 @@ import (
 )
 
 const (
+	// Offsets from UTC are multiples of zoneStep, between westernmost and easternmost.
 	zoneStep    = 15 * time.Minute
 	westernmost = -12 * time.Hour
 	easternmost = 14 * time.Hour
-	tolerance   = 5 * time.Minute // for clocks that differ, and for buffered output
+
+	// clockTolerance allows for clocks that differ, and for output that was buffered.
+	clockTolerance = 5 * time.Minute
 )
 
-// Sample is a writer that learns from the end of an output how to filter it.
+// Sample is an io.Writer that receives the end of a task's output, and records what a Filter needs to know about it:
+// the last timestamp, and how much output follows that. The caller sets the exported fields before writing.
 type Sample struct {
-	Launched time.Time // nothing was written before
-	Written  time.Time // nothing was written after
-	Exact    bool      // Written is the time of the last write
+	Launched time.Time // no output was written before this time
+	Written  time.Time // no output was written after this time
+	Exact    bool      // Written is the time of the last write, not just an upper bound
 
-	partial []byte
-	last    stamp
-	// Bytes from the first line with the last timestamp: to the end of the last such line, and of all lines.
+	partial []byte    // the current line, until its newline arrives
+	last    timestamp // the timestamp of the last line that has one
+
+	// stamped and total count bytes from the start of the first line with the timestamp last. stamped counts to
+	// the end of the last such line, and total to the end of the sample.
 	stamped, total int
 }
 
+// Write implements io.Writer. It never fails.
 func (s *Sample) Write(p []byte) (int, error) {
 	for part := range bytes.Lines(p) {
 		if s.partial = append(s.partial, part...); part[len(part)-1] == '\n' {
@@ -40,11 +51,12 @@ func (s *Sample) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
+// endLine accounts for the line in s.partial, and starts a new line.
 func (s *Sample) endLine() {
 	s.total += len(s.partial)
-	if at, found := parse(s.partial, s.Written); found {
-		if at != s.last {
-			s.last, s.total = at, len(s.partial)
+	if ts, found := parseTimestamp(s.partial, s.Written); found {
+		if ts != s.last {
+			s.last, s.total = ts, len(s.partial)
 		}
 		s.stamped = s.total
 	}
@@ -57,25 +69,29 @@ func (s *Sample) End() bool {
 	return s.stamped > 0
 }
 
-// Filter drops the lines before a given time. Lines without a timestamp, such as those of a stack trace,
-// belong to the preceding line, unless they end the output and may be recent.
+// Filter is an io.Writer that drops the lines before a given time. Once one line is recent enough, all later lines pass
+// through.
+//
+// A line without a timestamp, such as one of a stack trace, belongs to the preceding line. The exception is lines after
+// the last timestamp, which are kept if the last write is recent enough.
 type Filter struct {
 	w      io.Writer
 	since  time.Time
 	sample *Sample
 	warn   func(string)
 
-	passThrough bool // everything is written from now on
-	partial     []byte
-	dropped     bool
-	zones       map[int]zoneRange // by format
-	seen        int               // bytes, counted like Sample.total
+	passThrough bool              // the first recent line has been found, or the output has no timestamps
+	partial     []byte            // the current line, until its newline arrives
+	dropped     bool              // at least one line has been dropped
+	zones       map[int]zoneRange // by index in formats
+	seen        int               // bytes since the first line with the sample's last timestamp, like Sample.total
 }
 
-// zoneRange holds the possible offsets from UTC.
+// zoneRange is the range of offsets from UTC that the timestamps of one format may have.
 type zoneRange struct{ west, east time.Duration }
 
-// NewFilter returns a filter for the output whose end is in the sample. It calls warn if the result is not exact.
+// NewFilter returns a filter that writes the lines from the time since on to w. sample must have received the end of
+// the same output. The filter calls warn whenever it has to guess.
 func NewFilter(w io.Writer, since time.Time, sample *Sample, warn func(string)) *Filter {
 	f := &Filter{w: w, since: since, sample: sample, warn: warn, passThrough: !sample.End(), zones: map[int]zoneRange{}}
 	if f.passThrough && sample.total > 0 {
@@ -84,6 +100,7 @@ func NewFilter(w io.Writer, since time.Time, sample *Sample, warn func(string)) 
 	return f
 }
 
+// Write implements io.Writer. Until it has found the first recent line, it holds back an incomplete line.
 func (f *Filter) Write(p []byte) (int, error) {
 	n := 0
 	for part := range bytes.Lines(p) {
@@ -101,13 +118,16 @@ func (f *Filter) Write(p []byte) (int, error) {
 	return n, nil
 }
 
-// Flush ends the current line. Call it at the end of the output.
+// Flush ends the current line, and writes or drops it. Call it at the end of the output, whose last line may lack a
+// newline.
 func (f *Filter) Flush() error {
 	line := f.partial
-	if f.partial = f.partial[:0]; len(line) == 0 {
+	f.partial = f.partial[:0]
+	if len(line) == 0 {
 		return nil
 	}
-	if f.passThrough = f.recent(line); !f.passThrough {
+	f.passThrough = f.startsOutput(line)
+	if !f.passThrough {
 		f.dropped = true
 		return nil
 	}
@@ -115,28 +135,29 @@ func (f *Filter) Flush() error {
 	return err
 }
 
-// recent reports whether the output should start with this line.
-func (f *Filter) recent(line []byte) bool {
+// startsOutput reports whether line is the first one to print. It must be called for each line in order, because it
+// advances f.seen.
+func (f *Filter) startsOutput(line []byte) bool {
 	s := f.sample
-	at, found := parse(line, s.Written)
-	if f.seen > 0 || found && at == s.last {
+	ts, found := parseTimestamp(line, s.Written)
+	if f.seen > 0 || (found && ts == s.last) {
 		f.seen += len(line)
 	}
 	switch {
-	case f.seen > s.total: // written after the sample was taken
+	case f.seen > s.total: // the line was written after the sample was taken
 		return true
-	case f.seen > s.stamped && !s.Written.Before(f.since):
+	case f.seen > s.stamped && !s.Written.Before(f.since): // the line follows the last timestamp
 		f.warn("the last lines have no timestamps, so some of them may be older than --since")
 		return true
 	case !found:
 		return false
 	}
 	first := len(f.zones) == 0
-	zone := f.zoneOf(at)
-	if at.in(zone.west).Before(f.since) {
+	zone := f.zoneOf(ts)
+	if ts.in(zone.west).Before(f.since) {
 		return false
 	}
-	if at.in(zone.east).Before(f.since) {
+	if ts.in(zone.east).Before(f.since) {
 		f.warn("the time zone of the timestamps is uncertain, so some lines may be older than --since")
 	}
 	if first && f.dropped {
@@ -145,49 +166,55 @@ func (f *Filter) recent(line []byte) bool {
 	return true
 }
 
-// zoneOf returns the possible zones of a format, which it determines from the format's first timestamp.
-func (f *Filter) zoneOf(at stamp) zoneRange {
-	if zone, known := f.zones[at.format]; known {
+// zoneOf returns the possible zones of the format of ts. It determines them from the first timestamp in that format,
+// and caches the result.
+func (f *Filter) zoneOf(ts timestamp) zoneRange {
+	if zone, known := f.zones[ts.format]; known {
 		return zone
 	}
 	s := f.sample
 	zone := zoneRange{
-		west: -roundDown(s.Written.Add(tolerance).Sub(s.last.clock)),
-		east: roundDown(at.clock.Add(tolerance).Sub(s.Launched)),
+		west: -roundDown(s.Written.Add(clockTolerance).Sub(s.last.clock)),
+		east: roundDown(ts.clock.Add(clockTolerance).Sub(s.Launched)),
 	}
 	if zone.west < westernmost || zone.west > easternmost {
 		zone.west = westernmost
 	}
 	switch {
-	case at.format != s.last.format && zone.east >= westernmost: // Mesos and a container may be in different zones
+	case ts.format != s.last.format && zone.east >= westernmost:
+		// The western bound comes from another format, which may use another zone, as Mesos and a container can.
 		zone.west = min(zone.west, zone.east)
 	case s.Exact && s.stamped == s.total:
+		// The last line has a timestamp and its time of writing is known, which determines the zone.
 		zone.east = zone.west
 	}
-	f.zones[at.format] = zone
+	f.zones[ts.format] = zone
 	return zone
 }
 
+// roundDown rounds d down to a multiple of zoneStep. Unlike Duration.Truncate, it rounds negative values down too.
 func roundDown(d time.Duration) time.Duration { return d - (d%zoneStep+zoneStep)%zoneStep }
 
-// stamp is the timestamp of a line.
-type stamp struct {
-	format int       // index in formats
-	clock  time.Time // as written, read as UTC
-	zoned  bool      // the line states its offset from UTC
-	offset time.Duration
+// timestamp is the time at the start of a log line.
+type timestamp struct {
+	format int           // index in formats
+	clock  time.Time     // the date and time as written, interpreted as UTC
+	zoned  bool          // the line states its offset from UTC
+	offset time.Duration // valid only if zoned
 }
 
-// in returns the time, assuming the given offset from UTC unless the line has its own.
-func (s stamp) in(offset time.Duration) time.Time {
+// in returns the instant that s stands for in a zone with the given offset from UTC. If the line states its own offset,
+// that one is used instead.
+func (s timestamp) in(offset time.Duration) time.Time {
 	if s.zoned {
 		offset = s.offset
 	}
 	return s.clock.Add(-offset)
 }
 
-// formats are the timestamp formats that start a log line: Spark's, Python's (and most others'), and Mesos'.
-// The groups are the date, the time and the zone.
+// formats lists the timestamp formats that can start a log line: Spark's, ISO 8601 as Python and most others write it,
+// and Mesos'. The groups of each pattern are the date, the time and the zone, and date is the layout of the first
+// group.
 var formats = []struct {
 	pattern *regexp.Regexp
 	date    string
@@ -197,16 +224,18 @@ var formats = []struct {
 	{regexp.MustCompile(`^[IWEF](\d{4}) (\d\d:\d\d:\d\d)()`), "0102"},
 }
 
-// parse returns the timestamp of a line that was written no later than the given time.
-func parse(line []byte, written time.Time) (stamp, bool) {
+// parseTimestamp returns the timestamp at the start of line, and whether there is one. written is an upper bound on the
+// time of the line, and supplies the year if the format has none.
+func parseTimestamp(line []byte, written time.Time) (timestamp, bool) {
 	for i, f := range formats {
 		m := f.pattern.FindSubmatch(line)
 		if m == nil {
 			continue
 		}
 		clock, err := time.Parse(f.date+" "+time.TimeOnly, string(m[1])+" "+string(m[2]))
-		s := stamp{format: i, clock: clock}
-		if clock.Year() == 0 { // the format has no year
+		s := timestamp{format: i, clock: clock}
+		// Pick the latest year that does not put the line after written. The extra day allows for the unknown zone.
+		if clock.Year() == 0 {
 			limit := written.UTC().AddDate(0, 0, 1)
 			if s.clock = clock.AddDate(limit.Year(), 0, 0); s.clock.After(limit) {
 				s.clock = clock.AddDate(limit.Year()-1, 0, 0)
@@ -218,5 +247,5 @@ func parse(line []byte, written time.Time) (stamp, bool) {
 		}
 		return s, err == nil
 	}
-	return stamp{}, false
+	return timestamp{}, false
 }

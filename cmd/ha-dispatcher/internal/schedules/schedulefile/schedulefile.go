@@ -26,65 +26,73 @@ import (
 // Schedule is a named schedule in a file.
 type Schedule struct {
 	Name     string
-	Position string // PATH:LINE:COLUMN, if it was parsed
+	Position string // PATH:LINE:COLUMN, for error messages; set by Parse
 	api.NewSchedule
 }
 
-// Parse reads a file. Its errors have a position, and never quote a value, which may be secret.
+// Parse parses data, the content of the file at path. It rejects unknown keys and duplicate names, and reports all
+// invalid schedules together. Its errors give a position in the file, and never quote the value of a setting, which may
+// be secret.
 func Parse(path string, data []byte) ([]Schedule, error) {
 	data = textfile.Normalize(data)
 	line, counted := 1, 0
-	position := func(offset int64) string { // offsets must not decrease
+	// position formats a byte offset as PATH:LINE:COLUMN, after skipping to the next token. It counts lines
+	// incrementally, so the offsets must not decrease from one call to the next.
+	position := func(offset int64) string {
 		at := min(int(offset), len(data))
 		at = len(data) - len(bytes.TrimLeft(data[at:], " \t\r\n,"))
 		line, counted = line+bytes.Count(data[counted:at], []byte("\n")), at
 		return fmt.Sprintf("%s:%d:%d", path, line, 1+utf8.RuneCount(data[bytes.LastIndexByte(data[:at], '\n')+1:at]))
 	}
+	// The two custom unmarshalers only observe: one records where each entry starts, and one rejects null for a string.
+	// Returning errors.ErrUnsupported makes the decoder go on with its default behavior.
 	var offsets []int64
 	var file document
 	err := json.Unmarshal(data, &file, json.RejectUnknownMembers(true), json.WithUnmarshalers(json.JoinUnmarshalers(
 		json.UnmarshalFromFunc(func(d *jsontext.Decoder, _ *entry) error {
 			offsets = append(offsets, d.InputOffset())
-			return errors.ErrUnsupported // continues with the default
+			return errors.ErrUnsupported
 		}),
 		json.UnmarshalFromFunc(func(d *jsontext.Decoder, _ *string) error {
-			if d.PeekKind() == jsontext.KindNull { // the default would be an empty text
+			if d.PeekKind() == jsontext.KindNull { // by default, null would become an empty string
 				return errors.New("null")
 			}
 			return errors.ErrUnsupported
 		}),
 	)))
 	if err != nil {
-		offset, why := explainJSON(err)
-		return nil, fmt.Errorf("%s: %s", position(offset), why)
+		offset, reason := describeJSONError(err)
+		return nil, fmt.Errorf("%s: %s", position(offset), reason)
 	}
 	if file.Schedules == nil {
 		return nil, fmt.Errorf(`%s: "schedules" is missing; 'ha-dispatcher schedule export' shows the format`, path)
 	}
 	var out []Schedule
 	var problems []error
-	first := map[string]string{}
+	definedAt := map[string]string{} // the position of each name
 	for i, e := range file.Schedules {
 		s := Schedule{Name: e.Name, Position: position(offsets[i])}
 		if s.NewSchedule, err = e.schedule(); err != nil {
 			problems = append(problems, fmt.Errorf("%s: %w", s.Position, err))
-		} else if at, repeated := first[e.Name]; repeated {
-			problems = append(problems, fmt.Errorf("%s: the schedule %q is already defined at %s", s.Position, wording.Truncate(e.Name), at))
+		} else if at, repeated := definedAt[e.Name]; repeated {
+			problems = append(problems, fmt.Errorf("%s: the schedule %q is already defined at %s",
+				s.Position, wording.Truncate(e.Name), at))
 		} else {
-			first[e.Name] = s.Position
+			definedAt[e.Name] = s.Position
 		}
 		out = append(out, s)
 	}
 	return out, errors.Join(problems...)
 }
 
-// explainJSON returns where a file is wrong, and why.
-func explainJSON(err error) (offset int64, why string) {
+// describeJSONError returns the byte offset of a decoding error, and a description for the user. The description
+// mentions only keys, because a value may be secret.
+func describeJSONError(err error) (offset int64, reason string) {
 	key := func(p jsontext.Pointer) string {
 		return wording.Truncate(redact.Text(redact.DefaultPattern, p.LastToken()))
 	}
 	var syntax *jsontext.SyntacticError
-	var meaning *json.SemanticError
+	var semantic *json.SemanticError
 	switch {
 	case errors.As(err, &syntax) && errors.Is(err, jsontext.ErrDuplicateName):
 		return syntax.ByteOffset, fmt.Sprintf("duplicate key %q", key(syntax.JSONPointer))
@@ -92,20 +100,25 @@ func explainJSON(err error) (offset int64, why string) {
 		return syntax.ByteOffset, "the file is empty or incomplete"
 	case syntax != nil:
 		return syntax.ByteOffset, "this is not valid JSON in UTF-8; look for a missing or extra comma, quote or bracket, or a comment"
-	case errors.As(err, &meaning) && errors.Is(err, json.ErrUnknownName):
-		return meaning.ByteOffset, fmt.Sprintf("unknown key %q; 'ha-dispatcher schedule apply --help' lists the keys", key(meaning.JSONPointer))
-	case meaning != nil && meaning.GoType != nil && meaning.JSONPointer != "":
-		kinds := map[reflect.Kind]string{reflect.String: "a string in double quotes", reflect.Int: "a whole number", reflect.Slice: "a list"}
-		wanted := meaning.GoType
+	case errors.As(err, &semantic) && errors.Is(err, json.ErrUnknownName):
+		return semantic.ByteOffset, fmt.Sprintf("unknown key %q; 'ha-dispatcher schedule apply --help' lists the keys",
+			key(semantic.JSONPointer))
+	case semantic != nil && semantic.GoType != nil && semantic.JSONPointer != "":
+		kinds := map[reflect.Kind]string{
+			reflect.String: "a string in double quotes", reflect.Int: "a whole number", reflect.Slice: "a list",
+		}
+		wanted := semantic.GoType
 		if wanted.Kind() == reflect.Pointer {
 			wanted = wanted.Elem()
 		}
-		return meaning.ByteOffset, fmt.Sprintf("the value of %q must be %s", key(meaning.JSONPointer), cmp.Or(kinds[wanted.Kind()], "an object"))
+		return semantic.ByteOffset, fmt.Sprintf("the value of %q must be %s",
+			key(semantic.JSONPointer), cmp.Or(kinds[wanted.Kind()], "an object"))
 	}
 	return 0, `the file must be a JSON object with the key "schedules"`
 }
 
-// Write writes schedules in the given order, with sorted properties.
+// Write writes schedules to w as indented JSON, in the given order. It sorts the keys of maps, so that equal schedules
+// always yield the same text.
 func Write(w io.Writer, schedules ...Schedule) error {
 	var f document
 	for _, s := range schedules {
@@ -125,12 +138,12 @@ func Equal(a, b api.NewSchedule) bool {
 	return err == nil && bytes.Equal(textA.Bytes(), textB.Bytes())
 }
 
-// document is the content of a file.
+// document is the JSON form of a file.
 type document struct {
 	Schedules []entry `json:"schedules"`
 }
 
-// entry is one schedule in a file. Omitted keys mean the defaults of 'schedule set'.
+// entry is the JSON form of one schedule. An omitted key stands for the default of 'schedule set'.
 type entry struct {
 	Name                 string            `json:"name"`
 	Cron                 string            `json:"cron"`
@@ -147,6 +160,7 @@ type entry struct {
 	ClientSparkVersion   string            `json:"clientSparkVersion,omitempty"`
 }
 
+// entryOf converts a schedule to its JSON form.
 func entryOf(name string, s *api.NewSchedule) entry {
 	sub := s.Submission
 	e := entry{
@@ -160,20 +174,24 @@ func entryOf(name string, s *api.NewSchedule) entry {
 	return e
 }
 
+// schedule validates e and converts it to a request. If e does not name the application, the schedule's name is used.
+// The server checks the rest, such as the cron expression.
 func (e *entry) schedule() (s api.NewSchedule, err error) {
-	catchUp, wrongCatchUp := units.ParseDuration(cmp.Or(e.CatchUp, "24h"))
-	jitter, wrongJitter := units.ParseDuration(cmp.Or(e.Jitter, "0s"))
+	catchUp, catchUpErr := units.ParseDuration(cmp.Or(e.CatchUp, "24h"))
+	jitter, jitterErr := units.ParseDuration(cmp.Or(e.Jitter, "0s"))
 	switch {
 	case e.Name == "" || e.Cron == "":
 		return s, errors.New(`a schedule needs "name" and "cron"`)
-	case strings.Trim(e.Name, "./") == "": // it would not even reach the server as a name
+	case strings.Trim(e.Name, "./") == "": // such a name would not reach the server in a URL path
 		return s, errors.New("the name of a schedule begins with a letter or a digit")
-	case wrongCatchUp != nil || wrongJitter != nil || catchUp < 0 || jitter < 0:
+	case catchUpErr != nil || jitterErr != nil || catchUp < 0 || jitter < 0:
 		return s, errors.New(`"catchUp" and "jitter" must be durations such as "0s", "90m" or "24h"`)
 	case e.Keep != nil && *e.Keep < 1:
 		return s, errors.New(`"keep" must be at least 1`)
 	}
-	s.ScheduleTimes = api.ScheduleTimes{Cron: e.Cron, Timezone: e.Timezone, Overlap: e.Overlap, CatchUpMs: new(catchUp.Milliseconds()), JitterMs: jitter.Milliseconds()}
+	s.ScheduleTimes = api.ScheduleTimes{
+		Cron: e.Cron, Timezone: e.Timezone, Overlap: e.Overlap, CatchUpMs: new(catchUp.Milliseconds()), JitterMs: jitter.Milliseconds(),
+	}
 	if e.Keep != nil {
 		s.Keep = *e.Keep
 	}
@@ -191,7 +209,7 @@ func (e *entry) schedule() (s api.NewSchedule, err error) {
 	return s, nil
 }
 
-// shortDuration writes 24h instead of 24h0m0s.
+// shortDuration formats milliseconds as a duration without trailing zero units, such as 24h instead of 24h0m0s.
 func shortDuration(ms int64) string {
 	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace((time.Duration(ms) * time.Millisecond).String())
 }
